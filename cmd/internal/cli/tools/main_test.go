@@ -3,7 +3,7 @@ package tools
 import (
 	"testing"
 
-	"go.uber.org/goleak"
+	"holon/cluster/clustertest"
 )
 
-func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }

@@ -1,4 +1,4 @@
-package cli
+package operate_test
 
 import (
 	"bytes"
@@ -10,7 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/program/programtest"
 	"holon/cmd/internal/terminal/exit"
 	"holon/transport/status"
 	"holon/transport/web"
@@ -37,7 +39,7 @@ func TestCanaryNamesTheNodesThatItMisses(t *testing.T) {
 	typed := func(code int, args ...string) string {
 		var out bytes.Buffer
 		args = append(args, "--admin", node.URL, "--data-dir", t.TempDir())
-		require.Equal(t, code, Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), out.String())
+		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: programtest.Holon(), Out: &out, Err: &out}), out.String())
 		return out.String()
 	}
 	const missing = `!! node a is left out: it runs an older release, which does not have this command

@@ -1,4 +1,4 @@
-package cli
+package tools_test
 
 import (
 	"bytes"
@@ -10,7 +10,9 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/program/programtest"
 )
 
 // TestPipedRequestsAreAnswered pipes requests and bad lines into the server, and ends the input at once.
@@ -26,8 +28,8 @@ func TestPipedRequestsAreAnswered(t *testing.T) {
 		lines = append(lines, fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":"map"}}`, id))
 	}
 	var out, errs bytes.Buffer
-	e := program.Environment{Program: tested, In: strings.NewReader(strings.Join(lines, "\n")), Out: &out, Err: &errs}
-	require.Zero(t, Run(t.Context(), []string{"mcp", "--data-dir", t.TempDir()}, e), errs.String())
+	e := program.Environment{Program: programtest.Holon(), In: strings.NewReader(strings.Join(lines, "\n")), Out: &out, Err: &errs}
+	require.Zero(t, cli.Run(t.Context(), []string{"mcp", "--data-dir", t.TempDir()}, e), errs.String())
 	var results int
 	var codes []string
 	for line := range strings.Lines(out.String()) {
@@ -52,8 +54,8 @@ func TestMCPToolsDescribeTheirFlags(t *testing.T) {
 	requests := `{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-06-18","capabilities":{},"clientInfo":{"name":"sh","version":"1"}}}
 {"jsonrpc":"2.0","id":2,"method":"tools/list"}`
 	var out, errs bytes.Buffer
-	e := program.Environment{Program: tested, In: strings.NewReader(requests), Out: &out, Err: &errs}
-	require.Zero(t, Run(t.Context(), []string{"mcp", "--act"}, e), "%s", &errs)
+	e := program.Environment{Program: programtest.Holon(), In: strings.NewReader(requests), Out: &out, Err: &errs}
+	require.Zero(t, cli.Run(t.Context(), []string{"mcp", "--act"}, e), "%s", &errs)
 	var response struct {
 		Result struct {
 			Tools []struct {

@@ -1,4 +1,4 @@
-package cli
+package data_test
 
 import (
 	"context"
@@ -21,6 +21,7 @@ import (
 	"go.uber.org/fx"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules"
@@ -144,7 +145,7 @@ type operator struct {
 
 func (o operator) run(ctx context.Context, line string, out io.Writer) int {
 	env := []string{"HOLON_CONFIG=none", "HOLON_DATA_DIR=" + o.dir}
-	return Run(ctx, strings.Fields(line), program.Environment{Program: o.program, Env: env, Out: out, Err: out})
+	return cli.Run(ctx, strings.Fields(line), program.Environment{Program: o.program, Env: env, Out: out, Err: out})
 }
 
 // background runs a command until the test ends.

@@ -1,4 +1,4 @@
-package cli
+package start_test
 
 import (
 	"bytes"
@@ -6,7 +6,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/program/programtest"
 	"holon/cmd/internal/terminal/exit"
 )
 
@@ -24,7 +26,7 @@ func TestDevBeforeItBuilds(t *testing.T) {
 		{exit.Usage, []string{"--split", "--name", "n1"}, "does not take --name"},
 	} {
 		var out bytes.Buffer
-		code := Run(t.Context(), append([]string{"dev", "--config=none"}, l.args...), program.Environment{Program: tested, Out: &out, Err: &out})
+		code := cli.Run(t.Context(), append([]string{"dev", "--config=none"}, l.args...), program.Environment{Program: programtest.Holon(), Out: &out, Err: &out})
 		require.Equal(t, l.code, code, "%v: %s", l.args, &out)
 		require.Contains(t, out.String(), l.says)
 	}

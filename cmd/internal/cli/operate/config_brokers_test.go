@@ -1,4 +1,4 @@
-package cli
+package operate_test
 
 import (
 	"bytes"
@@ -12,7 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/fx"
 
+	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/program/programtest"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
@@ -73,7 +75,7 @@ func (t namedTopic) Info() contract.TopicInfo { return contract.TopicInfo{Name: 
 
 // brokerProgram adds two modules with inbound topics, of which bank.unheard has no subscriber. They are declared only, and cannot run.
 func brokerProgram() program.Program {
-	p := tested
+	p := programtest.Holon()
 	p.Brokers, p.Modules = pipeKinds(), slices.Clone(p.Modules)
 	for name, topics := range map[string][]contract.AnyTopic{
 		"bank": {namedTopic("bank.unheard"), namedTopic("bank.settled"), namedTopic("bank.refunded")},
@@ -161,7 +163,7 @@ func TestWrongOutletsAndInlets(t *testing.T) {
 		{file: outlet("kafka: {sasl: {password: hunter2}}"), says: "add kafka.Kind() of package holon/modules/broker/kafka to Brokers"},
 		{file: "outlets: {w: {topics: order.*}}", says: "outlets.w needs one of the groups drain, pipe"},
 		{file: "outlets: {w: {topics: order.*, pipe: {password: hunter2}}}", says: ":1:32  outlets.w.pipe.queue must be set"},
-		{file: outlet("topics: order.*"), says: ":1:1  this program has no setting outlets  (add a kind of broker", program: &tested},
+		{file: outlet("topics: order.*"), says: ":1:1  this program has no setting outlets  (add a kind of broker", program: new(programtest.Holon())},
 		{file: outlet("topics: order.*"), says: `a module named "outlet"`, program: with(func(p *program.Program) { p.Modules[4].Name = "outlet" })},
 
 		{file: inlet(""), says: ":2:3  inlets.p.topic must be set, unless types names a topic  (inbound topics: bank.refunded, "},
@@ -233,11 +235,11 @@ func TestOnlyValidateAndRunReadTheSecretsOfBrokers(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
 	file := configFile(t, "outlets:\n  w:\n    topics: order.*\n    pipe: {queue: q, password_file: "+secret+"}\n"+
 		"  u: {topics: user.*, drain: {queue: q, password: hunter2}}\n")
-	p := tested
+	p := programtest.Holon()
 	p.Brokers = pipeKinds()
 	run := func(args string) (string, int) {
 		var out bytes.Buffer
-		code := Run(t.Context(), strings.Fields(args), program.Environment{Program: p, Out: &out, Err: &out, Env: []string{"HOLON_CONFIG=" + file}})
+		code := cli.Run(t.Context(), strings.Fields(args), program.Environment{Program: p, Out: &out, Err: &out, Env: []string{"HOLON_CONFIG=" + file}})
 		require.NotContains(t, out.String(), "hunter2")
 		return out.String(), code
 	}
