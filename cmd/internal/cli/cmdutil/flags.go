@@ -9,7 +9,6 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 
-	"holon/cmd/internal/terminal"
 	"holon/configs"
 )
 
@@ -40,16 +39,6 @@ Event delivery flags: delivery-*`}
 
 // AddDataDirFlags adds the flags of all settings, and shows --config and --data-dir in the help.
 func AddDataDirFlags(c *cobra.Command) { AddSettingFlags(c, "data-dir") }
-
-// NodeFlagsAsTyped returns the flags by which a command has found its node, each after a space.
-func NodeFlagsAsTyped(c *cobra.Command) (line string) {
-	for _, name := range []string{"data-dir", "config", "admin"} {
-		if f := c.Flags().Lookup(name); f != nil && f.Changed {
-			line += " --" + name + " " + terminal.ShellQuote(f.Value.String())
-		}
-	}
-	return line
-}
 
 // DaysDuration is a duration that may be in days.
 type DaysDuration time.Duration

@@ -193,41 +193,8 @@ func byAddress(c *cobra.Command, p program.Program, addr string, recorded []admi
 	return n, nil
 }
 
-// StartAdvice returns a function that says how to start a module which no node runs, with real addresses where a node tells them.
-func (t *NodeFinder) StartAdvice(c *cobra.Command, e program.Environment) func(module string) string {
-	return func(module string) string {
-		var l admin.MemberList
-		all, err := t.FindAll(c, e, true)
-		if err == nil {
-			_ = all.Nodes[0].Get(c.Context(), "/members", &l) // without it the advice has no address
-		}
-		return StartAdvice(c, l, module, all.DataDir)
-	}
-}
-
-// StartAdvice is the command that starts a module which no node runs, with the addresses of the cluster that l shows.
-func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) string {
-	switch start := admin.AdviseStart(l, c.Root().Name(), module, dataDir, !c.Flags().Changed("data-dir")); {
-	case start.Home != "":
-		return fmt.Sprintf("start node %s again, which has its data: %s", start.Home, start.Command)
-	case start.OnOtherMachine:
-		return start.Command + "   (prints what to type on the machine that is to run it)"
-	default:
-		return "run it: " + start.Command
-	}
-}
-
 // GetWithToken asks the node as look does, and shows it the token: find has heard from it who it is.
 func GetWithToken(t admin.Client, c *cobra.Command, path string, out any) error {
 	_, err := t.Do(c.Context(), admin.RequestTimeout, http.MethodGet, path, nil, out, t.Token)
 	return err
-}
-
-func FindMember(l admin.MemberList, name string) (admin.Member, bool) {
-	for _, m := range l.Nodes {
-		if m.Node == name {
-			return m, true
-		}
-	}
-	return admin.Member{}, false
 }

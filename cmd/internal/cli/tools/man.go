@@ -1,9 +1,15 @@
 package tools
 
 import (
+	"bytes"
 	"fmt"
+	"os"
+	"path/filepath"
+	"strings"
 
 	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/cli/cmdutil"
 )
 
 func NewMan(name string) *cobra.Command {
@@ -18,3 +24,86 @@ func NewMan(name string) *cobra.Command {
 		},
 	}
 }
+
+// writeManPages writes a page for a command and for each one below it into a folder, which it makes where there is none. Equal
+// commands give equal pages: no date is in them.
+func writeManPages(c *cobra.Command, dir string) error {
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		return err
+	}
+	if err := os.WriteFile(filepath.Join(dir, manPageName(c)+".1"), manPage(c), 0o644); err != nil {
+		return err
+	}
+	for _, child := range listedCommands(c) {
+		if err := writeManPages(child, dir); err != nil {
+			return err
+		}
+	}
+	return nil
+}
+
+func listedCommands(c *cobra.Command) (all []*cobra.Command) {
+	for _, child := range c.Commands() {
+		if child.IsAvailableCommand() {
+			all = append(all, child)
+		}
+	}
+	return all
+}
+
+// manPageName is what a command's page is called, such as holon-events-ls.
+func manPageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
+
+func manPage(c *cobra.Command) []byte {
+	c.InitDefaultHelpFlag() // cobra adds both to the command that runs, and only to that
+	c.InitDefaultVersionFlag()
+	var b bytes.Buffer
+	section := func(title string) { fmt.Fprintf(&b, ".SH %s\n", title) }
+	entry := func(term, text string) { fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", roff(term), roff(text)) }
+
+	fmt.Fprintf(&b, ".TH %s 1 \"\" \"%s %s\"\n", strings.ToUpper(manPageName(c)), c.Root().Name(), c.Root().Version)
+	section("NAME")
+	fmt.Fprintf(&b, "%s \\- %s\n", roff(manPageName(c)), roff(c.Short))
+	section("SYNOPSIS")
+	fmt.Fprintf(&b, ".B %s\n", roff(c.UseLine()))
+	if c.HasAvailableSubCommands() {
+		fmt.Fprintf(&b, ".br\n.B %s COMMAND\n", roff(c.CommandPath()))
+	}
+	if c.Long != "" {
+		section("DESCRIPTION")
+		fmt.Fprintln(&b, roff(c.Long))
+	}
+	if children := listedCommands(c); len(children) > 0 {
+		section("COMMANDS")
+		for i, child := range children {
+			if child.GroupID != "" && (i == 0 || child.GroupID != children[i-1].GroupID) {
+				fmt.Fprintf(&b, ".SS %s\n", roff(child.GroupID))
+			}
+			entry(manPageName(child)+"(1)", child.Short)
+		}
+	}
+	section("OPTIONS")
+	for _, s := range cmdutil.FlagSections(c) {
+		if s.Title != "Flags" {
+			fmt.Fprintf(&b, ".SS %s\n", s.Title)
+		}
+		for line := range strings.Lines(s.Flags.FlagUsages()) {
+			term, text, _ := strings.Cut(strings.TrimSpace(line), "   ") // pflag's columns
+			entry(term, strings.TrimSpace(text))
+		}
+	}
+	if c.Example != "" {
+		section("EXAMPLES")
+		fmt.Fprintf(&b, ".EX\n%s\n.EE\n", roff(c.Example))
+	}
+	if c.HasParent() {
+		section("SEE ALSO")
+		fmt.Fprintf(&b, ".BR %s (1)\n", roff(manPageName(c.Parent())))
+	}
+	return b.Bytes()
+}
+
+// roffEscapes are those that roff takes for a command or sets as another sign, which could not be copied into a shell.
+var roffEscapes = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`, "\n.", "\n\\&.")
+
+func roff(text string) string { return strings.TrimPrefix(roffEscapes.Replace("\n"+text), "\n") }

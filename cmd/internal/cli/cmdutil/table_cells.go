@@ -2,13 +2,11 @@ package cmdutil
 
 import (
 	"fmt"
-	"io"
+	"strings"
 	"time"
 
-	"holon/cmd/internal/admin"
 	"holon/cmd/internal/terminal"
 	"holon/modules/storage/schedule"
-	"holon/transport/balance"
 )
 
 // ShortDuration rounds a duration to what people compare.
@@ -79,13 +77,5 @@ func ScheduleOutcome(s schedule.State) string {
 	}
 }
 
-// WritePulledVersions says when and why a node has pulled versions, and what to type next.
-func WritePulledVersions(w io.Writer, node string, all admin.PulledVersions) {
-	for _, p := range all {
-		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(PulledVersionText(p)), terminal.Printable(admin.RetryCommand("holon", p)))
-	}
-}
-
-func PulledVersionText(p balance.Pull) string {
-	return fmt.Sprintf("%s at %s: %s", admin.DescribePulledVersion(p), p.At.UTC().Format(time.RFC3339), p.Why)
-}
+// ModuleOfEndpoint is that of the end of a line.
+func ModuleOfEndpoint(end string) string { return end[strings.LastIndex(end, "/")+1:] }

@@ -3,11 +3,25 @@ package inspect
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/modules/gateway/gatewayfx"
 )
+
+// TestNodeOfAnotherBinary runs modules that this one does not have.
+func TestNodeOfAnotherBinary(t *testing.T) {
+	t.Parallel()
+	s := &admin.NodeStatus{Modules: []admin.ModuleStatus{{Name: "order"}, {Name: "billing"}}}
+	known, strangers := placedOn(s, tested)
+	require.Equal(t, []string{"order"}, known)
+	require.Equal(t, []string{"billing"}, strangers)
+	var out strings.Builder
+	require.NoError(t, writePresent(&out, tested, s, "data", time.Now()))
+	require.Contains(t, out.String(), "!! the node runs modules that this binary does not have: billing")
+}
 
 func TestDescribeSaysWhatWouldBeLost(t *testing.T) {
 	t.Parallel()
@@ -33,4 +47,22 @@ func TestDescribeSaysWhatWouldBeLost(t *testing.T) {
 		require.Contains(t, trouble, c.trouble)
 		require.Equal(t, c.trouble == "", trouble == "")
 	}
+}
+
+func TestCertificateTroubles(t *testing.T) {
+	t.Parallel()
+	now := time.Date(2026, 12, 21, 8, 0, 0, 0, time.UTC)
+	const day = 24 * time.Hour
+	require.Equal(t, []string{
+		"certificate in soon.pem: it ends at 2026-12-23T08:00:00Z (replace it)",
+		"certificate of new.example: there is none yet, and the request for a new one failed: no way; the next attempt is at 2026-12-21T08:02:00Z (holon routes reload tries at once)",
+		"certificate of old.example: it has ended at 2026-12-20T08:00:00Z, and the request for a new one failed: no way; the next attempt is at 2026-12-21T08:02:00Z (holon routes reload tries at once)",
+	}, certificateTroubles([]gatewayfx.Certificate{
+		{Hosts: []string{"a.example"}, File: "good.pem", Until: now.Add(30 * day)},
+		{Hosts: []string{"b.example"}, File: "soon.pem", Until: now.Add(2 * day)},
+		{Hosts: []string{"well.example"}, Until: now.Add(2 * day)},
+		{Hosts: []string{"ordered.example"}},
+		{Hosts: []string{"new.example"}, Fault: "no way", NextOrder: now.Add(2 * time.Minute)},
+		{Hosts: []string{"old.example"}, Until: now.Add(-day), Fault: "no way", NextOrder: now.Add(2 * time.Minute)},
+	}, now))
 }

@@ -4,8 +4,6 @@ import (
 	"errors"
 	"fmt"
 	"io/fs"
-	"slices"
-	"strings"
 	"syscall"
 
 	"github.com/spf13/cobra"
@@ -14,8 +12,6 @@ import (
 	"holon/cmd/internal/datadir/moves"
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/settings"
-	"holon/modules"
-	"holon/transport/contract"
 )
 
 // SettingsAfterMoves returns the settings with the modules that a node would run in their data dir, and says what moves have changed. Records
@@ -38,22 +34,3 @@ func SettingsAfterMoves(c *cobra.Command, s *settings.Settings) *settings.Settin
 	}
 	return s.WithModules(p.Modules)
 }
-
-// WatchedTopics returns the topics that a module's Offer and its Surface watch.
-func WatchedTopics(m modules.Module) (offer, surface []string) {
-	if m.Surface != nil {
-		surface = TopicNames(m.SurfaceWatches)
-	}
-	return TopicNames(m.Watches), surface
-}
-
-func TopicNames(topics []contract.AnyTopic) (names []string) {
-	for _, t := range topics {
-		names = append(names, t.Info().Name)
-	}
-	slices.Sort(names)
-	return names
-}
-
-// ModuleOfEndpoint is that of the end of a line.
-func ModuleOfEndpoint(end string) string { return end[strings.LastIndex(end, "/")+1:] }

@@ -1,0 +1,76 @@
+package cmdutil
+
+import (
+	"fmt"
+	"io"
+	"slices"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal"
+	"holon/transport/balance"
+)
+
+// StartAdvice is the command that starts a module which no node runs, with the addresses of the cluster that l shows.
+func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) string {
+	switch start := admin.AdviseStart(l, c.Root().Name(), module, dataDir, !c.Flags().Changed("data-dir")); {
+	case start.Home != "":
+		return fmt.Sprintf("start node %s again, which has its data: %s", start.Home, start.Command)
+	case start.OnOtherMachine:
+		return start.Command + "   (prints what to type on the machine that is to run it)"
+	default:
+		return "run it: " + start.Command
+	}
+}
+
+// StartAdvice returns a function that says how to start a module which no node runs, with real addresses where a node tells them.
+func (t *NodeFinder) StartAdvice(c *cobra.Command, e program.Environment) func(module string) string {
+	return func(module string) string {
+		var l admin.MemberList
+		all, err := t.FindAll(c, e, true)
+		if err == nil {
+			_ = all.Nodes[0].Get(c.Context(), "/members", &l) // without it the advice has no address
+		}
+		return StartAdvice(c, l, module, all.DataDir)
+	}
+}
+
+// RestoredAccessAdvice says which ended access can come back when the data of these modules goes back in time, and how to end it. It is empty
+// if user is not among them.
+func RestoredAccessAdvice(c *cobra.Command, p program.Program, modules ...string) string {
+	return TextIf(p.HasModule("user") && slices.Contains(modules, "user"), fmt.Sprintf(`
+Access that has ended since the time of this data can come back: sessions, revoked API keys, deleted accounts, removed roles, old
+passwords and unexpired links. A gateway refuses only the tokens and keys whose end it remembers.
+When the nodes run, end all sessions, and review the admins, the accounts and the keys:
+  holon user sign-out --everybody%[1]s
+  holon user ls --role admin%[1]s
+  holon user ls%[1]s
+  holon apikey ls%[1]s
+Revoke single keys by their ID. Or revoke all keys, including those that programs still need:
+  holon apikey revoke --all%[1]s
+`, NodeFlagsAsTyped(c)))
+}
+
+// NodeFlagsAsTyped returns the flags by which a command has found its node, each after a space.
+func NodeFlagsAsTyped(c *cobra.Command) (line string) {
+	for _, name := range []string{"data-dir", "config", "admin"} {
+		if f := c.Flags().Lookup(name); f != nil && f.Changed {
+			line += " --" + name + " " + terminal.ShellQuote(f.Value.String())
+		}
+	}
+	return line
+}
+
+// WritePulledVersions says when and why a node has pulled versions, and what to type next.
+func WritePulledVersions(w io.Writer, node string, all admin.PulledVersions) {
+	for _, p := range all {
+		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(PulledVersionText(p)), terminal.Printable(admin.RetryCommand("holon", p)))
+	}
+}
+
+func PulledVersionText(p balance.Pull) string {
+	return fmt.Sprintf("%s at %s: %s", admin.DescribePulledVersion(p), p.At.UTC().Format(time.RFC3339), p.Why)
+}
