@@ -20,9 +20,9 @@ import (
 func NewAPIKey(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use: "apikey", Short: "create, list and revoke API keys for programs",
-		Long: "apikey manages API keys. A program that sends a key acts for the key's owner, within the key's scopes. A key carries\n" +
-			"no roles, so it is never an admin, even if its owner is one. It ends when it is revoked, when it expires, or when its owner's\n" +
-			"account is deleted.",
+		Long: "apikey creates, lists and revokes API keys. A program that sends a key acts for the key's owner, within the key's scopes.\n\n" +
+			"A key has no roles, so it is never an admin, even if its owner is one. A key stops working when it is revoked or expires, or " +
+			"when its owner's account is deleted.",
 	}, newAPIKeyCreate(e), newAPIKeyList(e), newAPIKeyRevoke(e))
 }
 
@@ -32,11 +32,11 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 	var r user.CreateAPIKeyRequest
 	c := &cobra.Command{
 		Use: "create --owner EMAIL --name NAME --scope SCOPE", Short: "create a key for a program and print it once",
-		Long: "create makes a key and prints it. It cannot be shown again, because holon keeps only a digest of it. A scope is kind:name, such\n" +
-			"as module:order; kinds are " + strings.Join(user.ScopeKinds(), ", ") + ". A name may end in *, which stands for any ending.\n" +
-			contract.ScopeAll + " alone allows all that the owner may do without roles: a key is never an admin.",
+		Long: "create makes an API key and prints it. The key cannot be shown again, because only its digest is stored.\n\n" +
+			"A scope has the form kind:name, such as module:order. The kinds are " + strings.Join(user.ScopeKinds(), ", ") + ". A name that ends in * matches all names with that " +
+			"prefix. The scope " + contract.ScopeAll + " allows all that the owner may do without roles: a key is never an admin.",
 		Example: "  holon apikey create --owner ada@example.com --name ci --scope module:order --ttl 90d\n" +
-			"  KEY=$(holon apikey create --owner ada@example.com --name shop --scope module:order --scope module:user)",
+			"  KEY=$(holon apikey create --owner ada@example.com --name shop --scope '*')",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if r.Email == "" || r.Name == "" || len(r.Scopes) == 0 {
@@ -59,7 +59,7 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 		},
 	}
 	c.Flags().StringVar(&r.Email, "owner", "", "email address of the account that the program acts for")
-	c.Flags().StringVar(&r.Name, "name", "", fmt.Sprintf("name of the key, different from the owner's other keys; up to %d characters", user.MaxAPIKeyName))
+	c.Flags().StringVar(&r.Name, "name", "", fmt.Sprintf("name of the key, unique among the owner's keys; up to %d characters", user.MaxAPIKeyName))
 	c.Flags().StringSliceVar(&r.Scopes, "scope", nil, fmt.Sprintf("what the key may be used for; up to %d, separated by commas or in several flags", user.MaxScopes))
 	c.Flags().Var((*cmdutil.DaysDuration)(&r.TTL), "ttl", "how long the key is valid, such as 90d or 36h; 0, the default, means without limit")
 	finder.AddFlags(c)
@@ -95,9 +95,9 @@ func newAPIKeyList(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	var owner string
 	c := &cobra.Command{
-		Use: "ls", Short: "list the keys of one account or of all, with their scopes and expiry",
-		Long: "ls lists valid keys, by account, the oldest account first, then by name. It needs the node's token,\n" +
-			"because it shows email addresses.",
+		Use: "ls", Short: "list the valid keys, with their scopes and expiry",
+		Long: "ls lists the valid API keys by account, the oldest account first, and then by name. It shows email addresses, so you must be " +
+			"able to read the node's token in the data dir.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			l, err := listAPIKeys(c, e, &finder, owner)
@@ -110,7 +110,7 @@ func newAPIKeyList(e program.Environment) *cobra.Command {
 			return l.print(c.OutOrStdout(), e.Program.Name)
 		},
 	}
-	c.Flags().StringVar(&owner, "owner", "", "only the keys of the account with this address")
+	c.Flags().StringVar(&owner, "owner", "", "only the keys of the account with this email address")
 	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
@@ -150,9 +150,10 @@ func newAPIKeyRevoke(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	var all bool
 	c := &cobra.Command{
-		Use: "revoke ID", Short: "revoke a key for good",
-		Long: "revoke ends a key. `holon apikey ls` shows the ID: the 16 characters after holon_ in the key. Gateways refuse the key\n" +
-			"within 5 s. Service instances that were registered with it disappear within 10 s.",
+		Use: "revoke ID", Short: "revoke a key permanently",
+		Long: "revoke disables an API key permanently. Gateways refuse the key within 5 s. Service instances that were registered with it " +
+			"disappear within 10 s.\n\n" +
+			"holon apikey ls shows each ID: the 16 characters after holon_ in the key.",
 		Args: func(c *cobra.Command, args []string) error {
 			if all {
 				return cobra.ExactArgs(0)(c, args)
@@ -188,7 +189,7 @@ func newAPIKeyRevoke(e program.Environment) *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().BoolVar(&all, "all", false, "revoke the keys of all accounts, in place of one ID, and print each")
+	c.Flags().BoolVar(&all, "all", false, "revoke all keys of all accounts; give no ID")
 	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c

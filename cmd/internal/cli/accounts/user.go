@@ -17,7 +17,7 @@ import (
 )
 
 func NewUser(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "user", Short: "manage accounts, their sessions and roles, and signing keys"},
+	return cmdutil.Group(&cobra.Command{Use: "user", Short: "manage accounts, their sessions and roles, and the signing keys"},
 		newUserList(e), newUserPromote(e), newUserDemote(e), newUserRoles(e), newUserSetPassword(e), newUserSessions(e), newUserSignOut(e), newUserRotateKeys(e),
 		newUserSendReset(e), newUserVerify(e), newUserMail(e))
 }

@@ -14,18 +14,18 @@ import (
 )
 
 func newUserSendReset(e program.Environment) *cobra.Command {
-	return newAccountCommand(e, "send-reset", "send the owner of an account a link that sets a new password", "a reset link for %s (%s) is queued\n")
+	return newAccountCommand(e, "send-reset", "email a password reset link to the owner of an account", "a reset link for %s (%s) is queued\n")
 }
 
 func newUserVerify(e program.Environment) *cobra.Command {
-	return newAccountCommand(e, "verify", "mark the address of an account verified, and allow reset links to it", "%s (%s) is verified\n")
+	return newAccountCommand(e, "verify", "mark an account's address as verified, which allows reset links to it", "%s (%s) is verified\n")
 }
 
 func newUserMail(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "mail", Short: "list the mails that wait or were given up, with their last error", Args: cobra.NoArgs,
+		Use: "mail", Short: "list queued and abandoned emails, with their last error", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var queue user.MailQueue
 			if err := finder.Post(c, e, "/user/mail", user.ListMailRequest{}, &queue); err != nil {

@@ -21,8 +21,9 @@ func newUserSetPassword(e program.Environment) *cobra.Command {
 	var file string
 	c := &cobra.Command{
 		Use: "set-password EMAIL", Short: "give an account a new password, and end its sessions",
-		Long: "set-password reads one line from standard input or from --password-file. It takes no password as an argument, because\n" +
-			"other users of the machine can see arguments. The account's sessions end within 5 s, and its API keys stay valid.",
+		Long: "set-password gives an account a new password. The account's sessions end within 5 s, and its API keys stay valid.\n\n" +
+			"The password is one line from standard input or from --password-file. It cannot be an argument, because other users of the " +
+			"machine can see arguments.",
 		Example: "  holon user set-password ada@example.com --password-file new-password.txt\n" +
 			"  read -rs PASSWORD && echo \"$PASSWORD\" | holon user set-password ada@example.com",
 		Args: func(c *cobra.Command, args []string) error {

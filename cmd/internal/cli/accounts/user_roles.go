@@ -14,12 +14,12 @@ import (
 )
 
 func newUserPromote(e program.Environment) *cobra.Command {
-	return newAccountCommand(e, "promote", "make the account with this email address an admin, from its next sign-in on",
+	return newAccountCommand(e, "promote", "make an account an admin, from its next sign-in on",
 		"%s (%s) is an admin from the next sign-in on\n")
 }
 
 func newUserDemote(e program.Environment) *cobra.Command {
-	return newAccountCommand(e, "demote", "take the admin role from an account; it takes effect everywhere within 5 s",
+	return newAccountCommand(e, "demote", "remove the admin role from an account, within 5 s on all nodes",
 		"%s (%s) is no longer an admin; this takes effect everywhere within 5 s\n")
 }
 
@@ -28,9 +28,10 @@ func newUserRoles(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	var r user.AssignRolesRequest
 	c := &cobra.Command{
-		Use: "roles EMAIL", Short: "show the roles of an account, or add and remove roles that the program declares",
-		Long: "roles prints the roles of an account after the change, if any. A new role applies from the next sign-in or refresh on.\n" +
-			"A removed role ends everywhere within 5 s. For the role admin, use holon user promote and holon user demote.",
+		Use: "roles EMAIL", Short: "show, add or remove the roles of an account",
+		Long: "roles prints the roles of an account. --add and --remove change them first; the program must declare the roles.\n\n" +
+			"An added role applies from the next sign-in or token refresh. A removed role ends on all nodes within 5 s. For the role admin, " +
+			"use holon user promote and holon user demote.",
 		Example: "  holon user roles ada@example.com --add editor --remove guest",
 		Args:    cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -47,8 +47,9 @@ func newUserSignOut(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var r user.SignOutRequest
 	c := &cobra.Command{
-		Use: "sign-out [EMAIL]", Short: "end the sessions of an account or of everybody; it takes effect everywhere within 5 s",
-		Long: "sign-out ends access tokens and refresh tokens. Passwords and API keys stay valid, so the user can sign in again.",
+		Use: "sign-out [EMAIL]", Short: "end the sessions of one account or of all, within 5 s on all nodes",
+		Long: "sign-out ends the sessions of an account, with their access tokens and refresh tokens. Passwords and API keys stay valid, so the " +
+			"user can sign in again.",
 		Example: "  holon user sign-out ada@example.com\n" +
 			"  holon user sign-out ada@example.com --session ID\n" +
 			"  holon user sign-out --everybody",

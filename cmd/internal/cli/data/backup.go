@@ -37,15 +37,16 @@ type backupCommand struct {
 func NewBackup(e program.Environment) *cobra.Command {
 	var b backupCommand
 	c := &cobra.Command{
-		Use: "backup --to DIR", Short: "back up a node into a new folder, as of one instant",
-		Long: "backup has a running node copy the databases of all its modules, with their event logs, into a folder that is not\n" +
-			"there yet. Writes pause for the milliseconds that it takes to fix the instant, and go on while the copy is written and\n" +
-			"verified. The folder gets its name only after that.\n\n" +
-			"--stopped backs up the files of a node that was stopped or killed. No node can start with them until the backup is done.\n" +
-			"--move does the same, and then sets the files aside, so that the old node cannot go on with them. Use it to move a module.\n\n" +
-			"For a backup that follows every change, set backup.to. holon backup ls lists it, and holon backup verify proves either kind.",
+		Use: "backup --to DIR", Short: "copy a node's data into a new folder, or check a backup",
+		Long: "backup copies the data of a running node into a new folder: the databases of all its modules, with their event logs. All copies " +
+			"show the same moment. Writes pause for a few milliseconds at the start, and then continue. The folder appears under its name " +
+			"only when the backup is complete and verified.\n\n" +
+			"--stopped backs up the files of a node that was stopped or killed. No node can start with them meanwhile. --move does the same, " +
+			"and then sets the files aside, so that the old node cannot use them again.\n\n" +
+			"For a continuous backup, which copies every change, set backup.to. holon backup ls lists its contents, and holon backup verify " +
+			"checks either kind of backup.",
 		Example: "  holon backup --to /backups/$(date +%F-%H%M)\n" +
-			"  holon backup --move --only order --to /backups/order    after its node has stopped",
+			"  holon backup --move --only order --to /backups/order    # after its node has stopped",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			b.stopped = b.stopped || b.move
@@ -66,9 +67,9 @@ func NewBackup(e program.Environment) *cobra.Command {
 			return b.backUpRunningNode(c, e)
 		},
 	}
-	c.Flags().StringVar(&b.to, "to", "", "folder to make; a running node writes it itself, on its own machine")
+	c.Flags().StringVar(&b.to, "to", "", "new folder for the backup, on the node's machine; its parent must exist")
 	c.Flags().BoolVar(&b.stopped, "stopped", false, "back up the files of a stopped node")
-	c.Flags().BoolVar(&b.move, "move", false, "back up the files of a stopped node, and set them aside: another node is to run the modules")
+	c.Flags().BoolVar(&b.move, "move", false, "like --stopped, then set the files aside so that another node can take over")
 	c.Flags().StringSliceVar(&b.only, "only", nil, "with --stopped or --move: only these modules")
 	b.finder.AddFlags(c)
 	b.output.AddFlag(c)

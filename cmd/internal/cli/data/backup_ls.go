@@ -42,8 +42,10 @@ func newBackupList(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := withBackupReader(e, &cobra.Command{
 		Use: "ls", Short: "list what a continuous backup can restore",
-		Long: "ls lists the generations of all nodes in a continuous backup, with the first and the last instant of each. For each node it\n" +
-			"prints the restore command, and the address under which Litestream finds each module. It reads no data: verify does.",
+		Long: "ls lists what a continuous backup can restore, for all nodes in it. Each row is a generation: one full copy of a node's data and " +
+			"the changes after it, with the time that they cover.\n\n" +
+			"For each node, ls prints the restore command, and each module's address for Litestream. It does not check the data; holon backup " +
+			"verify does.",
 		Example: "  holon backup ls\n  holon backup ls --from s3://bucket/holon",
 	}, &b, func() error {
 		if b.isFolderBackup() {

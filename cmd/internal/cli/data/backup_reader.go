@@ -58,7 +58,7 @@ func withBackupReader(e program.Environment, c *cobra.Command, b *backupReader, 
 		return run()
 	}
 	cmdutil.AddDataDirFlags(c)
-	c.Flags().StringVar(&b.from, "from", "", "address of a continuous backup, or folder of a backup (default backup.to)")
+	c.Flags().StringVar(&b.from, "from", "", "folder of a backup, or address of a continuous backup (default backup.to)")
 	return c
 }
 
@@ -435,7 +435,7 @@ func (b *backupReader) interruptedRestore() (swap storage.Swap, ok bool) {
 type instantFlag struct{ time.Time }
 
 func (f *instantFlag) addFlag(c *cobra.Command) {
-	c.Flags().Var(f, "at", "of a continuous backup, take the last instant up to this `time`: RFC 3339, local as \"2026-11-23 05:06:07\", or an age such as 10m")
+	c.Flags().Var(f, "at", "use a continuous backup's data as of this `time`: RFC 3339, local as \"2026-11-23 05:06:07\", or an age such as 10m")
 }
 
 func (f *instantFlag) Type() string { return "time" }

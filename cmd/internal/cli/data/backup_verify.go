@@ -40,16 +40,18 @@ type verifyResult struct {
 func newBackupVerify(e program.Environment) *cobra.Command {
 	var v verifyCommand
 	c := withBackupReader(e, &cobra.Command{
-		Use: "verify", Short: "prove a backup by restoring it into a temporary folder",
-		Long: "verify restores a continuous backup into a folder in TMPDIR, checks every database in full, prints the instant, its age and\n" +
-			"the row counts, and removes the folder. It checks the folder of holon backup in place. Nodes may run meanwhile.\n\n" +
-			"Without --from it proves the backups of the nodes of this data dir, at backup.to. With --from it proves all that are there.\n\n" +
-			"It exits 0 if all are good, 65 if files are damaged or missing, and 1 if a backup is older than --max-age or cannot be reached.\n" +
-			"A node writes to its backup only when its data changes: choose --max-age longer than your quiet hours.",
+		Use: "verify", Short: "check a backup by restoring it into a temporary folder",
+		Long: "verify checks that a backup can be restored, and prints its time, age and row counts. It restores a continuous backup into a " +
+			"temporary folder in TMPDIR, and checks every database in full. A folder from holon backup is checked in place. Nodes may run " +
+			"meanwhile.\n\n" +
+			"Without --from, verify checks the backups of this data dir's nodes at backup.to. With --from it checks all backups at that " +
+			"address.\n\n" +
+			"The exit code is 0 if all are good, 65 if files are damaged or missing, and 1 if a backup is older than --max-age or cannot be " +
+			"reached. A node writes to its backup only when its data changes, so choose a --max-age longer than your quiet hours.",
 		Example: "  holon backup verify --max-age 24h\n  holon backup verify --from s3://bucket/holon/shop --at 2h\n  holon backup verify --from /backups/monday",
 	}, &v.reader, v.run)
 	v.reader.at.addFlag(c)
-	c.Flags().Func("max-age", "fail if the instant is older than this `duration`, such as 10m or 2d", func(typed string) (err error) {
+	c.Flags().Func("max-age", "fail if the backup's data is older than this `duration`, such as 10m or 2d", func(typed string) (err error) {
 		if v.maxAge, err = configs.ParseDuration(typed); err != nil || v.maxAge <= 0 {
 			return fmt.Errorf("%.64q is not an age: use one such as 90s, 2h or 3d", typed)
 		}

@@ -18,9 +18,9 @@ func NewCompact(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "compact", Short: "shrink the database files of a stopped node",
-		Long: "compact rewrites the database files of a stopped node without their free space. Running nodes do so\n" +
-			"by themselves, a little at a time, except for files that release 0.1 created, which need compact once.\n" +
-			"The disk needs room for two more copies of the largest module. A crash damages no file.",
+		Long: "compact shrinks the SQLite files of a stopped node, by rewriting them without their unused space. It needs free disk space for " +
+			"two more copies of the largest module. A crash damages no file.\n\n" +
+			"Running nodes shrink their files by themselves, a little at a time. Only files that release 0.1 created need compact, once.",
 		Example: "  holon compact --data-dir /var/lib/holon\n" +
 			"  holon compact --only order",
 		Args: cobra.NoArgs,

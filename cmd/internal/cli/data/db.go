@@ -17,20 +17,20 @@ import (
 )
 
 func NewDB(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "db", Short: "keep the modules' data on a PostgreSQL server"}, newDBInit(e), newDBCopy(e))
+	return cmdutil.Group(&cobra.Command{Use: "db", Short: "set up a PostgreSQL database, or copy the modules' data to or from it"}, newDBInit(e), newDBCopy(e))
 }
 
 func newDBInit(e program.Environment) *cobra.Command {
 	var adminURL string
 	c := &cobra.Command{
-		Use: "init [URL]", Short: "make a database ready for the modules",
-		Long: "init makes the database that URL names, its owner and a schema for each module that keeps data. What is there already stays\n" +
-			"as it is, so the command may be typed again, as after an upgrade that brings a new module. Without URL it takes the\n" +
-			"setting database, as from HOLON_DATABASE_FILE.\n\n" +
-			"No superuser is needed: the account needs CREATEROLE and CREATEDB only for a role or a database that is missing.\n" +
-			"A new owner gets the password in URL, ~/.pgpass or PGPASSWORD, but never the one that --admin uses.",
-		Example: "  holon db init postgres://holon@db.example.com/holon --admin postgres://postgres@db.example.com\n" +
-			"  holon run --database postgres://holon@db.example.com/holon",
+		Use: "init [URL]", Short: "create the PostgreSQL database, role and schemas for the modules",
+		Long: "init creates the PostgreSQL database in URL, its owner, and a schema for each module that stores data. It leaves alone what " +
+			"exists already, so you can repeat it, for example after an upgrade that adds a module. Without URL it uses the setting database, " +
+			"which HOLON_DATABASE_FILE can supply.\n\n" +
+			"No superuser is needed. The account needs CREATEROLE only if the owner is missing, and CREATEDB only if the database is. A new " +
+			"owner gets the password from URL, ~/.pgpass or PGPASSWORD, but never the password of --admin.",
+		Example: "  holon db init postgres://holon@db/holon --admin postgres://postgres@db\n" +
+			"  holon run --database postgres://holon@db/holon",
 		Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			s, err := settings.Load(c, e)
@@ -89,6 +89,6 @@ func newDBInit(e program.Environment) *cobra.Command {
 	cmdutil.AddDataDirFlags(c)
 	c.Flags().Lookup("data-dir").Hidden = true
 	c.Flags().Lookup("database-prefix").Hidden = false
-	c.Flags().StringVar(&adminURL, "admin", "", "address of an account that may make databases and roles; without it the one in URL does")
+	c.Flags().StringVar(&adminURL, "admin", "", "URL of an account that may create databases and roles (default the account in URL)")
 	return c
 }

@@ -44,17 +44,18 @@ type copyCommand struct {
 func newDBCopy(e program.Environment) *cobra.Command {
 	var cp copyCommand
 	c := &cobra.Command{
-		Use: "copy --from DIR --to URL", Short: "move the modules' data to a PostgreSQL server, or back to files",
-		Long: "copy brings the data of stopped nodes from a data dir to a database server, or back, one module after the other. Events that are\n" +
-			"still to be delivered come along. Each table is read again on the other side, and its rows and checksum are compared.\n\n" +
-			"Before it writes anything, it names every column that the other side would not keep. --check does only that, also while nodes run.\n\n" +
-			"What was copied is kept where no node finds it: files in a folder replaced-<time> in the data dir, and a schema of the server under\n" +
-			"the name <module>_replaced_<time>. So a node that is started with the old --database setting refuses, and does not go on with old data.\n\n" +
-			"After a crash or a lost connection, type the same again: it passes over the modules that are done, and starts over with the next.",
-		Example: "  holon db copy --from ./holon-data --to postgres://holon@db.example.com/holon\n" +
-			"  holon db copy --from postgres://holon@db.example.com/holon --to ./holon-data\n" +
-			"  holon db copy --from ./holon-data --to postgres://holon@db.example.com/holon --only order\n" +
-			"  holon db copy --from ./holon-data --to postgres://holon@db.example.com/holon --check",
+		Use: "copy --from DIR --to URL", Short: "move the modules' data from SQLite to PostgreSQL, or back",
+		Long: "copy moves the data of stopped nodes from the SQLite files in a data dir to a PostgreSQL database, or back. That includes " +
+			"undelivered events. It reads each copied table back, and compares the rows and checksums.\n\n" +
+			"Before it writes anything, copy lists every column that the other engine cannot store unchanged. --check does only that, and " +
+			"works while nodes run.\n\n" +
+			"The old data is set aside: files move to a folder replaced-<time> in the data dir, and a schema is renamed to " +
+			"<module>_replaced_<time>. A node with the old --database setting therefore refuses to start.\n\n" +
+			"After a crash or a lost connection, repeat the command. It skips the modules that are done, and starts the next one over.",
+		Example: "  holon db copy --from ./holon-data --to postgres://holon@db/holon --check\n" +
+			"  holon db copy --from ./holon-data --to postgres://holon@db/holon\n" +
+			"  holon db copy --from ./holon-data --to postgres://holon@db/holon --only order\n" +
+			"  holon db copy --from postgres://holon@db/holon --to ./holon-data",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := cp.parseEndpoints(c); err != nil {
@@ -70,10 +71,10 @@ func newDBCopy(e program.Environment) *cobra.Command {
 	cmdutil.AddDataDirFlags(c)
 	c.Flags().Lookup("data-dir").Hidden = true // --from or --to names it
 	c.Flags().Lookup("database-prefix").Hidden = false
-	c.Flags().StringVar(&cp.from, "from", "", "where the data is: a data dir, or the address of a database")
-	c.Flags().StringVar(&cp.to, "to", "", "where it goes: the other of the two")
-	c.Flags().StringSliceVar(&cp.only, "only", nil, "move the data of these modules alone")
-	c.Flags().BoolVar(&cp.checkOnly, "check", false, "name what a copy would refuse, and change nothing")
+	c.Flags().StringVar(&cp.from, "from", "", "the source: a data dir, or the URL of a database")
+	c.Flags().StringVar(&cp.to, "to", "", "the destination: the URL of a database, or a data dir")
+	c.Flags().StringSliceVar(&cp.only, "only", nil, "move only the data of these modules")
+	c.Flags().BoolVar(&cp.checkOnly, "check", false, "list the columns that cannot be copied, and change nothing")
 	cp.output.AddFlag(c)
 	return c
 }

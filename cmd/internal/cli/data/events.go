@@ -20,10 +20,12 @@ import (
 func NewEvents(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use: "events", Short: "show events and their deliveries, and repair those that are stuck",
-		Long: "An event is a fact that a module has committed; each of its subscribers gets a delivery of it. A delivery is\n" +
-			"waiting, retrying (the subscriber returned an error; holon tries again), parked (it failed too often) or delivered.",
-		Example: "  holon events ls --state parked              what is stuck, and why\n" +
-			"  holon events retry --subscriber user.orders once the cause is gone",
+		Long: "events shows the events that modules have published, and repairs their deliveries. Each subscriber of an event gets one " +
+			"delivery.\n\n" +
+			"A delivery is waiting, retrying (the subscriber returned an error), parked (it failed too often, and is not tried again) or " +
+			"delivered.",
+		Example: "  holon events ls --state parked                 # what is stuck, and why\n" +
+			"  holon events retry --subscriber user.orders    # once the cause is fixed",
 	}, newEventsList(e), newEventsShow(e), newEventsTail(e), newEventsDue(e), newEventsRetry(e), newEventsReplay(e), newEventsDrop(e))
 }
 
@@ -32,13 +34,13 @@ var eventFilters = map[string]struct {
 	help  string
 	check func(string) error
 }{
-	"id":         {"only the event with this id", validateEventID},
+	"id":         {"only the event with this ID", validateEventID},
 	"topic":      {"only events of this topic, such as order.created", nil},
-	"key":        {"only events with this key: the id of an order or a user", nil},
+	"key":        {"only events with this key, such as the ID of an order", nil},
 	"subscriber": {"only deliveries to this subscriber, such as user.orders or outlet.NAME", nil},
 	"state":      {"only deliveries that are waiting, retrying, parked or delivered", nil},
 	"since":      {"only events from this time on: RFC 3339, or an age such as 90s, 2h or 3d", validateTime},
-	"until":      {"only events before this time, given in the same way", validateTime},
+	"until":      {"only events before this time, in the format of --since", validateTime},
 }
 
 // addFilterFlags makes flags of the fields with these names.

@@ -21,8 +21,9 @@ func newEventsDue(e program.Environment) *cobra.Command {
 	var now, cancel bool
 	var limit int
 	c := &cobra.Command{
-		Use: "due [TOPIC [KEY]]", Short: "list events that modules announce later; send one now, or cancel it",
-		Long:    "due lists events that modules announce later, the next one first. --now announces one at once, --cancel removes it.",
+		Use: "due [TOPIC [KEY]]", Short: "list events that are set for a later time; publish or cancel one",
+		Long: "due lists the events that modules have stored to publish at a later time, the earliest first. With TOPIC and KEY, --now " +
+			"publishes one of them at once, and --cancel removes it.",
 		Example: "  holon events due\n  holon events due order.expired 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e --now",
 		Args:    cobra.MaximumNArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -67,9 +68,9 @@ func newEventsDue(e program.Environment) *cobra.Command {
 	}
 	finder.AddFlags(c)
 	output.AddFlag(c)
-	c.Flags().BoolVar(&now, "now", false, "announce it at once")
-	c.Flags().BoolVar(&cancel, "cancel", false, "never announce it")
+	c.Flags().BoolVar(&now, "now", false, "publish the event now")
+	c.Flags().BoolVar(&cancel, "cancel", false, "remove the event without publishing it")
 	c.MarkFlagsMutuallyExclusive("now", "cancel")
-	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("how many lines, up to %d", admin.MaxRows))
+	c.Flags().IntVar(&limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of lines, up to %d", admin.MaxRows))
 	return c
 }

@@ -23,10 +23,10 @@ func newEventsList(e program.Environment) *cobra.Command {
 	var req admin.EventsRequest
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "ls", Short: "list events and where their deliveries stand, newest first",
-		Long: "ls lists the events of all nodes of the cluster, newest first, a line for each subscriber. Without a filter, it first\n" +
-			"shows how many deliveries each subscriber still waits for, why an outlet waits, and the inlets. With --node it lists\n" +
-			"the events of that node only. Delivered events are listed for as long as the log keeps them (delivery.keep).",
+		Use: "ls", Short: "list events and the state of their deliveries, newest first",
+		Long: "ls lists the events of all nodes, newest first, with one line for each subscriber. --node limits the list to one node. Delivered " +
+			"events are listed for as long as the log keeps them (delivery.keep).\n\n" +
+			"Without a filter, ls first shows each subscriber's backlog, the outlets that cannot send, and the inlets.",
 		Example: "  holon events ls --state parked\n  holon events ls --key 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e --since 2h",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -50,8 +50,8 @@ func newEventsList(e program.Environment) *cobra.Command {
 	finder.AddFlags(c)
 	output.AddFlag(c)
 	addFilterFlags(&req.Selection, c, e, &finder, "id", "topic", "key", "subscriber", "state", "since", "until")
-	c.Flags().Var(&filterFlag{value: &req.Before, validate: validateEventID}, "before", "only events older than the one with this id: the next page")
-	c.Flags().IntVar(&req.Limit, "limit", admin.DefaultRows, fmt.Sprintf("how many lines, up to %d", admin.MaxRows))
+	c.Flags().Var(&filterFlag{value: &req.Before, validate: validateEventID}, "before", "only events older than the event with this ID, for the next page")
+	c.Flags().IntVar(&req.Limit, "limit", admin.DefaultRows, fmt.Sprintf("maximum number of lines, up to %d", admin.MaxRows))
 	return c
 }
 

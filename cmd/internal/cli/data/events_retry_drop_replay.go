@@ -21,9 +21,9 @@ import (
 func newEventsRetry(e program.Environment) *cobra.Command {
 	return newDeliveryCommand(e, deliveryCommand{
 		name:  "retry",
-		short: "retry failed deliveries at once, and reset their attempt count",
-		long: "retry tries deliveries that are retrying or parked again at once, and resets their attempt count. It does not touch events that\n" +
-			"have taken effect: use replay for those.",
+		short: "retry failed deliveries now",
+		long: "retry attempts retrying or parked deliveries again now, and resets their attempt count. To repeat events that were delivered " +
+			"successfully, use holon events replay.",
 		example:           "  holon events retry --subscriber user.orders --state parked\n  holon events retry 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
 		noMatchText:       "nothing to retry: no matching delivery is retrying or parked",
 		noMatchOutletText: "; if the outlet was pausing, it tries again now",
@@ -35,10 +35,10 @@ func newEventsRetry(e program.Environment) *cobra.Command {
 func newEventsDrop(e program.Environment) *cobra.Command {
 	return newDeliveryCommand(e, deliveryCommand{
 		name:  "drop",
-		short: "remove undelivered events for a subscriber: it never gets them, except by a replay",
-		long: "drop removes deliveries that are waiting, retrying or parked. Their subscribers do not get these events, so their data\n" +
-			"may stay wrong. The events stay in the log, listed as delivered, and a replay can still deliver\n" +
-			"them while the log keeps them. drop does not ask for confirmation; look first, with holon events ls and the same filters.",
+		short: "discard undelivered events for a subscriber",
+		long: "drop removes deliveries that are waiting, retrying or parked. Their subscribers do not get these events, so their data may stay " +
+			"wrong. There is no confirmation prompt, so check first with holon events ls and the same filters.\n\n" +
+			"A replay can still deliver the events for as long as the log keeps them. They are listed as delivered.",
 		example:     "  holon events drop --subscriber user.orders --state parked\n  holon events drop 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
 		noMatchText: "nothing to drop: all matching events are delivered",
 		doneText:    "dropped",
@@ -98,11 +98,11 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 	var req admin.EventChangeRequest
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "replay --subscriber NAME", Short: "deliver old events to one subscriber again",
-		Long: "replay delivers events to a subscriber again: all that the log still has (delivery.keep) and that match the\n" +
-			"filters, including those that have taken effect. The deliveries carry the id of the replay, so each event has one effect for\n" +
-			"each replay. `holon describe` shows which subscribers allow replays; every outlet does. Replayed events\n" +
-			"appear in the backlog, but do not count for delivery.max_backlog.",
+		Use: "replay --subscriber NAME", Short: "deliver past events to one subscriber again",
+		Long: "replay delivers past events to one subscriber again, for example to rebuild its data. The subscriber handles every matching " +
+			"event once more, even if it has handled the event before. A second replay makes it handle them again.\n\n" +
+			"Only events that the log still keeps (delivery.keep) can be replayed. holon describe shows which subscribers allow replays; all " +
+			"outlets do. Replayed events appear in the backlog, but do not count towards delivery.max_backlog.",
 		Example: "  holon events replay --subscriber user.orders --since 2h\n  holon events replay --subscriber user.orders --all",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

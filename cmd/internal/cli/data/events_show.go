@@ -24,8 +24,8 @@ func newEventsShow(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "show ID", Short: "show an event: its payload, its deliveries, and what caused it",
-		Long: "show prints everything about an event. It shows the payload only to users who can read the token in the node's\n" +
-			"folder of the data dir.",
+		Long: "show prints one event with its deliveries and its cause. It prints the payload only if you can read the node's token in the data " +
+			"dir.",
 		Args: eventIDArgs(cobra.ExactArgs(1)),
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := finder.Find(c, e, true)

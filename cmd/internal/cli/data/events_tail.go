@@ -28,8 +28,8 @@ func newEventsTail(e program.Environment) *cobra.Command {
 	var last int
 	c := &cobra.Command{
 		Use: "tail", Short: "follow events as they are committed, until Ctrl-C",
-		Long: "tail prints the last events of one node and then each new one, a line each. With -o json a line is a JSON object, which\n" +
-			"has the payload if you can read the token in the node's folder of the data dir.",
+		Long: "tail prints the latest events of one node, and then each new event, one per line. With -o json each line is a JSON object. That " +
+			"includes the payload if you can read the node's token in the data dir.",
 		Example: "  holon events tail --topic order.created\n  holon events tail -n 0 -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

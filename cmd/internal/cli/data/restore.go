@@ -42,28 +42,27 @@ func NewRestore(e program.Environment) *cobra.Command {
 	var r restoreCommand
 	c := withBackupReader(e, &cobra.Command{
 		Use: "restore --from ADDRESS", Short: "restore a backup into the data dir of a stopped node",
-		Long: "restore verifies a backup and copies it into a data dir whose nodes are stopped. It replaces existing data only with\n" +
-			"--replace, and deletes none of it: the old files move to a folder replaced-<time> in the data dir.\n\n" +
-			"--from is the folder that holon backup has made, or the address of a continuous backup: a folder or s3://bucket/prefix, with\n" +
-			"/NODE after it if it has several nodes. Without --from, restore reads backup.to. It brings all modules to the newest instant that\n" +
-			"they all have, or to the last one before --at.\n\n" +
-			"Events that had not reached all their subscribers when the backup was taken are delivered after the next start. A module\n" +
-			"remembers which events it has handled, for a day longer than delivery.keep, so none takes effect twice. If the backup is older\n" +
-			"than that, and has such events for a module that is not restored with it, restore refuses. --redeliver restores nevertheless:\n" +
-			"these events may then take effect a second time in that module.\n\n" +
-			"A module that has moved to another node since the backup stays there. --only with its name takes the older data instead.\n\n" +
-			"What the modules wrote after the backup is lost. restore names each subscriber that has handled later events, and says whether\n" +
-			"holon corrects it. --dry-run names them too.",
-		Example: "  holon restore --from /backups/2026-11-23-0300\n" +
-			"  holon restore --from /backups/2026-11-23-0300 --dry-run    verify it, show what is lost, and change nothing\n" +
-			"  holon restore --from s3://bucket/holon/shop                the newest instant of node shop\n" +
-			"  holon restore --at 10m --replace                           go back ten minutes, with the backup at backup.to",
+		Long: "restore verifies a backup and copies it into a data dir. Stop the data dir's nodes first. Everything that the modules wrote " +
+			"after the backup is lost; --dry-run shows the effects and changes nothing. Existing data is replaced only with --replace, which " +
+			"moves the old files to a folder replaced-<time> in the data dir.\n\n" +
+			"--from is a folder from holon backup, or the address of a continuous backup: a folder or s3://bucket/prefix. Add /NODE if the " +
+			"address has several nodes. The default is backup.to. A continuous backup is restored to its newest data, or to the time in --at.\n\n" +
+			"A module that has moved to another node since the backup stays there. To restore its older data instead, stop that node first, " +
+			"and name the module with --only.\n\n" +
+			"Events that were undelivered at the time of the backup are delivered after the next start. None takes effect twice, as long as " +
+			"the backup is younger than delivery.keep plus one day. With an older backup, a module that is not restored could handle them " +
+			"again, so restore refuses unless you add --redeliver. restore also lists each subscriber that has handled later events, and " +
+			"whether it will be corrected.",
+		Example: "  holon restore --from /backups/monday\n" +
+			"  holon restore --from /backups/monday --dry-run    # verify it, and show what is lost\n" +
+			"  holon restore --from s3://bucket/holon/shop       # the newest data of node shop\n" +
+			"  holon restore --at 10m --replace                  # go back 10 minutes, from backup.to",
 	}, &r.reader, func() error { return r.run(e) })
 	r.reader.at.addFlag(c)
 	c.Flags().StringSliceVar(&r.reader.only, "only", nil, "restore only these modules; the others keep their present data")
 	c.Flags().BoolVar(&r.replace, "replace", false, "replace existing data, which moves to a folder in the data dir")
-	c.Flags().BoolVar(&r.redeliver, "redeliver", false, "deliver the events of an old backup, even if a module that is not restored may handle some of them twice")
-	c.Flags().BoolVar(&r.dryRun, "dry-run", false, "verify the backup, name the subscribers that are ahead of it, and change nothing")
+	c.Flags().BoolVar(&r.redeliver, "redeliver", false, "restore an old backup even if other modules may then handle some events twice")
+	c.Flags().BoolVar(&r.dryRun, "dry-run", false, "verify the backup and show the effects of a restore, but change nothing")
 	r.output.AddFlag(c)
 	return c
 }

@@ -12,7 +12,7 @@ import (
 )
 
 func NewSchedules(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "schedules", Short: "show the scheduled work of modules, or start it by hand"},
+	return cmdutil.Group(&cobra.Command{Use: "schedules", Short: "list the modules' scheduled work, or run it now"},
 		newSchedulesList(e), newSchedulesRun(e))
 }
 

@@ -19,7 +19,7 @@ import (
 )
 
 func NewCanary(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "canary", Short: "show the versions of guarded routes and modules, or give a pulled one another try"},
+	return cmdutil.Group(&cobra.Command{Use: "canary", Short: "show guarded versions, or send traffic to a pulled version again"},
 		newCanaryList(e), newCanaryRetry(e))
 }
 
@@ -39,9 +39,9 @@ func newCanaryList(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list the versions of guarded routes and modules, and why one was pulled",
-		Long: "ls lists each version of the guarded routes and modules, with its requests and failures. A guard pulls a version that fails\n" +
-			"clearly more than another: it loses its traffic. Each calling node judges by itself, so ls asks every node of the cluster,\n" +
-			"and names those that do not answer.",
+		Long: "ls lists each version of the guarded routes and modules, with its requests and failures. A guard pulls a version that fails " +
+			"clearly more often than another: that version gets no more traffic.\n\n" +
+			"Each calling node decides by itself, so ls reads all nodes of the cluster. It names the nodes that do not respond.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			responses, err := cmdutil.SendToAllNodes(c, e, &finder, func(n admin.Client, prefix string, l *admin.GuardList) error {
@@ -115,9 +115,10 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "retry NAME [VERSION]", Short: "give a pulled version of a route or module its traffic back",
-		Long: "retry gives a pulled version its traffic back, on every node of the cluster. The guard judges it afresh, and pulls it again if it\n" +
-			"still fails. Without a VERSION it takes all pulled versions of the route or module. It fails if a node does not answer.",
+		Use: "retry NAME [VERSION]", Short: "send traffic to a pulled version of a route or module again",
+		Long: "retry sends traffic to a pulled version again, on every node of the cluster. The guard starts to count anew, and pulls the " +
+			"version again if it still fails.\n\n" +
+			"Without VERSION, retry applies to all pulled versions of the route or module. The command fails if a node does not respond.",
 		Example: "  holon canary retry shop 1.1.0",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -21,15 +21,16 @@ import (
 )
 
 func NewCluster(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "cluster", Short: "create the secret or the certificates by which nodes trust each other"},
+	return cmdutil.Group(&cobra.Command{Use: "cluster", Short: "manage the secret or the certificates by which nodes trust each other"},
 		newClusterSecret(), newClusterInit(e), newClusterBundle(e), newClusterInspect(e), newClusterRotate(e), newClusterRemove(e))
 }
 
 func newClusterSecret() *cobra.Command {
 	return &cobra.Command{
 		Use: "secret", Short: "print a new random secret, for cluster_secret",
-		Long: "secret prints 256 random bits as text, and stores nothing. Nodes that have it as HOLON_CLUSTER_SECRET, or in the file that\n" +
-			"HOLON_CLUSTER_SECRET_FILE names, form a cluster with mutual TLS. Anyone who has it controls that cluster.",
+		Long: "secret prints a new random secret of 256 bits, and stores nothing. Nodes with the same secret form a cluster with mutual TLS. " +
+			"Anyone who has the secret controls that cluster.\n\n" +
+			"Give it to each node in HOLON_CLUSTER_SECRET, or in the file that HOLON_CLUSTER_SECRET_FILE names.",
 		Example: "  holon cluster secret > cluster.secret\n" +
 			"  HOLON_CLUSTER_SECRET_FILE=cluster.secret holon run",
 		Args: cobra.NoArgs,
@@ -42,9 +43,9 @@ func newClusterSecret() *cobra.Command {
 
 func newClusterInit(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
-		Use: "init", Short: "create the authority of a cluster before its first node runs",
-		Long: "init creates the authority that signs the certificates of a cluster's nodes, in a data dir. The first node of a data dir does so\n" +
-			"by itself. Use init to keep the authority on a machine where no node runs.",
+		Use: "init", Short: "create a cluster's certificate authority before its first node runs",
+		Long: "init creates the cluster's certificate authority in a data dir. The authority signs the certificates of the nodes.\n\n" +
+			"The first node of a data dir does this by itself. Use init to keep the authority on a machine where no node runs.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := loadAuthoritySettings(c, e, "needs no authority", hintMoveToCertificates)

@@ -29,11 +29,11 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 	var operator, groups bool
 	ttl := cmdutil.DaysDuration(trust.Lifetime)
 	c := &cobra.Command{
-		Use: "bundle NAME=MODULES...", Short: "write a file with the certificate and key of a node or a group, for --bundle",
-		Long: "bundle writes a file NAME.pem for each node, with its certificate and key. Copy a file to its\n" +
-			"node, and start the node with --bundle FILE; its name comes from the file. Replace the file before the certificate expires: the node\n" +
-			"reads the new one while it runs.\n\n" +
-			"With --group each NAME is a group, and all its replicas use the one file NAME.group.pem. Each replica is named NAME+HOST.",
+		Use: "bundle NAME=MODULES...", Short: "write the certificate and key of a node or a group, for --bundle",
+		Long: "bundle writes a file NAME.pem for each node, with its certificate and key. Copy the file to the node's machine, and start the " +
+			"node with --bundle FILE. The node takes its name from the file. Replace the file before the certificate expires: the node reads " +
+			"the new one while it runs.\n\n" +
+			"With --group, each NAME is a group of replicas that share the file NAME.group.pem. Each replica is named NAME+HOST.",
 		Example: "  holon cluster bundle order-1=order gw-1=gateway,registry --to bundles\n" +
 			"  holon cluster bundle --group order=order gateway=gateway,registry --to bundles\n" +
 			"  xargs holon cluster bundle --to bundles < nodes.txt",
@@ -85,7 +85,7 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 	}
 	cmdutil.AddDataDirFlags(c)
 	c.Flags().StringVar(&to, "to", ".", "folder for the files")
-	c.Flags().BoolVar(&groups, "group", false, "the names are groups: one file serves any number of replicas")
+	c.Flags().BoolVar(&groups, "group", false, "each NAME is a group: any number of replicas share its file")
 	c.Flags().Var(&ttl, "ttl", "how long the certificates are valid")
 	c.Flags().BoolVar(&operator, "operator", false, "let operators of these nodes control other nodes, and create admins and API keys")
 	return c
@@ -136,7 +136,8 @@ func newClusterInspect(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "inspect [FILE...]", Short: "show which nodes certificates are for, and when they expire",
-		Long: "inspect shows the certificates in bundles, which are files or folders, without their keys. Without a name it shows those of the data dir.",
+		Long: "inspect shows the certificates in bundles, and never their keys. Each FILE is a bundle's file or folder. Without FILE, inspect " +
+			"shows the certificates in the data dir.",
 		RunE: func(c *cobra.Command, args []string) error {
 			s, err := settings.Load(c, e)
 			if err != nil {

@@ -25,11 +25,12 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 	ttl, force, groups := cmdutil.DaysDuration(defaultRemovalTTL), false, false
 	c := &cobra.Command{
 		Use: "remove NODE...", Short: "lock lost or stolen nodes out of the cluster",
-		Long: "remove creates a new authority and gives new certificates to all nodes except the named ones. After --ttl the cluster refuses\n" +
-			"the named nodes. They need a new token to come back. Nodes of this data dir cannot be locked out: they can read the authority's key.\n" +
-			"An unknown name is refused. Use --force for a node that is down and has its certificate from an earlier release, or from a copy\n" +
-			"of the authority.\n\n" +
-			"The replicas of a group share one key, so only the whole group can be locked out (--group). Write a new file for those that stay.",
+		Long: "remove locks nodes out of the cluster. It creates a new certificate authority, and all other nodes get new certificates. After " +
+			"--ttl the cluster refuses the named nodes, and they need a new token to come back.\n\n" +
+			"Nodes of this data dir cannot be locked out, because they can read the authority's key. An unknown name is refused. Use --force " +
+			"for a node that is down and got its certificate from an earlier release, or from a copy of the authority.\n\n" +
+			"The replicas of a group share one key, so only the whole group can be locked out (--group). Then write a new bundle for the " +
+			"replicas that stay.",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			if slices.Contains(args, "") {
@@ -66,8 +67,8 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 	}
 	cmdutil.AddDataDirFlags(c)
 	c.Flags().Var(&ttl, "ttl", "how long the other nodes have to get new certificates")
-	c.Flags().BoolVar(&groups, "group", false, "the names are groups")
-	c.Flags().BoolVar(&force, "force", false, "also accept names that this data dir does not know")
+	c.Flags().BoolVar(&groups, "group", false, "each argument names a group of replicas, not a node")
+	c.Flags().BoolVar(&force, "force", false, "also accept names of which this data dir has no record")
 	return c
 }
 

@@ -34,9 +34,10 @@ const (
 func newClusterRotate(e program.Environment) *cobra.Command {
 	ttl := cmdutil.DaysDuration(defaultRotationTTL)
 	c := &cobra.Command{
-		Use: "rotate", Short: "replace the cluster's authority and its gossip keys",
-		Long: "rotate creates a new authority. Nodes get new certificates by themselves, within a minute or two and without a\n" +
-			"failed request. Nodes that are off get theirs when they come back. Write new files for --bundle within --ttl.\nTokens stay valid.",
+		Use: "rotate", Short: "replace the cluster's certificate authority and its gossip keys",
+		Long: "rotate replaces the cluster's certificate authority. Running nodes get new certificates within a minute or two, and no request " +
+			"fails. Stopped nodes get theirs when they start again. Join tokens stay valid.\n\n" +
+			"Nodes that use --bundle need a new file from holon cluster bundle before --ttl has passed.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			dir, err := rotationDataDir(c, e, ttl)
@@ -47,7 +48,7 @@ func newClusterRotate(e program.Environment) *cobra.Command {
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
-	c.Flags().Var(&ttl, "ttl", "how long certificates of old authorities stay valid at most")
+	c.Flags().Var(&ttl, "ttl", "how long the old certificates stay valid, at most")
 	return c
 }
 

@@ -33,7 +33,7 @@ func newConfigShow(e program.Environment) *cobra.Command {
 	var source bool
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "show", Short: "print all settings; with --source also where each comes from", Args: cobra.NoArgs,
+		Use: "show", Short: "print all settings with their values", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, loadErr := settings.Load(c, e)
 			if s == nil {
@@ -120,7 +120,7 @@ func newConfigValidate(e program.Environment) *cobra.Command {
 
 func newConfigReference(p program.Program) *cobra.Command {
 	return &cobra.Command{
-		Use: "reference", Short: "print a documented file with all settings and their defaults", Args: cobra.NoArgs,
+		Use: "reference", Short: "print a commented configuration file with all settings and defaults", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			text, err := settings.Reference(p)
 			if err != nil {

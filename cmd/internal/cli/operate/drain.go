@@ -25,10 +25,11 @@ func NewDrain(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	var req admin.DrainNodeRequest
 	c := &cobra.Command{
-		Use: "drain [NODE]", Short: "drain a node: it still serves requests but is chosen last, fails /readyz and delivers no events; --exit stops it",
-		Long: "drain prepares a node to stop: other nodes choose it last, /readyz answers 503, and it delivers no more events. It still serves\n" +
-			"requests until undrain or a signal. With --exit it then stops, as after SIGTERM. Without a\n" +
-			"NODE, drain takes the only one that runs in the data dir. A node of the data dir also passes the command to nodes on other machines.",
+		Use: "drain [NODE]", Short: "prepare a node for a stop; with --exit, also stop it",
+		Long: "drain prepares a node for a stop: other nodes choose it last, /readyz returns 503, and it delivers no more events. It still " +
+			"serves the requests that reach it. holon undrain ends the drain. With --exit the node then stops, as after SIGTERM.\n\n" +
+			"NODE can be any node of the cluster, also on another machine. Without NODE, drain acts on the only node that runs in the data " +
+			"dir.",
 		Example: "  holon drain vm-order --dry-run\n  holon drain vm-order --exit",
 		Args:    cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
@@ -62,7 +63,7 @@ func NewUndrain(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.DrainNodeRequest
 	c := &cobra.Command{
-		Use: "undrain [NODE]", Short: "end the drain of a node", Args: cobra.MaximumNArgs(1),
+		Use: "undrain [NODE]", Short: "put a drained node back in service", Args: cobra.MaximumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := findNamedNode(c, e, &finder, args, &req.Node)
 			if err != nil {

@@ -18,8 +18,8 @@ func NewLogLevel(e program.Environment) *cobra.Command {
 	var duration time.Duration
 	c := &cobra.Command{
 		Use: "log-level [LEVEL]", Short: "show or change the log level of a running node",
-		Long: "log-level changes what a running node logs, until it stops or for the time in --for. Without a LEVEL it shows\n" +
-			"the current level. Levels are debug, info, warn and error.",
+		Long: "log-level changes the log level of a running node, until the node stops or --for has passed. Without LEVEL it shows the current " +
+			"level. The levels are debug, info, warn and error.",
 		Example: "  holon log-level debug --for 10m",
 		Args:    cobra.MaximumNArgs(1), ValidArgs: admin.LogLevels,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -53,7 +53,7 @@ func NewLogLevel(e program.Environment) *cobra.Command {
 			return nil
 		},
 	}
-	c.Flags().DurationVar(&duration, "for", 0, "how long the level applies; then the old one is back; up to 24h, by default without limit")
+	c.Flags().DurationVar(&duration, "for", 0, "return to the old level after this time, up to 24h (default never)")
 	finder.AddFlags(c)
 	return c
 }

@@ -39,14 +39,14 @@ func NewMove(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	var req admin.MoveRequest
 	c := &cobra.Command{
-		Use: "move MODULE --to NODE", Short: "move a module with its data to another running node, while it serves",
-		Long: "move copies a module's data, events, timers and schedules to another node while the module serves. It then holds calls for a\n" +
-			"moment, sends the last changes and hands the module over. Both nodes remember the move, so their flags may stay as they are.\n" +
-			"Start a node that waits for modules with: holon run -m none --join ADDRESS\n\n" +
-			"Ctrl-C before the hand-over cancels the move. Otherwise the nodes finish it without the command: type it again to watch.\n" +
-			"The exit code is 0 once the module runs on NODE, also if it ran there already.",
+		Use: "move MODULE --to NODE", Short: "move a module and its data to another node, while it serves",
+		Long: "move copies a module's data, events, timers and schedules to another running node, while the module serves. It then pauses calls " +
+			"for a moment, sends the last changes and hands the module over. Both nodes record the move, so their flags can stay as they are.\n\n" +
+			"To start an empty node that waits for modules: holon run -m none --join ADDRESS\n\n" +
+			"Ctrl-C before the hand-over cancels the move. If the command ends in any other way, the nodes go on with the move: repeat the " +
+			"command to watch it. The exit code is 0 once the module runs on NODE, also if it ran there already.",
 		Example: "  holon move order --to b --dry-run\n  holon move order --to b\n" +
-			"  holon move order --to a --force    only if the machine that had order is gone for good",
+			"  holon move order --to a --force    # only if order's machine is permanently lost",
 		Args: func(_ *cobra.Command, args []string) error {
 			if len(args) != 1 {
 				return fmt.Errorf("name one module to move, and its new node with --to NODE; the modules are %s", strings.Join(movableModules(e.Program), ", "))
@@ -74,10 +74,10 @@ func NewMove(e program.Environment) *cobra.Command {
 	}
 	finder.AddFlags(c)
 	output.AddFlag(c)
-	c.Flags().StringVar(&req.To, "to", "", "the `node` that is to run the module")
-	c.Flags().StringVar(&req.From, "from", "", "the `node` that is to give it up, where several run it")
-	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "only check both nodes, and show the size, the expected pause and the calls that will cross the network")
-	c.Flags().BoolVar(&req.Force, "force", false, "start the module from the copy that the node has; writes since that copy are lost")
+	c.Flags().StringVar(&req.To, "to", "", "the `node` to move the module to")
+	c.Flags().StringVar(&req.From, "from", "", "the `node` to move it from, if several run the module")
+	c.Flags().BoolVar(&req.DryRun, "dry-run", false, "change nothing; show the size, the expected pause and the calls that will cross the network")
+	c.Flags().BoolVar(&req.Force, "force", false, "start the module from the copy on the --to node; all later writes are lost")
 	addMoveCompletions(c, e, &finder)
 	return c
 }

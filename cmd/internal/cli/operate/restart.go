@@ -19,9 +19,10 @@ func NewRestart(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "restart MODULE [NODE]", Short: "stop one module and start it again while its node runs",
-		Long: "restart stops a module, closes its data, and runs its constructors and hooks again. It loads no new code or settings.\n" +
-			"Calls to the module wait up to 4 s or go to another node. Without a NODE, restart takes the only one that runs in the data dir.\n" +
-			"A node of the data dir also passes the command to nodes on other machines.",
+		Long: "restart stops a module and starts it again, while its node keeps running. It closes the module's data, and runs its constructors " +
+			"and hooks again. It loads no new code or settings. Meanwhile, calls to the module wait up to 4 s or go to another node.\n\n" +
+			"NODE can be any node of the cluster, also on another machine. Without NODE, restart acts on the only node that runs in the data " +
+			"dir.",
 		Example: "  holon restart order\n  holon restart order vm-order",
 		Args:    cobra.RangeArgs(1, 2),
 		RunE: func(c *cobra.Command, args []string) error {

@@ -21,7 +21,7 @@ import (
 )
 
 func NewRoutes(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "routes", Short: "manage routes to services (gateway.routes) and to modules that are handlers"},
+	return cmdutil.Group(&cobra.Command{Use: "routes", Short: "list, check and reload the gateway's routes to services and handlers"},
 		newRoutesList(e), newRoutesValidate(e), newRoutesReload(e))
 }
 
@@ -30,8 +30,9 @@ func newRoutesList(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list the routes of a running gateway, and the state of their instances",
-		Long: "ls lists the routes to services and to handlers, and whether each instance of a service takes requests. Its circuit breaker is\n" +
-			"closed when it does, open for a pause after failures, and half-open while one request at a time tries it.",
+		Long: "ls lists a running gateway's routes to services and to handler modules, and the state of each service instance.\n\n" +
+			"BREAKER is the instance's circuit breaker. It is closed while the instance gets requests, open during a pause after failures, " +
+			"and half-open while single requests test the instance.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.RouteList
@@ -53,7 +54,7 @@ func newRoutesList(e program.Environment) *cobra.Command {
 
 func newRoutesValidate(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
-		Use: "validate", Short: "check the configured routes together with those of the modules, without changing anything",
+		Use: "validate", Short: "check the configured routes and the modules' routes; change nothing",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := settings.Load(c, e)
@@ -78,10 +79,11 @@ func newRoutesReload(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "reload", Short: "apply changed routes and rate limits to a running gateway, all or none",
-		Long: "reload makes a gateway read its configuration again, from the same place as at its start, and apply routes and rate limits\n" +
-			"as a whole: if anything is wrong, nothing changes. Requests in progress are not affected. It also repeats failed orders\n" +
-			"of certificates at once. SIGHUP does the same.",
+		Use: "reload", Short: "apply changed routes and rate limits to a running gateway",
+		Long: "reload makes a running gateway read its configuration again, and apply the routes and rate limits. If any of them is invalid, " +
+			"nothing changes. Requests in progress are not affected.\n\n" +
+			"The gateway reads the same sources as at its start. It also retries failed orders of TLS certificates at once. SIGHUP does the " +
+			"same as reload.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var d gatewayfx.Diff

@@ -22,7 +22,7 @@ import (
 )
 
 func NewToken(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "token", Short: "let nodes of other machines join the cluster"},
+	return cmdutil.Group(&cobra.Command{Use: "token", Short: "manage the tokens with which nodes on other machines join"},
 		newTokenCreate(e), newTokenList(e), newTokenRevoke(e))
 }
 
@@ -43,12 +43,13 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	ttl, invitation := cmdutil.DaysDuration(defaultTokenTTL), trust.Invitation{Uses: 1}
 	c := &cobra.Command{
-		Use: "create -m MODULES", Short: "create a token for a new node, and print the command to type there",
-		Long: "create makes a token for a node on another machine. The node uses it at its first start only, to get a certificate for these\n" +
-			"modules. It may start with fewer of them, or with -m none, and get the others by holon move.\n" +
-			"Use the data dir where the cluster was started: it has the key of the cluster's authority.",
+		Use: "create -m MODULES", Short: "create a token for a new node, and print its start command",
+		Long: "create makes a join token for a node on another machine, and prints the command that starts that node. Use the data dir where " +
+			"the cluster was started: it has the key of the cluster's authority.\n\n" +
+			"The node uses the token only at its first start, to get a certificate for the modules in -m. It may start with fewer of them, or " +
+			"with -m none, and get the others by holon move.",
 		Example: "  holon token create -m order\n" +
-			"  holon token create -m gateway --uses 18 --ttl 2h        one token for many machines",
+			"  holon token create -m gateway --uses 18 --ttl 2h    # one token for many machines",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := loadAuthoritySettings(c, e, "needs no tokens", hintJoinWithSecret)
@@ -172,8 +173,8 @@ func newTokenList(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list the tokens with their state, uses and expiry",
-		Long: "ls lists the tokens that were made in this data dir, the oldest first, also those that have ended in the last 30 days.\n" +
-			"It cannot show the tokens themselves: the data dir does not have them.",
+		Long: "ls lists the join tokens that were created in this data dir, the oldest first. That includes tokens that have ended in the last " +
+			"30 days. It shows only their IDs, because the data dir does not store the tokens themselves.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			_, tokens, err := loadTokens(c, e)
@@ -215,9 +216,9 @@ func (l TokenList) print(w io.Writer) error {
 func newTokenRevoke(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "revoke ID...", Short: "end tokens now; nodes that have joined with them stay",
-		Long: "revoke ends tokens at once. Name each by the id that holon token ls shows, or by the token itself.\n" +
-			"Nodes that have joined keep their certificates: holon cluster remove locks them out.",
+		Use: "revoke ID...", Short: "revoke tokens; nodes that have joined with them stay",
+		Long: "revoke disables join tokens at once. Give the ID that holon token ls shows, or the token itself.\n\n" +
+			"Nodes that have already joined keep their certificates. holon cluster remove locks them out.",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			dir, tokens, err := loadTokens(c, e)
