@@ -6,5 +6,5 @@ import (
 	"holon/modules/modulestest"
 )
 
-// TestNodeContract holds what nodes ask of each other: those of two releases run side by side.
+// TestNodeContract guards the contract between nodes, because nodes of two releases run side by side.
 func TestNodeContract(t *testing.T) { modulestest.Golden(t, NodeContract) }

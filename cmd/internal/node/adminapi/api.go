@@ -12,7 +12,7 @@ import (
 	"holon/transport/status"
 )
 
-// API is the admin API of a node. Each handler holds only what its routes need.
+// API collects the handlers of a node's admin port, and maps routes to them. Each handler holds only what its routes need.
 type API struct {
 	// Node is the node's name.
 	Node  string
@@ -42,7 +42,7 @@ type API struct {
 	Users        *UserHandler
 }
 
-// Handler is everything an operator reaches.
+// Handler returns the HTTP handler of the admin port.
 func (a *API) Handler() http.Handler {
 	mux, forward := a.Probes.Handler(), a.newForwarder()
 	meter := &meterHandler{program: a.Cluster.Settings.Program, view: a.Cluster.Cluster.View, forward: forward}
@@ -78,10 +78,8 @@ func (a *API) Handler() http.Handler {
 	return localOnly(mux)
 }
 
-// What a node knows alone, its requests, routes, events and the level of its log, can be asked of every node of the cluster: at /nodes/NODE/
-// stand the same paths as on that node's own admin port, with the same protection.
-
-// mountForwardable adds what other nodes may ask on behalf of their operators. Nothing else is ever answered to them in this way.
+// mountForwardable adds the routes that can also be reached through any other node, under /nodes/NODE/. They need the same
+// authentication there. A node serves no other route to its peers.
 func (a *API) mountForwardable(mux *http.ServeMux) {
 	mux.HandleFunc("GET /requests", jsonHandler(a.Gateway.listRequests))
 	mux.HandleFunc("GET "+samplesPath, a.Gateway.serveSamples)
@@ -106,7 +104,8 @@ func (a *API) mountForwardable(mux *http.ServeMux) {
 	a.Moves.mount(mux, a.Auth)
 }
 
-// RegisterPeerMethods has the dispatcher answer other nodes, once it serves the node's contract.
+// RegisterPeerMethods registers the handlers of admin.NodeContract. Other nodes can call them once the dispatcher serves that
+// contract.
 func (a *API) RegisterPeerMethods(calls *rpc.Dispatcher) error {
 	forward := a.newForwarder()
 	return calls.Register(admin.NodeContract,
@@ -125,13 +124,13 @@ func (a *API) RegisterPeerMethods(calls *rpc.Dispatcher) error {
 		}),
 		rpc.Handle(admin.MethodDrain, func(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
 			reply, err := a.Drain.drain(ctx, r)
-			reply.Calls = max(reply.Calls-1, 0) // this one does not count
+			reply.Calls = max(reply.Calls-1, 0) // do not count this call itself
 			return reply, err
 		}),
 		rpc.Handle(admin.MethodUndrain, a.Drain.undrain))
 }
 
-// listPaths tells a program what there is, and shows a browser the console.
+// listPaths serves GET /. It redirects a browser to the console, and lists the main paths for any other client.
 func listPaths(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Vary", "Accept")
 	if strings.Contains(r.Header.Get("Accept"), "text/html") {
@@ -146,7 +145,7 @@ func listPaths(w http.ResponseWriter, r *http.Request) {
 
 var errNotReady = status.New(status.Unavailable, "node_not_ready", "the node is starting or stopping")
 
-// errNoSuchModule refuses what a module would do that the program does not have.
+// errNoSuchModule returns the error for a route that needs a module which the program lacks.
 func errNoSuchModule(module string) error {
 	return status.New(status.NotFound, "no_such_module", "this program has no module %s", module)
 }

@@ -20,29 +20,28 @@ import (
 	"holon/transport/web"
 )
 
-// Auth decides who may change something: a request needs the token in the node's folder, or the key of a console.
+// Auth authenticates commands and writes them to the audit log. A command needs the token from the node's folder, or a console key.
 type Auth struct {
 	nodeDir *datadir.NodeDir
-	// program and dataDir are for the hints in refusals.
+	// program and dataDir appear in the hints of error responses.
 	program, dataDir string
 	log              *slog.Logger
 
-	// consoleKeys are the browsers that may do what a command may.
 	consoleKeys *consoleKeys
 }
 
-// NewAuth returns an Auth that knows no console yet.
+// NewAuth returns an Auth that has not issued any console key yet.
 func NewAuth(f *datadir.NodeDir, program, dataDir string, log *slog.Logger) *Auth {
 	return &Auth{nodeDir: f, program: program, dataDir: dataDir, log: log, consoleKeys: newConsoleKeys()}
 }
 
-// command puts a verb on the admin port, for whoever can read the node's token and for their consoles, and writes down that it was used,
-// and by whom as they say themselves.
+// command returns the handler for a route that needs authentication. If the command succeeds, its name, body and requester go to the
+// audit log.
 func (a *Auth) command(name string, do commandFunc) http.HandlerFunc {
 	return a.redactedCommand(truncateForLog, name, do)
 }
 
-// redactedCommand is verb for an order that must not stand in the log as it is; say tells what may.
+// redactedCommand is [Auth.command] for a body that may hold secrets. redact returns the text to log in place of the body.
 func (a *Auth) redactedCommand(redact func(order []byte) string, name string, do commandFunc) http.HandlerFunc {
 	return jsonHandler(func(r *http.Request) (any, error) {
 		requester, ok := a.authenticate(r)
@@ -54,7 +53,7 @@ func (a *Auth) redactedCommand(redact func(order []byte) string, name string, do
 			return nil, errUnreadableBody
 		}
 		if !utf8.Valid(body) {
-			return nil, status.New(status.Malformed, "not_utf8", "the body is not valid UTF-8") // else other text would be kept
+			return nil, status.New(status.Malformed, "not_utf8", "the body is not valid UTF-8") // decoding would silently replace the invalid bytes
 		}
 		reply, err := do(r.Context(), body)
 		if err == nil {
@@ -64,7 +63,7 @@ func (a *Auth) redactedCommand(redact func(order []byte) string, name string, do
 	})
 }
 
-// maxLoggedBytes is how much of an order goes into the log, in bytes. None holds a secret.
+// maxLoggedBytes limits how much of a command's body goes to the audit log.
 const maxLoggedBytes = 512
 
 func truncateForLog(body []byte) string {
@@ -72,8 +71,8 @@ func truncateForLog(body []byte) string {
 	return string(body[:min(len(body), maxLoggedBytes)])
 }
 
-// authenticate reports whether a request comes from somebody who can read the node's token, or from a console that they opened, and who
-// that is as they say themselves.
+// authenticate reports whether a request carries the node's token or a valid console key. It also returns the requester's name for the
+// audit log. The client chooses that name, and it is not verified.
 func (a *Auth) authenticate(r *http.Request) (requester string, ok bool) {
 	token := bearerToken(r)
 	if subtle.ConstantTimeCompare([]byte(token), []byte(a.nodeDir.Token)) == 1 {
@@ -91,7 +90,7 @@ func (a *Auth) refuseCommand(r *http.Request, name, requester string) error {
 	switch {
 	case hasConsoleKey(r):
 		return a.consoleRefusal("this console is read-only now: its key has expired after 12 hours, or the node has started again")
-	case r.Header.Get("Sec-Fetch-Site") != "": // a browser, which has no token to send
+	case r.Header.Get("Sec-Fetch-Site") != "": // a browser that has no key
 		return a.consoleRefusal("this console is read-only")
 	default:
 		return status.New(status.Unauthenticated, "", "commands that change something need the token in the node's folder").
@@ -99,7 +98,7 @@ func (a *Auth) refuseCommand(r *http.Request, name, requester string) error {
 	}
 }
 
-// payloadRefusal returns why the sender of a request may not see the payloads of events, or "" if they may.
+// payloadRefusal returns the reason why the requester may not see event payloads. It returns "" if the request is authenticated.
 func (a *Auth) payloadRefusal(r *http.Request) string {
 	if _, ok := a.authenticate(r); ok {
 		return ""
@@ -112,7 +111,7 @@ func bearerToken(r *http.Request) string {
 	return token
 }
 
-// absolutePath is a folder as it can be named from everywhere on the machine.
+// absolutePath returns the absolute form of dir, or dir itself if that fails.
 func absolutePath(dir string) string {
 	if abs, err := filepath.Abs(dir); err == nil {
 		return abs
@@ -120,9 +119,10 @@ func absolutePath(dir string) string {
 	return dir
 }
 
-// localOnly refuses what a web page could make the browser of whoever sits here ask: requests under another name than
-// this host's, which is how a page's own name is made to resolve to 127.0.0.1, and those that a browser says come from
-// another site. It refuses what a gateway sends too, which a lease can give the address of another node's admin port.
+// localOnly rejects requests that reach the loopback port only through a browser or a gateway:
+//   - a Host header that is not a loopback name, which is the sign of DNS rebinding;
+//   - a request that the browser marks as coming from another site;
+//   - a request that a gateway has proxied, because a service could register the address of an admin port as its own.
 func localOnly(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		site := r.Header.Get("Sec-Fetch-Site")

@@ -19,7 +19,8 @@ type BrokerReporter struct {
 	}
 }
 
-// Report returns them with their present state. It reads no disk, because the map calls it every second.
+// Report returns the node's outlets and inlets with their current state. It does no disk I/O, because the live map calls it every
+// second.
 func (r *BrokerReporter) Report() admin.Brokers {
 	b := admin.ConfiguredBrokers(r.Placement, r.Host.Placed())
 	relays, inlets := r.Host.Events().RelayStates(), r.Host.Inlets()

@@ -19,24 +19,24 @@ import (
 	"holon/transport/status"
 )
 
-// ClusterHandler reports on the nodes of the cluster: who is there, how each is, and which ones would get a call.
+// ClusterHandler lists the members of the cluster, their status, and the nodes that could get a call of a module.
 type ClusterHandler struct {
 	// Node is the node's name.
 	Node     string
 	Settings *settings.Settings
 	Cluster  *cluster.Cluster
 	Peers    admin.Peers
-	// Instances returns what calls have shown of a module's instances on other nodes.
+	// Instances returns this node's connection and load-balancing state for a module's instances on other nodes.
 	Instances func(module string) []rpc.State
 	Guards    *balance.Guards
-	// Ready and Status are those of this node.
+	// Ready reports whether this node is neither starting nor stopping. Status returns this node's status.
 	Ready  func() bool
 	Status func(context.Context) admin.NodeStatus
-	// MissingModules lists the modules that the cluster misses.
+	// MissingModules lists the modules that the cluster had or needs, but that no node runs.
 	MissingModules func() []admin.ClusterProblem
 }
 
-// clusterStatus asks every node of the view how it is, all at once.
+// clusterStatus serves GET /cluster. It fetches the status of all nodes in parallel, including lost nodes.
 func (h *ClusterHandler) clusterStatus(r *http.Request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), nodeStatusTimeout)
 	defer cancel()
@@ -57,7 +57,7 @@ func (h *ClusterHandler) clusterStatus(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// missingSettingWarnings compares the backup and the outlets of a node with those that this node would give the same modules.
+// missingSettingWarnings warns if another node lacks a continuous backup or an outlet that this node would give to the same modules.
 func (h *ClusterHandler) missingSettingWarnings(s *admin.NodeStatus) (warnings []string) {
 	for _, m := range s.Modules {
 		if h.Settings.Config.Backup.To != "" && s.ContinuousBackup == nil && m.Store != nil && m.Store.Postgres == nil {
@@ -72,10 +72,10 @@ func (h *ClusterHandler) missingSettingWarnings(s *admin.NodeStatus) (warnings [
 	return warnings
 }
 
-// nodeStatusTimeout is how long a node has to say how it is, which takes it CheckTimeout at the most.
+// nodeStatusTimeout is how long a peer has to return its status. Collecting a status takes up to CheckTimeout.
 const nodeStatusTimeout = CheckTimeout + time.Second
 
-// nodeReport is how one node is.
+// nodeReport fetches the status of one node. If that fails, the report has the reason instead.
 func (h *ClusterHandler) nodeReport(ctx context.Context, node cluster.Node, lost bool) admin.NodeReport {
 	out := admin.NodeReport{Node: node.Name, Address: node.Addr, State: node.State.String()}
 	if lost {
@@ -100,7 +100,7 @@ func (h *ClusterHandler) nodeReport(ctx context.Context, node cluster.Node, lost
 
 func (h *ClusterHandler) listMembers(*http.Request) (any, error) { return h.members(), nil }
 
-// members is the cluster as this node sees it.
+// members returns the cluster from this node's point of view.
 func (h *ClusterHandler) members() admin.MemberList {
 	c := h.Cluster
 	v := c.View()
@@ -137,7 +137,7 @@ func newMember(n cluster.Node, state string) admin.Member {
 	return m
 }
 
-// Advice is that of this node, with the addresses that it has.
+// Advice returns what the live map needs to suggest commands, based on this node's data dir and gossip address.
 func (h *ClusterHandler) Advice() livemap.Advice {
 	program, isDefault := h.Settings.Program.Name, h.Settings.Origin("data.dir").Layer == configs.FromDefault
 	return livemap.Advice{Program: program, Start: func(module string) string {
@@ -145,7 +145,7 @@ func (h *ClusterHandler) Advice() livemap.Advice {
 	}}
 }
 
-// moduleState is the state of a module on a node, Starting where it is not there.
+// moduleState returns the state of a module on a node, or cluster.Starting if the node lacks the module.
 func moduleState(n cluster.Node, module string) cluster.State {
 	m, _ := n.Module(module)
 	return m.State

@@ -32,13 +32,13 @@ import (
 // ConsoleHandler serves the files of the console.
 type ConsoleHandler struct {
 	Program string
-	// DevDir has the files while somebody works on them, "" for those of the binary.
+	// DevDir is a folder whose files replace the embedded ones, for work on the console. It is usually empty.
 	DevDir string
-	// View is the node's view of the cluster.
+	// View returns the node's current view of the cluster.
 	View func() *cluster.View
 }
 
-// mount adds the page that shows the cluster to people. What it shows it asks for by itself, as any other client.
+// mount adds the console's static files. The page fetches its data from the admin routes, like any other client.
 func (c *ConsoleHandler) mount(mux *http.ServeMux) {
 	files := console.Files()
 	if c.DevDir != "" {
@@ -48,17 +48,18 @@ func (c *ConsoleHandler) mount(mux *http.ServeMux) {
 	mux.Handle("GET "+admin.ConsolePath+"icon.svg", withSecurityHeaders(http.HandlerFunc(c.serveIcon)))
 }
 
-// contentSecurityPolicy has the page load and ask for nothing but what this port has. Text that clients wrote never becomes markup.
+// contentSecurityPolicy lets the page load resources only from the admin port. Trusted Types keep text from clients from becoming
+// markup.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types lit-html"
 
-// withSecurityHeaders adds the headers that keep other pages away from the console, and the console away from other hosts.
+// withSecurityHeaders adds the headers that isolate the console from other sites.
 func withSecurityHeaders(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		for name, value := range map[string]string{
 			"Content-Security-Policy": contentSecurityPolicy, "Referrer-Policy": "no-referrer", "X-Content-Type-Options": "nosniff",
 			"Cross-Origin-Opener-Policy": "same-origin", "Cross-Origin-Resource-Policy": "same-origin",
-			"Cache-Control": "no-cache", // a browser asks each time, and gets 304 while nothing has changed
+			"Cache-Control": "no-cache", // the browser revalidates each time, and gets 304 if nothing has changed
 		} {
 			w.Header().Set(name, value)
 		}
@@ -66,12 +67,13 @@ func withSecurityHeaders(h http.Handler) http.Handler {
 	})
 }
 
-// consoleContentTypes are the media types of the console's files. Those that the machine has on record may differ.
+// consoleContentTypes has the media types by file extension. The system's own table is not used, because it varies between machines.
 var consoleContentTypes = map[string]string{
 	".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8", "": "text/plain; charset=utf-8",
 }
 
-// consoleFiles serves files, and no folders. Their ETag is that of their text: two builds may have the same version.
+// consoleFiles serves files, but no folder listings. The ETag is a hash of the content, because two different builds may have the same
+// version.
 func consoleFiles(files fs.FS, program string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := strings.TrimPrefix(r.URL.Path, admin.ConsolePath)
@@ -83,7 +85,7 @@ func consoleFiles(files fs.FS, program string) http.Handler {
 			http.NotFound(w, r)
 			return
 		}
-		if name == "index.html" { // the commands that the page shows are those of this program
+		if name == "index.html" { // make the page show commands under this program's name
 			text = bytes.ReplaceAll(text, []byte("holon"), []byte(html.EscapeString(program)))
 		}
 		sum := sha256.Sum256(text)
@@ -93,23 +95,25 @@ func consoleFiles(files fs.FS, program string) http.Handler {
 	})
 }
 
-// serveIcon draws the icon in a colour made from the cluster's id, so that the tabs of several clusters can be told apart.
+// serveIcon serves an icon whose colour depends on the cluster ID, so that the browser tabs of different clusters are easy to
+// distinguish.
 func (c *ConsoleHandler) serveIcon(w http.ResponseWriter, _ *http.Request) {
 	h := fnv.New32a()
-	_, _ = h.Write([]byte(c.View().Cluster)) // a hash takes everything
+	_, _ = h.Write([]byte(c.View().Cluster)) // writing to a hash cannot fail
 	w.Header().Set("Content-Type", "image/svg+xml")
 	fmt.Fprintf(w, `<svg xmlns="http://www.w3.org/2000/svg" viewBox="0 0 32 32"><g fill="none" stroke="hsl(%d 60%% 50%%)" stroke-width="4">`+
 		`<circle cx="16" cy="16" r="13"/><circle cx="16" cy="16" r="4"/></g></svg>`, h.Sum32()%360)
 }
 
-// isConsoleNavigation reports whether somebody follows a link to the console. A link may open the page: it holds nothing, and what it shows
-// it asks for by itself.
+// isConsoleNavigation reports whether a browser is following a link to the console. Such a link is safe even from another site,
+// because the page itself contains no data.
 func isConsoleNavigation(r *http.Request) bool {
 	return r.Method == http.MethodGet && r.URL.Path == admin.ConsolePath &&
 		r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
 }
 
-// mountConsoleKeys adds the console's way in. A key makes no code, so that no console lives for ever.
+// mountConsoleKeys adds the routes with which a console gets its key. A console key cannot request a new code, so a console cannot
+// extend its own access.
 func (a *Auth) mountConsoleKeys(mux *http.ServeMux) {
 	code := a.command("console", jsonCommand(a.consoleKeys.issueCode))
 	mux.HandleFunc("POST /console/code", func(w http.ResponseWriter, r *http.Request) {
@@ -122,7 +126,7 @@ func (a *Auth) mountConsoleKeys(mux *http.ServeMux) {
 	mux.HandleFunc("POST /console/key", a.serveConsoleKey)
 }
 
-// serveConsoleKey asks for no token: the code is the proof.
+// serveConsoleKey exchanges a code for a key. It needs no token, because the code authenticates the request.
 func (a *Auth) serveConsoleKey(w http.ResponseWriter, r *http.Request) {
 	var req admin.ConsoleKeyRequest
 	if err := json.NewDecoder(io.LimitReader(r.Body, maxBodyBytes)).Decode(&req); err != nil {
@@ -140,7 +144,7 @@ func (a *Auth) serveConsoleKey(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, key)
 }
 
-// consoleRefusal refuses a console, and says how to open one that may change something.
+// consoleRefusal returns the error for a console without a valid key. The hint says how to open a console with one.
 func (a *Auth) consoleRefusal(reason string) error {
 	return status.New(status.Unauthenticated, "console_key", "%s", reason).
 		With(status.DetailHint, "in a terminal on this machine: "+a.program+" console")
@@ -149,32 +153,33 @@ func (a *Auth) consoleRefusal(reason string) error {
 // hasConsoleKey reports whether a request carries a console key, valid or not.
 func hasConsoleKey(r *http.Request) bool { return strings.HasPrefix(bearerToken(r), consoleKeyPrefix) }
 
+// consoleRequester returns the name under which a console appears in the audit log.
 func consoleRequester(user string) string { return "console of " + user }
 
-// A browser's command line and history are read by others, so an address only carries a code, and the page keeps the key that it gets
-// for it.
+// Other users can read a browser's command line and history. So the console's URL carries only a short-lived code, which the page
+// exchanges for a key.
 const (
 	consoleCodeTTL = time.Minute
 	consoleKeyTTL  = 12 * time.Hour
-	// maxConsoleSecrets bounds the codes, and the keys, that are good at a time.
+	// maxConsoleSecrets limits the number of valid codes, and separately that of valid keys.
 	maxConsoleSecrets = 100
-	// maxConsoleUserBytes is how much is kept of a user's name, in bytes.
+	// maxConsoleUserBytes is the length at which a user's name is cut off.
 	maxConsoleUserBytes = 64
-	// consoleKeyPrefix tells a console whose key has ended from a command with a wrong token.
+	// consoleKeyPrefix begins every key. It distinguishes a console with an expired key from a command with a wrong token.
 	consoleKeyPrefix = "console-"
 )
 
-// consoleKeys is how a console may do what a command may: whoever can read the node's token makes a code, and the page changes it for a
-// key. All of it is in memory, and ends with the process.
+// consoleKeys issues the codes and keys that let a console send commands. A user with the node's token requests a code, and the page
+// exchanges it for a key. Both are kept only in memory, so a restart invalidates them.
 type consoleKeys struct {
 	mu          sync.Mutex
 	codes, keys secretStore
 }
 
-// secretStore are kept by their hash, so that looking one up takes the same time however much of it was guessed.
+// secretStore holds secrets by their SHA-256 hash, so that the time of a lookup reveals nothing about a secret.
 type secretStore map[[sha256.Size]byte]issuedSecret
 
-// issuedSecret is good for somebody until then.
+// issuedSecret is the owner and the expiry of a code or key.
 type issuedSecret struct {
 	user      string
 	expiresAt time.Time
@@ -182,7 +187,7 @@ type issuedSecret struct {
 
 func newConsoleKeys() *consoleKeys { return &consoleKeys{codes: secretStore{}, keys: secretStore{}} }
 
-// issue makes a secret. The one that would end first gives way when there are too many.
+// issue creates and stores a new secret. If the store is full, it evicts the secret that would expire first.
 func (s secretStore) issue(prefix, user string, ttl time.Duration) (secret string, expiresAt time.Time) {
 	now := time.Now()
 	maps.DeleteFunc(s, func(_ [sha256.Size]byte, old issuedSecret) bool { return !old.expiresAt.After(now) })
@@ -195,12 +200,13 @@ func (s secretStore) issue(prefix, user string, ttl time.Duration) (secret strin
 	return secret, expiresAt
 }
 
+// find returns the owner of a secret. ok is false if the secret is unknown or has expired.
 func (s secretStore) find(secret string) (user string, ok bool) {
 	found, ok := s[sha256.Sum256([]byte(secret))]
 	return found.user, ok && found.expiresAt.After(time.Now())
 }
 
-// issueCode makes a code for a user.
+// issueCode serves POST /console/code.
 func (k *consoleKeys) issueCode(_ context.Context, r admin.ConsoleCodeRequest) (any, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -208,7 +214,7 @@ func (k *consoleKeys) issueCode(_ context.Context, r admin.ConsoleCodeRequest) (
 	return admin.ConsoleCode{Code: code, ExpiresAt: until}, nil
 }
 
-// exchangeCode changes a code for a key. The code is then used up.
+// exchangeCode consumes a code and returns a new key. It returns false if the code is not valid.
 func (k *consoleKeys) exchangeCode(code string) (admin.ConsoleKey, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -221,7 +227,7 @@ func (k *consoleKeys) exchangeCode(code string) (admin.ConsoleKey, bool) {
 	return admin.ConsoleKey{Key: key, User: user, ExpiresAt: until}, true
 }
 
-// keyOwner returns whose console has a key.
+// keyOwner returns the user to whom a key was issued. ok is false if the key is not valid.
 func (k *consoleKeys) keyOwner(key string) (user string, ok bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/node/console"
 )
 
-// The page takes the first word of its commands from its title.
+// The page takes the program's name for its commands from its title.
 func TestConsoleNamesItsProgram(t *testing.T) {
 	t.Parallel()
 	w := httptest.NewRecorder()

@@ -1,3 +1,10 @@
-// Package adminapi serves the admin port, the health port and the calls that nodes make for their operators. api.go lists the routes.
-// Package admin has the types and the client.
+// Package adminapi has the handlers of a node's admin port and health port. It also serves the methods that nodes call on each other
+// on behalf of an operator. Package admin has the request and reply types and the client, under the same file names.
+//
+// Start at api.go, where [API] maps every route to a handler. Package node creates the handlers. Most files hold the handlers of one
+// subject, and these have the shared parts:
+//   - auth.go has [Auth], which authenticates commands and writes the audit log. Routes that only read need no token, unless they
+//     return personal data.
+//   - forward.go passes a request under /nodes/NODE/ to that node.
+//   - json.go adapts plain functions to HTTP handlers.
 package adminapi

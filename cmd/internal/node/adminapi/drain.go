@@ -10,23 +10,25 @@ import (
 	"holon/modules"
 )
 
-// DrainHandler drains a node: it still serves requests, but is chosen last, fails /readyz and delivers no events.
+// DrainHandler drains and undrains a node. A draining node still serves requests, but is chosen last, fails /readyz and delivers no
+// events.
 type DrainHandler struct {
 	Node          modules.Node
 	PlacedModules func() []string
 	State         *lifecycle.State
-	// View is the node's view of the cluster.
+	// View returns the node's current view of the cluster.
 	View  func() *cluster.View
 	Peers admin.Peers
-	// Modules and Registry say what waits here, and who needs a module.
+	// Modules provides the node's event backlog, and Registry the callers of each module.
 	Modules  *ModuleReporter
 	Registry *RegistryHandler
-	// RequestsInFlight counts the running requests of clients, Calls those of other nodes.
+	// RequestsInFlight counts the running client requests, and CallsInFlight the running calls from other nodes.
 	RequestsInFlight, CallsInFlight func() int
 	// Exit stops the node as a signal does.
 	Exit func()
 }
 
+// drain drains this node. In a dry run it only returns the report.
 func (h *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
 	if !r.DryRun {
 		if err := h.State.SetDrainState(ctx, cluster.Draining); err != nil {
@@ -45,14 +47,14 @@ func (h *DrainHandler) undrain(ctx context.Context, _ admin.UndrainRequest) (adm
 	return admin.UndrainReply{Node: h.Node.Name, WasDraining: was}, h.State.SetDrainState(ctx, cluster.Ready)
 }
 
-// report says what the node does just now, and who else could.
+// report describes the node's unfinished work, and which other nodes run its modules.
 func (h *DrainHandler) report(ctx context.Context) admin.DrainReply {
 	ctx, cancel := context.WithTimeout(ctx, CheckTimeout)
 	defer cancel()
 	out := admin.DrainReply{
 		Node: h.Node.Name, Boot: h.Node.Boot, Since: h.State.DrainingSince(), Requests: h.RequestsInFlight(), Calls: h.CallsInFlight(), Backlog: []admin.BacklogStatus{},
 	}
-	backlog, _ := h.Modules.backlog(ctx, h.Modules.Host.Check(ctx)) // a store that cannot be read is what /status tells of
+	backlog, _ := h.Modules.backlog(ctx, h.Modules.Host.Check(ctx)) // /status reports a store that cannot be read
 	out.Backlog = append(out.Backlog, slices.DeleteFunc(backlog, func(b admin.BacklogStatus) bool { return b.Open == 0 && b.Parked == 0 })...)
 	v := h.View()
 	needed := h.Registry.neededBy(ctx)
@@ -71,6 +73,7 @@ func (h *DrainHandler) report(ctx context.Context) admin.DrainReply {
 	return out
 }
 
+// drainCommand serves POST /drain, for this node or for the peer that the request names.
 func (h *DrainHandler) drainCommand(ctx context.Context, req admin.DrainNodeRequest) (any, error) {
 	if h.targetsThisNode(req) {
 		return h.drain(ctx, req.DrainRequest)
@@ -81,6 +84,7 @@ func (h *DrainHandler) drainCommand(ctx context.Context, req admin.DrainNodeRequ
 	return reply, withMembersHint(err)
 }
 
+// undrainCommand serves POST /undrain, for this node or for the peer that the request names.
 func (h *DrainHandler) undrainCommand(ctx context.Context, req admin.DrainNodeRequest) (any, error) {
 	if h.targetsThisNode(req) {
 		return h.undrain(ctx, admin.UndrainRequest{})
@@ -91,7 +95,6 @@ func (h *DrainHandler) undrainCommand(ctx context.Context, req admin.DrainNodeRe
 	return reply, withMembersHint(err)
 }
 
-// targetsThisNode reports whether an order is for this node, and not for another.
 func (h *DrainHandler) targetsThisNode(req admin.DrainNodeRequest) bool {
 	return req.Node == "" || req.Node == h.Node.Name
 }

@@ -15,12 +15,12 @@ import (
 	"holon/transport/status"
 )
 
-// EventHandler lists the events of a node, and lists those of the cluster.
+// EventHandler serves the routes that read events, deliveries and timers, of this node or of the whole cluster.
 type EventHandler struct {
 	// Node is the node's name.
 	Node    string
 	Modules []modules.Module
-	// EventAdmin is asked for each request, because it changes when a module restarts.
+	// EventAdmin is called for each request, because its result changes when a module restarts.
 	EventAdmin func() *events.Admin
 	Brokers    func() admin.Brokers
 	Cluster    *cluster.Cluster
@@ -37,6 +37,7 @@ func (h *EventHandler) list(r *http.Request) (any, error) {
 	return reply.EventPage, err
 }
 
+// show serves GET /events/{id}. It includes the payload only if the request is authenticated.
 func (h *EventHandler) show(r *http.Request) (any, error) {
 	e, entries, err := h.EventAdmin().Event(r.Context(), r.PathValue("id"))
 	if err != nil {
@@ -57,7 +58,7 @@ func (h *EventHandler) backlog(r *http.Request) (any, error) {
 	return admin.BacklogList{Items: items, Brokers: h.Brokers()}, err
 }
 
-// localPage is a page of the node's own logs.
+// localPage returns one page of this node's events.
 func (h *EventHandler) localPage(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
 	eventAdmin := h.EventAdmin()
 	out := admin.EventsReply{EventPage: admin.EventPage{Items: []admin.EventRow{}}, Brokers: r.SelectBrokers(h.Brokers())}
@@ -90,7 +91,7 @@ func (h *EventHandler) localPage(ctx context.Context, r admin.EventsRequest) (ad
 	return out, err
 }
 
-// listCluster puts the logs of all nodes into one page. A node that does not answer is named, and the others are listed.
+// listCluster merges the events of all nodes into one page. A node that fails is listed as missing, and does not fail the request.
 func (h *EventHandler) listCluster(r *http.Request) (any, error) {
 	req, err := admin.ParseEventsRequest(r.URL.Query())
 	if err != nil {
@@ -112,7 +113,7 @@ func (h *EventHandler) listCluster(r *http.Request) (any, error) {
 		case err == nil:
 			list.Add(node.Name, replies[i])
 		case status.CodeOf(err) == status.Invalid:
-			refusal = err // a name that this node does not have; another may
+			refusal = err // the filter may name a topic or subscriber that only other nodes have
 		default:
 			list.Missing = append(list.Missing, fmt.Sprintf("node %s: %s", node.Name, status.From(err).Message))
 		}
@@ -124,7 +125,8 @@ func (h *EventHandler) listCluster(r *http.Request) (any, error) {
 	return list, nil
 }
 
-// unreachableModules names the modules that announce events, or the one that announces a topic, whose data is on a node that is not among these.
+// unreachableModules describes each module whose events cannot be listed, because the node with its data is not in nodes. If topic is
+// set, only the module that publishes it counts.
 func (h *EventHandler) unreachableModules(nodes []cluster.Node, topic string) []string {
 	var out []string
 	for _, home := range h.Cluster.Homes() {
@@ -137,6 +139,7 @@ func (h *EventHandler) unreachableModules(nodes []cluster.Node, topic string) []
 	return out
 }
 
+// publishes reports whether the module owns the topic. For an empty topic it reports whether the module owns any.
 func (h *EventHandler) publishes(module, topic string) bool {
 	matches := func(t contract.AnyTopic) bool { return topic == "" || t.Info().Name == topic }
 	return slices.ContainsFunc(h.Modules, func(m modules.Module) bool {
@@ -144,7 +147,7 @@ func (h *EventHandler) publishes(module, topic string) bool {
 	})
 }
 
-// listTimers lists events that are to be announced at a time.
+// listTimers serves GET /events/due.
 func (h *EventHandler) listTimers(r *http.Request) (any, error) {
 	var topic, key string
 	n, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"topic": &topic, "key": &key})

@@ -29,6 +29,7 @@ func (h *EventChangeHandler) drop(ctx context.Context, body []byte) (any, error)
 	return h.changeDeliveries(ctx, "drop", body, h.EventAdmin().Drop)
 }
 
+// changeDeliveries retries or drops the deliveries that the body selects. action names the operation in errors and in the log.
 func (h *EventChangeHandler) changeDeliveries(
 	ctx context.Context, action string, body []byte, do func(context.Context, events.Filter) (int, error),
 ) (any, error) {
@@ -41,7 +42,7 @@ func (h *EventChangeHandler) changeDeliveries(
 	}
 	n, err := do(ctx, f)
 	if err == nil && n == 0 && f.ID != "" {
-		_, _, err = h.EventAdmin().Event(ctx, f.ID) // nothing to do is an answer, an event that does not exist is a mistake
+		_, _, err = h.EventAdmin().Event(ctx, f.ID) // an unknown event ID is an error, unlike an event with nothing to change
 	}
 	if err != nil {
 		return nil, err
@@ -71,7 +72,8 @@ func (h *EventChangeHandler) replay(ctx context.Context, body []byte) (any, erro
 	return admin.EventChangeReply{Count: n, Replay: id}, nil
 }
 
-// parseChangeRequest refuses what it does not know: a filter that is misspelt would take everything.
+// parseChangeRequest decodes the body of a retry, drop or replay. It rejects unknown fields, because a misspelt filter would select
+// too much.
 func parseChangeRequest(body []byte) (req admin.EventChangeRequest, f events.Filter, err error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
@@ -87,12 +89,12 @@ func parseChangeRequest(body []byte) (req admin.EventChangeRequest, f events.Fil
 	return req, f, err
 }
 
-// errFilterMissing refuses an order without any filter.
+// errFilterMissing returns the error for a request that has neither a filter nor "all".
 func errFilterMissing(action string) error {
 	return status.New(status.Invalid, "filter_missing", "give a filter, or set \"all\": true to %s everything", action)
 }
 
-// fireOrCancelTimer is the verb that has one of them announced at once, or never.
+// fireOrCancelTimer serves POST /events/due.
 func (h *EventChangeHandler) fireOrCancelTimer(ctx context.Context, req admin.TimerRequest) (any, error) {
 	due := time.Now().UTC()
 	if req.Cancel {

@@ -13,12 +13,13 @@ import (
 	"holon/transport/status"
 )
 
-// What following costs at the most.
+// Limits of GET /events/tail.
 const (
-	// maxTailWait is how long a request may wait for the next event, and glance how soon it sees that the node stops.
+	// maxTailWait is the longest time that a request waits for an event. While waiting, it checks every readinessPollInterval whether
+	// the node is stopping.
 	maxTailWait           = 25 * time.Second
 	readinessPollInterval = 250 * time.Millisecond
-	// tailBatchSize is how many events of each module are told at once.
+	// tailBatchSize is how many events are read from each module at once.
 	tailBatchSize = 16
 )
 
@@ -33,8 +34,8 @@ type EventTailHandler struct {
 	Ready func() bool
 }
 
-// tail tells what has happened since the cursor, and waits for it when nothing has. Without a cursor it tells the last
-// events and where they end.
+// tail returns the events after the cursor, and waits if there are none yet. Without a cursor it returns the most recent events and a
+// first cursor.
 func (h *EventTailHandler) tail(r *http.Request) (any, error) {
 	var f events.Filter
 	var cursor, wait, last string
@@ -73,6 +74,7 @@ func (h *EventTailHandler) tail(r *http.Request) (any, error) {
 	return out, nil
 }
 
+// parseWait parses the parameter "wait", and caps it at maxTailWait.
 func parseWait(text string) (time.Duration, error) {
 	d, err := time.ParseDuration(cmp.Or(text, "0s"))
 	if err != nil || d < 0 {
@@ -81,7 +83,8 @@ func parseWait(text string) (time.Duration, error) {
 	return min(d, maxTailWait), nil
 }
 
-// awaitEvents returns events after the cursor that the filter's topic, key and subscriber take, when there are some or the time is up.
+// awaitEvents returns the events after the cursor that match the filter's topic, key and subscriber, and the next cursor. It waits
+// until there is such an event, or until the timeout.
 func (h *EventTailHandler) awaitEvents(ctx context.Context, f events.Filter, cursor string, timeout time.Duration) ([]events.Event, string, error) {
 	topics := h.subscribedTopics(f.Subscriber)
 	for until := time.Now().Add(timeout); ; {
@@ -102,7 +105,7 @@ func (h *EventTailHandler) awaitEvents(ctx context.Context, f events.Filter, cur
 	}
 }
 
-// subscribedTopics returns the topics that a module's subscriber or an outlet gets.
+// subscribedTopics returns the topics that a subscriber receives. The subscriber may belong to a module or an outlet.
 func (h *EventTailHandler) subscribedTopics(subscriber string) (topics []string) {
 	for _, m := range h.Modules {
 		for _, s := range m.Subscribers {
@@ -121,19 +124,19 @@ func (h *EventTailHandler) subscribedTopics(subscriber string) (topics []string)
 	return topics
 }
 
-// recentEvents returns the last f.Limit events that f takes, oldest first, and the cursor behind them.
+// recentEvents returns the last f.Limit events that match f, oldest first, and a cursor that points after them.
 func (h *EventTailHandler) recentEvents(ctx context.Context, f events.Filter, withPayloads bool) ([]events.Event, string, error) {
 	newest, cursor, err := h.EventAdmin().Tail(ctx, "", 1, 0)
 	if err != nil {
 		return nil, "", err
 	}
-	end := make(map[string]string) // by module; what is later comes with the cursor
+	end := make(map[string]string) // the newest event ID by module; later events are left to the cursor
 	for _, e := range newest {
 		end[e.Module()] = e.ID
 	}
 	var found []events.Event
 	want := f.Limit
-	for f.Limit = max(want, 1); ; { // at least one is asked for, so that a topic that does not exist is refused
+	for f.Limit = max(want, 1); ; { // list at least one event, so that an unknown topic is reported
 		entries, err := h.EventAdmin().List(ctx, f)
 		if err != nil {
 			return nil, "", err

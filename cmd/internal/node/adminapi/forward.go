@@ -15,7 +15,7 @@ import (
 	"holon/transport/web"
 )
 
-// forwarder passes an admin request to the node that it is meant for, and serves the requests that other nodes pass to this one.
+// forwarder passes admin requests to other nodes, and serves the requests that other nodes pass to this node.
 type forwarder struct {
 	node  string
 	peers admin.Peers
@@ -30,15 +30,15 @@ func (a *API) newForwarder() *forwarder {
 	return &forwarder{node: a.Node, peers: a.Peers, auth: a.Auth, routes: routes}
 }
 
-// forwardedCommandTimeout is how long another node has for what it is to do, which may be about many events.
+// forwardedCommandTimeout is the timeout of a forwarded command. It is long, because a command may change many events.
 const forwardedCommandTimeout = 10 * time.Minute
 
-// serveHTTP passes a request on to the node that its path names.
+// serveHTTP serves /nodes/{node}/{path...} by passing the request to that node.
 func (f *forwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	requester, trusted := f.auth.authenticate(r)
 	method := r.Method
 	if method == http.MethodHead {
-		method = http.MethodGet // net/http leaves the body out
+		method = http.MethodGet // net/http drops the body of the response
 	}
 	changes := method != http.MethodGet
 	if changes && !trusted {
@@ -57,22 +57,23 @@ func (f *forwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
 		web.WriteProblem(w, r, withMembersHint(err))
 		return
 	}
-	if changes && reply.Status == http.StatusOK && name != f.node { // whose log has it too
+	if changes && reply.Status == http.StatusOK && name != f.node { // the serving node writes its own audit record too
 		f.auth.log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", strings.TrimPrefix(req.Path, "/"), "at", name, "order", truncateForLog(body), "by", requester)
 	}
 	w.Header().Set("Content-Type", reply.ContentType)
 	w.WriteHeader(reply.Status)
-	_, _ = w.Write(reply.Body) // the client hung up: nobody is left to tell
+	_, _ = w.Write(reply.Body) // an error means that the client has disconnected
 }
 
-// send has the named node serve a request. It may be this node. If the other node refuses this node's commands, a GET is repeated
-// without the token.
+// send passes a request to the named node, which may be this node. trusted is true if the requester is authenticated.
+//
+// If this node lacks operator rights, the peer denies a trusted request. A GET is then repeated as an unauthenticated read.
 func (f *forwarder) send(ctx context.Context, name string, req admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if name == f.node {
 		return f.serveLocally(ctx, req, trusted)
 	}
 	req.Requester += ", by way of node " + f.node
-	timeout := maxTailWait + admin.PeerTimeout // a tail waits for news
+	timeout := maxTailWait + admin.PeerTimeout // /events/tail may wait for an event
 	if req.Method != http.MethodGet {
 		timeout = forwardedCommandTimeout
 	}
@@ -87,7 +88,8 @@ func (f *forwarder) send(ctx context.Context, name string, req admin.ForwardedRe
 	return f.peers.ForwardRead(ctx, name, req)
 }
 
-// serveLocally answers what another node asks. Trusted requests are made for somebody who may change something there.
+// serveLocally runs a forwarded request against this node's routes. A trusted request gets this node's token. Any other request must
+// be a GET.
 func (f *forwarder) serveLocally(ctx context.Context, r admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if r.Method != http.MethodGet && !trusted {
 		return admin.ForwardedReply{}, status.New(status.PermissionDenied, "", "a request that another node forwards without a token can only read")
@@ -110,7 +112,7 @@ func (f *forwarder) serveLocally(ctx context.Context, r admin.ForwardedRequest, 
 	return admin.ForwardedReply{Status: recorder.code, ContentType: recorder.header.Get("Content-Type"), Body: recorder.body.Bytes()}, nil
 }
 
-// responseRecorder keeps an answer on its way to another node.
+// responseRecorder is an http.ResponseWriter that buffers the response, so that it can be returned to another node.
 type responseRecorder struct {
 	header http.Header
 	code   int
@@ -123,13 +125,13 @@ func (r *responseRecorder) WriteHeader(code int) { r.code = code }
 
 func (r *responseRecorder) Write(p []byte) (int, error) { return r.body.Write(p) }
 
-// isReleaseTooOld reports whether another node failed a request because its release does not know the path.
+// isReleaseTooOld reports whether a forwarded request failed because the peer's release lacks the path.
 func isReleaseTooOld(err error) bool {
 	e := status.From(err)
 	return e != nil && (e.Code == status.Unimplemented || strings.HasPrefix(e.Message, admin.NotForwardablePrefix))
 }
 
-// withMembersHint adds to the failure of a call to another node where its state can be seen.
+// withMembersHint adds a hint about `holon members` to the error of a call to a peer, unless the error has a hint already.
 func withMembersHint(err error) error {
 	if err == nil {
 		return nil

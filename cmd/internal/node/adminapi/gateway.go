@@ -52,7 +52,7 @@ func (h *GatewayHandler) listRoutes(*http.Request) (any, error) {
 	return admin.RouteList{Items: h.Routes.List(), Crowds: h.Routes.Crowds(), Pulled: admin.CurrentPulls(h.Guards.States())}, nil
 }
 
-// matchRoute finds the route that would take a request.
+// matchRoute serves GET /routes/match. It returns the route that would serve the given method, host and path.
 func (h *GatewayHandler) matchRoute(r *http.Request) (any, error) {
 	if h.Routes == nil {
 		return nil, errNoGateway
@@ -64,14 +64,15 @@ func (h *GatewayHandler) matchRoute(r *http.Request) (any, error) {
 	return admin.RouteMatch{Route: h.Routes.Find(method, host, path)}, nil
 }
 
-// reloadCommand reads the settings anew, from where the node had them at its start, and takes over routes and rate limits.
+// reloadCommand serves POST /routes/reload.
 func (h *GatewayHandler) reloadCommand(context.Context, []byte) (any, error) { return h.reloadRoutes() }
 
+// reloadRoutes reads the settings again from the sources that the node started with, and applies their routes and rate limits.
 func (h *GatewayHandler) reloadRoutes() (any, error) {
 	if h.Routes == nil {
 		return nil, errNoGateway
 	}
-	h.reloadMu.Lock() // one of two is the last, and all of it
+	h.reloadMu.Lock() // keep two reloads from interleaving
 	defer h.reloadMu.Unlock()
 	s, err := settings.LoadFrom(h.Settings.Program, h.Settings.Sources)
 	if err == nil && h.Settings.HasFileSettings() && !s.HasFileSettings() {
@@ -90,14 +91,14 @@ func (h *GatewayHandler) reloadRoutes() (any, error) {
 	return nil, status.New(status.Invalid, "routes_refused", "nothing was changed: %s", strings.TrimSpace(err.Error()))
 }
 
-// ReloadOnSignal is what SIGHUP does.
+// ReloadOnSignal reloads the routes after SIGHUP. It logs a failure, because there is no client to return it to.
 func (h *GatewayHandler) ReloadOnSignal() {
 	if _, err := h.reloadRoutes(); err != nil {
 		h.Log.Warn("routes not reloaded", "err", err)
 	}
 }
 
-// listRequests tells of the failed, the slow and the refused requests of the last minutes, newest first.
+// listRequests serves GET /requests. It lists recent failed, slow and refused requests, newest first.
 func (h *GatewayHandler) listRequests(r *http.Request) (any, error) {
 	if h.Recorder == nil {
 		return nil, status.New(status.NotFound, "", "this node runs no gateway, so it gets no requests")
@@ -115,21 +116,21 @@ func (h *GatewayHandler) listRequests(r *http.Request) (any, error) {
 }
 
 const (
-	// maxTryBodyBytes is how much of an answer is shown, in bytes.
+	// maxTryBodyBytes limits the response body in a TryReply.
 	maxTryBodyBytes = 256 << 10
-	// recordTimeout is how long after the answer the gateway may take to write down what it knows of the request.
+	// recordTimeout is how long try waits for the gateway's record of the request, once the response has arrived.
 	recordTimeout = 2 * time.Second
 )
 
-// redactTryRequest is what the log says of a request that was tried: its headers may hold a token, and its body a password.
+// redactTryRequest returns only the method and path for the audit log. The headers may hold a token, and the body a password.
 func redactTryRequest(body []byte) string {
 	var r admin.TryRequest
-	_ = json.Unmarshal(body, &r) // it was done, so it could be read
+	_ = json.Unmarshal(body, &r) // the command has already decoded this body
 	path, _, _ := strings.Cut(r.Path, "?")
 	return truncateForLog([]byte(r.Method + " " + path))
 }
 
-// try sends a request through this node's own public port, so that it meets all that a client's does.
+// try sends a test request to this node's own public port, so that it takes the same path as a client's request.
 func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, error) {
 	if h.Recorder == nil {
 		return nil, status.New(status.NotFound, "no_gateway", "this node runs no gateway, so it gets no requests").
@@ -168,7 +169,7 @@ func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, erro
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxTryBodyBytes+1))
 	out := admin.TryReply{Status: resp.StatusCode, Headers: resp.Header, Truncated: err != nil || len(body) > maxTryBodyBytes}
 	out.Body = strings.ToValidUTF8(string(body[:min(len(body), maxTryBodyBytes)]), "\uFFFD")
-	_ = resp.Body.Close() // which ends one that has no end
+	_ = resp.Body.Close() // closing also ends an endless stream
 	select {
 	case record := <-recorded:
 		out.Request = &record
@@ -178,16 +179,16 @@ func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, erro
 	return out, nil
 }
 
-// setNewTraceID gives a request a trace of its own, by which it is known again.
+// setNewTraceID gives a request a new trace ID, by which try finds the gateway's record.
 func setNewTraceID(h http.Header) (traceID string) {
 	var ids [24]byte
-	_, _ = rand.Read(ids[:]) // it never fails
+	_, _ = rand.Read(ids[:]) // crypto/rand.Read never fails
 	traceID = hex.EncodeToString(ids[:16])
 	h.Set("Traceparent", "00-"+traceID+"-"+hex.EncodeToString(ids[16:])+"-01")
 	return traceID
 }
 
-// ownPortTransport connects to this process alone, whatever a request says.
+// ownPortTransport returns a transport that always dials the given address, whatever host the request names.
 func ownPortTransport(address string) *http.Transport {
 	return &http.Transport{
 		DisableKeepAlives: true,
@@ -197,10 +198,11 @@ func ownPortTransport(address string) *http.Transport {
 			}
 			return new(net.Dialer).DialContext(ctx, "tcp", address)
 		},
-		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // it is this process, under no name that a certificate has
+		TLSClientConfig: &tls.Config{InsecureSkipVerify: true}, //nolint:gosec // the server is this process, and its certificate does not name localhost
 	}
 }
 
+// explainSendError converts the error of a test request into an error for the operator.
 func explainSendError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return status.New(status.DeadlineExceeded, "", "the request timed out")

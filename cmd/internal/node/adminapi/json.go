@@ -9,7 +9,7 @@ import (
 	"holon/transport/web"
 )
 
-// maxBodyBytes bounds the body of an operator's request, in bytes.
+// maxBodyBytes limits the body of a command.
 const maxBodyBytes = 64 << 10
 
 var errUnreadableBody = status.New(status.Malformed, "", "the body could not be read")
@@ -19,10 +19,10 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.WriteHeader(code)
 	e := json.NewEncoder(w)
 	e.SetIndent("", "  ")
-	_ = e.Encode(v) // the client hung up: nobody is left to tell
+	_ = e.Encode(v) // an error means that the client has disconnected
 }
 
-// jsonHandler answers with what look finds, as JSON or as a problem.
+// jsonHandler adapts a function to an HTTP handler. It writes the result as JSON, or the error as a problem response.
 func jsonHandler(handle func(*http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		reply, err := handle(r)
@@ -37,7 +37,7 @@ func jsonHandler(handle func(*http.Request) (any, error)) http.HandlerFunc {
 // commandFunc runs a command, given the body of its request, and returns the reply.
 type commandFunc func(ctx context.Context, body []byte) (any, error)
 
-// jsonCommand is a verb whose order is JSON.
+// jsonCommand returns a commandFunc that decodes the body as JSON and passes it to do.
 func jsonCommand[Request, Reply any](do func(context.Context, Request) (Reply, error)) commandFunc {
 	return func(ctx context.Context, body []byte) (any, error) {
 		var request Request

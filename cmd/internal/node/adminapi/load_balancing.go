@@ -17,6 +17,7 @@ import (
 	"holon/transport/status"
 )
 
+// listCandidates serves GET /candidates. It rates each node that has the module, including lost nodes.
 func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	var module string
 	if err := admin.ParseQuery(r.URL.Query(), map[string]*string{"module": &module}); err != nil {
@@ -52,7 +53,8 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// rateCandidate says what this node makes of a module on a node. here says that the module is ready on this one.
+// rateCandidate says whether this node would send a call to module m on the given node, and why not. isLocal is true if that node is
+// this node. readyLocally is true if the module is ready on this node.
 func rateCandidate(node cluster.Node, m cluster.ModuleState, isLocal, readyLocally bool, c contract.Contract, states []rpc.State) admin.Candidate {
 	out := admin.Candidate{Node: node.Name, Boot: node.Boot, Place: "remote", Address: node.Addr, State: m.State.String(), Verdict: admin.VerdictFirst}
 	if node.State != cluster.Ready {
@@ -69,7 +71,7 @@ func rateCandidate(node cluster.Node, m cluster.ModuleState, isLocal, readyLocal
 		lowerVerdict(&out, admin.VerdictNever, "the module is ready on this node, so other nodes get no requests")
 	}
 	i := slices.IndexFunc(states, func(s rpc.State) bool { return s.Instance.Node() == node.Name && s.Instance.Boot() == node.Boot })
-	// Gossip tells the newest major of a node, its connection whether it serves this one too.
+	// Gossip carries only a node's newest major version. The connection shows whether the node also serves the version needed here.
 	if m.Major != c.Major && (i < 0 || states[i].Major != c.Major) {
 		lowerVerdict(&out, admin.VerdictNever, fmt.Sprintf("it runs major version %d, and this node needs %d", m.Major, c.Major))
 	}
@@ -87,7 +89,8 @@ func rateCandidate(node cluster.Node, m cluster.ModuleState, isLocal, readyLocal
 	return out
 }
 
-// applyCallState takes into account what calls have told of an instance.
+// applyCallState adds what this node's own calls have shown about the candidate: its load, an ejection, missing methods or a failed
+// connection.
 func applyCallState(c *admin.Candidate, s rpc.State, moduleContract contract.Contract) {
 	c.InFlight = s.InFlight
 	if !s.Until.IsZero() {
@@ -96,7 +99,7 @@ func applyCallState(c *admin.Candidate, s rpc.State, moduleContract contract.Con
 	}
 	if s.Connected {
 		var missing []string
-		for _, m := range (contract.Contract{Methods: moduleContract.Methods}).Infos() { // former ones are for others
+		for _, m := range (contract.Contract{Methods: moduleContract.Methods}).Infos() { // leave out the methods of earlier major versions
 			if _, has := slices.BinarySearch(s.Methods, m.Name); !has {
 				missing = append(missing, m.Name)
 			}
@@ -109,7 +112,7 @@ func applyCallState(c *admin.Candidate, s rpc.State, moduleContract contract.Con
 	}
 }
 
-// lowerVerdict lowers the verdict, never raises it.
+// lowerVerdict adds a reason and sets the verdict, unless that is VerdictNever already.
 func lowerVerdict(c *admin.Candidate, verdict, reason string) {
 	c.Reasons = append(c.Reasons, reason)
 	if c.Verdict != admin.VerdictNever {
@@ -117,7 +120,7 @@ func lowerVerdict(c *admin.Candidate, verdict, reason string) {
 	}
 }
 
-// CanaryHandler shows the canary guards of this node, and ends their pulls.
+// CanaryHandler lists this node's canary guards, and gives traffic to pulled versions again.
 type CanaryHandler struct{ Guards *balance.Guards }
 
 func (h *CanaryHandler) listGuards(*http.Request) (any, error) {

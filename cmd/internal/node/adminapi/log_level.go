@@ -11,18 +11,18 @@ import (
 	"holon/transport/status"
 )
 
-// LogLevelHandler shows and changes the level of the log.
+// LogLevelHandler shows and changes the node's log level.
 type LogLevelHandler struct{ Level *telemetry.LogLevel }
 
-// maxLevelDuration bounds for how long a level can be borrowed.
+// maxLevelDuration limits how long a temporary log level can last.
 const maxLevelDuration = 24 * time.Hour
 
-// changeLevel is the verb.
+// changeLevel serves POST /log-level.
 func (h *LogLevelHandler) changeLevel(_ context.Context, r admin.LogLevelRequest) (any, error) {
 	var level slog.Level
 	duration := time.Duration(r.Seconds * float64(time.Second))
 	if r.Seconds > 0 {
-		duration = max(duration, time.Millisecond) // 0 would be for good
+		duration = max(duration, time.Millisecond) // rounding down to 0 would make the change permanent
 	}
 	switch err := level.UnmarshalText([]byte(r.Level)); {
 	case err != nil || !admin.IsLogLevel(r.Level):

@@ -23,10 +23,10 @@ import (
 	"holon/transport/wire"
 )
 
-// samplesPath is where a gateway hands its trees of calls to the node that reads the meter.
+// samplesPath is the route at which a gateway returns its sampled call trees to the node that serves GET /meter.
 const samplesPath = "/meter/samples"
 
-// maxSamplesBytes is how many bytes fit in a message between nodes, which has them in base64.
+// maxSamplesBytes limits the encoded samples, so that they fit in one message between nodes even as base64.
 const maxSamplesBytes = wire.MaxMessage*3/4 - 1<<10
 
 func (h *GatewayHandler) serveSamples(w http.ResponseWriter, r *http.Request) {
@@ -35,18 +35,18 @@ func (h *GatewayHandler) serveSamples(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
-	_, _ = w.Write(encodeSamples(h.API.Samples(), maxSamplesBytes)) // the client hung up: nobody is left to tell
+	_, _ = w.Write(encodeSamples(h.API.Samples(), maxSamplesBytes)) // an error means that the client has disconnected
 }
 
-// encodeSamples gives each route an equal share of the room, and leaves out the older requests that exceed it. Small routes go first, and
-// pass on what they do not need.
+// encodeSamples encodes the samples as JSON, aiming at no more than maxBytes. Each route gets an equal share, and drops its older
+// samples to fit. Small routes are encoded first, so that larger routes can use what they leave.
 func encodeSamples(routes []web.RouteSamples, maxBytes int) []byte {
 	size := func(r web.RouteSamples) int { return (len(r.Good) + len(r.Failed)) * (1 + r.Largest.Tree.Count()) }
 	slices.SortFunc(routes, func(a, b web.RouteSamples) int { return cmp.Compare(size(a), size(b)) })
 	encoded := make([][]byte, len(routes))
 	for i, r := range routes {
 		for {
-			encoded[i], _ = json.Marshal(r) // texts and numbers always encode
+			encoded[i], _ = json.Marshal(r) // strings and numbers always encode
 			if len(encoded[i]) < maxBytes/(len(routes)-i) || len(r.Good) <= 1 && len(r.Failed) <= 1 {
 				break
 			}
@@ -57,14 +57,14 @@ func encodeSamples(routes []web.RouteSamples, maxBytes int) []byte {
 	return fmt.Appendf(nil, "[%s]", bytes.Join(encoded, []byte(",")))
 }
 
-// meterHandler collects the sampled requests of all gateways, and has package meter analyse them.
+// meterHandler collects the sampled requests of all gateways, and passes them to package meter.
 type meterHandler struct {
 	program program.Program
 	view    func() *cluster.View
 	forward *forwarder
 }
 
-// readMeter analyses the requests of all gateways. One that does not answer is named, and the others are shown.
+// readMeter serves GET /meter. A gateway that does not respond is listed as missing, and does not fail the request.
 func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	apart, rtt, route, err := parseMeterQuery(r.URL.Query())
 	if err != nil {
@@ -98,9 +98,10 @@ func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	return filterByRoute(m, route)
 }
 
+// parseMeterQuery parses the query parameters that admin.Meter documents.
 func parseMeterQuery(q url.Values) (apart []string, rtt time.Duration, route string, err error) {
 	apart, rttText := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
-	q.Set("apart", "") // the only parameter that may repeat
+	q.Set("apart", "") // ParseQuery rejects repeated parameters, but this one may repeat
 	if err := admin.ParseQuery(q, map[string]*string{"apart": new(string), "rtt": &rttText, "route": &route}); err != nil {
 		return nil, 0, "", err
 	}
@@ -110,7 +111,8 @@ func parseMeterQuery(q url.Values) (apart []string, rtt time.Duration, route str
 	return apart, rtt, route, nil
 }
 
-// withCalledModules adds the modules that requests have called on nodes of another release, so that a placement has them too.
+// withCalledModules adds the modules that the samples call but this program lacks, so that the forecast can place them. Such modules
+// run on nodes of another release.
 func withCalledModules(p program.Program, samples []web.RouteSamples) program.Program {
 	for _, name := range meter.CalledModules(samples) {
 		if !p.HasModule(name) {
@@ -120,6 +122,7 @@ func withCalledModules(p program.Program, samples []web.RouteSamples) program.Pr
 	return p
 }
 
+// fetchSamples gets the samples of one gateway. The error's text is shown as the reason why that gateway is missing.
 func (h *meterHandler) fetchSamples(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
 	reply, err := h.forward.send(ctx, node, admin.ForwardedRequest{Method: http.MethodGet, Path: samplesPath}, false)
 	switch {
@@ -136,10 +139,10 @@ func (h *meterHandler) fetchSamples(ctx context.Context, node string) (samples [
 	return samples, nil
 }
 
-// maxRoutesInHint is how many routes the error for an unknown one lists.
+// maxRoutesInHint limits how many routes the error for an unknown route lists.
 const maxRoutesInHint = 12
 
-// filterByRoute keeps what is about a route: "METHOD PATTERN", or a pattern with all its methods.
+// filterByRoute keeps only the results for one route. The route is "METHOD PATTERN", or just a pattern, which matches all methods.
 func filterByRoute(m admin.Meter, route string) (admin.Meter, error) {
 	matches := func(name string) bool {
 		_, pattern, _ := strings.Cut(name, " ")
@@ -155,7 +158,7 @@ func filterByRoute(m admin.Meter, route string) (admin.Meter, error) {
 	m.Routes = slices.DeleteFunc(m.Routes, func(r admin.MeterRoute) bool { return !matches(r.Route) })
 	m.Loops = slices.DeleteFunc(m.Loops, func(l admin.MeterLoop) bool { return !matches(l.Route) })
 	m.Cycles = slices.DeleteFunc(m.Cycles, func(c admin.MeterCycle) bool { return !slices.ContainsFunc(c.Routes, matches) })
-	if len(m.Routes) == 0 && len(m.Missing) == 0 { // else a missing gateway may have the route
+	if len(m.Routes) == 0 && len(m.Missing) == 0 { // a missing gateway might have the route
 		return m, status.New(status.NotFound, "not_measured", "the meter has no route named %.64q", route).
 			With(status.DetailHint, "name a route that has had a request: "+cmp.Or(strings.Join(known, ", "), "there is none yet"))
 	}

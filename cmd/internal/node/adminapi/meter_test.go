@@ -16,7 +16,7 @@ import (
 	"holon/transport/web"
 )
 
-// branch is a local call from one millisecond to another.
+// branch returns a local call whose start and end are given in milliseconds.
 func branch(caller contract.Caller, method string, from, to time.Duration, inside ...contract.Branch) contract.Branch {
 	took := (to - from) * time.Millisecond
 	return contract.Branch{
@@ -35,7 +35,7 @@ func unavailable(b contract.Branch) contract.Branch {
 	return b
 }
 
-// sample is a request of 100 ms whose call of a.run makes these calls.
+// sample returns a request of 100 ms that calls a.run, which makes the given calls.
 func sample(inside ...contract.Branch) web.Sample {
 	return web.Sample{Status: 200, Took: 100 * time.Millisecond, Tree: contract.Tree{Calls: []contract.Branch{branch("gateway", "a.run", 0, 99, inside...)}}}
 }

@@ -21,7 +21,7 @@ import (
 	"holon/transport/web"
 )
 
-// RestartHandler restarts one module of a running node at a time, between Start and Stop.
+// RestartHandler restarts modules of a running node, one at a time. It works only between Start and Stop.
 type RestartHandler struct {
 	// Node is the node's name.
 	Node string
@@ -32,13 +32,14 @@ type RestartHandler struct {
 	Control *lifecycle.ModuleControl
 	// Ready reports whether the node is neither starting nor stopping.
 	Ready func() bool
-	// HoldBackups keeps backups from starting until release is called. It fails while one runs.
+	// HoldBackups prevents backups from starting until release is called. ok is false if a backup is running.
 	HoldBackups func() (release func(), ok bool)
 	Log         *slog.Logger
 
 	// restartMu is held during a restart.
 	restartMu sync.Mutex
-	// lifetime ends with the node, not with a request: a client that hangs up must not leave a module stopped.
+	// lifetime is the context of all restarts, and ends when the node stops. The request's context is not used, because a client that
+	// disconnects must not leave a module stopped.
 	lifetime context.Context
 	cancel   context.CancelFunc
 }
@@ -51,7 +52,7 @@ func (h *RestartHandler) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop cancels the start of a module that is under way, and waits for it.
+// Stop cancels a running restart, and waits for it to return.
 func (h *RestartHandler) Stop(context.Context) error {
 	h.cancel()
 	h.restartMu.Lock()
@@ -112,7 +113,7 @@ func (h *ScheduleHandler) listSchedules(r *http.Request) (any, error) {
 	return admin.ScheduleList{Items: all}, err
 }
 
-// runSchedule is the verb.
+// runSchedule serves POST /schedules/run.
 func (h *ScheduleHandler) runSchedule(_ context.Context, req admin.RunScheduleRequest) (any, error) {
 	if !h.Host.RunSchedule(req.Name) {
 		return nil, status.New(status.NotFound, "schedule_not_found", "no module of this node has a schedule %q", req.Name).
@@ -121,25 +122,25 @@ func (h *ScheduleHandler) runSchedule(_ context.Context, req admin.RunScheduleRe
 	return req, nil
 }
 
-// CallHandler calls the methods of modules for a program's own commands.
+// CallHandler serves POST /call, through which a program's own commands call the methods of modules.
 type CallHandler struct {
 	Modules []modules.Module
-	// Link is that of the caller "node".
+	// Link makes calls as the caller "node".
 	Link rpc.Link
 	Auth *Auth
 }
 
-// maxCallBodyBytes has room for the largest request in base64.
+// maxCallBodyBytes limits the body of POST /call. It allows for the largest request in base64.
 const maxCallBodyBytes = admin.MaxCallBytes/3*4 + maxBodyBytes
 
-// serve writes the method and its outcome to the audit log, but not the request, which may hold a password.
+// serve handles one call. The audit log gets the method and the outcome, but not the request, which may hold a password.
 func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
 	requester, ok := h.Auth.authenticate(r)
 	if !ok {
 		web.WriteProblem(w, r, h.Auth.refuseCommand(r, "call", requester))
 		return
 	}
-	if hasConsoleKey(r) { // it lies in a browser, and no page needs what a program's commands can do
+	if hasConsoleKey(r) { // a key in a browser is more exposed than the token, and the console needs no calls
 		web.WriteProblem(w, r, status.New(status.PermissionDenied, "", "a console cannot call the methods of modules").
 			With(status.DetailHint, "run the program's command in a terminal"))
 		return
@@ -159,7 +160,8 @@ func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, admin.CallReply{Reply: reply, Error: failure})
 }
 
-// call looks only in the contracts of modules: the dispatcher also has the methods by which nodes command each other.
+// call calls the named method, if it is in a module's contract. That check excludes the methods with which nodes command each other,
+// which the dispatcher also has.
 func (h *CallHandler) call(ctx context.Context, in admin.CallRequest) ([]byte, error) {
 	for _, m := range h.Modules {
 		if slices.ContainsFunc(m.Contract.Infos(), func(i contract.Info) bool { return i.Name == in.Method }) {
@@ -172,7 +174,8 @@ func (h *CallHandler) call(ctx context.Context, in admin.CallRequest) ([]byte, e
 		With(status.DetailHint, "run the command with the same binary as the node")
 }
 
-// registerMethods makes a client, so that the dispatcher knows the methods of a module that runs on another node.
+// registerMethods calls the constructor of a module's client, and discards the client. As a side effect the dispatcher registers the
+// module's methods, which it needs if the module runs on another node.
 func (h *CallHandler) registerMethods(constructor any) {
 	link := reflect.ValueOf(h.Link)
 	if f := reflect.ValueOf(constructor); f.Kind() == reflect.Func && f.Type().NumIn() == 1 && f.Type().In(0) == link.Type() {

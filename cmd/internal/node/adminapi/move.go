@@ -17,7 +17,7 @@ import (
 	"holon/transport/web"
 )
 
-// MoveHandler has this node's part in the moves of modules.
+// MoveHandler serves the routes of a move. A node may act as the source, the target or the coordinator.
 type MoveHandler struct {
 	Source  *move.Source
 	Target  *move.Target
@@ -25,7 +25,7 @@ type MoveHandler struct {
 	View    func() *cluster.View
 }
 
-// mount adds what a node does as the source or the target of a move.
+// mount adds the routes that a node serves as the source or the target of a move.
 func (h *MoveHandler) mount(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("GET "+admin.MovesPath, jsonHandler(func(*http.Request) (any, error) { return h.Journal.All(), nil }))
 	mux.HandleFunc("POST "+admin.MoveOfferPath, auth.command("move offer", jsonCommand(h.Source.Offer)))
@@ -37,14 +37,14 @@ func (h *MoveHandler) mount(mux *http.ServeMux, auth *Auth) {
 	})))
 }
 
-// redactMoveExpectation is what the log says of an expectation, which also has settings.
+// redactMoveExpectation returns the audit log's text for a MoveExpectation. It leaves out the settings in the offer.
 func redactMoveExpectation(body []byte) string {
 	var e admin.MoveExpectation
-	_ = json.Unmarshal(body, &e) // the verb has read it
+	_ = json.Unmarshal(body, &e) // the command has already decoded this body
 	return fmt.Sprintf("module %.64q from node %.64q, id %.64q", e.Offer.Module, e.Offer.From, e.ID)
 }
 
-// coordinatorHandler is the verb.
+// coordinatorHandler returns the handler of POST /move, which runs a moveCoordinator for each request.
 func (h *MoveHandler) coordinatorHandler(auth *Auth, forward *forwarder) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		requester, _ := auth.authenticate(r)
@@ -54,7 +54,8 @@ func (h *MoveHandler) coordinatorHandler(auth *Auth, forward *forwarder) http.Ha
 	}
 }
 
-// moveCoordinator carries out a MoveOrder: it finds the source, and brings it together with the target. It has no part in the move after that.
+// moveCoordinator handles one MoveRequest. It finds the source, prepares the target and makes the source begin. The two nodes then
+// complete the move without the coordinator.
 type moveCoordinator struct {
 	forward   *forwarder
 	requester string
@@ -66,6 +67,8 @@ func refuseMove(hint, format string, args ...any) error {
 	return status.New(status.Conflict, "move_refused", format, args...).With(status.DetailHint, hint)
 }
 
+// run validates the request and starts the move. Unless exactly one node other than the target has the module, it first checks all
+// nodes for unfinished moves.
 func (m moveCoordinator) run(ctx context.Context) (plan admin.MovePlan, err error) {
 	req, holders := m.request, nodeNames(nodesWithModule(m.view, m.request.Module))
 	if req.Module == "" || req.To == "" || req.From == req.To {
@@ -105,7 +108,7 @@ func (m moveCoordinator) run(ctx context.Context) (plan admin.MovePlan, err erro
 	}
 }
 
-// begin has both nodes check the move and, unless it is a dry run, start it.
+// begin gets the source's offer and has the target check it. Unless this is a dry run, it then makes the source begin.
 func (m moveCoordinator) begin(ctx context.Context, from string) (plan admin.MovePlan, err error) {
 	var e admin.MoveExpectation
 	if err := m.post(ctx, from, admin.MoveOfferPath, m.request, &e.Offer); err != nil {
@@ -114,7 +117,7 @@ func (m moveCoordinator) begin(ctx context.Context, from string) (plan admin.Mov
 	if e.Offer.Running != nil {
 		return *e.Offer.Running, nil
 	}
-	// Neither node need be an operator, so what they answer must not decide which module goes where.
+	// The source and the target may lack operator rights, so their replies must not decide which module moves where.
 	e.Offer.Module, e.Offer.From = m.request.Module, from
 	if !m.request.DryRun {
 		e.ID = rand.Text()
@@ -126,10 +129,10 @@ func (m moveCoordinator) begin(ctx context.Context, from string) (plan admin.Mov
 	return plan, m.post(ctx, from, admin.MoveBeginPath, plan, &plan)
 }
 
-// listMovesTimeout is how long nodes have to list their moves.
+// listMovesTimeout is how long openMoves waits for the nodes.
 const listMovesTimeout = 2 * time.Second
 
-// openMoves returns the moves of the module that have begun and not ended, as each node has them.
+// openMoves returns the module's moves that have begun but not ended. A move appears once for each node that reports it.
 func (m moveCoordinator) openMoves(ctx context.Context) []admin.Move {
 	ctx, cancel := context.WithTimeout(ctx, listMovesTimeout)
 	defer cancel()
@@ -143,7 +146,8 @@ func (m moveCoordinator) openMoves(ctx context.Context) []admin.Move {
 	})
 }
 
-// checkNoNewerCopy refuses a force where the latest move has left all data on another node. It reports whether the target is part of that move.
+// checkNoNewerCopy refuses a forced move if the latest unfinished move has left a complete copy on another node. targetInOpenMove is
+// true if the requested target is itself a node of that move.
 func (m moveCoordinator) checkNoNewerCopy(all []admin.Move) (targetInOpenMove bool, err error) {
 	req := m.request
 	slices.SortFunc(all, func(a, b admin.Move) int { return b.StartedAt.Compare(a.StartedAt) })
@@ -164,13 +168,14 @@ func (m moveCoordinator) checkNoNewerCopy(all []admin.Move) (targetInOpenMove bo
 	return false, nil
 }
 
-// findRunningMove returns the plan of the move that was ordered if that is under way, and an error if another is.
+// findRunningMove returns the plan of the requested move, if that is already running. It returns an error if a different move of the
+// module is running.
 func (m moveCoordinator) findRunningMove(all []admin.Move) (plan admin.MovePlan, err error) {
 	for _, open := range all {
 		switch req := m.request; {
 		case open.To == req.To && (req.From == "" || req.From == open.From):
 			return admin.MovePlan{ID: open.ID, Module: open.Module, From: open.From, To: open.To, Kind: open.Kind, Bytes: open.CopiedBytes + open.RemainingBytes, Running: true}, nil
-		case open.Kind == admin.MoveNoFiles: // other instances may move meanwhile
+		case open.Kind == admin.MoveNoFiles: // without files, other instances can move at the same time
 		case open.Error != "":
 			err = refuseMove(open.Hint, "a move of %s has not ended: %s", req.Module, open.Error)
 		default:
@@ -180,6 +185,7 @@ func (m moveCoordinator) findRunningMove(all []admin.Move) (plan admin.MovePlan,
 	return plan, err
 }
 
+// post sends a command to a node, and retries while that node is starting.
 func (m moveCoordinator) post(ctx context.Context, node, path string, in, out any) error {
 	body, err := json.Marshal(in)
 	if err != nil {
@@ -190,7 +196,7 @@ func (m moveCoordinator) post(ctx context.Context, node, path string, in, out an
 	})
 }
 
-// call makes a request to the admin port of a node, and returns its problem as an error.
+// call sends an admin request to a node, and decodes the reply into out. A problem response becomes an error.
 func (m moveCoordinator) call(ctx context.Context, node string, r admin.ForwardedRequest, out any) error {
 	r.Requester = m.requester
 	reply, err := m.forward.send(ctx, node, r, r.Method != http.MethodGet)

@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// coordinateMove carries out an order among the nodes a, b and c, of which holder has the module. Replies are theirs by node and path, such as
-// "a/moves". It returns what was posted to each.
+// coordinateMove runs a move request in a cluster of the nodes a, b and c, where holder has the module. replies has the nodes' replies
+// by node and path, such as "a/moves". The returned map has the posted bodies under the same keys.
 func coordinateMove(t *testing.T, o admin.MoveRequest, holder string, replies map[string]any) (admin.MovePlan, map[string][]byte, error) {
 	t.Helper()
 	view, posted := &cluster.View{}, map[string][]byte{}
@@ -38,7 +38,7 @@ func coordinateMove(t *testing.T, o admin.MoveRequest, holder string, replies ma
 	return plan, posted, err
 }
 
-// TestRepliesCannotChangeWhatMoves holds that neither node, which need not be an operator, can give the other one an order by its answer.
+// The source and the target may lack operator rights, so neither may be able to command the other through its reply.
 func TestRepliesCannotChangeWhatMoves(t *testing.T) {
 	t.Parallel()
 	_, posted, err := coordinateMove(t, admin.MoveRequest{To: "b"}, "a", map[string]any{

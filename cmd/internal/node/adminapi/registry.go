@@ -14,13 +14,14 @@ import (
 
 // RegistryHandler shows the catalogue of services and releases leases.
 type RegistryHandler struct {
-	// Client is nil where the program has no registry, and Local returns nil while this node runs none.
+	// Client is nil if the program has no registry. Local returns nil while this node does not run the registry.
 	Client  registry.Service
 	Local   func() *registry.Admin
 	Modules []modules.Module
 	State   *lifecycle.State
 }
 
+// readCatalogue serves GET /catalogue. It fetches all pages of the registry's list, and the dependency graph.
 func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
 	if h.Client == nil {
 		return nil, errNoSuchModule("registry")
@@ -45,7 +46,7 @@ func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
 	return admin.Catalogue{Services: services, Graph: graph.Services}, err
 }
 
-// releaseLeases ends the leases that the guards of all registry nodes keep.
+// releaseLeases removes, on all registry nodes, the expired leases that were kept because most heartbeats stopped at once.
 func (h *RegistryHandler) releaseLeases(ctx context.Context, _ []byte) (any, error) {
 	local := h.Local()
 	if local == nil {
@@ -54,7 +55,8 @@ func (h *RegistryHandler) releaseLeases(ctx context.Context, _ []byte) (any, err
 	return (*local).Release(ctx), nil
 }
 
-// neededBy says who calls each module: as the registry knows it, and as the modules declare it where no registry answers.
+// neededBy returns the callers of each module, as listed in the registry. If the registry is not available, it uses the needs that the
+// modules declare.
 func (h *RegistryHandler) neededBy(ctx context.Context) map[string][]string {
 	out := make(map[string][]string)
 	if h.Client != nil {

@@ -23,7 +23,7 @@ import (
 	"holon/transport/events"
 )
 
-// ModuleReporter describes a node's modules, with their stores and events.
+// ModuleReporter collects the status of a node's modules, including their stores and events.
 type ModuleReporter struct {
 	Host interface {
 		Check(context.Context) map[string]error
@@ -36,14 +36,15 @@ type ModuleReporter struct {
 	Log      *slog.Logger
 }
 
-// Report adds the modules, their events and their disk to a status. Faults are those of the node's readiness.
+// Report fills in the fields of out that describe modules, events, brokers and the disk. faults has the errors of the readiness check,
+// by module.
 func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faults map[string]error) {
 	eventAdmin := r.Host.Events()
 	relays, disks := eventAdmin.RelayStates(), eventAdmin.Disks()
 	out.Events, out.EventsFault = r.backlog(ctx, faults)
 	out.Brokers = r.Brokers()
 	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
-	// One data dir, one disk. A module that has not started has not looked at it.
+	// All modules share the data dir's disk, so any module's reading will do. A module that has not started has no reading yet.
 	if at := slices.IndexFunc(disks, func(d events.DiskState) bool { return !d.Looked.IsZero() && d.Free+d.Need > 0 }); at >= 0 {
 		out.Disk = &admin.DiskStatus{Free: disks[at].Free, MinFree: disks[at].MinFree, Low: disks[at].Low, Since: disks[at].Since}
 	}
@@ -61,7 +62,7 @@ func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faul
 	}
 }
 
-// moduleProblems says what is wrong with a module.
+// moduleProblems returns a sentence for each known problem of a module.
 func moduleProblems(module string, faults map[string]error, relays []events.RelayState, disks []events.DiskState, s *admin.NodeStatus) []string {
 	var problems []string
 	if err := faults[module]; err != nil {
@@ -109,7 +110,8 @@ func anyStorageTimeout(faults map[string]error) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(faults)), isStorageTimeout)
 }
 
-// backlog counts what waits for whom, and where a store does not answer says what was counted last.
+// backlog counts the undelivered events. If a store has timed out, it returns the last periodic count instead of blocking on that
+// store.
 func (r *ModuleReporter) backlog(ctx context.Context, faults map[string]error) (backlog []admin.BacklogStatus, fault string) {
 	eventAdmin := r.Host.Events()
 	if anyStorageTimeout(faults) {
@@ -122,7 +124,8 @@ func (r *ModuleReporter) backlog(ctx context.Context, faults map[string]error) (
 	return backlog, ""
 }
 
-// schedulesAndTimers returns what modules do at a time, by module. Nothing where a store does not answer, which is told elsewhere.
+// schedulesAndTimers returns the schedules and the timer counts, by module. Both are empty if a store has timed out, which the status
+// reports as a fault.
 func (r *ModuleReporter) schedulesAndTimers(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, timers map[string]*admin.TimerStatus) {
 	schedules, timers = make(map[string][]schedule.State), make(map[string]*admin.TimerStatus)
 	if anyStorageTimeout(faults) {
@@ -143,7 +146,7 @@ func (r *ModuleReporter) schedulesAndTimers(ctx context.Context, faults map[stri
 	return schedules, timers
 }
 
-// storeStatus is how a module's database is, nil for a module without one.
+// storeStatus describes a module's database. It returns nil for a module without one.
 func (r *ModuleReporter) storeStatus(module string) *admin.StoreStatus {
 	stores := r.Host.Stores()
 	at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == module })
@@ -161,18 +164,19 @@ func (r *ModuleReporter) storeStatus(module string) *admin.StoreStatus {
 	return out
 }
 
-// ProbeHandler answers liveness and readiness probes and serves the metrics.
+// ProbeHandler serves the liveness probe, the readiness probe and the metrics.
 type ProbeHandler struct {
 	node     string
 	faults   func(context.Context) map[string]error
 	gatherer prometheus.Gatherer
-	// readinessChecks counts the answers of /readyz.
+	// readinessChecks counts the responses of /readyz, by result.
 	readinessChecks *prometheus.CounterVec
 }
 
-// NewProbeHandler registers the metric of /readyz. Faults returns what keeps the node from being ready.
+// NewProbeHandler returns a ProbeHandler and registers its metric. faults returns the reasons why the node is not ready, by module.
 func NewProbeHandler(node string, faults func(context.Context) map[string]error, gatherer prometheus.Gatherer, registerer prometheus.Registerer) (*ProbeHandler, error) {
-	// A gauge would have to check the stores at each scrape, and so take the connections whose use the same scrape reports.
+	// This is a counter, because a gauge would have to check the stores on each scrape. That would use the connections whose use the
+	// same scrape reports.
 	probes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_readiness_checks_total", Help: "Answers of /readyz, by whether the node was ready (true, false).",
 	}, []string{"ready"})
@@ -181,7 +185,7 @@ func NewProbeHandler(node string, faults func(context.Context) map[string]error,
 	return &ProbeHandler{node: node, faults: faults, gatherer: gatherer, readinessChecks: probes}, registerer.Register(probes)
 }
 
-// Handler is what probes from other hosts may see.
+// Handler returns a new mux with the routes of the health port, which other hosts may reach.
 func (h *ProbeHandler) Handler() *http.ServeMux {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /livez", func(w http.ResponseWriter, _ *http.Request) {
@@ -192,7 +196,7 @@ func (h *ProbeHandler) Handler() *http.ServeMux {
 	return mux
 }
 
-// CheckTimeout bounds how long readiness may take to find out.
+// CheckTimeout limits how long a readiness check may take.
 const CheckTimeout = 2 * time.Second
 
 func (h *ProbeHandler) readyz(w http.ResponseWriter, r *http.Request) {

@@ -10,16 +10,15 @@ import (
 	"holon/transport/status"
 )
 
-// UserHandler manages users and API keys on behalf of the node's owner.
+// UserHandler manages users and API keys on behalf of an operator.
 type UserHandler struct {
-	// The clients are nil where the program has no such module.
-	Users user.Service
-	// Accounts is nil then too.
+	// Users, Accounts and Mail are clients of the user module. They are nil if the program lacks that module.
+	Users    user.Service
 	Accounts user.Operators
 	Mail     user.MailAdmin
 }
 
-// mount adds the routes under /user/. Those that only read need the token too, because they show email addresses.
+// mount adds the routes under /user/. Even the read-only routes need the token, because they return email addresses.
 func (h *UserHandler) mount(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("POST /user/promote", auth.command("user promote", jsonCommand(h.promote)))
 	mux.HandleFunc("POST /user/demote", auth.command("user demote", jsonCommand(h.demote)))
@@ -27,7 +26,7 @@ func (h *UserHandler) mount(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("POST /user/create-api-key", auth.command("apikey create", userCommand(h.Users, user.Service.CreateAPIKey)))
 	mux.HandleFunc("POST /user/list-api-keys", auth.command("apikey ls", userCommand(h.Users, user.Service.ListAPIKeys)))
 	mux.HandleFunc("POST /user/revoke-api-key", auth.command("apikey revoke", userCommand(h.Users, user.Service.RevokeAPIKey)))
-	directory, _ := h.Accounts.(user.Directory) // userCommand refuses nil
+	directory, _ := h.Accounts.(user.Directory) // userCommand rejects a nil client
 	mux.HandleFunc("POST /user/list", auth.command("user ls", userCommand(directory, user.Directory.ListAccounts)))
 	mux.HandleFunc("POST /user/set-password", auth.redactedCommand(redactPassword, "user set-password", userCommand(h.Accounts, user.Operators.AssignPassword)))
 	mux.HandleFunc("POST /user/sessions", auth.command("user sessions", userCommand(h.Accounts, user.Operators.FindSessions)))
@@ -63,8 +62,8 @@ func (h *UserHandler) rotateKeys(ctx context.Context, _ []byte) (any, error) {
 	return h.Users.RotateKeys(ctx, user.RotateKeysRequest{})
 }
 
-// userCommand takes the request of a method as JSON. A field that it does not know is refused: a lifetime that is misspelt
-// would be for ever.
+// userCommand returns a commandFunc that calls a method of the user module. It rejects unknown JSON fields, because a misspelt
+// lifetime would create an API key that never expires.
 func userCommand[S, Req, Resp any](users S, do func(S, context.Context, Req) (Resp, error)) commandFunc {
 	return func(ctx context.Context, body []byte) (any, error) {
 		if any(users) == nil {
@@ -80,10 +79,10 @@ func userCommand[S, Req, Resp any](users S, do func(S, context.Context, Req) (Re
 	}
 }
 
-// redactPassword is what the audit log gets of a request to set a password.
+// redactPassword returns the audit log's text for a request to set a password. It keeps only the fields that identify the account.
 func redactPassword(body []byte) string {
 	var r user.FindRequest
-	_ = json.Unmarshal(body, &r) // the verb has read it
+	_ = json.Unmarshal(body, &r) // the command has already decoded this body
 	redacted, _ := json.Marshal(r)
 	return truncateForLog(redacted)
 }

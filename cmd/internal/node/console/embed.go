@@ -1,5 +1,5 @@
-// Package console holds the page on the admin port that shows a running cluster. Its files are served as they are: there is
-// nothing to build. Package node serves them and answers what they ask.
+// Package console embeds the web page on the admin port that shows a running cluster. The files in static/ are served unchanged,
+// without a build step. Package adminapi serves them, and the routes from which the page gets its data.
 package console
 
 import (
@@ -10,11 +10,11 @@ import (
 //go:embed static
 var static embed.FS
 
-// Files are the files of the page, with index.html at the top.
+// Files returns the page's files, with index.html at the root.
 func Files() fs.FS {
 	files, err := fs.Sub(static, "static")
 	if err != nil {
-		panic(err) // the name is valid: it is the one embedded above
+		panic(err) // cannot happen: the folder is embedded above
 	}
 	return files
 }

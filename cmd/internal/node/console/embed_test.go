@@ -11,11 +11,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// maxTotalBytes is how large all files that a browser loads may be together, in bytes: they are served as they are, and a page that grows is a
-// page that waits.
+// maxTotalBytes limits the total size of the files that a browser loads. They are served uncompressed, so every byte slows the page
+// down.
 const maxTotalBytes = 113_000
 
-// vendorChecksums are the vendored files as their makers published them: lit-html 3.3.3, in the npm package of that name.
+// vendorChecksums has the SHA-256 of each vendored file, as published in the npm package lit-html 3.3.3.
 var vendorChecksums = map[string]string{
 	"lit-html.js":          "b878e7f95dec8a9b6e9b217faca6b6a11bad82ebc44c0caa77419ed83edd81f2",
 	"directive.js":         "3344c4f41c69cd0701d3937e8f9ef90bd845614bf6456d0b8314b7c51d415b9d",
@@ -43,8 +43,8 @@ func TestTotalSizeAndVendorChecksums(t *testing.T) {
 	require.Len(t, vendorChecksums, vendor)
 }
 
-// unsafePatterns is what would make markup or a program of text, or load something from elsewhere. The policy of the page refuses most of it,
-// but only when it happens.
+// unsafePatterns matches code that turns text into markup or script, or loads from another host. The content security policy blocks
+// most of that, but only at run time.
 var unsafePatterns = regexp.MustCompile(`unsafeHTML|unsafeSVG|innerHTML|outerHTML|insertAdjacentHTML|document\.write|\beval\b|new Function|styleMap| style="|//[a-z0-9-]+\.[a-z]|@import|url\(['"]?[^#'"]`)
 
 func TestFilesHaveNoUnsafePatterns(t *testing.T) {

@@ -11,10 +11,10 @@ import (
 	"holon/transport/web"
 )
 
-// callGraph has the calls between modules, by caller and owner.
+// callGraph has the calls between modules, indexed by the calling module and then the called module.
 type callGraph map[string]map[string]moduleCalls
 
-// moduleCalls has the routes in which one module calls another, and a method that the first of them calls.
+// moduleCalls lists the routes in which one module calls another. method is an example, taken from the first route.
 type moduleCalls struct {
 	method string
 	routes []string
@@ -32,7 +32,8 @@ func (g callGraph) addRoute(route string, samples []web.Sample) {
 	}
 }
 
-// findCycles returns the shortest ring through each call that is on one. Longer rings over the same calls would say nothing new.
+// findCycles returns the shortest cycle through each call that is part of a cycle. Longer cycles over the same calls would add no
+// information.
 func (g callGraph) findCycles() []admin.MeterCycle {
 	var cycles [][]string
 	for from, owners := range g {
@@ -60,7 +61,8 @@ func (g callGraph) findCycles() []admin.MeterCycle {
 	return out
 }
 
-// shortestPath returns the modules on a shortest way from one to another, both included, or nil.
+// shortestPath returns the modules on a shortest chain of calls between two modules, including both ends. It returns nil if there is
+// no such chain.
 func (g callGraph) shortestPath(from, to string) []string {
 	seen := map[string]bool{from: true}
 	for queue := [][]string{{from}}; len(queue) > 0; queue = queue[1:] {

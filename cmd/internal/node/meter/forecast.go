@@ -7,17 +7,18 @@ import (
 	"holon/transport/contract"
 )
 
-// remoteCallOverhead is what a call to another node costs beside the round trip: encoding, system calls, and waking a goroutine on each side.
-// TestForecast in cmd/systemtest measures it.
+// remoteCallOverhead is the cost of a remote call in addition to the round trip: encoding, system calls, and waking a goroutine on
+// each side. TestForecast in cmd/systemtest measures it.
 const remoteCallOverhead = 350 * time.Microsecond
 
-// Plan is a placement to forecast.
+// Plan is an assumed placement of modules on nodes, for which the meter forecasts latency.
 type Plan struct {
-	// Nodes has the modules of each node, the gateway's first. A module that is on none counts as on the first.
+	// Nodes lists the modules of each node, the gateway's node first. A module that is not listed counts as being on the first node.
 	Nodes [][]string
 	RTT   time.Duration
 }
 
+// isRemote reports whether the plan puts the caller and the called module on different nodes.
 func (p Plan) isRemote(b contract.Branch) bool {
 	node := func(module string) int {
 		return max(slices.IndexFunc(p.Nodes, func(modules []string) bool { return slices.Contains(modules, module) }), 0)
@@ -25,8 +26,10 @@ func (p Plan) isRemote(b contract.Branch) bool {
 	return node(string(b.Caller)) != node(b.Module())
 }
 
-// addedLatency replays the calls of a request or a handler, and returns how much later it ends with the plan. That is negative if it ends earlier.
-// The caller's own work between the calls keeps its time, and each call moves by as much as the last of those that it waits for.
+// addedLatency returns how much longer a request or handler would take with the plan. The result is negative if it would be faster.
+//
+// The caller's own work between calls keeps its duration. Each call is delayed by as much as the latest of the calls that it waits
+// for.
 func (p Plan) addedLatency(t contract.Tree) time.Duration {
 	ends := make([]time.Duration, len(t.Calls))
 	shift := func(upTo int, awaited func(contract.Branch) bool) time.Duration {
@@ -38,7 +41,7 @@ func (p Plan) addedLatency(t contract.Tree) time.Duration {
 		}
 		return forecastEnd - measuredEnd
 	}
-	var omittedExtra time.Duration // for the calls that did not fit in the tree, and so have no start or end
+	var omittedExtra time.Duration // for calls that were only counted, because the tree was full
 	for i, b := range t.Calls {
 		extra := p.addedLatency(b.Inside) - (b.Took - b.Served)
 		if p.isRemote(b) {

@@ -11,10 +11,10 @@ import (
 	"holon/transport/web"
 )
 
-// minLoopCalls is how many calls of one method within one call count as a loop.
+// minLoopCalls is how often a handler must call one method for that to count as a loop.
 const minLoopCalls = 5
 
-// findLoops returns the longest loop of each caller and method in the requests of a route.
+// findLoops returns the longest loop for each pair of caller and method in the samples of a route.
 func findLoops(route string, samples []web.Sample) (out []admin.MeterLoop) {
 	longest := make(map[admin.MeterEdge]admin.MeterLoop)
 	var search func(contract.Tree)
@@ -56,7 +56,8 @@ func findLoops(route string, samples []web.Sample) (out []admin.MeterLoop) {
 	return out
 }
 
-// callsToOtherModules returns the calls of a tree to other modules. A module's call of itself never leaves the node, so the calls inside it take its place.
+// callsToOtherModules returns the top-level calls of a tree that go to other modules. A module's call to itself never leaves the node,
+// so it is replaced by the calls inside it.
 func callsToOtherModules(t contract.Tree) (calls []contract.Branch) {
 	for _, b := range t.Calls {
 		if string(b.Caller) != b.Module() {

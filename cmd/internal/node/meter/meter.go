@@ -1,5 +1,8 @@
-// Package meter reads the trees of calls that gateways keep for each route. It says what a route needs, finds calls in a loop and cycles
-// between modules, and forecasts a route's time with the modules on other nodes.
+// Package meter analyses the call trees that gateways sample for each route, for `holon meter` and the console.
+//
+// [Analyze] merges the samples of all gateways and summarizes each route. needs.go finds the modules that a route depends on. loops.go
+// finds methods that are called in a loop, and cycles.go finds modules that call each other. forecast.go predicts a route's latency if
+// the modules ran on other nodes.
 package meter
 
 import (
@@ -14,7 +17,8 @@ import (
 	"holon/transport/web"
 )
 
-// Analyze analyses the samples of all gateways.
+// Analyze summarizes the samples of all gateways, with forecasts for the plan. If withTrees is true, each route includes the call tree
+// of its largest request.
 func Analyze(samples []web.RouteSamples, p Plan, withTrees bool) admin.Meter {
 	m := admin.Meter{Placement: p.Nodes, RTT: p.RTT, RemoteCallOverhead: remoteCallOverhead, Routes: []admin.MeterRoute{}, Loops: []admin.MeterLoop{}}
 	calls := make(callGraph)
@@ -31,7 +35,7 @@ func Analyze(samples []web.RouteSamples, p Plan, withTrees bool) admin.Meter {
 	return m
 }
 
-// CalledModules returns the modules that the samples have called, sorted by name.
+// CalledModules returns the modules that are called in the samples, sorted by name.
 func CalledModules(samples []web.RouteSamples) []string {
 	var calls []contract.Branch
 	for _, r := range samples {
@@ -44,7 +48,7 @@ func allSamples(r web.RouteSamples) []web.Sample {
 	return slices.Concat(r.Good, r.Failed, []web.Sample{r.Largest})
 }
 
-// mergeByRoute joins what several gateways have of one route, and sorts the routes.
+// mergeByRoute merges the samples that several gateways have of the same route. The result is sorted by path and method.
 func mergeByRoute(samples []web.RouteSamples) (out []web.RouteSamples) {
 	compareRoutes := func(a, b web.RouteSamples) int {
 		return cmp.Or(strings.Compare(a.Route, b.Route), strings.Compare(a.Method, b.Method))
@@ -64,6 +68,7 @@ func mergeByRoute(samples []web.RouteSamples) (out []web.RouteSamples) {
 	return out
 }
 
+// summarizeRoute computes the figures of one route. It uses the successful requests, or the failed ones if none succeeded.
 func summarizeRoute(r web.RouteSamples, p Plan) admin.MeterRoute {
 	out := admin.MeterRoute{Route: r.Method + " " + r.Route, Module: r.Module, Requests: r.Requests, Failing: len(r.Good) == 0}
 	latest := r.Good
@@ -140,7 +145,8 @@ func compareEdges(a, b admin.MeterEdge) int {
 	return cmp.Or(strings.Compare(a.Caller, b.Caller), strings.Compare(a.Method, b.Method))
 }
 
-// appendTreeRows appends a tree that starts at offset. A row of calls of one method from one place becomes one line, with the inside of the first.
+// appendTreeRows flattens a tree into rows. offset is the tree's start within the request. Consecutive calls with the same method,
+// call site and result become one row, followed by the calls inside the first.
 func appendTreeRows(out []admin.MeterCall, t contract.Tree, level int, offset time.Duration, p Plan) []admin.MeterCall {
 	row := 0
 	for i, b := range t.Calls {

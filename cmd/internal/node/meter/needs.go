@@ -10,7 +10,8 @@ import (
 	"holon/transport/web"
 )
 
-// findNeeds lists the modules that these requests of a route called. A call is not optional if one of the failed requests could not do without it.
+// findNeeds lists the modules that the samples of a route call, and how much the route depends on each. A call is optional if a
+// request succeeded without it, unless it caused one of the failed requests.
 func findNeeds(samples, failed []web.Sample) []admin.MeterNeed {
 	optional := toleratedFailures(samples)
 	for _, s := range failed {
@@ -42,8 +43,8 @@ func findNeeds(samples, failed []web.Sample) []admin.MeterNeed {
 	return out
 }
 
-// failureChain returns the unavailable call for which a request failed, with those that passed the failure on. If several methods were unavailable,
-// it cannot tell which one mattered, and returns none.
+// failureChain returns the unavailable call that made a request fail, and the calls that passed the failure on. It returns nil if the
+// request had no server error, or if several methods were unavailable, because the cause is then ambiguous.
 func failureChain(s web.Sample) (chain []admin.MeterEdge) {
 	isUnavailable := func(b contract.Branch) bool { return b.Unavailable }
 	innermost := make(map[admin.MeterEdge]bool)
@@ -61,11 +62,12 @@ func failureChain(s web.Sample) (chain []admin.MeterEdge) {
 	return chain
 }
 
-// toleratedFailures returns the calls without which a request was answered well. A call that succeeded on a retry is not among them.
+// toleratedFailures marks the calls that were unavailable in a request that still succeeded. A call that succeeded on a retry does not
+// count.
 func toleratedFailures(samples []web.Sample) map[admin.MeterEdge]bool {
 	out := make(map[admin.MeterEdge]bool)
 	for _, s := range samples {
-		failed := make(map[admin.MeterEdge]bool) // by the latest attempt
+		failed := make(map[admin.MeterEdge]bool) // whether the last attempt failed
 		for _, b := range allCalls(s) {
 			failed[callEdge(b)] = b.Unavailable
 		}
