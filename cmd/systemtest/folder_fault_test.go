@@ -62,7 +62,7 @@ func TestFolderOfSomebodyElse(t *testing.T) {
 		c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65532, Gid: 65532}}
 		out, _ := c.CombinedOutput()
 		require.Equal(t, exit.Config, c.ProcessState.ExitCode(), "%s", out)
-		require.Contains(t, string(out), "holon runs as user 65532, and "+row.inTheWay)
+		require.Contains(t, string(out), "This program runs as user 65532, and "+row.inTheWay)
 		require.Contains(t, string(out), "→ "+row.next)
 	}
 }

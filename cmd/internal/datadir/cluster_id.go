@@ -19,7 +19,7 @@ func (c ClusterIDFile) path() string { return filepath.Join(c.DataDir, clusterID
 func (c ClusterIDFile) Get() (string, error) {
 	raw, err := ReadIfExists(c.path())
 	if err != nil {
-		return "", fmt.Errorf("read the cluster's id: %w", err)
+		return "", fmt.Errorf("cannot read the cluster's ID: %w", err)
 	}
 	return strings.TrimSpace(string(raw)), nil
 }
@@ -31,7 +31,7 @@ func (c ClusterIDFile) Adopt(id string) (storedID string, err error) {
 	}
 	raw, err := WriteIfAbsent(c.path(), []byte(id+"\n"))
 	if err != nil {
-		return "", fmt.Errorf("keep the cluster's id in %s: %w", c.path(), err)
+		return "", fmt.Errorf("cannot save the cluster's ID in %s: %w", c.path(), err)
 	}
 	return strings.TrimSpace(string(raw)), nil
 }

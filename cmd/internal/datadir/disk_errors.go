@@ -45,7 +45,7 @@ func explainPermissionError(err error, path, dir string) error {
 	}
 	owner := int(info.Sys().(*syscall.Stat_t).Uid)
 	userAndGroup := fmt.Sprintf("%d:%d", os.Getuid(), os.Getgid())
-	const hintSuffix = "   (as root, on the machine of the folder), or use another --data-dir"
+	const hintSuffix = "   (as root, on the machine that has the folder), or use another --data-dir"
 	hint := fmt.Sprintf("chown -R %s %s", userAndGroup, terminal.ShellQuote(dir)) + hintSuffix
 	switch _, statErr := os.Stat(dir); {
 	case errors.Is(statErr, fs.ErrNotExist): // what is above it stays as it is
@@ -56,7 +56,7 @@ func explainPermissionError(err error, path, dir string) error {
 		hint = "chmod -R u+rwX " + terminal.ShellQuote(dir) + hintSuffix
 	}
 	return &exit.Error{Code: exit.Config, Next: hint, Text: fmt.Sprintf(
-		"%s: permission denied. holon runs as user %d, and %s belongs to user %d with mode %s",
+		"%s: permission denied. This program runs as user %d, and %s belongs to user %d with mode %s",
 		denied, os.Getuid(), existingPath, owner, info.Mode().Perm())}
 }
 

@@ -55,11 +55,11 @@ func LockNodeDir(dataDir, prefix, name string, placed []string, runsAllModules b
 func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
 	dir := &NodeDir{Name: name, Path: filepath.Join(dataDir, admin.NodesDir, name), Token: rand.Text()}
 	if err := os.MkdirAll(dir.Path, 0o700); err != nil {
-		return nil, ExplainDirError(fmt.Errorf("make the node's folder: %w", err), dataDir)
+		return nil, ExplainDirError(fmt.Errorf("cannot create the node's folder: %w", err), dataDir)
 	}
 	var err error
 	if dir.lock, err = storage.Acquire(filepath.Join(dir.Path, lockFile), storage.ThisProcess(name)); err != nil {
-		return nil, ExplainDirError(fmt.Errorf("claim the name %q: %w", name, err), dataDir)
+		return nil, ExplainDirError(fmt.Errorf("cannot lock the node name %q: %w", name, err), dataDir)
 	}
 	// The record of a node that was killed goes first: with it, verbs would send the new token to whoever has the old
 	// port now. The token is new at every start; whoever read an old one has no use for it.
@@ -105,14 +105,14 @@ func (d *NodeDir) WriteAdminAddr(addr string) error {
 // WriteFile replaces a file of the folder.
 func (d *NodeDir) WriteFile(name string, content []byte) error {
 	if err := formats.Replace(filepath.Join(d.Path, name), content); err != nil {
-		return fmt.Errorf("write the node's %s: %w", name, err)
+		return fmt.Errorf("cannot write %s in the node's folder: %w", name, err)
 	}
 	return nil
 }
 
 func (d *NodeDir) removeAdminAddr() error {
 	if err := os.Remove(filepath.Join(d.Path, admin.RecordFile)); err != nil && !errors.Is(err, os.ErrNotExist) {
-		return fmt.Errorf("remove the node's record: %w", err)
+		return fmt.Errorf("cannot remove the file with the node's admin address: %w", err)
 	}
 	return nil
 }

@@ -30,7 +30,7 @@ var (
 func DefaultNodeName(dataDir string, placed []string, runsAllModules bool) (string, error) {
 	host, err := os.Hostname()
 	if err != nil {
-		return "", fmt.Errorf("find the host's name for the node: %w (or give one with --name)", err)
+		return "", fmt.Errorf("cannot read the host name to name the node: %w (give a name with --name)", err)
 	}
 	switch {
 	case runsAllModules:

@@ -216,7 +216,7 @@ func (d dataDir) readRecords() (Records, error) {
 		err = file.Moves.validate()
 	}
 	if err != nil {
-		return nil, fmt.Errorf("read %s, which says what modules have moved to or from this data dir: %w", path, err)
+		return nil, fmt.Errorf("cannot read %s, which records the modules that have moved to or from this data dir: %w", path, err)
 	}
 	return file.Moves, nil
 }

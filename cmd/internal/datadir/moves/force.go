@@ -41,7 +41,7 @@ func (j *Journal) findSpareCopy(all Records, module string) (SpareCopy, error) {
 	}
 	info, err := os.Stat(s.Path)
 	if errors.Is(err, os.ErrNotExist) {
-		return SpareCopy{}, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s has no whole copy of %s", j.self.Name, module),
+		return SpareCopy{}, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s has no complete copy of %s", j.self.Name, module),
 			Next: "choose the node that had the module last, or restore a backup: holon restore"}
 	}
 	if err != nil {
@@ -80,7 +80,7 @@ func (j *Journal) ForceTakeOver(ctx context.Context, move Record) error {
 }
 
 // errCopyUnusable says that a copy could not be made a new store. It is as it was, and so are the records.
-var errCopyUnusable = errors.New("cannot be made a new store")
+var errCopyUnusable = errors.New("cannot be used as a new store")
 
 // finishForce does what is left of a Force, and writes the records.
 func (j *Journal) finishForce(ctx context.Context, all Records, move Record) (Records, error) {

@@ -145,7 +145,7 @@ func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *
 	for _, r := range all.filter(func(r Record) bool { return r.State == stateForcing }) {
 		// A signal must not make the copy look unfit.
 		if all, err = j.finishForce(context.WithoutCancel(ctx), all, r); errors.Is(err, errCopyUnusable) {
-			log.Warn("an interrupted holon move --force was given up", "module", r.Module, "err", err)
+			log.Warn("an interrupted holon move --force could not be finished, and was cancelled", "module", r.Module, "err", err)
 		} else if err != nil {
 			return nil, err
 		}
@@ -255,7 +255,7 @@ func (j *Journal) writeRecords(all Records) error {
 		err = j.dir.replaceFile(filepath.Join(j.dir.path, FileName), append(text, '\n'))
 	}
 	if err != nil {
-		return fmt.Errorf("record the move in %s: %w", filepath.Join(j.dir.path, FileName), err)
+		return fmt.Errorf("cannot record the move in %s: %w", filepath.Join(j.dir.path, FileName), err)
 	}
 	return nil
 }

@@ -205,7 +205,7 @@ func TestRefusals(t *testing.T) {
 	require.NoError(t, err)
 	require.NoError(t, b.MarkCopyComplete(move))
 	require.NoError(t, in.Close())
-	require.ErrorContains(t, b.CheckCanReceive("order"), "has a whole copy of order from an earlier move")
+	require.ErrorContains(t, b.CheckCanReceive("order"), "has a complete copy of order from an earlier move")
 	require.ErrorIs(t, b.ForceTakeOver(t.Context(), Record{ID: "f", Module: "order", Kind: KindCopy}), errCopyUnusable)
 	require.Len(t, startNode(t, b).Unfinished, 1, "it is as it was")
 

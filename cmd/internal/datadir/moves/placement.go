@@ -71,9 +71,9 @@ func (p Placement) Messages() (messages []string) {
 	}
 	for _, r := range p.Unfinished {
 		if r.State == StateCopyComplete {
-			messages = append(messages, fmt.Sprintf("%s is moving here, and waits for node %s; if that is gone for good: %s", r.Module, r.From, r.forceCommand()))
+			messages = append(messages, fmt.Sprintf("%s is moving here, and waits for node %s; if that node is gone for good: %s", r.Module, r.From, r.forceCommand()))
 		} else {
-			messages = append(messages, fmt.Sprintf("%s has not been confirmed by node %s yet; if that is gone for good: %s", r.Module, r.To, r.forceCommand()))
+			messages = append(messages, fmt.Sprintf("%s was handed over to node %s, which has not confirmed that yet; if that node is gone for good: %s", r.Module, r.To, r.forceCommand()))
 		}
 	}
 	return messages

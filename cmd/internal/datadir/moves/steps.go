@@ -14,7 +14,7 @@ import (
 
 // ErrHandOverUncertain says that the disk failed at the point of no return. The source must neither serve the module nor tell the target: its next
 // start finds out what the disk has kept.
-var ErrHandOverUncertain = errors.New("the disk has not confirmed whether the module was given")
+var ErrHandOverUncertain = errors.New("the disk failed during the hand-over, so it is unknown whether the hand-over was recorded")
 
 // HandOver records that this node has given a module away: the point of no return. For a Copy it also moves the module's file to MovedDir. The
 // store is closed, and the caller does not hold its lock. After any other error than ErrHandOverUncertain nothing has changed.
@@ -41,7 +41,7 @@ func (j *Journal) HandOver(move Record) error {
 		}
 		live, moved := j.dir.livePath(move.Module), j.dir.movedPath(move.Module)
 		if err := j.dir.rename(live, moved); err != nil {
-			return uncertainIfNotSynced(fmt.Errorf("set the data of %s aside: %w", move.Module, err))
+			return uncertainIfNotSynced(fmt.Errorf("cannot set the data of %s aside: %w", move.Module, err))
 		}
 		// It is given. Whoever reads the intent sees that, and the next start does what fails here.
 		if j.dir.moveStore(live, moved) == nil {
@@ -63,7 +63,7 @@ func (j *Journal) HandOverRestored(move Record, takenAt time.Time) error {
 func (j *Journal) prepareHandOver(move Record) error {
 	d := j.dir
 	if !exists(d.livePath(move.Module)) {
-		return fmt.Errorf("give module %s away: %s is missing", move.Module, d.livePath(move.Module))
+		return fmt.Errorf("cannot hand over module %s: %s is missing", move.Module, d.livePath(move.Module))
 	}
 	recordedID, err := storage.RecordedStoreID(d.path, move.Module)
 	switch {
@@ -72,7 +72,7 @@ func (j *Journal) prepareHandOver(move Record) error {
 	case recordedID == "": // a full disk has kept the node from noting it
 		err = d.recordStoreID(move.Module, move.StoreID)
 	case recordedID != move.StoreID:
-		err = fmt.Errorf("give module %s away: the data dir has store %s, and not %s", move.Module, recordedID, move.StoreID)
+		err = fmt.Errorf("cannot hand over module %s: the data dir has store %s, and not %s", move.Module, recordedID, move.StoreID)
 	}
 	if err == nil {
 		err = d.makeLinkAbsolute(d.livePath(move.Module))
@@ -115,7 +115,7 @@ func (j *Journal) CheckCanReceive(module string) error {
 	}
 	// It is that of a node which is not running, or has another name by now.
 	return &exit.Error{
-		Code: exit.InUse, Text: fmt.Sprintf("the data dir of node %s has a whole copy of %s from an earlier move to node %s", j.self.Name, module, r.Node.Name),
+		Code: exit.InUse, Text: fmt.Sprintf("the data dir of node %s has a complete copy of %s from an earlier move to node %s", j.self.Name, module, r.Node.Name),
 		Next: fmt.Sprintf("start or restart node %s, which then ends that move; if nobody needs the copy, delete %s", r.Node.Name, j.dir.incomingPath(module)),
 	}
 }
@@ -196,7 +196,7 @@ func (j *Journal) MarkCopyComplete(move Record) error {
 	}
 	return j.update(func(all Records) (Records, error) {
 		if move.Kind == KindCopy && !exists(j.dir.incomingPath(move.Module)) {
-			return nil, fmt.Errorf("record the copy of %s as whole: %s is missing", move.Module, j.dir.incomingPath(move.Module))
+			return nil, fmt.Errorf("cannot record the copy of %s as complete: %s is missing", move.Module, j.dir.incomingPath(move.Module))
 		}
 		return append(all.without(func(r Record) bool {
 			return r.Module == move.Module && r.State == StateCopyComplete && r.Node.Name == j.self.Name
@@ -214,7 +214,7 @@ func (j *Journal) TakeOver(id string) error {
 		case own.TookOver(id):
 			return all, nil
 		case !ok || move.State != StateCopyComplete:
-			return nil, fmt.Errorf("node %s has no whole copy from move %s", j.self.Name, id)
+			return nil, fmt.Errorf("node %s has no complete copy from move %s", j.self.Name, id)
 		case move.Kind == KindCopy:
 			recordStoreID := func() error { return j.dir.recordStoreID(move.Module, move.StoreID) }
 			if err := j.installFile(move.Module, j.dir.incomingPath(move.Module), recordStoreID); err != nil {
@@ -239,7 +239,7 @@ func (j *Journal) installFile(module, from string, recordStoreID func() error) e
 		return err
 	}
 	if err := j.dir.rename(from, j.dir.livePath(module)); err != nil {
-		return fmt.Errorf("put the data of %s in its place: %w", module, err)
+		return fmt.Errorf("cannot put the data of %s in place: %w", module, err)
 	}
 	return nil
 }

@@ -35,7 +35,7 @@ func ReadAuthority(dataDir string) (*trust.Authority, error) {
 	a, err := trust.ParseAuthority(text)
 	if err != nil && !errors.Is(err, trust.ErrNoKey) {
 		return nil, &exit.Error{Code: exit.Corrupt, Text: fmt.Sprintf("%s cannot be used: %v", path, err),
-			Next: "put a copy of it there; or stop the nodes of this data dir, remove the file, and start them again: they create a new one"}
+			Next: "restore the file from a copy; or stop the nodes of this data dir, remove the file, and start them again: they create a new one"}
 	}
 	return a, err
 }
@@ -95,7 +95,7 @@ func CreateAuthority(dataDir string, isJoining bool) (*trust.Authority, error) {
 		return nil, err
 	}
 	if _, err := datadir.WriteIfAbsent(AuthorityPath(dataDir), text); err != nil { // of several nodes that start at once one is first
-		return nil, fmt.Errorf("the authority of this data dir's nodes: %w", err)
+		return nil, fmt.Errorf("cannot save the cluster's certificate authority: %w", err)
 	}
 	if a, err = ReadAuthority(dataDir); err == nil && a != nil && !isJoining {
 		_, err = id.Adopt(a.Cluster()) // only now, because the authority may be that of another node

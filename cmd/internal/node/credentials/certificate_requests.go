@@ -31,7 +31,7 @@ type requestFunc func(ctx context.Context, addr string) (*trust.Bundle, error)
 // addresses, unless a node has said what is wrong with the token.
 func requestCertificate(ctx context.Context, log *slog.Logger, seeds []string, request requestFunc) (*trust.Bundle, error) {
 	if len(seeds) == 0 {
-		return nil, errors.New("no known node can issue one")
+		return nil, errors.New("no known node can issue a certificate")
 	}
 	var lastErr error
 	for {

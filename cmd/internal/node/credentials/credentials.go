@@ -60,7 +60,7 @@ func (c Credentials) Status(insecure bool) *admin.TrustStatus {
 func (c Credentials) CheckModule(module string) error {
 	b, err := c.source.Bundle()
 	if err != nil {
-		return fmt.Errorf("read the node's certificate: %w", err)
+		return fmt.Errorf("cannot read the node's certificate: %w", err)
 	}
 	if slices.Contains(b.Modules, module) {
 		return nil

@@ -50,7 +50,7 @@ func RecordIssued(dataDir string, record IssuedRecord) error {
 		err = errors.Join(err, f.Sync(), f.Close())
 	}
 	if err != nil {
-		return fmt.Errorf("record node %s: %w", record.Node, err)
+		return fmt.Errorf("cannot record node %s in the list of issued certificates: %w", record.Node, err)
 	}
 	return nil
 }

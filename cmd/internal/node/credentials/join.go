@@ -75,7 +75,7 @@ func (l *Loader) join(ctx context.Context, nodeDir *datadir.NodeDir, token trust
 		return err
 	}
 	if err := os.Remove(filepath.Join(nodeDir.Path, JoinKeyFile)); err != nil {
-		return fmt.Errorf("remove the key of a node that has joined: %w", err)
+		return fmt.Errorf("the node has joined, but cannot remove its temporary key file: %w", err)
 	}
 	if err := saveTrustedAuthorities(s.Config.Data.Dir, b); err != nil {
 		return err

@@ -85,7 +85,7 @@ func (m *tokenMonitor) check(dataDir string, log *slog.Logger, now time.Time) {
 		warnings = append(warnings, warning)
 		if logged[key] = m.loggedAt[key]; now.Sub(logged[key]) >= day {
 			logged[key] = now
-			log.Warn("check a token for new nodes", "warning", warning)
+			log.Warn("a join token needs to be replaced", "warning", warning)
 		}
 	}
 	m.loggedAt = logged

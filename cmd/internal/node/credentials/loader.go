@@ -194,7 +194,7 @@ func (l *Loader) validateBundle(b *trust.Bundle, node string) error {
 		case l.Settings.Config.Bundle != "":
 			return l.needsBundleError(b, m)
 		default:
-			return l.needsTokenError(node, ": the one that it has is for %s", formatModules(b.Modules))
+			return l.needsTokenError(node, ": its current certificate is only for %s", formatModules(b.Modules))
 		}
 	}
 	if c := l.Settings.Config; !b.HasGossipKey() && !terminal.IsLoopback(c.Gossip.Addr) && !c.InsecureNetwork {

@@ -89,7 +89,7 @@ func (r *Renewer) renewOrWarn(ctx context.Context, b *trust.Bundle) {
 	switch {
 	case r.Credentials.issuer != nil: // it makes its own
 	case r.Credentials.ownBundlePath == "":
-		r.Log.Warn("replace the bundle: it expires, or the cluster has a new authority", "until", b.Until, "bundle", r.Settings.Config.Bundle)
+		r.Log.Warn("replace the bundle: it expires soon, or the cluster has a new authority", "until", b.Until, "bundle", r.Settings.Config.Bundle)
 	default:
 		if err := renewCertificate(ctx, r.Log, r.NodeDir, b, r.peerAddrs()); err != nil {
 			r.Log.Warn("certificate not renewed", "until", b.Until, "err", err)

@@ -31,7 +31,7 @@ func toStatusError(node string, err error) error {
 	if errors.Is(err, storage.ErrCorrupt) {
 		return refusalError("restore a backup: holon restore", "on node %s: %v", node, err)
 	}
-	return refusalError("look at the log of node "+node, "on node %s: %v", node, err)
+	return refusalError("check the log of node "+node, "on node %s: %v", node, err)
 }
 
 // isUnreachable reports whether a call has failed for want of an answer, so that the other node may have got it or not.

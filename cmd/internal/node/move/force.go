@@ -99,7 +99,7 @@ func (a *adoption) checkNoOtherHome(ctx context.Context) error {
 	}
 	moveCommand := "holon move " + module + " --to " + p.Node.Name
 	if node, _ := p.Modules.FindOtherInstance(module); node != "" && (a.incoming == nil || a.incoming.record.Kind != moves.KindNoFiles) {
-		return refusalError("move it without --force: "+moveCommand+"; if that node has just gone, try again in some seconds", "node %s has module %s", node, module)
+		return refusalError("move it without --force: "+moveCommand+"; if that node has just gone, try again in a few seconds", "node %s has module %s", node, module)
 	}
 	r := a.unfinishedMove()
 	if r.ID == "" {
@@ -111,7 +111,7 @@ func (a *adoption) checkNoOtherHome(ctx context.Context) error {
 		stuck = isComplete && a.incoming.undecidedCtx.Err() == nil // one that was given goes on without its source
 	}
 	if !stuck || a.incoming != nil && a.incoming.anyNodeHasDecision(ctx) {
-		return refusalError("watch it: holon move "+module+" --to "+r.To, "the move of %s from node %s to node %s has not ended, and can go on", module, r.From, r.To)
+		return refusalError("watch it: holon move "+module+" --to "+r.To, "the move of %s from node %s to node %s has not ended, and can still finish", module, r.From, r.To)
 	}
 	return nil
 }
@@ -181,7 +181,7 @@ func (a *adoption) needsForceError(ctx context.Context, home string) error {
 	module, self := a.request.Module, a.params.Node.Name
 	hint := "start the node that has its data"
 	if home != "" && home != self {
-		hint = "start node " + home + ", which has had it last; " + a.restoreAdvice(ctx, home)
+		hint = "start node " + home + ", which ran it last; " + a.restoreAdvice(ctx, home)
 	}
 	spare, err := a.params.Journal.FindSpareCopy(module)
 	if err == nil || a.params.Journal.HasDatabaseFile(module) {
@@ -216,7 +216,7 @@ func (a *adoption) recordAndStart(nodeCtx context.Context, r moves.Record, relea
 		if err != nil {
 			p.Modules.Remove(nodeCtx, r.Module)
 			p.Modules.AnnounceRemoval(nodeCtx, r.Module)
-			err, o.home = refusalError("mend the cause, and move again", "node %s could not start %s: %s", r.To, r.Module, errorText(err)), ""
+			err, o.home = refusalError("fix the cause, and move again", "node %s could not start %s: %s", r.To, r.Module, errorText(err)), ""
 		}
 	} else if err = p.Journal.ForceTakeOver(nodeCtx, r); err != nil {
 		o.home = ""
@@ -235,5 +235,5 @@ func (a *adoption) startError(reason string) error {
 		return nil
 	}
 	module, self := a.request.Module, a.params.Node.Name
-	return refusalError(restartHint(module, self), "node %s has taken %s, and could not start it: %s", self, module, reason)
+	return refusalError(restartHint(module, self), "node %s has taken over %s, but could not start it: %s", self, module, reason)
 }

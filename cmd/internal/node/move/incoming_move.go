@@ -31,9 +31,9 @@ type incomingMove struct {
 
 // The verdicts on a move. Any other error is one for a copy that is not whole.
 var (
-	errHandedOver      = errors.New("the source has given the module")
-	errAbortedBySource = errors.New("the source has given the move up")
-	errStoreReplaced   = errors.New("another store of the module has taken the place of the one that was moving")
+	errHandedOver      = errors.New("the source has handed the module over")
+	errAbortedBySource = errors.New("the source has aborted the move")
+	errStoreReplaced   = errors.New("another store of the module has replaced the store that was moving")
 )
 
 func newIncomingMove(nodeCtx context.Context, p *Params, r moves.Record, bytes int64, release func()) *incomingMove {
@@ -71,7 +71,7 @@ func (in *incomingMove) handleMessage(ctx context.Context, m admin.MoveMessage) 
 		in.decide(errHandedOver)
 		return in.confirmHandOver(ctx)
 	default:
-		return admin.MoveAck{}, status.New(status.Malformed, "", "a move has no message %.32q", m.Kind)
+		return admin.MoveAck{}, status.New(status.Malformed, "", "unknown kind of move message %.32q", m.Kind)
 	}
 }
 
@@ -111,7 +111,7 @@ func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
 	isComplete, hasBegun, _ := in.receiver.state()
 	if isComplete || hasBegun {
 		in.pollDecision(ctx)
-	} else if reason := errors.New("another move of the module was ordered before this one began"); !dryRun && in.receiver.closeIfPartial(reason) {
+	} else if reason := errors.New("another move of the module was requested before this one began"); !dryRun && in.receiver.closeIfPartial(reason) {
 		in.decide(reason)
 	}
 	if in.undecidedCtx.Err() != nil && in.waitForEnd(ctx) {
@@ -119,7 +119,7 @@ func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
 	}
 	r := in.record
 	if isComplete {
-		return refusalError(forceHint(r.Module, r.To, r.From), "node %s has all of %s from an earlier move, and waits for node %s to say whether that counts", r.To, r.Module, r.From)
+		return refusalError(forceHint(r.Module, r.To, r.From), "node %s has a complete copy of %s from an earlier move, and waits for node %s to report whether it has handed the module over", r.To, r.Module, r.From)
 	}
 	return refusalError("try again when that has ended", "node %s is receiving %s from node %s", r.To, r.Module, r.From)
 }
@@ -180,11 +180,11 @@ func (in *incomingMove) pollDecision(ctx context.Context) {
 	case reply.RunsModule:
 		in.decide(errStoreReplaced)
 	default:
-		reason := "it knows neither the move nor the module"
+		reason := "it has neither a record of the move nor the module"
 		if err != nil {
 			reason = callFailureText(err)
 		}
-		in.progress.setWaiting(fmt.Sprintf("node %s has not said whether it has given %s: %s", r.From, r.Module, reason), forceHint(r.Module, r.To, r.From))
+		in.progress.setWaiting(fmt.Sprintf("node %s has not reported whether it has handed over %s: %s", r.From, r.Module, reason), forceHint(r.Module, r.To, r.From))
 	}
 }
 
@@ -239,7 +239,7 @@ func (in *incomingMove) takeOver() {
 			in.abort(errStoreReplaced, p.Journal.SetCopyAside)
 			return
 		}
-		in.progress.setWaiting(fmt.Sprintf("node %s cannot take %s: %s", p.Node.Name, r.Module, errorText(err)), "mend that on node "+p.Node.Name+"; the move then goes on")
+		in.progress.setWaiting(fmt.Sprintf("node %s cannot take over %s: %s", p.Node.Name, r.Module, errorText(err)), "fix that on node "+p.Node.Name+"; the move then continues")
 		if wake.Sleep(in.nodeCtx, p.Timing.PollInterval) != nil {
 			in.removeIfOnlyPrepared()
 			return

@@ -55,7 +55,7 @@ func (c *liveCopy) run(ctx context.Context) (err error) {
 			return err
 		}
 		if attempt == maxHoldAttempts {
-			return refusalError("move again when it has fewer slow calls", "%s (tried %d times)", errorText(err), attempt)
+			return refusalError("move again when the module has fewer slow calls", "%s (tried %d times)", errorText(err), attempt)
 		}
 		c.progress.logStep("retry", "why", errorText(err))
 		c.progress.setStep(admin.MoveCopying)
@@ -79,14 +79,14 @@ func (c *liveCopy) catchUp(ctx context.Context) (release func(), err error) {
 		case remaining > c.holdThreshold() && remaining < minRemaining:
 			minRemaining, minRemainingAt = remaining, time.Now()
 		case remaining > c.holdThreshold() && time.Since(minRemainingAt) > c.params.Timing.CatchUpTimeout:
-			return nil, refusalError("move again when it has less to do, or over a faster network",
-				"module %s changes faster than it can be copied: %s were left at best in %s", c.record.Module, terminal.FormatBytes(minRemaining), c.params.Timing.CatchUpTimeout)
+			return nil, refusalError("move again when the module has fewer writes, or over a faster network",
+				"module %s changes faster than it can be copied: the uncopied data never fell below %s within %s", c.record.Module, terminal.FormatBytes(minRemaining), c.params.Timing.CatchUpTimeout)
 		case remaining <= c.holdThreshold() && synced:
 			if release, ok := c.params.HoldBackups(); ok {
 				return release, nil
 			}
 			minRemaining = math.MaxInt64
-			c.progress.setWaiting(fmt.Sprintf("node %s is taking a backup", c.params.Node.Name), "wait: the move goes on when the backup has ended")
+			c.progress.setWaiting(fmt.Sprintf("node %s is taking a backup", c.params.Node.Name), "wait: the move continues when the backup has ended")
 			_ = wake.Sleep(ctx, c.params.Timing.PollInterval/5)
 		}
 	}

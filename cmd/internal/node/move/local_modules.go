@@ -36,7 +36,7 @@ type LocalModules struct {
 func (l *LocalModules) CheckReady() error {
 	switch node := l.Readiness.Node; {
 	case !l.Readiness.Ready():
-		return refusalError("move when it runs", "node %s is starting or stopping", node)
+		return refusalError("move again when the node is ready", "node %s is starting or stopping", node)
 	case !l.Readiness.DrainingSince().IsZero():
 		return refusalError("holon undrain "+node, "node %s is draining", node)
 	}

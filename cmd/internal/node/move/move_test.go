@@ -97,7 +97,7 @@ func TestThePlanRefusesAndWarns(t *testing.T) {
 		plan, err := tc.expect("a", "b", false)
 		require.NoError(t, err)
 		require.Contains(t, strings.Join(plan.Warnings, " "), "(order from 1 to 2), and runs them while calls wait")
-		require.Contains(t, strings.Join(plan.Warnings, " "), "will count: order.y, outlets.z.topics.")
+		require.Contains(t, strings.Join(plan.Warnings, " "), "will apply: order.y, outlets.z.topics.")
 		tc.requireOnlyHome("a") // nobody has told the source
 	})
 }
@@ -143,13 +143,13 @@ func TestAFullDiskChangesNothing(t *testing.T) {
 		}
 		for _, n := range tc.all() {
 			unblock := block(n)
-			require.Contains(t, tc.move("a", "b").Error, "on node "+n.name+": record the move")
+			require.Contains(t, tc.move("a", "b").Error, "on node "+n.name+": cannot record the move")
 			unblock()
 			tc.requireOnlyHome("a")
 		}
 		var unblock func()
 		tc.onStep("b:taking", func() { unblock = block(b) })
-		require.Contains(t, tc.move("a", "b").Error, "node b cannot take order")
+		require.Contains(t, tc.move("a", "b").Error, "node b cannot take over order")
 		tc.setNetworkCut(true)
 		_, err := adopt(b, admin.MoveRequest{Force: true})
 		require.ErrorContains(t, err, "has not ended")

@@ -72,7 +72,7 @@ func (out *outgoingMove) run() {
 		out.progress.auditStep("begin")
 		err := out.copyAndHandOver()
 		if errors.Is(err, moves.ErrHandOverUncertain) {
-			out.progress.setWaiting(err.Error(), "mend the disk, and restart node "+out.params.Node.Name)
+			out.progress.setWaiting(err.Error(), "repair the disk, and restart node "+out.params.Node.Name)
 			return
 		}
 		if err != nil {
@@ -180,7 +180,7 @@ func (out *outgoingMove) awaitConfirmation() {
 			out.finish(home, "")
 			return
 		case ctx.Err() == nil:
-			out.progress.setWaiting(fmt.Sprintf("node %s has not confirmed that it has taken %s: %s", r.To, r.Module, callFailureText(err)), out.unconfirmedHint(err))
+			out.progress.setWaiting(fmt.Sprintf("node %s has not confirmed that it has taken over %s: %s", r.To, r.Module, callFailureText(err)), out.unconfirmedHint(err))
 			_ = wake.Sleep(out.nodeCtx, out.params.Timing.PollInterval)
 		}
 	}
@@ -206,7 +206,7 @@ func (out *outgoingMove) finish(home, startError string) {
 	r := out.record
 	out.progress.logStep("confirmed")
 	if err := out.params.Journal.MarkConfirmed(r.ID); err != nil {
-		out.progress.logger.Warn("the end of a move was not recorded, so the next start asks the target again", "err", err)
+		out.progress.logger.Warn("the end of a move was not recorded, so the next start contacts the target again", "err", err)
 	}
 	o := outcome{step: admin.MoveDone, logStep: "done", home: home}
 	if startError != "" {
@@ -225,11 +225,11 @@ func (out *outgoingMove) recordPause() {
 // startFailedOutcome is the outcome of a move whose target has the module, and could not start it.
 func startFailedOutcome(r moves.Record, reason string) outcome {
 	return outcome{
-		step: admin.MoveFailed, logStep: "failed", home: r.To, err: fmt.Errorf("node %s has taken %s, and could not start it: %s", r.To, r.Module, reason),
+		step: admin.MoveFailed, logStep: "failed", home: r.To, err: fmt.Errorf("node %s has taken over %s, but could not start it: %s", r.To, r.Module, reason),
 		hint: restartHint(r.Module, r.To) + "; or move it back: holon move " + r.Module + " --to " + r.From,
 	}
 }
 
 func restartHint(module, node string) string {
-	return "mend the cause, then: holon restart " + module + " " + node
+	return "fix the cause, then: holon restart " + module + " " + node
 }

@@ -92,5 +92,5 @@ func statusFromRecord(r moves.Record, step admin.MoveStep) admin.Move {
 
 // forceHint is the way on when the other node of a move does not come back.
 func forceHint(module, self, other string) string {
-	return "start node " + other + ", or mend the network; only if it is gone for good: holon move " + module + " --to " + self + " --force"
+	return "start node " + other + ", or repair the network; only if it is gone for good: holon move " + module + " --to " + self + " --force"
 }

@@ -41,7 +41,7 @@ func measureCallMS(ctx context.Context, p *Params, node string) (float64, error)
 	case status.CodeOf(err) == status.Unimplemented:
 		return 0, OldReleaseError(node)
 	default:
-		return 0, refusalError("holon members lists the nodes and how they are", "node %s cannot call node %s: %s", p.Node.Name, node, callFailureText(err))
+		return 0, refusalError("holon members lists the nodes and their states", "node %s cannot call node %s: %s", p.Node.Name, node, callFailureText(err))
 	}
 }
 

@@ -197,7 +197,7 @@ func compareSettings(source, target admin.MoveOffer, to string) (warnings []stri
 		}
 	}
 	if len(keys) > 0 {
-		warnings = append(warnings, fmt.Sprintf("These settings differ, and those of node %s will count: %s.", to, strings.Join(keys, ", ")))
+		warnings = append(warnings, fmt.Sprintf("These settings differ, and those of node %s will apply: %s.", to, strings.Join(keys, ", ")))
 	}
 	if source.BackedUp && source.Engine == engineSQLite && !target.BackedUp {
 		warnings = append(warnings, fmt.Sprintf("holon backup of node %s will no longer include %s. Back up node %s too.", source.From, source.Module, to))

@@ -62,7 +62,7 @@ func (r *receiver) applyNext(nodeCtx context.Context, m admin.MoveMessage) error
 	case r.record.Kind == moves.KindNoFiles && m.Kind == admin.MessageLast:
 		r.startedModule = true
 		if err := startModule(nodeCtx, r.params, r.record.Module); err != nil {
-			return refusalError("mend the cause, and move again", "node %s could not start %s: %s", r.params.Node.Name, r.record.Module, errorText(err))
+			return refusalError("fix the cause, and move again", "node %s could not start %s: %s", r.params.Node.Name, r.record.Module, errorText(err))
 		}
 	}
 	if m.Kind != admin.MessageLast {
@@ -202,7 +202,7 @@ func usableBytes(dir string, minFree int64) (int64, error) {
 func checkFreeSpace(dir string, need, minFree int64) error {
 	usable, err := usableBytes(dir, minFree)
 	if err == nil && need > usable {
-		err = fmt.Errorf("%w: the copy needs %s more, and %s is free beside data.min_free (%s)", errDiskTooFull, terminal.FormatBytes(need), terminal.FormatBytes(usable), terminal.FormatBytes(minFree))
+		err = fmt.Errorf("%w: the copy needs %s more, and %s is free above data.min_free (%s)", errDiskTooFull, terminal.FormatBytes(need), terminal.FormatBytes(usable), terminal.FormatBytes(minFree))
 	}
 	return err
 }

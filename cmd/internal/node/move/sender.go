@@ -70,7 +70,7 @@ func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 		case unreachableSince.IsZero():
 			unreachableSince = startedAt
 		}
-		hint := "start node " + s.target + ", or mend the network, and move again"
+		hint := "start node " + s.target + ", or repair the network, and move again"
 		if time.Since(unreachableSince) >= s.timing.UnreachableTimeout {
 			return refusalError(hint, "node %s could not be reached for %s: %s", s.target, s.timing.UnreachableTimeout, callFailureText(err))
 		}

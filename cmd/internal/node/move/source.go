@@ -134,7 +134,7 @@ func (s *Source) Cancel(ctx context.Context, c admin.MoveCancelRequest) (admin.M
 			return admin.Move{}, ctx.Err()
 		}
 	}
-	return admin.Move{}, status.New(status.NotFound, "no_such_move", "node %s does not lead a move %q", s.params.Node.Name, c.ID)
+	return admin.Move{}, status.New(status.NotFound, "no_such_move", "node %s is not the source of a move with the ID %q", s.params.Node.Name, c.ID)
 }
 
 // Query says what has become of a move. It changes nothing, so any node may ask.

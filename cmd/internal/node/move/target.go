@@ -167,12 +167,12 @@ func (t *Target) replyFromJournal(m admin.MoveMessage) (ack admin.MoveAck, err e
 		return ack, noSuchMoveError(t.params.Node.Name, m.Module)
 	}
 	if placed, running := t.params.Modules.State(m.Module); placed && !running {
-		ack.StartError = "the module is stopped; holon health says why"
+		ack.StartError = "the module is stopped; holon health shows why"
 	}
 	return ack, nil
 }
 
 func noSuchMoveError(node, module string) error {
-	return status.New(status.NotFound, "no_such_move", "node %s does not know this move of %s: it has restarted or given the move up", node, module).
+	return status.New(status.NotFound, "no_such_move", "node %s does not know this move of %s: it has restarted or aborted the move", node, module).
 		With(status.DetailHint, "move again")
 }

@@ -36,7 +36,7 @@ func (tc *workers[M]) start(ctx context.Context) {
 // stop refuses new work, cancels the node's context, and waits for the work that is in progress.
 func (tc *workers[M]) stop() {
 	tc.running.Close()
-	tc.cancelNodeCtx(refusalError("move again when it runs", "node %s was told to stop", tc.node))
+	tc.cancelNodeCtx(refusalError("move again when the node is ready", "node %s is stopping", tc.node))
 	<-tc.running.Idle()
 }
 
