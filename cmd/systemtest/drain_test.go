@@ -35,7 +35,7 @@ func TestDrain(t *testing.T) {
 	require.Contains(t, verb(exit.Failed, "drain", "nobody"), `unknown node "nobody"`)
 	dry := verb(exit.OK, "drain", "order", "--dry-run")
 	require.Contains(t, dry, "be chosen last, fail")
-	require.Contains(t, dry, "order      runs ready nowhere else")
+	require.Contains(t, dry, "order      is ready on no other node")
 	verb(exit.OK, "health", "--node", "order")
 
 	ctx, stop := context.WithCancel(t.Context())

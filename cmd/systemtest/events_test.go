@@ -214,7 +214,7 @@ func TestEventsDue(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := openOffice(t)
-	require.Equal(t, "node n1 has no events to announce later\n", o.verb(0, "events", "due"))
+	require.Equal(t, "node n1 has no events to publish later\n", o.verb(0, "events", "due"))
 	o.order(3)
 	o.settled()
 	var due []admin.Timer
@@ -222,7 +222,7 @@ func TestEventsDue(t *testing.T) {
 	require.Len(t, due, 3)
 	require.Regexp(t, `\n  later +3 events +next `+due[0].Due.Format(time.RFC3339)+`\n`, o.verb(0, "describe"))
 	require.WithinDuration(t, time.Now().Add(time.Hour), due[0].Due, time.Minute)
-	require.Equal(t, "clerk.reminded of "+due[1].Key+" is announced now\n", o.verb(0, "events", "due", "clerk.reminded", due[1].Key, "--now"))
+	require.Equal(t, "clerk.reminded of "+due[1].Key+" is published now\n", o.verb(0, "events", "due", "clerk.reminded", due[1].Key, "--now"))
 	require.Equal(t, "clerk.reminded of "+due[2].Key+" is cancelled\n", o.verb(0, "events", "due", "clerk.reminded", due[2].Key, "--cancel"))
 	require.Eventually(t, func() bool {
 		return strings.Contains(o.verb(0, "events", "ls", "--topic", "clerk.reminded"), due[1].Key)

@@ -77,7 +77,7 @@ func TestBackUpStoppedAsWritten(t *testing.T) {
 
 	require.NoError(t, os.Remove(filepath.Join(o.dir, "user.db")))
 	require.Contains(t, o.enter(exit.Corrupt, "holon run --name shop"), "backups/monday --replace", "the node knows its last backup")
-	require.Contains(t, o.enter(exit.OK, "holon backup --stopped --to /backups/half"), "not in it: user")
+	require.Contains(t, o.enter(exit.OK, "holon backup --stopped --to /backups/half"), "not in the backup: user")
 	require.NoError(t, os.RemoveAll(o.dir))
 	o.follow(procedure(t, "backups.md", "Restore")[0])
 	o.run("--name shop")

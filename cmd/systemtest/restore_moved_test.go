@@ -101,7 +101,7 @@ func TestRestoreFromAfterAMove(t *testing.T) {
 	n.start("a")
 	require.NoFileExists(t, filepath.Join(n.dir("a"), "order.db"))
 	n.requireOrders(2)
-	require.Equal(t, 2, strings.Count(printed, "not in it: order, which has moved to node b"), printed)
+	require.Equal(t, 2, strings.Count(printed, "not in the backup: order, which has moved to node b"), printed)
 
 	n.loseDisk("b")
 	n.must("b", "restore", "--from", ofB)
@@ -125,7 +125,7 @@ func TestRestoreWithAModuleAtRest(t *testing.T) {
 		refused := n.program.Launch(t, n.dir("a"), n.flags["a"]...)
 		require.Equal(t, exit.Corrupt, refused.Wait(), "%s", refused)
 		refused.AwaitOutput("--new-store order")
-		require.Contains(t, printed, "not in it: order.")
+		require.Contains(t, printed, "not in the backup: order.")
 	}
 	n.must("a", "restore", "--from", n.backupTo, "--only", "order")
 	n.start("a")

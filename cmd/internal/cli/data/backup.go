@@ -52,14 +52,14 @@ func NewBackup(e program.Environment) *cobra.Command {
 			b.stopped = b.stopped || b.move
 			switch {
 			case b.to == "":
-				return exit.UsageError(c, "backup needs --to DIR, a folder that is not there yet")
+				return exit.UsageError(c, "backup needs --to DIR, a folder that does not exist yet")
 			case b.stopped && (b.finder.NodeName != "" || b.finder.AdminAddr != ""):
 				return exit.UsageError(c, "--node and --admin name a running node: with --stopped or --move, name the modules with --only")
 			case !b.stopped && len(b.only) > 0:
 				return exit.UsageError(c, "--only needs --stopped or --move: a running node backs up all its modules")
 			}
 			if b.to, err = filepath.Abs(b.to); err != nil {
-				return fmt.Errorf("find the folder for the backup: %w", err)
+				return fmt.Errorf("cannot find the folder for the backup: %w", err)
 			}
 			if b.stopped {
 				return b.backUpStoppedNode(c, e)
@@ -117,7 +117,7 @@ func (b *backupCommand) backUpStoppedNode(c *cobra.Command, e program.Environmen
 		return err
 	}
 	dir := s.Config.Data.Dir
-	modules, err := storedModules(c.Context(), dir, b.only, "the same with")
+	modules, err := storedModules(c.Context(), dir, b.only, "repeat the command with")
 	if err != nil {
 		return err
 	}

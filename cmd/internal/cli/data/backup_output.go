@@ -91,11 +91,11 @@ func writeChoice(w io.Writer, c *archive.RestorePoint, requested time.Time) {
 		if slices.Contains(c.Modules, module) {
 			fmt.Fprintf(w, "%s moved to node %s after this instant, and came back later. That node's backup has the time between\n", module, c.Generation.Departures[module].To)
 		} else {
-			fmt.Fprintf(w, "not in it: %s, which came to node %s after this instant. Restore it with --only %s, and a later --at or the backup of the node that had it\n", module, c.Node(), module)
+			fmt.Fprintf(w, "not in the backup: %s, which came to node %s after this instant. Restore it with --only %s, and a later --at or the backup of the node that had it\n", module, c.Node(), module)
 		}
 	}
 	for _, file := range c.SkippedFiles {
-		fmt.Fprintf(w, "other files made up for a damaged one; check the disk of the backup: %s\n", file)
+		fmt.Fprintf(w, "a damaged file was skipped, because other files have its data; check the disk of the backup: %s\n", file)
 	}
 }
 

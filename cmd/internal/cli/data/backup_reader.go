@@ -51,7 +51,7 @@ func withBackupReader(e program.Environment, c *cobra.Command, b *backupReader, 
 			return err
 		}
 		if b.from == "" && b.settings.Config.Backup.To == "" {
-			return exit.UsageError(c, "backup.to is not set, so "+c.Name()+" needs --from ADDRESS")
+			return exit.UsageError(c, "backup.to is not set, so "+c.Name()+" needs --from, with the folder of a backup or the address of a continuous backup")
 		}
 		b.cmd = c
 		defer b.close()
@@ -237,12 +237,12 @@ func (b *backupReader) verify(choice *archive.RestorePoint, use func(folder stri
 	return runInterruptible(b.cmd.Context(), func(ctx context.Context) (err error) {
 		dir, err := os.MkdirTemp("", "holon-verify-")
 		if err != nil {
-			return exit.Errorf("set TMPDIR to a folder with room for the data", "make a temporary folder: %v", err)
+			return exit.Errorf("set TMPDIR to a folder with enough free space for the data", "cannot create a temporary folder: %v", err)
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
 		m, err := choice.Fetch(ctx, dir, newProgressPrinter(b.cmd.ErrOrStderr()))
 		if hasErrorType[*backup.NoSpaceError](err) || errors.Is(err, syscall.ENOSPC) {
-			return exit.Errorf("set TMPDIR to a folder with more room", "%v", err)
+			return exit.Errorf("set TMPDIR to a folder with more free space", "%v", err)
 		} else if err != nil {
 			return b.explainError(err, choice)
 		}
@@ -268,10 +268,10 @@ func (b *backupReader) explainError(err error, choice *archive.RestorePoint) err
 	case hasErrorType[*backup.ExistsError](err):
 		return exit.Errorf(ondemand.RestoreCommand(b.from, b.settings.Config.Data.Dir, b.only)+moved, "%v", err)
 	case isDamaged && !damaged.LastIntact.IsZero():
-		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("%s   (the newest instant whose files are whole, %s ago)",
+		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("%s   (the newest instant whose files are intact, %s ago)",
 			b.commandLine(damaged.Address, damaged.LastIntact), terminal.Ago(damaged.LastIntact, time.Now()))}
 	case isDamaged:
-		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "no earlier instant is whole: use another backup, or leave the damaged module out with holon restore --only"}
+		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "no earlier instant is intact: use another backup, or leave the damaged module out with holon restore --only"}
 	case isUnreadable:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error() + "; it may be the newest of node " + unreadable.ID.Node(),
 			Next: "name another node or generation with --from; holon backup ls lists them"}
@@ -349,8 +349,8 @@ func (b *backupReader) describeHistory(h *archive.History) string {
 	return fmt.Sprintf("%s: %s, from %s to %s (%s ago)", what, terminal.FormatBytes(span.Bytes), terminal.Timestamp(first), terminal.Timestamp(span.Last.At), terminal.Ago(span.Last.At, time.Now()))
 }
 
-const sameNodeNameAdvice = "A node that starts on an empty disk begins a backup of its own, under the same name. After a loss you want the one that ends at the loss,\n" +
-	"    which is older and larger as a rule. holon never deletes the other: delete its generations yourself when you are sure."
+const sameNodeNameAdvice = "A node that starts on an empty disk begins a backup of its own, under the same name. After a loss, choose the backup that ends at the loss.\n" +
+	"    It is usually the older and larger one. The other is never deleted automatically: delete its generations yourself when you are sure."
 
 func sharesNodeName(h *archive.History, all []*archive.History) bool {
 	return slices.ContainsFunc(all, func(other *archive.History) bool { return other != h && other.Head().ID.Node() == h.Head().ID.Node() })
@@ -375,7 +375,7 @@ func describeModules(g *archive.Generation, left map[string]archive.Departure) s
 	return strings.Join(names, ", ")
 }
 
-var errInterrupted = exit.Errorf("", "the command was interrupted, and has removed its copy of the data")
+var errInterrupted = exit.Errorf("", "the command was interrupted, and has removed its temporary copy of the data")
 
 // runInterruptible runs work that has a copy of the data to remove. Ctrl-C, SIGTERM and a closed terminal cancel its context, and a closed
 // pipe does not end the process.

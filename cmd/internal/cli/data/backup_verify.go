@@ -87,7 +87,7 @@ func (v *verifyCommand) run() error {
 		outcomes = append(outcomes, err)
 	}
 	if len(s.skippedNodes) > 0 && v.output != "json" {
-		fmt.Fprintf(b.cmd.OutOrStdout(), "\nnot proved: the backups of other nodes (%s)\n  → to prove all, add --from %s\n",
+		fmt.Fprintf(b.cmd.OutOrStdout(), "\nnot verified: the backups of other nodes (%s)\n  → to verify all, add --from %s\n",
 			strings.Join(s.skippedNodes, ", "), terminal.ShellQuote(s.address))
 	}
 	return v.reportResults(outcomes)
@@ -127,7 +127,7 @@ func (v *verifyCommand) verifyBackup(address string, h *archive.History) (err er
 		case v.maxAge > 0 && age > v.maxAge:
 			next := "holon describe shows the node's backup"
 			if choice != nil {
-				next += ". If nothing would be lost, the node is only idle and writes nothing: raise --max-age"
+				next += ". If it shows that nothing would be lost, the node is only idle: raise --max-age"
 			}
 			return exit.Errorf(next, "backup %s is %s old, and --max-age is %s", address, age.Round(time.Millisecond), v.maxAge)
 		}

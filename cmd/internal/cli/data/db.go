@@ -72,11 +72,11 @@ func newDBInit(e program.Environment) *cobra.Command {
 			}
 			address := terminal.ShellQuote(postgres.Redact(url)) + settings.DatabasePrefixFlag(s)
 			if err != nil {
-				next := "mend that, and type the same again"
+				next := "correct that, and repeat the command"
 				if postgres.KindOf(err) == postgres.Refused {
 					next = "holon db init " + address + " --admin postgres://postgres@HOST"
 				}
-				return exit.Errorf(next, "prepare the database at %s: %v", database.Where(), err)
+				return exit.Errorf(next, "cannot prepare the database at %s: %v", database.Where(), err)
 			}
 			next := "holon run --database " + address
 			if len(args) == 0 {

@@ -89,7 +89,7 @@ func (cp *copyCommand) parseEndpoints(c *cobra.Command) (err error) {
 	case cp.from == "" || cp.to == "":
 		return exit.UsageError(c, "copy needs --from and --to: a data dir, and the address of a database")
 	case isDatabaseAddress(cp.from) && isDatabaseAddress(cp.to):
-		return exit.UsageError(c, "copy moves data between files and a server; from one server to another pg_dump and pg_restore do it")
+		return exit.UsageError(c, "copy moves data between files and a server; between two servers, use pg_dump and pg_restore")
 	case !isDatabaseAddress(cp.from) && !isDatabaseAddress(cp.to):
 		return exit.UsageError(c, "one of --from and --to is the address of a database, such as postgres://user@host/name; to copy files, use backup and restore")
 	}
@@ -121,7 +121,7 @@ func (cp *copyCommand) run(c *cobra.Command, s *settings.Settings) (err error) {
 		modules = cp.only
 	}
 	if _, err := os.Stat(cp.dir); err != nil && cp.toServer() {
-		return exit.Errorf("name the folder that has the data with --from", "look for data: %v", err)
+		return exit.Errorf("name the folder that has the data with --from", "cannot read the data dir: %v", err)
 	}
 	if modules, err = cp.skipMovedModules(c, modules); err != nil {
 		return err
@@ -192,7 +192,7 @@ func (cp *copyCommand) checkModules(ctx context.Context, check func(context.Cont
 		}
 	}
 	if len(incompatible) > 0 {
-		return nil, exit.Errorf("nothing was copied; correct these, and type the same again", "%v", errors.Join(incompatible...))
+		return nil, exit.Errorf("nothing was copied; correct these, and repeat the command", "%v", errors.Join(incompatible...))
 	}
 	return checked, nil
 }
@@ -214,7 +214,7 @@ func (cp *copyCommand) printChecked(c *cobra.Command, checked []move.Result, mod
 	if err := t.Print(c.OutOrStdout()); err != nil {
 		return err
 	}
-	fmt.Fprintln(c.OutOrStdout(), "\nall columns can be copied; nothing was changed\nnext: stop the nodes, and type the same without --check")
+	fmt.Fprintln(c.OutOrStdout(), "\nall columns can be copied; nothing was changed\nnext: stop the nodes, and repeat the command without --check")
 	return nil
 }
 
@@ -301,27 +301,27 @@ func (cp *copyCommand) explainError(err error, s *settings.Settings, module stri
 	exists, targetExists := errors.AsType[*move.ExistsError](err)
 	differ, isDifferent := errors.AsType[*move.MismatchError](err)
 	schema := s.Config.DatabasePrefix + module
-	again := "type the same again: it starts over with module " + module
+	again := "repeat the command: it starts over with module " + module
 	switch {
 	case errors.Is(err, context.Canceled):
 		return exit.Errorf(again, "interrupted")
 	case isRunning:
-		return &exit.Error{Code: exit.InUse, Text: running.Error(), Next: "stop them, and type the same again"}
+		return &exit.Error{Code: exit.InUse, Text: running.Error(), Next: "stop them, and repeat the command"}
 	case targetExists && exists.Server:
 		return exit.Errorf(fmt.Sprintf(`use another database or --database-prefix. If nobody needs the data there: DROP SCHEMA "%s" CASCADE`, schema), "%v", err)
 	case targetExists:
 		return exit.Errorf("use another folder", "%v", err)
 	case isDifferent:
 		return exit.Errorf(fmt.Sprintf("one of them was used after a copy that was interrupted. To keep what the server has, move %s to another folder.\n"+
-			`    To keep the file: ALTER SCHEMA "%s" RENAME TO "%s_old". Then type the same again`, differ.File, schema, schema), "%v", err)
+			`    To keep the file: ALTER SCHEMA "%s" RENAME TO "%s_old". Then repeat the command`, differ.File, schema, schema), "%v", err)
 	case hasErrorType[*storage.GrantError](err):
-		return exit.Errorf("then type the same again", "%v", err)
+		return exit.Errorf("then repeat the command", "%v", err)
 	case hasErrorType[*storage.OtherProgramError](err):
 		return exit.Errorf("copy with that program, or name this program's schemas with --database-prefix", "%v", err)
 	case hasErrorType[*storage.NoSchemaError](err), postgres.KindOf(err) == postgres.Refused:
 		return exit.Errorf("holon db init "+terminal.ShellQuote(postgres.Redact(cp.url))+settings.DatabasePrefixFlag(s)+" --admin postgres://postgres@HOST", "%v", err)
 	case hasErrorType[*move.IncompatibleError](err):
-		return exit.Errorf("mend that, and "+again, "%v", err)
+		return exit.Errorf("correct that, and "+again, "%v", err)
 	case errors.Is(err, move.ErrPendingMigrations):
 		return exit.Errorf("start this release on the data once, or copy without --check, which migrates first", "%v", err)
 	case hasErrorType[*storage.LaterSchemaError](err):
@@ -329,7 +329,7 @@ func (cp *copyCommand) explainError(err error, s *settings.Settings, module stri
 	case postgres.KindOf(err) == postgres.Unavailable:
 		return exit.Errorf(again, "the database server at %s cannot be reached: %v", cp.server.Where(), err)
 	case datadir.IsDiskFull(err):
-		return exit.Errorf("make room there, and "+again, "%v", err)
+		return exit.Errorf("free some space there, and "+again, "%v", err)
 	case module == "" || hasErrorType[*storage.LockedError](err):
 		return err
 	}

@@ -40,7 +40,7 @@ func newEventsDue(e program.Environment) *cobra.Command {
 				if err := n.Post(c.Context(), "/events/due", admin.TimerRequest{Topic: args[0], Key: args[1], Cancel: cancel}, &done); err != nil {
 					return err
 				}
-				what := "is announced now"
+				what := "is published now"
 				if cancel {
 					what = "is cancelled"
 				}
@@ -56,7 +56,7 @@ func newEventsDue(e program.Environment) *cobra.Command {
 				return terminal.PrintJSON(c, l.Items)
 			}
 			if len(l.Items) == 0 {
-				_, err := fmt.Fprintf(c.OutOrStdout(), "node %s has no events to announce later\n", n.Name)
+				_, err := fmt.Fprintf(c.OutOrStdout(), "node %s has no events to publish later\n", n.Name)
 				return err
 			}
 			table := terminal.NewTable("DUE", "IN", "TOPIC", "KEY")

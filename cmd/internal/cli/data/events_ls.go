@@ -44,7 +44,7 @@ func newEventsList(e program.Environment) *cobra.Command {
 			if output == "json" {
 				return terminal.PrintJSON(c, l)
 			}
-			return writeEvents(l, c.OutOrStdout(), time.Now(), nextPageCommand(c, l.Next))
+			return writeEvents(l, c.OutOrStdout(), time.Now(), e.Program.Name, nextPageCommand(c, l.Next))
 		},
 	}
 	finder.AddFlags(c)
@@ -78,7 +78,7 @@ func listEvents(n admin.Client, c *cobra.Command, req admin.EventsRequest, ownOn
 	return l, nil
 }
 
-func writeEvents(l admin.EventList, w io.Writer, now time.Time, nextPage string) error {
+func writeEvents(l admin.EventList, w io.Writer, now time.Time, programName, nextPage string) error {
 	nodesText, singleNode := "node "+strings.Join(l.RespondingNodes, ""), len(l.RespondingNodes) == 1
 	if !singleNode {
 		nodesText = "the nodes " + strings.Join(l.RespondingNodes, ", ")
@@ -100,7 +100,7 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, nextPage string)
 			return err
 		}
 	}
-	problems := outletProblems(l.Outlets, now)
+	problems := outletProblems(l.Outlets, now, programName)
 	if len(l.Backlog) > 0 || problems != "" {
 		fmt.Fprintln(w, problems)
 	}
@@ -148,7 +148,7 @@ func nextPageCommand(c *cobra.Command, next string) string {
 }
 
 // outletProblems returns lines that say why outlets wait, and what they have dropped.
-func outletProblems(outlets []admin.OutletStatus, now time.Time) string {
+func outletProblems(outlets []admin.OutletStatus, now time.Time, programName string) string {
 	w := new(strings.Builder)
 	for _, o := range outlets {
 		if o.Reason != "" {
@@ -157,7 +157,7 @@ func outletProblems(outlets []admin.OutletStatus, now time.Time) string {
 		}
 		if o.Dropped > 0 {
 			what, replay := o.DescribeDropped()
-			fmt.Fprintf(w, "  !! %s\n     → holon %s\n", what, replay)
+			fmt.Fprintf(w, "  !! %s\n     → %s %s\n", what, programName, replay)
 		}
 	}
 	return w.String()

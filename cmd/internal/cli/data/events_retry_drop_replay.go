@@ -66,7 +66,7 @@ func newDeliveryCommand(e program.Environment, v deliveryCommand) *cobra.Command
 			case len(ids) == 0 && !req.HasFilter() && !req.All:
 				return exit.UsageError(c, v.name+" needs an ID, a filter such as --subscriber or --state, or --all for everything")
 			case req.All && (len(ids) > 0 || req.HasFilter()):
-				return exit.UsageError(c, "--all is everything; with a filter or an ID, leave it out")
+				return exit.UsageError(c, "--all cannot be combined with a filter or an ID")
 			case len(ids) == 0:
 				ids = []string{req.ID}
 			}
@@ -115,7 +115,7 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 			case !otherFilters.HasFilter() && !req.All:
 				return exit.UsageError(c, "replay needs a filter such as --since or --topic, or --all for every event that the log has")
 			case otherFilters.HasFilter() && req.All:
-				return exit.UsageError(c, "--all is every event; with a filter, leave it out")
+				return exit.UsageError(c, "--all cannot be combined with a filter")
 			}
 			change := eventChange{path: "/events/replay"}
 			err := change.send(c, e, &finder, req)

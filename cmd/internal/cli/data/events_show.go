@@ -115,7 +115,7 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 	if json.Unmarshal(d.Data, &raw) == nil && strings.HasPrefix(d.Cause, inletCausePrefix) { // a message that is not JSON
 		pretty.WriteString(raw)
 	} else if err := json.Indent(&pretty, d.Data, "", "  "); err != nil {
-		return fmt.Errorf("show the payload: %w", err)
+		return fmt.Errorf("cannot show the payload: %w", err)
 	}
 	for line := range strings.Lines(pretty.String()) {
 		fmt.Fprintln(w, terminal.Printable(strings.TrimSuffix(line, "\n")))
@@ -124,4 +124,4 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 }
 
 // payloadAccessHint says how payloads get to be seen.
-const payloadAccessHint = "type it with --data-dir and the data dir of that node, as such a user"
+const payloadAccessHint = "repeat the command with --data-dir and that node's data dir, as a user who can read the node's token"

@@ -202,7 +202,7 @@ func (r *restoreCommand) setSource(p *backup.RestoreParams, review func(folder s
 // loadMetadata parses the backup's topology into r.memo, and returns it as JSON for the plan of the restore.
 func (r *restoreCommand) loadMetadata(choice *archive.RestorePoint, m backup.Manifest) (_ json.RawMessage, err error) {
 	if r.metadata, err = parseRestoreMetadata(choice, m); err != nil {
-		return nil, fmt.Errorf("read where its other modules are: %w", err)
+		return nil, fmt.Errorf("cannot read its record of the node's other modules: %w", err)
 	}
 	r.metadata.Named = r.onlyFlagSet
 	return json.Marshal(r.metadata)
@@ -247,7 +247,7 @@ func (r *restoreCommand) restoreMoveRecords(p backup.RestoreParams, choice *arch
 	c := r.reader.cmd
 	if !r.dryRun {
 		if err := storage.MkdirAllSynced(p.DataDir); err != nil {
-			return fmt.Errorf("make the data dir: %w", err)
+			return fmt.Errorf("cannot create the data dir: %w", err)
 		}
 		if err := p.Placed(backup.RestoreResult{}, p.Memo); err != nil {
 			return err
@@ -281,7 +281,7 @@ func skipModulesMovedSince(c *cobra.Command, dir, from string) []string {
 	staying := slices.DeleteFunc(m.Modules(), func(module string) bool {
 		r, away := records.MovedOut(module)
 		if away = away && r.RecordedAt.After(m.TakenAt); away {
-			lines += fmt.Sprintf("%s: %s, after this backup, and is left out. --only %s takes the older data\n", c.Root().Name(), r.DescribeMoveOut(), module)
+			lines += fmt.Sprintf("%s: %s, after this backup, and is left out. --only %s restores the older data\n", c.Root().Name(), r.DescribeMoveOut(), module)
 		}
 		return away
 	})

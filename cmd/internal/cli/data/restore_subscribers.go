@@ -95,7 +95,7 @@ func (o unrestoredModules) subscribersAhead(ctx context.Context, from string, m 
 			case err != nil:
 				a.Unknown = err.Error()
 			case now.Sub(m.TakenAt) >= o.eventRetention+extraReceiptRetention:
-				a.Events, a.Unknown = 0, "it does not remember for so long which events it has handled"
+				a.Events, a.Unknown = 0, "its records of handled events do not reach back that far"
 			case a.Events == 0:
 				continue
 			}
@@ -168,7 +168,7 @@ func (o unrestoredModules) writeCatchUpAdvice(w io.Writer, m backup.Manifest, re
 		fmt.Fprintf(w, "\nThe data of %s is from another time than the backup.\n", strings.Join(slices.Compact(otherModules), ", "))
 	}
 	if len(compared) > 0 {
-		fmt.Fprintf(w, "When the nodes run, holon compares what these subscribers have handled with the other modules, and corrects it: %s. The log says what it found.\n", strings.Join(compared, ", "))
+		fmt.Fprintf(w, "When the nodes run, they compare what these subscribers have handled with the other modules, and correct it: %s. The log shows the result.\n", strings.Join(compared, ", "))
 	}
 	if len(replays) > 0 {
 		fmt.Fprintf(w, "When the node runs, replay the events that these subscribers had handled since the backup:\n%s\n", strings.Join(replays, "\n"))
@@ -185,7 +185,7 @@ func writeDataLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subs
 	case continuous:
 		fmt.Fprintf(w, "\nThe restored data lacks what node %s wrote after %s.\n", m.Node, terminal.Timestamp(m.TakenAt))
 	case m.Stopped:
-		fmt.Fprintln(w, "\nThe backup is of a stopped node. If its modules have not run since, it has everything, and no subscriber knows more.")
+		fmt.Fprintln(w, "\nThe backup is of a stopped node. If its modules have not run since, it has everything, and no subscriber has handled later events.")
 	default:
 		fmt.Fprintf(w, "\nThe backup is of a running node: it lacks what node %s wrote after %s.\n%s\n", m.Node, m.TakenAt.Format(time.RFC3339), ondemand.MoveAdvice)
 	}
@@ -203,9 +203,9 @@ func writeDataLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subs
 		case a.Corrected:
 			fmt.Fprintln(w, "  It will be corrected when the nodes run. It forgets the events, but does not undo actions such as cancelling orders.")
 		case a.Restored:
-			fmt.Fprintln(w, "  Its own data goes back with the backup. What it did outside of holon CANNOT be corrected: check that yourself.")
+			fmt.Fprintln(w, "  Its own data goes back with the backup. What it did outside the program CANNOT be corrected: check that yourself.")
 		default:
-			fmt.Fprintln(w, "  It CANNOT be corrected: the effects of such events stay, in its data and outside of holon. Check them yourself.")
+			fmt.Fprintln(w, "  It CANNOT be corrected: the effects of such events stay, in its data and outside the program. Check them yourself.")
 		}
 	}
 }

@@ -32,7 +32,7 @@ func TestRestoreOfSomeModules(t *testing.T) {
 		return out.String()
 	}
 	require.Equal(t, "\nThe data of order is from another time than the backup.\n"+
-		"When the nodes run, holon compares what these subscribers have handled with the other modules, and corrects it: order.customers, user.orders. The log says what it found.\n",
+		"When the nodes run, they compare what these subscribers have handled with the other modules, and correct it: order.customers, user.orders. The log shows the result.\n",
 		advice(taken(time.Hour, 1, 10*time.Minute), "user"))
 	require.NotContains(t, advice(taken(time.Hour, 1, 0), "user"), "are gone")
 	require.Contains(t, advice(taken(keep+time.Hour, 1, 0), "user"), "those from 2026-11-16T10:59:00Z to 2026-11-16T12:00:00Z are gone")

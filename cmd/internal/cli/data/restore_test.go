@@ -144,7 +144,7 @@ func TestRestoreRefusesAmbiguousBackups(t *testing.T) {
 	named.env = named.env[:1]
 	proof := named.run(exit.OK, "backup verify")
 	require.Equal(t, 1, strings.Count(proof, " is good"), "only that of the data dir")
-	require.Contains(t, proof, "not proved: the backups of other nodes (shop)\n  → to prove all, add --from "+root.String())
+	require.Contains(t, proof, "not verified: the backups of other nodes (shop)\n  → to verify all, add --from "+root.String())
 	require.Contains(t, newRestorer(t, named.env[0], "HOLON_NAME=c").run(exit.Failed, "restore"), "has no backup of node c")
 }
 
@@ -170,7 +170,7 @@ func TestRestoreKeepsMoveRecords(t *testing.T) {
 			return records.Placement(self, testProgram.ModuleNames()).Modules
 		}
 
-		require.Contains(t, r.run(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b. That node has NO backup")
+		require.Contains(t, r.run(exit.OK, "restore --from "+root.String()), "not in the backup: order, which has moved to node b. That node has NO backup")
 		require.Equal(t, []string{"registry", "user"}, placed(), kind)
 
 		from := root.String() + " --only order"
@@ -195,7 +195,7 @@ func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
 	require.Contains(t, r.run(exit.Failed, "backup verify --from "+root.String()), "all modules have left node a")
 	require.Contains(t, r.run(exit.OK, "restore --dry-run --from "+root.String()), "nothing has changed")
 	require.NoFileExists(t, filepath.Join(r.dir, moves.FileName))
-	require.Contains(t, r.run(exit.OK, "restore --from "+root.String()), "not in it: order, which has moved to node b")
+	require.Contains(t, r.run(exit.OK, "restore --from "+root.String()), "not in the backup: order, which has moved to node b")
 	records, err := moves.Read(r.dir)
 	require.NoError(t, err)
 	require.Equal(t, []string{"gateway"}, records.Placement(moves.Node{Name: "a", FlagModules: []string{"gateway", "order"}}, testProgram.ModuleNames()).Modules)

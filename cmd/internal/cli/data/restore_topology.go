@@ -65,7 +65,7 @@ func newRecordUpdater(dataDir, release string) func(backup.RestoreResult, json.R
 		var metadata restoreMetadata
 		if len(raw) > 0 {
 			if err := json.Unmarshal(raw, &metadata); err != nil {
-				return fmt.Errorf("read the plan of the restore: %w", err)
+				return fmt.Errorf("cannot read the plan of the restore: %w", err)
 			}
 		}
 		var restored []string
@@ -96,11 +96,11 @@ func (metadata restoreMetadata) writeMissingModules(w io.Writer, c *archive.Rest
 		case c != nil && (slices.Contains(c.ArrivedLater, module) || slices.Contains(c.Generation.RemainingModules(), module) && move.State != moves.StateHandedOver):
 			// writeChoice has named it, or --only has left it out
 		case server != "":
-			fmt.Fprintf(w, "not in it: %s, whose data is on the database server at %s\n", module, server)
+			fmt.Fprintf(w, "not in the backup: %s, whose data is on the database server at %s\n", module, server)
 		case move.State == moves.StateHandedOver:
-			fmt.Fprintf(w, "not in it: %s, which has moved to node %s. %s\n", module, move.To, movedModuleAdvice(c, module, move.To))
+			fmt.Fprintf(w, "not in the backup: %s, which has moved to node %s. %s\n", module, move.To, movedModuleAdvice(c, module, move.To))
 		default:
-			fmt.Fprintf(w, "not in it: %[1]s. A restored node refuses to start it empty. If no other node has it, take it from another backup "+
+			fmt.Fprintf(w, "not in the backup: %[1]s. A restored node refuses to start it empty. If no other node has it, take it from another backup "+
 				"or an earlier generation with holon restore --only %[1]s\n", module)
 		}
 	}

@@ -16,7 +16,7 @@ import (
 func storedModules(ctx context.Context, dir string, only []string, command string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
-		return nil, exit.Errorf("name the folder that has the data with --data-dir", "look for data: %v", err)
+		return nil, exit.Errorf("name the folder that has the data with --data-dir", "cannot read the data dir: %v", err)
 	}
 	var stored []string
 	for _, e := range entries {
@@ -59,7 +59,7 @@ func refuseMovedModules(dir string, modules []string) error {
 	records, err := moves.Read(dir)
 	for _, module := range modules {
 		if r, away := records.MovedOut(module); away {
-			return exit.Errorf("type it in the data dir of the node that has "+module+" now", "%s has no data of that module: %s", dir, r.DescribeMoveOut())
+			return exit.Errorf("run this command with the data dir of the node that has "+module+" now", "%s has no data of that module: %s", dir, r.DescribeMoveOut())
 		}
 	}
 	return err

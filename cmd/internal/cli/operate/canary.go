@@ -175,7 +175,7 @@ func mergeRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil.NodeR
 	}
 	switch {
 	case len(failed) > 0:
-		return r, exit.Errorf("holon members shows how the nodes are; then type this command again",
+		return r, exit.Errorf("check the nodes with holon members, then repeat the command",
 			"the version may still be pulled on %s: %s", terminal.Plural(len(failed), "node", "nodes"), strings.Join(failed, ", "))
 	case !found:
 		return r, notFoundErr

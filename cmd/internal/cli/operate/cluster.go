@@ -76,7 +76,7 @@ func newClusterInit(e program.Environment) *cobra.Command {
 // What to do in a cluster with a secret, instead of a command for an authority.
 const (
 	hintJoinWithSecret     = "start the new node with the same HOLON_CLUSTER_SECRET, and with --join"
-	hintMoveToCertificates = "give each node the same secret; to move to certificates, type this without the secret, in a data dir of its own"
+	hintMoveToCertificates = "give each node the same secret; to move to certificates, run this command without the secret, in a separate data dir"
 	hintRotateSecret       = "add a new secret (holon cluster secret) to cluster_secret on all nodes that are to stay; when all have it, drop the old one.\n" +
 		"    A node that has only the old secret is then locked out"
 )
@@ -126,7 +126,7 @@ func nodeStatuses(ctx context.Context, p program.Program, dataDir string) (statu
 func readSigningAuthority(dataDir string) (*trust.Authority, error) {
 	a, err := credentials.ReadAuthority(dataDir)
 	if errors.Is(err, trust.ErrNoKey) {
-		return nil, exit.Errorf("type it in the data dir where the cluster was started", "the key of the cluster's authority is not in %s", dataDir)
+		return nil, exit.Errorf("run this command with the data dir where the cluster was started", "the key of the cluster's authority is not in %s", dataDir)
 	}
 	if err == nil && a == nil {
 		err = exit.Errorf("start a node with: holon run   (or name another data dir with --data-dir)", "%s has no authority yet: the next node that starts there creates it", dataDir)

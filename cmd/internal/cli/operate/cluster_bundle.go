@@ -73,7 +73,7 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 					err = formats.Replace(path, text)
 				}
 				if err != nil {
-					return fmt.Errorf("write the bundle of %s: %w", name, err)
+					return fmt.Errorf("cannot write the bundle of %s: %w", name, err)
 				}
 				recordBundle(c, s.Config.Data.Dir, b)
 				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  for %s until %s\n", path, strings.Join(modules, ", "), b.Until.Format(time.RFC3339)); err != nil {

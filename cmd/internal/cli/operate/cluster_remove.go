@@ -173,7 +173,7 @@ func (k *knownNodes) similarNames(name string) (near []string) {
 func (k *knownNodes) removalWarnings(removed []string) string {
 	var out strings.Builder
 	for _, name := range k.insecure {
-		fmt.Fprintf(&out, "!! node %s runs with --insecure-network and accepts any node: restart it without\n", name)
+		fmt.Fprintf(&out, "!! node %s runs with --insecure-network and accepts any node: restart it without that flag\n", name)
 	}
 	for _, name := range removed {
 		if slices.Contains(k.local, name) {

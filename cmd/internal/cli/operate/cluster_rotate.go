@@ -77,7 +77,7 @@ func rotateAuthority(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, rem
 	}
 	if len(removed) > 0 { // or a removed node could come back with the secret of its token
 		if err := credentials.JoinTokens(dir).InvalidateAll(time.Now()); err != nil {
-			return fmt.Errorf("the authority is replaced, but tokens could not be ended: %w", err)
+			return fmt.Errorf("the authority is replaced, but the join tokens could not be revoked: %w", err)
 		}
 	}
 	ended, err := auditEndedTokens(dir, tokens)
@@ -145,7 +145,7 @@ func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, remove
 		err = storage.SyncDir(filepath.Join(dir, datadir.AuthorityDir))
 	}
 	if err != nil {
-		return nil, until, fmt.Errorf("write the authority: %w", err)
+		return nil, until, fmt.Errorf("cannot write the authority: %w", err)
 	}
 	for _, name := range removed {
 		err = errors.Join(err, credentials.RecordIssued(dir, credentials.IssuedRecord{Node: name, How: credentials.IssuedRemoved}))

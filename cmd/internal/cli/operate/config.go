@@ -78,7 +78,7 @@ func printSettingsJSON(c *cobra.Command, s *settings.Settings) error {
 		if strings.HasPrefix(entry.Value, "***") { // a hidden secret, which YAML would take for an alias
 			out.Value = entry.Value
 		} else if err := yaml.Unmarshal([]byte(entry.Value), &out.Value); err != nil {
-			return fmt.Errorf("show %s: %w", entry.Key, err)
+			return fmt.Errorf("cannot show %s: %w", entry.Key, err)
 		}
 		list = append(list, out)
 	}

@@ -128,7 +128,7 @@ func writeDrainReport(r admin.DrainReply, w io.Writer, req admin.DrainRequest) e
 			t.Row("  "+m.Module, "goes on with "+strings.Join(m.OtherNodes, ", "))
 			continue
 		}
-		text := "runs ready nowhere else: " + lastInstanceEffect(req)
+		text := "is ready on no other node: " + lastInstanceEffect(req)
 		if len(m.NeededBy) > 0 {
 			text += "; " + strings.Join(m.NeededBy, ", ") + " need" + cmdutil.TextIf(len(m.NeededBy) == 1, "s") + " it"
 		}
@@ -157,7 +157,7 @@ func lastInstanceEffect(req admin.DrainRequest) string {
 	case req.Exit:
 		return "it is unavailable until this node, or another, runs it again"
 	default:
-		return "it goes on here, and ends with this node"
+		return "it keeps running here until this node stops"
 	}
 }
 
@@ -167,7 +167,7 @@ func waitForStop(client admin.Client, c *cobra.Command, r admin.DrainReply, quie
 	defer cancel()
 	for !hasStopped(ctx, client, r) {
 		if wake.Sleep(ctx, 100*time.Millisecond) != nil {
-			return exit.Errorf("look at its log", "node %s has not stopped within %s", r.Node, node.StopTimeout+maxLBGrace)
+			return exit.Errorf("check its log", "node %s has not stopped within %s", r.Node, node.StopTimeout+maxLBGrace)
 		}
 	}
 	if quiet {

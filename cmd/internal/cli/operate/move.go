@@ -118,11 +118,11 @@ func requestMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest) (plan admi
 		case err == nil:
 			return plan, nil
 		case !refused:
-			return plan, exit.Errorf("type the command again: it watches the move if one has begun", "%v", err)
+			return plan, exit.Errorf("repeat the command: it watches the move if one has begun", "%v", err)
 		case responseErr.Code != "":
 			return plan, explainUnknownName(nodes, req, err)
 		case responseErr.FromOlderRelease():
-			err = exit.Errorf("upgrade it, or ask another node with --node or --admin", "node %s runs an older release, which cannot move modules", n.Name)
+			err = exit.Errorf("upgrade it, or use another node with --node or --admin", "node %s runs an older release, which cannot move modules", n.Name)
 		}
 	}
 	return plan, err

@@ -91,7 +91,7 @@ func TestMoveWatcher(t *testing.T) {
 		"the source dies during the copy":   {b: admin.Move{Step: admin.MoveCopying}, code: 1, says: []string{"it has not handed order over", "start node a again"}},
 		"the source dies at the hand-over":  {b: admin.Move{Step: admin.MoveCopyComplete}, code: 1, says: []string{"cannot tell", "holon move order --to b --force"}},
 		"the source dies after it":          {b: admin.Move{Step: admin.MoveDone}, says: []string{"order runs on node b"}},
-		"both are cut off":                  {runs: "a", code: 1, says: []string{"no news from node b", "order runs on a"}},
+		"both are cut off":                  {runs: "a", code: 1, says: []string{"node b has reported nothing", "order runs on a"}},
 		"the source restarts and keeps it":  {a: admin.Move{Step: forgotten}, runs: "a", code: 1, says: []string{"restarted before the hand-over. Nothing has changed"}},
 		"both restart after the move's end": {a: admin.Move{Step: forgotten}, b: admin.Move{Step: forgotten}, runs: "b", says: []string{"order runs on node b"}},
 	} {

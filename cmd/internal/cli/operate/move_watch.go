@@ -135,14 +135,14 @@ func (w *moveWatcher) reportedProblem(m admin.Move) *exit.Error {
 	if m.Error == "" {
 		return nil
 	}
-	return &exit.Error{Text: m.Error, Next: cmp.Or(m.Hint, "type the command again to watch")}
+	return &exit.Error{Text: m.Error, Next: cmp.Or(m.Hint, "repeat the command to watch")}
 }
 
 // unreachableSourceProblem says what is known while the source does not answer. target is what the target says, if it does.
 func (w *moveWatcher) unreachableSourceProblem(target admin.Move) *exit.Error {
 	p, force := w.plan, admin.MoveRequest{Module: w.plan.Module, To: w.plan.To, Force: w.plan.Kind != admin.MoveNoFiles}
 	unreachable := fmt.Sprintf("node %s does not answer", p.From)
-	restart := fmt.Sprintf("start node %s again, or mend the network, and type the command again", p.From)
+	restart := fmt.Sprintf("start node %s again, or repair the network, and repeat the command", p.From)
 	forceHint := "\n    only if its machine is gone for good: " + moveCommandLine(w.nodes.Cmd, force)
 	switch {
 	case w.state.Step == admin.MoveHandedOver:
@@ -153,8 +153,8 @@ func (w *moveWatcher) unreachableSourceProblem(target admin.Move) *exit.Error {
 		return &exit.Error{Text: fmt.Sprintf("%s; it has not handed %s over, and keeps it", unreachable, p.Module), Next: restart}
 	default:
 		return &exit.Error{
-			Text: fmt.Sprintf("%s, and there is no news from node %s; the last step seen was: %s", unreachable, p.To, w.state.Progress()),
-			Next: "start the nodes that have stopped, or mend the network, and type the command again",
+			Text: fmt.Sprintf("%s, and node %s has reported nothing; the last step seen was: %s", unreachable, p.To, w.state.Progress()),
+			Next: "start the nodes that have stopped, or repair the network, and repeat the command",
 		}
 	}
 }
@@ -198,7 +198,7 @@ func (w *moveWatcher) reportOutcome() error {
 	}
 	switch {
 	case m.PauseMS > maxCallWaitMS:
-		line += ", and was away for " + formatMillis(m.PauseMS)
+		line += ", and was unavailable for " + formatMillis(m.PauseMS)
 	case m.PauseMS > 0:
 		line += ", and calls waited " + formatMillis(m.PauseMS) + " at most"
 	}

@@ -76,7 +76,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 				err = auditTokens(s.Config.Data.Dir, "token created", token.ID())
 			}
 			if err != nil {
-				return fmt.Errorf("keep the token: %w", err)
+				return fmt.Errorf("cannot save the token: %w", err)
 			}
 			reply := CreatedToken{Token: token.String(), ID: token.ID(), Invitation: invitation, Join: localGossipAddress(c.Context(), e.Program, s.Config.Data.Dir)}
 			if output == "json" {
@@ -269,7 +269,7 @@ func resolveTokenIDs(args []string, tokens []trust.TokenInfo, dir string) (ids [
 func revokeTokens(dir string, ids []string) ([]trust.TokenInfo, error) {
 	for _, id := range ids {
 		if err := credentials.JoinTokens(dir).Revoke(id, time.Now()); err != nil {
-			return nil, fmt.Errorf("revoke token %s: %w", id, err)
+			return nil, fmt.Errorf("cannot revoke token %s: %w", id, err)
 		}
 	}
 	if err := auditTokens(dir, "token revoked", ids...); err != nil {

@@ -127,7 +127,7 @@ func TestKey(t *testing.T) {
 	second.sees("main", "Log at info")
 	second.sees("main button:enabled", "Drain")
 	value[any](second, "[...document.querySelectorAll('main button')].find(b => b.innerText === 'Drain…').click()")
-	second.sees("dialog", "order runs ready nowhere else")
+	second.sees("dialog", "order is ready on no other node")
 	second.picture("drain")
 	require.Empty(t, second.heard())
 

@@ -40,7 +40,7 @@ func TestRestoreNamesPayment(t *testing.T) {
 	page, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "backups.md"))
 	require.NoError(t, err)
 	const charged = "payment.charges has handled 10 events of order that the backup does not have.\n"
-	const stays = charged + "  It CANNOT be corrected: the effects of such events stay, in its data and outside of holon. Check them yourself.\n"
+	const stays = charged + "  It CANNOT be corrected: the effects of such events stay, in its data and outside the program. Check them yourself.\n"
 	require.Contains(t, string(page), stays)
 
 	require.Contains(t, enter(dir, "restore", "--from", early, "--only", "order", "--dry-run"), "payment.limits has handled up to 10 events of order")

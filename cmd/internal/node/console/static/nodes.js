@@ -57,7 +57,7 @@ function single(n, list) {
 
 /** others says who goes on with the work of a node that drains. */
 const others = r => html`<ul>${r.modules.map(m => html`<li><strong>${m.module}</strong> ${m.others.length ? `goes on with ${m.others.join(', ')}`
-  : html`<span class="waiting">runs ready nowhere else${m.needed_by?.length ? `, and ${m.needed_by.join(', ')} call it` : ''}</span>`}</li>`)}</ul>`
+  : html`<span class="waiting">is ready on no other node${m.needed_by?.length ? `, and ${m.needed_by.join(', ')} call it` : ''}</span>`}</li>`)}</ul>`
 
 /** facts shows whatever an object says, readable. @returns {unknown} */
 function facts(o) {
