@@ -28,8 +28,8 @@ func (p *parts) status(ctx context.Context) admin.NodeStatus {
 		Traces: p.traces.Endpoint, Process: processStatus(p.publicPort.Server()), Pulled: admin.CurrentPulls(p.graph.Guards.States()),
 	}
 	out.Backup, out.BackupFault = p.backups.Last()
-	out.Modules, out.Moves = []admin.ModuleStatus{}, p.moves.Journal.Unfinished()
-	out.MovedModules = movedModules(p.setup.process.settings.Placed, p.graph.Host.Placed(), p.setup.placement, p.moves.Journal.All(), p.identity.Name)
+	out.Modules, out.Moves = []admin.ModuleStatus{}, p.moves.Tracker.Unfinished()
+	out.MovedModules = movedModules(p.setup.process.settings.Placed, p.graph.Host.Placed(), p.setup.placement, p.moves.Tracker.All(), p.identity.Name)
 	out.ContinuousBackup = p.continuousBackup.Status()
 	if !out.Ready && !p.state.OutOfRotation() {
 		out.WaitsFor = p.state.WaitingFor()

@@ -147,7 +147,7 @@ func (p *parts) newAdminAPI(peers admin.Peers, probes *adminapi.ProbeHandler) *a
 	services := &adminapi.RegistryHandler{Client: g.AdminClients.registry, Local: g.Registry.Load, Modules: s.Program.Modules, State: p.state}
 	counter := &livemap.Counter{
 		Node: p.identity, Uptime: p.state.Uptime, Calls: g.Calls, Events: g.Host.Events, Brokers: p.moduleReporter.Brokers, Guards: g.Guards, API: g.API, Routes: g.Routes,
-		Moves: p.moves.Journal.Unfinished,
+		Moves: p.moves.Tracker.Unfinished,
 	}
 	monitor := &livemap.Monitor{
 		Node: p.identity, Modules: s.Program.Modules, Cluster: net.cluster, LocalCounters: counter.Collect, PeerCounters: peers.Counters, Advice: nodes.Advice(), Log: p.log,
@@ -207,7 +207,7 @@ func (p *parts) newMoveHandler() (*adminapi.MoveHandler, error) {
 	if err := g.Metrics.Register(params.Tracker); err != nil {
 		return nil, fmt.Errorf("register metrics of moves: %w", err)
 	}
-	return &adminapi.MoveHandler{Source: move.NewSource(params), Target: move.NewTarget(params), Journal: params.Tracker, View: members.View}, nil
+	return &adminapi.MoveHandler{Source: move.NewSource(params), Target: move.NewTarget(params), Tracker: params.Tracker, View: members.View}, nil
 }
 
 // newContinuousBackup returns the writer of the continuous backup, nil if that is off.

@@ -42,7 +42,7 @@ func (a *Auth) command(name string, do commandFunc) http.HandlerFunc {
 }
 
 // redactedCommand is [Auth.command] for a body that may hold secrets. redact returns the text to log in place of the body.
-func (a *Auth) redactedCommand(redact func(order []byte) string, name string, do commandFunc) http.HandlerFunc {
+func (a *Auth) redactedCommand(redact func(body []byte) string, name string, do commandFunc) http.HandlerFunc {
 	return jsonHandler(func(r *http.Request) (any, error) {
 		requester, ok := a.authenticate(r)
 		if !ok {

@@ -27,9 +27,11 @@ func (r *BrokerReporter) Report() admin.Brokers {
 	for i := range b.Outlets {
 		o := &b.Outlets[i]
 		o.Node = r.Node
-		if at := slices.IndexFunc(relays, func(l events.RelayState) bool { return l.Module == o.Module && l.Subscriber == o.Subscriber() }); at >= 0 {
-			l := relays[at]
-			o.Since, o.Reason, o.NextAttempt, o.Dropped, o.DroppedSince = l.Since, l.Reason, l.Until, l.Dropped, l.DroppedSince
+		if at := slices.IndexFunc(relays, func(relay events.RelayState) bool {
+			return relay.Module == o.Module && relay.Subscriber == o.Subscriber()
+		}); at >= 0 {
+			relay := relays[at]
+			o.Since, o.Reason, o.NextAttempt, o.Dropped, o.DroppedSince = relay.Since, relay.Reason, relay.Until, relay.Dropped, relay.DroppedSince
 		}
 	}
 	for i := range b.Inlets {

@@ -43,8 +43,8 @@ func (h *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.D
 }
 
 func (h *DrainHandler) undrain(ctx context.Context, _ admin.UndrainRequest) (admin.UndrainReply, error) {
-	was := !h.State.DrainingSince().IsZero()
-	return admin.UndrainReply{Node: h.Node.Name, WasDraining: was}, h.State.SetDrainState(ctx, cluster.Ready)
+	wasDraining := !h.State.DrainingSince().IsZero()
+	return admin.UndrainReply{Node: h.Node.Name, WasDraining: wasDraining}, h.State.SetDrainState(ctx, cluster.Ready)
 }
 
 // report describes the node's unfinished work, and which other nodes run its modules.
@@ -57,7 +57,7 @@ func (h *DrainHandler) report(ctx context.Context) admin.DrainReply {
 	backlog, _ := h.Modules.backlog(ctx, h.Modules.Host.Check(ctx)) // /status reports a store that cannot be read
 	out.Backlog = append(out.Backlog, slices.DeleteFunc(backlog, func(b admin.BacklogStatus) bool { return b.Open == 0 && b.Parked == 0 })...)
 	v := h.View()
-	needed := h.Registry.neededBy(ctx)
+	callers := h.Registry.neededBy(ctx)
 	for _, name := range h.PlacedModules() {
 		m := admin.DrainModule{Module: name, OtherNodes: []string{}}
 		for _, other := range v.Nodes {
@@ -66,7 +66,7 @@ func (h *DrainHandler) report(ctx context.Context) admin.DrainReply {
 			}
 		}
 		if len(m.OtherNodes) == 0 {
-			m.NeededBy = needed[name]
+			m.NeededBy = callers[name]
 		}
 		out.Modules = append(out.Modules, m)
 	}

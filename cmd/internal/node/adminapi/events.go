@@ -130,7 +130,7 @@ func (h *EventHandler) listCluster(r *http.Request) (any, error) {
 func (h *EventHandler) unreachableModules(nodes []cluster.Node, topic string) []string {
 	var out []string
 	for _, home := range h.Cluster.Homes() {
-		inView := slices.ContainsFunc(nodes, func(at cluster.Node) bool { return at.Name == home.Node })
+		inView := slices.ContainsFunc(nodes, func(node cluster.Node) bool { return node.Name == home.Node })
 		if !inView && h.publishes(home.Module, topic) {
 			out = append(out, fmt.Sprintf("module %s: its data is on node %s, which does not run now", home.Module, home.Node))
 		}

@@ -59,9 +59,9 @@ func (h *EventChangeHandler) replay(ctx context.Context, body []byte) (any, erro
 	if req.State != "" {
 		return nil, status.New(status.Invalid, "", "a replay has no filter for the state: only deliveries have a state, and a replay selects events")
 	}
-	narrowed := req.Selection
-	narrowed.Subscriber = ""
-	if req.Subscriber != "" && !narrowed.HasFilter() && !req.All {
+	withoutSubscriber := req.Selection
+	withoutSubscriber.Subscriber = ""
+	if req.Subscriber != "" && !withoutSubscriber.HasFilter() && !req.All {
 		return nil, errFilterMissing("replay")
 	}
 	n, id, err := h.EventAdmin().Replay(ctx, f)

@@ -130,9 +130,9 @@ func (h *EventTailHandler) recentEvents(ctx context.Context, f events.Filter, wi
 	if err != nil {
 		return nil, "", err
 	}
-	end := make(map[string]string) // the newest event ID by module; later events are left to the cursor
+	newestIDs := make(map[string]string) // the newest event ID by module; later events are left to the cursor
 	for _, e := range newest {
-		end[e.Module()] = e.ID
+		newestIDs[e.Module()] = e.ID
 	}
 	var found []events.Event
 	want := f.Limit
@@ -142,8 +142,8 @@ func (h *EventTailHandler) recentEvents(ctx context.Context, f events.Filter, wi
 			return nil, "", err
 		}
 		for _, e := range entries {
-			known := len(found) > 0 && found[len(found)-1].ID == e.Event.ID
-			if len(found) < want && !known && e.Event.ID <= end[e.Event.Module()] {
+			duplicate := len(found) > 0 && found[len(found)-1].ID == e.Event.ID
+			if len(found) < want && !duplicate && e.Event.ID <= newestIDs[e.Event.Module()] {
 				found = append(found, e.Event)
 			}
 		}

@@ -32,29 +32,29 @@ func TestRateCandidate(t *testing.T) {
 	known := rpc.State{State: balance.State{Instance: balance.Instance{ID: "n2~b"}, InFlight: 3}, Connected: true, Methods: methods}
 	until := time.Now().Add(time.Minute).UTC()
 	for name, row := range map[string]struct {
-		node      func(*cluster.Node)
-		module    func(*cluster.ModuleState)
-		known     func(*rpc.State)
-		own, here bool
-		verdict   string
-		why       string
+		node                  func(*cluster.Node)
+		module                func(*cluster.ModuleState)
+		known                 func(*rpc.State)
+		isLocal, readyLocally bool
+		verdict               string
+		reasons               string
 	}{
-		"well":          {verdict: admin.VerdictFirst},
-		"here":          {own: true, here: true, verdict: admin.VerdictFirst},
-		"not yet here":  {own: true, verdict: admin.VerdictNever, why: "it is starting or stopping here"},
-		"another":       {here: true, verdict: admin.VerdictNever, why: "the module is ready on this node, so other nodes get no requests"},
-		"node starting": {node: func(n *cluster.Node) { n.State = cluster.Starting }, verdict: admin.VerdictNever, why: "it is starting"},
+		"healthy":       {verdict: admin.VerdictFirst},
+		"here":          {isLocal: true, readyLocally: true, verdict: admin.VerdictFirst},
+		"not yet here":  {isLocal: true, verdict: admin.VerdictNever, reasons: "it is starting or stopping here"},
+		"another":       {readyLocally: true, verdict: admin.VerdictNever, reasons: "the module is ready on this node, so other nodes get no requests"},
+		"node starting": {node: func(n *cluster.Node) { n.State = cluster.Starting }, verdict: admin.VerdictNever, reasons: "it is starting"},
 		"module starting": {module: func(m *cluster.ModuleState) { m.State = cluster.Starting }, verdict: admin.VerdictNever,
-			why: "it is starting"},
-		"draining":    {node: func(n *cluster.Node) { n.State = cluster.Draining }, verdict: admin.VerdictLast, why: "it is draining"},
-		"other major": {module: func(m *cluster.ModuleState) { m.Major = 9 }, verdict: admin.VerdictNever, why: "it runs major version 9, and this node needs 1"},
+			reasons: "it is starting"},
+		"draining":    {node: func(n *cluster.Node) { n.State = cluster.Draining }, verdict: admin.VerdictLast, reasons: "it is draining"},
+		"other major": {module: func(m *cluster.ModuleState) { m.Major = 9 }, verdict: admin.VerdictNever, reasons: "it runs major version 9, and this node needs 1"},
 		"this major beside another": {module: func(m *cluster.ModuleState) { m.Major = 9 },
 			known: func(s *rpc.State) { s.Major = order.Major }, verdict: admin.VerdictFirst},
-		"ejected": {known: func(s *rpc.State) { s.Until = until }, verdict: admin.VerdictLast, why: "it is ejected: calls to it failed"},
+		"ejected": {known: func(s *rpc.State) { s.Until = until }, verdict: admin.VerdictLast, reasons: "it is ejected: calls to it failed"},
 		"lacks a method": {known: func(s *rpc.State) { s.Methods = methods[1:] }, verdict: admin.VerdictFirst,
-			why: "it lacks the methods " + methods[0]},
+			reasons: "it lacks the methods " + methods[0]},
 		"no connection": {known: func(s *rpc.State) { s.Connected, s.Failed = false, errors.New("refused") }, verdict: admin.VerdictFirst,
-			why: "no connection: refused"},
+			reasons: "no connection: refused"},
 	} {
 		n, m, s := node, ready, known
 		if row.node != nil {
@@ -66,10 +66,10 @@ func TestRateCandidate(t *testing.T) {
 		if row.known != nil {
 			row.known(&s)
 		}
-		got := rateCandidate(n, m, row.own, row.here, order, []rpc.State{s})
+		got := rateCandidate(n, m, row.isLocal, row.readyLocally, order, []rpc.State{s})
 		require.Equal(t, row.verdict, got.Verdict, name)
-		require.Equal(t, row.why, strings.Join(got.Reasons, "; "), name)
-		if !row.own {
+		require.Equal(t, row.reasons, strings.Join(got.Reasons, "; "), name)
+		if !row.isLocal {
 			require.Equal(t, 3, got.InFlight, name)
 		}
 	}

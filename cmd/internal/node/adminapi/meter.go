@@ -77,7 +77,7 @@ func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), admin.PeerTimeout)
 	defer cancel()
-	samples, errs := queryNodes(gateways, func(at cluster.Node) ([]web.RouteSamples, error) { return h.fetchSamples(ctx, at.Name) })
+	samples, errs := queryNodes(gateways, func(node cluster.Node) ([]web.RouteSamples, error) { return h.fetchSamples(ctx, node.Name) })
 	measured := slices.Concat(samples...)
 	nodes, err := withCalledModules(h.program, measured).GroupModules(apart)
 	if err != nil {
@@ -85,11 +85,11 @@ func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	}
 	m := meter.Analyze(measured, meter.Plan{Nodes: nodes, RTT: rtt}, route != "")
 	m.Gateways = []string{}
-	for i, at := range gateways {
+	for i, node := range gateways {
 		if errs[i] != nil {
-			m.Missing = append(m.Missing, admin.MeterMissingGateway{Node: at.Name, Reason: errs[i].Error()})
+			m.Missing = append(m.Missing, admin.MeterMissingGateway{Node: node.Name, Reason: errs[i].Error()})
 		} else {
-			m.Gateways = append(m.Gateways, at.Name)
+			m.Gateways = append(m.Gateways, node.Name)
 		}
 	}
 	if route == "" {

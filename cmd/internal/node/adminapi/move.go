@@ -21,13 +21,13 @@ import (
 type MoveHandler struct {
 	Source  *move.Source
 	Target  *move.Target
-	Journal *move.Tracker
+	Tracker *move.Tracker
 	View    func() *cluster.View
 }
 
 // mount adds the routes that a node serves as the source or the target of a move.
 func (h *MoveHandler) mount(mux *http.ServeMux, auth *Auth) {
-	mux.HandleFunc("GET "+admin.MovesPath, jsonHandler(func(*http.Request) (any, error) { return h.Journal.All(), nil }))
+	mux.HandleFunc("GET "+admin.MovesPath, jsonHandler(func(*http.Request) (any, error) { return h.Tracker.All(), nil }))
 	mux.HandleFunc("POST "+admin.MoveOfferPath, auth.command("move offer", jsonCommand(h.Source.Offer)))
 	mux.HandleFunc("POST "+admin.MoveExpectPath, auth.redactedCommand(redactMoveExpectation, "move expect", jsonCommand(h.Target.Expect)))
 	mux.HandleFunc("POST "+admin.MoveBeginPath, auth.command("move begin", jsonCommand(h.Source.Begin)))

@@ -80,9 +80,9 @@ func moduleProblems(module string, faults map[string]error, relays []events.Rela
 				d.Since.UTC().Format(time.RFC3339), terminal.FormatBytes(d.Free), terminal.FormatBytes(d.Need)))
 		}
 	}
-	for _, l := range relays {
-		if l.Module == module && l.Resting {
-			problems = append(problems, fmt.Sprintf("its events have been waiting for %s since %s: %s", l.Subscriber, l.Since.UTC().Format(time.RFC3339), l.Reason))
+	for _, relay := range relays {
+		if relay.Module == module && relay.Resting {
+			problems = append(problems, fmt.Sprintf("its events have been waiting for %s since %s: %s", relay.Subscriber, relay.Since.UTC().Format(time.RFC3339), relay.Reason))
 		}
 	}
 	for _, b := range s.Events {

@@ -48,8 +48,8 @@ func (h *UserHandler) demote(ctx context.Context, r user.DemoteRequest) (any, er
 	if h.Users == nil {
 		return nil, errNoSuchModule("user")
 	}
-	users, can := h.Users.(user.Demoter)
-	if !can {
+	users, ok := h.Users.(user.Demoter)
+	if !ok {
 		return nil, status.New(status.NotFound, "", "this program's user module cannot demote users")
 	}
 	return users.Demote(ctx, r)
