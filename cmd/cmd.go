@@ -1,9 +1,14 @@
-// Package cmd makes a program from a list of modules: one binary with all commands, which runs the modules in one process or on many nodes.
-// Begin with [Main], or with [Program] to add a name, middleware or a [Command] of your own:
+// Package cmd turns a list of modules into a program. The result is one binary with all of holon's commands, which runs the modules in
+// one process or on many nodes.
+//
+// The simplest program calls [Main]:
 //
 //	func main() { os.Exit(cmd.Main(gatewayfx.Module(), userfx.Module(), invoicefx.Module())) }
 //
-// The modules that come with holon may be left out. docs/recipes.md shows how to write a module.
+// Use [Program] to also set a name, a version, middleware or brokers. A [Command] adds a command of your own, which can call the
+// modules of a running node through [Client].
+//
+// The modules that come with holon are optional. docs/recipes.md shows how to write a module.
 package cmd
 
 import (
@@ -20,26 +25,26 @@ import (
 
 // Program describes a binary: its name, version, modules and commands.
 type Program struct {
-	// Name is the program's name in help texts and hints; empty means the name of the executable.
+	// Name is the program's name in help texts and hints. Empty means the name of the executable.
 	Name string
-	// Version is the release's version; empty means the one that Go stamps into the binary.
+	// Version is the program's version. Empty means the version that Go stamps into the binary.
 	Version string
 	Modules []modules.Module
-	// Middleware wraps the calls, events and routes of all modules but the gateway and the registry.
+	// Middleware wraps the calls, events and routes of all modules except the gateway and the registry.
 	Middleware modules.Middleware
 	// Commands are added to the built-in ones.
 	Commands []Command
-	// Brokers are the kinds of brokers that the settings outlets and inlets may name, such as kafka.Kind().
+	// Brokers are the kinds of brokers that the settings outlets and inlets may use, such as kafka.Kind().
 	Brokers []broker.Kind
 }
 
-// Main runs a program of these modules, with the arguments of the process. It returns the exit code.
+// Main runs a program made of the given modules, and returns the exit code. It is short for Program{Modules: all}.Main().
 func Main(all ...modules.Module) int { return Program{Modules: all}.Main() }
 
-// Main runs the program with the arguments of the process. It returns the exit code.
+// Main runs the command that the process's arguments name, and returns the exit code. Pass the result to os.Exit.
 //
-// A node connects Go's usual globals, unless the program has set them before: slog and log write to the node's log, otel.Tracer records
-// in its traces, and the metrics of prometheus.DefaultRegisterer appear in its /metrics.
+// A node sets up Go's usual globals, unless the program has already set them. Packages slog and log then write to the node's log, and
+// otel.Tracer records spans in the node's traces. The metrics of prometheus.DefaultRegisterer appear at the node's /metrics.
 func (p Program) Main() int {
 	if p.Name == "" {
 		p.Name = strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")

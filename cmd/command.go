@@ -8,41 +8,42 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// Command is a command of your own, beside run, backup and the others. It appears in the help, the man pages and the shell completion.
-// If a built-in command has the same name, yours replaces it.
+// Command is a custom command, in addition to built-in ones such as run and backup. It appears in the help, the man pages and the
+// shell completion. It replaces a built-in command of the same name.
 type Command struct {
 	// Name is what the user types: "reindex", or "article reindex" for a command in a group.
 	Name string
-	// Args names the arguments for the help, and says how many there may be: "EMAIL", "FROM [TO]" or "FILE...". Empty means none.
+	// Args names the arguments in the help, and determines how many are allowed: "EMAIL", "FROM [TO]" or "FILE...". Empty means none.
 	Args string
-	// Help says what the command does. The list of commands shows its first line.
+	// Help describes the command. The list of commands shows its first line.
 	Help string
-	// Flags defines the command's flags. It may be nil. It runs at every start of the program, whatever the command.
+	// Flags defines the command's flags, and may be nil. It is called at every start of the program, even for other commands.
 	Flags func(*flag.FlagSet)
-	// Run does the work. Ctrl-C cancels ctx. If Run returns an error, the program prints it and exits with 1.
+	// Run executes the command. Ctrl-C cancels ctx. If Run returns an error, the program prints it and exits with 1.
 	Run func(ctx context.Context, in *Invocation) error
 }
 
-// Invocation is one run of a Command.
+// Invocation holds the arguments and streams of one run of a [Command].
 type Invocation struct {
 	// Args are the arguments, without the flags.
 	Args []string
-	// Stdin, Stdout and Stderr are those of the process. On a terminal, control characters in the output are escaped.
+	// Stdin, Stdout and Stderr are the standard streams of the process. On a terminal, control characters in the output are escaped.
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 
 	session program.Session
 }
 
-// UsageError returns an error for a wrong argument or flag. The program prints it, points to the command's help and exits with 64.
+// UsageError returns an error for a wrong argument or flag. If Run returns it, the program prints it, refers to the command's help and
+// exits with 64.
 func (in *Invocation) UsageError(message string) error { return in.session.UsageError(message) }
 
-// Client finds a running node and returns the client of one of the program's modules. S is any interface of the module's contract:
+// Client finds a running node, and returns a client for one of the program's modules. S is any interface of the module's contract:
 //
 //	articles, err := cmd.Client[article.Service](in)
 //
-// The module may run on any node of the cluster. Calls come from the caller "node", so only methods that list that caller accept them.
-// They need the token in the node's data dir, and the node writes them to its audit log.
+// The module may run on any node of the cluster. The calls have the caller "node", so a method accepts them only if it lists that
+// caller. The user must be able to read the token in the node's data dir. The node writes each call to its audit log.
 func Client[S any](in *Invocation) (client S, err error) {
 	err = in.session.Connect(&client)
 	return client, err

@@ -14,8 +14,7 @@ import (
 
 var nodeNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-// Validate reports every setting that breaks a rule of its own, as errors made by Invalid. Whether the modules exist
-// is for Load to say, which knows them.
+// Validate returns one [Invalid] error for each invalid setting, joined. It does not check that the modules exist: [Load] does that.
 func (c *Config) Validate() error {
 	errs := []error{
 		Address("http.addr", c.HTTP.Addr),
@@ -45,10 +44,10 @@ func (c *Config) Validate() error {
 	return errors.Join(append(errs, c.validateDatabase()...)...)
 }
 
-// maxClusterNameLen bounds the name of a cluster, in bytes: it travels with every message of gossip.
+// maxClusterNameLen limits the cluster's name, in bytes, because every gossip message carries the name.
 const maxClusterNameLen = 32
 
-// validateCluster checks how the node takes part in a cluster.
+// validateCluster checks the settings for joining a cluster: addresses, seeds and the cluster's name.
 func (c *Config) validateCluster() []error {
 	errs := []error{Address("node.addr", c.Node.Addr), Address("gossip.addr", c.Gossip.Addr)}
 	if host, _, err := net.SplitHostPort(c.Gossip.Addr); err == nil {
@@ -85,16 +84,16 @@ func (c *Config) validateCluster() []error {
 	return errs
 }
 
-// interfaceNamePattern is what Linux allows, less the characters that suggest a mistyped address.
+// interfaceNamePattern matches the interface names that Linux allows, except for characters that suggest a mistyped address.
 var interfaceNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.@-]{0,14}$`)
 
-// isValidListen takes auto, an IP address, a network, an interface and a host name.
+// isValidListen reports whether text is auto, an IP address, a network, an interface name or a host name.
 func isValidListen(text string) bool {
 	_, err := netip.ParsePrefix(text)
 	return err == nil || isValidHost(text) || interfaceNamePattern.MatchString(text)
 }
 
-// validateSeed takes host and host:port.
+// validateSeed checks that an item of the setting join is host or host:port.
 func validateSeed(seed string) error {
 	addr := seed
 	if _, _, err := net.SplitHostPort(seed); err != nil {
@@ -107,7 +106,8 @@ func validateSeed(seed string) error {
 	return nil
 }
 
-// databasePrefixPattern is short enough to leave room for a module's name, also in the name that a schema gets when its data is moved to files.
+// databasePrefixPattern keeps the prefix short, because PostgreSQL limits the length of a schema name. The module's name must still
+// fit, also in the longer name that a schema gets when its data is moved to SQLite.
 var databasePrefixPattern = regexp.MustCompile(`^([a-z][a-z0-9_]{0,23})?$`)
 
 func (c *Config) validateDatabase() (errs []error) {
@@ -124,7 +124,7 @@ func (c *Config) validateDatabase() (errs []error) {
 	return errs
 }
 
-// maxRetryDelays and maxRetryDelay bound the schedule of retries.
+// These limit the number and the length of the delays in delivery.retry.
 const (
 	maxRetryDelays = 20
 	maxRetryDelay  = 24 * time.Hour
@@ -150,7 +150,7 @@ func (d *Delivery) validate() []error {
 	return errs
 }
 
-// validateLoopbackAddress is Address for a port that must not be reachable from other hosts.
+// validateLoopbackAddress is like Address, but also requires a loopback host.
 func validateLoopbackAddress(key, addr string) error {
 	if err := Address(key, addr); err != nil {
 		return err
@@ -165,7 +165,7 @@ func validateLoopbackAddress(key, addr string) error {
 	}
 }
 
-// isWildcardHost reports whether an address means every interface of the machine.
+// isWildcardHost reports whether listening on host means listening on every interface.
 func isWildcardHost(host string) bool {
 	ip, err := netip.ParseAddr(host)
 	return host == "" || err == nil && ip.IsUnspecified()

@@ -56,7 +56,7 @@ func TestClusterSettings(t *testing.T) {
 	}
 }
 
-// TestListen: one address in the place of three.
+// TestListen checks that listen supplies gossip.addr, node.addr and advertise.
 func TestListen(t *testing.T) {
 	t.Parallel()
 	load := func(flags map[string]string) *configs.Loaded {

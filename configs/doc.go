@@ -1,17 +1,43 @@
-// Package configs loads a node's settings. The author of a module needs only the tags below, [Invalid] for a Validate method, and [Bytes]:
-// see modules.Module.Settings. The other names are the kernel's.
+// Package configs loads and validates the settings of a node and of its modules.
 //
-// The loader takes each setting from the first place that has it (flag, HOLON_* variable, file, default), and refuses what it does not
-// understand. It knows no module: a module declares a struct of its settings, and the kernel passes it in as a Section under the module's
-// name.
+// A flag overrides a HOLON_* variable, which overrides the YAML file, which overrides the default. An unknown key or a bad value is an
+// [Error] that shows where it was set.
 //
-// A setting is a field of a struct with two tags, yaml:"addr" for its name and help:"..." for the sentence that every
-// listing of settings shows. A third, secret:"true", keeps its value out of every output and lets a variable
-// with _FILE at its end name a file that has the value. secret:"optional" does the same, but new deploy mounts no file for it.
+// # Declare a module's settings
 //
-// A setting's type is string, bool, an int type, float64, time.Duration, Bytes, []string, any type that reads and writes itself as text, a struct of
-// further settings, or a slice of such structs, which only a file can give. From the path of names follows what the setting is called everywhere: http.addr in the file is
-// HOLON_HTTP_ADDR in the environment and, for the node's own settings, --http-addr on the command line.
+// A module declares its settings as a struct, and returns a pointer to the defaults from modules.Module.Settings:
 //
-// The kernel's sections outlets and inlets are [Named]: the user names their groups.
+//	type Settings struct {
+//		Bank    string        `yaml:"bank" help:"URL of the bank"`
+//		Timeout time.Duration `yaml:"timeout" help:"time limit for one payment; 1s to 1m"`
+//		APIKey  string        `yaml:"api_key" secret:"true" help:"key for the bank's API"`
+//	}
+//
+//	func (s *Settings) Validate() error {
+//		return configs.Between("timeout", s.Timeout, time.Second, time.Minute)
+//	}
+//
+// The Validate method is optional. [Invalid], [Between], [OneOf] and [Address] make its errors.
+//
+// These tags describe a field:
+//   - yaml is the setting's name. It is required.
+//   - help is the description that every listing of settings shows. It is required, except on a nested struct.
+//   - secret:"true" masks the value in all output. The setting's variable with the suffix _FILE can then name a file that holds the value.
+//   - secret:"optional" does the same, but holon new deploy mounts no file for the setting.
+//
+// A field may be a string, bool, signed integer, float64, time.Duration, [Bytes] or []string, or any type that implements
+// encoding.TextMarshaler and encoding.TextUnmarshaler. A nested struct is a group of settings. A slice of structs is a list of groups, which
+// only the file can set.
+//
+// A setting's variable and flag follow from its key. The key http.addr in the file is the variable HOLON_HTTP_ADDR and the flag --http-addr.
+// Only the node's own settings have flags.
+//
+// # Load the settings
+//
+// Package cmd calls the rest of this package; a module does not need it. [Load] reads [Sources] into [Config], which holds the node's own
+// settings, and into one [Section] for each module. In a [Named] section, such as outlets, the user chooses the names of the groups.
+// [AddFlags] defines the flags, and [Reference] generates a file that documents every setting.
+//
+// Load first indexes the structs (schema.go). It then applies the file (yaml_parser.go, yaml_decoder.go), the variables (env.go) and the flags
+// (flags.go), and validates the result (validation.go). The folder examples has configuration and deployment files to copy.
 package configs

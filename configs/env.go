@@ -10,9 +10,11 @@ import (
 	"strings"
 )
 
-// applyEnv sets what the environment says, in the order of names. A name that looks like a slip of the finger is
-// refused, because the setting it was meant for would silently not apply. Any other unknown one is only warned of, and a service
-// link not even that. A variable of a named section is refused too, because no other program has one.
+// applyEnv applies the HOLON_* variables in the order of their names, and returns warnings.
+//
+// An unknown variable is an error if it is a likely typo, because the intended setting would silently not apply. It is also an error
+// if it has the prefix of a named section, which no other program uses. Service links are ignored silently. Any other unknown variable
+// causes a warning.
 func (ld *loader) applyEnv() (warnings []string) {
 	sch, s := ld.schema, ld.sources
 	links := findServiceLinks(s.Env)
@@ -30,7 +32,7 @@ func (ld *loader) applyEnv() (warnings []string) {
 	later := ld.laterReleaseVariables()
 	unprefixed := make([]string, len(known))
 	for i, name := range known {
-		unprefixed[i] = strings.TrimPrefix(name, envPrefix) // the prefix must not make short names look alike
+		unprefixed[i] = strings.TrimPrefix(name, envPrefix) // the shared prefix would make short names seem similar
 	}
 	slices.Sort(unprefixed)
 	for _, kv := range slices.Sorted(slices.Values(s.Env)) {
@@ -41,7 +43,7 @@ func (ld *loader) applyEnv() (warnings []string) {
 		from := Origin{Layer: FromEnv, Name: name}
 		if l := byEnv[name]; l != nil && l.fileEnv != "" {
 			ld.problems.add(ld.applySecret(l))
-			delete(byEnv, l.fileEnv) // that has been read too
+			delete(byEnv, l.fileEnv) // applySecret has read both variables
 			continue
 		} else if l != nil {
 			ld.problems.add(l.setFromText(value, from))
@@ -71,18 +73,18 @@ func (ld *loader) applyEnv() (warnings []string) {
 	return warnings
 }
 
-// addGroupsForVariables opens the groups that variables may mean, so that their settings are known like all others.
+// addGroupsForVariables adds each named group that a variable refers to, so that applyEnv finds the group's settings in the schema.
 func (ld *loader) addGroupsForVariables(links serviceLinks) {
 	for _, kv := range slices.Sorted(slices.Values(ld.sources.Env)) {
 		variable, _, _ := strings.Cut(kv, "=")
 		if n := ld.schema.namedSectionForVariable(variable); n != nil && !links.mayBeLink(kv) {
 			name, _ := n.groupNameInVariable(variable)
-			_ = n.ensureGroup(ld.schema, name, Origin{}) // the variable then stays unknown, and applyEnv refuses it
+			_ = n.ensureGroup(ld.schema, name, Origin{}) // on an error the variable stays unknown, and applyEnv rejects it
 		}
 	}
 }
 
-// absentGroupHint returns what Sources.Absent says of the group that a variable belongs to.
+// absentGroupHint returns the hint in Sources.Absent for the group that a variable belongs to, or "".
 func (ld *loader) absentGroupHint(variable string) string {
 	for _, general := range slices.Sorted(maps.Keys(ld.sources.Absent)) {
 		if slices.ContainsFunc(ld.schema.expandGenericKey(general), func(key string) bool { return strings.HasPrefix(variable, envName(key)+"_") }) {
@@ -92,14 +94,14 @@ func (ld *loader) absentGroupHint(variable string) string {
 	return ""
 }
 
-// isUnrelatedSuffix reports whether a variable is too far from the nearest known one, if that is for the file of a secret. Two slips make another
-// word of its short ending: HOLON_DATABASE_ROLE is no mistyped HOLON_DATABASE_FILE.
+// isUnrelatedSuffix reports whether name is not a typo of nearest, although it is close. This applies only if nearest is a secret's
+// _FILE variable. Two edits turn that short suffix into another word: HOLON_DATABASE_ROLE is not a mistyped HOLON_DATABASE_FILE.
 func isUnrelatedSuffix(name, nearest string, known []string) bool {
 	secret, forFile := strings.CutSuffix(nearest, fileSuffix)
 	return forFile && slices.Contains(known, secret) && strings.HasPrefix(name, secret+"_") && editDistance([]rune(name), []rune(nearest)) > 1
 }
 
-// applySecret sets a secret from its variable or from its file.
+// applySecret sets a secret from its variable, or from the file that its _FILE variable names.
 func (ld *loader) applySecret(l *setting) *Error {
 	text, from, e := ld.sources.lookupSecret(l.env)
 	switch trimmed := trimNewlines(text); {
@@ -111,14 +113,14 @@ func (ld *loader) applySecret(l *setting) *Error {
 	case trimmed == text:
 	case l.flag != "" || l.value.Kind() != reflect.String && parseInto(reflect.New(l.value.Type()).Elem(), text) != nil:
 		text = trimmed
-	case !l.isList() && !strings.Contains(trimmed, "\n"): // a module may have encrypted data with all of it
+	case !l.isList() && !strings.Contains(trimmed, "\n"): // keep the newline: a module may have encrypted data with it
 		ld.warnings = append(ld.warnings, l.env+" ends with a newline, which counts as part of "+l.key+
 			": remove it unless that is intended, or use "+l.fileEnv)
 	}
 	return l.setFromText(text, from)
 }
 
-// linesToCommaList turns a list with an item on each line into one with commas.
+// linesToCommaList converts a list with one item per line into a comma-separated list.
 func linesToCommaList(text string) string {
 	var items []string
 	for line := range strings.Lines(text) {
@@ -129,7 +131,7 @@ func linesToCommaList(text string) string {
 	return strings.Join(items, ",")
 }
 
-// lookupEnv returns the value of an environment variable and whether it is set at all.
+// lookupEnv returns the value of a variable in s.Env, and whether the variable is set.
 func (s Sources) lookupEnv(name string) (string, bool) {
 	for _, kv := range s.Env {
 		if k, v, ok := strings.Cut(kv, "="); ok && k == name {
@@ -139,14 +141,14 @@ func (s Sources) lookupEnv(name string) (string, bool) {
 	return "", false
 }
 
-// applyPlatformVariables applies PORT and DATABASE_URL, which hosting platforms set, or warns that they are not used. They count only on request: a
-// program that has them in its environment for another purpose must not change its database.
+// applyPlatformVariables applies PORT and DATABASE_URL, which hosting platforms set, or warns that they are ignored. The user must opt
+// in with platform_variables. Otherwise a program that has DATABASE_URL for another purpose would switch databases.
 func (l *Loaded) applyPlatformVariables(s Sources) {
 	c := &l.Config
 	if !c.PlatformVariables && l.Origin("platform_variables").Layer != FromDefault {
 		return
 	}
-	_, configuredPort, _ := net.SplitHostPort(c.HTTP.Addr) // Validate tells what is wrong with it
+	_, configuredPort, _ := net.SplitHostPort(c.HTTP.Addr) // Validate reports a malformed address
 	if port, _ := s.lookupEnv("PORT"); strings.TrimSpace(port) != "" {
 		port = strings.TrimSpace(port)
 		from := l.Origin("http.addr")
@@ -159,7 +161,8 @@ func (l *Loaded) applyPlatformVariables(s Sources) {
 	}
 }
 
-// applyPlatformVariable gives a setting that is unset the text from a platform's variable. Otherwise it warns, unless the setting says the same.
+// applyPlatformVariable sets key to text if the setting is unset and the user has opted in. Otherwise it adds a warning, unless the
+// setting already has the same value.
 func (l *Loaded) applyPlatformVariable(variable, key, text string, unset, same bool) {
 	found := l.schema.byKey[key]
 	switch {
@@ -176,5 +179,6 @@ func (l *Loaded) applyPlatformVariable(variable, key, text string, unset, same b
 	}
 }
 
-// isImageDefaultAddr reports whether an http.addr is the one that container images set in their environment. It counts as a default.
+// isImageDefaultAddr reports whether addr is the http.addr that container images set in their environment. PORT may override that
+// address.
 func isImageDefaultAddr(addr string) bool { return addr == ":8080" || addr == "0.0.0.0:8080" }

@@ -11,7 +11,7 @@ import (
 	"holon/configs"
 )
 
-// What an orchestrator puts into the environment of a service called holon must not keep a node from starting.
+// The variables that an orchestrator sets for a service named holon must not prevent a start.
 func TestForeignVariablesAreWarnedOf(t *testing.T) {
 	s := testSources(t)
 	s.Env = append(s.Env,
@@ -100,7 +100,7 @@ func loadWithMail(t *testing.T, env ...string) (*configs.Loaded, mailSettings, e
 	t.Helper()
 	var mail mailSettings
 	var db struct {
-		Sort string `yaml:"sort" help:"h"` // one letter from port
+		Sort string `yaml:"sort" help:"h"` // differs from port by one letter
 	}
 	l, err := configs.Load(configs.Sources{File: "none", Env: env}, modules(),
 		configs.Section{Key: "mail", Into: &mail}, configs.Section{Key: "db", Into: &db})
@@ -111,7 +111,7 @@ func TestServiceLinksAreIgnoredSilently(t *testing.T) {
 	t.Parallel()
 	for _, ip := range []string{"10.96.0.7", "fd00:10:96::7"} {
 		env := []string{"HOLON_NAME=/web/holon", "HOLON_ENV_HOLON_DATA_DIR=/data", "HOLON_OLD_NAME=/web/holon-old", "HOLON_OLD_ENV_LANG=C",
-			"HOLON_OLD_PORT_9000_TCP_START=tcp://10.0.0.1:9000", "HOLON_OLD_PORT_9000_TCP_PORT_END=9009"} // of docker run --link
+			"HOLON_OLD_PORT_9000_TCP_START=tcp://10.0.0.1:9000", "HOLON_OLD_PORT_9000_TCP_PORT_END=9009"} // as docker run --link sets them
 		for _, name := range []string{"", "-db", "-database", "-user", "-node", "-gossip", "-peers", "-gateway", "-mail", "-service", "-port", "-0"} {
 			env = append(env, serviceLinkVariables("holon"+name, ip)...)
 		}

@@ -15,8 +15,8 @@ type excerptPrinter struct {
 	schema *schema
 }
 
-// excerpt draws the line of o with a mark below its column, under the line of the key that holds it, because a
-// setting means nothing without its group.
+// excerpt returns the line of o with a caret below its column. The line of the enclosing key comes first, to show which group the
+// setting is in.
 func (p *excerptPrinter) excerpt(o Origin) string {
 	if o.Line < 1 || o.Line > len(p.lines) {
 		return ""
@@ -36,11 +36,11 @@ func (p *excerptPrinter) excerpt(o Origin) string {
 	return b.String()
 }
 
-// maxExcerptWidth is the longest line an excerpt shows, in characters.
+// maxExcerptWidth is the maximum length of a line in an excerpt, in characters.
 const maxExcerptWidth = 100
 
-// displayLine is a line made safe for a terminal and for a log: no control characters, no secrets, no endless line. The
-// second result counts the leading characters that stand where they stand in the file.
+// displayLine returns a line that is safe to print: it is shortened, and has no control characters or secrets. The second result is
+// the number of leading characters that are still in their original columns.
 func (p *excerptPrinter) displayLine(line int) (string, int) {
 	text, masked := p.maskLine(line - 1)
 	out := []rune(strings.Map(printableRune, strings.ToValidUTF8(text, "\uFFFD")))
@@ -53,7 +53,7 @@ func (p *excerptPrinter) displayLine(line int) (string, int) {
 	return string(out), len(out)
 }
 
-// printableRune replaces what a terminal would obey or hide. A tab becomes a space so that the mark stays below its place.
+// printableRune replaces a character that a terminal would interpret or hide. A tab becomes a space, so that the caret stays aligned.
 func printableRune(r rune) rune {
 	switch {
 	case r == '\t':
@@ -64,18 +64,20 @@ func printableRune(r rune) rune {
 	return r
 }
 
-// keyPattern finds what may be a key in a line of YAML, and the colon behind it.
+// keyPattern matches a possible key and its colon in a line of YAML.
 var keyPattern = regexp.MustCompile(`["']?([\pL\pN_.-]+)["']?[ \t]*:`)
 
-// secretKeyPattern finds the secrets of settings that the program does not have, such as those of a broker that it does not link.
+// secretKeyPattern matches common names of secrets. It covers settings that the program lacks, such as those of a broker that is not
+// linked.
 var secretKeyPattern = regexp.MustCompile(`(?i)(^|[_-])(secrets?|password|authorization|secret_access_key|session_token|api[_-]?key)$`)
 
-// anchorPattern finds an anchor, unless a group in braces follows it. An alias elsewhere may make its value a secret.
+// anchorPattern matches an anchor, unless a group in braces follows it. The anchored value may be a secret, because an alias can
+// assign it to one.
 var anchorPattern = regexp.MustCompile(`(?:^|[\s\[{,])(&[^\s\[\]{},]+)(?:\s*$|\s+[^\s{])`)
 
-// maskLine cuts a line, given by its index, before a secret. It goes by the text alone, for it must hold in a file that is
-// no YAML, and where in doubt it cuts: a secret is what follows its key on the line, what is indented below that, and
-// every line without a key of its own.
+// maskLine returns the line with the given index, cut off before any secret. It uses only the text, because the file may be invalid
+// YAML, and it cuts when in doubt. It hides the text after a secret's key, the lines indented below that key, and following lines that
+// have no key.
 func (p *excerptPrinter) maskLine(line int) (text string, masked bool) {
 	text = p.lines[line]
 	section := p.sectionOf(line)
@@ -86,9 +88,9 @@ func (p *excerptPrinter) maskLine(line int) (text string, masked bool) {
 		return text[:end] + " ", true
 	}
 	lacksKey, depth := !hasKey(text), indentWidth(text)
-	isBareValue := !strings.Contains(text+" ", ": ") // such as user:password, which only looks like a key
+	isBareValue := !strings.Contains(text+" ", ": ") // such as user:password, which only resembles a key
 	if strings.HasPrefix(text[depth:], "-") {
-		depth++ // items of a list may stand below the first letter of its key
+		depth++ // a list's dashes may have the same indentation as its key
 	}
 	for i := line - 1; i >= 0 && (lacksKey || depth > 0); i-- {
 		above := p.lines[i]
@@ -104,13 +106,14 @@ func (p *excerptPrinter) maskLine(line int) (text string, masked bool) {
 		text, _, _ = strings.Cut(safe, secretMask)
 		masked = true
 	}
-	if at := strings.Index(text, "://"); at >= 0 && p.schema.namedSectionForKey(section) != nil { // a webhook's URL is a secret under a wrong key too
+	// a webhook's URL is a secret even under a mistyped key
+	if at := strings.Index(text, "://"); at >= 0 && p.schema.namedSectionForKey(section) != nil {
 		return text[:at+len("://")], true
 	}
 	return text, masked
 }
 
-// sectionOf returns the top-level setting or group that a line stands in, and "" where that is not clear.
+// sectionOf returns the top-level key that a line belongs to, or "" if that is unclear.
 func (p *excerptPrinter) sectionOf(line int) string {
 	for _, text := range slices.Backward(p.lines[:line+1]) {
 		if text == "" || indentWidth(text) > 0 || text[0] == '#' {
@@ -124,10 +127,10 @@ func (p *excerptPrinter) sectionOf(line int) string {
 	return ""
 }
 
-// maxKeySearchBytes is how far into a line keys are looked for, in bytes: further than an excerpt shows.
+// maxKeySearchBytes limits how much of a line is searched for keys. It is more than an excerpt shows.
 const maxKeySearchBytes = 1 << 10
 
-// secretKeyEnd is the offset behind the colon of the first secret key in text, 0 if there is none.
+// secretKeyEnd returns the offset after the colon of the first secret key in text, or 0 if there is none.
 func (p *excerptPrinter) secretKeyEnd(text, section string) int {
 	for _, m := range keyPattern.FindAllStringSubmatchIndex(text[:min(len(text), maxKeySearchBytes)], -1) {
 		if key := text[m[2]:m[3]]; p.schema.isSecret(key, section) || secretKeyPattern.MatchString(key) {
@@ -144,13 +147,14 @@ func hasKey(text string) bool {
 
 func indentWidth(text string) int { return len(text) - len(strings.TrimLeft(text, " \t")) }
 
-// unquotedStarPattern finds a * that is a whole value and has no quotes.
+// unquotedStarPattern matches a line in which an unquoted * is a whole value.
 var unquotedStarPattern = regexp.MustCompile(`^[^"'#*]*(?:: |- |\[|,) *\* *(?:[\],}#]|$)`)
 
-// unquotedBracePattern finds a path with a { that has no quotes, in a group that is written on one line.
+// unquotedBracePattern matches an unquoted path with a { inside a one-line group.
 var unquotedBracePattern = regexp.MustCompile(`^[^#]*[{,] *\w+: /[^\s"',{}]*\{`)
 
-// syntaxHint names a character of a line that is not to YAML what it is to the eye, "" for none. Most come along when text is copied from a page.
+// syntaxHint returns a hint about a misleading character in a line, such as a non-breaking space, or "" if there is none. Most of
+// these characters come from text copied from a web page.
 func (p *excerptPrinter) syntaxHint(line int) string {
 	if line < 1 || line > len(p.lines) {
 		return ""

@@ -7,23 +7,23 @@ import (
 	"strings"
 )
 
-// Error is one thing wrong with what the user said, and what to do about it.
+// Error describes one mistake in the configuration, and how to correct it.
 type Error struct {
-	// Origin is where the user said it.
+	// Origin is where the mistake is: a position in the file, a variable or a flag.
 	Origin Origin
-	// Key is the setting it is about, such as "http.addr", or empty when it is about none.
+	// Key is the affected setting, such as "http.addr". It is empty if the mistake concerns no single setting.
 	Key string
-	// Message says what is wrong, in one line.
+	// Message describes the mistake in one line.
 	Message string
-	// Hint is a way out in a few words, such as `did you mean "addr"?`; it may be empty.
+	// Hint suggests a correction in a few words, such as `did you mean "addr"?`. It may be empty.
 	Hint string
-	// Excerpt holds the lines of the file around the fault, marked and without secrets; empty outside files.
+	// Excerpt shows the affected lines of the file, with the position marked and secrets masked. It is empty for a variable or a flag.
 	Excerpt string
-	// Next is the command to type next.
+	// Next is a command that helps the user to continue.
 	Next string
 }
 
-// Error writes all there is to know, in several lines without a final newline, ready for a terminal.
+// Error formats the error for a terminal, in several lines without a final newline.
 func (e *Error) Error() string {
 	var b strings.Builder
 	where := e.Origin.String()
@@ -41,15 +41,16 @@ func (e *Error) Error() string {
 	return b.String()
 }
 
-// maxProblems bounds a report: whoever feeds the loader some other program's file needs to see that, not all of it.
+// maxProblems limits the number of reported errors. A file meant for another program would otherwise cause hundreds.
 const maxProblems = 10
 
-// problemList collects what is wrong in the order in which it was found, which depends on nothing but the input.
+// problemList collects errors in the order in which they are found. It keeps the first maxProblems, and counts the others.
 type problemList struct {
 	errs    []*Error
 	dropped int
 }
 
+// add records e, and gives it a default Next. It ignores nil.
 func (p *problemList) add(e *Error) {
 	if e == nil {
 		return
@@ -67,7 +68,7 @@ func (p *problemList) add(e *Error) {
 	p.errs = append(p.errs, e)
 }
 
-// join returns all problems as one error, nil when there are none.
+// join returns all problems as one error, or nil if there are none.
 func (p *problemList) join() error {
 	var errs []error
 	for _, e := range p.errs {
@@ -84,10 +85,10 @@ func (p *problemList) join() error {
 	return errors.Join(errs...)
 }
 
-// maxQuotedBytes is how many bytes of what the user wrote a message repeats.
+// maxQuotedBytes limits how much of the user's input a message repeats.
 const maxQuotedBytes = 60
 
-// quote repeats what the user wrote, so that it cannot garble the line it is put in.
+// quote formats the user's input for a message: quoted, shortened and without secrets.
 func quote(text string) string {
 	if text = HideSecrets(text); len(text) > maxQuotedBytes {
 		return strconv.Quote(strings.ToValidUTF8(text[:maxQuotedBytes], "")) + "…"
@@ -100,7 +101,7 @@ func firstLine(s string) string {
 	return line
 }
 
-// suggestionHint returns the hint for a word that is none of the candidates: the one that was probably meant, else all.
+// suggestionHint returns the hint for text that is not among the candidates. It names the nearest candidate, or lists all of them.
 func suggestionHint(text string, candidates []string, listTitle string) string {
 	if best := Nearest(text, candidates); best != "" {
 		return didYouMean(best)
@@ -110,7 +111,8 @@ func suggestionHint(text string, candidates []string, listTitle string) string {
 
 func didYouMean(name string) string { return `did you mean "` + name + `"?` }
 
-// Nearest returns the candidate that word was probably meant to be, the first of equals, or "" when none is close.
+// Nearest returns the candidate of which word is most likely a typo, or "" if none is close. It ignores case. Of equally close
+// candidates it returns the first.
 func Nearest(text string, candidates []string) string {
 	best, least := "", maxTypos+1
 	for _, c := range candidates {
@@ -126,11 +128,11 @@ func Nearest(text string, candidates []string) string {
 	return best
 }
 
-// maxTypos is the most slips of the finger a suggestion is offered for.
+// maxTypos is the maximum edit distance at which Nearest suggests a candidate.
 const maxTypos = 2
 
-// editDistance counts the insertions, deletions, replacements and swaps of neighbours that turn a into b (optimal string
-// alignment). It keeps three rows of the table: the present one, the one before, and for swaps the one before that.
+// editDistance counts the insertions, deletions, replacements and swaps of neighbours that turn a into b (optimal string alignment).
+// It keeps only the last three rows of the table; swaps need the oldest.
 func editDistance(a, b []rune) int {
 	older, old, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range old {

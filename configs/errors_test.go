@@ -14,7 +14,7 @@ import (
 
 var update = flag.Bool("update", false, "rewrite the golden files")
 
-// Every refusal is kept word for word in testdata/refusals, so that a change of what people read is seen in review.
+// TestRefusals compares every error message with testdata/refusals, so that a changed message is visible in review.
 func TestRefusals(t *testing.T) {
 	for _, row := range []struct {
 		name, file string
@@ -110,7 +110,7 @@ func TestRefusals(t *testing.T) {
 	}
 }
 
-// golden compares text with a file of testdata, or writes the file when asked to.
+// golden compares text with a file in testdata. With -update it writes the file first.
 func golden(t *testing.T, name, text string) {
 	t.Helper()
 	path := filepath.Join("testdata", name)

@@ -12,17 +12,18 @@ import (
 )
 
 const (
-	// defaultFileName is what a configuration file is called where it is searched for.
+	// defaultFileName is the name of the configuration file in the folders that are searched.
 	defaultFileName = "holon.yaml"
-	// configVariable names the file from the environment. It is no setting: a file cannot say which file to read.
+	// configVariable is the variable that names the configuration file. It is not a setting, because a file cannot choose which file
+	// is read.
 	configVariable = "HOLON_CONFIG"
-	// noFile is what --config says to read no file at all; a file of that name is ./none.
+	// noFile is the value of --config that disables the file. A file with that name can be given as ./none.
 	noFile = "none"
-	// MaxFile is the size of the largest file that is read, in bytes: a thousand times what a node needs.
+	// MaxFile is the maximum size of a configuration or secret file, in bytes.
 	MaxFile = 4 << 20
 )
 
-// readConfigFile finds and reads the file. It returns nothing at all when none is named and none is found.
+// readConfigFile finds and reads the configuration file. All results are zero if there is no file to read.
 func (s Sources) readConfigFile() (path, text string, _ *Error) {
 	namedPath, isNamed := s.lookupEnv(configVariable)
 	from := Origin{Layer: FromEnv, Name: configVariable}
@@ -51,10 +52,10 @@ func (s Sources) readConfigFile() (path, text string, _ *Error) {
 	return namedPath, text, nil
 }
 
-// searchConfigFile reads the first file found in the usual places, the nearest first.
+// searchConfigFile reads the first file that exists in the working directory, the user's configuration folder or /etc.
 func (s Sources) searchConfigFile() (path, text string, _ *Error) {
 	places := []string{defaultFileName}
-	if xdg, _ := s.lookupEnv("XDG_CONFIG_HOME"); filepath.IsAbs(xdg) { // the XDG rule is to ignore relative ones
+	if xdg, _ := s.lookupEnv("XDG_CONFIG_HOME"); filepath.IsAbs(xdg) { // XDG requires relative paths to be ignored
 		places = append(places, filepath.Join(xdg, "holon", defaultFileName))
 	} else if home, _ := s.lookupEnv("HOME"); home != "" {
 		places = append(places, filepath.Join(home, ".config", "holon", defaultFileName))
@@ -65,15 +66,15 @@ func (s Sources) searchConfigFile() (path, text string, _ *Error) {
 		case err == nil:
 			return path, text, nil
 		case errors.Is(err, fs.ErrNotExist), errors.Is(err, syscall.ENOTDIR): // HOME=/dev/null is usual for daemons
-		case errors.Is(err, fs.ErrPermission) && !s.canStat(path): // somebody else's home, as sudo -u leaves it
-		default: // a file that is there and cannot be read was meant to count
+		case errors.Is(err, fs.ErrPermission) && !s.canStat(path): // another user's home, as after sudo -u
+		default: // the file exists, so skipping it would hide a mistake
 			return "", "", unreadableFileError(path, err)
 		}
 	}
 	return "", "", nil
 }
 
-// canStat reports whether this user may know if there is such a file.
+// canStat reports whether this user has the permission to check if path exists.
 func (s Sources) canStat(path string) bool {
 	_, err := os.Stat(s.resolvePath(path))
 	return !errors.Is(err, fs.ErrPermission)
@@ -92,7 +93,7 @@ func (s Sources) readFile(path string) (string, error) {
 	var text []byte
 	f, err := os.Open(s.resolvePath(path))
 	if err == nil {
-		defer func() { _ = f.Close() }() // it only read
+		defer func() { _ = f.Close() }() // nothing was written
 		text, err = io.ReadAll(io.LimitReader(f, MaxFile+1))
 	}
 	if pathErr, ok := errors.AsType[*fs.PathError](err); ok {

@@ -11,7 +11,7 @@ import (
 	"holon/configs"
 )
 
-// Places are filled from the last to the first: the nearest wins.
+// The test adds files from the last searched folder to the first, and the newest must win each time.
 func TestSearchTakesTheNearestFile(t *testing.T) {
 	s := testSources(t)
 	home := filepath.Join(filepath.Dir(s.Etc), "home")
@@ -30,7 +30,7 @@ func TestSearchTakesTheNearestFile(t *testing.T) {
 	s.Env = append(s.Env, "XDG_CONFIG_HOME=relative/ignored")
 	reads(own, "home")
 	s.Env[len(s.Env)-1] = "XDG_CONFIG_HOME=" + filepath.Join(home, "xdg")
-	reads(etc, "etc") // with XDG_CONFIG_HOME set, ~/.config is not looked at
+	reads(etc, "etc") // XDG_CONFIG_HOME replaces ~/.config
 	reads(writeFile(t, home, "xdg/holon/holon.yaml", "name: xdg"), "xdg")
 	writeFile(t, s.Dir, "holon.yaml", "name: here")
 	reads("holon.yaml", "here")

@@ -8,8 +8,8 @@ import (
 	"github.com/spf13/pflag"
 )
 
-// AddFlags adds a flag for every setting of Config, and --config. The flags only carry text: Load gives it its
-// meaning, so that a wrong value is reported in the same words wherever it was written.
+// AddFlags adds --config and a flag for every setting of [Config] to fs. The flags only store text, which [Load] parses. A bad value
+// therefore gets the same message in a flag, a variable and the file.
 func AddFlags(fs *pflag.FlagSet) {
 	for _, l := range coreSchema().settings {
 		v := &settingFlag{typeName: flagTypeName(l.value.Type())}
@@ -26,7 +26,8 @@ func AddFlags(fs *pflag.FlagSet) {
 		"configuration file; none reads no file (%s, default ./%[2]s, then ~/.config/holon/%[2]s, then /etc/holon/%[2]s)", configVariable, defaultFileName))
 }
 
-// Typed returns the flags of AddFlags that the user typed, by key, and the file of --config, empty if not given.
+// Typed returns the flags of [AddFlags] that the user typed, for Sources.Flags and Sources.File. The result file is empty without
+// --config.
 func Typed(fs *pflag.FlagSet) (flags map[string]string, file string) {
 	flags = map[string]string{}
 	for _, l := range coreSchema().settings {
@@ -40,17 +41,17 @@ func Typed(fs *pflag.FlagSet) (flags map[string]string, file string) {
 	return flags, file
 }
 
-// coreSchema are the settings that have flags, with their defaults. They are found once, because most verbs have these flags.
+// coreSchema returns the settings that have flags, with their defaults. It is computed once, because most commands add these flags.
 var coreSchema = sync.OnceValue(func() *schema {
 	core := Default()
 	sch, err := newSchema(&core, nil)
 	if err != nil {
-		panic(err) // impossible: Config is written in this package
+		panic(err) // cannot happen: Config is declared in this package
 	}
 	return sch
 })
 
-// applyFlags sets what the command line says, in the order of settings.
+// applyFlags applies the flags in the order in which the settings are declared.
 func (ld *loader) applyFlags() error {
 	for key := range ld.sources.Flags {
 		if l := ld.schema.byKey[key]; l == nil || l.flag == "" {
@@ -65,7 +66,7 @@ func (ld *loader) applyFlags() error {
 	return nil
 }
 
-// settingFlag is what follows a flag. A list may be given in several parts: -m user -m order.
+// settingFlag is a pflag.Value that stores the text of a setting's flag. The flag of a list may be repeated: -m user -m order.
 type settingFlag struct {
 	text     string
 	typeName string
@@ -83,8 +84,8 @@ func (v *settingFlag) Set(text string) error {
 func (v *settingFlag) String() string { return v.text }
 func (v *settingFlag) Type() string   { return v.typeName }
 
-// configFlag refuses an empty path, which is what --config "$UNSET" makes: searching for another file then is not what
-// anybody meant.
+// configFlag is the pflag.Value of --config. It rejects an empty path, such as that of --config "$UNSET", which would otherwise load a
+// different file.
 type configFlag string
 
 func (v *configFlag) Set(text string) error {

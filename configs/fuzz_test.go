@@ -16,7 +16,7 @@ import (
 
 var variableName = regexp.MustCompile(`^\w+$`)
 
-// FuzzLoad feeds the loader any bytes as a file, and any lines as variables. Whatever they are, it returns, and its errors are fit to be printed.
+// FuzzLoad loads arbitrary files and variables. Load must return, and its errors must be safe to print.
 func FuzzLoad(f *testing.F) {
 	for _, seed := range []string{
 		"", "modules: user, order\n", "http:\n  addr: :8080\nshop: {goods: [a, b], token: x}\n",

@@ -12,7 +12,7 @@ import (
 	"holon/configs"
 )
 
-// shop is the settings of a made-up module with every type a setting may have.
+// shop holds the settings of a made-up module, with a field of every supported type.
 type shop struct {
 	Title   string        `yaml:"title" help:"what the sign says"`
 	Open    bool          `yaml:"open" help:"whether customers are let in"`
@@ -53,10 +53,10 @@ func (s *shop) Validate() error {
 	)
 }
 
-// modules are the valid module names of the tests.
+// modules returns the valid module names of the tests.
 func modules() []string { return []string{"gateway", "order", "registry", "user"} }
 
-// testSources is a folder that stands for a machine: a working directory, a home and an etc.
+// testSources returns Sources with an empty working directory, home and etc folder.
 func testSources(t testing.TB) configs.Sources {
 	t.Helper()
 	root := t.TempDir()
@@ -77,7 +77,7 @@ func writeFile(t testing.TB, dir, path, text string) string {
 	return path
 }
 
-// configErrors takes the joined error of Load apart.
+// configErrors splits the joined error of Load.
 func configErrors(t testing.TB, err error) []*configs.Error {
 	t.Helper()
 	if err == nil {
@@ -94,7 +94,7 @@ func configErrors(t testing.TB, err error) []*configs.Error {
 	return all
 }
 
-// findEntry finds one line of the listing.
+// findEntry returns the Entry with the given key.
 func findEntry(t testing.TB, l *configs.Loaded, key string) configs.Entry {
 	t.Helper()
 	for _, e := range l.Entries() {

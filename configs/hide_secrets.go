@@ -5,12 +5,14 @@ import (
 	"strings"
 )
 
-// secretMask stands for a secret in every output.
+// secretMask replaces a secret in all output.
 const secretMask = "***"
 
-// HideSecrets returns text with *** for the secrets that it recognises by their form: credentials in URLs and database addresses, join tokens,
-// cluster secrets, API keys, secrets of webhooks, signed access tokens and private keys. It is for errors and log lines, which may
-// repeat whatever a user typed in the wrong place.
+// HideSecrets replaces the secrets in text with ***. Use it for errors and log lines, which may repeat a secret that a user typed in
+// the wrong place.
+//
+// It recognises secrets by their form: credentials in URLs and database addresses, join tokens, cluster secrets, API keys, webhook
+// secrets, signed access tokens and private keys.
 func HideSecrets(text string) string {
 	if strings.Contains(text, "://") {
 		text = urlPattern.ReplaceAllStringFunc(text, hideInURL)
@@ -23,7 +25,8 @@ func HideSecrets(text string) string {
 	return text
 }
 
-// secretPatterns have their secret between two groups. The mark spares most texts the search.
+// secretPatterns match secrets by their form. In each pattern the secret lies between the two capture groups. A pattern runs only if
+// the text contains its marker, which saves most searches.
 var secretPatterns = []struct {
 	marker string
 	form   *regexp.Regexp
@@ -34,7 +37,7 @@ var secretPatterns = []struct {
 	{"whsec_", regexp.MustCompile(`(whsec_)[A-Za-z0-9+/=]{8,}()`)},
 	{".eyJ", regexp.MustCompile(`(eyJ[\w-]+\.eyJ[\w-]+\.)[\w-]+()`)},
 	{"-----BEGIN ", regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*(?:PRIVATE KEY|SECRET)-----).+?(-----END |"|$)`)},
-	// host=db password=x, as libpq takes it
+	// libpq's syntax: host=db password=x
 	{"password", keyValuePattern(`(?:ssl)?password`)},
 	{"oauth_client_secret", keyValuePattern(`oauth_client_secret`)},
 	{"scram_", keyValuePattern(`scram_\w+_key`)},
@@ -42,28 +45,33 @@ var secretPatterns = []struct {
 	{"@", regexp.MustCompile(`((?:^|[\s"'=])[\w.-]+:)[^\s"/][^\s"]*(@[\w.-]+(?::\d|/))`)},
 }
 
+// keyValuePattern returns a pattern for key=value in a libpq connection string.
 func keyValuePattern(key string) *regexp.Regexp {
 	return regexp.MustCompile(`((?:^|[\s"'])` + key + `(?: += *|=))(?:'(?:[^'\\]|\\+.)*'|(?:\\+ |[^\s"])+)()`)
 }
 
 var (
-	// urlPattern ends at a blank, or at the closing quote where it is quoted.
+	// urlPattern matches a URL up to the next whitespace, or a quoted URL up to its closing quote.
 	urlPattern = regexp.MustCompile(`"\w+://(?:[^"\\\n]|\\.)*|\w+://[^\s"]*`)
-	// hostWithoutUserPattern begins what follows the scheme of a URL without credentials.
+	// hostWithoutUserPattern matches the text after the scheme of a URL that has no credentials.
 	hostWithoutUserPattern = regexp.MustCompile(`^(?:\[[^\]@]*\]|[^:@/?#\s]*)(?::\d*)?(?:[/?#\s]|…?$)`)
-	// secretParameterPattern is in the query of a URL.
+	// secretParameterPattern matches a query parameter that holds a secret.
 	secretParameterPattern = parameterPattern("key|token|secret|password|auth|credential|signature|sig", "&#")
-	// databaseParameterPattern is the same for PostgreSQL, whose sslkey and require_auth are no secrets, and whose URLs have no fragment.
+	// databaseParameterPattern replaces secretParameterPattern for PostgreSQL. There sslkey and require_auth are not secrets, and a
+	// URL has no fragment.
 	databaseParameterPattern = parameterPattern(`secret|password|scram_\w+_key`, "&")
-	// databaseUserPattern ends the password in a database's URL: it is before the query, or a host with a port or a database follows.
+	// databaseUserPattern matches a database URL whose @ ends the credentials. That is so if the @ precedes the query, or if a host
+	// with a port or a database follows it.
 	databaseUserPattern = regexp.MustCompile(`^[^?]*@|^[^/]*@[^&]*[:/]`)
 )
 
+// parameterPattern returns a pattern for a query parameter whose name ends in one of suffixes. The value ends at any of terminators.
 func parameterPattern(suffixes, terminators string) *regexp.Regexp {
 	return regexp.MustCompile(`(?i)([?&][\w.-]*(?:` + suffixes + `)=)[^` + terminators + `\s']*[^` + terminators + `\s':,;)]`)
 }
 
-// hideInURL goes by the text alone, as a mistyped URL does not parse: a password may have any character, and a long one may have been cut off.
+// hideInURL masks the credentials and secret parameters of a URL. It does not use net/url, because the URL may be malformed: a
+// password can contain any character, or be cut off.
 func hideInURL(url string) string {
 	scheme, afterScheme, _ := strings.Cut(url, "://")
 	database, parameter := strings.Contains(scheme, "postgres"), secretParameterPattern
@@ -78,7 +86,7 @@ func hideInURL(url string) string {
 	if end >= 0 && credentials {
 		user, _, hasPassword := strings.Cut(afterScheme[:end], ":")
 		switch {
-		case !database: // elsewhere the user may be a token
+		case !database: // in other URLs the user name may be a token
 			afterScheme = secretMask + afterScheme[end:]
 		case hasPassword:
 			afterScheme = user + ":" + secretMask + afterScheme[end:]

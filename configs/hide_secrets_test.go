@@ -43,7 +43,7 @@ func TestHideSecrets(t *testing.T) {
 	}
 }
 
-// TestSecretsOfListItems are known before the list is read, which it never is in a file with bad syntax.
+// The secrets of list items must be masked even if a syntax error prevents the list from being decoded.
 func TestSecretsOfListItems(t *testing.T) {
 	type account struct {
 		Password string `yaml:"password" secret:"true" help:"h"`
@@ -58,7 +58,7 @@ func TestSecretsOfListItems(t *testing.T) {
 	require.NotContains(t, err.Error(), "hunter2")
 }
 
-// A secret must not reach a terminal or a log, whatever is wrong with the file it stands in.
+// A secret must never reach a terminal or a log, whatever is wrong with the file.
 func TestSecretsAreNeverRepeated(t *testing.T) {
 	for name, text := range map[string]string{
 		"unknown key on its line":      "shop: {token: hunter2, colour: red}",
@@ -108,7 +108,7 @@ func TestSecretsAreListedAsStars(t *testing.T) {
 	require.NotContains(t, fmt.Sprint(l.Entries()), "hunter2")
 }
 
-// leakyText is a type whose own message repeats what it was given.
+// leakyText is a type whose parse error repeats its input.
 type leakyText struct{ text string }
 
 func (p *leakyText) UnmarshalText(text []byte) error {

@@ -8,8 +8,11 @@ import (
 	"strings"
 )
 
-// Known returns the names of all settings and groups that this release has, sorted. Those of a list's items are called
-// gateway.routes[].name, those of a [Named] section outlets[].topics, and the variable for the file of a secret counts as a setting: database_file.
+// Known returns the sorted keys of all settings and groups of this release. The caller can store them, so that an earlier release can
+// fill Sources.Later after a rollback.
+//
+// The settings of list items have keys such as gateway.routes[].name, and those of a [Named] section keys such as outlets[].topics. A
+// secret's _FILE variable is listed as a key too, such as database_file.
 func (l *Loaded) Known() []string {
 	known := map[string]bool{}
 	add := func(key string) { known[l.schema.genericKey(key)] = true }
@@ -20,6 +23,7 @@ func (l *Loaded) Known() []string {
 	return slices.Sorted(maps.Keys(known))
 }
 
+// forEachKey calls add with the key of every group and setting, including the settings of list items.
 func (s *schema) forEachKey(add func(key string)) {
 	for group := range s.children {
 		if group != "" {
@@ -35,19 +39,16 @@ func (s *schema) forEachKey(add func(key string)) {
 			continue
 		}
 		item := emptySchema()
-		if err := item.addStruct(key+"[]", reflect.New(l.value.Type().Elem()).Elem()); err == nil { // newSchema has walked one
+		if err := item.addStruct(key+"[]", reflect.New(l.value.Type().Elem()).Elem()); err == nil { // newSchema has checked the item type
 			item.forEachKey(add)
 		}
 	}
 }
 
-// A file or a variable may have settings of a later release, when a node goes back to the one before. A mistyped name must not pass
-// for one, so the caller says which there are: what a release knows it notes where the next one finds it.
-
-// listIndexPattern is the place in a list of a group's name: all items have the same settings.
+// listIndexPattern matches the index of a list item in a key.
 var listIndexPattern = regexp.MustCompile(`\[\d+\]`)
 
-// genericKey returns a key as Known has it: without the index of an item, and without the name that the user gave a group.
+// genericKey converts a key to the form that Known returns. It replaces each list index, and the name of a named group, with [].
 func (s *schema) genericKey(key string) string {
 	if n := s.namedSectionForKey(key); n != nil && n.key != key {
 		_, below, _ := strings.Cut(key[len(n.key)+1:], ".")
@@ -56,7 +57,8 @@ func (s *schema) genericKey(key string) string {
 	return listIndexPattern.ReplaceAllString(key, "[]")
 }
 
-// expandGenericKey is the reverse of general for a key of a named section: it returns the key for each group. It leaves other keys as they are.
+// expandGenericKey reverses genericKey for a key in a named section: it returns that key for each existing group. It returns any other
+// key unchanged.
 func (s *schema) expandGenericKey(general string) []string {
 	section, below, ok := strings.Cut(general, "[].")
 	n := s.namedSectionForKey(section)
@@ -70,7 +72,7 @@ func (s *schema) expandGenericKey(general string) []string {
 	return keys
 }
 
-// skipIfFromLaterRelease reports whether a name is a setting of a later release, and warns that it has no effect.
+// skipIfFromLaterRelease reports whether key is a setting of a later release. If so, it adds a warning that the setting is ignored.
 func (ld *loader) skipIfFromLaterRelease(key string, from Origin) bool {
 	release, later := ld.sources.Later[ld.schema.genericKey(key)]
 	if later {
@@ -81,7 +83,7 @@ func (ld *loader) skipIfFromLaterRelease(key string, from Origin) bool {
 	return later
 }
 
-// laterReleaseVariables are the variables of settings that only later releases have, with the names of those.
+// laterReleaseVariables maps the variable of each setting that only later releases have to the setting's key.
 func (ld *loader) laterReleaseVariables() map[string]string {
 	out := map[string]string{}
 	for general := range ld.sources.Later {

@@ -39,7 +39,7 @@ user:
       cors: "*"
 `
 
-// TestSettingsOfALaterRelease are passed over by the release before it, with a warning each; slips of the finger are not.
+// A release ignores each setting of a later release with a warning, but still rejects typos.
 func TestSettingsOfALaterRelease(t *testing.T) {
 	t.Parallel()
 	later, err := configs.Load(configs.Sources{File: "none"}, modules(), configs.Section{Key: "user", Into: &laterSection{}})

@@ -7,45 +7,47 @@ import (
 	"net/netip"
 )
 
-// Sources is everything Load looks at. It reads no environment, flag or working directory by itself.
+// Sources holds the inputs of [Load]. Load does not read the process's environment or arguments by itself.
 type Sources struct {
-	// Flags holds the text of the flags the user typed, by key; see Typed.
+	// Flags maps the key of a setting to the text of its flag. It has only the flags that the user typed; see [Typed].
 	Flags map[string]string
-	// Env is the environment in the form of os.Environ. It also says where the user's own file would be.
+	// Env is the environment, in the form of os.Environ. HOME and XDG_CONFIG_HOME in it locate the user's configuration file.
 	Env []string
-	// KnownEnv names HOLON_* variables that are no settings and mean something elsewhere, such as to client commands.
+	// KnownEnv lists HOLON_* variables that are not settings but have another use. Load does not report them as unknown.
 	KnownEnv []string
-	// File is what --config said: a path, or "none" for no file. Empty leaves it to HOLON_CONFIG and the search.
+	// File is the value of --config: a path, or "none" for no file. If it is empty, Load uses HOLON_CONFIG or searches the usual
+	// places.
 	File string
-	// Dir is where relative paths start; empty means the working directory.
+	// Dir is the base of relative paths to configuration and secret files. Empty means the working directory.
 	Dir string
-	// Later are settings that only later releases know, as Known names them, with the release. Where the user has set one it is
-	// warned of and passed over.
+	// Later maps the settings that only later releases have to the release. Its keys have the form that [Loaded.Known] returns. Load
+	// ignores such a setting with a warning, instead of rejecting it as unknown.
 	Later map[string]string
-	// Absent are groups that other programs have and this one lacks, as Known names them, each with the hint for a user who sets it.
+	// Absent maps the groups of settings that only other programs have to a hint for a user who sets them. Its keys have the form that
+	// [Loaded.Known] returns.
 	Absent map[string]string
-	// Etc is the folder of the system's configuration; empty means /etc.
+	// Etc is the folder of the system's configuration. Empty means /etc.
 	Etc string
 }
 
-// Loaded is the settings a node starts with.
+// Loaded is the result of [Load]: the node's settings, and where each value came from.
 type Loaded struct {
 	Config Config
-	// File is the path that was read, as the user would type it, or empty.
+	// File is the path of the configuration file that was read, as the user would type it. It is empty if no file was read.
 	File string
-	// Warnings are sentences worth a line in the log.
+	// Warnings describe likely mistakes that do not prevent a start. The caller should log them.
 	Warnings []string
 
 	schema *schema
 }
 
-// Load puts the layers together, writes the sections' settings where their Into points, and validates all of it
-// against the given valid module names. What the user got wrong comes back as one error that joins an *Error for each
-// fault; a Loaded then comes with it that holds what was understood, fit to be shown and not to be run. Any other
-// error is a mistake in the calling program, and Loaded is nil.
+// Load reads and validates the settings of a node and of the given sections. It applies the file, the variables and the flags, in this
+// order. The values of each section are written to its Into. The argument modules lists the valid module names.
 //
-// Validation waits until everything the user said was understood: next to a mistyped key it would complain of values
-// that nobody meant.
+// If the user made mistakes, the error joins one *[Error] for each. Loaded is then not nil, and holds the values that could be read:
+// show it, but do not run a node with it. Any other error is a bug in the calling program, and Loaded is nil.
+//
+// Validation runs only if all input could be parsed. After a mistyped key, it would report values that the user never intended.
 func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
 	l := &Loaded{Config: Default()}
 	sch, err := newSchema(&l.Config, sections)
@@ -88,18 +90,18 @@ func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
 	return l, ld.problems.join()
 }
 
-// loader is the state of one call of Load. It applies the variables and flags to the settings, and collects the problems of all layers.
+// loader holds the state of one call of Load. It applies variables and flags, and collects the problems of all layers.
 type loader struct {
 	schema   *schema
 	sources  Sources
 	problems problemList
 	warnings []string
-	// skippedKeys are the keys that the user has set, but that only a later release has.
+	// skippedKeys are the settings that the user has set but only a later release has.
 	skippedKeys []string
 }
 
-// Origin tells where the value of key came from. For a group it is where the user first gave it. A key that does not exist has the zero
-// Origin, the default.
+// Origin returns where the value of key came from. For a group, it returns where the user first set the group. An unknown key has the
+// zero Origin, which means the default.
 func (l *Loaded) Origin(key string) Origin {
 	if s := l.schema.byKey[key]; s != nil {
 		return s.origin
@@ -107,8 +109,8 @@ func (l *Loaded) Origin(key string) Origin {
 	return l.schema.groupOrigins[key]
 }
 
-// ListenOn sets what Listen stands for, once the address is known. The host of gossip.addr and node.addr becomes bind, and advertise becomes
-// public unless that is a wildcard. Settings that the user has set keep their values.
+// ListenOn applies the address that was found for Config.Listen. The host of gossip.addr and node.addr becomes bind. The setting
+// advertise becomes public, unless public is a wildcard address. Settings that the user has set keep their values.
 func (l *Loaded) ListenOn(bind, public netip.Addr) {
 	c, from := &l.Config, l.Origin("listen")
 	for key, addr := range map[string]*string{"gossip.addr": &c.Gossip.Addr, "node.addr": &c.Node.Addr} {
@@ -123,23 +125,23 @@ func (l *Loaded) ListenOn(bind, public netip.Addr) {
 	}
 }
 
-// Entry is one setting as `config show --source` lists it.
+// Entry describes one setting, as `config show --source` lists it.
 type Entry struct {
 	Key string
-	// Value is the value as one would write it in the file, or *** for a secret that is set.
+	// Value is the value in the syntax of the file. It is *** for a secret that is set.
 	Value string
-	// Source says where the value came from: "default", "file holon.yaml:3:9", "env HOLON_X" or "flag --x".
+	// Source is where the value came from: "default", "file holon.yaml:3:9", "env HOLON_X" or "flag --x".
 	Source string
-	// Env is the variable and Flag the flag, with its dashes, that set it; sections have no flags.
+	// Env is the setting's variable, and Flag its flag with the dashes. The settings of a section have no flag.
 	Env, Flag string
-	// Help is the sentence of the help tag.
+	// Help is the text of the help tag.
 	Help   string
 	Secret bool
-	// Optional marks a secret that most deployments do without: it is tagged secret:"optional".
+	// Optional reports that the setting is tagged secret:"optional": most deployments do not need it.
 	Optional bool
 }
 
-// Entries lists every setting: those of Config, then each section, in the order in which their structs declare them.
+// Entries returns every setting in the order of declaration: first those of Config, then those of each section.
 func (l *Loaded) Entries() []Entry {
 	entries := make([]Entry, 0, len(l.schema.settings))
 	for _, s := range l.schema.settings {
@@ -158,10 +160,10 @@ func (l *Loaded) Entries() []Entry {
 	return entries
 }
 
-// Layer is one of the places a value can come from; a greater one wins over a lesser.
+// Layer is a kind of source for a value. A greater Layer overrides a lesser one.
 type Layer uint8
 
-// The layers, weakest first.
+// The layers, from the lowest precedence to the highest.
 const (
 	FromDefault Layer = iota
 	FromFile
@@ -172,17 +174,17 @@ const (
 // Origin is where a value came from. The zero Origin is the built-in default.
 type Origin struct {
 	Layer Layer
-	// Name is the path of the file as the user would type it, the variable, or the flag with its dashes.
+	// Name is the path of the file as the user would type it, the name of the variable, or the flag with its dashes.
 	Name string
-	// Line and Column count from 1, in characters, and are 0 outside files or for a file as a whole.
+	// Line and Column count from 1, and Column counts characters. Both are 0 outside files, and for a file as a whole.
 	Line, Column int
-	// File is the file that a variable such as HOLON_DATABASE_FILE names, and empty for any other origin. See ReadSecretFile.
+	// File is the path in a variable such as HOLON_DATABASE_FILE. It is empty for any other origin. See [ReadSecretFile].
 	File string
 
-	parentLine int // the line of the key that holds this one, 0 at the top
+	parentLine int // the line of the enclosing key, or 0 at the top level
 }
 
-// String says the origin as `config show --source` does: default, file holon.yaml:3:9, env HOLON_X, flag --x.
+// String formats the origin as `config show --source` does: default, file holon.yaml:3:9, env HOLON_X or flag --x.
 func (o Origin) String() string {
 	switch o.Layer {
 	case FromFile:
@@ -199,7 +201,7 @@ func (o Origin) String() string {
 	}
 }
 
-// position is the form that editors and terminals turn into a link.
+// position returns file:line:column, which editors and terminals turn into a link.
 func (o Origin) position() string {
 	if o.Line == 0 {
 		return o.Name

@@ -8,46 +8,49 @@ import (
 	"strings"
 )
 
-// Named is the Into of a [Section] whose groups the user names, such as outlets.warehouse. Each group has the common settings and the
-// settings of exactly one kind, such as outlets.warehouse.kafka.topic. The file, variables or both may give a group.
+// Named describes a section that holds groups with names of the user's choice, such as outlets.warehouse. Use a *Named as the Into of
+// a [Section].
 //
-// A name is one word of lower-case letters and digits, so that it is clear where it ends in HOLON_OUTLETS_WAREHOUSE_KAFKA_TOPIC.
+// Each group has the common settings, and the settings of exactly one kind, such as outlets.warehouse.kafka.topic. The user may set a
+// group in the file, with variables, or both.
+//
+// A name has only lower-case letters and digits. That makes it clear where the name ends in HOLON_OUTLETS_WAREHOUSE_KAFKA_TOPIC.
 type Named struct {
-	// Help says in the reference what the groups are for.
+	// Help describes the purpose of the groups, for [Reference].
 	Help string
-	// Common and each of Kinds return a new pointer to a struct with defaults, as the Into of another Section is.
+	// Common and each function in Kinds return a pointer to a new struct with defaults, like Section.Into.
 	Common func() any
 	Kinds  map[string]func() any
-	// Add gets each valid group, in the order of their names. The Key of kind is its name in Kinds.
+	// Add is called for each valid group, in the order of their names. kind.Key is the kind's name in Kinds.
 	Add func(name string, common any, kind Section)
 }
 
 const (
-	maxNamedGroups = 100 // groups of one section
+	maxNamedGroups = 100 // per section
 	groupNameRule  = "a name is up to 40 lower-case letters and digits, and begins with a letter"
-	// placeholderName stands for a group's name in the reference.
+	// placeholderName takes the place of a group's name in the reference.
 	placeholderName = "NAME"
 )
 
 var groupNamePattern = regexp.MustCompile(`^[a-z][a-z0-9]{0,39}$`)
 
-// namedSection is a Named with the groups that the user has mentioned so far.
+// namedSection is a Named together with the groups that the file and the variables refer to.
 type namedSection struct {
 	*Named
 	key    string
 	groups map[string]*namedGroup
-	// sample has the settings of a group called placeholderName.
+	// sample holds the settings of one group named placeholderName, for the reference and for Known.
 	sample *schema
 }
 
-// namedGroup has the settings of all kinds until [namedSection.settle] has removed those that the user did not give.
+// namedGroup is one group of a named section. It has the settings of every kind until removeUnsetGroups removes the unset kinds.
 type namedGroup struct {
 	key    string
 	common any
 	kinds  []Section
 }
 
-// newNamedSection finds out at once whether the structs can be settings.
+// newNamedSection checks the structs of named, so that a bad struct fails even if the user sets no group.
 func newNamedSection(key string, named *Named) (*namedSection, error) {
 	n := &namedSection{Named: named, key: key, groups: map[string]*namedGroup{}, sample: emptySchema()}
 	if _, err := n.addGroup(n.sample, placeholderName); err != nil {
@@ -58,7 +61,7 @@ func newNamedSection(key string, named *Named) (*namedSection, error) {
 
 func (n *namedSection) kindNames() []string { return slices.Sorted(maps.Keys(n.Kinds)) }
 
-// addGroup adds the settings of a new group to st.
+// addGroup adds the settings of a new group to sch.
 func (n *namedSection) addGroup(sch *schema, name string) (*namedGroup, error) {
 	g := &namedGroup{key: joinKey(n.key, name), common: n.Common()}
 	if err := sch.addStructPointer(g.key, g.common); err != nil {
@@ -80,7 +83,7 @@ func (n *namedSection) addGroup(sch *schema, name string) (*namedGroup, error) {
 	return g, nil
 }
 
-// ensureGroup makes sure that st has the settings of the group.
+// ensureGroup adds the group to sch unless it exists already. It returns an error for a bad name or too many groups.
 func (n *namedSection) ensureGroup(sch *schema, name string, from Origin) *Error {
 	e := &Error{Origin: from, Key: n.key}
 	switch {
@@ -95,7 +98,7 @@ func (n *namedSection) ensureGroup(sch *schema, name string, from Origin) *Error
 		e.Message = fmt.Sprintf("%s has more than %d names", n.key, maxNamedGroups)
 	default:
 		g, err := n.addGroup(sch, name)
-		if err == nil { // newNamedSection has walked such a group
+		if err == nil { // expected: newNamedSection has checked the structs
 			n.groups[name] = g
 			return nil
 		}
@@ -104,14 +107,14 @@ func (n *namedSection) ensureGroup(sch *schema, name string, from Origin) *Error
 	return e
 }
 
-// groupNameInVariable returns the name of the group that a variable would belong to. It reports false for a variable of another section.
+// groupNameInVariable returns the group name that a variable contains. It reports false for a variable of another section.
 func (n *namedSection) groupNameInVariable(variable string) (string, bool) {
 	suffix, ok := strings.CutPrefix(variable, envName(n.key)+"_")
 	name, _, _ := strings.Cut(suffix, "_")
 	return strings.ToLower(name), ok
 }
 
-// removeUnsetGroups removes the groups and kinds that were opened for a variable or a key that the user might have given, and did not.
+// removeUnsetGroups removes the groups and kinds that were added in advance, but that the user did not set.
 func (n *namedSection) removeUnsetGroups(sch *schema) {
 	maps.DeleteFunc(n.groups, func(_ string, g *namedGroup) bool {
 		g.kinds = slices.DeleteFunc(g.kinds, func(kind Section) bool { return !sch.keepGroupIfSet(joinKey(g.key, kind.Key)) })

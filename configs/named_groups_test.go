@@ -64,7 +64,7 @@ func suppliersSection(add func(string, any, configs.Section)) configs.Section {
 	}}
 }
 
-// loadSuppliers also returns what Add got, as text by name.
+// loadSuppliers loads the section, and also returns the groups passed to Add, as text by name.
 func loadSuppliers(s configs.Sources, others ...configs.Section) (*configs.Loaded, map[string]string, error) {
 	added := map[string]string{}
 	l, err := configs.Load(s, modules(), append(others, suppliersSection(func(name string, common any, kind configs.Section) {
@@ -150,7 +150,7 @@ func TestRefusalsOfNamedGroups(t *testing.T) {
 	golden(t, filepath.Join("refusals", "named-groups.txt"), all.String())
 }
 
-// A variable of an absent section was only warned of before the section existed.
+// A variable of an absent section causes only a warning, as in releases that did not have the section.
 func TestVariableOfAnAbsentSectionIsWarnedOf(t *testing.T) {
 	t.Parallel()
 	l, _, err := loadSuppliers(configs.Sources{File: "none", Env: []string{"HOLON_BUYERS_ADA_PIN=1"}, Absent: map[string]string{"buyers": "open the shop"}})
@@ -175,7 +175,7 @@ func TestNamedGroupsOfALaterRelease(t *testing.T) {
 	require.NotContains(t, added, "docks")
 	require.Equal(t, bare.Known(), l.Known(), "the user's names are not settings of the release")
 
-	// The release before named sections passes over all of it.
+	// A release without named sections ignores the whole section.
 	s.Later = map[string]string{}
 	for _, key := range bare.Known() {
 		s.Later[key] = "0.9.0"
@@ -212,7 +212,7 @@ func TestBadKindsAreRefused(t *testing.T) {
 	}
 }
 
-// The parser gets these wrong between braces, where a list of brokers often stands.
+// The YAML parser misreads items such as host:port between braces, which is common for lists of brokers.
 func TestColonsInTheItemsOfAList(t *testing.T) {
 	t.Parallel()
 	items := []string{"kafka-1:9093", "127.0.0.1:9092", "b:09", "http://ü.example.com:80/a:b", "urn:bank:refund=bank.refunded", "1:2"}

@@ -10,7 +10,7 @@ import (
 	"holon/configs"
 )
 
-// Each setting is given by one layer more, weakest first, and the layer added last wins.
+// The test adds one layer at a time, lowest precedence first, and the newest must win each time.
 func TestStrongestLayerWins(t *testing.T) {
 	for _, row := range []struct {
 		key, file, env, flag           string // a section has no flags
@@ -59,7 +59,7 @@ func TestStrongestLayerWins(t *testing.T) {
 	}
 }
 
-// nested writes a dotted key the way a file has it.
+// nested formats a dotted key as nested YAML.
 func nested(key, value string) string {
 	var b strings.Builder
 	path := strings.Split(key, ".")

@@ -9,9 +9,11 @@ const referenceHeader = `# Every setting of a node, with its default. This file 
 # A flag overrides a HOLON_* variable, which overrides the file, which overrides the default.
 `
 
-// Reference writes a documented file of every setting with its default, the core's first. Each Into is read as it is,
-// so it must hold the defaults. Settings are commented out, because an address that was asked for is not the same as the
-// default one: a port that is taken then steps aside. An error is a mistake of a programmer.
+// Reference returns a configuration file that documents every setting with its default. The settings of [Config] come first. Each
+// section's Into must hold its defaults. An error is a bug in the calling program.
+//
+// The settings are commented out, because setting an address is not the same as leaving the default. A node picks another port if a
+// default port is in use, but not if the user has set that port.
 func Reference(sections ...Section) (string, error) {
 	core := Default()
 	sch, err := newSchema(&core, sections)
@@ -33,7 +35,8 @@ func Reference(sections ...Section) (string, error) {
 	return b.String(), nil
 }
 
-// writeReference writes the settings. If they are those of a named section, open has its key, and the groups are commented out too.
+// writeReference writes each setting with its help and default. For a named section, open holds the section's key, and the group keys
+// are commented out too.
 func (s *schema) writeReference(b *strings.Builder, open []string) error {
 	commentPrefix := strings.Repeat("#", len(open))
 	for _, l := range s.settings {
@@ -67,7 +70,7 @@ func (s *schema) writeReference(b *strings.Builder, open []string) error {
 	return nil
 }
 
-// writeItemReference lists the settings of an item with their defaults, for the reference.
+// writeItemReference writes the settings of one item of a list of groups, with their defaults.
 func (s *setting) writeItemReference(b *strings.Builder, margin string) error {
 	sch := emptySchema()
 	if err := sch.addStruct("", newListItem(s.value.Type())); err != nil {
@@ -84,7 +87,7 @@ func (s *setting) writeItemReference(b *strings.Builder, margin string) error {
 	return nil
 }
 
-// flagAndVariables is how else the setting can be given.
+// flagAndVariables returns the setting's flag and variables, for the reference.
 func (s *setting) flagAndVariables() string {
 	if s.flag == "" {
 		return s.variables()

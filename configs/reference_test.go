@@ -58,7 +58,7 @@ func TestSecretDefaultIsRefused(t *testing.T) {
 	require.EqualError(t, err, "configs: shop.token: a secret cannot have a default")
 }
 
-// Whatever a setting holds, its line in the listing reads back as that.
+// Every listed value must parse back to the same value.
 func TestListedValuesReadBack(t *testing.T) {
 	testenv.SkipIfShort(t)
 	type bag struct {

@@ -14,38 +14,40 @@ import (
 	"holon/transport/contract"
 )
 
-// Section is the settings of one module.
+// Section passes the settings of one module to [Load].
 type Section struct {
-	// Key is the name of the section in the file: the module's name.
+	// Key is the section's top-level key in the file. It is the module's name.
 	Key string
-	// Into points to a struct that holds the defaults; Load overwrites what the user set. If it has a method
-	// Validate() error, Load calls that with everything set. See Invalid. It may also be a *[Named].
+	// Into points to a struct that holds the defaults. Load overwrites the fields that the user has set. If the struct has a method
+	// Validate() error, Load calls it after all layers are applied; see [Invalid]. Into may also be a *[Named].
 	Into any
 }
 
-// schema is every setting there is, found once by walking the structs. All layers, the listing and the reference go
-// by it, so a setting cannot exist for one of them and not for another. It is also why no library reads the
-// environment: that would be a second walk with names, types and messages of its own.
+// schema is the index of all settings, built by reflection over their structs. A group is a key with other keys below it, such as
+// http.
+//
+// The file, variables, flags, listing and reference all use this one index, so they cannot disagree about which settings exist. For
+// the same reason no library reads the environment: it would have its own names, types and messages.
 type schema struct {
 	settings     []*setting
 	byKey        map[string]*setting
-	children     map[string][]string // the sorted names directly below a group, "" being the top
-	groupOrigins map[string]Origin   // where the file opens a group
-	foreignNames map[string]string   // what other programs call a setting, and its name here
-	// secretNames are the names of secret settings without their groups, also those in items of lists that are not read yet.
+	children     map[string][]string // the sorted names directly below each group; "" is the top level
+	groupOrigins map[string]Origin   // where the user first set each group
+	foreignNames map[string]string   // maps a key from a like tag to the setting's real name
+	// secretNames are the last parts of the keys of secret settings. They include the secrets of list items that are not decoded yet.
 	secretNames   []string
 	namedSections []*namedSection
-	replacedGroup string // a group of Config that gives way to a section of its name
+	replacedGroup string // the group of Config that a section of the same name replaces
 }
 
 func emptySchema() *schema {
 	return &schema{byKey: map[string]*setting{}, children: map[string][]string{}, groupOrigins: map[string]Origin{}, foreignNames: map[string]string{}}
 }
 
-// backupKey is a name that a module may have too. Its section then replaces the group, and the program has no continuous backup.
+// backupKey is the group of Config that a module's section may replace. A program with such a module has no continuous backup.
 const backupKey = "backup"
 
-// newSchema walks the core and the sections. Its errors are mistakes of a programmer, not of a user.
+// newSchema indexes the settings of core and of the sections. An error is a bug in the program, not a mistake of the user.
 func newSchema(core *Config, sections []Section) (*schema, error) {
 	sch := emptySchema()
 	if slices.ContainsFunc(sections, func(section Section) bool { return section.Key == backupKey }) {
@@ -101,6 +103,7 @@ func (s *schema) addStructPointer(group string, into any) error {
 
 var settingNamePattern = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
 
+// addStruct adds the fields of the struct v, recursively, as the settings of group.
 func (s *schema) addStruct(group string, v reflect.Value) error {
 	s.children[group] = nil // a group without fields exists too
 	for i := range v.NumField() {
@@ -149,7 +152,8 @@ func (s *schema) addStruct(group string, v reflect.Value) error {
 	return nil
 }
 
-// checkItemType finds out at once whether a list's items can be settings.
+// checkItemType checks the item type of a list of groups, so that a bad type fails even if the list is empty. It also records the
+// item's secrets.
 func (s *schema) checkItemType(key string, list reflect.Type) error {
 	trial := emptySchema()
 	err := trial.addStruct(key, newListItem(list))
@@ -158,7 +162,7 @@ func (s *schema) checkItemType(key string, list reflect.Type) error {
 }
 
 func (s *schema) addSetting(l *setting) {
-	if !isInListItem(l.key) && !isGroupList(l.value.Type()) { // a variable cannot give a list of groups
+	if !isInListItem(l.key) && !isGroupList(l.value.Type()) { // variables cannot set a list of groups
 		l.env = envName(l.key)
 	}
 	if name := lastName(l.key); l.secret && s.namedSectionForKey(l.key) == nil && !slices.Contains(s.secretNames, name) {
@@ -168,7 +172,7 @@ func (s *schema) addSetting(l *setting) {
 	s.byKey[l.key] = l
 }
 
-// assignFileVariables gives each secret the variable for its file, unless that is the variable of another setting.
+// assignFileVariables gives each secret a variable with the suffix _FILE, unless another setting has that variable.
 func (s *schema) assignFileVariables() {
 	taken := map[string]bool{}
 	for _, l := range s.settings {
@@ -181,7 +185,7 @@ func (s *schema) assignFileVariables() {
 	}
 }
 
-// checkVariableClashes refuses two settings that one variable would set, such as a.b_c and a_b.c.
+// checkVariableClashes returns an error if two settings have the same variable, such as a.b_c and a_b.c.
 func (s *schema) checkVariableClashes() error {
 	owner := map[string]string{configVariable: "--config"}
 	for _, key := range slices.Sorted(maps.Keys(s.byKey)) {
@@ -199,7 +203,7 @@ func (s *schema) checkVariableClashes() error {
 
 func (s *schema) isGroup(key string) bool { _, ok := s.children[key]; return ok }
 
-// namedSectionForKey returns the named section that has the key or is called so, or nil.
+// namedSectionForKey returns the named section that key is or lies in, or nil.
 func (s *schema) namedSectionForKey(key string) *namedSection {
 	section, _, _ := strings.Cut(key, ".")
 	for _, n := range s.namedSections {
@@ -210,6 +214,7 @@ func (s *schema) namedSectionForKey(key string) *namedSection {
 	return nil
 }
 
+// namedSectionForVariable returns the named section whose prefix the variable has, or nil.
 func (s *schema) namedSectionForVariable(variable string) *namedSection {
 	for _, n := range s.namedSections {
 		if _, ok := n.groupNameInVariable(variable); ok {
@@ -219,8 +224,8 @@ func (s *schema) namedSectionForVariable(variable string) *namedSection {
 	return nil
 }
 
-// isSecret tells whether a name in a file is that of a secret, or likely a mistyped one. The secrets of named sections do not count in
-// other sections: a webhook's url is a secret, and a route's is not.
+// isSecret reports whether a key in the file names a secret, or is a likely typo of one. The secrets of named sections do not apply in
+// other sections: a webhook's url is a secret, but a route's url is not.
 func (s *schema) isSecret(name, section string) bool {
 	secrets := slices.Clone(s.secretNames)
 	if section == "" || s.namedSectionForKey(section) != nil {
@@ -231,7 +236,8 @@ func (s *schema) isSecret(name, section string) bool {
 	return Nearest(lastName(name), secrets) != ""
 }
 
-// originOf returns where a setting, a group or an item of a list was given. What is missing in a group that the user made, is missing there.
+// originOf returns where a setting, a group or a list item was set. For an unset key in a list item or a named group, it returns where
+// that item or group was set.
 func (s *schema) originOf(key string) Origin {
 	from := s.groupOrigins[key]
 	if l := s.byKey[key]; l != nil {
@@ -249,8 +255,9 @@ func (s *schema) originOf(key string) Origin {
 	return s.originOf(key[:end])
 }
 
-// keepGroupIfSet reports whether the file has the group, or a variable has given one of its settings a value. Otherwise it removes the group's
-// settings. An empty variable is not enough, as templates set those.
+// keepGroupIfSet removes the settings of a group that the user has not set, and reports whether the group remains. A group is set if
+// the file has it, or if a variable gives one of its settings a value. Empty variables do not count, because templates often produce
+// them.
 func (s *schema) keepGroupIfSet(group string) bool {
 	inside := func(l *setting) bool { return strings.HasPrefix(l.key, group+".") }
 	for _, l := range s.settings {
@@ -267,7 +274,7 @@ func (s *schema) keepGroupIfSet(group string) bool {
 }
 
 var (
-	// pathSettingPattern matches the names of settings that have the path of a file or a folder.
+	// pathSettingPattern matches the names of settings whose value is a path.
 	pathSettingPattern = regexp.MustCompile(`(^|_)(dir|file|bundle)$`)
 	// shellPathPattern matches a path that a shell would have expanded.
 	shellPathPattern = regexp.MustCompile(`^~|\$[{(A-Za-z_]`)
@@ -275,7 +282,8 @@ var (
 
 const noExpansionHint = "~ and variables are not expanded, so write the full path"
 
-// unexpandedPathWarnings warns of paths such as ~/data and ${DATA}/holon. They name folders that are called ~ and ${DATA}.
+// unexpandedPathWarnings returns a warning for each path such as ~/data or ${DATA}/holon. Such a path names a folder that is literally
+// called ~ or ${DATA}.
 func (s *schema) unexpandedPathWarnings() (warnings []string) {
 	for _, l := range s.settings {
 		if l.origin.Layer == FromDefault || l.secret || l.value.Kind() != reflect.String {
@@ -288,22 +296,22 @@ func (s *schema) unexpandedPathWarnings() (warnings []string) {
 	return warnings
 }
 
-// setting is one setting: its names, its place in the caller's struct, and where its value came from.
+// setting is one configurable field: its names, its value in the caller's struct, and where that value came from.
 type setting struct {
-	key string // http.addr
-	env string // HOLON_HTTP_ADDR
-	// fileEnv is HOLON_DATABASE_FILE; only secrets have one.
+	key string // such as http.addr
+	env string // such as HOLON_HTTP_ADDR
+	// fileEnv is the variable that names a file with the value, such as HOLON_DATABASE_FILE. Only secrets have one.
 	fileEnv          string
-	flag             string // http-addr; empty for the settings of a section
+	flag             string // such as http-addr; empty for the settings of a section
 	shortFlag        string // the one-letter flag, usually empty
 	help             string
 	secret, optional bool
 	value            reflect.Value
 	origin           Origin
-	itemOrigins      []Origin // of a list that a file gives item by item
+	itemOrigins      []Origin // the position of each item, if the file has a YAML list
 }
 
-// setFromText sets the leaf from text. A text that does not fit leaves the value as it is and comes back as an error.
+// setFromText parses text into the setting. On an error the value stays unchanged.
 func (s *setting) setFromText(text string, from Origin) *Error {
 	if err := parseInto(s.value, text); err != nil {
 		return s.parseError(text, err, from)
@@ -312,7 +320,7 @@ func (s *setting) setFromText(text string, from Origin) *Error {
 	return nil
 }
 
-// parseError says that text does not fit the leaf, without repeating a secret.
+// parseError returns the error for text that could not be parsed. The message never repeats a secret.
 func (s *setting) parseError(text string, err error, from Origin) *Error {
 	e := &Error{Origin: from, Key: s.key}
 	switch want, hasFormat := errors.AsType[expectedFormatError](err); {
@@ -320,7 +328,7 @@ func (s *setting) parseError(text string, err error, from Origin) *Error {
 		e.Message = s.key + " must be " + string(want)
 	case hasFormat:
 		e.Message = s.key + " must be " + string(want) + ", not " + quote(text)
-	case s.secret: // the type's own words may repeat what it was given
+	case s.secret: // the type's own error may repeat the input
 		e.Message = s.key + " cannot be read"
 	default:
 		e.Message = s.key + " cannot be read: " + firstLine(err.Error())
@@ -334,7 +342,7 @@ func (s *setting) isEmpty() bool {
 	return (s.isList() || s.value.Kind() == reflect.String) && s.value.Len() == 0
 }
 
-// itemOrigin is where the given item of a list was set.
+// itemOrigin returns where an item of a list setting was set.
 func (s *setting) itemOrigin(item int) Origin {
 	if item < len(s.itemOrigins) {
 		return s.itemOrigins[item]
@@ -342,7 +350,7 @@ func (s *setting) itemOrigin(item int) Origin {
 	return s.origin
 }
 
-// envPrefix begins the name of every variable that is a setting.
+// envPrefix is the prefix of every setting's variable.
 const envPrefix = "HOLON_"
 
 func envName(key string) string {
@@ -351,7 +359,7 @@ func envName(key string) string {
 
 func flagName(key string) string { return strings.NewReplacer(".", "-", "_", "-").Replace(key) }
 
-// lastName is a key without its groups.
+// lastName returns the part of a key after its last dot.
 func lastName(key string) string { return key[strings.LastIndexByte(key, '.')+1:] }
 
 func joinKey(group, name string) string {
@@ -361,5 +369,5 @@ func joinKey(group, name string) string {
 	return group + "." + name
 }
 
-// isInListItem tells whether the setting is one of a list's.
+// isInListItem reports whether key lies in an item of a list of groups, such as routes[0].path.
 func isInListItem(key string) bool { return strings.ContainsRune(key, '[') }

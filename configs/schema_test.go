@@ -11,7 +11,7 @@ import (
 	"holon/configs"
 )
 
-// A section that cannot be is a mistake of the program. Load says so with a plain error and no Loaded.
+// An invalid section is a bug in the program, so Load returns a plain error and no Loaded.
 func TestInvalidSections(t *testing.T) {
 	type one struct {
 		A string `yaml:"a" help:"h"`

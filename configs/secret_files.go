@@ -10,13 +10,12 @@ import (
 	"unicode/utf8"
 )
 
-// Platforms hand secrets over as files, and Docker's images have made it usual to name the file in the secret's variable with _FILE
-// at its end.
-
+// fileSuffix turns a secret's variable into the variable that names a file with the secret. Platforms provide secrets as files, and
+// Docker images use this convention.
 const fileSuffix = "_FILE"
 
-// Secret returns a secret that is no setting: the value of the variable, or what is in the file that the variable with _FILE at its
-// end names. It is empty where neither is set. The error is an *Error, and repeats no secret.
+// Secret returns a secret that is not a setting. It reads the variable, or the file named by the same variable with the suffix _FILE.
+// The result is empty if neither is set. An error is an *[Error], and never contains the secret.
 func (s Sources) Secret(variable string) (string, error) {
 	text, _, e := s.lookupSecret(variable)
 	if e != nil {
@@ -26,7 +25,8 @@ func (s Sources) Secret(variable string) (string, error) {
 	return trimNewlines(text), nil
 }
 
-// lookupSecret reads a variable or its file. An empty variable gives way to the other one, as templates set both.
+// lookupSecret reads a variable, or the file that its _FILE variable names. Both may be set if one is empty, because templates often
+// set both.
 func (s Sources) lookupSecret(variable string) (string, Origin, *Error) {
 	text, _ := s.lookupEnv(variable)
 	path, named := s.lookupEnv(variable + fileSuffix)
@@ -48,8 +48,8 @@ func (s Sources) lookupSecret(variable string) (string, Origin, *Error) {
 	return text, from, nil
 }
 
-// ReadSecretFile returns the text of a file as Load reads it for a secret: without a byte-order mark and the line ends at its end, and
-// with \n between its lines. A file that is empty, is not text or is larger than MaxFile is an error. No error repeats the content.
+// ReadSecretFile reads a secret from a file in the same way as [Load]. It removes a byte-order mark and trailing newlines, and
+// converts \r\n to \n. It fails if the file is empty, is not text, or is larger than [MaxFile]. No error contains the file's content.
 func ReadSecretFile(path string) (string, error) { return Sources{}.readSecretFile(path) }
 
 func (s Sources) readSecretFile(path string) (string, error) {
@@ -72,7 +72,8 @@ func (s Sources) readSecretFile(path string) (string, error) {
 	return text, nil
 }
 
-// hasExistingPrefix reports whether a path begins with something that exists. What does not may be the secret, put in the wrong variable.
+// hasExistingPrefix reports whether the first element of path exists. If it does not, the "path" may be the secret itself, and an
+// error must not repeat it.
 func hasExistingPrefix(path string) bool {
 	if _, below, ok := strings.Cut(strings.TrimLeft(path, "/"), "/"); ok {
 		path = strings.TrimSuffix(path, below)

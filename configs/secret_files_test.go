@@ -82,13 +82,13 @@ func TestUnusableSecretFiles(t *testing.T) {
 	_, err = configs.Load(s, modules())
 	require.ErrorContains(t, err, `did you mean "HOLON_DATABASE_FILE"?`)
 
-	s.Env = []string{"HOLON_DATABASE_ROLE=shop"} // a part from which a template makes the address
+	s.Env = []string{"HOLON_DATABASE_ROLE=shop"} // not a typo: a template builds the URL from it
 	l, err := configs.Load(s, modules())
 	require.NoError(t, err)
 	require.Len(t, l.Warnings, 1)
 }
 
-// A module's key may have encrypted something with its line end, so only the node's own secrets lose theirs.
+// A module may have encrypted data with a key that ends in a newline, so only the node's own secrets are trimmed.
 func TestTrailingNewlineInSecretVariable(t *testing.T) {
 	t.Parallel()
 	s, shop := testSources(t), newShop()

@@ -6,27 +6,29 @@ import (
 	"strings"
 )
 
-// Kubernetes gives each pod variables for every Service of its namespace, and docker run --link for a container. Those for a Service
-// called holon or holon-mail look like settings: HOLON_PORT, HOLON_MAIL_SERVICE_HOST.
+// Service links are variables that a container platform generates. Kubernetes sets them in each pod for every Service of the
+// namespace, and docker run --link sets them for a linked container. The links of a Service named holon or holon-mail resemble
+// settings: HOLON_PORT, HOLON_MAIL_SERVICE_HOST.
 
 var (
-	// linkPortPattern is a variable for one port of a service. No person writes those.
+	// linkPortPattern matches the variable for one port of a service. Only platforms generate such names.
 	linkPortPattern = regexp.MustCompile(`^(\w+)_PORT_\d+_(?:TCP|UDP|SCTP)(?:_(ADDR|PORT|PROTO|START|END|PORT_START|PORT_END))?=(.*)$`)
-	// linkSummaryPatterns repeat the value of a port's variable with the given ending.
+	// linkSummaryPatterns match the variables that repeat the value of a port variable. The map's key is the suffix of that port
+	// variable.
 	linkSummaryPatterns = map[string]*regexp.Regexp{
 		"":     regexp.MustCompile(`^(\w+)_PORT=((?:tcp|udp|sctp)://[\[\]0-9a-f.:]+:\d+)$`),
 		"ADDR": regexp.MustCompile(`^(\w+)_SERVICE_HOST=([0-9a-f]*[.:][0-9a-f.:]+)$`),
 		"PORT": regexp.MustCompile(`^(\w+)_SERVICE_PORT(?:_\w+)?=(\d+)$`),
 	}
-	// linkNamePattern is Docker's name of a link: /container/alias.
+	// linkNamePattern matches the variable that holds the name of a Docker link: /container/alias.
 	linkNamePattern = regexp.MustCompile(`^(\w+)_NAME=/[^/]+/([^/]+)$`)
 )
 
-// serviceLinks is what an environment says of linked services.
+// serviceLinks indexes the service links in an environment.
 type serviceLinks struct {
-	// ports has service, ending and value of each variable for a port.
+	// ports holds the service, the suffix and the value of each port variable.
 	ports map[[3]string]bool
-	// containerPrefixes are the prefixes of Docker's links.
+	// containerPrefixes are the variable prefixes of Docker's links.
 	containerPrefixes []string
 }
 

@@ -15,10 +15,10 @@ import (
 	"holon/configs"
 )
 
-// unit is a systemd unit: what each key of each section says, line by line.
+// unit holds the values of a systemd unit, by "Section.Key".
 type unit map[string][]string
 
-// readUnit reads the little of systemd's syntax that the units here use.
+// readUnit parses the subset of systemd's syntax that the example units use.
 func readUnit(t testing.TB, file string) unit {
 	t.Helper()
 	text, err := os.ReadFile(file)
@@ -69,7 +69,7 @@ func TestServiceUnitHasValidSettings(t *testing.T) {
 	require.Equal(t, "holon.socket", service.one(t, "Install.Also"))
 }
 
-// The service knows of these by number, and nothing but their source says them.
+// The unit repeats exit codes and a timeout as numbers. This package may not import cmd, so the test reads them from the source.
 func TestServiceUnitMatchesExitCodesAndTimeouts(t *testing.T) {
 	service := readUnit(t, "examples/holon.service")
 
@@ -82,8 +82,8 @@ func TestServiceUnitMatchesExitCodesAndTimeouts(t *testing.T) {
 	}
 	require.ElementsMatch(t, final, strings.Fields(service.one(t, "Service.RestartPreventExitStatus")))
 
-	// A start takes as long as the check of the data does; a stop has an end, and holon must come to say itself what took so
-	// long.
+	// A start has no time limit, because it checks the data. A stop has one, and systemd must wait longer, so that the node can report
+	// which step was slow.
 	require.Equal(t, "infinity", service.one(t, "Service.TimeoutStartSec"))
 	found := constants(t, "node/start_stop.go", `StopTimeout += (\d+) \* time\.Second`)
 	require.Len(t, found, 1)
@@ -92,7 +92,7 @@ func TestServiceUnitMatchesExitCodesAndTimeouts(t *testing.T) {
 	require.Greater(t, service.duration(t, "Service.TimeoutStopSec"), seconds)
 }
 
-// constants returns what the pattern's group matches in a file of the command.
+// constants returns the matches of the pattern's group in a file below cmd/internal.
 func constants(t testing.TB, file, pattern string) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "cmd", "internal", file))
@@ -111,14 +111,14 @@ func TestSystemdAcceptsTheUnits(t *testing.T) {
 	require.Empty(t, analyze(t, "verify", service, socket))
 }
 
-// The threshold is ten times what systemd counts as exposure: 1.3 here, 9.6 without any of it.
+// The threshold is ten times systemd's exposure score. The unit scores 1.3, and 9.6 without its restrictions.
 func TestServiceIsConfined(t *testing.T) {
 	service, _ := placedUnits(t)
 	report := analyze(t, "security", "--offline=true", "--no-pager", "--threshold=15", service)
 	require.Contains(t, report, "Overall exposure level")
 }
 
-// placedUnits copies the units to where the program that they start exists.
+// placedUnits copies the units to a temporary folder, and makes them start a program that exists.
 func placedUnits(t testing.TB) (service, socket string) {
 	t.Helper()
 	dir := t.TempDir()
@@ -130,7 +130,7 @@ func placedUnits(t testing.TB) (service, socket string) {
 	return filepath.Join(dir, "holon.service"), filepath.Join(dir, "holon.socket")
 }
 
-// analyze asks systemd, which does not need to run for that.
+// analyze runs systemd-analyze, which works without a running systemd.
 func analyze(t testing.TB, args ...string) string {
 	t.Helper()
 	tool, err := exec.LookPath("systemd-analyze")

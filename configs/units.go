@@ -8,10 +8,10 @@ import (
 	"time"
 )
 
-// Bytes is an amount of data in bytes, written as a whole number with an optional unit: 512, 64KiB, 1MiB.
+// Bytes is a size in bytes. It is written as a whole number with an optional unit: 512, 64KiB or 1MiB.
 type Bytes int64
 
-// The units a size is written in. Others are read as the nearest of them: 128M and 128MB are 128MiB, as systemd and Docker have it.
+// The units of a size. As in Docker, the short forms are binary too: 128M and 128MB both mean 128MiB.
 const (
 	KiB Bytes = 1 << 10
 	MiB Bytes = 1 << 20
@@ -19,13 +19,13 @@ const (
 	TiB Bytes = 1 << 40
 )
 
-// byteUnits are the known units, greatest first, so that the first that fits is the shortest way to write a size.
+// byteUnits lists the units from the largest to the smallest, so that String finds the shortest form first.
 var byteUnits = []struct {
 	name string
 	size Bytes
 }{{"TiB", TiB}, {"GiB", GiB}, {"MiB", MiB}, {"KiB", KiB}, {"B", 1}}
 
-// String writes b in the greatest unit that divides it: 1MiB, 1500B, 0.
+// String formats b in the largest unit that divides it, such as 1MiB, 1500B or 0.
 func (b Bytes) String() string {
 	for _, u := range byteUnits {
 		if b != 0 && b%u.size == 0 {
@@ -35,7 +35,8 @@ func (b Bytes) String() string {
 	return "0"
 }
 
-// UnmarshalText reads a size, such as 512, 64KiB, 1G or 128 MB. It refuses signs, fractions, other units and what does not fit 63 bits.
+// UnmarshalText parses a size, such as 512, 64KiB, 1G or 128 MB. It rejects signs, fractions, unknown units and sizes that overflow an
+// int64.
 func (b *Bytes) UnmarshalText(text []byte) error {
 	number := strings.TrimRight(string(text), "BKMGTbkmgti")
 	unit, size := cmp.Or(strings.ToUpper(string(text[len(number):])), "B"), Bytes(0)
@@ -52,15 +53,16 @@ func (b *Bytes) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// MarshalText writes what String writes.
+// MarshalText returns the same text as String.
 func (b Bytes) MarshalText() ([]byte, error) { return []byte(b.String()), nil }
 
-// ParseDuration reads a duration as settings and verbs take it: what Go takes for one, and days in front, such as 90s, 7d or 1d12h.
+// ParseDuration parses a duration as settings and commands accept it. The syntax is that of [time.ParseDuration], with an optional
+// number of days in front: 90s, 7d or 1d12h.
 func ParseDuration(text string) (time.Duration, error) {
 	days, afterDays, found := strings.Cut(text, "d")
 	n, err := strconv.ParseUint(days, 10, 16)
 	if !found || err != nil {
-		return time.ParseDuration(text) // which says what is wrong
+		return time.ParseDuration(text) // no days; this also reports a malformed text
 	}
 	more, err := time.ParseDuration(cmp.Or(afterDays, "0"))
 	if err != nil || more < 0 || strings.HasPrefix(afterDays, "+") {
@@ -69,10 +71,10 @@ func ParseDuration(text string) (time.Duration, error) {
 	return time.Duration(n)*24*time.Hour + more, nil
 }
 
-// Pauses is a list of durations, written as 1s, 5s, 30s.
+// Pauses is a list of durations, written as "1s, 5s, 30s".
 type Pauses []time.Duration
 
-// UnmarshalText reads a comma list; an empty one has no pauses.
+// UnmarshalText parses a comma-separated list of durations. Blank text is an empty list.
 func (p *Pauses) UnmarshalText(text []byte) error {
 	var out Pauses
 	if strings.TrimSpace(string(text)) != "" {
@@ -88,7 +90,7 @@ func (p *Pauses) UnmarshalText(text []byte) error {
 	return nil
 }
 
-// MarshalText writes it as UnmarshalText reads it.
+// MarshalText formats the list so that UnmarshalText can parse it.
 func (p Pauses) MarshalText() ([]byte, error) {
 	parts := make([]string, len(p))
 	for i, d := range p {

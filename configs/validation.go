@@ -14,17 +14,21 @@ import (
 	"strings"
 )
 
-// Invalid returns the error for a setting that breaks a rule. key is relative to the struct that is validated, and the text continues a
-// sentence that begins with it: Invalid("retries", "must be even, not %d", n). A Validate method may join several with errors.Join; Load
-// adds where each value was set. Do not put a secret into the text.
+// Invalid returns the error for an invalid setting, for use in a Validate method. The key is relative to the validated struct. The
+// text continues a sentence that begins with the key:
+//
+//	configs.Invalid("retries", "must be even, not %d", n)
+//
+// A Validate method may combine several such errors with errors.Join. [Load] adds where each value was set. Do not put a secret into
+// the text.
 func Invalid(key, format string, args ...any) error {
 	return &invalidError{key: key, message: fmt.Sprintf(format, args...)}
 }
 
-// Item names one group of a list, for Invalid: Item("routes", 0) is "routes[0]".
+// Item returns the key of a list item, for [Invalid]. Item("routes", 0) is "routes[0]".
 func Item(key string, i int) string { return fmt.Sprintf("%s[%d]", key, i) }
 
-// Between returns nil when lo <= v <= hi, and otherwise an Invalid error that names the range.
+// Between returns nil if lo <= v <= hi. Otherwise it returns an [Invalid] error that names the range.
 func Between[T cmp.Ordered](key string, v, lo, hi T) error {
 	if v >= lo && v <= hi { // written so that a NaN fails
 		return nil
@@ -32,8 +36,8 @@ func Between[T cmp.Ordered](key string, v, lo, hi T) error {
 	return Invalid(key, "must be between %s and %s, not %s", formatValue(lo), formatValue(hi), formatValue(v))
 }
 
-// OneOf returns nil when v is one of the allowed texts, and otherwise an Invalid error that lists them. If a setting differs from one
-// of them only in case, Load replaces it by that one and validates again.
+// OneOf returns nil if v is one of the allowed values. Otherwise it returns an [Invalid] error that lists them. If the setting differs
+// from an allowed value only in case, [Load] corrects it and validates again.
 func OneOf(key, v string, allowed ...string) error {
 	if slices.Contains(allowed, v) {
 		return nil
@@ -48,8 +52,8 @@ func OneOf(key, v string, allowed ...string) error {
 	return e
 }
 
-// Address returns nil when v is host:port with a port from 0 to 65535 and a host that is empty, an IP address or
-// spelled like a host name, and otherwise an Invalid error. It asks no resolver: a name may begin to exist later.
+// Address returns nil if v has the form host:port, and an [Invalid] error otherwise. The port must be from 0 to 65535. The host may be
+// empty, an IP address or a host name. Address does not resolve the name, because DNS may get it later.
 func Address(key, v string) error {
 	host, port, err := net.SplitHostPort(v)
 	if err != nil {
@@ -76,32 +80,32 @@ func isValidHost(host string) bool {
 			return false
 		}
 	}
-	// A name whose last part is a number is a mistyped IP address: no top-level domain is one.
+	// No top-level domain is a number, so such a name is a mistyped IP address.
 	_, err := strconv.ParseUint(labels[len(labels)-1], 10, 64)
 	return err != nil && len(host) <= 253
 }
 
-// invalidError is an error of Validate, before Load has put the value's origin to it.
+// invalidError is the error that Invalid returns. Load turns it into an Error by adding the value's origin.
 type invalidError struct {
 	key     string
 	message string
 	hint    string
-	// corrected is the allowed word that differs from the given one only in case, or empty.
+	// corrected is the allowed value that differs from given only in case. Both are empty if there is none.
 	given, corrected string
 }
 
-// Error says the sentence without the place, for the tests of the one who validates.
+// Error returns the message without an origin. A test that calls Validate directly sees this text.
 func (e *invalidError) Error() string { return e.key + " " + e.message }
 
 // validator calls the Validate methods of all settings, and adds to each error where the value was set.
 type validator struct {
 	schema *schema
-	// skippedKeys is loader.passed.
+	// skippedKeys is a copy of loader.skippedKeys.
 	skippedKeys []string
 	problems    *problemList
 }
 
-// validate asks the core and every section, and puts to each complaint where the value was set.
+// validate checks the node's own settings and every section.
 func (v *validator) validate(core *Config, modules []string, sections []Section) {
 	v.validateModules(core.Modules, modules)
 	for i, m := range core.GuardedModules {
@@ -118,8 +122,8 @@ func (v *validator) validate(core *Config, modules []string, sections []Section)
 	}
 }
 
-// validateModules reports the names in modules that are none of valid. It is not part of Validate because only the
-// caller of Load knows the valid ones.
+// validateModules checks the setting modules against the valid names. Config.Validate cannot do this, because only the caller of Load
+// has the names.
 func (v *validator) validateModules(modules, valid []string) {
 	if len(modules) == 0 {
 		v.addItemError("modules", 0, "must name at least one module", "for a node without modules, use none")
@@ -146,7 +150,7 @@ func (v *validator) addItemError(key string, item int, message, hint string) {
 	v.problems.add(&Error{Origin: v.schema.byKey[key].itemOrigin(item), Key: key, Message: key + " " + message, Hint: hint})
 }
 
-// validateNamedSection checks each group, and passes the valid ones to Add.
+// validateNamedSection checks each group of a named section, and passes the valid groups to Named.Add.
 func (v *validator) validateNamedSection(n *namedSection) {
 	sch := v.schema
 	names := slices.Sorted(maps.Keys(n.groups))
@@ -154,7 +158,7 @@ func (v *validator) validateNamedSection(n *namedSection) {
 	for _, name := range names {
 		g, found := n.groups[name], &problemList{}
 		if len(g.kinds) == 0 && slices.ContainsFunc(v.skippedKeys, func(key string) bool { return strings.HasPrefix(key, g.key+".") }) {
-			continue // only a later release has its kind, and a warning says so
+			continue // only a later release has the group's kind, which was already reported as a warning
 		}
 		inner := validator{schema: sch, problems: found}
 		inner.validateGroup(g.key, g.common)
@@ -183,7 +187,7 @@ func (v *validator) validateNamedSection(n *namedSection) {
 	}
 }
 
-// validateGroup calls the Validate method of a group's struct, if it has one.
+// validateGroup calls the Validate method of a group's struct, if it has one, and records its errors.
 func (v *validator) validateGroup(group string, into any) {
 	target, ok := into.(interface{ Validate() error })
 	if !ok {
@@ -197,16 +201,17 @@ func (v *validator) validateGroup(group string, into any) {
 		if invalid, ok := errors.AsType[*invalidError](err); ok {
 			key := joinKey(group, invalid.key)
 			v.problems.add(&Error{Origin: v.schema.originOf(key), Key: key, Message: key + " " + invalid.message, Hint: invalid.hint})
-		} else { // the complaint is about the group as a whole
+		} else { // the error is about the group as a whole
 			v.problems.add(&Error{Origin: v.schema.groupOrigins[group], Key: group, Message: group + ": " + firstLine(err.Error())})
 		}
 	}
 }
 
-// maxCaseCorrections is more than 1, because one setting may decide whether another is checked.
+// maxCaseCorrections limits how often a group is validated again after correctCase. Once is not enough, because one setting may decide
+// whether another is checked.
 const maxCaseCorrections = 3
 
-// correctCase corrects the settings that OneOf has refused only for their case, and reports whether there were any.
+// correctCase corrects the settings that OneOf rejected only for their case. It reports whether it changed any.
 func (v *validator) correctCase(group string, errs []error) (changed bool) {
 	for _, err := range errs {
 		invalid, ok := errors.AsType[*invalidError](err)

@@ -54,7 +54,7 @@ func TestOneOfCorrectsCase(t *testing.T) {
 	require.Equal(t, "file holon.yaml:1:14", findEntry(t, l, "log.level").Source)
 }
 
-// failingSection returns what it is told to from Validate.
+// failingSection is a section whose Validate returns a given error.
 type failingSection struct {
 	A   int `yaml:"a" help:"h"`
 	err error
@@ -88,7 +88,7 @@ func TestValidateErrorsOfASection(t *testing.T) {
 	}
 }
 
-// Next to a mistyped key a complaint about values nobody meant would only mislead.
+// After a mistyped key, validation errors about unintended values would mislead.
 func TestParseErrorsSkipValidation(t *testing.T) {
 	s := testSources(t)
 	writeFile(t, s.Dir, "holon.yaml", "shop: {shelfs: 3, shelves: 0}\n")

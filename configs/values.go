@@ -15,8 +15,8 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// parseInto reads text into v. It is the one way from text to a setting, for flags, variables and the file alike, so a
-// value means the same wherever it is written. An error leaves v as it was.
+// parseInto parses text into v. Flags, variables and the file all use it, so a value means the same in each. On an error v stays
+// unchanged.
 func parseInto(v reflect.Value, text string) error {
 	switch {
 	case isTextType(v.Type()):
@@ -65,12 +65,12 @@ func parseInto(v reflect.Value, text string) error {
 	return nil
 }
 
-// expectedFormatError is what a text should have been, to follow the words "must be".
+// expectedFormatError describes the format that a value must have. Its text follows the words "must be" in a message.
 type expectedFormatError string
 
 func (w expectedFormatError) Error() string { return "want " + string(w) }
 
-// splitList reads a comma list. Empty text is an empty list.
+// splitList splits a comma-separated list. Blank text is an empty list.
 func splitList(text string) ([]string, error) {
 	items := []string{}
 	if strings.TrimSpace(text) == "" {
@@ -86,7 +86,8 @@ func splitList(text string) ([]string, error) {
 	return items, nil
 }
 
-// formatYAML writes a setting as one line of YAML that reads back as the same value.
+// formatYAML formats a setting's value as one line of YAML that parses back to the same value. For a list of groups it returns only
+// the number of items.
 func formatYAML(v reflect.Value) string {
 	switch t := v.Type(); {
 	case isGroupList(t) && v.Len() == 0:
@@ -101,13 +102,13 @@ func formatYAML(v reflect.Value) string {
 	return formatYAMLScalar(formatValue(v.Addr().Interface()))
 }
 
-// formatYAMLList writes a list of one as a scalar, because that is how people write one module.
+// formatYAMLList formats a list of strings. A single item becomes a scalar, as people would write it.
 func formatYAMLList(v reflect.Value) string {
 	items := make([]string, v.Len())
 	for i := range items {
 		items[i] = formatYAMLScalar(v.Index(i).String())
 		if strings.ContainsAny(items[i], ":=") && !strings.HasPrefix(items[i], `"`) {
-			items[i] = strconv.Quote(items[i]) // plain colons inside brackets are read differently by different parsers
+			items[i] = strconv.Quote(items[i]) // parsers disagree about unquoted colons inside brackets
 		}
 	}
 	if len(items) == 1 && !strings.HasPrefix(items[0], `"`) {
@@ -116,14 +117,14 @@ func formatYAMLList(v reflect.Value) string {
 	return "[" + strings.Join(items, ", ") + "]"
 }
 
-// formatValue writes a value, or what a pointer points to, the way the file and the messages show it.
+// formatValue formats a value, or the value that a pointer points to, as the file and the messages show it.
 func formatValue(v any) string {
 	if d, ok := v.(*time.Duration); ok {
 		v = *d
 	}
 	switch v := v.(type) {
 	case time.Duration:
-		// String says 10m0s, which nobody would type.
+		// Drop the zero units: 10m instead of 10m0s.
 		s := v.String()
 		if strings.HasSuffix(s, "m0s") {
 			s = strings.TrimSuffix(s, "0s")
@@ -144,7 +145,7 @@ func formatValue(v any) string {
 
 var unquotedScalarPattern = regexp.MustCompile(`^[A-Za-z0-9./_:+-][A-Za-z0-9./_:+=@-]*$`)
 
-// formatYAMLScalar quotes text where YAML, in any of its versions, would read something other than that text.
+// formatYAMLScalar quotes text if any version of YAML would otherwise read it as something else.
 func formatYAMLScalar(text string) string {
 	bare := unquotedScalarPattern.MatchString(text) && !strings.HasSuffix(text, ":") && !strings.HasPrefix(text, "---") &&
 		!slices.Contains([]string{"y", "n", "yes", "no", "on", "off", "-"}, strings.ToLower(text)) &&
@@ -155,7 +156,7 @@ func formatYAMLScalar(text string) string {
 	return strconv.Quote(text)
 }
 
-// isSupportedType tells whether assign and render know the type.
+// isSupportedType reports whether parseInto and formatYAML can handle the type.
 func isSupportedType(t reflect.Type) bool {
 	return isTextType(t) || isStringList(t) || t.Kind() == reflect.String || isBoolOrNumber(t)
 }
@@ -169,20 +170,20 @@ func isStringList(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem() == reflect.TypeFor[string]()
 }
 
-// isTextType tells whether the type reads and writes itself.
+// isTextType reports whether *t implements encoding.TextMarshaler and encoding.TextUnmarshaler.
 func isTextType(t reflect.Type) bool {
 	p := reflect.PointerTo(t)
 	return p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) &&
 		p.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
-// isGroupList tells whether the type is a list of groups: a slice of structs, each with settings of its own. Only a file can
-// give one; its settings are called routes[0].path and so on.
+// isGroupList reports whether t is a list of groups: a slice of structs whose fields are settings. Only the file can set such a list.
+// Its settings have keys such as routes[0].path.
 func isGroupList(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct && !isTextType(t) && !isTextType(t.Elem())
 }
 
-// newListItem returns a new item of a list of groups with its defaults: what its method Defaults() sets, where it has one.
+// newListItem returns a new item for a list of groups. It calls the item's method Defaults, if there is one.
 func newListItem(list reflect.Type) reflect.Value {
 	item := reflect.New(list.Elem())
 	if d, ok := item.Interface().(interface{ Defaults() }); ok {
@@ -191,7 +192,7 @@ func newListItem(list reflect.Type) reflect.Value {
 	return item.Elem()
 }
 
-// flagTypeName is the type in one word, for the help of a flag.
+// flagTypeName returns the name of a type for a flag's help.
 func flagTypeName(t reflect.Type) string {
 	switch {
 	case isStringList(t):

@@ -17,7 +17,7 @@ type fileDecoder struct {
 	file   *configFile
 }
 
-// decodeFile sets what the file says and collects what it says wrong.
+// decodeFile applies the file to the settings, and adds its errors to ld.problems.
 func decodeFile(ld *loader, file *configFile) {
 	body, e := file.parse()
 	ld.problems.add(e)
@@ -26,8 +26,8 @@ func decodeFile(ld *loader, file *configFile) {
 	}
 }
 
-// decodeGroup reads the mapping below the key whose line is given; "" is the whole file, on line 0. A group without content
-// is one whose keys are all commented out, and fine.
+// decodeGroup applies the mapping of a group. The argument line is the line of the group's key; the whole file is the group "" on line
+// 0. An empty group is valid, because all its keys may be commented out.
 func (d *fileDecoder) decodeGroup(node ast.Node, group string, line int) {
 	mapping, ok := node.(ast.MapNode)
 	switch {
@@ -48,10 +48,10 @@ func (d *fileDecoder) decodeGroup(node ast.Node, group string, line int) {
 	}
 }
 
-// anchorKeyPrefix begins the top-level keys that only hold anchors, as in Docker Compose.
+// anchorKeyPrefix marks top-level keys that only hold anchors, as in Docker Compose.
 const anchorKeyPrefix = "x-"
 
-// decodePair reads one key of a group; seen holds where the group's keys were given.
+// decodePair applies one key of a group. The map seen holds the positions of the group's earlier keys.
 func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, line int, seen map[string]Origin) *Error {
 	name, at := k.GetToken().Value, d.file.tokenOrigin(k.GetToken(), line)
 	key := joinKey(group, name)
@@ -82,12 +82,12 @@ func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, lin
 		return nil
 	case d.loader.sources.Absent[d.schema.genericKey(key)] != "":
 		e.Message, e.Hint = "this program has no setting "+key, d.loader.sources.Absent[d.schema.genericKey(key)]
-		d.schema.secretNames = append(d.schema.secretNames, name) // nobody knows which of its settings are secrets
+		d.schema.secretNames = append(d.schema.secretNames, name) // any of its settings may be a secret, so mask them all
 	default:
 		e.Message = "unknown key " + quote(name) + inGroupSuffix(group)
 		e.Hint = suggestionHint(name, d.schema.children[group], "valid keys")
 		if inner, innerName, ok := strings.Cut(name, "_"); ok && slices.Contains(d.schema.children[joinKey(group, inner)], innerName) {
-			e.Hint = "did you mean " + quote(innerName) + " in a group " + quote(inner) + "?" // as its flag and its variable suggest
+			e.Hint = "did you mean " + quote(innerName) + " in a group " + quote(inner) + "?" // the user wrote the key like its flag or variable
 		}
 		if d.file.anchoredNodes[v] && group == "" {
 			e.Hint = "a key that only holds an anchor must begin with " + anchorKeyPrefix
@@ -102,6 +102,7 @@ func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, lin
 	return e
 }
 
+// inGroupSuffix returns " in GROUP" for a message, or "" at the top level.
 func inGroupSuffix(group string) string {
 	if group == "" {
 		return ""
@@ -109,7 +110,7 @@ func inGroupSuffix(group string) string {
 	return " in " + group
 }
 
-// decodeSetting sets one setting, whose key stands at the given place.
+// decodeSetting applies the value v to a setting. The argument key is the position of the setting's key.
 func (d *fileDecoder) decodeSetting(l *setting, v ast.Node, key Origin) *Error {
 	if isGroupList(l.value.Type()) {
 		return d.decodeGroupList(l, v, key)
@@ -136,7 +137,7 @@ func (d *fileDecoder) decodeSetting(l *setting, v ast.Node, key Origin) *Error {
 	return e
 }
 
-// decodeList sets a list that is written as one, and remembers where each item is.
+// decodeList applies a YAML list to a setting, and records the position of each item.
 func (d *fileDecoder) decodeList(l *setting, seq *ast.SequenceNode, from Origin) *Error {
 	items, origins := []string{}, []Origin{}
 	for _, v := range seq.Values {
@@ -155,7 +156,7 @@ func (d *fileDecoder) decodeList(l *setting, seq *ast.SequenceNode, from Origin)
 	return nil
 }
 
-// decodeGroupList reads a list of groups, whose key stands at the given place.
+// decodeGroupList applies a list of groups, and adds the settings of each item to the schema.
 func (d *fileDecoder) decodeGroupList(l *setting, v ast.Node, key Origin) *Error {
 	if v.Type() == ast.NullType {
 		return &Error{Origin: key, Key: l.key, Message: l.key + " has no value", Hint: "leave the key out for an empty list"}
@@ -165,14 +166,14 @@ func (d *fileDecoder) decodeGroupList(l *setting, v ast.Node, key Origin) *Error
 		return &Error{Origin: d.file.tokenOrigin(v.GetToken(), key.parentLine), Key: l.key, Message: l.key + " must be a list of groups, not " + describeNode(v),
 			Hint: "begin each with a dash"}
 	}
-	// The whole list is made first: settings point into it.
+	// Allocate the whole list first, because the items' settings point into it.
 	list := reflect.MakeSlice(l.value.Type(), len(seq.Values), len(seq.Values))
 	l.value.Set(list)
 	l.origin = key
 	for i, node := range seq.Values {
 		name, start := Item(l.key, i), d.file.tokenOrigin(node.GetToken(), key.Line)
 		list.Index(i).Set(newListItem(list.Type()))
-		if err := d.schema.addStruct(name, list.Index(i)); err != nil { // newSchema has walked such an item
+		if err := d.schema.addStruct(name, list.Index(i)); err != nil { // newSchema has checked the item type
 			return &Error{Origin: start, Key: name, Message: err.Error()}
 		}
 		d.schema.groupOrigins[name] = start
@@ -186,8 +187,7 @@ func (d *fileDecoder) decodeGroupList(l *setting, v ast.Node, key Origin) *Error
 	return nil
 }
 
-// scalarText returns a scalar as it is written. What it means is decided by the type of the setting, not by YAML: a
-// name may be 007 and stays that.
+// scalarText returns a scalar as it is written. The setting's type decides its meaning, not YAML: the name 007 stays "007".
 func scalarText(v ast.Node) (string, bool) {
 	switch v := v.(type) {
 	case *ast.StringNode:
@@ -200,8 +200,8 @@ func scalarText(v ast.Node) (string, bool) {
 	return "", false
 }
 
-// itemText returns the text of a list's item, and the token that it begins with. Between braces the parser takes the item of
-// {brokers: [kafka:9092]} for a key and a value, although YAML needs a space after the colon for that.
+// itemText returns the text of a list item and its first token. It works around a parser bug: in {brokers: [kafka:9092]} the parser
+// reads the item as a key and a value. YAML requires a space after the colon for that.
 func itemText(v ast.Node) (string, *token.Token, bool) {
 	pair, ok := v.(*ast.MappingNode)
 	if !ok || pair.IsFlowStyle && pair.Start.Type == token.MappingStartType || len(pair.Values) != 1 {
@@ -217,13 +217,13 @@ func itemText(v ast.Node) (string, *token.Token, bool) {
 	return before.Value + ":" + after.Value, before, true
 }
 
-// isUnsupportedNode tells whether the node is a tag, which makes one thing look like another, or an anchor or alias of a key. Those of values
-// have been resolved.
+// isUnsupportedNode reports whether v has a tag, or is an anchor or alias. Anchors and aliases remain only on keys, because parse has
+// resolved those on values.
 func isUnsupportedNode(v ast.Node) bool {
 	return v.Type() == ast.AnchorType || v.Type() == ast.AliasType || v.Type() == ast.TagType
 }
 
-// describeNode names a node for a message that refuses it.
+// describeNode returns the kind of a node, for an error message.
 func describeNode(v ast.Node) string {
 	switch v.(type) {
 	case ast.MapNode:

@@ -16,17 +16,17 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// configFile is the text of a configuration file, kept to show the lines a message is about.
+// configFile holds the text of a configuration file, and parses it into YAML nodes.
 type configFile struct {
 	path  string
 	text  string
 	lines []string
-	// anchoredNodes are the values that have an anchor.
+	// anchoredNodes are the values that have an anchor. The method parse fills it.
 	anchoredNodes map[ast.Node]bool
 }
 
 func newConfigFile(path, text string) *configFile {
-	text = strings.TrimPrefix(decodeUTF16(text), "\uFEFF") // editors on Windows put one there
+	text = strings.TrimPrefix(decodeUTF16(text), "\uFEFF") // Windows editors add a byte-order mark
 	lines := strings.Split(strings.TrimSuffix(text, "\n"), "\n")
 	for i, line := range lines {
 		lines[i] = strings.TrimSuffix(line, "\r")
@@ -34,8 +34,8 @@ func newConfigFile(path, text string) *configFile {
 	return &configFile{path: path, text: text, lines: lines, anchoredNodes: map[ast.Node]bool{}}
 }
 
-// decodeUTF16 returns text in UTF-16, as PowerShell writes it, in UTF-8, and other text as it is. YAML tells it by its mark, or by the zero
-// in its first character.
+// decodeUTF16 converts UTF-16, which PowerShell writes, to UTF-8. It returns other text unchanged. As in YAML, a byte-order mark or a
+// zero byte in the first character identifies UTF-16.
 func decodeUTF16(text string) string {
 	var order binary.ByteOrder
 	switch {
@@ -47,7 +47,7 @@ func decodeUTF16(text string) string {
 		return text
 	}
 	if len(text)%2 != 0 {
-		return text // it was cut, and is refused as what it is not
+		return text // truncated; the caller rejects it as invalid UTF-8
 	}
 	units := make([]uint16, len(text)/2)
 	for i := range units {
@@ -56,7 +56,7 @@ func decodeUTF16(text string) string {
 	return string(utf16.Decode(units))
 }
 
-// parse reads the file as one YAML document and returns its body, nil when there is none.
+// parse parses the file as one YAML document, and resolves its aliases. The result is nil for an empty document.
 func (f *configFile) parse() (ast.Node, *Error) {
 	if e := f.checkCharacters(); e != nil {
 		return nil, e
@@ -88,7 +88,7 @@ func (f *configFile) parse() (ast.Node, *Error) {
 	return body, a.err
 }
 
-// checkCharacters refuses what is no text, before a parser makes something of it.
+// checkCharacters rejects invalid UTF-8 and control characters before the parser sees them.
 func (f *configFile) checkCharacters() *Error {
 	line, column := 1, 1
 	for i, r := range f.text {
@@ -106,7 +106,7 @@ func (f *configFile) checkCharacters() *Error {
 	return nil
 }
 
-// safeParse turns a panic of the parser into an error: a file must not be able to crash the process that reports on it.
+// safeParse parses text, and turns a panic of the parser into an error. A bad file must not crash the process.
 func safeParse(text string) (file *ast.File, err error) {
 	defer func() {
 		if r := recover(); r != nil {
@@ -117,16 +117,16 @@ func safeParse(text string) (file *ast.File, err error) {
 	if err := checkComplexity(tokens); err != nil {
 		return nil, err
 	}
-	// Duplicate keys are refused later, where both places are known.
+	// The decoder rejects duplicate keys, because it can report both positions.
 	return parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
 }
 
-// originAt is a place in the file; see Origin.
+// originAt returns the Origin of a position in the file.
 func (f *configFile) originAt(line, column int) Origin {
 	return Origin{Layer: FromFile, Name: f.path, Line: line, Column: column}
 }
 
-// tokenOrigin is where a token stands; group is the line of the key that holds it, 0 for none.
+// tokenOrigin returns the Origin of a token. The argument group is the line of the enclosing key, or 0.
 func (f *configFile) tokenOrigin(tk *token.Token, group int) Origin {
 	o := f.originAt(0, 0)
 	if tk != nil && tk.Position != nil {
@@ -136,27 +136,27 @@ func (f *configFile) tokenOrigin(tk *token.Token, group int) Origin {
 	return o
 }
 
-// errorAt is an error at a token.
+// errorAt returns an error at the position of a token.
 func (f *configFile) errorAt(tk *token.Token, message string) *Error {
 	return &Error{Origin: f.tokenOrigin(tk, 0), Message: message}
 }
 
-// What the parser takes, above all that people write: thousands of routes are a second's work at these bounds. It takes time in the square
-// of a mapping's length and of the depth, for which it recurses, so those have bounds of their own.
+// These limits bound the parser's work, and are far above what real files need: thousands of routes parse in about a second. The
+// parser's time is quadratic in a mapping's length and in the depth, so these two have their own limits.
 const (
 	maxFileLines   = 100_000
 	maxTokens      = 500_000 // comments not counted
-	maxMappingKeys = 5_000   // of one mapping
+	maxMappingKeys = 5_000   // in one mapping
 	maxDepth       = 100
 )
 
-// nestingLevel is a mapping that is open: its keys begin at a column, or stand between brackets.
+// nestingLevel is an open collection in checkComplexity. Its keys begin at column, or are in brackets if flow is true.
 type nestingLevel struct {
 	column, keys int
 	flow         bool
 }
 
-// checkComplexity refuses what would keep the parser busy for long, before it begins.
+// checkComplexity rejects a file that would take too long to parse.
 func checkComplexity(tokens token.Tokens) error {
 	var open []nestingLevel
 	tokenCount := 0
@@ -165,7 +165,7 @@ func checkComplexity(tokens token.Tokens) error {
 			tokenCount++
 		}
 		top := len(open) - 1
-		switch tk.Type { //nolint:exhaustive // the others open and close nothing
+		switch tk.Type { //nolint:exhaustive // the other tokens open and close nothing
 		case token.MappingStartType, token.SequenceStartType:
 			open = append(open, nestingLevel{flow: true})
 		case token.MappingEndType, token.SequenceEndType:
@@ -207,12 +207,13 @@ func checkComplexity(tokens token.Tokens) error {
 	return nil
 }
 
-// aliasResolver replaces the anchors, aliases and merge keys of a file by what they stand for. An alias shares its anchor's nodes, so this takes
-// time in proportion to the file, and an error in a shared value points at where it is written.
+// aliasResolver replaces the anchors, aliases and merge keys of a file with their values. An alias shares the nodes of its anchor, so
+// the time is linear in the file's size. An error in a shared value points to where that value is written.
 type aliasResolver struct {
 	file    *configFile
 	anchors map[string]anchorValue
-	// nodeCount counts the keys and values so far as if all were written out, and repeated those of them that aliases stand for.
+	// nodeCount is the number of keys and values so far, with all aliases expanded. repeatedCount is the part of it that comes from
+	// aliases.
 	nodeCount, repeatedCount int
 	err                      *Error
 }
@@ -223,10 +224,11 @@ type anchorValue struct {
 	nodeCount int
 }
 
-// maxRepeatedNodes bounds the keys and values that the aliases of a file repeat, so that a short file cannot stand for a huge one.
-// A long value counts once more for every bytesPerNode.
+// maxRepeatedNodes limits the keys and values that aliases may repeat, so that a short file cannot expand to a huge one. A long value
+// counts as one more node for every bytesPerNode bytes.
 const maxRepeatedNodes, bytesPerNode = 500_000, 100
 
+// resolve returns node with its anchors, aliases and merge keys replaced.
 func (a *aliasResolver) resolve(node ast.Node) ast.Node {
 	if a.err != nil {
 		return node
@@ -236,7 +238,7 @@ func (a *aliasResolver) resolve(node ast.Node) ast.Node {
 	case *ast.AnchorNode:
 		before := a.nodeCount
 		value := a.resolve(n.Value)
-		a.anchors[n.Name.GetToken().Value] = anchorValue{value, a.nodeCount - before} // only now, so that no value can contain itself
+		a.anchors[n.Name.GetToken().Value] = anchorValue{value, a.nodeCount - before} // registered last, so that no value can contain itself
 		a.file.anchoredNodes[value] = true
 		return value
 	case *ast.AliasNode:
@@ -263,7 +265,7 @@ func (a *aliasResolver) resolveAlias(alias *ast.AliasNode) ast.Node {
 		a.fail(alias, "this alias has no anchor", "write &NAME before a value that ends above *NAME, or put a value that begins with * in quotes")
 	case a.repeatedCount > maxRepeatedNodes:
 		a.fail(alias, fmt.Sprintf("the aliases up to here repeat more than %d keys and values", maxRepeatedNodes), "share less, or use fewer aliases")
-	case single: // whether it is right depends on the setting, so errors point at the alias
+	case single: // a scalar's validity depends on the setting, so errors point to the alias
 		return &ast.StringNode{BaseNode: &ast.BaseNode{}, Token: alias.Start, Value: text}
 	default:
 		return to.value
@@ -271,8 +273,8 @@ func (a *aliasResolver) resolveAlias(alias *ast.AliasNode) ast.Node {
 	return alias
 }
 
-// resolveMapping puts the pairs of the merged groups in the place of the key <<. The mapping's own keys win, and then those of the earlier group.
-// A key that one group has twice stays twice, to be refused as in any group.
+// resolveMapping replaces the merge key << with the pairs of the merged groups. The mapping's own keys take precedence, and then those
+// of the earlier group. A duplicate key within one group is kept, so that the decoder rejects it.
 func (a *aliasResolver) resolveMapping(m *ast.MappingNode) {
 	var merge *ast.MappingValueNode
 	var own []*ast.MappingValueNode
@@ -302,7 +304,7 @@ func (a *aliasResolver) resolveMapping(m *ast.MappingNode) {
 	}
 }
 
-// mergedGroups returns the pairs of each group that a key << names.
+// mergedGroups returns the pairs of each group that a merge key << refers to.
 func (a *aliasResolver) mergedGroups(merge *ast.MappingValueNode) (all [][]*ast.MappingValueNode) {
 	groups := []ast.Node{merge.Value}
 	if list, ok := merge.Value.(*ast.SequenceNode); ok {
@@ -319,7 +321,7 @@ func (a *aliasResolver) mergedGroups(merge *ast.MappingValueNode) (all [][]*ast.
 	return all
 }
 
-// fail keeps the first error.
+// fail records an error, unless one is recorded already.
 func (a *aliasResolver) fail(at ast.Node, message, hint string) {
 	if a.err == nil {
 		a.err = &Error{Origin: a.file.tokenOrigin(at.GetToken(), 0), Message: message, Hint: hint}

@@ -12,7 +12,7 @@ import (
 	"holon/configs"
 )
 
-// TestFileOfPowerShell reads UTF-16 with a byte-order mark, which is what its > writes, and without one, as some editors save it.
+// TestFileOfPowerShell reads UTF-16 with a byte-order mark, as PowerShell writes it, and without one, as some editors do.
 func TestFileOfPowerShell(t *testing.T) {
 	t.Parallel()
 	for _, order := range []binary.AppendByteOrder{binary.LittleEndian, binary.BigEndian} {
@@ -32,7 +32,7 @@ func TestFileOfPowerShell(t *testing.T) {
 	}
 }
 
-// TestLargeFile reads thousands of items, as gateways with a route for every service have.
+// TestLargeFile reads thousands of list items, as in a gateway with a route for every service.
 func TestLargeFile(t *testing.T) {
 	t.Parallel()
 	type route struct {

@@ -8,7 +8,7 @@ import (
 	"holon/modules/broker/webhook"
 )
 
-// brokers are the kinds that outlets and inlets may name. Without its line here, a client is not linked.
+// brokers returns the kinds of brokers that outlets and inlets may use. A broker's client library is linked only if it is listed here.
 func brokers() []broker.Kind {
 	return []broker.Kind{
 		eventbridge.Kind(),

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/settings"
 )
 
-// TestReferenceFile holds configs/examples/holon.yaml against the settings there are.
+// TestReferenceFile checks that configs/examples/holon.yaml matches the program's settings.
 func TestReferenceFile(t *testing.T) {
 	t.Parallel()
 	want, err := settings.Reference(program.Program{Modules: all(), Brokers: brokers()})

@@ -23,8 +23,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// importRule says what a package never imports and why. A pattern ends in /... for everything below; X stands for one
-// module's name. Direct looks at the package's own imports, Deep at everything those bring along.
+// importRule lists what some packages must not import, and why. A pattern that ends in /... includes everything below it, and X
+// matches one module's name. The field never applies to direct imports, and neverDeep to all dependencies.
 type importRule struct {
 	packages   string
 	never      []string
@@ -35,7 +35,7 @@ type importRule struct {
 	why        string
 }
 
-// internalRule is the rule for a package of cmd/internal that may import only the listed ones beside it.
+// internalRule returns the rule for a package below cmd/internal. Of the packages below cmd, it may import only those in mayImport.
 func internalRule(name, mayImport, why string) importRule {
 	r := importRule{packages: "holon/cmd/internal/" + name, never: []string{"holon/cmd/..."}, why: why}
 	for _, other := range strings.Fields(mayImport) {
@@ -123,14 +123,14 @@ var rules = []importRule{
 		exempt: []string{"holon/cmd/internal/cli"}, why: "groups of commands share code through cmdutil"},
 }
 
-// listedPackage is what `go list` says of a package.
+// listedPackage is the output of `go list` for one package.
 type listedPackage struct {
 	ImportPath    string
 	Imports, Deps []string
 	Standard      bool
 }
 
-// listPackages asks the go command once for all tests: that takes seconds.
+// listPackages runs `go list` once for all tests, because it takes seconds.
 var listPackages = sync.OnceValues(func() (map[string]listedPackage, error) {
 	out, err := exec.Command("go", "list", "-deps", "-json=ImportPath,Imports,Deps,Standard", "../../...").Output()
 	if err != nil {
@@ -170,7 +170,7 @@ func TestImports(t *testing.T) {
 	}
 }
 
-// violations returns what a package imports against the rule.
+// violations returns the imports of a package that break the rule.
 func (r importRule) violations(p listedPackage, packages map[string]listedPackage) (found []string) {
 	module, ok := match(r.packages, p.ImportPath, "")
 	if !ok || slices.Contains(r.exempt, p.ImportPath) {
@@ -189,7 +189,8 @@ func (r importRule) violations(p listedPackage, packages map[string]listedPackag
 	return found
 }
 
-// TestInternals holds what internal/ does not say: a module's own packages are no other module's business.
+// TestInternals checks that a module imports only the contracts of other modules. Go's rule for internal/ does not cover their fx
+// packages.
 func TestInternals(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -207,7 +208,7 @@ func TestInternals(t *testing.T) {
 	}
 }
 
-// TestNeeds holds the declared needs and subscriptions against the contracts that a module really imports.
+// TestNeeds compares each module's declared needs and subscriptions with the contracts that it imports.
 func TestNeeds(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -252,7 +253,7 @@ func TestNeeds(t *testing.T) {
 	}
 }
 
-// TestImportRulesDetectViolations plants faults: a rule that cannot fail is no rule.
+// TestImportRulesDetectViolations checks that the rules reject imports that are known to be wrong.
 func TestImportRulesDetectViolations(t *testing.T) {
 	t.Parallel()
 	standard := map[string]listedPackage{"time": {Standard: true}, "net/http": {Standard: true}}
@@ -302,8 +303,7 @@ func matchesAny(patterns []string, path, own string) bool {
 	})
 }
 
-// match tells whether a path is what a pattern means, and the module that X stood for. In what a package never imports
-// X is any module but its own.
+// match reports whether path matches pattern, and returns the module that X matched. X never matches the module own.
 func match(pattern, path, own string) (module string, ok bool) {
 	if !strings.Contains(pattern, "X") {
 		below, tree := strings.CutSuffix(pattern, "/...")
@@ -329,7 +329,7 @@ func moduleOf(path string) (string, bool) {
 	return name, slices.Contains(moduleNames(), name)
 }
 
-// TestEveryContractHasAGoldenFile wants a golden file of each, without which nothing notices when it loses something.
+// TestEveryContractHasAGoldenFile requires a golden file for each contract. Without one, no test detects a breaking change.
 func TestEveryContractHasAGoldenFile(t *testing.T) {
 	t.Parallel()
 	for _, m := range all() {

@@ -1,4 +1,4 @@
-// Command holon is the program of the modules that come with this repository.
+// Command holon is the program made of this repository's modules: gateway, order, registry and user.
 package main
 
 import (
@@ -7,7 +7,7 @@ import (
 	"holon/cmd"
 )
 
-// version is that of the release; the Makefile sets it at link time.
+// version is the release's version. The Makefile sets it at link time.
 var version string
 
 func main() {

@@ -8,7 +8,7 @@ import (
 	"holon/modules/user/userfx"
 )
 
-// all is the list of the binary's modules. A new module is a folder below modules/ and a line here.
+// all returns the program's modules. To add a module, create a folder below modules/ and add a line here.
 func all() []modules.Module {
 	return []modules.Module{
 		gatewayfx.With(apiInfo),

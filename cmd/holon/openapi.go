@@ -2,7 +2,7 @@ package main
 
 import "holon/modules/gateway/gatewayfx"
 
-// apiInfo opens the OpenAPI document.
+// apiInfo holds the license and the introduction of the OpenAPI document.
 var apiInfo = gatewayfx.Options{
 	License: "Apache-2.0",
 	Description: "Errors are RFC 9457 problems; switch on their `code`. Times are RFC 3339 in UTC, money is in minor " +

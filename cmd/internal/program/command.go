@@ -6,20 +6,20 @@ import (
 	"io"
 )
 
-// Command is a program's own command. See cmd.Command for the fields.
+// Command is a command that a program adds to the built-in ones. See cmd.Command for the fields.
 type Command struct {
 	Name, Args, Help string
 	Flags            func(*flag.FlagSet)
 	Run              func(context.Context, Session) error
 }
 
-// Session is what one run of a Command gets.
+// Session holds the arguments, streams and helpers for one run of a Command.
 type Session struct {
 	Args     []string
 	In       io.Reader
 	Out, Err io.Writer
-	// Connect sets the variable that client points to, whose type is an interface of a module's contract.
+	// Connect stores a module's client in *client. The type of *client must be an interface of the module's contract.
 	Connect func(client any) error
-	// UsageError returns a usage error.
+	// UsageError returns an error for a wrong argument or flag.
 	UsageError func(message string) error
 }

@@ -7,30 +7,31 @@ import (
 	"strings"
 )
 
-// Environment is the program and what it gets from outside, so that a test can be both.
+// Environment holds everything that a command gets from its process. Commands use it instead of package os, so that tests can replace
+// it.
 type Environment struct {
 	Program  Program
 	In       io.Reader
 	Out, Err io.Writer
 	Env      []string
-	// HidePayloads has commands look as somebody who may not read the token of a node: they are shown no payloads.
+	// HidePayloads makes commands run without the node's admin token, so that they show no payloads.
 	HidePayloads bool
-	// OwnsProcess says that the program is alone in its process, so that a node may set the globals of slog, log and otel, and export the
-	// default metrics. Tests run several nodes in one process.
+	// OwnsProcess reports that the program is alone in its process. A node may then set the globals of slog, log and otel, and export
+	// the default metrics. It is false in tests, which run several nodes in one process.
 	OwnsProcess bool
-	// Links is nil, except in a node of holon chaos.
+	// Links injects network faults. It is nil except in a node that holon chaos runs.
 	Links Links
 }
 
-// Links delay and cut a node's traffic with other nodes. Package trust has the same interface.
+// Links delays or cuts a node's traffic with other nodes, for holon chaos. Package trust declares the same interface.
 type Links interface {
-	// Connect returns the connection that dial opens to another node's address.
+	// Connect opens a connection to another node by calling dial, and applies the current faults to it.
 	Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error)
-	// Drops reports whether gossip packets from this address are lost.
+	// Drops reports whether gossip packets from this address are to be dropped.
 	Drops(from net.Addr) bool
 }
 
-// Getenv returns the value of an environment variable, empty where there is none.
+// Getenv returns the value of a variable in env, or "" if it is not set.
 func Getenv(env []string, name string) string {
 	for _, e := range env {
 		if value, ok := strings.CutPrefix(e, name+"="); ok {

@@ -11,31 +11,32 @@ import (
 	"holon/modules/broker"
 )
 
-// Program is what makes one binary different from another. It is handed in, so that tests run on a list of modules of
-// their own.
+// Program describes one binary: its name, version, modules, commands and brokers. It is passed as a value, so that tests can use their
+// own modules.
 type Program struct {
 	Name string
-	// Version is that of the release; the command line fills in what the build knows where there is none.
+	// Version is the release's version. If it is empty, package cli uses BuiltVersion.
 	Version string
 	Modules []modules.Module
-	// Commands are those that the program adds.
+	// Commands are added to the built-in commands.
 	Commands []Command
-	// Brokers are the kinds that outlets and inlets may name.
+	// Brokers are the kinds of brokers that outlets and inlets may use.
 	Brokers []broker.Kind
 }
 
-// ModuleNames are those of the modules, sorted.
+// ModuleNames returns the sorted names of the modules.
 func (p Program) ModuleNames() []string { return modules.Names(p.Modules) }
 
-// HasModule reports whether a module of this name is among them.
+// HasModule reports whether the program has a module of this name.
 func (p Program) HasModule(module string) bool { return slices.Contains(p.ModuleNames(), module) }
 
 // ApartFlagHelp is the help text of the flag --apart.
 const ApartFlagHelp = "modules to run on a separate node, such as order or user,payment; repeat the flag for more nodes; other modules stay " +
 	"with the gateway; none runs all on one node (default: a node for each module)"
 
-// GroupModules returns the modules of each node, sorted, for the values of the flag --apart. The gateway's node comes first, and has the modules
-// that no flag names. Without flags each module has its own node, but the registry stays with the gateway. The value none puts all on one node.
+// GroupModules returns the sorted modules of each node, for the values of the flag --apart. The first node runs the gateway and all
+// modules that no flag names. Without flags each module gets its own node, except that the registry stays with the gateway. The value
+// none puts all modules on one node.
 func (p Program) GroupModules(flags []string) (nodes [][]string, err error) {
 	remaining := p.ModuleNames()
 	switch {
@@ -68,13 +69,14 @@ func (p Program) GroupModules(flags []string) (nodes [][]string, err error) {
 	return slices.Insert(nodes, 0, remaining), nil
 }
 
-// version is set at link time by the Dockerfile of holon new deploy, whose build has no repository.
+// version is set at link time by the Dockerfile that holon new deploy writes. That build has no repository from which Go could take a
+// version.
 var version string
 
 // Release is the latest release of holon that this source includes. The Makefile reads this line.
 const Release = "0.3"
 
-// BuiltVersion is the version that the linker was given, or that Go stamps into what is built from a repository or by go install.
+// BuiltVersion returns the version that was set at link time, or else the one that Go stamped into the binary, or else "devel".
 func BuiltVersion() string {
 	if version != "" {
 		return version
@@ -85,8 +87,8 @@ func BuiltVersion() string {
 	return "devel"
 }
 
-// Identity tells this program from others, and stays the same when its file is renamed or a new release is built: it is the path of its Go
-// module without the major version. It is empty where the build does not say.
+// Identity returns the path of the program's Go module without the major version, or "" if the build does not record it. It
+// distinguishes programs from each other, and stays the same across releases and renames of the binary.
 func Identity() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok || info.Main.Path == "command-line-arguments" {

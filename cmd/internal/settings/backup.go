@@ -10,8 +10,9 @@ import (
 	"holon/configs"
 )
 
-// OpenBackupTarget opens the target of a continuous backup with the settings' keys and authorities. An empty address means backup.to; if that
-// is empty too, the target is nil. It only checks: a target that is away is not an error here. The caller closes the target.
+// OpenBackupTarget opens the target of a continuous backup with the configured keys and certificate authorities. An empty address
+// means backup.to; if that is empty too, the target is nil. An unreachable target is not an error here. The caller must close the
+// target.
 func OpenBackupTarget(s *Settings, address string) (*target.Target, error) {
 	origin := ""
 	if address == "" {
@@ -32,7 +33,7 @@ func OpenBackupTarget(s *Settings, address string) (*target.Target, error) {
 	return t, nil
 }
 
-// CheckBackup refuses a bad backup.to, and adds to s.Warnings what is likely a mistake. It sends no request.
+// CheckBackup returns an error for an invalid backup.to, and adds likely mistakes to s.Warnings. It does not use the network.
 func CheckBackup(ctx context.Context, s *Settings) error {
 	t, err := OpenBackupTarget(s, "")
 	if t == nil {

@@ -13,22 +13,23 @@ import (
 	"holon/modules/broker"
 )
 
-// The top-level settings of a program with Brokers.
+// These are the top-level keys of the settings of a program with brokers.
 const (
 	outletsKey = "outlets"
 	inletsKey  = "inlets"
 )
 
-// builtInKinds are the kinds in the packages below holon/modules/broker, which a user may name in a program that lacks them.
+// builtInKinds are the kinds of brokers that come with holon. A user who sets one that the program lacks gets a hint.
 var builtInKinds = []string{"eventbridge", "kafka", "rabbitmq", "webhook"}
 
-// Brokers are the valid outlets and inlets of a configuration, sorted by name.
+// Brokers holds the valid outlets and inlets of a configuration, sorted by name.
 type Brokers struct {
 	Outlets []broker.Outlet
 	Inlets  []broker.Inlet
 }
 
-// sections returns the sections that fill b, and hints for those groups that the program lacks, as configs.Sources.Absent has them.
+// sections returns the sections outlets and inlets, which fill b when they are loaded. It also returns the hints for
+// configs.Sources.Absent.
 func (b *Brokers) sections(p program.Program) (sections []configs.Section, absent map[string]string, err error) {
 	if err := validateKinds(p); err != nil {
 		return nil, nil, err
@@ -83,7 +84,8 @@ func (b *Brokers) sections(p program.Program) (sections []configs.Section, absen
 	return sections, absent, nil
 }
 
-// warnings returns what is valid and likely a mistake. Another program of the cluster may have the gateway.
+// warnings reports webhook inlets in a program without a gateway. This is not an error, because another program in the cluster may
+// have the gateway.
 func (b *Brokers) warnings(p program.Program) (warnings []string) {
 	for _, in := range b.Inlets {
 		if in.Hook != nil && !p.HasModule("gateway") {
@@ -95,7 +97,7 @@ func (b *Brokers) warnings(p program.Program) (warnings []string) {
 
 var kindNamePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,39}$`)
 
-// validateKinds returns the mistakes of a programmer in Program.Brokers.
+// validateKinds checks Program.Brokers. An error is a bug in the program.
 func validateKinds(p program.Program) error {
 	var errs []error
 	for i, k := range p.Brokers {
@@ -118,8 +120,8 @@ func validateKinds(p program.Program) error {
 	return errors.Join(errs...)
 }
 
-// CheckBrokers opens the outlets and inlets of the placed modules as a node would, which reads their secrets and certificates. It does not
-// use the network.
+// CheckBrokers opens the outlets and inlets of this node's modules, to check their secrets and certificates. It does not use the
+// network.
 func CheckBrokers(s *Settings) error {
 	if len(s.Outlets)+len(s.Inlets) == 0 {
 		return nil
@@ -156,7 +158,7 @@ func CheckBrokers(s *Settings) error {
 	return errors.Join(errs...)
 }
 
-// openError gives an error of Open a position: that of the setting whose name the error begins with, or else that of the kind's group.
+// openError adds a position to an error from a broker's Open. It uses the setting whose name begins the error text, or else the group.
 func (s *Settings) openError(group string, err error) error {
 	if err == nil {
 		return nil

@@ -16,7 +16,8 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// DatabaseLookup returns where the settings have modules keep their data, nil where all have files.
+// DatabaseLookup returns a function that gives the PostgreSQL server of a module, or nil for a module on SQLite. The function itself
+// is nil if no database is configured.
 func DatabaseLookup(s *Settings) (func(module string) *storage.Server, error) {
 	if s.Config.Database == "" {
 		return nil, nil
@@ -48,7 +49,7 @@ func DatabaseLookup(s *Settings) (func(module string) *storage.Server, error) {
 	}, nil
 }
 
-// DatabasePrefixFlag is what a command in a hint needs to find the schemas of these settings: a space and a flag, or nothing.
+// DatabasePrefixFlag returns " --database-prefix PREFIX" for a command in a hint, or "" if there is no prefix.
 func DatabasePrefixFlag(s *Settings) string {
 	if s.Config.DatabasePrefix == "" {
 		return ""
@@ -56,7 +57,7 @@ func DatabasePrefixFlag(s *Settings) string {
 	return " --database-prefix " + s.Config.DatabasePrefix
 }
 
-// LogDatabaseWarnings tells of what others could read or change on the way to the server.
+// LogDatabaseWarnings warns if the database password is in the command line, or if the server's certificate is not verified.
 func LogDatabaseWarnings(s *Settings, log *slog.Logger) {
 	if s.Config.Database == "" {
 		return
@@ -71,7 +72,7 @@ func LogDatabaseWarnings(s *Settings, log *slog.Logger) {
 	}
 }
 
-// ExplainDatabaseError says what to type when the node cannot use the database.
+// ExplainDatabaseError adds an exit code and a next step to a known database error. It returns other errors unchanged.
 func ExplainDatabaseError(err error, s *Settings) error {
 	address := terminal.ShellQuote(postgres.Redact(s.Config.Database)) + DatabasePrefixFlag(s)
 	if _, ok := errors.AsType[*storage.InFileError](err); ok {

@@ -1,3 +1,9 @@
-// Package settings joins the configuration with a program's modules, and derives from both what a node needs: its address, database,
-// trusted authorities and limits. Package configs does the parsing.
+// Package settings loads a program's configuration, and derives from it what a node needs to start. Package configs does the parsing.
+//
+// [Load] returns [Settings], which adds the sections of the program's modules and the list of modules to run. The other files each
+// derive one thing from it:
+//   - listen_address.go: the node's address, chosen with package advertise
+//   - database.go, backup.go, root_cas.go: the PostgreSQL server, the backup target and the trusted authorities
+//   - brokers.go, outlets_inlets.go: the outlets and inlets
+//   - later_releases.go: the settings of later releases, which are ignored after a rollback
 package settings

@@ -11,20 +11,22 @@ import (
 	"holon/transport/formats"
 )
 
-// knownSettingsRecord is what a node's folder says of the settings that releases know which have run there.
+// knownSettingsRecord is the content of KnownSettingsFile. It lists the settings of the releases that have run on this data.
 type knownSettingsRecord struct {
 	formats.Mark
-	// Settings holds for each the last release that knew it.
+	// Settings maps the key of each setting to the last release that had it.
 	Settings map[string]string `json:"settings"`
 }
 
 const (
-	// KnownSettingsFile lies in the node's folder.
+	// KnownSettingsFile is the name of the record in the node's folder.
 	KnownSettingsFile   = "settings.json"
 	knownSettingsFormat = 1
 )
 
-// RecordKnownSettings writes down what this release knows, for those before it, beside what later ones did. It stays when the node stops.
+// RecordKnownSettings stores the keys of this release's settings in the node's folder. After a rollback, an earlier release uses them
+// to distinguish a newer setting from a typo. Keys that other releases have recorded are kept, and the file remains when the node
+// stops.
 func RecordKnownSettings(f *datadir.NodeDir, dataDir string, known []string, release string) error {
 	n := knownSettingsRecord{Mark: formats.Mark{Format: knownSettingsFormat, Release: release}, Settings: laterReleaseSettings(dataDir, known)}
 	for _, name := range known {
@@ -37,17 +39,17 @@ func RecordKnownSettings(f *datadir.NodeDir, dataDir string, known []string, rel
 	return f.WriteFile(KnownSettingsFile, raw)
 }
 
-// HasStartedBefore reports whether a node has started in a folder before, and has come as far as RecordKnownSettings.
+// HasStartedBefore reports whether an earlier start in the folder got as far as RecordKnownSettings.
 func HasStartedBefore(f *datadir.NodeDir) bool {
 	_, err := os.Stat(filepath.Join(f.Path, KnownSettingsFile))
 	return err == nil
 }
 
-// laterReleaseSettings returns settings that releases knew which ran in a data dir, and that this one does not, with the release. A note
-// that cannot be read says nothing: the settings are refused then, as any unknown ones.
+// laterReleaseSettings returns the recorded settings in a data dir that are not in known, each with its release. It skips unreadable
+// records, so their settings are rejected like any unknown key.
 func laterReleaseSettings(dataDir string, known []string) map[string]string {
 	later := map[string]string{}
-	paths, _ := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", KnownSettingsFile)) // it fails only for a bad pattern
+	paths, _ := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", KnownSettingsFile)) // Glob fails only for a bad pattern
 	for _, path := range paths {
 		raw, err := os.ReadFile(path)
 		var n knownSettingsRecord

@@ -18,10 +18,11 @@ import (
 	"holon/configs"
 )
 
+// ListenHint is the next step for a user whose node cannot choose its address.
 const ListenHint = "name the interface, network or address that the other nodes reach: --listen eth0, --listen 10.0.0.0/8 or --listen 10.0.0.5"
 
-// FindAddress fills in gossip.addr, node.addr and advertise where they depend on the machine. It may ask DNS, so only what starts a node or
-// shows its settings calls it.
+// FindAddress sets gossip.addr, node.addr and advertise if they depend on the machine's network. It may query DNS, so only commands
+// that start a node or show its settings call it.
 func (s *Settings) FindAddress(ctx context.Context) error {
 	c := &s.Config
 	ip, notIP := netip.ParseAddr(c.Listen)
@@ -35,7 +36,7 @@ func (s *Settings) FindAddress(ctx context.Context) error {
 	}
 	hosts := make([]string, len(c.Join))
 	for i, seed := range c.Join {
-		hosts[i], _, _ = net.SplitHostPort(cluster.SeedAddr(seed)) // validated with the settings
+		hosts[i], _, _ = net.SplitHostPort(cluster.SeedAddr(seed)) // configs has validated the seed
 	}
 	f := addressFinder{settings: s, machine: m, seeds: m.Resolve(ctx, hosts)}
 	switch {
@@ -57,7 +58,7 @@ type addressFinder struct {
 	seeds    []advertise.Seed
 }
 
-// resolveListen follows a --listen that is not one IP address.
+// resolveListen chooses the address for a --listen that is not one specific IP address.
 func (f *addressFinder) resolveListen(ctx context.Context) (err error) {
 	s, listen := f.settings, f.settings.Config.Listen
 	wildcard, notIP := netip.ParseAddr(listen)
@@ -74,8 +75,8 @@ func (f *addressFinder) resolveListen(ctx context.Context) (err error) {
 	return nil
 }
 
-// chooseForRemoteSeeds has a node without --listen take auto when a seed is not on loopback, or may turn out not to be. It opens no port that
-// anyone could use without a certificate, and changes no address that the user has set.
+// chooseForRemoteSeeds applies --listen auto to a node without --listen if a seed may be on another machine. It does nothing with
+// insecure_network, which would expose an unauthenticated port. It never changes an address that the user has set.
 func (f *addressFinder) chooseForRemoteSeeds(ctx context.Context) error {
 	s, m, seeds := f.settings, f.machine, f.seeds
 	hasRemoteSeed := slices.ContainsFunc(seeds, func(seed advertise.Seed) bool {
@@ -96,15 +97,15 @@ func (f *addressFinder) chooseForRemoteSeeds(ctx context.Context) error {
 		s.ChosenAddress = found
 		s.ListenOn(found.Addr, found.Addr)
 	case errors.Is(err, advertise.ErrIsolated) && !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return len(seed.Addrs) > 0 }):
-		// The names may turn out to be loopback, and nothing else could work here.
+		// The seeds may still resolve to loopback, the only address that can work on this machine.
 	case !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return slices.ContainsFunc(seed.Addrs, m.Has) }):
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("this node needs an address that seed %s can reach, but %v", seeds[0].Host, err), Next: ListenHint}
 	}
 	return nil
 }
 
-// checkReachableBySeeds keeps a node from starting that only other machines could join, and that they cannot reach. Where a seed is on this
-// machine or does not resolve yet, the node starts, and the cluster passes over the seeds that are elsewhere.
+// checkReachableBySeeds returns an error if the node advertises loopback although all seeds are on other machines. If any seed is on
+// this machine or does not resolve yet, the node may start. The cluster then skips the remote seeds.
 func (f *addressFinder) checkReachableBySeeds() error {
 	s, m, seeds := f.settings, f.machine, f.seeds
 	maybeHere := func(seed advertise.Seed) bool { return len(seed.Addrs) == 0 || slices.ContainsFunc(seed.Addrs, m.Has) }
@@ -121,7 +122,7 @@ func (f *addressFinder) checkReachableBySeeds() error {
 	return refusal
 }
 
-// advertisesLoopback reports whether other nodes would be told a loopback address for one of the two ports.
+// advertisesLoopback reports whether the node would advertise a loopback address for gossip or for calls.
 func (s *Settings) advertisesLoopback() bool {
 	if host := s.Config.Advertise; host != "" {
 		return terminal.IsLoopback(net.JoinHostPort(host, "0"))
@@ -129,7 +130,7 @@ func (s *Settings) advertisesLoopback() bool {
 	return terminal.IsLoopback(s.Config.Gossip.Addr) || terminal.IsLoopback(s.Config.Node.Addr)
 }
 
-// explicitLoopbackKey returns the key of a setting by which the user has asked for loopback, empty for none.
+// explicitLoopbackKey returns the key of an address that the user has set to loopback, or "" if there is none.
 func (f *addressFinder) explicitLoopbackKey() string {
 	s, c := f.settings, f.settings.Config
 	for _, set := range [][2]string{{"gossip.addr", c.Gossip.Addr}, {"node.addr", c.Node.Addr}, {"advertise", net.JoinHostPort(c.Advertise, "0")}} {
@@ -140,12 +141,12 @@ func (f *addressFinder) explicitLoopbackKey() string {
 	return ""
 }
 
-// AdvertisedGossip is where other nodes are to send gossip, as cluster.Params takes it.
+// AdvertisedGossip returns the gossip address to advertise, in the form of cluster.Params.Advertise.
 func (s *Settings) AdvertisedGossip() string {
 	c := s.Config
 	if c.Gossip.AdvertisePort == 0 {
 		return c.Advertise
 	}
-	host, _, _ := net.SplitHostPort(c.Gossip.Addr) // validated with the settings
+	host, _, _ := net.SplitHostPort(c.Gossip.Addr) // configs has validated the address
 	return net.JoinHostPort(cmp.Or(c.Advertise, host), strconv.Itoa(c.Gossip.AdvertisePort))
 }

@@ -15,7 +15,7 @@ import (
 	"holon/transport/contract"
 )
 
-// outletSettings are the settings that outlets of all kinds have.
+// outletSettings holds the settings that all kinds of outlets share.
 type outletSettings struct {
 	Topics     []string `yaml:"topics" like:"topic,events" help:"public topics to send; a comma or YAML list; \"*\" means all, and order.* means all of the module order"`
 	Source     string   `yaml:"source" help:"prefix of each event's CloudEvents source, as a URI reference; the module's name is appended, as in holon/order"`
@@ -26,7 +26,7 @@ type outletSettings struct {
 
 const minBacklog = 1000
 
-// Validate implements the method that package configs calls.
+// Validate is called by configs.Load.
 func (o *outletSettings) Validate() error {
 	errs := []error{validateSource(o.Source)}
 	if slices.Contains(modules.Names(o.modules), "outlet") {
@@ -44,6 +44,7 @@ func (o *outletSettings) Validate() error {
 	return errors.Join(errs...)
 }
 
+// validatePattern checks that an item of the setting topics matches at least one public topic.
 func (o *outletSettings) validatePattern(key, pattern string) error {
 	module, ofModule := strings.CutSuffix(pattern, ".*")
 	switch {
@@ -59,14 +60,14 @@ func (o *outletSettings) validatePattern(key, pattern string) error {
 	return configs.Invalid(key, `must be a topic, "*" for all public topics, or MODULE.* for those of one module, not %s`, quote(pattern))
 }
 
-// matchingTopics returns the public topics that an item of the setting topics stands for.
+// matchingTopics returns the public topics that an item of the setting topics matches.
 func (o *outletSettings) matchingTopics(pattern string) []string {
 	return slices.DeleteFunc(publicTopics.names(o.modules), func(topic string) bool {
 		return pattern != topic && pattern != "*" && pattern != moduleOfTopic(topic)+".*"
 	})
 }
 
-// sourcePattern has the characters of RFC 3986, without those that begin a query or a fragment: the module's name is appended as a path.
+// sourcePattern allows the characters of RFC 3986 except ? and #, because the module's name is appended as a path.
 var sourcePattern = regexp.MustCompile(`^([A-Za-z0-9._~:/@!$&'()*+,;=\[\]-]|%[0-9A-Fa-f]{2}){1,200}$`)
 
 func validateSource(source string) error {
@@ -77,6 +78,7 @@ func validateSource(source string) error {
 		"such as shop or https://shop.example.com, not %s", quote(source))
 }
 
+// outlet builds the outlet from validated settings.
 func (o *outletSettings) outlet(name string, kind configs.Section) broker.Outlet {
 	var topics []string
 	for _, pattern := range o.Topics {
@@ -89,7 +91,7 @@ func (o *outletSettings) outlet(name string, kind configs.Section) broker.Outlet
 	}
 }
 
-// inletSettings are the settings that inlets of all kinds have.
+// inletSettings holds the settings that all kinds of inlets share.
 type inletSettings struct {
 	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic for messages whose type is not listed in types; empty parks those messages"`
 	Types []string `yaml:"types" help:"inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it"`
@@ -97,10 +99,10 @@ type inletSettings struct {
 	modules []modules.Module
 }
 
-// ignoreTopic stands in place of a topic.
+// ignoreTopic is the target in TYPE=ignore, which drops the messages of that type.
 const ignoreTopic = "ignore"
 
-// splitTypeMapping splits an item of the setting types. A type may have an equals sign, and a topic cannot.
+// splitTypeMapping splits TYPE=TOPIC at the last equals sign, because a type may contain one and a topic cannot.
 func splitTypeMapping(item string) (eventType, topic string, ok bool) {
 	at := strings.LastIndexByte(item, '=')
 	if at < 0 {
@@ -110,7 +112,7 @@ func splitTypeMapping(item string) (eventType, topic string, ok bool) {
 	return eventType, topic, eventType != "" && topic != ""
 }
 
-// Validate implements the method that package configs calls.
+// Validate is called by configs.Load.
 func (in *inletSettings) Validate() error {
 	var errs []error
 	var first string // the first valid topic decides the module
@@ -162,7 +164,7 @@ func (in *inletSettings) hasSubscriber(topic string) bool {
 	return false
 }
 
-// inlet returns the inlet without its Source or Hook.
+// inlet builds the inlet from validated settings. The caller sets its Source or Hook.
 func (in *inletSettings) inlet(name, kind string) broker.Inlet {
 	out := broker.Inlet{Name: name, Module: moduleOfTopic(in.Topic), Topic: in.Topic, Types: map[string]string{}, Kind: kind}
 	for _, item := range in.Types {
@@ -175,9 +177,9 @@ func (in *inletSettings) inlet(name, kind string) broker.Inlet {
 	return out
 }
 
-// topicList is a field of a module that lists topics.
+// topicList gives access to one of the lists of topics in modules.Module, such as Public.
 type topicList struct {
-	// field is its name in modules.Module, and adjective describes its topics.
+	// field is the list's name in modules.Module, and adjective describes its topics. Both appear in messages.
 	field, adjective string
 	topics           func(modules.Module) []contract.AnyTopic
 }
@@ -188,7 +190,7 @@ var (
 	inboundTopics  = topicList{"Inbound", "inbound", func(m modules.Module) []contract.AnyTopic { return m.Inbound }}
 )
 
-// names returns the list's topics of all modules, sorted.
+// names returns the sorted names of the topics in this list, over all modules.
 func (l topicList) names(all []modules.Module) []string {
 	var names []string
 	for _, m := range all {
@@ -215,11 +217,12 @@ func (l topicList) validateTopic(all []modules.Module, key, topic string) error 
 	return configs.Invalid(key, "names an unknown topic %s  (%s)", quote(topic), l.choicesHint(all))
 }
 
+// declareHint returns the hint to add a topic to this list of a module.
 func (l topicList) declareHint(what, module string) string {
 	return fmt.Sprintf("add %s to the field %s of module %s's modules.Module", what, l.field, module)
 }
 
-// choicesHint is the hint that lists the topics.
+// choicesHint returns the hint that lists the valid topics.
 func (l topicList) choicesHint(all []modules.Module) string {
 	if names := l.names(all); len(names) > 0 {
 		return l.adjective + " topics: " + strings.Join(names, ", ")
@@ -227,7 +230,7 @@ func (l topicList) choicesHint(all []modules.Module) string {
 	return fmt.Sprintf("the program has no %s topic: add one to the field %s of its modules.Module", l.adjective, l.field)
 }
 
-// quote repeats the beginning of what the user wrote, without secrets.
+// quote formats the user's input for a message: quoted, shortened and without secrets.
 func quote(text string) string { return fmt.Sprintf("%.80q", configs.HideSecrets(text)) }
 
 func moduleOfTopic(topic string) string {

@@ -9,8 +9,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// LoadRootCAs are the authorities whose certificates services outside may have: the system's and those of ca_file. It is nil for the
-// system's alone.
+// LoadRootCAs returns the certificate authorities to trust for external services: the system's and those in ca_file. Without ca_file
+// it returns nil, which means the system's only.
 func LoadRootCAs(s *Settings) (*x509.CertPool, error) {
 	file := s.Config.CAFile
 	if file == "" {
@@ -18,7 +18,7 @@ func LoadRootCAs(s *Settings) (*x509.CertPool, error) {
 	}
 	roots, err := x509.SystemCertPool()
 	if err != nil {
-		roots = x509.NewCertPool() // a system without any is no fault
+		roots = x509.NewCertPool() // a system may have no authorities
 	}
 	text, err := os.ReadFile(file)
 	if err == nil && !roots.AppendCertsFromPEM(text) {

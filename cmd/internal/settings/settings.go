@@ -16,42 +16,43 @@ import (
 	"holon/transport/events"
 )
 
-// AdminVariable names the node that looking verbs ask; it is no setting of a node.
+// AdminVariable is the variable with the admin address of the node that commands connect to. It is not a setting.
 const AdminVariable = "HOLON_ADMIN"
 
-// TokenVariable has the token of a node that joins a cluster, where others could read it in a command line.
+// TokenVariable is the variable with a join token. Unlike a flag, it is not visible in the process list.
 const TokenVariable = "HOLON_TOKEN"
 
-// Settings are what a command line, an environment and a file say together.
+// Settings is the loaded configuration of a program, together with the options of one start.
 type Settings struct {
 	*configs.Loaded
 	Program program.Program
-	// Placed are the modules to run here, sorted; sections the modules' own settings by name.
+	// Placed are the sorted names of the modules that this node runs. Sections maps a module's name to its settings struct.
 	Placed   []string
 	Sections map[string]any
 	Brokers
-	// Sources are where all of it was read from.
+	// Sources are the inputs that the settings were loaded from.
 	Sources configs.Sources
-	// NewStores are placed modules whose store may be another than the data dir remembers, this time.
+	// NewStores are the modules given with --new-store. In this start, their store may differ from the one recorded in the data dir.
 	NewStores []string
 	// JoinToken lets the node join a cluster at its first start.
 	JoinToken string
-	// DevConsoleDir is a folder that has the console's files while somebody works on them, "" for those of the binary.
+	// DevConsoleDir is a folder to serve the console's files from, during work on the console. Empty means the embedded files.
 	DevConsoleDir string
-	// Links are those of program.Environment.
+	// Links is a copy of program.Environment.Links.
 	Links program.Links
-	// ChosenAddress is the address that FindAddress has chosen. It is zero where the settings name the address.
+	// ChosenAddress is the address that FindAddress chose. It is zero if the settings specify the address.
 	ChosenAddress advertise.Choice
 }
 
-// Load reads them. With an error of the user's it may still return what was understood, to be shown.
+// Load loads the settings from a command's flags, the environment and the file. After a mistake of the user it returns both the error
+// and the values that could be read, so that they can be shown.
 func Load(c *cobra.Command, e program.Environment) (*Settings, error) {
 	flags, file := configs.Typed(c.Flags())
 	return LoadFrom(e.Program, configs.Sources{Flags: flags, Env: e.Env, KnownEnv: []string{AdminVariable, TokenVariable, TokenVariable + "_FILE"}, File: file})
 }
 
-// LoadFrom passes over settings of later releases that have run on this data: a node may go back to the release before with the
-// configuration that it has.
+// LoadFrom is like Load, with explicit sources. It ignores the settings of later releases that have run on this data, so that a
+// rollback needs no change to the configuration.
 func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
 	out, err := loadOnce(p, s)
 	if out == nil || err == nil {
@@ -63,6 +64,7 @@ func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
 	return loadOnce(p, s)
 }
 
+// loadOnce loads the settings with the given sources, without the retry of LoadFrom.
 func loadOnce(p program.Program, s configs.Sources) (*Settings, error) {
 	out := &Settings{Program: p, Sections: make(map[string]any), Sources: s}
 	sections, absent, err := out.sections()
@@ -90,7 +92,7 @@ func loadOnce(p program.Program, s configs.Sources) (*Settings, error) {
 	return out, err
 }
 
-// sections returns the program's sections, which fill s, and the hints for those that it lacks.
+// sections returns the program's sections, which fill s when they are loaded. It also returns the hints for configs.Sources.Absent.
 func (s *Settings) sections() ([]configs.Section, map[string]string, error) {
 	var sections []configs.Section
 	for _, m := range s.Program.Modules {
@@ -105,8 +107,8 @@ func (s *Settings) sections() ([]configs.Section, map[string]string, error) {
 	return append(sections, named...), absent, err
 }
 
-// guardWarnings names the guarded modules of which this node's guard will see no calls. A node that only runs a module gets no
-// warning: all nodes may share one file.
+// guardWarnings returns a warning for each guarded module whose guard can have no effect on this node. A node that runs the module
+// without calling it gets no warning, because all nodes may share one file.
 func (s *Settings) guardWarnings() (all []string) {
 	for _, m := range s.Program.Modules {
 		calls := func(c modules.Module) bool {
@@ -124,7 +126,7 @@ func (s *Settings) guardWarnings() (all []string) {
 	return all
 }
 
-// Reference returns a documented file of all settings of a program.
+// Reference returns a configuration file that documents all settings of a program.
 func Reference(p program.Program) (string, error) {
 	sections, _, err := (&Settings{Program: p, Sections: make(map[string]any)}).sections()
 	if err != nil {
@@ -133,18 +135,18 @@ func Reference(p program.Program) (string, error) {
 	return configs.Reference(sections...)
 }
 
-// JoinTokenFromEnv returns the token that a variable has or names the file of, "" for none.
+// JoinTokenFromEnv returns the join token from HOLON_TOKEN or HOLON_TOKEN_FILE, or "" if neither is set.
 func (s *Settings) JoinTokenFromEnv() (string, error) { return s.Sources.Secret(TokenVariable) }
 
-// HasFileSettings reports whether a file has set anything.
+// HasFileSettings reports whether any setting comes from the configuration file.
 func (s *Settings) HasFileSettings() bool {
 	return slices.ContainsFunc(s.Entries(), func(e configs.Entry) bool { return strings.HasPrefix(e.Source, "file ") })
 }
 
-// Runs reports whether this node is to run a module.
+// Runs reports whether the module is one of this node's.
 func (s *Settings) Runs(module string) bool { return slices.Contains(s.Placed, module) }
 
-// Placement is what the settings say about modules.
+// Placement returns the modules to run and their settings, in the form that package modules takes.
 func (s *Settings) Placement() modules.Placement {
 	d := s.Config.Delivery
 	delivery := events.Settings{
@@ -156,23 +158,23 @@ func (s *Settings) Placement() modules.Placement {
 	}
 }
 
-// MoveIdentity is the node of a name with these settings, as the records of moves know it.
+// MoveIdentity returns how the records of moves identify the node with this name and these settings.
 func (s *Settings) MoveIdentity(name string) moves.Node {
-	host, _ := os.Hostname() // without one the node is known by its name alone
+	host, _ := os.Hostname() // without a host name, the node's name alone identifies it
 	return moves.Node{Name: name, Host: host, FlagModules: s.Placed}
 }
 
-// WithAllModules are the settings of a node that runs all modules.
+// WithAllModules returns a copy of the settings for a node that runs all modules.
 func (s *Settings) WithAllModules() *Settings { return s.WithModules(s.Program.ModuleNames()) }
 
-// WithModules returns the settings of a node that runs these modules instead.
+// WithModules returns a copy of the settings for a node that runs the given modules.
 func (s *Settings) WithModules(placed []string) *Settings {
 	out := *s
 	out.Placed = placed
 	return &out
 }
 
-// ModulesFlag is the value of -m that places these modules.
+// ModulesFlag returns the value of -m that selects the given modules.
 func ModulesFlag(placed []string) string {
 	if len(placed) == 0 {
 		return configs.None

@@ -1,2 +1,6 @@
-// Package terminal writes for people and programs: tables, sizes, addresses and JSON.
+// Package terminal formats the output of commands, and keeps untrusted text from controlling the terminal.
+//
+// [Table] and [OutputFormat] print results as a table or as JSON, and format.go formats single values. [SafeWriter] escapes control
+// characters. [ReplaceProgramName] puts a program's own name into the commands that a message suggests. terminal.go reads the
+// terminal's size and single keys.
 package terminal

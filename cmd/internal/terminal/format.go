@@ -9,7 +9,7 @@ import (
 	"unicode/utf8"
 )
 
-// FormatBytes is an amount of data for people.
+// FormatBytes formats a size with a binary unit, such as "1.5 MiB".
 func FormatBytes(n int64) string {
 	const unit = 1024
 	if n < unit {
@@ -22,13 +22,13 @@ func FormatBytes(n int64) string {
 	return strings.TrimSuffix(strconv.FormatFloat(value, 'f', 1, 64), ".0") + " " + units[:1] + "iB"
 }
 
-// Timestamp is a time as it may be given back to --since.
+// Timestamp formats a time in UTC with milliseconds, in a form that --since accepts.
 func Timestamp(at time.Time) string { return at.UTC().Format("2006-01-02T15:04:05.000Z") }
 
-// Dash stands for nothing in a column of figures.
+// Dash is shown in a table cell that has no value.
 const Dash = "-"
 
-// Ago is how long ago something was, in whole seconds.
+// Ago formats the time from at to now, rounded to seconds. It returns Dash for the zero time.
 func Ago(at, now time.Time) string {
 	if at.IsZero() {
 		return Dash
@@ -36,7 +36,7 @@ func Ago(at, now time.Time) string {
 	return max(now.Sub(at), 0).Round(time.Second).String()
 }
 
-// Plural is a number with its noun.
+// Plural formats a count with its noun, such as "1 node" or "2 nodes".
 func Plural(n int, noun, plural string) string {
 	if n == 1 {
 		return "1 " + noun
@@ -44,10 +44,10 @@ func Plural(n int, noun, plural string) string {
 	return fmt.Sprintf("%d %s", n, plural)
 }
 
-// maxCellWidth is how many characters of a reason a list shows.
+// maxCellWidth is the maximum length of an abbreviated text, in characters.
 const maxCellWidth = 60
 
-// Abbreviate cuts a text to what a cell shows.
+// Abbreviate shortens text to fit into a table cell.
 func Abbreviate(text string) string {
 	if utf8.RuneCountInString(text) <= maxCellWidth {
 		return text
@@ -55,7 +55,7 @@ func Abbreviate(text string) string {
 	return strings.TrimSpace(string([]rune(text)[:maxCellWidth-1])) + "…"
 }
 
-// ShellQuote is a word as a shell takes it.
+// ShellQuote quotes an argument for a POSIX shell, if it needs quoting.
 func ShellQuote(arg string) string {
 	if arg != "" && !strings.ContainsAny(arg, " \t\n\"'`$&|;<>()*?[]#~!\\{}") {
 		return arg
@@ -63,18 +63,18 @@ func ShellQuote(arg string) string {
 	return "'" + strings.ReplaceAll(arg, "'", `'\''`) + "'"
 }
 
-// IsSocketPath reports whether an address is that of a Unix socket, whose file says who may use it.
+// IsSocketPath reports whether addr is the address of a Unix socket.
 func IsSocketPath(addr string) bool {
 	return strings.HasPrefix(addr, "/") || strings.HasPrefix(addr, "@")
 }
 
-// IsLoopback reports whether only this machine reaches an address.
+// IsLoopback reports whether addr is a Unix socket or has a loopback IP address. Host names do not count.
 func IsLoopback(addr string) bool {
 	host, _, err := net.SplitHostPort(addr)
 	return IsSocketPath(addr) || err == nil && net.ParseIP(host).IsLoopback()
 }
 
-// URL is where a person finds what listens at an address.
+// URL returns the URL at which a user on this machine reaches the listen address addr.
 func URL(scheme, addr string) string {
 	if IsSocketPath(addr) {
 		return "unix:" + addr

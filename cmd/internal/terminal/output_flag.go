@@ -7,16 +7,16 @@ import (
 	"github.com/spf13/cobra"
 )
 
-// OutputFormat is the flag -o: a table for people, JSON for programs.
+// OutputFormat is the value of the flag -o: "table" or "json".
 type OutputFormat string
 
-// AddFlag adds the flag to a command.
+// AddFlag adds the flag -o to a command, with the default "table".
 func (f *OutputFormat) AddFlag(c *cobra.Command) {
 	*f = "table"
 	c.Flags().VarP(f, "output", "o", "output format: table or json")
 }
 
-// Set takes one of the two.
+// Set implements pflag.Value.
 func (f *OutputFormat) Set(text string) error {
 	if text != "table" && text != "json" {
 		return fmt.Errorf("unknown format %q: use table or json", text)
@@ -27,10 +27,10 @@ func (f *OutputFormat) Set(text string) error {
 
 func (f *OutputFormat) String() string { return string(*f) }
 
-// Type is the word that help shows for the value.
+// Type returns the name that the help shows for the flag's value.
 func (f *OutputFormat) Type() string { return "format" }
 
-// PrintJSON prints a value for programs.
+// PrintJSON prints v as indented JSON to the command's output.
 func PrintJSON(c *cobra.Command, v any) error {
 	e := json.NewEncoder(c.OutOrStdout())
 	e.SetIndent("", "  ")

@@ -6,7 +6,7 @@ import (
 	"strings"
 )
 
-// BuiltInCommands are the built-in commands. Only before one of them is the word holon known to mean the program.
+// BuiltInCommands lists the top-level commands of every program. ReplaceProgramName replaces "holon" only in front of one of them.
 var BuiltInCommands = strings.Fields(`apikey backup canary chaos cluster compact completion config console db demo describe dev drain events explain fleet-node
 	health help log-level man mcp members meter move new openapi registry requests restart restore routes run schedules services token top undrain
 	user version why-not-ready`)
@@ -15,13 +15,13 @@ const quotedTextPattern = `"(?:[^"\\\n]|\\.)*"`
 
 var (
 	jsonStringPattern = regexp.MustCompile(quotedTextPattern)
-	// commandPattern finds a command to type. It also finds the data that a message repeats, so that Rename passes over it: text in quotes, and
-	// numbered lines of a file.
+	// commandPattern matches "holon COMMAND". It also matches quoted text and numbered lines of a file, so that replaceInText can skip
+	// this user data.
 	commandPattern = regexp.MustCompile(quotedTextPattern + `|(?m:^[ >]*\d+ \| .*)|(^|[\s(\x60])holon( (?:` + strings.Join(BuiltInCommands, "|") + `)(?:[^\w@/=-]|$))`)
 )
 
-// ReplaceProgramName puts a program's name into the commands that a text tells the user to type. Any other holon stays: it may be the name of a role,
-// a node or a folder. If the text is a JSON document, each of its strings is renamed as a text.
+// ReplaceProgramName replaces "holon" with the program's name in the commands that text suggests. Any other "holon" stays, because it
+// may name a role, a node or a folder. In a JSON document, each string is treated as a separate text.
 func ReplaceProgramName(text, program string) string {
 	switch {
 	case program == "" || program == "holon" || !strings.Contains(text, "holon "):
@@ -38,7 +38,7 @@ func replaceInJSONString(literal, program string) string {
 	if json.Unmarshal([]byte(literal), &value) != nil || replaceInText(value, program) == value {
 		return literal
 	}
-	renamed, _ := json.Marshal(replaceInText(value, program)) // it takes any string
+	renamed, _ := json.Marshal(replaceInText(value, program)) // a string always marshals
 	return string(renamed)
 }
 

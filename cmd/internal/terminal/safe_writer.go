@@ -10,19 +10,19 @@ import (
 	"unicode/utf8"
 )
 
-// SafeWriter is a writer for text that has words of others in it: characters that a terminal would obey, or that it does not show, are
-// written as \u009b, which JSON reads as the character again. What holon itself needs goes through: ends of lines and tabs.
+// SafeWriter escapes control and invisible characters, so that untrusted text cannot control a terminal. It writes them in the form
+// \u009b, which keeps JSON valid and equivalent. Newlines and tabs pass unchanged.
 type SafeWriter struct {
 	To io.Writer
-	// Colours lets ESC through, for a writer whose text has been made safe from it.
+	// Colours lets ESC pass. Set it only if ESC has already been removed from the untrusted parts of the text.
 	Colours bool
-	// Program is the name for Rename. It is empty for a writer that gets what users have written.
+	// Program is the name for ReplaceProgramName. Leave it empty if the output is user data, which must not be changed.
 	Program string
-	// partialRune is the beginning of a character whose rest comes with the next Write.
+	// partialRune holds an incomplete UTF-8 sequence until the next Write.
 	partialRune []byte
 }
 
-// Write reports what it was given as written, however much longer that has become.
+// Write escapes b and writes it. On success it returns len(b), even if the escaped text is longer.
 func (w *SafeWriter) Write(b []byte) (int, error) {
 	text := slices.Concat(w.partialRune, b)
 	w.partialRune = nil
@@ -53,7 +53,7 @@ func (w *SafeWriter) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
-// Printable is text on one line without control characters or invisible ones.
+// Printable replaces each control or invisible character with a space, so that the text fits on one line.
 func Printable(text string) string {
 	return strings.Map(func(r rune) rune {
 		if isInvisible(r) {
@@ -63,8 +63,8 @@ func Printable(text string) string {
 	}, text)
 }
 
-// isInvisible reports whether a reader would not see a character as it is: controls, separators of lines and paragraphs, marks of direction,
-// and characters without a shape. Joiners and the basic variation selectors are text, because scripts and emoji need them.
+// isInvisible reports whether r is a control character, a line or paragraph separator, a direction mark, or has no glyph. Joiners and
+// the basic variation selectors count as visible, because scripts and emoji need them.
 func isInvisible(r rune) bool {
 	switch {
 	case r < utf8.RuneSelf:

@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSafeWriter writes what people have called themselves, in pieces of any length.
+// TestSafeWriter writes untrusted text in chunks of every length.
 func TestSafeWriter(t *testing.T) {
 	t.Parallel()
 	const said, shown = "a\u009b31mb\u202ec\x1b[2J é\u200d漢\n\t\xff", `a\u009b31mb\u202ec\u001b[2J é` + "\u200d漢\n\t\ufffd"

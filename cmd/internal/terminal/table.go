@@ -7,13 +7,13 @@ import (
 	"text/tabwriter"
 )
 
-// Table writes aligned columns without blanks at the ends of lines.
+// Table formats rows in aligned columns, without trailing spaces.
 type Table struct {
 	text strings.Builder
 	tabs *tabwriter.Writer
 }
 
-// NewTable returns a table with a line of headings, or without one.
+// NewTable returns a table with the given column headings. Without any, the table has no heading row.
 func NewTable(head ...string) *Table {
 	t := &Table{}
 	t.tabs = tabwriter.NewWriter(&t.text, 0, 0, 2, ' ', 0)
@@ -23,7 +23,7 @@ func NewTable(head ...string) *Table {
 	return t
 }
 
-// Row adds a line. What others have written must not steer the terminal.
+// Row adds a row. It passes each cell through Printable, because cells may hold untrusted text.
 func (t *Table) Row(cells ...string) {
 	for i, c := range cells {
 		cells[i] = Printable(c)
@@ -31,7 +31,7 @@ func (t *Table) Row(cells ...string) {
 	fmt.Fprintln(t.tabs, strings.Join(cells, "\t"))
 }
 
-// Print writes the table.
+// Print writes the table to w.
 func (t *Table) Print(w io.Writer) error {
 	for _, line := range t.Lines() {
 		if _, err := fmt.Fprintln(w, line); err != nil {
@@ -41,9 +41,9 @@ func (t *Table) Print(w io.Writer) error {
 	return nil
 }
 
-// Lines returns those of the table.
+// Lines returns the formatted lines of the table.
 func (t *Table) Lines() (lines []string) {
-	_ = t.tabs.Flush() // it writes to memory
+	_ = t.tabs.Flush() // writing to memory cannot fail
 	for line := range strings.Lines(t.text.String()) {
 		lines = append(lines, strings.TrimRight(line, " \n"))
 	}

@@ -11,20 +11,20 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// IsTerminal reports whether a person is at the other end of what a command reads or writes.
+// IsTerminal reports whether a reader or writer is a terminal.
 func IsTerminal(stream any) bool {
 	f, ok := stream.(*os.File)
 	return ok && isatty.IsTerminal(f.Fd())
 }
 
-// ReadSingleKeys has a terminal hand over each key at once and without showing it, until restore is called. Ctrl-C stays what it is. What is no
-// terminal is left alone.
+// ReadSingleKeys makes a terminal deliver each key immediately and without echo, until restore is called. Ctrl-C still interrupts. If
+// in is not a terminal, ReadSingleKeys does nothing.
 func ReadSingleKeys(in io.Reader) (restore func(), err error) {
 	f, ok := in.(*os.File)
 	if !ok || !IsTerminal(f) {
 		return func() {}, nil
 	}
-	// A command in the background would be stopped for reading or changing a terminal that is not its own.
+	// These signals would stop a background command that reads or configures the terminal.
 	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU)
 	before, err := unix.IoctlGetTermios(int(f.Fd()), getTermios)
 	if err != nil {
@@ -36,10 +36,10 @@ func ReadSingleKeys(in io.Reader) (restore func(), err error) {
 	if err := unix.IoctlSetTermios(int(f.Fd()), setTermios, &now); err != nil {
 		return nil, err
 	}
-	return func() { _ = unix.IoctlSetTermios(int(f.Fd()), setTermios, before) }, nil // a terminal that is gone needs no restoring
+	return func() { _ = unix.IoctlSetTermios(int(f.Fd()), setTermios, before) }, nil // a closed terminal needs no restoring
 }
 
-// WindowSize returns how many columns and lines a terminal shows, 0 where it does not say.
+// WindowSize returns the columns and rows of a terminal, or zeros if they are unknown.
 func WindowSize(terminal *os.File) (width, height int) {
 	size, err := unix.IoctlGetWinsize(int(terminal.Fd()), unix.TIOCGWINSZ)
 	if err != nil {
@@ -48,10 +48,10 @@ func WindowSize(terminal *os.File) (width, height int) {
 	return int(size.Col), int(size.Row)
 }
 
-// Width is how many columns a line takes. Characters that take two are counted as one.
+// Width returns the number of columns that a line takes. It counts double-width characters as one column.
 func Width(line string) int { return utf8.RuneCountInString(line) }
 
-// TruncateToWidth shortens a line to a width, 0 for any.
+// TruncateToWidth shortens a line to width columns. A width of 0 means no limit.
 func TruncateToWidth(line string, width int) string {
 	if width <= 0 || Width(line) <= width {
 		return line

@@ -1,4 +1,4 @@
-// Package programtest has the program that the tests of cmd/internal run.
+// Package programtest provides the program that the tests below cmd/internal run.
 package programtest
 
 import (

@@ -9,24 +9,24 @@ import (
 	"strings"
 )
 
-// Auto has the address chosen by the route to a seed.
+// Auto is the value of --listen that chooses the address from the routing table.
 const Auto = "auto"
 
-// Choice is an address and the reason for it.
+// Choice is a chosen address, with the reason for the choice.
 type Choice struct {
 	Addr   netip.Addr
 	Reason string
-	// Alternatives are the addresses that might have been right as well. Only a guess has any.
+	// Alternatives are addresses on other interfaces that might be right too. It is empty unless Addr is a guess.
 	Alternatives []InterfaceAddr
 }
 
-// ErrNameNotResolved marks the failure to resolve a name that DNS may get later.
+// ErrNameNotResolved reports that a host name does not resolve. The caller may retry, because DNS may get the name later.
 var ErrNameNotResolved = errors.New("DNS does not have the name")
 
-// ErrIsolated says that no other machine can reach this one.
+// ErrIsolated reports that this machine has no address that other machines can reach.
 var ErrIsolated = errors.New("this machine has only loopback and link-local addresses")
 
-// Choose returns the address that a value of --listen means: auto, an interface, a network or a host name.
+// Choose returns the address for a value of --listen: auto, an interface, a network or a host name.
 func (m Machine) Choose(ctx context.Context, listen string, seeds []Seed) (Choice, error) {
 	if listen == Auto {
 		return m.chooseAutomatically(seeds)
@@ -44,7 +44,7 @@ func (m Machine) Choose(ctx context.Context, listen string, seeds []Seed) (Choic
 	return m.chooseByHostName(ctx, listen, seeds)
 }
 
-// chooseByHostName chooses among the addresses of a host name.
+// chooseByHostName chooses among the addresses of a host name that belong to this machine.
 func (m Machine) chooseByHostName(ctx context.Context, name string, seeds []Seed) (Choice, error) {
 	addrs, err := m.resolve(ctx, name)
 	switch {
@@ -53,7 +53,7 @@ func (m Machine) chooseByHostName(ctx context.Context, name string, seeds []Seed
 	case err != nil:
 		return Choice{}, fmt.Errorf("%s is neither a known host name nor an interface with an address; %s", name, m.describeAddrs())
 	}
-	// Many machines have their own name in /etc/hosts as 127.0.1.1.
+	// Skip loopback, because many machines map their own name to 127.0.1.1 in /etc/hosts.
 	own := m.matchingAddrs(func(a InterfaceAddr) bool {
 		return slices.Contains(addrs, a.Addr) && (!a.Addr.IsLoopback() || strings.EqualFold(name, "localhost"))
 	})
@@ -63,10 +63,11 @@ func (m Machine) chooseByHostName(ctx context.Context, name string, seeds []Seed
 	return m.chooseAmong(own, seeds, "the address of "+name), nil
 }
 
-// defaultRouteProbes are addresses that only a default route leads to: they are reserved for documentation.
+// defaultRouteProbes are used to find the default route. They are reserved for documentation, so no other route leads to them.
 var defaultRouteProbes = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
 
-// chooseAutomatically takes the address of the route to a seed. Without one it takes the machine's only address, or else that of the default route.
+// chooseAutomatically implements --listen auto. It prefers the source address of the route to a seed, then that of the default route.
+// Without either, it takes the address of the only usable interface.
 func (m Machine) chooseAutomatically(seeds []Seed) (Choice, error) {
 	usable := m.usableAddrs()
 	if c, ok := m.chooseByRouteToSeed(seeds, usable); ok {
@@ -90,7 +91,7 @@ func (m Machine) chooseAutomatically(seeds []Seed) (Choice, error) {
 	return Choice{Addr: usable[0].Addr, Reason: usable[0].Interface + " is the only interface to other machines"}, nil
 }
 
-// chooseByRouteToSeed returns the candidate that a seed names, or else the one that packets to a seed come from.
+// chooseByRouteToSeed returns the candidate that is a seed's own address, or else the source address of the route to a seed.
 func (m Machine) chooseByRouteToSeed(seeds []Seed, candidates []InterfaceAddr) (c Choice, ok bool) {
 	for _, s := range seeds {
 		for _, to := range s.Addrs {
@@ -107,7 +108,7 @@ func (m Machine) chooseByRouteToSeed(seeds []Seed, candidates []InterfaceAddr) (
 	return c, ok
 }
 
-// chooseAmong chooses one of the addresses that the user has narrowed the choice to.
+// chooseAmong chooses one of the candidates that match the user's --listen.
 func (m Machine) chooseAmong(candidates []InterfaceAddr, seeds []Seed, reason string) Choice {
 	if c, ok := m.chooseByRouteToSeed(seeds, candidates); ok {
 		return Choice{Addr: c.Addr, Reason: reason}
@@ -117,8 +118,8 @@ func (m Machine) chooseAmong(candidates []InterfaceAddr, seeds []Seed, reason st
 	return Choice{Addr: first.Addr, Reason: reason, Alternatives: others}
 }
 
-// matchingAddrs returns the addresses that match, the best first: global before link-local and loopback, IPv4 before IPv6. Link-local IPv6
-// addresses are left out, because gossip cannot carry their zone.
+// matchingAddrs returns the addresses that match, best first: global before link-local and loopback, and IPv4 before IPv6. It omits
+// link-local IPv6 addresses, because gossip cannot carry their zone.
 func (m Machine) matchingAddrs(match func(InterfaceAddr) bool) []InterfaceAddr {
 	found := slices.DeleteFunc(slices.Clone(m.Addrs), func(a InterfaceAddr) bool { return !match(a) || a.Addr.Is6() && a.Addr.IsLinkLocalUnicast() })
 	rank := func(a InterfaceAddr) int {
@@ -131,12 +132,12 @@ func (m Machine) matchingAddrs(match func(InterfaceAddr) bool) []InterfaceAddr {
 	return found
 }
 
-// usableAddrs are the addresses that other machines may reach. Private ones count.
+// usableAddrs returns the addresses that other machines may be able to reach, including private ones.
 func (m Machine) usableAddrs() []InterfaceAddr {
 	return m.matchingAddrs(func(a InterfaceAddr) bool { return a.Addr.IsGlobalUnicast() })
 }
 
-// describeAddrs lists them for an error.
+// describeAddrs lists the usable addresses for an error message.
 func (m Machine) describeAddrs() string {
 	if len(m.usableAddrs()) == 0 {
 		return "it has only loopback and link-local addresses"
@@ -144,7 +145,7 @@ func (m Machine) describeAddrs() string {
 	return "this machine has " + FormatAddrs(m.usableAddrs())
 }
 
-// FormatAddrs writes addresses for a message.
+// FormatAddrs formats addresses for a message.
 func FormatAddrs(addrs []InterfaceAddr) string {
 	texts := make([]string, len(addrs))
 	for i, a := range addrs {

@@ -1,5 +1,6 @@
-// Package advertise chooses the IP address by which other machines reach a node. It looks at the network interfaces and the routing table,
-// and resolves names. It sends nothing else, and opens no port.
+// Package advertise chooses the IP address at which other machines reach a node. [ThisMachine] reads the network interfaces, and
+// [Machine.Choose] picks an address with the help of the routing table and DNS. The package sends only DNS queries, and listens on no
+// port.
 package advertise
 
 import (
@@ -12,17 +13,17 @@ import (
 	"time"
 )
 
-// Machine is what there is to choose from.
+// Machine describes a machine's network. Tests fill it with made-up addresses and routes.
 type Machine struct {
-	// Addrs are those of the interfaces that are up, in the order of the system.
+	// Addrs are the addresses of the interfaces that are up, in the system's order.
 	Addrs []InterfaceAddr
-	// Route returns the source address of packets to an address, and false where there is no route.
+	// Route returns the source address for packets to an address. It reports false if there is no route.
 	Route func(to netip.Addr) (netip.Addr, bool)
-	// Lookup resolves a name.
+	// Lookup resolves a host name.
 	Lookup func(ctx context.Context, host string) ([]netip.Addr, error)
 }
 
-// InterfaceAddr is an address of an interface.
+// InterfaceAddr is an IP address together with the name of its network interface.
 type InterfaceAddr struct {
 	Interface string
 	Addr      netip.Addr
@@ -41,7 +42,7 @@ func ThisMachine() (Machine, error) {
 	}
 	for _, in := range interfaces {
 		addrs, err := in.Addrs()
-		if err != nil || in.Flags&net.FlagUp == 0 { // it may have gone meanwhile
+		if err != nil || in.Flags&net.FlagUp == 0 { // the interface may have disappeared meanwhile
 			continue
 		}
 		for _, a := range addrs {
@@ -53,7 +54,7 @@ func ThisMachine() (Machine, error) {
 	return m, nil
 }
 
-// routeSource asks the kernel: connecting a UDP socket chooses its source address and sends nothing.
+// routeSource implements Machine.Route. Connecting a UDP socket makes the kernel choose a source address, and sends nothing.
 func routeSource(to netip.Addr) (netip.Addr, bool) {
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, 9)))
 	if err != nil {
@@ -64,27 +65,27 @@ func routeSource(to netip.Addr) (netip.Addr, bool) {
 	return from.Addr(), err == nil
 }
 
-// IsLocal reports whether an address leads to the machine that the process runs on.
+// IsLocal reports whether ip belongs to the machine that the process runs on.
 func IsLocal(ip netip.Addr) bool {
-	m, _ := ThisMachine() // without its interfaces only loopback is known
+	m, _ := ThisMachine() // after an error, only loopback and wildcard addresses count
 	return m.Has(ip)
 }
 
-// Has reports whether an address leads to the machine.
+// Has reports whether ip belongs to the machine. Loopback and wildcard addresses always do.
 func (m Machine) Has(ip netip.Addr) bool {
 	return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(m.Addrs, func(a InterfaceAddr) bool { return a.Addr == ip })
 }
 
-// Seed is a host of --join, with its addresses. It has none while its name does not resolve.
+// Seed is a host from --join with its addresses. Addrs is empty if the name does not resolve.
 type Seed struct {
 	Host  string
 	Addrs []netip.Addr
 }
 
-// lookupTimeout is how long a name may take to resolve.
+// lookupTimeout limits the time to resolve one name.
 const lookupTimeout = 2 * time.Second
 
-// Resolve looks up all hosts at once.
+// Resolve resolves all hosts concurrently.
 func (m Machine) Resolve(ctx context.Context, hosts []string) []Seed {
 	seeds := make([]Seed, len(hosts))
 	var group sync.WaitGroup
@@ -98,7 +99,7 @@ func (m Machine) Resolve(ctx context.Context, hosts []string) []Seed {
 	return seeds
 }
 
-// resolve returns the addresses of a host, sorted with IPv4 first, so that all nodes choose alike.
+// resolve returns the sorted addresses of a host, IPv4 first, so that all nodes make the same choice.
 func (m Machine) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{ip.Unmap()}, nil

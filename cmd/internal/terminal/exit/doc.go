@@ -1,2 +1,3 @@
-// Package exit has the exit codes of the program, and errors that carry the command to type next.
+// Package exit defines the program's exit codes. Its [Error] carries an exit code and the user's next step, and [Explain] turns any
+// error into a message and an exit code.
 package exit

@@ -13,7 +13,7 @@ import (
 	"holon/transport/formats"
 )
 
-// The exit codes, after sysexits.h.
+// The exit codes. Those from 64 to 78 follow sysexits.h.
 const (
 	OK      = 0
 	Failed  = 1
@@ -21,12 +21,12 @@ const (
 	Corrupt = 65
 	InUse   = 75
 	Config  = 78
-	// Unavailable and Interrupted are those of holon chaos, whose Failed means findings.
+	// Only holon chaos uses Unavailable and Interrupted, because its Failed means that it found problems.
 	Unavailable = 69
 	Interrupted = 130
 )
 
-// Error is an error that knows its exit code and the command to type next.
+// Error is an error with an exit code. Text describes the failure, and Next is the user's next step, which may be empty.
 type Error struct {
 	Code       int
 	Text, Next string
@@ -34,20 +34,20 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Text }
 
-// Errorf returns an error that ends the program with Failed, and next to type.
+// Errorf returns an Error with the code Failed and the next step next.
 func Errorf(next, format string, args ...any) error {
 	return &Error{Code: Failed, Text: fmt.Sprintf(format, args...), Next: next}
 }
 
-// UsageError returns the error for arguments that a command does not take.
+// UsageError returns the error for wrong arguments or flags. It refers the user to the command's help.
 func UsageError(c *cobra.Command, text string) error {
 	return &Error{Code: Usage, Text: strings.TrimSpace(text), Next: c.CommandPath() + " --help"}
 }
 
-// Explain returns what to print of an error and the exit code.
+// Explain returns the message to print for err, and the exit code.
 func Explain(err error) (string, int) {
 	if _, ok := errors.AsType[*configs.Error](err); ok {
-		return err.Error(), Config // it renders itself, with position and next command
+		return err.Error(), Config // a configs.Error already has its position and next step
 	}
 	code, next := Failed, ""
 	locked, isLocked := errors.AsType[*storage.LockedError](err)
