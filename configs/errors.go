@@ -113,15 +113,15 @@ func didYouMean(name string) string { return `did you mean "` + name + `"?` }
 
 // Nearest returns the candidate of which word is most likely a typo, or "" if none is close. It ignores case. Of equally close
 // candidates it returns the first.
-func Nearest(text string, candidates []string) string {
+func Nearest(word string, candidates []string) string {
 	best, least := "", maxTypos+1
 	for _, c := range candidates {
 		// Short names allow fewer typos, because two typos in four letters make another word: HOLON_HOME is not a mistyped HOLON_NAME.
 		limit := min(maxTypos, max(1, len(c)/3))
-		if max(len(text)-len(c), len(c)-len(text)) > 4*limit { // a character has at most four bytes
+		if max(len(word)-len(c), len(c)-len(word)) > 4*limit { // a character has at most four bytes
 			continue
 		}
-		if d := editDistance([]rune(strings.ToLower(text)), []rune(strings.ToLower(c))); d <= limit && d < len(c) && d < least {
+		if d := editDistance([]rune(strings.ToLower(word)), []rune(strings.ToLower(c))); d <= limit && d < len(c) && d < least {
 			best, least = c, d
 		}
 	}

@@ -59,11 +59,11 @@ func (s *schema) genericKey(key string) string {
 
 // expandGenericKey reverses genericKey for a key in a named section: it returns that key for each existing group. It returns any other
 // key unchanged.
-func (s *schema) expandGenericKey(general string) []string {
-	section, below, ok := strings.Cut(general, "[].")
+func (s *schema) expandGenericKey(key string) []string {
+	section, below, ok := strings.Cut(key, "[].")
 	n := s.namedSectionForKey(section)
 	if !ok || n == nil {
-		return []string{general}
+		return []string{key}
 	}
 	var keys []string
 	for _, g := range n.groups {
