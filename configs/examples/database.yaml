@@ -1,10 +1,10 @@
-# A node with user and order whose data a PostgreSQL server keeps. Any number of nodes may run with it:
+# A node that runs user and order, with their data on PostgreSQL. Any number of nodes can use this file:
 #   holon run --config configs/examples/database.yaml
-# docs/database.md has the steps before and after.
+# docs/database.md describes the full setup.
 modules: [user, order]
 
 # the gossip address of any other node
 join: [127.0.0.1:7946]
 
-# The password, if there is one, belongs into ~/.pgpass. The certificate of a server on another machine is verified.
+# Put the password, if there is one, into ~/.pgpass. If the server is on another machine, its certificate is verified.
 database: postgres://holon@127.0.0.1:5432/holon

@@ -1,5 +1,5 @@
-# One node with all modules. Its data can have one node at a time, so an update stops the old pod before it starts the new one.
-# It needs a PersistentVolumeClaim named holon. The folder deploy has replicas on PostgreSQL instead.
+# One node with all modules. Only one node at a time can use the SQLite files, so an update stops the old pod before it starts the new one.
+# It needs a PersistentVolumeClaim named holon. For replicas on PostgreSQL, see the folder deploy.
 apiVersion: apps/v1
 kind: Deployment
 metadata:

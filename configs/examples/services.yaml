@@ -1,9 +1,9 @@
-# A gateway in front of services that were never written for holon. Copy what fits into ./holon.yaml; a running gateway takes
-# a change over with `holon routes reload` or SIGHUP. `holon config reference` has every setting.
+# A gateway in front of services that were not written for holon. Copy what you need into ./holon.yaml. A running gateway applies
+# changes after `holon routes reload` or SIGHUP. `holon config reference` lists every setting.
 gateway:
-  trusted_proxies: [10.0.0.0/8]       # whose X-Forwarded-For is believed
+  trusted_proxies: [10.0.0.0/8]       # proxies whose X-Forwarded-For is trusted
 
-  rate_limits:                        # the first that is for a request counts
+  rate_limits:                        # a request counts against the first limit that matches
     - {name: sign-in, requests: 10, per: 1m, by: address, for: ["route:sign-in", "route:register"]}
     - {name: search, requests: 5, per: 1s, burst: 20, for: ["service:search"]}
     - {name: default, requests: 600, per: 1m}
@@ -16,11 +16,11 @@ gateway:
         - {url: "http://10.0.0.11:9000", version: 1.4.0, check: {http: /health}}
         - {url: "http://10.0.0.12:9000", version: 1.4.0, check: {http: /health}}
         - {url: "http://10.0.0.13:9000", version: 1.5.0, check: {http: /health}}
-      weights:                        # one request in ten tries the new version
+      weights:                        # one request in ten goes to the new version
         - {version: 1.4.0, weight: 9}
         - {version: 1.5.0, weight: 1}
 
-    - name: search                    # for everybody, also from a browser on another origin
+    - name: search                    # public, also for browsers on another origin
       hosts: [search.example.com]
       path: /{query...}
       methods: [GET]
@@ -29,14 +29,14 @@ gateway:
       upstreams: [{url: "http://10.0.0.21:9200"}]
       cors: {origins: ["https://www.example.com"]}
 
-    - name: feed                      # server-sent events and WebSocket, for who has signed in
-      path: /feed                     # a page: new EventSource("https://api.example.com/feed?access_token=" + token)
+    - name: feed                      # server-sent events and WebSocket, for signed-in users
+      path: /feed                     # in a browser: new EventSource("https://api.example.com/feed?access_token=" + token)
       streams: true
       upgrade: true
       cors: {origins: ["https://www.example.com"]}
       upstreams: [{url: "http://10.0.0.31:7000"}]
 
-    - name: reports                   # who has the role
+    - name: reports                   # only for users with the role
       path: /reports/{id}
       roles: [admin]
       rewrite: /v2/documents/{id}
@@ -47,7 +47,7 @@ gateway:
       grpc: true
       upstreams: [{url: "http://10.0.0.41:50051", check: {grpc: true}}]
 
-    - name: people-v1                 # an old path of a module's own
+    - name: people-v1                 # an old path for one of a module's routes
       path: /v1/people/{id}
       service: user
       rewrite: /users/{id}

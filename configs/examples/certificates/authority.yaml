@@ -1,5 +1,5 @@
-# An authority for this cluster only. Anyone who may create a Certificate or read Secrets in this namespace can add a node.
-# Do not use an issuer that signs these names for others.
+# A certificate authority for this cluster only. Anyone who may create a Certificate or read Secrets in this namespace can add a node.
+# Do not use an issuer that also signs these names for other workloads.
 apiVersion: cert-manager.io/v1
 kind: Issuer
 metadata:
@@ -16,7 +16,7 @@ spec:
   commonName: holon cluster shop
   secretName: holon-authority # no pod mounts it
   duration: 87600h # ten years
-  # With a new key, pods that have renewed their certificate and pods that have not would refuse each other.
+  # Keep the key. With a new one, pods with a renewed certificate and pods with an old one would reject each other.
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Never}
   issuerRef: {name: holon-self-signed, kind: Issuer}
 ---

@@ -1,5 +1,5 @@
-# The URI names the cluster (shop) and the group. The DNS names are the modules that the group may run, and signs.holon, with
-# which other nodes demand a gateway's signature on each call for a user. Add operator.holon to let a group control other nodes.
+# The URI names the cluster (shop) and the group of nodes. The DNS names are the modules that the group may run. With signs.holon,
+# other nodes require a gateway's signature on each call made for a user. Add operator.holon to let a group control other nodes.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
@@ -10,7 +10,7 @@ spec:
   dnsNames: [gateway.module.holon, registry.module.holon, signs.holon]
   usages: [digital signature, server auth, client auth]
   duration: 2160h
-  renewBefore: 1200h # a node warns when less than half of the time is left
+  renewBefore: 1200h # a node warns when less than half of the lifetime is left
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   issuerRef: {name: holon, kind: Issuer}
 ---
@@ -24,7 +24,7 @@ spec:
   dnsNames: [order.module.holon, signs.holon]
   usages: [digital signature, server auth, client auth]
   duration: 2160h
-  renewBefore: 1200h # a node warns when less than half of the time is left
+  renewBefore: 1200h # a node warns when less than half of the lifetime is left
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   issuerRef: {name: holon, kind: Issuer}
 ---
@@ -38,6 +38,6 @@ spec:
   dnsNames: [user.module.holon, signs.holon]
   usages: [digital signature, server auth, client auth]
   duration: 2160h
-  renewBefore: 1200h # a node warns when less than half of the time is left
+  renewBefore: 1200h # a node warns when less than half of the lifetime is left
   privateKey: {algorithm: ECDSA, size: 256, rotationPolicy: Always}
   issuerRef: {name: holon, kind: Issuer}

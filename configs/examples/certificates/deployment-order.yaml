@@ -11,7 +11,7 @@ spec:
             - {name: HOLON_CLUSTER_SECRET_FILE, $patch: delete}
             - {name: HOLON_BUNDLE, value: /secrets/certificate}
             - {name: HOLON_GOSSIP_KEY_FILE, value: /secrets/gossip-key/value}
-          volumeMounts: # without subPath, or Kubernetes would not update the files
+          volumeMounts: # no subPath: Kubernetes does not update such mounts
             - {mountPath: /secrets/cluster-secret, $patch: delete}
             - {name: certificate, mountPath: /secrets/certificate, readOnly: true}
             - {name: gossip-key, mountPath: /secrets/gossip-key, readOnly: true}

@@ -1,6 +1,6 @@
-# Alerts for any program that is built on holon. Severity critical should wake somebody; warning can wait for the morning.
-# They expect the job holon. The labels namespace and component keep clusters and Deployments apart, and may be missing.
-# For "holon" in a command, type your program's name. In Kubernetes: kubectl -n NAMESPACE exec POD -- /holon describe
+# Alerts for any program that is built on holon. Page someone for severity critical; warning can wait for working hours.
+# The alerts expect the job holon. The optional labels namespace and component distinguish clusters and Deployments.
+# In the commands, replace "holon" with your program's name. In Kubernetes: kubectl -n NAMESPACE exec POD -- /holon describe
 groups:
   - name: holon
     rules:
@@ -15,7 +15,7 @@ groups:
             their health port: no other alert works until then.
 
       - alert: HolonNotReady
-        # A load balancer then sends no requests, so HolonRequestsFail sees none that fail.
+        # A load balancer then sends no requests, so HolonRequestsFail does not fire.
         expr: |
           sum by (namespace, component) (rate(holon_readiness_checks_total{ready="false"}[2m])) > 0
             and sum by (namespace, component) (rate(holon_readiness_checks_total{ready="true"}[2m])) == 0
@@ -48,7 +48,7 @@ groups:
             If one client causes the load, give it a rate limit.
 
       - alert: HolonEventsStuck
-        # With the default pauses, an event that keeps failing is parked after about 13 minutes.
+        # With the default delivery.retry, an event that keeps failing is parked after about 13 minutes.
         # Raise the limit for a subscriber whose jobs take longer.
         expr: max by (namespace, module, subscriber) (holon_event_backlog_age_seconds) > 15 * 60
         for: 5m
@@ -86,7 +86,7 @@ groups:
           description: Free space or enlarge the disk. Below data.min_free the module refuses writes, and it resumes by itself.
 
       - alert: HolonBackupLags
-        # Only nodes with backup.to have the metric. Raise the 60 seconds if backup.every is longer, and "for" if a full copy is.
+        # Only nodes with backup.to have the metric. Raise the 60 seconds if backup.every is longer, and "for" if a full copy takes longer.
         expr: holon_backup_lag_seconds > 60
         for: 5m
         labels: {severity: critical}
@@ -97,7 +97,7 @@ groups:
             when the target works again.
 
       - alert: HolonBackupFails
-        # The lag can be fine meanwhile: a full copy, compaction or the deletion of old files fails.
+        # A full copy, a compaction or the deletion of old files fails. The lag can be normal meanwhile.
         expr: increase(holon_backup_errors_total[5m]) > 0
         for: 15m
         labels: {severity: warning}
@@ -132,7 +132,7 @@ groups:
             Type "holon health" on it for the reason. A new node with a wrong secret or database address holds up a rolling update.
 
       - alert: HolonNodesApart
-        # A replica with all modules is ready even alone. This takes all nodes of a namespace for one cluster.
+        # A replica with all modules is ready even without peers. This rule assumes that all nodes of a namespace form one cluster.
         expr: min by (namespace) (sum by (namespace, instance) (holon_cluster_members)) < count by (namespace) (up{job="holon"} == 1)
         for: 10m
         labels: {severity: warning}
@@ -162,7 +162,7 @@ groups:
             "holon canary retry {{ $labels.name }} {{ $labels.version }}".
 
       - alert: HolonNearLimit
-        # Busy jobs are normal. HolonEventsStuck tells when they fall behind.
+        # Busy jobs are normal. HolonEventsStuck fires when they fall behind.
         expr: avg_over_time(holon_capacity_used{resource!="jobs"}[5m]) / holon_capacity_limit > 0.8
         for: 10m
         labels: {severity: warning}

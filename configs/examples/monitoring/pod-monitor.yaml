@@ -1,4 +1,4 @@
-# Has the Prometheus Operator scrape the pods, also those that are not ready. Apply it in their namespace: docs/monitoring.md has the commands.
+# Makes the Prometheus Operator scrape the pods, even if they are not ready. Apply it in their namespace; see docs/monitoring.md.
 apiVersion: monitoring.coreos.com/v1
 kind: PodMonitor
 metadata:

@@ -1,4 +1,4 @@
-# A Prometheus that finds the replicas by DNS: in the network of the compose files, or on ECS. For Kubernetes, see pod-monitor.yaml.
+# A Prometheus that finds the replicas by DNS, as in the network of the compose files or on ECS. For Kubernetes, see pod-monitor.yaml.
 # Keep the job's name: the alerts use it.
 
 global:
@@ -11,7 +11,7 @@ rule_files:
 scrape_configs:
   - job_name: holon
     dns_sd_configs:
-      - names: [holon-peers] # what --join names: NAME-peers for your own program
+      - names: [holon-peers] # the name in --join; NAME-peers for your own program
         type: A
         port: 8081
         refresh_interval: 15s

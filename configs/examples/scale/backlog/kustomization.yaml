@@ -1,4 +1,4 @@
-# Scales a module with slow jobs by the events that wait for it. The cluster needs KEDA, and a Prometheus with
+# Scales a module with slow jobs by its backlog of events. The cluster needs KEDA, and a Prometheus with
 # ../../monitoring/pod-monitor.yaml. See docs/scaling.md.
 #
 # More replicas help only a subscriber that declares Concurrency or Timeout, and holon's own modules have none. So all pods run

@@ -1,5 +1,5 @@
 # Utilization is a share of the pod's CPU request, not of its limit.
-# Each replica of user and order takes database connections: count them before you raise maxReplicas.
+# Each replica of user and order uses database connections: check the server's limit before you raise maxReplicas.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:

@@ -1,7 +1,7 @@
-# The rule for prometheus-adapter: its --config file. With its Helm chart, put the entry below rules.custom.
+# The rule for prometheus-adapter, as its --config file. With the adapter's Helm chart, put the entry below rules.custom.
 #
-# The counter grows when an order is committed, on the pod that committed it. Refused requests, repeats with the same
-# Idempotency-Key and transactions that are run again do not count. It is 0 from the start, so a new pod has a value too.
+# The counter increases on the pod that commits an order. Refused requests, repeats with the same Idempotency-Key and retried
+# transactions do not count. The counter starts at 0, so a new pod has a value too.
 rules:
   - seriesQuery: 'holon_events_announced_total{topic="order.created",namespace!="",pod!=""}'
     resources:

@@ -5,12 +5,12 @@ metadata:
 spec:
   scaleTargetRef: {apiVersion: apps/v1, kind: Deployment, name: holon-order}
   minReplicas: 2
-  maxReplicas: 8 # each takes database connections: count them before you raise it
+  maxReplicas: 8 # each replica uses database connections: check the server's limit before you raise this
   metrics:
     - type: Pods
       pods:
         metric: {name: orders_per_second}
-        # Set it to about half of what one pod can place. Overloaded pods never reach a target above that limit.
+        # Set this to about half of the orders per second that one pod can place. Pods never reach a target above their capacity.
         target: {type: AverageValue, averageValue: "100"}
   behavior:
     scaleDown:

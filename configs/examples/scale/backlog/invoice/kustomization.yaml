@@ -1,4 +1,4 @@
-# The Deployment holon-invoice: that of order, with another module and without replicas, which KEDA sets.
+# The Deployment holon-invoice. It is a copy of order's Deployment with another module, and without replicas, which KEDA sets.
 # Your own program does not need this folder, because holon new deploy writes a Deployment for each of its modules.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
