@@ -19,32 +19,38 @@ import (
 	"holon/transport/wake"
 )
 
-// compactionLevel is a level of compaction above the single rounds.
+// compactionLevel describes one level of merged files. Level 0, which holds one file for each round, has no compactionLevel.
 type compactionLevel struct {
-	// roundsPerFile is how many a file of the level holds. It is a multiple of the level below.
+	// roundsPerFile is the number of rounds in each file of the level. It is a multiple of the value of the level below.
 	roundsPerFile ltx.TXID
-	// keepSourceRounds is for how many merged rounds the files of the level below stay, so that a restore can go to their instants.
+	// keepSourceRounds delays the deletion of the merged files of the level below by this many rounds. Until then, a restore can still
+	// choose their finer instants.
 	keepSourceRounds ltx.TXID
 }
 
-// lastFullFileEnd returns the last transaction of the level's last file that transactions up to id fill. Transaction 1 is in no level.
+// lastFullFileEnd returns the last transaction of the last complete file that this level can make from transactions up to id.
+// Transaction 1 is the full copy, which is never merged.
 func (l compactionLevel) lastFullFileEnd(id ltx.TXID) ltx.TXID {
 	return (id-1)/l.roundsPerFile*l.roundsPerFile + 1
 }
 
-// compactor merges the rounds of a stream, beside it. The bounds of each file follow from its level, so they are the same for all
-// modules, whenever the node is killed. Files are deleted only when every module has the files that replace them.
+// compactor merges the small files of a generation into larger ones, while the stream keeps adding rounds. It also checks that the
+// target still has the generation.
+//
+// The range of transactions in a file depends only on its level. So all modules have the same ranges, even after a crash. Source files
+// are deleted only when every module has the merged files that replace them.
 type compactor struct {
 	shared       *sharedState
 	generation   *archive.Generation
 	rounds       *roundWriter
 	cancelStream context.CancelCauseFunc
 
-	// mergedUpTo is how far all members have each level, as far as this run knows.
+	// mergedUpTo holds, for each level, the transaction up to which all modules are merged. It starts at zero in each process.
 	mergedUpTo [2]ltx.TXID
 }
 
-// run compacts the generation and checks that the target still has it, until ctx ends. A failure after checkedAt causes a check.
+// run compacts the generation until ctx ends, and periodically checks that the target still has it. A failure of any task after
+// checkedAt causes an extra check. If files are damaged or another node writes the generation, run cancels the stream.
 func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 	defer c.shared.failures.report(taskCompaction, nil)
 	limits, checkedTXID := c.shared.limits, ltx.TXID(0)
@@ -54,7 +60,7 @@ func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 			return
 		}
 		err := c.compact(ctx, replicas, last.TXID)
-		failed := c.shared.failures.failedSince(checkedAt) // the target may come back empty
+		failed := c.shared.failures.failedSince(checkedAt) // the target may be empty after an outage
 		if age := time.Since(checkedAt); err == nil && (failed || age > limits.idleCheckInterval || age > limits.checkInterval && last.TXID != checkedTXID) {
 			err = c.shared.failures.retry(ctx, taskCompaction, func(ctx context.Context) error {
 				checkedTXID, checkedAt = last.TXID, time.Now()
@@ -76,7 +82,8 @@ func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 	}
 }
 
-// checkGenerationExists notices that somebody has deleted the generation, or a rule of the bucket has. Uploads would go on succeeding.
+// checkGenerationExists fails if generation.json or a module's full copy is missing. A person or a lifecycle rule of the bucket may
+// have deleted them, and uploads would still succeed.
 func (c *compactor) checkGenerationExists(ctx context.Context, replicas []*moduleReplica) error {
 	entries, err := c.shared.Target.List(ctx, string(c.generation.ID))
 	if err != nil {
@@ -95,6 +102,7 @@ func (c *compactor) checkGenerationExists(ctx context.Context, replicas []*modul
 	return nil
 }
 
+// compact writes all merged files that the rounds up to last allow, and deletes source files that are old enough.
 func (c *compactor) compact(ctx context.Context, replicas []*moduleReplica, last ltx.TXID) error {
 	for i, l := range c.shared.limits.compactionLevels {
 		if last = l.lastFullFileEnd(last); last <= max(c.mergedUpTo[i], 1) {
@@ -122,14 +130,14 @@ func (c *compactor) compact(ctx context.Context, replicas []*moduleReplica, last
 	return nil
 }
 
-// writeLevel writes the files of a level that a module lacks, up to a transaction.
+// writeLevel writes the files that a module still lacks at a level, up to the transaction upTo.
 func (c *compactor) writeLevel(ctx context.Context, m *moduleReplica, level int, upTo ltx.TXID) error {
 	done := max(c.mergedUpTo[level-1], 1)
 	existing, err := listLTXFiles(ctx, m.client, level, done+1, upTo)
 	if err != nil {
 		return err
 	}
-	if len(existing) > 0 { // they are written in order, and the first ones may be merged and deleted
+	if len(existing) > 0 { // files are written in order, and the earliest may already be merged and deleted
 		done = existing[len(existing)-1].MaxTXID
 	}
 	for size := c.shared.limits.compactionLevels[level-1].roundsPerFile; done < upTo; done += size {
@@ -142,7 +150,7 @@ func (c *compactor) writeLevel(ctx context.Context, m *moduleReplica, level int,
 	return nil
 }
 
-// listLTXFiles returns the files of a level that lie within two transactions.
+// listLTXFiles returns the files of a level whose transactions all lie between first and last.
 func listLTXFiles(ctx context.Context, replica litestream.ReplicaClient, level int, first, last ltx.TXID) ([]*ltx.FileInfo, error) {
 	found, err := replica.LTXFiles(ctx, level, first, false)
 	if err != nil {
@@ -152,7 +160,7 @@ func listLTXFiles(ctx context.Context, replica litestream.ReplicaClient, level i
 	return slices.DeleteFunc(files, func(f *ltx.FileInfo) bool { return f.MaxTXID > last }), err
 }
 
-// mergeLTXFiles writes one file of a level from the files below it.
+// mergeLTXFiles merges the transactions from first to last into one file of the given level. It reads them from the level below.
 func mergeLTXFiles(ctx context.Context, replica litestream.ReplicaClient, level int, first, last ltx.TXID) (*ltx.FileInfo, error) {
 	sources, err := listLTXFiles(ctx, replica, level-1, first, last)
 	if err != nil {
@@ -180,8 +188,10 @@ func mergeLTXFiles(ctx context.Context, replica litestream.ReplicaClient, level 
 	return file, err
 }
 
-// mergeClient shows Litestream's compactor only the sources of one file, since it merges all that it finds. It also tells a damaged source
-// from a target that fails.
+// mergeClient is the client that Litestream's compactor uses to write one merged file. It lists only the sources of that file, because
+// the compactor merges every file that it finds.
+//
+// It also records which side failed. If the merged output failed although every source could be read, a source is damaged.
 type mergeClient struct {
 	litestream.ReplicaClient
 

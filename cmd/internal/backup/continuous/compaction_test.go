@@ -11,7 +11,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestCompactionResumesAfterAStop leaves one module's level behind, as a kill between two modules does.
+// TestCompactionResumesAfterAStop lets compaction succeed for only one of two modules, as a crash between the two would.
 func TestCompactionResumesAfterAStop(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -13,7 +13,8 @@ import (
 	"holon/transport/wake"
 )
 
-// task is work that can fail by itself. The status shows the first one that does.
+// task identifies a part of the continuous backup that can fail independently. If several tasks fail, the status shows the error of
+// the lowest one.
 type task int
 
 const (
@@ -25,21 +26,22 @@ const (
 	taskCount
 )
 
-// failureLogInterval is the time between two log lines about a backup that keeps failing.
+// failureLogInterval is the time between two log lines while the backup keeps failing.
 const failureLogInterval = 5 * time.Minute
 
-// failureTracker counts failures, and logs when they begin and end.
+// failureTracker holds the latest error of each task, counts failures, and logs when they begin and end.
 type failureTracker struct {
 	log     *slog.Logger
 	counter prometheus.Counter
 
 	mu   sync.Mutex
 	errs [taskCount]error
-	// failingSince is when the failures began, latest when the last one was, and logged when the log said so last.
+	// failingSince is when the current series of failures began. lastFailureAt is the time of the latest failure, and lastLoggedAt the
+	// time of the latest log line about one.
 	failingSince, lastFailureAt, lastLoggedAt time.Time
 }
 
-// report records the outcome of an attempt.
+// report records the result of one attempt at a task. A nil err clears the task's error.
 func (f *failureTracker) report(t task, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -60,29 +62,30 @@ func (f *failureTracker) report(t task, err error) {
 	}
 }
 
+// firstError returns the error of the first failing task, or nil. The caller holds mu.
 func (f *failureTracker) firstError() error { return cmp.Or(f.errs[:]...) }
 
-// currentFailure returns what fails now, and since when something has.
+// currentFailure returns when the failures began, and the error of the first failing task. err is nil if no task fails.
 func (f *failureTracker) currentFailure() (since time.Time, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.failingSince, f.firstError()
 }
 
-// failedSince reports whether any task has failed after t, even if it works again.
+// failedSince reports whether any task has failed after t, even if the task has recovered since.
 func (f *failureTracker) failedSince(t time.Time) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return f.lastFailureAt.After(t)
 }
 
-// permanentError is a failure that no retry mends. It ends a stream.
+// permanentError wraps an error that a retry cannot fix. It stops [failureTracker.retry], and so ends the stream.
 type permanentError struct{ error }
 
 func (e permanentError) Unwrap() error { return e.error }
 
-// retry reports each failure of do and calls it again, until it succeeds, returns a permanentError or ctx ends. It does not report a
-// success, because do may be only a part of the task.
+// retry calls do until it succeeds or returns a permanentError, or until ctx ends. It reports every other failure. It does not report
+// a success, because do may be only one step of the task.
 func (f *failureTracker) retry(ctx context.Context, t task, do func(context.Context) error) error {
 	backoff := wake.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
 	for attempt := 0; ctx.Err() == nil; attempt++ {

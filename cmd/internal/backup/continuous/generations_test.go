@@ -15,7 +15,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestCrashDuringFirstCopy kills a node whose copy of user cannot end, again and again.
+// TestCrashDuringFirstCopy repeatedly kills a node whose full copy of module user always fails.
 func TestCrashDuringFirstCopy(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -27,7 +27,7 @@ func TestCrashDuringFirstCopy(t *testing.T) {
 	n.kill()
 
 	n.configure = func(w *Writer) {
-		w.shared.Retention = -time.Hour // all has expired
+		w.shared.Retention = -time.Hour // every generation has expired
 		w.shared.ClusterID = func() string {
 			w.coverage.mu.Lock()
 			defer w.coverage.mu.Unlock()
@@ -83,7 +83,7 @@ func TestModulesComeAndGo(t *testing.T) {
 	n.requireAllWrites(second, "order", "user")
 	require.Equal(t, []archive.ID{first}, n.generation(second).Follows)
 
-	n.kill() // before it hears that both have left
+	n.kill() // before the writer is notified that both modules have moved
 	records := json.RawMessage(`[{"id":"1"}]`)
 	n.configure = func(w *Writer) {
 		w.shared.Moves = func() Moves {
@@ -96,7 +96,7 @@ func TestModulesComeAndGo(t *testing.T) {
 	require.Zero(t, n.metric("holon_backup_lag_seconds"))
 }
 
-// TestCopiedDataDir has a second node write first, from the same notes.
+// TestCopiedDataDir simulates a second node with the same state files, which writes to the generation first.
 func TestCopiedDataDir(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -137,7 +137,7 @@ func TestCopiedDataDir(t *testing.T) {
 	}
 }
 
-// TestNewGeneration has the reasons why a generation cannot go on.
+// TestNewGeneration covers each reason why a generation cannot be continued.
 func TestNewGeneration(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -171,7 +171,7 @@ func TestNewGeneration(t *testing.T) {
 			require.NoError(n.t, archive.WriteModuleState(n.dir, "order", state))
 			n.configure = func(w *Writer) {
 				w.shared.limits.maxClockSetback, w.shared.limits.maxGenerationAge = 100*time.Hour, 100*time.Hour
-			} // a round gets that time
+			} // so that a round gets the future time
 			n.start("order")
 			n.write()
 			n.stop()

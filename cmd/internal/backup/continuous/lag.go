@@ -13,22 +13,25 @@ import (
 	"holon/modules/storage"
 )
 
-// coverage records which stream has which of the node's stores, and computes the lag from that.
+// coverage tracks how far each of the node's modules is backed up, and computes the lag from that. The lag is the age of the oldest
+// commit that a restore would lack.
 type coverage struct {
 	shared *sharedState
-	// createdAt is before the stores opened.
+	// createdAt is when the Writer was created, which is before any store was opened.
 	createdAt time.Time
 
 	mu     sync.Mutex
 	stores map[string]*storage.DB
-	// current writes the published generation, and next makes the first copy of a new one. Each may be nil.
+	// current writes the published generation, and next writes the full copy of a new generation. Each may be nil.
 	current, next *stream
-	// backedUpUntil has a time for the modules that current lacks: an earlier generation has all their commits before it.
+	// backedUpUntil is used for modules that the current stream does not cover. An earlier generation has all of the module's commits
+	// before this time. A zero time means that it has every commit.
 	backedUpUntil map[string]time.Time
-	// conflictingGeneration is the generation in which this node has met another.
+	// conflictingGeneration is the last generation to which another node has also written, or empty.
 	conflictingGeneration archive.ID
 }
 
+// fillStatus sets the lag, the modules and the generation in out.
 func (c *coverage) fillStatus(out *admin.ContinuousBackup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -55,12 +58,14 @@ func (c *coverage) fillStatus(out *admin.ContinuousBackup) {
 	}
 }
 
+// snapshot returns a copy of the stores, and the two streams.
 func (c *coverage) snapshot() (stores map[string]*storage.DB, current, next *stream) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.stores), c.current, c.next
 }
 
+// addStore records a store that was opened. sameStore is true if the module has only restarted, and has the same store ID as before.
 func (c *coverage) addStore(db *storage.DB) (current, next *stream, sameStore bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -73,6 +78,8 @@ func (c *coverage) addStore(db *storage.DB) (current, next *stream, sameStore bo
 	return c.current, c.next, sameStore
 }
 
+// removeStore takes a module that has moved away out of both streams. It calls queueDeparture for each generation that has the module,
+// before that generation can write a round without it.
 func (c *coverage) removeStore(module string, queueDeparture func(archive.ID)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -89,6 +96,7 @@ func (c *coverage) removeStore(module string, queueDeparture func(archive.ID)) {
 	}
 }
 
+// addStream registers a resumed stream as current, and a new stream as next. stores are the stores that the stream was created for.
 func (c *coverage) addStream(s *stream, stores map[string]*storage.DB) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -97,11 +105,12 @@ func (c *coverage) addStream(s *stream, stores map[string]*storage.DB) {
 	} else {
 		c.next = s
 	}
-	if !maps.Equal(stores, c.stores) { // one has just left
+	if !maps.Equal(stores, c.stores) { // a module has moved away meanwhile
 		s.cancel(errOutdated)
 	}
 }
 
+// promote makes the newly published stream s the current one, and cancels the previous one.
 func (c *coverage) promote(s *stream) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -111,6 +120,7 @@ func (c *coverage) promote(s *stream) {
 	c.current, c.next = s, nil
 }
 
+// cancelOptionalCopy cancels a running full copy if the current generation covers all modules anyway.
 func (c *coverage) cancelOptionalCopy() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -119,7 +129,8 @@ func (c *coverage) cancelOptionalCopy() {
 	}
 }
 
-// retire remembers how far a stream has come, for the lag.
+// retire removes a stream that has ended with err, and records how far its modules are backed up. wasCopying is true if the stream was
+// still writing its full copy.
 func (c *coverage) retire(s *stream, err error) (wasCopying bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -131,7 +142,7 @@ func (c *coverage) retire(s *stream, err error) (wasCopying bool) {
 	switch s {
 	case c.current:
 		c.current = nil
-		if err == nil { // its stores are closed, and the target has all
+		if err == nil { // the stores are closed, and the target has every commit
 			missingSince = time.Time{}
 		}
 		for _, m := range replicas {
@@ -145,7 +156,8 @@ func (c *coverage) retire(s *stream, err error) (wasCopying bool) {
 		if c.next = nil; !s.mayBePublished.Load() {
 			return true
 		}
-		// It may have been published. Then a restore prefers it, and what the current one writes does not count.
+		// The new generation may have been published. A restore then prefers it, so later rounds of the current generation do not
+		// count.
 		for module, at := range c.backedUpUntil {
 			c.backedUpUntil[module] = earliestNonZero(at, missingSince)
 		}
@@ -157,7 +169,8 @@ func (c *coverage) retire(s *stream, err error) (wasCopying bool) {
 	return false
 }
 
-// loadEarlierBackups reads the newest instant that the target has of each module, by the generations in the notes.
+// loadEarlierBackups fills backedUpUntil from the generations that earlier runs of the node have published. The lag needs these times
+// until a new full copy is complete.
 func (c *coverage) loadEarlierBackups(ctx context.Context) error {
 	backedUp, states := map[string]time.Time{}, c.shared.states.snapshot()
 	for _, id := range c.shared.states.publishedIDs() {
@@ -171,14 +184,15 @@ func (c *coverage) loadEarlierBackups(ctx context.Context) error {
 		}
 		for module, state := range states {
 			if !span.Empty() && state.Generation == id && slices.Contains(g.RemainingModules(), module) {
-				backedUp[module] = span.Last.At.Add(-time.Millisecond) // it was rounded up
+				backedUp[module] = span.Last.At.Add(-time.Millisecond) // the time of a round is rounded up
 			}
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for module, at := range backedUp {
-		if _, known := c.backedUpUntil[module]; !known && c.stores[module] != nil && at.Before(c.createdAt) { // else the clock was set back
+		// a later time means that the clock was set back
+		if _, known := c.backedUpUntil[module]; !known && c.stores[module] != nil && at.Before(c.createdAt) {
 			c.backedUpUntil[module] = at
 		}
 	}

@@ -38,10 +38,10 @@ var testLimits = limits{
 	pollInterval: 5 * time.Millisecond, checkInterval: 20 * time.Millisecond, idleCheckInterval: time.Hour, retentionInterval: time.Hour,
 }
 
-// rows is what a module's table holds.
+// rows is the content of a module's table.
 type rows map[int]string
 
-// testNode is a data dir with real stores, and the writer of its present run.
+// testNode is a data dir with real stores, and the Writer that currently runs on it.
 type testNode struct {
 	t       *testing.T
 	dir, to string
@@ -130,7 +130,7 @@ func (n *testNode) stop() {
 	n.w = nil
 }
 
-// kill ends the writer wherever it is.
+// kill stops the Writer without a last round, as a crash would.
 func (n *testNode) kill() {
 	n.w.planner.cancelAll(nil)
 	n.w.workers.Wait()
@@ -142,7 +142,7 @@ func (n *testNode) kill() {
 
 var errUndo = errors.New("undo")
 
-// write commits random changes to each module in turn. Now and then it rolls others back before.
+// write commits random changes to each module in turn. Sometimes it first makes other changes and rolls them back.
 func (n *testNode) write() {
 	n.t.Helper()
 	for _, module := range n.modules() {
@@ -185,7 +185,7 @@ func (n *testNode) eventually(what string, done func() bool) {
 	require.Eventually(n.t, done, 30*time.Second, 2*time.Millisecond, what)
 }
 
-// waitUntilCaughtUp waits until the status says that nothing would be lost, and returns the generation.
+// waitUntilCaughtUp waits until the status shows no lag and no failure, and returns the current generation.
 func (n *testNode) waitUntilCaughtUp() (id archive.ID) {
 	n.t.Helper()
 	n.eventually("the backup catches up", func() bool {
@@ -203,7 +203,7 @@ func (n *testNode) generation(id archive.ID) *archive.Generation {
 	return g
 }
 
-// folders are the node's generations at the target, published or not.
+// folders returns the node's generation folders in the target, published or not.
 func (n *testNode) folders() []string {
 	found, _ := filepath.Glob(filepath.Join(n.to, "a", "*"))
 	return found
@@ -214,7 +214,8 @@ func (n *testNode) files(id archive.ID, module string, level int) []string {
 	return found
 }
 
-// restore has Litestream restore a module, compares its rows with those that it had then, and returns after how many writes that was.
+// restore restores a module with Litestream, and checks its rows against rowHistory. It returns the number of writes that the restored
+// database contains.
 func (n *testNode) restore(g *archive.Generation, module string, id ltx.TXID) (steps int) {
 	n.t.Helper()
 	ctx, options := n.t.Context(), litestream.NewRestoreOptions()
@@ -269,7 +270,7 @@ func (n *testNode) blockWrites(path ...string) (unblock func()) {
 	n.t.Helper()
 	dir := filepath.Join(append([]string{n.to}, path...)...)
 	aside := filepath.Join(n.t.TempDir(), "aside")
-	n.eventually("the folder is replaced", func() bool { // the writer may make it again in between
+	n.eventually("the folder is replaced", func() bool { // the Writer may recreate the folder between the two calls
 		_ = os.Rename(dir, aside)
 		return os.WriteFile(dir, nil, 0o600) == nil
 	})

@@ -10,23 +10,23 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 )
 
-// moveRecorder records in the target which modules have moved.
+// moveRecorder writes to the target which modules have moved to other nodes. A restore needs this to leave those modules out.
 type moveRecorder struct {
 	shared *sharedState
 
 	mu sync.Mutex
-	// pending wait to be written.
+	// pending holds the departures that are not written yet.
 	pending []departure
 }
 
-// departure says that a module has left a generation.
+// departure records that a module of a generation has moved to another node.
 type departure struct {
 	generation archive.ID
 	module, to string
 	at         time.Time
 }
 
-// run tells the target of moves.
+// run writes pending departures and changed move records to the target, until ctx ends or the node is replaced.
 func (r *moveRecorder) run(ctx context.Context) {
 	written := map[archive.ID][]byte{}
 	for {
@@ -59,6 +59,7 @@ func (r *moveRecorder) run(ctx context.Context) {
 	}
 }
 
+// queueDeparture adds d to the pending departures. It ignores duplicates, and a departure without a generation.
 func (r *moveRecorder) queueDeparture(d departure) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -67,7 +68,7 @@ func (r *moveRecorder) queueDeparture(d departure) {
 	}
 }
 
-// writeDepartures returns nil when the target has all marks that were added before.
+// writeDepartures writes the pending departures. If it returns nil, none that was queued before the call is still pending.
 func (r *moveRecorder) writeDepartures(ctx context.Context) error {
 	r.mu.Lock()
 	pending := slices.Clone(r.pending)
@@ -87,7 +88,7 @@ func (r *moveRecorder) writeDepartures(ctx context.Context) error {
 	return nil
 }
 
-// writeMoveRecords gives a generation the node's move records, unless it has them.
+// writeMoveRecords stores the node's move records in a generation, unless the generation has the same records already.
 func (r *moveRecorder) writeMoveRecords(ctx context.Context, id archive.ID, records []byte) error {
 	g, err := readUsableGeneration(ctx, r.shared.Target, id)
 	if g == nil || bytes.Equal(bytes.Join(bytes.Fields(g.Moves), nil), bytes.Join(bytes.Fields(records), nil)) {

@@ -16,7 +16,7 @@ import (
 	"holon/transport/status"
 )
 
-// planner decides which generations a Writer writes. It never waits for the target.
+// planner decides when a generation begins, starts the streams, and handles their end. It never waits for the target.
 type planner struct {
 	shared    *sharedState
 	coverage  *coverage
@@ -24,17 +24,20 @@ type planner struct {
 	retention *retention
 	streams   sync.WaitGroup
 
-	// mu is held while followers are made, continued or closed. It guards the fields below, and is taken before coverage.mu.
+	// mu guards the fields below. It is also held while a storage.Follower is created, continued or closed. Lock it before
+	// coverage.mu.
 	mu sync.Mutex
-	// cancelAll ends all goroutines. It is nil before Start.
+	// cancelAll ends all goroutines of the Writer. It is nil before start.
 	cancelAll context.CancelCauseFunc
-	// resumableFollowers are the followers that can go on from the last clean stop, until Start.
+	// resumableFollowers holds a follower for each store that is unchanged since the last clean stop. start empties it.
 	resumableFollowers map[string]*storage.Follower
-	// nextCopyAt is when a full copy may begin after one has failed.
+	// nextCopyAt is the earliest time at which a failed full copy is tried again.
 	nextCopyAt time.Time
 	stopped    bool
 }
 
+// addStore adds a store that was opened to the backup. If the module has only restarted, the current generation continues with it. A
+// running full copy has to begin again.
 func (p *planner) addStore(ctx context.Context, db *storage.DB) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -56,20 +59,21 @@ func (p *planner) addStore(ctx context.Context, db *storage.DB) {
 	}
 }
 
-// keepFollowerIfUnchanged keeps a follower if the store's file is as the last clean stop left it.
+// keepFollowerIfUnchanged adds a follower to resumableFollowers if the store's file is unchanged since the last clean stop.
 func (p *planner) keepFollowerIfUnchanged(ctx context.Context, db *storage.DB, closedState string) {
 	f, err := db.Follow(ctx, closedState)
 	if err != nil {
-		return // a new generation tries again, and reports it
+		return // the next full copy tries again, and reports the error
 	}
 	if changed, _ := f.Pending(); changed >= db.Stats().File {
-		_ = f.Close() // it has only read
+		_ = f.Close() // a follower only reads, so no data can be lost
 		return
 	}
 	p.resumableFollowers[db.Module()] = f
 }
 
-// start goes on with the generation of the last clean stop, if the notes of all stores agree on it.
+// start returns the context for all goroutines of the Writer. It also resumes the generation of the last clean stop, if all stores are
+// unchanged and their state files name the same round.
 func (p *planner) start(ctx context.Context) (_ context.Context, resumed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -96,6 +100,7 @@ func (p *planner) start(ctx context.Context) (_ context.Context, resumed bool) {
 	return ctx, true
 }
 
+// stop makes the streams write their last round, and prevents new generations. It reports whether start was called.
 func (p *planner) stop() (started bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -108,11 +113,12 @@ func (p *planner) stop() (started bool) {
 
 func closeFollowers(followers map[string]*storage.Follower) {
 	for _, f := range followers {
-		_ = f.Close() // it has only read
+		_ = f.Close() // a follower only reads, so no data can be lost
 	}
 	clear(followers)
 }
 
+// run starts new generations when they are due, until ctx ends.
 func (p *planner) run(ctx context.Context) {
 	for {
 		changed := p.shared.changed.Next()
@@ -123,7 +129,7 @@ func (p *planner) run(ctx context.Context) {
 	}
 }
 
-// startGenerationIfDue begins a generation if one is due.
+// startGenerationIfDue starts a full copy if a module has no current generation, or if the current generation is due for rotation.
 func (p *planner) startGenerationIfDue(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -160,6 +166,7 @@ func (p *planner) startGenerationIfDue(ctx context.Context) {
 	p.startStream(ctx, s, stores)
 }
 
+// followAll creates a follower for each store. The first read of such a follower returns all pages.
 func followAll(ctx context.Context, stores map[string]*storage.DB) (map[string]*storage.Follower, error) {
 	followers := map[string]*storage.Follower{}
 	for module, db := range stores {
@@ -189,6 +196,7 @@ func (p *planner) newStream(id archive.ID, stores map[string]*storage.DB, follow
 	return s
 }
 
+// startStream registers s, which was created for the given stores, and runs it in a new goroutine.
 func (p *planner) startStream(ctx context.Context, s *stream, stores map[string]*storage.DB) {
 	ctx, s.cancel = context.WithCancelCause(ctx)
 	p.coverage.addStream(s, stores)
@@ -200,9 +208,10 @@ func (p *planner) startStream(ctx context.Context, s *stream, stores map[string]
 	})
 }
 
-// handlePublished makes the next stream the current one.
+// handlePublished records a generation that was just published, and makes its stream the current one.
 func (p *planner) handlePublished(s *stream) {
-	if err := p.shared.states.recordPublished(s.generation); err != nil { // the notes have it as unfinished, so a later generation follows it too
+	// the state files still list it as unfinished, so a later generation follows it anyway
+	if err := p.shared.states.recordPublished(s.generation); err != nil {
 		p.shared.Log.Warn("the generation of the continuous backup is valid, but could not be recorded in the data dir", "err", err)
 	}
 	p.coverage.promote(s)
@@ -212,17 +221,17 @@ func (p *planner) handlePublished(s *stream) {
 	p.shared.changed.Send()
 }
 
-// maxCopyBackoff bounds the pause after a full copy that has failed. It is ten times as long as the copy took.
+// maxCopyBackoff limits the pause after a failed full copy. Below this limit, the pause is ten times the duration of the failed copy.
 const maxCopyBackoff = 10 * time.Minute
 
-// handleStreamEnd releases a stream.
+// handleStreamEnd closes the followers of a stream that has ended, and reports err if it is a real failure.
 func (p *planner) handleStreamEnd(s *stream, err error, took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer p.shared.changed.Send()
 	wasCopying := p.coverage.retire(s, err)
 	failed := err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, errOutdated) &&
-		(!wasCopying || !errors.Is(err, storage.ErrChangesLost)) // a module is restarted or moved
+		(!wasCopying || !errors.Is(err, storage.ErrChangesLost)) // expected when a module restarts or moves during the copy
 	if wasCopying && failed {
 		p.nextCopyAt = time.Now().Add(min(max(10*took, p.shared.limits.pollInterval), maxCopyBackoff))
 	}

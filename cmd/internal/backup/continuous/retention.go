@@ -10,10 +10,10 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 )
 
-// retention deletes the generations that are not needed any more.
+// retention deletes expired generations and unfinished full copies from the target.
 type retention struct{ shared *sharedState }
 
-// run applies backup.keep, from time to time and after each new generation.
+// run deletes the generations that are older than backup.keep, periodically and after each new generation.
 func (r *retention) run(ctx context.Context) {
 	var lastPublished []archive.ID
 	for due := time.Now(); ; {
@@ -38,7 +38,8 @@ func (r *retention) run(ctx context.Context) {
 	}
 }
 
-// deleteExpired deletes the generations that no restore to a time after cutoff needs, and marks those whose clock was ahead.
+// deleteExpired deletes the generations that no restore to a time after cutoff needs. It also records a clock correction for
+// generations that were written while the clock was ahead.
 func (r *retention) deleteExpired(ctx context.Context, cutoff time.Time) error {
 	published := r.shared.states.publishedIDs()
 	if len(published) == 0 {
@@ -55,7 +56,7 @@ func (r *retention) deleteExpired(ctx context.Context, cutoff time.Time) error {
 		if err := archive.RecordClockCorrections(ctx, listing.Generations, g); err != nil {
 			return err
 		}
-		for _, id := range g.Follows { // a crash has interrupted its deletion
+		for _, id := range g.Follows { // finish deletions that a crash has interrupted
 			if dir := r.shared.Target.Sub(string(id)); slices.Contains(listing.Unfinished, dir.String()) {
 				if err := dir.DeleteAll(ctx); err != nil {
 					return err
@@ -75,7 +76,7 @@ func (r *retention) deleteExpired(ctx context.Context, cutoff time.Time) error {
 	return nil
 }
 
-// deleteGeneration hides a generation first, so that no restore finds a part of it.
+// deleteGeneration deletes generation.json first and then the other files, so that no restore chooses a partly deleted generation.
 func (r *retention) deleteGeneration(ctx context.Context, id archive.ID) error {
 	dir := r.shared.Target.Sub(string(id))
 	if err := dir.Delete(ctx, archive.GenerationFile); err != nil {
@@ -88,8 +89,8 @@ func (r *retention) deleteGeneration(ctx context.Context, id archive.ID) error {
 	return nil
 }
 
-// deleteUnfinished deletes the first copies that earlier streams have left, and returns them. A target that does not let it delete
-// does not keep the next copy from beginning.
+// deleteUnfinished deletes the full copies that earlier streams did not finish, and returns their IDs. A failed deletion is only
+// reported, so that it does not block the next full copy.
 func (r *retention) deleteUnfinished(ctx context.Context) (deleted []archive.ID, _ error) {
 	var ids []archive.ID
 	for _, state := range r.shared.states.snapshot() {

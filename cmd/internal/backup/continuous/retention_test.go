@@ -13,7 +13,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestRetention lets generations wear out under load. Only those that the node follows go, when they have expired.
+// TestRetention rotates generations under load. Expired generations are deleted only if they are ancestors of the current one.
 func TestRetention(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -34,7 +34,7 @@ func TestRetention(t *testing.T) {
 	n.stop()
 	require.GreaterOrEqual(t, len(n.folders()), 4)
 	require.Empty(t, n.generation(ids[0]).Follows)
-	require.NoError(t, os.Remove(filepath.Join(n.to, string(ids[0]), archive.GenerationFile))) // as a crash during its deletion
+	require.NoError(t, os.Remove(filepath.Join(n.to, string(ids[0]), archive.GenerationFile))) // simulate a crash during the deletion
 
 	n.configure = func(w *Writer) { w.shared.Retention = -time.Hour }
 	n.start("order")

@@ -17,51 +17,54 @@ import (
 	"holon/modules/storage"
 )
 
-// errConflictingWriter says that a second node has written to the generation.
+// errConflictingWriter means that a second node has written to the generation.
 var errConflictingWriter = errors.New("another node with this name and a copy of this data dir has written to the generation: give that copy another backup.to, or none")
 
-// moduleReplica is a module in a generation.
+// moduleReplica connects one module's store to that module's folder in a generation.
 type moduleReplica struct {
 	module   string
 	follower *storage.Follower
 	client   litestream.ReplicaClient
 
-	// The stream's goroutine owns these. closed is the Changes.Closed of the last round, and sent says that the target has the spool.
+	// Only the stream's goroutine, and the uploads that it waits for, use the next three fields. closedState is the
+	// storage.Changes.Closed of the last read. uploaded is true once the target has the file of the spooled round.
 	spool       spool
 	closedState string
 	uploaded    bool
 
-	// movedAway is guarded by rounds.mu.
+	// movedAway is true once the module has moved to another node. roundWriter.mu guards it.
 	movedAway bool
 }
 
-// roundWriter turns the changes of a generation's modules into transactions at the target.
+// roundWriter writes the rounds of one generation. A round holds the changed pages of all modules at one instant, as one LTX file for
+// each module.
 type roundWriter struct {
-	// writerID is random, so that the files of two nodes always differ.
+	// writerID is a random number in each file's header, so that the files of two nodes always differ.
 	writerID     uint64
 	writtenBytes prometheus.Counter
-	// spooledRound is the round in the spools, zero for none. contested says that a copy of this node may write the same round.
+	// spooledRound is the round that waits in the spools, or zero. mayConflict is true until the first upload to a resumed generation,
+	// because a node with a copy of the data dir may write the same round.
 	spooledRound archive.Instant
 	mayConflict  bool
 
 	mu       sync.Mutex
 	replicas []*moduleReplica
-	// lastRound is the newest round that the target has of all members.
+	// lastRound is the newest round that is completely uploaded.
 	lastRound archive.Instant
-	// oldestSpooledCommit is the time of the oldest commit that is neither at the target nor in a follower, zero for none.
+	// oldestSpooledCommit is the time of the oldest commit that was read from a follower and is not uploaded yet, or zero.
 	oldestSpooledCommit time.Time
-	// abandonedSince is since when the rounds do not count any more, zero while they do.
+	// abandonedSince is the time from which commits count as missing, because the generation was abandoned. It is zero otherwise.
 	abandonedSince time.Time
 }
 
-// snapshot returns the members that have not left, and the last complete round.
+// snapshot returns the replicas of the modules that are still on this node, and the last complete round.
 func (r *roundWriter) snapshot() ([]*moduleReplica, archive.Instant) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(r.replicas), func(m *moduleReplica) bool { return m.movedAway }), r.lastRound
 }
 
-// findReplica returns nil for a module that has left or never was there.
+// findReplica returns the replica of a module. It returns nil if the module has moved away or is not in the generation.
 func (r *roundWriter) findReplica(module string) *moduleReplica {
 	replicas, _ := r.snapshot()
 	if i := slices.IndexFunc(replicas, func(m *moduleReplica) bool { return m.module == module }); i >= 0 {
@@ -78,7 +81,7 @@ func (r *roundWriter) setMovedAway(module string) {
 	}
 }
 
-// closeMovedReplicas releases the members that have left. It is called between rounds.
+// closeMovedReplicas closes and removes the replicas of modules that have moved away. Call it only between rounds.
 func (r *roundWriter) closeMovedReplicas() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -92,10 +95,10 @@ func (r *roundWriter) closeMovedReplicas() {
 
 func (m *moduleReplica) close() {
 	m.spool.reset()
-	_ = m.follower.Close() // it has only read
+	_ = m.follower.Close() // a follower only reads, so no data can be lost
 }
 
-// oldestMissingCommit returns the time of the oldest commit that the target lacks, zero for none.
+// oldestMissingCommit returns the time of the oldest commit that the target lacks, or zero if it has all commits.
 func (r *roundWriter) oldestMissingCommit() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -120,7 +123,7 @@ func (r *roundWriter) abandon(since time.Time) {
 	r.abandonedSince = earliestNonZero(r.abandonedSince, since)
 }
 
-// earliestNonZero ignores a zero time.
+// earliestNonZero returns the earlier of two times. If one of them is zero, it returns the other.
 func earliestNonZero(a, b time.Time) time.Time {
 	if a.IsZero() || !b.IsZero() && b.Before(a) {
 		return b
@@ -128,7 +131,7 @@ func earliestNonZero(a, b time.Time) time.Time {
 	return a
 }
 
-// spoolChanges puts the next round into the spools of the members, unless no page has changed.
+// spoolChanges reads the next round into the spools of the replicas. It spools nothing if no page has changed.
 func (r *roundWriter) spoolChanges(ctx context.Context, replicas []*moduleReplica, last archive.Instant) error {
 	followers := make([]*storage.Follower, len(replicas))
 	for i, m := range replicas {
@@ -141,14 +144,15 @@ func (r *roundWriter) spoolChanges(ctx context.Context, replicas []*moduleReplic
 		if !slices.ContainsFunc(changes, func(c storage.Changes) bool { return c.Count > 0 }) {
 			return nil
 		}
-		// The time is rounded up, so that a restore to a time has nothing later. It rises even when the clock steps back.
+		// The time is rounded up, so that a restore to a given time contains no later commit. It increases even if the clock is set
+		// back.
 		next := archive.Instant{TXID: last.TXID + 1, At: time.UnixMilli(max(changes[0].At.UnixMilli(), last.At.UnixMilli()) + 1).UTC()}
 		for i, c := range changes {
 			replicas[i].uploaded = false
 			if err := archive.EncodeRound(&replicas[i].spool, c, next, r.writerID); err != nil {
 				return fmt.Errorf("read the changes of module %s: %w", replicas[i].module, err)
 			}
-			r.recordSpooledCommit(c.Since) // before the follower forgets it
+			r.recordSpooledCommit(c.Since) // the follower stops reporting this commit after the read
 		}
 		r.spooledRound = next
 		return nil
@@ -161,10 +165,10 @@ func (r *roundWriter) spoolChanges(ctx context.Context, replicas []*moduleReplic
 	return err
 }
 
-// upload sends the spools that the target does not have yet, side by side. When it succeeds the round is complete.
+// upload sends, in parallel, the spooled files that the target still lacks. If it succeeds, the round is complete.
 func (r *roundWriter) upload(ctx context.Context, replicas []*moduleReplica) error {
 	if r.spooledRound.TXID != 0 {
-		if r.mayConflict { // the first file decides, so that two nodes never write a part of the round each
+		if r.mayConflict { // upload one file first: only the node that wins it writes the rest of the round
 			if err := r.uploadFile(ctx, replicas[0]); err != nil {
 				return err
 			}

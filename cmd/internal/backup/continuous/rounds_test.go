@@ -24,8 +24,8 @@ import (
 	"holon/modules/storage"
 )
 
-// TestEveryInstantRestores writes at random while modules restart and the node stops, with compaction beside it. Each instant that is
-// left must have the rows of one moment in both modules.
+// TestEveryInstantRestores makes random writes during module restarts, node restarts and compaction. Each remaining instant must
+// restore both modules to the same moment.
 func TestEveryInstantRestores(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -88,7 +88,8 @@ func TestIdleNodeWritesNothing(t *testing.T) {
 	require.Never(t, func() bool { return n.metric("holon_backup_written_bytes_total") != written }, 50*time.Millisecond, 5*time.Millisecond)
 }
 
-// TestFailingTarget lets one module's uploads fail. Writes go on, the lag covers the first of them, and nothing piles up.
+// TestFailingTarget makes one module's uploads fail. Writes must still succeed, the lag must count from the first of them, and no
+// further round may be uploaded.
 func TestFailingTarget(t *testing.T) {
 	t.Parallel()
 	n := newTestNode(t)

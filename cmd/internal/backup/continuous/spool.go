@@ -13,21 +13,23 @@ import (
 )
 
 const (
-	// maxSpoolMemory is how many bytes of one module's round stay in memory. A larger round goes to the disk.
+	// maxSpoolMemory limits how many bytes of one module's round are kept in memory. The rest goes to a temporary file.
 	maxSpoolMemory = 4 << 20
-	// spoolFreeSpaceMargin is how many bytes a spool leaves free beyond data.min_free, so that it never makes a module refuse writes.
+	// spoolFreeSpaceMargin is the disk space that a spool leaves free in addition to data.min_free. So a spool never causes a module
+	// to refuse writes.
 	spoolFreeSpaceMargin = 32 << 20
 )
 
 var errNoSpace = errors.New("the data dir has too little free space for the pages that wait to be uploaded")
 
-// spool holds one LTX file until it is uploaded. Its buffer serves every round.
+// spool buffers one LTX file until it is uploaded, in memory and if necessary on disk. It is reused for every round.
 type spool struct {
 	dataDir string
 	minFree int64
 
 	buf []byte
-	// file has no name, so it goes with the process. It is nil while buf has everything.
+	// file holds the start of the content, and is nil while everything fits into buf. It is unlinked, so it disappears when the
+	// process ends.
 	file     *os.File
 	fileSize int64
 }
@@ -42,12 +44,13 @@ func (s *spool) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
+// flush moves the content of buf to the temporary file.
 func (s *spool) flush() (err error) {
 	if err := s.checkFreeSpace(int64(len(s.buf))); err != nil {
 		return err
 	}
 	if s.file == nil {
-		// Under this name the next start removes a file that a crash has caught before it lost its name.
+		// If the node crashes before the file is unlinked, the next start removes it because of this name prefix.
 		if s.file, err = os.CreateTemp(filepath.Join(s.dataDir, "tmp"), "etilqs_backup"); err != nil {
 			return err
 		}
@@ -60,7 +63,7 @@ func (s *spool) flush() (err error) {
 	return err
 }
 
-// checkFreeSpace fails with errNoSpace unless the disk can spare so many more bytes.
+// checkFreeSpace returns errNoSpace if writing extraBytes would leave too little free space in the data dir.
 func (s *spool) checkFreeSpace(extraBytes int64) error {
 	free, err := storage.Free(s.dataDir)
 	if err == nil && free-extraBytes < s.minFree+spoolFreeSpaceMargin {
@@ -70,7 +73,7 @@ func (s *spool) checkFreeSpace(extraBytes int64) error {
 	return err
 }
 
-// checkDiskUse fails with errNoSpace if the spool takes space that the modules are about to need.
+// checkDiskUse returns errNoSpace if the spool occupies disk space while the disk is nearly full.
 func (s *spool) checkDiskUse() error {
 	if s.file == nil {
 		return nil
@@ -87,7 +90,7 @@ func (s *spool) reader() io.Reader {
 
 func (s *spool) reset() {
 	if s.file != nil {
-		_ = s.file.Close() // its content is not needed any more
+		_ = s.file.Close() // the content is no longer needed
 	}
 	s.buf, s.file, s.fileSize = s.buf[:0], nil, 0
 }

@@ -10,24 +10,27 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 )
 
-// maxUnfinishedGenerations bounds the unfinished generations in a note, for a target that refuses to delete.
+// maxUnfinishedGenerations limits the list of unfinished generations in a state file. The list grows while the target refuses
+// deletions.
 const maxUnfinishedGenerations = 100
 
-// stateFiles are what the data dir remembers of each module's backup.
+// stateFiles caches and updates the MODULE.backup files in the data dir. Each file is an [archive.ModuleState], which names the
+// generations that hold the module's data.
 type stateFiles struct {
 	dataDir, address, node string
 	log                    *slog.Logger
 
 	mu       sync.Mutex
 	byModule map[string]archive.ModuleState
-	// movedAway are the modules that have left. Their files are not written any more: the new home may have the same data dir.
+	// movedAway has the modules that have moved to another node. Their state files are no longer written, because that node may use
+	// the same data dir.
 	movedAway map[string]bool
 }
 
-// load reads the note of a store that this node is the home of.
+// load reads and caches the state of a module that now runs on this node.
 func (f *stateFiles) load(module, storeID string) archive.ModuleState {
 	state := f.read(module)
-	if state.StoreID != storeID { // this data must never replace the backup of the other
+	if state.StoreID != storeID { // the state is of another store, whose backup this data must never replace
 		state = archive.ModuleState{StoreID: storeID}
 	}
 	f.mu.Lock()
@@ -36,6 +39,7 @@ func (f *stateFiles) load(module, storeID string) archive.ModuleState {
 	return state
 }
 
+// read returns the content of a module's state file. For an unreadable file it logs a warning and returns the zero state.
 func (f *stateFiles) read(module string) archive.ModuleState {
 	state, err := archive.ReadModuleState(f.dataDir, module)
 	if err != nil {
@@ -44,7 +48,8 @@ func (f *stateFiles) read(module string) archive.ModuleState {
 	return state
 }
 
-// setMovedAway returns the last generation that this node has published for a module that has moved away, "" for none.
+// setMovedAway stops the updates of a module's state file. It returns the last generation that this node has published for the module,
+// or "".
 func (f *stateFiles) setMovedAway(module string) archive.ID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -59,12 +64,12 @@ func (f *stateFiles) setMovedAway(module string) archive.ID {
 	return state.Generation
 }
 
-// isOwnGeneration reports whether the note's generation is one of this node, at the present address.
+// isOwnGeneration reports whether this node has published the state's generation at the configured address.
 func (f *stateFiles) isOwnGeneration(state archive.ModuleState) bool {
 	return state.To == f.address && state.Generation != "" && state.Generation.Node() == f.node
 }
 
-// update changes the notes of these modules, durably.
+// update applies change to the state of each given module, and writes the files durably. It skips modules that have moved away.
 func (f *stateFiles) update(modules []string, change func(module string, state *archive.ModuleState)) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -84,7 +89,8 @@ func (f *stateFiles) snapshot() map[string]archive.ModuleState {
 	return maps.Clone(f.byModule)
 }
 
-// recordUnfinished records a generation before its first file is written, so that a later run can delete it. It returns what that generation follows.
+// recordUnfinished records a new generation before its first file is written, so that a later run can delete an incomplete copy. It
+// drops the deleted generations from the list, and returns the predecessors of the new generation.
 func (f *stateFiles) recordUnfinished(modules []string, id archive.ID, deleted []archive.ID) ([]archive.ID, error) {
 	err := f.update(modules, func(_ string, state *archive.ModuleState) {
 		unfinished := withoutIDs(withoutIDs(state.Unfinished, deleted...), id)
@@ -93,14 +99,15 @@ func (f *stateFiles) recordUnfinished(modules []string, id archive.ID, deleted [
 	return withoutIDs(archive.Predecessors(slices.Collect(maps.Values(f.snapshot()))...), id), err
 }
 
-// recordPublished records the generation that has the modules from now on.
+// recordPublished records g as the current generation of all its modules.
 func (f *stateFiles) recordPublished(g *archive.Generation) error {
 	return f.update(g.Modules(), func(_ string, state *archive.ModuleState) {
 		*state = archive.ModuleState{StoreID: state.StoreID, To: f.address, Generation: g.ID, Follows: g.Follows}
 	})
 }
 
-// forgetGeneration forgets a generation that another node writes, so that this one neither replaces nor deletes it.
+// forgetGeneration removes a generation that another node writes from the state files. This node then neither supersedes nor deletes
+// that generation.
 func (f *stateFiles) forgetGeneration(id archive.ID) error {
 	return f.update(slices.Collect(maps.Keys(f.snapshot())), func(_ string, state *archive.ModuleState) {
 		if state.Generation == id {
@@ -113,7 +120,7 @@ func withoutIDs(ids []archive.ID, drop ...archive.ID) []archive.ID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id archive.ID) bool { return slices.Contains(drop, id) })
 }
 
-// publishedIDs returns the generations that the notes name as published at this address.
+// publishedIDs returns the latest published generation of each module at the configured address, without duplicates.
 func (f *stateFiles) publishedIDs() (ids []archive.ID) {
 	for _, state := range f.snapshot() {
 		if state.To == f.address && state.Generation != "" && !slices.Contains(ids, state.Generation) {

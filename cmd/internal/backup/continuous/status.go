@@ -13,7 +13,8 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 )
 
-// Status returns nil for a Writer that is off. It asks neither the target nor the disk.
+// Status returns the lag and the current failure, without accessing the target or the disk. It returns nil if the continuous backup is
+// off.
 func (w *Writer) Status() *admin.ContinuousBackup {
 	if w == nil {
 		return nil
@@ -26,8 +27,8 @@ func (w *Writer) Status() *admin.ContinuousBackup {
 	return out
 }
 
-// NewestBackup returns the address and the last instant of another node's backup of a module, "" if this node's target has none or cannot
-// be read.
+// NewestBackup finds another node's backup of a module in this node's target, and returns its address and the time of its last round.
+// The address is empty if there is no such backup, or if the target cannot be read.
 func (w *Writer) NewestBackup(ctx context.Context, node, module string) (address string, at time.Time) {
 	if w == nil {
 		return "", at

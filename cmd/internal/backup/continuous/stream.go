@@ -19,17 +19,18 @@ import (
 )
 
 var (
-	// errGenerationDamaged says that the generation cannot be restored.
+	// errGenerationDamaged means that the generation can no longer be restored.
 	errGenerationDamaged = errors.New("files of the generation are missing or damaged in the target")
-	// errOutdated ends a stream that has done nothing wrong.
+	// errOutdated cancels a stream that is no longer needed. It does not count as a failure.
 	errOutdated = errors.New("the generation does not fit the node's modules any more")
 	errReplaced = errors.New("another node has taken the place of this one")
 )
 
-// maxCatchUpRounds is after how many rounds a generation is published although they are still slow.
+// maxCatchUpRounds limits the rounds before a new generation is published. Normally it is published after the first round that takes
+// less than backup.every.
 const maxCatchUpRounds = 8
 
-// stream writes one generation.
+// stream writes one generation: first the full copy, then one round in each interval in which data has changed.
 type stream struct {
 	shared      *sharedState
 	moves       *moveRecorder
@@ -38,15 +39,17 @@ type stream struct {
 
 	generation *archive.Generation
 	rounds     *roundWriter
-	// cancel ends the stream, for a reason.
+	// cancel ends the stream. Its argument becomes the stream's error.
 	cancel context.CancelCauseFunc
-	// beganUnixMilli is in Unix milliseconds, 0 until it is known.
+	// beganUnixMilli is when the generation began. It is 0 until the full copy is prepared, or the generation is resumed.
 	beganUnixMilli atomic.Int64
-	// mayBePublished says that a restore may choose the generation.
+	// mayBePublished is true if a restore may find the generation. It is set before the write of generation.json, because a write that
+	// reports a failure may still have arrived.
 	mayBePublished atomic.Bool
 }
 
-// run returns nil when it has written all that there is to write: the node stops, or all modules have left.
+// run writes the generation until it fails or is canceled. It returns nil after the last round of a stop, or when all modules have
+// moved away.
 func (s *stream) run(ctx context.Context) error {
 	start, startedAt := s.writeFullCopy, time.Now()
 	if s.mayBePublished.Load() {
@@ -84,7 +87,7 @@ func (s *stream) run(ctx context.Context) error {
 	}
 }
 
-// writeFullCopy writes the first rounds of a new generation, and publishes it.
+// writeFullCopy writes all pages of a new generation, catches up with the changes made meanwhile, and publishes the generation.
 func (s *stream) writeFullCopy(ctx context.Context) error {
 	if err := s.shared.failures.retry(ctx, taskFullCopy, s.prepareFullCopy); err != nil {
 		return err
@@ -115,7 +118,8 @@ func (s *stream) writeFullCopy(ctx context.Context) error {
 	return nil
 }
 
-// prepareFullCopy makes room for the first copy. It fails while the target is away, so that no copy waits on the local disk meanwhile.
+// prepareFullCopy deletes unfinished copies, and records the new generation in the state files. It fails while the target is
+// unreachable, so that no full copy occupies the local disk during an outage.
 func (s *stream) prepareFullCopy(ctx context.Context) error {
 	if s.shared.Replaced() {
 		return permanentError{errReplaced}
@@ -136,7 +140,7 @@ func (s *stream) prepareFullCopy(ctx context.Context) error {
 	return err
 }
 
-// resume checks that the target has the generation as the last clean stop left it.
+// resume checks that the generation in the target is unchanged since the last clean stop.
 func (s *stream) resume(ctx context.Context) error {
 	return s.shared.failures.retry(ctx, taskRounds, func(ctx context.Context) error {
 		g, err := readUsableGeneration(ctx, s.shared.Target, s.generation.ID)
@@ -157,13 +161,14 @@ func (s *stream) resume(ctx context.Context) error {
 	})
 }
 
+// detectSharedDisk records whether the target is a folder on the same disk as the data dir.
 func (s *stream) detectSharedDisk(ctx context.Context) error {
 	same, err := s.shared.Target.SharesDisk(ctx, s.shared.DataDir)
 	s.shared.targetOnDataDisk.Store(same)
 	return err
 }
 
-// checkLastRound checks that the newest instant at the target is the last round.
+// checkLastRound checks that the newest round in the target is the last round that this node has written.
 func (s *stream) checkLastRound(ctx context.Context, g *archive.Generation) error {
 	span, err := g.Span(ctx)
 	switch _, last := s.rounds.snapshot(); {
@@ -177,7 +182,7 @@ func (s *stream) checkLastRound(ctx context.Context, g *archive.Generation) erro
 	return nil
 }
 
-// writeRound reads the changes and uploads them, however long that takes.
+// writeRound reads the changed pages and uploads them. It retries each of the two steps until it succeeds or fails permanently.
 func (s *stream) writeRound(ctx context.Context, t task) error {
 	replicas, last := s.rounds.snapshot()
 	if len(replicas) == 0 {
@@ -188,10 +193,11 @@ func (s *stream) writeRound(ctx context.Context, t task) error {
 		_ = wake.Sleep(ctx, backoff)
 		began := time.Now()
 		err := s.rounds.spoolChanges(ctx, replicas, last)
-		if err != nil && status.From(err).Code == status.Unavailable { // it has given way to a store that closes or starts
+		if err != nil && status.From(err).Code == status.Unavailable { // the read was interrupted because a store is closing or reopening
 			err = s.rounds.spoolChanges(ctx, replicas, last)
 		}
-		if backoff = 10 * time.Since(began); errors.Is(err, storage.ErrChangesLost) { // a large read that fails must not take all the CPU
+		// the backoff keeps a large read that always fails from using a whole CPU
+		if backoff = 10 * time.Since(began); errors.Is(err, storage.ErrChangesLost) {
 			return permanentError{err}
 		}
 		return err
@@ -203,7 +209,7 @@ func (s *stream) writeRound(ctx context.Context, t task) error {
 		if s.shared.Replaced() {
 			return permanentError{errReplaced}
 		}
-		// Without the mark of a module that has left, a restore would not go beyond that module's last round.
+		// Departures are written first. Without them, a restore would stop at the last round of a module that has moved away.
 		err := s.moves.writeDepartures(ctx)
 		if err == nil {
 			err = s.checkTargetSpace(replicas)
@@ -220,7 +226,7 @@ func (s *stream) writeRound(ctx context.Context, t task) error {
 	})
 }
 
-// checkTargetSpace keeps a folder on the disk of the data dir from taking the room that the modules need.
+// checkTargetSpace fails if the target is on the data dir's disk, and the spooled round would take space that the modules need.
 func (s *stream) checkTargetSpace(replicas []*moduleReplica) error {
 	if !s.shared.targetOnDataDisk.Load() {
 		return nil
@@ -235,7 +241,8 @@ func (s *stream) checkTargetSpace(replicas []*moduleReplica) error {
 	return nil
 }
 
-// writeLastRound writes the last pages of the closed stores, and notes where the next start goes on.
+// writeLastRound writes the last changes of the closed stores. It then records that round in the state files, so that the next start
+// can resume the generation.
 func (s *stream) writeLastRound(ctx context.Context) error {
 	if err := s.writeRound(ctx, taskRounds); err != nil {
 		return err
@@ -248,13 +255,13 @@ func (s *stream) writeLastRound(ctx context.Context) error {
 	})
 }
 
-// abandon ends the stream, and has its lag count from that time on at least.
+// abandon cancels the stream. For the lag, all commits from since on count as missing.
 func (s *stream) abandon(since time.Time) {
 	s.rounds.abandon(since)
 	s.cancel(errOutdated)
 }
 
-// hasAllModules reports whether the generation has all these modules.
+// hasAllModules reports whether the generation covers the modules of all given stores.
 func (s *stream) hasAllModules(stores map[string]*storage.DB) bool {
 	for module := range stores {
 		if s.rounds.findReplica(module) == nil {
@@ -264,7 +271,7 @@ func (s *stream) hasAllModules(stores map[string]*storage.DB) bool {
 	return true
 }
 
-// rotationReason returns why the generation should be followed by a new one, "" if it should not.
+// rotationReason returns why a new generation should replace this one, or "" if there is no reason.
 func (s *stream) rotationReason() string {
 	_, last := s.rounds.snapshot()
 	now, began := time.Now(), s.beganUnixMilli.Load()
@@ -275,17 +282,18 @@ func (s *stream) rotationReason() string {
 		return "the clock was set back"
 	case last.TXID > s.shared.limits.maxGenerationRounds:
 		return fmt.Sprintf("the current generation has more than %d rounds", s.shared.limits.maxGenerationRounds)
-	case last.At.Sub(time.UnixMilli(began)) > s.shared.limits.maxGenerationAge: // so an idle node keeps its generation
+	case last.At.Sub(time.UnixMilli(began)) > s.shared.limits.maxGenerationAge:
+		// measured at the last round, so that an idle node keeps its generation
 		return "the current generation has reached its maximum age"
 	}
 	return ""
 }
 
-// readUsableGeneration returns nil, and no error, for a generation that a restore cannot use.
+// readUsableGeneration reads a published generation. It returns nil and no error if the generation is missing or unreadable.
 func readUsableGeneration(ctx context.Context, root *target.Target, id archive.ID) (*archive.Generation, error) {
 	g, err := archive.Read(ctx, root, id)
 	if _, unreadable := errors.AsType[*archive.UnreadableError](err); unreadable || errors.Is(err, fs.ErrNotExist) {
-		return nil, nil //nolint:nilnil // as the comment says
+		return nil, nil //nolint:nilnil // callers check for a nil generation
 	}
 	return g, err
 }

@@ -17,47 +17,48 @@ import (
 	"holon/transport/wake"
 )
 
-// StopTimeout is how long the last round of a stop may take.
+// StopTimeout limits how long [Writer.Stop] tries to write the last round.
 const StopTimeout = 2 * time.Second
 
-// Params are what a Writer needs.
+// Params are the settings and dependencies of a Writer.
 type Params struct {
 	Node, Release, DataDir string
 	Target                 *target.Target
-	// Interval is the time between two rounds, and Keep how far back a restore can go.
+	// Interval is the time between two rounds (backup.every). Retention is how far back a restore can go (backup.keep).
 	Interval, Retention time.Duration
-	// MinFree is how many bytes stay free on the disk of the data dir.
+	// MinFree is the number of bytes that must stay free on the data dir's disk.
 	MinFree int64
 	// ClusterID returns the id of the node's cluster.
 	ClusterID func() string
-	// Replaced reports whether another node has taken the place of this one. Then nothing more is written.
+	// Replaced reports whether another node has taken over this node's modules. The Writer then stops writing.
 	Replaced func() bool
-	// ClockJumped reports whether the clock is not to be trusted. Then nothing expires.
+	// ClockJumped reports whether the system clock has jumped. While it returns true, no generation expires.
 	ClockJumped func() bool
 	Moves       func() Moves
-	// Topology returns the node's topology.Record.
+	// Topology returns the node's topology.Record as JSON.
 	Topology func() json.RawMessage
 	Log      *slog.Logger
 }
 
-// Moves is what the node has recorded of moves.
+// Moves describes the moves of modules that the node has taken part in.
 type Moves struct {
-	// Records go into the backup, for a restore to put back.
+	// Records are the node's move records as JSON. They are stored in the backup, and a restore writes them back.
 	Records json.RawMessage
-	// Destinations has the node that each module has left for.
+	// Destinations maps each module that has moved away to the node that received it.
 	Destinations map[string]string
 }
 
-// limits are the same on every node. Tests have smaller ones.
+// limits holds the thresholds and intervals that are not configurable. Tests use smaller values.
 type limits struct {
-	// A generation is followed by a new one at this age, after so many rounds, or when the clock is set back by so much.
+	// A new generation begins when the current one exceeds one of the next three limits.
 	maxGenerationAge    time.Duration
 	maxGenerationRounds ltx.TXID
 	maxClockSetback     time.Duration
 	compactionLevels    [2]compactionLevel
-	// pollInterval is the time between two looks at what is due, which cost no request.
+	// pollInterval is the time between two checks for work that is due. These checks send no request to the target.
 	pollInterval time.Duration
-	// checkInterval and idleCheckInterval are the times between two checks that the generation is still there, and expire between two runs of retention.
+	// checkInterval is the time between two checks that the target still has the generation. idleCheckInterval replaces it while no
+	// rounds are written. retentionInterval is the time between two searches for expired generations.
 	checkInterval, idleCheckInterval, retentionInterval time.Duration
 }
 
@@ -67,7 +68,7 @@ var defaultLimits = limits{
 	pollInterval:     time.Second, checkInterval: 30 * time.Second, idleCheckInterval: 10 * time.Minute, retentionInterval: time.Hour,
 }
 
-// sharedState is what all parts of a Writer use.
+// sharedState holds the settings, state files, metrics and signals that all parts of a Writer use.
 type sharedState struct {
 	Params
 
@@ -75,14 +76,14 @@ type sharedState struct {
 	states       *stateFiles
 	failures     *failureTracker
 	writtenBytes prometheus.Counter
-	// targetOnDataDisk says that the target is a folder on the disk of the data dir.
+	// targetOnDataDisk is true if the target is a folder on the same disk as the data dir.
 	targetOnDataDisk atomic.Bool
-	// changed tells of a change of the modules or the streams. stopping is closed for the last round.
+	// changed is sent when a module or a stream is added or removed. stopping is closed when the streams must write their last round.
 	changed  wake.Signal
 	stopping chan struct{}
 }
 
-// waitForChange waits for news, for a while at most. It reports false when ctx has ended.
+// waitForChange waits until changed is closed, for at most pollInterval. It returns false if ctx has ended.
 func (s *sharedState) waitForChange(ctx context.Context, changed <-chan struct{}) bool {
 	select {
 	case <-changed:
@@ -92,7 +93,7 @@ func (s *sharedState) waitForChange(ctx context.Context, changed <-chan struct{}
 	return ctx.Err() == nil
 }
 
-// Writer writes the continuous backup of one node. A nil Writer is one that is off: its methods do nothing.
+// Writer writes the continuous backup of one node. A nil Writer means that the continuous backup is off, and its methods do nothing.
 type Writer struct {
 	shared    *sharedState
 	coverage  *coverage
@@ -102,7 +103,7 @@ type Writer struct {
 	workers   sync.WaitGroup
 }
 
-// New makes a Writer and registers its metrics. It touches no file.
+// New creates a Writer and registers its metrics. It accesses no file.
 func New(p Params, r prometheus.Registerer) (*Writer, error) {
 	s := &sharedState{
 		Params: p, limits: defaultLimits, stopping: make(chan struct{}), failures: &failureTracker{log: p.Log},
@@ -115,15 +116,15 @@ func New(p Params, r prometheus.Registerer) (*Writer, error) {
 	return w, w.registerMetrics(r)
 }
 
-// AddStore backs a store up from now on. Call it right after the cluster has agreed that this node is the store's home, for each run of
-// the module. It does not wait for the target.
+// AddStore includes a module's SQLite store in the backup, and ignores a store on PostgreSQL. Call it each time the module starts, as
+// soon as the cluster has agreed that this node holds the module's data. It does not wait for the target.
 func (w *Writer) AddStore(ctx context.Context, db *storage.DB) {
 	if w != nil && !db.Shared() {
 		w.planner.addStore(ctx, db)
 	}
 }
 
-// RecordMove ends the backup of a module that has moved to another node, and marks that in the target. It does not wait for the target.
+// RecordMove ends the backup of a module that has moved to another node. The move is written to the target in the background.
 func (w *Writer) RecordMove(module, to string) {
 	if w == nil {
 		return
@@ -135,12 +136,12 @@ func (w *Writer) RecordMove(module, to string) {
 	w.coverage.removeStore(module, queueDeparture)
 }
 
-// Start begins to write, when Follow has had the stores that the node starts with. It does not wait for the target.
+// Start starts the backup in the background. Call it after AddStore has been called for all stores that the node starts with.
 func (w *Writer) Start(ctx context.Context) error {
 	if w == nil {
 		return nil
 	}
-	for module, to := range w.shared.Moves().Destinations { // a crash may have come before the mark
+	for module, to := range w.shared.Moves().Destinations { // the node may have crashed before it wrote the departure
 		if stores, _, _ := w.coverage.snapshot(); stores[module] == nil {
 			w.RecordMove(module, to)
 		}
@@ -157,7 +158,8 @@ func (w *Writer) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop writes the last round, within StopTimeout, and closes the target. Call it when the stores are closed, also if Start was not called.
+// Stop writes the last round within StopTimeout, and closes the target. Call it after the stores are closed, even if Start was never
+// called.
 func (w *Writer) Stop(ctx context.Context) {
 	if w == nil {
 		return
@@ -171,7 +173,7 @@ func (w *Writer) Stop(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { w.planner.cancelAll(nil) })()
 	w.planner.streams.Wait()
 	if !w.shared.Replaced() {
-		_ = w.moves.writeDepartures(ctx) // the next start writes those that fail
+		_ = w.moves.writeDepartures(ctx) // after a failure, the next start writes them
 	}
 	w.planner.cancelAll(nil)
 	w.workers.Wait()

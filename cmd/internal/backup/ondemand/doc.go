@@ -1,3 +1,7 @@
-// Package ondemand takes backups of running and stopped nodes, remembers the last one, and says how to restore it. Package backup in
-// modules/storage copies the data.
+// Package ondemand takes the single backups that "holon backup" requests, of a running node or of a stopped one. Package
+// modules/storage/backup copies the databases.
+//
+// A [Manager] runs in the node and handles the request (running_node.go). [BackUpStopped] runs in the command's own process
+// (stopped_node.go). Both record the last backup in the data dir (last_backup.go). [AdviseRestore] adds the matching restore command
+// to an error about damaged data (restore_advice.go).
 package ondemand

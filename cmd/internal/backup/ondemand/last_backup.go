@@ -11,8 +11,11 @@ import (
 	"holon/cmd/internal/datadir"
 )
 
+// lastBackupFile records where and when the last backup was taken. A running node writes it to its own folder, and a backup of stopped
+// modules writes it to the data dir.
 const lastBackupFile = "backup.json"
 
+// writeLastBackup passes the JSON of last to writeFile. A failure is only logged, because the backup itself is valid.
 func writeLastBackup(last *admin.LastBackup, log *slog.Logger, writeFile func(text []byte) error) {
 	text, err := json.Marshal(last)
 	if err == nil {
@@ -23,8 +26,7 @@ func writeLastBackup(last *admin.LastBackup, log *slog.Logger, writeFile func(te
 	}
 }
 
-// readLastBackup returns what a folder says, nil for nothing. That of a node knows its last backup, and the data dir the last one of
-// stopped modules.
+// readLastBackup reads the lastBackupFile in a folder. It returns nil if the file is missing or unreadable.
 func readLastBackup(folder string) *admin.LastBackup {
 	raw, err := os.ReadFile(filepath.Join(folder, lastBackupFile))
 	var l admin.LastBackup
@@ -34,7 +36,8 @@ func readLastBackup(folder string) *admin.LastBackup {
 	return &l
 }
 
-// loadLastBackup returns the last backup of this node, running or stopped, nil for none.
+// loadLastBackup returns the last backup of this node's modules, taken while the node was running or stopped. It returns nil if there
+// is none.
 func (m *Manager) loadLastBackup() *admin.LastBackup {
 	var sqliteModules []string
 	for _, db := range m.Stores() {
@@ -53,11 +56,11 @@ func containsModules(l *admin.LastBackup, modules []string) bool {
 	return l != nil && !slices.ContainsFunc(modules, func(m string) bool { return !slices.Contains(l.Modules, m) })
 }
 
-// newestBackup returns the last backup that was taken in the data dir of all these modules and that is still there,
-// nil for none.
+// newestBackup returns the newest recorded backup that has all the given modules, and whose folder still exists. It returns nil if
+// there is none.
 func newestBackup(dataDir string, modules []string) *admin.LastBackup {
 	folders := []string{dataDir}
-	nodes, _ := os.ReadDir(filepath.Join(dataDir, admin.NodesDir)) // where none can be read, none is known
+	nodes, _ := os.ReadDir(filepath.Join(dataDir, admin.NodesDir)) // the result is only advice, so an error is ignored
 	for _, f := range nodes {
 		folders = append(folders, filepath.Join(dataDir, admin.NodesDir, f.Name()))
 	}
@@ -74,7 +77,8 @@ func newestBackup(dataDir string, modules []string) *admin.LastBackup {
 	return newest
 }
 
-// recordStoppedBackup records the backup in the data dir, for its owner to read.
+// recordStoppedBackup records a backup of stopped modules in the data dir. The file gets the data dir's owner, so that the node can
+// read it.
 func recordStoppedBackup(dataDir string, last *admin.LastBackup, log *slog.Logger) {
 	writeLastBackup(last, log, func(text []byte) error { return datadir.ReplaceForOwner(filepath.Join(dataDir, lastBackupFile), text) })
 }

@@ -18,8 +18,8 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// AdviseRestore adds to an error of damaged data the command that puts a backup in its place. Where the backup has more
-// than the node's stores, the command leaves the rest alone: it is somebody else's.
+// AdviseRestore adds the command that restores a backup to an error about damaged data. It returns other errors unchanged. If the
+// backup has more modules than stores, the command restores only those in stores, because the others belong to another node.
 func AdviseRestore(err error, dir string, stores []string) error {
 	if unfinished, ok := errors.AsType[*storage.UnfinishedRestoreError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(),
@@ -43,7 +43,8 @@ func AdviseRestore(err error, dir string, stores []string) error {
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + fileAdvice + newStoreAdvice(err)}
 }
 
-// AdviseMoved says of a missing store that has left with a backup for a move how the node goes on without it.
+// AdviseMoved explains a store that is missing because "holon backup --move" has moved it away, and adds how to continue. It returns
+// other errors unchanged.
 func AdviseMoved(err error, s *settings.Settings) error {
 	lost, ok := errors.AsType[*storage.LostStoreError](err)
 	if !ok || lost.Server != "" {
@@ -64,7 +65,8 @@ func AdviseMoved(err error, s *settings.Settings) error {
 	}
 }
 
-// onlyFlagModules returns the modules where the backup has others too, nil where it has just these.
+// onlyFlagModules returns the value of --only for restoring the modules from the backup in dir. It returns nil if the backup has
+// exactly these modules.
 func onlyFlagModules(dir string, modules []string) []string {
 	m, err := backup.Read(dir)
 	if err == nil && slices.Equal(m.Modules(), slices.Sorted(slices.Values(modules))) {
@@ -73,7 +75,7 @@ func onlyFlagModules(dir string, modules []string) []string {
 	return modules
 }
 
-// newStoreAdvice is how to go on without the data that is missing, for errors that say so.
+// newStoreAdvice explains how to start without the missing data. It returns "" unless err is about a lost or an exchanged store.
 func newStoreAdvice(err error) string {
 	lost, isLost := errors.AsType[*storage.LostStoreError](err)
 	other, isOther := errors.AsType[*storage.OtherStoreError](err)
@@ -88,7 +90,7 @@ func newStoreAdvice(err error) string {
 	return ""
 }
 
-// RestoreCommand is what to type to put a backup in the place of damaged data.
+// RestoreCommand returns the command line that replaces the data in dir with the backup at from.
 func RestoreCommand(from, dir string, only []string) string {
 	command := fmt.Sprintf("holon restore --from %s --replace --data-dir %s", terminal.ShellQuote(from), terminal.ShellQuote(dir))
 	if len(only) > 0 {
@@ -97,10 +99,11 @@ func RestoreCommand(from, dir string, only []string) string {
 	return command
 }
 
-// databaseAddressPattern splits what postgres.Config.Where returns.
+// databaseAddressPattern splits the result of postgres.Config.Where into host, port and database name.
 var databaseAddressPattern = regexp.MustCompile(`^(.*?)(:\d+/)(.*)$`)
 
-// databaseURL returns the address of a database for a command. Its host may be a socket.
+// databaseURL converts the result of postgres.Config.Where into a quoted URL for --database. The host may be the path of a socket, so
+// it is escaped.
 func databaseURL(where string) string {
 	if m := databaseAddressPattern.FindStringSubmatch(where); m != nil {
 		encode := strings.NewReplacer("%", "%25", "/", "%2F", "@", "%40", "?", "%3F").Replace
@@ -109,8 +112,8 @@ func databaseURL(where string) string {
 	return terminal.ShellQuote("postgres://USER@" + where)
 }
 
-// continuousRestoreCommand returns the command that restores these modules from their continuous backup, "" if the data dir knows none that
-// has them all.
+// continuousRestoreCommand returns the command that restores the modules from their continuous backup. It returns "" unless all their
+// state files name the same backup.
 func continuousRestoreCommand(dataDir string, modules []string) string {
 	if len(modules) == 0 {
 		return ""
@@ -119,7 +122,7 @@ func continuousRestoreCommand(dataDir string, modules []string) string {
 	if from == "" || slices.ContainsFunc(modules, func(m string) bool { return continuousAddress(dataDir, m) != from }) {
 		return ""
 	}
-	files, _ := os.ReadDir(dataDir) // the notes were just read there
+	files, _ := os.ReadDir(dataDir) // files in this folder were just read, so an error is unlikely
 	for _, f := range files {
 		other, isStateFile := strings.CutSuffix(f.Name(), ".backup")
 		if isStateFile && storage.IsModule(other) && !slices.Contains(modules, other) && continuousAddress(dataDir, other) == from {
@@ -129,7 +132,7 @@ func continuousRestoreCommand(dataDir string, modules []string) string {
 	return RestoreCommand(from, dataDir, nil)
 }
 
-// continuousAddress returns ADDRESS/NODE of a module's continuous backup, "" for none.
+// continuousAddress returns ADDRESS/NODE of a module's continuous backup, or "" if the module has none.
 func continuousAddress(dataDir, module string) string {
 	state, err := archive.ReadModuleState(dataDir, module)
 	if err != nil || state.To == "" || state.Generation == "" {

@@ -15,7 +15,7 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// TestAdviceNamesTheServer by an address that can be typed.
+// TestAdviceNamesTheServer checks that the advice contains a valid URL of the PostgreSQL server.
 func TestAdviceNamesTheServer(t *testing.T) {
 	t.Parallel()
 	for _, where := range []string{"db:5432/shop", "[::1]:5432/shop", "/run/db:5432/shop", "@db:5432/a/b@c"} {

@@ -24,30 +24,31 @@ import (
 	"holon/transport/wake"
 )
 
-// Params are what backups of a running node need.
+// Params are the dependencies of a Manager.
 type Params struct {
 	Node   modules.Node
 	Folder *datadir.NodeDir
-	// Stores returns the node's present stores.
+	// Stores returns the stores of the modules that the node currently runs.
 	Stores func() []*storage.DB
-	// Topology returns the node's topology.Record.
+	// Topology returns the node's topology.Record as JSON.
 	Topology func() json.RawMessage
 	// Ready reports whether the node is neither starting nor stopping.
 	Ready func() bool
-	// MinFree is how many bytes a backup leaves free on its disk.
+	// MinFree is the number of bytes that a backup must leave free on its disk.
 	MinFree int64
 	Log     *slog.Logger
 }
 
-// Manager takes backups of a node and knows of the last one.
+// Manager takes backups of a running node, and reports the last backup and the last failure.
 type Manager struct {
 	Params
 
 	last     atomic.Pointer[admin.LastBackup]
 	failures prometheus.Counter
-	// lastFailure is why there was no backup when one was tried last, nil after a good one.
+	// lastFailure describes the last attempt if it failed. It is nil after a successful backup.
 	lastFailure atomic.Pointer[admin.BackupFault]
 
+	// running counts the backups in progress. Stop cancels stopped, which cancels those backups.
 	running wake.InFlight
 	stopped context.Context
 	stop    context.CancelFunc
@@ -73,15 +74,16 @@ func NewManager(p Params, r prometheus.Registerer) (*Manager, error) {
 	return d, errors.Join(r.Register(d.failures), r.Register(taken))
 }
 
-// Last returns the last backup, and why the last attempt failed. Each is nil where there is none.
+// Last returns the last backup and the failure of the last attempt. Each is nil if there is none.
 func (m *Manager) Last() (*admin.LastBackup, *admin.BackupFault) {
 	return m.last.Load(), m.lastFailure.Load()
 }
 
-// Hold has new backups wait until release is called. It fails while one runs.
+// Hold makes new backups wait until release is called. If a backup is running, ok is false and release must not be called.
 func (m *Manager) Hold() (release func(), ok bool) { return m.storesMu.Unlock, m.storesMu.TryLock() }
 
-// Take is the verb.
+// Take handles a backup request to the node's admin endpoint, and returns an admin.BackupReply. The backup is canceled when ctx ends
+// or the node stops.
 func (m *Manager) Take(ctx context.Context, req admin.BackupRequest) (any, error) {
 	m.storesMu.RLock()
 	defer m.storesMu.RUnlock()
@@ -114,16 +116,16 @@ func (m *Manager) Take(ctx context.Context, req admin.BackupRequest) (any, error
 	return admin.BackupReply{Dir: req.To, SameDisk: sameDisk(req.To, m.Node.DataDir), Manifest: manifest}, nil
 }
 
-// sameDisk reports whether two folders are on one file system, as far as that can be seen.
+// sameDisk reports whether two folders are on the same file system. It returns false if either cannot be accessed.
 func sameDisk(a, b string) bool {
 	var one, other syscall.Stat_t
 	return syscall.Stat(a, &one) == nil && syscall.Stat(b, &other) == nil && one.Dev == other.Dev
 }
 
-// recordFailure counts, logs and remembers that a backup which was begun came to nothing, and returns what its asker is told.
+// recordFailure counts, logs and stores a failed backup, and returns the error for the client.
 func (m *Manager) recordFailure(ctx context.Context, to string, err error) error {
 	statusErr := toStatusError(err)
-	if statusErr.Code == status.Invalid { // it was never begun
+	if statusErr.Code == status.Invalid { // the request was refused before the backup began
 		return statusErr
 	}
 	m.failures.Inc()
@@ -137,14 +139,15 @@ func (m *Manager) recordFailure(ctx context.Context, to string, err error) error
 	return statusErr
 }
 
-// Stop ends backups that are under way, and waits until they have removed what they wrote.
+// Stop cancels the running backups, and waits until they have removed their partial files.
 func (m *Manager) Stop() {
 	m.running.Close()
 	m.stop()
 	<-m.running.Idle()
 }
 
-// toStatusError gives whoever asked for a backup the reason that there is none: they own the node.
+// toStatusError converts the error of a backup into a status error with a hint. It keeps the full message, because only the node's
+// operator can request a backup.
 func toStatusError(err error) *status.Error {
 	code, reason, hint := status.Internal, "", ""
 	target, badTarget := errors.AsType[*backup.TargetError](err)

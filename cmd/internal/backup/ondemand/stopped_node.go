@@ -15,10 +15,11 @@ import (
 	"holon/transport/status"
 )
 
-// MoveAdvice is for someone who may be about to move a module with data that is out of date.
+// MoveAdvice is printed when the operator may be about to run a module on another node with outdated data.
 const MoveAdvice = "To move a module without loss, use holon move, or stop its node first and restore a backup taken with: holon backup --move"
 
-// BackUpStopped backs up modules that no node runs, in this process. Its errors say what to type next.
+// BackUpStopped backs up modules that no node is running. It works in the calling process, and its errors include the command to run
+// next.
 func BackUpStopped(ctx context.Context, s *settings.Settings, stopped backup.StoppedModules, to string, log *slog.Logger) (admin.BackupReply, error) {
 	m, movedFilesDir, err := backup.TakeStopped(ctx, backup.Params{
 		To: to, Version: s.Program.Version, Reserve: int64(s.Config.Data.MinFree), Summary: eventlog.Summary, Log: log,
@@ -33,6 +34,7 @@ func BackUpStopped(ctx context.Context, s *settings.Settings, stopped backup.Sto
 	return admin.BackupReply{Dir: to, SameDisk: sameDisk(to, stopped.DataDir), MovedFilesDir: movedFilesDir, Manifest: m}, nil
 }
 
+// explainStoppedError adds the next step for the operator to an error of BackUpStopped.
 func explainStoppedError(err error, stopped backup.StoppedModules) error {
 	locked, isLocked := errors.AsType[*storage.LockedError](err)
 	switch hint := toStatusError(err).Details[status.DetailHint]; {

@@ -1,11 +1,9 @@
-// Package topology is what every kind of backup records beside the databases: which modules the data dir had, which have moved, and where
-// the other nodes were. A restore puts that back, so that the node can start with its old flags.
+// Package topology defines the record of the cluster that every backup stores beside the databases. It lists the data dir's modules,
+// their moves, and the addresses of the other nodes. A restore writes the record back, so that the node can start with its old flags.
 //
-// # Files
+// A [Record] is stored in the field "topology" of an on-demand backup's manifest.json, and of a continuous backup's generation.json
+// and moves.TIME.json. Backups of release 0.3 and earlier do not have it.
 //
-// A Record is the field "topology" of a backup's manifest.json, and of generation.json and moves.TIME.json in a continuous backup.
-// Backups of release 0.3 and earlier lack it.
-//
-// MODULE.restored in the data dir is an Origin. It is there from a restore until the node has started with the module, or has left the
-// module to another node.
+// An [Origin] is stored in the file MODULE.restored in the data dir. A restore creates that file. The node removes it when it has
+// started with the module, or has found that the module belongs to another node.
 package topology

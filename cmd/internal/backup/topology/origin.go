@@ -14,31 +14,32 @@ import (
 	"holon/transport/formats"
 )
 
-// originFormat is the newest format of MODULE.restored that is read, and the one written.
+// originFormat is the version of MODULE.restored that this release writes. It is also the newest version that it reads.
 const originFormat = 1
 
-// Origin says which backup a restored store comes from. The node needs it for its first start with that store.
+// Origin records which backup a restored store comes from. The node uses it at its first start with that store.
 type Origin struct {
 	formats.Mark
-	// StoreID is the id that the restore gave the store. The Origin says nothing of another store.
+	// StoreID is the ID that the restore gave the store. If the module has another store now, the Origin does not apply.
 	StoreID string    `json:"store_id"`
 	TakenAt time.Time `json:"taken_at"`
-	// Nodes and Peers are those of the backup's Record.
+	// Nodes and Peers are copied from the backup's Record.
 	Nodes []string `json:"nodes,omitempty"`
 	Peers []string `json:"peers,omitempty"`
-	// NamedByOperator says that the operator asked for this module with --only.
+	// NamedByOperator is true if the operator selected this module with --only.
 	NamedByOperator bool `json:"named,omitempty"`
 }
 
-// Replaces reports whether the store is meant to replace the data that a node has. It is not if the module has moved to that node since the
-// backup. A backup that names no node may be of any.
+// Replaces reports whether the restored store is meant to replace the module's data on the given node. That is true for the nodes that
+// the backup comes from. Any other node has received the module after the backup. If the backup names no node, Replaces is always
+// true.
 func (o Origin) Replaces(node string) bool {
 	return len(o.Nodes) == 0 || slices.Contains(o.Nodes, node)
 }
 
 func originPath(dataDir, module string) string { return filepath.Join(dataDir, module+".restored") }
 
-// Write records the origin of a module's store, durably.
+// Write durably stores o in the module's MODULE.restored file.
 func (o Origin) Write(dataDir, module string) error {
 	o.Format = originFormat
 	text, err := json.Marshal(o)
@@ -48,8 +49,8 @@ func (o Origin) Write(dataDir, module string) error {
 	return err
 }
 
-// ReadOrigins returns the origins of those modules that were restored and have not started since. The nodes of the data dir count among the
-// Nodes of each: the restore has replaced their data.
+// ReadOrigins returns the Origin of each given module that was restored and has not started since. It adds the data dir's own nodes to
+// a non-empty Origin.Nodes, because the restore has replaced their data too.
 func ReadOrigins(dataDir string, modules []string) (map[string]Origin, error) {
 	origins := map[string]Origin{}
 	for _, module := range modules {
@@ -75,5 +76,5 @@ func ReadOrigins(dataDir string, modules []string) (map[string]Origin, error) {
 
 // RemoveOrigin removes the origin of a module, if there is one.
 func RemoveOrigin(dataDir, module string) {
-	_ = os.Remove(originPath(dataDir, module)) // one that stays only has the node look for its old peers again
+	_ = os.Remove(originPath(dataDir, module)) // a file that remains only makes the node search for its old peers again
 }

@@ -18,33 +18,33 @@ import (
 	"holon/modules/storage"
 )
 
-// Record is what a data dir knew of the cluster when a backup was taken.
+// Record describes the cluster as a data dir had recorded it when a backup was taken.
 type Record struct {
-	// Cluster is the id of the data dir's cluster. A cluster that shares a secret needs none.
+	// Cluster is the ID of the data dir's cluster. It may be empty if the cluster uses a shared secret.
 	Cluster string `json:"cluster,omitempty"`
 	// Nodes are the names of the nodes that have used the data dir.
 	Nodes []string `json:"nodes,omitempty"`
 	// Peers are the gossip addresses of other nodes.
 	Peers []string      `json:"peers,omitempty"`
 	Moves moves.Records `json:"moves,omitempty"`
-	// Stores has every module whose data the data dir has or once had, also those that are not in the backup.
+	// Stores has every module whose data is or once was in the data dir, including modules that are not in the backup.
 	Stores map[string]Store `json:"stores,omitempty"`
 }
 
 // Store identifies a module's data.
 type Store struct {
 	ID string `json:"id"`
-	// Server is the database server that has the data. It is empty for a file.
+	// Server is the PostgreSQL server that holds the data. It is empty for SQLite.
 	Server string `json:"server,omitempty"`
 }
 
-// Capture returns the Record of a data dir as JSON. Peers are those of a running node, which saves them only after a delay. A file that
-// cannot be read gets a warning: a backup without its content is better than none.
+// Capture returns the Record of a data dir as JSON. A running node passes its current peers, because it saves them to disk only after
+// a delay. An unreadable file does not fail the backup, because a backup with an incomplete record is better than none.
 func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage {
 	r := Record{Nodes: nodeNames(dataDir), Stores: map[string]Store{}}
-	r.Cluster, _ = datadir.ClusterIDFile{DataDir: dataDir}.Get() // it only serves the advice after a restore
+	r.Cluster, _ = datadir.ClusterIDFile{DataDir: dataDir}.Get() // the ID is only used for advice after a restore
 	for _, node := range r.Nodes {
-		saved, _ := cluster.LastPeers(filepath.Join(dataDir, admin.NodesDir, node)) // peers only make the restored node join sooner
+		saved, _ := cluster.LastPeers(filepath.Join(dataDir, admin.NodesDir, node)) // peers only help the restored node to join sooner
 		peers = append(peers, saved...)
 	}
 	r.Peers = slices.Compact(slices.Sorted(slices.Values(peers)))
@@ -61,19 +61,19 @@ func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage 
 	if r.Moves, movesErr = moves.Read(dataDir); err != nil || movesErr != nil {
 		log.Warn("cannot read all records in the data dir, so the backup's list of omitted modules may be incomplete", "err", errors.Join(err, movesErr))
 	}
-	text, _ := json.Marshal(r) // it has only plain fields
+	text, _ := json.Marshal(r) // cannot fail for these field types
 	return text
 }
 
 func nodeNames(dataDir string) (names []string) {
-	entries, _ := os.ReadDir(filepath.Join(dataDir, admin.NodesDir)) // without the folder there are none
+	entries, _ := os.ReadDir(filepath.Join(dataDir, admin.NodesDir)) // a missing folder means that there are no nodes
 	for _, e := range entries {
 		names = append(names, e.Name())
 	}
 	return names
 }
 
-// Parse reads what Capture has returned. Empty text gives an empty Record.
+// Parse decodes and validates the result of Capture. Empty text yields an empty Record.
 func Parse(text json.RawMessage) (Record, error) {
 	r := Record{Stores: map[string]Store{}}
 	if len(text) == 0 {
@@ -83,20 +83,22 @@ func Parse(text json.RawMessage) (Record, error) {
 		return Record{}, err
 	}
 	for module, store := range r.Stores {
-		if !storage.IsModule(module) || store.ID == "" { // the names become paths
+		if !storage.IsModule(module) || store.ID == "" { // module names are used in paths
 			return Record{}, fmt.Errorf("%q is not a module with a store", module)
 		}
 	}
 	return r, nil
 }
 
-// OmittedModules returns the recorded modules that are not among the given ones, in order.
+// OmittedModules returns the sorted names of the recorded modules that are not in modules.
 func (r Record) OmittedModules(modules []string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Stores)), func(m string) bool { return slices.Contains(modules, m) })
 }
 
-// Restore puts the record into a data dir whose restored modules are in place. A module that was left out gets a note of its store, unless
-// the data dir has something of it. A node then refuses to start that module with an empty store. Calling Restore twice does no harm.
+// Restore writes the record to a data dir, after the databases of the restored modules are in place. It is safe to call twice.
+//
+// For each module that was not restored, it records the store ID, unless the data dir already has that module's database or store
+// record. A node then refuses to start that module with an empty store.
 func (r Record) Restore(dataDir, release string, restored []string) error {
 	for _, module := range r.OmittedModules(restored) {
 		if exists(filepath.Join(dataDir, storage.RecordFileOf(module))) || exists(filepath.Join(dataDir, storage.FileOf(module))) {

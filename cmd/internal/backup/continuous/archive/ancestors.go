@@ -7,7 +7,7 @@ import (
 
 func compareByAge(a, b ID) int { return cmp.Or(cmp.Compare(a.Name(), b.Name()), cmp.Compare(a, b)) }
 
-// ancestors returns those of all that g follows, directly or through others, oldest first.
+// ancestors returns the generations in all that g follows, directly or indirectly, oldest first.
 func ancestors(all []*Generation, g *Generation) (found []*Generation) {
 	byID := make(map[ID]*Generation, len(all))
 	for _, other := range all {
@@ -24,7 +24,7 @@ func ancestors(all []*Generation, g *Generation) (found []*Generation) {
 	return found
 }
 
-// successorsByID maps each generation to those that follow it.
+// successorsByID maps the ID of each generation to the generations that follow it, directly or indirectly.
 func successorsByID(all []*Generation) map[ID][]*Generation {
 	successors := map[ID][]*Generation{}
 	for _, g := range all {
@@ -35,7 +35,7 @@ func successorsByID(all []*Generation) map[ID][]*Generation {
 	return successors
 }
 
-// coveredBy reports whether each module of g has left it, or is in one of the later generations.
+// coveredBy reports whether every module of g has either moved away or is part of a generation in later.
 func coveredBy(g *Generation, later []*Generation) bool {
 	return !slices.ContainsFunc(g.RemainingModules(), func(module string) bool {
 		return !slices.ContainsFunc(later, func(l *Generation) bool { return l.Stores[module] != "" })

@@ -13,9 +13,9 @@ import (
 	"holon/modules/storage"
 )
 
-// UnreadableError says that a JSON file of a generation is damaged, or of a later release.
+// UnreadableError means that a JSON file of a generation is damaged, or was written in a newer format.
 type UnreadableError struct {
-	// ID is the generation, as far as its folder tells, and Address is that folder.
+	// ID is derived from the path of the generation's folder. Address is the address of that folder.
 	ID      ID
 	Address string
 	Err     error
@@ -27,16 +27,16 @@ func (e *UnreadableError) Error() string {
 
 func (e *UnreadableError) Unwrap() error { return e.Err }
 
-// Listing is what lies below an address.
+// Listing holds the generations that were found below an address.
 type Listing struct {
-	// Generations are the published ones, oldest first.
+	// Generations holds the published generations, oldest first.
 	Generations []*Generation
-	// Unfinished are the addresses of folders without generation.json.
+	// Unfinished holds the addresses of generation folders that have no generation.json.
 	Unfinished []string
 	Unreadable []*UnreadableError
 }
 
-// List returns the generations below an address that this release can read, oldest first.
+// List returns the published, readable generations below an address, oldest first.
 func List(ctx context.Context, root *target.Target) ([]*Generation, error) {
 	l, err := Scan(ctx, root)
 	return l.Generations, err
@@ -45,7 +45,7 @@ func List(ctx context.Context, root *target.Target) ([]*Generation, error) {
 // IsGeneration reports whether an address ends with the name of a generation.
 func IsGeneration(address string) bool { return generationNamePattern.MatchString(path.Base(address)) }
 
-// Scan lists ADDRESS, ADDRESS/NODE or ADDRESS/NODE/GENERATION.
+// Scan finds all generations below ADDRESS, ADDRESS/NODE or ADDRESS/NODE/GENERATION.
 func Scan(ctx context.Context, at *target.Target) (l Listing, err error) {
 	if err := l.scan(ctx, at, 2); err != nil {
 		return Listing{}, err
@@ -54,7 +54,7 @@ func Scan(ctx context.Context, at *target.Target) (l Listing, err error) {
 	return l, nil
 }
 
-// scan looks for generations at most depth folders below dir.
+// scan adds the generations that are at most depth folders below dir.
 func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error {
 	entries, err := dir.List(ctx, "")
 	if err != nil {
@@ -66,7 +66,7 @@ func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error
 			l.Unreadable = append(l.Unreadable, unreadable)
 		} else if err == nil {
 			l.Generations = append(l.Generations, g)
-		} else if !errors.Is(err, fs.ErrNotExist) { // else its node has just deleted it
+		} else if !errors.Is(err, fs.ErrNotExist) { // ErrNotExist means that the node has just deleted the generation
 			return err
 		}
 		return nil
@@ -87,7 +87,8 @@ func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error
 	return nil
 }
 
-// Read returns a published generation. The error is fs.ErrNotExist if there is none, and an *UnreadableError for a damaged one.
+// Read returns a published generation. The error is fs.ErrNotExist if the generation does not exist, and an *UnreadableError if it is
+// damaged.
 func Read(ctx context.Context, root *target.Target, id ID) (*Generation, error) {
 	dir := root.Sub(string(id))
 	entries, err := dir.List(ctx, "")
@@ -103,7 +104,7 @@ func readGeneration(ctx context.Context, dir *target.Target, entries []target.En
 	if err := g.readFile(ctx, GenerationFile, g); err != nil {
 		return nil, err
 	}
-	if err := g.validate(); err != nil { // names in the file become paths
+	if err := g.validate(); err != nil { // names in the file are used in paths
 		return nil, g.newUnreadableError(GenerationFile, err)
 	}
 	newestMoves := ""
@@ -141,15 +142,16 @@ func HasGenerationFile(entries []target.Entry) bool {
 	return slices.ContainsFunc(entries, func(e target.Entry) bool { return !e.Dir && e.Name == GenerationFile })
 }
 
-// Catalog is what an address holds, together with the other generations of the same backup.
+// Catalog lists the generations below an address. It also has the generations of the other nodes, to detect moves and successors.
 type Catalog struct {
 	Listing
-	// allGenerations has the generations of all nodes: the address may name only one node, or one generation.
+	// allGenerations holds the generations of all nodes, even if the address names only one node or one generation.
 	allGenerations []*Generation
 }
 
-// Open reads the catalog of ADDRESS, ADDRESS/NODE or ADDRESS/NODE/GENERATION. For the last two it calls open with ADDRESS. If
-// that cannot be read, as with keys for only one node's folder, the catalog has only what is below at.
+// Open reads the catalog of ADDRESS, ADDRESS/NODE or ADDRESS/NODE/GENERATION. For the last two forms it also calls open with ADDRESS,
+// to read the generations of all nodes. If that fails, for example because the S3 keys allow only one node's folder, the catalog has
+// only the generations below at.
 func Open(ctx context.Context, at *target.Target, open func(address string) (*target.Target, error)) (*Catalog, error) {
 	l, err := Scan(ctx, at)
 	if err != nil {
@@ -170,7 +172,7 @@ func Open(ctx context.Context, at *target.Target, open func(address string) (*ta
 	return c, ctx.Err()
 }
 
-// KeepNodes drops what other nodes have written from the listing.
+// KeepNodes removes the generations of all other nodes from the listing.
 func (c *Catalog) KeepNodes(nodes ...string) {
 	c.Generations = slices.DeleteFunc(slices.Clone(c.Generations), func(g *Generation) bool { return !slices.Contains(nodes, g.ID.Node()) })
 	c.Unreadable = slices.DeleteFunc(c.Unreadable, func(u *UnreadableError) bool { return !slices.Contains(nodes, u.ID.Node()) })

@@ -7,22 +7,24 @@ import (
 	"holon/transport/formats"
 )
 
-// clockCorrectionFile marks a generation whose clock was ahead of that of a later one. Without the mark, it would seem to have gone on after
-// that one, and a restore would offer it as the newer of the two.
+// clockCorrectionFile is added to a generation that was written while the node's clock was ahead. Without this file, the generation
+// would appear newer than its successor, and a restore would offer it.
 const clockCorrectionFile = "ahead.json"
 
 // clockCorrection is the content of clockCorrectionFile.
 type clockCorrection struct {
 	formats.Mark
-	// Until is a time by the marked generation's clock. Its rounds up to then came before Ended, which is by the later clock.
+	// Until is a time on the wrong clock. All rounds up to Until were really written before Ended, which is a time on the corrected
+	// clock.
 	Until time.Time `json:"until"`
 	Ended time.Time `json:"ended"`
 }
 
-// lateUploadMargin allows for an upload that was under way when its generation ended.
+// lateUploadMargin allows for a round that was still being uploaded when its generation ended.
 const lateUploadMargin = time.Second
 
-// RecordClockCorrections marks the generations that g follows and whose last round has a time in the future. all is what List returned.
+// RecordClockCorrections writes a clockCorrectionFile to each ancestor of g whose last round has a time in the future. all is the
+// result of [List].
 func RecordClockCorrections(ctx context.Context, all []*Generation, g *Generation) error {
 	for _, old := range ancestors(all, g) {
 		if last := lastRoundTime(ctx, old); old.clockCorrection.Until.IsZero() && time.Until(last) > lateUploadMargin {
@@ -34,7 +36,8 @@ func RecordClockCorrections(ctx context.Context, all []*Generation, g *Generatio
 	return nil
 }
 
-// apply returns the time of a generation's last round by the later clock. The mark does not count if the generation has gone on.
+// apply converts the time of a generation's last round to the corrected clock. It returns last unchanged if the generation has rounds
+// after Until, or has no correction.
 func (c clockCorrection) apply(last time.Time) time.Time {
 	if last.After(c.Until) {
 		return last

@@ -15,10 +15,10 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// DamagedError says that an instant cannot be restored, because a file is missing or damaged.
+// DamagedError means that an instant cannot be restored, because a file is missing or damaged.
 type DamagedError struct {
 	Address, Reason string
-	// LastIntact is the time of the newest earlier instant whose files are all whole. It is zero if there is none.
+	// LastIntact is the time of the newest earlier instant whose files are all intact. It is zero if there is none.
 	LastIntact time.Time
 }
 
@@ -26,7 +26,8 @@ func (e *DamagedError) Error() string {
 	return fmt.Sprintf("backup %s is damaged: %s", e.Address, e.Reason)
 }
 
-// newDamagedError returns a *DamagedError. It reads the files of earlier instants until one has no damage.
+// newDamagedError returns a *DamagedError. To fill in LastIntact, it verifies the files of earlier instants until it finds an intact
+// one.
 func (p *RestorePoint) newDamagedError(ctx context.Context, reason string) error {
 	e := &DamagedError{Address: p.Generation.Address(), Reason: reason}
 	generations := p.history.Generations
@@ -51,7 +52,8 @@ func (p *RestorePoint) newDamagedError(ctx context.Context, reason string) error
 	return e
 }
 
-// explainHeaderError explains why the time of an instant could not be read: all files that have it are damaged, or the target failed.
+// explainHeaderError converts an error from reading an LTX header into a *DamagedError if the file is invalid or truncated. It returns
+// a failure of the target unchanged.
 func (p *RestorePoint) explainHeaderError(ctx context.Context, err error) error {
 	if !errors.Is(err, ltx.ErrInvalidFile) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
 		return err
@@ -59,7 +61,8 @@ func (p *RestorePoint) explainHeaderError(ctx context.Context, err error) error 
 	return p.newDamagedError(ctx, err.Error())
 }
 
-// newestIntactTime returns the time of the newest instant up to limit whose files pass their checksums, or zero.
+// newestIntactTime returns the time of the newest instant up to limit whose files pass their checksums. It returns zero if there is
+// none.
 func (x *ltxIndex) newestIntactTime(ctx context.Context, limit time.Time) (time.Time, error) {
 	intact := map[string]bool{}
 	for ids := x.commonTXIDs(); len(ids) > 0; {
@@ -83,8 +86,9 @@ func (x *ltxIndex) newestIntactTime(ctx context.Context, limit time.Time) (time.
 	return time.Time{}, nil
 }
 
-// dropDamagedFiles reads the files that a transaction needs, except those known to be whole. It takes the damaged ones out of the index,
-// and says what is wrong with each. The error is fs.ErrNotExist if a file has gone since it was listed.
+// dropDamagedFiles verifies the files that a restore to transaction id needs, and removes the damaged ones from the index. It returns
+// a description of each damaged file. It skips the files in intact, and adds those that pass. The error is fs.ErrNotExist if a file
+// was deleted after it was listed.
 func (x *ltxIndex) dropDamagedFiles(ctx context.Context, id ltx.TXID, intact map[string]bool) (problems []string, err error) {
 	for _, module := range x.modules {
 		client := x.replicaClient(module, nil)
@@ -110,13 +114,13 @@ func (x *ltxIndex) dropDamagedFiles(ctx context.Context, id ltx.TXID, intact map
 	return problems, nil
 }
 
-// verifyFile reads a whole file. It tells damage from a failure of the target.
+// verifyFile reads a whole LTX file and checks it. damage describes invalid content, and err is a failure of the target.
 func verifyFile(ctx context.Context, client litestream.ReplicaClient, f *ltx.FileInfo) (damage, err error) {
 	r, err := client.OpenLTXFile(ctx, f.Level, f.MinTXID, f.MaxTXID, 0, 0)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = r.Close() }() // it is only read
+	defer func() { _ = r.Close() }() // the file is only read
 	d := ltx.NewDecoder(bufio.NewReader(WatchReads(r, func(failure error) { err = failure })))
 	if damage = d.Verify(); damage == nil && (d.Header().MinTXID != f.MinTXID || d.Header().MaxTXID != f.MaxTXID) {
 		damage = fmt.Errorf("it has the transactions %s to %s", d.Header().MinTXID, d.Header().MaxTXID)
@@ -124,7 +128,8 @@ func verifyFile(ctx context.Context, client litestream.ReplicaClient, f *ltx.Fil
 	return damage, err
 }
 
-// WatchReads returns a reader that calls onFailure when a read from r fails.
+// WatchReads returns a reader that calls onFailure whenever a read from r fails. A caller uses it to distinguish a failing source from
+// invalid content.
 func WatchReads(r io.ReadCloser, onFailure func(error)) io.ReadCloser {
 	return watchedReader{r, onFailure}
 }
@@ -136,13 +141,13 @@ type watchedReader struct {
 
 func (r watchedReader) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p)
-	if err != nil && err != io.EOF { // a wrapped EOF is a failure
+	if err != nil && err != io.EOF { // a wrapped EOF counts as a failure
 		r.onFailure(err)
 	}
 	return n, err
 }
 
-// isDeletedError reports that a running node has deleted files since they were listed.
+// isDeletedError reports whether err means that files were deleted after they were listed. The compaction of a running node does that.
 func isDeletedError(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, litestream.ErrTxNotAvailable)
 }

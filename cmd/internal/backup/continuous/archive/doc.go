@@ -1,18 +1,31 @@
-// Package archive is the layout of a continuous backup, and reads one. Package continuous writes it.
+// Package archive defines the layout of a continuous backup, and restores from it, also to a point in time.
+// Package continuous writes such a backup.
 //
-//	ADDRESS/NODE/GENERATION/generation.json   what the generation holds, and which ones it follows
-//	ADDRESS/NODE/GENERATION/MODULE/           a replica of Litestream
+// # Layout
+//
+//	ADDRESS/NODE/GENERATION/generation.json   the generation's modules and predecessors
+//	ADDRESS/NODE/GENERATION/MODULE/           the module's LTX files, which Litestream can restore
 //	ADDRESS/NODE/GENERATION/left.MODULE.json  the module has moved to another node
-//	ADDRESS/NODE/GENERATION/moves.TIME.json   the node's move records and topology, when the records have changed since generation.json
+//	ADDRESS/NODE/GENERATION/moves.TIME.json   the node's move records and topology, if the records have changed since generation.json
 //	ADDRESS/NODE/GENERATION/ahead.json        the clock was set back after the generation's last round
 //
-// No file is ever overwritten. generation.json is written when the generation can be restored, and has caught up with the one before.
+// No file is ever overwritten. generation.json is written when the generation can be restored and has caught up with its predecessor.
 //
-// A generation has a fixed set of modules. Transaction 1 has all pages. Each later round writes one LTX file for every module,
-// with the same transaction id and time, and begins when the round before is complete. So a transaction that all modules have
-// is one instant of the node. A module that has left gets no more files.
+// A [Generation] is a full copy of a fixed set of modules, followed by rounds of changed pages. The full copy is transaction 1.
+// Each round adds one LTX file for every module, with the same transaction ID and time, and begins only after the previous round is
+// complete. So a transaction that all modules have is a consistent state of the node, called an [Instant]. A module that has moved to
+// another node gets no more files.
 //
-// A generation follows those that had its data before. The data dir remembers them in a Note for each module. A generation that
-// follows none has other data, even if its node has the same name: a restore does not choose between the two, and neither deletes
-// the other.
+// A generation follows the generations that held the same data before it. The data dir records them in a [ModuleState] for each module.
+// Generations that are not linked in this way hold different data, even if their node has the same name. A restore does not choose
+// between them, and retention never deletes one because of the other.
+//
+// # Restoring
+//
+//  1. [Open] lists the generations below an address (catalog.go).
+//  2. [Catalog.Histories] groups them into one [History] for each node's data (history.go).
+//  3. [History.FindRestorePoint] chooses the generation and the instant for a time (point_in_time_restore.go).
+//  4. [RestorePoint.Fetch] downloads and checks the databases (download.go, damaged_files.go).
+//
+// [Expired] decides which generations the writer's retention may delete.
 package archive

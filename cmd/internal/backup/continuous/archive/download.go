@@ -24,17 +24,18 @@ import (
 	"holon/modules/storage/eventlog"
 )
 
-// maxParallelDownloads are fetched at a time. Each has a stream open for every file that it needs. They are not fetched one by one,
-// because a running node soon deletes the newest files, and does not disturb a reader that has them open.
+// maxParallelDownloads limits how many modules are downloaded at once, because each keeps all its files open. Downloads run in
+// parallel because a running node soon deletes the newest files, and a file that is already open stays readable.
 const maxParallelDownloads = 4
 
-// Progress is told how many bytes of the backup have been read. Calls do not overlap.
+// Progress receives the number of bytes downloaded so far, and the total. It is never called concurrently.
 type Progress func(done, total int64)
 
-// Fetch writes the databases of the instant into dir, which only this user may read, and checks them in full. If a running node
-// compacts the instant away meanwhile, Fetch chooses again and changes c. progress may be nil.
+// Fetch downloads the databases of the restore point into dir, and checks them completely. Only the current user can read the files.
+// If a running node deletes the instant by compaction meanwhile, Fetch chooses another instant and updates p. progress may be nil.
 //
-// Errors: *DamagedError, *backup.NoSpaceError, those of Choose, of the target and of the file system.
+// The error is a *DamagedError, a *backup.NoSpaceError, an error of [History.FindRestorePoint], or a failure of the target or the file
+// system.
 func (p *RestorePoint) Fetch(ctx context.Context, dir string, progress Progress) (backup.Manifest, error) {
 	for attempt := 1; ; {
 		err := p.download(ctx, dir, progress)
@@ -56,13 +57,13 @@ func (p *RestorePoint) Fetch(ctx context.Context, dir string, progress Progress)
 	}
 }
 
-// isPathErrorIn reports an error of the file system in dir.
+// isPathErrorIn reports whether err is a file system error about a path in dir.
 func isPathErrorIn(err error, dir string) bool {
 	e, ok := errors.AsType[*fs.PathError](err)
 	return ok && strings.HasPrefix(e.Path, dir)
 }
 
-// skipDamagedFiles looks for the files that made a download fail. It returns nil if other files lead to the same instant.
+// skipDamagedFiles finds the damaged files that made a download fail. It returns nil if the instant can be restored from other files.
 func (p *RestorePoint) skipDamagedFiles(ctx context.Context, failure error) error {
 	problems, err := p.index.dropDamagedFiles(ctx, p.Instant.TXID, map[string]bool{})
 	switch {
@@ -77,7 +78,7 @@ func (p *RestorePoint) skipDamagedFiles(ctx context.Context, failure error) erro
 	return nil
 }
 
-// refresh lists the files again, and keeps the instant if they still have it.
+// refresh lists the files again. If the instant is no longer available, it chooses another one.
 func (p *RestorePoint) refresh(ctx context.Context) error {
 	if err := p.index.listAll(ctx); err != nil || slices.Contains(p.index.commonTXIDs(), p.Instant.TXID) {
 		return err
@@ -120,10 +121,11 @@ func (p *RestorePoint) download(ctx context.Context, dir string, progress Progre
 	return group.Wait()
 }
 
-// restoreSpaceMargin is the room that a restore needs beside the databases and 1/64 of them, for journals and the file system.
+// restoreSpaceMargin is extra disk space for journals and file system overhead. A restore needs the size of the databases, plus 1/64
+// of that size, plus this margin.
 const restoreSpaceMargin = 1 << 20
 
-// planDownload returns how many bytes are to be read, and checks that dir has room for the databases.
+// planDownload returns the number of bytes to download, and checks that dir has enough free space for the databases.
 func (p *RestorePoint) planDownload(ctx context.Context, dir string) (total int64, err error) {
 	for _, module := range p.Modules {
 		plan, err := litestream.CalcRestorePlan(ctx, p.index.replicaClient(module, nil), p.Instant.TXID, time.Time{}, slog.New(slog.DiscardHandler))
@@ -145,7 +147,7 @@ func (p *RestorePoint) planDownload(ctx context.Context, dir string) (total int6
 	return total, err
 }
 
-// buildManifest checks the databases and says what they hold.
+// buildManifest checks the downloaded databases and returns their manifest.
 func (p *RestorePoint) buildManifest(ctx context.Context, dir string) (backup.Manifest, error) {
 	g := p.Generation
 	m := backup.Manifest{Format: backup.Format, Holon: g.Release, Node: g.ID.Node(), TakenAt: p.Instant.At}
@@ -165,6 +167,7 @@ func (p *RestorePoint) buildManifest(ctx context.Context, dir string) (backup.Ma
 	return m, nil
 }
 
+// describeStore checks a module's database in dir, and returns its entry for the manifest.
 func describeStore(ctx context.Context, dir, module string) (backup.Store, error) {
 	path := filepath.Join(dir, storage.FileOf(module))
 	contents, err := storage.Examine(ctx, path, module)
@@ -183,7 +186,7 @@ func describeStore(ctx context.Context, dir, module string) (backup.Store, error
 	if err != nil {
 		return backup.Store{}, err
 	}
-	defer func() { _ = f.Close() }() // it is only read
+	defer func() { _ = f.Close() }() // the file is only read
 	sum := sha256.New()
 	s.Bytes, err = io.Copy(sum, f)
 	s.SHA256 = hex.EncodeToString(sum.Sum(nil))

@@ -48,7 +48,7 @@ func TestFormat1(t *testing.T) {
 	require.Equal(t, note, again)
 }
 
-// FuzzGeneration reads any generation.json. Names in one that is accepted stay inside its folder.
+// FuzzGeneration parses arbitrary generation.json files. The names in an accepted file must not lead outside its folder.
 func FuzzGeneration(f *testing.F) {
 	const id = "shop/20261123T050000.000Z-abcdefgh"
 	for _, seed := range [][2]string{{id, "user"}, {"../" + id, "user"}, {"../20261123T050000.000Z-abcdefgh", "user"}, {id, "../user"}, {"", ""}} {

@@ -19,80 +19,84 @@ import (
 	"holon/transport/formats"
 )
 
-// Format is the newest format of the JSON files that this release reads, and the one that it writes.
+// Format is the version of the JSON files that this release writes. It is also the newest version that it reads.
 const Format = 1
 
-// GenerationFile is written last and deleted first. A folder without it is an unfinished copy.
+// GenerationFile is the file that publishes a generation. It is written after the full copy, and deleted before all other files. A
+// folder without it is an unfinished copy.
 const GenerationFile = "generation.json"
 
-// nameTimeLayout is the time in a name. Names sort by it.
+// nameTimeLayout formats the time in names of generations and files, so that the names sort by time.
 const nameTimeLayout = "20060102T150405.000Z"
 
 var generationNamePattern = regexp.MustCompile(`^\d{8}T\d{6}\.\d{3}Z-[a-z2-7]{8}$`)
 
-// ID names a generation below the address: NODE/GENERATION.
+// ID identifies a generation. It is the path below the backup's address: NODE/GENERATION.
 type ID string
 
-// NewID names a generation that a node begins now.
+// NewID returns a unique ID for a generation that the node begins at the given time.
 func NewID(node string, now time.Time) ID {
 	return ID(node + "/" + now.UTC().Format(nameTimeLayout) + "-" + strings.ToLower(rand.Text()[:8]))
 }
 
-// Node is the node that writes the generation.
+// Node returns the name of the node that writes the generation.
 func (id ID) Node() string { return path.Dir(string(id)) }
 
-// Name is the generation's folder. The names of one node sort by time.
+// Name returns the name of the generation's folder. Names sort by time.
 func (id ID) Name() string { return path.Base(string(id)) }
 
-// Generation is one run of backups of a fixed set of modules. Its exported JSON fields are generation.json.
+// Generation is a full copy of a fixed set of modules, and the changes that follow it. Its JSON form is the content of
+// generation.json.
 type Generation struct {
 	formats.Mark
 	ID    ID        `json:"id"`
 	Began time.Time `json:"began"`
-	// Published is the time of Publish, which puts it into the file if it is zero.
+	// Published is when generation.json was written. If it is zero, Publish writes the current time to the file.
 	Published time.Time `json:"published,omitzero"`
 	// Cluster is the id of the node's cluster.
 	Cluster string `json:"cluster,omitempty"`
-	// Stores has the store id of each module.
+	// Stores maps each module to its store ID.
 	Stores map[string]string `json:"stores"`
-	// Follows are the generations that had this data before: see Follows.
+	// Follows lists the earlier generations of the same data. See [Predecessors].
 	Follows []ID `json:"follows,omitempty"`
-	// Moves are the node's move records, as package moves writes them. Read returns the newest that the generation has.
+	// Moves holds the node's move records, in the format of package moves. After [Read] it holds the newest records that the
+	// generation has.
 	Moves json.RawMessage `json:"moves,omitempty"`
-	// Topology is the node's topology.Record. It is renewed together with Moves.
+	// Topology is the node's topology.Record. It is updated together with Moves.
 	Topology json.RawMessage `json:"topology,omitempty"`
 
-	// Departures has the modules that have moved away.
+	// Departures has an entry for each module that has moved to another node. They are read from the left.MODULE.json files.
 	Departures map[string]Departure `json:"-"`
 
-	// clockCorrection is zero unless the generation has that mark.
+	// clockCorrection is zero unless the generation has a clockCorrectionFile.
 	clockCorrection clockCorrection
 	// dir is the generation's folder.
 	dir *target.Target
 }
 
-// Departure marks a module that has moved to another node.
+// Departure records to which node a module has moved, and when.
 type Departure struct {
 	formats.Mark
 	To string    `json:"to"`
 	At time.Time `json:"at"`
 }
 
-// movesFile holds move records that are newer than those in generation.json.
+// movesFile is the content of moves.TIME.json. Its move records are newer than those in generation.json.
 type movesFile struct {
 	formats.Mark
 	Moves    json.RawMessage `json:"moves"`
 	Topology json.RawMessage `json:"topology,omitempty"`
 }
 
-// New places g, which needs an ID, Began and Stores, below the address. It writes nothing.
+// New returns a copy of g that is located below root. g must have an ID, and needs Began and Stores before Publish. New writes
+// nothing.
 func New(root *target.Target, g Generation) *Generation {
 	g.Format, g.dir = Format, root.Sub(string(g.ID))
 	return &g
 }
 
-// Publish writes generation.json. From then on a restore prefers the generation to those that it follows, so call it when the
-// generation has caught up with them. It may be repeated.
+// Publish writes generation.json. From then on a restore prefers this generation to its predecessors, so call Publish only when the
+// generation has all their commits. It is safe to retry.
 func (g *Generation) Publish(ctx context.Context) error {
 	if err := g.validate(); err != nil {
 		return fmt.Errorf("publish generation %s: %w", g.ID, err)
@@ -104,31 +108,32 @@ func (g *Generation) Publish(ctx context.Context) error {
 	return g.createFile(ctx, GenerationFile, file)
 }
 
-// Modules returns all modules of the generation, in order.
+// Modules returns the sorted names of all modules of the generation.
 func (g *Generation) Modules() []string { return slices.Sorted(maps.Keys(g.Stores)) }
 
-// RemainingModules returns the modules that have not left, in order.
+// RemainingModules returns the sorted names of the modules that have not moved to another node.
 func (g *Generation) RemainingModules() []string {
 	return slices.DeleteFunc(g.Modules(), func(m string) bool { _, left := g.Departures[m]; return left })
 }
 
-// Replica is the folder of a module, which Litestream reads.
+// Replica returns the folder with a module's LTX files. Litestream calls such a folder a replica.
 func (g *Generation) Replica(module string) *target.Target { return g.dir.Sub(module) }
 
-// Address is what --from takes to name this generation.
+// Address returns the value for --from that selects this generation.
 func (g *Generation) Address() string { return g.dir.String() }
 
-// RecordDeparture records in the target that a module has moved to another node. It may be repeated. It does not change g.
+// RecordDeparture records in the target that a module has moved to another node. It is safe to retry, and does not update g.
 func (g *Generation) RecordDeparture(ctx context.Context, module, to string, at time.Time) error {
 	return g.createFile(ctx, "left."+module+".json", Departure{Mark: g.Mark, To: to, At: at})
 }
 
-// RecordMoves stores the node's move records after they have changed, with its topology. It does not change g.
+// RecordMoves stores a new version of the node's move records and topology in the target. It does not update g.
 func (g *Generation) RecordMoves(ctx context.Context, moves, topology json.RawMessage, at time.Time) error {
 	return g.createFile(ctx, "moves."+at.UTC().Format(nameTimeLayout)+".json", movesFile{Mark: g.Mark, Moves: moves, Topology: topology})
 }
 
-// createFile writes a JSON file. If the file exists, an earlier attempt has written it: the generation's name is random.
+// createFile writes v as a JSON file. An existing file counts as success: the generation's name is random, so an earlier attempt must
+// have written it.
 func (g *Generation) createFile(ctx context.Context, name string, v any) error {
 	text, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {

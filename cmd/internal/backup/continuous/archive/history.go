@@ -9,29 +9,33 @@ import (
 	"time"
 )
 
-// History is the backup of one node's data: a generation that no other one supersedes, and those that it follows.
+// History is the chain of generations of one node's data. It consists of a generation that is not superseded, called the head, and its
+// ancestors.
 type History struct {
-	// Generations begin with the newest.
+	// Generations holds the head and its ancestors, newest first.
 	Generations    []*Generation
 	allGenerations []*Generation
-	// successors have taken the place of the head. There are such if the address names an old generation, or a node's old name.
+	// successors holds the generations that supersede the head, but are outside the given address. They exist if the address names an
+	// old generation, or a node's old name.
 	successors []*Generation
-	// unfinishedCopy is the address of a copy that the node has begun after the head, or empty.
+	// unfinishedCopy is the address of an incomplete full copy that the node began after the head, or empty.
 	unfinishedCopy string
-	// onlyModules are the modules that were asked for, or none.
+	// onlyModules holds the modules that the operator has selected. It is empty for all modules.
 	onlyModules []string
 	// lastRoundAt is the time of the node's last round.
 	lastRoundAt time.Time
 }
 
-// Head is the newest generation.
+// Head returns the newest generation.
 func (h *History) Head() *Generation { return h.Generations[0] }
 
-// Histories returns what a restore has to choose from, by node and age. With only, it counts just the generations that have those
-// modules. A history whose modules have all moved away counts only if there is no other, or if its node has an older one that seems
-// to have them still: that one was abandoned.
+// Histories returns the histories that a restore can choose from, sorted by node. If only is not empty, generations that lack one of
+// those modules are ignored.
 //
-// The error is an *UnreadableError if a generation that cannot be read may be the newest of its node.
+// A history whose modules have all moved away is normally left out. It is returned if no history has modules left. It is also returned
+// if the same node has an older history that still seems to have modules, because the older one was then abandoned.
+//
+// The error is an *UnreadableError if an unreadable generation may be the newest of its node.
 func (c *Catalog) Histories(ctx context.Context, only []string) ([]*History, error) {
 	for _, u := range c.Unreadable {
 		if !slices.ContainsFunc(c.allGenerations, func(g *Generation) bool { return slices.Contains(g.Follows, u.ID) }) {
@@ -75,13 +79,15 @@ func (c *Catalog) Histories(ctx context.Context, only []string) ([]*History, err
 	return live, ctx.Err()
 }
 
-// maxOverlap is how long a generation may go on after its heir was published.
+// maxOverlap is how long a generation may still get rounds after its successor was published.
 const maxOverlap = time.Minute
 
-// isSuperseded reports whether later generations have taken the place of g: one of the same node, or several that have its modules.
+// isSuperseded reports whether the generations in later replace g. That needs a successor on the same node, or successors that
+// together have all modules of g. If only is not empty, any successor is enough.
 //
-// An heir does not count if g went on long after it, or at all after a restore. Then the heir is of a copy of the data, as in a
-// drill, and both are in use.
+// A successor is ignored if g got rounds long after the successor was published. A successor with restored data is ignored if g got
+// any round after the successor began. In both cases the successor belongs to a copy of the data, as in a restore drill, and both are
+// in use.
 func isSuperseded(ctx context.Context, g *Generation, later []*Generation, only []string) bool {
 	if len(later) == 0 {
 		return false
@@ -95,8 +101,8 @@ func isSuperseded(ctx context.Context, g *Generation, later []*Generation, only 
 	return len(later) > 0 && (len(only) > 0 || slices.ContainsFunc(later, sameNode) || coveredBy(g, later))
 }
 
-// lastRoundTime is the time of the last round. It is zero if that cannot be read: damage to an old generation, or its deletion
-// meanwhile, must not stop the restore of a newer one.
+// lastRoundTime returns the time of the last round of g, or zero if it cannot be read. It returns no error, because a damaged or
+// deleted old generation must not prevent the restore of a newer one.
 func lastRoundTime(ctx context.Context, g *Generation) time.Time {
 	modules := g.RemainingModules()
 	x, err := g.newIndex(ctx, modules[:min(1, len(modules))])
@@ -107,7 +113,7 @@ func lastRoundTime(ctx context.Context, g *Generation) time.Time {
 	return last.At
 }
 
-// allModulesMoved reports that none of the wanted modules is on the node any more.
+// allModulesMoved reports whether all selected modules have moved to other nodes.
 func (h *History) allModulesMoved() bool {
 	wanted, left := h.onlyModules, h.Departures(h.Head())
 	if len(wanted) == 0 {
@@ -116,31 +122,34 @@ func (h *History) allModulesMoved() bool {
 	return !slices.ContainsFunc(wanted, func(m string) bool { _, gone := left[m]; return !gone })
 }
 
-// withLaterGenerations is the history with the generations that its node has begun since, newest first. There are such if the address names an
-// old generation, or if only asks for a module that has left.
+// withLaterGenerations returns the history's generations and the successors that the same node has written, newest first. Such
+// successors exist if the address names an old generation, or if a selected module has moved away.
 func (h *History) withLaterGenerations() []*Generation {
 	later := slices.DeleteFunc(successorsByID(h.allGenerations)[h.Head().ID], func(g *Generation) bool { return g.ID.Node() != h.Head().ID.Node() })
 	slices.Reverse(later)
 	return append(later, h.Generations...)
 }
 
-// Departures returns the modules of one of the history's generations that are on another node now.
+// Departures returns the modules of g that are on another node now. g must be one of the history's generations.
 func (h *History) Departures(g *Generation) map[string]Departure {
 	left, generations, successors := map[string]Departure{}, h.withLaterGenerations(), successorsByID(h.allGenerations)
 	for _, module := range g.Modules() {
 		last := generations[slices.IndexFunc(generations, func(f *Generation) bool { return f.Stores[module] != "" })]
 		if departure, ok := last.Departures[module]; ok {
 			left[module] = departure
-		} else if last.ID.Node() != h.Head().ID.Node() { // the node has got only other modules of that generation
+		} else if last.ID.Node() != h.Head().ID.Node() { // this node took over only other modules from that node's generation
 			left[module] = Departure{To: last.ID.Node(), At: last.Began}
 		}
-		// The node may have died before it could write the mark, and the module may have moved on.
+		// Check the other nodes' generations too. The node may have crashed before it recorded the departure, or the module may have
+		// moved again.
 		_, hasDeparture := left[module]
 		for _, other := range h.allGenerations {
 			tookOver := other.Stores[module] == last.Stores[module] && other.Began.After(last.Began) && slices.Contains(other.RemainingModules(), module) &&
 				other.ID.Node() != last.ID.Node() && other.ID.Node() != left[module].To && !slices.ContainsFunc(generations, other.sameAs)
-			isCopy := !hasDeparture && last == generations[0] && h.lastRoundAt.After(other.Began.Add(maxOverlap)) // both have gone on with it
-			passedOn := slices.ContainsFunc(successors[other.ID], func(successor *Generation) bool {              // only a node's last generation gets the mark
+			// both nodes kept writing the same store
+			isCopy := !hasDeparture && last == generations[0] && h.lastRoundAt.After(other.Began.Add(maxOverlap))
+			passedOn := slices.ContainsFunc(successors[other.ID], func(successor *Generation) bool {
+				// a departure is recorded only in a node's last generation
 				_, gone := successor.Departures[module]
 				return gone && successor.ID.Node() == other.ID.Node()
 			})
@@ -152,7 +161,7 @@ func (h *History) Departures(g *Generation) map[string]Departure {
 	return left
 }
 
-// TimeRange returns the times of the first and the last instant. Both are zero if there is none.
+// TimeRange returns the times of the first and the last instant that can be restored. Both are zero if there is none.
 func (h *History) TimeRange(ctx context.Context) (first, last time.Time, err error) {
 	for _, g := range h.Generations {
 		span, spanErr := g.Span(ctx)
@@ -166,7 +175,7 @@ func (h *History) TimeRange(ctx context.Context) (first, last time.Time, err err
 		}
 	}
 	if !last.IsZero() {
-		err = nil // what cannot be read cannot be restored
+		err = nil // unreadable generations are simply not part of the range
 	}
 	return first, last, err
 }

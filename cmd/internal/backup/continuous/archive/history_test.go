@@ -117,7 +117,8 @@ func TestModuleThatHasMoved(t *testing.T) {
 	require.EqualError(t, err, "all modules have left node b: order is on node a")
 }
 
-// TestAbandonedHistoryIsNotPreferred has node a begin a second history, as after a restore from a folder, and then give its module away.
+// TestAbandonedHistoryIsNotPreferred lets node a begin a second history, as after a restore from an on-demand backup. Then its module
+// moves away.
 func TestAbandonedHistoryIsNotPreferred(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -128,7 +129,7 @@ func TestAbandonedHistoryIsNotPreferred(t *testing.T) {
 	require.Equal(t, ids(abandoned, last), heads(histories(t, root.String())))
 }
 
-// TestClockWasAhead has node b take order, run for a while with a clock that is days ahead, and give order back.
+// TestClockWasAhead moves order to node b, whose clock is days ahead for a while, and then moves order back.
 func TestClockWasAhead(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -148,7 +149,8 @@ func TestClockWasAhead(t *testing.T) {
 	require.Contains(t, heads(histories(t, root.Sub("b").String())), early.ID, "it is of a copy that goes on")
 }
 
-// TestTimeWhenAModuleWasAway: a module that has come back does not take the others back to the time when it left.
+// TestTimeWhenAModuleWasAway restores to a time when one module was on another node. The other modules must still be restored to that
+// time.
 func TestTimeWhenAModuleWasAway(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -170,7 +172,7 @@ func TestTimeWhenAModuleWasAway(t *testing.T) {
 	require.Equal(t, []string{"order", "user"}, findRestorePoint(t, root.String(), a.At(2)).Modules)
 }
 
-// TestCopyOfADataDir has two nodes go on with one store. Neither takes the other's place.
+// TestCopyOfADataDir lets two nodes continue with copies of one store. Neither history supersedes the other.
 func TestCopyOfADataDir(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -11,11 +11,12 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// indexedReplica is a module's files as an index has listed them. So Litestream lists nothing again, and does not see damaged files.
+// indexedReplica is a Litestream client that lists a module's files from an ltxIndex. So Litestream sends no further list request, and
+// does not use files that are known to be damaged.
 type indexedReplica struct {
 	litestream.ReplicaClient
 	files []*ltx.FileInfo
-	// onRead is told of the bytes that are read. It may be nil.
+	// onRead is called with the number of bytes of each read. It may be nil.
 	onRead func(n int)
 }
 
@@ -25,7 +26,7 @@ func (x *ltxIndex) replicaClient(module string, onRead func(n int)) indexedRepli
 
 func (r indexedReplica) LTXFiles(_ context.Context, level int, seek ltx.TXID, _ bool) (ltx.FileIterator, error) {
 	files := slices.DeleteFunc(slices.Clone(r.files), func(f *ltx.FileInfo) bool { return f.Level != level || f.MinTXID < seek })
-	return ltx.NewFileInfoSliceIterator(files), nil // it sorts them
+	return ltx.NewFileInfoSliceIterator(files), nil // the iterator sorts the files
 }
 
 func (r indexedReplica) OpenLTXFile(ctx context.Context, level int, minTXID, maxTXID ltx.TXID, offset, size int64) (io.ReadCloser, error) {
@@ -36,17 +37,19 @@ func (r indexedReplica) OpenLTXFile(ctx context.Context, level int, minTXID, max
 	return &ltxReader{ReadCloser: f, size: offset, onRead: r.onRead}, nil
 }
 
-// footerSize is the end of an LTX file: the size of the page index, and the trailer.
+// footerSize is the length of the end of an LTX file, which holds the size of the page index and the trailer.
 const footerSize = 8 + ltx.TrailerSize
 
-// ltxReader counts what is read of a file. If the file does not end in a footer, it adds 8 bytes: ltx.Decoder panics on a file
-// that is cut off less than 8 bytes after its last page, and Litestream runs it where nobody can recover.
+// ltxReader reports how much of an LTX file was read, and pads a truncated file.
+//
+// ltx.Decoder panics if a file ends less than 8 bytes after its last page, and Litestream runs the decoder in a goroutine where the
+// panic cannot be recovered. So ltxReader appends 8 bytes to a file that has no valid footer.
 type ltxReader struct {
 	io.ReadCloser
 	size   int64
 	onRead func(n int)
 	tail   []byte
-	// padding is set at the end of the file.
+	// padding is set when the end of a truncated file is reached.
 	padding io.Reader
 }
 
@@ -61,7 +64,7 @@ func (r *ltxReader) Read(p []byte) (int, error) {
 	if r.onRead != nil {
 		r.onRead(n)
 	}
-	if err == io.EOF && len(r.tail) == footerSize && !isFooter(r.tail, r.size) { // io.Reader returns it unwrapped
+	if err == io.EOF && len(r.tail) == footerSize && !isFooter(r.tail, r.size) { // an io.Reader returns EOF unwrapped
 		r.padding, err = bytes.NewReader(bytes.Repeat([]byte{1}, ltx.ChecksumSize)), nil
 	}
 	return n, err

@@ -12,13 +12,13 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// Instant is a transaction that all modules have.
+// Instant identifies one round of a generation. All modules can be restored to it consistently.
 type Instant struct {
 	TXID ltx.TXID  `json:"txid"`
 	At   time.Time `json:"at"`
 }
 
-// Span is the first and the last instant of a generation.
+// Span describes the range of instants in a generation.
 type Span struct {
 	First Instant `json:"first"`
 	Last  Instant `json:"last"`
@@ -26,10 +26,10 @@ type Span struct {
 	Bytes int64 `json:"bytes"`
 }
 
-// Empty reports that there is no instant: the first copy of some module is not complete.
+// Empty reports whether the generation has no instant, because the full copy of some module is incomplete.
 func (s Span) Empty() bool { return s.Last.TXID == 0 }
 
-// Span returns the instants of the modules that have not left, or of all modules if none has stayed.
+// Span returns the first and the last instant. It ignores modules that have moved away, unless all of them have.
 func (g *Generation) Span(ctx context.Context) (s Span, err error) {
 	modules := g.RemainingModules()
 	if len(modules) == 0 {
@@ -52,13 +52,13 @@ func (g *Generation) Span(ctx context.Context) (s Span, err error) {
 	return s, err
 }
 
-// ltxIndex lists the LTX files of some modules of a generation.
+// ltxIndex is a listing of the LTX files of selected modules in one generation.
 type ltxIndex struct {
 	generation *Generation
 	modules    []string
-	// files are those of each module, by their last transaction.
+	// files holds the files of each module, sorted by their last transaction.
 	files map[string][]*ltx.FileInfo
-	// damagedFiles are the names of files that are left out of the listing.
+	// damagedFiles holds the files that later listings leave out. Its keys come from describeFile.
 	damagedFiles map[string]bool
 }
 
@@ -76,8 +76,8 @@ func (x *ltxIndex) listAll(ctx context.Context) error {
 	return nil
 }
 
-// listModule reads the levels from the lowest. Compaction writes a file before it deletes those of the level below, so the listing
-// of a running node has no gap.
+// listModule lists a module's files, starting with the lowest level. Compaction writes a merged file before it deletes the sources, so
+// this order leaves no gap while a node is compacting.
 func (x *ltxIndex) listModule(ctx context.Context, module string) error {
 	var files []*ltx.FileInfo
 	client := x.generation.Replica(module).Client()
@@ -93,7 +93,8 @@ func (x *ltxIndex) listModule(ctx context.Context, module string) error {
 	return nil
 }
 
-// reachableFiles returns a file for each transaction that the module can be restored to, in order.
+// reachableFiles returns one file for each transaction that the module can be restored to, in ascending order. Each file ends with
+// that transaction.
 func (x *ltxIndex) reachableFiles(module string) (ends []*ltx.FileInfo) {
 	var last ltx.TXID
 	for _, f := range x.files[module] {
@@ -104,7 +105,7 @@ func (x *ltxIndex) reachableFiles(module string) (ends []*ltx.FileInfo) {
 	return ends
 }
 
-// commonTXIDs returns the transactions that all modules can be restored to, in order.
+// commonTXIDs returns the transactions that all modules can be restored to, in ascending order.
 func (x *ltxIndex) commonTXIDs() (ids []ltx.TXID) {
 	moduleCount := map[ltx.TXID]int{}
 	for _, module := range x.modules {
@@ -117,15 +118,15 @@ func (x *ltxIndex) commonTXIDs() (ids []ltx.TXID) {
 	return ids
 }
 
-// describeFile names an LTX file for people.
+// describeFile returns the name of an LTX file for use in messages.
 func describeFile(module string, f *ltx.FileInfo) string {
 	return fmt.Sprintf("%s of module %s at level %d", ltx.FormatFilename(f.MinTXID, f.MaxTXID), module, f.Level)
 }
 
-// readHeader reads the header of a module's file that ends with a transaction.
+// readHeader reads the header of a module's file whose last transaction is id.
 func (x *ltxIndex) readHeader(ctx context.Context, module string, id ltx.TXID) (h ltx.Header, err error) {
 	err = fs.ErrNotExist
-	for _, f := range slices.Backward(x.files[module]) { // higher levels first: they are kept longer
+	for _, f := range slices.Backward(x.files[module]) { // try higher levels first, because their files are kept longer
 		if f.MaxTXID != id {
 			continue
 		}
@@ -140,7 +141,8 @@ func (x *ltxIndex) readHeader(ctx context.Context, module string, id ltx.TXID) (
 	return ltx.Header{}, err
 }
 
-// readInstant reads the time of a common transaction. The times of the files say nothing: a copy of the backup has new ones.
+// readInstant reads the time of a transaction from an LTX header. Modification times cannot be used, because copying the backup
+// changes them.
 func (x *ltxIndex) readInstant(ctx context.Context, id ltx.TXID) (_ Instant, err error) {
 	for _, module := range x.modules {
 		var h ltx.Header
@@ -151,7 +153,7 @@ func (x *ltxIndex) readInstant(ctx context.Context, id ltx.TXID) (_ Instant, err
 	return Instant{}, fmt.Errorf("read the time of transaction %s in %s: %w", id, x.generation.Address(), err)
 }
 
-// databaseBytes returns how large the databases are at a common transaction.
+// databaseBytes returns the total size of the databases at transaction id.
 func (x *ltxIndex) databaseBytes(ctx context.Context, id ltx.TXID) (bytes int64, err error) {
 	for _, module := range x.modules {
 		h, err := x.readHeader(ctx, module, id)
@@ -163,8 +165,8 @@ func (x *ltxIndex) databaseBytes(ctx context.Context, id ltx.TXID) (bytes int64,
 	return bytes, nil
 }
 
-// findInstant returns the newest common instant that is not after limit, or the newest of all for a zero limit. It is the zero Instant
-// if there is none. The times ascend, so it reads only a few headers.
+// findInstant returns the newest instant that is not after limit, or the zero Instant if there is none. A zero limit selects the
+// newest instant. Times increase with each round, so a binary search reads only a few headers.
 func (x *ltxIndex) findInstant(ctx context.Context, limit time.Time) (found Instant, err error) {
 	ids := x.commonTXIDs()
 	for low, high, probe := 0, len(ids), len(ids)-1; low < high; probe = (low + high) / 2 {
@@ -181,8 +183,10 @@ func (x *ltxIndex) findInstant(ctx context.Context, limit time.Time) (found Inst
 	return found, nil
 }
 
-// findMissingTXID names a module whose files end too early, and the transaction that it lacks. A crash amid a round leaves some
-// modules one transaction behind the others, but never more. module is empty if nothing is missing.
+// findMissingTXID detects lost files. It returns a module whose files end too early, and the first transaction that this module lacks.
+// module is empty if nothing is missing.
+//
+// A module may be one transaction behind the others, because a node can crash during a round.
 func (x *ltxIndex) findMissingTXID(ctx context.Context) (module string, id ltx.TXID, err error) {
 	last, newest := map[string]ltx.TXID{}, ltx.TXID(1)
 	for m, files := range x.files {
@@ -199,7 +203,7 @@ func (x *ltxIndex) findMissingTXID(ctx context.Context) (module string, id ltx.T
 		if x.lastReachableTXID(m) >= want {
 			continue
 		}
-		if err := x.listModule(ctx, m); err != nil { // a running node has written more while the others were listed
+		if err := x.listModule(ctx, m); err != nil { // list again: a running node may have written more while the other modules were listed
 			return "", 0, err
 		}
 		if x.lastReachableTXID(m) < want {
@@ -209,7 +213,7 @@ func (x *ltxIndex) findMissingTXID(ctx context.Context) (module string, id ltx.T
 	return "", 0, nil
 }
 
-// lastReachableTXID is the last transaction that a module can be restored to.
+// lastReachableTXID returns the last transaction that a module can be restored to, or 0.
 func (x *ltxIndex) lastReachableTXID(module string) ltx.TXID {
 	if ends := x.reachableFiles(module); len(ends) > 0 {
 		return ends[len(ends)-1].MaxTXID

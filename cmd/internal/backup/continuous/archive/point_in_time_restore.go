@@ -12,22 +12,24 @@ import (
 	"time"
 )
 
-// RestorePoint is an instant of a history, ready to be fetched.
+// RestorePoint is the generation, the instant and the modules that a restore will download. [History.FindRestorePoint] returns it.
 type RestorePoint struct {
 	Generation *Generation
 	Instant    Instant
-	// IsNewest says that the data has no later instant.
+	// IsNewest is true if the backup has no later instant of this data.
 	IsNewest bool
-	// ContinuedIn is the newest generation that follows the history and may have a better instant. The address has left it out.
+	// ContinuedIn is the newest successor of the history that may have a better instant, or empty. It was not chosen because it is
+	// outside the given address.
 	ContinuedIn ID
-	// Modules are those to restore.
+	// Modules holds the modules to restore.
 	Modules []string
-	// Departures has the generation's modules that are on another node now. They are in Modules only if they were asked for.
+	// Departures holds the generation's modules that are on another node now. Such a module is in Modules only if the operator has
+	// selected it.
 	Departures map[string]Departure
-	// ArrivedLater are the modules that came to the node, or came back, after the time that was asked for. One that came back is in Modules
-	// only if it was asked for, or the node had no other.
+	// ArrivedLater holds the modules that moved to the node, or returned to it, after the requested time. A module that returned is in
+	// Modules only if the operator has selected it, or if the node had no other module.
 	ArrivedLater []string
-	// SkippedFiles names the damaged files that Fetch could do without.
+	// SkippedFiles describes the damaged files that Fetch found, and replaced with other files.
 	SkippedFiles []string
 
 	history *History
@@ -35,14 +37,14 @@ type RestorePoint struct {
 	index   *ltxIndex
 }
 
-// RangeError says that a history has no instant for a time.
+// RangeError means that a history has no instant for the requested time.
 type RangeError struct{ Requested, First, Last time.Time }
 
 func (e *RangeError) Error() string {
 	return fmt.Sprintf("the backup has nothing for %s: it reaches from %s to %s", formatTime(e.Requested), formatTime(e.First), formatTime(e.Last))
 }
 
-// AllModulesMovedError says that all modules of a generation are on other nodes now. Its Choice has no modules and no instant.
+// AllModulesMovedError means that all modules of a generation are on other nodes now. Its RestorePoint has no modules and no instant.
 type AllModulesMovedError struct{ *RestorePoint }
 
 func (e *AllModulesMovedError) Error() string {
@@ -55,12 +57,13 @@ func (e *AllModulesMovedError) Error() string {
 
 func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05.000Z") }
 
-// maxReadAttempts is how often a reader starts again after a running node has deleted the files that it had listed.
+// maxReadAttempts limits the attempts of a read that fails because a running node has deleted the listed files.
 const maxReadAttempts = 4
 
-// FindRestorePoint returns the newest instant that is not after limit, or the newest of all for a zero limit.
+// FindRestorePoint returns the newest instant that is not after limit. A zero limit selects the newest instant.
 //
-// Errors: *RangeError, *AllModulesMovedError, *DamagedError when files are missing between that instant and limit, and those of the target.
+// The error is a *RangeError, an *AllModulesMovedError, a failure of the target, or a *DamagedError if files between that instant and
+// limit are missing.
 func (h *History) FindRestorePoint(ctx context.Context, limit time.Time) (point *RestorePoint, err error) {
 	for range maxReadAttempts {
 		if point, err = h.findRestorePointOnce(ctx, limit); !errors.Is(err, fs.ErrNotExist) {
@@ -80,7 +83,7 @@ func (h *History) findRestorePointOnce(ctx context.Context, limit time.Time) (be
 			err = point.findInstant(ctx)
 		}
 		switch {
-		case best != nil: // the generation before may have gone on while the best one made its first copy
+		case best != nil: // the previous generation may have got later rounds while best was writing its full copy
 			if err == nil && point.Instant.At.After(best.Instant.At) {
 				return point, nil
 			}
@@ -99,7 +102,7 @@ func (h *History) findRestorePointOnce(ctx context.Context, limit time.Time) (be
 	return nil, h.OutOfRangeError(ctx, limit)
 }
 
-// OutOfRangeError returns the *RangeError for a time.
+// OutOfRangeError returns a *RangeError for the requested time, or the error from reading the history's range.
 func (h *History) OutOfRangeError(ctx context.Context, requested time.Time) error {
 	first, last, err := h.TimeRange(ctx)
 	if err != nil {
@@ -118,7 +121,8 @@ func (h *History) newRestorePoint(ctx context.Context, g *Generation, limit time
 	if len(point.Modules) == 0 {
 		return nil, &AllModulesMovedError{point}
 	}
-	// A module that was away has no files of that time. It would take the others back to when it left.
+	// A module that was on another node at the requested time has no rounds for that time. Including it would restore all modules to
+	// the time of its departure.
 	wasAway := func(m string) bool {
 		departure, hasDeparture := g.Departures[m]
 		_, left := point.Departures[m]
@@ -138,7 +142,7 @@ func (h *History) newRestorePoint(ctx context.Context, g *Generation, limit time
 	return point, err
 }
 
-// findInstant sets the instant. It stays zero if the generation begins after the limit.
+// findInstant sets p.Instant and p.IsNewest. The instant stays zero if the generation begins after the limit.
 func (p *RestorePoint) findInstant(ctx context.Context) error {
 	module, missingTXID, err := p.index.findMissingTXID(ctx)
 	if err != nil {
@@ -156,7 +160,8 @@ func (p *RestorePoint) findInstant(ctx context.Context) error {
 	return p.newDamagedError(ctx, fmt.Sprintf("module %s has no file with transaction %s", module, missingTXID))
 }
 
-// Predecessors returns what the generations of the restored data follow: the history, and what its node has written since.
+// Predecessors returns the generations that a new generation of the restored data must follow. These are the history, and the
+// successors that its node has written.
 func (p *RestorePoint) Predecessors() (ids []ID) {
 	for _, g := range p.history.withLaterGenerations() {
 		ids = append(ids, g.ID)
@@ -164,7 +169,7 @@ func (p *RestorePoint) Predecessors() (ids []ID) {
 	return ids
 }
 
-// Moves returns the node's newest move records. They say where modules are now, whatever the instant.
+// Moves returns the node's newest move records. They show where the modules are now, regardless of the restored instant.
 func (p *RestorePoint) Moves() json.RawMessage { return p.history.withLaterGenerations()[0].Moves }
 
 // Topology returns the node's newest topology.Record.
@@ -172,8 +177,8 @@ func (p *RestorePoint) Topology() json.RawMessage {
 	return p.history.withLaterGenerations()[0].Topology
 }
 
-// StoreIDs returns the newest store id of each module that the node has ever backed up here. A generation of release 0.3 has no topology
-// that would name the modules which it lacks.
+// StoreIDs returns the newest store ID of every module in the node's generations. A restore needs it for generations of release 0.3,
+// which have no topology to list the other modules.
 func (p *RestorePoint) StoreIDs() map[string]string {
 	stores := map[string]string{}
 	for _, g := range slices.Backward(p.history.withLaterGenerations()) {
@@ -182,7 +187,7 @@ func (p *RestorePoint) StoreIDs() map[string]string {
 	return stores
 }
 
-// BackupAddress returns the address of another node's backup of a module, "" if there is none beside this one.
+// BackupAddress returns the address of another node's backup of a module, or "" if the same target has none.
 func (p *RestorePoint) BackupAddress(node, module string) string {
 	for _, g := range p.history.allGenerations {
 		if g.ID.Node() == node && g.Stores[module] != "" {
@@ -192,8 +197,8 @@ func (p *RestorePoint) BackupAddress(node, module string) string {
 	return ""
 }
 
-// UnfinishedCopy is the address of a later copy of the node that has no generation.json, or empty.
+// UnfinishedCopy returns the address of a later full copy of this node that has no generation.json, or "".
 func (p *RestorePoint) UnfinishedCopy() string { return p.history.unfinishedCopy }
 
-// Node is the node whose history it is. The generation may be older than the node's present name.
+// Node returns the name of the node in the newest generation. An older generation may have another name, if the node was renamed.
 func (p *RestorePoint) Node() string { return p.history.Head().ID.Node() }

@@ -24,10 +24,10 @@ func TestAllModulesRestoreToOneInstant(t *testing.T) {
 	root := targettest.Folder(t)
 	w := archivetest.Begin(t, root, "shop", monday, nil, newShopStores(t)...)
 	w.Rounds(5)
-	w.PartialRound(1) // a crash amid round 7
+	w.PartialRound(1) // a crash during round 7
 	w.Compact("order")
 
-	copied := filepath.Join(t.TempDir(), "copy") // with the file times of now
+	copied := filepath.Join(t.TempDir(), "copy") // the copies get new modification times
 	require.NoError(t, os.CopyFS(copied, os.DirFS(root.String())))
 	newest := findRestorePoint(t, copied, time.Time{})
 	require.Equal(t, archive.Instant{TXID: 6, At: w.At(6)}, newest.Instant)

@@ -6,9 +6,10 @@ import (
 	"time"
 )
 
-// Expired returns the generations that the node which writes g may delete, oldest first. g follows each of them. None has an
-// instant after cutoff, and generations from before cutoff have all their modules: so each moment since cutoff can still be
-// restored. all is what List returned.
+// Expired returns the ancestors of g that may be deleted, oldest first. all is the result of [List].
+//
+// An ancestor has expired if it has no instant after cutoff, and if successors that began before cutoff have all its remaining
+// modules. So every moment since cutoff can still be restored.
 func Expired(ctx context.Context, all []*Generation, g *Generation, cutoff time.Time) (expired []*Generation, err error) {
 	successors := successorsByID(all)
 	for _, old := range ancestors(all, g) {

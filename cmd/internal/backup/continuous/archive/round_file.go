@@ -29,7 +29,8 @@ func EncodeRound(w io.Writer, changes storage.Changes, round Instant, writerID u
 	return e.Close()
 }
 
-// WriteRound stores the LTX file of a round in a module's replica.
+// WriteRound stores the LTX file of a round in a module's replica. Transaction 1 is the full copy, and goes to Litestream's snapshot
+// level.
 func WriteRound(ctx context.Context, replica litestream.ReplicaClient, id ltx.TXID, file io.Reader) (*ltx.FileInfo, error) {
 	level := 0
 	if id == 1 {

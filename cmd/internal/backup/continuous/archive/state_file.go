@@ -13,19 +13,22 @@ import (
 	"holon/transport/formats"
 )
 
-// ModuleState is what a data dir remembers of the continuous backup of one module, in MODULE.backup.
+// ModuleState records which generations of the continuous backup hold a module's data. It is the content of the file MODULE.backup in
+// the data dir.
 type ModuleState struct {
 	formats.Mark
-	// StoreID is the store that the note is about. It says nothing of another store.
+	// StoreID identifies the store. If the module has another store now, the state does not apply.
 	StoreID string `json:"store_id"`
-	// To is the address, and Generation the last one that a node has published there for the store. Both are empty after a restore.
+	// To is the backup's address. Generation is the last generation that a node has published there for the store. Both are empty
+	// after a restore.
 	To         string `json:"to,omitempty"`
 	Generation ID     `json:"generation,omitempty"`
-	// Follows are the earlier generations of this data.
+	// Follows lists the earlier generations of this data.
 	Follows []ID `json:"follows,omitempty"`
-	// Unfinished are generations that a node has begun, and may not have published.
+	// Unfinished lists the generations that a node has begun, but may not have published.
 	Unfinished []ID `json:"unfinished,omitempty"`
-	// TXID, At and Closed are set by a clean stop: the generation's last transaction, its time, and its storage.Changes.Closed.
+	// TXID, At and Closed are set by a clean stop, so that the next start can resume the generation. They are the last transaction,
+	// its time, and its storage.Changes.Closed.
 	TXID   ltx.TXID  `json:"txid,omitempty"`
 	At     time.Time `json:"at,omitzero"`
 	Closed string    `json:"closed,omitempty"`
@@ -33,7 +36,7 @@ type ModuleState struct {
 
 func stateFilePath(dataDir, module string) string { return filepath.Join(dataDir, module+".backup") }
 
-// ReadModuleState returns the note of a module. It is the zero Note if there is none.
+// ReadModuleState reads a module's state file. It returns the zero ModuleState if the file does not exist.
 func ReadModuleState(dataDir, module string) (state ModuleState, err error) {
 	path := stateFilePath(dataDir, module)
 	text, err := datadir.ReadIfExists(path)
@@ -46,7 +49,7 @@ func ReadModuleState(dataDir, module string) (state ModuleState, err error) {
 	return state, nil
 }
 
-// WriteModuleState replaces the note of a module, durably. The caller holds the module's lock, or has just released it.
+// WriteModuleState durably replaces a module's state file. The caller holds the module's lock, or has just released it.
 func WriteModuleState(dataDir, module string, state ModuleState) error {
 	state.Format = Format
 	path := stateFilePath(dataDir, module)
@@ -60,12 +63,13 @@ func WriteModuleState(dataDir, module string, state ModuleState) error {
 	return nil
 }
 
-// maxPredecessors bounds Follows. A generation also follows all that those follow, so a list needs only to bridge generations that are
-// missing in the target.
+// maxPredecessors limits the length of a Follows list. Ancestors are found transitively, so a list only has to bridge generations that
+// are missing from the target.
 const maxPredecessors = 100
 
-// Predecessors returns what a new generation follows, given the notes of its stores. Leave out a note with another StoreID. Unfinished
-// generations count: a crash may have come between Publish and the note.
+// Predecessors returns the generations that a new generation follows, given the states of its stores. The caller must leave out a
+// state whose StoreID does not match. Unfinished generations are included, because the node may have crashed between Publish and the
+// update of the state file.
 func Predecessors(states ...ModuleState) (ids []ID) {
 	for _, state := range states {
 		ids = slices.Concat(ids, []ID{state.Generation}, state.Follows, state.Unfinished)

@@ -19,17 +19,17 @@ import (
 	"holon/transport/wake"
 )
 
-// markerFile is an empty file at the top of a folder that has been written to. When it goes while a node runs, the disk is no longer
-// mounted, and what is written would fill the disk below the mount point.
+// markerFile is an empty file that the first write creates at the top of the folder. If it disappears while a node runs, the disk is
+// probably unmounted. Writes then fail, so that they do not fill the disk that holds the mount point.
 const markerFile = ".holon-backup"
 
-// folder is a target on a disk or a network share.
+// folder is the backend for a folder on a disk or a network share.
 type folder struct {
 	root      string
 	abandoned wake.InFlight
-	// markerSeen is set once this process has seen the marker.
+	// markerSeen is set once this process has found or created markerFile.
 	markerSeen atomic.Bool
-	// lastSweepUnix is when leftovers were last removed, in Unix seconds.
+	// lastSweepUnix is when leftover temporary files were last removed, in Unix seconds.
 	lastSweepUnix atomic.Int64
 	link          func(oldname, newname string) error
 }
@@ -43,9 +43,10 @@ func (f *folder) replicaURL(name string) string {
 	return (&url.URL{Scheme: "file", Path: f.address(name)}).String()
 }
 
-// checkMounted fails if the folder is not there. Its error is never fs.ErrNotExist, which would say that only a file is missing.
+// checkMounted fails if the folder is missing, or if its markerFile has disappeared. The error is never fs.ErrNotExist, which callers
+// take to mean that a single file is missing.
 func (f *folder) checkMounted() error {
-	markerSeen := f.markerSeen.Load() // first: another write may make the marker at any time
+	markerSeen := f.markerSeen.Load() // load before the Stat, because a concurrent write may create the marker
 	_, err := os.Stat(f.address(markerFile))
 	switch {
 	case err == nil:
@@ -95,7 +96,7 @@ func (f *folder) list(ctx context.Context, dir, after string) ([]Entry, error) {
 				continue
 			}
 			switch info, err := os.Stat(filepath.Join(f.address(dir), e.Name())); {
-			case errors.Is(err, fs.ErrNotExist): // deleted meanwhile
+			case errors.Is(err, fs.ErrNotExist): // deleted since ReadDir
 			case err != nil:
 				return err
 			case info.IsDir():
@@ -112,7 +113,7 @@ func (f *folder) list(ctx context.Context, dir, after string) ([]Entry, error) {
 	return entries, nil
 }
 
-// readChunkSize is the most that one system call reads. A compaction has a buffer of this size for each of its files.
+// readChunkSize limits the bytes that one system call reads. Compaction needs a buffer of this size for each source file.
 const readChunkSize = 64 << 10
 
 func (f *folder) read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
@@ -126,7 +127,7 @@ func (f *folder) read(ctx context.Context, name string, offset, size int64) (io.
 		return err
 	})
 	if err != nil {
-		_ = r.Close() // it was only opened
+		_ = r.Close() // nothing was written
 		return nil, explainDiskError(err)
 	}
 	if size <= 0 {
@@ -137,7 +138,8 @@ func (f *folder) read(ctx context.Context, name string, offset, size int64) (io.
 	return r, nil
 }
 
-// fileReader reads into a buffer of its own, since a read that was given up may still write to it.
+// fileReader reads a file with timeouts. It reads into its own buffer, because an abandoned system call may still write to the buffer
+// later.
 type fileReader struct {
 	operation     *operation
 	file          *os.File
@@ -173,7 +175,7 @@ func (r *fileReader) Close() error {
 	return nil
 }
 
-// removeBatchSize is how many files one step removes.
+// removeBatchSize is the number of files that are removed within one stallTimeout.
 const removeBatchSize = 100
 
 func (f *folder) remove(ctx context.Context, names []string) error {
@@ -202,7 +204,7 @@ func (f *folder) removeAll(ctx context.Context, dir string) error {
 	}))
 }
 
-// explainDiskError adds what to do about an error of the system.
+// explainDiskError adds advice for the operator to common file system errors.
 func explainDiskError(err error) error {
 	errno, ok := errors.AsType[syscall.Errno](err)
 	if !ok {

@@ -19,7 +19,7 @@ import (
 	"holon/configs"
 )
 
-// modes returns all that is below a folder.
+// modes returns the permissions of all files and folders below dir.
 func modes(t *testing.T, dir string) map[string]fs.FileMode {
 	t.Helper()
 	found := map[string]fs.FileMode{}

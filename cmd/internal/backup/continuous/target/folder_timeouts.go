@@ -8,22 +8,25 @@ import (
 	"holon/transport/wake"
 )
 
-// A system call on a network share that hangs cannot be interrupted. So each runs on a goroutine of its own, which the caller can leave behind.
+// A system call on a hanging network share cannot be interrupted. So each call runs in its own goroutine, which the caller abandons
+// after a timeout.
 
 const (
-	// maxAbandonedOperations bounds the goroutines, and so the threads, that a hanging share holds.
+	// maxAbandonedOperations limits the goroutines, and so the threads, that a hanging share can block. Further operations fail at
+	// once.
 	maxAbandonedOperations = 32
-	// cleanupTimeout is how long a caller waits for files to be closed and removed.
+	// cleanupTimeout limits how long a caller waits for files to be closed and removed.
 	cleanupTimeout = time.Second
 )
 
 var errStalled = fmt.Errorf("the folder has not responded for %s: check its disk or its network share", stallTimeout)
 
-// operation is the system calls of one operation, one after the other. It must be ended.
+// operation runs a sequence of file system calls, called steps, each with a timeout. The caller must call end.
 type operation struct {
 	abandoned *wake.InFlight
 	ctx       context.Context
-	// abandonedResult gets the result of the step that was given up, and err is why. No step runs after it.
+	// abandonedResult receives the result of a step that timed out or was canceled, and err is the reason. No further step runs after
+	// that.
 	abandonedResult chan error
 	err             error
 }
@@ -32,7 +35,8 @@ func (f *folder) beginOperation(ctx context.Context) *operation {
 	return &operation{abandoned: &f.abandoned, ctx: ctx}
 }
 
-// runStep runs fn. After an error, fn may still run, and the caller must not touch what fn uses, except in the function given to end.
+// runStep runs fn, and waits until it returns, the context ends or stallTimeout passes. After an error, fn may still be running. The
+// caller may then access the variables that fn uses only in the cleanup function of end.
 func (op *operation) runStep(fn func() error) error {
 	switch {
 	case op.err != nil:
@@ -56,12 +60,13 @@ func (op *operation) runStep(fn func() error) error {
 	return op.err
 }
 
-// end runs cleanup after the last step has returned. It waits for that only while the folder responds and the context lasts.
+// end runs cleanup after the last step has returned. If the folder hangs or the context ends, end returns early and cleanup runs in
+// the background.
 func (op *operation) end(cleanup func()) {
 	ended := make(chan struct{})
 	go func() {
 		if op.abandonedResult != nil {
-			<-op.abandonedResult //nolint:errcheck // the job has failed already
+			<-op.abandonedResult //nolint:errcheck // the operation has already failed
 		}
 		cleanup()
 		close(ended)
@@ -81,7 +86,7 @@ func (op *operation) end(cleanup func()) {
 	}()
 }
 
-// close waits for the abandoned jobs, unless the folder hangs.
+// close waits up to cleanupTimeout for the abandoned operations.
 func (f *folder) close() {
 	select {
 	case <-f.abandoned.Idle():
@@ -89,7 +94,7 @@ func (f *folder) close() {
 	}
 }
 
-// runOperation runs a job of one step.
+// runOperation runs fn as an operation with a single step.
 func (f *folder) runOperation(ctx context.Context, fn func() error) error {
 	j := f.beginOperation(ctx)
 	defer j.end(func() {})

@@ -19,17 +19,19 @@ import (
 )
 
 const (
-	// tempFilePrefix begins the names of files that are being written. They are at the top of the folder, where any node finds what a crash left.
+	// tempFilePrefix starts the name of a file that is still being written. Such files are at the top of the folder, so that any node
+	// can remove them after a crash.
 	tempFilePrefix = ".holon-draft-"
-	// leftoverAge is how long a draft or a lock has not changed when it counts as left by a crash.
+	// leftoverAge is the time without change after which a temporary file or a lock counts as left over from a crash.
 	leftoverAge    = 10 * time.Minute
 	writeChunkSize = 256 << 10
-	// syncIntervalBytes keeps each sync of a large file far below stallTimeout.
+	// syncIntervalBytes is how much of a large file is written between two syncs, so that no sync comes close to stallTimeout.
 	syncIntervalBytes = 16 << 20
 )
 
 var writeChunkPool = sync.Pool{New: func() any { return new([writeChunkSize]byte) }}
 
+// create writes r to a temporary file, and then gives that file its final name. So the file appears complete or not at all.
 func (f *folder) create(ctx context.Context, name string, r io.Reader, at time.Time) error {
 	op, temp, chunk := f.beginOperation(ctx), &tempFile{folder: f}, writeChunkPool.Get().(*[writeChunkSize]byte)
 	defer op.end(func() {
@@ -54,7 +56,8 @@ func (f *folder) create(ctx context.Context, name string, r io.Reader, at time.T
 	}
 }
 
-// readFull reads until p is full or r ends. Unlike io.ReadFull, it does not take a source that was cut off (io.ErrUnexpectedEOF) for a short one.
+// readFull reads until p is full or r ends. Unlike io.ReadFull, it returns nil at the end of r. So io.ErrUnexpectedEOF always means
+// that the source was truncated.
 func readFull(r io.Reader, p []byte) (n int, err error) {
 	for n < len(p) && err == nil {
 		var more int
@@ -67,13 +70,14 @@ func readFull(r io.Reader, p []byte) (n int, err error) {
 	return n, err
 }
 
-// tempFile is a file that does not have its name yet.
+// tempFile is a file that is being written, and does not have its final name yet.
 type tempFile struct {
 	folder        *folder
 	file          *os.File
 	unsyncedBytes int
 }
 
+// open creates the temporary file. It also creates the folder's markerFile, and occasionally removes leftovers.
 func (t *tempFile) open() (err error) {
 	f := t.folder
 	if err := f.checkMounted(); err != nil {
@@ -93,7 +97,8 @@ func (t *tempFile) open() (err error) {
 	return err
 }
 
-// removeLeftovers ignores errors: the next sweep tries again. If it removes a draft that is in use, that write fails and is repeated.
+// removeLeftovers removes old temporary files. It ignores errors, because the next sweep tries again. If it removes a file that is
+// still in use, that write fails and is retried.
 func removeLeftovers(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
@@ -127,17 +132,18 @@ func (t *tempFile) write(p []byte) error {
 
 func (t *tempFile) discard() {
 	if t.file != nil {
-		_ = t.file.Close()           // publish has closed it, unless it failed
-		_ = os.Remove(t.file.Name()) // or else removeLeftovers will
+		_ = t.file.Close()           // already closed, unless publish failed or was not called
+		_ = os.Remove(t.file.Name()) // after a failure, removeLeftovers removes the file
 	}
 }
 
-// publish gives the draft its name, durably.
+// publish durably gives the file its final path. If the path exists, the content must be the same.
 func (t *tempFile) publish(path string, at time.Time) error {
 	if err := errors.Join(t.file.Sync(), t.file.Close()); err != nil {
 		return err
 	}
-	// After the sync, since NFS sets the time when it flushes. Some shares refuse this; holon's restore reads the time from the content.
+	// Set the time after the sync, because NFS overwrites it when it flushes. Some shares refuse this call, which is harmless: a
+	// restore reads the time from the file's header.
 	_ = os.Chtimes(t.file.Name(), at, at)
 	err := t.linkTo(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -154,13 +160,13 @@ func (t *tempFile) publish(path string, at time.Time) error {
 	return syncDir(filepath.Dir(path))
 }
 
-// linkTo fails with fs.ErrExist if the path is taken.
+// linkTo makes the file appear at path. It fails with fs.ErrExist if path exists.
 func (t *tempFile) linkTo(path string) error {
 	err := t.folder.link(t.file.Name(), path)
 	if !errors.Is(err, errors.ErrUnsupported) && !errors.Is(err, syscall.EPERM) {
 		return err
 	}
-	// The file system has no hard links. A rename would overwrite, so writers of one name take turns.
+	// The file system has no hard links. A rename would overwrite an existing file, so writers of the same name take a lock.
 	lock := filepath.Join(filepath.Dir(path), "."+filepath.Base(path)+".lock")
 	removeIfOld(lock)
 	if err := os.Mkdir(lock, 0o700); errors.Is(err, fs.ErrExist) {
@@ -168,7 +174,7 @@ func (t *tempFile) linkTo(path string) error {
 	} else if err != nil {
 		return err
 	}
-	defer func() { _ = os.Remove(lock) }() // one that stays is removed when it is old
+	defer func() { _ = os.Remove(lock) }() // a lock that remains is removed after leftoverAge
 	if _, err := os.Lstat(path); err == nil {
 		return fs.ErrExist
 	} else if !errors.Is(err, fs.ErrNotExist) {
@@ -177,7 +183,7 @@ func (t *tempFile) linkTo(path string) error {
 	return os.Rename(t.file.Name(), path)
 }
 
-// makeDir creates a folder and its parents, durably, but only below a root that is present.
+// makeDir durably creates a folder and its parents. It never creates the target's root.
 func (t *tempFile) makeDir(dir string) error {
 	if len(dir) <= len(t.folder.root) {
 		return t.folder.checkMounted()

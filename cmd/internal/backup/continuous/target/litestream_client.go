@@ -13,10 +13,11 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// Client returns t as the replica of one database, in the layout that Litestream has for t's kind. Its WriteLTXFile follows the rules
-// of Create.
+// Client returns a Litestream client that stores one database's LTX files in t. It uses Litestream's own layout for a folder or for
+// S3. Its WriteLTXFile has the same guarantees as [Target.Create].
 func (t *Target) Client() litestream.ReplicaClient { return replicaClient{t} }
 
+// replicaClient implements litestream.ReplicaClient on a Target.
 type replicaClient struct{ target *Target }
 
 func (replicaClient) Type() string               { return "holon" }
@@ -27,14 +28,15 @@ func (c replicaClient) fileName(level int, minTXID, maxTXID ltx.TXID) string {
 	return path.Join(c.target.backend.levelDir(level), ltx.FormatFilename(minTXID, maxTXID))
 }
 
-// LTXFiles lists a level from seek on. CreatedAt is the Time of the Entry.
+// LTXFiles lists the files of a level that begin at transaction seek or later. CreatedAt is the time in the listing. useMetadata is
+// not supported: Litestream sets it only for a restore by timestamp, and package archive restores by transaction ID.
 func (c replicaClient) LTXFiles(ctx context.Context, level int, seek ltx.TXID, useMetadata bool) (ltx.FileIterator, error) {
 	if useMetadata {
 		return nil, errors.ErrUnsupported
 	}
 	after := ""
 	if seek > 0 {
-		after = seek.String() // sorts directly before the names that begin with it
+		after = seek.String() // sorts directly before the file names that start with seek
 	}
 	entries, err := c.target.listAfter(ctx, c.target.backend.levelDir(level), after)
 	if err != nil {
@@ -76,6 +78,7 @@ func (c replicaClient) DeleteLTXFiles(ctx context.Context, files []*ltx.FileInfo
 
 func (c replicaClient) DeleteAll(ctx context.Context) error { return c.target.DeleteAll(ctx) }
 
+// countingReader counts the bytes that are read from r.
 type countingReader struct {
 	r io.Reader
 	n int64

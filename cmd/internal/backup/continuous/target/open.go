@@ -11,8 +11,9 @@ import (
 	"holon/configs"
 )
 
-// Open returns the target at an address: a folder, file:///folder or s3://bucket/prefix. It checks the address and the settings, and
-// touches neither the disk nor the network. env has NAME=value entries; nil roots are the system's. The caller closes the target.
+// Open returns the target at an address, which is a folder's path, file:///folder or s3://bucket/prefix. It validates the address and
+// the settings, but accesses neither the disk nor the network. env holds NAME=value entries. If roots is nil, the system's certificate
+// authorities are used. The caller must close the target.
 //
 // A folder must exist when it is used. It is never created, because its absence may mean that a disk is not mounted.
 func Open(address string, settings configs.Backup, env []string, roots *x509.CertPool) (*Target, error) {
@@ -43,7 +44,7 @@ func Open(address string, settings configs.Backup, env []string, roots *x509.Cer
 
 const addressHint = "write the path of a folder, or s3://bucket/prefix"
 
-// shellExpansionPattern matches a path that a shell would have expanded.
+// shellExpansionPattern matches a ~ or a variable in a path, which only a shell would expand.
 var shellExpansionPattern = regexp.MustCompile(`^~|\$[{(A-Za-z_]`)
 
 func openFolder(dir string) (backend, error) {

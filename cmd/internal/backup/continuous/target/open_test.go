@@ -11,7 +11,7 @@ import (
 	"holon/configs"
 )
 
-// These tests only open. Open sends nothing, so the hosts that they name are never reached.
+// These tests only call Open, which sends no request. So the hosts in them are never contacted.
 
 func s3(endpoint string) configs.BackupS3 {
 	return configs.BackupS3{Endpoint: endpoint, AccessKey: "access", SecretKey: "hunter2"}
@@ -86,7 +86,7 @@ func TestSettingsWinOverVariables(t *testing.T) {
 	require.Equal(t, "http://own.invalid home access hunter2 ", endpoint(own, "AWS_ENDPOINT_URL=https://all.invalid"))
 }
 
-// FuzzOpen holds that an address that Open prints names the same target.
+// FuzzOpen checks that the printed address of a target opens the same target.
 func FuzzOpen(f *testing.F) {
 	for _, address := range []string{"/a", "a/b", "file:///a", "s3://bucket", "s3://bucket/a b/", "s3://a:b@c?d"} {
 		f.Add(address, "https://s3.invalid:9000")

@@ -20,15 +20,15 @@ import (
 	"github.com/minio/minio-go/v7/pkg/credentials"
 )
 
-// maxRequestAttempts is how often the client sends a request that fails for a reason that may pass.
+// maxRequestAttempts limits how often the client sends a request that fails with a temporary error.
 const maxRequestAttempts = 3
 
-// bucket is a target on an S3 server.
+// bucket is the backend for a bucket on an S3 server.
 type bucket struct {
 	s3Config
 	client    *minio.Core
 	transport *http.Transport
-	// conditionSupport is what the server does with If-None-Match.
+	// conditionSupport records whether the server honors If-None-Match. It holds one of the conditions constants.
 	conditionSupport atomic.Int32
 	partSize         int64
 }
@@ -36,13 +36,13 @@ type bucket struct {
 func newBucket(config s3Config) (*bucket, error) {
 	transport := newTransport(config.roots, stallTimeout)
 	s3, err := minio.NewCore(config.endpoint.Host, &minio.Options{
-		Creds:  credentials.NewStaticV4(config.accessKey, config.secretKey, config.token), // the client looks for no others
+		Creds:  credentials.NewStaticV4(config.accessKey, config.secretKey, config.token), // static, so the client searches for no other credentials
 		Secure: config.endpoint.Scheme == "https", Region: config.region, Transport: transport, MaxRetries: maxRequestAttempts,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("backup.s3.endpoint: %w", err)
 	}
-	s3.SetS3EnableDualstack(false) // VPC endpoints and firewall rules know the plain names
+	s3.SetS3EnableDualstack(false) // VPC endpoints and firewall rules expect the regular host names
 	return &bucket{s3Config: config, client: s3, transport: transport, partSize: partSize}, nil
 }
 
@@ -59,7 +59,7 @@ func (b *bucket) replicaURL(name string) string {
 	return u.String()
 }
 
-// dirPrefix begins the keys of all that is in dir.
+// dirPrefix returns the common prefix of the keys of all objects in dir.
 func (b *bucket) dirPrefix(dir string) string { return strings.TrimPrefix(b.key(dir)+"/", "/") }
 
 func (b *bucket) list(ctx context.Context, dir, after string) (entries []Entry, err error) {
@@ -74,7 +74,7 @@ func (b *bucket) list(ctx context.Context, dir, after string) (entries []Entry, 
 		name, isDir := strings.CutSuffix(strings.TrimPrefix(object.Key, options.Prefix), "/")
 		entries = append(entries, Entry{Name: name, Dir: isDir, Size: object.Size, Time: object.LastModified})
 	}
-	return entries, ctx.Err() // the listing just ends with the context
+	return entries, ctx.Err() // a canceled listing ends without an error
 }
 
 func (b *bucket) read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
@@ -121,7 +121,8 @@ func (b *bucket) removeAll(ctx context.Context, dir string) error {
 		}
 		objects = append(objects, minio.ObjectInfo{Key: object.Key})
 	}
-	// Parts that a crash left are invisible, but cost money. Not every server lists them, and not every key may.
+	// Abort multipart uploads that a crash has left, because their parts are invisible but cost money. Errors are ignored: not every
+	// server can list such uploads, and not every key is allowed to.
 	if open, err := b.client.ListMultipartUploads(ctx, b.bucketName, b.dirPrefix(dir), "", "", "", 1000); err == nil {
 		for _, u := range open.Uploads {
 			if strings.HasPrefix(u.Key, b.dirPrefix(dir)) {
@@ -132,8 +133,8 @@ func (b *bucket) removeAll(ctx context.Context, dir string) error {
 	return b.removeObjects(ctx, objects)
 }
 
-// newTransport returns a transport whose requests fail when no byte has moved for stall. A limit on a whole request would fail large
-// files on slow links.
+// newTransport returns a transport whose requests fail when no byte is transferred for the given timeout. A timeout for the whole
+// request would fail large files on slow links.
 func newTransport(roots *x509.CertPool, timeout time.Duration) *http.Transport {
 	dialer := net.Dialer{Timeout: timeout / 3}
 	return &http.Transport{
@@ -147,12 +148,12 @@ func newTransport(roots *x509.CertPool, timeout time.Duration) *http.Transport {
 		},
 		TLSClientConfig:     &tls.Config{RootCAs: roots, MinVersion: tls.VersionTLS12},
 		MaxIdleConnsPerHost: 16,
-		IdleConnTimeout:     timeout * 2 / 3, // before the deadline of the read that waits on an idle connection
+		IdleConnTimeout:     timeout * 2 / 3, // close an idle connection before its pending read times out
 		DisableCompression:  true,
 	}
 }
 
-// deadlineConn moves its deadline with each read and write. A write also extends the read that waits for the response.
+// deadlineConn renews its deadline with each read and write. A write also renews the deadline of the read that waits for the response.
 type deadlineConn struct {
 	net.Conn
 	timeout time.Duration

@@ -17,11 +17,11 @@ import (
 	"holon/configs"
 )
 
-// s3Config is all that a request to S3 needs.
+// s3Config holds the validated address, endpoint and credentials of an S3 target.
 type s3Config struct {
 	bucketName, prefix          string
 	endpoint                    *url.URL
-	customEndpoint              bool // the endpoint was given
+	customEndpoint              bool // the endpoint was configured, and not derived from the region
 	region                      string
 	accessKey, secretKey, token string
 	roots                       *x509.CertPool
@@ -78,7 +78,7 @@ func (c *s3Config) setEndpoint(settings configs.BackupS3, env []string) error {
 	if err != nil || u.Hostname() == "" || u.Scheme != "http" && u.Scheme != "https" || *u != (url.URL{Scheme: u.Scheme, Host: u.Host}) {
 		return errors.New("backup.s3.endpoint (or AWS_ENDPOINT_URL) must be a URL such as https://s3.example.com:9000, without keys, bucket or path")
 	}
-	ip, _ := netip.ParseAddr(u.Hostname()) // the zero Addr for a name
+	ip, _ := netip.ParseAddr(u.Hostname()) // ip is the zero Addr if the host is a name
 	if u.Scheme == "http" && !settings.Insecure && !ip.IsLoopback() && !strings.EqualFold(u.Hostname(), "localhost") {
 		return fmt.Errorf("backup.s3.endpoint would send all data to %s without TLS: use https://, or set backup.s3.insecure: true", u.Hostname())
 	}
@@ -86,7 +86,8 @@ func (c *s3Config) setEndpoint(settings configs.BackupS3, env []string) error {
 	return nil
 }
 
-// setKeys takes both keys from one place: a key of the settings never fits a secret or a token of the environment.
+// setKeys takes the access key and the secret key either from the settings or from the environment. It never mixes the two sources,
+// because their values would not match.
 func (c *s3Config) setKeys(settings configs.BackupS3, env []string) error {
 	access, secret := "backup.s3.access_key", "backup.s3.secret_key"
 	c.accessKey, c.secretKey = settings.AccessKey, settings.SecretKey
@@ -106,7 +107,7 @@ func (c *s3Config) setKeys(settings configs.BackupS3, env []string) error {
 	return nil
 }
 
-// lookupEnv returns the last value of a name, as a process would see it.
+// lookupEnv returns the value of a variable in env, or "". The last entry for a name wins.
 func lookupEnv(env []string, name string) string {
 	for _, entry := range slices.Backward(env) {
 		if value, ok := strings.CutPrefix(entry, name+"="); ok {

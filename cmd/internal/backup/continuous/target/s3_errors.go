@@ -20,7 +20,7 @@ func errorResponse(err error) minio.ErrorResponse {
 
 func httpStatus(err error) int { return errorResponse(err).StatusCode }
 
-// explain says what an error of the S3 client means, and what to do.
+// explain rewrites an error of the S3 client, so that it tells the operator the cause and what to do.
 func (c *s3Config) explain(err error) error {
 	if err == nil {
 		return nil
@@ -45,6 +45,7 @@ func (c *s3Config) explain(err error) error {
 	}
 }
 
+// explainResponse explains an error response of the server. A missing object becomes fs.ErrNotExist.
 func (c *s3Config) explainResponse(r minio.ErrorResponse) error {
 	var meaning string
 	switch code := r.Code; {
@@ -76,7 +77,8 @@ func (c *s3Config) explainResponse(r minio.ErrorResponse) error {
 	return fmt.Errorf("%s (HTTP %d, %s)", meaning, r.StatusCode, c.sanitize(r.Code))
 }
 
-// sanitize returns a server's text short, on one line and without the keys, which a server may repeat.
+// sanitize prepares a text from the server for an error message. It removes the credentials, which a server may echo, and shortens the
+// text to one line.
 func (c *s3Config) sanitize(text string) string {
 	for _, secret := range []string{c.token, c.secretKey, c.accessKey} {
 		if secret != "" {

@@ -32,7 +32,7 @@ func open(t *testing.T, address string, settings configs.BackupS3, roots *x509.C
 	return opened
 }
 
-// openBehindProxy returns the bucket as it is behind a proxy that may change, hold or answer requests.
+// openBehindProxy opens the bucket through a proxy, whose handler may change, delay or answer requests.
 func openBehindProxy(t *testing.T, b *targettest.Bucket, handle func(w http.ResponseWriter, r *http.Request, server http.Handler)) *target.Target {
 	t.Helper()
 	endpoint, err := url.Parse(b.Settings.S3.Endpoint)
@@ -78,7 +78,7 @@ func TestServersWithoutConditions(t *testing.T) {
 					writeS3Error(w, http.StatusNotImplemented, "NotImplemented", "")
 					return
 				}
-				// The header is signed and cannot be taken out, so the file makes way instead.
+				// The header is signed and cannot be removed. So delete the file, to simulate a server that ignores the header.
 				if err := direct.Delete(r.Context(), r.URL.Path[strings.LastIndexByte(r.URL.Path, '/'):]); err != nil {
 					t.Error(err)
 				}

@@ -16,29 +16,30 @@ import (
 )
 
 const (
-	// partSize is the most of a file that is in memory. A larger file is uploaded in parts.
+	// partSize limits how much of a file is held in memory. A file of this size or more is uploaded in parts.
 	partSize = 16 << 20
 	maxParts = 10_000
-	// abortTimeout is how long a caller that has given up waits for the server to drop the parts.
+	// abortTimeout limits the request that aborts a failed multipart upload.
 	abortTimeout = time.Second
-	// timestampMetadataKey is the metadata in which Litestream looks for the time of a file.
+	// timestampMetadataKey is the object metadata from which Litestream reads the time of a file.
 	timestampMetadataKey = "litestream-timestamp"
 )
 
-// What a server does with If-None-Match. Unless it is known to honor it, an upload first looks whether the file exists.
+// These constants describe how a server treats If-None-Match. Unless the server is known to honor that header, an upload first checks
+// whether the file exists.
 const (
 	conditionsUnknown = iota
 	conditionsHonored
-	conditionsIgnored // or refused
+	conditionsIgnored // the server ignores or refuses the header
 )
 
-// upload is one file on its way to a bucket.
+// upload writes one file to a bucket, without overwriting an existing file.
 type upload struct {
 	bucket    *bucket
 	name      string
 	timestamp time.Time
 	source    io.Reader
-	// part is what was read last, and sums has the MD5 of each part so far.
+	// part holds the part that was read last. partSums holds the MD5 sum of each part so far.
 	part     bytes.Buffer
 	partSums [][md5.Size]byte
 }
@@ -54,7 +55,7 @@ func (b *bucket) create(ctx context.Context, name string, r io.Reader, at time.T
 	return u.putInParts(ctx)
 }
 
-// readNextPart reads the next part, which is empty at the end.
+// readNextPart reads the next part of the source into u.part. At the end of the source, the part is empty.
 func (u *upload) readNextPart() error {
 	u.part.Reset()
 	if _, err := u.part.ReadFrom(io.LimitReader(u.source, u.bucket.partSize)); err != nil {
@@ -71,13 +72,14 @@ func (u *upload) lastPartSum() string {
 }
 
 func (u *upload) options() minio.PutObjectOptions {
-	o := minio.PutObjectOptions{DisableContentSha256: true} // the MD5 is signed
+	o := minio.PutObjectOptions{DisableContentSha256: true} // the signature covers the MD5 sum instead
 	if !u.timestamp.IsZero() {
 		o.UserMetadata = map[string]string{timestampMetadataKey: u.timestamp.Format(time.RFC3339Nano)}
 	}
 	return o
 }
 
+// putWholeFile uploads a file that fits into one part.
 func (u *upload) putWholeFile(ctx context.Context) error {
 	put := func(o minio.PutObjectOptions) error {
 		_, err := u.bucket.client.PutObject(ctx, u.bucket.s3Config.bucketName, u.bucket.key(u.name), bytes.NewReader(u.part.Bytes()), int64(u.part.Len()), u.lastPartSum(), "", o)
@@ -86,7 +88,7 @@ func (u *upload) putWholeFile(ctx context.Context) error {
 	if _, err := u.commit(ctx, u.bucket.conditionSupport.Load() == conditionsHonored, u.options(), put); err != nil {
 		return err
 	}
-	if u.bucket.conditionSupport.Load() == conditionsUnknown { // the same bytes again do no harm, and show whether the server refuses them
+	if u.bucket.conditionSupport.Load() == conditionsUnknown { // probe the server: sending the same bytes again is harmless
 		switch err := put(withIfNoneMatch(u.options())); {
 		case err == nil:
 			u.bucket.conditionSupport.Store(conditionsIgnored)
@@ -102,6 +104,7 @@ func withIfNoneMatch(o minio.PutObjectOptions) minio.PutObjectOptions {
 	return o
 }
 
+// putInParts uploads a large file as a multipart upload, and aborts that upload on failure.
 func (u *upload) putInParts(ctx context.Context) error {
 	bucket, key := u.bucket.s3Config.bucketName, u.bucket.key(u.name)
 	id, err := u.bucket.client.NewMultipartUpload(ctx, bucket, key, u.options())
@@ -113,7 +116,7 @@ func (u *upload) putInParts(ctx context.Context) error {
 		if !sent {
 			ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), abortTimeout)
 			defer cancel()
-			_ = u.bucket.client.AbortMultipartUpload(ctx, bucket, key, id) // or else removeAll will
+			_ = u.bucket.client.AbortMultipartUpload(ctx, bucket, key, id) // after a failure, removeAll aborts it
 		}
 	}()
 	var parts []minio.CompletePart
@@ -131,7 +134,7 @@ func (u *upload) putInParts(ctx context.Context) error {
 			return err
 		}
 	}
-	// Some servers honor the condition only for a file in one piece.
+	// Always check for an existing file, because some servers ignore If-None-Match on multipart uploads.
 	sent, err = u.commit(ctx, false, minio.PutObjectOptions{}, func(o minio.PutObjectOptions) error {
 		_, err := u.bucket.client.CompleteMultipartUpload(ctx, bucket, key, id, parts, o)
 		return err
@@ -139,7 +142,8 @@ func (u *upload) putInParts(ctx context.Context) error {
 	return err
 }
 
-// commit sends the request that makes the file appear, unless the file exists. sent reports whether that request succeeded.
+// commit calls send to make the file appear, unless the file already exists. skipCheck leaves that check to If-None-Match. sent
+// reports whether send succeeded.
 func (u *upload) commit(ctx context.Context, skipCheck bool, o minio.PutObjectOptions, send func(minio.PutObjectOptions) error) (sent bool, err error) {
 	if !skipCheck {
 		if err := u.compareWithStored(ctx); !errors.Is(err, fs.ErrNotExist) {
@@ -152,7 +156,7 @@ func (u *upload) commit(ctx context.Context, skipCheck bool, o minio.PutObjectOp
 		u.bucket.conditionSupport.Store(conditionsIgnored)
 		return u.commit(ctx, false, o, send)
 	}
-	// The client repeats a request whose response was lost, so the file that is in the way may be this one.
+	// The client retries a request whose response was lost, so the existing file may be from this upload.
 	if status := httpStatus(err); status == http.StatusPreconditionFailed || status == http.StatusConflict || errorResponse(err).Code == minio.NoSuchUpload {
 		if err := u.compareWithStored(ctx); !errors.Is(err, fs.ErrNotExist) {
 			return false, err
@@ -165,14 +169,14 @@ func isNotImplemented(err error) bool {
 	return httpStatus(err) == http.StatusNotImplemented || errorResponse(err).Code == minio.NotImplemented
 }
 
-// compareWithStored returns nil if the server has the file with this content, ErrExists if with another, and fs.ErrNotExist if it lacks the file.
-// It reads the content, because an ETag is not the MD5 where the server encrypts.
+// compareWithStored compares the upload with the file on the server. It returns nil for the same content, ErrExists for other content,
+// and fs.ErrNotExist if there is no file. It downloads the content, because the ETag is not the MD5 sum on a server that encrypts.
 func (u *upload) compareWithStored(ctx context.Context) error {
 	stored, err := u.bucket.read(ctx, u.name, 0, 0)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = stored.Close() }() // it is only read
+	defer func() { _ = stored.Close() }() // the file is only read
 	for _, want := range u.partSums {
 		sum := md5.New() //nolint:gosec // see the import
 		if _, err := io.Copy(sum, io.LimitReader(stored, u.bucket.partSize)); err != nil {

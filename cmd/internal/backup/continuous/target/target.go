@@ -1,7 +1,10 @@
-// Package target reads and writes the files of a continuous backup, in a folder or on an S3 server.
+// Package target stores the files of a continuous backup, in a folder or on an S3 server. It does not interpret their content.
 //
-// A file appears whole or not at all, and is never overwritten. Every method returns when its context ends, and fails by itself when the
-// target has made no progress for 30 seconds, on S3 in each of three attempts.
+// A file appears complete or not at all, and is never overwritten. Every method returns when its context ends. It also fails when the
+// target makes no progress for 30 seconds. On S3, that limit applies to each of three attempts.
+//
+// [Open] returns a [Target], which delegates to one of two backends. The folder backend is in the files folder*.go, and the S3 backend
+// in s3*.go. [Target.Client] adapts a target for Litestream's library.
 package target
 
 import (
@@ -16,63 +19,67 @@ import (
 	"time"
 )
 
-// stallTimeout is how long a target may make no progress.
+// stallTimeout is how long a request or a system call may make no progress before it fails.
 const stallTimeout = 30 * time.Second
 
-// ErrExists is the error of Create for a name that has other content.
+// ErrExists is returned by Create if the file exists with different content.
 var ErrExists = errors.New("a file of this name with other content exists already")
 
 // Entry is a file or a folder in a listing.
 type Entry struct {
-	// Name has no slash.
+	// Name is the last element of the path.
 	Name string
 	Dir  bool
-	// Size and Time are zero for a folder. On S3, Time is that of the upload.
+	// Size and Time are zero for a folder. Time is the modification time, or on S3 the time of the upload.
 	Size int64
 	Time time.Time
 }
 
-// backend is one kind of target. Names are clean paths with slashes, relative to the address; "" is the address itself.
+// backend is implemented by folder and bucket. Names are clean, slash-separated paths relative to the address. The name "" is the
+// address itself.
 type backend interface {
-	// list returns the entries of dir whose names sort behind after, in any order.
+	// list returns the entries of dir whose names are greater than after. Their order is unspecified.
 	list(ctx context.Context, dir, after string) ([]Entry, error)
 	read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error)
-	// create stores at, unless it is zero, where Litestream looks for the time of a file.
+	// create writes a new file. Unless at is zero, it is stored as the file's time, where Litestream expects it.
 	create(ctx context.Context, name string, r io.Reader, at time.Time) error
 	remove(ctx context.Context, names []string) error
 	removeAll(ctx context.Context, dir string) error
 	close()
 
-	// address is what Open takes, and replicaURL what Litestream's command takes.
+	// address returns the address of a name for [Open]. replicaURL returns it for Litestream's command.
 	address(name string) string
 	replicaURL(name string) string
-	// levelDir is where Litestream keeps the files of a compaction level.
+	// levelDir returns the folder in which Litestream keeps the files of a compaction level.
 	levelDir(level int) string
 }
 
-// Target is the files below an address. Names are relative to it, with slashes. It is safe for concurrent use.
+// Target gives access to the files below an address. Names are slash-separated paths relative to that address. A Target is safe for
+// concurrent use.
 type Target struct {
 	backend backend
 	prefix  string
 }
 
-// Sub returns the part of t below a path. It shares t's connections.
+// Sub returns a Target for a subfolder of t. It shares t's connections.
 func (t *Target) Sub(elem ...string) *Target {
 	return &Target{t.backend, t.fullPath(path.Join(elem...))}
 }
 
-// fullPath never leads out of t, whatever a name read from a backup says.
+// fullPath returns a name's path relative to the backend. The result stays inside t even if name contains "..", because names may come
+// from a backup's files.
 func (t *Target) fullPath(name string) string {
 	return path.Join(t.prefix, path.Clean("/" + name)[1:])
 }
 
-// String returns the address as Open takes it. It has no secret.
+// String returns the address in the form that Open accepts. It contains no credentials.
 func (t *Target) String() string { return t.backend.address(t.prefix) }
 
-// ReplicaURL returns the address as `litestream restore` takes it. It has no secret, but may need quotes in a shell.
+// ReplicaURL returns the address in the form that "litestream restore" accepts. It contains no credentials, but may need quotes in a
+// shell.
 func (t *Target) ReplicaURL() string { return t.backend.replicaURL(t.prefix) }
 
-// SharesDisk reports whether t is a folder on the same file system as dir, or as dir would be if it were created.
+// SharesDisk reports whether t is a folder on the same file system as dir. If dir does not exist, its nearest existing parent is used.
 func (t *Target) SharesDisk(ctx context.Context, dir string) (bool, error) {
 	f, isFolder := t.backend.(*folder)
 	if !isFolder {
@@ -81,11 +88,11 @@ func (t *Target) SharesDisk(ctx context.Context, dir string) (bool, error) {
 	return f.sharesDisk(ctx, dir)
 }
 
-// Close releases the connections of t and of all its parts.
+// Close releases the connections that t shares with all targets from Sub.
 func (t *Target) Close() { t.backend.close() }
 
-// List returns what is directly in dir ("" for t itself), sorted by name, without names that begin with a dot. A dir that does not exist
-// is empty. A bucket, or the folder given to Open, that does not exist is an error.
+// List returns the direct entries of dir, sorted by name. An empty dir means t itself. Names that begin with a dot are left out. A
+// missing dir has no entries, but a missing bucket or root folder is an error.
 func (t *Target) List(ctx context.Context, dir string) ([]Entry, error) {
 	return t.listAfter(ctx, dir, "")
 }
@@ -100,14 +107,14 @@ func (t *Target) listAfter(ctx context.Context, dir, after string) ([]Entry, err
 	return entries, nil
 }
 
-// Read returns size bytes of a file from offset, or all from there if size is 0. The reader works until ctx ends. The error is
-// fs.ErrNotExist only if the target is there and lacks the file.
+// Read opens a file for reading size bytes from offset. A size of 0 reads to the end. The reader works until ctx ends. The error is
+// fs.ErrNotExist only if the target is reachable and lacks the file.
 func (t *Target) Read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
 	r, err := t.backend.read(ctx, t.fullPath(name), offset, size)
 	return r, t.wrapError("read", name, err)
 }
 
-// maxReadAllBytes bounds ReadAll.
+// maxReadAllBytes limits the size of a file that ReadAll accepts.
 const maxReadAllBytes = 4 << 20
 
 // ReadAll returns a whole file of at most 4 MiB.
@@ -116,7 +123,7 @@ func (t *Target) ReadAll(ctx context.Context, name string) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = r.Close() }() // it is only read
+	defer func() { _ = r.Close() }() // the file is only read
 	content, err := io.ReadAll(io.LimitReader(r, maxReadAllBytes+1))
 	if len(content) > maxReadAllBytes {
 		return nil, t.wrapError("read", name, errors.New("the file is larger than 4 MiB, so it is not a file of the continuous backup"))
@@ -124,13 +131,13 @@ func (t *Target) ReadAll(ctx context.Context, name string) ([]byte, error) {
 	return content, t.wrapError("read", name, err)
 }
 
-// Create stores what r gives as a new file, durably. If the name exists with the same content, Create succeeds: so a call that failed
-// can be repeated with the same bytes. With other content the error is ErrExists. Create does not use r after it has returned.
+// Create durably stores the content of r as a new file. If the file exists with the same content, Create succeeds, so a failed call
+// can be retried. If it exists with other content, the error is ErrExists. Create does not use r after it has returned.
 func (t *Target) Create(ctx context.Context, name string, r io.Reader) error {
 	return t.wrapError("write", name, t.backend.create(ctx, t.fullPath(name), r, time.Time{}))
 }
 
-// Delete removes files. One that does not exist is not an error.
+// Delete removes files. A missing file is not an error.
 func (t *Target) Delete(ctx context.Context, names ...string) error {
 	if len(names) == 0 {
 		return nil
@@ -142,7 +149,7 @@ func (t *Target) Delete(ctx context.Context, names ...string) error {
 	return t.wrapError("delete in", "", t.backend.remove(ctx, full))
 }
 
-// DeleteAll removes all that is below t, in no certain order. t must come from Sub.
+// DeleteAll removes all files below t, in unspecified order. It refuses to delete the root, so t must come from Sub.
 func (t *Target) DeleteAll(ctx context.Context) error {
 	if t.prefix == "" {
 		return t.wrapError("delete", "", fs.ErrInvalid)

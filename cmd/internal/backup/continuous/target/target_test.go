@@ -27,7 +27,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// minPartSize is the least that S3 takes.
+// minPartSize is the smallest part of a multipart upload that S3 accepts.
 const minPartSize = 5 << 20
 
 // forEachBackend runs a test on each kind of target.

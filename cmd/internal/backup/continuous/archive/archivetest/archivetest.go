@@ -1,5 +1,5 @@
-// Package archivetest writes continuous backups of real stores round by round, so that a test decides what each round has, when
-// it is, and where a crash comes.
+// Package archivetest writes continuous backups for tests, one round at a time. The test controls the content and the time of each
+// round, and can simulate a crash during a round.
 package archivetest
 
 import (
@@ -24,13 +24,13 @@ import (
 
 var schema = fstest.MapFS{"00001_rows.sql": {Data: []byte("-- +goose Up\nCREATE TABLE rows (body BLOB NOT NULL);\n")}}
 
-// Store is a module's database with an event log and the table rows.
+// Store is a module's real SQLite database, with an event log and a table named rows.
 type Store struct {
 	db  *storage.DB
 	sql *storage.Queries[storage.DBTX]
 }
 
-// NewStore opens an empty store until the end of the test.
+// NewStore opens an empty store, which is closed when the test ends.
 func NewStore(t testing.TB, module string) *Store {
 	t.Helper()
 	db, err := storage.New(storage.Params{Module: module, Dir: t.TempDir(), Migrations: schema, Log: slog.New(slog.DiscardHandler)})
@@ -42,7 +42,7 @@ func NewStore(t testing.TB, module string) *Store {
 	return s
 }
 
-// Rows counts the rows of a restored module in a folder.
+// Rows counts the rows in a module's database that was restored to dir.
 func Rows(t testing.TB, dir, module string) (n int) {
 	t.Helper()
 	require.NoError(t, storage.View(t.Context(), filepath.Join(dir, storage.FileOf(module)), module, func(ctx context.Context, db storage.DBTX) error {
@@ -60,7 +60,8 @@ type Writer struct {
 	lastTXID  ltx.TXID
 }
 
-// Begin writes and publishes transaction 1 of a generation. A store can be in one Writer at a time: call End before the next.
+// Begin writes the full copy of a new generation, and publishes it. A store can be in only one Writer at a time, so call Close before
+// you use it in another.
 func Begin(t testing.TB, root *target.Target, node string, began time.Time, follows []archive.ID, stores ...*Store) *Writer {
 	t.Helper()
 	w := &Writer{t: t, stores: stores}
@@ -77,7 +78,7 @@ func Begin(t testing.TB, root *target.Target, node string, began time.Time, foll
 	return w
 }
 
-// Close lets go of the stores.
+// Close stops following the stores.
 func (w *Writer) Close() {
 	for _, f := range w.followers {
 		require.NoError(w.t, f.Close())
@@ -85,10 +86,10 @@ func (w *Writer) Close() {
 	w.followers = nil
 }
 
-// At is the time of a transaction.
+// At returns the time of a transaction.
 func (w *Writer) At(id ltx.TXID) time.Time { return w.Began.Add(time.Duration(id-1) * time.Second) }
 
-// Rounds adds a row to each store and writes a round, n times.
+// Rounds writes n rounds. Each adds one row to every store.
 func (w *Writer) Rounds(n int) {
 	w.t.Helper()
 	for range n {
@@ -96,7 +97,7 @@ func (w *Writer) Rounds(n int) {
 	}
 }
 
-// PartialRound is a round of which only the first n stores reach the target.
+// PartialRound adds a row to every store, but writes the round only for the first n stores.
 func (w *Writer) PartialRound(n int) {
 	w.t.Helper()
 	for _, s := range w.stores {
@@ -131,7 +132,7 @@ func (w *Writer) Compact(module string) {
 	require.NoError(w.t, err)
 }
 
-// Delete removes a module's single rounds from first to last.
+// Delete removes a module's level 0 files for the transactions from first to last.
 func (w *Writer) Delete(module string, first, last ltx.TXID) {
 	w.t.Helper()
 	for id := first; id <= last; id++ {
@@ -139,7 +140,7 @@ func (w *Writer) Delete(module string, first, last ltx.TXID) {
 	}
 }
 
-// Path is where a target that is a folder has a file.
+// Path returns the path of an LTX file. The target must be a folder.
 func (w *Writer) Path(module string, level int, first, last ltx.TXID) string {
 	return litestream.LTXFilePath(w.Replica(module).String(), level, first, last)
 }

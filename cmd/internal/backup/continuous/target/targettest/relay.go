@@ -10,7 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Relay is the network between a client and the server. Each change of its state closes the connections that it has.
+// Relay is a TCP proxy between a client and the server, with which a test simulates network failures. Disconnect, Hang and Reconnect
+// each close the open connections.
 type Relay struct {
 	listener net.Listener
 	server   string
@@ -18,7 +19,7 @@ type Relay struct {
 
 	mu     sync.Mutex
 	handle func(context.Context, net.Conn)
-	// stateCtx ends with the state.
+	// stateCtx is canceled when the relay changes its state.
 	stateCtx    context.Context
 	cancelState context.CancelFunc
 }
@@ -38,13 +39,13 @@ func newRelay(t testing.TB, server string) *Relay {
 	return r
 }
 
-// Disconnect closes each connection at once.
+// Disconnect makes the relay close each new connection at once.
 func (r *Relay) Disconnect() { r.set(func(context.Context, net.Conn) {}) }
 
-// Hang accepts connections, and neither reads nor responds.
+// Hang makes the relay accept connections, but neither read nor respond.
 func (r *Relay) Hang() { r.set(func(ctx context.Context, _ net.Conn) { <-ctx.Done() }) }
 
-// Reconnect connects clients to the server again.
+// Reconnect makes the relay forward connections to the server again.
 func (r *Relay) Reconnect() { r.set(r.forward) }
 
 func (r *Relay) set(handle func(context.Context, net.Conn)) {
@@ -81,7 +82,7 @@ func (r *Relay) forward(ctx context.Context, client net.Conn) {
 	defer closed()
 	for _, pair := range [][2]net.Conn{{client, server}, {server, client}} {
 		r.running.Go(func() {
-			_, _ = io.Copy(pair[0], pair[1]) // any end closes both
+			_, _ = io.Copy(pair[0], pair[1]) // when one direction ends, both connections are closed
 			closed()
 		})
 	}

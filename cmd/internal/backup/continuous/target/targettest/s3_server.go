@@ -22,7 +22,7 @@ import (
 // Server is a seaweedfs process with one bucket.
 type Server struct {
 	program, dir string
-	// addr is the S3 port. All ports stay the same across a restart, since seaweedfs stores them.
+	// addr is the address of the S3 API. All ports stay the same across a restart, because seaweedfs stores them.
 	addr      string
 	portFlags []string
 	sockets   []string
@@ -30,7 +30,8 @@ type Server struct {
 	exited    chan struct{}
 }
 
-// StartServer starts a server that the test may stop and start again. It skips in make test.
+// StartServer starts a server for this test alone, which the test may kill and restart. It skips the test unless testenv.Proof lets it
+// run.
 func StartServer(t testing.TB) *Server {
 	t.Helper()
 	testenv.Proof(t)
@@ -70,9 +71,9 @@ func (s *Server) choosePorts() error {
 			defer func() { _ = l.Close() }()
 			ports[i] = l.Addr().(*net.TCPAddr).Port
 		}
-		s.addr = fmt.Sprintf("127.0.0.1:%d", ports[0]) // s3 is the last
+		s.addr = fmt.Sprintf("127.0.0.1:%d", ports[0]) // the last iteration, for s3, sets the final value
 		s.portFlags = append(s.portFlags, fmt.Sprintf("-%s.port=%d", part, ports[0]), fmt.Sprintf("-%s.port.grpc=%d", part, ports[1]))
-		s.sockets = append(s.sockets, fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", part, ports[1])) // no flag moves these
+		s.sockets = append(s.sockets, fmt.Sprintf("/tmp/seaweedfs-%s-grpc-%d.sock", part, ports[1])) // seaweedfs has no flag for these paths
 	}
 	return nil
 }
@@ -101,7 +102,7 @@ func (s *Server) start() error {
 		defer runtime.UnlockOSThread()
 		err := command.Start()
 		if started <- err; err == nil {
-			_ = command.Wait() // it is killed
+			_ = command.Wait() // the process only ends by being killed
 		}
 	}()
 	if err := <-started; err != nil {
@@ -115,7 +116,7 @@ func (s *Server) start() error {
 	return nil
 }
 
-// waitUntilReady returns when the server has stored a file.
+// waitUntilReady waits until the server accepts an upload.
 func (s *Server) waitUntilReady() error {
 	transport, err := minio.DefaultTransport(false)
 	if err != nil {
@@ -129,7 +130,7 @@ func (s *Server) waitUntilReady() error {
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
 	for {
-		_ = client.MakeBucket(ctx, bucketName, minio.MakeBucketOptions{}) // it exists after a restart
+		_ = client.MakeBucket(ctx, bucketName, minio.MakeBucketOptions{}) // fails after a restart, because the bucket exists
 		if _, err = client.PutObject(ctx, bucketName, "ready", strings.NewReader("x"), 1, minio.PutObjectOptions{}); err == nil {
 			return nil
 		}
@@ -143,10 +144,10 @@ func (s *Server) waitUntilReady() error {
 	}
 }
 
-// Kill ends the server as a crash does.
+// Kill ends the server with SIGKILL, to simulate a crash.
 func (s *Server) Kill() {
 	if s.process != nil {
-		_ = s.process.Kill() // it may have ended
+		_ = s.process.Kill() // the process may have exited already
 		<-s.exited
 		s.process = nil
 	}
@@ -155,7 +156,7 @@ func (s *Server) Kill() {
 	}
 }
 
-// Restart starts a killed server with the files that it had.
+// Restart starts a killed server again, with its previous files and ports.
 func (s *Server) Restart(t testing.TB) {
 	t.Helper()
 	require.NoError(t, s.start())

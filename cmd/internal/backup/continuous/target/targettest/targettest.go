@@ -1,4 +1,5 @@
-// Package targettest gives tests a real S3 server, which is seaweedfs on loopback, and Litestream's own command.
+// Package targettest provides backup targets for tests: a temporary folder, or a real S3 server (seaweedfs) on loopback. It also runs
+// Litestream's own command.
 package targettest
 
 import (
@@ -24,32 +25,32 @@ const (
 )
 
 const (
-	// seaweedfs 4.18 works too, but holds all writes after the first for 15 s.
+	// seaweedfs 4.18 works too, but delays all writes after the first by 15 s.
 	installSeaweedfs = "micromamba install -c conda-forge seaweedfs=4.09"
 	// Litestream before 0.5.16 cannot read the files.
 	installLitestream = "go install github.com/benbjohnson/litestream/cmd/litestream@v0.5.18"
 )
 
-// Bucket is an empty place on an S3 server, with a network path of its own that a test can break.
+// Bucket is an empty prefix on an S3 server. It is reached through its own Relay, so a test can break the connection.
 type Bucket struct {
 	// Address is s3://bucket/prefix.
 	Address string
-	// Settings has the address, the endpoint and the keys, and the defaults for the rest.
+	// Settings holds the address, the endpoint and the keys. All other settings have their defaults.
 	Settings configs.Backup
-	// Env has the endpoint, the region and the keys as the AWS variables, for holon and for Litestream.
+	// Env holds the endpoint, the region and the keys as AWS variables, for holon and for Litestream.
 	Env []string
 	*Relay
 }
 
-// sharedServer is the server of all tests that run at the same time.
+// sharedServer is the server that [S3] shares among the tests that run at the same time.
 var sharedServer struct {
 	sync.Mutex
 	server *Server
 	users  int
 }
 
-// S3 returns a place on a shared server, which takes 2.5 s to start and ends with the last test that uses it. Tests that call S3 before
-// t.Parallel share one start. S3 skips in make test.
+// S3 returns an empty prefix on a shared server. The server takes 2.5 s to start, and stops after the last test that uses it. Tests
+// that call S3 before t.Parallel share one start. S3 skips the test unless testenv.Proof lets it run.
 func S3(t testing.TB) *Bucket {
 	t.Helper()
 	testenv.Proof(t)
@@ -69,7 +70,7 @@ func S3(t testing.TB) *Bucket {
 	return sharedServer.server.Bucket(t)
 }
 
-// Bucket returns another empty place on the server.
+// Bucket returns a new, empty prefix on the server.
 func (s *Server) Bucket(t testing.TB) *Bucket {
 	t.Helper()
 	b := &Bucket{Address: "s3://" + bucketName + "/" + strings.ToLower(rand.Text()[:10]), Relay: newRelay(t, s.addr), Settings: configs.Default().Backup}
@@ -100,8 +101,8 @@ func open(t testing.TB, address string, settings configs.Backup) *target.Target 
 	return opened
 }
 
-// Litestream runs Litestream's command and returns what it printed. It has the keys of the test servers and nothing of this machine's
-// environment. An S3 address must be a ReplicaURL, which names the endpoint.
+// Litestream runs Litestream's command and returns its output. The command gets the keys of the test servers, and no variable of this
+// process. An S3 address must come from ReplicaURL, so that it names the endpoint.
 func Litestream(t testing.TB, args ...string) string {
 	t.Helper()
 	for _, arg := range args {
@@ -115,7 +116,7 @@ func Litestream(t testing.TB, args ...string) string {
 	return string(out)
 }
 
-// findProgram returns the path of a program. If it is missing the test is skipped, and fails in CI.
+// findProgram returns the path of a program. If the program is missing, the test is skipped, or fails in CI.
 func findProgram(t testing.TB, name, install string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
