@@ -83,7 +83,8 @@ type MoveMessage struct {
 	Kind   MoveMessageKind `json:"kind"`
 	// Seq numbers the messages that carry pages, starting at 1.
 	Seq int64 `json:"seq,omitempty"`
-	// PageCount is the size of the whole file in pages. Data is the concatenated content of the pages in PageNumbers.
+	// PageSize is in bytes, and PageCount is the size of the whole file in pages. Data is the concatenated content of the pages in
+	// PageNumbers.
 	PageSize    int      `json:"page_size,omitempty"`
 	PageCount   uint32   `json:"pages,omitempty"`
 	PageNumbers []uint32 `json:"numbers,omitempty"`

@@ -175,8 +175,8 @@ type ProbeHandler struct {
 
 // NewProbeHandler returns a ProbeHandler and registers its metric. faults returns the reasons why the node is not ready, by module.
 func NewProbeHandler(node string, faults func(context.Context) map[string]error, gatherer prometheus.Gatherer, registerer prometheus.Registerer) (*ProbeHandler, error) {
-	// This is a counter, because a gauge would have to check the stores on each scrape. That would use the connections whose use the
-	// same scrape reports.
+	// This is a counter, because a gauge would have to check the stores on each scrape. The check needs database connections, so it
+	// would distort the connection metrics of the same scrape.
 	probes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_readiness_checks_total", Help: "Answers of /readyz, by whether the node was ready (true, false).",
 	}, []string{"ready"})
