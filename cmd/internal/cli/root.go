@@ -54,7 +54,7 @@ func newRoot(e program.Environment) *cobra.Command {
 	root := &cobra.Command{
 		Use:   e.Program.Name,
 		Short: "run modules in one process, or split them over several nodes",
-		Long: e.Program.Name + " runs the modules " + strings.Join(e.Program.ModuleNames(), ", ") + " in one process on embedded storage.\n" +
+		Long: e.Program.Name + " runs the modules " + strings.Join(e.Program.ModuleNames(), ", ") + " in one process on embedded storage.\n\n" +
 			"Start everything here with: holon run",
 		SilenceErrors: true, SilenceUsage: true,
 		Version: e.Program.Version,

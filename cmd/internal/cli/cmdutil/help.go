@@ -73,15 +73,15 @@ func PrintHelp(c *cobra.Command, _ []string) {
 	fmt.Fprint(c.OutOrStdout(), wrapText(usage, ""))
 }
 
-// wrapText wraps the lines that are wider than [HelpWidth], and leaves the others as they are. The end of a wrapped line of prose joins the
-// next line of its paragraph. An indented line continues below its description. If it has none, its parts end with the continuation mark.
+// wrapText wraps the lines that are wider than [HelpWidth], and leaves the others as they are. After a wrapped line of prose, it fills the
+// rest of the paragraph anew. An indented line continues below its description. If it has none, its parts end with the continuation mark.
 func wrapText(text, continuation string) string {
 	isProse := func(line string) bool { return !notProse.MatchString(line) }
 	var wrapped []string
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {
 		line := lines[i]
-		for ; continuation == "" && len(lines[i]) > HelpWidth && isProse(line) && i+1 < len(lines) && isProse(lines[i+1]); i++ {
+		for ; continuation == "" && len(line) > HelpWidth && isProse(line) && i+1 < len(lines) && isProse(lines[i+1]); i++ {
 			line += " " + lines[i+1]
 		}
 		column, mark := firstColumn.FindString(line), continuation
