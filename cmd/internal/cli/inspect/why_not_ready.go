@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -13,6 +14,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
 )
 
 func NewWhyNotReady(e program.Environment) *cobra.Command {
@@ -30,12 +32,13 @@ func NewWhyNotReady(e program.Environment) *cobra.Command {
 				return err
 			}
 			why := l.DependencyTree(args[0])
+			unknown := checkNameExists(args[0], e.Program, l)
 			if output == "json" {
 				err = terminal.PrintJSON(c, why)
-			} else {
+			} else if unknown == nil {
 				err = writeStanding(why, c.OutOrStdout())
 			}
-			if err != nil || why.Ready {
+			if err = cmp.Or(err, unknown); err != nil || why.Ready {
 				return err
 			}
 			missing := firstMissing(why)
@@ -49,6 +52,20 @@ func NewWhyNotReady(e program.Environment) *cobra.Command {
 	at.AddFlags(c)
 	output.AddFlag(c)
 	return c
+}
+
+// checkNameExists returns an error unless the name is a module of the program, is registered, or is a dependency of a registered service.
+func checkNameExists(name string, p program.Program, catalogue admin.Catalogue) error {
+	names := p.ModuleNames()
+	for _, vertex := range catalogue.Graph { // the graph has all registered services and their dependencies
+		names = append(names, vertex.Name)
+	}
+	if slices.Contains(names, name) {
+		return nil
+	}
+	near := configs.Nearest(name, names)
+	return exit.Errorf("the modules are "+strings.Join(p.ModuleNames(), ", ")+"; to list the registered services: holon registry ls",
+		"there is no module or registered service %q%s", name, cmdutil.TextIf(near != "", "  (did you mean "+near+"?)"))
 }
 
 // firstMissing is the first thing that does not work of all that this one depends on, or the thing itself.

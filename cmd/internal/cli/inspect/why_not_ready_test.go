@@ -73,3 +73,15 @@ func TestRunIt(t *testing.T) {
 	require.Equal(t, "why-not-ready token create -m order --data-dir "+dir+"   (prints what to type on the machine that is to run it)",
 		cmdutil.StartAdvice(c, near, "order", dir))
 }
+
+func TestWhyNotReadyRejectsUnknownNames(t *testing.T) {
+	t.Parallel()
+	catalogue := admin.Catalogue{Graph: []registry.Vertex{{Name: "cart", DependsOn: []string{"price"}}, {Name: "price"}}}
+	for _, name := range []string{"order", "cart", "price"} {
+		require.NoError(t, checkNameExists(name, tested, catalogue))
+	}
+	message, _ := cmdutil.ExplainError(tested, checkNameExists("nope", tested, catalogue))
+	require.Equal(t, `holon: there is no module or registered service "nope"
+  → the modules are gateway, order, registry, user; to list the registered services: holon registry ls`, message)
+	require.ErrorContains(t, checkNameExists("carts", tested, catalogue), "did you mean cart?")
+}
