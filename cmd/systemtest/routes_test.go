@@ -25,7 +25,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/cli"
-	"holon/cmd/internal/cli/inspect"
+	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal/exit"
@@ -39,7 +39,7 @@ func TestExampleOfServices(t *testing.T) {
 	t.Parallel()
 	s, err := settings.LoadFrom(tested, configs.Sources{File: "../../configs/examples/services.yaml"})
 	require.NoError(t, err)
-	own, err := inspect.InspectEverywhere(s)
+	own, err := node.InspectGateway(s.WithAllModules())
 	require.NoError(t, err)
 	require.Equal(t, "people-v1", own.Routes.Find("GET", "h", "/v1/people/7").Name)
 	listed := slices.DeleteFunc(own.Routes.List(), func(r gatewayfx.RouteState) bool { return r.Own })
@@ -53,7 +53,7 @@ func TestRateLimitsForWhatIsNotThere(t *testing.T) {
 	require.NoError(t, os.WriteFile(path, []byte("gateway: {rate_limits: [{name: x, requests: 1, for: ['route:sing-in']}]}"), 0o600))
 	s, err := settings.LoadFrom(tested, configs.Sources{File: path})
 	require.NoError(t, err)
-	_, err = inspect.InspectEverywhere(s)
+	_, err = node.InspectGateway(s.WithAllModules())
 	require.ErrorContains(t, err, `gateway.rate_limits[0].for, route must be one of`)
 }
 

@@ -80,50 +80,46 @@ func (t *NodeFinder) FindAll(c *cobra.Command, e program.Environment, looking bo
 	if err != nil {
 		return FoundNodes{}, err
 	}
-	nodes, err := t.findAlive(c, e, s)
-	if e.HidePayloads {
-		for i := range nodes {
-			nodes[i].Token = ""
-		}
+	nodes, err := t.FindRunning(c, e, s.Config.Data.Dir)
+	if err == nil && len(nodes) == 0 {
+		err = exit.Errorf("start one with: holon run   (or name one with --data-dir, or its port, such as --admin 127.0.0.1:7948)",
+			"no node runs in %s", s.Config.Data.Dir)
 	}
 	return FoundNodes{nodes, s.Config.Data.Dir}, err
 }
 
-func (t *NodeFinder) findAlive(c *cobra.Command, e program.Environment, s *settings.Settings) ([]admin.Client, error) {
+// FindRunning returns the node that the user has named, or else all running nodes of the data dir. If no node is named and none runs, it
+// returns no nodes and no error.
+func (t *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDir string) ([]admin.Client, error) {
 	addr := t.AdminAddr
 	if addr == "" && t.NodeName == "" {
 		addr = program.Getenv(e.Env, settings.AdminVariable)
 	}
-	recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
+	recorded, err := admin.RecordedNodes(e.Program, dataDir)
 	if err != nil {
 		return nil, err
+	}
+	if e.HidePayloads { // a node returns payloads only to a client with its token
+		for i := range recorded {
+			recorded[i].Token = ""
+		}
 	}
 	if addr != "" {
 		n, err := byAddress(c, e.Program, strings.TrimSuffix(strings.TrimPrefix(addr, "http://"), "/"), recorded)
 		return []admin.Client{n}, err
 	}
-	if t.NodeName != "" {
-		recorded = slices.DeleteFunc(recorded, func(n admin.Client) bool { return n.Name != t.NodeName })
+	candidates := slices.DeleteFunc(slices.Clone(recorded), func(n admin.Client) bool { return t.NodeName != "" && n.Name != t.NodeName })
+	if nodes := admin.RespondingNodes(c.Context(), candidates); len(nodes) > 0 {
+		return nodes, nil
 	}
-	nodes := admin.RespondingNodes(c.Context(), recorded)
-	switch {
-	case len(nodes) == 0 && admin.UnresponsiveError(recorded) != nil:
-		return nil, admin.UnresponsiveError(recorded)
-	case len(nodes) == 0 && t.NodeName != "":
-		others, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
-		if err != nil {
-			return nil, err
-		}
-		next := "holon run --name " + t.NodeName
-		if names := NodeNames(admin.RespondingNodes(c.Context(), others)); len(names) > 0 {
-			next = "one that runs: --node " + strings.Join(names, ", --node ")
-		}
-		return nil, exit.Errorf(next, "no node %q runs in %s", t.NodeName, s.Config.Data.Dir)
-	case len(nodes) == 0:
-		return nil, exit.Errorf("start one with: holon run   (or name one with --data-dir, or its port, such as --admin 127.0.0.1:7948)",
-			"no node runs in %s", s.Config.Data.Dir)
+	if err := admin.UnresponsiveError(candidates); err != nil || t.NodeName == "" {
+		return nil, err
 	}
-	return nodes, nil
+	next := "holon run --name " + t.NodeName
+	if names := NodeNames(admin.RespondingNodes(c.Context(), recorded)); len(names) > 0 {
+		next = "one that runs: --node " + strings.Join(names, ", --node ")
+	}
+	return nil, exit.Errorf(next, "no node %q runs in %s", t.NodeName, dataDir)
 }
 
 // Get finds a node and asks it for what it has at a path of its admin port.
@@ -133,6 +129,18 @@ func (t *NodeFinder) Get(c *cobra.Command, e program.Environment, path string, t
 		return n, err
 	}
 	return n, n.Get(c.Context(), path, to)
+}
+
+// Poll gets a path from the node again. If that fails and no flag names the node, it switches to another running node of the data dir.
+func (t *NodeFinder) Poll(c *cobra.Command, e program.Environment, node *admin.Client, path string, reply any) error {
+	err := node.Get(c.Context(), path, reply)
+	if err != nil && t.NodeName == "" && t.AdminAddr == "" {
+		if other, findErr := t.Find(c, e, true); findErr == nil {
+			*node = other
+			return node.Get(c.Context(), path, reply)
+		}
+	}
+	return err
 }
 
 // Post finds the node and has it do something.

@@ -35,29 +35,21 @@ func ConsoleURL(c *cobra.Command, n admin.Client, look bool) (string, error) {
 	return page + "#" + url.Values{"code": {code.Code}}.Encode(), nil
 }
 
-// BrowserOpener returns the program that opens an address in the browser of whoever sits here, "" where nobody does. A browser for the
-// terminal is none: it would take the terminal away.
-func BrowserOpener(env []string) string {
-	opener := "xdg-open"
-	switch {
-	case program.Getenv(env, "SSH_CONNECTION") != "":
-		return ""
-	case runtime.GOOS == "darwin":
-		opener = "open"
-	case program.Getenv(env, "DISPLAY") == "" && program.Getenv(env, "WAYLAND_DISPLAY") == "":
-		return ""
+// OpenBrowser opens an address in the user's graphical browser, and reports whether it could start one. It never starts a text browser,
+// which would take over the terminal.
+//
+// It does not wait, because the process of some browsers lasts until their first window is closed. The browser runs in a session of its own,
+// so that neither Ctrl-C nor the exit of this process ends it.
+func OpenBrowser(ctx context.Context, env []string, address string) bool {
+	opener, hasDisplay := "xdg-open", program.Getenv(env, "DISPLAY") != "" || program.Getenv(env, "WAYLAND_DISPLAY") != ""
+	if runtime.GOOS == "darwin" {
+		opener, hasDisplay = "open", true
 	}
 	path, err := exec.LookPath(opener)
-	if err != nil {
-		return ""
+	if err != nil || !hasDisplay || program.Getenv(env, "SSH_CONNECTION") != "" {
+		return false
 	}
-	return path
-}
-
-// OpenBrowser has a browser open an address and does not wait for it: the first window of some browsers keeps their process until it is closed.
-// The shell leaves it to the system, in a session of its own, so that neither Ctrl-C here nor the end of this process ends it.
-func OpenBrowser(ctx context.Context, opener, address string) error {
-	c := exec.CommandContext(ctx, "/bin/sh", "-c", `"$0" "$1" &`, opener, address)
+	c := exec.CommandContext(ctx, "/bin/sh", "-c", `"$0" "$1" &`, path, address)
 	c.SysProcAttr = &syscall.SysProcAttr{Setsid: true}
-	return c.Run()
+	return c.Run() == nil
 }

@@ -1,6 +1,7 @@
 package cmdutil
 
 import (
+	"cmp"
 	"fmt"
 	"strings"
 	"time"
@@ -21,12 +22,7 @@ func ShortDuration(d time.Duration) string {
 	}
 }
 
-func OrDash(s string) string {
-	if s == "" {
-		return terminal.Dash
-	}
-	return s
-}
+func OrDash(s string) string { return cmp.Or(s, terminal.Dash) }
 
 func TextIf(yes bool, text string) string {
 	if yes {

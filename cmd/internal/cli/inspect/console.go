@@ -29,17 +29,15 @@ func NewConsole(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			good := "   (good once, for one minute)"
-			if look {
-				good = ""
-			}
-			if b := cmdutil.BrowserOpener(e.Env); b != "" && cmdutil.OpenBrowser(c.Context(), b, address) == nil {
+			good := cmdutil.TextIf(!look, "   (good once, for one minute)")
+			if cmdutil.OpenBrowser(c.Context(), e.Env, address) {
 				_, err := fmt.Fprintf(c.OutOrStdout(), "the console of node %s opens in the browser; if it does not:\n  %s%s\n", n.Name, address, good)
 				return err
 			}
 			fmt.Fprintf(c.OutOrStdout(), "%s%s\n", address, good)
 			if program.Getenv(e.Env, "SSH_CONNECTION") != "" {
-				fmt.Fprintf(c.OutOrStdout(), "  → from your own machine, first: ssh -L %s:%s HOST\n", portOf(n.AdminAddr), n.AdminAddr)
+				_, port, _ := net.SplitHostPort(n.AdminAddr) // ConsoleURL has refused a Unix socket
+				fmt.Fprintf(c.OutOrStdout(), "  → from your own machine, first: ssh -L %s:%s HOST\n", port, n.AdminAddr)
 			}
 			return nil
 		},
@@ -47,12 +45,4 @@ func NewConsole(e program.Environment) *cobra.Command {
 	at.AddFlags(c)
 	c.Flags().BoolVar(&look, "look", false, "open the console read-only")
 	return c
-}
-
-func portOf(address string) string {
-	_, port, err := net.SplitHostPort(address)
-	if err != nil {
-		return address
-	}
-	return port
 }

@@ -101,7 +101,7 @@ func NewDescribe(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			now, err := presentStatus(c, e, &at, s)
+			now, err := presentStatus(c, e, &at, s.Config.Data.Dir)
 			if err != nil {
 				return err
 			}
@@ -258,10 +258,7 @@ func subscribers(m modules.Module) []subscriberDescription {
 
 func writeDescriptions(w io.Writer, list []description) error {
 	for _, d := range list {
-		here := ""
-		if !d.Placed {
-			here = "  (not placed)"
-		}
+		here := cmdutil.TextIf(!d.Placed, "  (not placed)")
 		version := cmp.Or(d.Version, strconv.Itoa(d.Major))
 		fmt.Fprintf(w, "%s v%s%s%s\n  %s\n", d.Name, version, here, moduleInWords(d.Now), d.About)
 		if d.Now != nil {
@@ -289,7 +286,8 @@ func writeDescriptions(w io.Writer, list []description) error {
 			fmt.Fprintf(t, "  topic\t%s\tschema %d\t%s%s%s\n", topic.Name, topic.Schema, to(topic), cmdutil.TextIf(topic.Public, "  (public)"), cmdutil.TextIf(topic.Inbound, "  (inbound)"))
 		}
 		for _, s := range d.Subscribers {
-			fmt.Fprintf(t, "  listens\t%s\t%s\tto %s\n", s.Name, replays(s.Replayable), strings.Join(s.Topics, ", "))
+			replay := cmp.Or(cmdutil.TextIf(s.Replayable, "replayable"), "once only")
+			fmt.Fprintf(t, "  listens\t%s\t%s\tto %s\n", s.Name, replay, strings.Join(s.Topics, ", "))
 		}
 		for _, topic := range d.Watches {
 			fmt.Fprintf(t, "  watches\t%s\ton every instance\t\n", topic)
@@ -336,19 +334,8 @@ func writeComing(w io.Writer, m *admin.ModuleStatus) {
 		fmt.Fprintf(w, "  schedule\t%s\t%s\tnext %s, %s\n", s.Name, strings.TrimSpace(s.Cron+" "+s.Zone), cmdutil.TimeOrDash(s.Next), terminal.Printable(last))
 	}
 	if l := m.Timers; l != nil {
-		fmt.Fprintf(w, "  later\t%d%s\t\tnext %s\n", l.Waiting, plural(l), cmdutil.TimeOrDash(l.Next))
-	}
-}
-
-// plural is what follows the number of events that come later.
-func plural(l *admin.TimerStatus) string {
-	switch l.Waiting {
-	case 1:
-		return " event"
-	case events.MaxTimersCounted:
-		return " events or more"
-	default:
-		return " events"
+		count := terminal.Plural(l.Waiting, "event", "events") + cmdutil.TextIf(l.Waiting == events.MaxTimersCounted, " or more")
+		fmt.Fprintf(w, "  later\t%s\t\tnext %s\n", count, cmdutil.TimeOrDash(l.Next))
 	}
 }
 
@@ -376,11 +363,4 @@ func to(t topicDescription) string {
 		parts = append(parts, "watched by "+strings.Join(t.Watchers, ", "))
 	}
 	return cmp.Or(strings.Join(parts, "; "), "to nobody")
-}
-
-func replays(allowed bool) string {
-	if allowed {
-		return "replayable"
-	}
-	return "once only"
 }

@@ -14,31 +14,18 @@ import (
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/program"
-	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway/gatewayfx"
 )
 
 // presentStatus returns how a running node is: the one that is named, else any of the data dir, nil where none runs there.
-func presentStatus(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, s *settings.Settings) (*admin.NodeStatus, error) {
-	if t.AdminAddr == "" && t.NodeName == "" && program.Getenv(e.Env, settings.AdminVariable) == "" {
-		recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
-		if err == nil && len(admin.RespondingNodes(c.Context(), recorded)) == 0 {
-			return nil, admin.UnresponsiveError(recorded)
-		}
-		if err != nil {
-			return nil, err
-		}
-	}
-	n, err := t.Find(c, e, true)
-	if err != nil {
+func presentStatus(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, dataDir string) (*admin.NodeStatus, error) {
+	nodes, err := t.FindRunning(c, e, dataDir)
+	if err != nil || len(nodes) == 0 {
 		return nil, err
 	}
-	var now admin.NodeStatus
-	if err := n.Get(c.Context(), "/status", &now); err != nil {
-		return nil, err
-	}
-	return &now, nil
+	now := new(admin.NodeStatus)
+	return now, nodes[0].Get(c.Context(), "/status", now)
 }
 
 // placedOn are the modules that the node runs, and strangers those of them that this binary does not have.

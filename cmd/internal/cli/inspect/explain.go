@@ -1,7 +1,7 @@
 package inspect
 
 import (
-	"context"
+	"cmp"
 	"fmt"
 	"io"
 	"net/http"
@@ -37,7 +37,7 @@ type explanation struct {
 }
 
 func NewExplain(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+	at := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	var host string
 	c := &cobra.Command{
@@ -56,7 +56,7 @@ func NewExplain(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			own, err := InspectEverywhere(s)
+			own, err := node.InspectGateway(s.WithAllModules())
 			if err != nil {
 				return err
 			}
@@ -68,7 +68,7 @@ func NewExplain(e program.Environment) *cobra.Command {
 			}
 			if found != nil {
 				x = explanation{routed: routed{Method: method, Path: path, Module: found.Module}, Outside: &outsideRoute{RouteState: *found}}
-				if err := fetchRouteState(c, e, &at, s, x.Outside); err != nil {
+				if err := fetchRouteState(c, e, &at, s.Config.Data.Dir, x.Outside); err != nil {
 					return err
 				}
 			}
@@ -77,7 +77,7 @@ func NewExplain(e program.Environment) *cobra.Command {
 				x.Elsewhere = routesElsewhere(c, e, &at, own.Routes.List())
 			}
 			if x.Route != nil {
-				if x.To, err = fetchCandidates(c, e, &at, s, x.Module); err != nil {
+				if x.To, err = fetchCandidates(c, e, &at, s.Config.Data.Dir, x.Module); err != nil {
 					return err
 				}
 			}
@@ -115,48 +115,22 @@ func allRoutes(api *web.API) []web.RouteInfo {
 	return routes
 }
 
-// InspectEverywhere is what a gateway of this binary would have with these settings.
-func InspectEverywhere(s *settings.Settings) (node.GatewayParts, error) {
-	return node.InspectGateway(s.WithAllModules())
-}
-
-// fetchCandidates asks a gateway node where it would go, another node where the data dir has none, nobody where nobody runs.
-func fetchCandidates(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, s *settings.Settings, module string) (*admin.CandidateList, error) {
-	path := "/candidates?" + url.Values{"module": {module}}.Encode()
-	if t.AdminAddr == "" && t.NodeName == "" && program.Getenv(e.Env, settings.AdminVariable) == "" {
-		recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
-		if err != nil {
-			return nil, err
-		}
-		nodes := admin.RespondingNodes(c.Context(), recorded)
-		if len(nodes) == 0 {
-			return nil, admin.UnresponsiveError(recorded)
-		}
-		return anyGateway(c.Context(), nodes, path)
-	}
-	n, err := t.Find(c, e, true)
+// fetchCandidates returns the nodes that could get a call of the module, as the first running gateway sees them. Without a gateway, it
+// returns the view of the first running node. It returns nil if no node runs.
+func fetchCandidates(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateList, error) {
+	nodes, err := t.FindRunning(c, e, dataDir)
 	if err != nil {
 		return nil, err
 	}
-	return anyGateway(c.Context(), []admin.Client{n}, path)
-}
-
-// anyGateway is the answer of the first gateway among the nodes, else of the first node.
-func anyGateway(ctx context.Context, nodes []admin.Client, path string) (*admin.CandidateList, error) {
-	var out *admin.CandidateList
+	var first *admin.CandidateList
 	for _, n := range nodes {
-		var l admin.CandidateList
-		if err := n.Get(ctx, path, &l); err != nil {
-			return nil, err
+		list := new(admin.CandidateList)
+		if err := n.Get(c.Context(), "/candidates?"+url.Values{"module": {module}}.Encode(), list); err != nil || list.RunsGateway {
+			return list, err
 		}
-		if l.RunsGateway {
-			return &l, nil
-		}
-		if out == nil {
-			out = &l
-		}
+		first = cmp.Or(first, list)
 	}
-	return out, nil
+	return first, nil
 }
 
 // writeTo tells it. run is the command that starts a module.
@@ -178,7 +152,7 @@ func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, run fun
 	}
 	fmt.Fprintf(w, "%s %s is taken by %s %s of module %s\n", x.Method, terminal.Printable(x.Path), x.Route.Method, x.Route.Path, x.Module)
 	t := terminal.NewTable()
-	t.Row("  who may", strings.Join(slices.DeleteFunc([]string{access(*x.Route), cmdutil.TextIf(x.Route.Keyed, "Idempotency-Key")}, func(s string) bool { return s == "" }), ", "))
+	t.Row("  who may", access(*x.Route)+cmdutil.TextIf(x.Route.Keyed, ", Idempotency-Key"))
 	if len(x.Calls) > 0 {
 		t.Row("  may call", strings.Join(x.Calls, ", "))
 	}
@@ -277,20 +251,15 @@ func route(method, path string, routes []web.RouteInfo) routed {
 
 // nearRoutes are those with a path like this one, else those that begin alike, the shortest first.
 func nearRoutes(path string, routes []web.RouteInfo) []string {
-	var paths []string
-	for _, r := range routes {
-		paths = append(paths, r.Path)
-	}
-	nearest := configs.Nearest(path, paths)
 	first := func(path string) string {
 		head, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 		return head
 	}
-	var heads []string
-	for _, p := range paths {
-		heads = append(heads, first(p))
+	var paths, heads []string
+	for _, r := range routes {
+		paths, heads = append(paths, r.Path), append(heads, first(r.Path))
 	}
-	like := configs.Nearest(first(path), heads)
+	nearest, like := configs.Nearest(path, paths), configs.Nearest(first(path), heads)
 	var near []string
 	for _, r := range slices.SortedStableFunc(slices.Values(routes), func(a, b web.RouteInfo) int { return len(a.Path) - len(b.Path) }) {
 		if r.Path == nearest || like != "" && first(r.Path) == like {

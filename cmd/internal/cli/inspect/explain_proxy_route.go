@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/url"
@@ -14,7 +15,6 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
-	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway/gatewayfx"
 )
@@ -31,17 +31,12 @@ type outsideRoute struct {
 }
 
 // fetchRouteState fills in what a running gateway knows of the route.
-func fetchRouteState(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, s *settings.Settings, r *outsideRoute) error {
-	if t.AdminAddr == "" && t.NodeName == "" && program.Getenv(e.Env, settings.AdminVariable) == "" {
-		recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
-		if err != nil {
-			return err
-		}
-		if len(admin.RespondingNodes(c.Context(), recorded)) == 0 {
-			return admin.UnresponsiveError(recorded)
-		}
+func fetchRouteState(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, dataDir string, r *outsideRoute) error {
+	if nodes, err := t.FindRunning(c, e, dataDir); err != nil || len(nodes) == 0 {
+		return err
 	}
-	n, l, err := fetchGatewayRoutes(c, e, t)
+	var l admin.RouteList
+	n, err := t.Get(c, e, "/routes", &l)
 	if err != nil {
 		return err
 	}
@@ -56,25 +51,16 @@ func fetchRouteState(c *cobra.Command, e program.Environment, t *cmdutil.NodeFin
 
 // matchGatewayRoute asks a running gateway which route takes a request. asked is false if none runs, or if it is too old to say.
 func matchGatewayRoute(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, method, host, path string) (route *gatewayfx.RouteState, asked bool) {
-	t.Modules = []string{"gateway"}
 	var m admin.RouteMatch
 	_, err := t.Get(c, e, "/routes/match?"+url.Values{"method": {method}, "host": {host}, "path": {path}}.Encode(), &m)
 	return m.Route, err == nil
 }
 
-// fetchGatewayRoutes are those of a gateway that runs.
-func fetchGatewayRoutes(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder) (n admin.Client, l admin.RouteList, err error) {
-	t.Modules = []string{"gateway"}
-	if n, err = t.Find(c, e, true); err != nil {
-		return n, l, err
-	}
-	return n, l, n.Get(c.Context(), "/routes", &l)
-}
-
 // routesElsewhere are the routes that a running gateway has and the configuration at hand has not, in words; "" for none, or where
 // nobody can be asked.
 func routesElsewhere(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, own []gatewayfx.RouteState) string {
-	n, l, err := fetchGatewayRoutes(c, e, t)
+	var l admin.RouteList
+	n, err := t.Get(c, e, "/routes", &l)
 	if err != nil {
 		return ""
 	}
@@ -101,7 +87,7 @@ func (r *outsideRoute) writeTo(w io.Writer, request, dataDir string, now time.Ti
 		t.Row("  protocol", "gRPC: other requests get 415")
 	}
 	t.Row("  who may", r.whoMay())
-	t.Row("  rate limit", orNone(r.RateLimit))
+	t.Row("  rate limit", cmp.Or(r.RateLimit, "none"))
 	t.Row("  priority", r.Priority)
 	if r.Module != "" {
 		t.Row("  goes to", "module "+r.Module+", by its own route: holon explain shows where, with the path that is sent on")
@@ -112,19 +98,17 @@ func (r *outsideRoute) writeTo(w io.Writer, request, dataDir string, now time.Ti
 	}
 	switch {
 	case r.Node == "":
-		fmt.Fprintf(w, "\nno gateway runs in %s, so the state of the instances is unknown\n", dataDir)
+		_, err := fmt.Fprintf(w, "\nno gateway runs in %s, so the state of the instances is unknown\n", dataDir)
+		return err
 	case r.Stale:
 		fmt.Fprintf(w, "\nthe gateway on node %s does not have this route yet\n  → holon routes reload\n", r.Node)
 	default:
 		fmt.Fprintf(w, "\ninstances, as node %s (a gateway) sees them\n", r.Node)
 	}
 	defer cmdutil.WritePulledVersions(w, r.Node, r.Pulled)
-	if len(r.Instances) == 0 && r.Node != "" {
+	if len(r.Instances) == 0 {
 		_, err := fmt.Fprintf(w, "  nobody: %s\n", r.Why)
 		return err
-	}
-	if r.Node == "" {
-		return nil
 	}
 	i := terminal.NewTable("  INSTANCE", "VERSION", "SHARE", "IN FLIGHT", "FAILURES", "BREAKER", "TAKEN")
 	for _, in := range r.Instances {
@@ -150,13 +134,6 @@ func (r *outsideRoute) whoMay() string {
 		who += "; the scopes " + strings.Join(r.Scopes, ", ")
 	}
 	return who
-}
-
-func orNone(s string) string {
-	if s == "" {
-		return "none"
-	}
-	return s
 }
 
 // taken says in a word or two whether an instance gets requests.

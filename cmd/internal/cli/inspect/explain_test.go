@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/node"
 	"holon/cmd/internal/settings"
 	"holon/configs"
 )
@@ -16,7 +17,7 @@ func TestRouteOfARequest(t *testing.T) {
 	t.Parallel()
 	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
 	require.NoError(t, err)
-	own, err := InspectEverywhere(s)
+	own, err := node.InspectGateway(s.WithAllModules())
 	require.NoError(t, err)
 	routes := allRoutes(own.API)
 	for request, want := range map[string]struct{ route, refusal, near string }{

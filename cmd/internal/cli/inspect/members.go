@@ -149,13 +149,7 @@ func watchMembers(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinde
 		case <-tick.C:
 		}
 		var now admin.MemberList
-		err := n.Get(ctx, "/members", &now)
-		if err != nil && at.NodeName == "" {
-			if other, lost := at.Find(c, e, true); lost == nil {
-				n = other
-				err = n.Get(ctx, "/members", &now)
-			}
-		}
+		err := at.Poll(c, e, &n, "/members", &now)
 		changes := []admin.MemberChange{{Node: l.ServedBy, Description: "does not answer; still trying"}}
 		switch {
 		case ctx.Err() != nil:

@@ -81,10 +81,7 @@ func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 	}
 	t := terminal.NewTable("ROUTE", "REQUESTS", "CALLS", "IN A ROW", "NOW", "FORECAST", "NEEDS")
 	for _, r := range m.Routes {
-		requests := strconv.FormatUint(r.Requests, 10)
-		if r.Failing {
-			requests += " failed"
-		}
+		requests := strconv.FormatUint(r.Requests, 10) + cmdutil.TextIf(r.Failing, " failed")
 		t.Row(r.Route, requests, countText(r.Calls), countText(r.SequentialCalls), cmdutil.ShortDuration(r.Took), cmdutil.ShortDuration(r.Forecast), needsText(r.Needs))
 	}
 	if err := t.Print(w); err != nil {

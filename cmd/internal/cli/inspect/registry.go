@@ -1,6 +1,7 @@
 package inspect
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"maps"
@@ -47,15 +48,11 @@ func writeInstances(w io.Writer, services []registry.Listing) error {
 	t := terminal.NewTable("SERVICE", "KIND", "INSTANCE", "VERSION", "ADDRESS", "STATE", "HEALTH", "TAGS")
 	for _, s := range services {
 		for _, i := range s.Instances {
-			id := i.ID
-			if i.Node != "" {
-				id = i.Node
-			}
 			health := i.Health.Status
 			if i.Health.Reason != "" && health == registry.Failing {
 				health += ": " + i.Health.Reason
 			}
-			t.Row(s.Name, i.Kind, id, cmdutil.OrDash(i.Version), cmdutil.OrDash(i.Address), i.State, health, cmdutil.OrDash(strings.Join(i.Tags, ",")))
+			t.Row(s.Name, i.Kind, cmp.Or(i.Node, i.ID), cmdutil.OrDash(i.Version), cmdutil.OrDash(i.Address), i.State, health, cmdutil.OrDash(strings.Join(i.Tags, ",")))
 		}
 	}
 	return t.Print(w)

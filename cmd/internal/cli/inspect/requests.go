@@ -1,9 +1,11 @@
 package inspect
 
 import (
+	"cmp"
 	"fmt"
 	"io"
 	"net/url"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -15,6 +17,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/transport/contract"
 	"holon/transport/web"
 )
 
@@ -98,16 +101,11 @@ func longest(r web.Request) string {
 	if client := r.Waited + r.Read; client > r.Took/2 {
 		return "the client " + cmdutil.ShortDuration(client)
 	}
-	most := -1
-	for i, call := range r.Calls {
-		if most < 0 || call.Took > r.Calls[most].Took {
-			most = i
-		}
-	}
-	if most < 0 {
+	if len(r.Calls) == 0 {
 		return terminal.Dash
 	}
-	return r.Calls[most].Method + " " + cmdutil.ShortDuration(r.Calls[most].Took)
+	call := slices.MaxFunc(r.Calls, func(a, b contract.Call) int { return cmp.Compare(a.Took, b.Took) })
+	return call.Method + " " + cmdutil.ShortDuration(call.Took)
 }
 
 // writeRequest shows one request and its calls on a line of time.

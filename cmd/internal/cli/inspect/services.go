@@ -3,9 +3,9 @@ package inspect
 import (
 	"fmt"
 	"io"
+	"maps"
 	"slices"
 	"strconv"
-	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -82,10 +82,9 @@ func servicesOf(l admin.MemberList, known []string) serviceList {
 		}
 	}
 	out := serviceList{Asked: l.ServedBy, Services: []service{}}
-	for name, instances := range found {
-		out.Services = append(out.Services, service{name, instances})
+	for _, name := range slices.Sorted(maps.Keys(found)) {
+		out.Services = append(out.Services, service{name, found[name]})
 	}
-	slices.SortFunc(out.Services, func(a, b service) int { return strings.Compare(a.Name, b.Name) })
 	return out
 }
 

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"os/signal"
+	"slices"
 	"strings"
 	"time"
 
@@ -54,8 +55,13 @@ func NewTop(e program.Environment) *cobra.Command {
 				if err != nil || once {
 					return err
 				}
-				if n, err = nextPulse(c, e, &at, n, &p, tick.C); err != nil {
-					return nil //nolint:nilerr // Ctrl-C is how it ends
+				select {
+				case <-ctx.Done():
+				case <-tick.C:
+					p = pollLiveMap(c, e, &at, &n, p)
+				}
+				if ctx.Err() != nil {
+					return nil //nolint:nilerr // Ctrl-C is the normal way to exit
 				}
 			}
 		},
@@ -67,30 +73,15 @@ func NewTop(e program.Environment) *cobra.Command {
 	return c
 }
 
-// nextPulse waits for its time and asks again. When the node does not answer, another one of the data dir is asked, and the last pulse
-// says so while there is none. It returns an error when the context ends.
-func nextPulse(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, n admin.Client, p *admin.LiveMap, tick <-chan time.Time) (admin.Client, error) {
-	ctx := c.Context()
-	select {
-	case <-ctx.Done():
-		return n, ctx.Err()
-	case <-tick:
+// pollLiveMap returns the current map of the cluster. If no node responds, it returns the last map with that problem, and without the rows
+// and rates, which would be mistaken for current ones.
+func pollLiveMap(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, n *admin.Client, last admin.LiveMap) (current admin.LiveMap) {
+	if at.Poll(c, e, n, "/pulse", &current) == nil {
+		return current
 	}
-	var now admin.LiveMap
-	err := n.Get(ctx, "/pulse", &now)
-	if err != nil && at.NodeName == "" && at.AdminAddr == "" {
-		if other, lost := at.Find(c, e, true); lost == nil {
-			n = other
-			err = n.Get(ctx, "/pulse", &now)
-		}
-	}
-	if err == nil {
-		*p = now
-	} else {
-		p.Rows, p.Edges, p.Moves = []admin.MapRow{}, []admin.MapEdge{}, nil // they would look as if they were of now
-		p.Problems = []admin.ClusterProblem{{Text: "node " + n.Name + " does not answer; still trying"}}
-	}
-	return n, ctx.Err()
+	last.Rows, last.Edges, last.Moves = []admin.MapRow{}, []admin.MapEdge{}, nil
+	last.Problems = []admin.ClusterProblem{{Text: "node " + n.Name + " does not answer; still trying"}}
+	return last
 }
 
 // topLines are a screen: what there is in all, what is wrong, the nodes, and what goes between their modules. The last two stand beside
@@ -252,15 +243,9 @@ func (s *screen) show(lines func(width int) []string) error {
 func beside(left, right []string) []string {
 	wide := longestOf(left) + 3
 	out := make([]string, max(len(left), len(right)))
+	left, right = slices.Concat(left, out), slices.Concat(right, out) // pads both with empty lines
 	for i := range out {
-		var l, r string
-		if i < len(left) {
-			l = left[i]
-		}
-		if i < len(right) {
-			r = right[i]
-		}
-		out[i] = strings.TrimRight(l+strings.Repeat(" ", wide-terminal.Width(l))+r, " ")
+		out[i] = strings.TrimRight(left[i]+strings.Repeat(" ", wide-terminal.Width(left[i]))+right[i], " ")
 	}
 	return out
 }

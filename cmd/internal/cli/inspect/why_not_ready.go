@@ -36,7 +36,7 @@ func NewWhyNotReady(e program.Environment) *cobra.Command {
 			if output == "json" {
 				err = terminal.PrintJSON(c, why)
 			} else if unknown == nil {
-				err = writeStanding(why, c.OutOrStdout())
+				err = writeStandingAt(why, c.OutOrStdout(), "")
 			}
 			if err = cmp.Or(err, unknown); err != nil || why.Ready {
 				return err
@@ -89,8 +89,6 @@ func nextFor(s admin.DependencyStatus, p program.Program, run func(module string
 		return "register an instance: PUT /registry/services/" + s.Name + "/instances/ID on the gateway"
 	}
 }
-
-func writeStanding(s admin.DependencyStatus, w io.Writer) error { return writeStandingAt(s, w, "") }
 
 func writeStandingAt(s admin.DependencyStatus, w io.Writer, indent string) error {
 	word := "ready"

@@ -31,7 +31,7 @@ func TestWhyNotReady(t *testing.T) {
 	}
 	why := l.DependencyTree("cart")
 	var out bytes.Buffer
-	require.NoError(t, writeStanding(why, &out))
+	require.NoError(t, writeStandingAt(why, &out, ""))
 	require.Equal(t, `cart is ready, but not all that it needs: 1 of 2 instances work
   - 2 is failing: connection refused
   it needs order, price

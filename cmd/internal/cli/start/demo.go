@@ -16,6 +16,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
+	"holon/transport/wake"
 )
 
 const (
@@ -161,7 +162,7 @@ func (d *showing) openConsole() {
 		d.stage.Say(fmt.Sprintf("the console does not open: %v", err))
 		return
 	}
-	if b := cmdutil.BrowserOpener(d.outside.Env); b != "" && cmdutil.OpenBrowser(d.command.Context(), b, address) == nil {
+	if cmdutil.OpenBrowser(d.command.Context(), d.outside.Env, address) {
 		d.stage.Say("  the console opens in the browser; if it does not: " + address)
 		return
 	}
@@ -246,17 +247,10 @@ func (d *showing) conclude(ctx context.Context) error {
 
 // counted returns how many orders the accounts have, as soon as it is as many as there are.
 func (d *showing) counted(ctx context.Context, orders int64) (int64, error) {
-	tick := time.NewTicker(100 * time.Millisecond)
-	defer tick.Stop()
 	for {
 		counted, err := d.crowd.CountOrders(ctx)
-		if err != nil || counted == orders {
+		if err != nil || counted == orders || wake.Sleep(ctx, 100*time.Millisecond) != nil {
 			return counted, err
-		}
-		select {
-		case <-ctx.Done():
-			return counted, nil
-		case <-tick.C:
 		}
 	}
 }

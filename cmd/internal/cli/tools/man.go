@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -42,13 +43,8 @@ func writeManPages(c *cobra.Command, dir string) error {
 	return nil
 }
 
-func listedCommands(c *cobra.Command) (all []*cobra.Command) {
-	for _, child := range c.Commands() {
-		if child.IsAvailableCommand() {
-			all = append(all, child)
-		}
-	}
-	return all
+func listedCommands(c *cobra.Command) []*cobra.Command {
+	return slices.DeleteFunc(slices.Clone(c.Commands()), func(child *cobra.Command) bool { return !child.IsAvailableCommand() })
 }
 
 // manPageName is what a command's page is called, such as holon-events-ls.

@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"maps"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/modelcontextprotocol/go-sdk/mcp"
@@ -167,14 +166,10 @@ func (t tool) line(arguments json.RawMessage) ([]string, error) {
 	}
 	values := make(map[string]string)
 	for name, value := range given {
-		switch v := value.(type) {
+		switch value.(type) {
 		case nil:
-		case string:
-			values[name] = v
-		case json.Number:
-			values[name] = v.String()
-		case bool:
-			values[name] = strconv.FormatBool(v)
+		case string, json.Number, bool:
+			values[name] = fmt.Sprint(value)
 		default:
 			return nil, fmt.Errorf("%s must be a text, a number, true or false", name)
 		}

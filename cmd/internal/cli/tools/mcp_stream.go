@@ -7,6 +7,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"maps"
 	"sync"
 
 	"github.com/modelcontextprotocol/go-sdk/jsonrpc"
@@ -113,9 +114,7 @@ func (s *agentStream) admit(line []byte) *jsonrpc.Error {
 			delete(s.open, cancelledID(r.Params)) // it may get no response
 		}
 	}
-	for id := range calls {
-		s.open[id] = true
-	}
+	maps.Copy(s.open, calls)
 	return nil
 }
 
