@@ -27,7 +27,7 @@ func (p *parts) status(ctx context.Context) admin.NodeStatus {
 		Addresses: p.identity.Ports.All(), DataDir: p.identity.DataDir, Config: p.settings.File, Log: p.setup.process.logLevel.State(),
 		Traces: p.traces.Endpoint, Process: processStatus(p.publicPort.Server()), Pulled: admin.CurrentPulls(p.graph.Guards.States()),
 	}
-	out.Backup, out.BackupFault = p.backups.Last()
+	out.Backup, out.BackupFault = p.backups.LastBackup()
 	out.Modules, out.Moves = []admin.ModuleStatus{}, p.moves.Tracker.Unfinished()
 	out.MovedModules = movedModules(p.setup.process.settings.Placed, p.graph.Host.Placed(), p.setup.placement, p.moves.Tracker.All(), p.identity.Name)
 	out.ContinuousBackup = p.continuousBackup.Status()

@@ -175,7 +175,7 @@ func (p *parts) newAdminAPI(peers admin.Peers, probes *adminapi.ProbeHandler) *a
 		LogLevel:     &adminapi.LogLevelHandler{Level: p.setup.process.logLevel},
 		Moves:        p.moves,
 		Registry:     services,
-		Restart:      &adminapi.RestartHandler{Node: name, Host: g.Host, Control: p.moduleControl, Ready: p.state.Ready, HoldBackups: p.backups.Hold, Log: p.log},
+		Restart:      &adminapi.RestartHandler{Node: name, Host: g.Host, Control: p.moduleControl, Ready: p.state.Ready, HoldBackups: p.backups.PauseBackups, Log: p.log},
 		Schedules:    &adminapi.ScheduleHandler{Host: g.Host},
 		Users:        &adminapi.UserHandler{Users: g.AdminClients.users, Accounts: g.AdminClients.accounts, Mail: g.AdminClients.mail},
 	}
@@ -186,9 +186,9 @@ func (p *parts) newMoveHandler() (*adminapi.MoveHandler, error) {
 	s, g, members := p.settings, p.graph, p.graph.Network.cluster
 	params := &move.Params{
 		Node: p.identity, MinFreeBytes: int64(s.Config.Data.MinFree), Journal: p.setup.moveJournal, Tracker: move.NewTracker(p.log),
-		Peers: admin.NewMovePeers(g.Calls.For(contract.Node)), ReserveModule: p.moduleControl.Reserve, HoldBackups: p.backups.Hold, Timing: move.DefaultTiming,
+		Peers: admin.NewMovePeers(g.Calls.For(contract.Node)), ReserveModule: p.moduleControl.Reserve, HoldBackups: p.backups.PauseBackups, Timing: move.DefaultTiming,
 		NewestBackup: p.continuousBackup.NewestBackup, NodeSettings: map[string]string{},
-		HasOnDemandBackup: func() bool { last, _ := p.backups.Last(); return last != nil },
+		HasOnDemandBackup: func() bool { last, _ := p.backups.LastBackup(); return last != nil },
 		Modules: &move.LocalModules{
 			Config: s, Host: g.Host, StatusTable: g.StatusTable, Cluster: members, Readiness: p.state, Control: p.moduleControl,
 			CheckCertificate: p.setup.credentials.CheckModule, OnHandOver: p.continuousBackup.RecordMove, Log: p.log,

@@ -90,7 +90,7 @@ func (f *failureTracker) retry(ctx context.Context, t task, do func(context.Cont
 	backoff := wake.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		err := do(ctx)
-		if _, final := errors.AsType[permanentError](err); final || err == nil {
+		if _, permanent := errors.AsType[permanentError](err); permanent || err == nil {
 			return err
 		}
 		if ctx.Err() == nil {

@@ -186,7 +186,7 @@ func TestSpoolKeepsMinFree(t *testing.T) {
 	t.Parallel()
 	s := spool{dataDir: t.TempDir(), minFree: math.MaxInt64 / 2}
 	_, err := s.Write(make([]byte, maxSpoolMemory))
-	require.NoError(t, err, "memory needs no room")
+	require.NoError(t, err, "memory needs no disk space")
 	require.NoError(t, s.checkDiskUse())
 	_, err = io.WriteString(&s, "x")
 	require.ErrorIs(t, err, errNoSpace)

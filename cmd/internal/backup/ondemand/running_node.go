@@ -58,29 +58,31 @@ type Manager struct {
 
 // NewManager reads the record of the last backup and registers the metrics.
 func NewManager(p Params, r prometheus.Registerer) (*Manager, error) {
-	d := &Manager{Params: p, failures: prometheus.NewCounter(prometheus.CounterOpts{
+	m := &Manager{Params: p, failures: prometheus.NewCounter(prometheus.CounterOpts{
 		Name: "holon_backup_failures_total", Help: "Backups of this node that were begun and not finished.",
 	})}
-	d.stopped, d.stop = context.WithCancel(context.Background())
-	d.last.Store(d.loadLastBackup())
+	m.stopped, m.stop = context.WithCancel(context.Background())
+	m.last.Store(m.loadLastBackup())
 	taken := prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "holon_backup_taken_timestamp_seconds", Help: "The instant of the last backup of this node, 0 for none.",
 	}, func() float64 {
-		if last := d.last.Load(); last != nil {
+		if last := m.last.Load(); last != nil {
 			return float64(last.TakenAt.UnixMilli()) / 1000
 		}
 		return 0
 	})
-	return d, errors.Join(r.Register(d.failures), r.Register(taken))
+	return m, errors.Join(r.Register(m.failures), r.Register(taken))
 }
 
-// Last returns the last backup and the failure of the last attempt. Each is nil if there is none.
-func (m *Manager) Last() (*admin.LastBackup, *admin.BackupFault) {
+// LastBackup returns the last backup and the failure of the last attempt. Each is nil if there is none.
+func (m *Manager) LastBackup() (*admin.LastBackup, *admin.BackupFault) {
 	return m.last.Load(), m.lastFailure.Load()
 }
 
-// Hold makes new backups wait until release is called. If a backup is running, ok is false and release must not be called.
-func (m *Manager) Hold() (release func(), ok bool) { return m.storesMu.Unlock, m.storesMu.TryLock() }
+// PauseBackups makes new backups wait until release is called. If a backup is running, ok is false and release must not be called.
+func (m *Manager) PauseBackups() (release func(), ok bool) {
+	return m.storesMu.Unlock, m.storesMu.TryLock()
+}
 
 // Take handles a backup request to the node's admin endpoint, and returns an admin.BackupReply. The backup is canceled when ctx ends
 // or the node stops.

@@ -36,16 +36,16 @@ func TestFormat1(t *testing.T) {
 	require.NoError(t, theirs.Restore(t.Context(), litestream.RestoreOptions{OutputPath: filepath.Join(dir, "user.db")}))
 	require.Equal(t, 3, archivetest.Rows(t, dir, "user"), "Litestream's own client finds all levels")
 
-	note, err := archive.ReadModuleState(fixture, "user")
+	state, err := archive.ReadModuleState(fixture, "user")
 	require.NoError(t, err)
-	require.Equal(t, archive.ModuleState{Mark: note.Mark, StoreID: c.Generation.Stores["user"], To: "/backups", Generation: c.Generation.ID,
-		Follows: c.Generation.Follows, Unfinished: note.Unfinished, TXID: 4, At: c.Instant.At, Closed: "closed"}, note)
-	require.Len(t, archive.Predecessors(note, note), 3)
+	require.Equal(t, archive.ModuleState{Mark: state.Mark, StoreID: c.Generation.Stores["user"], To: "/backups", Generation: c.Generation.ID,
+		Follows: c.Generation.Follows, Unfinished: state.Unfinished, TXID: 4, At: c.Instant.At, Closed: "closed"}, state)
+	require.Len(t, archive.Predecessors(state, state), 3)
 
-	require.NoError(t, archive.WriteModuleState(dir, "user", note))
+	require.NoError(t, archive.WriteModuleState(dir, "user", state))
 	again, err := archive.ReadModuleState(dir, "user")
 	require.NoError(t, err)
-	require.Equal(t, note, again)
+	require.Equal(t, state, again)
 }
 
 // FuzzGeneration parses arbitrary generation.json files. The names in an accepted file must not lead outside its folder.

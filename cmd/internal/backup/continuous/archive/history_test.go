@@ -97,7 +97,7 @@ func TestModuleThatHasMoved(t *testing.T) {
 	ofA := filepath.Join(root.String(), "a")
 
 	c := findRestorePoint(t, ofA, time.Time{})
-	require.Equal(t, "b", c.Departures["order"].To, "a has died before it could write the mark")
+	require.Equal(t, "b", c.Departures["order"].To, "a has died before it could record the departure")
 	require.Equal(t, map[string]int{"user": 2}, fetchRowCounts(t, c))
 	require.Equal(t, map[string]int{"order": 2}, fetchRowCounts(t, findRestorePoint(t, ofA, time.Time{}, "order")))
 	require.Equal(t, ids(b), heads(histories(t, root.String(), "order")))

@@ -8,8 +8,8 @@ func (t *Target) SetLink(link func(oldname, newname string) error) { t.backend.(
 // SetPartSize makes uploads in parts cheap to test.
 func (t *Target) SetPartSize(size int64) { t.backend.(*bucket).partSize = size }
 
-// SetStallLimit shortens the time after which a silent S3 server fails a request.
-func (t *Target) SetStallLimit(limit time.Duration) {
+// SetStallTimeout shortens the time after which a silent S3 server fails a request.
+func (t *Target) SetStallTimeout(limit time.Duration) {
 	t.backend.(*bucket).transport.DialContext = newTransport(nil, limit).DialContext
 }
 

@@ -155,7 +155,7 @@ func TestErrorsOfARealServer(t *testing.T) {
 	require.ErrorContains(t, err, "has no bucket no-such-bucket: create it")
 
 	to := b.Open(t)
-	to.SetStallLimit(50 * time.Millisecond)
+	to.SetStallTimeout(50 * time.Millisecond)
 	b.Hang()
 	require.ErrorContains(t, create(t, to, "a", "x"), "i/o timeout")
 	b.Disconnect()
