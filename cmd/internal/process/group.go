@@ -12,25 +12,28 @@ import (
 	"time"
 )
 
-// guardScript waits for the end of its standard input, which comes also when its parent is killed. Then it ends its process group, and removes
-// the folder $0. Linux has a signal for the death of a parent, but macOS does not, and that signal would not reach a compiler. The kernel
-// sends SIGHUP to an orphaned group that has a stopped process.
+// guardScript is the shell script that cleans up a group when this process dies. The script waits for the end of its standard input,
+// which also comes after kill -9. It then ends its process group, and removes the folder $0.
+//
+// Linux has a signal for the death of a parent, but macOS does not, and that signal would not reach grandchildren such as a compiler.
+// The script ignores SIGHUP, because the kernel sends that signal to an orphaned group with a frozen process.
 const guardScript = `trap '' TERM HUP; read -r _; kill -TERM 0; rm -rf "$0" || rm -rf "$0"; kill -KILL 0`
 
-// Group is a process group. A Ctrl-C in the terminal does not reach it.
+// Group is a process group that does not outlive this process, not even after kill -9. A Ctrl-C in the terminal does not reach the
+// group.
 type Group struct {
-	// Dir is a folder that lasts as long as the group.
+	// Dir is a temporary folder that is removed when the group ends.
 	Dir   string
 	guard *exec.Cmd
 }
 
-// NewGroup starts a group. It makes Dir as os.MkdirTemp(parent, pattern) does.
+// NewGroup starts an empty group. It creates Dir as os.MkdirTemp(parent, pattern) does. The caller must call Close.
 func NewGroup(parent, pattern string) (*Group, error) {
 	dir, err := os.MkdirTemp(parent, pattern)
 	if err != nil {
 		return nil, fmt.Errorf("make a temporary folder: %w", err)
 	}
-	guard := exec.CommandContext(context.Background(), "/bin/sh", "-c", guardScript, dir) // Close ends it
+	guard := exec.CommandContext(context.Background(), "/bin/sh", "-c", guardScript, dir) // Close ends the guard
 	guard.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if _, err = guard.StdinPipe(); err == nil {
 		err = guard.Start()
@@ -49,16 +52,16 @@ func (g *Group) Command(ctx context.Context, name string, args ...string) *exec.
 	return cmd
 }
 
-// Terminate sends SIGTERM to all processes of the group. It must not be called after Close, when another group may have the id.
+// Terminate sends SIGTERM to all processes of the group. Do not call it after Close, when another group may have the same ID.
 func (g *Group) Terminate() error { return syscall.Kill(-g.guard.Process.Pid, syscall.SIGTERM) }
 
-// kill is Terminate with SIGKILL.
+// kill sends SIGKILL to all processes of the group.
 func (g *Group) kill() error { return syscall.Kill(-g.guard.Process.Pid, syscall.SIGKILL) }
 
-// Close kills what is left of the group, and removes Dir.
+// Close kills the remaining processes of the group, and removes Dir.
 func (g *Group) Close() error {
-	_ = g.kill()       // it may be empty already
-	_ = g.guard.Wait() // it was killed
+	_ = g.kill()       // the group may be empty already
+	_ = g.guard.Wait() // the guard was killed
 	if os.RemoveAll(g.Dir) == nil {
 		return nil
 	}

@@ -15,20 +15,22 @@ import (
 
 const (
 	pollInterval = 100 * time.Millisecond
-	// recoveryTimeout is how long nodes have to find each other again, and a backlog to shrink. It is ample for a busy machine.
+	// recoveryTimeout limits the wait for nodes to find each other again, or for a backlog of events to shrink. It is generous, for a
+	// busy machine.
 	recoveryTimeout = time.Minute
-	// parkedBacklogTimeout is the same for a backlog that waits behind parked events.
+	// parkedBacklogTimeout replaces recoveryTimeout if every subscriber with a backlog has parked events, which may block that
+	// backlog.
 	parkedBacklogTimeout = 3 * time.Second
-	// deliveryRetryDelays park an event that keeps failing within two seconds.
+	// deliveryRetryDelays is the nodes' setting delivery.retry. It parks an event that keeps failing within two seconds.
 	deliveryRetryDelays = "50ms,100ms,200ms,400ms,800ms"
 )
 
-// sleep reports whether the time has passed before ctx ended.
+// sleep waits for d, and reports whether ctx is still alive afterwards.
 func sleep(ctx context.Context, d time.Duration) bool {
 	return wake.Sleep(ctx, d) == nil && ctx.Err() == nil
 }
 
-// retry calls try until it succeeds, or recoveryTimeout has passed.
+// retry calls try until it succeeds, recoveryTimeout has passed, or ctx ends.
 func retry(ctx context.Context, try func() error) error {
 	for began := time.Now(); ; {
 		err := try()
@@ -38,11 +40,12 @@ func retry(ctx context.Context, try func() error) error {
 	}
 }
 
-// awaitNodes returns when all nodes are ready and see each other.
+// awaitNodes waits until each node sees all nodes as ready.
 func awaitNodes(ctx context.Context, nodes []admin.Client) error {
 	return retry(ctx, func() error { return checkAllReady(ctx, nodes) })
 }
 
+// checkAllReady returns a nodeError unless each node sees all nodes as ready.
 func checkAllReady(ctx context.Context, nodes []admin.Client) error {
 	for _, n := range nodes {
 		var members admin.MemberList
@@ -58,19 +61,21 @@ func checkAllReady(ctx context.Context, nodes []admin.Client) error {
 	return nil
 }
 
-// nodeError says that a node ended by itself or did not come back.
+// nodeError reports that a node has exited by itself, or has not recovered from a fault. It becomes a finding.
 type nodeError struct{ node, problem string }
 
 func (e *nodeError) Error() string { return "node " + e.node + " " + e.problem }
 
-// awaitEventsAndReport waits until all events are delivered, and reports those that are not. nodes begin with the gateway's.
+// awaitEventsAndReport waits until all events are delivered, and adds a finding for each subscriber with undelivered events. The first
+// of nodes must be the gateway's.
 func awaitEventsAndReport(ctx context.Context, nodes []admin.Client, r *Report) error {
 	backlog, err := awaitBacklog(ctx, nodes[0])
 	if err != nil || len(backlog) == 0 {
 		return err
 	}
 	if slices.ContainsFunc(backlog, func(b admin.NodeBacklog) bool { return b.Parked > 0 }) {
-		// The short pauses park events during an outage that the usual pauses outlast. Only an event that fails again is a finding.
+		// The short retry delays park events during an outage that the default delays would outlast. So only an event that fails again
+		// is a finding.
 		for _, n := range nodes {
 			if err := n.Post(ctx, "/events/retry", admin.EventChangeRequest{All: true}, &admin.EventChangeReply{}); err != nil {
 				return fmt.Errorf("retry the parked events of node %s: %w", n.Name, err)
@@ -103,7 +108,8 @@ func awaitEventsAndReport(ctx context.Context, nodes []admin.Client, r *Report) 
 	return nil
 }
 
-// awaitBacklog returns what is parked or open when no event is open, or when the backlog has stopped shrinking.
+// awaitBacklog waits until no event awaits delivery, or until the backlog stops shrinking. It returns the backlogs that still have
+// open or parked events.
 func awaitBacklog(ctx context.Context, gateway admin.Client) ([]admin.NodeBacklog, error) {
 	fewestOpen, lastShrink, emptyPolls := math.MaxInt, time.Now(), 0
 	for {
@@ -129,7 +135,7 @@ func awaitBacklog(ctx context.Context, gateway admin.Client) ([]admin.NodeBacklo
 		default:
 			emptyPolls = 0
 		}
-		// The nodes answer at different moments, so one look can miss an event whose handler announces the next.
+		// The nodes respond at different moments, so a single poll can miss an event whose handler publishes the next event.
 		if emptyPolls == 3 || emptyPolls == 0 && time.Since(lastShrink) > limit {
 			return backlog, err
 		}

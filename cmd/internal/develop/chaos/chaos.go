@@ -18,16 +18,16 @@ import (
 	"holon/configs"
 )
 
-// defaultCustomersDuration is the length of a run with neither a command nor --for.
+// defaultCustomersDuration is the length of a run that has neither a command nor --for.
 const defaultCustomersDuration = time.Minute
 
 // Options are the flags and arguments of holon chaos.
 type Options struct {
 	Program program.Program
 	Env     []string
-	// Binary is how the user has named the program, such as ./bin/shop. Empty means the program's name.
+	// Binary is the path by which the user has run the program, such as ./bin/shop. The default is the program's name.
 	Binary string
-	// Log gets the progress and the output of the commands. Several goroutines write to it.
+	// Log receives the progress and the output of the user's commands. Several goroutines write to it.
 	Log io.Writer
 
 	Seed                    uint64
@@ -39,8 +39,8 @@ type Options struct {
 	Narrow                  bool
 }
 
-// Run makes a run, and more runs to narrow down a failure. It returns a report, an error, or both if the run has proved nothing or could
-// not be narrowed down. When it returns, its processes and files are gone.
+// Run runs the program under faults. If that run fails, further runs search for the cause. A run that proves nothing returns both a
+// report and an error. When Run returns, all of its processes and files are gone.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	first, err := prepareFirstRun(o)
 	if err != nil {
@@ -80,7 +80,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	return &report, nil
 }
 
-// prepareFirstRun checks the options, and returns the first run.
+// prepareFirstRun validates the options, and returns the first run, which has not started.
 func prepareFirstRun(o Options) (r *run, err error) {
 	usageError := func(err error) error {
 		return &exit.Error{Code: exit.Usage, Text: err.Error(), Next: "holon chaos --help"}
@@ -117,16 +117,17 @@ func prepareFirstRun(o Options) (r *run, err error) {
 	if r.settings, err = fleet.LoadSettings(o.Program, o.Settings); err != nil {
 		return nil, err
 	}
-	r.Settings.Set = r.settings.RedactedSet // from here on it is only printed
+	r.Settings.Set = r.settings.RedactedSet // from here on the value is only printed
 	return r, nil
 }
 
+// needsCommandError reports that the default load does not work with this program.
 func needsCommandError(why string) error {
 	return &exit.Error{Code: exit.Usage, Text: "the demo's customers cannot use this program: " + why,
 		Next: "name a command that sends requests to $CHAOS_URL: holon chaos -- COMMAND"}
 }
 
-// runError gives an error an exit code other than that of findings.
+// runError gives an error an exit code that differs from the exit code for findings.
 func runError(err error) error {
 	if known, ok := errors.AsType[*exit.Error](err); ok && known.Code != exit.Failed {
 		return err
@@ -134,7 +135,7 @@ func runError(err error) error {
 	return &exit.Error{Code: exit.Unavailable, Text: "the run could not be made: " + err.Error()}
 }
 
-// commandLine is what a user types for these options.
+// commandLine returns the shell command that repeats a run with these options. Secrets are hidden.
 func (o Options) commandLine() string {
 	args := []string{terminal.ShellQuote(cmp.Or(o.Binary, o.Program.Name)), "chaos", "--seed", fmt.Sprint(o.Seed)}
 	flag := func(name string, values ...string) {

@@ -231,7 +231,7 @@ repeat the run with:
 `, printed.String())
 }
 
-// TestParkedEvents holds that only an event that fails again after the faults is a finding.
+// TestParkedEvents checks that only an event that fails again after the faults is a finding.
 func TestParkedEvents(t *testing.T) {
 	t.Parallel()
 	var retried atomic.Bool

@@ -1,5 +1,14 @@
-// Package chaos runs a program as several processes under a load and under seeded faults, and reports what breaks.
+// Package chaos implements the command chaos. It runs a program as several processes under load, injects faults in an order that a
+// seed decides, and reports what breaks.
 //
-// faults.go says which faults a placement has, and plan.go puts them in an order. run.go makes one run on a fleet, while load.go sends the
-// requests and failures.go collects those that fail. settle.go waits for nodes and events. narrow.go makes more runs to name a cause.
+// There are two groups of faults. An outage (restart, kill, freeze, cut or delay) lasts some seconds, and outages happen one at a
+// time. An in-node fault (repeat or reorder, see package inject) acts for the whole run.
+//
+//   - chaos.go validates the options, and run.go carries out one run on a fleet (package fleet).
+//   - faults.go lists the faults that a placement allows, and fault_schedule.go orders and times the outages.
+//   - load.go sends the requests: the user's command, or the customers of package demo.
+//   - failed_requests.go collects the failed requests from the gateway, and derives findings from them.
+//   - await_recovery.go waits until the nodes have recovered and all events are delivered.
+//   - find_cause.go repeats a failed run with fewer faults, to find the cause.
+//   - report.go defines and prints the [Report].
 package chaos

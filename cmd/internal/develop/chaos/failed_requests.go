@@ -15,20 +15,21 @@ import (
 	"holon/transport/web"
 )
 
-// gatewayRequestCapacity is how many failed requests the gateway keeps.
+// gatewayRequestCapacity is how many failed requests the gateway remembers.
 const gatewayRequestCapacity = 200
 
 // failureCollector collects the failed requests of a run from the gateway.
 type failureCollector struct {
 	gateway admin.Client
-	// seenIDs has the ids of the requests of the last look.
+	// seenIDs holds the request IDs of the previous poll.
 	seenIDs  map[string]bool
 	requests []failedRequest
-	// mayHaveMissed says that the gateway may have dropped requests between two looks.
+	// mayHaveMissed is true if the gateway may have dropped requests between two polls.
 	mayHaveMissed bool
 }
 
-// failedRequest is a request that failed. chain has the calls that failed it, the innermost first, and beside its other calls that got no reply.
+// failedRequest is one request that failed. failedCalls is the chain of calls that made it fail, the innermost first.
+// otherUnreachableCalls are the request's other calls that got no reply.
 type failedRequest struct {
 	Failure
 	began, ended                       time.Time
@@ -36,7 +37,7 @@ type failedRequest struct {
 	failedCalls, otherUnreachableCalls []contract.Call
 }
 
-// poll fetches the requests that have failed since the last look.
+// poll fetches the requests that have failed since the previous poll.
 func (f *failureCollector) poll(ctx context.Context) error {
 	var list admin.RequestList
 	if err := f.gateway.Get(ctx, fmt.Sprintf("/requests?kind=%s&limit=%d", web.Failed, admin.MaxRows), &list); err != nil {
@@ -52,9 +53,11 @@ func (f *failureCollector) poll(ctx context.Context) error {
 	return nil
 }
 
+// newFailedRequest finds the calls that made a request fail, from the gateway's record of the request.
 func newFailedRequest(q web.Request) failedRequest {
 	f := failedRequest{Failure: Failure{Route: q.Method + " " + q.Route, Status: q.Status, Code: q.Code}, began: q.Time, ended: q.Time.Add(q.Took), reason: q.Why}
-	// Calls are in the order of their ends. A call failed its caller if it was the caller's last, apart from those that were canceled for it.
+	// The calls are sorted by their end. A failed call counts as the cause if it was its caller's last call, not counting canceled
+	// calls.
 	caller := contract.Gateway
 	for _, c := range slices.Backward(q.Calls) {
 		if c.Caller != caller || c.Code == "canceled" {
@@ -79,28 +82,29 @@ func moduleOf(method string) string {
 	return module
 }
 
-// unreachableCodes are the codes of a call that got no reply from its module.
+// unreachableCodes are the error codes of a call that got no reply from its module.
 var unreachableCodes = []string{"module_unavailable", "service_unavailable", "peer_unavailable", "reply_lost", "outcome_unknown", "deadline_exceeded",
 	"node_unreachable", "circuit_open"}
 
-// failureAnalyzer sorts failed requests under their faults, and finds the defects that they and the meter show.
+// failureAnalyzer assigns failed requests to outages. It also derives findings from those requests and from the meter.
 type failureAnalyzer struct {
 	modules   []modules.Module
 	placement placement
-	// optionalModules are the modules that no route of another module may need.
+	// optionalModules are the values of --optional. A route of another module must not fail without them.
 	optionalModules []string
 	meter           admin.Meter
-	// began is the time from which outages count.
+	// began is the time from which Outage.StartedAfter counts.
 	began time.Time
 }
 
+// addToReport counts each failed request under its outage, and adds the findings.
 func (a failureAnalyzer) addToReport(r *Report, all []failedRequest) {
 	slices.SortFunc(all, func(a, b failedRequest) int {
 		return cmp.Or(strings.Compare(a.Route, b.Route), a.began.Compare(b.began))
 	})
 	for _, f := range all {
 		list, when, activeFault := &r.FailedBetweenOutages, "between faults", ""
-		for i, o := range r.Outages { // a slow request may meet two faults: it belongs to the later one
+		for i, o := range r.Outages { // a slow request may overlap two outages, and then belongs to the later one
 			if f.began.Sub(a.began) <= o.StartedAfter+o.Duration && f.ended.Sub(a.began) >= o.StartedAfter {
 				list, when, activeFault = &r.Outages[i].Failed, "under "+o.Fault, o.Fault
 			}
@@ -112,7 +116,7 @@ func (a failureAnalyzer) addToReport(r *Report, all []failedRequest) {
 			*list, at = append(*list, f.Failure), len(*list)
 		}
 		row := &(*list)[at]
-		if row.Count++; len(f.failedCalls) > 1 || row.Call == "" { // only a measured request shows the calls of other nodes
+		if row.Count++; len(f.failedCalls) > 1 || row.Call == "" { // only a request that the meter has measured includes the calls on other nodes
 			row.Call, row.Caller = f.Call, f.Caller
 		}
 		if f.Status == http.StatusInternalServerError || f.Code == "panicked" {
@@ -136,7 +140,7 @@ func (a failureAnalyzer) addToReport(r *Report, all []failedRequest) {
 	}
 }
 
-// detail says what is known of the reason for a 500.
+// detail returns the known reason for a 500, as the end of a message. It may be empty.
 func (f failedRequest) detail() string {
 	switch {
 	case f.reason != "":
@@ -148,13 +152,15 @@ func (f failedRequest) detail() string {
 	}
 }
 
-// findNeedlessDependency returns the call of an optional module for which a request failed under a fault, and why that module is optional.
+// findNeedlessDependency checks whether a request failed only because the active fault made an optional module unreachable. If so, it
+// returns the call to that module, and the reason why the module is optional. Otherwise reason is empty.
 func (a failureAnalyzer) findNeedlessDependency(f failedRequest, activeFault string) (_ contract.Call, reason string) {
 	at := slices.IndexFunc(a.meter.Routes, func(r admin.MeterRoute) bool { return r.Route == f.Route })
 	if at < 0 || f.Status < http.StatusInternalServerError || len(f.failedCalls) == 0 || !slices.Contains(unreachableCodes, f.failedCalls[0].Code) {
 		return contract.Call{}, ""
 	}
-	// A call of a node without the fault may only have run out of time. If a needed module was away too, the request had to fail anyway.
+	// Two cases are no finding. A call to a node without the fault may only have timed out. And if a required module was unreachable
+	// too, the request had to fail anyway.
 	owner := a.meter.Routes[at].Module
 	if kind, target, _ := strings.Cut(activeFault, ":"); !a.placement.matches(fault{kind, target}, moduleOf(f.failedCalls[0].Method)) ||
 		slices.ContainsFunc(f.otherUnreachableCalls, func(c contract.Call) bool { return a.optionalReason(c, owner) == "" }) {
@@ -168,10 +174,12 @@ func (a failureAnalyzer) findNeedlessDependency(f failedRequest, activeFault str
 	return contract.Call{}, ""
 }
 
-// optionalReason returns "" if a route of the module owner may need this call.
+// optionalReason explains why a route of the module owner should work without this call. It returns "" if the route may depend on the
+// call.
 func (a failureAnalyzer) optionalReason(c contract.Call, owner string) string {
 	caller, called := string(c.Caller), moduleOf(c.Method)
-	if c.Caller == contract.Gateway && !slices.Contains(a.module(caller).Needs, called) { // a module's Surface calls as the gateway
+	// a call from a module's HTTP handlers (its Surface) has the gateway as its caller
+	if c.Caller == contract.Gateway && !slices.Contains(a.module(caller).Needs, called) {
 		caller = owner
 	}
 	switch m := a.module(caller); {
@@ -184,6 +192,7 @@ func (a failureAnalyzer) optionalReason(c contract.Call, owner string) string {
 	return ""
 }
 
+// module returns the module with this name, or the zero Module.
 func (a failureAnalyzer) module(name string) modules.Module {
 	if at := slices.IndexFunc(a.modules, func(m modules.Module) bool { return m.Name == name }); at >= 0 {
 		return a.modules[at]

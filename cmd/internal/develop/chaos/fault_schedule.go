@@ -9,27 +9,31 @@ import (
 )
 
 const (
-	// A calm lasts from minPause to twice that. A fault lasts up to spread longer than its kind says.
+	// The pause before an outage lasts from minPause to twice that. An outage lasts up to maxExtraDuration longer than the minimum for
+	// its kind.
 	minPause         = 500 * time.Millisecond
 	maxExtraDuration = time.Second
-	// A delay adds a round-trip time between these.
+	// A delay fault adds a round-trip time from minDelay to maxDelay.
 	minDelay, maxDelay = 20 * time.Millisecond, 200 * time.Millisecond
 )
 
-// minDurationByKind is how long each kind of fault lasts at least. A call waits 4 s for a node that is gone, and 10 s for the reply of one that is silent.
-// Only a longer outage shows which routes fail. A restarted node starts at once, so that no request has to fail.
+// minDurationByKind is the shortest duration of each kind of outage. A call waits 4 s for a node that is gone, and 10 s for the reply
+// of a silent node. Only a longer outage shows which routes fail. A restarted node starts again at once, so that no request has to
+// fail.
 var minDurationByKind = map[string]time.Duration{restartFault: time.Second, killFault: 5 * time.Second, freezeFault: 11 * time.Second, cutFault: 11 * time.Second, delayFault: 2 * time.Second}
 
-// scheduledFault is a calm and the fault after it.
+// scheduledFault is an outage with its timing.
 type scheduledFault struct {
 	fault
 	pauseBefore, duration time.Duration
-	// rtt is that of a delay.
+	// rtt is the added round-trip time, if the fault is a delay.
 	rtt time.Duration
 }
 
-// schedule returns the steps of a run that lasts total, or endless steps for 0. The time that nodes take to recover does not count, so that
-// the steps are the same on a slow machine. The run ends with a calm, in which the load meets what the last fault has left.
+// schedule returns the outages for a run of the length total. If total is 0, the sequence is endless.
+//
+// The time that nodes take to recover does not count, so the schedule is the same on a slow machine. The run ends with a pause, in
+// which the load can reveal damage from the last outage.
 func schedule(seed uint64, outages []fault, total time.Duration) iter.Seq[scheduledFault] {
 	return func(yield func(scheduledFault) bool) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -57,9 +61,11 @@ func schedule(seed uint64, outages []fault, total time.Duration) iter.Seq[schedu
 	}
 }
 
+// finalPause returns how long a run of the length total continues after its last outage, at least.
 func finalPause(total time.Duration) time.Duration { return min(2*minPause, total/4) }
 
-// shuffleFaults shuffles the faults. The kill of each node and one fault of each other kind come first, because they show the most in a short run.
+// shuffleFaults returns the outages in a random order. The kill of each node and one outage of each other kind come first, because
+// they reveal the most in a short run.
 func shuffleFaults(random *rand.Rand, outages []fault) []fault {
 	shuffled := slices.SortedFunc(slices.Values(outages), func(a, b fault) int { return cmp.Compare(a.String(), b.String()) })
 	random.Shuffle(len(shuffled), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })
@@ -73,7 +79,7 @@ func shuffleFaults(random *rand.Rand, outages []fault) []fault {
 	return shuffled
 }
 
-// durationForAll returns a length of a run in which each of these faults happens.
+// durationForAll returns a run length that is enough for each of these faults to happen once.
 func durationForAll(faults []fault) time.Duration {
 	total := 2 * minPause
 	for _, f := range faults {

@@ -9,7 +9,8 @@ import (
 	"holon/modules"
 )
 
-// The kinds of faults beside those of package inside.
+// The kinds of outages. Package inject defines the kinds of in-node faults. noFaults is the value of --faults for a run without
+// faults.
 const (
 	restartFault = "restart"
 	killFault    = "kill"
@@ -19,15 +20,17 @@ const (
 	noFaults     = "none"
 )
 
-// faultKinds are in the order in which a cause is narrowed down: the more a kind says about the cause, the earlier.
+// faultKinds lists all kinds in the order in which the search for a cause tries them. A kind that points to a more specific cause
+// comes earlier.
 var faultKinds = []string{inject.Repeat, inject.Reorder, restartFault, killFault, freezeFault, cutFault, delayFault}
 
-// fault is a kind and its target: a node, two nodes as a/b, a subscriber or a method. A node has the name of its first module.
+// fault is a kind of fault and its target. The target is a node, a link between two nodes (a/b), a subscriber or a method. A node is
+// named as by placement.nodeName.
 type fault struct{ kind, target string }
 
 func (f fault) String() string { return f.kind + ":" + f.target }
 
-// isInNode reports whether the fault acts inside the nodes for the whole run.
+// isInNode reports whether the fault acts inside the nodes for the whole run. Any other fault is an outage.
 func (f fault) isInNode() bool { return f.kind == inject.Repeat || f.kind == inject.Reorder }
 
 func faultNames(faults []fault) []string {
@@ -38,10 +41,10 @@ func faultNames(faults []fault) []string {
 	return out
 }
 
-// placement has the modules of each node, the gateway's node first.
+// placement lists the modules of each node, the gateway's node first.
 type placement [][]string
 
-// nodeIndex returns that of a module's node, or -1.
+// nodeIndex returns the index of the node that runs a module, or -1.
 func (p placement) nodeIndex(module string) int {
 	return slices.IndexFunc(p, func(node []string) bool { return slices.Contains(node, module) })
 }
@@ -51,7 +54,8 @@ func (p placement) spansNodes(modules ...string) bool {
 	return slices.ContainsFunc(modules, func(m string) bool { return p.nodeIndex(m) != p.nodeIndex(modules[0]) })
 }
 
-// nodeName returns the name of a module's node, or "" for an unknown module.
+// nodeName returns the name that faults use for a module's node: "gateway", or else the node's first module. It returns "" for an
+// unknown module.
 func (p placement) nodeName(module string) string {
 	switch at := p.nodeIndex(module); at {
 	case -1:
@@ -63,7 +67,8 @@ func (p placement) nodeName(module string) string {
 	}
 }
 
-// faultsOfKind returns all faults of a kind. The gateway's node keeps running: without it every request would fail, and none would be recorded.
+// faultsOfKind returns a fault for each possible target of a kind. No fault stops the gateway's node: without that node every request
+// would fail, and no failure would be recorded.
 func (p placement) faultsOfKind(all []modules.Module, kind string) (out []fault) {
 	if (fault{kind: kind}).isInNode() {
 		for _, target := range inject.Targets(all, kind) {
@@ -83,7 +88,7 @@ func (p placement) faultsOfKind(all []modules.Module, kind string) (out []fault)
 	return out
 }
 
-// matches reports whether a target of --faults means this fault.
+// matches reports whether a target, as the user writes it in --faults, selects the fault f.
 func (p placement) matches(f fault, target string) bool {
 	if f.isInNode() {
 		return f.target == target || strings.HasPrefix(f.target, target+".")
@@ -99,7 +104,7 @@ func (p placement) matches(f fault, target string) bool {
 	return true
 }
 
-// selectFaults returns the faults that the values of --faults name, and all faults if there is no value.
+// selectFaults returns the faults that the values of --faults select. Without values it returns all faults.
 func (p placement) selectFaults(all []modules.Module, values []string) (selected []fault, _ error) {
 	if slices.Equal(values, []string{noFaults}) {
 		return nil, nil

@@ -11,10 +11,11 @@ import (
 	"holon/cmd/internal/develop/chaos/inject"
 )
 
-// The least lengths of a trial give the load time to meet a fault that does not strike at once. The long one is for a second search.
+// A trial is a further run that tries to reproduce a failure with fewer faults. Its minimum duration gives the load time to hit a
+// fault that has no immediate effect. The long duration is for the second search.
 const shortTrialDuration, longTrialDuration = 6 * time.Second, 20 * time.Second
 
-// likelyCauseByKind say what it tells about a program if it fails with one kind of fault, and with none of the kinds before it.
+// likelyCauseByKind is the likely defect if a program fails with one kind of fault, but with no earlier kind in faultKinds.
 var likelyCauseByKind = map[string]string{
 	inject.Repeat:  "a side effect that is not safe to repeat",
 	inject.Reorder: "a handler needs events of different keys in order",
@@ -25,18 +26,18 @@ var likelyCauseByKind = map[string]string{
 	delayFault:     "something depends on quick calls or events",
 }
 
-// causeSearch looks for the fewest faults with which a failure comes again.
+// causeSearch searches for the smallest set of faults that reproduces a failure.
 type causeSearch struct {
 	Options
-	// runTrial makes a run on fresh nodes.
+	// runTrial carries out one run on fresh nodes.
 	runTrial func(ctx context.Context, faults []fault, total time.Duration) (Report, error)
-	// firstReport is the run that failed.
+	// firstReport is the report of the original run, which has failed.
 	firstReport Report
 	// minTrialDuration is shortTrialDuration or longTrialDuration.
 	minTrialDuration time.Duration
 }
 
-// failedTrial is a run that failed like the first. twice says that it did so again.
+// failedTrial is a trial that reproduced the failure. confirmed is true if a second trial with the same faults failed too.
 type failedTrial struct {
 	faults   []fault
 	duration time.Duration
@@ -44,12 +45,12 @@ type failedTrial struct {
 	confirmed bool
 }
 
-// isConclusive reports whether a search has ended with no fault, or with one that is confirmed.
+// isConclusive reports whether the trial failed without any fault, or failed twice with a single fault.
 func (t *failedTrial) isConclusive() bool {
 	return t != nil && (len(t.faults) == 0 || len(t.faults) == 1 && t.confirmed)
 }
 
-// symptoms are the kinds and subjects of a report's findings that do not name their cause.
+// symptoms returns the kind and subject of each finding whose text does not name its cause. Only these findings need a search.
 func symptoms(r Report) (out []string) {
 	for _, f := range r.Findings {
 		if f.Kind == commandFailed || f.Kind == checkFailed || f.Kind == eventsParked {
@@ -59,7 +60,8 @@ func symptoms(r Report) (out []string) {
 	return out
 }
 
-// findCause searches with short trials, and with longer ones if the result is not clear. chosen are the faults that the first run could have.
+// findCause searches with short trials, and then with longer ones if the result is not conclusive. selected are the faults that were
+// enabled in the first run.
 func (s causeSearch) findCause(ctx context.Context, selected []fault) (*Cause, error) {
 	suspects := s.suspects(selected)
 	if len(suspects) == 0 {
@@ -80,7 +82,8 @@ func (s causeSearch) findCause(ctx context.Context, selected []fault) (*Cause, e
 	return s.describeCause(found), err
 }
 
-// narrow tries no fault, then each kind alone, then halves of the kind that fails, and then the result again.
+// narrow carries out one search. It tries a run without faults, then each kind alone, and then halves of the kind that fails. At last
+// it repeats the result to confirm it. It returns nil if no trial fails.
 func (s causeSearch) narrow(ctx context.Context, suspects []fault) (*failedTrial, error) {
 	found, err := s.reproduce(ctx, nil, s.trialDuration(nil))
 	for _, kind := range faultKinds {
@@ -94,7 +97,7 @@ func (s causeSearch) narrow(ctx context.Context, suspects []fault) (*failedTrial
 	if found, err = s.halve(ctx, found); err != nil {
 		return nil, err
 	}
-	if found.duration > s.trialDuration(nil) { // the length of the run may be the cause, and not its faults
+	if found.duration > s.trialDuration(nil) { // the cause may be the length of the run rather than its faults
 		if withoutFaults, err := s.reproduce(ctx, nil, found.duration); withoutFaults != nil || err != nil {
 			return withoutFaults, err
 		}
@@ -104,7 +107,8 @@ func (s causeSearch) narrow(ctx context.Context, suspects []fault) (*failedTrial
 	return found, err
 }
 
-// suspects are the faults that happened, and a restart for each kill: it loses memory too, but fails no request.
+// suspects returns the faults that happened in the first run. For each kill it adds a restart, which also loses the node's memory but
+// fails no request.
 func (s causeSearch) suspects(selected []fault) (out []fault) {
 	for _, f := range selected {
 		if slices.Contains(s.firstReport.UntriedFaults, f.String()) {
@@ -119,7 +123,7 @@ func (s causeSearch) suspects(selected []fault) (out []fault) {
 	return out
 }
 
-// halve drops half of the faults for as long as the other half fails alone.
+// halve keeps halving the faults of a trial, as long as one half alone reproduces the failure.
 func (s causeSearch) halve(ctx context.Context, found *failedTrial) (*failedTrial, error) {
 	if len(found.faults) < 2 {
 		return found, nil
@@ -136,7 +140,8 @@ func (s causeSearch) halve(ctx context.Context, found *failedTrial) (*failedTria
 	return found, nil
 }
 
-// trialDuration is the length of a trial. A command that ran once runs once again.
+// trialDuration returns the length of a trial with these faults. It is 0 if the first run ran its command only once, so that the trial
+// does the same.
 func (s causeSearch) trialDuration(faults []fault) time.Duration {
 	if s.Duration == 0 {
 		return 0
@@ -144,7 +149,7 @@ func (s causeSearch) trialDuration(faults []fault) time.Duration {
 	return max(min(s.Duration, s.minTrialDuration), durationForAll(faults))
 }
 
-// reproduce returns nil if a run with these faults has no symptom of the first run.
+// reproduce runs a trial with these faults. It returns nil if the trial has no symptom of the first run.
 func (s causeSearch) reproduce(ctx context.Context, faults []fault, total time.Duration) (*failedTrial, error) {
 	r, err := s.runTrial(ctx, faults, total)
 	if err != nil {
@@ -158,6 +163,7 @@ func (s causeSearch) reproduce(ctx context.Context, faults []fault, total time.D
 	return &failedTrial{faults: faults, duration: total, Report: r}, nil
 }
 
+// describeCause turns the result of the search into a Cause for the report.
 func (s causeSearch) describeCause(t *failedTrial) *Cause {
 	c := &Cause{Faults: faultsFlagValue(t.faults)}
 	s.Faults, s.Duration = []string{c.Faults}, t.duration
@@ -178,7 +184,7 @@ func (s causeSearch) describeCause(t *failedTrial) *Cause {
 	return c
 }
 
-// faultsFlagValue is the value of --faults for these faults.
+// faultsFlagValue returns the value of --faults that selects these faults.
 func faultsFlagValue(faults []fault) string {
 	return cmp.Or(strings.Join(faultNames(faults), ","), noFaults)
 }

@@ -1,4 +1,4 @@
-// These tests of package inside are here because each package with tests costs a link.
+// These tests of package inject are here because each package with tests costs a link.
 
 package chaos_test
 
@@ -47,7 +47,7 @@ type client struct {
 	look func(context.Context, struct{}) (struct{}, error)
 }
 
-// till is a module that notes what it runs.
+// till is a module that records which of its handlers ran.
 type till struct {
 	mu     sync.Mutex
 	ran    map[string][]sale
@@ -94,7 +94,7 @@ func (l *till) module() modules.Module {
 	}
 }
 
-// run announces sales and looks once, under faults. It returns what has run, by subscriber or method.
+// run publishes the sales and calls the idempotent method once, under the faults. It returns what has run, by subscriber or method.
 func run(t *testing.T, sales []sale, faults ...string) map[string][]sale {
 	t.Helper()
 	l := &till{ran: make(map[string][]sale)}

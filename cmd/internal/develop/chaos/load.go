@@ -15,15 +15,16 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// load sends the requests of a run. Its methods put what is wrong with the program into the report, and return only other errors.
+// load sends the requests of a run, and checks the result. Its methods add defects of the program to the report as findings. They
+// return only other errors.
 type load interface {
-	// send sends requests until open ends, and finishes those that have begun.
+	// send sends requests until loadCtx ends, and finishes the requests that are in progress.
 	send(ctx, open context.Context, r *Report) error
-	// check runs after all events are delivered.
+	// check verifies the program's data. It runs after all events are delivered.
 	check(ctx context.Context, r *Report) error
 }
 
-// commandLoad are the team's own command and check. Either may be missing.
+// commandLoad runs the user's own command and check. Either may be missing.
 type commandLoad struct {
 	Options
 	fleet *fleet.Fleet
@@ -53,7 +54,7 @@ func (c *commandLoad) send(ctx, loadCtx context.Context, r *Report) error {
 	return nil
 }
 
-// The exit codes of a shell for a command that it cannot run or find.
+// The exit codes with which a shell reports that it cannot run or find a command.
 const exitNotExecutable, exitNotFound = 126, 127
 
 func (c *commandLoad) check(ctx context.Context, r *Report) error {
@@ -72,7 +73,8 @@ func (c *commandLoad) check(ctx context.Context, r *Report) error {
 	return err
 }
 
-// run returns the failure of a command that has run, or an error.
+// run runs one of the user's commands. It returns an ExitError if the command ran and failed, and an error if the command could not
+// run or ctx has ended.
 func (c *commandLoad) run(ctx context.Context, argv []string, round int) (*exec.ExitError, error) {
 	err := c.fleet.RunCommand(ctx, argv, append(slices.Clip(c.env), fmt.Sprint("CHAOS_ROUND=", round)), c.Log, c.Log)
 	if ctx.Err() != nil {
@@ -84,10 +86,11 @@ func (c *commandLoad) run(ctx context.Context, argv []string, round int) (*exec.
 	return nil, err
 }
 
-// customerRequestsPerSecond is how many requests the customers make in a second.
+// customerRequestsPerSecond is the request rate of the default load.
 const customerRequestsPerSecond = 40
 
-// customerLoad are those of holon demo. They retry as a good client does, so no request may fail in the end.
+// customerLoad is the default load: the customers of the demo. They retry as a good client does, so every request must succeed in the
+// end.
 type customerLoad struct{ *demo.Customers }
 
 func newCustomerLoad(ctx context.Context, f *fleet.Fleet) (customerLoad, error) {
@@ -121,7 +124,7 @@ func (c customerLoad) send(ctx, loadCtx context.Context, r *Report) error {
 func (c customerLoad) check(ctx context.Context, r *Report) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
-	defer c.Wait() // it closes the connections
+	defer c.Wait() // Wait closes the connections
 	if counted, err := c.CountOrders(ctx); err != nil {
 		r.addFinding(checkFailed, "", "the customers could not read their accounts: %v", err)
 	} else if orders := c.Stats().Orders; counted != orders {

@@ -15,36 +15,37 @@ import (
 // Report is the result of a run. `holon chaos -o json` prints it.
 type Report struct {
 	Seed uint64 `json:"seed"`
-	// Nodes has the modules of each node, the gateway's node first.
+	// Nodes lists the modules of each node, the gateway's node first.
 	Nodes [][]string `json:"nodes"`
 	// Rounds is how often the command ran.
 	Rounds int `json:"rounds"`
 	// InNodeFaults are the faults that acted inside the nodes for the whole run.
 	InNodeFaults []string `json:"inside"`
-	// Outages are the other faults, in their order. Calm are the failures of requests that met none of them.
+	// Outages are the other faults, in the order in which they happened. FailedBetweenOutages counts the failed requests that
+	// overlapped no outage.
 	Outages              []Outage  `json:"faults"`
 	FailedBetweenOutages []Failure `json:"calm"`
-	// Incomplete says that requests failed faster than they could be collected.
+	// Incomplete is true if requests failed faster than chaos could collect them.
 	Incomplete bool `json:"incomplete"`
-	// Unproved says that there are no findings, but also that no request or event met a fault.
+	// Unproved is true if there are no findings, but also no request or event during any fault.
 	Unproved bool `json:"unproved"`
-	// UntriedFaults are the faults of the plan for which the run was too short.
+	// UntriedFaults are the selected outages that did not happen, because the run ended first.
 	UntriedFaults []string  `json:"untried"`
 	Findings      []Finding `json:"findings"`
-	// Cause is set if the run was narrowed down.
+	// Cause is set if chaos has searched for the cause of a failure.
 	Cause *Cause `json:"cause,omitempty"`
 	// RepeatCommand is the command line that repeats the run.
 	RepeatCommand string `json:"repeat"`
 }
 
-// Outage is one fault and the requests that failed under it.
+// Outage is one temporary fault, with the requests that failed during it.
 type Outage struct {
-	// Fault is as --faults takes it, such as kill:order.
+	// Fault has the form of a value of --faults, such as kill:order.
 	Fault string `json:"fault"`
-	// StartedAfter counts from the start of the command. Lasted includes the time that the nodes took to recover.
+	// StartedAfter is measured from the start of the load. Duration includes the time that the nodes took to recover.
 	StartedAfter time.Duration `json:"at_ns"`
 	Duration     time.Duration `json:"lasted_ns"`
-	// Requests is how many the gateway answered in that time.
+	// Requests is the number of requests that the gateway responded to during the outage.
 	Requests uint64    `json:"requests"`
 	Failed   []Failure `json:"failed"`
 }
@@ -63,7 +64,7 @@ type Failure struct {
 
 // Finding is a defect of the program. Any finding fails the run.
 type Finding struct {
-	// Kind is one of the constants below. Subject is the subscriber, node, route, method or module that it is about.
+	// Kind is one of the constants below. Subject is the affected subscriber, node, route, method or module.
 	Kind    string `json:"kind"`
 	Subject string `json:"subject,omitempty"`
 	Text    string `json:"text"`
@@ -82,23 +83,25 @@ const (
 	needlessDependency = "dependency"
 )
 
-// Cause is the smallest set of faults with which the failure came again.
+// Cause is the smallest set of faults that reproduced the failure.
 type Cause struct {
-	// Faults is as --faults takes it: "none", "restart:payment", or "" if no single kind of fault brought the failure back.
+	// Faults is a value for --faults, such as "none" or "restart:payment". It is empty if no single kind of fault reproduced the
+	// failure.
 	Faults string `json:"faults"`
 	Text   string `json:"text"`
-	// RepeatCommand is the command line of that shorter run.
+	// RepeatCommand is the command line of the shorter run with only these faults.
 	RepeatCommand string `json:"repeat,omitempty"`
 }
 
-// addFinding records a finding, unless there is one of this kind about the subject. A subscriber has one for the events of each module.
+// addFinding adds a finding, unless the report has one of the same kind and subject. Parked events are the exception: a subscriber
+// gets one finding for each publishing module.
 func (r *Report) addFinding(kind, subject, format string, args ...any) {
 	if kind == eventsParked || !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Kind == kind && f.Subject == subject }) {
 		r.Findings = append(r.Findings, Finding{Kind: kind, Subject: subject, Text: fmt.Sprintf(format, args...)})
 	}
 }
 
-// Print writes the report for people.
+// Print writes the report as text.
 func (r Report) Print(w io.Writer) error {
 	var b strings.Builder
 	section := func(lines ...string) { b.WriteString("\n" + strings.Join(lines, "\n") + "\n") }
@@ -142,6 +145,7 @@ func (r Report) Print(w io.Writer) error {
 	return err
 }
 
+// addFailureRows adds a row for each failure, or one row if there is none. head fills the first columns of the first row.
 func addFailureRows(table *terminal.Table, head []string, failed []Failure) {
 	if len(failed) == 0 {
 		table.Row(append(head, "0", terminal.Dash, terminal.Dash, terminal.Dash)...)
@@ -158,7 +162,7 @@ func addFailureRows(table *terminal.Table, head []string, failed []Failure) {
 
 func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.1fs", d.Seconds()) }
 
-// summarizeFaults lists faults, and only counts those of a kind that has many.
+// summarizeFaults joins the names of faults for a message. For a kind with more than three faults it gives only their number.
 func summarizeFaults(faults []string) string {
 	var parts []string
 	for _, kind := range faultKinds {

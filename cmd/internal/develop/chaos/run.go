@@ -16,22 +16,23 @@ import (
 	"holon/transport/wake"
 )
 
-// run is one run on fresh nodes. Options.Log gets its progress and the output of the commands.
+// run is one run of the load under faults, on fresh nodes. Options.Log receives its progress and the output of the commands.
 type run struct {
 	Options
 	placement placement
 	settings  *fleet.Settings
 	faults    []fault
-	// warnings is the Log of the first run. It is told what a run leaves behind, also after Ctrl-C.
+	// warnings receives the errors of the cleanup. It is the Log of the first run, because a trial's own Log is discarded.
 	warnings io.Writer
 
 	fleet *fleet.Fleet
 	began time.Time
-	// hadTraffic says that the program had traffic during an outage, or at all if the run has no outages.
+	// hadTraffic is true if there was a request or an event during an outage. In a run without outages, any traffic during the load
+	// counts.
 	hadTraffic bool
 }
 
-// execute starts the nodes, makes the run, and removes the nodes.
+// execute starts the nodes, runs the load under the faults, and removes the nodes again.
 func (r *run) execute(ctx context.Context) (report Report, err error) {
 	inNodeFaults := faultNames(slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !f.isInNode() }))
 	report = Report{Seed: r.Seed, Nodes: r.placement, InNodeFaults: inNodeFaults, Outages: []Outage{}, FailedBetweenOutages: []Failure{}, UntriedFaults: []string{}, Findings: []Finding{}}
@@ -74,10 +75,10 @@ func (r *run) execute(ctx context.Context) (report Report, err error) {
 	return report, nil
 }
 
-// outages are the faults that happen one at a time.
+// outages returns the run's faults that happen one at a time.
 func (r *run) outages() []fault { return slices.DeleteFunc(slices.Clone(r.faults), fault.isInNode) }
 
-// trafficSnapshot is how many requests the gateway has answered, and the id of the newest event.
+// trafficSnapshot shows how much traffic the program has had so far. Two snapshots differ if a request or an event came between them.
 type trafficSnapshot struct {
 	requests      uint64
 	newestEventID string
@@ -98,7 +99,8 @@ func (r *run) readTraffic(ctx context.Context) (t trafficSnapshot, _ error) {
 	return t, err
 }
 
-// measureTraffic runs work, and returns how many requests were answered meanwhile. It sets met if there was any traffic.
+// measureTraffic runs work, and returns how many requests the gateway responded to meanwhile. It sets hadTraffic if there was any
+// request or event.
 func (r *run) measureTraffic(ctx context.Context, work func() error) (requests uint64, _ error) {
 	before, err := r.readTraffic(ctx)
 	if err == nil {
@@ -112,13 +114,13 @@ func (r *run) measureTraffic(ctx context.Context, work func() error) (requests u
 	return after.requests - before.requests, err
 }
 
-// monitor collects failed requests while work runs. It ends the work with a nodeError if a node ends by itself.
+// monitor collects failed requests while work runs. If a node crashes, monitor cancels the work and returns a nodeError.
 func (r *run) monitor(ctx context.Context, collector *failureCollector, work func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
 		wake.Every(ctx, 2*pollInterval, func(ctx context.Context) {
-			_ = collector.poll(ctx) // the next look makes up for it, and the last one is checked
+			_ = collector.poll(ctx) // the next poll makes up for a failed one, and execute checks the error of the last poll
 			if len(r.fleet.Crashes()) > 0 {
 				stop()
 			}
@@ -176,7 +178,8 @@ func (r *run) runLoadAndChecks(ctx context.Context, report *Report) error {
 	return errors.Join(err, userCommands.check(ctx, report))
 }
 
-// injectOutages follows the plan until it is over or open ends. It leaves all nodes ready.
+// injectOutages applies the scheduled outages, until the run's time is over or loadCtx ends. After each outage it waits until all
+// nodes are ready.
 func (r *run) injectOutages(ctx, loadCtx context.Context, outages *[]Outage) error {
 	remaining := r.Duration
 	for s := range schedule(r.Seed, r.outages(), r.Duration) {
@@ -208,7 +211,7 @@ func (r *run) injectOutages(ctx, loadCtx context.Context, outages *[]Outage) err
 	return nil
 }
 
-// applyFault makes one fault, waits for its end, and heals it.
+// applyFault starts one outage, waits for its duration, and ends it.
 func (r *run) applyFault(ctx, loadCtx context.Context, s scheduledFault) (err error) {
 	ends := strings.Split(s.target, "/")
 	a, b := r.fleet.Nodes[r.placement.nodeIndex(ends[0])], r.fleet.Nodes[r.placement.nodeIndex(ends[len(ends)-1])]

@@ -22,9 +22,9 @@ import (
 )
 
 const (
-	// customerCount each buy and read by turns, so that what needs no order module goes on without it.
+	// customerCount is the number of simulated customers.
 	customerCount = 8
-	// attemptTimeout is how long one attempt of a request may take: longer than the gateway's own.
+	// attemptTimeout limits one attempt of a request. It is longer than the gateway's own timeout.
 	attemptTimeout = 15 * time.Second
 	password       = "a demo has no secrets"
 )
@@ -36,35 +36,35 @@ var (
 	retryBackoff = wake.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 )
 
-// Customers is the customers. They do what a good client does: a request that got no answer, or one that says later, is made again after the
-// time that the answer names, with the same Idempotency-Key.
+// Customers simulates customers who place and read orders through the public API. They retry as a good client does. After no response
+// or a temporary error, they repeat the request with the same Idempotency-Key, and respect Retry-After.
 type Customers struct {
-	// url is where the gateway is now.
+	// url returns the gateway's current base URL.
 	url      func() string
 	client   *http.Client
 	accounts []*customer
 	running  sync.WaitGroup
 
-	// mu guards tally.
+	// mu guards stats.
 	mu    sync.Mutex
 	stats RequestStats
 }
 
-// RequestStats is what has become of the requests so far.
+// RequestStats counts the customers' requests so far.
 type RequestStats struct {
-	// Succeeded are requests that got what they were for, Retried are attempts beyond the first, Failed are requests given up.
+	// Succeeded and Failed count finished requests. Retries counts the attempts after the first one of each request.
 	Succeeded, Retries, Failed int64
-	// Retrying are those that are being tried again now.
+	// Retrying is the number of requests that are being retried now.
 	Retrying int64
-	// Orders are those that were confirmed to a customer.
+	// Orders counts the orders that were confirmed to a customer.
 	Orders int64
-	// MaxLatency is how long the slowest request took, with its retries.
+	// MaxLatency is the duration of the slowest request, including its retries.
 	MaxLatency time.Duration
-	// LastError is why the last one failed.
+	// LastError is the error of the latest failed request.
 	LastError string
 }
 
-// customer is an account.
+// customer is the account of one simulated customer.
 type customer struct {
 	id, email string
 	token     atomic.Pointer[string]
@@ -72,26 +72,26 @@ type customer struct {
 	unreadOrder string
 }
 
-// NewCustomers returns customers of the gateway that url names.
+// NewCustomers returns customers who send their requests to the base URL that url returns.
 func NewCustomers(url func() string) *Customers {
 	return &Customers{url: url, client: &http.Client{Timeout: attemptTimeout, Transport: &http.Transport{MaxIdleConnsPerHost: 2 * customerCount}}}
 }
 
-// Stats tells what has become of the requests.
+// Stats returns the counts so far.
 func (c *Customers) Stats() RequestStats {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return c.stats
 }
 
-// record changes the tally under its lock.
+// record changes the stats under their lock.
 func (c *Customers) record(change func(*RequestStats)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change(&c.stats)
 }
 
-// Register makes the accounts.
+// Register creates the customers' accounts, and signs them in.
 func (c *Customers) Register(ctx context.Context) error {
 	for i := range customerCount {
 		buyer := &customer{email: fmt.Sprintf("customer-%d@example.com", i+1)}
@@ -120,11 +120,15 @@ func (c *Customers) signIn(ctx context.Context, buyer *customer) error {
 	return nil
 }
 
-// StartBuying has the customers make so many requests a second until ctx ends. Requests that were begun are finished, for as long as finish lasts.
+// StartBuying starts to send perSecond requests a second in the background, until ctx ends. A request that is in progress then
+// continues until requestCtx ends.
+//
+// Each customer has two loops: one for orders, and one that reads the account. So some requests still succeed while the order module
+// is down.
 func (c *Customers) StartBuying(ctx, requestCtx context.Context, perSecond int) {
 	interval := time.Second * 2 * customerCount / time.Duration(perSecond)
 	for i, buyer := range c.accounts {
-		offset := interval * time.Duration(2*i) / (2 * customerCount) // not all at once
+		offset := interval * time.Duration(2*i) / (2 * customerCount) // spreads the customers over the interval
 		c.running.Go(func() {
 			c.repeatRequest(ctx, offset, interval, func() error { return c.placeOrReadOrder(requestCtx, buyer) })
 		})
@@ -136,13 +140,14 @@ func (c *Customers) StartBuying(ctx, requestCtx context.Context, perSecond int) 
 	}
 }
 
-// Wait returns when the customers have finished what they began.
+// Wait waits until the customers have finished their last requests, and closes the connections.
 func (c *Customers) Wait() {
 	c.running.Wait()
 	c.client.CloseIdleConnections()
 }
 
-// repeatRequest makes a request again and again, the first time after wait; what takes longer than the pause is not made up for.
+// repeatRequest waits for offset, and then calls do once per interval until ctx ends. It records each result. Calls that were missed
+// during a slow request are not made up for.
 func (c *Customers) repeatRequest(ctx context.Context, offset, interval time.Duration, do func() error) {
 	_ = wake.Sleep(ctx, offset) // if ctx has ended, Every returns at once
 	wake.Every(ctx, interval, func(context.Context) {
@@ -153,7 +158,7 @@ func (c *Customers) repeatRequest(ctx context.Context, offset, interval time.Dur
 			switch {
 			case err == nil:
 				t.Succeeded++
-			case !errors.Is(err, context.Canceled): // which means that the demo has ended
+			case !errors.Is(err, context.Canceled): // a canceled request means that the demo has ended
 				t.Failed, t.LastError = t.Failed+1, err.Error()
 			}
 		})
@@ -176,7 +181,8 @@ func (c *Customers) placeOrReadOrder(ctx context.Context, buyer *customer) error
 
 var orderBody = map[string]any{"currency": "EUR", "items": []map[string]any{{"sku": "book-1", "quantity": 2, "unit_price": 1999}}}
 
-// CountOrders returns how many orders the accounts say they have. The user module learns of orders from events alone, and counts each once.
+// CountOrders returns the sum of the order counts in the customers' accounts. The user module computes these counts from events alone,
+// so the sum shows a lost or duplicated event.
 func (c *Customers) CountOrders(ctx context.Context) (total int64, err error) {
 	for _, buyer := range c.accounts {
 		var account struct {
@@ -190,7 +196,7 @@ func (c *Customers) CountOrders(ctx context.Context) (total int64, err error) {
 	return total, nil
 }
 
-// request makes a request until it has an answer that will not be another one soon.
+// request sends a request, and retries it until it succeeds, fails permanently, or ctx ends. caller is nil for an anonymous request.
 func (c *Customers) request(ctx context.Context, caller *customer, method, path string, body, out any) error {
 	var raw []byte
 	if body != nil {
@@ -214,7 +220,7 @@ func (c *Customers) request(ctx context.Context, caller *customer, method, path 
 			return nil
 		case ctx.Err() != nil:
 			return context.Canceled
-		case code == http.StatusUnauthorized && caller != nil && attempt == 0: // a token is good for an hour
+		case code == http.StatusUnauthorized && caller != nil && attempt == 0: // a token expires after an hour
 			if err := c.signIn(ctx, caller); err != nil {
 				return err
 			}
@@ -228,7 +234,7 @@ func (c *Customers) request(ctx context.Context, caller *customer, method, path 
 	}
 }
 
-// attempt makes a request. wait is the time that the answer asks for.
+// attempt sends a request once. code is 0 if there was no response. retryAfter is the response's Retry-After.
 func (c *Customers) attempt(ctx context.Context, caller *customer, method, path, key string, body []byte, out any) (code int, retryAfter time.Duration, err error) {
 	r, err := http.NewRequestWithContext(ctx, method, c.url()+path, bytes.NewReader(body))
 	if err != nil {
@@ -245,7 +251,7 @@ func (c *Customers) attempt(ctx context.Context, caller *customer, method, path,
 	if err != nil {
 		return 0, 0, err
 	}
-	defer func() { _ = resp.Body.Close() }() // it was read or it does not matter
+	defer func() { _ = resp.Body.Close() }() // the body was only read
 	raw, err := io.ReadAll(resp.Body)
 	if err != nil {
 		return 0, 0, err
@@ -256,8 +262,8 @@ func (c *Customers) attempt(ctx context.Context, caller *customer, method, path,
 		}
 		return resp.StatusCode, 0, nil
 	}
-	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // 0 where it names none
+	seconds, _ := strconv.Atoi(resp.Header.Get("Retry-After")) // 0 without the header
 	var p web.Problem
-	_ = json.Unmarshal(raw, &p) // the status says enough where there is none
+	_ = json.Unmarshal(raw, &p) // without a problem document, the status code is enough
 	return resp.StatusCode, time.Duration(seconds) * time.Second, fmt.Errorf("%s %s: %d %s: %s", method, path, resp.StatusCode, p.Code, p.Detail)
 }

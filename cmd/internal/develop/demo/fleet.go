@@ -14,26 +14,27 @@ import (
 	"holon/transport/wake"
 )
 
-// RestartDelay is how long a node that has ended stays away: time enough to see what goes on without it.
+// RestartDelay is how long an exited node stays down. It gives the user time to see how the cluster works without that node.
 const RestartDelay = 10 * time.Second
 
-// Fleet is a fleet whose nodes come back by themselves.
+// Fleet is a fleet whose nodes restart automatically.
 type Fleet struct {
 	*fleet.Fleet
 	// InitialNodes are the nodes that Start starts.
 	InitialNodes []*fleet.Node
 
 	report func(string)
-	// startNode starts one more node, until Close.
+	// startNode starts a node, and keeps restarting it until Close. Start sets this field.
 	startNode func(*fleet.Node) error
-	// restartNow has a node that is away start again at once.
+	// restartNow has a channel for each node, which ends the node's RestartDelay early.
 	restartNow map[*fleet.Node]chan struct{}
 	// supervisors are the goroutines that keep the nodes running.
 	supervisors sync.WaitGroup
 	cancel      context.CancelFunc
 }
 
-// NewFleet makes the folder of a demo with three nodes in one data dir. tell is told what becomes of the nodes, a line at a time.
+// NewFleet creates a fleet of three nodes that share one data dir, but starts no node. report receives a message whenever a node exits
+// or restarts.
 func NewFleet(e program.Environment, report func(string)) (*Fleet, error) {
 	placement := [][]string{gatewayNodeModules(e.Program), {"order"}, {"user"}}
 	nodes, err := fleet.New(fleet.Options{Program: e.Program, CommandName: "demo", Env: e.Env, Placement: placement})
@@ -43,8 +44,8 @@ func NewFleet(e program.Environment, report func(string)) (*Fleet, error) {
 	return newFleet(nodes, len(placement), report), nil
 }
 
-// NewMonolith is NewFleet for a demo that begins with one node. Two empty ones are for a Splitter to start. Each has a data dir of its own, as
-// on another machine, so they share a secret.
+// NewMonolith is like NewFleet, for a demo that begins with all modules on one node. It adds two empty nodes for a Splitter to start.
+// Each node has its own data dir, as on separate machines, so the nodes need a shared cluster secret.
 func NewMonolith(e program.Environment, report func(string)) (*Fleet, error) {
 	s, err := fleet.LoadSettings(e.Program, fleet.Sources{Defaults: map[string]string{"cluster_secret": trust.NewSecret()}})
 	if err != nil {
@@ -60,7 +61,7 @@ func NewMonolith(e program.Environment, report func(string)) (*Fleet, error) {
 	return newFleet(nodes, 1, report), nil
 }
 
-// gatewayNodeModules returns the modules that stay with the gateway.
+// gatewayNodeModules returns the modules that always run on the gateway's node.
 func gatewayNodeModules(p program.Program) []string {
 	if p.HasModule("registry") {
 		return []string{"gateway", "registry"}
@@ -76,7 +77,7 @@ func newFleet(nodes *fleet.Fleet, initialCount int, report func(string)) *Fleet 
 	return f
 }
 
-// Start returns when the first nodes are ready. The first one founds the cluster that the others join.
+// Start starts InitialNodes, and waits until they have started. The first node founds the cluster that the others join.
 func (f *Fleet) Start(ctx context.Context) error {
 	ctx, f.cancel = context.WithCancel(ctx)
 	f.startNode = func(n *fleet.Node) error {
@@ -94,14 +95,14 @@ func (f *Fleet) Start(ctx context.Context) error {
 	return nil
 }
 
-// Close ends every process, whatever it is at, and removes the folder.
+// Close kills all nodes, and removes the fleet's folder.
 func (f *Fleet) Close() error {
 	f.cancel()
 	f.supervisors.Wait()
 	return f.Fleet.Close()
 }
 
-// supervise starts a node again whenever it has ended.
+// supervise restarts a node after each exit, until ctx ends.
 func (f *Fleet) supervise(ctx context.Context, n *fleet.Node) {
 	for f.awaitExit(ctx, n); ctx.Err() == nil; f.awaitExit(ctx, n) {
 		f.report(fmt.Sprintf("node %s has ended (%s); it comes back in %s, or at once with r", n.Name, n.Process().Wait(), RestartDelay))
@@ -121,7 +122,7 @@ func (f *Fleet) supervise(ctx context.Context, n *fleet.Node) {
 	}
 }
 
-// launch starts a node. Whoever has asked for it to come back until then has got it.
+// launch starts a node. It then discards a pending restartNow, because this start has fulfilled that request.
 func (f *Fleet) launch(ctx context.Context, n *fleet.Node) error {
 	err := n.Start(ctx)
 	select {
@@ -131,7 +132,8 @@ func (f *Fleet) launch(ctx context.Context, n *fleet.Node) error {
 	return err
 }
 
-// awaitExit returns when the process or ctx has ended. A node that somebody drains, as the console can, is stopped then: a drain is for that.
+// awaitExit waits until the node's process exits or ctx ends. If an operator drains the node, for example in the console, awaitExit
+// makes the node stop. In production, a stop follows a drain too.
 func (f *Fleet) awaitExit(ctx context.Context, n *fleet.Node) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -155,10 +157,11 @@ func (f *Fleet) awaitExit(ctx context.Context, n *fleet.Node) {
 	}
 }
 
-// KillDataNode ends the next node that has data, as kill -9 does: order first, then user. It reports whether one was there.
+// KillDataNode kills the first running node other than the gateway's: order first, then user. It reports whether such a node was
+// running.
 func (f *Fleet) KillDataNode() bool { return slices.ContainsFunc(f.Nodes[1:], (*fleet.Node).Kill) }
 
-// RestartDownNodes has all nodes that are away start at once, and those that hang start again.
+// RestartDownNodes makes each exited node restart at once. It also kills and restarts each node that does not respond.
 func (f *Fleet) RestartDownNodes(ctx context.Context) {
 	for _, n := range f.Nodes {
 		if client, ready := n.AdminClient(); ready {
@@ -173,7 +176,8 @@ func (f *Fleet) RestartDownNodes(ctx context.Context) {
 	}
 }
 
-// KeepRestarting calls Return again and again until stop: a node may hang or end just after it has answered.
+// KeepRestarting calls RestartDownNodes every second until stop is called. One call is not enough, because a node may hang or exit
+// just after it has responded.
 func (f *Fleet) KeepRestarting(ctx context.Context) (stop func()) {
 	ctx, stop = context.WithCancel(ctx)
 	f.supervisors.Go(func() {

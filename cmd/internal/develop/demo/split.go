@@ -14,30 +14,31 @@ import (
 )
 
 const (
-	// AutoSplitDelay is how long a demo that splits runs as one process, unless a key comes first.
+	// AutoSplitDelay is how long demo --split runs as one process, unless the user presses a key first.
 	AutoSplitDelay = 8 * time.Second
-	// pauseBetweenMoves is the time between two moves, so that a person can see each.
+	// pauseBetweenMoves gives the user time to see each move.
 	pauseBetweenMoves = time.Second
 )
 
-// movedModules are the modules that move, in their order.
+// movedModules are the modules that a Splitter moves, in that order.
 var movedModules = []string{"order", "user"}
 
-// Splitter moves order and user to nodes of their own and back, with the command that a person would type.
+// Splitter moves the modules order and user to nodes of their own, and back. It runs the same command that an operator would type.
 type Splitter struct {
 	fleet *Fleet
-	// requests has the last request that was not begun yet: true to split, false to merge.
+	// requests holds the latest request that Run has not begun yet: true to split, false to merge.
 	requests chan bool
-	// started are the empty nodes that Run has started.
+	// started records the initially empty nodes that Run has started.
 	started map[*fleet.Node]bool
 }
 
-// NewSplitter returns the splitter of a fleet from NewMonolith.
+// NewSplitter returns a Splitter for a fleet from NewMonolith.
 func NewSplitter(f *Fleet) *Splitter {
 	return &Splitter{fleet: f, requests: make(chan bool, 1), started: make(map[*fleet.Node]bool)}
 }
 
-// Request has Run split or merge, after the moves that are under way. It is for one goroutine.
+// Request makes Run split or merge, after the moves that are in progress. It replaces an earlier request that is still waiting. Only
+// one goroutine may call it.
 func (s *Splitter) Request(split bool) {
 	select {
 	case <-s.requests:
@@ -46,7 +47,7 @@ func (s *Splitter) Request(split bool) {
 	s.requests <- split
 }
 
-// Run does what Ask asks for until ctx ends. It splits by itself if nobody asks for anything.
+// Run carries out each Request until ctx ends. If no request comes within AutoSplitDelay, it splits.
 func (s *Splitter) Run(ctx context.Context) {
 	autoSplit := time.After(AutoSplitDelay)
 	for {
@@ -71,7 +72,8 @@ func (s *Splitter) Run(ctx context.Context) {
 	}
 }
 
-// moveModules moves each module that is not in its place.
+// moveModules moves each module to its own node if split is true, and otherwise to the first node. It skips a module that is there
+// already.
 func (s *Splitter) moveModules(ctx context.Context, split bool) error {
 	pause := time.Duration(0)
 	for i, module := range movedModules {
@@ -100,7 +102,8 @@ func (s *Splitter) moveModules(ctx context.Context, split bool) error {
 	return nil
 }
 
-// KillDataNode ends the node that has order, as kill -9 does, or else the one that has user. It reports whether one was there.
+// KillDataNode kills the node with the data of order, or if that node is down, the node with the data of user. It reports whether it
+// has killed a node.
 func (s *Splitter) KillDataNode(ctx context.Context) bool {
 	for _, module := range movedModules {
 		if m := s.nodeWithData(ctx, module); m != nil && m.Kill() {
@@ -110,7 +113,7 @@ func (s *Splitter) KillDataNode(ctx context.Context) bool {
 	return false
 }
 
-// nodeWithData returns the node that has the data of a module, and nil if no node says so.
+// nodeWithData returns the node that holds the data of a module. It returns nil if no responding node reports one.
 func (s *Splitter) nodeWithData(ctx context.Context, module string) *fleet.Node {
 	for _, source := range s.fleet.Nodes {
 		var l admin.MemberList
@@ -127,7 +130,7 @@ func (s *Splitter) nodeWithData(ctx context.Context, module string) *fleet.Node 
 	return nil
 }
 
-// move runs holon move, and shows what it prints.
+// move runs the command move, and reports its output.
 func (s *Splitter) move(ctx context.Context, module string, to *fleet.Node) error {
 	s.fleet.report(fmt.Sprintf("\n$ holon move %s --to %s", module, to.Name))
 	binary, err := os.Executable()

@@ -19,24 +19,26 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// generatorPackage is the only one that dev runs. Others may be slow or missing, or write something new each time.
+// generatorPackage is the only code generator that dev runs. Other generators may be slow or missing, or write different output each
+// time.
 const generatorPackage = "holon/cmd/generate"
 
-// builder runs the go command, and asks the binaries that it builds.
+// builder runs the go command to generate and build the program. It also runs each new binary to read its Plan.
 type builder struct {
 	dir string
 	env []string
-	// goMod and goWork are the paths of these files; goWork is empty outside of a workspace.
+	// goMod and goWork are the paths of go.mod and go.work. goWork is empty outside of a workspace.
 	goMod, goWork string
-	// pkg is the program's main package, and flags are those of go build.
+	// pkg is the import path of the program's main package. flags are the flags for go build.
 	pkg   string
 	flags []string
-	// binary has the same path in each session, so that go does not link an unchanged program again.
+	// binary is the path of the built program. It is the same in each session, so that go does not link an unchanged program again.
 	binary string
 	// binaryDir is the folder of binary. It is empty until the main package is known.
 	binaryDir string
 }
 
+// newBuilder finds the program's main package, and chooses the build flags and the path of the binary.
 func newBuilder(ctx context.Context, o Options) (*builder, error) {
 	if _, err := exec.LookPath("go"); err != nil {
 		return nil, exit.Errorf("install Go, or run this binary as it is: holon run", "dev builds the program from its source, but the go command is not in PATH")
@@ -60,7 +62,7 @@ func newBuilder(ctx context.Context, o Options) (*builder, error) {
 	if b.flags = []string{"-buildvcs=false"}; b.pkg == buildInfo.Path {
 		name, b.flags = o.Name, append(b.flags, recordedBuildFlags(buildInfo)...)
 	}
-	// As go run does, leave out what only a debugger needs, which takes much of the time of a link.
+	// Omit the debug information, as go run does. Writing it takes much of the link time.
 	if userFlags := env.GOFLAGS + strings.Join(b.flags, " "); !strings.Contains(userFlags, "-ldflags") && !strings.Contains(userFlags, "-gcflags") {
 		b.flags = append(b.flags, "-ldflags=-s -w")
 	}
@@ -83,7 +85,8 @@ func recordedBuildFlags(info *debug.BuildInfo) (flags []string) {
 	return flags
 }
 
-// findPackage takes the named package. Without one it takes that of this binary if its source is here, and otherwise that of the folder.
+// findPackage sets b.pkg to the requested main package. If none is requested, it prefers the package of the running binary, and then
+// the package in the working directory. The package must belong to a main module.
 func (b *builder) findPackage(ctx context.Context, requested, ownPackage string) error {
 	candidates := []string{ownPackage, "."}
 	if requested != "" {
@@ -99,7 +102,7 @@ func (b *builder) findPackage(ctx context.Context, requested, ownPackage string)
 			b.pkg = p.ImportPath
 			return nil
 		}
-		if failed, ok := errors.AsType[*commandError](err); ok && b.goMod != os.DevNull { // such as a mistake in go.mod
+		if failed, ok := errors.AsType[*commandError](err); ok && b.goMod != os.DevNull { // for example, a mistake in go.mod
 			return exit.Errorf("", "cannot find the program's source: %s", failed.output)
 		}
 	}
@@ -107,13 +110,14 @@ func (b *builder) findPackage(ctx context.Context, requested, ownPackage string)
 		"dev builds the program from its source, but found no main package of a Go module in %s", filepath.Join(b.dir, requested))
 }
 
-// generate brings the generated files of contracts up to date.
+// generate runs the contract generator in the given folders.
 func (b *builder) generate(ctx context.Context, dirs []string) error {
 	_, err := b.run(ctx, "go", append([]string{"generate", "-run", generatorPackage}, dirs...)...)
 	return err
 }
 
-// build leaves the old binary in place if it fails. It returns the binary's file, which is the same one if the program has not changed.
+// build builds the program, and returns the binary's file info. The file stays the same (os.SameFile) if the program has not changed.
+// A failed build leaves the old binary in place.
 func (b *builder) build(ctx context.Context) (os.FileInfo, error) {
 	if _, err := b.run(ctx, "go", slices.Concat([]string{"build", "-o", b.binary}, b.flags, []string{b.pkg})...); err != nil {
 		return nil, err
@@ -121,7 +125,7 @@ func (b *builder) build(ctx context.Context) (os.FileInfo, error) {
 	return os.Stat(b.binary)
 }
 
-// readPlan fails if the binary refuses the configuration.
+// readPlan runs the new binary to get its Plan. It fails if the binary rejects the configuration.
 func (b *builder) readPlan(ctx context.Context, flags Flags) (p Plan, err error) {
 	out, err := b.run(ctx, b.binary, flags.commandArgs("dev", "--plan")...)
 	if err != nil {
@@ -134,7 +138,7 @@ func (b *builder) readPlan(ctx context.Context, flags Flags) (p Plan, err error)
 	return p, nil
 }
 
-// runJSON runs a command that prints JSON.
+// runJSON runs a command, and decodes its JSON output into result.
 func (b *builder) runJSON(ctx context.Context, result any, name string, args ...string) error {
 	out, err := b.run(ctx, name, args...)
 	if err != nil {
@@ -146,19 +150,20 @@ func (b *builder) runJSON(ctx context.Context, result any, name string, args ...
 	return nil
 }
 
-// commandError is a command that has failed, with what it said.
+// commandError is the error of a command that has failed. Its text is the command's standard error.
 type commandError struct{ output string }
 
 func (f *commandError) Error() string { return f.output }
 
-// run returns the standard output of a command.
+// run runs a command, and returns its standard output. When ctx ends, the command and its children are killed.
 func (b *builder) run(ctx context.Context, name string, args ...string) ([]byte, error) {
-	// With its temporary files beside the binary, go replaces the binary in one step: a cancelled build cannot leave half of one.
+	// The temporary files of go are beside the binary, so go can replace the binary atomically. A canceled build thus cannot leave a
+	// partial binary.
 	g, err := process.NewGroup(b.binaryDir, "holon-dev-")
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = g.Close() }() // its folder is temporary
+	defer func() { _ = g.Close() }() // the group's folder is temporary
 	var stderr bytes.Buffer
 	c := g.Command(ctx, name, args...)
 	c.Dir, c.Env, c.Stderr = b.dir, append(slices.Clone(b.env), "GOTMPDIR="+g.Dir), &stderr

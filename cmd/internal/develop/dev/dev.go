@@ -17,29 +17,29 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// Options say what to run and how.
+// Options configure a dev session.
 type Options struct {
-	// Name is that of the program that runs dev.
+	// Name is the name of the program that runs dev.
 	Name string
-	// Dir is the working directory, as an absolute path. Package is the main package there; empty lets dev find it.
+	// Dir is the working directory, as an absolute path. Package is the main package to build. If Package is empty, dev finds it.
 	Dir, Package string
-	// CacheDir is a folder for binaries.
+	// CacheDir is the folder for the built binaries.
 	CacheDir string
 	// Split runs each module in a process of its own.
 	Split bool
-	// Flags and Env go to each node.
+	// Flags and Env are passed to each node.
 	Flags    Flags
 	Env      []string
 	Out, Err io.Writer
-	// InitialPlan is the plan until a binary has been built. It may be zero.
+	// InitialPlan applies until the first binary is built. It may be zero.
 	InitialPlan Plan
-	// ConfigFiles are files that may hold the configuration, beside the one that a plan names.
+	// ConfigFiles are watched as possible configuration files, in addition to the file that the Plan names.
 	ConfigFiles []string
 	// Listen opens the TCP port for a value of http.addr.
 	Listen func(addr string) (net.Listener, error)
 }
 
-// session is one run of dev.
+// session is the state of one run of dev.
 type session struct {
 	Options
 	output  *output
@@ -48,14 +48,15 @@ type session struct {
 	socket  apiSocket
 	nodes   nodeSet
 
-	// plan is that of the last good binary.
+	// plan is the Plan of the binary that was started last.
 	plan Plan
-	// generatedDigests has the digest of each contract from when its files were generated.
+	// generatedDigests holds each contract's digest at the time when its code was last generated, by folder.
 	generatedDigests map[string][sha256.Size]byte
-	// runningBinary and config are the binary and the configuration files that the nodes started with. running is nil unless all of them run.
+	// runningBinary and runningConfig are the binary and the configuration files with which the nodes started. runningBinary is nil
+	// unless all nodes are running.
 	runningBinary os.FileInfo
 	runningConfig map[string]fileStamp
-	// serving says that a process takes the requests.
+	// serving is true while a node accepts the API's requests.
 	serving bool
 }
 
@@ -82,6 +83,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	return unlessCanceled(ctx, err)
 }
 
+// unlessCanceled returns nil if ctx has ended, because that is the normal end of dev. Otherwise it returns err.
 func unlessCanceled(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
@@ -89,7 +91,8 @@ func unlessCanceled(ctx context.Context, err error) error {
 	return err
 }
 
-// updateAndWatch brings the program up to date, and returns when its sources have changed again. A change cancels a build or a start.
+// updateAndWatch rebuilds and restarts the program, and returns when the sources have changed again. A change also cancels a build or
+// a start that is in progress.
 func (s *session) updateAndWatch(ctx context.Context) error {
 	began := time.Now()
 	s.socket.stopRefusing()
@@ -118,8 +121,9 @@ func (s *session) updateAndWatch(ctx context.Context) error {
 	return nil
 }
 
-// generateContracts returns the sources after the generator has run for each contract that has changed. What the generator writes is among them, so
-// it causes no further round. The generator's failure is no reason to end dev, so it is returned apart from err.
+// generateContracts runs the generator for each changed contract, and returns the current sources. The sources include the generated
+// files, so those files trigger no further build. A failure of the generator does not end dev, so it is returned separately as
+// generateErr.
 func (s *session) generateContracts(ctx context.Context) (current sources, generateErr, err error) {
 	s.watcher.dataDir, s.watcher.configFiles = absolutePath(s.Dir, s.plan.DataDir), nil
 	for _, path := range append(slices.Clone(s.ConfigFiles), s.plan.Config) {
@@ -142,7 +146,8 @@ func (s *session) generateContracts(ctx context.Context) (current sources, gener
 	}
 }
 
-// buildAndRestart builds the program and replaces its processes. With an error it returns what has failed.
+// buildAndRestart builds the program, and replaces its nodes unless nothing has changed. With an error it also returns a summary that
+// names the failed step.
 func (s *session) buildAndRestart(ctx context.Context, config map[string]fileStamp, began time.Time) (summary string, err error) {
 	binary, err := s.builder.build(ctx)
 	if err != nil {
@@ -171,7 +176,7 @@ func (s *session) buildAndRestart(ctx context.Context, config map[string]fileSta
 	return "", nil
 }
 
-// reportExits reports the nodes that end by themselves, until ctx ends.
+// reportExits reports each node that exits by itself, until ctx ends.
 func (s *session) reportExits(ctx context.Context) {
 	for {
 		select {
@@ -189,7 +194,7 @@ func (s *session) reportExits(ctx context.Context) {
 	}
 }
 
-// reportFailure shows an error, and says what clients get now.
+// reportFailure prints an error, and what happens to requests now.
 func (s *session) reportFailure(summary string, err error) {
 	if explained, ok := errors.AsType[*exit.Error](err); ok && explained.Next != "" {
 		err = fmt.Errorf("%w\n  → %s", err, explained.Next)
@@ -202,6 +207,7 @@ func (s *session) reportFailure(summary string, err error) {
 	}
 }
 
+// refuseRequests makes the API port respond with 503, and reports that with the reason.
 func (s *session) refuseRequests(reason string) {
 	switch err := s.socket.startRefusing(reason); {
 	case err != nil:
@@ -221,7 +227,7 @@ func absolutePath(base, path string) string {
 	return filepath.Join(base, path)
 }
 
-// summarizePaths names the first of some files.
+// summarizePaths returns the first path and the number of the others, for a message.
 func (s *session) summarizePaths(paths []string) string {
 	first := paths[0]
 	if short, err := filepath.Rel(s.Dir, first); err == nil && filepath.IsLocal(short) {

@@ -27,7 +27,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// splitDirVariable names a folder in which this test binary is dev --split, to be killed.
+// splitDirVariable makes this test binary act as dev --split in the named folder, so that a test can kill dev.
 const splitDirVariable = "DEV_TEST_SPLIT_IN"
 
 func TestMain(m *testing.M) {
@@ -54,7 +54,7 @@ func optionsIn(dir string, out io.Writer) Options {
 	}
 }
 
-// capturedOutput has what dev and its nodes have printed.
+// capturedOutput holds what dev and its nodes have printed.
 type capturedOutput struct {
 	t *testing.T
 
@@ -75,7 +75,7 @@ func (o *capturedOutput) String() string {
 	return o.all.String()
 }
 
-// await returns the last group of the next match.
+// await waits for the next match of a pattern in the output, and returns the match's last group.
 func (o *capturedOutput) await(pattern string) (last string) {
 	o.t.Helper()
 	wanted := regexp.MustCompile("(?s)" + pattern)
@@ -90,7 +90,7 @@ func (o *capturedOutput) await(pattern string) (last string) {
 	return last
 }
 
-// pids are those of all nodes so far.
+// pids returns the process IDs of all nodes that have started so far.
 func (o *capturedOutput) pids() (all []int) {
 	for _, m := range regexp.MustCompile(`pid (\d+)`).FindAllStringSubmatch(o.String(), -1) {
 		pid, _ := strconv.Atoi(m[1])
@@ -99,7 +99,8 @@ func (o *capturedOutput) pids() (all []int) {
 	return all
 }
 
-// requireNoneLeft takes a zombie for gone: in a container there may be nobody to wait for an orphan.
+// requireNoneLeft waits until all nodes have exited. A zombie counts as exited, because a container may have no process that reaps
+// orphans.
 func (o *capturedOutput) requireNoneLeft() {
 	o.t.Helper()
 	for _, pid := range o.pids() {
@@ -130,8 +131,8 @@ func save(t *testing.T, dir, name, content string) {
 	require.NoError(t, os.Rename(path+"~", path))
 }
 
-// TestSession follows a developer through a session with the real toolchain. Each new binary costs a link, so most failures are caused by
-// the configuration.
+// TestSession follows a developer through a session with the real toolchain. Each new binary costs a link, so the test causes most
+// failures through the configuration.
 func TestSession(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -179,7 +180,7 @@ func TestSession(t *testing.T) {
 	out.await(`the configuration is wrong.*the last good build keeps serving`)
 	save(t, dir, "holon.yaml", "slow")
 	require.Eventually(t, func() bool { _, err := os.Stat(filepath.Join(dir, "slow.log")); return err == nil }, time.Minute, 5*time.Millisecond)
-	save(t, dir, "holon.yaml", "fine") // which must cancel what hangs
+	save(t, dir, "holon.yaml", "fine") // this change must cancel the hanging command
 	out.await(`dev: ready`)
 	require.Equal(t, "200 two glad fine", get(addr))
 	stopLoad()

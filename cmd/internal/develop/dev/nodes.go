@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/process"
 )
 
-// FlagsSetBySplit are the flags that --split decides for each node, so that the nodes form a cluster of their own on loopback.
+// FlagsSetBySplit are the flags that --split overrides for each node, so that the nodes form a separate cluster on loopback.
 var FlagsSetBySplit = Flags{
 	"name": "", "join": "", "listen": "", "advertise": "", "bundle": "", "start-alone": "false",
 	"node-addr": anyPort, "gossip-addr": anyPort, "node-advertise-port": "0", "gossip-advertise-port": "0",
@@ -21,32 +21,34 @@ var FlagsSetBySplit = Flags{
 
 const anyPort = "127.0.0.1:0"
 
-// stopTimeout is how long a node has to finish its requests before it is killed. A stream would hold up each restart for much longer.
+// stopTimeout is how long a node may finish its requests before it is killed. Without this limit, an open stream would delay each
+// restart for much longer.
 const stopTimeout = 5 * time.Second
 
-// nodeSet is the processes of one build.
+// nodeSet starts and stops the nodes of one build.
 type nodeSet struct {
 	Options
 	binary string
 	output *output
 
-	// waves start one after the other, and stop in reverse. The node with the socket is alone in the last one, so it gets no request
-	// while another module is missing.
+	// waves are the groups of nodes that start together. They start one after the other, and stop in reverse order. The first wave is
+	// the node that founds the cluster. The last wave is the node with the API socket, which thus gets no request while another module
+	// is missing.
 	waves [][]*node
-	// exits has the nodes that have ended.
+	// exits receives each node that has exited.
 	exits chan *node
 }
 
 // node is one process of the program.
 type node struct {
 	*process.Child
-	// displayName names it in messages.
+	// displayName names the node in messages.
 	displayName string
-	// servesAPI says that it serves the socket.
+	// servesAPI is true if the node has inherited the API socket.
 	servesAPI bool
 }
 
-// start returns when all nodes are ready. If it fails, the caller must call stop.
+// start starts all nodes, and waits until they have started. If it fails, the caller must call stop.
 func (ns *nodeSet) start(ctx context.Context, p Plan, dataDir string, s *apiSocket) error {
 	ns.exits = make(chan *node, len(p.Modules))
 	waves, seed := ns.flagsByWave(p), ""
@@ -58,7 +60,7 @@ func (ns *nodeSet) start(ctx context.Context, p Plan, dataDir string, s *apiSock
 			}
 			var publicSocket *os.File
 			if s.file != nil {
-				flags["http-addr"] = s.addr // a node without the gateway needs it for links in mails
+				flags["http-addr"] = s.addr // a node without the gateway needs this address for links in mails
 				if i == len(waves)-1 {
 					publicSocket = s.file
 				}
@@ -95,10 +97,10 @@ func (ns *nodeSet) flagsByWave(p Plan) (waves [][]Flags) {
 	last := len(p.Modules) - 1
 	for i, module := range p.Modules {
 		flags := common.with(FlagsSetBySplit).with(Flags{"name": module, "modules": module})
-		if i < last { // the last one has the usual ports
+		if i < last { // only the last node has the configured ports
 			flags["admin-addr"], flags["health-addr"] = anyPort, ""
 		}
-		if p.LogFormat == "auto" { // it sees a pipe, and would write JSON
+		if p.LogFormat == "auto" { // the node writes to a pipe, so it would choose JSON
 			flags["log-format"] = "text"
 		}
 		if delete(flags, "new-store"); slices.Contains(strings.Split(common["new-store"], ","), module) {
@@ -112,14 +114,14 @@ func (ns *nodeSet) flagsByWave(p Plan) (waves [][]Flags) {
 	return waves
 }
 
-// launch starts a node in a process group of its own, so that the node's children end with it. If public is not nil, the node
+// launch starts a node in a process group of its own, so that the node's children end with it. If publicSocket is not nil, the node
 // inherits that socket in the way that systemd passes one (sd_listen_fds).
 func (ns *nodeSet) launch(p Plan, flags Flags, publicSocket *os.File) (*node, error) {
 	group, err := process.NewGroup("", "holon-dev-")
 	if err != nil {
 		return nil, err
 	}
-	c := group.Command(context.Background(), ns.binary, flags.commandArgs("run")...) // stop ends it
+	c := group.Command(context.Background(), ns.binary, flags.commandArgs("run")...) // nodeSet.stop ends the process
 	c.Dir, c.Env, c.Stdout, c.Stderr = ns.Dir, ns.Env, ns.Out, ns.Err
 	n, flush := &node{displayName: "the program", servesAPI: publicSocket != nil}, func() {}
 	if ns.Split {
@@ -130,22 +132,23 @@ func (ns *nodeSet) launch(p Plan, flags Flags, publicSocket *os.File) (*node, er
 	}
 	if n.servesAPI {
 		c.Env, c.ExtraFiles = append(slices.Clip(c.Env), "LISTEN_FDS=1", "LISTEN_FDNAMES=http"), []*os.File{publicSocket}
-		// LISTEN_PID must be the id of the new process, which only that process knows.
+		// LISTEN_PID must be the ID of the new process, which is unknown before the start. So a shell sets it, and then replaces
+		// itself with the node.
 		c.Path, c.Args = "/bin/sh", append([]string{"sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`}, c.Args...)
 	}
 	n.Child, err = process.Start(c, func(bool) {
-		_ = group.Close() // its folder is temporary
+		_ = group.Close() // the group's folder is temporary
 		flush()
 		ns.exits <- n
 	})
 	if err != nil {
-		_ = group.Close() // its folder is temporary
+		_ = group.Close() // the group's folder is temporary
 		return nil, fmt.Errorf("start %s: %w", n.displayName, err)
 	}
 	return n, nil
 }
 
-// stop returns when all nodes are gone.
+// stop stops all nodes, and waits until they have exited.
 func (ns *nodeSet) stop() {
 	for _, wave := range slices.Backward(ns.waves) {
 		var stopping sync.WaitGroup

@@ -8,10 +8,10 @@ import (
 	"holon/cmd/internal/process"
 )
 
-// output keeps the lines of dev and of several nodes from mixing.
+// output writes whole lines under a lock, so that the lines of dev and of several nodes do not mix.
 type output struct {
 	mu sync.Mutex
-	// messages gets what dev says.
+	// messages receives dev's own messages.
 	messages io.Writer
 }
 
@@ -21,6 +21,7 @@ func (o *output) printLine(to io.Writer, format string, args ...any) {
 	fmt.Fprintf(to, format+"\n", args...)
 }
 
+// report prints one of dev's own messages.
 func (o *output) report(format string, args ...any) { o.printLine(o.messages, "dev: "+format, args...) }
 
 // prefixed returns a writer that writes whole lines, each after a prefix.

@@ -13,12 +13,13 @@ import (
 
 const gatewayModule = string(contract.Gateway)
 
-// Plan is what a binary would run with the given flags. Each new binary is asked for it, because the one that runs dev does not know the
-// modules and settings that were added since. So it may gain fields, but must not lose any.
+// Plan describes what a binary would run with the given flags. Dev reads the plan from each new binary, because the source may have
+// gained modules and settings since dev itself was built. An older dev must be able to read a newer plan, so Plan may gain fields but
+// must not lose any.
 type Plan struct {
-	// Modules are those to run. The ones that need fewer others come first, and the gateway comes last.
+	// Modules are the modules to run. A module with fewer dependencies comes earlier, and the gateway comes last.
 	Modules []string `json:"modules"`
-	// HTTP is the setting http.addr, and empty without a gateway.
+	// HTTP is the setting http.addr. It is empty if the gateway does not run.
 	HTTP      string `json:"http"`
 	DataDir   string `json:"data_dir"`
 	Config    string `json:"config"`
@@ -40,7 +41,7 @@ func NewPlan(s *settings.Settings) Plan {
 	return p
 }
 
-// planPrefix comes before the plan, because a program's main function may print something of its own.
+// planPrefix marks the plan in the binary's output, because a program's main function may print other text too.
 const planPrefix = "holon dev plan: "
 
 // Print writes the plan for dev to read.
@@ -51,10 +52,10 @@ func (p Plan) Print(w io.Writer) error {
 	return json.NewEncoder(w).Encode(p)
 }
 
-// Flags are flags of run: values by name.
+// Flags are flags of the command run, as values by name.
 type Flags map[string]string
 
-// with returns the flags together with others, which win.
+// with returns a copy of the flags in which others are added or overridden.
 func (f Flags) with(others Flags) Flags {
 	all := make(Flags)
 	maps.Copy(all, f)
@@ -62,6 +63,7 @@ func (f Flags) with(others Flags) Flags {
 	return all
 }
 
+// commandArgs returns args followed by the flags, sorted by name.
 func (f Flags) commandArgs(args ...string) []string {
 	for _, name := range slices.Sorted(maps.Keys(f)) {
 		args = append(args, "--"+name+"="+f[name])

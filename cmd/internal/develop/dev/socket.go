@@ -13,17 +13,18 @@ import (
 	"holon/transport/web"
 )
 
-// apiSocket is the port of the public API. Dev keeps it open, so connections wait in it while no process accepts them. Its zero value is
-// closed, for a program without a gateway.
+// apiSocket is the listening socket of the public API. Dev keeps it open across restarts, so connections queue up while no node
+// accepts them. The zero value is a closed socket, as for a program without a gateway.
 type apiSocket struct {
-	// setting is what http.addr said, and addr is where that has led.
+	// setting is the value of http.addr, and addr is the address that was actually opened.
 	setting, addr string
 	file          *os.File
-	// fallbackServer answers while no program does.
+	// fallbackServer responds with 503 while no node runs. It is nil otherwise.
 	fallbackServer *web.Server
 }
 
-// open moves the socket to the address of a setting. If that fails, it stays where it is.
+// open moves the socket to the address of an http.addr value. An empty value closes the socket. After an error, the old socket stays
+// open.
 func (s *apiSocket) open(setting string, listen func(addr string) (net.Listener, error)) error {
 	if setting == s.setting || setting == s.addr {
 		return nil
@@ -34,7 +35,7 @@ func (s *apiSocket) open(setting string, listen func(addr string) (net.Listener,
 		if err != nil {
 			return err
 		}
-		defer func() { _ = ln.Close() }() // the file is a socket of its own
+		defer func() { _ = ln.Close() }() // File returns a duplicate, which stays open
 		if next.file, err = ln.(*net.TCPListener).File(); err != nil {
 			return fmt.Errorf("duplicate the socket of the API port: %w", err)
 		}
@@ -45,7 +46,8 @@ func (s *apiSocket) open(setting string, listen func(addr string) (net.Listener,
 	return nil
 }
 
-// startRefusing answers all requests with 503 until hold is called. The details stay in the terminal, because the port may be open to others.
+// startRefusing responds to all requests with 503, until stopRefusing is called. The response has no details of the failure, because
+// other machines may reach the port.
 func (s *apiSocket) startRefusing(reason string) error {
 	if s.stopRefusing(); s.file == nil {
 		return nil
@@ -63,14 +65,14 @@ func (s *apiSocket) startRefusing(reason string) error {
 	return nil
 }
 
-// stopRefusing lets connections wait for the next process.
+// stopRefusing ends the 503 responses, so that new connections wait for the next node.
 func (s *apiSocket) stopRefusing() {
 	if s.fallbackServer == nil {
 		return
 	}
 	ctx, cancel := context.WithTimeout(context.Background(), 2*time.Second)
 	defer cancel()
-	_ = s.fallbackServer.Shutdown(ctx) // a client that is cut off loses only a refusal
+	_ = s.fallbackServer.Shutdown(ctx) // a client that is cut off loses only a 503
 	s.fallbackServer = nil
 }
 

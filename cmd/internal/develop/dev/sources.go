@@ -15,25 +15,27 @@ import (
 	"golang.org/x/mod/modfile"
 )
 
-// fileStamp changes when a file is saved.
+// fileStamp is a file's size and modification time. It changes when the file is saved.
 type fileStamp struct{ size, modified int64 }
 
-// sources are the files that a build and its start depend on, at one moment.
+// sources is a snapshot of the files that the program's build and start depend on.
 type sources struct {
 	files map[string]fileStamp
-	// dirs are the folders where such files may appear.
+	// dirs are the folders to watch, because such files may appear in them.
 	dirs []string
-	// contractDigests has a digest of the hand-written files for each package that uses the generator.
+	// contractDigests holds a digest of the hand-written files of each package that uses the contract generator, by folder.
 	contractDigests map[string][sha256.Size]byte
 }
 
+// add adds a file, if it exists and is a regular file.
 func (s *sources) add(path string) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 		s.files[path] = fileStamp{info.Size(), info.ModTime().UnixNano()}
 	}
 }
 
-// addStandalone adds a file outside of the packages, which may not exist yet.
+// addStandalone adds a file that belongs to no package, such as the configuration. The file may not exist yet, and may be a symbolic
+// link.
 func (s *sources) addStandalone(path string) {
 	s.add(path)
 	s.dirs = append(s.dirs, filepath.Dir(path))
@@ -42,7 +44,7 @@ func (s *sources) addStandalone(path string) {
 	}
 }
 
-// changedSince returns the files that are new, changed or gone, sorted.
+// changedSince returns the sorted paths of the files that are new, changed or deleted.
 func (s sources) changedSince(old sources) (changed []string) {
 	all := maps.Clone(s.files)
 	maps.Copy(all, old.files)
@@ -54,7 +56,7 @@ func (s sources) changedSince(old sources) (changed []string) {
 	return changed
 }
 
-// stampsOf returns the stamps of some files.
+// stampsOf returns the stamps of the given files. A missing file has the zero stamp.
 func (s sources) stampsOf(paths []string) map[string]fileStamp {
 	stamps := make(map[string]fileStamp)
 	for _, path := range paths {
@@ -63,14 +65,14 @@ func (s sources) stampsOf(paths []string) map[string]fileStamp {
 	return stamps
 }
 
-// sourceScanner finds the sources of the main modules, and of the modules that they replace by a folder.
+// sourceScanner finds the sources of the main Go modules, and of the modules that a replace directive points to a folder.
 type sourceScanner struct {
 	goMod, goWork string
-	// packages are by folder. One is read again only when its files have changed.
+	// packages caches the packages by folder. A package is read again only when its files have changed.
 	packages map[string]goPackage
 }
 
-// goPackage is what the Go files of a folder say.
+// goPackage is what the scanner has read from the Go files of one folder.
 type goPackage struct {
 	files         map[string]fileStamp
 	embedPatterns []string
@@ -78,7 +80,7 @@ type goPackage struct {
 	digest        [sha256.Size]byte
 }
 
-// scan passes over what it cannot read: the build reports that, if it matters.
+// scan returns the current sources. It skips files that it cannot read: the build reports those if they matter.
 func (t *sourceScanner) scan(dataDir string, configs []string) sources {
 	s := sources{files: make(map[string]fileStamp), contractDigests: make(map[string][sha256.Size]byte)}
 	for _, path := range configs {
@@ -96,7 +98,7 @@ func (t *sourceScanner) scan(dataDir string, configs []string) sources {
 	return s
 }
 
-// moduleRoots returns the folders of the modules, with true for the main ones.
+// moduleRoots returns the folders of the Go modules to scan. The value is true for a main module.
 func (t *sourceScanner) moduleRoots() map[string]bool {
 	roots := make(map[string]bool)
 	addReplaced := func(from string, all []*modfile.Replace) {
@@ -126,7 +128,7 @@ func (t *sourceScanner) moduleRoots() map[string]bool {
 	return roots
 }
 
-// walk adds the package in a folder and those below it.
+// walk adds the package in a folder, and all packages below that folder.
 func (t *sourceScanner) walk(s *sources, dir, dataDir string, isMain bool) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -159,7 +161,7 @@ func (t *sourceScanner) walk(s *sources, dir, dataDir string, isMain bool) {
 	}
 }
 
-// ignoredByGo reports whether Go passes over a file or folder of this name.
+// ignoredByGo reports whether the go command ignores a file or folder with this name.
 func ignoredByGo(name string) bool {
 	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_")
 }
@@ -174,12 +176,13 @@ var (
 	generatedHeader   = regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.\r?$`)
 )
 
+// readPackage reads the Go files of a folder for their digest and their directives.
 func readPackage(dir string, files map[string]fileStamp) goPackage {
 	p, digest, hasEmbeds := goPackage{files: files}, sha256.New(), false
 	for _, path := range slices.Sorted(maps.Keys(files)) {
 		raw, _ := os.ReadFile(path)
 		if generatedHeader.Match(raw) {
-			raw = nil // only its name counts, so that a deleted one is generated again
+			raw = nil // only the name of a generated file counts, so that a deleted file is generated again
 		}
 		fmt.Fprintf(digest, "%s %d %s", path, len(raw), raw)
 		p.isContract = p.isContract || generateDirective.Match(raw)
@@ -188,14 +191,14 @@ func readPackage(dir string, files map[string]fileStamp) goPackage {
 	digest.Sum(p.digest[:0])
 	if hasEmbeds {
 		all := build.Default
-		all.UseAllFiles = true // whatever the build's tags are
+		all.UseAllFiles = true // ignore build tags
 		found, _ := all.ImportDir(dir, 0)
 		p.embedPatterns = found.EmbedPatterns
 	}
 	return p
 }
 
-// addEmbedded adds the files of a pattern of //go:embed, but not the temporary files that editors put beside them.
+// addEmbedded adds the files that a //go:embed pattern matches, except for the temporary files of editors.
 func (s *sources) addEmbedded(dir, pattern string) {
 	pattern, withHidden := strings.CutPrefix(pattern, "all:")
 	within := os.DirFS(dir)

@@ -13,18 +13,19 @@ import (
 )
 
 const (
-	// debounceDelay is how long the files must rest before a build begins: an editor saves in several steps, and git changes many files.
+	// debounceDelay is how long the files must stay unchanged before a build begins. An editor saves in several steps, and git changes
+	// many files at once.
 	debounceDelay = 100 * time.Millisecond
-	// maxDebounceDelay ends that wait in a folder that never rests.
+	// maxDebounceDelay limits that wait, for a folder that changes all the time.
 	maxDebounceDelay = 2 * time.Second
 )
 
-// watcher finds out when the sources change. An event only makes it compare them with what they were, so it does not matter how an editor
-// saves, or whether events are lost. It is used by one goroutine at a time.
+// watcher detects changes of the sources. A file system event only triggers a comparison with the previous snapshot. So it does not
+// matter how an editor saves, or whether events are lost. A watcher is not safe for concurrent use.
 type watcher struct {
 	events  *fsnotify.Watcher
 	scanner sourceScanner
-	// dataDir is left out, and configs are files that may hold the configuration.
+	// dataDir is not watched. configFiles are the possible configuration files, which are watched.
 	dataDir     string
 	configFiles []string
 }
@@ -37,14 +38,15 @@ func newWatcher(goMod, goWork string) (*watcher, error) {
 	return &watcher{events: events, scanner: sourceScanner{goMod: goMod, goWork: goWork, packages: make(map[string]goPackage)}}, nil
 }
 
+// watchError adds a hint to a failed watch, whose usual cause is a limit of the system.
 func watchError(subject string, err error) error {
 	return exit.Errorf("raise the system's limit: sysctl fs.inotify.max_user_watches and max_user_instances on Linux, ulimit -n on macOS",
 		"cannot watch %s for changes: %v", subject, err)
 }
 
-// scan returns the sources as they are now, and watches their folders.
+// scan returns the current sources, and starts to watch their folders.
 func (w *watcher) scan() (sources, error) {
-	// Each folder is added again at each scan: another one may have been moved to its place.
+	// Each scan adds each folder again, because another folder may have been moved to the same path.
 	for tried := make(map[string]bool); ; {
 		s, added := w.scanner.scan(w.dataDir, w.configFiles), false
 		for _, dir := range s.dirs {
@@ -56,13 +58,13 @@ func (w *watcher) scan() (sources, error) {
 			}
 			tried[dir], added = true, true
 		}
-		if !added { // else a file may have appeared in a new folder before its watch began
+		if !added { // otherwise scan again: a file may have appeared in a new folder before its watch began
 			return s, nil
 		}
 	}
 }
 
-// awaitChange returns the files that differ from the given sources, as soon as there are any.
+// awaitChange waits until the sources differ from old, and returns the changed paths.
 func (w *watcher) awaitChange(ctx context.Context, old sources) ([]string, error) {
 	var due <-chan time.Time
 	var deadline time.Time
@@ -79,7 +81,7 @@ func (w *watcher) awaitChange(ctx context.Context, old sources) ([]string, error
 			continue
 		case e := <-w.events.Events:
 			if _, known := old.files[e.Name]; !known && !e.Has(fsnotify.Create|fsnotify.Rename|fsnotify.Remove) {
-				continue // such as a line in a log file
+				continue // a write to another file, such as a log
 			}
 		case err := <-w.events.Errors:
 			if !errors.Is(err, fsnotify.ErrEventOverflow) && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {

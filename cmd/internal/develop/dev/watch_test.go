@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestWatch saves files that do not count before each one that does, and expects to hear only of that one.
+// TestWatch saves ignored files before each watched file, and expects the watcher to report only the watched file.
 func TestWatch(t *testing.T) {
 	t.Parallel()
 	dir, err := filepath.EvalSymlinks(t.TempDir())
@@ -49,7 +49,7 @@ func TestWatch(t *testing.T) {
 		require.Equal(t, []string{filepath.Join(dir, watched)}, changed)
 	}
 
-	// These need the watch on a folder that was made while dev ran, and then on another folder of the same name.
+	// These changes need a watch on a folder that was created after the start, and then on another folder of the same name.
 	path := filepath.Join(dir, "app", "new", "deep", "new.go")
 	for _, change := range []func() error{
 		func() error { return os.WriteFile(path, []byte("package deep"), 0o600) },

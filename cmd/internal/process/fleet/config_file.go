@@ -15,18 +15,19 @@ import (
 	"holon/configs"
 )
 
-// ignoredKeyPrefix begins a top-level key that a node does not read.
+// ignoredKeyPrefix hides a top-level key of the configuration file: a node ignores keys that begin with "x-".
 const ignoredKeyPrefix = "x-left-out-"
 
-// harmlessKeys are the top-level keys of the node's own settings that a file may give. All others are left out, also those that are added later.
+// harmlessKeys are the top-level keys of the node's own settings that a fleet takes from a file. All others are omitted, so a setting
+// that holon gains later is omitted by default.
 var harmlessKeys = []string{"strict", "ca_file", "guarded_modules", "delivery", "log"}
 
-// readConfigFile takes a configuration file, and renames the top-level keys that could reach outside, unless they are used. Renaming keeps the file's
-// anchors, its line numbers and the spelling of its values.
+// readConfigFile makes the nodes' copy of a configuration file. It hides the top-level keys that could reach external systems, except
+// for usedKeys. The keys are renamed and not removed, so the copy keeps the file's anchors, line numbers and spelling of values.
 func (s *Settings) readConfigFile(p program.Program, path string, usedKeys []string) error {
 	original, err := settings.LoadFrom(p, configs.Sources{File: path, Flags: map[string]string{"data.dir": os.DevNull}})
 	if configErr, ok := errors.AsType[*configs.Error](err); original == nil || ok && configErr.Key == "" {
-		return err // an error in a setting is for later: it may be left out
+		return err // an error in a single setting is checked later, because that setting may be omitted
 	}
 	var unwantedKeys []string
 	for _, e := range original.Entries() {
@@ -52,7 +53,7 @@ func (s *Settings) readConfigFile(p program.Program, path string, usedKeys []str
 	return nil
 }
 
-// renameTopLevelKeys returns a YAML text with ignored before some of its top-level keys, and the keys that it found.
+// renameTopLevelKeys puts ignoredKeyPrefix before the given top-level keys of a YAML text. It also returns the keys that it found.
 func renameTopLevelKeys(text string, keys []string) (renamed []byte, found []string) {
 	file, err := parser.ParseBytes([]byte(text), 0, parser.AllowDuplicateMapKey())
 	if err != nil {
@@ -64,7 +65,7 @@ func renameTopLevelKeys(text string, keys []string) (renamed []byte, found []str
 		if !ok {
 			continue
 		}
-		for _, pair := range slices.Backward(mapping.Values) { // so that columns stay valid where keys share a line
+		for _, pair := range slices.Backward(mapping.Values) { // backward, so that columns stay valid where keys share a line
 			key := pair.Key.GetToken()
 			if !slices.Contains(keys, key.Value) || key.Position.Line > len(lines) {
 				continue

@@ -1,5 +1,12 @@
-// Package fleet runs a program's nodes as processes on free ports of loopback, with their data in a temporary folder. It kills, stops and
-// freezes them, delays and cuts the links between them, and leaves nothing behind.
+// Package fleet runs a temporary cluster on this machine, for the commands demo and chaos. The nodes are child processes of the
+// current binary. They listen on free loopback ports, and keep their data in a temporary folder.
+//
+//   - [Fleet] owns the folder and the nodes. Its Close leaves no process, file or database schema behind.
+//   - [Node] starts, stops and kills one node, and records its crashes. Package process runs the process itself.
+//   - [Settings] are the nodes' settings. They omit everything that could reach a real database, broker or mail server.
+//   - [Fleet.Delay] and [Fleet.Cut] inject network faults. The fleet sends them to each node's standard input (link_faults.go), and
+//     [Links] applies them inside the node (link_relay.go).
+//   - On PostgreSQL, each fleet has schemas of its own (schemas.go).
 package fleet
 
 import (
@@ -26,29 +33,29 @@ import (
 // NodeCommand is the hidden command that runs a node of a fleet.
 const NodeCommand = "fleet-node"
 
-// Options say what a fleet is made of.
+// Options configure a fleet.
 type Options struct {
 	Program program.Program
-	// CommandName is the command that runs the fleet, for the name of its folder. Empty means chaos.
+	// CommandName is the command that runs the fleet, and becomes part of the folder's name. The default is "chaos".
 	CommandName string
-	// Env is the caller's environment. Nodes get it without the variables that holon reads.
+	// Env is the caller's environment. The nodes inherit it, except for the variables that holon reads.
 	Env []string
-	// Settings are those of all nodes; nil means the defaults.
+	// Settings apply to all nodes. If they are nil, the defaults apply.
 	Settings *Settings
-	// Placement has the modules of each node, as Program.Apart returns them.
+	// Placement lists the modules of each node, the gateway's node first.
 	Placement [][]string
-	// LinkFaults makes Delay, Cut and RTT work. RTT is the round-trip time of a link without a fault.
+	// LinkFaults enables Delay, Cut and RTT. RTT is the round-trip time of a link without a fault.
 	LinkFaults bool
 	RTT        time.Duration
-	// NodeArgs are further flags of NodeCommand.
+	// NodeArgs are additional flags for NodeCommand.
 	NodeArgs []string
 }
 
-// Fleet is the nodes of one cluster. Its methods are safe for concurrent use, except Add and Close.
+// Fleet is a temporary cluster whose nodes are child processes. Its methods are safe for concurrent use, except Add and Close.
 type Fleet struct {
-	// Dir has the data and the logs.
+	// Dir is the temporary folder with the nodes' data and logs.
 	Dir string
-	// Nodes begin with that of the gateway.
+	// Nodes are all nodes of the fleet, running or not. The first one runs the gateway.
 	Nodes []*Node
 
 	options Options
@@ -56,19 +63,19 @@ type Fleet struct {
 	group   *process.Group
 	schemas schemas
 
-	// mu guards what follows, and the state of each node.
+	// mu guards the fields below, and the changing fields of each Node.
 	mu         sync.Mutex
 	linkFaults map[[2]*Node]linkState
 	crashes    []Crash
 }
 
-// Crash is the end of a node that had started, and that nobody killed or stopped through the fleet.
+// Crash describes the exit of a started node that the fleet had neither killed nor stopped.
 type Crash struct {
-	// ExitStatus is the exit status or the signal, and Log the end of the node's log.
+	// ExitStatus is the exit code or the signal, as text. LogTail is the end of the node's log.
 	Node, ExitStatus, LogTail string
 }
 
-// New makes the folder of a fleet, and starts no node. Close must follow.
+// New creates a fleet and its folder, but starts no node. The caller must call Close.
 func New(o Options) (f *Fleet, err error) {
 	if o.Settings == nil {
 		if o.Settings, err = LoadSettings(o.Program, Sources{}); err != nil {
@@ -103,7 +110,7 @@ func New(o Options) (f *Fleet, err error) {
 	return f, nil
 }
 
-// maxNodeNameLength is the length of the longest name that is made of a node's modules.
+// maxNodeNameLength limits a node name that is joined from module names. A node with a longer list is named by its number.
 const maxNodeNameLength = 32
 
 // Add adds a node, and does not start it. dataDir is relative to Dir.
@@ -113,7 +120,7 @@ func (f *Fleet) Add(name, dataDir string, modules ...string) *Node {
 	return n
 }
 
-// Start returns when all nodes are ready. The first one founds the cluster that the others join.
+// Start starts all nodes, and waits until they have started. The first node founds the cluster that the others join.
 func (f *Fleet) Start(ctx context.Context) error {
 	if err := f.schemas.checkPermission(ctx); err != nil {
 		return err
@@ -136,10 +143,10 @@ func (f *Fleet) Close() error {
 	return errors.Join(f.group.Close(), f.schemas.drop())
 }
 
-// URL is the address of the gateway's API.
+// URL returns the base URL of the public API.
 func (f *Fleet) URL() string { return f.options.Settings.scheme + "://" + f.Nodes[0].Address("http") }
 
-// GatewayClient is the node with the gateway, as a command finds it.
+// GatewayClient returns a client for the admin port of the gateway's node.
 func (f *Fleet) GatewayClient() admin.Client {
 	n, _ := f.Nodes[0].AdminClient()
 	return n
@@ -152,19 +159,21 @@ func (f *Fleet) Crashes() []Crash {
 	return slices.Clone(f.crashes)
 }
 
-// RunCommand runs a command in the caller's folder, with further variables. holon's verbs in it have the fleet's settings, and find its nodes and no
-// others. When ctx ends, the command and its children get SIGTERM, and a second later SIGKILL. No child outlives Run, unless it has left the
-// process group.
+// RunCommand runs a command in the caller's working directory, with the additional variables env. Any holon command that it runs gets
+// the fleet's settings, and finds only the fleet's nodes.
+//
+// When ctx ends, the command and its children get SIGTERM, and a second later SIGKILL. No child outlives RunCommand, unless that child
+// has left the process group.
 func (f *Fleet) RunCommand(ctx context.Context, argv, env []string, stdout, stderr io.Writer) error {
 	g, err := process.NewGroup(f.Dir, "command-")
 	if err != nil {
 		return err
 	}
-	defer func() { _ = g.Close() }() // its folder goes with the fleet's
+	defer func() { _ = g.Close() }() // the group's folder is removed with the fleet's folder at the latest
 	c := g.Command(ctx, argv[0], argv[1:]...)
 	c.Env = slices.Concat(process.EnvWithout(f.options.Env, "HOLON_"), f.environment(f.Nodes[0]), env)
 	c.Stdout, c.Stderr, c.Cancel = stdout, stderr, g.Terminate
-	if err := c.Run(); !errors.Is(err, exec.ErrWaitDelay) { // which only says that a child was left
+	if err := c.Run(); !errors.Is(err, exec.ErrWaitDelay) { // ErrWaitDelay only means that a child was still running
 		return err
 	}
 	return nil
@@ -176,5 +185,5 @@ func (f *Fleet) environment(n *Node) []string {
 		"HOLON_CONFIG="+filepath.Join(f.Dir, configFile), "HOLON_DATA_DIR="+n.dataDir, "TMPDIR="+f.tempDir())
 }
 
-// tempDir is the TMPDIR of nodes and commands: a process that is killed cannot remove its files.
+// tempDir returns the TMPDIR of nodes and commands. It is inside Dir, because a killed process cannot remove its own files.
 func (f *Fleet) tempDir() string { return filepath.Join(f.Dir, "tmp") }

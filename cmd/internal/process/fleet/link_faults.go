@@ -11,20 +11,22 @@ type linkState struct {
 	Cut bool
 }
 
-// linkTable is what a node reads on its standard input: its links, by the node address and the gossip address of the other end.
+// linkTable describes all links of one node. The fleet sends it as JSON to the node's standard input. Links has two entries for each
+// peer with a fault: one for the peer's node address, and one for its gossip address.
 type linkTable struct {
 	Links map[string]linkState
-	// Others is the link to any other address, such as that of a node that is starting.
+	// Others is the state of the links to all other addresses, such as that of a node that is starting.
 	Others linkState
 }
 
 // Delay sets the round-trip time of the connections between two nodes, until Heal. Gossip packets are not delayed.
 func (f *Fleet) Delay(a, b *Node, rtt time.Duration) { f.setLink(a, b, linkState{RTT: rtt}) }
 
-// Cut lets nothing pass between two nodes, until Heal. Neither gets an error. Gossip packets are lost, and bytes of a connection arrive after
-// Heal, as TCP would send them again.
+// Cut blocks all traffic between two nodes, until Heal. Neither node gets an error. Gossip packets are lost. The bytes of a connection
+// arrive after Heal, as if TCP had sent them again.
 func (f *Fleet) Cut(a, b *Node) { f.setLink(a, b, linkState{Cut: true}) }
 
+// setLink sets the state of the link between two nodes, in both directions.
 func (f *Fleet) setLink(a, b *Node, l linkState) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -40,7 +42,7 @@ func (f *Fleet) Heal() {
 	f.sendLinkTables()
 }
 
-// sendLinkTables sends each node its table. The caller holds mu.
+// sendLinkTables sends each node its current linkTable. The caller holds mu.
 func (f *Fleet) sendLinkTables() {
 	for _, n := range f.Nodes {
 		if !f.options.LinkFaults || n.child == nil {
@@ -52,6 +54,6 @@ func (f *Fleet) sendLinkTables() {
 				t.Links[pair[1].addresses["node"]], t.Links[pair[1].addresses["gossip"]] = l, l
 			}
 		}
-		_ = json.NewEncoder(n.stdin).Encode(t) // the node may have ended
+		_ = json.NewEncoder(n.stdin).Encode(t) // the node may have exited
 	}
 }

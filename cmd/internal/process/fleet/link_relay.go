@@ -18,20 +18,21 @@ import (
 const (
 	// dialTimeout is how long a dial over a cut link waits for the link to heal.
 	dialTimeout = 3 * time.Second
-	// maxBufferedChunks is how many reads a link holds in one direction, and maxChunkBytes the size of the largest.
+	// maxBufferedChunks limits the chunks that a relay buffers in one direction. maxChunkBytes limits the size of one chunk.
 	maxBufferedChunks = 1024
 	maxChunkBytes     = 32 << 10
-	// minOutboundDelay is the shortest delay on the way out. Below it, a second timer would mostly add its error to the round trip.
+	// minOutboundDelay is the shortest delay that a relay applies to outbound data. A shorter round trip is delayed only on the
+	// return, because a second timer would mostly add its own error.
 	minOutboundDelay = 5 * time.Millisecond
 )
 
-// Links is the side of Delay and Cut inside a node, and implements program.Links. The node that dials a connection delays and holds both
-// of its directions.
+// Links applies the faults of Fleet.Delay and Fleet.Cut inside a node. It implements program.Links. The node that dials a connection
+// delays or blocks both directions of that connection.
 type Links struct {
 	table atomic.Pointer[linkTable]
-	// tableChanged is sent after each change of current.
+	// tableChanged is sent after each change of table.
 	tableChanged wake.Signal
-	// ctx ends with Close. mu keeps a late dial from starting a relay after that.
+	// ctx ends with Close. mu keeps a late Connect from starting a relay after that.
 	ctx    context.Context
 	cancel context.CancelFunc
 	mu     sync.Mutex
@@ -46,7 +47,7 @@ func NewLinks() *Links {
 	return l
 }
 
-// ReadTables applies the tables that the fleet sends, until in ends.
+// ReadTables applies each linkTable that the fleet writes to in. It returns when in ends.
 func (l *Links) ReadTables(in io.Reader) {
 	for tables := json.NewDecoder(in); ; {
 		next := new(linkTable)
@@ -66,6 +67,7 @@ func (l *Links) Close() {
 	l.relays.Wait()
 }
 
+// linkTo returns the state of the link to an address.
 func (t linkTable) linkTo(addr string) linkState {
 	if found, ok := t.Links[addr]; ok {
 		return found
@@ -76,7 +78,7 @@ func (t linkTable) linkTo(addr string) linkState {
 // Drops reports whether the link to a gossip address is cut.
 func (l *Links) Drops(from net.Addr) bool { return l.table.Load().linkTo(from.String()).Cut }
 
-// awaitUncut waits while the link to addr is cut, and returns its round-trip time.
+// awaitUncut waits while the link to addr is cut, and returns the link's round-trip time. ok is false if ctx ends first.
 func (l *Links) awaitUncut(ctx context.Context, addr string) (rtt time.Duration, ok bool) {
 	for {
 		changed := l.tableChanged.Next()
@@ -91,7 +93,8 @@ func (l *Links) awaitUncut(ctx context.Context, addr string) (rtt time.Duration,
 	}
 }
 
-// Connect returns one end of a pipe, and relays between the other end and the connection that dial opens.
+// Connect opens a connection to addr that is subject to the link's faults. It returns one end of a pipe, and relays between the other
+// end and the socket that dial opens.
 func (l *Links) Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -119,13 +122,13 @@ func (l *Links) Connect(ctx context.Context, addr string, dial func() (net.Conn,
 	return &pipeConn{Conn: outer, socket: socket}, nil
 }
 
-// chunk is what one read has returned.
+// chunk is the data of one read, with the time of that read.
 type chunk struct {
 	data   []byte
 	readAt time.Time
 }
 
-// outboundDelay and returnDelay share a round-trip time between the two directions of a connection.
+// outboundDelay returns the part of a round-trip time that applies to data from the dialing node.
 func outboundDelay(rtt time.Duration) time.Duration {
 	if rtt/2 < minOutboundDelay {
 		return 0
@@ -133,15 +136,17 @@ func outboundDelay(rtt time.Duration) time.Duration {
 	return rtt / 2
 }
 
+// returnDelay returns the rest of the round-trip time.
 func returnDelay(rtt time.Duration) time.Duration { return rtt - outboundDelay(rtt) }
 
-// relay ends when one side has closed and its last bytes are passed on.
+// relay copies data in both directions between the pipe and the socket, with the link's faults. It ends when one side has closed and
+// that side's last bytes are delivered.
 func (l *Links) relay(addr string, inner, socket net.Conn, outTimer, backTimer preciseTimer) {
 	ctx, cancel := context.WithCancel(l.ctx)
 	var running sync.WaitGroup
 	forward := func(from, to net.Conn, timer preciseTimer, delay func(rtt time.Duration) time.Duration) {
 		defer cancel()
-		chunks := make(chan chunk, maxBufferedChunks) // reading ahead keeps the delay of one piece from adding to that of the next
+		chunks := make(chan chunk, maxBufferedChunks) // reading ahead keeps the delay of one chunk from adding to that of the next
 		running.Go(func() { readAhead(ctx, from, chunks) })
 		for p := range chunks {
 			rtt, ok := l.awaitUncut(ctx, addr)
@@ -153,7 +158,7 @@ func (l *Links) relay(addr string, inner, socket net.Conn, outTimer, backTimer p
 			}
 			_, _ = to.Write(p.data) // if that side has closed, the other direction ends the relay
 		}
-		l.awaitUncut(ctx, addr) // a cut hides a close too
+		l.awaitUncut(ctx, addr) // a cut link also holds back the close
 	}
 	running.Go(func() { forward(inner, socket, outTimer, outboundDelay) })
 	running.Go(func() { forward(socket, inner, backTimer, returnDelay) })
@@ -164,6 +169,7 @@ func (l *Links) relay(addr string, inner, socket net.Conn, outTimer, backTimer p
 	running.Wait()
 }
 
+// readAhead reads chunks until a read fails or ctx ends, and then closes the channel.
 func readAhead(ctx context.Context, from io.Reader, chunks chan<- chunk) {
 	defer close(chunks)
 	for buffer := make([]byte, maxChunkBytes); ; {
@@ -191,6 +197,7 @@ func (c *pipeConn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
 func (c *pipeConn) Read(b []byte) (int, error)  { return withSocketError(c.Conn.Read(b)) }
 func (c *pipeConn) Write(b []byte) (int, error) { return withSocketError(c.Conn.Write(b)) }
 
+// withSocketError replaces the error of a closed pipe with the error of a closed socket.
 func withSocketError(n int, err error) (int, error) {
 	if errors.Is(err, io.ErrClosedPipe) {
 		err = net.ErrClosed

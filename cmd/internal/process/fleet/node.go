@@ -18,15 +18,16 @@ import (
 )
 
 const (
-	// startStopTimeout is how long a node has to start or stop on a busy machine.
+	// startStopTimeout limits the start and the stop of a node. It is generous, for a busy machine.
 	startStopTimeout = time.Minute
-	// maxStartAttempts is how often a node is started if its ports are taken.
+	// maxStartAttempts limits how often a node is started while other processes take its ports.
 	maxStartAttempts = 3
-	// logTailBytes is how much of a log is shown, in bytes.
+	// logTailBytes limits how much of a node's log an error or a Crash shows.
 	logTailBytes = 2 << 10
 )
 
-// Node is a node of a fleet. It keeps its name, its data and, unless another process takes them, its ports from one start to the next.
+// Node is one node of a fleet. It keeps its name and its data from one start to the next. It also keeps its ports, unless another
+// process has taken them.
 type Node struct {
 	Name    string
 	Modules []string
@@ -39,18 +40,18 @@ type Node struct {
 	stdin io.Writer
 	// started is true once child has finished its start.
 	started bool
-	// addresses are those of the latest start, by the name of the port. The map is replaced, never changed.
+	// addresses are the node's addresses at its latest start, by port name. The map is replaced, never changed.
 	addresses map[string]string
 	client    admin.Client
 }
 
-// Start starts the node, unless it runs, and returns when it is ready. It must not be called twice at once.
+// Start starts the node unless it is running, and waits until it has started. Start must not be called twice at once.
 func (n *Node) Start(ctx context.Context) error {
 	if _, ready := n.AdminClient(); ready {
 		return nil
 	}
 	if previous := n.Process(); previous != nil {
-		previous.Wait() // for the lock on its data
+		previous.Wait() // the previous process holds the lock on the node's data
 	}
 	for attempt := 1; ; attempt++ {
 		child, err := n.launch()
@@ -76,16 +77,17 @@ func (n *Node) Start(ctx context.Context) error {
 	}
 }
 
+// launch starts a new process for the node, and does not wait for the node's start.
 func (n *Node) launch() (*process.Child, error) {
 	log, err := os.OpenFile(n.logFile(), os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return nil, err
 	}
-	defer func() { _ = log.Close() }() // the process has its own
+	defer func() { _ = log.Close() }() // the child has its own copy of the file
 	f := n.fleet
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	cmd := f.group.Command(context.Background(), f.binary, n.args()...) // Close ends it
+	cmd := f.group.Command(context.Background(), f.binary, n.args()...) // Fleet.Close ends the process
 	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = f.Dir, append(process.EnvWithout(f.options.Env, nodeVariablePrefixes...), f.environment(n)...), log, log
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
@@ -105,7 +107,8 @@ func (n *Node) launch() (*process.Child, error) {
 	return child, err
 }
 
-// args are those of the node's process. Ports are free ones at first, and the same again later.
+// args returns the arguments of the node's process. The first start uses free ports, and later starts use the same ports again. The
+// caller holds the fleet's mu.
 func (n *Node) args() []string {
 	o := n.fleet.options
 	args := slices.Concat([]string{NodeCommand, fmt.Sprint("--links=", o.LinkFaults)}, o.NodeArgs,
@@ -130,7 +133,7 @@ func (n *Node) awaitStarted(ctx context.Context, child *process.Child) bool {
 	defer cancel()
 	f := n.fleet
 	status, err := child.AwaitNode(ctx, n.dataDir, process.NodeStatus.Started)
-	recorded, _ := admin.RecordedNodes(f.options.Program, n.dataDir) // none after an error
+	recorded, _ := admin.RecordedNodes(f.options.Program, n.dataDir) // an error leaves the list empty
 	at := slices.IndexFunc(recorded, func(t admin.Client) bool { return t.Name == n.Name })
 	if err != nil || at < 0 {
 		return false
@@ -152,14 +155,14 @@ func (n *Node) readLogTail() string {
 	return strings.TrimSpace(string(raw[max(0, len(raw)-logTailBytes):]))
 }
 
-// AdminClient returns the node as a command finds it, and whether it has started and not ended since. A frozen node counts as ready.
+// AdminClient returns a client for the node's admin port. ready is true if the node has started and is still running, or frozen.
 func (n *Node) AdminClient() (client admin.Client, ready bool) {
 	n.fleet.mu.Lock()
 	defer n.fleet.mu.Unlock()
 	return n.client, n.started && n.child.Running()
 }
 
-// Address returns that of a port, such as gossip, and "" before the first start.
+// Address returns the address of a port, such as "gossip". It is empty before the first start.
 func (n *Node) Address(port string) string {
 	n.fleet.mu.Lock()
 	defer n.fleet.mu.Unlock()
@@ -173,14 +176,14 @@ func (n *Node) Process() *process.Child {
 	return n.child
 }
 
-// Kill ends the node as kill -9 does, and reports whether it ran.
+// Kill ends the node as kill -9 does, and waits for the exit. It reports whether the node was running.
 func (n *Node) Kill() bool {
 	child := n.Process()
 	return child != nil && child.Kill()
 }
 
-// Stop sends SIGTERM, and returns when the node has ended. It kills a node that takes a minute. An exit status other than 0 is an error.
-// Start must have succeeded once.
+// Stop sends SIGTERM, and waits until the node has exited. After startStopTimeout it kills the node, and returns an error. An exit
+// code other than 0 is an error too. Start must have succeeded once.
 func (n *Node) Stop(ctx context.Context) error {
 	child := n.Process()
 	if !child.Running() {

@@ -15,16 +15,16 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// statementTimeout is how long the database server has for a statement about a fleet's schemas.
+// statementTimeout limits each statement about a fleet's schemas, including the time to connect.
 const statementTimeout = 30 * time.Second
 
-// schemas are those of one fleet on a named database.
+// schemas manages the PostgreSQL schemas of one fleet. Their names have a random prefix, so the fleet touches no existing schema.
 type schemas struct {
 	program program.Program
-	// database is nil if the modules have files.
+	// database is nil if the modules use SQLite.
 	database *postgres.Config
 	prefix   string
-	// mayCreate says that check has passed, so that nodes may have made schemas.
+	// mayCreate is true once checkPermission has passed. Only then can the nodes have created schemas.
 	mayCreate bool
 }
 
@@ -32,7 +32,8 @@ func newSchemas(p program.Program, database *postgres.Config) schemas {
 	return schemas{program: p, database: database, prefix: "chaos_" + strings.ToLower(rand.Text()[:8]) + "_"}
 }
 
-// checkPermission returns an error unless the role may create schemas. A node would wait for the server, or advise to create them by hand.
+// checkPermission returns an error unless the database role may create schemas. Without this check, a node would wait for an
+// unreachable server, or advise the user to create the schemas by hand.
 func (s *schemas) checkPermission(ctx context.Context) error {
 	if s.database == nil {
 		return nil
@@ -51,7 +52,7 @@ func (s *schemas) checkPermission(ctx context.Context) error {
 	return nil
 }
 
-// drop needs nodes that have ended. It also runs after Ctrl-C.
+// drop removes the fleet's schemas. All nodes must have exited. It takes no context, because it must also run after Ctrl-C.
 func (s *schemas) drop() error {
 	if !s.mayCreate {
 		return nil
@@ -71,6 +72,7 @@ func (s *schemas) drop() error {
 	return nil
 }
 
+// withDatabase calls do with a temporary connection to the database.
 func (s *schemas) withDatabase(ctx context.Context, do func(context.Context, *sql.DB) error) error {
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()

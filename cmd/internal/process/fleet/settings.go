@@ -23,59 +23,61 @@ const (
 )
 
 const (
-	// configFile is the nodes' copy of Sources.File in the fleet's folder.
+	// configFile is the name of the nodes' copy of Sources.File, in the fleet's folder.
 	configFile = "holon.yaml"
 	anyPort    = "127.0.0.1:0"
 )
 
 var (
-	// externalSettings are the settings of holon's modules that name a server or a certificate. They are emptied, whether a file or the program's code
-	// has set them.
+	// externalSettings are the settings of holon's modules that name an external server or a certificate. The fleet empties them,
+	// whether a file or the program's code has set them.
 	externalSettings = []string{
 		"gateway.tls.cert_file", "gateway.tls.key_file", "gateway.acme.hosts", "gateway.acme.eab_key_id", "gateway.acme.eab_hmac_key",
 		"gateway.acme.eab_hmac_key_file", "user.mail.smtp", "user.mail.username", "user.mail.password",
 	}
-	// keysByUsePart has the keys that each value of --use lets through.
+	// keysByUsePart maps each value of --use to the keys that the nodes then get from the file.
 	keysByUsePart = map[string][]string{
 		"database": {"database", "database_modules", "database_connections", "database_timeout"},
 		"outlets":  {"outlets"}, "inlets": {"inlets"}, "backup": {"backup"}, "mail": {"user.mail.smtp", "user.mail.username", "user.mail.password"},
 	}
-	// fleetOwnedSettings are the settings that make the nodes a cluster of their own.
+	// fleetOwnedSettings keep the fleet apart from any other cluster, so --set refuses them.
 	fleetOwnedSettings = []string{"name", "modules", "join", "listen", "advertise", "data.dir", "admin.addr", "health.addr", "node.addr", "node.advertise_port",
 		"gossip.addr", "gossip.advertise_port", "database_prefix", "platform_variables"}
-	// nodeVariablePrefixes are the variables that holon reads: its own, and those of OpenTelemetry, hosting platforms and systemd.
+	// nodeVariablePrefixes match the variables that a node reads: holon's own, and those of OpenTelemetry, hosting platforms and
+	// systemd. The fleet's nodes do not inherit them.
 	nodeVariablePrefixes = []string{"HOLON_", "OTEL_", "DATABASE_URL=", "PORT=", "NOTIFY_SOCKET=", "LISTEN_FDS=", "LISTEN_FDNAMES=", "LISTEN_PID=",
 		"WATCHDOG_USEC=", "WATCHDOG_PID=", "JOURNAL_STREAM=", "STATE_DIRECTORY=", "CREDENTIALS_DIRECTORY="}
 )
 
-// Sources are what the settings of a fleet are made of, the weakest first.
+// Sources are the inputs of a fleet's settings. A later field overrides an earlier one.
 type Sources struct {
-	// File is a configuration file; "" and none mean no file. Use names parts of it that would be left out.
+	// File is the path of a configuration file, or "" or "none" for no file. Use names parts of the file that the nodes get although
+	// those parts reach external systems, such as "database".
 	File string
 	Use  []string
-	// Defaults are values by key.
+	// Defaults are the calling command's own values, by the key of the setting.
 	Defaults map[string]string
-	// Set has texts of the form key=value.
+	// Set holds the values of --set, each of the form key=value.
 	Set []string
 }
 
-// Settings are those of all nodes of a fleet. Several fleets may share them.
+// Settings are the validated settings of all nodes of a fleet. Several fleets may share them.
 type Settings struct {
-	// OmittedKeys are the keys that the file or the program's code sets, and that the nodes do not get.
+	// OmittedKeys are the keys that the file or the program's code sets, but that the nodes do not get.
 	OmittedKeys []string
 	// RedactedSet is Sources.Set with *** for the value of each secret.
 	RedactedSet []string
 
 	configYAML []byte
-	// variables are values by the name of the variable.
+	// variables are the environment variables that override configYAML, by name.
 	variables map[string]string
-	// httpAddr is where the gateway listens at first, and scheme that of its URL.
+	// httpAddr is the gateway's address for the first start. scheme is "http" or "https".
 	httpAddr, scheme string
-	// database is nil if the modules have files.
+	// database is nil if the modules use SQLite.
 	database *postgres.Config
 }
 
-// LoadSettings reads and checks the settings.
+// LoadSettings reads and validates the settings for a fleet's nodes.
 func LoadSettings(p program.Program, sources Sources) (*Settings, error) {
 	var usedKeys []string
 	for _, part := range sources.Use {
@@ -108,14 +110,14 @@ func LoadSettings(p program.Program, sources Sources) (*Settings, error) {
 	return s, s.applySetFlags(p, sources)
 }
 
-// applySetFlags applies from.Set, and checks the result.
+// applySetFlags applies sources.Set, and validates the resulting settings.
 func (s *Settings) applySetFlags(p program.Program, sources Sources) error {
 	var keys, knownKeys []string
 	for _, text := range sources.Set {
 		key, value, ok := strings.Cut(text, "=")
 		switch {
 		case !ok:
-			return usageError("--set takes key=value, such as delivery.timeout=5s") // the text may be a secret
+			return usageError("--set takes key=value, such as delivery.timeout=5s") // the text is not shown, because it may be a secret
 		case slices.Contains(fleetOwnedSettings, key):
 			return usageError("--set %s: chaos chooses this setting itself; leave it out", key)
 		}
@@ -158,13 +160,14 @@ func (s *Settings) applySetFlags(p program.Program, sources Sources) error {
 	return nil
 }
 
-// load returns what a node would read, as settings.LoadFrom does. Errors name the original file, whose lines are those of the copy.
+// load loads the settings as a node of the fleet would. As with settings.LoadFrom, an error can come with a result. Errors name the
+// original file, which has the same line numbers as the nodes' copy.
 func (s *Settings) load(p program.Program, originalPath string) (*settings.Settings, error) {
 	dir, err := os.MkdirTemp("", p.Name+"-settings-")
 	if err != nil {
 		return nil, fmt.Errorf("make a temporary folder: %w", err)
 	}
-	defer func() { _ = os.RemoveAll(dir) }() // it is temporary
+	defer func() { _ = os.RemoveAll(dir) }() // the folder is temporary
 	path := filepath.Join(dir, configFile)
 	if err := os.WriteFile(path, s.configYAML, 0o600); err != nil {
 		return nil, err
@@ -176,7 +179,7 @@ func (s *Settings) load(p program.Program, originalPath string) (*settings.Setti
 	return loaded, err
 }
 
-// OmissionNotice says what was left out, and is "" if nothing was.
+// OmissionNotice returns a message that lists OmittedKeys, or "" if there are none.
 func (s *Settings) OmissionNotice() string {
 	if len(s.OmittedKeys) == 0 {
 		return ""
@@ -184,7 +187,7 @@ func (s *Settings) OmissionNotice() string {
 	return "the nodes do not get these settings: " + strings.Join(s.OmittedKeys, ", ") + " (see --use and --set)"
 }
 
-// environment returns the variables of a fleet whose schemas begin with prefix.
+// environment returns the settings as environment variables. prefix is that of the fleet's PostgreSQL schemas.
 func (s *Settings) environment(prefix string) (env []string) {
 	if s.database != nil {
 		env = append(env, "HOLON_DATABASE_PREFIX="+prefix)
@@ -195,6 +198,7 @@ func (s *Settings) environment(prefix string) (env []string) {
 	return env
 }
 
+// variableName returns the name of the environment variable for a setting's key.
 func variableName(key string) string {
 	return "HOLON_" + strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(key))
 }

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// preciseTimer sleeps on a timer of the kernel. On Linux, Go's own timers wake an idle process up to a millisecond late. Package postgrestest has
-// the same type; the two have no internal package in common.
+// preciseTimer sleeps on a timer of the kernel. On Linux, Go's own timers wake an idle process up to a millisecond late. Package
+// postgrestest has a copy of this type, because the two packages share no internal package.
 type preciseTimer struct{ file *os.File }
 
 func newPreciseTimer() (preciseTimer, error) {
@@ -19,7 +19,7 @@ func newPreciseTimer() (preciseTimer, error) {
 	return preciseTimer{os.NewFile(uintptr(fd), "timer")}, nil
 }
 
-// sleep needs a positive duration. It returns an error after close.
+// sleep waits for d, which must be positive. It returns an error after close.
 func (t preciseTimer) sleep(d time.Duration) error {
 	raw, err := t.file.SyscallConn()
 	if err != nil {

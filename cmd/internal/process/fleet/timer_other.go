@@ -4,7 +4,7 @@ package fleet
 
 import "time"
 
-// alarm sleeps on Go's own timers.
+// preciseTimer sleeps on Go's own timers. Only Linux has a more precise version.
 type preciseTimer struct{}
 
 func newPreciseTimer() (preciseTimer, error) { return preciseTimer{}, nil }

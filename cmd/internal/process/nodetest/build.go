@@ -24,7 +24,7 @@ func Holon(t testing.TB) Program {
 	return Program{Path: path}
 }
 
-// buildsByName holds a func() (string, error) for each program that Build was asked for.
+// buildsByName caches the result of each build, as a func() (string, error) that returns the binary's path.
 var buildsByName sync.Map
 
 // Build builds the main package in dir, a path from the root of the repository, with further variables for the go command. It builds
@@ -45,7 +45,7 @@ func build(dir, name string, env []string) (path string, err error) {
 		return "", fmt.Errorf("find the repository: %w", err)
 	}
 	root := strings.TrimSpace(string(out))
-	// The tests of several packages may ask for the same program at once.
+	// The lock on the folder serializes the builds, because the tests of several packages may build the same program at once.
 	lock, err := os.Open(filepath.Join(root, dir))
 	if err != nil {
 		return "", err

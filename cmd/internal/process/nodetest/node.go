@@ -18,8 +18,8 @@ import (
 // waitTimeout limits every wait. On a busy machine, the migrations of a new node can take most of a minute.
 const waitTimeout = time.Minute
 
-// Node is a running or exited process. Its methods fail the test that started it. To show its output in a failure message, format
-// the Node with %s.
+// Node is a child process of a test. Its methods fail that test after an error, except for those of the embedded Child. To show the
+// process's output in a failure message, format the Node with %s.
 type Node struct {
 	*process.Child
 	// Name is the node's name, and Dir its data directory.
@@ -76,6 +76,7 @@ func (n *Node) AwaitReady() {
 	n.awaitStatus(func(s process.NodeStatus) bool { return s.Ready })
 }
 
+// awaitStatus waits until the node has a status that wanted accepts, and then sets Admin and URL.
 func (n *Node) awaitStatus(wanted func(process.NodeStatus) bool) {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)

@@ -74,7 +74,7 @@ func (n *Node) Format(f fmt.State, _ rune) { fmt.Fprint(f, n.output.String()) }
 // terminal.
 func (n *Node) OutputWriter() io.Writer { return &n.output }
 
-// outputBuffer can be read while the process writes it.
+// outputBuffer collects the output of a process. It can be read while the process writes.
 type outputBuffer struct {
 	mu   sync.Mutex
 	text strings.Builder

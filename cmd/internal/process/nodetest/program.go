@@ -24,7 +24,7 @@ import (
 	"holon/cmd/internal/process"
 )
 
-// Program says how to run a binary.
+// Program is a binary, with the environment in which a test runs it.
 type Program struct {
 	Path string
 	// Env is added to CleanEnv for every node and command.
@@ -39,7 +39,7 @@ func CleanEnv() []string { return process.EnvWithout(os.Environ(), "HOLON_", "OT
 
 // Command returns a command of the program that has not started.
 func (p Program) Command(args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(context.Background(), p.Path, args...) // Spawn kills it, after the cleanups that still need it
+	cmd := exec.CommandContext(context.Background(), p.Path, args...) // Spawn kills the process, after the cleanups that still need it
 	cmd.Env = slices.Concat(CleanEnv(), []string{"GORACE=halt_on_error=1 atexit_sleep_ms=0"}, p.Env)
 	return cmd
 }

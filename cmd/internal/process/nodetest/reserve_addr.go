@@ -10,8 +10,8 @@ import (
 )
 
 // ReserveAddr returns a loopback address that stays free until the test ends. Use it for a server that must keep its address over a
-// restart, or whose address is needed before it starts. A port that the system has chosen does not serve: as soon as it is closed,
-// the system may give it to another listener or connection.
+// restart, or whose address is needed before it starts. A port that the system has chosen is not safe for this: as soon as it is
+// closed, the system may give it to another listener or connection.
 func ReserveAddr(t testing.TB) string {
 	t.Helper()
 	// All these ports are below the range that the system chooses from. A listener on port+count locks port against other tests, in

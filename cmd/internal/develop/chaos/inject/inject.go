@@ -1,5 +1,7 @@
-// Package inject has the faults of holon chaos that act inside a node. They are middleware, and do only what a crash or a retry may do at
-// any time. Only the hidden node command installs them.
+// Package inject implements the faults of the command chaos that act inside a node: [Repeat] and [Reorder]. They are middleware, and
+// do only what a crash or a retry may do in production at any time.
+//
+// Chaos passes the faults to each node with [FormatFlag]. Only the hidden command fleet-node installs them, with [Wrap].
 package inject
 
 import (
@@ -24,29 +26,32 @@ import (
 )
 
 const (
-	// Repeat runs an event's preparation and handler twice with one commit, and calls an idempotent method twice.
+	// Repeat runs an event's preparation and handler twice, with one commit. It also calls an idempotent method twice.
 	Repeat = "repeat"
-	// Reorder delays some events, so that those of other keys overtake them.
+	// Reorder delays some events, so that events with other keys overtake them.
 	Reorder = "reorder"
-	// FlagName is the name of the flag in Arg.
+	// FlagName is the flag of the command fleet-node that carries the faults.
 	FlagName = "inside"
 )
 
 const (
-	// Events are delayed only in the first part of each period, so that a busy key or a subscriber with one job at a time can catch up.
+	// Events are delayed only during the first delayWindow of each delayCycle. In the remaining time, a busy key or a subscriber with
+	// one job at a time can catch up.
 	delayCycle, delayWindow = 3 * time.Second, time.Second
 	minDelay, delayRange    = 200 * time.Millisecond, 400 * time.Millisecond
-	// firstEventExtraDelay is added for the first event of each topic, so that a short run on a slow machine reorders rare events too.
+	// firstEventExtraDelay is added to the delay of each topic's first event. So even a short run on a slow machine reorders rare
+	// events.
 	firstEventExtraDelay = 1500 * time.Millisecond
-	// maxRepeatedCallDuration is the longest call that is repeated. A long poll would run out of time.
+	// maxRepeatedCallDuration is the duration of the slowest call that is still repeated. A repeated long poll would time out.
 	maxRepeatedCallDuration = 250 * time.Millisecond
 )
 
-// Targets returns the subscribers that a kind of fault can act on, sorted, and for Repeat then the idempotent methods that modules call.
+// Targets returns the sorted names of the subscribers that a kind of fault can act on. For Repeat, the idempotent methods that modules
+// call follow.
 func Targets(all []modules.Module, kind string) []string {
 	var subscribers, methods []string
 	for _, m := range all {
-		if m.Name == "gateway" || m.Name == "registry" { // no middleware wraps them
+		if m.Name == "gateway" || m.Name == "registry" { // middleware does not wrap these modules
 			continue
 		}
 		for _, s := range m.Subscribers {
@@ -63,12 +68,13 @@ func Targets(all []modules.Module, kind string) []string {
 	return append(subscribers, methods...)
 }
 
-// FormatFlag is the argument of the hidden node command for faults such as "repeat", "repeat:payment" and "reorder:payment.charges".
+// FormatFlag returns the flag that passes a seed and faults to a node. A fault has a form such as "repeat", "repeat:payment" or
+// "reorder:payment.charges".
 func FormatFlag(seed uint64, faults []string) string {
 	return "--" + FlagName + "=" + strings.Join(append([]string{strconv.FormatUint(seed, 10)}, faults...), ",")
 }
 
-// Wrap returns the modules with the faults of an Arg. value is what follows its equals sign.
+// Wrap returns the modules with middleware that injects faults. value is the value of the flag from FormatFlag.
 func Wrap(all []modules.Module, value string) ([]modules.Module, error) {
 	faults := strings.Split(value, ",")
 	seed, err := strconv.ParseUint(faults[0], 10, 64)
@@ -101,7 +107,8 @@ func forSubscribers(subscribers []string, middleware message.HandlerMiddleware) 
 	}
 }
 
-// delayEvents holds back some events. The relay sends the next event of a key only after this one, so their order stays.
+// delayEvents delays a random selection of events. The order within a key stays, because the relay sends a key's next event only after
+// the current one.
 func delayEvents(seed uint64) message.HandlerMiddleware {
 	return func(next message.HandlerFunc) message.HandlerFunc {
 		var mu sync.Mutex
@@ -125,8 +132,8 @@ func delayEvents(seed uint64) message.HandlerMiddleware {
 	}
 }
 
-// repeatCalls calls methods again after they have succeeded, as if the reply had been lost. The caller gets the second reply,
-// unless it is a harmless error.
+// repeatCalls calls the given methods a second time after they have succeeded, as if the reply had been lost. The caller gets the
+// second reply, unless that is an error in harmlessCodes.
 func repeatCalls(methods []string) endpoint.Middleware {
 	return func(next endpoint.Endpoint) endpoint.Endpoint {
 		return func(ctx context.Context, request any) (any, error) {
@@ -135,7 +142,7 @@ func repeatCalls(methods []string) endpoint.Middleware {
 			if err != nil || time.Since(began) > maxRepeatedCallDuration || !slices.Contains(methods, rpc.CallOf(ctx).Method) {
 				return first, err
 			}
-			unmetered, _ := contract.WithJournal(ctx, began) // or the meter would count the method's own calls twice
+			unmetered, _ := contract.WithJournal(ctx, began) // otherwise the meter would count the method's own calls twice
 			second, err := next(unmetered, request)
 			if err != nil && slices.Contains(harmlessCodes, status.CodeOf(err)) {
 				return first, nil
@@ -145,5 +152,6 @@ func repeatCalls(methods []string) endpoint.Middleware {
 	}
 }
 
-// harmlessCodes are errors of a second call that show no further effect: the first has deleted the thing, or another fault or a limit has struck.
+// harmlessCodes are errors of a second call that do not show a defect. Either the first call has deleted the object, or another fault
+// or a limit has failed the second call.
 var harmlessCodes = []status.Code{status.NotFound, status.Unavailable, status.DeadlineExceeded, status.Canceled, status.Exhausted}
