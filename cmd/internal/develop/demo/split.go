@@ -105,12 +105,10 @@ func (s *Splitter) moveModules(ctx context.Context, split bool) error {
 // KillDataNode kills the node with the data of order, or if that node is down, the node with the data of user. It reports whether it
 // has killed a node.
 func (s *Splitter) KillDataNode(ctx context.Context) bool {
-	for _, module := range movedModules {
-		if m := s.nodeWithData(ctx, module); m != nil && m.Kill() {
-			return true
-		}
-	}
-	return false
+	return slices.ContainsFunc(movedModules, func(module string) bool {
+		n := s.nodeWithData(ctx, module)
+		return n != nil && n.Kill()
+	})
 }
 
 // nodeWithData returns the node that holds the data of a module. It returns nil if no responding node reports one.

@@ -57,8 +57,7 @@ type Flags map[string]string
 
 // with returns a copy of the flags in which others are added or overridden.
 func (f Flags) with(others Flags) Flags {
-	all := make(Flags)
-	maps.Copy(all, f)
+	all := maps.Collect(maps.All(f)) // unlike maps.Clone, it is never nil
 	maps.Copy(all, others)
 	return all
 }

@@ -162,9 +162,7 @@ func (t *sourceScanner) walk(s *sources, dir, dataDir string, isMain bool) {
 }
 
 // ignoredByGo reports whether the go command ignores a file or folder with this name.
-func ignoredByGo(name string) bool {
-	return strings.HasPrefix(name, ".") || strings.HasPrefix(name, "_")
-}
+func ignoredByGo(name string) bool { return name[0] == '.' || name[0] == '_' }
 
 func isModule(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, "go.mod"))

@@ -12,6 +12,7 @@ package fleet
 import (
 	"cmp"
 	"context"
+	"crypto/rand"
 	"errors"
 	"fmt"
 	"io"
@@ -82,7 +83,8 @@ func New(o Options) (f *Fleet, err error) {
 			return nil, err
 		}
 	}
-	f = &Fleet{options: o, linkFaults: make(map[[2]*Node]linkState), schemas: newSchemas(o.Program, o.Settings.database)}
+	f = &Fleet{options: o, linkFaults: make(map[[2]*Node]linkState)}
+	f.schemas = schemas{program: o.Program, database: o.Settings.database, prefix: "chaos_" + strings.ToLower(rand.Text()[:8]) + "_"}
 	if f.binary, err = os.Executable(); err != nil {
 		return nil, fmt.Errorf("find the binary to run nodes with: %w", err)
 	}
@@ -114,10 +116,8 @@ func New(o Options) (f *Fleet, err error) {
 const maxNodeNameLength = 32
 
 // Add adds a node, and does not start it. dataDir is relative to Dir.
-func (f *Fleet) Add(name, dataDir string, modules ...string) *Node {
-	n := &Node{Name: name, Modules: modules, fleet: f, dataDir: filepath.Join(f.Dir, dataDir)}
-	f.Nodes = append(f.Nodes, n)
-	return n
+func (f *Fleet) Add(name, dataDir string, modules ...string) {
+	f.Nodes = append(f.Nodes, &Node{Name: name, Modules: modules, fleet: f, dataDir: filepath.Join(f.Dir, dataDir)})
 }
 
 // Start starts all nodes, and waits until they have started. The first node founds the cluster that the others join.

@@ -2,7 +2,6 @@ package fleet
 
 import (
 	"context"
-	"crypto/rand"
 	"database/sql"
 	"fmt"
 	"strings"
@@ -26,10 +25,6 @@ type schemas struct {
 	prefix   string
 	// mayCreate is true once checkPermission has passed. Only then can the nodes have created schemas.
 	mayCreate bool
-}
-
-func newSchemas(p program.Program, database *postgres.Config) schemas {
-	return schemas{program: p, database: database, prefix: "chaos_" + strings.ToLower(rand.Text()[:8]) + "_"}
 }
 
 // checkPermission returns an error unless the database role may create schemas. Without this check, a node would wait for an
