@@ -122,8 +122,8 @@ func prepareFirstRun(o Options) (r *run, err error) {
 }
 
 // needsCommandError reports that the default load does not work with this program.
-func needsCommandError(why string) error {
-	return &exit.Error{Code: exit.Usage, Text: "the demo's customers cannot use this program: " + why,
+func needsCommandError(reason string) error {
+	return &exit.Error{Code: exit.Usage, Text: "the demo's customers cannot use this program: " + reason,
 		Next: "name a command that sends requests to $CHAOS_URL: holon chaos -- COMMAND"}
 }
 

@@ -35,7 +35,7 @@ type sale struct {
 
 var (
 	sell = contract.Method[sale, struct{}]{Name: "till.sell", Callers: []contract.Caller{contract.Gateway}}
-	look = contract.Method[struct{}, struct{}]{Name: "till.look", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
+	read = contract.Method[struct{}, struct{}]{Name: "till.read", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
 	sold = contract.Topic[sale]{Name: "till.sold", Schema: 1, Key: func(s sale) string { return s.Key }, Version: func(s sale) int64 { return s.Version }}
 
 	books = contract.Subscriber{Name: "till.books", Topics: []contract.AnyTopic{sold}}
@@ -44,17 +44,17 @@ var (
 
 type client struct {
 	sell func(context.Context, sale) (struct{}, error)
-	look func(context.Context, struct{}) (struct{}, error)
+	read func(context.Context, struct{}) (struct{}, error)
 }
 
 // till is a module that records which of its handlers ran.
 type till struct {
-	mu     sync.Mutex
-	ran    map[string][]sale
-	looked atomic.Bool
+	mu      sync.Mutex
+	ran     map[string][]sale
+	wasRead atomic.Bool
 }
 
-func (l *till) note(name string) func(context.Context, sale) error {
+func (l *till) recorder(name string) func(context.Context, sale) error {
 	return func(_ context.Context, s sale) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
@@ -66,22 +66,22 @@ func (l *till) note(name string) func(context.Context, sale) error {
 func (l *till) module() modules.Module {
 	return modules.Module{
 		Name: "till", Subscribers: []contract.Subscriber{books, mails},
-		Client:   func(link rpc.Link) client { return client{rpc.Bind(link, sell), rpc.Bind(link, look)} },
-		Contract: contract.Contract{Module: "till", Major: 1, Methods: []contract.Described{sell, look}, Topics: []contract.AnyTopic{sold}},
+		Client:   func(link rpc.Link) client { return client{rpc.Bind(link, sell), rpc.Bind(link, read)} },
+		Contract: contract.Contract{Module: "till", Major: 1, Methods: []contract.Described{sell, read}, Topics: []contract.AnyTopic{sold}},
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fstest.MapFS{}, nil }),
 			modules.Subscriptions(func() []events.Subscription {
 				return []events.Subscription{
-					events.Subscribe(books, events.OnPrepared(sold, l.note(books.Name), l.note("handler"))),
-					events.Subscribe(mails, events.OnPrepared(sold, l.note(mails.Name), l.note("handler"))),
+					events.Subscribe(books, events.OnPrepared(sold, l.recorder(books.Name), l.recorder("handler"))),
+					events.Subscribe(mails, events.OnPrepared(sold, l.recorder(mails.Name), l.recorder("handler"))),
 				}
 			}),
 			modules.Methods(func(db *storage.DB, outbox *events.Outbox) []rpc.Handler {
 				return []rpc.Handler{
-					rpc.Handle(look, func(ctx context.Context, none struct{}) (struct{}, error) {
+					rpc.Handle(read, func(ctx context.Context, none struct{}) (struct{}, error) {
 						contract.JournalOf(ctx).AddCall(time.Now(), contract.Call{Method: "stock.count"})
-						err := l.note(look.Name)(ctx, sale{})
-						if l.looked.Swap(true) { // as a delete does, which is idempotent all the same
+						err := l.recorder(read.Name)(ctx, sale{})
+						if l.wasRead.Swap(true) { // as a delete does, which is idempotent all the same
 							err = status.New(status.NotFound, "", "it is gone")
 						}
 						return none, err
@@ -111,7 +111,7 @@ func run(t *testing.T, sales []sale, faults ...string) map[string][]sale {
 		}
 		ctx, journal := contract.WithJournal(t.Context(), time.Now())
 		journal.Measure()
-		_, err = c.look(ctx, struct{}{})
+		_, err = c.read(ctx, struct{}{})
 		require.NoError(t, err)
 		require.Equal(t, 2, journal.End().Count(), "the meter sees the call and the one inside it, each once")
 		n.AwaitEvents(t)
@@ -124,9 +124,9 @@ func TestRepeatActsOnItsTargetsOnly(t *testing.T) {
 	all := []modules.Module{new(till).module()}
 	require.Equal(t, []string{books.Name, mails.Name}, inject.Targets(all, inject.Reorder))
 	targets := inject.Targets(all, inject.Repeat)
-	require.Equal(t, []string{books.Name, mails.Name, look.Name}, targets)
+	require.Equal(t, []string{books.Name, mails.Name, read.Name}, targets)
 	for fault, want := range map[string][]int{
-		"repeat": {2, 2, 2}, "repeat:till": {2, 2, 2}, "repeat:till.mails": {1, 2, 1}, "repeat:till.look": {1, 1, 2}, "repeat:other": {1, 1, 1},
+		"repeat": {2, 2, 2}, "repeat:till": {2, 2, 2}, "repeat:till.mails": {1, 2, 1}, "repeat:till.read": {1, 1, 2}, "repeat:other": {1, 1, 1},
 	} {
 		ran := run(t, []sale{{"a", 1}}, fault)
 		for i, target := range targets {

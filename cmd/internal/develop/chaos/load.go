@@ -19,7 +19,7 @@ import (
 // return only other errors.
 type load interface {
 	// send sends requests until loadCtx ends, and finishes the requests that are in progress.
-	send(ctx, open context.Context, r *Report) error
+	send(ctx, loadCtx context.Context, r *Report) error
 	// check verifies the program's data. It runs after all events are delivered.
 	check(ctx context.Context, r *Report) error
 }
