@@ -60,7 +60,7 @@ func TestDrain(t *testing.T) {
 	require.Eventually(t, func() bool {
 		var now admin.NodeStatus
 		require.NoError(t, admin.Client{Name: "order", AdminAddr: s.order.Admin}.Get(t.Context(), "/status", &now))
-		return slices.ContainsFunc(inspect.ModuleOn(&now, "order").Problems, func(why string) bool { return strings.Contains(why, "draining and delivers no events") })
+		return slices.ContainsFunc(inspect.FindModuleStatus(&now, "order").Problems, func(why string) bool { return strings.Contains(why, "draining and delivers no events") })
 	}, 10*time.Second, 10*time.Millisecond, "its events wait, and say why")
 	require.Contains(t, verb(exit.OK, "drain", "order", "--dry-run"), "waits here  1 event for user.orders")
 	require.Contains(t, verb(exit.OK, "undrain", "order"), "is back in service")

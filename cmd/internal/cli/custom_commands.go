@@ -30,46 +30,46 @@ import (
 // customHeading returns the heading under which the help lists the program's own commands.
 func customHeading(root *cobra.Command) string { return "Commands of " + root.Name() }
 
-var commandName = regexp.MustCompile(`^\w[\w:.-]*( \w[\w:.-]*)*$`)
+var validCommandName = regexp.MustCompile(`^\w[\w:.-]*( \w[\w:.-]*)*$`)
 
-// addOwn adds the program's commands. Each replaces a built-in one of its name, so that a release with a new verb breaks no program.
-func addOwn(root *cobra.Command, e program.Environment) error {
+// addCustomCommands adds the program's commands. Each replaces a built-in one of its name, so that a release with a new verb breaks no program.
+func addCustomCommands(root *cobra.Command, e program.Environment) error {
 	// A command comes before those in its group.
-	all := slices.SortedFunc(slices.Values(e.Program.Commands), func(a, b program.Command) int { return strings.Compare(a.Name, b.Name) })
-	for i, own := range all {
+	commands := slices.SortedFunc(slices.Values(e.Program.Commands), func(a, b program.Command) int { return strings.Compare(a.Name, b.Name) })
+	for i, custom := range commands {
 		switch {
-		case !commandName.MatchString(own.Name):
+		case !validCommandName.MatchString(custom.Name):
 			return exit.Errorf(`in cmd.Program.Commands, give it a Name such as "reindex" or "article reindex", and put its arguments into Args`,
-				"%q cannot be the name of a command", own.Name)
-		case i > 0 && all[i-1].Name == own.Name:
-			return exit.Errorf("rename one of them in cmd.Program.Commands", "two commands are named %q", own.Name)
-		case own.Run == nil:
-			return exit.Errorf("set it in cmd.Program.Commands", "the command %q has no Run", own.Name)
+				"%q cannot be the name of a command", custom.Name)
+		case i > 0 && commands[i-1].Name == custom.Name:
+			return exit.Errorf("rename one of them in cmd.Program.Commands", "two commands are named %q", custom.Name)
+		case custom.Run == nil:
+			return exit.Errorf("set it in cmd.Program.Commands", "the command %q has no Run", custom.Name)
 		}
-		parent, words := root, strings.Fields(own.Name)
-		for _, word := range words[:len(words)-1] {
-			parent = groupBelow(parent, word)
+		parent, path := root, strings.Fields(custom.Name)
+		for _, name := range path[:len(path)-1] {
+			parent = findOrAddGroup(parent, name)
 		}
-		c := newOwn(e, own, words[len(words)-1])
-		if replace(parent, c); own.Name == "help" {
+		c := newCustomCommand(e, custom, path[len(path)-1])
+		if addOrReplaceCommand(parent, c); custom.Name == "help" {
 			root.SetHelpCommand(c)
 		}
 	}
 	return nil
 }
 
-// groupBelow returns the command of this name, and makes a group if there is none that the program can use.
-func groupBelow(parent *cobra.Command, name string) *cobra.Command {
-	if c := childOf(parent, name); c != nil && !c.Hidden {
+// findOrAddGroup returns the command of this name, and makes a group if there is none that the program can use.
+func findOrAddGroup(parent *cobra.Command, name string) *cobra.Command {
+	if c := findSubcommand(parent, name); c != nil && !c.Hidden {
 		return c
 	}
 	c := cmdutil.Group(&cobra.Command{Use: name, Short: "commands for " + name})
-	markUsage(c)
-	replace(parent, c)
+	wrapArgErrorsAsUsage(c)
+	addOrReplaceCommand(parent, c)
 	return c
 }
 
-func childOf(parent *cobra.Command, name string) *cobra.Command {
+func findSubcommand(parent *cobra.Command, name string) *cobra.Command {
 	for _, c := range parent.Commands() {
 		if c.Name() == name {
 			return c
@@ -78,8 +78,8 @@ func childOf(parent *cobra.Command, name string) *cobra.Command {
 	return nil
 }
 
-func replace(parent, c *cobra.Command) {
-	if old := childOf(parent, c.Name()); old != nil {
+func addOrReplaceCommand(parent, c *cobra.Command) {
+	if old := findSubcommand(parent, c.Name()); old != nil {
 		parent.RemoveCommand(old)
 	}
 	if !parent.HasParent() {
@@ -88,42 +88,42 @@ func replace(parent, c *cobra.Command) {
 	parent.AddCommand(c)
 }
 
-func newOwn(e program.Environment, own program.Command, name string) *cobra.Command {
-	help := strings.TrimSpace(own.Help)
+func newCustomCommand(e program.Environment, custom program.Command, name string) *cobra.Command {
+	help := strings.TrimSpace(custom.Help)
 	short, _, _ := strings.Cut(help, "\n")
-	nodes := newConnector(e)
+	connector := newClientConnector(e)
 	c := &cobra.Command{
-		Use: strings.TrimSpace(name + " " + own.Args), Short: short, Long: help, Args: argsOf(own.Args),
+		Use: strings.TrimSpace(name + " " + custom.Args), Short: short, Long: help, Args: argsFromUsage(custom.Args),
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, stop := cmdutil.UntilSignal(c.Context())
 			defer stop()
-			return withHint(own.Run(ctx, program.Session{
-				Args: args, In: e.In, Out: safeOnTerminal(e.Out), Err: safeOnTerminal(e.Err),
-				Connect:    func(client any) error { return nodes.connect(ctx, client) },
+			return withHint(custom.Run(ctx, program.Session{
+				Args: args, In: e.In, Out: escapeIfTerminal(e.Out), Err: escapeIfTerminal(e.Err),
+				Connect:    func(client any) error { return connector.connect(ctx, client) },
 				UsageError: func(message string) error { return exit.UsageError(c, message) },
 			}))
 		},
 	}
-	if own.Flags != nil {
-		flags := flag.NewFlagSet(own.Name, flag.ContinueOnError)
-		own.Flags(flags)
+	if custom.Flags != nil {
+		flags := flag.NewFlagSet(custom.Name, flag.ContinueOnError)
+		custom.Flags(flags)
 		c.Flags().AddGoFlagSet(flags)
 	}
 	if c.Flags().ShorthandLookup("h") != nil && c.Flags().Lookup("help") == nil { // cobra's own --help would claim -h, and panic
 		c.Flags().Bool("help", false, "help for "+name)
 	}
-	nodes.flags.Flags().VisitAll(func(f *pflag.Flag) {
+	connector.flagHolder.Flags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden && c.Flags().Lookup(f.Name) == nil {
 			f.Annotations = nil // --admin and --node exclude each other, but one of them may be the program's
 			c.Flags().AddFlag(f)
 		}
 	})
-	markUsage(c)
+	wrapArgErrorsAsUsage(c)
 	return cmdutil.Verbatim(e, c)
 }
 
-// argsOf accepts as many arguments as a text such as "FROM [TO...]" names.
-func argsOf(usage string) cobra.PositionalArgs {
+// argsFromUsage accepts as many arguments as a text such as "FROM [TO...]" names.
+func argsFromUsage(usage string) cobra.PositionalArgs {
 	names := strings.Fields(usage)
 	required, _, _ := strings.Cut(usage, "[")
 	needed := slices.DeleteFunc(strings.Fields(required), func(name string) bool { return name == "..." })
@@ -138,8 +138,8 @@ func argsOf(usage string) cobra.PositionalArgs {
 	}
 }
 
-// safeOnTerminal leaves files and pipes alone: a command may write CSV or an archive.
-func safeOnTerminal(w io.Writer) io.Writer {
+// escapeIfTerminal leaves files and pipes alone: a command may write CSV or an archive.
+func escapeIfTerminal(w io.Writer) io.Writer {
 	if terminal.IsTerminal(w) {
 		return &terminal.SafeWriter{To: w}
 	}
@@ -162,34 +162,34 @@ func withHint(err error) error {
 	return &exit.Error{Code: exit.Failed, Text: err.Error(), Next: next}
 }
 
-// connector gives a program's command the clients of modules, which call through the admin port of a running node.
-type connector struct {
-	outside program.Environment
-	at      cmdutil.NodeFinder
-	// flags has those that find the node. They are kept apart from the command's own, where --name must not be read as a setting.
-	flags cobra.Command
+// clientConnector gives a program's command the clients of modules, which call through the admin port of a running node.
+type clientConnector struct {
+	env    program.Environment
+	finder cmdutil.NodeFinder
+	// flagHolder has those that find the node. They are kept apart from the command's own, where --name must not be read as a setting.
+	flagHolder cobra.Command
 }
 
-func newConnector(e program.Environment) *connector {
-	c := &connector{outside: e, at: cmdutil.NodeFinder{AnyNode: true}}
-	c.at.AddFlags(&c.flags)
+func newClientConnector(e program.Environment) *clientConnector {
+	c := &clientConnector{env: e, finder: cmdutil.NodeFinder{AnyNode: true}}
+	c.finder.AddFlags(&c.flagHolder)
 	return c
 }
 
 // connect sets the variable that client points to.
-func (c *connector) connect(ctx context.Context, client any) error {
+func (c *clientConnector) connect(ctx context.Context, client any) error {
 	log := slog.New(slog.DiscardHandler)
 	calls, err := rpc.New(rpc.Params{Log: log, Metrics: prometheus.NewRegistry()})
 	if err != nil {
 		return err
 	}
-	if !populate(c.outside.Program.Modules, fx.Supply(calls, log), client) {
+	if !populateClient(c.env.Program.Modules, fx.Supply(calls, log), client) {
 		return exit.Errorf("pass cmd.Client an interface from the contract of one of the program's modules",
 			"no module has a client that is a %v", reflect.TypeOf(client).Elem())
 	}
-	finder := c.flags // a copy, because a command may connect from several goroutines
-	finder.SetContext(ctx)
-	node, err := c.at.Find(&finder, c.outside, c.at.AnyNode)
+	command := c.flagHolder // a copy, because a command may connect from several goroutines
+	command.SetContext(ctx)
+	node, err := c.finder.Find(&command, c.env, c.finder.AnyNode)
 	if err != nil {
 		return err
 	}
@@ -197,8 +197,8 @@ func (c *connector) connect(ctx context.Context, client any) error {
 	return nil
 }
 
-// populate takes the client from the first module that has it, as a constructor would.
-func populate(all []modules.Module, base fx.Option, client any) bool {
+// populateClient takes the client from the first module that has it, as a constructor would.
+func populateClient(all []modules.Module, base fx.Option, client any) bool {
 	for _, m := range all {
 		part, err := modules.Part(all, string(contract.Node), contract.Node, []string{m.Name}, fx.Populate(client))
 		if err == nil && fx.New(fx.NopLogger, base, part).Err() == nil {

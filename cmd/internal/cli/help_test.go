@@ -35,7 +35,7 @@ func headings(help string) string {
 
 // teamProgram returns a program with a long name, and with commands of its own that have long texts.
 func teamProgram() program.Program {
-	p, words := tested, strings.Repeat("many words ", 25)
+	p, words := testProgram, strings.Repeat("many words ", 25)
 	p.Name = "warehouse-back-office"
 	p.Commands = []program.Command{{
 		Name: "article reindex", Args: "ID", Help: words + "\n" + words,
@@ -49,11 +49,11 @@ func teamProgram() program.Program {
 func TestHelpOfEveryCommand(t *testing.T) {
 	t.Parallel()
 	holonCommand := regexp.MustCompile(`(^|[\s(])holon\s+(--|(` + strings.Join(terminal.BuiltInCommands, "|") + `)\b)`)
-	for _, p := range []program.Program{tested, teamProgram()} {
+	for _, p := range []program.Program{testProgram, teamProgram()} {
 		var out bytes.Buffer
 		e := program.Environment{Program: p, Out: &out, Err: &out}
 		root := newRoot(e)
-		require.NoError(t, addOwn(root, e))
+		require.NoError(t, addCustomCommands(root, e))
 		for queue := []*cobra.Command{root}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
 			c := queue[0]
 			out.Reset()
@@ -72,7 +72,7 @@ func TestHelpOfEveryCommand(t *testing.T) {
 
 func TestHeadingsOfCommands(t *testing.T) {
 	t.Parallel()
-	help := helpOf(t, tested)
+	help := helpOf(t, testProgram)
 	require.Equal(t, "Usage, Start here, See what runs, Operate, Events and data, Accounts, Other tools, Flags", headings(help))
 	require.Regexp(t, `Start here:\n  run .*\n  dev .*\n  new .*\n  demo .*\n\nSee what runs:\n  describe .*\n  top `, help)
 
@@ -83,10 +83,10 @@ func TestHeadingsOfCommands(t *testing.T) {
 
 func TestHelpShowsOnlyUsedFlags(t *testing.T) {
 	t.Parallel()
-	require.Regexp(t, `\nCommon flags:\n  -m, --modules (?s:.*)\nContinuous backup flags:\n +--backup-to `, helpOf(t, tested, "run"))
-	require.Contains(t, helpOf(t, tested, "backup"), "  --stopped ", "a flag that is declared before those of the settings")
+	require.Regexp(t, `\nCommon flags:\n  -m, --modules (?s:.*)\nContinuous backup flags:\n +--backup-to `, helpOf(t, testProgram, "run"))
+	require.Contains(t, helpOf(t, testProgram, "backup"), "  --stopped ", "a flag that is declared before those of the settings")
 	for _, command := range []string{"dev", "openapi", "describe", "routes validate"} {
-		help := helpOf(t, tested, append(strings.Fields(command), "--backup-keep=2h")...) // the hidden flag is accepted
+		help := helpOf(t, testProgram, append(strings.Fields(command), "--backup-keep=2h")...) // the hidden flag is accepted
 		require.Contains(t, help, "--config file")
 		require.NotContains(t, help, "--backup-keep")
 	}

@@ -35,18 +35,18 @@ func Run(ctx context.Context, args []string, e program.Environment) int {
 	e.Program.Modules = modules.DropMissingOptionalNeeds(e.Program.Modules)
 	root := newRoot(e)
 	root.SetArgs(args)
-	err := addOwn(root, e)
+	err := addCustomCommands(root, e)
 	if err == nil {
 		err = root.ExecuteContext(ctx)
 	}
 	if err == nil {
 		return exit.OK
 	}
-	line, code := cmdutil.ExplainError(e.Program, err)
+	message, code := cmdutil.ExplainError(e.Program, err)
 	if _, newer := errors.AsType[*formats.NewerError](err); newer {
-		line += " (this is release " + e.Program.Version + ")"
+		message += " (this is release " + e.Program.Version + ")"
 	}
-	fmt.Fprintln(&terminal.SafeWriter{To: e.Err}, configs.HideSecrets(line))
+	fmt.Fprintln(&terminal.SafeWriter{To: e.Err}, configs.HideSecrets(message))
 	return code
 }
 
@@ -64,7 +64,7 @@ func newRoot(e program.Environment) *cobra.Command {
 	root.SetIn(e.In)
 	root.SetOut(&terminal.SafeWriter{To: e.Out, Program: e.Program.Name})
 	root.SetErr(&terminal.SafeWriter{To: e.Err, Program: e.Program.Name})
-	root.SetFlagErrorFunc(flagError)
+	root.SetFlagErrorFunc(suggestFlag)
 	root.SetHelpFunc(cmdutil.PrintHelp)
 	addHeading(root, "Start here", start.Commands(e)...)
 	addHeading(root, "See what runs", inspect.Commands(e)...)
@@ -76,11 +76,11 @@ func newRoot(e program.Environment) *cobra.Command {
 	// Cobra would add these two commands when it runs. They are added now, so that they get a heading and the checks of their arguments.
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
-	completion, help := childOf(root, "completion"), childOf(root, "help")
+	completion, help := findSubcommand(root, "completion"), findSubcommand(root, "help")
 	completion.GroupID, completion.Short, completion.Args = "Other tools", "print the completion script for a shell", cmdutil.RejectUnknownCommand
 	help.GroupID, help.Short = "Other tools", "show the help of a command"
-	markUsage(root)
-	renameHelp(root, e.Program.Name)
+	wrapArgErrorsAsUsage(root)
+	replaceProgramNameInHelp(root, e.Program.Name)
 	return root
 }
 
@@ -93,8 +93,8 @@ func addHeading(root *cobra.Command, title string, commands ...*cobra.Command) {
 	}
 }
 
-// markUsage makes every refusal of arguments a usage error, whichever command it comes from.
-func markUsage(c *cobra.Command) {
+// wrapArgErrorsAsUsage makes every refusal of arguments a usage error, whichever command it comes from.
+func wrapArgErrorsAsUsage(c *cobra.Command) {
 	if args := c.Args; args != nil {
 		c.Args = func(c *cobra.Command, given []string) error {
 			if err := args(c, given); err != nil {
@@ -104,12 +104,12 @@ func markUsage(c *cobra.Command) {
 		}
 	}
 	for _, child := range c.Commands() {
-		markUsage(child)
+		wrapArgErrorsAsUsage(child)
 	}
 }
 
-// flagError adds what was probably meant to a flag that does not exist.
-func flagError(c *cobra.Command, err error) error {
+// suggestFlag adds what was probably meant to a flag that does not exist.
+func suggestFlag(c *cobra.Command, err error) error {
 	text := err.Error()
 	if missing, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		var names []string
@@ -121,11 +121,11 @@ func flagError(c *cobra.Command, err error) error {
 	return exit.UsageError(c, text)
 }
 
-// renameHelp puts the program's name into the help of a command and of those below it.
-func renameHelp(c *cobra.Command, name string) {
+// replaceProgramNameInHelp puts the program's name into the help of a command and of those below it.
+func replaceProgramNameInHelp(c *cobra.Command, name string) {
 	c.Short, c.Long, c.Example = terminal.ReplaceProgramName(c.Short, name), terminal.ReplaceProgramName(c.Long, name), terminal.ReplaceProgramName(c.Example, name)
 	c.Flags().VisitAll(func(f *pflag.Flag) { f.Usage = terminal.ReplaceProgramName(f.Usage, name) })
 	for _, child := range c.Commands() {
-		renameHelp(child, name)
+		replaceProgramNameInHelp(child, name)
 	}
 }

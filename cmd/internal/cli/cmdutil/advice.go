@@ -27,10 +27,10 @@ func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) s
 }
 
 // StartAdvice returns a function that says how to start a module which no node runs, with real addresses where a node tells them.
-func (t *NodeFinder) StartAdvice(c *cobra.Command, e program.Environment) func(module string) string {
+func (f *NodeFinder) StartAdvice(c *cobra.Command, e program.Environment) func(module string) string {
 	return func(module string) string {
 		var l admin.MemberList
-		all, err := t.FindAll(c, e, true)
+		all, err := f.FindAll(c, e, true)
 		if err == nil {
 			_ = all.Nodes[0].Get(c.Context(), "/members", &l) // without it the advice has no address
 		}

@@ -18,8 +18,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// lookWithin is how long a ClusterClient waits for an answer that takes a node no work.
-const lookWithin = 2 * time.Second
+// getTimeout is how long a ClusterClient waits for an answer that takes a node no work.
+const getTimeout = 2 * time.Second
 
 // ClusterClient sends requests to any node of the cluster while nodes come and go: directly to those that the flags find, and through these to the others.
 type ClusterClient struct {
@@ -30,40 +30,40 @@ type ClusterClient struct {
 	Found []admin.Client
 }
 
-func NewClusterClient(c *cobra.Command, e program.Environment, at *NodeFinder) (*ClusterClient, error) {
-	all, err := at.FindAll(c, e, true)
-	return &ClusterClient{Cmd: c, Env: e, Finder: at, Found: all.Nodes}, err
+func NewClusterClient(c *cobra.Command, e program.Environment, finder *NodeFinder) (*ClusterClient, error) {
+	all, err := finder.FindAll(c, e, true)
+	return &ClusterClient{Cmd: c, Env: e, Finder: finder, Found: all.Nodes}, err
 }
 
 // Refresh finds the nodes again. A node that has restarted has another token, and may have another port.
-func (r *ClusterClient) Refresh() {
-	if all, err := r.Finder.FindAll(r.Cmd, r.Env, false); err == nil {
-		r.Found = all.Nodes
+func (cc *ClusterClient) Refresh() {
+	if all, err := cc.Finder.FindAll(cc.Cmd, cc.Env, false); err == nil {
+		cc.Found = all.Nodes
 	}
 }
 
-// Look reads a path of a node's admin port.
-func (r *ClusterClient) Look(node, path string, out any) error {
-	return r.send(node, func(n admin.Client, prefix string) error {
-		_, err := n.Do(r.Cmd.Context(), lookWithin, http.MethodGet, prefix+path, nil, out, "")
+// Get reads a path of a node's admin port.
+func (cc *ClusterClient) Get(node, path string, out any) error {
+	return cc.send(node, func(n admin.Client, prefix string) error {
+		_, err := n.Do(cc.Cmd.Context(), getTimeout, http.MethodGet, prefix+path, nil, out, "")
 		return err
 	})
 }
 
-// Change has a node do something that may be asked for twice.
-func (r *ClusterClient) Change(node, path string, in, out any) error {
-	return r.send(node, func(n admin.Client, prefix string) error {
-		return n.PostWithTimeout(r.Cmd.Context(), admin.RequestTimeout, prefix+path, in, out)
+// Post has a node do something that may be asked for twice.
+func (cc *ClusterClient) Post(node, path string, in, out any) error {
+	return cc.send(node, func(n admin.Client, prefix string) error {
+		return n.PostWithTimeout(cc.Cmd.Context(), admin.RequestTimeout, prefix+path, in, out)
 	})
 }
 
-func (r *ClusterClient) send(node string, request func(n admin.Client, prefix string) error) (err error) {
-	if i := slices.Index(NodeNames(r.Found), node); i >= 0 {
-		return request(r.Found[i], "")
+func (cc *ClusterClient) send(node string, request func(n admin.Client, prefix string) error) (err error) {
+	if i := slices.Index(NodeNames(cc.Found), node); i >= 0 {
+		return request(cc.Found[i], "")
 	}
-	for _, n := range r.Found {
+	for _, n := range cc.Found {
 		err = request(n, "/nodes/"+url.PathEscape(node))
-		if _, answered := errors.AsType[*admin.ResponseError](err); answered || err == nil {
+		if _, responded := errors.AsType[*admin.ResponseError](err); responded || err == nil {
 			break
 		}
 	}
@@ -71,9 +71,9 @@ func (r *ClusterClient) send(node string, request func(n admin.Client, prefix st
 }
 
 // Members returns the cluster as the first node that answers sees it.
-func (r *ClusterClient) Members() (l admin.MemberList, err error) {
-	for _, n := range r.Found {
-		if err = r.Look(n.Name, "/members", &l); err == nil {
+func (cc *ClusterClient) Members() (l admin.MemberList, err error) {
+	for _, n := range cc.Found {
+		if err = cc.Get(n.Name, "/members", &l); err == nil {
 			break
 		}
 	}
@@ -89,8 +89,8 @@ type NodeResponse[T any] struct {
 
 // SendToAllNodes sends a request to all nodes of the cluster at once: directly to those that the flags find, and through the first of them
 // to the others. send puts prefix before its path. The answers are sorted by node.
-func SendToAllNodes[T any](c *cobra.Command, e program.Environment, t *NodeFinder, send func(n admin.Client, prefix string, reply *T) error) ([]NodeResponse[T], error) {
-	found, err := t.FindAll(c, e, true)
+func SendToAllNodes[T any](c *cobra.Command, e program.Environment, finder *NodeFinder, send func(n admin.Client, prefix string, reply *T) error) ([]NodeResponse[T], error) {
+	found, err := finder.FindAll(c, e, true)
 	if err != nil {
 		return nil, err
 	}
@@ -104,18 +104,18 @@ func SendToAllNodes[T any](c *cobra.Command, e program.Environment, t *NodeFinde
 	}
 	slices.Sort(names)
 	names = slices.Compact(names)
-	answers := make([]NodeResponse[T], len(names))
-	var all sync.WaitGroup
+	responses := make([]NodeResponse[T], len(names))
+	var requests sync.WaitGroup
 	for i, name := range names {
 		n, prefix := found.Nodes[0], "/nodes/"+url.PathEscape(name)
-		if at := slices.Index(NodeNames(found.Nodes), name); at >= 0 {
-			n, prefix = found.Nodes[at], ""
+		if index := slices.Index(NodeNames(found.Nodes), name); index >= 0 {
+			n, prefix = found.Nodes[index], ""
 		}
-		n.Name, answers[i].Node = name, name // errors name the node that is meant
-		all.Go(func() { answers[i].Err = send(n, prefix, &answers[i].Reply) })
+		n.Name, responses[i].Node = name, name // errors name the node that is meant
+		requests.Go(func() { responses[i].Err = send(n, prefix, &responses[i].Reply) })
 	}
-	all.Wait()
-	return answers, nil
+	requests.Wait()
+	return responses, nil
 }
 
 // MissingNode is a node that has not done what all were asked to do.
@@ -123,22 +123,22 @@ type MissingNode struct {
 	Node string `json:"node"`
 	// TooOld says that its release does not know the request.
 	TooOld bool   `json:"too_old,omitempty"`
-	Why    string `json:"why"`
+	Reason string `json:"why"`
 }
 
-func (a NodeResponse[T]) Missing() MissingNode {
-	if r, ok := errors.AsType[*admin.ResponseError](a.Err); ok && r.FromOlderRelease() {
-		return MissingNode{Node: a.Node, TooOld: true, Why: "it runs an older release, which does not have this command"}
+func (r NodeResponse[T]) AsMissingNode() MissingNode {
+	if responseErr, ok := errors.AsType[*admin.ResponseError](r.Err); ok && responseErr.FromOlderRelease() {
+		return MissingNode{Node: r.Node, TooOld: true, Reason: "it runs an older release, which does not have this command"}
 	}
-	if e, ok := errors.AsType[*exit.Error](a.Err); ok {
-		return MissingNode{Node: a.Node, Why: e.Text}
+	if e, ok := errors.AsType[*exit.Error](r.Err); ok {
+		return MissingNode{Node: r.Node, Reason: e.Text}
 	}
-	return MissingNode{Node: a.Node, Why: a.Err.Error()}
+	return MissingNode{Node: r.Node, Reason: r.Err.Error()}
 }
 
 func WriteMissingNodes(w io.Writer, all []MissingNode) {
 	for _, m := range all {
-		fmt.Fprintf(w, "!! node %s is left out: %s\n", m.Node, terminal.Printable(m.Why))
+		fmt.Fprintf(w, "!! node %s is left out: %s\n", m.Node, terminal.Printable(m.Reason))
 	}
 }
 

@@ -15,10 +15,10 @@ import (
 )
 
 // Group is a command that does nothing itself and has others below it.
-func Group(c *cobra.Command, below ...*cobra.Command) *cobra.Command {
+func Group(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 	c.Args = RejectUnknownCommand
 	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
-	c.AddCommand(below...)
+	c.AddCommand(subcommands...)
 	return c
 }
 
@@ -38,8 +38,8 @@ func RequireModules(e program.Environment, c *cobra.Command, modules ...string) 
 	return c
 }
 
-// synonyms are verbs of other programs, with the command that does the same here.
-var synonyms = map[string]string{
+// commandSynonyms are verbs of other programs, with the command that does the same here.
+var commandSynonyms = map[string]string{
 	"start": "run", "serve": "run", "server": "run", "up": "run", "watch": "dev", "join": "run --join", "mv": "move", "relocate": "move",
 	"stop": "drain --exit", "down": "drain --exit", "shutdown": "drain --exit",
 	"status": "health", "ps": "members", "nodes": "members", "ls": "members", "modules": "services",
@@ -58,8 +58,8 @@ func RejectUnknownCommand(c *cobra.Command, args []string) error {
 	}
 	text := fmt.Sprintf("unknown command %q for %q", args[0], c.CommandPath())
 	near := configs.Nearest(args[0], names)
-	if verb, _, _ := strings.Cut(synonyms[args[0]], " "); !c.HasParent() && slices.Contains(names, verb) {
-		near = synonyms[args[0]]
+	if command, _, _ := strings.Cut(commandSynonyms[args[0]], " "); !c.HasParent() && slices.Contains(names, command) {
+		near = commandSynonyms[args[0]]
 	}
 	if near != "" {
 		text += fmt.Sprintf("  (did you mean %s?)", near)
@@ -75,9 +75,9 @@ func Verbatim(e program.Environment, c *cobra.Command) *cobra.Command {
 
 // ExplainError returns what to print of an error, under the program's name, and the exit code.
 func ExplainError(p program.Program, err error) (string, int) {
-	line, code := exit.Explain(err)
-	if rest, ok := strings.CutPrefix(line, "holon: "); ok {
-		line = p.Name + ": " + strings.ReplaceAll(rest, "\nholon: config error", "\n"+p.Name+": config error")
+	message, code := exit.Explain(err)
+	if text, ok := strings.CutPrefix(message, "holon: "); ok {
+		message = p.Name + ": " + strings.ReplaceAll(text, "\nholon: config error", "\n"+p.Name+": config error")
 	}
-	return terminal.ReplaceProgramName(line, p.Name), code
+	return terminal.ReplaceProgramName(message, p.Name), code
 }

@@ -44,23 +44,23 @@ func AddDataDirFlags(c *cobra.Command) { AddSettingFlags(c, "data-dir") }
 type DaysDuration time.Duration
 
 // Set takes what settings take for a duration.
-func (l *DaysDuration) Set(text string) error {
-	d, err := configs.ParseDuration(text)
-	if err != nil || d < 0 {
+func (d *DaysDuration) Set(text string) error {
+	duration, err := configs.ParseDuration(text)
+	if err != nil || duration < 0 {
 		return errors.New("this is not a lifetime: use 90d, 36h, or 0 for no limit")
 	}
-	*l = DaysDuration(d)
+	*d = DaysDuration(duration)
 	return nil
 }
 
-func (l *DaysDuration) String() string {
-	if *l == 0 {
+func (d *DaysDuration) String() string {
+	if *d == 0 {
 		return "0" // which help leaves out
 	}
-	return time.Duration(*l).String()
+	return time.Duration(*d).String()
 }
 
 // Type is the word that help shows for the value.
-func (l *DaysDuration) Type() string { return "duration" }
+func (d *DaysDuration) Type() string { return "duration" }
 
 var HTTPMethods = []string{http.MethodDelete, http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodPatch, http.MethodPost, http.MethodPut}

@@ -54,8 +54,8 @@ var (
 	emptyHeading = regexp.MustCompile(`(?m)^\S.*:\n\n`)
 	// firstColumn matches the part of an indented line before its description, or else its first word.
 	firstColumn = regexp.MustCompile(`^\s+\S.{0,76}?  +|^\s+\S+ |^`)
-	// notProse matches a line that is empty, indented or an item of a list.
-	notProse = regexp.MustCompile(`^($|\s|[-*] )`)
+	// notProseLine matches a line that is empty, indented or an item of a list.
+	notProseLine = regexp.MustCompile(`^($|\s|[-*] )`)
 )
 
 // PrintHelp prints cobra's help of a command, with the flags in sections and all text wrapped at [HelpWidth].
@@ -76,7 +76,7 @@ func PrintHelp(c *cobra.Command, _ []string) {
 // wrapText wraps the lines that are wider than [HelpWidth], and leaves the others as they are. After a wrapped line of prose, it fills the
 // rest of the paragraph anew. An indented line continues below its description. If it has none, its parts end with the continuation mark.
 func wrapText(text, continuation string) string {
-	isProse := func(line string) bool { return !notProse.MatchString(line) }
+	isProse := func(line string) bool { return !notProseLine.MatchString(line) }
 	var wrapped []string
 	lines := strings.Split(text, "\n")
 	for i := 0; i < len(lines); i++ {

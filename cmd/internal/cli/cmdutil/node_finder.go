@@ -29,24 +29,24 @@ type NodeFinder struct {
 }
 
 // AddFlags adds --admin, --node and the flags of the settings. Of the settings, the help shows --config, --data-dir and those named in shown.
-func (t *NodeFinder) AddFlags(c *cobra.Command, shown ...string) {
-	c.Flags().StringVar(&t.AdminAddr, "admin", "", "host:port of a node's admin port ("+settings.AdminVariable+", default a node of the data dir)")
-	c.Flags().StringVar(&t.NodeName, "node", "", "name of a node of the data dir, where several run")
+func (f *NodeFinder) AddFlags(c *cobra.Command, shown ...string) {
+	c.Flags().StringVar(&f.AdminAddr, "admin", "", "host:port of a node's admin port ("+settings.AdminVariable+", default a node of the data dir)")
+	c.Flags().StringVar(&f.NodeName, "node", "", "name of a node of the data dir, where several run")
 	c.MarkFlagsMutuallyExclusive("admin", "node")
 	AddSettingFlags(c, append(shown, "data-dir")...)
 }
 
 // Find returns the node to talk to: the one that is named, by a flag before the environment, else the only one that is
 // alive. A looking verb takes any.
-func (t *NodeFinder) Find(c *cobra.Command, e program.Environment, looking bool) (admin.Client, error) {
-	all, err := t.FindAll(c, e, looking)
+func (f *NodeFinder) Find(c *cobra.Command, e program.Environment, readOnly bool) (admin.Client, error) {
+	all, err := f.FindAll(c, e, readOnly)
 	if err != nil {
 		return admin.Client{}, err
 	}
-	if len(all.Nodes) > 1 && (len(t.Modules) > 0 || t.Subscriber != "") {
-		all.Nodes = t.FilterRelevant(c.Context(), all.Nodes)
+	if len(all.Nodes) > 1 && (len(f.Modules) > 0 || f.Subscriber != "") {
+		all.Nodes = f.FilterRelevant(c.Context(), all.Nodes)
 	}
-	if looking {
+	if readOnly {
 		return all.Nodes[0], nil
 	}
 	return all.Single()
@@ -58,21 +58,21 @@ type FoundNodes struct {
 	DataDir string
 }
 
-func (all FoundNodes) Single() (admin.Client, error) {
-	if len(all.Nodes) > 1 {
-		return admin.Client{}, all.AmbiguousError()
+func (found FoundNodes) Single() (admin.Client, error) {
+	if len(found.Nodes) > 1 {
+		return admin.Client{}, found.AmbiguousError()
 	}
-	return all.Nodes[0], nil
+	return found.Nodes[0], nil
 }
 
-func (all FoundNodes) AmbiguousError() error {
-	return exit.Errorf("choose one with --node NAME", "several nodes run in %s: %s", all.DataDir, strings.Join(NodeNames(all.Nodes), ", "))
+func (found FoundNodes) AmbiguousError() error {
+	return exit.Errorf("choose one with --node NAME", "several nodes run in %s: %s", found.DataDir, strings.Join(NodeNames(found.Nodes), ", "))
 }
 
 // FindAll returns the node that is named, or else all that are alive.
-func (t *NodeFinder) FindAll(c *cobra.Command, e program.Environment, looking bool) (FoundNodes, error) {
+func (f *NodeFinder) FindAll(c *cobra.Command, e program.Environment, readOnly bool) (FoundNodes, error) {
 	s, err := settings.Load(c, e)
-	if _, wrong := errors.AsType[*configs.Error](err); wrong && looking && s != nil {
+	if _, invalidConfig := errors.AsType[*configs.Error](err); invalidConfig && readOnly && s != nil {
 		// What is wrong there is not what was asked about, and a node that runs may be well: its data dir is enough.
 		fmt.Fprintf(e.Err, "%[1]s: the configuration has an error; see: %[1]s config validate\n", e.Program.Name)
 		err = nil
@@ -80,7 +80,7 @@ func (t *NodeFinder) FindAll(c *cobra.Command, e program.Environment, looking bo
 	if err != nil {
 		return FoundNodes{}, err
 	}
-	nodes, err := t.FindRunning(c, e, s.Config.Data.Dir)
+	nodes, err := f.FindRunning(c, e, s.Config.Data.Dir)
 	if err == nil && len(nodes) == 0 {
 		err = exit.Errorf("start one with: holon run   (or name one with --data-dir, or its port, such as --admin 127.0.0.1:7948)",
 			"no node runs in %s", s.Config.Data.Dir)
@@ -90,9 +90,9 @@ func (t *NodeFinder) FindAll(c *cobra.Command, e program.Environment, looking bo
 
 // FindRunning returns the node that the user has named, or else all running nodes of the data dir. If no node is named and none runs, it
 // returns no nodes and no error.
-func (t *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDir string) ([]admin.Client, error) {
-	addr := t.AdminAddr
-	if addr == "" && t.NodeName == "" {
+func (f *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDir string) ([]admin.Client, error) {
+	addr := f.AdminAddr
+	if addr == "" && f.NodeName == "" {
 		addr = program.Getenv(e.Env, settings.AdminVariable)
 	}
 	recorded, err := admin.RecordedNodes(e.Program, dataDir)
@@ -105,37 +105,37 @@ func (t *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDi
 		}
 	}
 	if addr != "" {
-		n, err := byAddress(c, e.Program, strings.TrimSuffix(strings.TrimPrefix(addr, "http://"), "/"), recorded)
+		n, err := clientForAddress(c, e.Program, strings.TrimSuffix(strings.TrimPrefix(addr, "http://"), "/"), recorded)
 		return []admin.Client{n}, err
 	}
-	candidates := slices.DeleteFunc(slices.Clone(recorded), func(n admin.Client) bool { return t.NodeName != "" && n.Name != t.NodeName })
+	candidates := slices.DeleteFunc(slices.Clone(recorded), func(n admin.Client) bool { return f.NodeName != "" && n.Name != f.NodeName })
 	if nodes := admin.RespondingNodes(c.Context(), candidates); len(nodes) > 0 {
 		return nodes, nil
 	}
-	if err := admin.UnresponsiveError(candidates); err != nil || t.NodeName == "" {
+	if err := admin.UnresponsiveError(candidates); err != nil || f.NodeName == "" {
 		return nil, err
 	}
-	next := "holon run --name " + t.NodeName
+	next := "holon run --name " + f.NodeName
 	if names := NodeNames(admin.RespondingNodes(c.Context(), recorded)); len(names) > 0 {
 		next = "one that runs: --node " + strings.Join(names, ", --node ")
 	}
-	return nil, exit.Errorf(next, "no node %q runs in %s", t.NodeName, dataDir)
+	return nil, exit.Errorf(next, "no node %q runs in %s", f.NodeName, dataDir)
 }
 
 // Get finds a node and asks it for what it has at a path of its admin port.
-func (t *NodeFinder) Get(c *cobra.Command, e program.Environment, path string, to any) (admin.Client, error) {
-	n, err := t.Find(c, e, true)
+func (f *NodeFinder) Get(c *cobra.Command, e program.Environment, path string, reply any) (admin.Client, error) {
+	n, err := f.Find(c, e, true)
 	if err != nil {
 		return n, err
 	}
-	return n, n.Get(c.Context(), path, to)
+	return n, n.Get(c.Context(), path, reply)
 }
 
 // Poll gets a path from the node again. If that fails and no flag names the node, it switches to another running node of the data dir.
-func (t *NodeFinder) Poll(c *cobra.Command, e program.Environment, node *admin.Client, path string, reply any) error {
+func (f *NodeFinder) Poll(c *cobra.Command, e program.Environment, node *admin.Client, path string, reply any) error {
 	err := node.Get(c.Context(), path, reply)
-	if err != nil && t.NodeName == "" && t.AdminAddr == "" {
-		if other, findErr := t.Find(c, e, true); findErr == nil {
+	if err != nil && f.NodeName == "" && f.AdminAddr == "" {
+		if other, findErr := f.Find(c, e, true); findErr == nil {
 			*node = other
 			return node.Get(c.Context(), path, reply)
 		}
@@ -144,27 +144,27 @@ func (t *NodeFinder) Poll(c *cobra.Command, e program.Environment, node *admin.C
 }
 
 // Post finds the node and has it do something.
-func (t *NodeFinder) Post(c *cobra.Command, e program.Environment, path string, order, reply any) error {
-	n, err := t.Find(c, e, t.AnyNode)
+func (f *NodeFinder) Post(c *cobra.Command, e program.Environment, path string, request, reply any) error {
+	n, err := f.Find(c, e, f.AnyNode)
 	if err != nil {
 		return err
 	}
-	return n.Post(c.Context(), path, order, reply)
+	return n.Post(c.Context(), path, request, reply)
 }
 
 // FilterRelevant are the nodes that run one of the modules or deliver to the subscriber, all of them where none says so. The nodes are asked
 // because the command may not have their configuration, which names the outlets.
-func (t *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Client) []admin.Client {
+func (f *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Client) []admin.Client {
 	var out []admin.Client
 	for _, n := range nodes {
-		var now admin.NodeStatus
-		if n.Get(ctx, "/status", &now) != nil {
+		var status admin.NodeStatus
+		if n.Get(ctx, "/status", &status) != nil {
 			continue
 		}
 		// A node that cannot count its backlog may have the subscriber.
-		delivers := t.Subscriber != "" && now.EventsFault != "" ||
-			slices.ContainsFunc(now.Events, func(b admin.BacklogStatus) bool { return b.Subscriber == t.Subscriber })
-		if delivers || slices.ContainsFunc(now.Modules, func(m admin.ModuleStatus) bool { return slices.Contains(t.Modules, m.Name) }) {
+		delivers := f.Subscriber != "" && status.EventsFault != "" ||
+			slices.ContainsFunc(status.Events, func(b admin.BacklogStatus) bool { return b.Subscriber == f.Subscriber })
+		if delivers || slices.ContainsFunc(status.Modules, func(m admin.ModuleStatus) bool { return slices.Contains(f.Modules, m.Name) }) {
 			out = append(out, n)
 		}
 	}
@@ -182,8 +182,8 @@ func NodeNames(nodes []admin.Client) []string {
 	return names
 }
 
-// byAddress takes the node at an address; its name tells whether its token lies here.
-func byAddress(c *cobra.Command, p program.Program, addr string, recorded []admin.Client) (admin.Client, error) {
+// clientForAddress takes the node at an address; its name tells whether its token lies here.
+func clientForAddress(c *cobra.Command, p program.Program, addr string, recorded []admin.Client) (admin.Client, error) {
 	if err := configs.Address("admin", addr); err != nil {
 		return admin.Client{}, exit.UsageError(c, err.Error())
 	}
@@ -202,7 +202,7 @@ func byAddress(c *cobra.Command, p program.Program, addr string, recorded []admi
 }
 
 // GetWithToken asks the node as look does, and shows it the token: find has heard from it who it is.
-func GetWithToken(t admin.Client, c *cobra.Command, path string, out any) error {
-	_, err := t.Do(c.Context(), admin.RequestTimeout, http.MethodGet, path, nil, out, t.Token)
+func GetWithToken(node admin.Client, c *cobra.Command, path string, out any) error {
+	_, err := node.Do(c.Context(), admin.RequestTimeout, http.MethodGet, path, nil, out, node.Token)
 	return err
 }

@@ -16,12 +16,12 @@ import (
 )
 
 // ConsoleURL is where a browser finds the console of a node. Unless it is only to look, the address has a code that is good once.
-func ConsoleURL(c *cobra.Command, n admin.Client, look bool) (string, error) {
+func ConsoleURL(c *cobra.Command, n admin.Client, readOnly bool) (string, error) {
 	if terminal.IsSocketPath(n.AdminAddr) {
 		return "", exit.Errorf("start the node with a port for it: --admin-addr 127.0.0.1:7948", "the admin port of node %s is a Unix socket, which browsers cannot open", n.Name)
 	}
 	page := terminal.URL("http", n.AdminAddr) + admin.ConsolePath
-	if look {
+	if readOnly {
 		return page, nil
 	}
 	if n.Token == "" {

@@ -11,71 +11,71 @@ import (
 
 // Progress is where a command that takes a while says what happens. On a terminal the last line is the status, which is written over.
 type Progress struct {
-	mu   sync.Mutex
-	out  io.Writer
-	live bool
-	last string
-	// beats counts the calls of status. Off a terminal, one in every so many is printed.
-	beats, every int
+	mu         sync.Mutex
+	out        io.Writer
+	onTerminal bool
+	status     string
+	// statusCount counts the calls of status. Off a terminal, one in every so many is printed.
+	statusCount, printEvery int
 }
 
-func NewProgress(e program.Environment, out io.Writer, every int) *Progress {
+func NewProgress(e program.Environment, out io.Writer, printEvery int) *Progress {
 	if terminal.IsTerminal(e.Out) {
-		return &Progress{out: &terminal.SafeWriter{To: e.Out, Colours: true, Program: e.Program.Name}, live: true}
+		return &Progress{out: &terminal.SafeWriter{To: e.Out, Colours: true, Program: e.Program.Name}, onTerminal: true}
 	}
-	return &Progress{out: out, every: every}
+	return &Progress{out: out, printEvery: printEvery}
 }
 
-// rewrite goes back to the beginning of the line and empties it.
-const rewrite = "\x1b[G\x1b[K"
+// clearLine goes back to the beginning of the line and empties it.
+const clearLine = "\x1b[G\x1b[K"
 
-// Say writes lines that stay. A terminal that is gone ends the demo by a signal, so nobody looks at errors here.
-func (s *Progress) Say(lines string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if !s.live {
-		fmt.Fprintln(s.out, lines)
+// Println writes lines that stay. A terminal that is gone ends the demo by a signal, so nobody looks at errors here.
+func (p *Progress) Println(lines string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if !p.onTerminal {
+		fmt.Fprintln(p.out, lines)
 		return
 	}
-	fmt.Fprint(s.out, rewrite, lines, "\n", s.last)
+	fmt.Fprint(p.out, clearLine, lines, "\n", p.status)
 }
 
-func (s *Progress) Print(t *terminal.Table) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	_ = t.Print(s.out)
+func (p *Progress) PrintTable(t *terminal.Table) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	_ = t.Print(p.out)
 }
 
-// Status is called at a steady rate.
-func (s *Progress) Status(line string) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.beats++; s.live {
-		s.last = line
-		fmt.Fprint(s.out, rewrite, line)
+// SetStatus is called at a steady rate.
+func (p *Progress) SetStatus(line string) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.statusCount++; p.onTerminal {
+		p.status = line
+		fmt.Fprint(p.out, clearLine, line)
 		return
 	}
-	if s.beats%s.every == 0 {
-		fmt.Fprintln(s.out, line)
+	if p.statusCount%p.printEvery == 0 {
+		fmt.Fprintln(p.out, line)
 	}
 }
 
-// Clear removes the status.
-func (s *Progress) Clear() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.last != "" {
-		fmt.Fprint(s.out, rewrite)
+// ClearStatus removes the status.
+func (p *Progress) ClearStatus() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.status != "" {
+		fmt.Fprint(p.out, clearLine)
 	}
-	s.last = ""
+	p.status = ""
 }
 
 // Close leaves the status as it is; what follows stands below it.
-func (s *Progress) Close() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	if s.last != "" {
-		fmt.Fprintln(s.out)
+func (p *Progress) Close() {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	if p.status != "" {
+		fmt.Fprintln(p.out)
 	}
-	s.last, s.live = "", false
+	p.status, p.onTerminal = "", false
 }

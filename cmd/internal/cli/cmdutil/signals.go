@@ -17,7 +17,7 @@ func UntilSignal(ctx context.Context) (context.Context, context.CancelFunc) {
 }
 
 // OnExitSignal calls shut at each signal that ends demo or chaos. It also calls end at a second one, and when nobody reads the output any more.
-func OnExitSignal(shut, end func()) (stop func()) {
+func OnExitSignal(shutDown, abort func()) (stop func()) {
 	signals, done, ended := make(chan os.Signal, 4), make(chan struct{}), make(chan struct{})
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGPIPE)
 	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
@@ -33,8 +33,8 @@ func OnExitSignal(shut, end func()) (stop func()) {
 				if sig == syscall.SIGPIPE && !outputBroken() {
 					continue // a write to a node that was killed
 				}
-				if shut(); again || sig == syscall.SIGHUP || sig == syscall.SIGPIPE {
-					end()
+				if shutDown(); again || sig == syscall.SIGHUP || sig == syscall.SIGPIPE {
+					abort()
 				}
 				again = true
 			}

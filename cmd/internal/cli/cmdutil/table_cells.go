@@ -24,8 +24,8 @@ func ShortDuration(d time.Duration) string {
 
 func OrDash(s string) string { return cmp.Or(s, terminal.Dash) }
 
-func TextIf(yes bool, text string) string {
-	if yes {
+func TextIf(condition bool, text string) string {
+	if condition {
 		return text
 	}
 	return ""
@@ -42,11 +42,11 @@ func PerSecond(rate float64) string {
 	if rate == 0 {
 		return "0"
 	}
-	return RoundedRate(rate) + "/s"
+	return FormatRate(rate) + "/s"
 }
 
-// RoundedRate has four digits, or all that stand before the point.
-func RoundedRate(rate float64) string {
+// FormatRate has four digits, or all that stand before the point.
+func FormatRate(rate float64) string {
 	if rate >= 1000 {
 		return fmt.Sprintf("%.0f", rate)
 	}
@@ -74,4 +74,4 @@ func ScheduleOutcome(s schedule.State) string {
 }
 
 // ModuleOfEndpoint is that of the end of a line.
-func ModuleOfEndpoint(end string) string { return end[strings.LastIndex(end, "/")+1:] }
+func ModuleOfEndpoint(endpoint string) string { return endpoint[strings.LastIndex(endpoint, "/")+1:] }

@@ -10,12 +10,12 @@ import (
 // Commands returns the commands under the heading "See what runs", in the order of the help.
 func Commands(e program.Environment) []*cobra.Command {
 	return []*cobra.Command{
-		NewDescribe(e), NewTop(e), NewConsole(e), NewMembers(e), NewServices(e),
-		cmdutil.RequireModules(e, NewRegistry(e), "registry"),
-		NewHealth(e),
-		cmdutil.RequireModules(e, NewWhyNotReady(e), "registry"),
-		cmdutil.RequireModules(e, NewExplain(e), "gateway"),
-		cmdutil.RequireModules(e, NewRequests(e), "gateway"),
-		cmdutil.RequireModules(e, NewMeter(e), "gateway"),
+		newDescribe(e), newTop(e), newConsole(e), newMembers(e), newServices(e),
+		cmdutil.RequireModules(e, newRegistry(e), "registry"),
+		newHealth(e),
+		cmdutil.RequireModules(e, newWhyNotReady(e), "registry"),
+		cmdutil.RequireModules(e, newExplain(e), "gateway"),
+		cmdutil.RequireModules(e, newRequests(e), "gateway"),
+		cmdutil.RequireModules(e, newMeter(e), "gateway"),
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"holon/cmd/internal/program"
 )
 
-func NewConsole(e program.Environment) *cobra.Command {
-	at := cmdutil.NodeFinder{Modules: []string{"gateway"}} // it remembers requests
-	var look bool
+func newConsole(e program.Environment) *cobra.Command {
+	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}} // it remembers requests
+	var readOnly bool
 	c := &cobra.Command{
 		Use: "console", Short: "open the web console, to see and operate the cluster in a browser",
 		Long: "console opens a web page that shows nodes, modules, requests and events live, and can do what the commands do. If there is no browser, " +
@@ -21,20 +21,20 @@ func NewConsole(e program.Environment) *cobra.Command {
 		Example: "  holon console\n  holon console --look",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			n, err := at.Find(c, e, true)
+			n, err := finder.Find(c, e, true)
 			if err != nil {
 				return err
 			}
-			address, err := cmdutil.ConsoleURL(c, n, look)
+			address, err := cmdutil.ConsoleURL(c, n, readOnly)
 			if err != nil {
 				return err
 			}
-			good := cmdutil.TextIf(!look, "   (good once, for one minute)")
+			validity := cmdutil.TextIf(!readOnly, "   (good once, for one minute)")
 			if cmdutil.OpenBrowser(c.Context(), e.Env, address) {
-				_, err := fmt.Fprintf(c.OutOrStdout(), "the console of node %s opens in the browser; if it does not:\n  %s%s\n", n.Name, address, good)
+				_, err := fmt.Fprintf(c.OutOrStdout(), "the console of node %s opens in the browser; if it does not:\n  %s%s\n", n.Name, address, validity)
 				return err
 			}
-			fmt.Fprintf(c.OutOrStdout(), "%s%s\n", address, good)
+			fmt.Fprintf(c.OutOrStdout(), "%s%s\n", address, validity)
 			if program.Getenv(e.Env, "SSH_CONNECTION") != "" {
 				_, port, _ := net.SplitHostPort(n.AdminAddr) // ConsoleURL has refused a Unix socket
 				fmt.Fprintf(c.OutOrStdout(), "  → from your own machine, first: ssh -L %s:%s HOST\n", port, n.AdminAddr)
@@ -42,7 +42,7 @@ func NewConsole(e program.Environment) *cobra.Command {
 			return nil
 		},
 	}
-	at.AddFlags(c)
-	c.Flags().BoolVar(&look, "look", false, "open the console read-only")
+	finder.AddFlags(c)
+	c.Flags().BoolVar(&readOnly, "look", false, "open the console read-only")
 	return c
 }

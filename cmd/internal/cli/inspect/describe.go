@@ -23,16 +23,16 @@ import (
 	"holon/transport/web"
 )
 
-// description is a module as `describe -o json` promises it.
-type description struct {
+// moduleDescription is a module as `describe -o json` promises it.
+type moduleDescription struct {
 	Name  string `json:"name"`
 	About string `json:"about"`
 	Major int    `json:"major"`
 	// Version is that of a handler, which has one of its own.
 	Version string `json:"version,omitempty"`
 	Placed  bool   `json:"placed"`
-	// Now is how the module is on the node that was asked; nothing where none was.
-	Now     *admin.ModuleStatus `json:"now,omitempty"`
+	// Status is how the module is on the node that was asked; nothing where none was.
+	Status  *admin.ModuleStatus `json:"now,omitempty"`
 	Needs   []string            `json:"needs"`
 	Methods []methodDescription `json:"methods"`
 	Routes  []routeDescription  `json:"routes"`
@@ -57,13 +57,13 @@ type methodDescription struct {
 }
 
 type routeDescription struct {
-	Method string `json:"method"`
-	Path   string `json:"path"`
-	Public bool   `json:"public"`
-	Keyed  bool   `json:"keyed"`
-	// Knows says that sign-in is optional on a public route. A caller needs one of Roles, if there are any.
-	Knows bool     `json:"knows,omitempty"`
-	Roles []string `json:"roles,omitempty"`
+	Method         string `json:"method"`
+	Path           string `json:"path"`
+	Public         bool   `json:"public"`
+	IdempotencyKey bool   `json:"keyed"`
+	// SignInOptional says that sign-in is optional on a public route. A caller needs one of Roles, if there are any.
+	SignInOptional bool     `json:"knows,omitempty"`
+	Roles          []string `json:"roles,omitempty"`
 }
 
 type topicDescription struct {
@@ -83,10 +83,10 @@ type subscriberDescription struct {
 	Replayable bool     `json:"replayable"`
 }
 
-func NewDescribe(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+func newDescribe(e program.Environment) *cobra.Command {
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
-	var whole bool
+	var wholeCluster bool
 	c := &cobra.Command{
 		Use: "describe", Short: "show one node in full: its health, problems, modules, routes and events",
 		Long: "describe shows a running node and its modules: their health and problems, dependencies, methods, routes and events. If no node runs in " +
@@ -94,19 +94,19 @@ func NewDescribe(e program.Environment) *cobra.Command {
 			"every node, as each node reports it.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if whole {
-				return describeCluster(c, e, &at, output)
+			if wholeCluster {
+				return describeCluster(c, e, &finder, output)
 			}
 			s, err := settings.Load(c, e)
 			if err != nil {
 				return err
 			}
-			now, err := presentStatus(c, e, &at, s.Config.Data.Dir)
+			nodeStatus, err := fetchNodeStatus(c, e, &finder, s.Config.Data.Dir)
 			if err != nil {
 				return err
 			}
-			if now != nil {
-				s.Placed, _ = placedOn(now, e.Program)
+			if nodeStatus != nil {
+				s.Placed, _ = splitKnownModules(nodeStatus, e.Program)
 			} else {
 				s = cmdutil.SettingsAfterMoves(c, s)
 			}
@@ -114,33 +114,33 @@ func NewDescribe(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			list := describe(s, api, now)
+			list := describeModules(s, api, nodeStatus)
 			if output == "json" {
 				return terminal.PrintJSON(c, list)
 			}
-			if err := writePresent(c.OutOrStdout(), e.Program, now, s.Config.Data.Dir, time.Now()); err != nil {
+			if err := writeNodeDetails(c.OutOrStdout(), e.Program, nodeStatus, s.Config.Data.Dir, time.Now()); err != nil {
 				return err
 			}
 			return writeDescriptions(c.OutOrStdout(), list)
 		},
 	}
 	// This flag takes the place of the setting with the cluster's name, which does not affect the output.
-	c.Flags().BoolVar(&whole, "cluster", false, "show a summary of every node of the cluster")
-	at.AddFlags(c, "modules")
+	c.Flags().BoolVar(&wholeCluster, "cluster", false, "show a summary of every node of the cluster")
+	finder.AddFlags(c, "modules")
 	output.AddFlag(c)
 	return c
 }
 
-// describe lists the modules sorted by name. Routes are served by gateway nodes; without one there are none.
-func describe(s *settings.Settings, api *web.API, now *admin.NodeStatus) []description {
-	var list []description
+// describeModules lists the modules sorted by name. Routes are served by gateway nodes; without one there are none.
+func describeModules(s *settings.Settings, api *web.API, nodeStatus *admin.NodeStatus) []moduleDescription {
+	var list []moduleDescription
 	for _, m := range s.Placement().All {
-		d := description{
+		d := moduleDescription{
 			Name: m.Name, About: m.About, Major: m.Contract.Major, Placed: slices.Contains(s.Placed, m.Name),
-			Needs: append([]string{}, m.Needs...), Methods: methods(m), Routes: []routeDescription{},
-			Subscribers: subscribers(m), Now: ModuleOn(now, m.Name), Brokers: brokersOf(m.Name, s, now),
+			Needs: append([]string{}, m.Needs...), Methods: describeMethods(m), Routes: []routeDescription{},
+			Subscribers: describeSubscribers(m), Status: FindModuleStatus(nodeStatus, m.Name), Brokers: moduleBrokers(m.Name, s, nodeStatus),
 		}
-		d.Topics = topics(m, s.Program, d.Outlets)
+		d.Topics = describeTopics(m, s.Program, d.Outlets)
 		if len(m.Public)+len(m.Inbound) > 0 {
 			d.BrokerKinds = brokerKinds(s.Program)
 		}
@@ -154,25 +154,25 @@ func describe(s *settings.Settings, api *web.API, now *admin.NodeStatus) []descr
 		if api != nil {
 			for _, r := range api.Routes() {
 				if r.Module == m.Name {
-					d.Routes = append(d.Routes, routeOf(r))
+					d.Routes = append(d.Routes, describeRoute(r))
 				}
 			}
 		}
 		list = append(list, d)
 	}
-	slices.SortFunc(list, func(x, y description) int { return strings.Compare(x.Name, y.Name) })
+	slices.SortFunc(list, func(x, y moduleDescription) int { return strings.Compare(x.Name, y.Name) })
 	return list
 }
 
-func routeOf(r web.RouteInfo) routeDescription {
-	d := routeDescription{Method: r.Method, Path: r.Path, Public: r.Access == web.Public, Keyed: r.Keyed, Knows: r.Knows}
+func describeRoute(r web.RouteInfo) routeDescription {
+	d := routeDescription{Method: r.Method, Path: r.Path, Public: r.Access == web.Public, IdempotencyKey: r.Keyed, SignInOptional: r.Knows}
 	if r.Roles != "" {
 		d.Roles = strings.Split(r.Roles, ",")
 	}
 	return d
 }
 
-func methods(m modules.Module) []methodDescription {
+func describeMethods(m modules.Module) []methodDescription {
 	out := []methodDescription{}
 	for _, info := range m.Contract.Infos() {
 		d := methodDescription{Name: info.Name, Idempotent: info.Idempotent}
@@ -194,13 +194,13 @@ func addedCallers(list []modules.Grant, method string) (callers []string) {
 	return callers
 }
 
-// callersInWords lists who may call a method.
-func callersInWords(m methodDescription) string {
+// formatCallers lists who may call a method.
+func formatCallers(m methodDescription) string {
 	return cmp.Or(strings.Join(m.Callers, ", "), "nobody") + cmdutil.TextIf(len(m.Allowed) > 0, "; allowed to "+strings.Join(m.Allowed, ", ")) +
 		cmdutil.TextIf(len(m.Granted) > 0, "; granted to "+strings.Join(m.Granted, ", "))
 }
 
-func topics(m modules.Module, p program.Program, outlets []admin.OutletStatus) []topicDescription {
+func describeTopics(m modules.Module, p program.Program, outlets []admin.OutletStatus) []topicDescription {
 	out := []topicDescription{}
 	for _, t := range m.Contract.Topics {
 		d := topicDescription{Name: t.Info().Name, Schema: t.Info().Schema, Subscribers: []string{}}
@@ -211,7 +211,7 @@ func topics(m modules.Module, p program.Program, outlets []admin.OutletStatus) [
 			}
 		}
 		for _, other := range p.Modules {
-			for _, s := range subscribers(other) {
+			for _, s := range describeSubscribers(other) {
 				if slices.Contains(s.Topics, d.Name) {
 					d.Subscribers = append(d.Subscribers, s.Name)
 				}
@@ -228,14 +228,14 @@ func topics(m modules.Module, p program.Program, outlets []admin.OutletStatus) [
 	return out
 }
 
-// brokersOf returns a module's outlets and inlets: those of the node that runs it, or else those of the settings.
-func brokersOf(module string, s *settings.Settings, now *admin.NodeStatus) admin.Brokers {
-	if ModuleOn(now, module) == nil {
+// moduleBrokers returns a module's outlets and inlets: those of the node that runs it, or else those of the settings.
+func moduleBrokers(module string, s *settings.Settings, nodeStatus *admin.NodeStatus) admin.Brokers {
+	if FindModuleStatus(nodeStatus, module) == nil {
 		return admin.ConfiguredBrokers(s.Placement(), []string{module})
 	}
 	return admin.Brokers{
-		Outlets: slices.DeleteFunc(slices.Clone(now.Outlets), func(o admin.OutletStatus) bool { return o.Module != module }),
-		Inlets:  slices.DeleteFunc(slices.Clone(now.Inlets), func(in admin.InletStatus) bool { return in.Module != module }),
+		Outlets: slices.DeleteFunc(slices.Clone(nodeStatus.Outlets), func(o admin.OutletStatus) bool { return o.Module != module }),
+		Inlets:  slices.DeleteFunc(slices.Clone(nodeStatus.Inlets), func(in admin.InletStatus) bool { return in.Module != module }),
 	}
 }
 
@@ -247,7 +247,7 @@ func brokerKinds(p program.Program) (names []string) {
 	return names
 }
 
-func subscribers(m modules.Module) []subscriberDescription {
+func describeSubscribers(m modules.Module) []subscriberDescription {
 	out := []subscriberDescription{}
 	for _, s := range m.Subscribers {
 		out = append(out, subscriberDescription{Name: s.Name, Topics: cmdutil.TopicNames(s.Topics), Replayable: s.Replayable})
@@ -256,18 +256,18 @@ func subscribers(m modules.Module) []subscriberDescription {
 	return out
 }
 
-func writeDescriptions(w io.Writer, list []description) error {
+func writeDescriptions(w io.Writer, list []moduleDescription) error {
 	for _, d := range list {
 		here := cmdutil.TextIf(!d.Placed, "  (not placed)")
 		version := cmp.Or(d.Version, strconv.Itoa(d.Major))
-		fmt.Fprintf(w, "%s v%s%s%s\n  %s\n", d.Name, version, here, moduleInWords(d.Now), d.About)
-		if d.Now != nil {
-			for _, why := range d.Now.Problems {
+		fmt.Fprintf(w, "%s v%s%s%s\n  %s\n", d.Name, version, here, formatModuleStatus(d.Status), d.About)
+		if d.Status != nil {
+			for _, why := range d.Status.Problems {
 				fmt.Fprintf(w, "  !! %s\n", terminal.Printable(why))
 			}
 		}
-		if d.Now != nil && d.Now.Store != nil {
-			for _, problem := range d.Now.Store.Problems {
+		if d.Status != nil && d.Status.Store != nil {
+			for _, problem := range d.Status.Store.Problems {
 				fmt.Fprintf(w, "  warning: %s\n", terminal.Printable(problem))
 			}
 		}
@@ -277,13 +277,13 @@ func writeDescriptions(w io.Writer, list []description) error {
 		var table strings.Builder
 		t := tabwriter.NewWriter(&table, 0, 0, 2, ' ', 0)
 		for _, m := range d.Methods {
-			fmt.Fprintf(t, "  method\t%s\tfor %s\t%s\n", m.Name, callersInWords(m), cmdutil.TextIf(m.Idempotent, "idempotent"))
+			fmt.Fprintf(t, "  method\t%s\tfor %s\t%s\n", m.Name, formatCallers(m), cmdutil.TextIf(m.Idempotent, "idempotent"))
 		}
 		for _, r := range d.Routes {
-			fmt.Fprintf(t, "  route\t%s %s\t%s\t%s\n", r.Method, r.Path, access(r), cmdutil.TextIf(r.Keyed, "Idempotency-Key"))
+			fmt.Fprintf(t, "  route\t%s %s\t%s\t%s\n", r.Method, r.Path, formatAccess(r), cmdutil.TextIf(r.IdempotencyKey, "Idempotency-Key"))
 		}
 		for _, topic := range d.Topics {
-			fmt.Fprintf(t, "  topic\t%s\tschema %d\t%s%s%s\n", topic.Name, topic.Schema, to(topic), cmdutil.TextIf(topic.Public, "  (public)"), cmdutil.TextIf(topic.Inbound, "  (inbound)"))
+			fmt.Fprintf(t, "  topic\t%s\tschema %d\t%s%s%s\n", topic.Name, topic.Schema, formatReceivers(topic), cmdutil.TextIf(topic.Public, "  (public)"), cmdutil.TextIf(topic.Inbound, "  (inbound)"))
 		}
 		for _, s := range d.Subscribers {
 			replay := cmp.Or(cmdutil.TextIf(s.Replayable, "replayable"), "once only")
@@ -296,8 +296,8 @@ func writeDescriptions(w io.Writer, list []description) error {
 			fmt.Fprintf(t, "  watches\t%s\ton every gateway\t\n", topic)
 		}
 		writeBrokers(t, d)
-		if d.Now != nil {
-			writeComing(t, d.Now)
+		if d.Status != nil {
+			writeSchedulesAndTimers(t, d.Status)
 		}
 		if err := t.Flush(); err != nil {
 			return err
@@ -311,7 +311,7 @@ func writeDescriptions(w io.Writer, list []description) error {
 }
 
 // writeBrokers lists the module's outlets and inlets, and the kinds of brokers that they can use.
-func writeBrokers(w io.Writer, d description) {
+func writeBrokers(w io.Writer, d moduleDescription) {
 	for _, o := range d.Outlets {
 		fmt.Fprintf(w, "  outlet\t%s\t%s\tto %s\n", o.Name, o.Kind, terminal.Printable(o.To))
 	}
@@ -324,8 +324,8 @@ func writeBrokers(w io.Writer, d description) {
 	}
 }
 
-// writeComing tells what the module does at a time.
-func writeComing(w io.Writer, m *admin.ModuleStatus) {
+// writeSchedulesAndTimers tells what the module does at a time.
+func writeSchedulesAndTimers(w io.Writer, m *admin.ModuleStatus) {
 	for _, s := range m.Schedules {
 		last := "never ran"
 		if !s.Began.IsZero() {
@@ -339,10 +339,10 @@ func writeComing(w io.Writer, m *admin.ModuleStatus) {
 	}
 }
 
-// access says who may use a route.
-func access(r routeDescription) string {
+// formatAccess says who may use a route.
+func formatAccess(r routeDescription) string {
 	switch {
-	case r.Public && r.Knows:
+	case r.Public && r.SignInOptional:
 		return "sign-in optional"
 	case r.Public:
 		return "public"
@@ -353,8 +353,8 @@ func access(r routeDescription) string {
 	}
 }
 
-// to says who gets the events of a topic.
-func to(t topicDescription) string {
+// formatReceivers says who gets the events of a topic.
+func formatReceivers(t topicDescription) string {
 	var parts []string
 	if len(t.Subscribers) > 0 {
 		parts = append(parts, "to "+strings.Join(t.Subscribers, ", "))

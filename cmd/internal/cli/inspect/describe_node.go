@@ -18,30 +18,30 @@ import (
 	"holon/modules/gateway/gatewayfx"
 )
 
-// presentStatus returns how a running node is: the one that is named, else any of the data dir, nil where none runs there.
-func presentStatus(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, dataDir string) (*admin.NodeStatus, error) {
-	nodes, err := t.FindRunning(c, e, dataDir)
+// fetchNodeStatus returns how a running node is: the one that is named, else any of the data dir, nil where none runs there.
+func fetchNodeStatus(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir string) (*admin.NodeStatus, error) {
+	nodes, err := finder.FindRunning(c, e, dataDir)
 	if err != nil || len(nodes) == 0 {
 		return nil, err
 	}
-	now := new(admin.NodeStatus)
-	return now, nodes[0].Get(c.Context(), "/status", now)
+	nodeStatus := new(admin.NodeStatus)
+	return nodeStatus, nodes[0].Get(c.Context(), "/status", nodeStatus)
 }
 
-// placedOn are the modules that the node runs, and strangers those of them that this binary does not have.
-func placedOn(s *admin.NodeStatus, p program.Program) (known, strangers []string) {
+// splitKnownModules are the modules that the node runs, and strangers those of them that this binary does not have.
+func splitKnownModules(s *admin.NodeStatus, p program.Program) (known, unknown []string) {
 	for _, m := range s.Modules {
 		if slices.Contains(p.ModuleNames(), m.Name) {
 			known = append(known, m.Name)
 		} else {
-			strangers = append(strangers, m.Name)
+			unknown = append(unknown, m.Name)
 		}
 	}
-	return known, strangers
+	return known, unknown
 }
 
-// ModuleOn is how one is, nil where the node does not run it.
-func ModuleOn(s *admin.NodeStatus, name string) *admin.ModuleStatus {
+// FindModuleStatus is how one is, nil where the node does not run it.
+func FindModuleStatus(s *admin.NodeStatus, name string) *admin.ModuleStatus {
 	if s == nil {
 		return nil
 	}
@@ -53,8 +53,8 @@ func ModuleOn(s *admin.NodeStatus, name string) *admin.ModuleStatus {
 	return nil
 }
 
-// moduleInWords follows a module's name.
-func moduleInWords(m *admin.ModuleStatus) string {
+// formatModuleStatus follows a module's name.
+func formatModuleStatus(m *admin.ModuleStatus) string {
 	if m == nil {
 		return ""
 	}
@@ -76,13 +76,13 @@ func moduleInWords(m *admin.ModuleStatus) string {
 	return line
 }
 
-// writePresent says of which node the rest is.
-func writePresent(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir string, now time.Time) error {
+// writeNodeDetails says of which node the rest is.
+func writeNodeDetails(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir string, now time.Time) error {
 	if s == nil {
 		_, err := fmt.Fprintf(w, "no node runs in %s; this is what would run\n\n", dataDir)
 		return err
 	}
-	fmt.Fprintf(w, "node %s (%s %s) is %s, up %s\n", s.Node, p.Name, s.Version, stateInWords(s), s.Uptime)
+	fmt.Fprintf(w, "node %s (%s %s) is %s, up %s\n", s.Node, p.Name, s.Version, formatNodeState(s), s.Uptime)
 	t := terminal.NewTable()
 	for _, what := range slices.Sorted(maps.Keys(s.Addresses)) {
 		t.Row("  "+what, s.Addresses[what])
@@ -96,27 +96,27 @@ func writePresent(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir s
 	} else if s.ContinuousBackup == nil {
 		t.Row("  backup", "never by this node")
 	}
-	for i, line := range continuousInWords(s) {
+	for i, line := range continuousBackupLines(s) {
 		t.Row([]string{"  continuous backup", ""}[min(i, 1)], line)
 	}
-	t.Row("  log", levelInWords(s.Log))
-	t.Row("  traces", tracesInWords(s))
+	t.Row("  log", formatLogLevel(s.Log))
+	t.Row("  traces", formatTraces(s))
 	if s.ClockJump != "" {
 		t.Row("  clock", "jumped by "+s.ClockJump+"; nothing has expired because of it yet")
 	}
-	addMoves(t, s)
+	addMoveRows(t, s)
 	if err := t.Print(w); err != nil {
 		return err
 	}
-	for _, trouble := range troublesOf(s, p) {
-		fmt.Fprintf(w, "  !! %s\n", terminal.Printable(trouble))
+	for _, problem := range nodeProblems(s, p) {
+		fmt.Fprintf(w, "  !! %s\n", terminal.Printable(problem))
 	}
 	_, err := fmt.Fprintln(w)
 	return err
 }
 
-// addMoves adds the moves that are under way, and those that overrule the node's flags.
-func addMoves(t *terminal.Table, s *admin.NodeStatus) {
+// addMoveRows adds the moves that are under way, and those that overrule the node's flags.
+func addMoveRows(t *terminal.Table, s *admin.NodeStatus) {
 	for _, m := range s.Moves {
 		if m.Error == "" {
 			t.Row("  move", m.Describe())
@@ -127,8 +127,8 @@ func addMoves(t *terminal.Table, s *admin.NodeStatus) {
 	}
 }
 
-// stateInWords is how the node stands, in a word or two.
-func stateInWords(s *admin.NodeStatus) string {
+// formatNodeState is how the node stands, in a word or two.
+func formatNodeState(s *admin.NodeStatus) string {
 	switch {
 	case !s.DrainingSince.IsZero():
 		return "DRAINING since " + s.DrainingSince.Format(time.RFC3339)
@@ -139,8 +139,8 @@ func stateInWords(s *admin.NodeStatus) string {
 	}
 }
 
-// troublesOf are what is wrong with the node, in a line each.
-func troublesOf(s *admin.NodeStatus, p program.Program) []string {
+// nodeProblems are what is wrong with the node, in a line each.
+func nodeProblems(s *admin.NodeStatus, p program.Program) []string {
 	var out []string
 	for _, module := range slices.Sorted(maps.Keys(s.Faults)) {
 		out = append(out, module+": "+s.Faults[module])
@@ -156,25 +156,25 @@ func troublesOf(s *admin.NodeStatus, p program.Program) []string {
 	if s.Process.ConnectionsFull {
 		out = append(out, fmt.Sprintf("all %d public connections are in use, and new ones wait (gateway.max_connections)", s.Process.Connections))
 	}
-	out = slices.Concat(out, continuousTroubles(s.ContinuousBackup), gatewayTroubles(s), registryTroubles(s), s.TokenWarnings)
+	out = slices.Concat(out, continuousBackupProblems(s.ContinuousBackup), gatewayProblems(s), registryProblems(s), s.TokenWarnings)
 	for _, pull := range s.Pulled {
 		out = append(out, fmt.Sprintf("the node pulled %s (when it is fixed: %s)", cmdutil.PulledVersionText(pull), admin.RetryCommand("holon", pull)))
 	}
-	if _, strangers := placedOn(s, p); len(strangers) > 0 {
-		out = append(out, fmt.Sprintf("the node runs modules that this binary does not have: %s", strings.Join(strangers, ", ")))
+	if _, unknown := splitKnownModules(s, p); len(unknown) > 0 {
+		out = append(out, fmt.Sprintf("the node runs modules that this binary does not have: %s", strings.Join(unknown, ", ")))
 	}
 	return out
 }
 
-func tracesInWords(s *admin.NodeStatus) string {
+func formatTraces(s *admin.NodeStatus) string {
 	if s.Traces == "" {
 		return "off (" + telemetry.OtelEndpoint + ")"
 	}
 	return "sent to " + s.Traces
 }
 
-// levelInWords is a level and, where it is borrowed, until when.
-func levelInWords(l admin.LogLevelStatus) string {
+// formatLogLevel is a level and, where it is borrowed, until when.
+func formatLogLevel(l admin.LogLevelStatus) string {
 	if l.Until == nil {
 		return l.Level
 	}
@@ -182,8 +182,8 @@ func levelInWords(l admin.LogLevelStatus) string {
 }
 
 // describeCluster shows how every node is that a running one knows.
-func describeCluster(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, output terminal.OutputFormat) error {
-	n, err := at.Find(c, e, true)
+func describeCluster(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, output terminal.OutputFormat) error {
+	n, err := finder.Find(c, e, true)
 	if err != nil {
 		return err
 	}
@@ -194,11 +194,11 @@ func describeCluster(c *cobra.Command, e program.Environment, at *cmdutil.NodeFi
 	if output == "json" {
 		return terminal.PrintJSON(c, l)
 	}
-	return writeStatuses(l, c.OutOrStdout(), e.Program)
+	return writeClusterSummary(l, c.OutOrStdout(), e.Program)
 }
 
-// writeStatuses writes a block for each node.
-func writeStatuses(l admin.ClusterStatus, w io.Writer, p program.Program) error {
+// writeClusterSummary writes a block for each node.
+func writeClusterSummary(l admin.ClusterStatus, w io.Writer, p program.Program) error {
 	fmt.Fprintf(w, "%s, as seen by node %s\n", terminal.Plural(len(l.Nodes), "node", "nodes"), l.ServedBy)
 	for _, t := range l.MissingModules {
 		fmt.Fprintf(w, "  !! %s (%s)\n", t.Text, t.Command)
@@ -212,21 +212,21 @@ func writeStatuses(l admin.ClusterStatus, w io.Writer, p program.Program) error 
 			fmt.Fprintf(w, "node %s on %s is %s and did not report its status\n  !! %s\n", n.Node, cmdutil.OrDash(n.Address), n.State, terminal.Printable(n.Fault))
 			continue
 		}
-		if err := writeBrief(n.Status, w, p); err != nil {
+		if err := writeNodeSummary(n.Status, w, p); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// writeBrief writes a line for the node and each of its modules, and what is wrong with them.
-func writeBrief(s *admin.NodeStatus, w io.Writer, p program.Program) error {
-	fmt.Fprintf(w, "node %s (%s %s) is %s, up %s, on %s\n", s.Node, p.Name, s.Version, stateInWords(s), s.Uptime, cmdutil.OrDash(s.Addresses["node"]))
+// writeNodeSummary writes a line for the node and each of its modules, and what is wrong with them.
+func writeNodeSummary(s *admin.NodeStatus, w io.Writer, p program.Program) error {
+	fmt.Fprintf(w, "node %s (%s %s) is %s, up %s, on %s\n", s.Node, p.Name, s.Version, formatNodeState(s), s.Uptime, cmdutil.OrDash(s.Addresses["node"]))
 	t := terminal.NewTable()
 	for i := range s.Modules {
-		t.Row("  "+s.Modules[i].Name, strings.TrimSpace(moduleInWords(&s.Modules[i])))
+		t.Row("  "+s.Modules[i].Name, strings.TrimSpace(formatModuleStatus(&s.Modules[i])))
 	}
-	addMoves(t, s)
+	addMoveRows(t, s)
 	if err := t.Print(w); err != nil {
 		return err
 	}
@@ -237,27 +237,27 @@ func writeBrief(s *admin.NodeStatus, w io.Writer, p program.Program) error {
 			}
 		}
 	}
-	for _, trouble := range troublesOf(s, p) {
-		if _, err := fmt.Fprintf(w, "  !! %s\n", terminal.Printable(trouble)); err != nil {
+	for _, problem := range nodeProblems(s, p) {
+		if _, err := fmt.Fprintf(w, "  !! %s\n", terminal.Printable(problem)); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-// continuousInWords says where the continuous backup goes and what a lost disk would cost now, in lines.
-func continuousInWords(s *admin.NodeStatus) []string {
-	var onServer []string
-	inFiles := false
+// continuousBackupLines says where the continuous backup goes and what a lost disk would cost now, in lines.
+func continuousBackupLines(s *admin.NodeStatus) []string {
+	var onPostgres []string
+	usesSQLite := false
 	for _, m := range s.Modules {
 		if m.Store != nil && m.Store.Postgres != nil {
-			onServer = append(onServer, m.Name)
+			onPostgres = append(onPostgres, m.Name)
 		}
-		inFiles = inFiles || m.Store != nil && m.Store.Postgres == nil
+		usesSQLite = usesSQLite || m.Store != nil && m.Store.Postgres == nil
 	}
 	c := s.ContinuousBackup
 	if c == nil {
-		if inFiles {
+		if usesSQLite {
 			return []string{"off (backup.to)"}
 		}
 		return nil
@@ -266,22 +266,22 @@ func continuousInWords(s *admin.NodeStatus) []string {
 	if c.SameDisk {
 		to += " (on the disk of the data, and lost with it)"
 	}
-	lines := []string{to, "would be lost now: " + lossInWords(c)}
+	lines := []string{to, "would be lost now: " + formatDataAtRisk(c)}
 	switch {
-	case len(c.Modules) == 0 && inFiles:
+	case len(c.Modules) == 0 && usesSQLite:
 		lines[1] = "it begins when the node has started"
 	case len(c.Modules) == 0:
 		lines[1] = "this node keeps no data in files"
 	case c.Copying && c.Fault == "":
 		lines[1] += "; a full copy is under way"
 	}
-	if len(onServer) > 0 {
-		lines = append(lines, "not covered: "+strings.Join(onServer, ", ")+" (on PostgreSQL: back up that server)")
+	if len(onPostgres) > 0 {
+		lines = append(lines, "not covered: "+strings.Join(onPostgres, ", ")+" (on PostgreSQL: back up that server)")
 	}
 	return lines
 }
 
-func lossInWords(c *admin.ContinuousBackup) string {
+func formatDataAtRisk(c *admin.ContinuousBackup) string {
 	var lost []string
 	if len(c.UnsavedModules) > 0 {
 		lost = append(lost, "ALL DATA of "+strings.Join(c.UnsavedModules, ", ")+" (the node knows no copy there yet)")
@@ -297,18 +297,18 @@ func lossInWords(c *admin.ContinuousBackup) string {
 	return strings.Join(lost, ", and ")
 }
 
-// lateBackup is by how much the lag may exceed backup.every before it is a trouble.
-const lateBackup = 10 * time.Second
+// backupLagTolerance is by how much the lag may exceed backup.every before it is a trouble.
+const backupLagTolerance = 10 * time.Second
 
-func continuousTroubles(c *admin.ContinuousBackup) (out []string) {
+func continuousBackupProblems(c *admin.ContinuousBackup) (out []string) {
 	switch {
 	case c == nil:
 		return nil
 	case c.Fault != "":
 		out = append(out, fmt.Sprintf("the continuous backup has been failing since %s: %s; would be lost now: %s",
-			c.FaultSince.Format(time.RFC3339), c.Fault, lossInWords(c)))
-	case len(c.UnsavedModules) > 0 || c.LagSeconds > c.IntervalSeconds+lateBackup.Seconds():
-		out = append(out, "the continuous backup is behind; would be lost now: "+lossInWords(c))
+			c.FaultSince.Format(time.RFC3339), c.Fault, formatDataAtRisk(c)))
+	case len(c.UnsavedModules) > 0 || c.LagSeconds > c.IntervalSeconds+backupLagTolerance.Seconds():
+		out = append(out, "the continuous backup is behind; would be lost now: "+formatDataAtRisk(c))
 	}
 	if c.ConflictingGeneration != "" {
 		out = append(out, fmt.Sprintf("another node with this name has written to %s in %s, so this one has begun a generation of its own: "+
@@ -317,12 +317,12 @@ func continuousTroubles(c *admin.ContinuousBackup) (out []string) {
 	return out
 }
 
-// manyFailures in a row of the only instance mean what an open breaker means of one of several: the last one is not left
+// failuresUntilUnusable in a row of the only instance mean what an open breaker means of one of several: the last one is not left
 // alone, because nothing would be gained.
-const manyFailures = 5
+const failuresUntilUnusable = 5
 
-// registryTroubles are what is wrong with the registry of the node.
-func registryTroubles(s *admin.NodeStatus) []string {
+// registryProblems are what is wrong with the registry of the node.
+func registryProblems(s *admin.NodeStatus) []string {
 	if s.Registry == nil || !s.Registry.Guard {
 		return nil
 	}
@@ -330,11 +330,11 @@ func registryTroubles(s *admin.NodeStatus) []string {
 		s.Registry.Since, s.Registry.Overdue, s.Registry.Leases)}
 }
 
-// lateCertificate is how long before its end a certificate should have been replaced: those that last for weeks are by then.
-const lateCertificate = 5 * 24 * time.Hour
+// certificateExpiryWarning is how long before its end a certificate should have been replaced: those that last for weeks are by then.
+const certificateExpiryWarning = 5 * 24 * time.Hour
 
-// certificateTroubles are certificates of the public port that are missing, end soon, or could not be renewed.
-func certificateTroubles(all []gatewayfx.Certificate, now time.Time) (out []string) {
+// certificateProblems are certificates of the public port that are missing, end soon, or could not be renewed.
+func certificateProblems(all []gatewayfx.Certificate, now time.Time) (out []string) {
 	for _, c := range all {
 		what := "certificate of " + strings.Join(c.Hosts, ", ")
 		if c.File != "" {
@@ -350,31 +350,31 @@ func certificateTroubles(all []gatewayfx.Certificate, now time.Time) (out []stri
 		case c.Fault != "":
 			out = append(out, fmt.Sprintf("%s: %s, and the request for a new one failed: %s; the next attempt is at %s (holon routes reload tries at once)",
 				what, how, c.Fault, c.NextOrder.Format(time.RFC3339)))
-		case c.File != "" && c.Until.Sub(now) < lateCertificate:
+		case c.File != "" && c.Until.Sub(now) < certificateExpiryWarning:
 			out = append(out, fmt.Sprintf("%s: %s (replace it)", what, how))
 		}
 	}
 	return out
 }
 
-// gatewayTroubles are what is wrong with the gateway and behind it: certificates, services of which no instance is let through,
+// gatewayProblems are what is wrong with the gateway and behind it: certificates, services of which no instance is let through,
 // issuers without keys.
-func gatewayTroubles(s *admin.NodeStatus) (out []string) {
+func gatewayProblems(s *admin.NodeStatus) (out []string) {
 	if s.Gateway == nil {
 		return nil
 	}
-	out = certificateTroubles(s.Gateway.Certificates, time.Now())
+	out = certificateProblems(s.Gateway.Certificates, time.Now())
 	for _, r := range s.Gateway.Routes {
 		if r.Module != "" {
 			continue
 		}
-		through := 0
+		usable := 0
 		for _, in := range r.Instances {
-			if in.Weight > 0 && !in.Away && in.Breaker == gatewayfx.Closed && in.Failures < manyFailures {
-				through++
+			if in.Weight > 0 && !in.Away && in.Breaker == gatewayfx.Closed && in.Failures < failuresUntilUnusable {
+				usable++
 			}
 		}
-		if through == 0 {
+		if usable == 0 {
 			out = append(out, fmt.Sprintf("route %s: none of its %s takes requests (holon routes ls)", r.Name, terminal.Plural(len(r.Instances), "instance", "instances")))
 		}
 	}

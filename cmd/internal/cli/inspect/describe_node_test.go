@@ -15,11 +15,11 @@ import (
 func TestNodeOfAnotherBinary(t *testing.T) {
 	t.Parallel()
 	s := &admin.NodeStatus{Modules: []admin.ModuleStatus{{Name: "order"}, {Name: "billing"}}}
-	known, strangers := placedOn(s, tested)
+	known, unknown := splitKnownModules(s, testProgram)
 	require.Equal(t, []string{"order"}, known)
-	require.Equal(t, []string{"billing"}, strangers)
+	require.Equal(t, []string{"billing"}, unknown)
 	var out strings.Builder
-	require.NoError(t, writePresent(&out, tested, s, "data", time.Now()))
+	require.NoError(t, writeNodeDetails(&out, testProgram, s, "data", time.Now()))
 	require.Contains(t, out.String(), "!! the node runs modules that this binary does not have: billing")
 }
 
@@ -27,8 +27,8 @@ func TestDescribeSaysWhatWouldBeLost(t *testing.T) {
 	t.Parallel()
 	inFile := admin.ModuleStatus{Name: "order", Store: &admin.StoreStatus{}}
 	onServer := admin.ModuleStatus{Name: "user", Store: &admin.StoreStatus{Postgres: &admin.PostgresStatus{}}}
-	require.Equal(t, []string{"off (backup.to)"}, continuousInWords(&admin.NodeStatus{Modules: []admin.ModuleStatus{inFile}}))
-	require.Empty(t, continuousInWords(&admin.NodeStatus{Modules: []admin.ModuleStatus{onServer}}))
+	require.Equal(t, []string{"off (backup.to)"}, continuousBackupLines(&admin.NodeStatus{Modules: []admin.ModuleStatus{inFile}}))
+	require.Empty(t, continuousBackupLines(&admin.NodeStatus{Modules: []admin.ModuleStatus{onServer}}))
 	for _, c := range []struct {
 		backup        admin.ContinuousBackup
 		says, trouble string
@@ -42,14 +42,14 @@ func TestDescribeSaysWhatWouldBeLost(t *testing.T) {
 	} {
 		c.backup.Modules = []string{"order"}
 		s := &admin.NodeStatus{Modules: []admin.ModuleStatus{inFile, onServer}, ContinuousBackup: &c.backup}
-		require.Contains(t, strings.Join(continuousInWords(s), "\n"), c.says)
-		trouble := strings.Join(continuousTroubles(s.ContinuousBackup), "\n")
-		require.Contains(t, trouble, c.trouble)
-		require.Equal(t, c.trouble == "", trouble == "")
+		require.Contains(t, strings.Join(continuousBackupLines(s), "\n"), c.says)
+		problem := strings.Join(continuousBackupProblems(s.ContinuousBackup), "\n")
+		require.Contains(t, problem, c.trouble)
+		require.Equal(t, c.trouble == "", problem == "")
 	}
 }
 
-func TestCertificateTroubles(t *testing.T) {
+func TestCertificateProblems(t *testing.T) {
 	t.Parallel()
 	now := time.Date(2026, 12, 21, 8, 0, 0, 0, time.UTC)
 	const day = 24 * time.Hour
@@ -57,7 +57,7 @@ func TestCertificateTroubles(t *testing.T) {
 		"certificate in soon.pem: it ends at 2026-12-23T08:00:00Z (replace it)",
 		"certificate of new.example: there is none yet, and the request for a new one failed: no way; the next attempt is at 2026-12-21T08:02:00Z (holon routes reload tries at once)",
 		"certificate of old.example: it has ended at 2026-12-20T08:00:00Z, and the request for a new one failed: no way; the next attempt is at 2026-12-21T08:02:00Z (holon routes reload tries at once)",
-	}, certificateTroubles([]gatewayfx.Certificate{
+	}, certificateProblems([]gatewayfx.Certificate{
 		{Hosts: []string{"a.example"}, File: "good.pem", Until: now.Add(30 * day)},
 		{Hosts: []string{"b.example"}, File: "soon.pem", Until: now.Add(2 * day)},
 		{Hosts: []string{"well.example"}, Until: now.Add(2 * day)},

@@ -27,17 +27,17 @@ import (
 
 // explanation is what `holon explain -o json` prints.
 type explanation struct {
-	routed
-	// To is nil where no node was asked.
-	To *admin.CandidateList `json:"to,omitempty"`
-	// Outside is the route to a service that is no module, where one takes the request.
-	Outside *outsideRoute `json:"outside,omitempty"`
-	// Elsewhere says, where no route takes the request, that a gateway of an older release has routes which the configuration has not.
-	Elsewhere string `json:"elsewhere,omitempty"`
+	routeMatch
+	// Candidates is nil where no node was asked.
+	Candidates *admin.CandidateList `json:"to,omitempty"`
+	// ProxyRoute is the route to a service that is no module, where one takes the request.
+	ProxyRoute *proxyRoute `json:"outside,omitempty"`
+	// UnconfiguredRoutes says, where no route takes the request, that a gateway of an older release has routes which the configuration has not.
+	UnconfiguredRoutes string `json:"elsewhere,omitempty"`
 }
 
-func NewExplain(e program.Environment) *cobra.Command {
-	at := cmdutil.NodeFinder{Modules: []string{"gateway"}}
+func newExplain(e program.Environment) *cobra.Command {
+	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	var host string
 	c := &cobra.Command{
@@ -48,7 +48,7 @@ func NewExplain(e program.Environment) *cobra.Command {
 		Example: "  holon explain POST /orders\n  holon explain GET /orders/01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
 		Args:    cobra.ExactArgs(2),
 		RunE: func(c *cobra.Command, args []string) error {
-			method, path, err := requestLine(args[0], args[1])
+			method, path, err := parseMethodAndPath(args[0], args[1])
 			if err != nil {
 				return exit.UsageError(c, err.Error())
 			}
@@ -56,45 +56,45 @@ func NewExplain(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			own, err := node.InspectGateway(s.WithAllModules())
+			configured, err := node.InspectGateway(s.WithAllModules())
 			if err != nil {
 				return err
 			}
-			x := explanation{routed: route(method, path, allRoutes(own.API))}
-			found := own.Routes.Find(method, host, path)
-			running, asked := matchGatewayRoute(c, e, &at, method, host, path)
+			x := explanation{routeMatch: matchRoute(method, path, allRoutes(configured.API))}
+			found := configured.Routes.Find(method, host, path)
+			running, gatewayResponded := matchGatewayRoute(c, e, &finder, method, host, path)
 			if running != nil && (found == nil || found.Own) { // a route of the configuration at hand may wait for a reload
 				found = running
 			}
 			if found != nil {
-				x = explanation{routed: routed{Method: method, Path: path, Module: found.Module}, Outside: &outsideRoute{RouteState: *found}}
-				if err := fetchRouteState(c, e, &at, s.Config.Data.Dir, x.Outside); err != nil {
+				x = explanation{routeMatch: routeMatch{Method: method, Path: path, Module: found.Module}, ProxyRoute: &proxyRoute{RouteState: *found}}
+				if err := fetchRouteState(c, e, &finder, s.Config.Data.Dir, x.ProxyRoute); err != nil {
 					return err
 				}
 			}
-			x.describe(e.Program)
-			if x.Outside == nil && x.Route == nil && !asked {
-				x.Elsewhere = routesElsewhere(c, e, &at, own.Routes.List())
+			x.addModuleDetails(e.Program)
+			if x.ProxyRoute == nil && x.Route == nil && !gatewayResponded {
+				x.UnconfiguredRoutes = unconfiguredRoutes(c, e, &finder, configured.Routes.List())
 			}
 			if x.Route != nil {
-				if x.To, err = fetchCandidates(c, e, &at, s.Config.Data.Dir, x.Module); err != nil {
+				if x.Candidates, err = fetchCandidates(c, e, &finder, s.Config.Data.Dir, x.Module); err != nil {
 					return err
 				}
 			}
 			if output == "json" {
 				return terminal.PrintJSON(c, x)
 			}
-			return x.writeTo(c.OutOrStdout(), s.Config.Data.Dir, time.Now(), at.StartAdvice(c, e))
+			return x.writeTo(c.OutOrStdout(), s.Config.Data.Dir, time.Now(), finder.StartAdvice(c, e))
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	c.Flags().StringVar(&host, "host", "", "host name of the request")
 	return c
 }
 
-// requestLine reads the two words of a request; an address may be given whole.
-func requestLine(method, path string) (string, string, error) {
+// parseMethodAndPath reads the two words of a request; an address may be given whole.
+func parseMethodAndPath(method, path string) (string, string, error) {
 	method = strings.ToUpper(method)
 	if !slices.Contains(cmdutil.HTTPMethods, method) {
 		return "", "", fmt.Errorf("unknown method %q: use %s", method, strings.Join(cmdutil.HTTPMethods, ", "))
@@ -117,8 +117,8 @@ func allRoutes(api *web.API) []web.RouteInfo {
 
 // fetchCandidates returns the nodes that could get a call of the module, as the first running gateway sees them. Without a gateway, it
 // returns the view of the first running node. It returns nil if no node runs.
-func fetchCandidates(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateList, error) {
-	nodes, err := t.FindRunning(c, e, dataDir)
+func fetchCandidates(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateList, error) {
+	nodes, err := finder.FindRunning(c, e, dataDir)
 	if err != nil {
 		return nil, err
 	}
@@ -134,17 +134,17 @@ func fetchCandidates(c *cobra.Command, e program.Environment, t *cmdutil.NodeFin
 }
 
 // writeTo tells it. run is the command that starts a module.
-func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, run func(module string) string) error {
-	if x.Outside != nil {
-		return x.Outside.writeTo(w, x.Method+" "+terminal.Printable(x.Path), dataDir, now)
+func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, startAdvice func(module string) string) error {
+	if x.ProxyRoute != nil {
+		return x.ProxyRoute.writeTo(w, x.Method+" "+terminal.Printable(x.Path), dataDir, now)
 	}
 	if x.Route == nil {
 		fmt.Fprintf(w, "no route takes %s %s: %s\n", x.Method, terminal.Printable(x.Path), x.Refusal)
-		for _, near := range x.Near {
+		for _, near := range x.SimilarRoutes {
 			fmt.Fprintf(w, "  similar:  %s\n", near)
 		}
-		if x.Elsewhere != "" {
-			_, err := fmt.Fprintf(w, "  but %s\n  → holon explain … --config FILE, as the gateway was started\n", x.Elsewhere)
+		if x.UnconfiguredRoutes != "" {
+			_, err := fmt.Fprintf(w, "  but %s\n  → holon explain … --config FILE, as the gateway was started\n", x.UnconfiguredRoutes)
 			return err
 		}
 		_, err := fmt.Fprintln(w, "  → all routes: holon describe, holon routes ls")
@@ -152,7 +152,7 @@ func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, run fun
 	}
 	fmt.Fprintf(w, "%s %s is taken by %s %s of module %s\n", x.Method, terminal.Printable(x.Path), x.Route.Method, x.Route.Path, x.Module)
 	t := terminal.NewTable()
-	t.Row("  who may", access(*x.Route)+cmdutil.TextIf(x.Route.Keyed, ", Idempotency-Key"))
+	t.Row("  who may", formatAccess(*x.Route)+cmdutil.TextIf(x.Route.IdempotencyKey, ", Idempotency-Key"))
 	if len(x.Calls) > 0 {
 		t.Row("  may call", strings.Join(x.Calls, ", "))
 	}
@@ -162,22 +162,22 @@ func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, run fun
 	if err := t.Print(w); err != nil {
 		return err
 	}
-	if x.To == nil {
+	if x.Candidates == nil {
 		_, err := fmt.Fprintf(w, "\nno node runs in %s, so it is unknown which node would get the request\n", dataDir)
 		return err
 	}
-	defer cmdutil.WritePulledVersions(w, x.To.Node, x.To.Pulled)
-	return writeCandidates(*x.To, w, now, run)
+	defer cmdutil.WritePulledVersions(w, x.Candidates.Node, x.Candidates.Pulled)
+	return writeCandidates(*x.Candidates, w, now, startAdvice)
 }
 
-func writeCandidates(l admin.CandidateList, w io.Writer, now time.Time, run func(module string) string) error {
+func writeCandidates(l admin.CandidateList, w io.Writer, now time.Time, startAdvice func(module string) string) error {
 	by := "a gateway"
 	if !l.RunsGateway {
 		by = "not a gateway: name one with --node or --admin"
 	}
 	fmt.Fprintf(w, "\nnodes for calls of %s v%d, as node %s (%s) sees it\n", l.Module, l.Major, l.Node, by)
 	if len(l.Candidates) == 0 {
-		_, err := fmt.Fprintf(w, "  none: the answer would be 503 module_unavailable\n  → %s\n", run(l.Module))
+		_, err := fmt.Fprintf(w, "  none: the answer would be 503 module_unavailable\n  → %s\n", startAdvice(l.Module))
 		return err
 	}
 	t := terminal.NewTable("  NODE", "PLACE", "ADDRESS", "STATE", "IN FLIGHT", "EJECTED FOR", "TAKEN", "WHY")
@@ -191,27 +191,27 @@ func writeCandidates(l admin.CandidateList, w io.Writer, now time.Time, run func
 	return t.Print(w)
 }
 
-// routed is what becomes of a request at a gateway.
-type routed struct {
+// routeMatch is what becomes of a request at a gateway.
+type routeMatch struct {
 	Method string `json:"method"`
 	Path   string `json:"path"`
 	// Route is the one that takes it, nil for none; then Refusal is what is answered.
 	Route   *routeDescription `json:"route,omitempty"`
 	Refusal string            `json:"refusal,omitempty"`
-	// Near are routes that may have been meant.
-	Near []string `json:"near,omitempty"`
+	// SimilarRoutes are routes that may have been meant.
+	SimilarRoutes []string `json:"near,omitempty"`
 	// Module is whose route it is, Calls are the methods of it that a gateway may call, Needs the modules that it calls.
 	Module string   `json:"module,omitempty"`
 	Calls  []string `json:"calls,omitempty"`
 	Needs  []string `json:"needs,omitempty"`
 }
 
-// maxNear is how many near routes are shown.
-const maxNear = 5
+// maxSimilarRoutes is how many near routes are shown.
+const maxSimilarRoutes = 5
 
-// route finds the route that takes a request, by the rules of the mux that serves them.
-func route(method, path string, routes []web.RouteInfo) routed {
-	mux, out := http.NewServeMux(), routed{Method: method, Path: path}
+// matchRoute finds the route that takes a request, by the rules of the mux that serves them.
+func matchRoute(method, path string, routes []web.RouteInfo) routeMatch {
+	mux, out := http.NewServeMux(), routeMatch{Method: method, Path: path}
 	byPattern := make(map[string]web.RouteInfo, len(routes))
 	for _, r := range routes {
 		byPattern[r.Method+" "+r.Path] = r
@@ -228,49 +228,49 @@ func route(method, path string, routes []web.RouteInfo) routed {
 	}
 	if r, ok := match(method); ok {
 		out.Module = r.Module
-		out.Route = new(routeOf(r))
+		out.Route = new(describeRoute(r))
 		return out
 	}
 	var allow []string
 	for _, r := range routes {
 		if taken, ok := match(r.Method); ok && taken.Method == r.Method && !slices.Contains(allow, r.Method) {
 			allow = append(allow, r.Method)
-			out.Near = append(out.Near, taken.Method+" "+taken.Path)
+			out.SimilarRoutes = append(out.SimilarRoutes, taken.Method+" "+taken.Path)
 		}
 	}
 	if len(allow) > 0 {
 		slices.Sort(allow)
-		slices.Sort(out.Near)
+		slices.Sort(out.SimilarRoutes)
 		out.Refusal = fmt.Sprintf("405, because the path takes %s", strings.Join(allow, ", "))
 		return out
 	}
 	out.Refusal = "404 no_route"
-	out.Near = nearRoutes(path, routes)
+	out.SimilarRoutes = similarRoutes(path, routes)
 	return out
 }
 
-// nearRoutes are those with a path like this one, else those that begin alike, the shortest first.
-func nearRoutes(path string, routes []web.RouteInfo) []string {
-	first := func(path string) string {
+// similarRoutes are those with a path like this one, else those that begin alike, the shortest first.
+func similarRoutes(path string, routes []web.RouteInfo) []string {
+	firstSegment := func(path string) string {
 		head, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
 		return head
 	}
-	var paths, heads []string
+	var paths, segments []string
 	for _, r := range routes {
-		paths, heads = append(paths, r.Path), append(heads, first(r.Path))
+		paths, segments = append(paths, r.Path), append(segments, firstSegment(r.Path))
 	}
-	nearest, like := configs.Nearest(path, paths), configs.Nearest(first(path), heads)
+	nearest, nearestSegment := configs.Nearest(path, paths), configs.Nearest(firstSegment(path), segments)
 	var near []string
 	for _, r := range slices.SortedStableFunc(slices.Values(routes), func(a, b web.RouteInfo) int { return len(a.Path) - len(b.Path) }) {
-		if r.Path == nearest || like != "" && first(r.Path) == like {
+		if r.Path == nearest || nearestSegment != "" && firstSegment(r.Path) == nearestSegment {
 			near = append(near, r.Method+" "+r.Path)
 		}
 	}
-	return near[:min(len(near), maxNear)]
+	return near[:min(len(near), maxSimilarRoutes)]
 }
 
-// describe adds what the module's declaration says of the request's way on.
-func (r *routed) describe(p program.Program) {
+// addModuleDetails adds what the module's declaration says of the request's way on.
+func (r *routeMatch) addModuleDetails(p program.Program) {
 	for _, m := range p.Modules {
 		if m.Name != r.Module {
 			continue

@@ -19,8 +19,8 @@ import (
 	"holon/modules/gateway/gatewayfx"
 )
 
-// outsideRoute is a route to a service outside, with what a running gateway makes of its instances.
-type outsideRoute struct {
+// proxyRoute is a route to a service outside, with what a running gateway makes of its instances.
+type proxyRoute struct {
 	gatewayfx.RouteState
 	// Node is the gateway that was asked, "" for none; then the state of instances is that of a beginning.
 	Node string `json:"node,omitempty"`
@@ -31,12 +31,12 @@ type outsideRoute struct {
 }
 
 // fetchRouteState fills in what a running gateway knows of the route.
-func fetchRouteState(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, dataDir string, r *outsideRoute) error {
-	if nodes, err := t.FindRunning(c, e, dataDir); err != nil || len(nodes) == 0 {
+func fetchRouteState(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir string, r *proxyRoute) error {
+	if nodes, err := finder.FindRunning(c, e, dataDir); err != nil || len(nodes) == 0 {
 		return err
 	}
 	var l admin.RouteList
-	n, err := t.Get(c, e, "/routes", &l)
+	n, err := finder.Get(c, e, "/routes", &l)
 	if err != nil {
 		return err
 	}
@@ -50,23 +50,23 @@ func fetchRouteState(c *cobra.Command, e program.Environment, t *cmdutil.NodeFin
 }
 
 // matchGatewayRoute asks a running gateway which route takes a request. asked is false if none runs, or if it is too old to say.
-func matchGatewayRoute(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, method, host, path string) (route *gatewayfx.RouteState, asked bool) {
+func matchGatewayRoute(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, method, host, path string) (route *gatewayfx.RouteState, responded bool) {
 	var m admin.RouteMatch
-	_, err := t.Get(c, e, "/routes/match?"+url.Values{"method": {method}, "host": {host}, "path": {path}}.Encode(), &m)
+	_, err := finder.Get(c, e, "/routes/match?"+url.Values{"method": {method}, "host": {host}, "path": {path}}.Encode(), &m)
 	return m.Route, err == nil
 }
 
-// routesElsewhere are the routes that a running gateway has and the configuration at hand has not, in words; "" for none, or where
+// unconfiguredRoutes are the routes that a running gateway has and the configuration at hand has not, in words; "" for none, or where
 // nobody can be asked.
-func routesElsewhere(c *cobra.Command, e program.Environment, t *cmdutil.NodeFinder, own []gatewayfx.RouteState) string {
+func unconfiguredRoutes(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, configured []gatewayfx.RouteState) string {
 	var l admin.RouteList
-	n, err := t.Get(c, e, "/routes", &l)
+	n, err := finder.Get(c, e, "/routes", &l)
 	if err != nil {
 		return ""
 	}
 	var names []string
 	for _, r := range l.Items {
-		if !slices.ContainsFunc(own, func(o gatewayfx.RouteState) bool { return o.Name == r.Name && o.Path == r.Path }) {
+		if !slices.ContainsFunc(configured, func(o gatewayfx.RouteState) bool { return o.Name == r.Name && o.Path == r.Path }) {
 			names = append(names, r.Name+" ("+r.Path+")")
 		}
 	}
@@ -76,7 +76,7 @@ func routesElsewhere(c *cobra.Command, e program.Environment, t *cmdutil.NodeFin
 	return fmt.Sprintf("the gateway on node %s has routes that are not in this configuration: %s", n.Name, strings.Join(names, ", "))
 }
 
-func (r *outsideRoute) writeTo(w io.Writer, request, dataDir string, now time.Time) error {
+func (r *proxyRoute) writeTo(w io.Writer, request, dataDir string, now time.Time) error {
 	by := "route " + r.Name + " (gateway.routes)"
 	if r.Own {
 		by = "module " + r.Name + ", which is a handler"
@@ -86,7 +86,7 @@ func (r *outsideRoute) writeTo(w io.Writer, request, dataDir string, now time.Ti
 	if r.GRPC {
 		t.Row("  protocol", "gRPC: other requests get 415")
 	}
-	t.Row("  who may", r.whoMay())
+	t.Row("  who may", r.formatAccess())
 	t.Row("  rate limit", cmp.Or(r.RateLimit, "none"))
 	t.Row("  priority", r.Priority)
 	if r.Module != "" {
@@ -113,13 +113,13 @@ func (r *outsideRoute) writeTo(w io.Writer, request, dataDir string, now time.Ti
 	i := terminal.NewTable("  INSTANCE", "VERSION", "SHARE", "IN FLIGHT", "FAILURES", "BREAKER", "TAKEN")
 	for _, in := range r.Instances {
 		i.Row("  "+in.Address, cmdutil.OrDash(in.Version), strconv.Itoa(in.Weight), strconv.Itoa(in.InFlight), strconv.Itoa(in.Failures),
-			cmdutil.BreakerText(in.Breaker, in.Until, now), r.taken(in, now))
+			cmdutil.BreakerText(in.Breaker, in.Until, now), r.formatPreference(in, now))
 	}
 	return i.Print(w)
 }
 
-// whoMay says who may ask.
-func (r *outsideRoute) whoMay() string {
+// formatAccess says who may ask.
+func (r *proxyRoute) formatAccess() string {
 	switch {
 	case r.Auth == "none":
 		return "everybody"
@@ -136,8 +136,8 @@ func (r *outsideRoute) whoMay() string {
 	return who
 }
 
-// taken says in a word or two whether an instance gets requests.
-func (r *outsideRoute) taken(in gatewayfx.Instance, now time.Time) string {
+// formatPreference says in a word or two whether an instance gets requests.
+func (r *proxyRoute) formatPreference(in gatewayfx.Instance, now time.Time) string {
 	direct := slices.ContainsFunc(r.Instances, func(own gatewayfx.Instance) bool { return own.Here && !own.Last })
 	switch {
 	case in.Here && !in.Last:

@@ -15,7 +15,7 @@ import (
 
 func TestRouteOfARequest(t *testing.T) {
 	t.Parallel()
-	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
+	s, err := settings.LoadFrom(testProgram, configs.Sources{File: "none"})
 	require.NoError(t, err)
 	own, err := node.InspectGateway(s.WithAllModules())
 	require.NoError(t, err)
@@ -34,9 +34,9 @@ func TestRouteOfARequest(t *testing.T) {
 		"GET /something/else":        {refusal: "404 no_route"},
 	} {
 		method, path, _ := strings.Cut(request, " ")
-		got := route(method, path, routes)
+		got := matchRoute(method, path, routes)
 		require.Equal(t, want.refusal, got.Refusal, request)
-		require.Equal(t, want.near, strings.Join(got.Near, ","), request)
+		require.Equal(t, want.near, strings.Join(got.SimilarRoutes, ","), request)
 		if want.route != "" {
 			require.NotNil(t, got.Route, request)
 			require.Equal(t, want.route, got.Route.Method+" "+got.Route.Path)
@@ -44,12 +44,12 @@ func TestRouteOfARequest(t *testing.T) {
 	}
 }
 
-func TestExplanationInWords(t *testing.T) {
+func TestExplanationText(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1000, 0)
-	x := explanation{routed: routed{Method: "POST", Path: "/orders", Module: "order", Route: &routeDescription{Method: "POST", Path: "/orders", Keyed: true}}}
-	x.describe(tested)
-	x.To = &admin.CandidateList{Node: "g", RunsGateway: true, Module: "order", Major: 1, Candidates: []admin.Candidate{
+	x := explanation{routeMatch: routeMatch{Method: "POST", Path: "/orders", Module: "order", Route: &routeDescription{Method: "POST", Path: "/orders", IdempotencyKey: true}}}
+	x.addModuleDetails(testProgram)
+	x.Candidates = &admin.CandidateList{Node: "g", RunsGateway: true, Module: "order", Major: 1, Candidates: []admin.Candidate{
 		{Node: "n2", Place: "remote", Address: "127.0.0.1:1", State: "ready", InFlight: 2, Verdict: admin.VerdictFirst},
 		{Node: "n3", Place: "remote", Address: "127.0.0.1:2", State: "ready", EjectedUntil: now.Add(4 * time.Second), Verdict: admin.VerdictLast, Reasons: []string{"it is ejected: calls to it failed"}},
 	}}
@@ -65,8 +65,8 @@ nodes for calls of order v1, as node g (a gateway) sees it
   n2    remote  127.0.0.1:1  ready  2          -            first  -
   n3    remote  127.0.0.1:2  ready  0          4s           last   it is ejected: calls to it failed
 `, out.String())
-	x.To.Candidates = nil
+	x.Candidates.Candidates = nil
 	out.Reset()
-	require.NoError(t, writeCandidates(*x.To, &out, now, func(module string) string { return "run " + module }))
+	require.NoError(t, writeCandidates(*x.Candidates, &out, now, func(module string) string { return "run " + module }))
 	require.Contains(t, out.String(), "none: the answer would be 503 module_unavailable\n  → run order\n")
 }

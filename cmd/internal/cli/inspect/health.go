@@ -13,13 +13,13 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func NewHealth(e program.Environment) *cobra.Command {
-	var t cmdutil.NodeFinder
+func newHealth(e program.Environment) *cobra.Command {
+	var finder cmdutil.NodeFinder
 	c := &cobra.Command{
 		Use: "health", Short: "check that a node is ready, for scripts: the exit code is 0 if it is", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var r admin.ReadinessReply
-			n, err := t.Get(c, e, "/readyz", &r)
+			n, err := finder.Get(c, e, "/readyz", &r)
 			if err != nil {
 				return err
 			}
@@ -34,6 +34,6 @@ func NewHealth(e program.Environment) *cobra.Command {
 			return err
 		},
 	}
-	t.AddFlags(c)
+	finder.AddFlags(c)
 	return c
 }

@@ -18,8 +18,8 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-func NewMembers(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+func newMembers(e program.Environment) *cobra.Command {
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var watch bool
 	c := &cobra.Command{
@@ -31,39 +31,39 @@ func NewMembers(e program.Environment) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.MemberList
-			n, err := at.Get(c, e, "/members", &l)
+			n, err := finder.Get(c, e, "/members", &l)
 			if err != nil {
 				return err
 			}
 			if output == "json" && watch {
-				return watchMembers(c, e, &at, n, l, true)
+				return watchMembers(c, e, &finder, n, l, true)
 			}
-			l.Moves = openMoves(&cmdutil.ClusterClient{Cmd: c, Env: e, Finder: &at, Found: []admin.Client{n}}, l)
+			l.Moves = fetchOpenMoves(&cmdutil.ClusterClient{Cmd: c, Env: e, Finder: &finder, Found: []admin.Client{n}}, l)
 			if output == "json" {
 				return terminal.PrintJSON(c, l)
 			}
 			if err := writeMembers(l, c.OutOrStdout(), time.Now()); err != nil || !watch {
 				return err
 			}
-			return watchMembers(c, e, &at, n, l, false)
+			return watchMembers(c, e, &finder, n, l, false)
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	c.Flags().BoolVarP(&watch, "watch", "w", false, "then print a line for each change, until Ctrl-C")
 	return c
 }
 
-// openMoves asks all nodes at once for their moves. Nodes that are lost, do not answer or run an older release report none.
-func openMoves(nodes *cmdutil.ClusterClient, l admin.MemberList) (all []admin.Move) {
+// fetchOpenMoves asks all nodes at once for their moves. Nodes that are lost, do not answer or run an older release report none.
+func fetchOpenMoves(nodes *cmdutil.ClusterClient, l admin.MemberList) (all []admin.Move) {
 	reported := make([][]admin.Move, len(l.Nodes))
-	var asking sync.WaitGroup
+	var requests sync.WaitGroup
 	for i, n := range l.Nodes {
 		if n.State != admin.StateLost {
-			asking.Go(func() { _ = nodes.Look(n.Node, admin.MovesPath, &reported[i]) })
+			requests.Go(func() { _ = nodes.Get(n.Node, admin.MovesPath, &reported[i]) })
 		}
 	}
-	asking.Wait()
+	requests.Wait()
 	for i, n := range l.Nodes {
 		all = admin.MergeOpenMoves(all, n.Node, reported[i])
 	}
@@ -74,7 +74,7 @@ func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
 	fmt.Fprintf(w, "cluster %s as node %s sees it\n\n", cmdutil.OrDash(l.Cluster), l.ServedBy)
 	t := terminal.NewTable("NODE", "STATE", "MODULES", "ADDRESS", "GOSSIP", "VERSION", "UP")
 	for _, m := range l.Nodes {
-		t.Row(m.Node, m.State, modulesOf(m), cmdutil.OrDash(m.Address), cmdutil.OrDash(m.Gossip), m.Version, terminal.Ago(m.Started, now))
+		t.Row(m.Node, m.State, formatModules(m), cmdutil.OrDash(m.Address), cmdutil.OrDash(m.Gossip), m.Version, terminal.Ago(m.Started, now))
 	}
 	if err := t.Print(w); err != nil {
 		return err
@@ -83,7 +83,7 @@ func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
 		fmt.Fprintln(w)
 		t = terminal.NewTable("HOME OF", "STORE", "NODE")
 		for _, h := range l.Homes {
-			t.Row(h.Module, "…"+h.Store[max(len(h.Store)-8, 0):], homeInWords(h)) // all begin with the time
+			t.Row(h.Module, "…"+h.Store[max(len(h.Store)-8, 0):], formatHome(h)) // all begin with the time
 		}
 		if err := t.Print(w); err != nil {
 			return err
@@ -98,8 +98,8 @@ func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
 	return nil
 }
 
-// modulesOf are those of the node, each with its state where that is not the node's.
-func modulesOf(m admin.Member) string {
+// formatModules are those of the node, each with its state where that is not the node's.
+func formatModules(m admin.Member) string {
 	names := make([]string, len(m.Modules))
 	for i, module := range m.Modules {
 		if names[i] = module.Name; m.State != admin.StateLost && m.State != "draining" && module.State != m.State {
@@ -109,7 +109,7 @@ func modulesOf(m admin.Member) string {
 	return cmdutil.OrDash(strings.Join(names, ", "))
 }
 
-func homeInWords(h admin.MemberHome) string {
+func formatHome(h admin.MemberHome) string {
 	switch {
 	case h.NodePresent:
 		return h.Node
@@ -120,8 +120,8 @@ func homeInWords(h admin.MemberHome) string {
 	}
 }
 
-// watchEvery is how often the watch looks. A node that stops is seen draining for about a second before it is gone.
-const watchEvery = 400 * time.Millisecond
+// watchInterval is how often the watch looks. A node that stops is seen draining for about a second before it is gone.
+const watchInterval = 400 * time.Millisecond
 
 func writeChange(m admin.MemberChange, w io.Writer, asJSON bool) error {
 	if asJSON {
@@ -132,16 +132,16 @@ func writeChange(m admin.MemberChange, w io.Writer, asJSON bool) error {
 }
 
 // watchMembers prints what changes until Ctrl-C. When the node that is asked goes away, another of the data dir is asked.
-func watchMembers(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, n admin.Client, l admin.MemberList, asJSON bool) error {
+func watchMembers(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n admin.Client, l admin.MemberList, asJSON bool) error {
 	ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt)
 	defer stop()
 	c.SetContext(ctx)
 	if !asJSON {
 		fmt.Fprintln(c.OutOrStdout())
 	}
-	tick := time.NewTicker(watchEvery)
+	tick := time.NewTicker(watchInterval)
 	defer tick.Stop()
-	silent := false
+	unreachable := false
 	for {
 		select {
 		case <-ctx.Done():
@@ -149,18 +149,18 @@ func watchMembers(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinde
 		case <-tick.C:
 		}
 		var now admin.MemberList
-		err := at.Poll(c, e, &n, "/members", &now)
+		err := finder.Poll(c, e, &n, "/members", &now)
 		changes := []admin.MemberChange{{Node: l.ServedBy, Description: "does not answer; still trying"}}
 		switch {
 		case ctx.Err() != nil:
 			return nil
-		case err != nil && silent:
+		case err != nil && unreachable:
 			continue
 		case err == nil:
-			changes = changesOf(l, now)
+			changes = diffMembers(l, now)
 			l = now
 		}
-		silent = err != nil
+		unreachable = err != nil
 		for _, change := range changes {
 			change.Time = time.Now().UTC()
 			if err := writeChange(change, c.OutOrStdout(), asJSON); err != nil {
@@ -170,47 +170,47 @@ func watchMembers(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinde
 	}
 }
 
-// changesOf are what has become different since l, by node.
-func changesOf(l admin.MemberList, now admin.MemberList) []admin.MemberChange {
+// diffMembers are what has become different since l, by node.
+func diffMembers(previous admin.MemberList, current admin.MemberList) []admin.MemberChange {
 	var out []admin.MemberChange
-	tell := func(node, format string, args ...any) {
+	add := func(node, format string, args ...any) {
 		out = append(out, admin.MemberChange{Node: node, Description: fmt.Sprintf(format, args...)})
 	}
-	if l.ServedBy != now.ServedBy {
-		tell(now.ServedBy, "is asked now, instead of %s", l.ServedBy)
+	if previous.ServedBy != current.ServedBy {
+		add(current.ServedBy, "is asked now, instead of %s", previous.ServedBy)
 	}
-	for _, after := range now.Nodes {
-		before, known := cmdutil.FindMember(l, after.Node)
+	for _, after := range current.Nodes {
+		before, known := cmdutil.FindMember(previous, after.Node)
 		switch {
 		case !known:
-			tell(after.Node, "joined, %s: %s on %s", after.State, modulesOf(after), after.Address)
+			add(after.Node, "joined, %s: %s on %s", after.State, formatModules(after), after.Address)
 			continue
 		case before.Boot != after.Boot:
-			tell(after.Node, "started again, %s: %s on %s", after.State, modulesOf(after), after.Address)
+			add(after.Node, "started again, %s: %s on %s", after.State, formatModules(after), after.Address)
 			continue
 		case before.State != after.State:
-			tell(after.Node, "%s (was %s)", after.State, before.State)
-		case modulesOf(before) != modulesOf(after):
-			tell(after.Node, "runs %s (was %s)", modulesOf(after), modulesOf(before))
+			add(after.Node, "%s (was %s)", after.State, before.State)
+		case formatModules(before) != formatModules(after):
+			add(after.Node, "runs %s (was %s)", formatModules(after), formatModules(before))
 		}
 		if before.Address != after.Address {
-			tell(after.Node, "takes calls on %s (was %s)", after.Address, before.Address)
+			add(after.Node, "takes calls on %s (was %s)", after.Address, before.Address)
 		}
 	}
-	for _, before := range l.Nodes {
-		if _, there := cmdutil.FindMember(now, before.Node); there {
+	for _, before := range previous.Nodes {
+		if _, there := cmdutil.FindMember(current, before.Node); there {
 			continue
 		}
 		if before.State == "draining" {
-			tell(before.Node, "left")
+			add(before.Node, "left")
 		} else {
-			tell(before.Node, "gone (was %s)", before.State)
+			add(before.Node, "gone (was %s)", before.State)
 		}
 	}
-	for _, after := range now.Homes {
-		for _, before := range l.Homes {
+	for _, after := range current.Homes {
+		for _, before := range previous.Homes {
 			if before.Module == after.Module && before.Node != after.Node {
-				tell(after.Node, "is the home of %s (was %s)", after.Module, before.Node)
+				add(after.Node, "is the home of %s (was %s)", after.Module, before.Node)
 			}
 		}
 	}

@@ -10,8 +10,8 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// seenNode is a node of a list, with one module in the node's own state.
-func seenNode(name, state, module string) admin.Member {
+// testMember is a node of a list, with one module in the node's own state.
+func testMember(name, state, module string) admin.Member {
 	return admin.Member{
 		Node: name, Boot: "b1", State: state, Address: "127.0.0.1:7947", Gossip: "127.0.0.1:7946", Version: "1.0",
 		Started: time.Unix(1000, 0).UTC(), Modules: []admin.MemberModule{{Name: module, Major: 1, State: state}},
@@ -20,10 +20,10 @@ func seenNode(name, state, module string) admin.Member {
 
 func TestMembersAsATable(t *testing.T) {
 	t.Parallel()
-	slow := seenNode("n2", "ready", "user")
+	slow := testMember("n2", "ready", "user")
 	slow.Modules[0].State = "starting"
 	l := admin.MemberList{
-		ServedBy: "n1", Cluster: "c1", Nodes: []admin.Member{seenNode("n1", "ready", "order"), slow, seenNode("n3", "lost", "gate\x1bway")},
+		ServedBy: "n1", Cluster: "c1", Nodes: []admin.Member{testMember("n1", "ready", "order"), slow, testMember("n3", "lost", "gate\x1bway")},
 		Homes: []admin.MemberHome{{Module: "order", Store: "01a208f4-0000-7000-8000-00000badcafe", Node: "n1", NodePresent: true, Starting: false}, {Module: "user", Store: "s", Node: "n9", NodePresent: false, Starting: false}},
 		Seeds: []string{"10.0.0.1:7946"}, JoinFault: "connection refused",
 	}
@@ -46,11 +46,11 @@ user     …s         n9 (not running)
 
 func TestServicesAsATable(t *testing.T) {
 	t.Parallel()
-	newer := seenNode("n2", "draining", "order")
+	newer := testMember("n2", "draining", "order")
 	newer.Modules[0] = admin.MemberModule{Name: "order", Major: 2, State: "ready"}
-	l := admin.MemberList{ServedBy: "n1", Nodes: []admin.Member{seenNode("n1", "ready", "order"), newer}}
+	l := admin.MemberList{ServedBy: "n1", Nodes: []admin.Member{testMember("n1", "ready", "order"), newer}}
 	var out strings.Builder
-	require.NoError(t, servicesOf(l, []string{"order", "user"}).writeTo(&out))
+	require.NoError(t, groupByModule(l, []string{"order", "user"}).writeTo(&out))
 	require.Equal(t, `as node n1 sees it
 
 SERVICE  MAJOR  NODE    PLACE   ADDRESS         STATE
@@ -60,10 +60,10 @@ user     -      nobody  -       -               -
 `, out.String())
 }
 
-func TestWhatBecomesDifferent(t *testing.T) {
+func TestDiffMembers(t *testing.T) {
 	t.Parallel()
 	other := func(change func(*admin.Member)) admin.Member {
-		n := seenNode("n2", "ready", "user")
+		n := testMember("n2", "ready", "user")
 		n.Modules = append([]admin.MemberModule{}, n.Modules...)
 		change(&n)
 		return n
@@ -87,7 +87,7 @@ func TestWhatBecomesDifferent(t *testing.T) {
 			[]string{"n2 takes calls on 127.0.0.1:1 (was 127.0.0.1:7947)"}},
 	} {
 		var got []string
-		for _, change := range changesOf((admin.MemberList{Nodes: row.before}), admin.MemberList{Nodes: row.after}) {
+		for _, change := range diffMembers((admin.MemberList{Nodes: row.before}), admin.MemberList{Nodes: row.after}) {
 			got = append(got, change.Node+" "+change.Description)
 		}
 		require.Equal(t, row.want, got, name)
@@ -96,5 +96,5 @@ func TestWhatBecomesDifferent(t *testing.T) {
 	after := admin.MemberList{ServedBy: "n2", Homes: []admin.MemberHome{{Module: "user", Node: "n2"}, {Module: "order", Node: "n2"}}}
 	require.Equal(t, []admin.MemberChange{
 		{Node: "n2", Description: "is asked now, instead of n1"}, {Node: "n2", Description: "is the home of user (was n1)"},
-	}, changesOf(before, after))
+	}, diffMembers(before, after))
 }

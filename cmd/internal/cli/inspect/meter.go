@@ -20,8 +20,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func NewMeter(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+func newMeter(e program.Environment) *cobra.Command {
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var apart []string
 	var rtt time.Duration
@@ -37,7 +37,7 @@ func NewMeter(e program.Environment) *cobra.Command {
 			if len(apart) > 0 && len(args) > 0 && e.Program.HasModule(args[0]) { // also the pattern of a module that is an http.Handler
 				return exit.UsageError(c, fmt.Sprintf("%s is a module: join the modules of --apart with commas, or name a route with its method", args[0]))
 			}
-			n, err := at.Find(c, e, true)
+			n, err := finder.Find(c, e, true)
 			if err != nil {
 				return err
 			}
@@ -62,7 +62,7 @@ func NewMeter(e program.Environment) *cobra.Command {
 			return err
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	c.Flags().StringArrayVar(&apart, "apart", nil, program.ApartFlagHelp)
 	c.Flags().DurationVar(&rtt, "rtt", admin.DefaultRTT, "round-trip time between nodes in the forecast")
@@ -71,7 +71,7 @@ func NewMeter(e program.Environment) *cobra.Command {
 
 func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 	for _, g := range m.Missing {
-		cmdutil.WriteMissingNodes(w, []cmdutil.MissingNode{{Node: g.Node, Why: g.Reason}})
+		cmdutil.WriteMissingNodes(w, []cmdutil.MissingNode{{Node: g.Node, Reason: g.Reason}})
 	}
 	if len(m.Routes) == 0 {
 		if len(m.Missing) == 0 {
@@ -82,7 +82,7 @@ func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 	t := terminal.NewTable("ROUTE", "REQUESTS", "CALLS", "IN A ROW", "NOW", "FORECAST", "NEEDS")
 	for _, r := range m.Routes {
 		requests := strconv.FormatUint(r.Requests, 10) + cmdutil.TextIf(r.Failing, " failed")
-		t.Row(r.Route, requests, countText(r.Calls), countText(r.SequentialCalls), cmdutil.ShortDuration(r.Took), cmdutil.ShortDuration(r.Forecast), needsText(r.Needs))
+		t.Row(r.Route, requests, formatCount(r.Calls), formatCount(r.SequentialCalls), cmdutil.ShortDuration(r.Took), cmdutil.ShortDuration(r.Forecast), formatNeeds(r.Needs))
 	}
 	if err := t.Print(w); err != nil {
 		return err
@@ -97,7 +97,7 @@ func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 			fmt.Fprintf(w, "!! %s may make more calls: an older release of %s did not report its own\n", r.Route, strings.Join(r.UnreportedModules, ", "))
 		}
 		if trees {
-			if err := writeTree(w, r); err != nil {
+			if err := writeCallTree(w, r); err != nil {
 				return err
 			}
 		}
@@ -111,15 +111,15 @@ func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 	return nil
 }
 
-func countText(n admin.MeterCount) string {
+func formatCount(n admin.MeterCount) string {
 	if n.Max > n.Median {
 		return fmt.Sprintf("%d (max %d)", n.Median, n.Max)
 	}
 	return strconv.Itoa(n.Median)
 }
 
-// needsText lists the modules, first those that a route always needs.
-func needsText(needs []admin.MeterNeed) string {
+// formatNeeds lists the modules, first those that a route always needs.
+func formatNeeds(needs []admin.MeterNeed) string {
 	var always, others []string
 	for _, n := range needs {
 		if n.When == admin.NeedAlways {
@@ -131,8 +131,8 @@ func needsText(needs []admin.MeterNeed) string {
 	return cmdutil.OrDash(strings.Join(slices.Concat(always, others), ", "))
 }
 
-// writeTree shows the calls of a request on a line of time.
-func writeTree(w io.Writer, r admin.MeterRoute) error {
+// writeCallTree shows the calls of a request on a line of time.
+func writeCallTree(w io.Writer, r admin.MeterRoute) error {
 	if len(r.Tree) == 0 {
 		_, err := fmt.Fprintf(w, "\n%s made no calls\n", r.Route)
 		return err
@@ -149,7 +149,7 @@ func writeTree(w io.Writer, r admin.MeterRoute) error {
 		if c.Parallel {
 			name += " (parallel)"
 		}
-		t.Row(name, c.Caller, cmdutil.ShortDuration(c.Took), c.Code, place[c.Remote], place[c.RemoteInForecast], bar(c.Start, c.Took, last.Start+last.Took), c.Site)
+		t.Row(name, c.Caller, cmdutil.ShortDuration(c.Took), c.Code, place[c.Remote], place[c.RemoteInForecast], timelineBar(c.Start, c.Took, last.Start+last.Took), c.Site)
 	}
 	return t.Print(w)
 }

@@ -18,19 +18,19 @@ import (
 	"holon/modules/registry"
 )
 
-func NewRegistry(e program.Environment) *cobra.Command {
+func newRegistry(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "registry", Short: "list the instances in the service registry, including external services"},
 		newRegistryLs(e), newRegistryRelease(e))
 }
 
 func newRegistryLs(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list all instances of modules and registered services, with their health", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.Catalogue
-			if _, err := at.Get(c, e, "/catalogue", &l); err != nil {
+			if _, err := finder.Get(c, e, "/catalogue", &l); err != nil {
 				return err
 			}
 			if output == "json" {
@@ -39,7 +39,7 @@ func newRegistryLs(e program.Environment) *cobra.Command {
 			return writeInstances(c.OutOrStdout(), l.Services)
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
@@ -59,7 +59,7 @@ func writeInstances(w io.Writer, services []registry.Listing) error {
 }
 
 func newRegistryRelease(e program.Environment) *cobra.Command {
-	at := cmdutil.NodeFinder{Modules: []string{"registry"}}
+	finder := cmdutil.NodeFinder{Modules: []string{"registry"}}
 	c := &cobra.Command{
 		Use: "release", Short: "remove overdue instances that the registry keeps because so many failed at once",
 		Long: "If most instances miss their heartbeats at once, the cause is probably the network, so the registry keeps all of them. Use release if " +
@@ -67,7 +67,7 @@ func newRegistryRelease(e program.Environment) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var r registry.Released
-			if err := at.Post(c, e, "/registry/release", nil, &r); err != nil {
+			if err := finder.Post(c, e, "/registry/release", nil, &r); err != nil {
 				return err
 			}
 			for _, name := range slices.Sorted(maps.Keys(r.Ended)) {
@@ -83,6 +83,6 @@ func newRegistryRelease(e program.Environment) *cobra.Command {
 			return exit.Errorf("repeat the command when they can be reached", "some registry nodes did not get the command\n  %s", strings.Join(texts, "\n  "))
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	return c
 }

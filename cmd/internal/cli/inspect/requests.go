@@ -21,8 +21,8 @@ import (
 	"holon/transport/web"
 )
 
-func NewRequests(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+func newRequests(e program.Environment) *cobra.Command {
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var failedOnly, slowOnly, refusedOnly bool
 	var route string
@@ -54,7 +54,7 @@ func NewRequests(e program.Environment) *cobra.Command {
 			if len(args) == 1 {
 				q.Set("trace_id", args[0])
 			}
-			n, err := at.Find(c, e, true)
+			n, err := finder.Find(c, e, true)
 			if err != nil {
 				return err
 			}
@@ -78,7 +78,7 @@ func NewRequests(e program.Environment) *cobra.Command {
 			}
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	c.Flags().BoolVar(&failedOnly, "failed", false, "list only failed requests")
 	c.Flags().BoolVar(&slowOnly, "slow", false, "list only slow requests that did not fail")
@@ -91,13 +91,13 @@ func NewRequests(e program.Environment) *cobra.Command {
 func writeRequests(w io.Writer, list []web.Request) error {
 	t := terminal.NewTable("TIME", "METHOD", "ROUTE", "STATUS", "CODE", "TOOK", "MOST OF IT IN", "TRACE")
 	for _, r := range list {
-		t.Row(terminal.Timestamp(r.Time), r.Method, r.Route, statusText(r.Status), cmdutil.OrDash(r.Code), cmdutil.ShortDuration(r.Took), longest(r), r.TraceID)
+		t.Row(terminal.Timestamp(r.Time), r.Method, r.Route, formatStatusCode(r.Status), cmdutil.OrDash(r.Code), cmdutil.ShortDuration(r.Took), slowestPart(r), r.TraceID)
 	}
 	return t.Print(w)
 }
 
-// longest names what took most of a request's time: its client or a call.
-func longest(r web.Request) string {
+// slowestPart names what took most of a request's time: its client or a call.
+func slowestPart(r web.Request) string {
 	if client := r.Waited + r.Read; client > r.Took/2 {
 		return "the client " + cmdutil.ShortDuration(client)
 	}
@@ -113,7 +113,7 @@ func writeRequest(w io.Writer, r web.Request) error {
 	t := terminal.NewTable()
 	for _, row := range [][2]string{
 		{"request", r.Method + " " + r.Path}, {"route", r.Route}, {"at", r.Time.UTC().Format(time.RFC3339Nano)},
-		{"status", statusText(r.Status)}, {"code", cmdutil.OrDash(r.Code)}, {"why", r.Why}, {"took", tookText(r)}, {"user", cmdutil.OrDash(r.Subject)},
+		{"status", formatStatusCode(r.Status)}, {"code", cmdutil.OrDash(r.Code)}, {"why", r.Why}, {"took", formatRequestTime(r)}, {"user", cmdutil.OrDash(r.Subject)},
 		{"trace", r.TraceID}, {"request id", r.RequestID},
 	} {
 		if row[1] != "" {
@@ -130,7 +130,7 @@ func writeRequest(w io.Writer, r web.Request) error {
 	fmt.Fprintln(w)
 	t = terminal.NewTable("CALL", "AFTER", "TOOK", "ANSWER", "WHEN")
 	for _, c := range r.Calls {
-		t.Row(c.Method, cmdutil.ShortDuration(c.Start), cmdutil.ShortDuration(c.Took), c.Code, bar(c.Start, c.Took, r.Took))
+		t.Row(c.Method, cmdutil.ShortDuration(c.Start), cmdutil.ShortDuration(c.Took), c.Code, timelineBar(c.Start, c.Took, r.Took))
 	}
 	if err := t.Print(w); err != nil {
 		return err
@@ -144,8 +144,8 @@ func writeRequest(w io.Writer, r web.Request) error {
 // barWidth is how many characters stand for the whole time of a request.
 const barWidth = 40
 
-// bar draws a part of the whole: where it began and how long it was.
-func bar(start, took, whole time.Duration) string {
+// timelineBar draws a part of the whole: where it began and how long it was.
+func timelineBar(start, took, whole time.Duration) string {
 	if whole <= 0 {
 		return ""
 	}
@@ -155,8 +155,8 @@ func bar(start, took, whole time.Duration) string {
 	return strings.Repeat("·", from) + strings.Repeat("█", to-from) + strings.Repeat("·", barWidth-to)
 }
 
-// tookText tells of a client that took its time.
-func tookText(r web.Request) string {
+// formatRequestTime tells of a client that took its time.
+func formatRequestTime(r web.Request) string {
 	text := cmdutil.ShortDuration(r.Took)
 	if r.Waited > 0 {
 		text += ", of which " + cmdutil.ShortDuration(r.Waited) + " until the body had arrived"
@@ -167,7 +167,7 @@ func tookText(r web.Request) string {
 	return text
 }
 
-func statusText(code int) string {
+func formatStatusCode(code int) string {
 	if code == 0 {
 		return terminal.Dash
 	}

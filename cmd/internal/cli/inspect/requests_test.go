@@ -23,7 +23,7 @@ func TestSlowClientsAreNamed(t *testing.T) {
 	require.NoError(t, writeRequest(&out, r))
 	require.Contains(t, out.String(), "19s, of which 1s until the body had arrived, and 17s until the client had received the answer\n")
 	r.Read = 0
-	require.Equal(t, "user.exists 1s", longest(r))
+	require.Equal(t, "user.exists 1s", slowestPart(r))
 }
 
 func TestWriteRequest(t *testing.T) {

@@ -17,7 +17,7 @@ import (
 
 // serviceList is what `holon services -o json` prints.
 type serviceList struct {
-	Asked    string    `json:"asked"`
+	ServedBy string    `json:"asked"`
 	Services []service `json:"services"`
 }
 
@@ -37,8 +37,8 @@ type serviceInstance struct {
 	Place string `json:"place"`
 }
 
-func NewServices(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+func newServices(e program.Environment) *cobra.Command {
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "services", Short: "list the modules: on which nodes each one runs",
@@ -47,23 +47,23 @@ func NewServices(e program.Environment) *cobra.Command {
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.MemberList
-			if _, err := at.Get(c, e, "/members", &l); err != nil {
+			if _, err := finder.Get(c, e, "/members", &l); err != nil {
 				return err
 			}
-			s := servicesOf(l, e.Program.ModuleNames())
+			s := groupByModule(l, e.Program.ModuleNames())
 			if output == "json" {
 				return terminal.PrintJSON(c, s)
 			}
 			return s.writeTo(c.OutOrStdout())
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
 
-// servicesOf turns the nodes around: the modules this binary has and those that others run, sorted.
-func servicesOf(l admin.MemberList, known []string) serviceList {
+// groupByModule turns the nodes around: the modules this binary has and those that others run, sorted.
+func groupByModule(l admin.MemberList, known []string) serviceList {
 	found := make(map[string][]serviceInstance)
 	for _, name := range known {
 		found[name] = []serviceInstance{}
@@ -81,7 +81,7 @@ func servicesOf(l admin.MemberList, known []string) serviceList {
 			found[module.Name] = append(found[module.Name], in)
 		}
 	}
-	out := serviceList{Asked: l.ServedBy, Services: []service{}}
+	out := serviceList{ServedBy: l.ServedBy, Services: []service{}}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
 		out.Services = append(out.Services, service{name, found[name]})
 	}
@@ -89,7 +89,7 @@ func servicesOf(l admin.MemberList, known []string) serviceList {
 }
 
 func (s serviceList) writeTo(w io.Writer) error {
-	fmt.Fprintf(w, "as node %s sees it\n\n", s.Asked)
+	fmt.Fprintf(w, "as node %s sees it\n\n", s.ServedBy)
 	t := terminal.NewTable("SERVICE", "MAJOR", "NODE", "PLACE", "ADDRESS", "STATE")
 	for _, service := range s.Services {
 		if len(service.Instances) == 0 {

@@ -20,11 +20,11 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func NewTop(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+func newTop(e program.Environment) *cobra.Command {
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var once bool
-	every := time.Second
+	interval := time.Second
 	c := &cobra.Command{
 		Use: "top", Short: "watch the whole cluster live: nodes, problems, and rates of requests and events",
 		Long: "top shows the nodes of the cluster with their modules, and the rates of requests, calls and events between the modules. It redraws the " +
@@ -32,25 +32,25 @@ func NewTop(e program.Environment) *cobra.Command {
 		Example: "  holon top\n  holon top --once\n  holon top -n 5s -o json",
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if every < time.Second {
-				return exit.UsageError(c, fmt.Sprintf("--interval must be at least 1s, not %s: nodes are asked once a second", every))
+			if interval < time.Second {
+				return exit.UsageError(c, fmt.Sprintf("--interval must be at least 1s, not %s: nodes are asked once a second", interval))
 			}
 			ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt)
 			defer stop()
-			var p admin.LiveMap
-			n, err := at.Get(c, e, "/pulse", &p)
+			var liveMap admin.LiveMap
+			n, err := finder.Get(c, e, "/pulse", &liveMap)
 			if err != nil {
 				return err
 			}
 			c.SetContext(ctx)
 			screen := newScreen(e.Out, c.OutOrStdout(), e.Program.Name)
-			tick := time.NewTicker(every)
+			tick := time.NewTicker(interval)
 			defer tick.Stop()
 			for {
 				if output == "json" {
-					err = json.NewEncoder(c.OutOrStdout()).Encode(p)
+					err = json.NewEncoder(c.OutOrStdout()).Encode(liveMap)
 				} else {
-					err = screen.show(func(width int) []string { return topLines(p, time.Now(), width) })
+					err = screen.draw(func(width int) []string { return topScreenLines(liveMap, time.Now(), width) })
 				}
 				if err != nil || once {
 					return err
@@ -58,7 +58,7 @@ func NewTop(e program.Environment) *cobra.Command {
 				select {
 				case <-ctx.Done():
 				case <-tick.C:
-					p = pollLiveMap(c, e, &at, &n, p)
+					liveMap = pollLiveMap(c, e, &finder, &n, liveMap)
 				}
 				if ctx.Err() != nil {
 					return nil //nolint:nilerr // Ctrl-C is the normal way to exit
@@ -66,17 +66,17 @@ func NewTop(e program.Environment) *cobra.Command {
 			}
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
-	c.Flags().DurationVarP(&every, "interval", "n", every, "time between two updates")
+	c.Flags().DurationVarP(&interval, "interval", "n", interval, "time between two updates")
 	c.Flags().BoolVar(&once, "once", false, "print one screen and exit")
 	return c
 }
 
 // pollLiveMap returns the current map of the cluster. If no node responds, it returns the last map with that problem, and without the rows
 // and rates, which would be mistaken for current ones.
-func pollLiveMap(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder, n *admin.Client, last admin.LiveMap) (current admin.LiveMap) {
-	if at.Poll(c, e, n, "/pulse", &current) == nil {
+func pollLiveMap(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n *admin.Client, last admin.LiveMap) (current admin.LiveMap) {
+	if finder.Poll(c, e, n, "/pulse", &current) == nil {
 		return current
 	}
 	last.Rows, last.Edges, last.Moves = []admin.MapRow{}, []admin.MapEdge{}, nil
@@ -84,9 +84,9 @@ func pollLiveMap(c *cobra.Command, e program.Environment, at *cmdutil.NodeFinder
 	return last
 }
 
-// topLines are a screen: what there is in all, what is wrong, the nodes, and what goes between their modules. The last two stand beside
+// topScreenLines are a screen: what there is in all, what is wrong, the nodes, and what goes between their modules. The last two stand beside
 // each other where the width, 0 for any, has room.
-func topLines(p admin.LiveMap, now time.Time, width int) []string {
+func topScreenLines(p admin.LiveMap, now time.Time, width int) []string {
 	nodes, requests, failed := 0, 0.0, 0.0
 	for _, r := range p.Rows {
 		if r.State != admin.StateLost {
@@ -99,7 +99,7 @@ func topLines(p admin.LiveMap, now time.Time, width int) []string {
 		}
 	}
 	out := []string{fmt.Sprintf("cluster %.8s   %s   %s requests/s   %s failed/s   %s",
-		cmdutil.OrDash(p.Cluster), terminal.Plural(nodes, "node", "nodes"), cmdutil.RoundedRate(requests), cmdutil.RoundedRate(failed), now.Format(time.TimeOnly))}
+		cmdutil.OrDash(p.Cluster), terminal.Plural(nodes, "node", "nodes"), cmdutil.FormatRate(requests), cmdutil.FormatRate(failed), now.Format(time.TimeOnly))}
 	if len(p.Rows) == 0 { // nothing is known
 		out[0] = fmt.Sprintf("cluster %.8s   %s", cmdutil.OrDash(p.Cluster), now.Format(time.TimeOnly))
 	}
@@ -117,17 +117,17 @@ func topLines(p admin.LiveMap, now time.Time, width int) []string {
 		out = append(out, cmdutil.WrapLine(terminal.Printable(m), width, 2)...)
 	}
 	out = append(out, "")
-	left, right := topNodes(p.Rows, now), topTraffic(p.Edges)
+	left, right := nodeTableLines(p.Rows, now), trafficTableLines(p.Edges)
 	if len(right) < 2 {
 		return append(out, left...)
 	}
-	if side := beside(left, right); width == 0 || longestOf(side) <= width {
+	if side := sideBySide(left, right); width == 0 || maxWidth(side) <= width {
 		return append(out, side...)
 	}
 	return append(append(append(out, left...), ""), right...)
 }
 
-func topNodes(rows []admin.MapRow, now time.Time) []string {
+func nodeTableLines(rows []admin.MapRow, now time.Time) []string {
 	t := terminal.NewTable("NODE", "STATE", "MODULES")
 	for _, r := range rows {
 		name, state := r.ID, r.State
@@ -151,18 +151,18 @@ func topNodes(rows []admin.MapRow, now time.Time) []string {
 	return t.Lines()
 }
 
-// flow is what goes from one module to another, on all nodes.
-type flow struct{ from, to, place string }
+// moduleFlow is what goes from one module to another, on all nodes.
+type moduleFlow struct{ from, to, place string }
 
-// topTraffic sums up the lines of all nodes by module.
-func topTraffic(lines []admin.MapEdge) []string {
-	var order []flow
-	sums := make(map[flow]*admin.MapEdge)
-	for _, l := range lines {
+// trafficTableLines sums up the lines of all nodes by module.
+func trafficTableLines(edges []admin.MapEdge) []string {
+	var order []moduleFlow
+	sums := make(map[moduleFlow]*admin.MapEdge)
+	for _, l := range edges {
 		if l.Kind == admin.EdgeHTTP {
 			continue
 		}
-		f := flow{cmdutil.ModuleOfEndpoint(l.From), "→ " + cmdutil.ModuleOfEndpoint(l.To), l.Place}
+		f := moduleFlow{cmdutil.ModuleOfEndpoint(l.From), "→ " + cmdutil.ModuleOfEndpoint(l.To), l.Place}
 		if l.Kind == admin.EdgeEvent {
 			f.to = "⇢ " + cmp.Or(l.Subscriber, cmdutil.ModuleOfEndpoint(l.To)) // an inlet's line has no subscriber
 		}
@@ -199,7 +199,7 @@ func topTraffic(lines []admin.MapEdge) []string {
 type screen struct {
 	terminal *os.File
 	out      io.Writer
-	drawn    bool
+	hasDrawn bool
 }
 
 func newScreen(to, out io.Writer, program string) *screen {
@@ -209,11 +209,11 @@ func newScreen(to, out io.Writer, program string) *screen {
 	return &screen{terminal: to.(*os.File), out: &terminal.SafeWriter{To: to, Colours: true, Program: program}}
 }
 
-// show draws the lines, cut to the window.
-func (s *screen) show(lines func(width int) []string) error {
+// draw draws the lines, cut to the window.
+func (s *screen) draw(lines func(width int) []string) error {
 	var b strings.Builder
 	if s.terminal == nil {
-		if s.drawn {
+		if s.hasDrawn {
 			b.WriteString("\n")
 		}
 		for _, l := range lines(0) {
@@ -225,7 +225,7 @@ func (s *screen) show(lines func(width int) []string) error {
 		if height > 1 && len(all) > height-1 { // the cursor needs one
 			all = append(all[:height-2:height-2], "…")
 		}
-		if !s.drawn {
+		if !s.hasDrawn {
 			b.WriteString("\x1b[2J")
 		}
 		b.WriteString("\x1b[H")
@@ -234,14 +234,14 @@ func (s *screen) show(lines func(width int) []string) error {
 		}
 		b.WriteString("\x1b[J")
 	}
-	s.drawn = true
+	s.hasDrawn = true
 	_, err := io.WriteString(s.out, b.String())
 	return err
 }
 
-// beside puts one text at the right of another.
-func beside(left, right []string) []string {
-	wide := longestOf(left) + 3
+// sideBySide puts one text at the right of another.
+func sideBySide(left, right []string) []string {
+	wide := maxWidth(left) + 3
 	out := make([]string, max(len(left), len(right)))
 	left, right = slices.Concat(left, out), slices.Concat(right, out) // pads both with empty lines
 	for i := range out {
@@ -250,7 +250,7 @@ func beside(left, right []string) []string {
 	return out
 }
 
-func longestOf(lines []string) (most int) {
+func maxWidth(lines []string) (most int) {
 	for _, l := range lines {
 		most = max(most, terminal.Width(l))
 	}

@@ -17,8 +17,8 @@ import (
 	"holon/configs"
 )
 
-func NewWhyNotReady(e program.Environment) *cobra.Command {
-	var at cmdutil.NodeFinder
+func newWhyNotReady(e program.Environment) *cobra.Command {
+	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "why-not-ready MODULE|SERVICE", Short: "find out which dependency keeps a module or service from working",
@@ -27,29 +27,29 @@ func NewWhyNotReady(e program.Environment) *cobra.Command {
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			var l admin.Catalogue
-			_, err := at.Get(c, e, "/catalogue", &l)
+			_, err := finder.Get(c, e, "/catalogue", &l)
 			if err != nil {
 				return err
 			}
-			why := l.DependencyTree(args[0])
+			tree := l.DependencyTree(args[0])
 			unknown := checkNameExists(args[0], e.Program, l)
 			if output == "json" {
-				err = terminal.PrintJSON(c, why)
+				err = terminal.PrintJSON(c, tree)
 			} else if unknown == nil {
-				err = writeStandingAt(why, c.OutOrStdout(), "")
+				err = writeDependencyTree(tree, c.OutOrStdout(), "")
 			}
-			if err = cmp.Or(err, unknown); err != nil || why.Ready {
+			if err = cmp.Or(err, unknown); err != nil || tree.Ready {
 				return err
 			}
-			missing := firstMissing(why)
-			next := nextFor(missing, e.Program, at.StartAdvice(c, e))
-			if why.Healthy > 0 && missing.Name != why.Name {
-				return exit.Errorf(next, "%s is ready, but %s is not, which it needs", why.Name, missing.Name)
+			missing := firstUnreadyDependency(tree)
+			next := adviceForUnready(missing, e.Program, finder.StartAdvice(c, e))
+			if tree.Healthy > 0 && missing.Name != tree.Name {
+				return exit.Errorf(next, "%s is ready, but %s is not, which it needs", tree.Name, missing.Name)
 			}
-			return exit.Errorf(next, "%s is not ready", why.Name)
+			return exit.Errorf(next, "%s is not ready", tree.Name)
 		},
 	}
-	at.AddFlags(c)
+	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
 }
@@ -68,59 +68,59 @@ func checkNameExists(name string, p program.Program, catalogue admin.Catalogue) 
 		"there is no module or registered service %q%s", name, cmdutil.TextIf(near != "", "  (did you mean "+near+"?)"))
 }
 
-// firstMissing is the first thing that does not work of all that this one depends on, or the thing itself.
-func firstMissing(s admin.DependencyStatus) admin.DependencyStatus {
+// firstUnreadyDependency is the first thing that does not work of all that this one depends on, or the thing itself.
+func firstUnreadyDependency(s admin.DependencyStatus) admin.DependencyStatus {
 	for _, need := range s.Needs {
 		if !need.Ready && !need.AlreadyListed {
-			return firstMissing(need)
+			return firstUnreadyDependency(need)
 		}
 	}
 	return s
 }
 
-// nextFor is what to do about something that does not work. How a module is started, run knows.
-func nextFor(s admin.DependencyStatus, p program.Program, run func(module string) string) string {
+// adviceForUnready is what to do about something that does not work. How a module is started, run knows.
+func adviceForUnready(s admin.DependencyStatus, p program.Program, startAdvice func(module string) string) string {
 	switch {
 	case s.Instances > 0:
 		return "look at the log of what does not work"
 	case slices.Contains(p.ModuleNames(), s.Name):
-		return run(s.Name)
+		return startAdvice(s.Name)
 	default:
 		return "register an instance: PUT /registry/services/" + s.Name + "/instances/ID on the gateway"
 	}
 }
 
-func writeStandingAt(s admin.DependencyStatus, w io.Writer, indent string) error {
-	word := "ready"
+func writeDependencyTree(s admin.DependencyStatus, w io.Writer, indent string) error {
+	state := "ready"
 	switch {
 	case s.Ready:
 	case s.Healthy > 0:
-		word = "ready, but not all that it needs"
+		state = "ready, but not all that it needs"
 	default:
-		word = "NOT READY"
+		state = "NOT READY"
 	}
 	count := fmt.Sprintf("%d of %s", s.Healthy, terminal.Plural(s.Instances, "instance works", "instances work"))
 	if s.AlreadyListed {
 		count = "see above"
 	}
-	if _, err := fmt.Fprintf(w, "%s%s is %s: %s\n", indent, terminal.Printable(s.Name), word, count); err != nil || s.AlreadyListed {
+	if _, err := fmt.Fprintf(w, "%s%s is %s: %s\n", indent, terminal.Printable(s.Name), state, count); err != nil || s.AlreadyListed {
 		return err
 	}
 	for _, t := range s.Problems {
 		fmt.Fprintf(w, "%s  - %s\n", indent, terminal.Printable(t))
 	}
 	if len(s.Needs) > 0 {
-		fmt.Fprintf(w, "%s  it needs %s\n", indent, terminal.Printable(strings.Join(names(s.Needs), ", ")))
+		fmt.Fprintf(w, "%s  it needs %s\n", indent, terminal.Printable(strings.Join(dependencyNames(s.Needs), ", ")))
 	}
 	for _, need := range s.Needs {
-		if err := writeStandingAt(need, w, indent+"  "); err != nil {
+		if err := writeDependencyTree(need, w, indent+"  "); err != nil {
 			return err
 		}
 	}
 	return nil
 }
 
-func names(all []admin.DependencyStatus) (out []string) {
+func dependencyNames(all []admin.DependencyStatus) (out []string) {
 	for _, s := range all {
 		out = append(out, s.Name)
 	}

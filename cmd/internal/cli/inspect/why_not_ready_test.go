@@ -31,7 +31,7 @@ func TestWhyNotReady(t *testing.T) {
 	}
 	why := l.DependencyTree("cart")
 	var out bytes.Buffer
-	require.NoError(t, writeStandingAt(why, &out, ""))
+	require.NoError(t, writeDependencyTree(why, &out, ""))
 	require.Equal(t, `cart is ready, but not all that it needs: 1 of 2 instances work
   - 2 is failing: connection refused
   it needs order, price
@@ -46,21 +46,21 @@ func TestWhyNotReady(t *testing.T) {
     it needs order
     order is ready, but not all that it needs: see above
 `, out.String())
-	require.Equal(t, "stock", firstMissing(why).Name)
-	run := func(module string) string { return "run " + module }
-	require.Equal(t, "look at the log of what does not work", nextFor(firstMissing(why), tested, run))
-	require.Equal(t, "register an instance: PUT /registry/services/price/instances/ID on the gateway", nextFor(l.OwnStatus("price"), tested, run))
-	require.Equal(t, "run user", nextFor(l.OwnStatus("user"), tested, run))
+	require.Equal(t, "stock", firstUnreadyDependency(why).Name)
+	startAdvice := func(module string) string { return "run " + module }
+	require.Equal(t, "look at the log of what does not work", adviceForUnready(firstUnreadyDependency(why), testProgram, startAdvice))
+	require.Equal(t, "register an instance: PUT /registry/services/price/instances/ID on the gateway", adviceForUnready(l.OwnStatus("price"), testProgram, startAdvice))
+	require.Equal(t, "run user", adviceForUnready(l.OwnStatus("user"), testProgram, startAdvice))
 	require.Contains(t, l.OwnStatus("stok").Problems[0], "did you mean stock?")
 	require.True(t, admin.Catalogue{Services: l.Services}.DependencyTree("cart").Ready)
 }
 
-// TestRunIt names real addresses, and the node that has the data.
-func TestRunIt(t *testing.T) {
+// TestStartAdvice names real addresses, and the node that has the data.
+func TestStartAdvice(t *testing.T) {
 	t.Parallel()
-	c := NewWhyNotReady(program.Environment{Program: tested})
+	c := newWhyNotReady(program.Environment{Program: testProgram})
 	require.Equal(t, "run it: why-not-ready run -m order", cmdutil.StartAdvice(c, admin.MemberList{}, "order", ""))
-	near := admin.MemberList{ServedBy: "n1", Nodes: []admin.Member{seenNode("n1", "ready", "user")}}
+	near := admin.MemberList{ServedBy: "n1", Nodes: []admin.Member{testMember("n1", "ready", "user")}}
 	require.Equal(t, "run it: why-not-ready run -m order --join 127.0.0.1:7946", cmdutil.StartAdvice(c, near, "order", ""))
 	near.Homes = []admin.MemberHome{{Module: "order", Node: "n2"}}
 	dir := t.TempDir()
@@ -78,10 +78,10 @@ func TestWhyNotReadyRejectsUnknownNames(t *testing.T) {
 	t.Parallel()
 	catalogue := admin.Catalogue{Graph: []registry.Vertex{{Name: "cart", DependsOn: []string{"price"}}, {Name: "price"}}}
 	for _, name := range []string{"order", "cart", "price"} {
-		require.NoError(t, checkNameExists(name, tested, catalogue))
+		require.NoError(t, checkNameExists(name, testProgram, catalogue))
 	}
-	message, _ := cmdutil.ExplainError(tested, checkNameExists("nope", tested, catalogue))
+	message, _ := cmdutil.ExplainError(testProgram, checkNameExists("nope", testProgram, catalogue))
 	require.Equal(t, `holon: there is no module or registered service "nope"
   → the modules are gateway, order, registry, user; to list the registered services: holon registry ls`, message)
-	require.ErrorContains(t, checkNameExists("carts", tested, catalogue), "did you mean cart?")
+	require.ErrorContains(t, checkNameExists("carts", testProgram, catalogue), "did you mean cart?")
 }

@@ -66,7 +66,7 @@ func mergeGuardLists(responses []cmdutil.NodeResponse[admin.GuardList]) canaryLi
 	l := canaryList{Items: []nodeGuard{}}
 	for _, a := range responses {
 		if a.Err != nil {
-			l.Missing = append(l.Missing, a.Missing())
+			l.Missing = append(l.Missing, a.AsMissingNode())
 		}
 		for _, g := range a.Reply.Items {
 			l.Items = append(l.Items, nodeGuard{a.Node, g})
@@ -167,7 +167,7 @@ func mergeRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil.NodeR
 		case responseErr != nil && responseErr.Code == "no_such_version":
 			notFoundErr = a.Err
 		default:
-			m := a.Missing()
+			m := a.AsMissingNode()
 			if r.Missing = append(r.Missing, m); !m.TooOld {
 				failed = append(failed, a.Node)
 			}

@@ -193,9 +193,9 @@ func runMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output termina
 		return err
 	}
 	w := newMoveWatcher(nodes, req, plan, output)
-	w.progress.Say(moveHeadline(plan))
+	w.progress.Println(moveHeadline(plan))
 	for _, warning := range plan.Warnings {
-		w.progress.Say("  !! " + terminal.Printable(warning))
+		w.progress.Println("  !! " + terminal.Printable(warning))
 	}
 	report := moveReport{MovePlan: plan, Access: cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredAccessAdvice(nodes.Cmd, nodes.Env.Program, plan.Module))}
 	if plan.ID != "" {

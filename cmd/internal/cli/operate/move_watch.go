@@ -51,14 +51,14 @@ func newMoveWatcher(nodes *cmdutil.ClusterClient, req admin.MoveRequest, plan ad
 
 // watch returns nil when the module serves on the target.
 func (w *moveWatcher) watch(interrupt <-chan struct{}) error {
-	defer w.progress.Clear()
+	defer w.progress.ClearStatus()
 	tick := time.NewTicker(movePollInterval)
 	defer tick.Stop()
 	began, stalledSince := time.Now(), time.Time{}
 	for {
 		select {
 		case <-interrupt:
-			w.progress.Say("cancelling; a second Ctrl-C ends only this command")
+			w.progress.Println("cancelling; a second Ctrl-C ends only this command")
 			interrupt, w.cancelPending = nil, true
 		case <-tick.C:
 		}
@@ -74,29 +74,29 @@ func (w *moveWatcher) watch(interrupt <-chan struct{}) error {
 			stalledSince = time.Time{}
 		case stalledSince.IsZero():
 			stalledSince = time.Now()
-			w.progress.Say(fmt.Sprintf("  !! %s; waiting up to %s", terminal.Printable(problem.Text), w.stallTimeout))
+			w.progress.Println(fmt.Sprintf("  !! %s; waiting up to %s", terminal.Printable(problem.Text), w.stallTimeout))
 		case time.Since(stalledSince) >= w.stallTimeout:
 			return exit.Errorf(problem.Next, "the move of %s has not finished: %s. %s", w.plan.Module, problem.Text, w.describeServingNodes())
 		}
-		w.progress.Status(fmt.Sprintf("  %s   %s", cmp.Or(cmdutil.TextIf(!stalledSince.IsZero(), "waiting"), w.state.Progress()), time.Since(began).Round(time.Second)))
+		w.progress.SetStatus(fmt.Sprintf("  %s   %s", cmp.Or(cmdutil.TextIf(!stalledSince.IsZero(), "waiting"), w.state.Progress()), time.Since(began).Round(time.Second)))
 	}
 }
 
 // cancel asks the source to give the move up. If the source does not answer, the next round asks again.
 func (w *moveWatcher) cancel() {
 	var m admin.Move
-	if w.nodes.Change(w.plan.From, admin.MoveCancelPath, admin.MoveCancelRequest{ID: w.plan.ID}, &m) != nil {
+	if w.nodes.Post(w.plan.From, admin.MoveCancelPath, admin.MoveCancelRequest{ID: w.plan.ID}, &m) != nil {
 		return
 	}
 	if w.cancelPending = false; m.Step != admin.MoveCancelled && m.Step != admin.MoveFailed {
-		w.progress.Say(fmt.Sprintf("too late to cancel: node %s has handed %s over; waiting for node %s to start it", w.plan.From, w.plan.Module, w.plan.To))
+		w.progress.Println(fmt.Sprintf("too late to cancel: node %s has handed %s over; waiting for node %s to start it", w.plan.From, w.plan.Module, w.plan.To))
 	}
 }
 
 // fetchState returns what a node knows of the move. The ID is empty if it knows nothing.
 func (w *moveWatcher) fetchState(node string) (admin.Move, error) {
 	var all []admin.Move
-	err := w.nodes.Look(node, admin.MovesPath, &all)
+	err := w.nodes.Get(node, admin.MovesPath, &all)
 	if i := slices.IndexFunc(all, func(m admin.Move) bool { return m.ID == w.plan.ID }); i >= 0 {
 		return all[i], err
 	}
@@ -202,11 +202,11 @@ func (w *moveWatcher) reportOutcome() error {
 	case m.PauseMS > 0:
 		line += ", and calls waited " + formatMillis(m.PauseMS) + " at most"
 	}
-	w.progress.Say(line)
+	w.progress.Println(line)
 	if m.KeptFile != "" {
-		w.progress.Say(fmt.Sprintf("  node %s keeps the old copy in %s", m.From, terminal.Printable(m.KeptFile)))
+		w.progress.Println(fmt.Sprintf("  node %s keeps the old copy in %s", m.From, terminal.Printable(m.KeptFile)))
 	}
-	w.progress.Say("  → to move it back: " + moveCommandLine(w.nodes.Cmd, admin.MoveRequest{Module: m.Module, To: m.From, From: cmdutil.TextIf(w.req.From != "", m.To)}))
+	w.progress.Println("  → to move it back: " + moveCommandLine(w.nodes.Cmd, admin.MoveRequest{Module: m.Module, To: m.From, From: cmdutil.TextIf(w.req.From != "", m.To)}))
 	return nil
 }
 

@@ -22,15 +22,15 @@ import (
 const (
 	// maxDemoRate bounds the load, in requests a second: it is to be looked at, not to measure anything.
 	maxDemoRate = 200
-	// statusEvery is how many seconds lie between two lines of status where each stays.
-	statusEvery = 5
-	// finishWithin is how long the customers have at the end to finish what they began, and their orders to be counted.
-	finishWithin = 30 * time.Second
+	// secondsPerStatusLine is how many seconds lie between two lines of status where each stays.
+	secondsPerStatusLine = 5
+	// finishTimeout is how long the customers have at the end to finish what they began, and their orders to be counted.
+	finishTimeout = 30 * time.Second
 )
 
-func NewDemo(e program.Environment) *cobra.Command {
+func newDemo(e program.Environment) *cobra.Command {
 	var rate int
-	var lasts time.Duration
+	var duration time.Duration
 	var split bool
 	c := &cobra.Command{
 		Use: "demo", Short: "run three nodes with simulated customers, and see what happens when a node dies",
@@ -52,65 +52,65 @@ func NewDemo(e program.Environment) *cobra.Command {
 				return fmt.Errorf("read keys from the terminal: %w", err)
 			}
 			defer restore()
-			return runDemo(c, e, rate, lasts, split)
+			return runDemo(c, e, rate, duration, split)
 		},
 	}
 	c.Flags().IntVar(&rate, "rate", 40, fmt.Sprintf("requests per second, up to %d", maxDemoRate))
-	c.Flags().DurationVar(&lasts, "for", 0, "stop after this time")
+	c.Flags().DurationVar(&duration, "for", 0, "stop after this time")
 	c.Flags().BoolVar(&split, "split", false, "begin as one process, and move its modules to other nodes while it serves")
 	return c
 }
 
 // runDemo runs the demo until it is to end, and says what came of it.
-func runDemo(c *cobra.Command, e program.Environment, rate int, lasts time.Duration, split bool) (err error) {
+func runDemo(c *cobra.Command, e program.Environment, rate int, duration time.Duration, split bool) (err error) {
 	// open is the time in which customers come, all the time that there is at all. Ctrl-C ends the first, and pressed again the second.
-	all, end := context.WithCancelCause(c.Context())
-	defer end(nil)
-	open, shut := context.WithCancel(all)
-	defer shut()
-	stop := func() { end(nil) }
-	defer cmdutil.OnExitSignal(shut, stop)()
+	demoCtx, cancelDemo := context.WithCancelCause(c.Context())
+	defer cancelDemo(nil)
+	loadCtx, stopLoad := context.WithCancel(demoCtx)
+	defer stopLoad()
+	abort := func() { cancelDemo(nil) }
+	defer cmdutil.OnExitSignal(stopLoad, abort)()
 
-	s := cmdutil.NewProgress(e, c.OutOrStdout(), statusEvery)
+	progress := cmdutil.NewProgress(e, c.OutOrStdout(), secondsPerStatusLine)
 	newFleet, nodes := demo.NewFleet, "three nodes"
 	if split {
 		newFleet, nodes = demo.NewMonolith, "one node"
 	}
-	fleet, err := newFleet(e, s.Say)
+	fleet, err := newFleet(e, progress.Println)
 	if err != nil {
 		return err
 	}
 	defer func() { err = errors.Join(err, fleet.Close()) }()
-	s.Say("starting " + nodes + " ...")
-	started := context.AfterFunc(open, stop) // until there is something to finish, the first Ctrl-C ends everything
+	progress.Println("starting " + nodes + " ...")
+	endStartPhase := context.AfterFunc(loadCtx, abort) // until there is something to finish, the first Ctrl-C ends everything
 	crowd := demo.NewCustomers(fleet.URL)
-	if err = fleet.Start(all); err == nil {
-		err = crowd.Register(all)
+	if err = fleet.Start(demoCtx); err == nil {
+		err = crowd.Register(demoCtx)
 	}
-	if !started() {
+	if !endStartPhase() {
 		return nil
 	}
 	if err != nil {
 		return err
 	}
-	d := &showing{stage: s, fleet: fleet, crowd: crowd, command: c, outside: e}
+	d := &demoSession{progress: progress, fleet: fleet, crowd: crowd, command: c, env: e}
 	if split {
 		d.splitter = demo.NewSplitter(fleet)
 	}
-	d.welcome(rate)
-	crowd.StartBuying(open, all, rate)
-	if lasts > 0 {
-		defer time.AfterFunc(lasts, shut).Stop()
+	d.printWelcome(rate)
+	crowd.StartBuying(loadCtx, demoCtx, rate)
+	if duration > 0 {
+		defer time.AfterFunc(duration, stopLoad).Stop()
 	}
-	d.show(open, keysOf(e.In))
-	defer time.AfterFunc(finishWithin, func() { end(errUnfinished) }).Stop()
-	return d.conclude(all)
+	d.run(loadCtx, readKeys(e.In))
+	defer time.AfterFunc(finishTimeout, func() { cancelDemo(errFinishTimeout) }).Stop()
+	return d.finish(demoCtx)
 }
 
-var errUnfinished = exit.Errorf("", "the customers could not finish what they began within %s", finishWithin)
+var errFinishTimeout = exit.Errorf("", "the customers could not finish what they began within %s", finishTimeout)
 
-// keysOf are the keys that are pressed. The goroutine waits for the next one until the process ends: reading a terminal cannot be given up.
-func keysOf(in io.Reader) <-chan byte {
+// readKeys are the keys that are pressed. The goroutine waits for the next one until the process ends: reading a terminal cannot be given up.
+func readKeys(in io.Reader) <-chan byte {
 	keys := make(chan byte)
 	if in == nil {
 		return keys
@@ -126,18 +126,18 @@ func keysOf(in io.Reader) <-chan byte {
 	return keys
 }
 
-// showing is a demo that runs.
-type showing struct {
-	stage   *cmdutil.Progress
-	fleet   *demo.Fleet
-	crowd   *demo.Customers
-	command *cobra.Command
-	outside program.Environment
+// demoSession is a demo that runs.
+type demoSession struct {
+	progress *cmdutil.Progress
+	fleet    *demo.Fleet
+	crowd    *demo.Customers
+	command  *cobra.Command
+	env      program.Environment
 	// splitter is nil unless the demo began as one process.
 	splitter *demo.Splitter
 }
 
-func (d *showing) welcome(rate int) {
+func (d *demoSession) printWelcome(rate int) {
 	t := terminal.NewTable()
 	for _, n := range d.fleet.InitialNodes {
 		t.Row("  node "+n.Name, strings.Join(n.Modules, ", "))
@@ -149,28 +149,28 @@ func (d *showing) welcome(rate int) {
 		nodes = "one node runs all modules"
 		keys = fmt.Sprintf("\n  s  split it, or wait %-14s m  move the modules back", demo.AutoSplitDelay)
 	}
-	d.stage.Say(fmt.Sprintf("\n%s, and customers make %s a second\n", nodes, terminal.Plural(rate, "request", "requests")))
-	d.stage.Print(t)
+	d.progress.Println(fmt.Sprintf("\n%s, and customers make %s a second\n", nodes, terminal.Plural(rate, "request", "requests")))
+	d.progress.PrintTable(t)
 	d.openConsole()
-	d.stage.Say(keys + "\n  k  kill a node, as kill -9 does     r  bring it back at once\n  c  open the console                 Ctrl-C  end; nothing is left behind\n")
+	d.progress.Println(keys + "\n  k  kill a node, as kill -9 does     r  bring it back at once\n  c  open the console                 Ctrl-C  end; nothing is left behind\n")
 }
 
 // openConsole opens it in the browser, or says where it is: an address lets in one browser.
-func (d *showing) openConsole() {
+func (d *demoSession) openConsole() {
 	address, err := cmdutil.ConsoleURL(d.command, d.fleet.GatewayClient(), false)
 	if err != nil {
-		d.stage.Say(fmt.Sprintf("the console does not open: %v", err))
+		d.progress.Println(fmt.Sprintf("the console does not open: %v", err))
 		return
 	}
-	if cmdutil.OpenBrowser(d.command.Context(), d.outside.Env, address) {
-		d.stage.Say("  the console opens in the browser; if it does not: " + address)
+	if cmdutil.OpenBrowser(d.command.Context(), d.env.Env, address) {
+		d.progress.Println("  the console opens in the browser; if it does not: " + address)
 		return
 	}
-	d.stage.Say("  console, good for one browser within a minute: " + address)
+	d.progress.Println("  console, good for one browser within a minute: " + address)
 }
 
-// show tells how it goes, and does what the keys say, until ctx ends.
-func (d *showing) show(ctx context.Context, keys <-chan byte) {
+// run tells how it goes, and does what the keys say, until ctx ends.
+func (d *demoSession) run(ctx context.Context, keys <-chan byte) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
 	if d.splitter != nil {
@@ -184,24 +184,24 @@ func (d *showing) show(ctx context.Context, keys <-chan byte) {
 		case <-ctx.Done():
 			return
 		case key := <-keys:
-			d.obey(ctx, key)
+			d.handleKey(ctx, key)
 		case <-tick.C:
 			now := d.crowd.Stats()
-			d.stage.Status(fmt.Sprintf("  %3d/s   %d answered   %d retried   %d failed   %d waiting",
+			d.progress.SetStatus(fmt.Sprintf("  %3d/s   %d answered   %d retried   %d failed   %d waiting",
 				now.Succeeded-before.Succeeded, now.Succeeded, now.Retries, now.Failed, now.Retrying))
 			before = now
 		}
 	}
 }
 
-func (d *showing) obey(ctx context.Context, key byte) {
+func (d *demoSession) handleKey(ctx context.Context, key byte) {
 	switch key {
 	case 'k':
 		if d.splitter == nil && !d.fleet.KillDataNode() {
-			d.stage.Say("the nodes order and user are both away; r brings them back")
+			d.progress.Println("the nodes order and user are both away; r brings them back")
 		}
 		if d.splitter != nil && !d.splitter.KillDataNode(ctx) {
-			d.stage.Say("no node with data runs; r brings them back")
+			d.progress.Println("no node with data runs; r brings them back")
 		}
 	case 's', 'm':
 		if d.splitter != nil {
@@ -214,30 +214,30 @@ func (d *showing) obey(ctx context.Context, key byte) {
 	}
 }
 
-// conclude lets the customers finish, and holds their orders against those that were counted.
-func (d *showing) conclude(ctx context.Context) error {
-	d.stage.Close()
-	d.stage.Say("\nfinishing what was begun; Ctrl-C ends at once")
+// finish lets the customers finish, and holds their orders against those that were counted.
+func (d *demoSession) finish(ctx context.Context) error {
+	d.progress.Close()
+	d.progress.Println("\nfinishing what was begun; Ctrl-C ends at once")
 	defer d.fleet.KeepRestarting(ctx)()
 	d.crowd.Wait()
 	now := d.crowd.Stats()
-	counted, err := d.counted(ctx, now.Orders)
+	counted, err := d.awaitOrderCount(ctx, now.Orders)
 	switch {
-	case errors.Is(context.Cause(ctx), errUnfinished) && err == nil && counted != now.Orders:
-		return exit.Errorf("", "%d orders were confirmed to customers, but their accounts count %d after %s", now.Orders, counted, finishWithin)
-	case errors.Is(context.Cause(ctx), errUnfinished):
-		return errUnfinished
+	case errors.Is(context.Cause(ctx), errFinishTimeout) && err == nil && counted != now.Orders:
+		return exit.Errorf("", "%d orders were confirmed to customers, but their accounts count %d after %s", now.Orders, counted, finishTimeout)
+	case errors.Is(context.Cause(ctx), errFinishTimeout):
+		return errFinishTimeout
 	case ctx.Err() != nil:
 		return nil // the person has seen enough
 	case err != nil:
 		return err
 	}
-	d.stage.Say(fmt.Sprintf("%s answered, after %s; %d failed",
+	d.progress.Println(fmt.Sprintf("%s answered, after %s; %d failed",
 		terminal.Plural(int(now.Succeeded), "request was", "requests were"), terminal.Plural(int(now.Retries), "retry", "retries"), now.Failed))
-	d.stage.Say(fmt.Sprintf("%s confirmed to customers, and %d counted in their accounts: none lost, none doubled",
+	d.progress.Println(fmt.Sprintf("%s confirmed to customers, and %d counted in their accounts: none lost, none doubled",
 		terminal.Plural(int(now.Orders), "order was", "orders were"), counted))
 	if d.splitter != nil {
-		d.stage.Say("the longest wait for an answer was " + cmdutil.ShortDuration(now.MaxLatency))
+		d.progress.Println("the longest wait for an answer was " + cmdutil.ShortDuration(now.MaxLatency))
 	}
 	if now.Failed > 0 {
 		return exit.Errorf("", "%s; the last: %s", terminal.Plural(int(now.Failed), "request failed", "requests failed"), now.LastError)
@@ -245,8 +245,8 @@ func (d *showing) conclude(ctx context.Context) error {
 	return nil
 }
 
-// counted returns how many orders the accounts have, as soon as it is as many as there are.
-func (d *showing) counted(ctx context.Context, orders int64) (int64, error) {
+// awaitOrderCount returns how many orders the accounts have, as soon as it is as many as there are.
+func (d *demoSession) awaitOrderCount(ctx context.Context, orders int64) (int64, error) {
 	for {
 		counted, err := d.crowd.CountOrders(ctx)
 		if err != nil || counted == orders || wake.Sleep(ctx, 100*time.Millisecond) != nil {

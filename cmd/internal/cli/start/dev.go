@@ -24,9 +24,9 @@ import (
 	"holon/modules"
 )
 
-func NewDev(e program.Environment) *cobra.Command {
+func newDev(e program.Environment) *cobra.Command {
 	var split, plan bool
-	ofRun := NewRun(e).Flags()
+	runFlags := newRun(e).Flags()
 	c := &cobra.Command{
 		Use: "dev [PACKAGE]", Short: "run the program from its source, and rebuild and restart it at each change",
 		Long: "dev builds and runs the program, and does so again when you save a Go file, an embedded file, go.mod or the configuration. It first " +
@@ -45,10 +45,10 @@ func NewDev(e program.Environment) *cobra.Command {
 				return dev.NewPlan(s).Print(e.Out)
 			}
 			// The source may have other modules than this binary, and a file can be mended while dev waits. A wrong flag cannot.
-			if wrong, ok := errors.AsType[*configs.Error](err); plan || ok && wrong.Origin.Layer == configs.FromFlag && wrong.Key != "modules" {
+			if configErr, ok := errors.AsType[*configs.Error](err); plan || ok && configErr.Origin.Layer == configs.FromFlag && configErr.Key != "modules" {
 				return err
 			}
-			o := dev.Options{Name: e.Program.Name, Package: strings.Join(args, ""), Split: split, Flags: typedFlags(c, ofRun), Env: e.Env, Out: e.Out, Err: e.Err}
+			o := dev.Options{Name: e.Program.Name, Package: strings.Join(args, ""), Split: split, Flags: changedFlags(c, runFlags), Env: e.Env, Out: e.Out, Err: e.Err}
 			if err != nil {
 				s = nil
 			}
@@ -57,19 +57,19 @@ func NewDev(e program.Environment) *cobra.Command {
 	}
 	c.Flags().SortFlags = false // its own flags come first
 	c.Flags().BoolVar(&split, "split", false, "run each module in a process of its own, on loopback")
-	ofRun.VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(strings.Fields(cmdutil.CommonSettingFlags), f.Name) })
-	c.Flags().AddFlagSet(ofRun)
+	runFlags.VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(strings.Fields(cmdutil.CommonSettingFlags), f.Name) })
+	c.Flags().AddFlagSet(runFlags)
 	c.Flags().BoolVar(&plan, "plan", false, "print what this binary would run, for a running dev")
 	_ = c.Flags().MarkHidden("plan") // it is defined in the line above
 	return c
 }
 
-// typedFlags returns those of some flags that the user has typed.
-func typedFlags(c *cobra.Command, among *pflag.FlagSet) dev.Flags {
+// changedFlags returns those of some flags that the user has typed.
+func changedFlags(c *cobra.Command, runFlags *pflag.FlagSet) dev.Flags {
 	flags := make(dev.Flags)
 	c.Flags().Visit(func(f *pflag.Flag) {
 		switch list, isList := f.Value.(pflag.SliceValue); {
-		case among.Lookup(f.Name) == nil:
+		case runFlags.Lookup(f.Name) == nil:
 		case isList:
 			flags[f.Name] = strings.Join(list.GetSlice(), ",")
 		default:

@@ -11,10 +11,10 @@ import (
 
 func TestDevPassesTheFlagsOfRun(t *testing.T) {
 	t.Parallel()
-	e := program.Environment{Program: tested}
-	c, run := NewDev(e), NewRun(e)
+	e := program.Environment{Program: testProgram}
+	c, run := newDev(e), newRun(e)
 	require.NoError(t, c.ParseFlags([]string{"--split", "-m", "user", "-m", "order", "--strict", "--new-store", "user,order"}))
-	require.Equal(t, dev.Flags{"modules": "user,order", "strict": "true", "new-store": "user,order"}, typedFlags(c, run.Flags()))
+	require.Equal(t, dev.Flags{"modules": "user,order", "strict": "true", "new-store": "user,order"}, changedFlags(c, run.Flags()))
 	for name := range dev.FlagsSetBySplit {
 		require.NotNil(t, run.Flags().Lookup(name), name)
 	}

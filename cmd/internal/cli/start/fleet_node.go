@@ -10,8 +10,8 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// NewFleetNode is what demo and chaos run their nodes with: holon run, until the standard input ends, which it does with its parent.
-func NewFleetNode(e program.Environment) *cobra.Command {
+// newFleetNode is what demo and chaos run their nodes with: holon run, until the standard input ends, which it does with its parent.
+func newFleetNode(e program.Environment) *cobra.Command {
 	var withLinks bool
 	var faults string
 	c := &cobra.Command{
@@ -33,7 +33,7 @@ func NewFleetNode(e program.Environment) *cobra.Command {
 			if withLinks {
 				e.Links = links
 			}
-			run := NewRun(e)
+			run := newRun(e)
 			run.SetArgs(args)
 			run.SilenceErrors, run.SilenceUsage = true, true
 			return run.ExecuteContext(ctx)

@@ -9,5 +9,5 @@ import (
 
 func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }
 
-// tested is the program that the tests run.
-var tested = programtest.Holon()
+// testProgram is the program that the tests run.
+var testProgram = programtest.Holon()

@@ -20,7 +20,7 @@ import (
 	"holon/configs"
 )
 
-func NewNew(e program.Environment) *cobra.Command {
+func newNew(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "new", Short: "create a program, a module, or the files to deploy a program"},
 		newNewProgram(), newNewModule(), newNewDeploy(e))
 }
@@ -112,7 +112,7 @@ func newNewDeploy(e program.Environment) *cobra.Command {
 			if info, ok := debug.ReadBuildInfo(); ok && program.Identity() != "" {
 				d.Module, d.Package = info.Main.Path, info.Path
 			}
-			if d.Modules, err = deployed(e); err != nil {
+			if d.Modules, err = describeModulesForDeploy(e); err != nil {
 				return exit.Errorf("give the modules the settings that they need to be constructed, as variables or in holon.yaml",
 					"find the modules that keep data: %v", err)
 			}
@@ -132,8 +132,8 @@ func newNewDeploy(e program.Environment) *cobra.Command {
 	return c
 }
 
-// deployed describes the program's modules. Invalid settings are no obstacle: a secret that a module requires need not be on this machine.
-func deployed(e program.Environment) ([]scaffold.Deployed, error) {
+// describeModulesForDeploy describes the program's modules. Invalid settings are no obstacle: a secret that a module requires need not be on this machine.
+func describeModulesForDeploy(e program.Environment) ([]scaffold.Deployed, error) {
 	s, err := settings.LoadFrom(e.Program, configs.Sources{Env: e.Env})
 	if s == nil {
 		return nil, err

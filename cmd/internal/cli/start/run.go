@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func NewRun(e program.Environment) *cobra.Command {
+func newRun(e program.Environment) *cobra.Command {
 	var newStores []string
 	var token, devConsole string
 	c := &cobra.Command{
@@ -34,7 +34,7 @@ func NewRun(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if s.NewStores, err = placedStores(c, s, newStores); err != nil {
+			if s.NewStores, err = validateNewStores(c, s, newStores); err != nil {
 				return err
 			}
 			if s.JoinToken = token; token == "" {
@@ -60,8 +60,8 @@ func NewRun(e program.Environment) *cobra.Command {
 	return c
 }
 
-// placedStores checks the modules of --new-store.
-func placedStores(c *cobra.Command, s *settings.Settings, names []string) ([]string, error) {
+// validateNewStores checks the modules of --new-store.
+func validateNewStores(c *cobra.Command, s *settings.Settings, names []string) ([]string, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}

@@ -18,10 +18,10 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// maxDrawnSeed keeps a seed that nobody has named short enough to type.
-const maxDrawnSeed = 1_000_000
+// maxRandomSeed keeps a seed that nobody has named short enough to type.
+const maxRandomSeed = 1_000_000
 
-func NewChaos(e program.Environment) *cobra.Command {
+func newChaos(e program.Environment) *cobra.Command {
 	o := chaos.Options{Program: e.Program, Env: e.Env, Log: e.Err}
 	if !strings.Contains(os.Args[0], "go-build") { // nobody can type the path of what go run has built
 		o.Binary = os.Args[0]
@@ -42,7 +42,7 @@ func NewChaos(e program.Environment) *cobra.Command {
 				return exit.UsageError(c, "put -- before the command: holon chaos [flags] -- COMMAND")
 			}
 			if o.Command = args; !c.Flags().Changed("seed") {
-				o.Seed = rand.Uint64N(maxDrawnSeed)
+				o.Seed = rand.Uint64N(maxRandomSeed)
 			}
 			return runChaos(c, o, format)
 		},

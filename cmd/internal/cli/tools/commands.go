@@ -11,8 +11,8 @@ import (
 // newRoot builds the tree of all built-in commands, which mcp runs as its tools.
 func Commands(e program.Environment, newRoot func(program.Environment) *cobra.Command) []*cobra.Command {
 	return []*cobra.Command{
-		cmdutil.RequireModules(e, NewChaos(e), "gateway"),
-		cmdutil.RequireModules(e, cmdutil.Verbatim(e, NewOpenAPI(e)), "gateway"),
-		NewMCP(e, newRoot), NewMan(e.Program.Name), NewVersion(e.Program),
+		cmdutil.RequireModules(e, newChaos(e), "gateway"),
+		cmdutil.RequireModules(e, cmdutil.Verbatim(e, newOpenAPI(e)), "gateway"),
+		newMCP(e, newRoot), newMan(e.Program.Name), newVersion(e.Program),
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/cli/cmdutil"
 )
 
-func NewMan(name string) *cobra.Command {
+func newMan(name string) *cobra.Command {
 	return &cobra.Command{
 		Use: "man DIR", Short: "write a man page for each command into a folder", Args: cobra.ExactArgs(1),
 		Example: "  holon man man1 && man -l man1/" + name + "-backup.1",
@@ -35,7 +35,7 @@ func writeManPages(c *cobra.Command, dir string) error {
 	if err := os.WriteFile(filepath.Join(dir, manPageName(c)+".1"), manPage(c), 0o644); err != nil {
 		return err
 	}
-	for _, child := range listedCommands(c) {
+	for _, child := range visibleSubcommands(c) {
 		if err := writeManPages(child, dir); err != nil {
 			return err
 		}
@@ -43,7 +43,7 @@ func writeManPages(c *cobra.Command, dir string) error {
 	return nil
 }
 
-func listedCommands(c *cobra.Command) []*cobra.Command {
+func visibleSubcommands(c *cobra.Command) []*cobra.Command {
 	return slices.DeleteFunc(slices.Clone(c.Commands()), func(child *cobra.Command) bool { return !child.IsAvailableCommand() })
 }
 
@@ -55,25 +55,25 @@ func manPage(c *cobra.Command) []byte {
 	c.InitDefaultVersionFlag()
 	var b bytes.Buffer
 	section := func(title string) { fmt.Fprintf(&b, ".SH %s\n", title) }
-	entry := func(term, text string) { fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", roff(term), roff(text)) }
+	entry := func(term, text string) { fmt.Fprintf(&b, ".TP\n.B %s\n%s\n", escapeRoff(term), escapeRoff(text)) }
 
 	fmt.Fprintf(&b, ".TH %s 1 \"\" \"%s %s\"\n", strings.ToUpper(manPageName(c)), c.Root().Name(), c.Root().Version)
 	section("NAME")
-	fmt.Fprintf(&b, "%s \\- %s\n", roff(manPageName(c)), roff(c.Short))
+	fmt.Fprintf(&b, "%s \\- %s\n", escapeRoff(manPageName(c)), escapeRoff(c.Short))
 	section("SYNOPSIS")
-	fmt.Fprintf(&b, ".B %s\n", roff(c.UseLine()))
+	fmt.Fprintf(&b, ".B %s\n", escapeRoff(c.UseLine()))
 	if c.HasAvailableSubCommands() {
-		fmt.Fprintf(&b, ".br\n.B %s COMMAND\n", roff(c.CommandPath()))
+		fmt.Fprintf(&b, ".br\n.B %s COMMAND\n", escapeRoff(c.CommandPath()))
 	}
 	if c.Long != "" {
 		section("DESCRIPTION")
-		fmt.Fprintln(&b, roff(c.Long))
+		fmt.Fprintln(&b, escapeRoff(c.Long))
 	}
-	if children := listedCommands(c); len(children) > 0 {
+	if children := visibleSubcommands(c); len(children) > 0 {
 		section("COMMANDS")
 		for i, child := range children {
 			if child.GroupID != "" && (i == 0 || child.GroupID != children[i-1].GroupID) {
-				fmt.Fprintf(&b, ".SS %s\n", roff(child.GroupID))
+				fmt.Fprintf(&b, ".SS %s\n", escapeRoff(child.GroupID))
 			}
 			entry(manPageName(child)+"(1)", child.Short)
 		}
@@ -90,11 +90,11 @@ func manPage(c *cobra.Command) []byte {
 	}
 	if c.Example != "" {
 		section("EXAMPLES")
-		fmt.Fprintf(&b, ".EX\n%s\n.EE\n", roff(c.Example))
+		fmt.Fprintf(&b, ".EX\n%s\n.EE\n", escapeRoff(c.Example))
 	}
 	if c.HasParent() {
 		section("SEE ALSO")
-		fmt.Fprintf(&b, ".BR %s (1)\n", roff(manPageName(c.Parent())))
+		fmt.Fprintf(&b, ".BR %s (1)\n", escapeRoff(manPageName(c.Parent())))
 	}
 	return b.Bytes()
 }
@@ -102,4 +102,4 @@ func manPage(c *cobra.Command) []byte {
 // roffEscapes are those that roff takes for a command or sets as another sign, which could not be copied into a shell.
 var roffEscapes = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`, "\n.", "\n\\&.")
 
-func roff(text string) string { return strings.TrimPrefix(roffEscapes.Replace("\n"+text), "\n") }
+func escapeRoff(text string) string { return strings.TrimPrefix(roffEscapes.Replace("\n"+text), "\n") }

@@ -45,7 +45,7 @@ help for shop
 .TP
 .B \-v, \-\-version
 version for shop
-`, read(t, pages[1]))
+`, readFile(t, pages[1]))
 	require.Equal(t, `.TH SHOP-SELL-OFF 1 "" "shop 1.2.3"
 .SH NAME
 shop\-sell\-off \- sell an item\(aqs rest
@@ -67,17 +67,17 @@ help for sell\-off
 .EE
 .SH SEE ALSO
 .BR shop (1)
-`, read(t, pages[0]))
+`, readFile(t, pages[0]))
 }
 
-func TestWriteSaysWhereItCannot(t *testing.T) {
+func TestManPagesErrorNamesThePath(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "file")
 	require.NoError(t, os.WriteFile(file, nil, 0o600))
 	require.ErrorContains(t, writeManPages(&cobra.Command{Use: "shop"}, file), file)
 }
 
-func read(t *testing.T, path string) string {
+func readFile(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
 	require.NoError(t, err)

@@ -15,8 +15,8 @@ import (
 	"holon/cmd/internal/program/programtest"
 )
 
-// TestPipedRequestsAreAnswered pipes requests and bad lines into the server, and ends the input at once.
-func TestPipedRequestsAreAnswered(t *testing.T) {
+// TestPipedRequestsGetResponses pipes requests and bad lines into the server, and ends the input at once.
+func TestPipedRequestsGetResponses(t *testing.T) {
 	t.Parallel()
 	lines := []string{
 		`{"jsonrpc":"2.0","id":"first","method":"initialize","params":{"protocolVersion":"2025-06-18","capabilities":{},"clientInfo":{"name":"sh","version":"1"}}}`,

@@ -14,8 +14,8 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-// noBatchesFrom is the first version of the protocol without batches.
-const noBatchesFrom = "2025-06-18"
+// firstVersionWithoutBatches is the first version of the protocol without batches.
+const firstVersionWithoutBatches = "2025-06-18"
 
 // agentStream stands between an agent and the MCP library, which ends a session at the first bad line, and drops the requests in progress
 // at the end of input. The stream answers bad lines itself, and holds the end of input back until each request has its response.
@@ -24,16 +24,16 @@ type agentStream struct {
 	// unread is the rest of the line that the library is reading.
 	unread []byte
 
-	mu      sync.Mutex
-	changed sync.Cond
-	out     io.Writer
-	open    map[jsonrpc.ID]bool
-	version string
-	closed  bool
+	mu              sync.Mutex
+	changed         sync.Cond
+	out             io.Writer
+	pendingIDs      map[jsonrpc.ID]bool
+	protocolVersion string
+	closed          bool
 }
 
 func newAgentStream(in io.Reader, out io.Writer) *agentStream {
-	s := &agentStream{in: bufio.NewReader(in), out: out, open: make(map[jsonrpc.ID]bool)}
+	s := &agentStream{in: bufio.NewReader(in), out: out, pendingIDs: make(map[jsonrpc.ID]bool)}
 	s.changed.L = &s.mu
 	return s
 }
@@ -41,7 +41,7 @@ func newAgentStream(in io.Reader, out io.Writer) *agentStream {
 // Read returns only lines that are messages.
 func (s *agentStream) Read(p []byte) (int, error) {
 	for len(s.unread) == 0 {
-		line, err := s.line()
+		line, err := s.readLine()
 		if len(line) == 0 && err != nil {
 			s.awaitResponses()
 			return 0, err
@@ -49,10 +49,10 @@ func (s *agentStream) Read(p []byte) (int, error) {
 		if len(line) == 0 {
 			continue
 		}
-		if refusal := s.admit(line); refusal == nil {
+		if refusal := s.acceptLine(line); refusal == nil {
 			line = append(line, '\n')
 			s.unread = line
-		} else if err := s.refuse(refusal); err != nil {
+		} else if err := s.writeError(refusal); err != nil {
 			return 0, err
 		}
 	}
@@ -61,8 +61,8 @@ func (s *agentStream) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// line returns the next line without the space around it. It drops the rest of one that is too long.
-func (s *agentStream) line() (line []byte, err error) {
+// readLine returns the next line without the space around it. It drops the rest of one that is too long.
+func (s *agentStream) readLine() (line []byte, err error) {
 	for err = bufio.ErrBufferFull; errors.Is(err, bufio.ErrBufferFull); {
 		var part []byte
 		if part, err = s.in.ReadSlice('\n'); len(line) < mcp.DefaultMaxLineLength {
@@ -75,8 +75,8 @@ func (s *agentStream) line() (line []byte, err error) {
 	return bytes.TrimSpace(line), err
 }
 
-// admit notes the requests of a line, or says why the line is refused.
-func (s *agentStream) admit(line []byte) *jsonrpc.Error {
+// acceptLine notes the requests of a line, or says why the line is refused.
+func (s *agentStream) acceptLine(line []byte) *jsonrpc.Error {
 	invalid := func(format string, args ...any) *jsonrpc.Error {
 		return &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: fmt.Sprintf(format, args...)}
 	}
@@ -92,7 +92,7 @@ func (s *agentStream) admit(line []byte) *jsonrpc.Error {
 		if json.Unmarshal(line, &messages) != nil || len(messages) == 0 {
 			return invalid("the batch is empty")
 		}
-		if version := s.awaitResponses(); version >= noBatchesFrom {
+		if version := s.awaitResponses(); version >= firstVersionWithoutBatches {
 			return invalid("version %s of the protocol has no batches: send one message on each line", version)
 		}
 	}
@@ -106,15 +106,15 @@ func (s *agentStream) admit(line []byte) *jsonrpc.Error {
 		}
 		switch r, _ := m.(*jsonrpc.Request); {
 		case r == nil, r.Method == "subscriptions/listen": // which lasts as long as the session
-		case calls[r.ID] || s.open[r.ID]:
+		case calls[r.ID] || s.pendingIDs[r.ID]:
 			return invalid("a request with id %v is in progress: give each request its own id", r.ID.Raw())
 		case r.IsCall():
 			calls[r.ID] = true
 		case r.Method == "notifications/cancelled":
-			delete(s.open, cancelledID(r.Params)) // it may get no response
+			delete(s.pendingIDs, cancelledID(r.Params)) // it may get no response
 		}
 	}
-	maps.Copy(s.open, calls)
+	maps.Copy(s.pendingIDs, calls)
 	return nil
 }
 
@@ -125,21 +125,21 @@ func cancelledID(params json.RawMessage) jsonrpc.ID {
 	return id
 }
 
-// refuse answers with the id null, as JSON-RPC demands where the id of a request is unknown.
-func (s *agentStream) refuse(why *jsonrpc.Error) error {
+// writeError answers with the id null, as JSON-RPC demands where the id of a request is unknown.
+func (s *agentStream) writeError(rpcErr *jsonrpc.Error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return json.NewEncoder(s.out).Encode(map[string]any{"jsonrpc": "2.0", "id": nil, "error": why})
+	return json.NewEncoder(s.out).Encode(map[string]any{"jsonrpc": "2.0", "id": nil, "error": rpcErr})
 }
 
 // awaitResponses waits until no request is in progress, and returns the version of the protocol that was agreed.
 func (s *agentStream) awaitResponses() (version string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	for len(s.open) > 0 && !s.closed {
+	for len(s.pendingIDs) > 0 && !s.closed {
 		s.changed.Wait()
 	}
-	return s.version
+	return s.protocolVersion
 }
 
 // Write takes one line from the library: a message or a batch.
@@ -154,10 +154,10 @@ func (s *agentStream) Write(line []byte) (int, error) {
 	for _, raw := range messages {
 		m, _ := jsonrpc.DecodeMessage(raw) // the library has encoded it
 		if r, ok := m.(*jsonrpc.Response); ok {
-			delete(s.open, r.ID)
+			delete(s.pendingIDs, r.ID)
 			var agreed struct{ ProtocolVersion string }
 			if json.Unmarshal(r.Result, &agreed) == nil && agreed.ProtocolVersion != "" {
-				s.version = agreed.ProtocolVersion
+				s.protocolVersion = agreed.ProtocolVersion
 			}
 		}
 	}

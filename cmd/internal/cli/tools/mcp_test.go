@@ -14,22 +14,22 @@ import (
 
 func TestProgramWithoutModulesHasNoToolsForThem(t *testing.T) {
 	t.Parallel()
-	for _, tool := range toolsOf(program.Program{}, true) {
-		require.Empty(t, tool.module, "a program without modules has no tool that asks one")
+	for _, tool := range availableTools(program.Program{}, true) {
+		require.Empty(t, tool.requiredModule, "a program without modules has no tool that asks one")
 	}
 }
 
-func TestToolAnswersAreBounded(t *testing.T) {
+func TestToolResultsAreTruncated(t *testing.T) {
 	t.Parallel()
 	line := strings.Repeat("x", 99) + "\n"
-	require.Equal(t, line, bounded(line))
-	long := bounded(strings.Repeat(line, 1000))
-	require.Less(t, len(long), maxToolAnswer+200)
+	require.Equal(t, line, truncateResult(line))
+	long := truncateResult(strings.Repeat(line, 1000))
+	require.Less(t, len(long), maxToolResultBytes+200)
 	require.True(t, strings.HasSuffix(long, line+"… 75500 of 100000 bytes are left out: ask for less, with a filter or a lower limit\n"), long[len(long)-200:])
-	require.Less(t, len(bounded(strings.Repeat("é", maxToolAnswer))), maxToolAnswer+200)
+	require.Less(t, len(truncateResult(strings.Repeat("é", maxToolResultBytes))), maxToolResultBytes+200)
 }
 
-func TestAgentStreamWaitsOnlyForWhatIsAnswered(t *testing.T) {
+func TestAgentStreamWaitsOnlyForPendingRequests(t *testing.T) {
 	t.Parallel()
 	const call, rest = `{"jsonrpc":"2.0","id":1,"method":"ping"}` + "\n", `{"jsonrpc":"2.0","method":"notifications/cancelled","params":{"requestId":1}}
 {"jsonrpc":"2.0","id":2,"method":"subscriptions/listen"}

@@ -10,127 +10,127 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// tool is a command as an agent is offered it. What its flags mean, the command itself says.
-type tool struct {
-	newRoot            func(program.Environment) *cobra.Command
-	name, title, about string
-	// verb is the command, with what its line always has.
-	verb []string
+// mcpTool is a command as an agent is offered it. What its flags mean, the command itself says.
+type mcpTool struct {
+	newRoot                  func(program.Environment) *cobra.Command
+	name, title, description string
+	// commandLine is the command, with what its line always has.
+	commandLine []string
 	// args are its arguments, flags those that an agent may set; needed are the names of both that it must.
-	args          []argument
-	flags, needed []string
-	// list is a flag that may repeat. An agent gives it as an array.
-	list string
-	// module is one that the program must have.
-	module string
-	// acts says that it changes something, harmless that nothing is lost or done twice by it.
-	acts, harmless bool
+	args            []positionalArg
+	flags, required []string
+	// listFlag is a flag that may repeat. An agent gives it as an array.
+	listFlag string
+	// requiredModule is one that the program must have.
+	requiredModule string
+	// mutating says that it changes something, harmless that nothing is lost or done twice by it.
+	mutating, nonDestructive bool
 }
 
-// argument is one that stands in a command line by its place.
-type argument struct {
-	name, about string
-	values      []string
+// positionalArg is one that stands in a command line by its place.
+type positionalArg struct {
+	name, description string
+	values            []string
 }
 
-// toolsOf are those that an agent gets. None loses anything for good: dropping events, stopping nodes and restoring data is for people.
-func toolsOf(p program.Program, act bool) []tool {
-	return slices.DeleteFunc(slices.Clone(tools), func(t tool) bool {
-		return t.acts && !act || t.module != "" && !p.HasModule(t.module)
+// availableTools are those that an agent gets. None loses anything for good: dropping events, stopping nodes and restoring data is for people.
+func availableTools(p program.Program, act bool) []mcpTool {
+	return slices.DeleteFunc(slices.Clone(allTools), func(t mcpTool) bool {
+		return t.mutating && !act || t.requiredModule != "" && !p.HasModule(t.requiredModule)
 	})
 }
 
-var tools = []tool{
+var allTools = []mcpTool{
 	{
-		name: "map", title: "Map of the cluster", verb: []string{"top", "--once"},
-		about: "Show the whole cluster as it is now: what is wrong, with the command that mends it; the nodes and their modules; and how many requests, " +
+		name: "map", title: "Map of the cluster", commandLine: []string{"top", "--once"},
+		description: "Show the whole cluster as it is now: what is wrong, with the command that mends it; the nodes and their modules; and how many requests, " +
 			"calls and events go between the modules in a second, how long they take, and what waits. Begin here.",
 	},
 	{
-		name: "health", title: "Health of nodes and modules", verb: []string{"describe", "--cluster"},
-		about: "Show how each node is and each module on it, with the reason for everything that is not well. Use it when the map shows a trouble.",
+		name: "health", title: "Health of nodes and modules", commandLine: []string{"describe", "--cluster"},
+		description: "Show how each node is and each module on it, with the reason for everything that is not well. Use it when the map shows a trouble.",
 	},
 	{
-		name: "modules", title: "What the modules declare", verb: []string{"describe"},
-		about: "Show what each module is for and declares: its HTTP routes, the methods that other modules may call, the events that it announces and " +
+		name: "modules", title: "What the modules declare", commandLine: []string{"describe"},
+		description: "Show what each module is for and declares: its HTTP routes, the methods that other modules may call, the events that it announces and " +
 			"listens to, what it needs, and whether it runs on the node that is asked. Use it to find your way in the program before you change code.",
 	},
 	{
-		name: "requests", title: "Failed and slow requests", verb: []string{"requests"}, module: "gateway",
-		about: "List HTTP requests of the last 15 minutes that failed, were slow or had a refused token, newest first. With a trace (the trace_id of an " +
+		name: "requests", title: "Failed and slow requests", commandLine: []string{"requests"}, requiredModule: "gateway",
+		description: "List HTTP requests of the last 15 minutes that failed, were slow or had a refused token, newest first. With a trace (the trace_id of an " +
 			"error, or of a line of the log) show that request: why it failed, and each call that it made to other modules with its time.",
-		args:  []argument{{name: "trace", about: "trace id of one request, 32 hexadecimal digits; leave it out for the list"}},
+		args:  []positionalArg{{name: "trace", description: "trace id of one request, 32 hexadecimal digits; leave it out for the list"}},
 		flags: []string{"failed", "slow", "refused", "route", "limit"},
 	},
 	{
-		name: "meter", title: "Calls of each route", verb: []string{"meter"}, module: "gateway",
-		about: "Show for each route how many calls between modules its latest requests made, which modules it needs, and its time if they ran on other " +
+		name: "meter", title: "Calls of each route", commandLine: []string{"meter"}, requiredModule: "gateway",
+		description: "Show for each route how many calls between modules its latest requests made, which modules it needs, and its time if they ran on other " +
 			"nodes. It names calls in a loop, with file and line, and cycles between modules. Use it after you have changed how modules call each other.",
-		args:  []argument{{name: "route", about: "a route such as GET /orders/{id}, to see its tree of calls; leave it out for all routes"}},
-		flags: []string{"apart", "rtt"}, list: "apart",
+		args:  []positionalArg{{name: "route", description: "a route such as GET /orders/{id}, to see its tree of calls; leave it out for all routes"}},
+		flags: []string{"apart", "rtt"}, listFlag: "apart",
 	},
 	{
-		name: "events", title: "Events and their deliveries", verb: []string{"events", "ls"},
-		about: "List events that modules have announced, newest first, with the state of each delivery and why a subscriber refused it. Without a filter it " +
+		name: "events", title: "Events and their deliveries", commandLine: []string{"events", "ls"},
+		description: "List events that modules have announced, newest first, with the state of each delivery and why a subscriber refused it. Without a filter it " +
 			"begins with how many deliveries each subscriber waits for, why an outlet (the subscriber outlet.NAME) cannot send to its broker, and the state of " +
 			"each inlet. State parked is what has failed too often and waits for a repair.",
 		flags: []string{"state", "subscriber", "topic", "key", "since", "until", "limit", "before"},
 	},
 	{
-		name: "event", title: "One event", verb: []string{"events", "show"},
-		about: "Show one event: when and by what it was caused, its trace, and each delivery with the whole reason of a refusal. Payloads are withheld.",
-		args:  []argument{{name: "id", about: "id of the event, as the tool events lists it"}}, needed: []string{"id"},
+		name: "event", title: "One event", commandLine: []string{"events", "show"},
+		description: "Show one event: when and by what it was caused, its trace, and each delivery with the whole reason of a refusal. Payloads are withheld.",
+		args:        []positionalArg{{name: "id", description: "id of the event, as the tool events lists it"}}, required: []string{"id"},
 	},
 	{
-		name: "explain", title: "Where a request goes", verb: []string{"explain"}, module: "gateway",
-		about: "Say which route takes an HTTP request, which module has it, who may use it, and which nodes would get it or not, and why. It sends nothing. " +
+		name: "explain", title: "Where a request goes", commandLine: []string{"explain"}, requiredModule: "gateway",
+		description: "Say which route takes an HTTP request, which module has it, who may use it, and which nodes would get it or not, and why. It sends nothing. " +
 			"Use it for a 404, 405 or 503, or before you write a client.",
-		args: []argument{
-			{name: "method", about: "HTTP method", values: cmdutil.HTTPMethods},
-			{name: "path", about: "path of the request, such as /orders/7"},
+		args: []positionalArg{
+			{name: "method", description: "HTTP method", values: cmdutil.HTTPMethods},
+			{name: "path", description: "path of the request, such as /orders/7"},
 		},
-		flags: []string{"host"}, needed: []string{"method", "path"},
+		flags: []string{"host"}, required: []string{"method", "path"},
 	},
 	{
-		name: "canary", title: "Guarded versions", verb: []string{"canary", "ls"},
-		about: "List the versions of guarded routes and modules as each node sees them, with their requests and failures, and say when and why a " +
+		name: "canary", title: "Guarded versions", commandLine: []string{"canary", "ls"},
+		description: "List the versions of guarded routes and modules as each node sees them, with their requests and failures, and say when and why a " +
 			"version was pulled. Use it when a new version gets no traffic.",
 	},
 	{
-		name: "why_not_ready", title: "Why something does not work", verb: []string{"why-not-ready"}, module: "registry",
-		about: "Say whether a module or a registered service works, and which of the things that it depends on does not, with what to do about it.",
-		args:  []argument{{name: "name", about: "name of the module or service, such as order"}}, needed: []string{"name"},
+		name: "why_not_ready", title: "Why something does not work", commandLine: []string{"why-not-ready"}, requiredModule: "registry",
+		description: "Say whether a module or a registered service works, and which of the things that it depends on does not, with what to do about it.",
+		args:        []positionalArg{{name: "name", description: "name of the module or service, such as order"}}, required: []string{"name"},
 	},
 	{
-		name: "retry_events", title: "Retry deliveries", verb: []string{"events", "retry"}, acts: true, harmless: true,
-		about: "Try failed deliveries of events again at once. First remove what made them fail; the tool events shows it. It needs a filter, or all.",
-		flags: []string{"id", "subscriber", "state", "topic", "key", "since", "until", "all", "node"},
+		name: "retry_events", title: "Retry deliveries", commandLine: []string{"events", "retry"}, mutating: true, nonDestructive: true,
+		description: "Try failed deliveries of events again at once. First remove what made them fail; the tool events shows it. It needs a filter, or all.",
+		flags:       []string{"id", "subscriber", "state", "topic", "key", "since", "until", "all", "node"},
 	},
 	{
-		name: "replay_events", title: "Replay events", verb: []string{"events", "replay"}, acts: true,
-		about: "Deliver events to one subscriber again that have taken effect already, so that they take effect once more. It needs a filter, or all.",
-		flags: []string{"subscriber", "id", "topic", "key", "since", "until", "all", "node"}, needed: []string{"subscriber"},
+		name: "replay_events", title: "Replay events", commandLine: []string{"events", "replay"}, mutating: true,
+		description: "Deliver events to one subscriber again that have taken effect already, so that they take effect once more. It needs a filter, or all.",
+		flags:       []string{"subscriber", "id", "topic", "key", "since", "until", "all", "node"}, required: []string{"subscriber"},
 	},
 	{
-		name: "drain", title: "Take a node out of service", verb: []string{"drain"}, acts: true,
-		about: "Have a node step back: it still serves requests but is chosen last, and it delivers no events. undrain ends that. Call it with " +
+		name: "drain", title: "Take a node out of service", commandLine: []string{"drain"}, mutating: true,
+		description: "Have a node step back: it still serves requests but is chosen last, and it delivers no events. undrain ends that. Call it with " +
 			"dry-run first: it shows what no other node could do.",
-		args: []argument{{name: "node", about: "name of the node, as map shows it"}}, flags: []string{"dry-run"}, needed: []string{"node"},
+		args: []positionalArg{{name: "node", description: "name of the node, as map shows it"}}, flags: []string{"dry-run"}, required: []string{"node"},
 	},
 	{
-		name: "undrain", title: "Bring a node back", verb: []string{"undrain"}, acts: true, harmless: true,
-		about: "End the drain of a node.",
-		args:  []argument{{name: "node", about: "name of the node, as map shows it"}}, needed: []string{"node"},
+		name: "undrain", title: "Bring a node back", commandLine: []string{"undrain"}, mutating: true, nonDestructive: true,
+		description: "End the drain of a node.",
+		args:        []positionalArg{{name: "node", description: "name of the node, as map shows it"}}, required: []string{"node"},
 	},
 	{
-		name: "log_level", title: "Change a log level", verb: []string{"log-level"}, acts: true, harmless: true,
-		about: "Change what a node logs, for a time that you must name. At debug every request is in its log.",
-		args:  []argument{{name: "level", about: "what to log from", values: admin.LogLevels}},
-		flags: []string{"for", "node"}, needed: []string{"level", "for"},
+		name: "log_level", title: "Change a log level", commandLine: []string{"log-level"}, mutating: true, nonDestructive: true,
+		description: "Change what a node logs, for a time that you must name. At debug every request is in its log.",
+		args:        []positionalArg{{name: "level", description: "what to log from", values: admin.LogLevels}},
+		flags:       []string{"for", "node"}, required: []string{"level", "for"},
 	},
 	{
-		name: "reload_routes", title: "Reload routes", verb: []string{"routes", "reload"}, module: "gateway", acts: true, harmless: true,
-		about: "Have the gateway take over the routes of its configuration file as it is now. A file with an error changes nothing.",
-		flags: []string{"node"},
+		name: "reload_routes", title: "Reload routes", commandLine: []string{"routes", "reload"}, requiredModule: "gateway", mutating: true, nonDestructive: true,
+		description: "Have the gateway take over the routes of its configuration file as it is now. A file with an error changes nothing.",
+		flags:       []string{"node"},
 	},
 }

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func NewOpenAPI(e program.Environment) *cobra.Command {
+func newOpenAPI(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "openapi", Short: "print the OpenAPI 3.1 document of the public API", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

@@ -11,8 +11,8 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// build is what `version -o json` promises.
-type build struct {
+// versionInfo is what `version -o json` promises.
+type versionInfo struct {
 	Version  string `json:"version"`
 	Follows  string `json:"follows"`
 	Revision string `json:"revision,omitempty"`
@@ -20,12 +20,12 @@ type build struct {
 	Platform string `json:"platform"`
 }
 
-func NewVersion(p program.Program) *cobra.Command {
+func newVersion(p program.Program) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "version", Short: "print the version, and the release of holon that it follows", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			b := build{Version: p.Version, Follows: program.Release, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
+			b := versionInfo{Version: p.Version, Follows: program.Release, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 			if info, ok := debug.ReadBuildInfo(); ok {
 				for _, s := range info.Settings {
 					if s.Key == "vcs.revision" {
