@@ -24,19 +24,19 @@ import (
 	"holon/modules/storage"
 )
 
-// banner holds what a node says about itself when it is ready.
+// banner has the facts that a node prints and logs once it is ready.
 type banner struct {
 	settings *settings.Settings
 	node     modules.Node
 	cluster  *cluster.Cluster
 	stores   []*storage.DB
-	// backup is nil without backup.to.
+	// backup is the status of the continuous backup. It is nil if backup.to is not set.
 	backup *admin.ContinuousBackup
-	// scheme is that of the public port, and awaited what the node still needs of others.
+	// scheme is the public port's URL scheme. waitingFor describes what the node still needs from other nodes, and may be empty.
 	scheme, waitingFor string
 	startDuration      time.Duration
 	credentials        credentials.Credentials
-	// movedModules says where the node's modules differ from -m.
+	// movedModules has one message for each module that a move has added to the modules of -m, or removed from them.
 	movedModules []string
 }
 
@@ -48,8 +48,8 @@ func newBanner(s *setup, p *parts) banner {
 	}
 }
 
-// reportReady says once that the node runs and where: to people in a block, to programs, which read the log as JSON, in
-// one line of it.
+// reportReady reports that the node is ready, and on which addresses. It always writes log entries, which programs can parse. If the
+// log format is text, it first prints the banner.
 func (b banner) reportReady(e program.Environment, log *slog.Logger) {
 	s := b.settings
 	if telemetry.IsTextLog(e.Err, s.Config.Log) {
@@ -71,7 +71,7 @@ func (b banner) reportReady(e program.Environment, log *slog.Logger) {
 	}
 }
 
-// sortedAttrs are the entries of a map as a group of attributes, sorted.
+// sortedAttrs converts a map to log attributes, sorted by key.
 func sortedAttrs(m map[string]string) []any {
 	var out []any
 	for _, key := range slices.Sorted(maps.Keys(m)) {
@@ -80,7 +80,7 @@ func sortedAttrs(m map[string]string) []any {
 	return out
 }
 
-// write tells, once, where everything is. Logs follow.
+// write prints the banner: a table of the node's addresses, data, security and cluster.
 func (b banner) write(w io.Writer, colour bool) {
 	bold := func(s string) string {
 		if !colour {
@@ -145,15 +145,15 @@ func (b banner) write(w io.Writer, colour bool) {
 	if browsable >= 0 {
 		row("Try", "curl -s %s/health", terminal.URL(b.scheme, api[browsable]))
 	}
-	_ = t.Flush() // a terminal that is gone
+	_ = t.Flush() // a write error means that the terminal is closed
 	fmt.Fprintf(w, "\n  Ctrl-C stops; twice stops at once.\n\n")
 }
 
-// describeBrokers describes each outlet and inlet of the node in a line.
+// describeBrokers returns one line of text for each outlet and each inlet of the node.
 func (b banner) describeBrokers() (outlets, inlets []string) {
 	all := admin.ConfiguredBrokers(b.settings.Placement(), b.settings.Placed)
 	var topics []string
-	for i, o := range all.Outlets { // it has an entry for each module
+	for i, o := range all.Outlets { // an outlet has one entry for each module, and these are adjacent
 		if topics = append(topics, o.Topics...); i+1 == len(all.Outlets) || all.Outlets[i+1].Name != o.Name {
 			outlets = append(outlets, fmt.Sprintf("%s to %s %s   (%s)", o.Name, o.Kind, o.To, strings.Join(topics, ", ")))
 			topics = nil
@@ -165,7 +165,7 @@ func (b banner) describeBrokers() (outlets, inlets []string) {
 	return outlets, inlets
 }
 
-// describeCluster says what is known of other nodes.
+// describeCluster returns the number of peers. For a node that is alone, it returns how to add another node.
 func (b banner) describeCluster() string {
 	c := b.cluster
 	v := c.View()
@@ -177,14 +177,14 @@ func (b banner) describeCluster() string {
 		return "none reached yet; trying " + strings.Join(s.Config.Join, ", ")
 	case b.credentials.FromClusterSecret:
 		return fmt.Sprintf("%.8s, alone   (others: holon run --join %s, with the same cluster_secret)", id, c.Addr())
-	case !terminal.IsLoopback(c.Addr()) && !s.Config.InsecureNetwork: // others need proof to join
+	case !terminal.IsLoopback(c.Addr()) && !s.Config.InsecureNetwork: // other nodes need a certificate to join
 		return fmt.Sprintf("%.8s, alone   (others: holon token create -m MODULES prints what to type there)", id)
 	default:
 		return fmt.Sprintf("%.8s, alone   (others: holon run -m MODULES --join %s)", id, c.Addr())
 	}
 }
 
-// describeStorage says what the data dir holds, and which modules' data is on a server.
+// describeStorage returns a description of the data dir's contents, and one line for each PostgreSQL database with its modules.
 func (b banner) describeStorage() (files string, servers []string) {
 	at := make(map[string][]string)
 	for _, d := range b.stores {
@@ -201,7 +201,7 @@ func (b banner) describeStorage() (files string, servers []string) {
 	return "SQLite, synced to disk before each response", servers
 }
 
-// describeBackup says what the continuous backup gets.
+// describeBackup returns which data the continuous backup covers. onServer is true if some of the node's data is on PostgreSQL.
 func (b banner) describeBackup(onServer bool) string {
 	what := "continuous; this node keeps no data in files"
 	if len(b.backup.Modules) > 0 {
@@ -213,7 +213,7 @@ func (b banner) describeBackup(onServer bool) string {
 	return what
 }
 
-// displayDataDir is the folder as a person would type it.
+// displayDataDir returns the data dir with "./" before a relative path, so that it is recognizable as a path.
 func (b banner) displayDataDir() string {
 	dir := b.node.DataDir
 	if filepath.IsAbs(dir) || strings.HasPrefix(dir, ".") {
@@ -222,7 +222,7 @@ func (b banner) displayDataDir() string {
 	return "./" + dir
 }
 
-// describeSecurity says what is open to whom, and how nodes know each other, in lines.
+// describeSecurity returns lines of text on which ports other machines can reach, and how nodes authenticate each other.
 func (b banner) describeSecurity(addrs map[string]string) []string {
 	trust, scheme := b.credentials.Status(b.settings.Config.InsecureNetwork), b.scheme
 	open := describeExposedPorts(addrs, scheme, trust != nil && trust.Insecure)
@@ -240,7 +240,7 @@ func (b banner) describeSecurity(addrs map[string]string) []string {
 		return texts
 	}
 	if len(open) == 0 {
-		texts = nil // the API is loopback only, as its line says
+		texts = nil // drop "loopback only", which is not true of the node ports
 	}
 	if trust.Secret {
 		return append(texts, "nodes identify themselves (mutual TLS) by cluster_secret; whoever has it controls the cluster")
@@ -252,7 +252,7 @@ func (b banner) describeSecurity(addrs map[string]string) []string {
 	return texts
 }
 
-// describeExposedPorts says what other machines reach.
+// describeExposedPorts returns a warning for each address that other machines can use without a node's certificate.
 func describeExposedPorts(addrs map[string]string, scheme string, insecure bool) (open []string) {
 	how := " is plain HTTP and open to everyone: put TLS in front"
 	if scheme == "https" {

@@ -28,7 +28,8 @@ import (
 	"holon/transport/web"
 )
 
-// graph is what a node takes from the fx graph. Its parts get single values, never all of it.
+// graph has the values that the node takes from its fx graph. Each component gets only the values that it needs, never the whole
+// struct.
 type graph struct {
 	fx.In
 
@@ -41,32 +42,36 @@ type graph struct {
 	Guards       *balance.Guards
 	Handlers     *adapter.Adapter
 	AdminClients *adminClients
-	// Cluster and Door are for modules that move here, which get only values that the node has taken.
+	// Cluster and PeerAuth are listed for modules that move to this node later. Such a module can only get values that fx has already
+	// built.
 	Cluster  *cluster.Cluster
 	PeerAuth *trust.PeerAuth
-	// API and Limits exist where the gateway runs.
+	// API and Limits are set only if the gateway runs on this node.
 	API    *web.API   `optional:"true"`
 	Limits web.Limits `optional:"true"`
-	// Recorder keeps the failed and the slow requests there.
+	// Recorder records the gateway's failed and slow requests.
 	Recorder *web.Recorder `optional:"true"`
-	// Routes are those to services outside, TLS is the public port's, nil for none.
+	// Routes are the gateway's routes to external services. TLS is the public port's configuration, or nil for plain HTTP.
 	Routes *gatewayfx.Routes `optional:"true"`
 	TLS    *tls.Config       `optional:"true"`
-	// Registry has that of this node, nil while none runs.
+	// Registry points to this node's instance of the registry module. It holds nil while that module does not run here.
 	Registry *atomic.Pointer[registry.Admin]
 }
 
-// buildGraph makes the graph of a node. Constructors only validate and allocate, so this opens no file and no port. Extra options take
-// from it what they need; the modules are wired if they take the Host.
+// buildGraph builds the fx graph of a node. It opens no file and no port, because constructors only validate and allocate.
+//
+// The caller takes values from the graph with the extra options, such as fx.Populate. The modules are wired only if one of these
+// options requires the *modules.Host.
 func buildGraph(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...fx.Option) error {
 	if slices.Contains(s.Placed, string(contract.Gateway)) {
-		// The API is optional to the node, and to fx an optional value is absent also when something in it is missing.
+		// Require the API here, so that a missing dependency of the API is an error. Elsewhere the API is optional, and fx silently
+		// omits an optional value whose dependencies are missing.
 		extra = append(extra, fx.Invoke(func(*web.API) {}))
 	}
 	return s.Placement().Wire(log, fx.Supply(s, n, new(atomic.Pointer[registry.Admin])), fx.Provide(newMetricsRegistry), fx.Options(extra...))
 }
 
-// adminClients has the clients that the admin API uses. A client is nil where the program has no such module.
+// adminClients has the module clients that the admin API calls. A client is nil if the program does not have its module.
 type adminClients struct {
 	users    user.Service
 	mail     user.MailAdmin
@@ -74,7 +79,7 @@ type adminClients struct {
 	registry registry.Service
 }
 
-// provideAdminClients gives the operator's verbs the clients they need, under the name of the node. A program may lack their modules.
+// provideAdminClients returns the option that provides *adminClients. The clients make their calls as the caller "node".
 func provideAdminClients(p program.Program) (fx.Option, error) {
 	needs := slices.DeleteFunc([]string{"registry", "user"}, func(name string) bool { return !p.HasModule(name) })
 	type clients struct {
@@ -91,13 +96,14 @@ func provideAdminClients(p program.Program) (fx.Option, error) {
 		}))
 }
 
+// newMetricsRegistry returns one registry, with the Go and process collectors, under each of the types that fx consumers request.
 func newMetricsRegistry() (*prometheus.Registry, prometheus.Registerer, prometheus.Gatherer) {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	return r, r, r
 }
 
-// registerNodeMetrics adds what belongs to the whole node and to no module.
+// registerNodeMetrics registers the metrics that belong to no module: the build info and the use of the PostgreSQL pool.
 func registerNodeMetrics(to prometheus.Registerer, p program.Program, n modules.Node, stores func() []*storage.DB) error {
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "holon_build_info", Help: "Always 1; the labels are the name and the version of the program.",
@@ -107,7 +113,8 @@ func registerNodeMetrics(to prometheus.Registerer, p program.Program, n modules.
 	return errors.Join(to.Register(build), to.Register(capacity.Collector(func() []capacity.Use { return databasePoolUse(n, stores()) })))
 }
 
-// databasePoolUse is that of the pool, which all modules of the node share.
+// databasePoolUse returns the use of the PostgreSQL connection pool, which all modules of the node share. It returns nil if no module
+// is on PostgreSQL.
 func databasePoolUse(n modules.Node, stores []*storage.DB) []capacity.Use {
 	for _, d := range stores {
 		if d.Shared() {

@@ -14,14 +14,15 @@ import (
 	"holon/transport/web"
 )
 
-// httpsRedirect sends clients of plain HTTP to the same address with HTTPS.
+// httpsRedirect redirects plain HTTP requests to the same host and path with HTTPS.
 type httpsRedirect struct {
-	// hasCertificate reports whether the public port has a certificate for a host. public returns that port's address.
+	// hasCertificate reports whether the public port has a certificate for a host. publicAddr returns that port's address.
 	hasCertificate func(host string) bool
 	publicAddr     func() string
 }
 
-// newHTTPSRedirect returns nil on a node without a gateway, or without TLS. It refuses a redirect to a public port that has no TLS.
+// newHTTPSRedirect returns the handler of the redirect port, or nil if the node has no gateway or no TLS. It returns an error if
+// http.redirect.addr is set for a gateway without TLS.
 func newHTTPSRedirect(s *settings.Settings, gateway *gatewayfx.Routes, tlsConfig *tls.Config, publicAddr func() string) (h http.Handler, err error) {
 	switch {
 	case gateway == nil:
@@ -42,7 +43,7 @@ func (h httpsRedirect) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		web.WriteRefusal(w, r, http.StatusMisdirectedRequest, "unknown_host", "this port only redirects to HTTPS, and the gateway has no certificate for this host")
 		return
 	}
-	// A client of port 80 goes to 443, whichever ports NAT or a container forwards these two to.
+	// A client that used port 80 is sent to port 443. NAT or a container may forward these two ports to any local ones.
 	port := "443"
 	if _, publicPort, err := net.SplitHostPort(h.publicAddr()); err == nil && requested.Port() != "" && requested.Port() != "80" {
 		port = publicPort

@@ -19,7 +19,7 @@ import (
 	"holon/transport/web"
 )
 
-// GatewayParts is what a graph has of a gateway, nothing where none is placed.
+// GatewayParts has the gateway's values from a node's graph. All fields are nil if the node does not run the gateway.
 type GatewayParts struct {
 	fx.In
 
@@ -28,21 +28,24 @@ type GatewayParts struct {
 	TLS    *tls.Config       `optional:"true"`
 }
 
-// InspectAPI assembles the graph of the settings without starting it and returns its API, nil where no gateway is placed.
+// InspectAPI returns the public API that a node with these settings would serve, or nil if it would not run the gateway. It starts
+// nothing.
 func InspectAPI(s *settings.Settings) (*web.API, error) {
 	found, err := InspectGateway(s)
 	return found.API, err
 }
 
-// InspectGateway puts the graph together without running it, and returns what it has.
+// InspectGateway builds the graph of a node with these settings, and returns the gateway's values. It starts nothing.
 func InspectGateway(s *settings.Settings) (found GatewayParts, err error) {
 	n := modules.Node{Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: s.Config.Data.Dir}
 	err = buildGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&found))
 	return found, err
 }
 
-// Validate also looks for routes to the ports that a node with these settings opens. It may open others where these are taken,
-// so only who asks for a check is told.
+// Validate checks the settings as a start would, without starting a node.
+//
+// It also rejects gateway routes that lead to one of the node's configured ports. A start checks its routes against the ports that it has
+// really opened, which may differ.
 func Validate(ctx context.Context, s *settings.Settings) error {
 	if err := credentials.ValidateSettings(s); err != nil {
 		return err
@@ -77,7 +80,7 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 	return found.Routes.CheckPorts(ctx, ports)
 }
 
-// ModulesWithStores returns the modules of the settings that keep data, sorted.
+// ModulesWithStores returns the sorted names of the modules that these settings run and that have a database.
 func ModulesWithStores(s *settings.Settings) ([]string, error) {
 	stores, err := unopenedStores(s, s.Config.Data.Dir, nil)
 	return storeModuleNames(stores), err
@@ -91,7 +94,7 @@ func storeModuleNames(stores []*storage.DB) []string {
 	return names
 }
 
-// UnopenedStore returns the database of one of them, which nobody has opened: in a data dir, or on a server where that is not nil.
+// UnopenedStore returns a module's database without opening it. The database is on server, or in dataDir if server is nil.
 func UnopenedStore(s *settings.Settings, module, dataDir string, server *storage.Server) (*storage.DB, error) {
 	if server != nil {
 		server = new(*server)

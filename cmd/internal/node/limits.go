@@ -15,7 +15,8 @@ import (
 	"holon/transport/wire"
 )
 
-// ListLimits lists the limits of a node with its present settings: those of the edge, and what holds beyond it.
+// ListLimits lists a node's limits with their current values. The public port's limits (edge) come first, then those of modules,
+// storage and calls between nodes.
 func ListLimits(edge web.Limits, s *settings.Settings) []admin.NodeLimit {
 	var out []admin.NodeLimit
 	for _, l := range edge.Describe() {
@@ -46,13 +47,13 @@ func ListLimits(edge web.Limits, s *settings.Settings) []admin.NodeLimit {
 	return out
 }
 
-// maxConcurrentHashes is how many passwords are hashed at once.
+// maxConcurrentHashes returns how many passwords the user module may hash at the same time.
 func maxConcurrentHashes(s *settings.Settings) int {
 	return cmp.Or(userSetting(s, "Hashes"), runtime.GOMAXPROCS(0))
 }
 
-// userSetting returns an int field of userfx.Settings, or 0 if the program lacks that module. It uses reflection, because an import of
-// userfx would compile the module into every program.
+// userSetting returns an int field of userfx.Settings, or 0 if the program does not have the user module. It uses reflection, because
+// importing userfx would compile that module into every program.
 func userSetting(s *settings.Settings, field string) int {
 	section := reflect.Indirect(reflect.ValueOf(s.Sections["user"]))
 	if !section.IsValid() || section.Type().PkgPath() != "holon/modules/user/userfx" {

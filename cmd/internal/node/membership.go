@@ -25,7 +25,8 @@ import (
 	"holon/transport/wake"
 )
 
-// membership makes a node a member of its cluster: it opens the node port, joins, follows the cluster's changes and leaves.
+// membership manages a node's place in its cluster. It opens the node port, joins the cluster, reacts to the cluster's changes, and
+// leaves.
 type membership struct {
 	network  *network
 	settings *settings.Settings
@@ -36,17 +37,18 @@ type membership struct {
 		Events() *events.Admin
 	}
 	calls *rpc.Dispatcher
-	// fail stops the node.
+	// fail stops the node with an error.
 	fail func(error)
-	// checkOpenFiles warns if the modules that have moved here may run out of open files.
+	// checkOpenFiles logs a warning if modules that have moved to this node may run out of file descriptors.
 	checkOpenFiles func()
 	log            *slog.Logger
 
-	// watchers are the goroutines that follow the cluster.
+	// watchers counts the goroutines that join starts. They end when the node leaves the cluster.
 	watchers sync.WaitGroup
 }
 
-// startNodePort opens the port for calls of other nodes. They are told to go elsewhere until the modules are there.
+// startNodePort opens the port for calls from other nodes. Calls to a module are refused until that module has started, so that
+// callers try another node.
 func (m *membership) startNodePort(ctx context.Context) error {
 	ln, err := m.opener.OpenPort(ctx, "node", m.settings.Config.Node.Addr)
 	if err != nil {
@@ -61,7 +63,8 @@ func (m *membership) startNodePort(ctx context.Context) error {
 	return nil
 }
 
-// advertisedAddr is how other nodes reach an address of this one.
+// advertisedAddr returns the address at which other nodes reach the node port. It applies the settings advertise and
+// node.advertise_port.
 func (m *membership) advertisedAddr(at net.Addr) string {
 	host, port, err := net.SplitHostPort(at.String())
 	if err == nil && m.settings.Config.Advertise != "" {
@@ -75,7 +78,8 @@ func (m *membership) advertisedAddr(at net.Addr) string {
 
 func (m *membership) closeNodePort(context.Context) error { return m.network.mesh.Close() }
 
-// join begins to gossip. Who else is there is found out in the background, and for as long as the node runs.
+// join opens the gossip port and starts the goroutines that react to the cluster. It does not wait for peers: the search for them
+// continues in the background while the node runs.
 func (m *membership) join(ctx context.Context) error {
 	nw, s := m.network, m.settings
 	try := func(addr string) (bool, error) {
@@ -93,6 +97,7 @@ func (m *membership) join(ctx context.Context) error {
 		m.opener.Ports.Set("gossip", at)
 	}
 	nw.remote.Start()
+	// inCluster ends when the node has left the cluster, because watchView returns then.
 	inCluster, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	m.watchers.Go(func() { m.watchFaults(inCluster) })
 	m.watchers.Go(func() {
@@ -109,24 +114,27 @@ func (m *membership) join(ctx context.Context) error {
 	return nil
 }
 
-// insecureWarningInterval is the time between two warnings that everybody is believed.
+// insecureWarningInterval is the time between two warnings about --insecure-network.
 const insecureWarningInterval = time.Minute
 
-// repeatInsecureWarning says so until the cluster is left, where other machines reach the node, and who has no certificate yet.
+// repeatInsecureWarning warns at intervals that the node port at the address at accepts anyone. Each warning lists the nodes that have
+// no certificate yet.
 func (m *membership) repeatInsecureWarning(ctx context.Context, at string) {
 	wake.Every(ctx, insecureWarningInterval, func(context.Context) {
 		m.log.Warn("anyone who reaches this node controls it (--insecure-network)", "at", at, "without certificate", m.network.cluster.UncertifiedNodes())
 	})
 }
 
-// stopOutgoingCalls ends the calls to other nodes, which nobody here makes any more.
+// stopOutgoingCalls shuts down the client for calls to other nodes. The modules have stopped by then, so no caller is left.
 func (m *membership) stopOutgoingCalls(context.Context) error {
 	m.network.remote.Stop()
 	return nil
 }
 
-// leave ends this node's part in the cluster: with the data closed, another may have it. Where nobody takes notice, because
-// all go at once or none can be heard, they find out by themselves.
+// leave announces that this node leaves the cluster, and waits for the watchers. It runs after the stores are closed, so another node
+// may then take over their data.
+//
+// A missing confirmation is no error. The peers may be stopping too or be unreachable, and they detect the absence themselves.
 func (m *membership) leave(ctx context.Context) error {
 	if err := m.network.cluster.Leave(ctx); err != nil {
 		m.log.Info("left the cluster without confirmation from its peers", "err", err)
@@ -135,13 +143,14 @@ func (m *membership) leave(ctx context.Context) error {
 	return nil
 }
 
-// watchFaults stops the node when the cluster says that it must not go on, until the cluster is left.
+// watchFaults stops the node when the cluster reports a fatal conflict, such as another node that has taken over a module. It runs
+// until ctx ends.
 func (m *membership) watchFaults(ctx context.Context) {
 	for {
 		select {
 		case err := <-m.network.cluster.Fault():
 			for _, taken := range m.network.cluster.LostHomes() {
-				m.host.Withdraw(taken.Module) // the node stops in order, and must not answer for it meanwhile
+				m.host.Withdraw(taken.Module) // the orderly stop takes time, and the module must not serve meanwhile
 			}
 			m.fail(homecheck.ExplainClusterError(err))
 		case <-ctx.Done():
@@ -150,7 +159,7 @@ func (m *membership) watchFaults(ctx context.Context) {
 	}
 }
 
-// logMemberChanges logs who has come and gone.
+// logMemberChanges logs the nodes that have joined, restarted or left between two views.
 func (m *membership) logMemberChanges(before, v *cluster.View) {
 	for _, at := range v.Nodes {
 		was, here := before.Node(at.Name)
@@ -170,8 +179,8 @@ func (m *membership) logMemberChanges(before, v *cluster.View) {
 	}
 }
 
-// warnIfGuardedOnSQLite warns if a guarded module runs on another node with its data in files, and reports whether it has warned. The settings of
-// this node cannot tell that.
+// warnIfGuardedOnSQLite warns if a module with a canary guard runs on another node and uses SQLite there. It reports whether it has
+// warned. Only the cluster's view shows this case, not this node's settings.
 func (m *membership) warnIfGuardedOnSQLite(v *cluster.View, module string) bool {
 	for _, home := range m.network.cluster.Homes() {
 		at, _ := v.Node(home.Node)
@@ -184,7 +193,8 @@ func (m *membership) warnIfGuardedOnSQLite(v *cluster.View, module string) bool 
 	return false
 }
 
-// watchView logs the changes of the cluster, and warns of what they bring.
+// watchView reacts to each new view of the cluster, until the node leaves. It logs changes of the members, and repeats the checks
+// whose result a move can change.
 func (m *membership) watchView() {
 	changes, stop := m.network.cluster.Watch()
 	defer stop()
@@ -202,8 +212,10 @@ func (m *membership) watchView() {
 	}
 }
 
-// wakeRelaysOnChange delivers the events that wait for a module whenever its instances on other nodes change, until the cluster is left. It follows
-// the instances that calls choose from: the view changes a moment earlier.
+// wakeRelaysOnChange retries the delivery of events to a module whenever its instances on other nodes change. It runs until ctx ends.
+//
+// It watches the list of instances from which calls choose. The cluster's view changes slightly before that list, so a retry after a
+// new view could come too early.
 func (m *membership) wakeRelaysOnChange(ctx context.Context, module string) {
 	_, changed := m.network.remote.Instances(module)
 	m.host.Events().Wake(module)

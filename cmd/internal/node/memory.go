@@ -10,31 +10,31 @@ import (
 	"github.com/KimMachineGun/automemlimit/memlimit"
 )
 
-// gcPercent lets the heap grow to three times what is alive before it is collected. A node keeps little alive, some MiB,
-// so that Go's default, twice, collects dozens of times a second under load, for a tenth of all CPU time.
+// gcPercent lets the heap grow to three times the live data before a collection. A node has only a few MiB of live data. With Go's
+// default of two times, it would collect dozens of times a second under load, and use a tenth of its CPU time for that.
 const gcPercent = 200
 
-// NonHeapMemory is memory, in bytes, that the collector knows nothing of: the program's text and the page caches of the
-// databases (totalPageCache in package modules), which grow with the data.
+// NonHeapMemory is the number of bytes reserved for memory that the garbage collector does not count. That is the program's code and
+// the databases' page caches (totalPageCache in package modules), which grow with the data.
 const NonHeapMemory = 96 << 20
 
-// baseMemory is what a node needs beside the passwords it hashes, and memoryPerHash what each of those takes, in bytes.
+// These are the bytes that a node needs: baseMemory, plus memoryPerHash for each password that it hashes at the same time.
 const (
 	baseMemory    = 64 << 20
 	memoryPerHash = 19 << 20
 )
 
-// configureGC sets how the collector works, unless GOGC and GOMEMLIMIT do: below a limit of the cgroup it collects more
-// as the limit comes near, instead of being killed beyond it.
+// configureGC tunes the garbage collector, except where the variables GOGC and GOMEMLIMIT are set.
 //
-// hashes is how many passwords may be hashed at once.
+// If the cgroup has a memory limit, configureGC sets a lower one for the heap. The collector then runs more often near the limit, so
+// that the system does not kill the process. hashes is the number of passwords that may be hashed at the same time.
 func configureGC(log *slog.Logger, limit memlimit.Provider, hashes int) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
 	bytes, err := limit()
 	if err != nil {
-		log.Debug("no memory limit found", "err", err) // none, or no cgroup to ask
+		log.Debug("no memory limit found", "err", err) // the cgroup has no limit, or there is no cgroup
 		return
 	}
 	warnIfLowMemory(log, limit, hashes)
@@ -46,7 +46,7 @@ func configureGC(log *slog.Logger, limit memlimit.Provider, hashes int) {
 	log.Debug("memory limit set", "limit", bytes, "heap", heap)
 }
 
-// warnIfLowMemory warns if the limit is too low for a node that hashes so many passwords at once.
+// warnIfLowMemory logs a warning if the memory limit is too low for hashing this many passwords at the same time.
 func warnIfLowMemory(log *slog.Logger, limit memlimit.Provider, hashes int) {
 	needed := uint64(baseMemory + hashes*memoryPerHash)
 	if bytes, err := limit(); err == nil && bytes < needed {
@@ -55,17 +55,17 @@ func warnIfLowMemory(log *slog.Logger, limit memlimit.Provider, hashes int) {
 	}
 }
 
-// freeStartupMemory gives back what only the start needed: the parser of migrations alone keeps 16 MiB in a pool, which two
-// collections empty.
+// freeStartupMemory returns the memory that only the start needed to the operating system. The parser of migrations alone leaves 16
+// MiB in a sync.Pool, and emptying a pool takes two collections.
 func freeStartupMemory() {
 	runtime.GC()
 	debug.FreeOSMemory()
 }
 
-// heapLimit leaves of a limit nine tenths less what is outside of the heap, and half of it at the least: a limit that
-// cannot be kept has the collector run without end.
+// heapLimit returns the heap's limit for a process with the given memory limit: 90 % of it, less NonHeapMemory. The result is at least
+// half of the memory limit, because the collector would run constantly under a limit that it cannot meet.
 func heapLimit(limit uint64) int64 {
-	const noLimit = 1 << 62 // what some systems say for no limit
+	const noLimit = 1 << 62 // some systems report a huge number instead of no limit
 	total := int64(min(limit, noLimit))
 	return max(total/10*9-NonHeapMemory, total/2)
 }

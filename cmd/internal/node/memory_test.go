@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestMemoryLimit changes what holds for the whole process, so it runs alone.
+// TestMemoryLimit changes settings of the whole process, so it must not run in parallel.
 func TestMemoryLimit(t *testing.T) {
 	t.Setenv("GOGC", "100")
 	t.Setenv("GOMEMLIMIT", "")

@@ -28,27 +28,28 @@ import (
 	"holon/transport/wake"
 )
 
-// network is a node's part in the cluster: who is there, the calls it makes to others and those it answers.
+// network has a node's connections to other nodes: gossip (cluster), incoming calls (mesh) and outgoing calls (remote).
 type network struct {
 	cluster *cluster.Cluster
 	mesh    *mesh.Node
 	remote  *rpc.Remote
-	// peerAuth proves who is at the other end of connections between nodes.
+	// peerAuth authenticates the other end of each connection between nodes.
 	peerAuth *trust.PeerAuth
 
 	self modules.Node
-	// gatewayConns is how many connections of gateways it takes: 0 unless a module of the program is a handler, which may move here.
+	// gatewayConns is the maximum number of connections from other nodes' gateways. It is 0 unless the program has a plain HTTP
+	// module. That module need not run here, because it may move here later.
 	gatewayConns int
 }
 
-// provideNetwork gives the graph a way to other nodes.
+// provideNetwork returns the option that adds the network and its components to the fx graph.
 func provideNetwork() fx.Option {
 	return fx.Provide(newNetwork, newGuards,
 		func(w *network) *rpc.Remote { return w.remote }, func(w *network) *cluster.Cluster { return w.cluster },
 		func(w *network) *trust.PeerAuth { return w.peerAuth }, func(w *network) *mesh.Node { return w.mesh })
 }
 
-// newGuards returns the canary guards of the node, for its calls and for its gateway.
+// newGuards returns the node's canary guards, which both its calls and its gateway use.
 func newGuards(s *settings.Settings, log *slog.Logger, r prometheus.Registerer) (*balance.Guards, error) {
 	guards := balance.NewGuards(log, s.Config.GuardedModules...)
 	if err := r.Register(guards); err != nil {
@@ -57,7 +58,7 @@ func newGuards(s *settings.Settings, log *slog.Logger, r prometheus.Registerer) 
 	return guards, nil
 }
 
-// newNetwork makes it without opening anything.
+// newNetwork creates the network. It opens no port.
 func newNetwork(
 	s *settings.Settings, self modules.Node, creds credentials.Credentials, restored *homecheck.Restored, guards *balance.Guards,
 	log *slog.Logger, r prometheus.Registerer,
@@ -83,10 +84,11 @@ func newNetwork(
 		Trust: net.peerAuth,
 		Node:  self.Name, Boot: self.Boot, Version: self.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: ports.NearbySeeds(s),
 		Seeds: s.Config.Join, Known: append(s.Program.ModuleNames(), admin.NodeContract.Module), Folder: self.Dir, Others: datadir.OtherNodeDirs(self), ID: creds.ClusterIDStore(s), Probe: net.mesh.Probe, Log: log, Metrics: metrics,
-		// First, for the first ones are those that releases see which know of no pages.
+		// The node's own contract comes first. Gossip splits a long list of modules into pages, and older releases read only the first
+		// page.
 		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
 	}
-	if len(p.Seeds) == 0 { // seeds may lead to another cluster than the backup's
+	if len(p.Seeds) == 0 { // with seeds, the node may be joining a different cluster than the backup's
 		p.Nearby = append(p.Nearby, restored.Peers()...)
 	}
 	for _, m := range s.Placement().All {
@@ -103,7 +105,7 @@ func newNetwork(
 	return net, err
 }
 
-// clusterModule is what others are told of a module of this node.
+// clusterModule returns the description of a local module that gossip sends to other nodes.
 func clusterModule(m modules.Module, n modules.Node) cluster.Module {
 	out := cluster.Module{Name: m.Name, Major: m.Contract.Major, Shared: n.Server != nil && n.Server(m.Name) != nil}
 	if m.HTTP != nil {
@@ -112,7 +114,8 @@ func clusterModule(m modules.Module, n modules.Node) cluster.Module {
 	return out
 }
 
-// moduleVersion is that of a module on another node: a handler's own, else the node's release. It is "" where the node has gone.
+// moduleVersion returns the version of a module's instance on another node. That is a plain HTTP module's own version if it has one,
+// and otherwise the node's release. It returns "" if the node has left.
 func (n *network) moduleVersion(module string, in balance.Instance) string {
 	v := n.cluster.View()
 	for _, node := range slices.Concat(v.Nodes, v.Stale) {
@@ -124,16 +127,17 @@ func (n *network) moduleVersion(module string, in balance.Instance) string {
 	return ""
 }
 
-// closeUntrusted ends the connections of nodes that are not trusted any more.
+// closeUntrusted closes the connections of nodes whose certificates are no longer trusted.
 func (n *network) closeUntrusted(ctx context.Context) {
 	n.peerAuth.Recheck(func() { n.probeAllPeers(ctx) })
 	n.mesh.CloseUntrusted()
 }
 
-// probeAllTimeout is how long members have to show their certificates again after a secret was dropped.
+// probeAllTimeout is the time that peers have to present their certificates again after a cluster secret was removed.
 const probeAllTimeout = 5 * time.Second
 
-// probeAllPeers connects to each member once, so that it shows the certificates that it has now. One that is busy is tried again.
+// probeAllPeers opens a new connection to each peer, so that the peer presents its current certificates. It retries a failed
+// connection every second, for up to probeAllTimeout.
 func (n *network) probeAllPeers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, probeAllTimeout)
 	defer cancel()

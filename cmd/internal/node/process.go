@@ -23,7 +23,10 @@ import (
 	"holon/cmd/internal/settings/advertise"
 )
 
-// RunNode runs a node until a signal, until ctx ends, or until it fails.
+// RunNode runs a node until it is stopped or fails. A signal, an operator's command, a module or the end of ctx can stop it.
+//
+// RunNode first prepares the process: the log, the garbage collector, inherited sockets, signals and the node's address. The start
+// itself is in start_stop.go.
 func RunNode(ctx context.Context, s *settings.Settings, env program.Environment) (err error) {
 	log, level, err := telemetry.NewLogger(env, s.Config.Log)
 	if err != nil {
@@ -62,23 +65,26 @@ func RunNode(ctx context.Context, s *settings.Settings, env program.Environment)
 	return p.runNodeWithRetries(ctx)
 }
 
-// process is what a node starts from, and starts from again where it waits for room on the disk.
+// process has the resources that all attempts to start a node share.
 type process struct {
 	settings *settings.Settings
 	env      program.Environment
 	log      *slog.Logger
 	audit    *telemetry.Audit
 	logLevel *telemetry.LogLevel
-	// sockets stay open until a node is ready: each start is given copies, and one that fails closes those.
+	// sockets are the sockets from the service manager. They stay open until a node is ready. Each attempt to start uses duplicates,
+	// which it closes if it fails.
 	sockets ports.Sockets
+	// signals receives SIGINT and SIGTERM, which stop the node.
 	signals <-chan os.Signal
-	// hangUps have routes taken over anew.
+	// hangUps receives SIGHUP, which reloads the gateway's routes.
 	hangUps <-chan os.Signal
-	// firstStart is the data dir as it was before the first start.
+	// firstStart records whether the data dir was empty before the first attempt to start.
 	firstStart datadir.FirstStartCleanup
 }
 
-// awaitAddress gives the settings the node's address. It waits for a name that DNS does not have yet, until a signal.
+// awaitAddress determines the node's network address and stores it in the settings. If DNS cannot resolve the configured name yet, it
+// retries every second. stopped is true if a signal or ctx ended the wait.
 func (p *process) awaitAddress(ctx context.Context) (stopped bool, err error) {
 	s, throttle := p.settings, rate.Sometimes{First: 1, Interval: 30 * time.Second}
 	for err = s.FindAddress(ctx); errors.Is(err, advertise.ErrNameNotResolved); err = s.FindAddress(ctx) {
@@ -103,11 +109,13 @@ func (p *process) awaitAddress(ctx context.Context) (stopped bool, err error) {
 	return false, err
 }
 
-// diskFullRetryInterval is how often a node that found no room to start looks again.
+// diskFullRetryInterval is the time between attempts to start while the disk is full.
 const diskFullRetryInterval = 5 * time.Second
 
-// runNodeWithRetries runs the node. Where the disk has no room to start, it waits for some: whoever restarts programs gives up after a
-// few failures, and the node would stay away when there is room again.
+// runNodeWithRetries runs the node, and repeats a start that found the disk full or returned errRestart.
+//
+// The process does not exit on a full disk, because a service manager gives up after a few failed starts. The node would then stay
+// down after space was freed.
 func (p *process) runNodeWithRetries(ctx context.Context) error {
 	throttle := rate.Sometimes{First: 1, Interval: time.Minute}
 	for {
@@ -133,8 +141,8 @@ func (p *process) runNodeWithRetries(ctx context.Context) error {
 	}
 }
 
-// notifyServiceManager tells the service manager how the node stands (sd_notify(3)), where one wants to know: with Type=notify it
-// takes nobody for started who has not said READY=1.
+// notifyServiceManager sends a state such as READY=1 to the service manager (sd_notify(3)), if there is one. A systemd service with
+// Type=notify counts as started only after READY=1.
 func notifyServiceManager(log *slog.Logger, state string) {
 	if _, err := daemon.SdNotify(false, state); err != nil {
 		log.Warn("could not notify the service manager", "state", state, "err", err)

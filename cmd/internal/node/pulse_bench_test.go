@@ -21,7 +21,8 @@ import (
 	"holon/transport/rpc"
 )
 
-// BenchmarkNodePulse is what a node pays for node.pulse, after every module has called every method of every other one.
+// BenchmarkNodePulse measures how long a node takes to collect its counters, after every module has called every method of every
+// module.
 func BenchmarkNodePulse(b *testing.B) {
 	n := counterWithTraffic(b)
 	require.GreaterOrEqual(b, len(n.Collect().Calls), 5)
@@ -31,7 +32,7 @@ func BenchmarkNodePulse(b *testing.B) {
 	}
 }
 
-// counterWithTraffic is the counter of a node that is not started and has counted something of all that it counts.
+// counterWithTraffic returns the Counter of an unstarted node that has counted calls and HTTP requests.
 func counterWithTraffic(tb testing.TB) *livemap.Counter {
 	tb.Helper()
 	s, err := settings.LoadFrom(testProgram, configs.Sources{File: "none"})
@@ -55,7 +56,7 @@ func counterWithTraffic(tb testing.TB) *livemap.Counter {
 	return n
 }
 
-// callAll calls every method of a module's client. None is answered: the module does not serve.
+// callAll calls every method of a module's client. All calls fail, because the module has not started.
 func callAll(ctx context.Context, client any, l rpc.Link) {
 	c := reflect.ValueOf(client).Call([]reflect.Value{reflect.ValueOf(l)})[0].Elem()
 	for i := range c.NumMethod() {

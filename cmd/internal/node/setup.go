@@ -19,27 +19,31 @@ import (
 	"holon/modules"
 )
 
-// setup is what a node has before its graph, which is made of it. Its methods are the first steps of the start.
+// setup has the first steps of a start as methods, and their results as fields. The node's fx graph is built from these results.
 type setup struct {
 	process *process
 	log     *slog.Logger
 
-	// settings are those of life, and after the step "moves" have the modules that the node really runs.
+	// settings begin as the process's settings. recoverMoves replaces them with a copy that lists the modules that the node really
+	// runs.
 	settings *settings.Settings
 	nodeDir  *datadir.NodeDir
-	// moveJournal has the node's moves, and placement is what they made of -m at the start.
+	// moveJournal records the moves of modules to and from this node. placement is the result of applying these moves to -m at the
+	// start.
 	moveJournal *moves.Journal
 	placement   moves.Placement
 	restored    *homecheck.Restored
-	// sockets are this node's copies of the inherited sockets.
+	// sockets are this attempt's duplicates of the inherited sockets.
 	sockets  ports.Sockets
 	identity modules.Node
-	// credentials are what the node proves itself with.
+	// credentials authenticate this node to other nodes.
 	credentials credentials.Credentials
-	// refusedModules are the modules that the cluster kept from starting here. A new data dir does not keep their stores.
+	// refusedModules are the modules that the cluster did not allow to start here. If the data dir was empty before the start,
+	// releaseNodeDir removes their stores.
 	refusedModules []string
 }
 
+// lockNodeDir chooses the node's name, and locks the folder of that name in the data dir.
 func (s *setup) lockNodeDir(context.Context) error {
 	name, prefix, err := credentials.ConfiguredName(s.settings)
 	if err == nil {
@@ -48,6 +52,7 @@ func (s *setup) lockNodeDir(context.Context) error {
 	return err
 }
 
+// releaseNodeDir unlocks the node's folder. If this was the first start in the data dir, it also removes the data of refused modules.
 func (s *setup) releaseNodeDir(context.Context) error {
 	return errors.Join(s.nodeDir.Release(), s.process.firstStart.RemoveRefusedData(s.nodeDir.Name, s.refusedModules))
 }
@@ -55,7 +60,8 @@ func (s *setup) releaseNodeDir(context.Context) error {
 func (s *setup) openAuditLog(context.Context) error  { return s.process.audit.Open(s.nodeDir.Path) }
 func (s *setup) closeAuditLog(context.Context) error { return s.process.audit.Close() }
 
-// recoverMoves finishes the moves that a crash has interrupted, and corrects -m by those that were made.
+// recoverMoves finishes the moves that a crash has interrupted. It then adds the modules that have moved here to those of -m, and
+// removes the modules that have moved away.
 func (s *setup) recoverMoves(ctx context.Context) (err error) {
 	config := s.settings
 	s.moveJournal = moves.Open(config.Config.Data.Dir, config.MoveIdentity(s.nodeDir.Name), config.Program.Version)
@@ -68,7 +74,8 @@ func (s *setup) recoverMoves(ctx context.Context) (err error) {
 	return nil
 }
 
-// findRestoredStores looks for stores that come from a backup. It runs before the certificates are loaded, which may begin a new cluster.
+// findRestoredStores finds the stores that were restored from a backup. It must run before loadCredentials, which may create a new
+// cluster ID.
 func (s *setup) findRestoredStores(context.Context) error {
 	config, c := s.settings, s.settings.Config
 	origins, err := topology.ReadOrigins(c.Data.Dir, slices.DeleteFunc(slices.Clone(config.Placed), func(m string) bool { return slices.Contains(config.NewStores, m) }))
@@ -78,6 +85,7 @@ func (s *setup) findRestoredStores(context.Context) error {
 	return err
 }
 
+// recordSettings records in the node's folder which settings this release supports.
 func (s *setup) recordSettings(context.Context) error {
 	config := s.settings
 	return settings.RecordKnownSettings(s.nodeDir, config.Config.Data.Dir, config.Known(), config.Program.Version)
@@ -90,6 +98,7 @@ func (s *setup) copySockets(context.Context) (err error) {
 
 func (s *setup) closeSockets(context.Context) error { return s.sockets.Close() }
 
+// createIdentity checks the backup and database settings, and creates the description of the node that modules get.
 func (s *setup) createIdentity(ctx context.Context) (err error) {
 	if err := settings.CheckBackup(ctx, s.settings); err != nil {
 		return err
@@ -100,13 +109,15 @@ func (s *setup) createIdentity(ctx context.Context) (err error) {
 	return err
 }
 
+// loadCredentials loads or obtains the node's certificates. It returns credentials.ErrStopped if a signal ends the wait for them.
 func (s *setup) loadCredentials(ctx context.Context) (err error) {
 	loader := credentials.Loader{Settings: s.settings, FlagModules: s.process.settings.Placed, Log: s.log, Signals: s.process.signals}
 	s.credentials, err = loader.Load(ctx, s.nodeDir)
 	return err
 }
 
-// newIdentity is what the modules may know of the process.
+// newIdentity returns the description of the node that modules get. It has a new boot ID, which tells this run of the node from
+// earlier ones.
 func newIdentity(s *settings.Settings, dir *datadir.NodeDir) (modules.Node, error) {
 	bootID, err := uuid.NewV7()
 	if err != nil {

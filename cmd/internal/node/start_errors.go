@@ -15,12 +15,14 @@ import (
 	"holon/modules/storage"
 )
 
-// addStorageAdvice adds what to type next to the error of a start that could not use its data.
+// addStorageAdvice adds the command to run next to the error of a start that could not use a database. It returns other errors
+// unchanged.
 func addStorageAdvice(err error, s *settings.Settings, stores []*storage.DB) error {
 	return ondemand.AdviseRestore(ondemand.AdviseMoved(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, storeModuleNames(stores))
 }
 
-// withDataDirAdvice is a step that may meet files in the data dir that it cannot write to, such as those of a program that root has run.
+// withDataDirAdvice wraps a step that opens files in the data dir, and explains two kinds of error. If a file is locked, the error
+// names the node that holds the lock. If a file is not writable, for example after a run as root, the error says how to correct that.
 func (s *setup) withDataDirAdvice(start func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		dir, err := s.settings.Config.Data.Dir, start(ctx)
@@ -36,7 +38,8 @@ func (s *setup) withDataDirAdvice(start func(context.Context) error) func(contex
 	}
 }
 
-// explainReplaced gives the fault that stopped the node its reason where others have taken its place.
+// explainReplaced explains the error that stopped the node, if other nodes have taken over its modules. It also excludes such modules,
+// and refused ones, from the next start if only a move had brought them here.
 func (n *node) explainReplaced(ctx context.Context, fault error) error {
 	if fault == nil {
 		return nil
@@ -48,7 +51,9 @@ func (n *node) explainReplaced(ctx context.Context, fault error) error {
 	return n.setup.excludeMovedModules(homecheck.ExplainReplaced(context.WithoutCancel(ctx), fault, lost, n.setup.identity.DataDir), modules)
 }
 
-// excludeMovedModules has the next start go without those of the modules that only a move had placed here: no flag could take them away.
+// excludeMovedModules records that the next start must not run those of the modules that came by a move. The operator could not remove
+// them otherwise, because no flag names them. It adds this fact to the advice in cause, and does nothing unless cause is an
+// *exit.Error.
 func (s *setup) excludeMovedModules(cause error, modules []string) error {
 	modules = slices.DeleteFunc(slices.Clone(modules), s.process.settings.Runs)
 	exitErr, ok := errors.AsType[*exit.Error](cause)

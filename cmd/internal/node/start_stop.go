@@ -16,19 +16,21 @@ import (
 	"holon/transport/wake"
 )
 
-// node is one attempt of a process to run its modules. It connects the parts, and starts and stops them.
+// node starts and stops one node. A process creates a new one for each attempt to start.
 type node struct {
 	process *process
 	log     *slog.Logger
-	setup   *setup
-	parts   *parts
+	// setup has the results of the first steps. parts has the components, and is nil until the step "wiring".
+	setup *setup
+	parts *parts
 
+	// setupSteps and steps record the steps that have started, so that the stop can undo them.
 	setupSteps setupRunner
 	steps      *stepRunner
 
-	// faults is why a node that was started must stop by itself.
+	// faults receives the error that forces the node to stop.
 	faults chan error
-	// stopRequests is told when an operator has the node stop.
+	// stopRequests is notified when an operator's command stops the node.
 	stopRequests chan struct{}
 }
 
@@ -37,14 +39,15 @@ func newNode(p *process) *node {
 	return &node{process: p, log: p.log, setup: setup, faults: make(chan error, 1), stopRequests: make(chan struct{}, 1)}
 }
 
-// run starts the node, waits, and stops it. It reports whether that was all: the node was ready, or a signal ended its start.
+// run starts the node, waits for a reason to stop, and stops the node. done is true if the node became ready or a signal cancelled its
+// start. If done is false, the caller may try again.
 func (n *node) run(ctx context.Context) (done bool, err error) {
 	defer func() { err = errors.Join(err, n.setupSteps.stop(ctx)) }()
 	if stopped, err := n.start(ctx); stopped || err != nil {
 		return stopped, err
 	}
 	if err := n.process.sockets.Close(); err != nil {
-		n.log.Warn("could not close the inherited sockets", "err", err) // the node has its own copies
+		n.log.Warn("could not close the inherited sockets", "err", err) // not fatal, because the node uses duplicates
 	}
 	newBanner(n.setup, n.parts).reportReady(n.process.env, n.log)
 	notifyServiceManager(n.log, daemon.SdNotifyReady)
@@ -58,8 +61,10 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 	return true, n.explainReplaced(ctx, fault)
 }
 
-// start is the whole start from top to bottom, and the stop from bottom to top. It reports whether a signal ended it.
+// start runs all steps of the start, from top to bottom. A stop runs the stop functions of the same steps, from bottom to top. stopped
+// is true if a signal cancelled the start.
 func (n *node) start(ctx context.Context) (stopped bool, err error) {
+	// The first steps lock and read the data dir, and create the components. They open no port.
 	err = n.setupSteps.start(ctx, []step{
 		{name: "folder", start: n.setup.withDataDirAdvice(n.setup.lockNodeDir), stop: n.setup.releaseNodeDir},
 		{name: "audit log", start: n.setup.openAuditLog, stop: n.setup.closeAuditLog},
@@ -81,32 +86,39 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	p, host, grace := n.parts, n.parts.graph.Host, n.setup.settings.Config.LBGrace
 	n.steps = &stepRunner{state: p.state, signals: n.process.signals, faults: n.faults, stopTimeout: n.stopTimeout, log: n.log}
 	stopped, err = n.steps.start(ctx, []step{
+		// Steps with a noop start only have work at the stop. These three run last, after the stores are closed.
 		{name: "traces", start: noop, stop: p.traces.Stop, stopTimeout: time.Second},
 		{name: "gossip", start: noop, stop: p.membership.leave, stopTimeout: 2 * time.Second},
 		{name: "last changes of the backup", start: noop, stop: n.stopContinuousBackup, stopTimeout: continuous.StopTimeout + time.Second},
+		// Lock the stores before any port opens, so that a second node on the same data reports the lock and not a port in use.
 		{name: "locks", start: n.setup.withDataDirAdvice(host.ClaimStores), stop: host.CloseStores, stopTimeout: time.Second},
-		// Before the storage, which may take minutes to check and to migrate: a probe must find the process alive.
+		// Open the admin and health ports before the storage. Checking and migrating may take minutes, and a liveness probe must
+		// succeed meanwhile.
 		{name: "admin port", start: p.adminPort.Start, stop: p.adminPort.Stop, stopTimeout: time.Second},
 		{name: "pulse", start: p.api.LiveMap.Start, stop: abandonOnTimeout(p.api.LiveMap.Close), stopTimeout: time.Second},
 		{name: "health port", start: p.healthPort.Start, stop: p.healthPort.Stop, stopTimeout: time.Second},
 		{name: "storage", start: n.setup.withDataDirAdvice(host.OpenStores), stop: host.CloseStores, stopTimeout: 6 * time.Second},
 		{name: "backups", start: noop, stop: abandonOnTimeout(p.backups.Stop), stopTimeout: 3 * time.Second},
+		// Open the remaining ports. Connections to the public port wait until the step "requests".
 		{name: "redirect port", start: p.redirectPort.Start, stop: p.redirectPort.Stop, stopTimeout: time.Second},
 		{name: "public port", start: p.publicPort.Listen, stop: p.publicPort.Close, stopTimeout: time.Second},
 		{name: "node port", start: p.membership.startNodePort, stop: p.membership.closeNodePort, stopTimeout: time.Second},
+		// Join the cluster. Then get its agreement that this node is the only one that serves its SQLite stores (their home).
 		{name: "cluster", start: p.membership.join, stop: p.membership.stopOutgoingCalls, stopTimeout: time.Second},
 		{name: "homes", start: p.claims.ClaimHomes, stop: p.claims.ReleaseHomes, stopTimeout: time.Second, errorPrefix: "cannot claim the modules' data"},
 		{name: "continuous backup", start: p.continuousBackup.Start, stop: noop, stopTimeout: time.Second},
+		// Start the modules, and then their work: event subscribers, public requests, and the delivery of their own events.
 		{name: "modules", start: host.Start, stop: host.Shutdown, stopTimeoutFunc: host.StopTimeout},
 		{name: "consumers", start: host.StartConsumers, stop: abandonOnTimeout(host.StopConsumers), stopTimeout: 7 * time.Second, errorPrefix: "cannot subscribe to events"},
 		{name: "requests", start: p.publicPort.Serve, stop: n.drainRequests, stopTimeout: 20 * time.Second, waitAttrs: n.inFlightAttrs},
 		{name: "relays", start: host.StartRelays, stop: abandonOnTimeout(host.StopRelays), stopTimeout: 11 * time.Second, errorPrefix: "cannot deliver events"},
 		{name: "restarts", start: p.api.Restart.Start, stop: p.api.Restart.Stop, stopTimeoutFunc: n.stopTimeout},
 		{name: "readiness", start: p.state.AnnounceReady, stop: p.state.AnnounceStopping, stopTimeout: grace + 2*time.Second},
-		// Last, because a module that comes is announced by a node that is ready.
+		// Accept moves last, because only a ready node can announce a module that arrives.
 		{name: "moves to this node", start: p.moves.Target.Start, stop: abandonOnTimeout(p.moves.Target.Stop), stopTimeoutFunc: n.stopTimeout},
 		{name: "moves from this node", start: p.moves.Source.Start, stop: abandonOnTimeout(p.moves.Source.Stop), stopTimeoutFunc: n.stopTimeout},
 	})
+	// A restored module may turn out to run on another node. Record that as a move, and start again without the module.
 	if moved, recordErr := n.setup.restored.RecordMoves(n.setup.moveJournal, n.setup.identity.Name, p.claims.HomesElsewhere()); moved && !stopped {
 		return false, errRestart
 	} else if recordErr != nil {
@@ -116,13 +128,14 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	return stopped, addStorageAdvice(n.explainReplaced(ctx, err), n.setup.settings, host.Stores())
 }
 
-// wireParts creates the parts.
+// wireParts creates the node's components from the results of the setup steps.
 func (n *node) wireParts(ctx context.Context) error {
 	n.parts = &parts{setup: n.setup, settings: n.setup.settings, identity: n.setup.identity, log: n.log, fail: n.fail, requestStop: func() { wake.Notify(n.stopRequests) }}
 	return n.parts.wire(ctx)
 }
 
-// waitForStop returns when the node is to stop, with what made it.
+// waitForStop blocks until the node must stop. It returns the error that caused the stop, or nil for a normal stop. Meanwhile it
+// reloads the gateway's routes on SIGHUP.
 func (n *node) waitForStop(ctx context.Context) (fault error) {
 	for {
 		select {
@@ -148,21 +161,21 @@ func (n *node) waitForStop(ctx context.Context) (fault error) {
 	}
 }
 
-// fail has the node stop by itself.
+// fail makes the node stop with an error. It does not block.
 func (n *node) fail(err error) {
 	select {
 	case n.faults <- err:
-	default: // another was first
+	default: // an earlier error is already waiting
 	}
 }
 
-// drainRequests stops accepting, from clients and from other nodes, and finishes what is in flight. Clients come first: what they
-// have begun may need other nodes that in turn ask this one.
+// drainRequests stops accepting requests and calls, and waits for those in flight. It drains the clients' requests before the calls
+// from other nodes, because a request may call another node that calls back to this one.
 func (n *node) drainRequests(ctx context.Context) error {
 	return errors.Join(n.parts.publicPort.Drain(ctx), n.parts.graph.Network.mesh.Drain(ctx))
 }
 
-// inFlightAttrs is what drain waits for.
+// inFlightAttrs returns the counts of the work that drainRequests waits for, as log attributes.
 func (n *node) inFlightAttrs() []any {
 	attrs := []any{"calls", n.parts.graph.Network.mesh.InFlight()}
 	if public := n.parts.publicPort.Server(); public != nil {
@@ -171,21 +184,24 @@ func (n *node) inFlightAttrs() []any {
 	return attrs
 }
 
-// stopContinuousBackup never fails a stop: the data dir has all that the target lacks.
+// stopContinuousBackup sends the last changes to the continuous backup, until ctx ends. It never fails, because the data dir still has
+// all changes that were not sent.
 func (n *node) stopContinuousBackup(ctx context.Context) error {
 	_ = waitUntilDone(ctx, func() error { n.parts.continuousBackup.Stop(ctx); return nil })
 	return nil
 }
 
-// startTimeout is for a start that hangs: migrations, and the check of large files after an unclean stop, take as long as
-// they take, and one that is cut short would be cut short the next time too. StopTimeout is all the time a stop has, beside
-// what lb_grace and modules add; its steps have less each.
+// startTimeout only ends a start that hangs. It is long, because migrations and the check of large files after a crash can take hours.
+// If a timeout interrupted them, it would interrupt them at every start.
+//
+// StopTimeout limits the whole stop, apart from the time that lb_grace and the modules add. Each step also has its own limit.
 const (
 	startTimeout = 24 * time.Hour
 	StopTimeout  = 60 * time.Second
 )
 
-// stopTimeout counts the modules that the node has now.
+// stopTimeout returns the time limit for the whole stop. It includes lb_grace, and the StopTimeout of each module that the node runs
+// now.
 func (n *node) stopTimeout() time.Duration {
 	sum, placed := StopTimeout+n.setup.settings.Config.LBGrace, n.parts.graph.Host.Placed()
 	for _, m := range n.setup.settings.Program.Modules {
@@ -196,5 +212,5 @@ func (n *node) stopTimeout() time.Duration {
 	return sum
 }
 
-// errRestart ends a start that has learnt that the node has other modules than it began with.
+// errRestart makes the process start the node again, because the start found that some of its modules have moved away.
 var errRestart = errors.New("the node starts again")

@@ -16,7 +16,8 @@ import (
 	"holon/transport/web"
 )
 
-// status looks at everything. Of a disk that does not answer it asks nothing more: whoever looks wants an answer most then.
+// status returns the node's full status, for /status and the commands that show it. If a module's health check shows that its disk
+// does not respond, status reads nothing more from that disk. The operator needs a response most in that situation.
 func (p *parts) status(ctx context.Context) admin.NodeStatus {
 	ctx, cancel := context.WithTimeout(ctx, adminapi.CheckTimeout)
 	defer cancel()
@@ -42,7 +43,7 @@ func (p *parts) status(ctx context.Context) admin.NodeStatus {
 	if p.graph.Routes != nil {
 		s := admin.GatewayStatus(p.graph.Routes.Status())
 		for i, c := range s.Certificates {
-			s.Certificates[i].Fault = configs.HideSecrets(c.Fault) // it names the URL of the issuer
+			s.Certificates[i].Fault = configs.HideSecrets(c.Fault) // the text contains the certificate issuer's URL
 		}
 		out.Gateway = &s
 	}
@@ -54,8 +55,10 @@ func (p *parts) status(ctx context.Context) admin.NodeStatus {
 	return out
 }
 
-// movedModules returns how the modules of the node self differ from its flags. The other node is that of the module's latest move, or else that
-// of its record at the start, so no disk is asked.
+// movedModules lists the differences between the modules that the node self runs (placed) and those that its flags name (configured).
+//
+// Each entry names the other node of the module's latest move, or else of its move record from the start. Both are in memory, so
+// movedModules does not read the disk.
 func movedModules(configured, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.MovedModule) {
 	for _, module := range slices.Concat(placed, configured) {
 		r, _ := slices.Concat(start.MovedIn, start.MovedOut).LastOfModule(module)
@@ -67,7 +70,7 @@ func movedModules(configured, placed []string, start moves.Placement, latest []a
 			out = append(out, admin.MovedModule{Module: module, From: r.From})
 		case runs && !isConfigured:
 			out = append(out, admin.MovedModule{Module: module})
-		case isConfigured && !runs && r.To == self: // its way back has not succeeded
+		case isConfigured && !runs && r.To == self: // a move back to this node has not succeeded
 			out = append(out, admin.MovedModule{Module: module, To: r.From})
 		case isConfigured && !runs:
 			out = append(out, admin.MovedModule{Module: module, To: r.To})
@@ -76,6 +79,7 @@ func movedModules(configured, placed []string, start moves.Placement, latest []a
 	return out
 }
 
+// errorTexts converts errors to their messages. It returns nil for an empty map.
 func errorTexts(faults map[string]error) map[string]string {
 	if len(faults) == 0 {
 		return nil
@@ -90,7 +94,7 @@ func errorTexts(faults map[string]error) map[string]string {
 // processStatus describes the process and its public port, which may be nil.
 func processStatus(public *web.Server) admin.ProcessStatus {
 	heap := []metrics.Sample{{Name: "/memory/classes/heap/objects:bytes"}}
-	metrics.Read(heap) // which stops nobody
+	metrics.Read(heap) // unlike runtime.ReadMemStats, this does not stop the world
 	out := admin.ProcessStatus{Goroutines: runtime.NumGoroutine(), Heap: int64(heap[0].Value.Uint64())}
 	if limit := debug.SetMemoryLimit(-1); limit < 1<<60 {
 		out.HeapLimit = limit

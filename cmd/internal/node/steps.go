@@ -16,29 +16,32 @@ import (
 	"holon/transport/wake"
 )
 
-// step is a part of the boot, with what undoes it and how long that may take.
+// step is one step of a node's start, with the function that undoes it at the stop.
 type step struct {
+	// name appears in the log and in /readyz while the step runs.
 	name        string
 	start       func(context.Context) error
 	stop        func(context.Context) error
 	stopTimeout time.Duration
-	// errorPrefix says what failed, for a start whose errors do not say that themselves. It may be empty.
+	// errorPrefix is put before the errors of start. Only steps whose errors do not say what failed need one.
 	errorPrefix string
-	// stopTimeoutFunc replaces budget where that depends on the modules, which may come and go.
+	// stopTimeoutFunc replaces stopTimeout if it is set. It is for limits that depend on the modules, which can move while the node
+	// runs.
 	stopTimeoutFunc func() time.Duration
-	// waitAttrs says for the countdown what the stop waits for, as attributes of a log line. It may be nil.
+	// waitAttrs returns log attributes that show what stop is waiting for. It may be nil.
 	waitAttrs func() []any
 }
 
-// noop is the start of what is there already.
+// noop is the start or the stop of a step that has no work in that direction.
 func noop(context.Context) error { return nil }
 
-// abandonOnTimeout gives up on a stop that takes more than its time: the steps below it matter more.
+// abandonOnTimeout adapts a stop function that takes no context. If the step's time ends first, stop is left running, so that the
+// remaining steps still get their time.
 func abandonOnTimeout(stop func()) func(context.Context) error {
 	return func(ctx context.Context) error { return waitUntilDone(ctx, func() error { stop(); return nil }) }
 }
 
-// waitUntilDone waits for do until the context ends.
+// waitUntilDone runs do in a goroutine and returns its result. If ctx ends first, it returns ctx.Err() and leaves do running.
 func waitUntilDone(ctx context.Context, do func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- do() }()
@@ -50,7 +53,8 @@ func waitUntilDone(ctx context.Context, do func() error) error {
 	}
 }
 
-// setupRunner runs the steps that come before the node has a state to report. They have no time limit, and their stop may be nil.
+// setupRunner runs the first steps of a start, which come before the node has a lifecycle.State to report progress to. These steps
+// have no time limit, and their stop may be nil.
 type setupRunner struct{ started []step }
 
 func (r *setupRunner) start(ctx context.Context, steps []step) error {
@@ -72,20 +76,23 @@ func (r *setupRunner) stop(ctx context.Context) (err error) {
 	return err
 }
 
-// stepRunner starts steps in order and stops them in reverse, each within its own time. It reports its progress and obeys signals.
+// stepRunner starts steps in order and stops them in reverse order, each within its timeout. It reports its progress and handles
+// signals.
 type stepRunner struct {
 	state   *lifecycle.State
 	signals <-chan os.Signal
-	// faults cancel the start.
+	// faults receives an error that cancels the start.
 	faults <-chan error
 	// stopTimeout limits the whole stop.
 	stopTimeout func() time.Duration
 	log         *slog.Logger
 
+	// started lists the steps that have started and not yet stopped.
 	started []step
 }
 
-// start runs the steps, or gives up the start when a signal says so; then it reports stopped. A start that fails undoes itself.
+// start runs the steps in order. If a step fails, or a signal or a fault cancels the start, it stops the steps that have started.
+// stopped is true if a signal cancelled the start.
 func (r *stepRunner) start(ctx context.Context, steps []step) (stopped bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -93,7 +100,7 @@ func (r *stepRunner) start(ctx context.Context, steps []step) (stopped bool, err
 	go func() {
 		err := r.startAll(ctx, steps)
 		if err != nil && ctx.Err() != nil {
-			err = ctx.Err() // an interrupted step may report the interruption in any form
+			err = ctx.Err() // a cancelled step may return any error
 		}
 		result <- err
 	}()
@@ -107,12 +114,12 @@ func (r *stepRunner) start(ctx context.Context, steps []step) (stopped bool, err
 	}
 	cancel()
 	if err = waitUnlessSecondSignal(result, r.signals); err == nil || errors.Is(err, context.Canceled) {
-		err = r.stop(ctx) // a start that won the race is undone; one that was given up has undone itself
+		err = r.stop(ctx) // needed if the start finished before the cancellation; otherwise no step is left
 	}
 	return fault == nil, errors.Join(fault, err)
 }
 
-// stop stops the node in order, or not at all when another signal says so.
+// stop stops the started steps within the time limit of the whole stop. A further signal makes it return at once, with an error.
 func (r *stepRunner) stop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.stopTimeout())
 	defer cancel()
@@ -124,6 +131,7 @@ func (r *stepRunner) stop(ctx context.Context) error {
 	return nil
 }
 
+// startAll starts the steps in order. If one fails, it stops the earlier ones.
 func (r *stepRunner) startAll(ctx context.Context, steps []step) error {
 	r.state.RecordStart()
 	for _, s := range steps {
@@ -144,7 +152,7 @@ func (r *stepRunner) startAll(ctx context.Context, steps []step) error {
 	return nil
 }
 
-// stopAll undoes the steps that were started, all of them, whatever one of them says.
+// stopAll stops all started steps in reverse order, and continues after an error.
 func (r *stepRunner) stopAll(ctx context.Context) error {
 	var errs []error
 	for _, s := range slices.Backward(r.started) {
@@ -156,8 +164,7 @@ func (r *stepRunner) stopAll(ctx context.Context) error {
 	return errors.Join(errs...)
 }
 
-// stopStep stops one step within its budget, and counts the seconds down while it lasts: whoever watches a process stop wants
-// to know what for, and how long yet.
+// stopStep stops one step within its timeout. Every second it logs what the step waits for, and how much time is left.
 func (r *stepRunner) stopStep(ctx context.Context, s step) error {
 	if s.stopTimeoutFunc != nil {
 		s.stopTimeout = s.stopTimeoutFunc()
@@ -165,7 +172,7 @@ func (r *stepRunner) stopStep(ctx context.Context, s step) error {
 	ctx, cancel := context.WithTimeout(ctx, s.stopTimeout)
 	defer cancel()
 	began := time.Now()
-	deadline, _ := ctx.Deadline() // that of the whole stop, if it comes first
+	deadline, _ := ctx.Deadline() // this is the whole stop's deadline if that is earlier
 	r.state.SetStage("stopping: " + s.name)
 	err := reportWhileRunning(func() error { return s.stop(ctx) }, func() {
 		left := max(time.Until(deadline), 0).Round(time.Second)
@@ -179,14 +186,14 @@ func (r *stepRunner) stopStep(ctx context.Context, s step) error {
 	return err
 }
 
-// reportStartProgress says what a start waits for that takes its time, to whoever watches and to the service manager.
+// reportStartProgress reports the current step of a slow start, to the log and to the service manager.
 func (r *stepRunner) reportStartProgress() {
 	text := r.state.Stage()
 	r.log.Info("starting: waiting", "for", strings.TrimPrefix(text, "starting: "), "since", r.state.Uptime().Round(time.Second).String())
 	notifyServiceManager(r.log, "STATUS="+text)
 }
 
-// reportWhileRunning has something said, each time after a pause, until do has returned. The pause depends on how often it was said.
+// reportWhileRunning runs do, and calls report from another goroutine at the given intervals until do returns.
 func reportWhileRunning(do func() error, report func(), interval wake.Backoff) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	var reporter sync.WaitGroup
@@ -200,11 +207,12 @@ func reportWhileRunning(do func() error, report func(), interval wake.Backoff) e
 	return do()
 }
 
-// DuplicateSignalWindow is the time in which signals are taken for one: a Ctrl-C reaches a process from the terminal and again
-// from whatever passes it on.
+// DuplicateSignalWindow is the time within which several signals count as one. One Ctrl-C can reach a process twice: from the
+// terminal, and from a parent process that forwards it.
 const DuplicateSignalWindow = 500 * time.Millisecond
 
-// waitUnlessSecondSignal waits for what is being done, or for a second signal.
+// waitUnlessSecondSignal returns the result from done. It returns an error instead if a signal arrives first, later than
+// DuplicateSignalWindow after the call.
 func waitUnlessSecondSignal(done <-chan error, signals <-chan os.Signal) error {
 	windowEnd := time.After(DuplicateSignalWindow)
 	for windowEnded := false; ; {

@@ -31,12 +31,14 @@ import (
 	"holon/transport/contract"
 )
 
-// parts are the components of a node.
+// parts has the components of a node. The method wire creates and connects them, and the type node starts and stops them.
 type parts struct {
-	setup       *setup
-	settings    *settings.Settings
-	identity    modules.Node
-	log         *slog.Logger
+	// The first fields are the inputs of wire.
+	setup    *setup
+	settings *settings.Settings
+	identity modules.Node
+	log      *slog.Logger
+	// fail stops the node with an error, and requestStop stops it normally.
 	fail        func(error)
 	requestStop func()
 
@@ -52,11 +54,11 @@ type parts struct {
 	moves                               *adminapi.MoveHandler
 	moduleReporter                      *adminapi.ModuleReporter
 	api                                 *adminapi.API
-	// continuousBackup is nil without backup.to.
+	// continuousBackup is nil if backup.to is not set. Its methods accept a nil receiver.
 	continuousBackup *continuous.Writer
 }
 
-// wire makes the graph of the modules, and the parts of the node around it. It opens nothing.
+// wire builds the fx graph with the modules, and then creates the node's components from it. It opens no port and no database.
 func (p *parts) wire(ctx context.Context) error {
 	s, g := p.settings, &p.graph
 	clientsOption, err := provideAdminClients(s.Program)
@@ -127,7 +129,7 @@ func (p *parts) wire(ctx context.Context) error {
 	return p.api.RegisterPeerMethods(g.Calls)
 }
 
-// moduleOpenFiles is how many open files the modules need that the node has now.
+// moduleOpenFiles returns how many file descriptors the node's current modules may need.
 func (p *parts) moduleOpenFiles() int {
 	placed, files := p.graph.Host.Placed(), storage.MaxOpenFiles*len(p.graph.Host.Stores())
 	if slices.ContainsFunc(p.settings.Program.Modules, func(m modules.Module) bool { return m.HTTP != nil && slices.Contains(placed, m.Name) }) {
@@ -136,7 +138,7 @@ func (p *parts) moduleOpenFiles() int {
 	return files
 }
 
-// newAdminAPI gives each handler of the admin API what it needs.
+// newAdminAPI creates the admin API, and gives each of its handlers the values that it needs.
 func (p *parts) newAdminAPI(peers admin.Peers, probes *adminapi.ProbeHandler) *adminapi.API {
 	s, g, net, name := p.settings, p.graph, p.graph.Network, p.identity.Name
 	auth := adminapi.NewAuth(p.setup.nodeDir, s.Program.Name, p.identity.DataDir, p.log)
@@ -181,7 +183,7 @@ func (p *parts) newAdminAPI(peers admin.Peers, probes *adminapi.ProbeHandler) *a
 	}
 }
 
-// newMoveHandler makes the two sides of the moves to and from this node.
+// newMoveHandler creates the source and the target for moves of modules from and to this node.
 func (p *parts) newMoveHandler() (*adminapi.MoveHandler, error) {
 	s, g, members := p.settings, p.graph, p.graph.Network.cluster
 	params := &move.Params{
@@ -210,7 +212,7 @@ func (p *parts) newMoveHandler() (*adminapi.MoveHandler, error) {
 	return &adminapi.MoveHandler{Source: move.NewSource(params), Target: move.NewTarget(params), Tracker: params.Tracker, View: members.View}, nil
 }
 
-// newContinuousBackup returns the writer of the continuous backup, nil if that is off.
+// newContinuousBackup returns the writer of the continuous backup, or nil if backup.to is not set.
 func (p *parts) newContinuousBackup() (*continuous.Writer, error) {
 	s, cluster, host := p.settings, p.graph.Network.cluster, p.graph.Host
 	target, err := settings.OpenBackupTarget(s, "")
@@ -222,7 +224,7 @@ func (p *parts) newContinuousBackup() (*continuous.Writer, error) {
 		Interval: s.Config.Backup.Every, Retention: s.Config.Backup.Keep, MinFree: int64(s.Config.Data.MinFree),
 		ClusterID: func() string { return cluster.View().Cluster },
 		Replaced: func() bool {
-			_ = cluster.CheckHome("") // a node that has stood still asks its peers first
+			_ = cluster.CheckHome("") // if the process was suspended, this first exchanges state with the peers
 			return len(cluster.LostHomes()) > 0
 		},
 		ClockJumped: func() bool { return host.Events().ClockJump().By != 0 },
@@ -236,7 +238,7 @@ func (p *parts) newContinuousBackup() (*continuous.Writer, error) {
 	return writer, nil
 }
 
-// captureTopology returns what a backup of this node records beside the databases.
+// captureTopology returns the description of the cluster that a backup of this node stores with the databases.
 func (p *parts) captureTopology() json.RawMessage {
 	var peers []string
 	for _, peer := range p.graph.Network.cluster.View().Nodes {
@@ -247,13 +249,14 @@ func (p *parts) captureTopology() json.RawMessage {
 	return topology.Capture(p.identity.DataDir, p.log, peers...)
 }
 
-// movesForBackup returns nothing while the records cannot be read. The writer asks again, and a move reports the error.
+// movesForBackup returns the node's move records for the continuous backup. It returns no moves if the journal cannot be read. The
+// backup's writer calls it again later, and a move reports the read error.
 func movesForBackup(journal *moves.Journal) (out continuous.Moves) {
 	records, err := journal.Records()
 	if err != nil || len(records) == 0 {
 		return out
 	}
-	out.Records, _ = json.Marshal(records) // they have only plain fields
+	out.Records, _ = json.Marshal(records) // cannot fail, because records have only plain fields
 	out.Destinations = map[string]string{}
 	for _, r := range records {
 		if r.State == moves.StateHandedOver && r.Kind != moves.KindNoFiles {

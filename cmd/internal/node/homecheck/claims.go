@@ -12,37 +12,39 @@ import (
 	"holon/modules/storage"
 )
 
-// Stores is what claims need of the modules.
+// Stores is the part of *modules.Host that Claims uses.
 type Stores interface {
 	Stores() []*storage.DB
 	ClaimHomes(ctx context.Context, agree func(context.Context, *storage.DB) error) error
 }
 
-// Claims makes a node the home of its modules' data, if the cluster agrees.
+// Claims makes this node the home of its modules on SQLite, if the cluster agrees. A module's home is the only node that may run it.
 type Claims struct {
 	// Node is the node's name.
 	Node string
-	// Placed are the modules that the node is to run.
+	// Placed are the modules that the node is configured to run.
 	Placed  []string
 	Cluster *cluster.Cluster
 	Host    Stores
 	Peers   admin.Peers
 	Log     *slog.Logger
-	// Restored are the stores that come from a backup and have not been used since.
+	// Restored describes the stores that were restored from a backup and have not been used since.
 	Restored *Restored
-	// OnClaimed gets each store in a file that this node has become the home of, before its module starts. It may be nil.
+	// OnClaimed is called with each SQLite store whose home this node has become, before the store's module starts. It may be nil.
 	OnClaimed func(context.Context, *storage.DB)
 
 	refused refusedStores
 }
 
-// RefusedModules are the modules that another node or other data of the cluster kept from starting here.
+// RefusedModules returns the modules that may not start here, because another node runs them or the cluster has different data for
+// them.
 func (c *Claims) RefusedModules() []string { return c.refused.modules() }
 
-// HomesElsewhere returns the node that runs each of the refused modules, if one does. Call it after Settle.
+// HomesElsewhere maps each refused module that runs on another node to that node. Call it only after ClaimHomes has returned.
 func (c *Claims) HomesElsewhere() map[string]string { return c.refused.homesElsewhere }
 
-// ClaimHomes makes this node the home of its modules.
+// ClaimHomes checks each store against the peers' data, and makes this node the home of each SQLite store. If the cluster refuses
+// modules, the error has advice that covers all of them.
 func (c *Claims) ClaimHomes(ctx context.Context) error {
 	c.Restored.dropOutdatedOrigins(c.Host.Stores())
 	if err := c.Restored.awaitPeers(ctx, c.Cluster); err != nil {
@@ -69,13 +71,14 @@ func (c *Claims) ClaimHomes(ctx context.Context) error {
 	}), c.Placed)
 }
 
-// ReleaseHomes marks the stores as closed in order, so that no copy that was made while this node ran is taken for them.
+// ReleaseHomes writes a new version ID into each SQLite store at an orderly stop. A copy that was made while the node ran lacks this
+// ID, so the cluster recognizes it as outdated. A failure is only logged.
 func (c *Claims) ReleaseHomes(ctx context.Context) error {
 	stores := c.Host.Stores()
 	err := c.Cluster.Close(ctx, func(ctx context.Context, h cluster.Home) error {
 		at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == h.Module })
 		if at < 0 {
-			return errors.New("the node no longer has that store") // the cluster must not hear of a mark that nobody has kept
+			return errors.New("the node no longer has that store") // the error keeps the cluster from recording a version ID that no store has
 		}
 		return stores[at].RecordHome(ctx, h.Settled, h.Mark)
 	})

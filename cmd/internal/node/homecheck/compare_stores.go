@@ -13,15 +13,17 @@ import (
 	"holon/transport/wake"
 )
 
-// checkSameDatabase refuses a module's data when other nodes have other data of that module: in a file where this node has a server, on a
-// server where it has a file, or in another database. It refuses another program's data unless a node of the cluster has that too.
+// checkSameDatabase returns an error if another node runs the store's module with a different database. That is the case if one node
+// uses SQLite and the other PostgreSQL, or if they use different PostgreSQL stores.
+//
+// It also refuses a store that another program created, unless a peer uses the same store.
 func (c *Claims) checkSameDatabase(ctx context.Context, d *storage.DB) error {
 	if d.Shared() {
 		if err := c.Cluster.AwaitMembers(ctx); err != nil {
 			return err
 		}
 	}
-	// A node that has just joined may not reach the others yet, so it asks for a while before it takes itself for a stranger.
+	// A node that has just joined may not reach its peers yet. So retry for a while before refusing the store as another program's.
 	for deadline := time.Now().Add(otherProgramTimeout); ; {
 		err := c.compareStores(ctx, d)
 		if _, otherProgram := errors.AsType[*storage.OtherProgramError](err); !otherProgram || time.Now().After(deadline) {
@@ -33,9 +35,10 @@ func (c *Claims) checkSameDatabase(ctx context.Context, d *storage.DB) error {
 	}
 }
 
+// otherProgramTimeout limits the search for a peer that uses a store which another program created.
 const otherProgramTimeout = 3 * time.Second
 
-// compareStores asks the other nodes once what they have of a module.
+// compareStores compares the store once with that of each peer that runs its module.
 func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 	peerHasSameStore := false
 	for _, peer := range c.Cluster.View().Nodes {
@@ -55,7 +58,7 @@ func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 		status, err := c.Peers.Status(ctx, peer.Name, admin.StatusRequest{})
 		cancel()
 		if err != nil {
-			continue // it is going, or others will tell
+			continue // the peer may be leaving, and the other peers have the same store
 		}
 		for _, theirs := range status.Modules {
 			if theirs.Name != d.Module() || theirs.Store == nil || theirs.Store.ID == "" {
@@ -70,7 +73,8 @@ func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 	return d.Admit(ctx, peerHasSameStore)
 }
 
-// dataMismatchError is the error of two nodes with different data of one module.
+// dataMismatchError returns the error for a peer that has different data for the store's module. how completes the sentence "that node
+// ...".
 func dataMismatchError(d *storage.DB, peer cluster.Node, how string) error {
 	return &exit.Error{Code: exit.Corrupt, Text: fmt.Sprintf("node %s at %s has different data for module %s: that node %s", peer.Name, peer.Addr, d.Module(), how),
 		Next: "start all nodes that run " + d.Module() + " with the same --database and --database-prefix, or stop the other one first"}

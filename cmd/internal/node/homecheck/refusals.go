@@ -13,7 +13,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// ExplainClusterError gives what keeps a node from its place in the cluster its exit code and what to type next.
+// ExplainClusterError adds an exit code and advice to an error that keeps the node out of its cluster. It returns other errors
+// unchanged.
 func ExplainClusterError(err error) error {
 	if taken, ok := errors.AsType[*cluster.TakenError](err); ok {
 		return &exit.Error{Code: exit.InUse, Text: err.Error(),
@@ -31,14 +32,17 @@ func ExplainClusterError(err error) error {
 	return err
 }
 
-// refusedStores are the modules that the cluster did not let this node serve with its data. One start shall do for all of them.
+// refusedStores collects the modules whose data the cluster has refused. One error then covers all of them, so that the operator needs
+// only one more start.
 type refusedStores struct {
 	mu sync.Mutex
-	// outdated have data that is not what the cluster remembers, taken run on another node: that node, by module.
+	// outdated lists the modules whose store is not the one that the cluster last used, or is an old copy of it. homesElsewhere maps
+	// the modules that run on another node to that node.
 	outdated       []string
 	homesElsewhere map[string]string
 }
 
+// record records the module if err is a refusal of its data, and returns err. It passes other errors through ExplainClusterError.
 func (r *refusedStores) record(module string, err error) error {
 	_, other := errors.AsType[*cluster.OtherStoreError](err)
 	_, old := errors.AsType[*cluster.OldStoreError](err)
@@ -59,14 +63,14 @@ func (r *refusedStores) record(module string, err error) error {
 	return err
 }
 
-// modules are all of them, sorted.
+// modules returns the names of all refused modules, sorted.
 func (r *refusedStores) modules() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Sorted(slices.Values(slices.Concat(r.outdated, slices.Collect(maps.Keys(r.homesElsewhere)))))
 }
 
-// addAdvice gives the error its exit code and what to type next. Placed are the modules that the node was to run.
+// addAdvice adds an exit code and advice to err if any module was refused. placed are the modules that the node was configured to run.
 func (r *refusedStores) addAdvice(err error, placed []string) error {
 	refused := r.modules()
 	switch {

@@ -9,7 +9,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// A node is refused because the module's old node still runs. Who just stops that one loses what it has written since the backup.
+// TestRefusedNodeSaysHowToMove covers a node that is refused because the module's old node still runs. An operator who simply stopped
+// the old node would lose its writes since the backup.
 func TestRefusedNodeSaysHowToMove(t *testing.T) {
 	t.Parallel()
 	var refused refusedStores

@@ -19,14 +19,17 @@ import (
 	"holon/transport/events"
 )
 
-// exportedEvent is an event that the store of a replaced home has and the one that counts has not, as it is written down.
+// exportedEvent is the JSON form of an event in the file that exportEvents writes.
 type exportedEvent struct {
 	events.Event
 	Data json.RawMessage `json:"data"`
 }
 
-// ExplainReplaced says what it means that other nodes have taken the place of this one: which data counts, what is in this node's stores
-// alone, and what to do. The stores are closed. Without a lost home the fault is returned as it is.
+// ExplainReplaced returns the error for a node whose modules other nodes have taken over. If lost is empty, it returns fault
+// unchanged.
+//
+// The error says which data the cluster now uses, which events may exist only on this node, and what to do. ExplainReplaced also
+// writes these events to a file in the data dir. The stores must be closed.
 func ExplainReplaced(ctx context.Context, fault error, lost []*cluster.TakenError, dataDir string) error {
 	if len(lost) == 0 {
 		return fault
@@ -41,11 +44,11 @@ func ExplainReplaced(ctx context.Context, fault error, lost []*cluster.TakenErro
 			"--new-store %[1]s: what was written there is lost then", strings.Join(modules, ","), strings.Join(slices.Compact(nodes), ", "))}
 }
 
-// describeLostHome tells of one module.
+// describeLostHome explains the takeover of one module, and exports the events that the new home may lack.
 func describeLostHome(ctx context.Context, taken *cluster.TakenError, dataDir string) string {
 	lost, winner, file := taken.Lost, taken.Winner, filepath.Join(dataDir, storage.FileOf(taken.Module))
 	text := fmt.Sprintf("node %s at %s now runs module %s, in place of this node.\n", winner.Node, winner.Addr, taken.Module)
-	var since time.Time // nobody knows how old the backup was that the other store came from
+	var since time.Time // zero exports all events, because the age of a restored backup is unknown
 	if winner.Epoch > lost.Epoch && (lost.Epoch == 0 || winner.Settled.After(lost.Settled)) {
 		text += fmt.Sprintf("    The cluster uses the data there, in store %s, which replaced the one here at %s (by a restore or with --new-store).\n",
 			winner.StoreID, time.Unix(int64(winner.Epoch), 0).UTC().Format(time.RFC3339))
@@ -66,7 +69,8 @@ func describeLostHome(ctx context.Context, taken *cluster.TakenError, dataDir st
 	return text
 }
 
-// exportEvents lists the events of a module's store from a time on in a file of the data dir, one JSON object a line.
+// exportEvents writes a module's events since the given time to a new file in the data dir, one JSON object per line. It returns their
+// number and the file's path. If there are none, it writes no file.
 func exportEvents(ctx context.Context, dataDir, module string, since time.Time) (n int, path string, err error) {
 	var buf bytes.Buffer
 	encode := json.NewEncoder(&buf)

@@ -14,21 +14,22 @@ import (
 	"holon/modules/storage"
 )
 
-// rejoinTimeout is how long a running node may take to find a node that is back. It tries every 8 to 12 seconds.
+// rejoinTimeout is how long running nodes may take to find a node that has come back. They try to reach a lost peer every 8 to 12
+// seconds.
 const rejoinTimeout = 15 * time.Second
 
-// Restored keeps the stores that come from a backup from replacing newer data. The backup may be from before a module moved away, and only
-// the other nodes can know that.
+// Restored keeps stores that were restored from a backup from replacing newer data. A module may have moved to another node after the
+// backup, and only the other nodes have a record of that.
 type Restored struct {
 	DataDir string
-	// Origins are those of the restored stores, by module.
+	// Origins describes the backup that each restored store comes from, by module.
 	Origins map[string]topology.Origin
-	// PeersMayRejoin says that the node has no seeds, but that nodes of its cluster may be running and looking for it.
+	// PeersMayRejoin is true if the node has no seeds but belongs to a cluster, whose running nodes may be trying to reach it.
 	PeersMayRejoin bool
 	Log            *slog.Logger
 }
 
-// Peers returns the gossip addresses of the nodes that the backups name.
+// Peers returns the gossip addresses of the other nodes, as the backups recorded them.
 func (r *Restored) Peers() (addrs []string) {
 	for _, o := range r.Origins {
 		addrs = append(addrs, o.Peers...)
@@ -36,7 +37,8 @@ func (r *Restored) Peers() (addrs []string) {
 	return addrs
 }
 
-// awaitPeers gives running nodes the time to find this one, if it remembers nothing of the cluster. They may have joined after the backup.
+// awaitPeers waits up to rejoinTimeout for a running node to reach this one. It waits only if the node has restored stores, no seeds,
+// and no record of the cluster's homes. The addresses in the backup are not enough, because nodes may have joined since.
 func (r *Restored) awaitPeers(ctx context.Context, members *cluster.Cluster) error {
 	if len(r.Origins) == 0 || !r.PeersMayRejoin || len(members.Homes()) > 0 {
 		return nil
@@ -57,7 +59,8 @@ func (r *Restored) awaitPeers(ctx context.Context, members *cluster.Cluster) err
 	return nil
 }
 
-// dropOutdatedOrigins removes the origins of stores that have been used or exchanged since their restore, or were copied to a database server.
+// dropOutdatedOrigins removes the origins that no longer apply. That is the case if the store has been used or replaced since its
+// restore, or was copied to PostgreSQL.
 func (r *Restored) dropOutdatedOrigins(stores []*storage.DB) {
 	for _, d := range stores {
 		if o, ok := r.Origins[d.Module()]; ok && (d.Shared() || !d.Placed() || o.StoreID != d.StoreID()) {
@@ -67,8 +70,10 @@ func (r *Restored) dropOutdatedOrigins(stores []*storage.DB) {
 	}
 }
 
-// replacesFunc returns the Replaces of a store's claim. It is nil unless that store was restored without being named. The module may get
-// another store while the node runs, by a move.
+// replacesFunc returns the function for cluster.Claim.Replaces, which limits whose data a restored store may replace.
+//
+// It returns nil, which means no limit, if the store was not restored or the operator named its module with --only. It compares the
+// store's ID, because a move can give the module another store while the node runs.
 func (r *Restored) replacesFunc(d *storage.DB) func(cluster.Home) bool {
 	o, ok := r.Origins[d.Module()]
 	if !ok || o.NamedByOperator || o.StoreID != d.StoreID() {
@@ -77,8 +82,10 @@ func (r *Restored) replacesFunc(d *storage.DB) func(cluster.Home) bool {
 	return func(h cluster.Home) bool { return o.Replaces(h.Node) }
 }
 
-// RecordMoves records the moves that the backups did not know of, as if this node had given the modules away just now. Taken has the node
-// that runs each refused module. It reports whether there were any moves: the node can then start without them. The stores must be closed.
+// RecordMoves records the moves that happened after the backups, as if this node had just handed the modules over. taken maps each
+// refused module to the node that runs it.
+//
+// found is true if there was such a move. The node can then start without these modules. The stores must be closed.
 func (r *Restored) RecordMoves(journal *moves.Journal, self string, taken map[string]string) (found bool, err error) {
 	for _, module := range slices.Sorted(maps.Keys(r.Origins)) {
 		o, to := r.Origins[module], taken[module]

@@ -10,7 +10,7 @@ import (
 	"holon/transport/status"
 )
 
-// DrainingSince is when the node began to drain, zero where it does not.
+// DrainingSince returns when an operator drained the node, or the zero time if the node is not drained.
 func (s *State) DrainingSince() time.Time {
 	if began := s.drainingSince.Load(); began != nil {
 		return *began
@@ -18,10 +18,11 @@ func (s *State) DrainingSince() time.Time {
 	return time.Time{}
 }
 
-// announceTimeout bounds how long a verb waits for the others to be told; they hear of it later all the same.
+// announceTimeout limits how long a drain command waits for peers to confirm the new state. Gossip reaches the remaining peers later.
 const announceTimeout = 2 * time.Second
 
-// SetDrainState changes the node's state and tells everybody.
+// SetDrainState drains the node if to is cluster.Draining, and ends the drain if it is cluster.Ready. It pauses or resumes the
+// delivery of events, and announces the state to the peers. It fails while the node is starting or stopping.
 func (s *State) SetDrainState(ctx context.Context, to cluster.State) error {
 	s.drainMu.Lock()
 	defer s.drainMu.Unlock()
@@ -33,7 +34,7 @@ func (s *State) SetDrainState(ctx context.Context, to cluster.State) error {
 		return nil
 	}
 	c.SetState(to)
-	if !s.ready.Load() { // a stop has begun meanwhile, and has the last word
+	if !s.ready.Load() { // a stop has begun meanwhile, and its state must not be overwritten
 		c.SetState(cluster.Draining)
 		return nil
 	}

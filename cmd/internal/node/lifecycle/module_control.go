@@ -8,33 +8,34 @@ import (
 	"holon/transport/status"
 )
 
-// ModuleControl knows which modules of a running node are being restarted or moved.
+// ModuleControl coordinates restarts and moves on a running node, so that only one of them works on a module at a time.
 type ModuleControl struct {
 	node  string
 	host  ModuleStarter
 	state ModuleAnnouncer
 
 	mu sync.Mutex
-	// reserved says what happens to each module.
+	// reserved maps each reserved module to its activity, such as "moving".
 	reserved map[string]string
 }
 
-// ModuleStarter starts modules.
+// ModuleStarter starts stopped modules. *modules.Host implements it.
 type ModuleStarter interface {
 	StartModules(ctx context.Context, names ...string) error
 }
 
-// ModuleAnnouncer tells other nodes whether a module serves.
+// ModuleAnnouncer announces to other nodes whether a module is serving. [State] implements it.
 type ModuleAnnouncer interface {
 	AnnounceModule(module string, serves bool)
 }
 
-// NewModuleControl returns the control of the node with that name.
+// NewModuleControl returns a ModuleControl for the named node.
 func NewModuleControl(node string, host ModuleStarter, state ModuleAnnouncer) *ModuleControl {
 	return &ModuleControl{node: node, host: host, state: state, reserved: make(map[string]string)}
 }
 
-// Reserve keeps other restarts and moves from a module until release is called. doing is a verb for their error, such as "moving".
+// Reserve makes other restarts and moves of a module fail until release is called. activity appears in their error, and is a word such
+// as "moving".
 func (c *ModuleControl) Reserve(module, activity string) (release func(), err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -49,11 +50,11 @@ func (c *ModuleControl) Reserve(module, activity string) (release func(), err er
 	}), nil
 }
 
-// announceStartingDelay is how long a start may take before other nodes are told that the module is away. That news and its correction would take
-// longer than a quick start, and calls wait meanwhile.
+// announceStartingDelay is how long a module's start may take before the node announces that the module is unavailable. For a quick
+// start, the announcement and its correction would take longer than the start, and calls would wait for both.
 const announceStartingDelay = time.Second
 
-// Start starts a module that the caller has reserved, and tells other nodes how that went.
+// Start starts a module that the caller has reserved. It then announces to other nodes whether the module is serving.
 func (c *ModuleControl) Start(ctx context.Context, module string) error {
 	if err := ctx.Err(); err != nil {
 		return err

@@ -16,7 +16,8 @@ import (
 	"holon/transport/wake"
 )
 
-// Faults is empty when the node can do its work, else what keeps it from it, by module.
+// Faults returns the reasons why the node is not ready, by module. The key "node" is for the node as a whole. The map is empty if the
+// node is ready.
 func (s *State) Faults(ctx context.Context) map[string]error {
 	faults := s.Host.Check(ctx)
 	if !s.ready.Load() {
@@ -29,7 +30,7 @@ func (s *State) Faults(ctx context.Context) map[string]error {
 	return faults
 }
 
-// describeJoin says what has come of --join.
+// describeJoin describes the result of the attempts to join the addresses in --join.
 func (s *State) describeJoin() string {
 	c, seeds := s.Cluster, strings.Join(s.Settings.Config.Join, ", ")
 	switch err := c.JoinError(); {
@@ -42,8 +43,11 @@ func (s *State) describeJoin() string {
 	}
 }
 
-// WaitingFor says what a node with seeds needs of other nodes before it can serve, empty for nothing. Once it has had that, it needs nothing
-// for good: if the loss of a module made its callers unready, a load balancer would have no node left for the other routes.
+// WaitingFor describes what the node still needs before it can serve, or returns "". After its own start, only a node with seeds
+// (--join) waits, for modules on other nodes.
+//
+// Once WaitingFor has returned "", it always does. If the loss of one module made the nodes that call it unready, a load balancer
+// would have no node left for the other routes.
 func (s *State) WaitingFor() string {
 	if s.dependenciesMet.Load() {
 		return ""
@@ -68,13 +72,16 @@ func (s *State) WaitingFor() string {
 }
 
 const (
-	// peerWaitTimeout is how long a node that could serve something waits for the rest that is on its way.
+	// peerWaitTimeout is how long after its start a node that could already serve some routes waits for its seeds and for starting
+	// modules.
 	peerWaitTimeout = 10 * time.Second
-	// readinessPollInterval is how often a node that waits looks again, and firstWarningDelay when it first logs that.
+	// readinessPollInterval is how often a waiting node checks its dependencies. firstWarningDelay is how long it waits before it logs
+	// a warning.
 	readinessPollInterval, firstWarningDelay = 100 * time.Millisecond, 3 * time.Second
 )
 
-// watchReadiness notes when the node becomes able to serve, whether or not a probe asks then, and logs a wait that lasts.
+// watchReadiness polls WaitingFor until the node can serve, so that the moment is recorded even if no probe arrives. It logs warnings
+// at growing intervals while the wait lasts.
 func (s *State) watchReadiness(ctx context.Context) {
 	began, nextWarning := time.Now(), firstWarningDelay
 	for missing := s.WaitingFor(); missing != ""; missing = s.WaitingFor() {
@@ -91,20 +98,24 @@ func (s *State) watchReadiness(ctx context.Context) {
 	}
 }
 
-// dependencyCheck are what decides whether a node with seeds can serve.
+// dependencyCheck has the facts that decide whether a node with seeds can serve.
 type dependencyCheck struct {
 	programModules []modules.Module
-	placed         []string
-	view           *cluster.View
-	// joining says that the first attempt to join is under way, joined that a peer has answered, and patient that the node has just started.
+	// placed are the modules that run on this node.
+	placed []string
+	view   *cluster.View
+	// joining is true during the first attempt to join, and joined once a peer has responded. justStarted is true for peerWaitTimeout
+	// after the start.
 	joining, joined, justStarted bool
-	// routes and keys are those of the gateway, where one is placed.
+	// routes and hasTokenKeys describe this node's gateway, if it has one. The gateway needs the keys to verify access tokens.
 	routes       []gatewayfx.RouteState
 	hasTokenKeys bool
 }
 
 const gatewayModule = string(contract.Gateway)
 
+// waitingFor describes what the node lacks, or returns "" if it can serve. A gateway needs at least one route that works. Any other
+// node needs at least one module whose dependencies are available, and a possible caller.
 func (c dependencyCheck) waitingFor() string {
 	if len(c.placed) == len(c.programModules) {
 		return ""
@@ -130,7 +141,7 @@ func (c dependencyCheck) waitingFor() string {
 	return ""
 }
 
-// modulesWithRoutes are the modules that have routes. The registry does not count: it only lists what else there is.
+// modulesWithRoutes returns the modules that the gateway routes to. It omits the registry, which only lists other services.
 func (c dependencyCheck) modulesWithRoutes() (names []string) {
 	for _, m := range c.programModules {
 		if (m.Surface != nil || m.HTTP != nil) && m.Name != gatewayModule && m.Name != "registry" {
@@ -140,12 +151,13 @@ func (c dependencyCheck) modulesWithRoutes() (names []string) {
 	return names
 }
 
-// worksWithoutModules reports whether a route can work without the program's own modules.
+// worksWithoutModules reports whether a route leads to an external service, and so works without the program's modules. A route to a
+// registered service still needs the registry.
 func (c dependencyCheck) worksWithoutModules(r gatewayfx.RouteState) bool {
 	return r.Module == "" && !r.Handler && (r.Service == "" || c.available("registry"))
 }
 
-// withDependencies returns the modules and all that they need, as far as the program has them.
+// withDependencies returns the named modules and their transitive Needs, sorted. It omits modules that the program does not have.
 func (c dependencyCheck) withDependencies(names ...string) (found []string) {
 	for next := slices.Clone(names); len(next) > 0; next = next[1:] {
 		i := slices.IndexFunc(c.programModules, func(m modules.Module) bool { return m.Name == next[0] })
@@ -159,25 +171,27 @@ func (c dependencyCheck) withDependencies(names ...string) (found []string) {
 
 func (c dependencyCheck) runsHere(module string) bool { return slices.Contains(c.placed, module) }
 
+// available reports whether a module runs on this node or can be called on another.
 func (c dependencyCheck) available(module string) bool {
 	return c.runsHere(module) || len(c.view.Instances(module)) > 0
 }
 
-// availableWithDependencies reports whether a module and all that it needs are available.
+// availableWithDependencies reports whether a module and all its transitive Needs are available.
 func (c dependencyCheck) availableWithDependencies(module string) bool {
 	return !slices.ContainsFunc(c.withDependencies(module), func(m string) bool { return !c.available(m) })
 }
 
-// isOnAnyNode reports whether a node has a module that is not available.
+// isOnAnyNode reports whether some node has the module, in any state. For a module that is not available, this means that it is
+// starting.
 func (c dependencyCheck) isOnAnyNode(module string) bool {
 	return slices.ContainsFunc(c.view.Nodes, func(at cluster.Node) bool { _, has := at.Module(module); return has })
 }
 
-// hasCallers reports whether work can reach a node without a gateway. Replicas of this node bring none: with a wrong --join or secret
-// they meet only each other.
+// hasCallers reports whether a node without a gateway can receive work, because some peer has a module that this node lacks. Replicas
+// of this node do not count: with a wrong --join or secret, they may have found only each other.
 func (c dependencyCheck) hasCallers() bool {
 	if !slices.ContainsFunc(c.programModules, func(m modules.Module) bool { return m.Name == gatewayModule }) {
-		return true // the program's work begins in its modules
+		return true // without a gateway, work originates in the modules themselves
 	}
 	return slices.ContainsFunc(c.view.Nodes, func(at cluster.Node) bool {
 		return slices.ContainsFunc(at.Modules, func(m cluster.ModuleState) bool { return m.Name != admin.NodeContract.Module && !c.runsHere(m.Name) })

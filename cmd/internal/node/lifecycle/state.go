@@ -15,7 +15,7 @@ import (
 	"holon/transport/wake"
 )
 
-// Host is what readiness needs of the modules.
+// Host is the part of *modules.Host that State uses.
 type Host interface {
 	Check(context.Context) map[string]error
 	Placed() []string
@@ -24,46 +24,47 @@ type Host interface {
 	ResumeRelays()
 }
 
-// State knows whether a node is starting, ready, draining or stopping, and publishes that to the cluster.
+// State tracks whether a node is starting, ready, draining or stopping, and announces that to the cluster. Set its exported fields
+// before the first call.
 type State struct {
 	// Node is the node's name.
 	Node     string
 	Settings *settings.Settings
 	Cluster  *cluster.Cluster
 	Host     Host
-	// Handlers are the modules that are plain HTTP handlers, which have health checks of their own.
+	// Handlers runs the plain HTTP modules, which have their own health checks.
 	Handlers *adapter.Adapter
-	// Routes are nil without a gateway.
+	// Routes is nil if the node has no gateway.
 	Routes *gatewayfx.Routes
 	// OnStopping is called when the stop begins, before the grace period for load balancers.
 	OnStopping func()
 	Log        *slog.Logger
 
 	startedAt time.Time
-	// startDuration is how long the start was.
+	// startDuration is written once, before ready becomes true.
 	startDuration time.Duration
 	ready         atomic.Bool
-	// dependenciesMet is set once the node has had what it needs of other nodes.
+	// dependenciesMet is set once other nodes have provided all that this node needs. It is never reset.
 	dependenciesMet atomic.Bool
-	// stage is what the node is at while it starts or stops, nil before.
+	// stage is the current step of the start or the stop. It is nil before the first step.
 	stage atomic.Pointer[string]
-	// healthMu is held while others are told how modules are.
+	// healthMu serializes announcements of the modules' states.
 	healthMu sync.Mutex
 	// stopWatching ends watchReadiness.
 	stopWatching context.CancelFunc
 	watcher      sync.WaitGroup
 
-	drainMu       sync.Mutex // held while the state changes, so that two verbs at once leave one of both states and no mixture
+	drainMu       sync.Mutex // serializes SetDrainState, so that concurrent drain and undrain commands cannot leave a mixed state
 	drainingSince atomic.Pointer[time.Time]
 }
 
-// RecordStart records that the start begins. It comes before all other calls.
+// RecordStart records the time at which the start begins. Call it before all other methods.
 func (s *State) RecordStart() { s.startedAt = time.Now() }
 
-// Uptime is the time since Begin.
+// Uptime returns the time since RecordStart.
 func (s *State) Uptime() time.Duration { return time.Since(s.startedAt) }
 
-// StartDuration is how long the start took, once the node is ready.
+// StartDuration returns how long the start took. Call it only once the node is ready.
 func (s *State) StartDuration() time.Duration { return s.startDuration }
 
 // Ready reports whether the start has ended and the stop has not begun.
@@ -72,7 +73,7 @@ func (s *State) Ready() bool { return s.ready.Load() }
 // SetStage records the step that the start or the stop has reached.
 func (s *State) SetStage(stage string) { s.stage.Store(&stage) }
 
-// Stage is what a node does that is not ready, such as "starting: storage of order, checking 3.1 GiB of 8.0 GiB".
+// Stage describes the current step of the start or the stop, such as "starting: storage of order, checking 3.1 GiB of 8.0 GiB".
 func (s *State) Stage() string {
 	text := "starting"
 	if stage := s.stage.Load(); stage != nil {
@@ -84,10 +85,12 @@ func (s *State) Stage() string {
 	return text
 }
 
-// OutOfRotation reports whether clients are to go to other nodes, though this one may still serve them.
+// OutOfRotation reports whether load balancers should send clients to other nodes, because this node is starting, drained or stopping.
+// The node may still serve requests.
 func (s *State) OutOfRotation() bool { return !s.ready.Load() || !s.DrainingSince().IsZero() }
 
-// AnnounceReady tells everybody, at last.
+// AnnounceReady marks the node as ready, and announces its state and its modules' states to the cluster. It also starts the health
+// checks of plain HTTP modules.
 func (s *State) AnnounceReady(context.Context) error {
 	s.Handlers.StartChecks(s.announceHealth)
 	s.healthMu.Lock()
@@ -107,12 +110,12 @@ func (s *State) AnnounceReady(context.Context) error {
 	return nil
 }
 
-// announceHealth tells everybody of a module whose health has turned. Before the node is ready it tells of all at once.
+// announceHealth announces that the health of a plain HTTP module has changed.
 func (s *State) announceHealth(module string, fault error) {
 	s.announceModuleState(module, func() cluster.State { return moduleStateForHealth(fault) })
 }
 
-// AnnounceModule tells everybody that a module is away between two runs, or serves again.
+// AnnounceModule announces that a module is unavailable between two runs, or is serving again.
 func (s *State) AnnounceModule(module string, serves bool) {
 	s.announceModuleState(module, func() cluster.State {
 		if !serves {
@@ -122,6 +125,8 @@ func (s *State) AnnounceModule(module string, serves bool) {
 	})
 }
 
+// announceModuleState announces the result of state, which it calls under healthMu. It does nothing unless the node is ready, because
+// AnnounceReady announces all modules together.
 func (s *State) announceModuleState(module string, state func() cluster.State) {
 	s.healthMu.Lock()
 	defer s.healthMu.Unlock()
@@ -132,7 +137,7 @@ func (s *State) announceModuleState(module string, state func() cluster.State) {
 	}
 }
 
-// moduleStateForHealth is the state of a module that serves.
+// moduleStateForHealth returns the state of a running module whose health check returned fault.
 func moduleStateForHealth(fault error) cluster.State {
 	if fault != nil {
 		return cluster.Failing
@@ -140,8 +145,10 @@ func moduleStateForHealth(fault error) cluster.State {
 	return cluster.Ready
 }
 
-// AnnounceStopping has /readyz and /health?ready=true say so, and every answer tell its client to come back on another
-// connection; it gives a load balancer the time to notice, while everything still works.
+// AnnounceStopping marks the node as not ready, and announces to the cluster that it is draining. /readyz and /health?ready=true then
+// fail, and each response closes its connection.
+//
+// It then waits for lb_grace, so that a load balancer can notice while the node still serves all requests.
 func (s *State) AnnounceStopping(ctx context.Context) error {
 	s.ready.Store(false)
 	s.OnStopping()
@@ -151,7 +158,7 @@ func (s *State) AnnounceStopping(ctx context.Context) error {
 	if c.SetState(cluster.Draining); c.View().Peers() > 0 {
 		started := time.Now()
 		if err := c.Announce(ctx); err != nil {
-			s.Log.Warn("some nodes may not know that this one stops", "err", err) // they are told when they call
+			s.Log.Warn("some nodes may not know that this one stops", "err", err) // they find out at their next call to this node
 		}
 		grace -= time.Since(started)
 	}

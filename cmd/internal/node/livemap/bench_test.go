@@ -13,8 +13,8 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// BenchmarkPulseOfHundredNodes is a beat of the node that is asked: it reads the answers of a hundred nodes, all of them gateways that have
-// called each of ten nodes with order and user, and draws and encodes the map.
+// BenchmarkPulseOfHundredNodes measures one poll of a hundred nodes, without the network: decoding their counters, and building and
+// encoding the map. Ten nodes run order and user, and the others are gateways that call all ten.
 func BenchmarkPulseOfHundredNodes(b *testing.B) {
 	v, answer := &cluster.View{}, admin.NodeCounters{Boot: "1", Requests: 1e6}
 	for i := range 100 {

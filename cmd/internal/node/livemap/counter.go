@@ -13,7 +13,7 @@ import (
 	"holon/transport/web"
 )
 
-// Counter collects what one node has counted.
+// Counter reads the traffic counters of the local node.
 type Counter struct {
 	Node    modules.Node
 	Uptime  func() time.Duration
@@ -21,14 +21,14 @@ type Counter struct {
 	Events  func() *events.Admin
 	Brokers func() admin.Brokers
 	Guards  *balance.Guards
-	// Moves returns the moves that have not ended. It may be nil.
+	// Moves returns the node's unfinished moves. It may be nil.
 	Moves func() []admin.Move
-	// API and Routes are nil without a gateway.
+	// API and Routes are nil if the node has no gateway.
 	API    *web.API
 	Routes *gatewayfx.Routes
 }
 
-// Collect is what this node has counted since its start. It asks no disk and nobody else: every node may be asked each second.
+// Collect returns the node's totals since its start. It only reads memory, because every node may be polled each second.
 func (c *Counter) Collect() admin.NodeCounters {
 	p := admin.NodeCounters{Boot: c.Node.Boot, Uptime: c.Uptime(), Brokers: c.Brokers(), Pulled: admin.CurrentPulls(c.Guards.States())}
 	if c.Moves != nil {
@@ -40,7 +40,7 @@ func (c *Counter) Collect() admin.NodeCounters {
 		}
 	}
 	for _, t := range c.Calls.Traffic() {
-		if t.Caller != contract.Node { // what nodes ask each other is nobody's traffic
+		if t.Caller != contract.Node { // the nodes' own calls, such as these polls, are not shown
 			p.Calls = append(p.Calls, admin.CallCount{
 				Caller: string(t.Caller), Module: t.Module, Remote: t.Remote, Calls: t.Calls, Failed: t.Failed, Took: t.Took, Waiting: t.Waiting,
 			})
@@ -60,8 +60,8 @@ func (c *Counter) Collect() admin.NodeCounters {
 	return p
 }
 
-// addPlainModuleRequests adds the requests to modules that are handlers: no caller counts them, but the gateway does. Of those it is known how many
-// went to which node, this one too.
+// addPlainModuleRequests adds the gateway's requests to plain HTTP modules, as calls from the gateway. These requests bypass the
+// dispatcher, so only the gateway counts them. It also adds their number for each node, including this one.
 func (c *Counter) addPlainModuleRequests(p *admin.NodeCounters) {
 	if c.Routes == nil {
 		return

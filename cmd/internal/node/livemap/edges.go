@@ -11,32 +11,34 @@ import (
 	"holon/transport/contract"
 )
 
-// edgeBuilder is a map whose lines are being drawn.
+// edgeBuilder sums up the nodes' traffic into the edges of the map. An edge connects two cells, and a cell is one module in one row.
 type edgeBuilder struct {
 	nodes []nodeSample
-	// rowByNode are those of the nodes, by name.
+	// rowByNode maps each node's name to the ID of its row.
 	rowByNode map[string]string
 	edges     map[edgeKey]*edgeTotals
-	// shownBacklogs are those that a line shows already, by module and subscriber. Each replica of a module reports the whole backlog.
+	// shownBacklogs has the event backlogs that an edge already shows, by module and subscriber. Each replica of a module reports the
+	// whole backlog, which must be counted once.
 	shownBacklogs map[[2]string]bool
 }
 
-// edgeKinds are in the order in which lines are listed.
+// edgeKinds is the order in which the map lists its edges.
 var edgeKinds = []string{admin.EdgeHTTP, admin.EdgeCall, admin.EdgeEvent}
 
+// edgeKey identifies an edge. from and to are cell IDs, and subscriber is set only for events.
 type edgeKey struct{ kind, from, to, subscriber string }
 
-// edgeTotals sums up what goes from one chip to another.
+// edgeTotals is the sum of the traffic on one edge.
 type edgeTotals struct {
 	remote bool
-	// calls, failed and took are of one second.
+	// calls and failed are counts per second. took is the calls' total duration, in seconds per second.
 	calls, failed, took float64
 	waiting             int
 	open, parked        int
 	oldest              time.Time
 }
 
-// buildEdges draws the lines between the chips.
+// buildEdges returns the map's edges, sorted. rows maps each node's name to the ID of its row.
 func buildEdges(nodes []nodeSample, rows map[string]string, now time.Time) []admin.MapEdge {
 	builder := edgeBuilder{nodes: nodes, rowByNode: rows, edges: make(map[edgeKey]*edgeTotals), shownBacklogs: make(map[[2]string]bool)}
 	for i := range nodes {
@@ -76,7 +78,7 @@ func (t *edgeTotals) toMapEdge(key edgeKey, now time.Time) admin.MapEdge {
 	return out
 }
 
-// roundRate keeps one digit behind the point. What is rare is not nothing.
+// roundRate rounds a rate to one decimal. A positive rate becomes at least 0.1, so that rare traffic stays visible.
 func roundRate(rate float64) float64 {
 	if rate > 0 && rate < 0.1 {
 		return 0.1
@@ -84,7 +86,7 @@ func roundRate(rate float64) float64 {
 	return math.Round(10*rate) / 10
 }
 
-// edge returns the one between two chips.
+// edge returns the totals of the edge between two cells, and creates them if necessary.
 func (b *edgeBuilder) edge(kind, from, to, subscriber string) *edgeTotals {
 	key := edgeKey{kind, from, to, subscriber}
 	if b.edges[key] == nil {
@@ -93,9 +95,10 @@ func (b *edgeBuilder) edge(kind, from, to, subscriber string) *edgeTotals {
 	return b.edges[key]
 }
 
+// cellID returns "ROW/MODULE". The row is empty for an empty node name, which stands for a place outside the grid.
 func (b *edgeBuilder) cellID(node, module string) string { return b.rowByNode[node] + "/" + module }
 
-// addRequests is the line from the clients to the node's gateway.
+// addRequests adds the edge from the clients to the node's gateway.
 func (b *edgeBuilder) addRequests(n *nodeSample) {
 	gateway := string(contract.Gateway)
 	if !n.runs(gateway) {
@@ -106,12 +109,14 @@ func (b *edgeBuilder) addRequests(n *nodeSample) {
 	edge.failed += n.perSecond(n.counters.Errors, n.earlierCounters.Errors)
 }
 
-// addCalls are the lines from the node's modules to those that they call. It is known how many calls a module made, and how many went to
-// which node from all of them: each has its part of both.
+// addCalls adds the edges from the node's modules to the modules that they call.
+//
+// A node counts calls by calling module and, separately, by target node. addCalls assumes that each calling module's calls are
+// distributed over the target nodes like the total.
 func (b *edgeBuilder) addCalls(n *nodeSample) {
 	for _, c := range n.counters.Calls {
 		if !n.runs(c.Caller) {
-			continue // it has moved away, and its counts stay
+			continue // the caller has moved to another node, but its counters remain
 		}
 		before := findOrZero(n.earlierCounters.Calls, func(o admin.CallCount) bool {
 			return o.Caller == c.Caller && o.Module == c.Module && o.Remote == c.Remote
@@ -126,7 +131,7 @@ func (b *edgeBuilder) addCalls(n *nodeSample) {
 			edge.remote = edge.remote || s.node != n.name
 			calls, failed := n.perSecond(c.Calls, before.Calls), n.perSecond(c.Failed, before.Failed)
 			if !b.isResponding(s.node) {
-				calls = min(calls, failed) // what went well was before
+				calls = min(calls, failed) // successful calls are from before the node stopped responding
 			}
 			edge.calls += s.fraction * calls
 			edge.failed += s.fraction * failed
@@ -138,18 +143,18 @@ func (b *edgeBuilder) addCalls(n *nodeSample) {
 	}
 }
 
-// runs reports whether a node has a module now.
+// runs reports whether the named node currently has the module.
 func (b *edgeBuilder) runs(node, module string) bool {
 	return slices.ContainsFunc(b.nodes, func(n nodeSample) bool { return n.name == node && n.runs(module) })
 }
 
-// isResponding reports whether a node is one that answers.
+// isResponding reports whether the named node is on the map, and neither unresponsive nor lost.
 func (b *edgeBuilder) isResponding(node string) bool {
 	at := slices.IndexFunc(b.nodes, func(n nodeSample) bool { return n.name == node })
 	return at >= 0 && severity(b.nodes[at].state) < severity(admin.StateUnresponsive)
 }
 
-// addEvents are the lines from the node's modules to those that listen to them.
+// addEvents adds the edges from the node's modules to the subscribers of their events.
 func (b *edgeBuilder) addEvents(n *nodeSample) {
 	for _, e := range n.counters.Events {
 		if !n.runs(e.Module) {
@@ -170,7 +175,7 @@ func (b *edgeBuilder) addEvents(n *nodeSample) {
 			edge.remote = edge.remote || remote
 			edge.calls += s.fraction * n.perSecond(e.Delivered, before.Delivered)
 			if b.shownBacklogs[backlog] || e.Open+e.Parked == 0 {
-				continue // what waits has nowhere to go yet, and is shown once
+				continue // a backlog has no target node yet, so only the first edge shows it
 			}
 			b.shownBacklogs[backlog] = true
 			edge.open, edge.parked = edge.open+e.Open, edge.parked+e.Parked
@@ -181,14 +186,16 @@ func (b *edgeBuilder) addEvents(n *nodeSample) {
 	}
 }
 
-// trafficShare is the part of what a node asks of a module that goes to one node.
+// trafficShare is the fraction of a node's traffic to a module that goes to one target node.
 type trafficShare struct {
 	node     string
 	fraction float64
 }
 
-// trafficShares divides what a node asks of a module elsewhere by the calls that went to each of its nodes of late, else by all calls. Where there
-// were none it goes where the module is, or was last; and to a row without a name where that is nowhere.
+// trafficShares returns how the traffic from node n to a module is distributed over the module's nodes.
+//
+// It uses the recent calls to each node, or all calls if there were no recent ones. Without any calls, it returns one node that has
+// the module, preferably a ready one. If no node has the module, the node's name is empty.
 func (b *edgeBuilder) trafficShares(n *nodeSample, module string) []trafficShare {
 	recent, total := make(map[string]float64), make(map[string]float64)
 	for _, r := range n.counters.RemoteCalls {
@@ -207,7 +214,7 @@ func (b *edgeBuilder) trafficShares(n *nodeSample, module string) []trafficShare
 	if len(recent) > 0 {
 		return normalizeShares(recent)
 	}
-	if n.runs(module) { // it has moved here
+	if n.runs(module) { // the module has moved to n
 		return []trafficShare{{n.name, 1}}
 	}
 	for _, wanted := range []func(state string) bool{
@@ -224,7 +231,7 @@ func (b *edgeBuilder) trafficShares(n *nodeSample, module string) []trafficShare
 	return []trafficShare{{"", 1}}
 }
 
-// normalizeShares makes numbers add up to 1.
+// normalizeShares converts counts by node to fractions that add up to 1, sorted by node.
 func normalizeShares(counts map[string]float64) []trafficShare {
 	sum, out := 0.0, make([]trafficShare, 0, len(counts))
 	for node, count := range counts {
@@ -238,7 +245,8 @@ func normalizeShares(counts map[string]float64) []trafficShare {
 	return out
 }
 
-// addBrokers draws the lines of the node's outlets, also of idle ones, and those from its inlets. An outlet's counts come with the events.
+// addBrokers adds the edges to the node's outlets, including idle ones, and from its inlets. Brokers are outside the cluster, so their
+// cells are in no row. The counts of an outlet come from addEvents.
 func (b *edgeBuilder) addBrokers(n *nodeSample) {
 	for _, o := range n.counters.Outlets {
 		b.edge(admin.EdgeEvent, b.cellID(n.name, o.Module), b.cellID("", o.Subscriber()), o.Subscriber()).remote = true

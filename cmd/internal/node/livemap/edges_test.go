@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// withCounters is a node that has counted for ten seconds more than it had before.
+// withCounters adds two readings of the counters to a sample, ten seconds apart.
 func withCounters(b nodeSample, before, now admin.NodeCounters) nodeSample {
 	before.Uptime, now.Uptime = time.Minute, time.Minute+10*time.Second
 	b.earlierCounters, b.counters = &before, &now

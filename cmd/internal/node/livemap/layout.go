@@ -11,11 +11,12 @@ import (
 	"holon/transport/contract"
 )
 
-// layoutColumns puts the gateway first, and then each module before those that it needs. What needs nothing of each other goes by name.
+// layoutColumns returns the modules in the order of the map's columns. The gateway is first, and each other module comes before the
+// modules that it needs. Unrelated modules are sorted by name.
 func layoutColumns(all []modules.Module) []string {
 	names := slices.Sorted(slices.Values(modules.Names(all)))
 	needs := make(map[string][]string, len(all))
-	unplacedDependents := make(map[string]int, len(all)) // by how many that have no column yet
+	unplacedDependents := make(map[string]int, len(all)) // how many modules without a column yet need each module
 	for _, m := range all {
 		needs[m.Name] = slices.Sorted(slices.Values(m.Needs))
 		for _, need := range m.Needs {
@@ -31,7 +32,7 @@ func layoutColumns(all []modules.Module) []string {
 		out = append(out, name)
 		for _, need := range needs[name] {
 			if unplacedDependents[need]--; unplacedDependents[need] == 0 {
-				place(need) // beside the last one that needs it
+				place(need) // directly after the last module that needs it
 			}
 		}
 	}
@@ -41,27 +42,29 @@ func layoutColumns(all []modules.Module) []string {
 			place(name)
 		}
 	}
-	for _, name := range names { // those that need each other
+	for _, name := range names { // only modules in a dependency cycle, or needed by one, are left
 		place(name)
 	}
 	return out
 }
 
-// maxRows is how many rows a map has at most. maxGroups of them are for groups of nodes where there are more.
+// maxRows limits the rows of the map. If there are more nodes, at most maxGroups of the rows are for groups of healthy nodes.
 const (
 	maxRows   = 12
 	maxGroups = 8
 )
 
-// The rows of those that have no row of their own. No node's name has a blank.
+// These are the IDs of rows that combine several nodes. They cannot clash with a node's name, which has no spaces.
 const (
 	unhealthyRowID = "unwell nodes"
 	otherRowID     = "other nodes"
 	noModulesRowID = "nodes without modules"
 )
 
-// layoutRows gives each node a row. Where there are more than maxRows, nodes that are well share one with those that have the same
-// modules, and the others stand at the top. It returns the row of each node too.
+// layoutRows returns the map's rows, and the ID of each node's row.
+//
+// Up to maxRows nodes get one row each. In a larger cluster, healthy nodes with the same modules share a row, and unhealthy nodes come
+// first.
 func layoutRows(nodes []nodeSample) (rows []admin.MapRow, rowByNode map[string]string) {
 	rows, rowByNode = []admin.MapRow{}, make(map[string]string, len(nodes))
 	nodes = slices.SortedFunc(slices.Values(nodes), func(a, b nodeSample) int { return strings.Compare(a.name, b.name) })
@@ -91,7 +94,7 @@ func layoutRows(nodes []nodeSample) (rows []admin.MapRow, rowByNode map[string]s
 	return append(rows, groupRows(groups, rowByNode)...), rowByNode
 }
 
-// groupRows gives each group a row, and the smallest ones one together where there are too many.
+// groupRows returns one row for each group of nodes. If there are more than maxGroups groups, the smallest ones share the last row.
 func groupRows(groups map[string][]nodeSample, rowByNode map[string]string) (rows []admin.MapRow) {
 	names := slices.SortedFunc(maps.Keys(groups), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(groups[b]), len(groups[a])), strings.Compare(a, b))
@@ -127,7 +130,8 @@ func joinModuleNames(n nodeSample) string {
 	return strings.Join(names, ", ")
 }
 
-// newRow is the row of one node, or of several: it has all of their modules, and the state of the worst.
+// newRow returns the row for one or more nodes, and records its ID for each of them in rowByNode. The row has the modules of all these
+// nodes, and the worst of their states.
 func newRow(rowByNode map[string]string, id string, nodes ...nodeSample) admin.MapRow {
 	for _, n := range nodes {
 		rowByNode[n.name] = id

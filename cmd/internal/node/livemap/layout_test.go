@@ -34,7 +34,7 @@ func TestColumns(t *testing.T) {
 	}
 }
 
-// sampleWith is a node with modules, all of them ready.
+// sampleWith returns the sample of a node whose modules all have the node's state.
 func sampleWith(name, state string, names ...string) nodeSample {
 	b := nodeSample{name: name, state: state}
 	for _, m := range names {

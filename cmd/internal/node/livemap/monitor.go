@@ -19,48 +19,50 @@ import (
 )
 
 const (
-	// pollInterval is how often the nodes are asked, largeClusterPollInterval how often from largeClusterSize on.
+	// pollInterval is the time between polls. From largeClusterSize nodes on, largeClusterPollInterval replaces it.
 	pollInterval             = time.Second
 	largeClusterPollInterval = 2 * time.Second
 	largeClusterSize         = 20
-	// pollTimeout is how long a node has to answer.
+	// pollTimeout is how long a node has to respond to a poll.
 	pollTimeout = 800 * time.Millisecond
-	// idleTimeout is for how long nodes are asked after somebody has looked: who looks now and then finds rates.
+	// idleTimeout is how long polling continues after the last request, so that a client that repeats its request gets rates at once.
 	idleTimeout = 10 * time.Second
-	// maxFeeds is how many follow at once: the connections of the admin port are few, and an operator needs one.
+	// maxFeeds limits the open event streams. The admin port has few connections, and some must remain for an operator's commands.
 	maxFeeds = 8
-	// keepAliveInterval is how often a feed says something when nothing changes.
+	// keepAliveInterval is how often a feed sends a comment while the map does not change.
 	keepAliveInterval = 15 * time.Second
 )
 
-// Monitor makes the map of the cluster while somebody looks at it, once for all who do.
+// Monitor serves the live map. It polls the nodes only while clients request the map, and computes each map once for all clients.
 type Monitor struct {
 	Node    modules.Node
 	Modules []modules.Module
 	Cluster *cluster.Cluster
-	// LocalCounters returns the counts of this node, Ask those of another.
+	// LocalCounters returns this node's counters, and PeerCounters fetches those of another node.
 	LocalCounters func() admin.NodeCounters
 	PeerCounters  func(ctx context.Context, node string, r admin.CountersRequest) (admin.NodeCounters, error)
 	Advice        Advice
 	Log           *slog.Logger
 
 	moduleHistory moduleHistory
-	// stopWatching ends what Start began.
+	// stopWatching ends the goroutine that Start began.
 	stopWatching func()
 
+	// mu guards feeds, lastRequest, stopPolling, closed and latest.
 	mu          sync.Mutex
 	feeds       int
 	lastRequest time.Time
-	// stopPolling ends the asking; it is nil while nobody looks.
+	// stopPolling ends pollLoop. It is nil while the monitor is idle.
 	stopPolling context.CancelFunc
 	running     sync.WaitGroup
 	closed      bool
-	// latest is the last one, nil before the first; turned tells of the next.
+	// latest is the newest map, or nil before the first poll has finished. changed is sent when publish replaces it.
 	latest  *snapshot
 	changed wake.Signal
 }
 
-// Start begins to note which modules the cluster has, so that one is missed even if nobody looked when it ended.
+// Start begins to record which modules the cluster runs. The map can then report a module as missing even if it disappeared while the
+// monitor was idle.
 func (m *Monitor) Start(context.Context) error {
 	views, stop := m.Cluster.Watch()
 	m.stopWatching = stop
@@ -72,13 +74,14 @@ func (m *Monitor) Start(context.Context) error {
 	return nil
 }
 
-// MissingModules lists the modules that are missing, without asking other nodes.
+// MissingModules returns a problem for each module that should run but runs on no node. It uses the cluster's view, and polls no node.
 func (m *Monitor) MissingModules() []admin.ClusterProblem {
 	nodes := new(nodeTracker).update(m.Cluster.View(), m.Cluster.Homes(), nil, time.Now().UTC())
 	return missingModuleProblems(m.Modules, m.moduleHistory.knownModules(), nodes, nil, m.Advice)
 }
 
-// currentSnapshot returns the picture and what tells of the next one. It has the nodes asked for a while.
+// currentSnapshot returns the newest map, which may be nil, and a channel that is closed when the map changes. It starts polling if
+// the monitor is idle, and fails after Close.
 func (m *Monitor) currentSnapshot() (*snapshot, <-chan struct{}, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -87,7 +90,7 @@ func (m *Monitor) currentSnapshot() (*snapshot, <-chan struct{}, error) {
 	}
 	m.lastRequest = time.Now()
 	if m.stopPolling == nil {
-		// It is for nobody's request: others may look when the first one has gone.
+		// Do not use the request's context, because other clients may still need the map after that request ends.
 		ctx, cancel := context.WithCancel(context.Background())
 		m.stopPolling, m.latest = cancel, nil
 		m.running.Go(func() { m.pollLoop(ctx) })
@@ -95,7 +98,7 @@ func (m *Monitor) currentSnapshot() (*snapshot, <-chan struct{}, error) {
 	return m.latest, m.changed.Next(), nil
 }
 
-// stopIfIdle ends the asking when nobody has looked for a while.
+// stopIfIdle stops polling if no feed is open and the last request was at least idleTimeout ago. It reports whether it did.
 func (m *Monitor) stopIfIdle() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -107,7 +110,7 @@ func (m *Monitor) stopIfIdle() bool {
 	return true
 }
 
-// Close ends it for good.
+// Close stops the monitor permanently, and waits for its goroutines.
 func (m *Monitor) Close() {
 	m.mu.Lock()
 	m.closed = true
@@ -121,7 +124,7 @@ func (m *Monitor) Close() {
 	m.running.Wait()
 }
 
-// pollLoop asks the nodes again and again.
+// pollLoop builds and publishes a map at each interval, until ctx ends or the monitor is idle.
 func (m *Monitor) pollLoop(ctx context.Context) {
 	var tracker nodeTracker
 	for first := true; ctx.Err() == nil && !m.stopIfIdle(); first = false {
@@ -133,7 +136,7 @@ func (m *Monitor) pollLoop(ctx context.Context) {
 	}
 }
 
-// publish has a picture seen by those who follow, unless it is the one before.
+// publish encodes a map and makes it the newest one. It skips a map that equals the previous one, unless that one had no rates yet.
 func (m *Monitor) publish(p *snapshot) {
 	text, err := json.Marshal(p.LiveMap)
 	if err != nil {
@@ -150,7 +153,7 @@ func (m *Monitor) publish(p *snapshot) {
 	m.changed.Send()
 }
 
-// buildSnapshot asks all nodes at once and draws what they say.
+// buildSnapshot polls all nodes, and computes the map from the results.
 func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *snapshot {
 	v, homes := m.Cluster.View(), m.Cluster.Homes()
 	replies := m.pollNodes(ctx, v)
@@ -174,7 +177,7 @@ func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *snap
 	return p
 }
 
-// pollNodes has every node of the view tell what it has counted.
+// pollNodes fetches the counters of all nodes in the view concurrently. It returns the results by node name.
 func (m *Monitor) pollNodes(ctx context.Context, v *cluster.View) map[string]pollResult {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
@@ -200,7 +203,7 @@ func (m *Monitor) pollNodes(ctx context.Context, v *cluster.View) map[string]pol
 	return out
 }
 
-// ServeMap answers with the map as it is, with rates.
+// ServeMap returns the current map. It waits until the map has rates, which takes two polls.
 func (m *Monitor) ServeMap(r *http.Request) (any, error) {
 	for {
 		p, changed, err := m.currentSnapshot()
@@ -218,7 +221,7 @@ func (m *Monitor) ServeMap(r *http.Request) (any, error) {
 	}
 }
 
-// ServeFeed sends the map as it is, and then whenever it has changed.
+// ServeFeed streams the map as server-sent events: first the current one, and then each change.
 func (m *Monitor) ServeFeed(w http.ResponseWriter, r *http.Request) {
 	if !m.addFeed() {
 		web.WriteProblem(w, r, status.New(status.Unavailable, "too_many_feeds", "%d feeds of the map are open already", maxFeeds).
@@ -256,7 +259,7 @@ func (m *Monitor) ServeFeed(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// addFeed begins a feed, if there is room.
+// addFeed counts a new feed. It returns false if maxFeeds are already open.
 func (m *Monitor) addFeed() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -273,14 +276,11 @@ func (m *Monitor) removeFeed() {
 	m.feeds--
 }
 
-// The map shows the modules of a program as columns, the nodes as rows, and what goes between modules as lines. Everything here is
-// computed from what is given, so that whoever looks sees the same picture.
-
-// snapshot is a map, with its event for those who follow.
+// snapshot is one version of the map, with its encoding as a server-sent event.
 type snapshot struct {
 	admin.LiveMap
 
 	event []byte
-	// hasRates says that there was an interval to take rates from.
+	// hasRates is false for the first poll, because a rate needs two readings.
 	hasRates bool
 }

@@ -12,16 +12,16 @@ import (
 	"holon/transport/status"
 )
 
-// nodeSample is what is known of a node at one moment.
+// nodeSample is the state of one node at one poll.
 type nodeSample struct {
 	name string
-	// state, since, why and modules are those of its row.
+	// state, since, noDataReason and modules are the values for the node's admin.MapRow.
 	state        string
 	since        time.Time
 	noDataReason string
 	modules      []admin.MapModule
-	// counters is what the node has counted, before what it had a while ago. Both are nil for a node that tells nothing; both are the same
-	// for one that has not told anything new.
+	// counters are the node's newest counters, and earlierCounters those from up to rateWindowPolls polls before. Both are nil if the
+	// node has reported none. They are the same if there is only one reading.
 	counters, earlierCounters *admin.NodeCounters
 }
 
@@ -29,13 +29,13 @@ func (n *nodeSample) runs(module string) bool {
 	return slices.ContainsFunc(n.modules, func(m admin.MapModule) bool { return m.Name == module })
 }
 
-// healthy reports whether there is nothing to see at the node.
+// healthy reports whether the node and all its modules are ready, and the node has not refused its counters.
 func (n *nodeSample) healthy() bool {
 	return n.state == stateReady && n.noDataReason == "" &&
 		!slices.ContainsFunc(n.modules, func(m admin.MapModule) bool { return m.State != stateReady })
 }
 
-// perSecond is the rate of a counter that was read twice.
+// perSecond returns the rate of a counter from its values in counters (now) and earlierCounters (before).
 func (n *nodeSample) perSecond(now, before uint64) float64 {
 	span := n.counters.Uptime - n.earlierCounters.Uptime
 	if span <= 0 || now < before {
@@ -46,28 +46,29 @@ func (n *nodeSample) perSecond(now, before uint64) float64 {
 
 const stateReady = "ready"
 
-// severity orders states, the worst last.
+// severity ranks the states of nodes and modules. A worse state has a higher number.
 func severity(state string) int {
 	return slices.Index([]string{stateReady, "starting", "draining", "failing", admin.StateUnresponsive, admin.StateLost}, state)
 }
 
-// nodeTracker is what somebody who watches the cluster remembers of its nodes: what they have counted a moment ago, and those that went.
+// nodeTracker keeps the state between polls: each node's recent counters, and the nodes that have disappeared.
 type nodeTracker struct{ nodes map[string]*trackedNode }
 
-// trackedNode is a node that is there, or was a while ago.
+// trackedNode is a node that is in the cluster, or was recently.
 type trackedNode struct {
 	cluster.Node
-	// counters are its last answers, the newest at the end.
+	// counters are the node's latest readings, oldest first.
 	counters []*admin.NodeCounters
-	// since is when it fell silent or was lost, zero where it is neither.
+	// since is when the node became unresponsive or was lost. It is zero if the node is neither, or if the time is unknown.
 	since time.Time
 	lost  bool
-	// replacedAt is when all of its modules were seen to run elsewhere after it was lost.
+	// replacedAt is when all modules of a lost node were first seen running on other nodes.
 	replacedAt   time.Time
 	noDataReason string
 }
 
-// pollResult is what came of asking a node: what it has counted, or why that is not known. Silent says that it did not answer at all.
+// pollResult is the result of polling one node: its counters, or the reason why it refused them. unresponsive is true if the poll
+// failed in any other way.
 type pollResult struct {
 	counters     *admin.NodeCounters
 	silent       bool
@@ -88,14 +89,16 @@ func newPollResult(counts admin.NodeCounters, err error) pollResult {
 }
 
 const (
-	// rateWindowPolls is over how many beats rates are taken.
+	// rateWindowPolls is the number of poll intervals over which rates are averaged.
 	rateWindowPolls = 3
-	// replacedNodeRetention is how long a lost node is shown after others do its work, remembered how long one is whose work nobody does.
+	// A lost node stays on the map for replacedNodeRetention once other nodes run all its modules, and otherwise for
+	// lostNodeRetention.
 	replacedNodeRetention = 15 * time.Second
 	lostNodeRetention     = time.Hour
 )
 
-// update notes what a view shows and what the nodes in it have answered, and returns all that there is to draw.
+// update records the cluster's view and the results of a poll. It returns a sample for each node that the map should show, sorted by
+// name.
 func (t *nodeTracker) update(v *cluster.View, homes []cluster.Home, replies map[string]pollResult, now time.Time) []nodeSample {
 	if t.nodes == nil {
 		t.nodes = make(map[string]*trackedNode)
@@ -116,7 +119,7 @@ func (t *nodeTracker) update(v *cluster.View, homes []cluster.Home, replies map[
 	return out
 }
 
-// updateMember notes a node that the view has.
+// updateMember records the poll result of a node that is in the view.
 func (t *nodeTracker) updateMember(n cluster.Node, r pollResult, now time.Time) {
 	w := t.nodes[n.Name]
 	if w == nil || w.Boot != n.Boot {
@@ -133,7 +136,7 @@ func (t *nodeTracker) updateMember(n cluster.Node, r pollResult, now time.Time) 
 			w.counters = slices.Delete(w.counters, 0, 1)
 		}
 	case len(w.counters) > 0:
-		w.counters = w.counters[len(w.counters)-1:] // nothing new happened, as far as is known
+		w.counters = w.counters[len(w.counters)-1:] // keep one reading, which makes all rates zero
 	}
 	if !r.silent || n.State == cluster.Starting {
 		w.since = time.Time{}
@@ -142,7 +145,8 @@ func (t *nodeTracker) updateMember(n cluster.Node, r pollResult, now time.Time) 
 	}
 }
 
-// addAbsentHomes adds the nodes that are not there and have the data of a module: nobody else can do their work.
+// addAbsentHomes adds, as lost, the absent nodes that have the SQLite data of a module that runs nowhere. No other node can run such a
+// module.
 func (t *nodeTracker) addAbsentHomes(v *cluster.View, homes []cluster.Home) {
 	for _, h := range homes {
 		if _, here := v.Node(h.Node); here || len(v.Instances(h.Module)) > 0 {
@@ -160,8 +164,8 @@ func (t *nodeTracker) addAbsentHomes(v *cluster.View, homes []cluster.Home) {
 	}
 }
 
-// recordAbsence notes that a node is not in the view any more, and reports whether it is still worth a row. One that left in order is not, unless
-// it took data along that is nowhere else.
+// recordAbsence records that the node is no longer in the view, and reports whether the map should still show it. A node that left in
+// an orderly way is shown only if one of its modules now runs nowhere.
 func (w *trackedNode) recordAbsence(v *cluster.View, now time.Time) bool {
 	hasMissingModule := slices.ContainsFunc(w.Modules, func(m cluster.ModuleState) bool {
 		return m.Name != admin.NodeContract.Module && len(v.Instances(m.Name)) == 0
@@ -192,7 +196,7 @@ func (w *trackedNode) sample(homes []cluster.Home) nodeSample {
 		b.state = admin.StateUnresponsive
 	}
 	for _, m := range w.Modules {
-		if m.Name == admin.NodeContract.Module || strings.HasPrefix(m.Name, "#") { // which this program does not know
+		if m.Name == admin.NodeContract.Module || strings.HasPrefix(m.Name, "#") { // "#" begins the name of a module that this program does not have
 			continue
 		}
 		module := admin.MapModule{Name: m.Name, State: m.State.String()}
@@ -210,14 +214,14 @@ func (w *trackedNode) sample(homes []cluster.Home) nodeSample {
 	return b
 }
 
-// moduleHistory remembers the modules that the cluster has had since this node started, also while nobody looks at the map.
+// moduleHistory records which modules the cluster has run since this node started. It is updated even while the monitor is idle.
 type moduleHistory struct {
 	mu sync.Mutex
-	// missingSince is when each module lost its last instance, zero while it has one.
+	// missingSince maps each module to the time at which it lost its last instance. The time is zero while the module has one.
 	missingSince map[string]time.Time
 }
 
-// update takes a new view of the cluster.
+// update records a new view of the cluster.
 func (h *moduleHistory) update(v *cluster.View, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -235,7 +239,7 @@ func (h *moduleHistory) update(v *cluster.View, now time.Time) {
 	h.missingSince = next
 }
 
-// knownModules returns those modules, each with the time since which it runs nowhere.
+// knownModules returns a copy of missingSince.
 func (h *moduleHistory) knownModules() map[string]time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()

@@ -16,7 +16,7 @@ func TestNodeTracker(t *testing.T) {
 	t.Parallel()
 	member := func(name, boot string, state cluster.State, names ...string) cluster.Node {
 		n := cluster.Node{Name: name, Boot: boot, State: state}
-		for _, m := range append(names, "node") { // which stands in the order of names here
+		for _, m := range append(names, "node") { // the modules must be sorted by name
 			n.Modules = append(n.Modules, cluster.ModuleState{Name: m, State: cluster.Ready})
 		}
 		return n
@@ -62,7 +62,7 @@ func TestNodeTracker(t *testing.T) {
 	require.Equal(t, "c draining, edge ready", poll(time.Second, nil, "", c, edge))
 	require.Equal(t, "edge ready", poll(time.Second, nil, "", b, edge)[len("b ready, "):], "who left in order is missed by nobody")
 
-	all = new(nodeTracker) // somebody who looks only now knows where the data is
+	all = new(nodeTracker) // a new tracker finds the lost node through its home
 	require.Equal(t, "b lost, edge ready", poll(0, homes, "", edge))
 }
 

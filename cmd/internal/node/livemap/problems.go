@@ -13,15 +13,15 @@ import (
 	"holon/transport/contract"
 )
 
-// Advice is what to type against a trouble.
+// Advice has the values for the commands that the map suggests with each problem.
 type Advice struct {
+	// Program is the program's name, with which each command begins.
 	Program string
-	// Start is the command that starts a module.
+	// Start returns the command that starts a module.
 	Start func(module string) string
 }
 
-// findProblems says what somebody should mend: modules that are missed, nodes that do not answer, modules whose own checks fail, and events
-// that are parked.
+// findProblems lists missing modules, unresponsive nodes, modules whose health checks fail, and parked events.
 func findProblems(all []modules.Module, known map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge, a Advice) []admin.ClusterProblem {
 	out := missingModuleProblems(all, known, nodes, edges, a)
 	for _, n := range nodes {
@@ -46,9 +46,10 @@ func findProblems(all []modules.Module, known map[string]time.Time, nodes []node
 	return slices.CompactFunc(out, func(x, y admin.ClusterProblem) bool { return x.Text == y.Text })
 }
 
+// runsNowhereSuffix ends the text of a missing module's problem. AdviseForMoves finds the problem by this text.
 const runsNowhereSuffix = " runs nowhere"
 
-// missingModuleProblems lists the modules that are missing. had is the roster.
+// missingModuleProblems returns a problem for each missing module. known is the result of moduleHistory.knownModules.
 func missingModuleProblems(all []modules.Module, known map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge, a Advice) (out []admin.ClusterProblem) {
 	for _, m := range all {
 		if since, missed := isMissing(m.Name, all, known, nodes, edges); missed {
@@ -58,13 +59,14 @@ func missingModuleProblems(all []modules.Module, known map[string]time.Time, nod
 	return out
 }
 
-// dependsOn reports whether m cannot do all of its work without a module. Only a gateway serves the routes of modules.
+// dependsOn reports whether m needs the named module for some of its work. A module with HTTP routes also needs the gateway.
 func dependsOn(m modules.Module, module string) bool {
 	return slices.Contains(m.Needs, module) || module == string(contract.Gateway) && (m.Surface != nil || m.HTTP != nil)
 }
 
-// isMissing reports whether a module runs nowhere although it ran before, has data somewhere, somebody needs it, or something waits for it,
-// and since when, as far as that is known.
+// isMissing reports whether a module runs on no node although it should, and since when if that is known.
+//
+// A module should run if it ran before, a lost node has it, a running module depends on it, or calls or events are waiting for it.
 func isMissing(module string, all []modules.Module, known map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge) (since time.Time, missed bool) {
 	since, missed = known[module]
 	for _, n := range nodes {
@@ -74,7 +76,7 @@ func isMissing(module string, all []modules.Module, known map[string]time.Time, 
 		case n.runs(module):
 			missed = true
 			if since.Before(n.since) {
-				since = n.since // the last one to go
+				since = n.since // the time at which its last node was lost
 			}
 		}
 	}
@@ -86,7 +88,7 @@ func isMissing(module string, all []modules.Module, known map[string]time.Time, 
 	})
 }
 
-// unfinishedMoves returns the moves that the nodes report and that have not ended. What a silent node said last may be out of date.
+// unfinishedMoves merges the unfinished moves that the nodes report. It ignores unresponsive nodes, whose last report may be outdated.
 func unfinishedMoves(nodes []nodeSample) (all []admin.Move) {
 	for _, n := range nodes {
 		if n.counters != nil && severity(n.state) < severity(admin.StateUnresponsive) {
@@ -96,7 +98,7 @@ func unfinishedMoves(nodes []nodeSample) (all []admin.Move) {
 	return all
 }
 
-// describeActiveMoves returns a sentence for each move that goes on.
+// describeActiveMoves returns a sentence for each move that has no error.
 func describeActiveMoves(moves []admin.Move) (out []string) {
 	for _, m := range moves {
 		if m.Error == "" {
@@ -106,7 +108,7 @@ func describeActiveMoves(moves []admin.Move) (out []string) {
 	return out
 }
 
-// moveProblems are the moves that cannot go on.
+// moveProblems returns a problem for each move that an error has stalled.
 func moveProblems(moves []admin.Move, a Advice) (out []admin.ClusterProblem) {
 	for _, m := range moves {
 		if m.Error != "" {
@@ -116,7 +118,8 @@ func moveProblems(moves []admin.Move, a Advice) (out []admin.ClusterProblem) {
 	return out
 }
 
-// AdviseForMoves changes the command for a module that runs nowhere in the middle of a move: starting it by hand would not help.
+// AdviseForMoves changes the suggested command for a module that runs nowhere because it is being moved. Starting that module manually
+// would not help, so the command repeats the move.
 func AdviseForMoves(problems []admin.ClusterProblem, moves []admin.Move, a Advice) {
 	for _, m := range moves {
 		for i, t := range problems {
@@ -127,7 +130,8 @@ func AdviseForMoves(problems []admin.ClusterProblem, moves []admin.Move, a Advic
 	}
 }
 
-// canaryProblems has one trouble for each pulled version, with the reason of the first node that has pulled it.
+// canaryProblems returns a problem for each version that a canary guard has pulled out of service. The reason is that of the first
+// node that reports the version.
 func canaryProblems(nodes []nodeSample, a Advice) (out []admin.ClusterProblem) {
 	var first admin.PulledVersions
 	nodesByVersion := make(map[string][]string)
@@ -152,8 +156,6 @@ func canaryProblems(nodes []nodeSample, a Advice) (out []admin.ClusterProblem) {
 	return out
 }
 
-// Outlets and inlets lead out of the cluster, so their ends of a line are in no row.
-
 // mergeBrokers merges the outlets and inlets of all nodes.
 func mergeBrokers(nodes []nodeSample) (all admin.Brokers) {
 	for _, n := range nodes {
@@ -164,13 +166,14 @@ func mergeBrokers(nodes []nodeSample) (all admin.Brokers) {
 	return all
 }
 
-// brokerProblems names the outlets that wait or have dropped events, and the inlets that fail.
+// brokerProblems returns the problems of outlets that cannot send or have dropped events, and of inlets that cannot receive.
 func brokerProblems(b admin.Brokers, a Advice) (out []admin.ClusterProblem) {
 	for _, o := range b.Outlets {
 		waits := admin.ClusterProblem{
 			Text: fmt.Sprintf("outlet %s cannot send: %s", o.Name, o.Reason), Since: o.Since, Command: a.Program + " events ls --subscriber " + o.Subscriber(),
 		}
-		if o.Reason != "" && !slices.ContainsFunc(out, func(t admin.ClusterProblem) bool { return t.Command == waits.Command }) { // once for all its modules
+		// an outlet has one entry for each module, but gets one problem
+		if o.Reason != "" && !slices.ContainsFunc(out, func(t admin.ClusterProblem) bool { return t.Command == waits.Command }) {
 			out = append(out, waits)
 		}
 		if o.Dropped > 0 {

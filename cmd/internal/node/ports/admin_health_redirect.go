@@ -9,44 +9,44 @@ import (
 	"holon/transport/web"
 )
 
-// The connections of the admin and health ports are among reservedFiles.
+// The connections of the admin and health ports must fit into reservedFiles.
 
-// adminLimits are those of a port that only this machine reaches.
+// adminLimits returns the limits of the admin port, which only the local machine can reach.
 func adminLimits() web.Limits {
 	l := web.DefaultLimits()
 	l.MaxConns, l.IdleGrace = 40, 0
 	return l
 }
 
-// healthLimits are those of a port for probes: they come, ask and go, and none may keep the others out.
+// healthLimits returns the limits of the health port. Probes use short connections, and no single client may occupy all of them.
 func healthLimits() web.Limits {
 	l := web.DefaultLimits()
 	l.MaxConns, l.MaxConnsPerAddress, l.IdleTimeout, l.IdleGrace = 64, 10, 5*time.Second, 0
 	return l
 }
 
-// Redirect names the port that redirects plain HTTP to HTTPS.
+// Redirect is the name of the port that redirects plain HTTP to HTTPS.
 const Redirect = "http.redirect"
 
-// maxRedirectConns is how many connections that port has open. Each carries one short request.
+// maxRedirectConns limits the open connections of the redirect port. Each carries one short request.
 const maxRedirectConns = 256
 
 // Server serves the admin port, the health port or the redirect port.
 type Server struct {
 	opener     *Opener
 	name, addr string
-	// web is nil for a port that is not configured.
+	// web is nil if the port is not configured.
 	web *web.Server
-	// recordAddr gets the address once the port is open. It may be nil.
+	// recordAddr is called with the port's address once it is open. It may be nil.
 	recordAddr func(addr string) error
 }
 
-// Admin returns the admin port, which announces its address when it starts.
+// Admin returns the admin port. Its Start calls recordAddr with the address, so that commands can find the node.
 func (o *Opener) Admin(h http.Handler, recordAddr func(addr string) error) *Server {
 	return &Server{opener: o, name: "admin", addr: o.Settings.Config.Admin.Addr, web: web.NewServer(h, adminLimits(), o.Log), recordAddr: recordAddr}
 }
 
-// Health returns the health port. It opens only if it has an address or a socket.
+// Health returns the health port. The port opens only if it has a configured address or an inherited socket.
 func (o *Opener) Health(h http.Handler) *Server {
 	s := &Server{opener: o, name: "health", addr: o.Settings.Config.Health.Addr}
 	if s.addr != "" || len(o.Sockets[s.name]) > 0 {
@@ -55,13 +55,13 @@ func (o *Opener) Health(h http.Handler) *Server {
 	return s
 }
 
-// Redirect returns the port that redirects plain HTTP, within the limits of the public port. It opens only if it has a handler, and an
-// address or a socket.
+// Redirect returns the port that redirects plain HTTP to HTTPS. l are the public port's limits, which it lowers. The port opens only
+// if h is not nil, and if it has a configured address or an inherited socket.
 func (o *Opener) Redirect(h http.Handler, l web.Limits) *Server {
 	s := &Server{opener: o, name: Redirect, addr: o.Settings.Config.HTTP.Redirect.Addr}
 	if h != nil && o.redirectConfigured() {
 		l.MaxConns, l.HTTP2 = min(l.MaxConns, maxRedirectConns), web.HTTP2Never
-		l.IdleGrace /= 2 // a client that has just connected still gets its response, within the second that the stop has
+		l.IdleGrace /= 2 // a client that has just connected still gets its response within the step's stop timeout of one second
 		s.web = web.NewServer(h, l, o.Log)
 	}
 	return s
@@ -71,7 +71,7 @@ func (o *Opener) redirectConfigured() bool {
 	return o.Settings.Config.HTTP.Redirect.Addr != "" || len(o.Sockets[Redirect]) > 0
 }
 
-// Start listens and starts serving at once.
+// Start opens the port and begins to serve. It does nothing if the port is not configured.
 func (s *Server) Start(ctx context.Context) error {
 	if s.web == nil {
 		return nil
@@ -92,7 +92,8 @@ func (s *Server) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop does not wait for a profile that somebody is still taking.
+// Stop closes the port, and waits for running requests until ctx ends. A longer request, such as a CPU profile, is cut off without an
+// error.
 func (s *Server) Stop(ctx context.Context) error {
 	if s.web == nil {
 		return nil

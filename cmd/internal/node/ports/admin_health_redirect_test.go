@@ -17,7 +17,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestRedirectStops only after it has answered a client that had just connected.
+// TestRedirectStops checks that the stop waits for the request of a client that has just connected.
 func TestRedirectStops(t *testing.T) {
 	t.Parallel()
 	loaded, err := configs.Load(configs.Sources{}, nil)

@@ -17,18 +17,21 @@ import (
 	"holon/configs"
 )
 
-// Ports that nobody asked for step aside in strides, so that the ports of one node keep together.
+// If a default port is in use, the node tries up to maxPortTries ports, PortStride apart. The stride keeps the ports of one node next
+// to each other. nearbyPortCount is the number of such ports that NearbySeeds returns.
 const (
 	PortStride      = 10
 	maxPortTries    = 100
 	nearbyPortCount = 3
 )
 
-// TryPorts tries the address of a setting. A port that was asked for and is taken is an error that names the flag; one that
-// was not steps to the next free, and never to one on which this node is to find others.
+// TryPorts calls try with addr, the value of the setting key, and with further ports if the port is in use.
+//
+// If the operator chose the port, no other one is tried, and the error names the flag. A default port is replaced by the next free
+// one. TryPorts then skips the ports of seeds on this machine, because other nodes will need them.
 func TryPorts(s *settings.Settings, log *slog.Logger, key, addr string, try func(addr string) (taken bool, err error)) error {
 	from := s.Origin(key)
-	explicit := from.Layer != configs.FromDefault && from != s.Origin("listen") // which names no port
+	explicit := from.Layer != configs.FromDefault && from != s.Origin("listen") // the setting listen gives only the host
 	if key == "gossip.addr" && s.Config.Gossip.AdvertisePort != 0 || key == "node.addr" && s.Config.Node.AdvertisePort != 0 {
 		explicit = true // NAT forwards to this port and no other
 	}
@@ -61,17 +64,17 @@ func TryPorts(s *settings.Settings, log *slog.Logger, key, addr string, try func
 	return exit.Errorf("give a free address with "+flagName(key), "no free port for %s: tried %d ports, beginning at %s", key, maxPortTries, addr)
 }
 
-// isSeedPort reports whether one of the seeds is at this port of this machine.
+// isSeedPort reports whether one of the seeds is this port on this machine.
 func isSeedPort(seeds []string, host, port string) bool {
 	return slices.ContainsFunc(seeds, func(seed string) bool {
-		h, p, _ := net.SplitHostPort(cluster.SeedAddr(seed)) // validated with the settings
+		h, p, _ := net.SplitHostPort(cluster.SeedAddr(seed)) // the settings' validation has checked the seed
 		ip, _ := netip.ParseAddr(h)
 		return p == port && (h == host || strings.EqualFold(h, "localhost") || advertise.IsLocal(ip))
 	})
 }
 
-// seedsIncludeSelf reports whether a seed is this node's own gossip address, as when all nodes have the same list. The usual loopback address
-// does not count: all nodes of a machine have that one, so there the seed is another node.
+// seedsIncludeSelf reports whether a seed is this node's own gossip address, as when all nodes have the same list of seeds. The
+// addresses 127.0.0.1 and ::1 do not count. All nodes of a machine share them, so such a seed means another node.
 func seedsIncludeSelf(s *settings.Settings) bool {
 	bind, err := netip.ParseAddrPort(s.Config.Gossip.Addr)
 	if err != nil || bind.Addr() == netip.IPv6Loopback() || bind.Addr().String() == "127.0.0.1" {
@@ -84,8 +87,10 @@ func seedsIncludeSelf(s *settings.Settings) bool {
 	})
 }
 
-// NearbySeeds are the ports that follow a seed's, where that seed is this node's own address. It may have been meant for another node of this
-// machine, which starts later, finds its port taken and takes one of these.
+// NearbySeeds returns additional gossip addresses to try, if one of the seeds is this node's own address.
+//
+// That seed may have been meant for another node on this machine. If that node starts later, it finds the port in use and takes one of
+// the returned ports.
 func NearbySeeds(s *settings.Settings) (addrs []string) {
 	if !seedsIncludeSelf(s) || s.Config.Gossip.AdvertisePort != 0 {
 		return nil
@@ -101,8 +106,8 @@ func NearbySeeds(s *settings.Settings) (addrs []string) {
 	return addrs
 }
 
-// portChangeLogLevel is how much it matters that a port is another than usual: nodes of one machine find each other's, clients
-// do not find the API.
+// portChangeLogLevel returns the log level for the message that a port differs from its default. Only the public port needs a warning:
+// the nodes of one machine find each other's ports, but clients do not find the API.
 func portChangeLogLevel(key string) slog.Level {
 	if key == "http.addr" {
 		return slog.LevelWarn
@@ -110,5 +115,5 @@ func portChangeLogLevel(key string) slog.Level {
 	return slog.LevelInfo
 }
 
-// flagName is how a setting is spelled on the command line.
+// flagName returns the command-line flag for a setting, such as --http-addr for http.addr.
 func flagName(key string) string { return "--" + strings.ReplaceAll(key, ".", "-") }

@@ -13,18 +13,21 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// Sockets are listening sockets that whoever started the process holds open for it, by the port they are for: one for each
-// address of it. They outlive the process: what connects while it restarts waits in them instead of being refused.
+// Sockets are the listening sockets that a service manager has passed to the process, by port name. A port may have several addresses,
+// with one socket each.
+//
+// The sockets outlive the process. Connections that arrive during a restart wait in them instead of being refused.
 type Sockets map[string][]net.Listener
 
-// socketNames are the ports that can be handed over. Where no socket has such a name, all are for the first.
+// socketNames lists the ports that can use inherited sockets. If no socket has one of these names, all sockets are for the first port.
 var socketNames = []string{"http", "admin", "health", Redirect}
 
-// InheritSockets takes what LISTEN_FDS hands over (sd_listen_fds(3)), named by LISTEN_FDNAMES.
+// InheritSockets returns the sockets that the variable LISTEN_FDS passes (sd_listen_fds(3)), named by LISTEN_FDNAMES.
 func InheritSockets() (Sockets, error) {
 	return takeSockets(activation.Files(true))
 }
 
+// takeSockets converts the files to listeners and closes the files. It fails if a file is no listening socket or has an unknown name.
 func takeSockets(files []*os.File) (Sockets, error) {
 	taken := make(Sockets)
 	named := slices.ContainsFunc(files, func(f *os.File) bool { return slices.Contains(socketNames, f.Name()) })
@@ -34,7 +37,7 @@ func takeSockets(files []*os.File) (Sockets, error) {
 			name = socketNames[0]
 		}
 		ln, err := net.FileListener(f)
-		_ = f.Close() // the listener has a descriptor of its own
+		_ = f.Close() // the listener has its own descriptor
 		switch {
 		case err != nil:
 			err = fmt.Errorf("socket %q cannot listen: %w", name, err)
@@ -50,7 +53,7 @@ func takeSockets(files []*os.File) (Sockets, error) {
 	return taken, nil
 }
 
-// Copy returns sockets of their own for the same ports.
+// Copy duplicates all sockets. Closing the duplicates leaves the originals open.
 func (s Sockets) Copy() (Sockets, error) {
 	copies := make(Sockets, len(s))
 	for name, all := range s {
@@ -74,14 +77,14 @@ func duplicateListener(ln net.Listener) (net.Listener, error) {
 	return duplicate, errors.Join(err, file.Close())
 }
 
-// take returns the sockets for a port, and leaves those for others.
+// take removes a port's sockets from s and returns them.
 func (s Sockets) take(name string) []net.Listener {
 	all := s[name]
 	delete(s, name)
 	return all
 }
 
-// checkAllTaken fails when nobody has taken a socket: who connects to it would wait for ever.
+// checkAllTaken returns an error if a socket is left that no port has taken. Clients that connect to such a socket would wait forever.
 func (s Sockets) checkAllTaken() error {
 	for name := range s {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the service manager passed a socket for the %s port (LISTEN_FDS), but this node has no such port", name),
@@ -90,7 +93,7 @@ func (s Sockets) checkAllTaken() error {
 	return nil
 }
 
-// Close closes those that nobody took.
+// Close closes the sockets that no port has taken, and empties s.
 func (s Sockets) Close() error {
 	var errs []error
 	for _, all := range s {

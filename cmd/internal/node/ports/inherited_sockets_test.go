@@ -31,8 +31,8 @@ func TestTakeSockets(t *testing.T) {
 		files []*os.File
 		want  string
 	}{
-		"unknown name":  {[]*os.File{file("http"), file("grpc")}, `socket "grpc" is not named after a port of the node`},
-		"no listener": {[]*os.File{read}, "cannot listen"},
+		"unknown name": {[]*os.File{file("http"), file("grpc")}, `socket "grpc" is not named after a port of the node`},
+		"no listener":  {[]*os.File{read}, "cannot listen"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			_, err := takeSockets(c.files)
@@ -42,7 +42,7 @@ func TestTakeSockets(t *testing.T) {
 		})
 	}
 	for _, files := range [][]*os.File{
-		{file("holon.socket")}, {file("holon.socket"), file("holon.socket")}, // what systemd calls those without a name
+		{file("holon.socket")}, {file("holon.socket"), file("holon.socket")}, // systemd's default name for a socket
 		{file("http"), file("http"), file("http")},
 	} {
 		all, err := takeSockets(files)

@@ -8,16 +8,17 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// reservedFiles are kept back for what a node opens for itself beside its databases: the admin and health ports with their
-// connections, those to other nodes, the log, the standard streams.
+// reservedFiles is the number of file descriptors that a node reserves for itself, apart from its databases. They are for the admin
+// and health ports with their connections, connections to other nodes, the log and the standard streams.
 const reservedFiles = 152
 
-// minPublicConns is how many public connections a node is of any use with.
+// minPublicConns is the smallest number of public connections with which a node agrees to start.
 const minPublicConns = 64
 
-// publicConnLimit returns how many public connections the process may have open: those that were asked for, or what its
-// limit of open files leaves. Beyond it connections wait in the socket; without a bound the node could not open its own
-// files any more. Kept is how many are for others. Go has raised the limit to the hard one already.
+// publicConnLimit returns how many public connections may be open: the configured number, or fewer if the limit of open files is too
+// low. reserved is the number of descriptors needed elsewhere, in addition to reservedFiles.
+//
+// Further connections wait in the socket's queue. Without this bound, clients could keep the node from opening its own files.
 func publicConnLimit(log *slog.Logger, configured, reserved int) (int, error) {
 	files, err := openFileLimit()
 	if err != nil {
@@ -26,6 +27,7 @@ func publicConnLimit(log *slog.Logger, configured, reserved int) (int, error) {
 	return fitConnsToFileLimit(log, configured, files, uint64(reserved)+reservedFiles)
 }
 
+// openFileLimit returns the process's limit of open files. The Go runtime has already raised it to the hard limit.
 func openFileLimit() (uint64, error) {
 	var limit syscall.Rlimit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
@@ -34,11 +36,11 @@ func openFileLimit() (uint64, error) {
 	return limit.Cur, nil
 }
 
-// maxGatewayConns is how many connections of gateways a node takes for its handlers, where its limit of open files leaves so
-// many: a quarter of that is theirs.
+// maxGatewayConns limits the connections that a node accepts from gateways for its plain HTTP modules.
 const maxGatewayConns = 4096
 
-// GatewayConnLimit returns how many connections of gateways the limit of open files allows.
+// GatewayConnLimit returns how many connections from gateways the node accepts. They may use a quarter of the unreserved file
+// descriptors, up to maxGatewayConns.
 func GatewayConnLimit() (int, error) {
 	files, err := openFileLimit()
 	if err != nil || files <= reservedFiles {
@@ -47,7 +49,8 @@ func GatewayConnLimit() (int, error) {
 	return int(min(maxGatewayConns, (files-reservedFiles)/4+1)), nil
 }
 
-// fitConnsToFileLimit leaves kept of the files for others.
+// fitConnsToFileLimit returns how many of the configured connections fit into files descriptors, of which reserved are needed
+// elsewhere. It warns if that is fewer than configured, and fails if it is also fewer than minPublicConns.
 func fitConnsToFileLimit(log *slog.Logger, configured int, files, reserved uint64) (int, error) {
 	if files >= uint64(configured)+reserved {
 		return configured, nil

@@ -17,21 +17,22 @@ import (
 // Opener opens the ports of a node.
 type Opener struct {
 	Settings *settings.Settings
-	// Sockets were passed by the service manager, and are used instead of the addresses in the settings.
+	// Sockets are the sockets from the service manager. They take precedence over the addresses in the settings.
 	Sockets Sockets
-	// Ports gets the address of each port that opens.
+	// Ports records the address of each port that has opened.
 	Ports *modules.Ports
-	// Fail stops the node.
+	// Fail stops the node with an error.
 	Fail func(error)
 	Log  *slog.Logger
 }
 
-// FailureHandler stops a node whose port has stopped serving by itself: half a node only looks alive.
+// FailureHandler returns the function to call if the named port stops serving unexpectedly. That function stops the node, which would
+// otherwise appear healthy without the port.
 func (o *Opener) FailureHandler(name string) func(error) {
 	return func(err error) { o.Fail(fmt.Errorf("the %s port failed: %w", name, err)) }
 }
 
-// listeners takes the sockets that were handed over for a port, or opens the address of its setting.
+// listeners returns the inherited sockets of the named port. If there are none, it opens addr.
 func (o *Opener) listeners(ctx context.Context, name, addr string) ([]net.Listener, error) {
 	all := o.Sockets.take(name)
 	if len(all) == 0 {
@@ -51,7 +52,8 @@ func (o *Opener) listeners(ctx context.Context, name, addr string) ([]net.Listen
 	return all, nil
 }
 
-// OpenPort opens the address of a port's setting.
+// OpenPort listens on addr, the value of the setting name+".addr", and records the address in Ports. If a default port is in use, it
+// takes the next free one.
 func (o *Opener) OpenPort(ctx context.Context, name, addr string) (ln net.Listener, err error) {
 	key := name + ".addr"
 	err = TryPorts(o.Settings, o.Log, key, addr, func(at string) (taken bool, err error) {
@@ -68,7 +70,7 @@ func (o *Opener) OpenPort(ctx context.Context, name, addr string) (ln net.Listen
 	return ln, nil
 }
 
-// addressKey is the name of a port's address: the first has the port's own.
+// addressKey returns the key in modules.Ports for a port's i-th address: "http" for the first, then "http#2" and so on.
 func addressKey(name string, i int) string {
 	if i == 0 {
 		return name
@@ -76,7 +78,8 @@ func addressKey(name string, i int) string {
 	return fmt.Sprintf("%s#%d", name, i+1)
 }
 
-// Addresses are those of one port, of which service managers hand over several.
+// Addresses returns all addresses of the named port from addrs. A port has several if the service manager passed several sockets for
+// it.
 func Addresses(addrs map[string]string, name string) (all []string) {
 	for {
 		at, ok := addrs[addressKey(name, len(all))]

@@ -18,14 +18,14 @@ type Public struct {
 	limits    web.Limits
 	hasTLS    bool
 	listeners []net.Listener
-	// redirectFiles is how many file descriptors the redirect port takes.
+	// redirectFiles is the number of file descriptors reserved for the redirect port.
 	redirectFiles int
-	// warnedOfFiles says that CheckOpenFiles has warned.
+	// warnedOfFiles is true once CheckOpenFiles has logged its warning.
 	warnedOfFiles bool
 }
 
-// Public returns the port for an API, which is nil without a gateway. It lowers the limit of connections to leave reserved file
-// descriptors for other uses.
+// Public returns the public port for api, which is nil on a node without a gateway. It lowers the limit of connections if necessary,
+// so that reserved file descriptors remain for the modules.
 func (o *Opener) Public(api *web.API, limits web.Limits, tlsConfig *tls.Config, reserved int) (_ *Public, err error) {
 	p := &Public{opener: o, hasTLS: tlsConfig != nil}
 	if api == nil {
@@ -44,25 +44,27 @@ func (o *Opener) Public(api *web.API, limits web.Limits, tlsConfig *tls.Config, 
 	return p, nil
 }
 
-// CheckOpenFiles warns, once, if the port's connections no longer leave reserved file descriptors for other uses.
+// CheckOpenFiles logs a warning, at most once, if the port's connections may leave fewer than reserved file descriptors for the
+// modules.
 func (p *Public) CheckOpenFiles(reserved int) {
 	if p.server == nil || p.warnedOfFiles {
 		return
 	}
-	if allowed, _ := publicConnLimit(slog.New(slog.DiscardHandler), p.limits.MaxConns, reserved+p.redirectFiles); allowed < p.limits.MaxConns { // 0 after an error
+	// allowed is 0 after an error
+	if allowed, _ := publicConnLimit(slog.New(slog.DiscardHandler), p.limits.MaxConns, reserved+p.redirectFiles); allowed < p.limits.MaxConns {
 		p.warnedOfFiles = true
 		p.opener.Log.Warn("a module has moved here, and may run out of open files while the gateway has all its connections",
 			"connections", p.limits.MaxConns, "hint", "restart this node, best with a higher ulimit -n, or LimitNOFILE= in a systemd unit")
 	}
 }
 
-// Limits are those that the public API is served in.
+// Limits returns the limits that apply to the public API.
 func (p *Public) Limits() web.Limits { return p.limits }
 
-// Server returns the HTTP server, nil without a gateway.
+// Server returns the HTTP server, or nil if the node has no gateway.
 func (p *Public) Server() *web.Server { return p.server }
 
-// InFlight counts the requests that are running.
+// InFlight returns the number of running requests.
 func (p *Public) InFlight() int {
 	if p.server == nil {
 		return 0
@@ -70,10 +72,10 @@ func (p *Public) InFlight() int {
 	return p.server.InFlight()
 }
 
-// Addr is the port's first address, empty until it listens.
+// Addr returns the port's first address, or "" before Listen.
 func (p *Public) Addr() string { return p.opener.Ports.All()["http"] }
 
-// Scheme is that of the public port.
+// Scheme returns "https" if the port has TLS, and otherwise "http".
 func (p *Public) Scheme() string {
 	if p.hasTLS {
 		return "https"
@@ -81,8 +83,10 @@ func (p *Public) Scheme() string {
 	return "http"
 }
 
-// Listen claims the port before the modules start, so that a taken one is told at once, and lets connections
-// wait until there is somebody to answer them.
+// Listen opens the port, but connections wait until Serve. The node calls it before the modules start, so that a port in use fails the
+// start early.
+//
+// Listen also fails if an inherited socket is still unused, so the other ports that can inherit sockets must open first.
 func (p *Public) Listen(ctx context.Context) (err error) {
 	if p.server != nil {
 		p.listeners, err = p.opener.listeners(ctx, "http", p.opener.Settings.Config.HTTP.Addr)
@@ -90,7 +94,7 @@ func (p *Public) Listen(ctx context.Context) (err error) {
 	return errors.Join(err, p.opener.Sockets.checkAllTaken())
 }
 
-// Close matters only when the start failed before serving: a server closes its listeners itself.
+// Close closes the listeners. That is only needed if the start failed before Serve, because the server closes its listeners itself.
 func (p *Public) Close(context.Context) error {
 	var errs []error
 	for _, ln := range p.listeners {
@@ -101,7 +105,7 @@ func (p *Public) Close(context.Context) error {
 	return errors.Join(errs...)
 }
 
-// Serve starts to answer requests.
+// Serve begins to accept connections, and returns immediately.
 func (p *Public) Serve(context.Context) error {
 	for _, ln := range p.listeners {
 		p.server.Start(ln, p.opener.FailureHandler("http"))
@@ -109,14 +113,15 @@ func (p *Public) Serve(context.Context) error {
 	return nil
 }
 
-// DisableKeepAlive makes every response ask its client to use a new connection.
+// DisableKeepAlive makes every further response close its connection, so that clients reconnect, possibly to another node.
 func (p *Public) DisableKeepAlive() {
 	if p.server != nil {
 		p.server.StartDrain()
 	}
 }
 
-// Drain stops accepting and finishes the requests in flight.
+// Drain stops accepting connections, and waits up to drainTimeout for running requests. Cutting off a longer request is only logged,
+// because a download may take an hour.
 func (p *Public) Drain(ctx context.Context) error {
 	if p.server == nil {
 		return nil
@@ -130,5 +135,5 @@ func (p *Public) Drain(ctx context.Context) error {
 	return nil
 }
 
-// drainTimeout is how long clients have to finish, so that some time is left for the nodes.
+// drainTimeout limits the wait for the clients' requests. It leaves part of the step's stop timeout for the calls from other nodes.
 const drainTimeout = 15 * time.Second

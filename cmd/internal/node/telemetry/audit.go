@@ -12,19 +12,21 @@ import (
 	"sync/atomic"
 )
 
-// AuditKey is the attribute of lines of the log that are kept in the audit log too, also where the log's level leaves them out: who
-// joined, was refused or commanded what. Its value says what kind it is. Such lines have level info or more.
+// AuditKey is the log attribute that copies an entry to the audit log, whatever the log's current level. Its value is the kind of
+// event, such as a join, a refusal or an operator's command. Such an entry must have level info or higher.
 const AuditKey = "audit"
 
 const (
+	// AuditFile is the name of the audit log in the node's folder.
 	AuditFile = "audit.jsonl"
-	// maxAuditFileSize is how large the file gets, in bytes, and maxRotatedAuditFiles how many full ones are kept.
+	// The file is rotated before it exceeds maxAuditFileSize bytes. maxRotatedAuditFiles older files are kept.
 	maxAuditFileSize     = 10 << 20
 	maxRotatedAuditFiles = 5
 )
 
-// Audit is the audit log of a node, in its folder. Before it is opened nothing is kept.
+// Audit is a node's audit log, a file of JSON lines in the node's folder. Entries before Open and after Close are dropped.
 type Audit struct {
+	// log formats the entries and calls Write. It is nil while the audit log is closed.
 	log atomic.Pointer[slog.JSONHandler]
 
 	mu   sync.Mutex
@@ -33,7 +35,7 @@ type Audit struct {
 	size int64
 }
 
-// Open begins to keep lines.
+// Open opens the audit file in folder, and begins to record entries.
 func (a *Audit) Open(folder string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -45,6 +47,7 @@ func (a *Audit) Open(folder string) error {
 	return nil
 }
 
+// reopen opens the file for appending, and creates it if necessary. The caller holds mu.
 func (a *Audit) reopen() error {
 	f, err := os.OpenFile(a.path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
@@ -58,7 +61,7 @@ func (a *Audit) reopen() error {
 	return nil
 }
 
-// Close stops keeping lines and closes the file.
+// Close stops recording entries and closes the file.
 func (a *Audit) Close() error {
 	a.log.Store(nil)
 	a.mu.Lock()
@@ -69,11 +72,11 @@ func (a *Audit) Close() error {
 	return a.file.Close()
 }
 
-// Write adds a line.
+// Write appends one formatted entry. It first rotates the file if the entry would not fit.
 func (a *Audit) Write(record []byte) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.file == nil { // the last attempt has failed
+	if a.file == nil { // the last rotation could not open a new file
 		if err := a.reopen(); err != nil {
 			return 0, err
 		}
@@ -88,7 +91,7 @@ func (a *Audit) Write(record []byte) (int, error) {
 	return n, err
 }
 
-// rotate begins a new file.
+// rotate renames the file to audit.jsonl.1, shifts the older files by one, and opens a new file. The caller holds mu.
 func (a *Audit) rotate() error {
 	err := a.file.Close()
 	a.file = nil
@@ -104,11 +107,11 @@ func (a *Audit) rotate() error {
 	return errors.Join(err, a.reopen())
 }
 
-// AuditHandler is a log whose marked lines go to the audit log as well.
+// AuditHandler is a slog.Handler that also writes entries with [AuditKey] to the audit log.
 type AuditHandler struct {
 	slog.Handler
 	Audit *Audit
-	// attrs are those of the logger, which its lines do not have themselves.
+	// attrs are the attributes from WithAttrs, which a slog.Record does not contain.
 	attrs []slog.Attr
 }
 

@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestAuditLog keeps what is marked, whatever the level, and no more than its files may have.
+// TestAuditLog checks that entries with AuditKey are recorded at any log level, and that the files stay within their limits.
 func TestAuditLog(t *testing.T) {
 	t.Parallel()
 	var shown strings.Builder

@@ -16,8 +16,8 @@ import (
 	"go.opentelemetry.io/otel/trace/embedded"
 )
 
-// SetDefaultLogger sends slog's default logger and package log to the node's log. It does nothing if the program has given either of
-// them a place: by default one writes through the other.
+// SetDefaultLogger redirects slog's default logger and package log to the node's log. It changes neither if the program has configured
+// one of them, because by default slog writes through package log.
 func SetDefaultLogger(to *slog.Logger) {
 	if hasLibraryType(slog.Default().Handler(), "log/slog", "defaultHandler") && log.Writer() == os.Stderr { //nolint:forbidigo // it is about to be set
 		slog.SetDefault(to)
@@ -25,15 +25,15 @@ func SetDefaultLogger(to *slog.Logger) {
 	}
 }
 
-// hasLibraryType reports whether a value points to a type of a package, whose name ends in this way. The libraries have no other way to ask
-// whether a global is still the default.
+// hasLibraryType reports whether v points to a type from package pkg whose name ends in suffix. The libraries offer no other way to
+// check whether a global still has its default value.
 func hasLibraryType(v any, pkg, suffix string) bool {
 	t := reflect.TypeOf(v)
 	return t != nil && t.Kind() == reflect.Pointer && t.Elem().PkgPath() == pkg && strings.HasSuffix(t.Elem().Name(), suffix)
 }
 
-// stdLogWriter takes the lines of package log. They have the level info, but the last words of log.Fatal and log.Panic are errors: no log
-// level may hide why the process ended.
+// stdLogWriter passes the output of package log to a slog handler, at level info. Output of log.Fatal and log.Panic gets level error,
+// so that no log level hides why the process ended.
 type stdLogWriter struct{ handler slog.Handler }
 
 func (w stdLogWriter) Write(message []byte) (int, error) {
@@ -49,10 +49,11 @@ func (w stdLogWriter) Write(message []byte) (int, error) {
 	return slog.NewLogLogger(w.handler, level).Writer().Write(message)
 }
 
+// otelGlobalPackage defines the types of OpenTelemetry's default globals.
 const otelGlobalPackage = "go.opentelemetry.io/otel/internal/global"
 
-// SetGlobals connects otel.Tracer to the node's traces, and has instrumented clients send the header traceparent. It leaves alone what the
-// program has set.
+// SetGlobals connects otel.Tracer to the node's traces, and makes instrumented clients send the traceparent header. It does not
+// replace a provider or propagator that the program has set.
 func (t Traces) SetGlobals() {
 	if hasLibraryType(otel.GetTextMapPropagator(), otelGlobalPackage, "") {
 		otel.SetTextMapPropagator(propagation.TraceContext{})
@@ -66,8 +67,8 @@ func (t Traces) SetGlobals() {
 	}
 }
 
-// delegatingProvider is the global provider. A node makes a new provider for each attempt to start, but otel binds the tracers in package variables
-// to the first global one for good.
+// delegatingProvider is the global tracer provider, which forwards to the provider of the current node. Each attempt to start a node
+// creates a new provider, but otel permanently binds tracers in package variables to the first global one.
 type delegatingProvider struct {
 	embedded.TracerProvider
 
@@ -80,6 +81,7 @@ func (p *delegatingProvider) Tracer(name string, options ...trace.TracerOption) 
 	return &delegatingTracer{provider: p, name: name, options: options}
 }
 
+// delegatingTracer looks up the current provider for each span.
 type delegatingTracer struct {
 	embedded.Tracer
 

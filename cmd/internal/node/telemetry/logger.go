@@ -17,7 +17,8 @@ import (
 	"holon/configs"
 )
 
-// NewLogger writes text for people and JSON for programs, to standard error either way. The level may change later.
+// NewLogger returns a logger that writes text or JSON to standard error, and the level that controls it. The logger hides secrets, and
+// puts the program's name into the commands that messages mention.
 func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *LogLevel, error) {
 	var log *slog.Logger
 	w := e.Err
@@ -43,7 +44,8 @@ func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *LogLevel, e
 
 type attrReplacer = func(groups []string, a slog.Attr) slog.Attr
 
-// replaceProgramName puts the program's name into the attributes that say what to type. All others are data.
+// replaceProgramName puts the program's name into the commands in a message, hint or error. Other attributes are data, and stay
+// unchanged.
 func replaceProgramName(a slog.Attr, program string) slog.Attr {
 	switch a.Key {
 	case slog.MessageKey, "hint", "err", "warning", "what", "why":
@@ -55,21 +57,21 @@ func replaceProgramName(a slog.Attr, program string) slog.Attr {
 	return a
 }
 
-// attrText returns the value of a string or an error, and "" for any other.
+// attrText returns the text of a string or error attribute, and "" for any other kind.
 func attrText(a slog.Attr) string {
 	switch a.Value.Kind() {
 	case slog.KindString:
 		return a.Value.String()
 	case slog.KindAny:
 		if err, ok := a.Value.Any().(error); ok {
-			return fmt.Sprint(err) // which survives a nil pointer
+			return fmt.Sprint(err) // unlike err.Error, Sprint does not panic on a nil pointer
 		}
 	default:
 	}
 	return ""
 }
 
-// formatJSONAttr writes durations as people and the configuration do: 1.5s, not nanoseconds.
+// formatJSONAttr hides secrets, and formats durations as in the configuration: 1.5s instead of nanoseconds.
 func formatJSONAttr(groups []string, a slog.Attr) slog.Attr {
 	if a.Value.Kind() == slog.KindDuration {
 		a.Value = slog.StringValue(a.Value.Duration().String())
@@ -86,7 +88,8 @@ func hideSecrets(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// formatTextAttr is discreet, and takes each ESC out of a value: a log in colour would pass it to the terminal as one of its own.
+// formatTextAttr hides secrets, and removes escape characters from a value. A coloured log lets escape sequences through, so the
+// terminal would execute those in a value too.
 func formatTextAttr(groups []string, a slog.Attr) slog.Attr {
 	a = hideSecrets(groups, a)
 	if kind := a.Value.Kind(); kind == slog.KindString || kind == slog.KindAny {
@@ -97,17 +100,18 @@ func formatTextAttr(groups []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// IsTextLog reports whether the log is for people.
+// IsTextLog reports whether the log format is text, and not JSON. The format auto is text on a terminal.
 func IsTextLog(w io.Writer, l configs.Log) bool {
 	return l.Format == "text" || l.Format == "auto" && terminal.IsTerminal(w)
 }
 
-// UseColour follows no-color.org and leaves pipes alone.
+// UseColour reports whether to write colours to w. It is true for a terminal, unless NO_COLOR is set (no-color.org).
 func UseColour(w io.Writer, env []string) bool {
 	return terminal.IsTerminal(w) && program.Getenv(env, "NO_COLOR") == ""
 }
 
-// traceIDHandler adds the trace of the context to every line, so that a problem's trace_id finds its log.
+// traceIDHandler adds the context's trace ID to every log entry. An operator can then find the entries for the trace_id of an HTTP
+// error.
 type traceIDHandler struct{ slog.Handler }
 
 func (h traceIDHandler) Handle(ctx context.Context, r slog.Record) error {

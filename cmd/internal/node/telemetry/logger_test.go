@@ -14,7 +14,7 @@ import (
 	"holon/configs"
 )
 
-// TestLogHasNoControlCharacters holds that no line of the log, for people or programs, has a character that a terminal would obey.
+// TestLogHasNoControlCharacters checks that neither log format passes a control character from a value to the terminal.
 func TestLogHasNoControlCharacters(t *testing.T) {
 	t.Parallel()
 	const name = "a\u009b31mb\u202ec\x1b[2Jd"

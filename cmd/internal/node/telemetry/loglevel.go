@@ -8,28 +8,28 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// LogLevel is the level of the log, which may change while the node runs.
+// LogLevel is the log's level, which an operator can change while the node runs, permanently or temporarily.
 type LogLevel struct {
 	slog.LevelVar
 
 	mu sync.Mutex
-	// revertTimer ends a loan: it sets own, the level from before it, at until.
+	// revertTimer restores baseLevel at the time revertAt. It is nil unless a temporary level is active.
 	revertTimer *time.Timer
 	baseLevel   slog.Level
 	revertAt    time.Time
-	// onRevert is told when a loan is over, with the level from now on; it may be nil.
+	// onRevert is called with the restored level when a temporary level expires. It may be nil.
 	onRevert func(slog.Level)
 }
 
-// Change sets the level, for a while or for good when that is 0. After several loans comes the level from before the
-// first.
+// Change sets the level for the given duration, or permanently if duration is 0. After overlapping temporary changes, the level from
+// before the first one is restored.
 func (l *LogLevel) Change(level slog.Level, duration time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.revertTimer == nil {
 		l.baseLevel = l.Level()
 	} else {
-		l.revertTimer.Stop() // one that runs already finds that it is not the last
+		l.revertTimer.Stop() // if it has already fired, its function finds that it is no longer current
 	}
 	l.Set(level)
 	l.revertTimer, l.revertAt = nil, time.Time{}
@@ -54,7 +54,7 @@ func (l *LogLevel) Change(level slog.Level, duration time.Duration) {
 	l.revertTimer = timer
 }
 
-// StopTimer ends a loan for good; a node that stops leaves no timer behind.
+// StopTimer cancels the pending return to the base level, so that a stopped node leaves no timer running.
 func (l *LogLevel) StopTimer() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -64,7 +64,7 @@ func (l *LogLevel) StopTimer() {
 	}
 }
 
-// State returns the level, and when a temporary one ends.
+// State returns the current level. For a temporary level it also returns the expiry time and the level that follows.
 func (l *LogLevel) State() admin.LogLevelStatus {
 	l.mu.Lock()
 	defer l.mu.Unlock()

@@ -25,7 +25,7 @@ func TestTemporaryLogLevel(t *testing.T) {
 		require.Equal(t, "warn", after(time.Second))
 
 		l.Change(slog.LevelDebug, time.Minute)
-		l.Change(slog.LevelError, time.Hour) // the second loan is of what was before the first
+		l.Change(slog.LevelError, time.Hour) // this also reverts to the level from before the first change
 		require.Equal(t, "error", after(2*time.Minute))
 		require.Equal(t, "warn", after(time.Hour))
 

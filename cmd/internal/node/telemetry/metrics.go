@@ -14,13 +14,14 @@ import (
 // WithDefaultMetrics returns the node's metrics together with those of prometheus.DefaultRegisterer.
 func WithDefaultMetrics(node prometheus.Gatherer, log *slog.Logger) prometheus.Gatherer {
 	others, ok := prometheus.DefaultRegisterer.(prometheus.Gatherer)
-	if !ok { // the program has wrapped it, to add a prefix or labels
+	if !ok { // the program has wrapped the registerer, to add a prefix or labels
 		others = prometheus.DefaultGatherer
 	}
 	return mergeGatherers(node, others, log)
 }
 
-// mergeGatherers lets the node's metric win when two have one name. Nothing in others fails a scrape.
+// mergeGatherers returns a gatherer with the metrics of both arguments. If two metrics have the same name, the node's is used. Name
+// clashes and errors of others are logged, and never fail a scrape.
 func mergeGatherers(node, others prometheus.Gatherer, log *slog.Logger) prometheus.Gatherer {
 	throttle := rate.Sometimes{First: 1, Interval: time.Hour}
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {
@@ -35,7 +36,7 @@ func mergeGatherers(node, others prometheus.Gatherer, log *slog.Logger) promethe
 			}
 		}
 		var clashes []string
-		more, err := others.Gather() // with an error it still returns all that it could gather
+		more, err := others.Gather() // despite an error, Gather returns all that it could collect
 		for _, f := range more {
 			switch name := f.GetName(); {
 			case !slices.ContainsFunc(seriesNames(f), func(name string) bool { return taken[name] }):
@@ -55,7 +56,7 @@ func mergeGatherers(node, others prometheus.Gatherer, log *slog.Logger) promethe
 	})
 }
 
-// seriesNames returns the names that a family has in a scrape.
+// seriesNames returns the series names that a metric family can have in a scrape.
 func seriesNames(f *dto.MetricFamily) []string {
 	name := f.GetName()
 	if t := f.GetType(); t == dto.MetricType_HISTOGRAM || t == dto.MetricType_SUMMARY {

@@ -1,7 +1,6 @@
 package telemetry
 
 import (
-	// A collector may want https, and an image of nothing but this binary has no certificates.
 	"context"
 	"fmt"
 	"log/slog"
@@ -16,15 +15,16 @@ import (
 	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
-	_ "golang.org/x/crypto/x509roots/fallback"
+	_ "golang.org/x/crypto/x509roots/fallback" // root certificates for an HTTPS collector, in images that have none
 	"golang.org/x/time/rate"
 
 	"holon/modules"
 )
 
-// newTracerProvider returns a provider that sends spans out in batches until it is shut down. Nothing is dialled yet.
+// newTracerProvider returns a provider that exports spans in batches until it is shut down. It opens no connection yet.
 func newTracerProvider(ctx context.Context, n modules.Node, endpointURL string, v *otelEnv) (*sdk.TracerProvider, error) {
-	// What the libraries say of the variables repeats their values, and v has warned already.
+	// Silence the libraries while they read the variables. Their messages repeat values that may be secret, and v has its own
+	// warnings.
 	otel.SetLogger(logr.Discard())
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {}))
 	attrs, err := v.resourceAttributes()
@@ -34,7 +34,7 @@ func newTracerProvider(ctx context.Context, n modules.Node, endpointURL string, 
 	res, err := resource.New(ctx, resource.WithTelemetrySDK(), resource.WithAttributes(
 		attribute.String("service.name", "holon"), attribute.String("service.version", n.Version),
 		attribute.String("service.instance.id", n.Name), attribute.String("holon.boot", n.Boot),
-	), resource.WithAttributes(attrs...)) // the later ones win
+	), resource.WithAttributes(attrs...)) // later attributes override earlier ones
 	if err != nil {
 		return nil, fmt.Errorf("cannot build the resource attributes for traces: %w", err)
 	}
@@ -48,7 +48,7 @@ func newTracerProvider(ctx context.Context, n modules.Node, endpointURL string, 
 	), nil
 }
 
-// throttledErrorHandler logs what becomes of traces, a line a minute: a collector that is away is no reason to fill the log.
+// throttledErrorHandler logs export errors at most once a minute, so that an unreachable collector does not flood the log.
 func (t Traces) throttledErrorHandler() otel.ErrorHandler {
 	throttle := rate.Sometimes{First: 1, Interval: time.Minute}
 	return otel.ErrorHandlerFunc(func(err error) {
@@ -56,16 +56,17 @@ func (t Traces) throttledErrorHandler() otel.ErrorHandler {
 	})
 }
 
-// Traces is what a node has of tracing; the zero value is off.
+// Traces exports a node's spans to an OpenTelemetry collector. In the zero value, tracing is off.
 type Traces struct {
 	provider *sdk.TracerProvider
 	log      *slog.Logger
-	// Endpoint they are sent.
+	// Endpoint is the collector's URL, without credentials.
 	Endpoint string
+	// redactor removes the values of the export headers from error messages.
 	redactor *strings.Replacer
 }
 
-// NewTraces switches tracing on where the environment says so.
+// NewTraces enables tracing if the OTEL variables in env name a collector. An invalid variable causes a warning, never an error.
 func NewTraces(ctx context.Context, n modules.Node, env []string, log *slog.Logger) Traces {
 	v := &otelEnv{env: env}
 	defer func() {
@@ -88,7 +89,7 @@ func NewTraces(ctx context.Context, n modules.Node, env []string, log *slog.Logg
 	return t
 }
 
-// Option gives the provider to the graph; without one, nothing there makes spans.
+// Option adds the tracer provider to the fx graph. If tracing is off it adds nothing, and no spans are created.
 func (t Traces) Option() fx.Option {
 	if t.provider == nil {
 		return fx.Options()
@@ -96,7 +97,7 @@ func (t Traces) Option() fx.Option {
 	return fx.Provide(func() trace.TracerProvider { return t.provider })
 }
 
-// Stop sends out what is left. A collector that is away is no reason to call a stop unclean.
+// Stop exports the remaining spans. It only logs a failure, because an unreachable collector must not make the node's stop fail.
 func (t Traces) Stop(ctx context.Context) error {
 	if t.provider == nil {
 		return nil

@@ -18,8 +18,10 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// otelEnv reads OTEL variables, and collects one warning for each that cannot be used. The libraries read them too, but they fail or
-// panic on some values and log others that may be secrets. So they get options that override what they have read.
+// otelEnv reads the OTEL environment variables, and collects one warning for each invalid one.
+//
+// The OpenTelemetry libraries read these variables too. But they fail or panic on some values, and log others that may be secrets. So
+// the node passes explicit options, which override what the libraries have read.
 type otelEnv struct {
 	env      []string
 	warnings []string
@@ -29,7 +31,7 @@ func (v *otelEnv) warn(format string, args ...any) {
 	v.warnings = append(v.warnings, fmt.Sprintf(format, args...))
 }
 
-// firstSet returns the first of some variables that has a value.
+// firstSet returns the name and value of the first of the variables that is not empty.
 func (v *otelEnv) firstSet(names ...string) (name, value string) {
 	for _, name := range names {
 		if value := strings.TrimSpace(program.Getenv(v.env, name)); value != "" {
@@ -39,12 +41,13 @@ func (v *otelEnv) firstSet(names ...string) (name, value string) {
 	return "", ""
 }
 
-// otlpVariables returns the names of an exporter's setting: the variable for traces, which wins, and the one for all signals.
+// otlpVariables returns the two variables for an exporter setting, in order of precedence: the one for traces, and the one for all
+// signals.
 func otlpVariables(setting string) []string {
 	return []string{"OTEL_EXPORTER_OTLP_TRACES_" + setting, "OTEL_EXPORTER_OTLP_" + setting}
 }
 
-// choice returns the allowed word that a variable has, in any case. The first word is the default.
+// choice returns the variable's value in lower case if it is one of allowed. Otherwise it returns the default, allowed[0].
 func (v *otelEnv) choice(allowed []string, names ...string) string {
 	name, value := v.firstSet(names...)
 	if lower := strings.ToLower(value); slices.Contains(allowed, lower) {
@@ -56,7 +59,8 @@ func (v *otelEnv) choice(allowed []string, names ...string) string {
 	return allowed[0]
 }
 
-// number returns the number that a variable has. It returns most for a greater number, and usual for any other value.
+// number returns the variable's value as an integer. It returns most if the value is larger, and fallback if the value is unset,
+// invalid or below least.
 func (v *otelEnv) number(fallback, least, most int, names ...string) int {
 	name, value := v.firstSet(names...)
 	n, err := strconv.Atoi(value)
@@ -70,21 +74,21 @@ func (v *otelEnv) number(fallback, least, most int, names ...string) int {
 	return used
 }
 
-// millis is number for a time in milliseconds, of up to a day.
+// millis is like number, for a duration in milliseconds of at most one day.
 func (v *otelEnv) millis(fallback, least int, names ...string) time.Duration {
 	return time.Duration(v.number(fallback, least, 24*60*60*1000, names...)) * time.Millisecond
 }
 
-// Tracing is configured by the variables that OpenTelemetry gives every program
-// (https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/), not by settings of ours: who
-// collects traces has them set for all programs already. So a value that cannot be used is no reason not to start.
+// Tracing is configured by OpenTelemetry's standard variables
+// (https://opentelemetry.io/docs/specs/otel/configuration/sdk-environment-variables/), not by holon's settings. Operators often set
+// these for all their programs, so a value that holon cannot use must not prevent a start.
 const (
 	otelDisabled   = "OTEL_SDK_DISABLED"
 	otelExporter   = "OTEL_TRACES_EXPORTER"
 	OtelEndpoint   = "OTEL_EXPORTER_OTLP_ENDPOINT"
 	otelAttributes = "OTEL_RESOURCE_ATTRIBUTES"
 
-	// defaultOTLPEndpoint is where traces go when only the exporter is named.
+	// defaultOTLPEndpoint is the collector's URL if OTEL_TRACES_EXPORTER is otlp and no endpoint is set.
 	defaultOTLPEndpoint = "http://localhost:4318"
 )
 
@@ -108,7 +112,7 @@ func (v *otelEnv) collectorURL() (endpointURL string) {
 	return endpointURL
 }
 
-// parseEndpoint returns the part of a URL that the exporter uses, "" where it can use none.
+// parseEndpoint returns the URL's scheme, host and path, or "" if the URL is invalid. The INSECURE variables can override the scheme.
 func (v *otelEnv) parseEndpoint(variable, endpoint string) string {
 	u, err := url.Parse(endpoint)
 	if err == nil && u.Port() != "" {
@@ -135,6 +139,7 @@ func (v *otelEnv) parseEndpoint(variable, endpoint string) string {
 	return (&url.URL{Scheme: scheme, Host: u.Host, Path: u.Path}).String()
 }
 
+// checkPropagators warns if OTEL_PROPAGATORS names a propagator that holon does not support.
 func (v *otelEnv) checkPropagators() {
 	name, value := v.firstSet("OTEL_PROPAGATORS")
 	if slices.ContainsFunc(splitList(value), func(name string) bool { return name != "tracecontext" && name != "baggage" }) {
@@ -142,6 +147,7 @@ func (v *otelEnv) checkPropagators() {
 	}
 }
 
+// samplers lists the supported values of OTEL_TRACES_SAMPLER. The first is the default.
 var samplers = []string{"parentbased_always_on", "parentbased_always_off", "parentbased_traceidratio", "always_on", "always_off", "traceidratio"}
 
 func (v *otelEnv) sampler() sdk.Sampler {
@@ -163,7 +169,7 @@ func (v *otelEnv) sampler() sdk.Sampler {
 	return sampler
 }
 
-// maxQueuedSpans bounds the queue and a batch, which the library allocates at the start.
+// maxQueuedSpans limits the sizes of the span queue and of a batch, because the library allocates both at the start.
 const maxQueuedSpans = 1 << 20
 
 func (v *otelEnv) batchOptions() []sdk.BatchSpanProcessorOption {
@@ -176,7 +182,7 @@ func (v *otelEnv) batchOptions() []sdk.BatchSpanProcessorOption {
 	}
 }
 
-// spanLimits takes a negative number for no limit, as the library does.
+// spanLimits returns the configured limits of a span. A negative number means no limit, as in the library.
 func (v *otelEnv) spanLimits() sdk.SpanLimits {
 	limit := func(fallback int, names ...string) int {
 		return v.number(fallback, math.MinInt32, math.MaxInt32, names...)
@@ -191,7 +197,8 @@ func (v *otelEnv) spanLimits() sdk.SpanLimits {
 	return l
 }
 
-// resourceAttributes returns what the variables say of the node. A text that is not UTF-8 would fail every export.
+// resourceAttributes returns the attributes from OTEL_RESOURCE_ATTRIBUTES and OTEL_SERVICE_NAME. It replaces invalid UTF-8 in values,
+// which would make every export fail. Invalid UTF-8 in a name is an error.
 func (v *otelEnv) resourceAttributes() (all []attribute.KeyValue, _ error) {
 	add := func(variable, key, value string) {
 		if !utf8.ValidString(value) {
@@ -203,14 +210,14 @@ func (v *otelEnv) resourceAttributes() (all []attribute.KeyValue, _ error) {
 	for i, entry := range strings.Split(list, ",") {
 		key, value, found := strings.Cut(entry, "=")
 		key, value = strings.TrimSpace(key), strings.TrimSpace(value)
-		if plain, err := url.PathUnescape(value); err == nil { // otherwise it was not encoded, as in 100%
+		if plain, err := url.PathUnescape(value); err == nil { // a value that fails to decode, such as 100%, is used as it is
 			value = plain
 		}
 		switch {
 		case strings.TrimSpace(entry) == "":
 		case !found || key == "":
 			v.warn("entry %d of %s is left out: write name=value with commas between entries", i+1, otelAttributes)
-		case !utf8.ValidString(key): // the library adds it whatever the options say
+		case !utf8.ValidString(key): // the library would add this key despite the options
 			return nil, errors.New(otelAttributes + " has a name that is not UTF-8")
 		default:
 			add(otelAttributes, key, value)
@@ -222,7 +229,7 @@ func (v *otelEnv) resourceAttributes() (all []attribute.KeyValue, _ error) {
 	return all, nil
 }
 
-// splitList returns the names of a list, in lower case.
+// splitList splits a list at commas and spaces, and converts it to lower case.
 func splitList(list string) []string {
 	return strings.FieldsFunc(strings.ToLower(list), func(r rune) bool { return r == ',' || r == ' ' })
 }

@@ -16,9 +16,9 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// exporterOptions returns the options of an exporter to the endpoint that collector returned.
+// exporterOptions returns the exporter's options for the URL from collectorURL.
 func (v *otelEnv) exporterOptions(endpointURL string) []otlptracehttp.Option {
-	if _, own := v.firstSet(otlpVariables("ENDPOINT")[0]); own == "" { // the endpoint of all signals has a path for each
+	if _, own := v.firstSet(otlpVariables("ENDPOINT")[0]); own == "" { // the endpoint for all signals is a base URL
 		endpointURL = strings.TrimRight(endpointURL, "/") + "/v1/traces"
 	}
 	compression := otlptracehttp.NoCompression
@@ -43,7 +43,7 @@ func (v *otelEnv) encoding() otlptracehttp.Encoding {
 	return otlptracehttp.EncodingProtobuf
 }
 
-// headers returns the entries that can be sent. They have credentials, so no warning repeats any part of them.
+// headers returns the valid entries of the HEADERS variables. They may contain credentials, so no warning quotes any part of them.
 func (v *otelEnv) headers() map[string]string {
 	headers := map[string]string{}
 	variable, list := v.firstSet(otlpVariables("HEADERS")...)
@@ -61,16 +61,18 @@ func (v *otelEnv) headers() map[string]string {
 	return headers
 }
 
-// minSecretLength is the length from which a word of a header counts as a secret. Shorter ones, such as Bearer, are in too many texts.
+// minSecretLength is the length from which a word in a header's value counts as a secret. Shorter words, such as Bearer, also occur in
+// harmless texts.
 const minSecretLength = 8
 
-// newHeaderRedactor hides the values of the headers in a text: a collector may repeat what it refuses.
+// newHeaderRedactor returns a replacer that hides the values of the export headers. A collector may quote a rejected header in its
+// error.
 func newHeaderRedactor(env []string) *strings.Replacer {
 	var pairs []string
 	for _, variable := range otlpVariables("HEADERS") {
 		for entry := range strings.SplitSeq(program.Getenv(env, variable), ",") {
 			_, value, _ := strings.Cut(entry, "=")
-			value, _ = url.PathUnescape(value) // or it is not sent
+			value, _ = url.PathUnescape(value) // a value that fails to decode is never sent
 			for _, field := range slices.DeleteFunc(strings.Fields(value), func(w string) bool { return len(w) < minSecretLength }) {
 				pairs = append(pairs, field, "***")
 			}
@@ -79,8 +81,8 @@ func newHeaderRedactor(env []string) *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-// tlsConfig returns nil for an endpoint without TLS, as the library refuses certificates then. No warning repeats a path: people put the key
-// itself there.
+// tlsConfig returns the exporter's TLS configuration. It returns nil for an endpoint without TLS, because the library rejects
+// certificates then. No warning quotes a path, because users sometimes put the key itself into the variable.
 func (v *otelEnv) tlsConfig(secure bool) *tls.Config {
 	caName, caFile := v.firstSet(otlpVariables("CERTIFICATE")...)
 	certName, certFile := v.firstSet(otlpVariables("CLIENT_CERTIFICATE")...)
@@ -125,6 +127,7 @@ func loadCertPool(file string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
+// withoutPath removes the file's path from an error.
 func withoutPath(err error) error {
 	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		return path.Err

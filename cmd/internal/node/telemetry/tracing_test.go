@@ -103,7 +103,7 @@ func TestNoVariableStopsTracing(t *testing.T) {
 		}
 	}))
 	defer collector.Close()
-	// Each variable has the values that it takes without a warning.
+	// takes maps each variable to the values that it accepts without a warning.
 	const huge, long = "99999999999999999999", "9223372036854775807"
 	values := []string{"", " ", "-1", "0", long, huge, "NaN", "1.5", "\xff", "a=%ff", "a=b%0Ac", "a=b,", "=", "Authorization: Bearer hunter2"}
 	all, limit := strings.Join(values, "|"), "-1|0"
