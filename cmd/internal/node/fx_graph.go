@@ -28,9 +28,9 @@ import (
 	"holon/transport/web"
 )
 
-// graph has the values that the node takes from its fx graph. Each component gets only the values that it needs, never the whole
+// graphValues has the values that the node takes from its fx graph. Each component gets only the values that it needs, never the whole
 // struct.
-type graph struct {
+type graphValues struct {
 	fx.In
 
 	Gatherer     prometheus.Gatherer

@@ -42,7 +42,7 @@ type parts struct {
 	fail        func(error)
 	requestStop func()
 
-	graph                               graph
+	graph                               graphValues
 	traces                              telemetry.Traces
 	state                               *lifecycle.State
 	moduleControl                       *lifecycle.ModuleControl

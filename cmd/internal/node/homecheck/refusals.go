@@ -44,13 +44,13 @@ type refusedStores struct {
 
 // record records the module if err is a refusal of its data, and returns err. It passes other errors through ExplainClusterError.
 func (r *refusedStores) record(module string, err error) error {
-	_, other := errors.AsType[*cluster.OtherStoreError](err)
-	_, old := errors.AsType[*cluster.OldStoreError](err)
+	_, otherStore := errors.AsType[*cluster.OtherStoreError](err)
+	_, oldStore := errors.AsType[*cluster.OldStoreError](err)
 	taken, isTaken := errors.AsType[*cluster.TakenError](err)
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	switch {
-	case other || old:
+	case otherStore || oldStore:
 		r.outdated = append(r.outdated, module)
 	case isTaken:
 		if r.homesElsewhere == nil {

@@ -129,52 +129,52 @@ func (m *Monitor) pollLoop(ctx context.Context) {
 	var tracker nodeTracker
 	for first := true; ctx.Err() == nil && !m.stopIfIdle(); first = false {
 		began := time.Now()
-		p := m.buildSnapshot(ctx, &tracker)
-		p.hasRates = !first
-		m.publish(p)
-		_ = wake.Sleep(ctx, time.Duration(p.IntervalMS)*time.Millisecond-time.Since(began))
+		snap := m.buildSnapshot(ctx, &tracker)
+		snap.hasRates = !first
+		m.publish(snap)
+		_ = wake.Sleep(ctx, time.Duration(snap.IntervalMS)*time.Millisecond-time.Since(began))
 	}
 }
 
 // publish encodes a map and makes it the newest one. It skips a map that equals the previous one, unless that one had no rates yet.
-func (m *Monitor) publish(p *snapshot) {
-	text, err := json.Marshal(p.LiveMap)
+func (m *Monitor) publish(snap *snapshot) {
+	text, err := json.Marshal(snap.LiveMap)
 	if err != nil {
 		m.Log.Error("could not encode the live map", "err", err)
 		return
 	}
-	p.event = fmt.Appendf(nil, "event: map\ndata: %s\n\n", text)
+	snap.event = fmt.Appendf(nil, "event: map\ndata: %s\n\n", text)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.latest != nil && m.latest.hasRates && string(m.latest.event) == string(p.event) {
+	if m.latest != nil && m.latest.hasRates && string(m.latest.event) == string(snap.event) {
 		return
 	}
-	m.latest = p
+	m.latest = snap
 	m.changed.Send()
 }
 
 // buildSnapshot polls all nodes, and computes the map from the results.
 func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *snapshot {
 	v, homes := m.Cluster.View(), m.Cluster.Homes()
-	replies := m.pollNodes(ctx, v)
+	results := m.pollNodes(ctx, v)
 	now := time.Now().UTC()
-	nodes := tracker.update(v, homes, replies, now)
-	p := &snapshot{LiveMap: admin.LiveMap{
+	nodes := tracker.update(v, homes, results, now)
+	snap := &snapshot{LiveMap: admin.LiveMap{
 		ServedBy: m.Node.Name, Version: m.Node.Version, Cluster: v.Cluster, IntervalMS: pollInterval.Milliseconds(), Modules: layoutColumns(m.Modules),
 	}}
 	if len(v.Nodes) >= largeClusterSize {
-		p.IntervalMS = largeClusterPollInterval.Milliseconds()
+		snap.IntervalMS = largeClusterPollInterval.Milliseconds()
 	}
 	var rows map[string]string
-	p.Rows, rows = layoutRows(nodes)
-	p.Edges = buildEdges(nodes, rows, now)
-	p.Brokers = mergeBrokers(nodes)
+	snap.Rows, rows = layoutRows(nodes)
+	snap.Edges = buildEdges(nodes, rows, now)
+	snap.Brokers = mergeBrokers(nodes)
 	moves := unfinishedMoves(nodes)
-	p.Moves = describeActiveMoves(moves)
-	p.Problems = slices.Concat(findProblems(m.Modules, m.moduleHistory.knownModules(), nodes, p.Edges, m.Advice),
-		moveProblems(moves, m.Advice), canaryProblems(nodes, m.Advice), brokerProblems(p.Brokers, m.Advice))
-	AdviseForMoves(p.Problems, moves, m.Advice)
-	return p
+	snap.Moves = describeActiveMoves(moves)
+	snap.Problems = slices.Concat(findProblems(m.Modules, m.moduleHistory.knownModules(), nodes, snap.Edges, m.Advice),
+		moveProblems(moves, m.Advice), canaryProblems(nodes, m.Advice), brokerProblems(snap.Brokers, m.Advice))
+	AdviseForMoves(snap.Problems, moves, m.Advice)
+	return snap
 }
 
 // pollNodes fetches the counters of all nodes in the view concurrently. It returns the results by node name.
@@ -182,23 +182,23 @@ func (m *Monitor) pollNodes(ctx context.Context, v *cluster.View) map[string]pol
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
 	nodes := slices.Concat(v.Nodes, v.Stale)
-	replies := make([]pollResult, len(nodes))
+	results := make([]pollResult, len(nodes))
 	var polls sync.WaitGroup
 	for i, at := range nodes {
 		if at.Name == m.Node.Name {
 			own := m.LocalCounters()
-			replies[i] = pollResult{counters: &own}
+			results[i] = pollResult{counters: &own}
 			continue
 		}
 		polls.Go(func() {
 			counts, err := m.PeerCounters(ctx, at.Name, admin.CountersRequest{})
-			replies[i] = newPollResult(counts, err)
+			results[i] = newPollResult(counts, err)
 		})
 	}
 	polls.Wait()
 	out := make(map[string]pollResult, len(nodes))
 	for i, at := range nodes {
-		out[at.Name] = replies[i]
+		out[at.Name] = results[i]
 	}
 	return out
 }
@@ -206,12 +206,12 @@ func (m *Monitor) pollNodes(ctx context.Context, v *cluster.View) map[string]pol
 // ServeMap returns the current map. It waits until the map has rates, which takes two polls.
 func (m *Monitor) ServeMap(r *http.Request) (any, error) {
 	for {
-		p, changed, err := m.currentSnapshot()
+		snap, changed, err := m.currentSnapshot()
 		if err != nil {
 			return nil, err
 		}
-		if p != nil && p.hasRates {
-			return p.LiveMap, nil
+		if snap != nil && snap.hasRates {
+			return snap.LiveMap, nil
 		}
 		select {
 		case <-changed:
@@ -236,13 +236,13 @@ func (m *Monitor) ServeFeed(w http.ResponseWriter, r *http.Request) {
 	var last *snapshot
 	lastWrite := time.Now()
 	for {
-		p, changed, err := m.currentSnapshot()
+		snap, changed, err := m.currentSnapshot()
 		if err != nil {
 			return
 		}
 		var chunk []byte
-		if p != nil && p != last {
-			chunk, last = p.event, p
+		if snap != nil && snap != last {
+			chunk, last = snap.event, snap
 		} else if time.Since(lastWrite) >= keepAliveInterval {
 			chunk = []byte(": still here\n\n")
 		}

@@ -71,7 +71,7 @@ type trackedNode struct {
 // failed in any other way.
 type pollResult struct {
 	counters     *admin.NodeCounters
-	silent       bool
+	unresponsive bool
 	noDataReason string
 }
 
@@ -84,7 +84,7 @@ func newPollResult(counts admin.NodeCounters, err error) pollResult {
 	case status.CodeOf(err) == status.PermissionDenied:
 		return pollResult{noDataReason: status.From(err).Message}
 	default:
-		return pollResult{silent: true}
+		return pollResult{unresponsive: true}
 	}
 }
 
@@ -99,12 +99,12 @@ const (
 
 // update records the cluster's view and the results of a poll. It returns a sample for each node that the map should show, sorted by
 // name.
-func (t *nodeTracker) update(v *cluster.View, homes []cluster.Home, replies map[string]pollResult, now time.Time) []nodeSample {
+func (t *nodeTracker) update(v *cluster.View, homes []cluster.Home, results map[string]pollResult, now time.Time) []nodeSample {
 	if t.nodes == nil {
 		t.nodes = make(map[string]*trackedNode)
 	}
 	for _, n := range slices.Concat(v.Nodes, v.Stale) {
-		t.updateMember(n, replies[n.Name], now)
+		t.updateMember(n, results[n.Name], now)
 	}
 	t.addAbsentHomes(v, homes)
 	out := make([]nodeSample, 0, len(t.nodes))
@@ -138,7 +138,7 @@ func (t *nodeTracker) updateMember(n cluster.Node, r pollResult, now time.Time) 
 	case len(w.counters) > 0:
 		w.counters = w.counters[len(w.counters)-1:] // keep one reading, which makes all rates zero
 	}
-	if !r.silent || n.State == cluster.Starting {
+	if !r.unresponsive || n.State == cluster.Starting {
 		w.since = time.Time{}
 	} else if w.since.IsZero() {
 		w.since = now
@@ -166,52 +166,52 @@ func (t *nodeTracker) addAbsentHomes(v *cluster.View, homes []cluster.Home) {
 
 // recordAbsence records that the node is no longer in the view, and reports whether the map should still show it. A node that left in
 // an orderly way is shown only if one of its modules now runs nowhere.
-func (w *trackedNode) recordAbsence(v *cluster.View, now time.Time) bool {
-	hasMissingModule := slices.ContainsFunc(w.Modules, func(m cluster.ModuleState) bool {
+func (n *trackedNode) recordAbsence(v *cluster.View, now time.Time) bool {
+	hasMissingModule := slices.ContainsFunc(n.Modules, func(m cluster.ModuleState) bool {
 		return m.Name != admin.NodeContract.Module && len(v.Instances(m.Name)) == 0
 	})
-	if !w.lost {
-		if w.State == cluster.Draining && !hasMissingModule {
+	if !n.lost {
+		if n.State == cluster.Draining && !hasMissingModule {
 			return false
 		}
-		w.lost, w.since = true, now
+		n.lost, n.since = true, now
 	}
-	w.counters = nil
+	n.counters = nil
 	switch {
 	case hasMissingModule:
-		w.replacedAt = time.Time{}
-		return w.since.IsZero() || now.Sub(w.since) < lostNodeRetention
-	case w.replacedAt.IsZero():
-		w.replacedAt = now
+		n.replacedAt = time.Time{}
+		return n.since.IsZero() || now.Sub(n.since) < lostNodeRetention
+	case n.replacedAt.IsZero():
+		n.replacedAt = now
 	}
-	return now.Sub(w.replacedAt) < replacedNodeRetention
+	return now.Sub(n.replacedAt) < replacedNodeRetention
 }
 
-func (w *trackedNode) sample(homes []cluster.Home) nodeSample {
-	b := nodeSample{name: w.Name, state: w.State.String(), since: w.since, noDataReason: w.noDataReason}
+func (n *trackedNode) sample(homes []cluster.Home) nodeSample {
+	sample := nodeSample{name: n.Name, state: n.State.String(), since: n.since, noDataReason: n.noDataReason}
 	switch {
-	case w.lost:
-		b.state, b.noDataReason = admin.StateLost, ""
-	case !w.since.IsZero():
-		b.state = admin.StateUnresponsive
+	case n.lost:
+		sample.state, sample.noDataReason = admin.StateLost, ""
+	case !n.since.IsZero():
+		sample.state = admin.StateUnresponsive
 	}
-	for _, m := range w.Modules {
+	for _, m := range n.Modules {
 		if m.Name == admin.NodeContract.Module || strings.HasPrefix(m.Name, "#") { // "#" begins the name of a module that this program does not have
 			continue
 		}
 		module := admin.MapModule{Name: m.Name, State: m.State.String()}
-		if w.lost {
+		if n.lost {
 			module.State = admin.StateLost
-		} else if w.State != cluster.Ready {
-			module.State = w.State.String()
+		} else if n.State != cluster.Ready {
+			module.State = n.State.String()
 		}
-		module.Home = slices.ContainsFunc(homes, func(h cluster.Home) bool { return h.Module == m.Name && h.Node == w.Name })
-		b.modules = append(b.modules, module)
+		module.Home = slices.ContainsFunc(homes, func(h cluster.Home) bool { return h.Module == m.Name && h.Node == n.Name })
+		sample.modules = append(sample.modules, module)
 	}
-	if len(w.counters) > 0 {
-		b.earlierCounters, b.counters = w.counters[0], w.counters[len(w.counters)-1]
+	if len(n.counters) > 0 {
+		sample.earlierCounters, sample.counters = n.counters[0], n.counters[len(n.counters)-1]
 	}
-	return b
+	return sample
 }
 
 // moduleHistory records which modules the cluster has run since this node started. It is updated even while the monitor is idle.

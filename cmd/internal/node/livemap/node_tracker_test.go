@@ -26,18 +26,18 @@ func TestNodeTracker(t *testing.T) {
 	c.Modules = append(c.Modules, cluster.ModuleState{Name: "order", State: cluster.Ready})
 	home := cluster.Home{Module: "order", Node: "b", Boot: "1"}
 
-	all, now := new(nodeTracker), time.Date(2026, 12, 17, 17, 48, 0, 0, time.UTC)
+	tracker, now := new(nodeTracker), time.Date(2026, 12, 17, 17, 48, 0, 0, time.UTC)
 	up := time.Minute
 	poll := func(after time.Duration, homes []cluster.Home, silent string, nodes ...cluster.Node) string {
 		now, up = now.Add(after), up+after
 		replies := make(map[string]pollResult)
 		for _, n := range nodes {
 			if replies[n.Name] = (pollResult{counters: &admin.NodeCounters{Boot: n.Boot, Uptime: up}}); n.Name == silent {
-				replies[n.Name] = pollResult{silent: true}
+				replies[n.Name] = pollResult{unresponsive: true}
 			}
 		}
 		var out []string
-		for _, n := range all.update(&cluster.View{Nodes: nodes}, homes, replies, now) {
+		for _, n := range tracker.update(&cluster.View{Nodes: nodes}, homes, replies, now) {
 			text := n.name + " " + n.state
 			if !n.since.IsZero() {
 				text += " for " + now.Sub(n.since).String()
@@ -62,7 +62,7 @@ func TestNodeTracker(t *testing.T) {
 	require.Equal(t, "c draining, edge ready", poll(time.Second, nil, "", c, edge))
 	require.Equal(t, "edge ready", poll(time.Second, nil, "", b, edge)[len("b ready, "):], "who left in order is missed by nobody")
 
-	all = new(nodeTracker) // a new tracker finds the lost node through its home
+	tracker = new(nodeTracker) // a new tracker finds the lost node through its home
 	require.Equal(t, "b lost, edge ready", poll(0, homes, "", edge))
 }
 

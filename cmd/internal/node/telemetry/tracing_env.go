@@ -59,24 +59,24 @@ func (v *otelEnv) choice(allowed []string, names ...string) string {
 	return allowed[0]
 }
 
-// number returns the variable's value as an integer. It returns most if the value is larger, and fallback if the value is unset,
-// invalid or below least.
-func (v *otelEnv) number(fallback, least, most int, names ...string) int {
+// number returns the variable's value as an integer. It returns maximum if the value is larger, and fallback if the value is unset,
+// invalid or below minimum.
+func (v *otelEnv) number(fallback, minimum, maximum int, names ...string) int {
 	name, value := v.firstSet(names...)
 	n, err := strconv.Atoi(value)
-	used := min(n, most)
-	if err != nil && !errors.Is(err, strconv.ErrRange) || n < least {
+	used := min(n, maximum)
+	if err != nil && !errors.Is(err, strconv.ErrRange) || n < minimum {
 		used = fallback
 	}
 	if value != "" && (err != nil || used != n) {
-		v.warn("%s is %.80q, but must be a number from %d to %d: %d is used", name, value, least, most, used)
+		v.warn("%s is %.80q, but must be a number from %d to %d: %d is used", name, value, minimum, maximum, used)
 	}
 	return used
 }
 
 // millis is like number, for a duration in milliseconds of at most one day.
-func (v *otelEnv) millis(fallback, least int, names ...string) time.Duration {
-	return time.Duration(v.number(fallback, least, 24*60*60*1000, names...)) * time.Millisecond
+func (v *otelEnv) millis(fallback, minimum int, names ...string) time.Duration {
+	return time.Duration(v.number(fallback, minimum, 24*60*60*1000, names...)) * time.Millisecond
 }
 
 // Tracing is configured by OpenTelemetry's standard variables
