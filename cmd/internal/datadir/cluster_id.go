@@ -8,14 +8,14 @@ import (
 	"holon/transport/trust"
 )
 
-// ClusterIDFile keeps the cluster's id in the data dir, which the nodes of one machine share.
+// ClusterIDFile stores the cluster's ID in the data dir. All nodes of that data dir share the file.
 type ClusterIDFile struct{ DataDir string }
 
 const clusterIDFileName = "cluster.id"
 
 func (c ClusterIDFile) path() string { return filepath.Join(c.DataDir, clusterIDFileName) }
 
-// Get returns the id, empty when the data dir belongs to no cluster yet.
+// Get returns the ID, or "" if the data dir belongs to no cluster yet.
 func (c ClusterIDFile) Get() (string, error) {
 	raw, err := ReadIfExists(c.path())
 	if err != nil {
@@ -24,9 +24,9 @@ func (c ClusterIDFile) Get() (string, error) {
 	return strings.TrimSpace(string(raw)), nil
 }
 
-// Adopt keeps an id unless there is one, and returns the one that is kept.
+// Adopt stores id unless an ID is stored already. It returns the stored ID.
 func (c ClusterIDFile) Adopt(id string) (storedID string, err error) {
-	if id == trust.SecretCluster { // it goes with every id, so a data dir must not keep it beyond the secret
+	if id == trust.SecretCluster { // this ID matches every cluster, so it must not outlive the cluster secret in a file
 		return id, nil
 	}
 	raw, err := WriteIfAbsent(c.path(), []byte(id+"\n"))

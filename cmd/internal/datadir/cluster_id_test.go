@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestClusterID is kept once, whoever comes first, and nothing else stays behind.
+// TestClusterID checks that concurrent callers all get the first ID, and leave no temporary file.
 func TestClusterID(t *testing.T) {
 	t.Parallel()
 	c := ClusterIDFile{t.TempDir()}
@@ -34,7 +34,7 @@ func TestClusterID(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, files, 1)
 
-	require.NoError(t, os.WriteFile(c.path(), nil, 0o600)) // a power cut
+	require.NoError(t, os.WriteFile(c.path(), nil, 0o600)) // as after a power failure
 	id, err = c.Adopt("another")
 	require.NoError(t, err)
 	require.Equal(t, "another", id)

@@ -15,7 +15,7 @@ import (
 	"holon/transport/status"
 )
 
-// ExplainDirError says what to do about a data dir that cannot be written to. Other errors it returns as they are.
+// ExplainDirError adds advice to an error that means that the data dir is not writable. It returns other errors unchanged.
 func ExplainDirError(err error, dir string) error {
 	switch path, isPath := errors.AsType[*fs.PathError](err); {
 	case !isPath:
@@ -31,8 +31,8 @@ func ExplainDirError(err error, dir string) error {
 	}
 }
 
-// explainPermissionError says what is in the way of this user, who owns it and what to type, as is needed when a container's engine has
-// made the folder.
+// explainPermissionError names the path that blocks this user, its owner, and the command that fixes it. A typical cause is a folder
+// that a container engine has created for root.
 func explainPermissionError(err error, path, dir string) error {
 	dir, dirErr := filepath.Abs(dir)
 	denied, pathErr := filepath.Abs(path)
@@ -48,7 +48,7 @@ func explainPermissionError(err error, path, dir string) error {
 	const hintSuffix = "   (as root, on the machine that has the folder), or use another --data-dir"
 	hint := fmt.Sprintf("chown -R %s %s", userAndGroup, terminal.ShellQuote(dir)) + hintSuffix
 	switch _, statErr := os.Stat(dir); {
-	case errors.Is(statErr, fs.ErrNotExist): // what is above it stays as it is
+	case errors.Is(statErr, fs.ErrNotExist): // leave the owner of the parent folders unchanged
 		hint = fmt.Sprintf("mkdir -p %s && chown %s %s", terminal.ShellQuote(dir), userAndGroup, terminal.ShellQuote(dir)) + hintSuffix
 	case statErr != nil:
 		hint = "use another --data-dir, in a folder that this user may enter"
@@ -60,7 +60,7 @@ func explainPermissionError(err error, path, dir string) error {
 		denied, os.Getuid(), existingPath, owner, info.Mode().Perm())}
 }
 
-// nearestExistingPath is a path itself, or what is nearest above it where it is not there or cannot be seen.
+// nearestExistingPath returns path, or its nearest ancestor for which os.Stat succeeds. The FileInfo is nil if there is none.
 func nearestExistingPath(path string) (string, fs.FileInfo) {
 	info, err := os.Stat(path)
 	if parent := filepath.Dir(path); err != nil && parent != path {
@@ -74,7 +74,7 @@ func IsDiskFull(err error) bool {
 	return err != nil && (errors.Is(err, syscall.ENOSPC) || errors.Is(err, syscall.EDQUOT) || status.From(err).Code == status.StorageFull)
 }
 
-// WarnIfNetworkDisk says what may happen to data on a disk of another machine.
+// WarnIfNetworkDisk logs a warning if the data dir is on a network file system.
 func WarnIfNetworkDisk(log *slog.Logger, dataDir string) {
 	if kind := storage.NetworkOf(dataDir); kind != "" {
 		log.Warn("the data dir is on a network disk or share: data may be damaged if its locks or syncs do not work, and the node stops working while it is unreachable",

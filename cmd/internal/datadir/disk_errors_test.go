@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// TestUnusableDataDirGetsAHint starts no node: a volume may be read-only, and a file may have the folder's name.
+// TestUnusableDataDirGetsAHint covers a read-only volume, and a data dir that is a regular file.
 func TestUnusableDataDirGetsAHint(t *testing.T) {
 	t.Parallel()
 	file := filepath.Join(t.TempDir(), "data")

@@ -12,15 +12,15 @@ import (
 	"holon/transport/formats"
 )
 
-// WriteIfAbsent writes a file unless there is one with something in it, and returns what it has. Of several processes that do so at
-// once one is first: a link is made or it is there already. An empty file, as a power cut may leave one, counts for nothing.
+// WriteIfAbsent writes a file unless it exists already, and returns the file's content. If several processes call it at once, one
+// wins, because creating a hard link is atomic. An empty file, which a power failure can leave, counts as absent.
 func WriteIfAbsent(path string, content []byte) (stored []byte, err error) {
 	if stored, err = ReadIfExists(path); len(stored) > 0 || err != nil {
 		return stored, err
 	}
 	temp := path + "." + rand.Text()
 	err = WriteSynced(temp, content)
-	if err == nil && os.Link(temp, path) != nil { // there is one, or this disk has no links
+	if err == nil && os.Link(temp, path) != nil { // the file exists, or the file system has no hard links
 		if stored, _ := ReadIfExists(path); len(stored) == 0 {
 			err = os.Rename(temp, path)
 		}
@@ -37,7 +37,7 @@ func WriteIfAbsent(path string, content []byte) (stored []byte, err error) {
 	return os.ReadFile(path)
 }
 
-// ReadIfExists returns nothing of a file that does not exist.
+// ReadIfExists is like os.ReadFile, but returns no content and no error for a missing file.
 func ReadIfExists(path string) ([]byte, error) {
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
@@ -46,7 +46,7 @@ func ReadIfExists(path string) ([]byte, error) {
 	return raw, err
 }
 
-// WriteSynced makes a file that is on disk when it returns.
+// WriteSynced creates a file and syncs its content. It fails if the file exists.
 func WriteSynced(path string, content []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
@@ -59,7 +59,7 @@ func WriteSynced(path string, content []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// ReplaceForOwner replaces a file in one step, durably. A file that root writes belongs to the owner of its folder.
+// ReplaceForOwner replaces a file atomically and durably. If root writes the file, it gives the file to the owner of the folder.
 func ReplaceForOwner(path string, content []byte) error {
 	owner, err := storage.FileOwnerOf(filepath.Dir(path))
 	if err == nil {

@@ -10,11 +10,11 @@ import (
 	"holon/modules/storage"
 )
 
-// FirstStartCleanup is a data dir that had nothing in it when a node began to start there. If the cluster refuses the data that the node has just
-// made, it must not stay: it would be refused again, or be taken for the module's data later.
+// FirstStartCleanup undoes a node's start in an empty data dir, if the cluster refuses the stores that the node has just created.
+// Otherwise those empty stores would be refused again, or later be mistaken for the modules' real data.
 type FirstStartCleanup struct {
 	dir string
-	// wasMissing says that the folder itself was not there, fresh that nothing was in it.
+	// wasMissing is true if the data dir did not exist before the start. wasEmpty is true if it was missing or empty.
 	wasMissing, wasEmpty bool
 }
 
@@ -25,8 +25,8 @@ func NewFirstStartCleanup(dir string) FirstStartCleanup {
 	return FirstStartCleanup{dir: dir, wasMissing: missing, wasEmpty: missing || err == nil && len(entries) == 0}
 }
 
-// RemoveRefusedData removes the stores of the refused modules, which are closed. Where no module is left with data, and no other node has used the
-// folder meanwhile, it removes the rest of what the node has made.
+// RemoveRefusedData deletes the stores of the refused modules, which must be closed. It does nothing unless the data dir was empty. If
+// no store remains and no other node has used the data dir, it also deletes the node's other files.
 func (c FirstStartCleanup) RemoveRefusedData(node string, refused []string) error {
 	if !c.wasEmpty || len(refused) == 0 {
 		return nil
@@ -44,7 +44,7 @@ func (c FirstStartCleanup) RemoveRefusedData(node string, refused []string) erro
 		return err
 	}
 	if os.Remove(nodes) != nil {
-		return nil // it has the folder of another node
+		return nil // another node has its folder there
 	}
 	for _, path := range []string{filepath.Join(c.dir, clusterIDFileName), filepath.Join(c.dir, AuthorityDir), filepath.Join(c.dir, "tmp")} {
 		if err := os.RemoveAll(path); err != nil {
@@ -52,12 +52,12 @@ func (c FirstStartCleanup) RemoveRefusedData(node string, refused []string) erro
 		}
 	}
 	if c.wasMissing {
-		_ = os.Remove(c.dir) // whoever has put something there meanwhile keeps it
+		_ = os.Remove(c.dir) // fails if another process has put a file there meanwhile, which is intended
 	}
 	return nil
 }
 
-// removeStore removes a module's files under its lock, the lock last.
+// removeStore deletes a module's files while it holds the module's lock. It deletes the lock file last.
 func (c FirstStartCleanup) removeStore(node, module string) (err error) {
 	name := storage.LockFile(c.dir, module)
 	lock, err := storage.Acquire(name, storage.ThisProcess(node))

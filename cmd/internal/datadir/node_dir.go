@@ -16,7 +16,8 @@ import (
 	"holon/transport/formats"
 )
 
-// NodeDir is a node's own place in the data dir: its lock, the token of its admin port, and where that port is.
+// NodeDir is a node's own folder in the data dir, locked while the node runs. It holds the token and the address of the node's admin
+// port.
 type NodeDir struct {
 	Name, Path, Token string
 	lock              *storage.Lock
@@ -24,12 +25,15 @@ type NodeDir struct {
 
 const (
 	lockFile = "lock"
-	// maxNameNumber bounds the search for a free default name on one machine.
+	// maxNameNumber is the highest number that is appended to a default name to find a free one.
 	maxNameNumber = 100
 )
 
-// LockNodeDir takes the folder of the given name, or of the first free default name when none was given. The prefix of a
-// group goes before either, and tells enough of the modules.
+// LockNodeDir locks the folder of the node with the given name. If name is empty, it uses the first default name that no running node
+// has.
+//
+// prefix comes from a certificate for a group of replicas, and is put before the name. It already identifies the modules, so a default
+// name then omits them.
 func LockNodeDir(dataDir, prefix, name string, placed []string, runsAllModules bool) (*NodeDir, error) {
 	if name != "" {
 		return LockNamedNodeDir(dataDir, prefix+name)
@@ -51,7 +55,8 @@ func LockNodeDir(dataDir, prefix, name string, placed []string, runsAllModules b
 	}
 }
 
-// LockNamedNodeDir locks the folder of a name and writes a new admin token. It returns a *storage.LockedError if a running node has the name.
+// LockNamedNodeDir creates and locks a node's folder, and writes a new admin token there. It returns a *storage.LockedError if a
+// running node has that name.
 func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
 	dir := &NodeDir{Name: name, Path: filepath.Join(dataDir, admin.NodesDir, name), Token: rand.Text()}
 	if err := os.MkdirAll(dir.Path, 0o700); err != nil {
@@ -61,8 +66,8 @@ func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
 	if dir.lock, err = storage.Acquire(filepath.Join(dir.Path, lockFile), storage.ThisProcess(name)); err != nil {
 		return nil, ExplainDirError(fmt.Errorf("cannot lock the node name %q: %w", name, err), dataDir)
 	}
-	// The record of a node that was killed goes first: with it, verbs would send the new token to whoever has the old
-	// port now. The token is new at every start; whoever read an old one has no use for it.
+	// A killed node leaves its admin address behind. Remove that first, or commands would send the new token to whichever process has
+	// the old port now. Each start creates a new token, so that a leaked old one is useless.
 	if err = dir.removeAdminAddr(); err == nil {
 		err = dir.WriteFile(admin.TokenFile, []byte(dir.Token))
 	}
@@ -72,17 +77,17 @@ func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
 	return dir, nil
 }
 
-// IsNodeDirLocked reports whether a running node has the folder at a path.
+// IsNodeDirLocked reports whether a running node holds the lock of the node folder at path.
 func IsNodeDirLocked(path string) bool {
 	f, err := os.Open(filepath.Join(path, lockFile))
 	if err != nil {
 		return false
 	}
-	defer func() { _ = f.Close() }() // which gives back the lock that it may have got
+	defer func() { _ = f.Close() }() // also releases the lock, if Flock got it
 	return errors.Is(syscall.Flock(int(f.Fd()), syscall.LOCK_SH|syscall.LOCK_NB), syscall.EWOULDBLOCK)
 }
 
-// OtherNodeDirs are those of the other nodes that have used the data dir, whether they run or not.
+// OtherNodeDirs returns the folders of all other nodes that have used the data dir, whether they are running or not.
 func OtherNodeDirs(n modules.Node) (paths []string) {
 	entries, _ := os.ReadDir(filepath.Dir(n.Dir)) // a folder that cannot be read counts as empty
 	for _, e := range entries {
@@ -93,7 +98,7 @@ func OtherNodeDirs(n modules.Node) (paths []string) {
 	return paths
 }
 
-// WriteAdminAddr writes where the node's admin port is.
+// WriteAdminAddr writes the file from which commands read the node's admin address and process ID.
 func (d *NodeDir) WriteAdminAddr(addr string) error {
 	raw, err := json.Marshal(admin.NodeRecord{Name: d.Name, AdminAddr: addr, PID: os.Getpid()})
 	if err != nil {
@@ -102,7 +107,7 @@ func (d *NodeDir) WriteAdminAddr(addr string) error {
 	return d.WriteFile(admin.RecordFile, raw)
 }
 
-// WriteFile replaces a file of the folder.
+// WriteFile atomically replaces a file in the node's folder.
 func (d *NodeDir) WriteFile(name string, content []byte) error {
 	if err := formats.Replace(filepath.Join(d.Path, name), content); err != nil {
 		return fmt.Errorf("cannot write %s in the node's folder: %w", name, err)
@@ -117,13 +122,13 @@ func (d *NodeDir) removeAdminAddr() error {
 	return nil
 }
 
-// Release gives the folder back. The record goes first: a folder without one has no node.
+// Release unlocks the node's folder. It removes the admin address first, because commands take that file to mean that the node runs.
 func (d *NodeDir) Release() error {
 	return errors.Join(d.removeAdminAddr(), os.Remove(filepath.Join(d.Path, admin.TokenFile)), d.lock.Release())
 }
 
-// The authority of the cluster, in the data dir where it was started. Whoever can read it can make itself any node, and read the
-// data anyway. Elsewhere the file has the certificate without the key.
+// AuthorityFile, in the folder AuthorityDir, holds the cluster's certificate authority. It includes the private key only in the data
+// dir where the cluster was started. Anyone who can read that key can impersonate any node, but can read the data dir anyway.
 const (
 	AuthorityDir  = "cluster"
 	AuthorityFile = "authority.pem"

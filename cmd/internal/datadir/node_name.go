@@ -14,19 +14,20 @@ import (
 )
 
 const (
-	// maxDefaultNameLen leaves room for the number of a twin.
+	// maxDefaultNameLen leaves space for the number that LockNodeDir may append.
 	maxDefaultNameLen = configs.MaxName - len("-100")
-	// A shortened name keeps so many bytes of the end of the host name, where replicas differ, and of the modules.
+	// A shortened name keeps the last hostTailLen bytes of the host name, because replicas differ there. It keeps at most
+	// maxModuleSuffixLen bytes of the module list.
 	hostTailLen, maxModuleSuffixLen = 16, 24
 )
 
 var (
 	invalidNameChars = regexp.MustCompile(`[^A-Za-z0-9_-]+`)
-	// hostPrefixPattern matches what a host name begins with: its first label, and the numbers that follow, as in web.2 or 10.0.1.5.
+	// hostPrefixPattern matches the first label of a host name and any numeric labels after it, as in web.2 or 10.0.1.5.
 	hostPrefixPattern = regexp.MustCompile(`^[^.]*((\.[0-9]+)+(\.|$))?`)
 )
 
-// DefaultNodeName is the default name on this host.
+// DefaultNodeName returns the name for a node on this host that was given none. placed lists the modules that the node runs.
 func DefaultNodeName(dataDir string, placed []string, runsAllModules bool) (string, error) {
 	host, err := os.Hostname()
 	if err != nil {
@@ -41,14 +42,15 @@ func DefaultNodeName(dataDir string, placed []string, runsAllModules bool) (stri
 	return defaultNameForHost(dataDir, host, placed), nil
 }
 
-// defaultNameForHost is <host> for a node with all modules and <host>-<modules> for any other. A name that is too long or has odd characters
-// gets a hash in place of what it loses, so that two hosts do not get the same.
+// defaultNameForHost returns <host> if modules is empty, and otherwise <host>-<modules>. A name that is too long or has invalid
+// characters gets a hash in place of the lost part, so that two hosts get different names.
 func defaultNameForHost(dataDir, host string, modules []string) string {
 	suffix := ""
 	if len(modules) > 0 {
 		suffix = "-" + strings.Join(modules, "-")
 	}
-	// Earlier releases only cut the name. A node keeps that one, because its certificate and what it remembers are in that folder.
+	// Earlier releases simply truncated the name. If a folder with that name exists, the node keeps the name, because its certificate
+	// and its saved state are in that folder.
 	label, _, _ := strings.Cut(host, ".")
 	if legacyName := truncate(label+suffix, maxDefaultNameLen); legacyName != "" {
 		if info, err := os.Stat(filepath.Join(dataDir, admin.NodesDir, legacyName)); err == nil && info.IsDir() {

@@ -11,8 +11,8 @@ import (
 	"holon/modules/storage"
 )
 
-// afterEachCrash checks each state that a crash during the steps can leave, once the node has started. The outcomes that check returns must
-// come in the order that is wanted.
+// afterEachCrash restarts the node from each state that a crash during steps can leave, and calls check. The results of check, without
+// consecutive repeats, must equal want.
 func afterEachCrash(t *testing.T, b *Journal, steps func(), check func(b *Journal, p Placement) string, want ...string) {
 	t.Helper()
 	testenv.SkipIfShort(t)
@@ -57,7 +57,8 @@ func TestCrashDuringHandOver(t *testing.T) {
 	}, "stays", "given", "confirmed")
 }
 
-// TestEarlierReleaseCannotOpenAHandedOverStore holds that for a release which reads no records, at every moment of a move.
+// TestEarlierReleaseCannotOpenAHandedOverStore opens the store as a release without move records would, at every moment of a
+// hand-over.
 func TestEarlierReleaseCannotOpenAHandedOverStore(t *testing.T) {
 	t.Parallel()
 	a, move := newSourceJournal(t)
@@ -71,7 +72,7 @@ func TestEarlierReleaseCannotOpenAHandedOverStore(t *testing.T) {
 	}
 }
 
-// TestCrashDuringTakeOver is for a node that gets its module back, and so has a record and a copy from before.
+// TestCrashDuringTakeOver uses a node that gets its module back, and so has an earlier record and an old copy.
 func TestCrashDuringTakeOver(t *testing.T) {
 	t.Parallel()
 	a, move := newSourceJournal(t)

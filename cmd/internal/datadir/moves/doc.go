@@ -1,16 +1,22 @@
-// Package moves keeps what a data dir knows of modules that have moved between nodes, and does the durable steps of a move on both sides.
-// It talks to nobody.
+// Package moves records on disk which modules have moved to or from a data dir. It also performs the durable steps of a move, on both
+// the source and the target. It uses no network: package node/move has the protocol.
+//
+// A [Journal] is one node's access to the [Records]. steps.go has the steps of an ordinary move, and force.go those of holon move
+// --force. A [Placement] is the list of modules that a node runs, once the records have corrected its -m flag. [Restore] puts the
+// records from a backup back.
 //
 // # Files
 //
 //	moves.json          the records of all nodes of the data dir
-//	incoming/order.db   a copy that is arriving, or is whole and waits for the hand-over
+//	incoming/order.db   a copy that is being received, or that is complete and waits for the hand-over
 //	moved/order.db      the last copy of a module that has moved away
 //
-// The note order.store stays when a module leaves. So a release that knows no moves finds the store missing, and refuses to start.
+// The file order.store, which holds the store's ID, stays when the module leaves. So an older release without moves notices that the
+// store is missing, and refuses to start.
 //
 // # Crashes
 //
-// A step that moves a file first records its intent, then renames the file, and then records the outcome. The rename decides: whoever
-// reads the records looks where the file is. So no release can open a store that counts as given. Book.Start finishes what is left.
+// A step that moves a database file first records its intent, then renames the file, and then records the outcome. The rename is what
+// counts: a reader who finds an intent checks where the file is. So no release can open a store that counts as handed over.
+// [Journal.Start] finishes any interrupted step.
 package moves

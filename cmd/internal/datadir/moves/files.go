@@ -16,22 +16,24 @@ import (
 	"holon/transport/formats"
 )
 
-// The folders of a data dir for files that no module opens.
+// These folders of a data dir hold copies of databases that no module opens. incomingDir has those that are arriving, and MovedDir
+// those of modules that have left.
 const (
 	incomingDir = "incoming"
 	MovedDir    = "moved"
 )
 
-// storeSuffixes are the endings of a store's files: none for the database file, and then those of its journals.
+// storeSuffixes lists the endings of a store's files: "" for the database file, and then those of its SQLite journals.
 var storeSuffixes = append([]string{""}, storage.Suffixes[:]...)
 
-// dataDir does the file operations. What root makes belongs to the owner of the data dir.
+// dataDir performs the file operations of moves. Files that root creates are given to the owner of the data dir.
 type dataDir struct {
 	path string
-	// onChange is called after each operation. Tests set it, to see every state that a crash can leave.
+	// onChange is called after each file operation. Tests set it to capture every state that a crash can leave.
 	onChange func()
 }
 
+// livePath returns the path at which a module opens its SQLite file.
 func (d dataDir) livePath(module string) string { return filepath.Join(d.path, storage.FileOf(module)) }
 
 func (d dataDir) incomingPath(module string) string {
@@ -44,18 +46,20 @@ func (d dataDir) movedPath(module string) string {
 
 func (d dataDir) nodeDirPath(node string) string { return filepath.Join(d.path, admin.NodesDir, node) }
 
-// exists reports whether there is a file. One that cannot be looked at counts as there, so that its use reports why.
+// exists reports whether a file exists. A file that cannot be checked counts as existing, so that using it reports the real error.
 func exists(path string) bool {
 	_, err := os.Lstat(path)
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// reconcileWithFiles returns the records as the files say they are: an intent becomes its outcome or goes, and so does what was overruled.
+// reconcileWithFiles corrects the stored records by checking where the files are. The record of an interrupted step becomes its
+// outcome if the file was renamed, and is dropped otherwise. Records that a restore, a backup or --new-store has made obsolete are
+// dropped too.
 func (d dataDir) reconcileWithFiles(stored Records) Records {
 	all := append(Records(nil), stored...)
 	for _, r := range stored {
-		if r.State == stateForcing && exists(d.livePath(r.Module)) { // first, because it takes the place of the module's other records
-			r.StoreID, _ = storage.RecordedStoreID(d.path, r.Module) // the store reports a note that cannot be read
+		if r.State == stateForcing && exists(d.livePath(r.Module)) { // handled first, because it replaces the module's other records
+			r.StoreID, _ = storage.RecordedStoreID(d.path, r.Module) // opening the store reports an unreadable ID file
 			all = all.withDecision(r, StateTakenOver)
 		}
 	}
@@ -64,7 +68,7 @@ func (d dataDir) reconcileWithFiles(stored Records) Records {
 			continue
 		}
 		hasFile := exists(d.livePath(r.Module))
-		recordedID, _ := storage.RecordedStoreID(d.path, r.Module) // likewise
+		recordedID, _ := storage.RecordedStoreID(d.path, r.Module) // as above
 		hasOtherStore := hasFile && recordedID != "" && recordedID != r.StoreID
 		switch {
 		case r.State == StateTakenOver && !hasFile && d.wasMovedByBackup(recordedID):
@@ -74,7 +78,7 @@ func (d dataDir) reconcileWithFiles(stored Records) Records {
 			all = all.withoutRecord(r)
 		case r.State == stateHandingOver:
 			all = all.withDecision(r, StateHandedOver)
-		case r.State == StateHandedOver && hasOtherStore: // by a restore, or with --new-store
+		case r.State == StateHandedOver && hasOtherStore: // a restore or --new-store has put another store here
 			all = all.without(func(o Record) bool {
 				return o.Module == r.Module && o.State == StateHandedOver && o.Kind != KindNoFiles
 			})
@@ -94,7 +98,7 @@ func (d dataDir) wasMovedByBackup(storeID string) bool {
 	return aside != ""
 }
 
-// reportChange reports an operation to the test that watches.
+// reportChange calls onChange if the operation has succeeded, and returns err.
 func (d dataDir) reportChange(err error) error {
 	if d.onChange != nil && err == nil {
 		d.onChange()
@@ -116,7 +120,7 @@ func (d dataDir) mkdir(path string) error {
 	return d.reportChange(err)
 }
 
-// create makes an empty file in the place of any other. It follows no link.
+// create creates an empty file, and replaces any existing one. It does not follow a symbolic link.
 func (d dataDir) create(path string) (*os.File, error) {
 	owner, err := storage.FileOwnerOf(d.path)
 	if err == nil {
@@ -135,7 +139,7 @@ func (d dataDir) create(path string) (*os.File, error) {
 	return f, d.reportChange(nil)
 }
 
-// replaceFile writes a file in one step. The caller holds the lock that guards it.
+// replaceFile replaces a file atomically and durably. The caller holds the lock that guards the file.
 func (d dataDir) replaceFile(path string, text []byte) error {
 	f, err := d.create(path + ".new")
 	if err != nil {
@@ -150,9 +154,10 @@ func (d dataDir) replaceFile(path string, text []byte) error {
 	return d.rename(f.Name(), path)
 }
 
-// errRenameNotSynced says that a file has its new name, and may have its old one again after a loss of power.
+// errRenameNotSynced means that a file was renamed, but that a power failure may undo the rename.
 var errRenameNotSynced = errors.New("not synced")
 
+// rename renames a file, and syncs the folders involved.
 func (d dataDir) rename(from, to string) error {
 	if err := d.reportChange(os.Rename(from, to)); err != nil {
 		return err
@@ -174,7 +179,7 @@ func (d dataDir) remove(path string) error {
 	return nil
 }
 
-// removeStore removes a database file, and then its journals.
+// removeStore deletes a database file, and then its SQLite journals.
 func (d dataDir) removeStore(path string) error {
 	for _, suffix := range storeSuffixes {
 		if err := d.remove(path + suffix); err != nil {
@@ -184,7 +189,7 @@ func (d dataDir) removeStore(path string) error {
 	return nil
 }
 
-// moveStore moves a database file, and then its journals. Run again, it moves what is left.
+// moveStore renames a database file, and then its SQLite journals. After an interruption, a second call moves the remaining files.
 func (d dataDir) moveStore(from, to string) error {
 	for _, suffix := range storeSuffixes {
 		if !exists(from + suffix) {
@@ -197,7 +202,8 @@ func (d dataDir) moveStore(from, to string) error {
 	return nil
 }
 
-// recordStoreID has the data dir remember a store that has no more right than any other.
+// recordStoreID saves the ID of a module's store in the data dir. Unlike storage.RecordStore, it does not make the cluster prefer this
+// store to others.
 func (d dataDir) recordStoreID(module, storeID string) error {
 	return d.reportChange(storage.RecordServerStore(d.path, module, storeID, ""))
 }
@@ -221,8 +227,9 @@ func (d dataDir) readRecords() (Records, error) {
 	return file.Moves, nil
 }
 
-// previousNodeName returns the name under which a node has made its records before its host name changed, as that of a container does when it is
-// made anew on its volume. That is a node with the same flags on another host, which is not running. It returns "" for none.
+// previousNodeName returns the name that this node had before its host name changed, or "" if there is none. That happens when a
+// container is recreated on the same volume. It searches the records for a node that has the same -m flag and another host name, and
+// is not running.
 func (d dataDir) previousNodeName(all Records, self Node) string {
 	if len(all.OfNode(self.Name)) > 0 {
 		return ""
@@ -233,6 +240,7 @@ func (d dataDir) previousNodeName(all Records, self Node) string {
 	return r.Node.Name
 }
 
+// removeOldCopy deletes the module's copy in MovedDir, if the same store has moved back and is in place.
 func (d dataDir) removeOldCopy(all Records, module string) error {
 	r, cameBack := all.findLast(func(r Record) bool { return r.Module == module && r.State == StateTakenOver && r.Kind == KindCopy })
 	if !cameBack || !exists(d.livePath(module)) || d.hasCopyOfOtherStore(module, r.StoreID) {
@@ -241,7 +249,8 @@ func (d dataDir) removeOldCopy(all Records, module string) error {
 	return d.removeStore(d.movedPath(module))
 }
 
-// clearMovedPath makes room in MovedDir for a copy of a store. The copy of another store goes to a folder of replaced files.
+// clearMovedPath frees the module's path in MovedDir for a new copy of the given store. It deletes an older copy of the same store. A
+// copy of another store is moved to a folder for replaced files instead.
 func (d dataDir) clearMovedPath(module, storeID string) error {
 	moved := d.movedPath(module)
 	if err := d.mkdir(filepath.Dir(moved)); err != nil {
@@ -257,7 +266,7 @@ func (d dataDir) clearMovedPath(module, storeID string) error {
 	return d.moveStore(moved, filepath.Join(d.path, replacedDir, storage.FileOf(module)))
 }
 
-// hasCopyOfOtherStore reports whether MovedDir has a file of a module that is not known to be a copy of that store.
+// hasCopyOfOtherStore reports whether MovedDir holds a file of the module that has another store ID, or whose ID cannot be read.
 func (d dataDir) hasCopyOfOtherStore(module, storeID string) bool {
 	if !exists(d.movedPath(module)) {
 		return false
@@ -269,10 +278,10 @@ func (d dataDir) hasCopyOfOtherStore(module, storeID string) bool {
 	return err != nil || copyID != storeID
 }
 
-// makeLinkAbsolute makes a relative link absolute, so that it leads to the same file from another folder.
+// makeLinkAbsolute rewrites a relative symbolic link as an absolute one, so that it still works after a move to another folder.
 func (d dataDir) makeLinkAbsolute(path string) error {
 	if to, err := os.Readlink(path); err != nil || filepath.IsAbs(to) {
-		return nil // it is no link, or needs no change
+		return nil // not a link, or absolute already
 	}
 	full, err := filepath.Abs(path)
 	if err == nil {

@@ -12,18 +12,19 @@ import (
 	"holon/modules/storage/eventlog"
 )
 
-// SpareCopy is a whole copy of a module's data that no node serves.
+// SpareCopy is a complete copy of a module's data that no node serves.
 type SpareCopy struct {
 	Path  string
 	Bytes int64
-	// ModTime is when it was last written.
+	// ModTime is when the copy was last written.
 	ModTime time.Time
-	// Move is the move that has left it here: Whole on a target, Given on a source. It is zero where no record is left.
+	// Move is the record of the move that left the copy here: StateCopyComplete on a target, StateHandedOver on a source. It is the
+	// zero Record if no such record remains.
 	Move Record
 }
 
-// FindSpareCopy returns the copy from which Force would start a module: the whole one in incomingDir, else the one in MovedDir. Without one it
-// returns an *exit.Error.
+// FindSpareCopy returns the copy from which ForceTakeOver would start a module. It prefers a complete copy in incomingDir to the copy
+// in MovedDir. If there is neither, it returns an *exit.Error.
 func (j *Journal) FindSpareCopy(module string) (SpareCopy, error) {
 	all, err := Read(j.dir.path)
 	if err != nil {
@@ -51,8 +52,10 @@ func (j *Journal) findSpareCopy(all Records, module string) (SpareCopy, error) {
 	return s, nil
 }
 
-// ForceTakeOver records that this node runs a module without the word of a source. For a Copy it puts the Spare in place as a new store, which
-// replaces the one that the cluster remembers, as a restore does. The other kinds change no file.
+// ForceTakeOver records that this node runs a module, although no source has handed it over.
+//
+// For KindCopy it installs the SpareCopy as a new store. As after a restore, the cluster then prefers that store to the previous one.
+// The other kinds change only the records.
 func (j *Journal) ForceTakeOver(ctx context.Context, move Record) error {
 	move.Forced, move.To = true, j.self.Name
 	move = j.ownRecord(move, stateForcing)
@@ -79,10 +82,10 @@ func (j *Journal) ForceTakeOver(ctx context.Context, move Record) error {
 	})
 }
 
-// errCopyUnusable says that a copy could not be made a new store. It is as it was, and so are the records.
+// errCopyUnusable means that a spare copy could not be turned into a new store. The copy and the records are unchanged.
 var errCopyUnusable = errors.New("cannot be used as a new store")
 
-// finishForce does what is left of a Force, and writes the records.
+// finishForce performs the steps of ForceTakeOver that follow the recorded intent. It writes the resulting records and returns them.
 func (j *Journal) finishForce(ctx context.Context, all Records, move Record) (Records, error) {
 	storeID, from, err := j.assignNewStoreID(ctx, all, move.Module)
 	if err != nil {
@@ -98,7 +101,8 @@ func (j *Journal) finishForce(ctx context.Context, all Records, move Record) (Re
 	return all, j.writeRecords(all)
 }
 
-// assignNewStoreID gives the Spare an id of its own: its store may still be somewhere, with more in it. That also moves a journal into the file.
+// assignNewStoreID gives the spare copy a new store ID, because the original store may still exist somewhere, with newer data. Opening
+// the copy also merges any SQLite journal into the file.
 func (j *Journal) assignNewStoreID(ctx context.Context, all Records, module string) (storeID, path string, err error) {
 	s, err := j.findSpareCopy(all, module)
 	if err != nil {

@@ -20,24 +20,25 @@ import (
 )
 
 const (
-	// FileName has the records of a data dir.
+	// FileName is the file in the data dir that holds the records.
 	FileName = "moves.json"
-	// formatVersion is the newest format of that file that is read, and the one written.
+	// formatVersion is the format in which that file is written, and the newest one that can be read.
 	formatVersion = 1
-	// lockFileName lets one process at a time change the records. No module has this name.
+	// lockFileName is the lock that lets only one process at a time change the records. It cannot clash with a module's lock, because
+	// no module name begins with a dot.
 	lockFileName = ".moves.lock"
-	// lockTimeout is how long a step waits for that of another process.
+	// lockTimeout is how long a step waits while another process holds that lock.
 	lockTimeout = 5 * time.Second
 )
 
-// journalFile is what File has.
+// journalFile is the content of the file FileName.
 type journalFile struct {
 	formats.Mark
 	Moves Records `json:"moves"`
 }
 
-// Journal is one node's access to the records of its data dir. Each method reads them from the disk, and each change is on the disk when it
-// returns. It is safe for concurrent use, also by several processes.
+// Journal gives one node access to the records of its data dir. Each method reads the records from disk, and each change is durable
+// when the method returns. A Journal is safe for concurrent use, and so are Journals of several processes on one data dir.
 type Journal struct {
 	dir     dataDir
 	self    Node
@@ -45,12 +46,13 @@ type Journal struct {
 	mu      sync.Mutex
 }
 
-// Open returns the book of a node. It touches no file. Release is the program's version.
+// Open returns the Journal of the node self, without accessing any file. release is the program's version, which is written into the
+// file.
 func Open(dir string, self Node, release string) *Journal {
 	return &Journal{dir: dataDir{path: dir}, self: self, release: release}
 }
 
-// Read returns the records of all nodes of a data dir, without those that were overruled. It changes nothing.
+// Read returns the valid records of all nodes of a data dir. It writes nothing.
 func Read(dir string) (Records, error) {
 	d := dataDir{path: dir}
 	stored, err := d.readRecords()
@@ -68,27 +70,27 @@ func (j *Journal) Records() (Records, error) {
 	return all.OfNode(j.self.Name), err
 }
 
-// SharesDataDirWith reports whether another node that is running has this data dir too.
+// SharesDataDirWith reports whether the named node is another node that is running in this data dir.
 func (j *Journal) SharesDataDirWith(node string) bool {
 	return node != j.self.Name && filepath.IsLocal(node) && datadir.IsNodeDirLocked(j.dir.nodeDirPath(node))
 }
 
-// HasDatabaseFile reports whether the data dir has a module's file in its place.
+// HasDatabaseFile reports whether a module's SQLite file is at the path where the module opens it.
 func (j *Journal) HasDatabaseFile(module string) bool { return exists(j.dir.livePath(module)) }
 
-// StartParams are what Start needs.
+// StartParams holds the arguments of Journal.Start.
 type StartParams struct {
-	// ProgramModules are the modules of the program.
+	// ProgramModules lists all modules of the program.
 	ProgramModules []string
-	// NewStores are the modules of --new-store, which overrules what was given away.
+	// NewStores lists the modules named by --new-store. They run here even if they were handed over.
 	NewStores []string
-	// IsFirstStart says that no node of this name has started in the data dir before.
+	// IsFirstStart is true if no node with this name has started in the data dir before.
 	IsFirstStart bool
 	Log          *slog.Logger
 }
 
-// Start finishes the steps that a crash has interrupted, and returns the modules that this node runs. It writes nothing in a data dir that
-// has never seen a move.
+// Start finishes the steps that a crash has interrupted, and returns the modules that this node is to run. It writes nothing in a data
+// dir that has never been part of a move.
 func (j *Journal) Start(ctx context.Context, p StartParams) (Placement, error) {
 	d := j.dir
 	if !exists(filepath.Join(d.path, FileName)) && !exists(filepath.Join(d.path, incomingDir)) {
@@ -131,19 +133,19 @@ func (j *Journal) PreviewPlacement(programModules []string) (Placement, error) {
 	return all.Placement(j.self, programModules), err
 }
 
-// MarkRefused records that the cluster uses other data of modules that had moved to this node. Its next start leaves them out, unless its
-// flags or --new-store name them. Their files stay.
+// MarkRefused records that the cluster has refused this node's data of modules that had moved here. The node's next start omits these
+// modules, unless -m or --new-store names them. Their files stay.
 func (j *Journal) MarkRefused(modules []string) error {
 	return j.updateOwnRecords(func(r *Record) {
 		r.Refused = r.Refused || r.State == StateTakenOver && slices.Contains(modules, r.Module)
 	})
 }
 
-// finishInterruptedSteps does the file operations that are left of each record.
+// finishInterruptedSteps performs the file operations that are still outstanding for each record, and returns the updated records.
 func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *slog.Logger) (_ Records, err error) {
 	d := j.dir
 	for _, r := range all.filter(func(r Record) bool { return r.State == stateForcing }) {
-		// A signal must not make the copy look unfit.
+		// Ignore cancellation, or a signal would make a good copy count as unusable.
 		if all, err = j.finishForce(context.WithoutCancel(ctx), all, r); errors.Is(err, errCopyUnusable) {
 			log.Warn("an interrupted holon move --force could not be finished, and was cancelled", "module", r.Module, "err", err)
 		} else if err != nil {
@@ -153,10 +155,10 @@ func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *
 	for _, r := range all.filter(func(r Record) bool { return r.Kind == KindCopy }) {
 		switch hasFile := j.HasDatabaseFile(r.Module); {
 		case r.State == StateHandedOver && !hasFile && exists(d.movedPath(r.Module)):
-			err = d.moveStore(d.livePath(r.Module), d.movedPath(r.Module)) // its journals
+			err = d.moveStore(d.livePath(r.Module), d.movedPath(r.Module)) // SQLite journals may have stayed behind
 		case r.State == StateTakenOver:
 			err = d.removeOldCopy(all, r.Module)
-		case r.State == StateCopyComplete && hasFile: // by a restore, or with --new-store
+		case r.State == StateCopyComplete && hasFile: // a restore or --new-store has put another store here
 			var replacedDir string
 			if replacedDir, err = storage.MakeReplacedDir(d.path); err == nil {
 				to := filepath.Join(d.path, replacedDir, storage.FileOf(r.Module))
@@ -172,9 +174,9 @@ func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *
 	return all, nil
 }
 
-// removePartialCopies removes the copies that were arriving when their node ended.
+// removePartialCopies deletes the copies that were still being received when their node stopped.
 func (j *Journal) removePartialCopies() error {
-	entries, _ := os.ReadDir(filepath.Join(j.dir.path, incomingDir)) // without the folder there are none
+	entries, _ := os.ReadDir(filepath.Join(j.dir.path, incomingDir)) // a missing folder means that there are no copies
 	for _, e := range entries {
 		module, ok := strings.CutSuffix(e.Name(), storage.FileOf(""))
 		if !ok || !storage.IsModule(module) {
@@ -182,7 +184,7 @@ func (j *Journal) removePartialCopies() error {
 		}
 		lock, err := j.lockIncoming(module)
 		if _, arriving := errors.AsType[*storage.LockedError](err); arriving {
-			continue // on another node of the data dir
+			continue // another node of this data dir is receiving that copy
 		}
 		if err == nil {
 			err = errors.Join(j.removePartialCopy(module), lock.Release())
@@ -194,7 +196,7 @@ func (j *Journal) removePartialCopies() error {
 	return nil
 }
 
-// ownRecord makes a record this node's.
+// ownRecord returns r with the given state, this node as its owner, and the current time.
 func (j *Journal) ownRecord(r Record, state State) Record {
 	r.State, r.Node, r.RecordedAt = state, j.self, time.Now().UTC()
 	return r
@@ -212,7 +214,7 @@ func (j *Journal) updateOwnRecords(change func(*Record)) error {
 	})
 }
 
-// update changes the records under the lock, and writes them if they differ then.
+// update applies change to the reconciled records under the lock. It writes the result if that differs from the file.
 func (j *Journal) update(change func(Records) (Records, error)) error {
 	return j.withLock(func(stored Records) error {
 		all, err := change(j.dir.reconcileWithFiles(stored))
@@ -223,7 +225,7 @@ func (j *Journal) update(change func(Records) (Records, error)) error {
 	})
 }
 
-// withLock runs a step with the records as they are on the disk.
+// withLock calls step with the records exactly as stored. It locks out other goroutines and other processes meanwhile.
 func (j *Journal) withLock(step func(stored Records) error) (err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -231,7 +233,7 @@ func (j *Journal) withLock(step func(stored Records) error) (err error) {
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lock.Release() }() // closing its file frees it in any case
+	defer func() { _ = lock.Release() }() // closing the file releases the lock even after an error
 	stored, err := j.dir.readRecords()
 	if err != nil {
 		return err
@@ -239,7 +241,7 @@ func (j *Journal) withLock(step func(stored Records) error) (err error) {
 	return step(stored)
 }
 
-// acquireLock takes a lock, and waits some time for its holder.
+// acquireLock takes a file lock. If the lock is held, it retries until the timeout.
 func (j *Journal) acquireLock(path string, timeout time.Duration) (*storage.Lock, error) {
 	for deadline := time.Now().Add(timeout); ; <-time.After(2 * time.Millisecond) {
 		lock, err := storage.Acquire(path, storage.ThisProcess(j.self.Name))

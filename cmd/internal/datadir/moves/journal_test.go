@@ -15,7 +15,7 @@ import (
 	"holon/transport/formats"
 )
 
-// journalsAfterMove returns two data dirs between which order has moved from a to b.
+// journalsAfterMove returns the journals of two data dirs, after module order has moved from a to b.
 func journalsAfterMove(t *testing.T) (a, b *Journal, move Record) {
 	t.Helper()
 	a, move = newSourceJournal(t)
@@ -24,7 +24,7 @@ func journalsAfterMove(t *testing.T) (a, b *Journal, move Record) {
 	return a, b, move
 }
 
-// journalOfOtherNode returns the book of another node in the same data dir.
+// journalOfOtherNode returns the journal of another node in the same data dir.
 func journalOfOtherNode(b *Journal, name, host string, flags ...string) *Journal {
 	return Open(b.dir.path, Node{Name: name, Host: host, FlagModules: flags}, "test")
 }
@@ -94,7 +94,7 @@ func TestOneDataDir(t *testing.T) {
 	placed([]string{"user"}, []string{"order"})
 	requireOpens(t, a.dir.path, move.StoreID)
 
-	// A node that has the module by its flags gives it to another data dir, from where it returns to b.
+	// Node c has the module in its -m flag. It hands the module to another data dir, from where the module returns to b.
 	far := Open(t.TempDir(), Node{Name: "far"}, "test")
 	move = Record{ID: "m2", Module: "order", From: "c", To: "far", StoreID: move.StoreID, Kind: KindCopy}
 	runMove(t, c, far, move)
@@ -218,7 +218,7 @@ func TestRefusals(t *testing.T) {
 	require.Empty(t, ownRecords(t, a))
 }
 
-// TestRestore holds that nodes whose disks were lost run the right modules with their old flags, also under other host names.
+// TestRestore checks that restored nodes run the right modules with their old flags, even under new host names.
 func TestRestore(t *testing.T) {
 	t.Parallel()
 	a, b, move := journalsAfterMove(t)

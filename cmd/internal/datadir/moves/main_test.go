@@ -23,7 +23,8 @@ var (
 	nodeB          = Node{Name: "b", Host: "host-b"}
 )
 
-// openStore opens and closes the store of order as a node of any release does, and returns its id and whether it replaces another.
+// openStore opens and closes the store of module order, as a node of any release does. It returns the store's ID, and whether the
+// store replaces another.
 func openStore(t *testing.T, dir string, newStore bool) (id string, placed bool, err error) {
 	t.Helper()
 	d, err := storage.New(storage.Params{Module: "order", Dir: dir, Log: discardLog, NewStore: newStore,
@@ -44,7 +45,8 @@ func requireOpens(t *testing.T, dir, store string) {
 	require.False(t, placed, "a store that has moved has no more right than before")
 }
 
-// newSourceJournal returns the book of node a with a store of order, and the record of a move of that to b.
+// newSourceJournal returns the journal of node a, which has a store of module order. It also returns the record for moving that store
+// to b.
 func newSourceJournal(t *testing.T) (*Journal, Record) {
 	t.Helper()
 	dir := t.TempDir()
@@ -53,7 +55,7 @@ func newSourceJournal(t *testing.T) (*Journal, Record) {
 	return Open(dir, nodeA, "test"), Record{ID: "m1", Module: "order", From: "a", To: "b", StoreID: id, Kind: KindCopy}
 }
 
-// receiveCopy copies the file of order from one data dir to another, and records it as whole.
+// receiveCopy copies the file of module order from one data dir to another, and records the copy as complete.
 func receiveCopy(t *testing.T, to, from *Journal, move Record) {
 	t.Helper()
 	pages, err := os.ReadFile(from.dir.livePath("order"))
@@ -66,7 +68,7 @@ func receiveCopy(t *testing.T, to, from *Journal, move Record) {
 	require.NoError(t, in.Close())
 }
 
-// runMove is a whole move.
+// runMove performs all durable steps of a move, on both nodes.
 func runMove(t *testing.T, from, to *Journal, move Record) {
 	t.Helper()
 	if move.Kind == KindCopy {
@@ -80,7 +82,7 @@ func runMove(t *testing.T, from, to *Journal, move Record) {
 	require.NoError(t, to.RemoveOldCopy(move.Module))
 }
 
-// reverseMove is the move that undoes one.
+// reverseMove returns the record for moving the module back.
 func reverseMove(move Record) Record {
 	move.ID, move.From, move.To = move.ID+"-back", move.To, move.From
 	return move

@@ -10,7 +10,7 @@ import (
 	"holon/modules/storage"
 )
 
-// TestTheCopyOfAReplacedStoreStays has b keep a newer copy than the one from which a is forced.
+// TestTheCopyOfAReplacedStoreStays forces the module onto node a from an old copy. Node b must keep its newer copy.
 func TestTheCopyOfAReplacedStoreStays(t *testing.T) {
 	t.Parallel()
 	a, b, first := journalsAfterMove(t)

@@ -7,22 +7,23 @@ import (
 	"time"
 )
 
-// Placement is what a node runs, once the records have corrected its flags.
+// Placement lists the modules that a node runs, after the records of moves have corrected its -m flag.
 type Placement struct {
-	// Modules are the modules to run, sorted.
+	// Modules lists the modules to run, sorted.
 	Modules []string
-	// MovedIn are the moves of modules that run here although the flags do not name them. Left are those of modules that the flags name and
-	// that do not run here.
+	// MovedIn holds the records of modules that run here although -m does not name them. MovedOut holds the records of modules that -m
+	// names but that do not run here.
 	MovedIn, MovedOut Records
-	// Refused are the moves of modules that came here, and of which the cluster uses other data by now.
+	// Refused holds the records of modules that moved here, but for which the cluster now uses other data.
 	Refused Records
-	// Unfinished are this node's moves that need an answer from another node.
+	// Unfinished holds this node's moves that still need a reply from the other node.
 	Unfinished Records
-	// NotRunning are moves that have brought a module to the data dir which this node does not run, and no other that is running.
+	// NotRunning holds the records of modules that moved into the data dir, but that this node does not run. Journal.Start omits those
+	// whose node is running.
 	NotRunning Records
 }
 
-// Placement corrects the flags of a node. Known are the modules of the program.
+// Placement returns the modules that the node self runs according to these records. programModules lists all modules of the program.
 func (rs Records) Placement(self Node, programModules []string) Placement {
 	own := rs.OfNode(self.Name)
 	p := Placement{Modules: []string{}, Unfinished: own.Unfinished()}
@@ -54,7 +55,7 @@ func (rs Records) Placement(self Node, programModules []string) Placement {
 	return p
 }
 
-// Messages say what differs from the flags and why, one line for each module.
+// Messages explains how the placement differs from the -m flag, in one message for each record.
 func (p Placement) Messages() (messages []string) {
 	for _, r := range p.MovedIn {
 		how := "from node " + r.From
@@ -79,7 +80,7 @@ func (p Placement) Messages() (messages []string) {
 	return messages
 }
 
-// DescribeMoveOut says where a module went that was Given, and when.
+// DescribeMoveOut returns a sentence that states to which node a module was handed over, and when.
 func (r Record) DescribeMoveOut() string {
 	return fmt.Sprintf("%s moved to node %s at %s", r.Module, r.To, r.RecordedAt.Format(time.RFC3339))
 }
@@ -88,7 +89,7 @@ func (r Record) forceCommand() string {
 	return fmt.Sprintf("holon move %s --to %s --force", r.Module, r.Node.Name)
 }
 
-// Log says the same as Lines in the log.
+// Log logs how the placement differs from the -m flag, with advice.
 func (p Placement) Log(log *slog.Logger) {
 	for _, r := range p.MovedIn {
 		log.Info("running a module that has moved here, although -m does not name it", "module", r.Module, "from", r.From, "at", r.RecordedAt)

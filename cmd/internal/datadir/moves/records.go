@@ -9,43 +9,45 @@ import (
 	"holon/modules/storage"
 )
 
-// Kind says how a module's data gets to the other node.
+// Kind is the way in which a module's data gets to the target node.
 type Kind string
 
 const (
-	// KindCopy is for a file that goes to another data dir.
+	// KindCopy means that the SQLite file is copied to another data dir.
 	KindCopy Kind = "copy"
-	// KindLock is for a file that stays where it is, because both nodes share the data dir.
+	// KindLock means that both nodes share the data dir, so the file stays and only its lock passes to the target.
 	KindLock Kind = "lock"
-	// KindNoFiles is for a module without storage, or with its data on a server.
+	// KindNoFiles means that the module has no storage, or has its data on PostgreSQL.
 	KindNoFiles Kind = "no-files"
 )
 
-// State is how far a move has come on one node.
+// State is how far a move has progressed on one node.
 type State string
 
 const (
-	// StateCopyComplete says that the target has all it needs, and waits to hear whether the source has given the module.
+	// StateCopyComplete means that the target has all data, and waits to learn whether the source has handed the module over.
 	StateCopyComplete State = "whole"
-	// StateTakenOver says that the target runs the module from now on.
+	// StateTakenOver means that the target runs the module from now on.
 	StateTakenOver State = "taken"
-	// StateHandedOver says that the source does not run the module any more.
+	// StateHandedOver means that the source no longer runs the module.
 	StateHandedOver State = "given"
 
-	// stateHandingOver and forcing are intents, which are on disk only during a step or after a crash.
+	// stateHandingOver and stateForcing record the intent to rename a file. They are on disk only during that step, or after a crash.
 	stateHandingOver State = "giving"
 	stateForcing     State = "forcing"
 )
 
-// Node says whose a record is.
+// Node identifies the node that a record belongs to.
 type Node struct {
 	Name string `json:"name"`
-	// Host and Flags let a node find its records when it returns under another host name. Flags are the modules that its settings name.
+	// Host and FlagModules let a node find its records when it restarts under another host name. FlagModules lists the modules of its
+	// -m flag or setting.
 	Host        string   `json:"host,omitempty"`
 	FlagModules []string `json:"flags,omitempty"`
 }
 
-// Record is one node's part in a move. A node has at most one that is Taken or Given for each module, and beside it one that is Whole.
+// Record is the state of one move on one node. For each module, a node has at most one record in StateTakenOver or StateHandedOver. It
+// may also have one in StateCopyComplete.
 type Record struct {
 	ID     string `json:"id"`
 	Module string `json:"module"`
@@ -55,36 +57,37 @@ type Record struct {
 	StoreID string `json:"store_id,omitempty"`
 	Kind    Kind   `json:"kind"`
 
-	// The Book sets the rest.
+	// The Journal sets the following fields.
 
 	State State `json:"state"`
-	// Confirmed says that the target has taken what was Given.
+	// Confirmed is true on the source once the target has taken the module over.
 	Confirmed bool `json:"confirmed,omitempty"`
-	// Forced says that the module was Taken without the word of its source.
+	// Forced is true if the module was taken over without a hand-over by a source.
 	Forced bool `json:"forced,omitempty"`
-	// Refused says that the cluster uses other data of a module that was Taken, so the node no longer adds it to its flags.
+	// Refused is true if the module was taken over, but the cluster now uses other data for it. The node then no longer runs the
+	// module unless -m names it.
 	Refused    bool      `json:"refused,omitempty"`
 	RecordedAt time.Time `json:"at"`
 	Node       Node      `json:"node"`
-	// TakeOverIDs are the IDs of the last moves by which the node got the module, this one included.
+	// TakeOverIDs lists the IDs of the latest moves that brought the module to this node, including this move.
 	TakeOverIDs []string `json:"took,omitempty"`
 }
 
-// maxTakeOverIDs is how many IDs a record keeps, for sources that were away and ask late.
+// maxTakeOverIDs limits Record.TakeOverIDs. The old IDs let a target confirm a move to a source that was down for a long time.
 const maxTakeOverIDs = 16
 
-// IsUnfinished reports whether the node still needs an answer from the other one.
+// IsUnfinished reports whether the node still needs a reply from the other node of the move.
 func (r Record) IsUnfinished() bool {
 	return r.State == StateCopyComplete || r.State == StateHandedOver && !r.Confirmed
 }
 
-// isDecided reports whether the record says where the module runs.
+// isDecided reports whether the record determines where the module runs.
 func (r Record) isDecided() bool { return r.State == StateTakenOver || r.State == StateHandedOver }
 
-// Records are records, the oldest first. As JSON they can go into a backup, and come back by Restore.
+// Records is a list of records, oldest first. A backup stores it as JSON, and [Restore] puts it back.
 type Records []Record
 
-// FindByID returns the record of a move.
+// FindByID returns the newest record of the move with this ID.
 func (rs Records) FindByID(id string) (Record, bool) {
 	return rs.findLast(func(r Record) bool { return r.ID == id })
 }
@@ -94,20 +97,20 @@ func (rs Records) LastOfModule(module string) (Record, bool) {
 	return rs.findLast(func(r Record) bool { return r.Module == module })
 }
 
-// Unfinished returns those that need an answer from another node.
+// Unfinished returns the records of moves that still need a reply from the other node.
 func (rs Records) Unfinished() Records { return rs.filter(Record.IsUnfinished) }
 
-// TookOver reports whether a move has brought its module here, even if the module has moved on since.
+// TookOver reports whether the move with this ID brought its module here, even if the module has moved on since.
 func (rs Records) TookOver(id string) bool {
 	return slices.ContainsFunc(rs, func(r Record) bool { return slices.Contains(r.TakeOverIDs, id) })
 }
 
-// MovedOut returns the record of a module whose data has left the data dir.
+// MovedOut returns the record of the hand-over if the module's file has left the data dir.
 func (rs Records) MovedOut(module string) (Record, bool) {
 	return rs.findLast(func(r Record) bool { return r.Module == module && r.State == StateHandedOver && r.Kind == KindCopy })
 }
 
-// HasMovedIn reports whether a module has moved to a node of the data dir, and has stayed.
+// HasMovedIn reports whether a module has moved to a node of the data dir, and is still there.
 func (rs Records) HasMovedIn(module string) bool {
 	return slices.ContainsFunc(rs, func(r Record) bool { return r.Module == module && r.State == StateTakenOver })
 }
@@ -139,15 +142,15 @@ func (rs Records) without(match func(Record) bool) Records {
 	return rs.filter(func(r Record) bool { return !match(r) })
 }
 
-// withoutRecord leaves out one record.
+// withoutRecord returns the records without the one that has the ID, state and node of unwanted.
 func (rs Records) withoutRecord(unwanted Record) Records {
 	return rs.without(func(r Record) bool {
 		return r.ID == unwanted.ID && r.State == unwanted.State && r.Node.Name == unwanted.Node.Name
 	})
 }
 
-// withDecision makes a move the last word of its node on the module, and brings the records of the data dir's other nodes in line: only one of
-// them can have the module's file.
+// withDecision returns the records with move added in the given state. The move replaces its node's earlier records of the module. The
+// records of other nodes in the data dir are adjusted, because only one of these nodes can have the module's file.
 func (rs Records) withDecision(move Record, state State) (out Records) {
 	move.State, move.TakeOverIDs = state, nil
 	for _, r := range rs {
@@ -159,7 +162,7 @@ func (rs Records) withDecision(move Record, state State) (out Records) {
 		case own:
 			move.TakeOverIDs = append(move.TakeOverIDs, r.TakeOverIDs...)
 			continue
-		case r.State == StateHandedOver && r.Kind == KindCopy: // its data is back in the data dir, or on a server
+		case r.State == StateHandedOver && r.Kind == KindCopy: // the data that this other node gave away is back in the data dir, or is on PostgreSQL
 			r.Kind, r.To, r.Confirmed = KindLock, move.To, true
 		case r.Kind == KindNoFiles || move.Kind == KindNoFiles:
 		case r.State == StateTakenOver:
@@ -176,12 +179,13 @@ func (rs Records) withDecision(move Record, state State) (out Records) {
 	return append(out, move)
 }
 
-// completeCopy returns the record of the whole copy of a module in incomingDir.
+// completeCopy returns the record of the module's complete copy in incomingDir, if there is one.
 func (rs Records) completeCopy(module string) (Record, bool) {
 	return rs.findLast(func(r Record) bool { return r.Module == module && r.State == StateCopyComplete && r.Kind == KindCopy })
 }
 
-// validate refuses records that no release has written. Their names become paths.
+// validate returns an error for records that no release can have written. This matters because module and node names are used in
+// paths.
 func (rs Records) validate() error {
 	for _, r := range rs {
 		switch {
@@ -200,7 +204,7 @@ func (rs Records) validate() error {
 	return nil
 }
 
-// withNodeRenamed gives a node another name in all records.
+// withNodeRenamed returns a copy of the records in which the node named from is named to.
 func (rs Records) withNodeRenamed(from, to string) Records {
 	rs = slices.Clone(rs)
 	for i := range rs {

@@ -5,12 +5,13 @@ import (
 	"slices"
 )
 
-// Restore tells a data dir what a node knew of moves when its backup was taken, so that the node runs the right modules with its old flags.
-// Call it after the stores are in place; restored are their modules. A record that the data dir has of the same node and module stays if
-// it is newer. A restored module no longer counts as given, unless another node of the data dir has taken it.
-// Calling it twice does no harm.
+// Restore merges the records from a node's backup into a data dir. The restored node then runs the right modules with its old -m flag.
+// Call Restore after the stores are in place, and list their modules in restored. It is idempotent.
+//
+// An existing record for the same node and module stays unless it is older. A restored module no longer counts as handed over, unless
+// another node of the data dir has taken it over.
 func Restore(dir, release string, saved Records, restored []string) error {
-	saved = saved.filter(Record.isDecided) // a backup has no copy that was on its way
+	saved = saved.filter(Record.isDecided) // a backup does not include copies that were being received
 	if err := saved.validate(); err != nil || len(saved) == 0 && !exists(filepath.Join(dir, FileName)) {
 		return err
 	}
@@ -24,9 +25,10 @@ func Restore(dir, release string, saved Records, restored []string) error {
 			switch hasFile := journal.HasDatabaseFile(r.Module); {
 			case r.Kind == KindNoFiles:
 			case r.State == StateTakenOver && !hasFile, r.State == StateHandedOver && r.Kind == KindCopy && hasFile:
-				continue // the record contradicts the files
+				continue // the record contradicts the files; for a missing file, the node would create an empty store
 			case r.State == StateHandedOver && !hasFile && r.StoreID != "":
-				if err := journal.dir.recordStoreID(r.Module, r.StoreID); err != nil { // for releases that know no moves
+				// Keeps an older release without moves from creating an empty store.
+				if err := journal.dir.recordStoreID(r.Module, r.StoreID); err != nil {
 					return nil, err
 				}
 			}

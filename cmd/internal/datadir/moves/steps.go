@@ -12,12 +12,15 @@ import (
 	"holon/modules/storage"
 )
 
-// ErrHandOverUncertain says that the disk failed at the point of no return. The source must neither serve the module nor tell the target: its next
-// start finds out what the disk has kept.
+// ErrHandOverUncertain means that the disk failed during the hand-over, which may or may not be durable. The source must neither serve
+// the module nor notify the target. Its next start reads the outcome from the disk.
 var ErrHandOverUncertain = errors.New("the disk failed during the hand-over, so it is unknown whether the hand-over was recorded")
 
-// HandOver records that this node has given a module away: the point of no return. For a Copy it also moves the module's file to MovedDir. The
-// store is closed, and the caller does not hold its lock. After any other error than ErrHandOverUncertain nothing has changed.
+// HandOver records on the source that the module now belongs to the target. This cannot be undone. For KindCopy it also moves the
+// module's file to MovedDir.
+//
+// The store must be closed, and the caller must not hold its lock. After any error other than ErrHandOverUncertain, the module still
+// belongs to this node.
 func (j *Journal) HandOver(move Record) error {
 	move = j.ownRecord(move, stateHandingOver)
 	if err := (Records{move}).validate(); err != nil {
@@ -32,7 +35,7 @@ func (j *Journal) HandOver(move Record) error {
 		if err != nil {
 			return err
 		}
-		defer func() { _ = lock.Release() }() // closing its file frees it in any case
+		defer func() { _ = lock.Release() }() // closing the file releases the lock even after an error
 		if err := j.prepareHandOver(move); err != nil {
 			return err
 		}
@@ -43,7 +46,8 @@ func (j *Journal) HandOver(move Record) error {
 		if err := j.dir.rename(live, moved); err != nil {
 			return uncertainIfNotSynced(fmt.Errorf("cannot set the data of %s aside: %w", move.Module, err))
 		}
-		// It is given. Whoever reads the intent sees that, and the next start does what fails here.
+		// The rename has completed the hand-over, and readers of the records infer that from the intent. So errors are ignored from
+		// here on: the next start repeats what fails.
 		if j.dir.moveStore(live, moved) == nil {
 			_ = j.writeRecords(all.withDecision(move, StateHandedOver))
 		}
@@ -51,7 +55,8 @@ func (j *Journal) HandOver(move Record) error {
 	})
 }
 
-// HandOverRestored is Give for a store that was restored and never used. Its copy gets the time of the backup, which Spare reports.
+// HandOverRestored is HandOver for a store that was restored and never used. It sets the copy's modification time to the time of the
+// backup, which FindSpareCopy then reports.
 func (j *Journal) HandOverRestored(move Record, takenAt time.Time) error {
 	if err := j.HandOver(move); err != nil {
 		return err
@@ -59,7 +64,8 @@ func (j *Journal) HandOverRestored(move Record, takenAt time.Time) error {
 	return os.Chtimes(j.dir.movedPath(move.Module), takenAt, takenAt)
 }
 
-// prepareHandOver makes room for the module's file, and makes sure that the data dir will miss it.
+// prepareHandOver frees the module's path in MovedDir. It also makes sure that the store's ID is saved in the data dir, so that any
+// release notices that the file is missing.
 func (j *Journal) prepareHandOver(move Record) error {
 	d := j.dir
 	if !exists(d.livePath(move.Module)) {
@@ -69,7 +75,7 @@ func (j *Journal) prepareHandOver(move Record) error {
 	switch {
 	case err != nil:
 		return err
-	case recordedID == "": // a full disk has kept the node from noting it
+	case recordedID == "": // a full disk has kept the node from saving the ID earlier
 		err = d.recordStoreID(move.Module, move.StoreID)
 	case recordedID != move.StoreID:
 		err = fmt.Errorf("cannot hand over module %s: the data dir has store %s, and not %s", move.Module, recordedID, move.StoreID)
@@ -83,6 +89,7 @@ func (j *Journal) prepareHandOver(move Record) error {
 	return d.clearMovedPath(move.Module, move.StoreID)
 }
 
+// uncertainIfNotSynced marks the error of a rename that was done but not synced as ErrHandOverUncertain.
 func uncertainIfNotSynced(err error) error {
 	if errors.Is(err, errRenameNotSynced) {
 		return fmt.Errorf("%w: %w", ErrHandOverUncertain, err)
@@ -90,12 +97,13 @@ func uncertainIfNotSynced(err error) error {
 	return err
 }
 
-// MarkConfirmed records that the target has taken what this node has given.
+// MarkConfirmed records on the source that the target has taken the module over.
 func (j *Journal) MarkConfirmed(id string) error {
 	return j.updateOwnRecords(func(r *Record) { r.Confirmed = r.Confirmed || r.ID == id && r.State == StateHandedOver })
 }
 
-// IncomingFile is the file into which a module's pages are copied. Until it is closed, no other node of the data dir receives that module.
+// IncomingFile is the file into which the target writes a module's pages. Until it is closed, no other node of the data dir can
+// receive that module.
 type IncomingFile struct {
 	*os.File
 	journal *Journal
@@ -103,7 +111,8 @@ type IncomingFile struct {
 	lock    *storage.Lock
 }
 
-// CheckCanReceive returns an *exit.Error if the data dir has data of a module, or a whole copy of it that still waits for its source.
+// CheckCanReceive returns an *exit.Error if the data dir already has data of the module. A complete copy from an unfinished move
+// counts as such data.
 func (j *Journal) CheckCanReceive(module string) error {
 	all, err := Read(j.dir.path)
 	if err != nil {
@@ -113,15 +122,16 @@ func (j *Journal) CheckCanReceive(module string) error {
 	if !hasCopy {
 		return j.checkNoData(module)
 	}
-	// It is that of a node which is not running, or has another name by now.
+	// The copy belongs to a node that is not running, or that has another name by now.
 	return &exit.Error{
 		Code: exit.InUse, Text: fmt.Sprintf("the data dir of node %s has a complete copy of %s from an earlier move to node %s", j.self.Name, module, r.Node.Name),
 		Next: fmt.Sprintf("start or restart node %s, which then ends that move; if nobody needs the copy, delete %s", r.Node.Name, j.dir.incomingPath(module)),
 	}
 }
 
+// checkNoData returns an *exit.Error if any file of the module's store exists in the data dir.
 func (j *Journal) checkNoData(module string) error {
-	for _, suffix := range storeSuffixes { // a journal alone counts: it would be played into another file
+	for _, suffix := range storeSuffixes { // a leftover SQLite journal counts too, because SQLite would apply it to the new file
 		if path := j.dir.livePath(module) + suffix; exists(path) {
 			return &exit.Error{Code: exit.InUse, Text: fmt.Sprintf("node %s has data of %s already, in %s", j.self.Name, module, path),
 				Next: fmt.Sprintf("if nobody needs that data, move %s* out of the data dir", j.dir.livePath(module))}
@@ -130,8 +140,8 @@ func (j *Journal) checkNoData(module string) error {
 	return nil
 }
 
-// CreateIncomingFile makes an empty file for a module in incomingDir. Errors: those of CheckCanReceive, and *storage.LockedError while another copy of the
-// module arrives.
+// CreateIncomingFile creates an empty file in incomingDir for a module's pages. It returns the errors of CheckCanReceive, and a
+// *storage.LockedError while another copy of the module is being received.
 func (j *Journal) CreateIncomingFile(module string) (*IncomingFile, error) {
 	if !storage.IsModule(module) {
 		return nil, fmt.Errorf("%q is not a module's name", module)
@@ -142,7 +152,8 @@ func (j *Journal) CreateIncomingFile(module string) (*IncomingFile, error) {
 	}
 	in := &IncomingFile{journal: j, module: module, lock: lock}
 	if err = j.CheckCanReceive(module); err == nil {
-		err = j.update(func(all Records) (Records, error) { return all, nil }) // no record of an earlier copy may stay
+		// Writes the reconciled records, so that no record of an earlier copy stays.
+		err = j.update(func(all Records) (Records, error) { return all, nil })
 	}
 	if err == nil {
 		err = j.dir.removeStore(j.dir.incomingPath(module))
@@ -167,7 +178,7 @@ func (j *Journal) lockIncoming(module string) (*storage.Lock, error) {
 	return j.acquireLock(storage.LockFile(dir, module), 0)
 }
 
-// Close closes the file, and removes it unless it was recorded as Whole. Closing twice does nothing.
+// Close closes the file, and deletes it unless the copy was recorded as complete. A second call does nothing.
 func (in *IncomingFile) Close() error {
 	if err := in.File.Close(); errors.Is(err, os.ErrClosed) {
 		return nil
@@ -177,7 +188,7 @@ func (in *IncomingFile) Close() error {
 	return errors.Join(in.journal.removePartialCopy(in.module), in.lock.Release())
 }
 
-// removePartialCopy removes a copy that no record stands for. The caller holds its lock.
+// removePartialCopy deletes the module's copy in incomingDir, unless a record refers to it. The caller holds the copy's lock.
 func (j *Journal) removePartialCopy(module string) error {
 	stored, err := j.dir.readRecords()
 	_, isComplete := stored.completeCopy(module)
@@ -187,8 +198,8 @@ func (j *Journal) removePartialCopy(module string) error {
 	return j.dir.removeStore(j.dir.incomingPath(module))
 }
 
-// MarkCopyComplete records that this node has all it needs to run a module. The Incoming of a Copy is synced by then, and is closed afterwards. The
-// record places no module at a start.
+// MarkCopyComplete records on the target that it has all data of a module. For KindCopy, sync the IncomingFile before this call, and
+// close it afterwards. This record alone does not make the node run the module at its next start.
 func (j *Journal) MarkCopyComplete(move Record) error {
 	move = j.ownRecord(move, StateCopyComplete)
 	if err := (Records{move}).validate(); err != nil {
@@ -204,8 +215,8 @@ func (j *Journal) MarkCopyComplete(move Record) error {
 	})
 }
 
-// TakeOver records that this node runs the module of a move that was Whole, and puts the file of a Copy in its place. After an error it may be
-// called again. It does nothing for a move that was taken before.
+// TakeOver records on the target that it runs the module from now on. The move must be in StateCopyComplete. For KindCopy it also
+// moves the file into place. It can be called again after an error, and does nothing if it has succeeded before.
 func (j *Journal) TakeOver(id string) error {
 	return j.update(func(all Records) (Records, error) {
 		own := all.OfNode(j.self.Name)
@@ -225,13 +236,14 @@ func (j *Journal) TakeOver(id string) error {
 	})
 }
 
-// installFile makes a file the module's. The note comes first, so that no release makes an empty store meanwhile.
+// installFile renames the file at from to the module's SQLite file. It saves the store's ID first, so that no release creates an empty
+// store in between.
 func (j *Journal) installFile(module, from string, recordStoreID func() error) error {
 	lock, err := j.acquireLock(storage.LockFile(j.dir.path, module), 0)
 	if err != nil {
 		return err
 	}
-	defer func() { _ = lock.Release() }() // closing its file frees it in any case
+	defer func() { _ = lock.Release() }() // closing the file releases the lock even after an error
 	if err := j.checkNoData(module); err != nil {
 		return err
 	}
@@ -244,13 +256,14 @@ func (j *Journal) installFile(module, from string, recordStoreID func() error) e
 	return nil
 }
 
-// DiscardCopy forgets a move that was Whole and removes its copy, because the source serves that store itself. An earlier record of the module
-// counts as before. It does nothing for any other move.
+// DiscardCopy deletes the complete copy of a move and its record, because the source still serves that store. An earlier record of the
+// module stays valid. It does nothing if the move is not in StateCopyComplete.
 func (j *Journal) DiscardCopy(id string) error {
 	return j.abandonMove(id, func(move Record) error { return j.dir.removeStore(j.dir.incomingPath(move.Module)) })
 }
 
-// SetCopyAside is Drop for a copy that may be the last of its store, because another store has replaced that one. The copy goes to MovedDir.
+// SetCopyAside is like DiscardCopy, but moves the copy to MovedDir. Use it when another store has replaced the copied one, because the
+// copy may then be the last one of its store.
 func (j *Journal) SetCopyAside(id string) error {
 	return j.abandonMove(id, func(move Record) error {
 		if err := j.dir.clearMovedPath(move.Module, move.StoreID); err != nil {
@@ -260,6 +273,7 @@ func (j *Journal) SetCopyAside(id string) error {
 	})
 }
 
+// abandonMove removes the record of a move in StateCopyComplete. For KindCopy it first calls dispose to get rid of the file.
 func (j *Journal) abandonMove(id string, dispose func(Record) error) error {
 	return j.update(func(all Records) (Records, error) {
 		move, ok := all.OfNode(j.self.Name).FindByID(id)
@@ -275,10 +289,11 @@ func (j *Journal) abandonMove(id string, dispose func(Record) error) error {
 	})
 }
 
-// A copy in MovedDir is removed only for a later copy of the same store. One of another store may be the last that has some writes,
-// because a force, a restore or --new-store has replaced that store.
-
-// RemoveOldCopy removes the copy in MovedDir of a store that has come back. Removing a large file takes time, so Take leaves it.
+// RemoveOldCopy deletes the module's copy in MovedDir after the same store has moved back. TakeOver leaves this step out, because
+// deleting a large file takes time.
+//
+// A copy of another store is never deleted. --force, a restore or --new-store has replaced that store, so the copy may hold writes
+// that exist nowhere else.
 func (j *Journal) RemoveOldCopy(module string) error {
 	return j.withLock(func(stored Records) error { return j.dir.removeOldCopy(j.dir.reconcileWithFiles(stored), module) })
 }

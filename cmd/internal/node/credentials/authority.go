@@ -20,12 +20,13 @@ import (
 	"holon/transport/trust"
 )
 
-// AuthorityPath is the file with the key that signs the certificates of a cluster.
+// AuthorityPath returns the path of the file that holds the cluster's certificate authority.
 func AuthorityPath(dataDir string) string {
 	return filepath.Join(dataDir, datadir.AuthorityDir, datadir.AuthorityFile)
 }
 
-// ReadAuthority returns the one that the nodes of a data dir share, nil where there is none yet.
+// ReadAuthority returns the certificate authority that the nodes of a data dir share, or nil if there is none yet. It returns
+// trust.ErrNoKey if the file has no private key.
 func ReadAuthority(dataDir string) (*trust.Authority, error) {
 	path := AuthorityPath(dataDir)
 	text, err := datadir.ReadIfExists(path)
@@ -40,10 +41,11 @@ func ReadAuthority(dataDir string) (*trust.Authority, error) {
 	return a, err
 }
 
-// reloadingAuthority returns the authority of a data dir as it is now: an operator may put another in its place at any time.
+// reloadingAuthority returns a function that returns the data dir's current authority. That function rereads the file when it changes,
+// because an operator may replace it at any time. If the new file is unusable, the previous authority stays in use.
 func reloadingAuthority(dataDir string, initial *trust.Authority, log *slog.Logger) func() (*trust.Authority, error) {
 	var mu sync.Mutex
-	current, loadedVersion := initial, "" // it may have been replaced since it was read
+	current, loadedVersion := initial, "" // the first call rereads the file, which may have been replaced already
 	warn := rate.Sometimes{First: 1, Interval: time.Minute}
 	return func() (*trust.Authority, error) {
 		mu.Lock()
@@ -63,7 +65,7 @@ func reloadingAuthority(dataDir string, initial *trust.Authority, log *slog.Logg
 	}
 }
 
-// fileVersion changes when a file is replaced.
+// fileVersion returns a value that changes when the file is replaced. It returns "" if the file cannot be checked.
 func fileVersion(path string) string {
 	info, err := os.Stat(path)
 	if err != nil {
@@ -72,8 +74,9 @@ func fileVersion(path string) string {
 	return fmt.Sprint(info.ModTime().UnixNano(), info.Size())
 }
 
-// CreateAuthority makes it when the first node of a data dir starts. It is named after the cluster, which begins with it unless the
-// node is to join one that has not told its id yet.
+// CreateAuthority creates the certificate authority when the first node of a data dir starts. The authority is named after the data
+// dir's cluster ID, or gets a random name. That name becomes the cluster ID, unless isJoining is set: a joining node gets the ID from
+// its peers.
 func CreateAuthority(dataDir string, isJoining bool) (*trust.Authority, error) {
 	if err := os.MkdirAll(filepath.Join(dataDir, datadir.AuthorityDir), 0o700); err != nil {
 		return nil, err
@@ -83,7 +86,7 @@ func CreateAuthority(dataDir string, isJoining bool) (*trust.Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	if trust.CheckCluster(name) != nil { // there is none, or it was written by hand
+	if trust.CheckCluster(name) != nil { // the data dir has no ID, or an invalid one that was written by hand
 		name = strings.ToLower(rand.Text())[:16] // 16 letters and digits, like the IDs that package cluster creates
 	}
 	a, err := trust.NewAuthority(name)
@@ -94,22 +97,23 @@ func CreateAuthority(dataDir string, isJoining bool) (*trust.Authority, error) {
 	if err != nil {
 		return nil, err
 	}
-	if _, err := datadir.WriteIfAbsent(AuthorityPath(dataDir), text); err != nil { // of several nodes that start at once one is first
+	if _, err := datadir.WriteIfAbsent(AuthorityPath(dataDir), text); err != nil { // if several nodes start at once, the first one wins
 		return nil, fmt.Errorf("cannot save the cluster's certificate authority: %w", err)
 	}
 	if a, err = ReadAuthority(dataDir); err == nil && a != nil && !isJoining {
-		_, err = id.Adopt(a.Cluster()) // only now, because the authority may be that of another node
+		_, err = id.Adopt(a.Cluster()) // uses the authority on disk, which another node may have written
 	}
 	return a, err
 }
 
-// saveTrustedAuthorities notes in the data dir of a node that has joined whose certificates it has. Its next nodes need a token too.
+// saveTrustedAuthorities writes the cluster's authority certificates, without a key, into the data dir of a node that has joined.
+// Further nodes of that data dir then need a token too.
 func saveTrustedAuthorities(dataDir string, b *trust.Bundle) error {
 	if err := os.MkdirAll(filepath.Join(dataDir, datadir.AuthorityDir), 0o700); err != nil {
 		return err
 	}
 	path := AuthorityPath(dataDir)
-	if a, err := ReadAuthority(dataDir); err == nil && a != nil { // nothing that has a key is thrown away
+	if a, err := ReadAuthority(dataDir); err == nil && a != nil { // keep a file that has a private key
 		if err := os.Rename(path, path+".before-"+time.Now().UTC().Format("20060102T150405Z")); err != nil {
 			return err
 		}

@@ -9,7 +9,8 @@ import (
 	"holon/cmd/internal/datadir"
 )
 
-// TestAuthorityNamesTheCluster has a node that joins start with the first one. Certificates carry the authority's name as the cluster's id.
+// TestAuthorityNamesTheCluster starts a joining node at the same time as a cluster's first node. The cluster ID must equal the
+// authority's name, which certificates carry.
 func TestAuthorityNamesTheCluster(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -17,7 +18,7 @@ func TestAuthorityNamesTheCluster(t *testing.T) {
 	require.NoError(t, err)
 	var starting sync.WaitGroup
 	var names [2]string
-	for i := range names { // they saw no authority a moment ago
+	for i := range names { // both nodes found no authority a moment ago
 		starting.Go(func() {
 			if a, err := CreateAuthority(dir, false); err == nil {
 				names[i] = a.Cluster()

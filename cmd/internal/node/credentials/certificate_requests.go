@@ -17,18 +17,19 @@ import (
 )
 
 const (
-	// nextAddrDelay is how long one address has before the next is asked too.
+	// nextAddrDelay is how long a request to one address runs alone, before the next address is tried as well.
 	nextAddrDelay = 100 * time.Millisecond
-	// requestRetryInterval is the pause between two rounds, and lookupTimeout how long a name may take to resolve.
+	// requestRetryInterval is the pause before all addresses are tried again. lookupTimeout limits the DNS lookups.
 	requestRetryInterval = time.Second
 	lookupTimeout        = 2 * time.Second
 )
 
-// requestFunc asks the node at an ip:port for a certificate.
+// requestFunc requests a certificate from the node at addr, which has the form ip:port.
 type requestFunc func(ctx context.Context, addr string) (*trust.Bundle, error)
 
-// requestCertificate asks every address of the seeds until one gives a certificate. It asks again while one was not reached, or a name may get more
-// addresses, unless a node has said what is wrong with the token.
+// requestCertificate tries all addresses of the seeds, the nodes to join, until one issues a certificate. It retries until ctx ends,
+// as long as an address was unreachable or a host name may resolve to more addresses later. A final refusal, such as for an invalid
+// token, ends it at once.
 func requestCertificate(ctx context.Context, log *slog.Logger, seeds []string, request requestFunc) (*trust.Bundle, error) {
 	if len(seeds) == 0 {
 		return nil, errors.New("no known node can issue a certificate")
@@ -40,7 +41,7 @@ func requestCertificate(ctx context.Context, log *slog.Logger, seeds []string, r
 		if b != nil {
 			return b, nil
 		}
-		if ctx.Err() != nil && lastErr != nil { // this round was cut short, and says only that
+		if ctx.Err() != nil && lastErr != nil { // this attempt was interrupted, so the previous error is more useful
 			return nil, lastErr
 		}
 		retry := hasHostName || len(errs) > 0
@@ -52,7 +53,7 @@ func requestCertificate(ctx context.Context, log *slog.Logger, seeds []string, r
 				retry = true
 			case refused.Final():
 				return nil, fmt.Errorf("%s: %w", addrs[i], refused)
-			case slices.Contains(reasons, refused.Why): // replicas all say the same
+			case slices.Contains(reasons, refused.Why): // replicas all give the same reason
 				continue
 			default:
 				reasons, err = append(reasons, refused.Why), refused
@@ -69,14 +70,15 @@ func requestCertificate(ctx context.Context, log *slog.Logger, seeds []string, r
 	}
 }
 
-// resolveSeeds returns the addresses of seeds, each once, and whether a name is among them that may have others later.
+// resolveSeeds returns the IP addresses and ports of the seeds, without duplicates. hasHostName is true if a seed is a DNS name, which
+// may resolve to more addresses later.
 func resolveSeeds(ctx context.Context, seeds []string) (addrs []string, errs []error, hasHostName bool) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	found, failed := make([][]string, len(seeds)), make([]error, len(seeds))
 	var lookups sync.WaitGroup
 	for i, seed := range seeds {
-		host, port, _ := net.SplitHostPort(cluster.SeedAddr(seed)) // the lookup of no host fails
+		host, port, _ := net.SplitHostPort(cluster.SeedAddr(seed)) // an invalid seed gives an empty host, whose lookup fails
 		hasHostName = hasHostName || net.ParseIP(host) == nil && !strings.EqualFold(host, "localhost")
 		lookups.Go(func() {
 			ips, err := net.DefaultResolver.LookupHost(ctx, host)
@@ -97,8 +99,8 @@ func resolveSeeds(ctx context.Context, seeds []string) (addrs []string, errs []e
 	return addrs, slices.DeleteFunc(failed, func(err error) bool { return err == nil }), hasHostName
 }
 
-// requestFromEach returns the first certificate that it gets, or the error of each address. It goes on to the next address when one fails or is
-// slow, so that a frozen node holds nobody up, and usually only one node signs.
+// requestFromEach returns the first certificate that any address issues, or else the error of each address. It starts the next request
+// when the previous one fails or is slow. So a frozen node causes little delay, and usually only one node signs a certificate.
 func requestFromEach(ctx context.Context, addrs []string, request requestFunc) (*trust.Bundle, []error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()

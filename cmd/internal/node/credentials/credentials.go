@@ -15,27 +15,28 @@ import (
 	"holon/transport/trust"
 )
 
-// BundleFile is in the folder of a node that was admitted to the cluster of another data dir.
+// BundleFile is the file in a node's folder that holds the certificate and key with which the node has joined a cluster by token.
 const BundleFile = "bundle.pem"
 
-// Credentials are what a node proves itself with.
+// Credentials provide the certificate with which a node authenticates to its peers.
 type Credentials struct {
 	source trust.Source
-	// issuer is there where the cluster's authority is.
+	// issuer signs certificates for other nodes. It is nil unless the data dir has the authority's key.
 	issuer *trust.CertIssuer
-	// ownBundlePath is the file of a certificate that this node has renewed by itself, empty for others.
+	// ownBundlePath is the file of a certificate that the node got by token and renews itself. It is empty for all other credentials.
 	ownBundlePath string
-	// FromClusterSecret says that they come from cluster_secret.
+	// FromClusterSecret is true if the certificate is derived from the setting cluster_secret.
 	FromClusterSecret bool
-	// groupClusterID is the id in a certificate for a group, empty for others.
+	// groupClusterID is the cluster ID in a certificate for a group of replicas. It is empty for other certificates.
 	groupClusterID string
 }
 
-// NewPeerAuth is what others come in by. links is nil, except in a node of holon chaos.
+// NewPeerAuth returns the authenticator for connections between this node and its peers. links is nil, except in a node that holon
+// chaos runs.
 func (c Credentials) NewPeerAuth(insecure bool, links program.Links) (*trust.PeerAuth, error) {
 	source := c.source
 	if links != nil {
-		source = struct { // the door finds the methods of both
+		source = struct { // trust.PeerAuth finds the methods of links by type assertion
 			trust.Source
 			program.Links
 		}{source, links}
@@ -47,7 +48,7 @@ func (c Credentials) NewPeerAuth(insecure bool, links program.Links) (*trust.Pee
 	return auth, err
 }
 
-// Status is nil while the certificate cannot be read.
+// Status describes the credentials for the admin API. It returns nil while the certificate cannot be read.
 func (c Credentials) Status(insecure bool) *admin.TrustStatus {
 	b, err := c.source.Bundle()
 	if err != nil {
@@ -56,7 +57,8 @@ func (c Credentials) Status(insecure bool) *admin.TrustStatus {
 	return &admin.TrustStatus{Cluster: b.Cluster, ExpiresAt: b.Until, Operator: b.Operator, Authority: c.issuer != nil, Insecure: insecure, Secret: c.FromClusterSecret}
 }
 
-// CheckModule returns nil if the node's certificate names a module, and otherwise an *exit.Error that says how to get one that does.
+// CheckModule returns nil if the node's certificate allows it to run a module. Otherwise it returns an *exit.Error that explains how
+// to get such a certificate.
 func (c Credentials) CheckModule(module string) error {
 	b, err := c.source.Bundle()
 	if err != nil {
@@ -76,7 +78,8 @@ func (c Credentials) CheckModule(module string) error {
 	if b.Operator {
 		command += " --operator"
 	}
-	// Without its certificate, a container that was made anew would take another name, and leave out the modules that have moved to it.
+	// The advice includes --name. Without its certificate, a recreated container would get another name, and would not run the modules
+	// that have moved to it.
 	return missingModuleError(b, module, fmt.Sprintf("where the cluster was started: %s\n"+
 		"    then stop node %s, remove %s on its machine, and start it with its old -m, --name %[2]s, --join and that token", command, b.Node, c.ownBundlePath))
 }
@@ -89,12 +92,13 @@ func missingModuleError(b *trust.Bundle, module, hint string) error {
 	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate of %s is for %s, and not for the module %s", holder, formatModules(b.Modules), module), Next: hint}
 }
 
-// tokenCommand creates a token for a node with these modules. For a node without any, the operator names those that may move to it.
+// tokenCommand returns the command that creates a join token for these modules. For an empty list it has a placeholder, where the
+// operator names the modules that may move to the node.
 func tokenCommand(modules []string) string {
 	return "holon token create -m " + cmp.Or(strings.Join(modules, ","), "MODULES")
 }
 
-// bundleCommand prints a bundle for the holder of another one.
+// bundleCommand returns the command that creates a new bundle with these modules for the node or group that holds b.
 func bundleCommand(b *trust.Bundle, modules []string) string {
 	holder := b.Node
 	if group := b.Group(); group != "" {
@@ -105,7 +109,8 @@ func bundleCommand(b *trust.Bundle, modules []string) string {
 
 func formatModules(modules []string) string { return cmp.Or(strings.Join(modules, ", "), "no module") }
 
-// ClusterIDFile returns where the node has its id from. With --insecure-network it may be joining nodes that know only the id they have.
+// ClusterIDStore returns the place where the node reads and saves its cluster ID. With --insecure-network that is always the data dir,
+// because the node may be joining peers that only have the ID in theirs.
 func (c Credentials) ClusterIDStore(s *settings.Settings) cluster.IDStore {
 	file := datadir.ClusterIDFile{DataDir: s.Config.Data.Dir}
 	switch {
@@ -119,17 +124,20 @@ func (c Credentials) ClusterIDStore(s *settings.Settings) cluster.IDStore {
 	return file
 }
 
-// secretIDStore is the id of a node with a cluster secret. The data dir keeps its own, for the day that it runs without one again.
+// secretIDStore provides the fixed cluster ID of nodes with a cluster secret. The ID in the data dir stays untouched, in case the node
+// runs without a secret again.
 type secretIDStore struct{}
 
 func (secretIDStore) Get() (string, error) { return trust.SecretCluster, nil }
 
 func (secretIDStore) Adopt(string) (string, error) { return trust.SecretCluster, nil }
 
-// maxClusterIDLen is the longest id that gossip carries, in bytes. Nodes make one of their own where the certificate has a longer one.
+// maxClusterIDLen is the longest cluster ID that gossip can carry, in bytes. If the certificate has a longer one, the nodes create
+// their own.
 const maxClusterIDLen = 40
 
-// certificateIDStore is the id of the data dir, and until that has one the id in the node's certificate. So no replica has to be the first.
+// certificateIDStore returns the cluster ID from the data dir, or the ID in the certificate while the data dir has none. So the
+// replicas of a group can start in any order.
 type certificateIDStore struct {
 	datadir.ClusterIDFile
 	certificateID string

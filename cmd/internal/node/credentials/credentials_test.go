@@ -78,7 +78,7 @@ func TestCheckModule(t *testing.T) {
 	require.Contains(t, hint(loadCredentials(t, s, "b"), "user"), "holon cluster bundle b=order,user")
 }
 
-// TestPreviousNodeNamesAfterAMove holds which flags let a node go on with the certificate of another name.
+// TestPreviousNodeNamesAfterAMove checks which -m flags let a node take over the certificate of another name.
 func TestPreviousNodeNamesAfterAMove(t *testing.T) {
 	t.Parallel()
 	dir := joinedDataDir(t)

@@ -13,23 +13,24 @@ import (
 	"holon/cmd/internal/datadir"
 )
 
-// IssuedFile is beside the authority. It has a line for each certificate that went to a node of another data dir, and for each removal.
-// Any process of the data dir may append to it. It lacks what earlier releases and copies of the authority have signed.
+// IssuedFile is the log of issued certificates, in the authority's folder. It has a line for each certificate that went to a node of
+// another data dir, and for each removal of a node. Any process of the data dir may append to it. It lacks the certificates that
+// earlier releases or copies of the authority have signed.
 const IssuedFile = "issued.jsonl"
 
-// How a node got its certificate, or that it was removed.
+// These are the values of IssuedRecord.How: the way in which a node got its certificate, or that the node was removed.
 const (
 	IssuedOnRequest = "request"
 	IssuedAsBundle  = "bundle"
 	IssuedRemoved   = "removed"
 )
 
-// IssuedRecord is a line of IssuedFile.
+// IssuedRecord is one line of IssuedFile.
 type IssuedRecord struct {
 	Node string    `json:"node"`
 	How  string    `json:"how"`
 	At   time.Time `json:"at"`
-	// Until is when a bundle expires.
+	// Until is when the certificate expires. It is set only for IssuedAsBundle.
 	Until time.Time `json:"until,omitzero"`
 }
 
@@ -37,7 +38,7 @@ func issuedPath(dataDir string) string {
 	return filepath.Join(dataDir, datadir.AuthorityDir, IssuedFile)
 }
 
-// RecordIssued appends a line with the present time.
+// RecordIssued appends a record to IssuedFile, with the current time.
 func RecordIssued(dataDir string, record IssuedRecord) error {
 	record.At = time.Now().UTC().Truncate(time.Second)
 	line, err := json.Marshal(record)
@@ -46,7 +47,7 @@ func RecordIssued(dataDir string, record IssuedRecord) error {
 	}
 	f, err := os.OpenFile(issuedPath(dataDir), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
 	if err == nil {
-		_, err = f.Write(append([]byte("\n"), line...)) // the break comes first, as a crash may have cut the last line short
+		_, err = f.Write(append([]byte("\n"), line...)) // the newline comes first, because a crash may have truncated the last line
 		err = errors.Join(err, f.Sync(), f.Close())
 	}
 	if err != nil {
@@ -55,7 +56,7 @@ func RecordIssued(dataDir string, record IssuedRecord) error {
 	return nil
 }
 
-// ReadIssued returns the last line of each node, by name. Nodes that only a token remembers count too.
+// ReadIssued returns the latest record of each node, by name. It includes the nodes that are only recorded as users of a join token.
 func ReadIssued(dataDir string) (map[string]IssuedRecord, error) {
 	text, err := datadir.ReadIfExists(issuedPath(dataDir))
 	if err != nil {

@@ -18,16 +18,17 @@ import (
 )
 
 const (
-	// joinTimeout is how long a node that starts waits for one that gives it a certificate: the machines may start together.
+	// joinTimeout is how long a starting node tries to get its first certificate. It is long because all machines may be starting
+	// together.
 	joinTimeout = time.Minute
-	// renewalTimeout is how long one that has an old certificate waits.
+	// renewalTimeout limits one attempt to renew a certificate.
 	renewalTimeout = 5 * time.Second
 )
 
-// ErrStopped says that a signal came while the node waited for its certificate.
+// ErrStopped means that a signal stopped the node while it was waiting for its certificate.
 var ErrStopped = errors.New("stopped by a signal")
 
-// join gets the node its certificate and keeps it.
+// join exchanges a join token for a certificate, and saves that in the node's folder.
 func (l *Loader) join(ctx context.Context, nodeDir *datadir.NodeDir, token trust.Token) error {
 	s := l.Settings
 	if len(s.Config.Join) == 0 {
@@ -59,7 +60,7 @@ func (l *Loader) join(ctx context.Context, nodeDir *datadir.NodeDir, token trust
 		return token.Join(ctx, new(net.Dialer).DialContext, addr, id, subject, key)
 	})
 	if cancel(); <-signalled {
-		return ErrStopped // with its key it gets the certificate again, should it just have used the token
+		return ErrStopped // even if the token was just used up, the saved key lets the next start get the certificate
 	}
 	if err != nil {
 		return &exit.Error{Code: exit.Config, Text: "this node got no certificate for token " + token.ID() + ": " + err.Error(),
@@ -84,8 +85,8 @@ func (l *Loader) join(ctx context.Context, nodeDir *datadir.NodeDir, token trust
 	return nil
 }
 
-// JoinKeyFile has the key of a node that asks for a certificate. A token is used up by whoever asks first, and knows that one again by its
-// key: a node that dies before it has written its certificate down is given it once more.
+// JoinKeyFile is the file that holds a node's private key while the node requests its first certificate. A used token stays valid for
+// the key that used it. So a node that crashes before it has saved its certificate gets the certificate again.
 const JoinKeyFile = "joining.pem"
 
 func loadOrCreateJoinKey(nodeDir *datadir.NodeDir) (crypto.Signer, error) {

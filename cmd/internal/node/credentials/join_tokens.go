@@ -22,14 +22,16 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// longLivedTokenLifetime tokens are in a template from which nodes start without a person, so somebody must be told before they end.
+	// A token that lives longer than longLivedTokenLifetime is probably in a template from which nodes start unattended. So the
+	// operator needs a warning before it ends.
 	longLivedTokenLifetime = day
-	// warnBeforeExpiry is the most time before its expiry at which a token is warned of, and warnAfterExpiry how long afterwards.
+	// Warnings about a token begin at most warnBeforeExpiry before it expires, and end warnAfterExpiry after that.
 	warnBeforeExpiry = 14 * day
 	warnAfterExpiry  = 7 * day
 )
 
-// TokenWarning says how a long-lived token is about to end, or has just ended by itself, and is empty for all others.
+// TokenWarning returns a warning if a long-lived token will soon expire or be used up, or if that has just happened. It returns "" for
+// all other tokens, including revoked ones.
 func TokenWarning(t trust.TokenInfo, now time.Time) string {
 	lifetime, usesLeft, expiry := t.Until.Sub(t.Created), t.Uses-t.Used, t.Until.UTC().Format(time.RFC3339)
 	var problem string
@@ -52,28 +54,28 @@ func TokenWarning(t trust.TokenInfo, now time.Time) string {
 	return fmt.Sprintf("token %s %s: replace it (holon token create), then revoke it (holon token revoke %[1]s)", t.ID, problem)
 }
 
-// tokenMonitor knows which tokens of the data dir are about to end. Its zero value is ready.
+// tokenMonitor tracks which join tokens of the data dir need a warning. The zero value is ready for use.
 type tokenMonitor struct {
 	lastWarnings atomic.Value
-	// loggedAt is when each token was last warned of in the log.
+	// loggedAt holds when each warning was last logged, by token ID and state.
 	loggedAt map[string]time.Time
 }
 
-// warnings are those of the last look.
+// warnings returns the warnings from the last check. It is safe for concurrent use.
 func (m *tokenMonitor) warnings() []string {
 	last, _ := m.lastWarnings.Load().([]string)
 	return last
 }
 
-// check reads the tokens, and logs each warning once a day. One goroutine calls it.
+// check reads the tokens and updates the warnings. It logs each warning once a day. Calls must not overlap.
 func (m *tokenMonitor) check(dataDir string, log *slog.Logger, now time.Time) {
 	a, err := ReadAuthority(dataDir)
 	if a == nil || err != nil {
-		return // reloadingAuthority warns of that
+		return // reloadingAuthority logs that problem
 	}
 	tokens, err := JoinTokens(dataDir).List(a, now)
 	if err != nil {
-		return // a node that wants to join is told
+		return // a node that tries to join gets that error
 	}
 	var warnings []string
 	logged := make(map[string]time.Time)
@@ -98,7 +100,8 @@ func (m *tokenMonitor) metric() prometheus.Collector {
 	}, func() float64 { return float64(len(m.warnings())) })
 }
 
-// AuditToken adds a line to the audit log beside the authority. Commands for tokens write there, as no node need be running.
+// AuditToken appends an entry to the audit log in the authority's folder. The token commands write there directly, because they work
+// without a running node.
 func AuditToken(dataDir, action, id string) error {
 	f, err := os.OpenFile(filepath.Join(dataDir, datadir.AuthorityDir, telemetry.AuditFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
@@ -113,7 +116,7 @@ func AuditToken(dataDir, action, id string) error {
 	return errors.Join(slog.NewJSONHandler(f, nil).Handle(context.Background(), record), f.Sync(), f.Close())
 }
 
-// JoinTokens are the tokens that were made in a data dir.
+// JoinTokens returns the store of the join tokens that were created in a data dir.
 func JoinTokens(dataDir string) trust.Invitations {
 	return trust.InvitationsIn(filepath.Join(dataDir, datadir.AuthorityDir, "tokens"))
 }

@@ -62,7 +62,7 @@ func TestTokenIsWarnedOfOnceADay(t *testing.T) {
 	require.Len(t, w.warnings(), 1)
 }
 
-// TestPreviousNodeNames has token.id as its first release wrote it. Earlier ones wrote none.
+// TestPreviousNodeNames uses a token.id file in the format of the first release that wrote one. Earlier releases wrote none.
 func TestPreviousNodeNames(t *testing.T) {
 	t.Parallel()
 	const token, id = "hln1.aaaaaaaaaaaaaaaaaaaaaaaaaa.aaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaaa", "374708fff7719dd5\n"

@@ -22,18 +22,22 @@ import (
 	"holon/transport/trust"
 )
 
-// Loader finds the credentials of a node that starts.
+// Loader finds or creates the credentials of a starting node.
 type Loader struct {
 	Settings *settings.Settings
-	// FlagModules are the modules of -m, before moves have corrected them.
+	// FlagModules lists the modules of the -m flag, before the records of moves have corrected that list.
 	FlagModules []string
 	Log         *slog.Logger
-	// Signals end the wait for a certificate.
+	// Signals delivers the signals that interrupt the wait for a certificate.
 	Signals <-chan os.Signal
 }
 
-// Load finds those of a node, in this order: the cluster secret or the bundle of the settings, the one that it was given when it joined, a
-// token, and the authority of its data dir, which is made for the first node there.
+// Load returns the node's credentials from the first of these sources that applies:
+//
+//   - the cluster secret or the bundle in the settings
+//   - the bundle that the node saved when it joined
+//   - a join token
+//   - the data dir's authority, which the first node there creates
 func (l *Loader) Load(ctx context.Context, nodeDir *datadir.NodeDir) (Credentials, error) {
 	s := l.Settings
 	if s.Config.ClusterSecret != "" {
@@ -69,7 +73,8 @@ func (l *Loader) Load(ctx context.Context, nodeDir *datadir.NodeDir) (Credential
 	return l.fromAuthority(a, nodeDir.Name), nil
 }
 
-// fromSecret returns the credentials of a node with a cluster secret. It is an operator: with the secret it could make itself one.
+// fromSecret derives the credentials from the cluster secret. The certificate has operator rights, since any holder of the secret
+// could create such a certificate anyway.
 func (l *Loader) fromSecret(node string) (Credentials, error) {
 	s := l.Settings
 	if s.Origin(clusterSecretSetting).Layer == configs.FromFlag {
@@ -80,7 +85,7 @@ func (l *Loader) fromSecret(node string) (Credentials, error) {
 	return Credentials{source: source, FromClusterSecret: true}, err
 }
 
-// fromBundle returns the credentials of a node whose certificate somebody else writes.
+// fromBundle returns the credentials from the bundle that the settings name. An operator or another tool maintains that file.
 func (l *Loader) fromBundle(node string) (Credentials, error) {
 	c := l.Settings.Config
 	source, err := trust.File(c.Bundle, l.Log)
@@ -99,13 +104,14 @@ func (l *Loader) fromBundle(node string) (Credentials, error) {
 		return Credentials{}, err
 	}
 	out := Credentials{source: source}
-	if b.Group() != "" { // others take the id of the nodes that they join, which may differ from their authority's name
+	if b.Group() != "" { // other nodes adopt the ID of the peers that they join, which may differ from the authority's name
 		out.groupClusterID = b.Cluster
 	}
 	return out, l.validateBundle(b, node)
 }
 
-// fromNodeDir returns the credentials that the node received when it joined.
+// fromNodeDir returns the credentials that the node saved when it joined. If the certificate has expired, it tries to renew it before
+// peers refuse the node. The node starts even if that fails, because it may be the only node left.
 func (l *Loader) fromNodeDir(ctx context.Context, nodeDir *datadir.NodeDir, path string) (Credentials, error) {
 	source, err := trust.File(path, l.Log)
 	if err != nil {
@@ -127,28 +133,32 @@ func invalidBundleError(err error) error {
 	return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "holon cluster inspect FILE shows what a bundle has"}
 }
 
-// fromAuthority returns the credentials of a node whose data dir has the key of the authority.
+// fromAuthority returns the credentials of a node whose data dir has the authority's key. Such a node signs its own certificate, and
+// those of nodes that join.
 func (l *Loader) fromAuthority(a *trust.Authority, node string) Credentials {
 	dir := l.Settings.Config.Data.Dir
 	currentAuthority := reloadingAuthority(dir, a, l.Log)
 	issuer := trust.NewCertIssuer(currentAuthority, JoinTokens(dir), l.Log)
 	issuer.OnAdmit(func(subject trust.Subject) {
-		if err := RecordIssued(dir, IssuedRecord{Node: subject.Node, How: IssuedOnRequest}); err != nil { // a full disk must not let certificates expire
+		// Only logged: a full disk must not prevent renewals.
+		if err := RecordIssued(dir, IssuedRecord{Node: subject.Node, How: IssuedOnRequest}); err != nil {
 			l.Log.Warn("certificate not recorded: holon cluster remove may need --force for that node", "err", err)
 		}
 	})
 	return Credentials{source: trust.IssuedBy(currentAuthority, trust.Subject{Node: node, Modules: selfSignedModules(l.Settings), Operator: true}), issuer: issuer}
 }
 
-// selfSignedModules returns the modules for the certificate of a node that can sign any: all that may move to it. The gateway does not move.
+// selfSignedModules returns the modules for a certificate that the node signs itself. These are all modules of the program, because
+// any may move here. The gateway cannot move, so it is included only if the node runs it.
 func selfSignedModules(s *settings.Settings) []string {
 	return slices.DeleteFunc(slices.Clone(s.Program.ModuleNames()), func(m string) bool { return m == string(contract.Gateway) && !s.Runs(m) })
 }
 
-// tokenToJoinWith returns the token that the node was started with, nil where it has none or is of that cluster already.
+// tokenToJoinWith parses the node's join token. It returns nil if there is no token, or if this data dir's own authority has issued
+// it.
 func (l *Loader) tokenToJoinWith(text string) (*trust.Token, error) {
 	if text == "" {
-		return nil, nil //nolint:nilnil // as it says
+		return nil, nil //nolint:nilnil // nil means that no token is needed
 	}
 	token, err := trust.ParseToken(text)
 	if err != nil {
@@ -161,7 +171,8 @@ func (l *Loader) tokenToJoinWith(text string) (*trust.Token, error) {
 	return nil, err
 }
 
-// loadOrCreateAuthority returns that of the data dir, or says what a node needs that cannot have one.
+// loadOrCreateAuthority returns the data dir's authority, and creates it if necessary. If the node must join another cluster instead,
+// the error explains how to get a token.
 func (l *Loader) loadOrCreateAuthority(node string) (*trust.Authority, error) {
 	s := l.Settings
 	a, err := ReadAuthority(s.Config.Data.Dir)
@@ -182,7 +193,7 @@ func isLocalSeed(seed string) bool {
 	return err != nil || strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
 }
 
-// validateBundle holds a bundle against what the node is to be.
+// validateBundle checks that a bundle covers the node's name and modules, and has a gossip key if the node needs one.
 func (l *Loader) validateBundle(b *trust.Bundle, node string) error {
 	if !b.Covers(node) {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate is for node %s, and this one is %s", b.Node, node),
@@ -204,26 +215,28 @@ func (l *Loader) validateBundle(b *trust.Bundle, node string) error {
 	return nil
 }
 
-// needsTokenError tells how to get one.
+// needsTokenError returns an error that explains how to get a certificate. The formatted reason is appended to the error's first
+// words.
 func (l *Loader) needsTokenError(node, reason string, args ...any) error {
 	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s needs a certificate", node) + fmt.Sprintf(reason, args...),
 		Next: "where the cluster was started: " + tokenCommand(l.Settings.Placed) + "   (it prints what to type here)\n" +
 			"    or give all nodes the same HOLON_CLUSTER_SECRET: holon cluster secret prints one"}
 }
 
-// needsBundleError is for a node that is to run a module which its bundle does not name.
+// needsBundleError returns the error for a module that the node is to run, but that its bundle does not allow.
 func (l *Loader) needsBundleError(b *trust.Bundle, module string) error {
 	hint := "get another: " + bundleCommand(b, l.Settings.Placed)
-	if slices.Contains(l.FlagModules, module) { // else it has moved here, and runs whatever -m says
+	if slices.Contains(l.FlagModules, module) { // otherwise the module has moved here, and changing -m would not help
 		hint = fmt.Sprintf("run it with -m %s, or %s", settings.ModulesFlag(b.Modules), hint)
 	}
 	return missingModuleError(b, module, hint)
 }
 
-// warnIfClusterIDsDiffer tells of a key that was put back into a data dir which has begun a cluster of its own meanwhile. A data dir that has
-// joined others on its machine has their id and its own authority too, but it remembers them.
+// warnIfClusterIDsDiffer warns if an old authority was restored into a data dir that has since started a new cluster. The IDs also
+// differ in a data dir that has joined other nodes on the same machine. That case gets no warning, and is recognized by its saved
+// peers.
 func (l *Loader) warnIfClusterIDsDiffer(a *trust.Authority, nodeDir *datadir.NodeDir) {
-	id, _ := datadir.ClusterIDFile{DataDir: l.Settings.Config.Data.Dir}.Get() // the cluster tells when these cannot be read
+	id, _ := datadir.ClusterIDFile{DataDir: l.Settings.Config.Data.Dir}.Get() // package cluster reports errors of these two reads
 	peers, _ := cluster.LastPeers(nodeDir.Path)
 	if id != "" && id != a.Cluster() && len(peers) == 0 && trust.CheckCluster(id) == nil {
 		l.Log.Warn("the authority and the data dir belong to different clusters", "authority", a.Cluster(), "data_dir", id,

@@ -16,8 +16,8 @@ import (
 	"holon/transport/trust"
 )
 
-// ConfiguredName returns the name that a node is told, by its settings or by its bundle, empty for none. With the bundle of a group, the name
-// that the node is told or derives comes after the prefix.
+// ConfiguredName returns the node's name from its settings or its bundle, or "" if neither has one. A bundle for a group of replicas
+// gives a prefix instead, which goes before the configured or default name.
 func ConfiguredName(s *settings.Settings) (name, prefix string, err error) {
 	if s.Config.Bundle == "" {
 		return s.Config.Name, "", nil
@@ -36,13 +36,15 @@ func ConfiguredName(s *settings.Settings) (name, prefix string, err error) {
 	return b.Node, "", nil
 }
 
-// The folder of a node that has joined with a token has the id of that token in tokenIDFile, and the modules of its -m in flagModulesFile.
+// A node that has joined with a token keeps two files in its folder. tokenIDFile holds the token's ID, and flagModulesFile the modules
+// of its -m flag.
 const (
 	tokenIDFile     = "token.id"
 	flagModulesFile = "token.modules"
 )
 
-// LockOwnNodeDir takes the folder of the name that the node is told, else one that it had under another host name, else a default one.
+// LockOwnNodeDir chooses the node's name and locks its folder. It prefers the configured name, then a name that the node had under
+// another host name, and then a default name.
 func LockOwnNodeDir(s *settings.Settings, prefix, name string) (*datadir.NodeDir, error) {
 	runsAllModules := len(s.Placed) == len(s.Program.Modules)
 	if name == "" {
@@ -56,15 +58,17 @@ func LockOwnNodeDir(s *settings.Settings, prefix, name string) (*datadir.NodeDir
 	return datadir.LockNodeDir(s.Config.Data.Dir, prefix, name, s.Placed, runsAllModules)
 }
 
-// previousNodeNames are the nodes of the data dir whose certificate this node may go on with: a container gets a new host name when it is made
-// anew on the same volume, and its token may be used up. There are none where the default name has a certificate, or where the node has
-// another token, as on the copy of a machine.
+// previousNodeNames returns the nodes of the data dir whose name and certificate this node may take over. A container that is
+// recreated on the same volume needs that: it has a new host name, and its token may be used up.
+//
+// The result is empty if the default name already has a certificate. Nodes that joined with a different token are omitted, as on a
+// cloned machine.
 func previousNodeNames(s *settings.Settings, runsAllModules bool) (names []string) {
 	if _, err := ReadAuthority(s.Config.Data.Dir); !errors.Is(err, trust.ErrNoKey) || s.Config.Bundle != "" || s.Config.ClusterSecret != "" {
 		return nil
 	}
-	defaultName, _ := datadir.DefaultNodeName(s.Config.Data.Dir, s.Placed, runsAllModules) // ClaimFolder tells what is wrong
-	token, _ := trust.ParseToken(s.JoinToken)                                              // and the loader
+	defaultName, _ := datadir.DefaultNodeName(s.Config.Data.Dir, s.Placed, runsAllModules) // LockNodeDir reports this error
+	token, _ := trust.ParseToken(s.JoinToken)                                              // Loader.Load reports this one
 	nodes := filepath.Join(s.Config.Data.Dir, admin.NodesDir)
 	entries, _ := os.ReadDir(nodes)
 	for _, e := range entries {
@@ -85,13 +89,15 @@ func previousNodeNames(s *settings.Settings, runsAllModules bool) (names []strin
 	return names
 }
 
-// hadSameModules reports whether the holder of a certificate has joined with this node's modules, or has got exactly those by moves since.
+// hadSameModules reports whether the holder of a certificate ran the modules that this node is to run. It compares the modules that
+// the holder joined with, and those that it has after its moves.
 func hadSameModules(s *settings.Settings, b *trust.Bundle) bool {
 	dir := s.Config.Data.Dir
-	previous := moves.Node{Name: b.Node, FlagModules: slices.Sorted(slices.Values(b.Modules))} // what earlier releases asked for
+	// Earlier releases wrote no flagModulesFile, and requested exactly the modules of -m.
+	previous := moves.Node{Name: b.Node, FlagModules: slices.Sorted(slices.Values(b.Modules))}
 	if text, err := os.ReadFile(filepath.Join(dir, admin.NodesDir, b.Node, flagModulesFile)); err == nil {
 		previous.FlagModules = strings.Fields(string(text))
 	}
-	records, _ := moves.Read(dir) // the start tells when they cannot be read
+	records, _ := moves.Read(dir) // the node's start reports this error
 	return slices.Equal(previous.FlagModules, s.Placed) || slices.Equal(records.Placement(previous, s.Program.ModuleNames()).Modules, s.Placed)
 }

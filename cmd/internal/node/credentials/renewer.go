@@ -19,21 +19,21 @@ import (
 )
 
 const (
-	// renewalRetryInterval is the time between two attempts while the certificate still counts.
+	// renewalRetryInterval is the time between attempts to renew a certificate that is still valid.
 	renewalRetryInterval = time.Hour
-	// minRenewalInterval is the time after one that brought no new authority, where the cluster has another.
+	// minRenewalInterval is the time between attempts if the certificate has expired, or if the cluster has a new authority.
 	minRenewalInterval = 30 * time.Second
-	// trustCheckInterval is how often a node looks whom it believes.
+	// trustCheckInterval is how often a node checks its certificate, its peers and the join tokens.
 	trustCheckInterval = 5 * time.Second
 )
 
-// Renewer keeps the credentials of a running node valid, and warns of join tokens that are about to end.
+// Renewer keeps the credentials of a running node valid, and warns of join tokens that are about to expire or be used up.
 type Renewer struct {
 	Credentials Credentials
 	Settings    *settings.Settings
 	NodeDir     *datadir.NodeDir
 	Cluster     *cluster.Cluster
-	// SawNewAuthority reports whether the cluster has a newer authority than this node.
+	// SawNewAuthority reports whether a peer has presented a certificate from an authority that this node does not have yet.
 	SawNewAuthority func() bool
 	// CloseUntrustedPeers closes the connections of nodes that are no longer trusted.
 	CloseUntrustedPeers func(context.Context)
@@ -43,23 +43,23 @@ type Renewer struct {
 	lastAttempt time.Time
 }
 
-// RegisterMetrics adds the metrics of the certificate and the tokens.
+// RegisterMetrics registers the metrics for the certificate and the join tokens.
 func (r *Renewer) RegisterMetrics(registry prometheus.Registerer) error {
 	return errors.Join(registry.Register(r.tokens.metric()), registry.Register(prometheus.CollectorFunc(r.collectCertificateMetrics)))
 }
 
-// TokenWarnings describes the join tokens that are about to end.
+// TokenWarnings returns the current warnings about join tokens.
 func (r *Renewer) TokenWarnings() []string { return r.tokens.warnings() }
 
-// Run has this node's certificate renewed in time, or when the cluster has another authority, and sends nodes away that are
-// not believed any more, until the cluster is left.
+// Run renews the node's certificate before it expires, or when the cluster has a new authority. It also disconnects peers that are no
+// longer trusted. It returns when the node has left the cluster.
 func (r *Renewer) Run() {
 	views, stop := r.Cluster.Watch()
 	defer stop()
 	ctx, cancel := context.WithCancel(context.Background())
 	go func() {
 		defer cancel()
-		for range views { // it is closed then
+		for range views { // the channel is closed when the node leaves the cluster
 		}
 	}()
 	r.checkTokens()
@@ -76,18 +76,19 @@ func (r *Renewer) renewIfDue(ctx context.Context) {
 		return
 	}
 	due := r.SawNewAuthority() || time.Now().After(b.Until) || b.NeedsRenewal(time.Now()) && time.Since(r.lastAttempt) > renewalRetryInterval
-	if due && (r.Credentials.ownBundlePath == "" || len(r.peerAddrs()) > 0) { // one that has just started knows of none
+	if due && (r.Credentials.ownBundlePath == "" || len(r.peerAddrs()) > 0) { // a node that has just started may have no peer addresses yet
 		r.lastAttempt = time.Now()
 		if r.renewOrWarn(ctx, b); r.hasNewAuthority(b) {
-			r.lastAttempt = time.Time{} // another removal may follow at once, and leave little time
+			r.lastAttempt = time.Time{} // allow the next renewal at once: the authority may change again, with a short deadline
 		}
 	}
 }
 
-// renewOrWarn asks the other nodes for a certificate, where this node has one from them.
+// renewOrWarn requests a new certificate from the peers, if the node got its certificate by token. For a certificate that it cannot
+// renew, it logs a warning.
 func (r *Renewer) renewOrWarn(ctx context.Context, b *trust.Bundle) {
 	switch {
-	case r.Credentials.issuer != nil: // it makes its own
+	case r.Credentials.issuer != nil: // the node signs its own certificate
 	case r.Credentials.ownBundlePath == "":
 		r.Log.Warn("replace the bundle: it expires soon, or the cluster has a new authority", "until", b.Until, "bundle", r.Settings.Config.Bundle)
 	default:
@@ -97,19 +98,20 @@ func (r *Renewer) renewOrWarn(ctx context.Context, b *trust.Bundle) {
 	}
 }
 
-// hasNewAuthority reports whether the node trusts other authorities now than it did with a bundle.
+// hasNewAuthority reports whether the node's trusted authorities now differ from those in the bundle before.
 func (r *Renewer) hasNewAuthority(before *trust.Bundle) bool {
 	b, err := r.Credentials.source.Bundle()
 	if err != nil {
 		return false
 	}
-	then, _ := before.Authorities() // both were read from such text
+	then, _ := before.Authorities() // cannot fail, because both bundles were parsed from this encoding
 	now, _ := b.Authorities()
 	return !slices.Equal(then, now)
 }
 
-// peerAddrs are the gossip addresses of the nodes that are there, and then of all that were told or remembered: a node whose certificate
-// has ended sees nobody, or only others that were away with it.
+// peerAddrs returns the gossip addresses from which to request a certificate. The current members come first, and then the seeds and
+// earlier peers. Those are needed because a node with an expired certificate sees no members, or only ones whose certificates have
+// expired too.
 func (r *Renewer) peerAddrs() (addrs []string) {
 	for _, node := range r.Cluster.View().Nodes {
 		if node.Name != r.NodeDir.Name {
@@ -124,14 +126,14 @@ func (r *Renewer) peerAddrs() (addrs []string) {
 	return addrs
 }
 
-// checkTokens does nothing on a node that cannot admit others.
+// checkTokens updates the warnings about join tokens. It does nothing on a node that cannot issue certificates.
 func (r *Renewer) checkTokens() {
 	if r.Credentials.issuer != nil {
 		r.tokens.check(r.Settings.Config.Data.Dir, r.Log, time.Now())
 	}
 }
 
-// renewCertificate exchanges a certificate at any node that can.
+// renewCertificate requests a new certificate from the nodes at addrs, and saves it in the node's folder.
 func renewCertificate(ctx context.Context, log *slog.Logger, nodeDir *datadir.NodeDir, b *trust.Bundle, addrs []string) error {
 	ctx, cancel := context.WithTimeout(ctx, renewalTimeout)
 	defer cancel()
@@ -145,9 +147,9 @@ func renewCertificate(ctx context.Context, log *slog.Logger, nodeDir *datadir.No
 	return saveBundle(nodeDir, renewed)
 }
 
-// seedsAndLastPeers are the seeds of a node and the nodes that it has seen last.
+// seedsAndLastPeers returns the addresses from --join, and those of the peers that the node saw last.
 func seedsAndLastPeers(s *settings.Settings, nodeDir *datadir.NodeDir) []string {
-	last, _ := cluster.LastPeers(nodeDir.Path) // the cluster tells when they cannot be read
+	last, _ := cluster.LastPeers(nodeDir.Path) // package cluster reports this error
 	return slices.Concat(s.Config.Join, last)
 }
 
@@ -157,7 +159,8 @@ var (
 		"When the node's certificate expires; 0 while the node cannot get one.", nil, nil)
 )
 
-// collectCertificateMetrics reports the validity period of the certificate.
+// collectCertificateMetrics reports the validity period of the certificate. Reading the bundle also renews or reloads it if that is
+// due.
 func (r *Renewer) collectCertificateMetrics(to chan<- prometheus.Metric) {
 	var start, end int64
 	if b, err := r.Credentials.source.Bundle(); err == nil {

@@ -13,13 +13,13 @@ import (
 
 const (
 	clusterSecretSetting = "cluster_secret"
-	// newSecretHint is what to type for a secret that cannot be used.
+	// newSecretHint is the advice for an unusable secret.
 	newSecretHint = "holon cluster secret   (it prints a new one; so does openssl rand -base64 32)"
-	// secretReloadInterval is how often a file with secrets is read while the node runs.
+	// secretReloadInterval is how often a running node rereads a file with secrets.
 	secretReloadInterval = time.Second
 )
 
-// ValidateSettings refuses settings for certificates that cannot be used, before anything is written.
+// ValidateSettings checks the settings for the cluster secret and the gossip keys. Call it before the node writes anything.
 func ValidateSettings(s *settings.Settings) error {
 	if err := validateClusterSecret(s); err != nil {
 		return err
@@ -28,7 +28,7 @@ func ValidateSettings(s *settings.Settings) error {
 	return err
 }
 
-// validateClusterSecret refuses a cluster secret that is weak, or that stands beside another way to get a certificate.
+// validateClusterSecret returns an error if the cluster secret is weak, or if a bundle or a join token is set as well.
 func validateClusterSecret(s *settings.Settings) error {
 	if s.Config.ClusterSecret == "" {
 		return nil
@@ -50,9 +50,11 @@ func validateClusterSecret(s *settings.Settings) error {
 	return nil
 }
 
-// reloadingSecret returns what gives the present text of a file, which was first when the node started. It goes by the content, as a new
-// secret has the size of the old one and may have its time. Without a path the text stays, and so it does for a pipe, which has no
-// more to give and could block whoever opens it. Calls must not overlap.
+// reloadingSecret returns a function that returns the current content of a secret's file, beginning with initial. Calls of that
+// function must not overlap.
+//
+// The file is reread at intervals, because a new secret has the size of the old one and may have its modification time. If path is
+// empty or is a pipe, the result is always initial. A pipe has no more data, and opening it again could block.
 func reloadingSecret(path, initial string) func() (string, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		path = ""
@@ -68,7 +70,7 @@ func reloadingSecret(path, initial string) func() (string, error) {
 	}
 }
 
-// readGossipKeys returns the text of gossip.key_file, empty where that is not set.
+// readGossipKeys reads and validates the file that gossip.key_file names. It returns "" if that setting is empty.
 func readGossipKeys(s *settings.Settings) (string, error) {
 	if s.Config.Gossip.KeyFile == "" {
 		return "", nil

@@ -11,7 +11,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestPipeIsReadOnce: tools that keep a secret off the disk hand it over in a named pipe. Opening that again would wait for ever.
+// TestPipeIsReadOnce covers tools that pass a secret in a named pipe, to keep it off the disk. Opening the pipe again would block
+// forever.
 func TestPipeIsReadOnce(t *testing.T) {
 	t.Parallel()
 	pipe, file := filepath.Join(t.TempDir(), "pipe"), filepath.Join(t.TempDir(), "file")

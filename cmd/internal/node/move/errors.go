@@ -9,12 +9,13 @@ import (
 	"holon/transport/status"
 )
 
-// refusalError is the error of a move that cannot be made. next is what to do instead.
+// refusalError returns the error for a move that cannot be made. hint is the operator's next step.
 func refusalError(hint, format string, args ...any) error {
 	return status.New(status.Conflict, "move_refused", format, args...).With(status.DetailHint, hint)
 }
 
-// toStatusError makes an error of this node one that keeps its text and its hint on the way to another node or to the command.
+// toStatusError converts an error of this node to a status error, whose text and hint survive the trip to another node or to the
+// command.
 func toStatusError(node string, err error) error {
 	if err == nil {
 		return nil
@@ -34,14 +35,14 @@ func toStatusError(node string, err error) error {
 	return refusalError("check the log of node "+node, "on node %s: %v", node, err)
 }
 
-// isUnreachable reports whether a call has failed for want of an answer, so that the other node may have got it or not.
+// isUnreachable reports whether a call failed without a reply from the other node. That node may or may not have received the call.
 func isUnreachable(err error) bool {
 	e := status.From(err)
 	return e.Code == status.DeadlineExceeded || e.Code == status.Unavailable || e.Code == status.Canceled || e.Code == status.Exhausted ||
 		e.Reason == "no_such_node"
 }
 
-// errorText is the text of an error for a person, without the code of a status.
+// errorText returns an error's message for an operator, without the status code.
 func errorText(err error) string {
 	if e, ok := errors.AsType[*status.Error](err); ok && e.Code != status.Internal && e.Error() == err.Error() {
 		return e.Message
@@ -49,7 +50,8 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// callFailureText says why a call to a node has failed, in a sentence that has named the node before.
+// callFailureText describes why a call to a node failed. The text calls the node "it", so the caller's sentence must name the node
+// first.
 func callFailureText(err error) string {
 	switch e := status.From(err); {
 	case e.Reason == "no_such_node":
@@ -61,5 +63,5 @@ func callFailureText(err error) string {
 	}
 }
 
-// errorHint returns what an error says to do next, "" for nothing.
+// errorHint returns the next step that an error suggests, or "" if it has none.
 func errorHint(err error) string { return status.From(err).Details[status.DetailHint] }

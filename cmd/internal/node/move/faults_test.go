@@ -12,7 +12,7 @@ import (
 	"holon/transport/wake"
 )
 
-// moveSteps are those of a move of a file from a to b, in their order.
+// moveSteps lists the logged steps of a move of an SQLite file from node a to node b, in order.
 var moveSteps = []string{
 	"b:expect", "a:begin", "b:receiving", "a:copying", "a:copied", "a:hold", "a:held", "b:last", "b:whole", "a:sent", "a:giving", "a:given",
 	"a:released", "b:taking", "b:taken", "b:started", "a:confirmed", "a:done",
@@ -37,7 +37,7 @@ func forEachStep(t *testing.T, test func(t *testing.T, tc *testCluster, step str
 	}
 }
 
-// homeAfter is b if a fault at a step comes too late to stop the move, which it does from the step first on.
+// homeAfter returns the node that must run the module after a fault at step. From the step first on, a fault no longer stops the move.
 func homeAfter(step, first string) string {
 	if slices.Index(moveSteps, step) >= slices.Index(moveSteps, first) {
 		return "b"
@@ -126,7 +126,7 @@ func TestLateMessagesChangeNothing(t *testing.T) {
 				_, _ = tc.node(l.to).target.Receive(t.Context(), peerOf(l.from), l.MoveMessage)
 			}
 		}
-		// The last pages arrive after the source has given up, and its word of that does not.
+		// The last pages arrive after the source has aborted, and the source's cancel message is lost.
 		tc.setDelivery(func(m admin.MoveMessage) deliveryResult {
 			if m.Kind == admin.MessageLast || m.Kind == admin.MessageCancel {
 				return lost
@@ -147,7 +147,7 @@ func TestLateMessagesChangeNothing(t *testing.T) {
 		replay(old)
 		tc.requireOnlyHome("a")
 
-		// Old moves and this one's own earlier pages, while a whole copy waits.
+		// Replay earlier moves and this move's own pages, during the copy and when it is complete.
 		tc.onStep("a:copied", func() { replay(slices.Clone(tc.sent)) })
 		tc.onStep("a:sent", func() { replay(slices.Clone(tc.sent)) })
 		require.Equal(t, admin.MoveDone, tc.move("a", "b").Step)

@@ -12,7 +12,8 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// Adopt starts a module that no other node has, on the node of s and t. One with a file needs o.Force, and starts from the copy that is here.
+// Adopt starts a module that no other node runs, on the node that s and t belong to. A module on SQLite requires the request's Force
+// flag, and starts from the file or the copy in this node's data dir.
 func Adopt(ctx context.Context, s *Source, t *Target, o admin.MoveRequest) (admin.MovePlan, error) {
 	p := t.params
 	if err := t.workers.enter(); err != nil {
@@ -30,22 +31,23 @@ func Adopt(ctx context.Context, s *Source, t *Target, o admin.MoveRequest) (admi
 	return plan, toStatusError(p.Node.Name, err)
 }
 
-// adoption is one call of Adopt.
+// adoption holds the state of one call of Adopt.
 type adoption struct {
 	params  *Params
 	request admin.MoveRequest
-	// incoming and departure are the move of the module that has not ended here, if there is one.
+	// incoming and outgoing are the module's unfinished moves to and from this node. Each is nil if there is no such move.
 	incoming *incomingMove
 	outgoing *outgoingMove
 }
 
+// run checks the request and plans it. Unless it is a dry run, run then ends any unfinished move and starts the module.
 func (a *adoption) run(ctx, nodeCtx context.Context) (admin.MovePlan, error) {
 	p, module := a.params, a.request.Module
 	plan := admin.MovePlan{Module: module, To: p.Node.Name, Kind: admin.MoveStart, PauseBasis: "no node runs the module now"}
 	if err := a.checkNoOtherHome(ctx); err != nil {
 		return plan, err
 	}
-	// A move that waits has reserved the module. Nothing ends it before the plan is known to be good.
+	// An unfinished move has already reserved the module. That move is ended only after the plan has passed all checks.
 	unfinished, release := a.unfinishedMove(), func() {}
 	var err error
 	if unfinished.ID == "" {
@@ -64,7 +66,7 @@ func (a *adoption) run(ctx, nodeCtx context.Context) (admin.MovePlan, error) {
 		return plan, err
 	}
 	if unfinished.ID != "" {
-		if a.incoming != nil && r.Kind == moves.KindNoFiles { // it may run already, and is only not recorded
+		if a.incoming != nil && r.Kind == moves.KindNoFiles { // the move may have started the module already, so let it finish
 			a.incoming.decide(errHandedOver)
 			<-a.incoming.done
 			return plan, a.startError(a.incoming.startError)
@@ -79,7 +81,7 @@ func (a *adoption) run(ctx, nodeCtx context.Context) (admin.MovePlan, error) {
 	return plan, a.recordAndStart(nodeCtx, r, release)
 }
 
-// unfinishedMove returns the record of the move that has not ended here, or the zero value.
+// unfinishedMove returns the record of the module's unfinished move on this node, or the zero Record if there is none.
 func (a *adoption) unfinishedMove() moves.Record {
 	switch {
 	case a.incoming != nil:
@@ -91,7 +93,7 @@ func (a *adoption) unfinishedMove() moves.Record {
 	}
 }
 
-// checkNoOtherHome refuses while any node has the module, or while a move of it can end by itself.
+// checkNoOtherHome returns an error if another node has the module, or if an unfinished move of the module can still end by itself.
 func (a *adoption) checkNoOtherHome(ctx context.Context) error {
 	p, module := a.params, a.request.Module
 	if err := p.Modules.CanMove(module); err != nil {
@@ -108,7 +110,7 @@ func (a *adoption) checkNoOtherHome(ctx context.Context) error {
 	stuck := a.outgoing != nil && !a.outgoing.isUndecided()
 	if a.incoming != nil {
 		isComplete, _, _ := a.incoming.receiver.state()
-		stuck = isComplete && a.incoming.undecidedCtx.Err() == nil // one that was given goes on without its source
+		stuck = isComplete && a.incoming.undecidedCtx.Err() == nil // after the hand-over, the target finishes without the source
 	}
 	if !stuck || a.incoming != nil && a.incoming.anyNodeHasDecision(ctx) {
 		return refusalError("watch it: holon move "+module+" --to "+r.To, "the move of %s from node %s to node %s has not ended, and can still finish", module, r.From, r.To)
@@ -116,7 +118,7 @@ func (a *adoption) checkNoOtherHome(ctx context.Context) error {
 	return nil
 }
 
-// chooseDataSource says where the data comes from.
+// chooseDataSource decides which data the module starts from, and adds that to the plan. It returns the kind of move to record.
 func (a *adoption) chooseDataSource(ctx context.Context, plan *admin.MovePlan, unfinished moves.Record) (moves.Kind, error) {
 	p, module := a.params, a.request.Module
 	own, err := buildOffer(p, module)
@@ -124,7 +126,7 @@ func (a *adoption) chooseDataSource(ctx context.Context, plan *admin.MovePlan, u
 		return "", err
 	}
 	if plan.Engine = own.Engine; unfinished.ID != "" && unfinished.Kind != moves.KindNoFiles {
-		plan.Engine = engineSQLite // the module need not be prepared
+		plan.Engine = engineSQLite // the module may not be prepared, so buildOffer may have found no store
 	}
 	home := p.Modules.LastHome(module)
 	switch {
@@ -147,7 +149,7 @@ func (a *adoption) chooseDataSource(ctx context.Context, plan *admin.MovePlan, u
 	plan.Bytes = spare.Bytes
 	plan.Warnings = []string{fmt.Sprintf("%s starts from %s (%s, written at %s) as a new store. What another node has written to %s since then is lost, "+
 		"and that node cannot serve its data again.", module, spare.Path, terminal.FormatBytes(spare.Bytes), spare.ModTime.Format(time.RFC3339), module)}
-	if a.request.DryRun && home != "" && home != p.Node.Name { // afterwards the cluster refuses that node's data
+	if a.request.DryRun && home != "" && home != p.Node.Name { // only for a dry run: after a real one, the cluster refuses that node's data
 		plan.Warnings = slices.Insert(plan.Warnings, 0, "To lose less, start node "+home+" instead; "+a.restoreAdvice(ctx, home)+".")
 	}
 	if next := a.nodeWithNewerCopy(spare, home); next != "" {
@@ -156,7 +158,8 @@ func (a *adoption) chooseDataSource(ctx context.Context, plan *admin.MovePlan, u
 	return moves.KindCopy, err
 }
 
-// nodeWithNewerCopy returns the node that got the module when this one kept the spare, if the module has had another home since.
+// nodeWithNewerCopy returns a node that may have a newer copy than spare, or "". That is the node to which this node handed the module
+// over, if the module has moved on from there since.
 func (a *adoption) nodeWithNewerCopy(spare moves.SpareCopy, home string) string {
 	if spare.Move.State != moves.StateHandedOver || home == "" || home == spare.Move.To || home == a.params.Node.Name {
 		return ""
@@ -164,9 +167,10 @@ func (a *adoption) nodeWithNewerCopy(spare moves.SpareCopy, home string) string 
 	return spare.Move.To
 }
 
-// restoreAdvice says how to get the module back from the backup of its last home, which is newer than any copy that a move has left.
+// restoreAdvice returns instructions for restoring the module from the backup of home, the node that ran it last. That backup is newer
+// than any copy that a move has left behind.
 func (a *adoption) restoreAdvice(ctx context.Context, home string) string {
-	ctx, cancel := context.WithTimeout(ctx, a.params.Timing.CallTimeout/2) // the command waits for the answer
+	ctx, cancel := context.WithTimeout(ctx, a.params.Timing.CallTimeout/2) // the command is waiting for the reply
 	defer cancel()
 	address, at := a.params.NewestBackup(ctx, home, a.request.Module)
 	if address == "" {
@@ -176,7 +180,8 @@ func (a *adoption) restoreAdvice(ctx context.Context, home string) string {
 		at.Format(time.RFC3339), terminal.Ago(at, time.Now()), terminal.ShellQuote(address))
 }
 
-// needsForceError lists the ways to get the module back, the one that loses least first.
+// needsForceError returns the refusal for a module on SQLite when --force is missing. Its hint lists the ways to get the module back,
+// beginning with the way that loses the least data.
 func (a *adoption) needsForceError(ctx context.Context, home string) error {
 	module, self := a.request.Module, a.params.Node.Name
 	hint := "start the node that has its data"
@@ -193,7 +198,8 @@ func (a *adoption) needsForceError(ctx context.Context, home string) error {
 	return refusalError(hint, "no node runs module %s, and its data is in a file", module)
 }
 
-// overrideUnfinishedMove ends the move that waits. Its files and its record stay for Book.Force.
+// overrideUnfinishedMove ends the unfinished move, and waits for its goroutine. The move's files and its record stay for
+// Journal.ForceTakeOver.
 func (a *adoption) overrideUnfinishedMove() {
 	if a.incoming != nil {
 		a.incoming.decide(errOverridden)
@@ -204,7 +210,8 @@ func (a *adoption) overrideUnfinishedMove() {
 	a.incoming, a.outgoing = nil, nil
 }
 
-// recordAndStart records the module as this node's, and starts it. One without files is recorded only if it starts.
+// recordAndStart records that this node runs the module, and starts it. A module without files is started first, and recorded only if
+// the start succeeds.
 func (a *adoption) recordAndStart(nodeCtx context.Context, r moves.Record, release func()) (err error) {
 	p := a.params
 	progress := p.Tracker.track(statusFromRecord(r, admin.MoveStarting))
@@ -230,6 +237,7 @@ func (a *adoption) recordAndStart(nodeCtx context.Context, r moves.Record, relea
 	return err
 }
 
+// startError returns the error for a module that this node has taken over but could not start. It returns nil if reason is empty.
 func (a *adoption) startError(reason string) error {
 	if reason == "" {
 		return nil

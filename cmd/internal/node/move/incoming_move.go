@@ -12,7 +12,8 @@ import (
 	"holon/transport/wake"
 )
 
-// incomingMove is one move, at its target. Its receiver gets the pages, and run does all that follows from the source's decision.
+// incomingMove is one move on the target node. Its receiver writes the pages. Its run method waits for the source's decision, and then
+// takes the module over or aborts.
 type incomingMove struct {
 	params        *Params
 	record        moves.Record
@@ -20,16 +21,17 @@ type incomingMove struct {
 	receiver      *receiver
 	releaseModule func()
 
-	// nodeCtx ends with the node. undecided ends with it too, and when the first verdict is its cause.
+	// nodeCtx ends when the node stops. undecidedCtx also ends at the first call of decide, and has that decision as its cause.
 	nodeCtx, undecidedCtx context.Context
 	decide                context.CancelCauseFunc
-	// done is closed when run returns. taken and startError may be read then.
+	// done is closed when run returns. Other goroutines may read tookOver and startError only after that.
 	done       chan struct{}
 	tookOver   bool
 	startError string
 }
 
-// The verdicts on a move. Any other error is one for a copy that is not whole.
+// These errors are the decisions that end an incoming move, along with errOverridden. Any other error only ends a move whose copy is
+// still partial.
 var (
 	errHandedOver      = errors.New("the source has handed the module over")
 	errAbortedBySource = errors.New("the source has aborted the move")
@@ -51,7 +53,7 @@ func newIncomingMove(nodeCtx context.Context, p *Params, r moves.Record, bytes i
 	return a
 }
 
-// handleMessage handles a message of the source.
+// handleMessage handles one message from the source.
 func (in *incomingMove) handleMessage(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
 	switch m.Kind {
 	case admin.MessagePages, admin.MessageSync, admin.MessageLast:
@@ -75,7 +77,8 @@ func (in *incomingMove) handleMessage(ctx context.Context, m admin.MoveMessage) 
 	}
 }
 
-// waitForEnd waits for the end of the move, but not so long that the caller gives up. It reports whether the move has ended.
+// waitForEnd waits until run has returned, and reports whether it has. It waits at most half of the call timeout, so that the remote
+// caller gets a reply in time.
 func (in *incomingMove) waitForEnd(ctx context.Context) bool {
 	select {
 	case <-in.done:
@@ -86,7 +89,8 @@ func (in *incomingMove) waitForEnd(ctx context.Context) bool {
 	return false
 }
 
-// confirmHandOver is the answer to "given".
+// confirmHandOver returns the reply to the source's hand-over message. While the module is still starting, the reply has Starting set,
+// and the source repeats the message.
 func (in *incomingMove) confirmHandOver(ctx context.Context) (admin.MoveAck, error) {
 	ended, m := in.waitForEnd(ctx), in.progress.snapshot()
 	switch {
@@ -103,7 +107,9 @@ func (in *incomingMove) confirmHandOver(ctx context.Context) (admin.MoveAck, err
 	}
 }
 
-// endIfAbandoned ends this move for a new one, if it is dead. The new move's offer shows that its source leads no other.
+// endIfAbandoned ends this move if its source has abandoned it, so that a new move of the module can begin. It returns an error if
+// this move is still active. A move that has received no message counts as abandoned, because a source makes a new offer only while it
+// has no active move of the module.
 func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
 	if in.progress.snapshot().Step.Ended() {
 		return nil
@@ -124,11 +130,12 @@ func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
 	return refusalError("try again when that has ended", "node %s is receiving %s from node %s", r.To, r.Module, r.From)
 }
 
+// run waits for a decision on the move, and then carries it out. While no messages arrive, it polls the source.
 func (in *incomingMove) run() {
 	defer close(in.done)
 	for in.undecidedCtx.Err() == nil {
 		_ = wake.Sleep(in.undecidedCtx, in.params.Timing.PollInterval)
-		// The source begins a moment after the target was told to expect it.
+		// The source begins a moment after the Expect request, so the first message may take longer than the following ones.
 		if isComplete, hasBegun, silentFor := in.receiver.state(); silentFor >= in.params.Timing.PollInterval && (isComplete || hasBegun) || silentFor >= in.params.Timing.CallTimeout {
 			in.pollDecision(in.undecidedCtx)
 		}
@@ -143,20 +150,22 @@ func (in *incomingMove) run() {
 		in.abort(decision, in.params.Journal.DiscardCopy)
 	case errors.Is(decision, errStoreReplaced):
 		in.abort(decision, in.params.Journal.SetCopyAside)
-	default: // the node stops, and its next start goes on
+	default: // the node is stopping, and its next start resumes the move
 		in.removeIfOnlyPrepared()
 	}
 }
 
+// removeIfOnlyPrepared undoes Modules.Prepare. It leaves a module alone that is placed on this node.
 func (in *incomingMove) removeIfOnlyPrepared() {
 	if placed, _ := in.params.Modules.State(in.record.Module); !placed {
 		in.params.Modules.Remove(in.nodeCtx, in.record.Module)
 	}
 }
 
-// pollDecision asks what has become of the move, and decides it if the answer allows.
+// pollDecision queries the state of the move once, and calls decide if the reply is conclusive.
 func (in *incomingMove) pollDecision(ctx context.Context) {
-	// Only an answer to a question from after the last message says anything of a whole copy.
+	// The receiver's state is read before the query. A reply is conclusive for a complete copy only if the copy was complete before
+	// the query was sent.
 	r := in.record
 	isComplete, _, silentFor := in.receiver.state()
 	reply, err := in.queryDecision(ctx)
@@ -188,7 +197,8 @@ func (in *incomingMove) pollDecision(ctx context.Context) {
 	}
 }
 
-// queryDecision asks the source. If that cannot tell, the home of the module's file can: the source under a new name, or a later one.
+// queryDecision queries the source for the state of the move. If the source has no information, it queries the node that now serves
+// the module's file. That node is the source under a new name, or a node to which the module has moved since.
 func (in *incomingMove) queryDecision(ctx context.Context) (admin.MoveQueryReply, error) {
 	r := in.record
 	queryNode := func(node string) (admin.MoveQueryReply, error) {
@@ -201,7 +211,7 @@ func (in *incomingMove) queryDecision(ctx context.Context) (admin.MoveQueryReply
 		return reply, nil
 	}
 	home, serves := in.params.Modules.FindOtherInstance(r.Module)
-	if r.Kind == moves.KindNoFiles && err == nil { // the source has moved it elsewhere since
+	if r.Kind == moves.KindNoFiles && err == nil { // the source no longer has the module, so it has moved it elsewhere
 		return admin.MoveQueryReply{RunsModule: serves}, nil
 	}
 	if serves && home != r.From && r.Kind != moves.KindNoFiles {
@@ -212,13 +222,14 @@ func (in *incomingMove) queryDecision(ctx context.Context) (admin.MoveQueryReply
 	return admin.MoveQueryReply{}, err
 }
 
-// anyNodeHasDecision reports whether a node can say what has become of the move.
+// anyNodeHasDecision reports whether the source or another node returns any information about the move.
 func (in *incomingMove) anyNodeHasDecision(ctx context.Context) bool {
-	reply, _ := in.queryDecision(ctx) // without one it is the zero value
+	reply, _ := in.queryDecision(ctx) // after an error, reply is the zero value
 	return reply != admin.MoveQueryReply{}
 }
 
-// takeOver makes this node the module's home. It keeps trying while that cannot be recorded.
+// takeOver records that this node runs the module, and starts it. If that cannot be recorded, for example on a full disk, it retries
+// until the node stops.
 func (in *incomingMove) takeOver() {
 	p, r := in.params, in.record
 	in.progress.setStep(admin.MoveStarting)
@@ -227,7 +238,7 @@ func (in *incomingMove) takeOver() {
 	for {
 		var err error
 		if !placed {
-			err = p.Modules.Prepare(in.nodeCtx, r.Module) // again after a restart of the node
+			err = p.Modules.Prepare(in.nodeCtx, r.Module) // needed if the node has restarted since Expect
 		}
 		if err == nil {
 			err = p.Journal.TakeOver(r.ID)
@@ -235,7 +246,7 @@ func (in *incomingMove) takeOver() {
 		if err == nil {
 			break
 		}
-		if reply, _ := in.queryDecision(in.nodeCtx); reply.RunsModule { // by --force
+		if reply, _ := in.queryDecision(in.nodeCtx); reply.RunsModule { // an operator has started the module elsewhere with --force
 			in.abort(errStoreReplaced, p.Journal.SetCopyAside)
 			return
 		}
@@ -250,7 +261,7 @@ func (in *incomingMove) takeOver() {
 	o := outcome{step: admin.MoveDone, logStep: "started", home: p.Node.Name}
 	if !placed {
 		if err := startModule(in.nodeCtx, p, r.Module); in.nodeCtx.Err() != nil && err != nil {
-			return // the next start of the node runs it
+			return // the node is stopping, and its next start runs the module
 		} else if err != nil {
 			in.startError = errorText(err)
 			o = startFailedOutcome(r, in.startError)
@@ -260,10 +271,10 @@ func (in *incomingMove) takeOver() {
 	in.progress.end(o, in.releaseModule)
 }
 
-// abort ends a move that has not brought the module. dispose is for the record of a whole copy.
+// abort ends a move without taking the module over. dispose removes the record and the file of a complete copy, and may be nil.
 func (in *incomingMove) abort(reason error, dispose func(id string) error) {
 	r, ctx := in.record, context.WithoutCancel(in.nodeCtx)
-	if in.removeIfOnlyPrepared(); in.receiver.startedModule { // and not by the node's flags
+	if in.removeIfOnlyPrepared(); in.receiver.startedModule { // a module that the node's flags started keeps running
 		in.params.Modules.Remove(ctx, r.Module)
 		in.params.Modules.AnnounceRemoval(ctx, r.Module)
 	}

@@ -16,30 +16,33 @@ import (
 )
 
 const (
-	// maxHoldAttempts is how often a move holds calls for a module whose running calls do not end.
+	// maxHoldAttempts limits how often a move tries to stop a module whose running calls do not end in time.
 	maxHoldAttempts = 3
-	// The hold begins when the pages that are left take about finalCopyDuration to send. minFinalBytes and maxFinalBytes bound that, in bytes.
+	// The module is stopped when the remaining pages would take about finalCopyDuration to send. minFinalBytes and maxFinalBytes bound
+	// the size of that remainder.
 	finalCopyDuration            = 100 * time.Millisecond
 	minFinalBytes, maxFinalBytes = 256 << 10, 8 << 20
 )
 
-// liveCopy moves a module that serves from a file: it copies until little is left, holds calls, and sends the rest.
+// liveCopy moves a running module that has an SQLite file. It copies pages while the module serves, until few remain. Then it holds
+// the module, which stops it and makes new calls wait, and sends the remaining pages.
 type liveCopy struct {
 	*outgoingMove
 	sender *sender
-	// follower is nil where the file stays in its data dir.
+	// follower reports the pages that have changed. It is nil if both nodes share the data dir, because nothing is copied then.
 	follower *storage.Follower
-	// sentBytes is how many bytes the rounds have copied, in this time.
+	// sentBytes and sendDuration are totals over all batches so far. Together they give the speed of the copy.
 	sentBytes    int64
 	sendDuration time.Duration
 }
 
+// run copies the module and hands it over. If running calls keep the module from stopping, it lets the module serve and tries again.
 func (c *liveCopy) run(ctx context.Context) (err error) {
 	if c.record.Kind == moves.KindCopy {
 		if c.follower, err = c.params.Modules.Store(c.record.Module).Follow(ctx, ""); err != nil {
 			return err
 		}
-		defer func() { _ = c.follower.Close() }() // it has only read
+		defer func() { _ = c.follower.Close() }() // the follower has only read, so no data can be lost
 	}
 	for attempt := 1; ; attempt++ {
 		releaseBackups, err := c.catchUp(ctx)
@@ -59,11 +62,12 @@ func (c *liveCopy) run(ctx context.Context) (err error) {
 		}
 		c.progress.logStep("retry", "why", errorText(err))
 		c.progress.setStep(admin.MoveCopying)
-		_ = wake.Sleep(ctx, 2*c.params.Timing.PollInterval) // the calls that have waited get their turn
+		_ = wake.Sleep(ctx, 2*c.params.Timing.PollInterval) // let the module serve the calls that have waited
 	}
 }
 
-// catchUp copies until little is left, the target has synced, and no backup runs. New backups wait until release is called.
+// catchUp copies until few pages remain, the target has synced its file, and no backup is running. New backups then wait until the
+// caller calls release. It fails if the module changes faster than it can be copied.
 func (c *liveCopy) catchUp(ctx context.Context) (release func(), err error) {
 	minRemaining, minRemainingAt := int64(math.MaxInt64), time.Now()
 	for {
@@ -92,7 +96,7 @@ func (c *liveCopy) catchUp(ctx context.Context) (release func(), err error) {
 	}
 }
 
-// sendBatch sends one batch. The target syncs it if the hold may follow.
+// sendBatch sends one batch of pages. If the hold may follow next, it requests a sync from the target, and returns synced = true.
 func (c *liveCopy) sendBatch(ctx context.Context) (synced bool, err error) {
 	startedAt := time.Now()
 	if c.follower != nil {
@@ -100,7 +104,8 @@ func (c *liveCopy) sendBatch(ctx context.Context) (synced bool, err error) {
 			return false, err
 		}
 	}
-	// A rest of some batches is sent first, unless the module writes as fast as they go.
+	// A sync is normally requested once the remainder is minimal. A module that writes as fast as the batches are sent never gets
+	// there, so below the hold threshold every 16th batch requests one too.
 	kind, n := admin.MessagePages, int64(len(c.sender.next.Data))
 	if remaining := c.remainingBytes(); remaining <= minFinalBytes || remaining <= c.holdThreshold() && c.sender.next.Seq%(2*maxFinalBytes/batchBytes) == 0 {
 		kind = admin.MessageSync
@@ -117,19 +122,20 @@ func (c *liveCopy) remainingBytes() (bytes int64) {
 	return bytes
 }
 
-// holdThreshold is how many bytes may be left when the hold begins.
+// holdThreshold returns how many bytes may remain when the hold begins. It depends on the speed of the copy so far.
 func (c *liveCopy) holdThreshold() int64 {
 	return min(max(int64(float64(c.sentBytes)*float64(finalCopyDuration)/float64(c.sendDuration+1)), minFinalBytes), maxFinalBytes)
 }
 
-// restartFailedError says that a move was given up, and its module did not start again.
+// restartFailedError means that a move was aborted, and that the module then failed to start again on the source.
 type restartFailedError struct{ moveErr, startErr error }
 
 func (e *restartFailedError) Error() string {
 	return fmt.Sprintf("%s; the module did not start again, and stays stopped: %s", errorText(e.moveErr), errorText(e.startErr))
 }
 
-// holdAndHandOver stops the module and gives it away. After an error the module serves here again.
+// holdAndHandOver stops the module, sends the last pages and hands the module over. If that fails, it starts the module again, unless
+// the error is moves.ErrHandOverUncertain.
 func (c *liveCopy) holdAndHandOver(ctx context.Context) (err error) {
 	module := c.record.Module
 	c.progress.setStep(admin.MoveHolding)
@@ -146,7 +152,7 @@ func (c *liveCopy) holdAndHandOver(ctx context.Context) (err error) {
 	if err == nil || errors.Is(err, moves.ErrHandOverUncertain) {
 		return err
 	}
-	// Also on a node that stops: it answers the calls that wait.
+	// Start the module even if the node is stopping, so that the waiting calls are served.
 	startErr := c.params.Modules.Start(context.WithoutCancel(ctx), module)
 	if c.recordPause(); startErr != nil {
 		return &restartFailedError{moveErr: err, startErr: startErr}
@@ -154,7 +160,8 @@ func (c *liveCopy) holdAndHandOver(ctx context.Context) (err error) {
 	return err
 }
 
-// sendLastPages sends what the closed store has left. A stop of the node does not end it, because going on is as quick as going back.
+// sendLastPages sends the pages that remain after the store has closed. A stop of the node does not interrupt it, because finishing
+// the move is as quick as undoing it.
 func (c *liveCopy) sendLastPages() error {
 	limit := c.params.Timing.LastPagesTimeout
 	ctx, cancel := context.WithTimeoutCause(c.cancelCtx, limit,

@@ -16,7 +16,7 @@ import (
 	"holon/transport/contract"
 )
 
-// LocalModules is the Modules of a running node.
+// LocalModules implements [Modules] for a running node. The interface documents its methods.
 type LocalModules struct {
 	Config      *settings.Settings
 	Host        *modules.Host
@@ -26,9 +26,9 @@ type LocalModules struct {
 	Control     *lifecycle.ModuleControl
 	// CheckCertificate returns an error if the node's certificate does not name a module.
 	CheckCertificate func(module string) error
-	// Announcement is what other nodes are told of a module of this one.
+	// Announcement returns the description of a local module that this node gossips to its peers.
 	Announcement func(module string) cluster.Module
-	// OnHandOver is told when a module's file has been handed over. It must not wait.
+	// OnHandOver is called when a module's file has been handed over. It must not block.
 	OnHandOver func(module, to string)
 	Log        *slog.Logger
 }
@@ -95,7 +95,9 @@ func (l *LocalModules) Start(ctx context.Context, module string) error {
 func (l *LocalModules) Hold(ctx context.Context, module string) (time.Time, error) {
 	if _, running := l.State(module); running {
 		db := l.Host.Store(module)
-		// Freeing, because a full disk is a reason to move.
+		// This write saves a new version ID in the database, by which the cluster can tell the moved file from older copies. SQLite
+		// stores refuse ordinary writes when the disk is nearly full, and keep the last few megabytes for writes marked with
+		// storage.Freeing. This write frees nothing itself, but it is tiny, and without it a module could not move off a full disk.
 		err := l.Cluster.PrepareHandOver(ctx, module, func(ctx context.Context, h cluster.Home) error {
 			return db.RecordHome(storage.Freeing(ctx), h.Settled, h.Mark)
 		})
@@ -112,7 +114,7 @@ func (l *LocalModules) ReleaseHome(ctx context.Context, module, to string) {
 }
 
 func (l *LocalModules) Remove(ctx context.Context, module string) {
-	// Those with a file were held, or have never run here.
+	// A module on SQLite needs no stop here: either Hold has stopped it, or it has never run on this node.
 	if db := l.Host.Store(module); (db == nil || db.Shared()) && slices.Contains(l.Host.Placed(), module) {
 		if err := l.Host.StopModules(context.WithoutCancel(ctx), module); err != nil {
 			l.Log.Warn("a module did not stop cleanly", "module", module, "err", err)

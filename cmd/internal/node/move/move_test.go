@@ -98,7 +98,7 @@ func TestThePlanRefusesAndWarns(t *testing.T) {
 		require.NoError(t, err)
 		require.Contains(t, strings.Join(plan.Warnings, " "), "(order from 1 to 2), and runs them while calls wait")
 		require.Contains(t, strings.Join(plan.Warnings, " "), "will apply: order.y, outlets.z.topics.")
-		tc.requireOnlyHome("a") // nobody has told the source
+		tc.requireOnlyHome("a") // the source was never told to begin
 	})
 }
 
@@ -135,7 +135,7 @@ func TestAFullDiskChangesNothing(t *testing.T) {
 		b.params.MinFreeBytes = 0
 		tc.requireOnlyHome("a")
 
-		// No record can be written where a folder has the name of its next version.
+		// A folder in place of the journal's temporary file makes every write of a record fail.
 		block := func(n *testNode) (unblock func()) {
 			path := filepath.Join(n.dir, "moves.json.new")
 			require.NoError(t, os.MkdirAll(filepath.Join(path, "x"), 0o700))

@@ -19,7 +19,8 @@ var (
 	errOverridden = errors.New("an operator has started the module on this node again")
 )
 
-// outgoingMove is one move, at its source.
+// outgoingMove is one move on the source node. Its run method copies the data, hands the module over, and waits for the target's
+// confirmation.
 type outgoingMove struct {
 	params        *Params
 	plan          admin.MovePlan
@@ -27,15 +28,18 @@ type outgoingMove struct {
 	progress      *progress
 	releaseModule func()
 
-	// nodeCtx ends with the node. cancel ends cancellable, which only steps before the hand-over heed. stopConfirming ends life early.
+	// nodeCtx ends when the node stops, or when stopConfirming is called. cancelCtx ends when cancel is called, and affects only the
+	// steps before the hand-over.
 	nodeCtx, cancelCtx     context.Context
 	cancel, stopConfirming context.CancelCauseFunc
-	// decided is closed once the module is given, or serves here again. done is closed when run returns.
+	// decided is closed once the module is handed over or the move is aborted. done is closed when run returns.
 	decided, done chan struct{}
-	// heldSince is zero unless calls wait for the target.
+	// heldSince is when calls to the module began to wait for the move. It is zero until a running module has been stopped.
 	heldSince time.Time
 }
 
+// newOutgoingMove creates a move and adds it to the tracker. If the record shows a hand-over from before a restart, only the
+// confirmation remains to be done.
 func newOutgoingMove(nodeCtx context.Context, p *Params, plan admin.MovePlan, r moves.Record, release func()) *outgoingMove {
 	d := &outgoingMove{params: p, plan: plan, record: r, releaseModule: release, decided: make(chan struct{}), done: make(chan struct{})}
 	d.nodeCtx, d.stopConfirming = context.WithCancelCause(nodeCtx)
@@ -50,6 +54,7 @@ func newOutgoingMove(nodeCtx context.Context, p *Params, plan admin.MovePlan, r 
 	return d
 }
 
+// isUndecided reports whether the move is neither handed over nor aborted yet.
 func (out *outgoingMove) isUndecided() bool {
 	select {
 	case <-out.decided:
@@ -59,6 +64,8 @@ func (out *outgoingMove) isUndecided() bool {
 	}
 }
 
+// override stops waiting for the target's confirmation, because an operator forces the module back onto this node. It returns when run
+// has returned.
 func (out *outgoingMove) override() {
 	out.stopConfirming(errOverridden)
 	<-out.done
@@ -83,7 +90,7 @@ func (out *outgoingMove) run() {
 	out.awaitConfirmation()
 }
 
-// copyAndHandOver takes all steps up to the point of no return, and removes the module from this node.
+// copyAndHandOver performs all steps up to and including the hand-over, and removes the module from this node.
 func (out *outgoingMove) copyAndHandOver() error {
 	ctx, cancel := context.WithCancelCause(out.cancelCtx)
 	defer cancel(nil)
@@ -92,9 +99,9 @@ func (out *outgoingMove) copyAndHandOver() error {
 	if _, running := out.params.Modules.State(out.record.Module); running && out.record.Kind != moves.KindNoFiles {
 		return (&liveCopy{outgoingMove: out, sender: sender}).run(ctx)
 	}
-	// Nobody waits: the module is stopped, or the target starts its own instance beside this one.
+	// No calls have to wait: either the module is stopped already, or the target starts its own instance while this one still runs.
 	if out.record.Kind != moves.KindNoFiles {
-		if _, err := out.params.Modules.Hold(ctx, out.record.Module); err != nil { // its store may still be open
+		if _, err := out.params.Modules.Hold(ctx, out.record.Module); err != nil { // a stopped module's store may still be open
 			return err
 		}
 	}
@@ -109,7 +116,8 @@ func (out *outgoingMove) copyAndHandOver() error {
 	return out.handOver()
 }
 
-// handOver passes the point of no return, once the target has said that it has everything.
+// handOver records the hand-over, which cannot be undone, and removes the module from this node. The target must have acknowledged the
+// last message.
 func (out *outgoingMove) handOver() error {
 	out.progress.logStep("sent")
 	if err := context.Cause(out.cancelCtx); err != nil {
@@ -125,16 +133,18 @@ func (out *outgoingMove) handOver() error {
 	if r.Kind != moves.KindNoFiles {
 		out.params.Modules.ReleaseHome(ctx, r.Module, r.To)
 	}
-	close(out.decided) // only now: a source that is suspended with its home would wake as the target's rival, and one of them would exit
+	// Not before ReleaseHome: a source that is suspended while it is still the home would compete with the target on waking, and one
+	// of them would exit.
+	close(out.decided)
 	out.params.Modules.Remove(ctx, r.Module)
 	out.progress.logStep("released")
 	return nil
 }
 
-// abort ends a move that was not handed over. The module is as it was, if it could be started again.
+// abort ends a move before the hand-over. The module is unchanged, unless it failed to start again.
 func (out *outgoingMove) abort(reason error) {
 	r, self := out.record, out.params.Node.Name
-	// A target that does not hear this asks.
+	// The message is sent only once. A target that misses it polls this node.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(out.nodeCtx), out.params.Timing.PollInterval)
 	defer cancel()
 	_, _ = out.params.Peers.Send(ctx, r.To, admin.MoveMessage{ID: r.ID, Module: r.Module, Kind: admin.MessageCancel})
@@ -150,7 +160,7 @@ func (out *outgoingMove) abort(reason error) {
 	close(out.decided)
 }
 
-// awaitConfirmation tells the target until it has taken the module, or until another node is seen to have it.
+// awaitConfirmation repeats the hand-over message until the target has taken the module over, or until another node serves the module.
 func (out *outgoingMove) awaitConfirmation() {
 	r, startedAt := out.record, time.Now()
 	if r.Kind == moves.KindCopy {
@@ -158,7 +168,7 @@ func (out *outgoingMove) awaitConfirmation() {
 			m.KeptFile = filepath.Join(out.params.Node.DataDir, moves.MovedDir, storage.FileOf(r.Module))
 		})
 	}
-	// The first attempt outlasts a stop of the node, because calls wait.
+	// The first attempt is made even if the node is stopping, because calls are waiting for the target.
 	ctx, uncancelledCtx := context.WithoutCancel(out.nodeCtx), context.WithoutCancel(out.nodeCtx)
 	for first := true; ctx.Err() == nil; ctx, first = out.nodeCtx, false {
 		call, cancel := context.WithTimeout(ctx, out.params.Timing.CallTimeout)
@@ -166,9 +176,11 @@ func (out *outgoingMove) awaitConfirmation() {
 		cancel()
 		out.recordPause()
 		if first || err == nil {
-			out.params.Modules.AnnounceRemoval(uncancelledCtx, r.Module) // also repeats the release, which the target may have missed
+			// Also announces the release of the home again, which the target may have missed.
+			out.params.Modules.AnnounceRemoval(uncancelledCtx, r.Module)
 		}
-		// Other instances of a module without files say nothing of the target's.
+		// A module without files can have several instances. So another instance does not prove that the target runs it, and counts
+		// only after SilenceTimeout.
 		home, serves := out.params.Modules.FindOtherInstance(r.Module)
 		switch {
 		case err == nil && ack.Starting:
@@ -189,7 +201,7 @@ func (out *outgoingMove) awaitConfirmation() {
 	}
 }
 
-// unconfirmedHint says what to do about a target that does not confirm.
+// unconfirmedHint returns advice for the operator when the hand-over message has failed with err.
 func (out *outgoingMove) unconfirmedHint(err error) string {
 	r := out.record
 	switch {
@@ -202,6 +214,7 @@ func (out *outgoingMove) unconfirmedHint(err error) string {
 	}
 }
 
+// finish records the confirmation and ends the move. startError is the reason why the target could not start the module, or "".
 func (out *outgoingMove) finish(home, startError string) {
 	r := out.record
 	out.progress.logStep("confirmed")
@@ -215,14 +228,14 @@ func (out *outgoingMove) finish(home, startError string) {
 	out.progress.end(o, out.releaseModule)
 }
 
-// recordPause records how long calls have waited by now.
+// recordPause updates the move's status with how long calls have waited so far.
 func (out *outgoingMove) recordPause() {
 	if !out.heldSince.IsZero() {
 		out.progress.update(func(m *admin.Move) { m.PauseMS = milliseconds(time.Since(out.heldSince)) })
 	}
 }
 
-// startFailedOutcome is the outcome of a move whose target has the module, and could not start it.
+// startFailedOutcome returns the outcome of a move whose target has taken the module over, but could not start it.
 func startFailedOutcome(r moves.Record, reason string) outcome {
 	return outcome{
 		step: admin.MoveFailed, logStep: "failed", home: r.To, err: fmt.Errorf("node %s has taken over %s, but could not start it: %s", r.To, r.Module, reason),

@@ -10,14 +10,15 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// What a pause consists of: syncs on each disk, calls between the nodes, and the stop and the start of a module in milliseconds. The syncs
-// were counted with strace, and moduleRestartMS is the processor time that module order takes.
+// These constants model the pause, the time for which calls wait during a move. It consists of syncs on each disk, calls between the
+// nodes, and the module's stop and start. The syncs were counted with strace. moduleRestartMS is the processor time that module order
+// takes to stop and start.
 const (
 	sourceSyncsPerPause, targetSyncsPerPause, callsPerPause = 10, 16, 4
 	moduleRestartMS                                         = 40
 )
 
-// estimatePause fills in the expected pause.
+// estimatePause sets the plan's PauseMS, the time for which calls are expected to wait, and its explanation PauseBasis.
 func estimatePause(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates bool) {
 	switch {
 	case out.Kind == admin.MoveNoFiles:
@@ -36,8 +37,8 @@ func estimatePause(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migra
 	}
 }
 
-// measureSyncMS returns how long a small write takes to reach the disk of dir, in milliseconds: the median of three. It returns 0 if the
-// write fails, for example on a full disk. The result only serves an estimate, so a failure must not stop a move.
+// measureSyncMS returns the median time of three small synced writes in dir, in milliseconds. It returns 0 if a write fails, for
+// example on a full disk. The result only serves an estimate, so a failure must not stop a move.
 func measureSyncMS(dir string) float64 {
 	f, err := os.CreateTemp(dir, ".sync-*")
 	if err != nil {

@@ -9,10 +9,12 @@ import (
 	"holon/transport/wake"
 )
 
-// startupGracePeriod is how long a node that has just started may be unknown to others, count as unreachable, or not take part in moves yet.
+// startupGracePeriod is how long calls to a node that has just started are retried. For that long, the node may be unknown to its
+// peers, count as unreachable, or refuse moves.
 const startupGracePeriod = 3 * time.Second
 
-// RetryWhileNodeStarts repeats a call while its node is unknown, unreachable or starting, for some seconds. Such a call has not begun.
+// RetryWhileNodeStarts repeats a call for a few seconds while the called node is unknown, unreachable or starting. These errors mean
+// that the node has not begun the call, so repeating it is safe.
 func RetryWhileNodeStarts(ctx context.Context, call func() error) error {
 	for deadline := time.Now().Add(startupGracePeriod); ; _ = wake.Sleep(ctx, 20*time.Millisecond) {
 		err := call()
@@ -25,7 +27,8 @@ func RetryWhileNodeStarts(ctx context.Context, call func() error) error {
 	}
 }
 
-// measureCallMS returns how long a call to another node takes, in milliseconds, or why there can be no move between the two.
+// measureCallMS returns how long a call to another node takes, in milliseconds. An error means that no move between the two nodes is
+// possible.
 func measureCallMS(ctx context.Context, p *Params, node string) (float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.Timing.CallTimeout)
 	defer cancel()
@@ -45,7 +48,7 @@ func measureCallMS(ctx context.Context, p *Params, node string) (float64, error)
 	}
 }
 
-// OldReleaseError is the error for a node whose release has no moves.
+// OldReleaseError returns the error for a node whose release does not support moves.
 func OldReleaseError(node string) error {
 	return refusalError("upgrade node "+node+" first", "node %s runs an older release, which cannot move modules", node)
 }

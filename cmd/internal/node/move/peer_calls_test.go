@@ -10,7 +10,7 @@ import (
 	"holon/transport/status"
 )
 
-// TestRetryWhileNodeStarts waits for a node that has just come back, and never repeats a call that may have begun.
+// TestRetryWhileNodeStarts checks that calls wait for a restarted node, and that a call which may have begun is never repeated.
 func TestRetryWhileNodeStarts(t *testing.T) {
 	t.Parallel()
 	for reason, repeated := range map[string]bool{"no_such_node": true, "node_unreachable": true, "node_not_ready": true, "outcome_unknown": false} {

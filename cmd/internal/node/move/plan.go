@@ -13,13 +13,15 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// The engines of a plan beside the address of a server.
+// These are the values of a plan's Engine field for a module on SQLite and for one without storage. For PostgreSQL the field holds the
+// database's address.
 const (
 	engineSQLite = "file"
 	engineNone   = "none"
 )
 
-// buildOffer returns what this node has of a placed or a prepared module.
+// buildOffer describes a placed or prepared module as this node has it: its engine, migrations and settings. The target builds an
+// offer too, to compare it with the source's.
 func buildOffer(p *Params, module string) (o admin.MoveOffer, err error) {
 	o = admin.MoveOffer{
 		Module: module, Release: p.Node.Version, Engine: engineNone, Settings: p.Modules.ModuleSettings(module), NodeSettings: p.NodeSettings,
@@ -39,7 +41,7 @@ func buildOffer(p *Params, module string) (o admin.MoveOffer, err error) {
 	return o, nil
 }
 
-// addFileDetails adds the store of a placed module to an offer.
+// addFileDetails adds the size and the store ID of a placed module's SQLite file to an offer.
 func addFileDetails(ctx context.Context, p *Params, o *admin.MoveOffer) error {
 	err := storage.Peek(ctx, p.Node.DataDir, o.Module, func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT page_size * page_count FROM pragma_page_size, pragma_page_count").Scan(&o.Bytes)
@@ -50,7 +52,7 @@ func addFileDetails(ctx context.Context, p *Params, o *admin.MoveOffer) error {
 	return err
 }
 
-// localStoreID returns the id of a placed module's store, also of one that could not be opened.
+// localStoreID returns the ID of a placed module's store, even if the store could not be opened.
 func localStoreID(p *Params, module string) (string, error) {
 	db := p.Modules.Store(module)
 	switch {
@@ -63,7 +65,8 @@ func localStoreID(p *Params, module string) (string, error) {
 	}
 }
 
-// planMove compares an offer with the module as this node has prepared it.
+// planMove compares the source's offer with the module as this node has prepared it. It returns the plan of the move with its
+// warnings, or the reason why the move is impossible.
 func planMove(ctx context.Context, p *Params, o admin.MoveOffer) (admin.MovePlan, error) {
 	out := admin.MovePlan{Module: o.Module, From: o.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: o.Engine, Bytes: o.Bytes}
 	own, err := buildOffer(p, o.Module)
@@ -109,7 +112,7 @@ func planMove(ctx context.Context, p *Params, o admin.MoveOffer) (admin.MovePlan
 	return out, nil
 }
 
-// checkEngine refuses a target that would not have the source's data.
+// checkEngine returns an error unless both nodes use the same engine for the module. On PostgreSQL they must also use the same store.
 func checkEngine(ctx context.Context, p *Params, o, own admin.MoveOffer) error {
 	const sameDatabaseHint = "start both nodes with the same --database, --database-prefix and --database-modules; holon db copy moves data between files and a server"
 	onPostgres := func(o admin.MoveOffer) bool { return o.Engine != engineSQLite && o.Engine != engineNone }
@@ -119,7 +122,7 @@ func checkEngine(ctx context.Context, p *Params, o, own admin.MoveOffer) error {
 		}
 		return refusalError(sameDatabaseHint, "for %s, node %s has %s and node %s has %s", o.Module, o.From, describeEngine(o.Engine), p.Node.Name, describeEngine(own.Engine))
 	}
-	// Two machines may know one server by different addresses, so the store decides.
+	// Two machines may reach one server by different addresses, so compare the store IDs instead.
 	storeID, err := postgresStoreID(ctx, p, o.Module)
 	if err == nil && o.StoreID != "" && storeID != o.StoreID {
 		return refusalError(sameDatabaseHint, "the database of node %s at %s does not have the data of %s that node %s uses", p.Node.Name, own.Engine, o.Module, o.From)
@@ -138,7 +141,7 @@ func describeEngine(engine string) string {
 	}
 }
 
-// postgresStoreID returns the id of the store that this node's database server has of a module, "" for none.
+// postgresStoreID returns the ID of the module's store in this node's PostgreSQL database, or "" if there is no such store.
 func postgresStoreID(ctx context.Context, p *Params, module string) (string, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.Timing.CallTimeout)
 	defer cancel()
@@ -155,7 +158,8 @@ func postgresStoreID(ctx context.Context, p *Params, module string) (string, err
 	return state.StoreID, nil
 }
 
-// compareMigrations refuses a target that lacks migrations of the source, and names those that only the target has.
+// compareMigrations returns an error if the target lacks migrations of the source. Otherwise it lists the migrations that only the
+// target has.
 func compareMigrations(o, own admin.MoveOffer, to string) (newer string, err error) {
 	var parts []string
 	for _, part := range differingKeys(o.Migrations, own.Migrations) {
@@ -169,7 +173,8 @@ func compareMigrations(o, own admin.MoveOffer, to string) (newer string, err err
 	return strings.Join(parts, ", "), nil
 }
 
-// compareSettings returns warnings about what changes for a module because node to has other settings than the source.
+// compareSettings returns warnings about settings that affect the module and differ between the source and the target. to is the
+// target's name.
 func compareSettings(source, target admin.MoveOffer, to string) (warnings []string) {
 	var keys []string
 	targetKeys := slices.Collect(maps.Keys(target.Settings))
@@ -187,7 +192,7 @@ func compareSettings(source, target admin.MoveOffer, to string) (warnings []stri
 	for _, key := range differingKeys(source.NodeSettings, target.NodeSettings) {
 		isBackup := strings.HasPrefix(key, "backup.")
 		switch {
-		case source.NodeSettings == nil: // release 0.3 sends none
+		case source.NodeSettings == nil: // a source on release 0.3 sends no node settings
 		case isBackup && (source.Engine != engineSQLite || source.NodeSettings["backup.to"] == ""):
 		case !isBackup || target.NodeSettings["backup.to"] != "":
 			keys = append(keys, key)
@@ -205,7 +210,7 @@ func compareSettings(source, target admin.MoveOffer, to string) (warnings []stri
 	return warnings
 }
 
-// differingKeys returns the keys that only one of two maps has, or both with different values.
+// differingKeys returns the sorted keys whose values differ between two maps. A missing key counts as the zero value.
 func differingKeys[V comparable](a, b map[string]V) []string {
 	keys := slices.AppendSeq(slices.Collect(maps.Keys(a)), maps.Keys(b))
 	slices.Sort(keys)

@@ -13,7 +13,8 @@ import (
 	"holon/cmd/internal/node/telemetry"
 )
 
-// Tracker knows the latest move of each module to or from this node. It is a prometheus.Collector, without series before the first move.
+// Tracker holds the status of each module's latest move to or from this node, in memory. It is a prometheus.Collector, which has no
+// series before the first move.
 type Tracker struct {
 	log        *slog.Logger
 	endedTotal *prometheus.CounterVec
@@ -22,14 +23,14 @@ type Tracker struct {
 	latest map[string]*progress
 }
 
-// NewTracker returns an empty journal, which writes each step to the log.
+// NewTracker returns an empty Tracker, which logs each step of a move to log.
 func NewTracker(log *slog.Logger) *Tracker {
 	return &Tracker{log: log, latest: make(map[string]*progress), endedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_moves_total", Help: "Moves of a module to or from this node that have ended.",
 	}, []string{"module", "outcome"})}
 }
 
-// All returns the moves, newest first.
+// All returns the latest move of each module, newest first.
 func (t *Tracker) All() []admin.Move {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -50,13 +51,13 @@ func (t *Tracker) Unfinished() []admin.Move {
 
 var waitingDesc = prometheus.NewDesc("holon_move_waiting", "1 while a move of the module cannot go on, else 0.", []string{"module"}, nil)
 
-// Describe is for the registry.
+// Describe implements prometheus.Collector.
 func (t *Tracker) Describe(ch chan<- *prometheus.Desc) {
 	t.endedTotal.Describe(ch)
 	ch <- waitingDesc
 }
 
-// Collect is for the registry.
+// Collect implements prometheus.Collector.
 func (t *Tracker) Collect(ch chan<- prometheus.Metric) {
 	t.endedTotal.Collect(ch)
 	for _, m := range t.All() {
@@ -68,7 +69,7 @@ func (t *Tracker) Collect(ch chan<- prometheus.Metric) {
 	}
 }
 
-// track adds a move in the place of the module's last one.
+// track adds a move, which replaces the previous move of the same module.
 func (t *Tracker) track(m admin.Move) *progress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -80,7 +81,7 @@ func (t *Tracker) track(m admin.Move) *progress {
 	return p
 }
 
-// progress is one move in a journal, whose mutex guards it.
+// progress updates and logs the status of one move. The tracker's mutex guards the field move.
 type progress struct {
 	tracker *Tracker
 	logger  *slog.Logger
@@ -99,20 +100,20 @@ func (p *progress) update(change func(*admin.Move)) {
 	change(&p.move)
 }
 
-// logStep writes the line of a step before the next one begins, so that the log tells where a crash was.
+// logStep logs a step of the move. It is called before the next step begins, so that the log shows where a crash happened.
 func (p *progress) logStep(step string, attrs ...any) {
 	p.logger.Info("move", append([]any{"step", step}, attrs...)...)
 }
 
-// auditStep is log for a step that changes who has the module.
+// auditStep is like logStep, but also writes to the audit log. It is for steps that begin a move or change which node has the module.
 func (p *progress) auditStep(step string) { p.logStep(step, telemetry.AuditKey, "move") }
 
-// setStep sets the step, and ends a wait.
+// setStep sets the move's current step, and clears the problem that setWaiting has set.
 func (p *progress) setStep(step admin.MoveStep) {
 	p.update(func(m *admin.Move) { m.Step, m.Error, m.Hint = step, "", "" })
 }
 
-// setWaiting says why the move cannot go on, and what to do. It logs when that advice is new.
+// setWaiting records why the move cannot continue, with advice for the operator. It logs a warning only when the advice changes.
 func (p *progress) setWaiting(reason, hint string) {
 	var sameHint bool
 	p.update(func(m *admin.Move) { sameHint, m.Error, m.Hint = m.Hint == hint, reason, hint })
@@ -121,18 +122,19 @@ func (p *progress) setWaiting(reason, hint string) {
 	}
 }
 
-// outcome is how a move ends.
+// outcome describes how a move has ended.
 type outcome struct {
 	step admin.MoveStep
-	// logStep names the step in the log.
+	// logStep is the value of the attribute "step" in the last log entry.
 	logStep string
-	// home has the module now.
+	// home is the node that has the module now.
 	home string
 	err  error
 	hint string
 }
 
-// end logs the outcome, calls release and only then shows the end: whoever sees it may begin the next move.
+// end logs the outcome, calls release, and then marks the move as ended. The status changes last, because a client that sees the end
+// may begin the next move at once.
 func (p *progress) end(o outcome, release func()) {
 	m, reason := p.snapshot(), ""
 	took := time.Since(m.StartedAt)

@@ -16,27 +16,28 @@ import (
 	"holon/transport/status"
 )
 
-// receiver applies the numbered messages of one move, each once and in their order, until the target has all it needs.
+// receiver applies the numbered messages of one move on the target, each once and in order, until the copy is complete.
 type receiver struct {
 	params   *Params
 	record   moves.Record
 	progress *progress
 
-	// mu is held while a message is applied.
+	// mu guards the fields below. It is held for the whole time that a message is applied.
 	mu sync.Mutex
-	// lastSeq is the last message that was applied, and heard when.
+	// lastSeq is the number of the last message that was applied, and lastMessageAt is when that was.
 	lastSeq       int64
 	lastMessageAt time.Time
-	// pages is nil before the first page, and once the copy is whole.
+	// pages is nil before the first page arrives, and again after the file is closed.
 	pages *pageWriter
-	// isComplete says that the record is on disk. closed is why no further message is applied.
+	// isComplete is true once the journal records the copy as complete. If closeErr is set, all further messages are refused with it.
 	isComplete bool
 	closeErr   error
-	// startedModule says that a module without files was started for this move. It does not change after close.
+	// startedModule is true if this move has started a module without files. It does not change after closeIfPartial has returned.
 	startedModule bool
 }
 
-// apply handles a message. An error ends the move. life is the node's: a start must not end with the call that asks for it.
+// apply applies a message, and ignores a repeated one. An error ends the move. It takes the node's context, because the start of a
+// module must outlast the call that triggers it.
 func (r *receiver) apply(nodeCtx context.Context, m admin.MoveMessage) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -52,6 +53,7 @@ func (r *receiver) apply(nodeCtx context.Context, m admin.MoveMessage) error {
 	return r.closeErr
 }
 
+// applyNext applies the message that is next in order. After the last message it records the copy as complete. The caller holds mu.
 func (r *receiver) applyNext(nodeCtx context.Context, m admin.MoveMessage) error {
 	r.progress.setStep(admin.MoveCopying)
 	switch {
@@ -70,7 +72,7 @@ func (r *receiver) applyNext(nodeCtx context.Context, m admin.MoveMessage) error
 	}
 	r.progress.logStep("last")
 	if err := r.params.Journal.MarkCopyComplete(r.record); err != nil {
-		return errors.Join(err, r.params.Journal.DiscardCopy(r.record.ID)) // the source hears no "whole", and so gives nothing
+		return errors.Join(err, r.params.Journal.DiscardCopy(r.record.ID)) // the source gets this error, and so does not hand over
 	}
 	r.isComplete = true
 	r.progress.setStep(admin.MoveCopyComplete)
@@ -100,14 +102,15 @@ func (r *receiver) writePages(m admin.MoveMessage) error {
 	return nil
 }
 
-// state returns whether the copy is whole, whether any message has come, and for how long none has.
+// state reports whether the copy is complete, whether any message has arrived, and how long ago the last one did.
 func (r *receiver) state() (isComplete, hasBegun bool, silentFor time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.isComplete, r.lastSeq > 0, time.Since(r.lastMessageAt)
 }
 
-// closeIfPartial refuses all further messages with why, and removes the copy, unless that is whole. It reports whether it has closed.
+// closeIfPartial deletes a partial copy, and refuses all further messages with reason. If the copy is complete, it does nothing and
+// returns false.
 func (r *receiver) closeIfPartial(reason error) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -131,26 +134,28 @@ func (r *receiver) closeFile() {
 	r.pages = nil
 }
 
-// startModule starts a module that has come. A backup that begins meanwhile waits for it.
+// startModule starts a module that has moved to this node. A backup that begins meanwhile waits for the start.
 func startModule(ctx context.Context, p *Params, module string) error {
-	if release, ok := p.HoldBackups(); ok { // one that runs has chosen its stores
+	if release, ok := p.HoldBackups(); ok { // a backup that is running already has chosen its stores, and is not affected
 		defer release()
 	}
 	return p.Modules.Start(ctx, module)
 }
 
-// syncEveryBytes is how many bytes the target writes between two syncs. A larger sync would delay the commits of the modules that it runs.
+// syncEveryBytes is how many bytes the target writes between two syncs. A larger sync would delay the commits of the target's other
+// modules.
 const syncEveryBytes = 4 << 20
 
-// pageWriter is the copy that a target writes. No database has it open.
+// pageWriter writes the received pages into the target's copy of the SQLite file. No database connection has that file open.
 type pageWriter struct {
 	file         *moves.IncomingFile
 	minFreeBytes int64
-	// size is how far the file has been written, and unsynced how many bytes since the last sync.
+	// size is the highest offset written so far. unsyncedBytes counts the bytes written since the last sync.
 	size, unsyncedBytes int64
 }
 
-// write applies the pages of a message. After the last one the file is whole and on disk.
+// write writes the pages of a message, with one system call for each run of consecutive pages. After the last message the file is
+// complete and synced.
 func (w *pageWriter) write(m admin.MoveMessage) error {
 	if err := validatePages(m); err != nil {
 		return err
@@ -181,7 +186,7 @@ func (w *pageWriter) write(m admin.MoveMessage) error {
 	return nil
 }
 
-// validatePages refuses a message whose parts do not fit together.
+// validatePages returns an error if a message's page size, page numbers and data are inconsistent.
 func validatePages(m admin.MoveMessage) error {
 	valid := m.PageSize >= 512 && m.PageSize <= 1<<16 && bits.OnesCount(uint(m.PageSize)) == 1 && m.PageCount > 0 && len(m.Data) == len(m.PageNumbers)*m.PageSize
 	for _, n := range m.PageNumbers {
@@ -193,7 +198,7 @@ func validatePages(m admin.MoveMessage) error {
 	return nil
 }
 
-// usableBytes returns how many bytes the disk of dir has free beside minFreeBytes.
+// usableBytes returns how many bytes can be written to the disk of dir before only minFree bytes remain.
 func usableBytes(dir string, minFree int64) (int64, error) {
 	free, err := storage.Free(dir)
 	return max(free-minFree, 0), err

@@ -10,11 +10,11 @@ import (
 	"holon/transport/wake"
 )
 
-// batchBytes is how many bytes of pages one message has. One message is under way at a time, which bounds the memory of both nodes. The
-// connection sends other calls between its frames.
+// batchBytes is how many bytes of pages one message carries. Only one message is in flight at a time, which bounds the memory of both
+// nodes. The connection interleaves other calls with the message's frames.
 const batchBytes = 1 << 20
 
-// sender sends the numbered messages of one move.
+// sender sends the numbered messages of one move from the source to the target.
 type sender struct {
 	peers    admin.MovePeers
 	progress *progress
@@ -33,7 +33,7 @@ func (s *sender) addPage(number uint32, page []byte) {
 	s.next.PageNumbers, s.next.Data = append(s.next.PageNumbers, number), append(s.next.Data, page...)
 }
 
-// readChanges fills the next message from a follower, and reports whether the store is closed and has no more pages.
+// readChanges fills the next message with changed pages. It returns last = true if the store is closed and no further pages remain.
 func (s *sender) readChanges(ctx context.Context, f *storage.Follower) (last bool, err error) {
 	err = storage.ReadChanges(ctx, []*storage.Follower{f}, batchBytes, func(all []storage.Changes) error {
 		c := all[0]
@@ -44,7 +44,8 @@ func (s *sender) readChanges(ctx context.Context, f *storage.Follower) (last boo
 	return last, err
 }
 
-// send sends the next message, and repeats it while the target cannot be reached. The target skips one that it has had.
+// send sends the next message. It retries while the target is unreachable, up to UnreachableTimeout, and while the target is starting
+// the module. The target ignores a message that it has already applied.
 func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 	s.next.Kind = kind
 	var unreachableSince time.Time
@@ -79,6 +80,7 @@ func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 	}
 }
 
+// markSent adds the acknowledged message to the move's progress, and resets the buffer for the next one.
 func (s *sender) markSent() {
 	n, first := int64(len(s.next.Data)), false
 	s.progress.update(func(m *admin.Move) {
@@ -92,7 +94,7 @@ func (s *sender) markSent() {
 	s.next.PageNumbers, s.next.Data = s.next.PageNumbers[:0], s.next.Data[:0]
 }
 
-// sendStoppedFile copies the file of a module that is stopped. It holds the module's lock meanwhile.
+// sendStoppedFile sends all pages of a stopped module's SQLite file. It holds the module's file lock meanwhile.
 func (s *sender) sendStoppedFile(ctx context.Context, dataDir string) error {
 	return storage.CutStopped(ctx, dataDir, []string{s.next.Module}, func(_ []*storage.DB, cut *storage.Cut) error {
 		return cut.Snapshots[0].Read(ctx, func(ctx context.Context, db storage.DBTX) error {

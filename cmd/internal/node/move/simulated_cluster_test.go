@@ -28,25 +28,26 @@ const (
 	gossipDelay = 300 * time.Millisecond
 )
 
-// testCluster is some nodes with real stores and records, and a network between them that can lose any message. Its time is that of synctest.
-// The module gets a write before every message and at every step, and each start checks that it has all of them and no second home.
+// testCluster simulates nodes with real stores and journals, on a network that can lose any message. It runs on synctest's clock. The
+// module gets a write before every message and at every step. Each start of the module checks that it has all writes, and that no
+// other node runs it.
 type testCluster struct {
 	t *testing.T
-	// hasFiles says whether the module has a store.
+	// hasFiles is true if the module has an SQLite store.
 	hasFiles bool
 
 	mu    sync.Mutex
 	nodes map[string]*testNode
-	// steps are those that were logged, as "a:begin". hooks run once, at their step.
+	// steps lists the logged steps, such as "a:begin". Each of the hooks runs once, at its step.
 	steps []string
 	hooks map[string]func()
-	// sent are all messages that sources have tried to send. fate says what happens to one; nil lets all pass.
+	// sent lists all messages that sources have tried to send. deliveryFunc decides whether a message is lost; nil delivers all.
 	sent         []sentMessage
 	deliveryFunc func(admin.MoveMessage) deliveryResult
 	networkCut   bool
 	ids          int
 
-	// modulesMu guards the nodes' modules, and written.
+	// modulesMu guards the state of the nodes' modules, and rowsWritten.
 	modulesMu   sync.Mutex
 	rowsWritten int
 }
@@ -64,7 +65,7 @@ const (
 	replyLost
 )
 
-// withCluster runs a test with the module on node a, and node b empty.
+// withCluster runs a test in a cluster where node a runs the module, and node b is empty.
 func withCluster(t *testing.T, files bool, test func(*testing.T, *testCluster)) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
@@ -119,7 +120,7 @@ func (tc *testCluster) logged(step string) bool {
 	return slices.Contains(tc.steps, step)
 }
 
-// stepLog turns the log of a node into steps.
+// stepLog is a log handler that records a node's steps and runs their hooks.
 type stepLog struct {
 	slog.Handler
 	n *testNode
@@ -145,7 +146,7 @@ func (l stepLog) Handle(_ context.Context, r slog.Record) error {
 	return nil
 }
 
-// reachableNode returns the node of that name, if a call can get there.
+// reachableNode returns the node named to, or nil if a call cannot reach it.
 func (tc *testCluster) reachableNode(from *testNode, to string) *testNode {
 	tc.mu.Lock()
 	defer tc.mu.Unlock()
@@ -155,7 +156,7 @@ func (tc *testCluster) reachableNode(from *testNode, to string) *testNode {
 	return nil
 }
 
-// noReply is what a caller gets of a call or a reply that is lost.
+// noReply waits and returns the error that a caller gets when a call or its reply is lost.
 func noReply(ctx context.Context) error {
 	<-ctx.Done()
 	return status.From(ctx.Err())
@@ -208,7 +209,7 @@ func asRemoteError(err error) error {
 	return status.WithoutCause(err)
 }
 
-// expect does what the node of a command does, up to the target's plan.
+// expect gets the source's offer and the target's plan, as the node that receives holon move does.
 func (tc *testCluster) expect(from, to string, dryRun bool) (admin.MovePlan, error) {
 	offer, err := tc.node(from).source.Offer(tc.t.Context(), admin.MoveRequest{Module: module, To: to})
 	if err != nil {
@@ -222,7 +223,7 @@ func (tc *testCluster) expect(from, to string, dryRun bool) (admin.MovePlan, err
 	return tc.node(to).target.Expect(tc.t.Context(), e)
 }
 
-// move begins a move, and returns it as the source has it a minute later.
+// move begins a move, and returns its status on the source a minute later.
 func (tc *testCluster) move(from, to string) admin.Move {
 	tc.t.Helper()
 	plan, err := tc.expect(from, to, false)
@@ -232,14 +233,14 @@ func (tc *testCluster) move(from, to string) admin.Move {
 	return tc.statusAfterTimeouts(from)
 }
 
-// statusAfterTimeouts lets all limits run out, and returns the last move of a node.
+// statusAfterTimeouts waits until all timeouts have passed, and returns the status of a node's latest move.
 func (tc *testCluster) statusAfterTimeouts(name string) admin.Move {
 	<-time.After(time.Minute)
 	synctest.Wait()
 	return append(tc.node(name).params.Tracker.All(), admin.Move{})[0]
 }
 
-// crash has a node end at a step. Its data dir is copied as it is then, and nothing that the node does afterwards counts.
+// crash makes a node crash at a step. It copies the data dir at that moment, and restart boots the node from the copy.
 func (tc *testCluster) crash(step string) (restart func()) {
 	n, dir := tc.node(step[:1]), tc.t.TempDir()
 	tc.onStep(step, func() {

@@ -21,7 +21,7 @@ import (
 	"holon/transport/status"
 )
 
-// testNode is one run of a node of a world. It is the Modules of its source and its target.
+// testNode is a node of a testCluster, from one start to its stop or crash. It implements Modules.
 type testNode struct {
 	cluster   *testCluster
 	name, dir string
@@ -30,20 +30,20 @@ type testNode struct {
 	source    *Source
 	target    *Target
 	backups   sync.RWMutex
-	// dead says that the node has crashed or stopped.
+	// dead is true once the node has crashed or stopped.
 	dead, draining atomic.Bool
 
-	// world.writing guards the rest.
+	// testCluster.modulesMu guards the following fields.
 	prepared, placed, running bool
 	db                        *storage.DB
 	migrations                int
 	settings                  map[string]string
-	// failingHolds is how many holds fail. startErr is the error of each start.
+	// failingHolds is how many of the next calls of Hold fail. startErr is the error of each call of Start.
 	failingHolds int
 	startErr     error
 }
 
-// boot starts a node. Node a has the module in its flags.
+// boot starts a node. Node a has the module in its -m flag.
 func (tc *testCluster) boot(name, dir string) *testNode {
 	t, self := tc.t, moves.Node{Name: name}
 	if name == "a" {
@@ -75,14 +75,14 @@ func (n *testNode) stop() {
 	n.Remove(context.Background(), module)
 }
 
-// withLock changes the node under its lock.
+// withLock calls change while it holds testCluster.modulesMu.
 func (n *testNode) withLock(change func()) {
 	n.cluster.modulesMu.Lock()
 	defer n.cluster.modulesMu.Unlock()
 	change()
 }
 
-// write adds a row of so many pages, if any node serves the module.
+// write inserts a row that fills the given number of pages, if any node serves the module.
 func (tc *testCluster) write(pages int) {
 	tc.modulesMu.Lock()
 	defer tc.modulesMu.Unlock()
@@ -165,7 +165,7 @@ func (n *testNode) Start(ctx context.Context, _ string) error {
 	return nil
 }
 
-// checkHome fails the test if another node has the module open, or if this one lacks a write.
+// checkHome fails the test if another node runs the module, or if this node's store lacks a write.
 func (n *testNode) checkHome() {
 	tc := n.cluster
 	if n.dead.Load() {

@@ -9,18 +9,19 @@ import (
 	"holon/transport/status"
 )
 
-// Source leads the moves of modules away from its node, between Start and Stop.
+// Source runs the moves of modules away from this node. It accepts moves between Start and Stop.
 type Source struct {
 	params  *Params
 	workers *workers[outgoingMove]
 }
 
-// NewSource returns a source that Start starts.
+// NewSource returns a Source that is not started yet.
 func NewSource(p *Params) *Source {
 	return &Source{params: p, workers: newWorkers[outgoingMove](p.Node.Name)}
 }
 
-// Start allows moves, and goes on with those whose target has not confirmed.
+// Start makes the Source accept moves. It resumes the moves that were handed over before a restart, but not yet confirmed by their
+// target.
 func (s *Source) Start(ctx context.Context) error {
 	records, err := s.params.Journal.Records()
 	if err != nil {
@@ -39,10 +40,11 @@ func (s *Source) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop gives up the moves that have not stopped their module yet, and waits for the hand-over of the others.
+// Stop aborts the moves that have not stopped their module yet, and waits for the others to hand over.
 func (s *Source) Stop() { s.workers.stop() }
 
-// Offer checks this side of a move, and returns what the target needs to check its own.
+// Offer checks whether a module can leave this node, and describes it for the target's checks. If the same move is already running,
+// the offer holds only that move's plan.
 func (s *Source) Offer(ctx context.Context, o admin.MoveRequest) (admin.MoveOffer, error) {
 	if d := s.workers.latest(o.Module); d != nil && !d.progress.snapshot().Step.Ended() {
 		if d.plan.To != o.To {
@@ -69,7 +71,7 @@ func (s *Source) Offer(ctx context.Context, o admin.MoveRequest) (admin.MoveOffe
 	return offer, nil
 }
 
-// checkAndOffer returns the part of an offer that needs no measuring, or why the module cannot leave.
+// checkAndOffer checks that the module can leave this node, and returns its offer without the measured times.
 func (s *Source) checkAndOffer(ctx context.Context, module string) (admin.MoveOffer, error) {
 	p := s.params
 	if err := errors.Join(p.Modules.CanMove(module), p.Modules.CheckReady()); err != nil {
@@ -87,7 +89,7 @@ func (s *Source) checkAndOffer(ctx context.Context, module string) (admin.MoveOf
 	return offer, err
 }
 
-// Begin begins a move that its target expects.
+// Begin starts a move in the background. The plan must come from the target's Expect.
 func (s *Source) Begin(ctx context.Context, plan admin.MovePlan) (admin.MovePlan, error) {
 	r := moves.Record{ID: plan.ID, Module: plan.Module, From: s.params.Node.Name, To: plan.To, Kind: moves.Kind(plan.Kind)}
 	offer, err := s.checkAndOffer(ctx, plan.Module)
@@ -104,7 +106,7 @@ func (s *Source) Begin(ctx context.Context, plan admin.MovePlan) (admin.MovePlan
 	return plan, s.launch(plan, r)
 }
 
-// launch runs a move, or what is left of one that was given before a restart.
+// launch reserves the module and runs its move in a new goroutine. The move is either new, or was handed over before a restart.
 func (s *Source) launch(plan admin.MovePlan, r moves.Record) error {
 	if err := s.workers.enter(); err != nil {
 		return err
@@ -119,7 +121,8 @@ func (s *Source) launch(plan admin.MovePlan, r moves.Record) error {
 	return nil
 }
 
-// Cancel gives a move up unless it is past the hand-over, and returns it when one of the two is certain.
+// Cancel aborts a move unless the module is already handed over. It waits until the move is aborted or handed over, and returns its
+// status.
 func (s *Source) Cancel(ctx context.Context, c admin.MoveCancelRequest) (admin.Move, error) {
 	for _, m := range s.params.Tracker.All() {
 		d := s.workers.latest(m.Module)
@@ -137,13 +140,15 @@ func (s *Source) Cancel(ctx context.Context, c admin.MoveCancelRequest) (admin.M
 	return admin.Move{}, status.New(status.NotFound, "no_such_move", "node %s is not the source of a move with the ID %q", s.params.Node.Name, c.ID)
 }
 
-// Query says what has become of a move. It changes nothing, so any node may ask.
+// Query reports whether a move is pending or handed over, and otherwise whether this node has the module. It changes nothing, so any
+// node may call it.
 func (s *Source) Query(_ context.Context, q admin.MoveQuery) (admin.MoveQueryReply, error) {
-	if err := s.workers.enter(); err != nil { // before that, the cluster has not agreed to the node's stores
+	if err := s.workers.enter(); err != nil { // before Start, the cluster has not yet accepted this node's stores
 		return admin.MoveQueryReply{}, err
 	}
 	defer s.workers.leave()
-	// In this order: a move stops being pending only after its record is on disk.
+	// Check the running move before the journal. A hand-over is on disk before the move counts as decided, so this order cannot miss
+	// one.
 	if d := s.workers.latest(q.Module); d != nil && d.plan.ID == q.ID && d.isUndecided() {
 		return admin.MoveQueryReply{Pending: true}, nil
 	}

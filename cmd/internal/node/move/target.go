@@ -12,18 +12,18 @@ import (
 	"holon/transport/trust"
 )
 
-// Target follows the moves of modules to its node, between Start and Stop.
+// Target runs the moves of modules to this node. It accepts moves between Start and Stop.
 type Target struct {
 	params  *Params
 	workers *workers[incomingMove]
 }
 
-// NewTarget returns a target that Start starts.
+// NewTarget returns a Target that is not started yet.
 func NewTarget(p *Params) *Target {
 	return &Target{params: p, workers: newWorkers[incomingMove](p.Node.Name)}
 }
 
-// Start allows moves, and goes on with those that have left a whole copy.
+// Start makes the Target accept moves. It resumes the moves whose copy was complete before a restart.
 func (t *Target) Start(ctx context.Context) error {
 	records, err := t.params.Journal.Records()
 	if err != nil {
@@ -45,10 +45,11 @@ func (t *Target) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop removes partial copies, and cancels the start of a module that is under way. Whole copies stay for the next start.
+// Stop deletes partial copies, and cancels any start of a module that is in progress. Complete copies stay for the node's next start.
 func (t *Target) Stop() { t.workers.stop() }
 
-// Expect checks an offer. Unless it is a dry run, the target then accepts the messages of that move from its source.
+// Expect checks the source's offer, and returns the plan of the move. Unless the request is a dry run, which has no ID, the Target
+// then accepts that move's messages.
 func (t *Target) Expect(ctx context.Context, e admin.MoveExpectation) (out admin.MovePlan, err error) {
 	p, o := t.params, e.Offer
 	if err := t.workers.enter(); err != nil {
@@ -81,7 +82,7 @@ func (t *Target) Expect(ctx context.Context, e admin.MoveExpectation) (out admin
 	return out, toStatusError(p.Node.Name, err)
 }
 
-// reserveAndPrepare reserves and wires a module that is to come to this node.
+// reserveAndPrepare reserves and wires a module that is about to move to this node. The caller must call release.
 func reserveAndPrepare(ctx context.Context, p *Params, module string) (release func(), err error) {
 	if err := errors.Join(p.Modules.CanMove(module), p.Modules.CheckReady()); err != nil {
 		return nil, toStatusError(p.Node.Name, err)
@@ -98,6 +99,7 @@ func reserveAndPrepare(ctx context.Context, p *Params, module string) (release f
 	return nil, toStatusError(p.Node.Name, err)
 }
 
+// launch runs an incoming move in a new goroutine. If it succeeds, the move calls release when it ends.
 func (t *Target) launch(r moves.Record, bytes int64, release func()) error {
 	if err := t.workers.enter(); err != nil {
 		return err
@@ -107,7 +109,8 @@ func (t *Target) launch(r moves.Record, bytes int64, release func()) error {
 		if a.run(); !a.tookOver || a.startError != "" {
 			return
 		}
-		// Removing a large file takes time, so it comes after the pause.
+		// The module may have left a copy here when it moved away. Deleting a large file takes time, so that is done only after the
+		// module has started.
 		if err := t.params.Journal.RemoveOldCopy(r.Module); err != nil {
 			t.params.Tracker.log.Warn("an old copy of a module was not removed; the next start tries again", "module", r.Module, "err", err)
 		}
@@ -115,7 +118,7 @@ func (t *Target) launch(r moves.Record, bytes int64, release func()) error {
 	return nil
 }
 
-// Receive handles a message of a source. peer is the node that has sent it, as far as that is proved.
+// Receive handles a message from the source of a move. peer is the sender's authenticated identity.
 func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMessage) (admin.MoveAck, error) {
 	if err := t.workers.enter(); err != nil {
 		return admin.MoveAck{}, err
@@ -125,7 +128,8 @@ func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMess
 	if a == nil || a.record.ID != m.ID {
 		return t.replyFromJournal(m)
 	}
-	// A source that has given the module and restarted may have a certificate without it.
+	// A decision does not require the module in the sender's certificate. A source that restarted after the hand-over may have a
+	// certificate without it.
 	isDecision := m.Kind == admin.MessageHandOver || m.Kind == admin.MessageCancel
 	if !peer.Is(a.record.From) || !isDecision && !peer.Runs(m.Module) {
 		a.progress.logger.Warn("a message of a move was refused: it is not from the source", telemetry.AuditKey, "refusal", "node", peer.Node)
@@ -138,7 +142,8 @@ func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMess
 	return ack, toStatusError(t.params.Node.Name, err)
 }
 
-// receiveInBackground is for a message that starts a module, which may take longer than a call.
+// receiveInBackground handles a message that starts a module, which may take longer than the call's timeout. If it does, the reply has
+// Starting set, and the source repeats the message.
 func (t *Target) receiveInBackground(ctx context.Context, a *incomingMove, m admin.MoveMessage) (admin.MoveAck, error) {
 	if err := t.workers.enter(); err != nil {
 		return admin.MoveAck{}, err
@@ -157,7 +162,8 @@ func (t *Target) receiveInBackground(ctx context.Context, a *incomingMove, m adm
 	}
 }
 
-// replyFromJournal answers a message of a move that is over.
+// replyFromJournal replies to a message of a move that is no longer in memory. It confirms the hand-over if the journal shows that
+// this node took the module over.
 func (t *Target) replyFromJournal(m admin.MoveMessage) (ack admin.MoveAck, err error) {
 	records, err := t.params.Journal.Records()
 	if err != nil {
