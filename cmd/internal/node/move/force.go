@@ -14,18 +14,18 @@ import (
 
 // Adopt starts a module that no other node runs, on the node that s and t belong to. A module on SQLite requires the request's Force
 // flag, and starts from the file or the copy in this node's data dir.
-func Adopt(ctx context.Context, s *Source, t *Target, o admin.MoveRequest) (admin.MovePlan, error) {
+func Adopt(ctx context.Context, s *Source, t *Target, req admin.MoveRequest) (admin.MovePlan, error) {
 	p := t.params
 	if err := t.workers.enter(); err != nil {
 		return admin.MovePlan{}, err
 	}
 	defer t.workers.leave()
-	a := adoption{params: p, request: o, incoming: t.workers.latest(o.Module)}
+	a := adoption{params: p, request: req, incoming: t.workers.latest(req.Module)}
 	if a.incoming != nil && a.incoming.progress.snapshot().Step.Ended() {
 		a.incoming = nil
 	}
-	if d := s.workers.latest(o.Module); d != nil && !d.progress.snapshot().Step.Ended() {
-		a.outgoing = d
+	if outgoing := s.workers.latest(req.Module); outgoing != nil && !outgoing.progress.snapshot().Step.Ended() {
+		a.outgoing = outgoing
 	}
 	plan, err := a.run(ctx, t.workers.nodeCtx)
 	return plan, toStatusError(p.Node.Name, err)
@@ -152,8 +152,8 @@ func (a *adoption) chooseDataSource(ctx context.Context, plan *admin.MovePlan, u
 	if a.request.DryRun && home != "" && home != p.Node.Name { // only for a dry run: after a real one, the cluster refuses that node's data
 		plan.Warnings = slices.Insert(plan.Warnings, 0, "To lose less, start node "+home+" instead; "+a.restoreAdvice(ctx, home)+".")
 	}
-	if next := a.nodeWithNewerCopy(spare, home); next != "" {
-		plan.Warnings = append(plan.Warnings, fmt.Sprintf("%s has moved on since, so node %s may have a newer copy.", module, next))
+	if otherNode := a.nodeWithNewerCopy(spare, home); otherNode != "" {
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("%s has moved on since, so node %s may have a newer copy.", module, otherNode))
 	}
 	return moves.KindCopy, err
 }

@@ -39,18 +39,18 @@ var (
 )
 
 func newIncomingMove(nodeCtx context.Context, p *Params, r moves.Record, bytes int64, release func()) *incomingMove {
-	a := &incomingMove{params: p, record: r, releaseModule: release, nodeCtx: nodeCtx, done: make(chan struct{})}
-	a.undecidedCtx, a.decide = context.WithCancelCause(nodeCtx)
+	in := &incomingMove{params: p, record: r, releaseModule: release, nodeCtx: nodeCtx, done: make(chan struct{})}
+	in.undecidedCtx, in.decide = context.WithCancelCause(nodeCtx)
 	m, isComplete := statusFromRecord(r, admin.MoveCopyComplete), r.State == moves.StateCopyComplete
 	if !isComplete {
 		m.Step, m.RemainingBytes = admin.MoveExpected, bytes
 	}
-	a.progress = p.Tracker.track(m)
-	a.receiver = &receiver{params: p, record: r, progress: a.progress, isComplete: isComplete, lastMessageAt: time.Now()}
+	in.progress = p.Tracker.track(m)
+	in.receiver = &receiver{params: p, record: r, progress: in.progress, isComplete: isComplete, lastMessageAt: time.Now()}
 	if !isComplete {
-		a.progress.auditStep("expect")
+		in.progress.auditStep("expect")
 	}
-	return a
+	return in
 }
 
 // handleMessage handles one message from the source.

@@ -41,17 +41,17 @@ type outgoingMove struct {
 // newOutgoingMove creates a move and adds it to the tracker. If the record shows a hand-over from before a restart, only the
 // confirmation remains to be done.
 func newOutgoingMove(nodeCtx context.Context, p *Params, plan admin.MovePlan, r moves.Record, release func()) *outgoingMove {
-	d := &outgoingMove{params: p, plan: plan, record: r, releaseModule: release, decided: make(chan struct{}), done: make(chan struct{})}
-	d.nodeCtx, d.stopConfirming = context.WithCancelCause(nodeCtx)
-	d.cancelCtx, d.cancel = context.WithCancelCause(context.WithoutCancel(nodeCtx))
+	out := &outgoingMove{params: p, plan: plan, record: r, releaseModule: release, decided: make(chan struct{}), done: make(chan struct{})}
+	out.nodeCtx, out.stopConfirming = context.WithCancelCause(nodeCtx)
+	out.cancelCtx, out.cancel = context.WithCancelCause(context.WithoutCancel(nodeCtx))
 	m := statusFromRecord(r, admin.MoveHandedOver)
 	if r.State == moves.StateHandedOver {
-		close(d.decided)
+		close(out.decided)
 	} else if m.Step = admin.MoveCopying; r.Kind == moves.KindCopy {
 		m.RemainingBytes = plan.Bytes
 	}
-	d.progress = p.Tracker.track(m)
-	return d
+	out.progress = p.Tracker.track(m)
+	return out
 }
 
 // isUndecided reports whether the move is neither handed over nor aborted yet.
@@ -150,7 +150,7 @@ func (out *outgoingMove) abort(reason error) {
 	_, _ = out.params.Peers.Send(ctx, r.To, admin.MoveMessage{ID: r.ID, Module: r.Module, Kind: admin.MessageCancel})
 
 	o := outcome{step: admin.MoveCancelled, logStep: "cancelled", home: self}
-	if _, stuck := errors.AsType[*restartFailedError](reason); stuck {
+	if _, restartFailed := errors.AsType[*restartFailedError](reason); restartFailed {
 		o.step, o.logStep, o.err, o.hint = admin.MoveFailed, "failed", reason, restartHint(r.Module, self)
 	} else if !errors.Is(context.Cause(out.cancelCtx), errCancelled) {
 		o.step, o.logStep, o.err = admin.MoveFailed, "failed", toStatusError(self, reason)

@@ -19,21 +19,21 @@ const (
 )
 
 // estimatePause sets the plan's PauseMS, the time for which calls are expected to wait, and its explanation PauseBasis.
-func estimatePause(out *admin.MovePlan, o admin.MoveOffer, dataDir string, migrates bool) {
+func estimatePause(plan *admin.MovePlan, offer admin.MoveOffer, dataDir string, migrates bool) {
 	switch {
-	case out.Kind == admin.MoveNoFiles:
-		out.PauseBasis = "the module starts on the target before it stops on the source"
+	case plan.Kind == admin.MoveNoFiles:
+		plan.PauseBasis = "the module starts on the target before it stops on the source"
 		return
-	case o.Stopped:
-		out.PauseBasis = "the module is stopped, so no call waits for the move"
+	case offer.Stopped:
+		plan.PauseBasis = "the module is stopped, so no call waits for the move"
 		return
 	}
 	syncMS := measureSyncMS(dataDir)
-	out.PauseMS = 10 * math.Ceil((moduleRestartMS+sourceSyncsPerPause*o.SyncMS+targetSyncsPerPause*syncMS+callsPerPause*o.CallMS)/10)
-	out.PauseBasis = fmt.Sprintf("a sync takes %.1f ms on %s and %.1f ms on %s, and a call between them %.1f ms; running calls and a busy machine add to it",
-		o.SyncMS, o.From, syncMS, out.To, o.CallMS)
+	plan.PauseMS = 10 * math.Ceil((moduleRestartMS+sourceSyncsPerPause*offer.SyncMS+targetSyncsPerPause*syncMS+callsPerPause*offer.CallMS)/10)
+	plan.PauseBasis = fmt.Sprintf("a sync takes %.1f ms on %s and %.1f ms on %s, and a call between them %.1f ms; running calls and a busy machine add to it",
+		offer.SyncMS, offer.From, syncMS, plan.To, offer.CallMS)
 	if migrates {
-		out.PauseBasis += ", and so do the migrations"
+		plan.PauseBasis += ", and so do the migrations"
 	}
 }
 

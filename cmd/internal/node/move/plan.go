@@ -22,32 +22,32 @@ const (
 
 // buildOffer describes a placed or prepared module as this node has it: its engine, migrations and settings. The target builds an
 // offer too, to compare it with the source's.
-func buildOffer(p *Params, module string) (o admin.MoveOffer, err error) {
-	o = admin.MoveOffer{
+func buildOffer(p *Params, module string) (offer admin.MoveOffer, err error) {
+	offer = admin.MoveOffer{
 		Module: module, Release: p.Node.Version, Engine: engineNone, Settings: p.Modules.ModuleSettings(module), NodeSettings: p.NodeSettings,
 		BackedUp: p.HasOnDemandBackup(),
 	}
 	db := p.Modules.Store(module)
 	if db == nil {
-		return o, nil
+		return offer, nil
 	}
-	if o.Migrations, err = db.Versions(); err != nil {
-		return o, err
+	if offer.Migrations, err = db.Versions(); err != nil {
+		return offer, err
 	}
-	o.Engine = engineSQLite
+	offer.Engine = engineSQLite
 	if db.Shared() {
-		o.Engine, o.StoreID = p.Node.Server(module).Database.Where(), db.StoreID()
+		offer.Engine, offer.StoreID = p.Node.Server(module).Database.Where(), db.StoreID()
 	}
-	return o, nil
+	return offer, nil
 }
 
 // addFileDetails adds the size and the store ID of a placed module's SQLite file to an offer.
-func addFileDetails(ctx context.Context, p *Params, o *admin.MoveOffer) error {
-	err := storage.Peek(ctx, p.Node.DataDir, o.Module, func(ctx context.Context, db storage.DBTX) error {
-		return db.QueryRowContext(ctx, "SELECT page_size * page_count FROM pragma_page_size, pragma_page_count").Scan(&o.Bytes)
+func addFileDetails(ctx context.Context, p *Params, offer *admin.MoveOffer) error {
+	err := storage.Peek(ctx, p.Node.DataDir, offer.Module, func(ctx context.Context, db storage.DBTX) error {
+		return db.QueryRowContext(ctx, "SELECT page_size * page_count FROM pragma_page_size, pragma_page_count").Scan(&offer.Bytes)
 	})
 	if err == nil {
-		o.StoreID, err = localStoreID(p, o.Module)
+		offer.StoreID, err = localStoreID(p, offer.Module)
 	}
 	return err
 }
@@ -67,65 +67,65 @@ func localStoreID(p *Params, module string) (string, error) {
 
 // planMove compares the source's offer with the module as this node has prepared it. It returns the plan of the move with its
 // warnings, or the reason why the move is impossible.
-func planMove(ctx context.Context, p *Params, o admin.MoveOffer) (admin.MovePlan, error) {
-	out := admin.MovePlan{Module: o.Module, From: o.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: o.Engine, Bytes: o.Bytes}
-	own, err := buildOffer(p, o.Module)
+func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.MovePlan, error) {
+	plan := admin.MovePlan{Module: offer.Module, From: offer.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: offer.Engine, Bytes: offer.Bytes}
+	own, err := buildOffer(p, offer.Module)
 	if err == nil {
-		err = checkEngine(ctx, p, o, own)
+		err = checkEngine(ctx, p, offer, own)
 	}
 	if err == nil {
-		out.FreeBytes, err = usableBytes(p.Node.DataDir, p.MinFreeBytes)
+		plan.FreeBytes, err = usableBytes(p.Node.DataDir, p.MinFreeBytes)
 	}
 	if err != nil {
-		return out, err
+		return plan, err
 	}
 	switch {
-	case o.Engine != engineSQLite:
-	case p.Journal.SharesDataDirWith(o.From):
-		out.Kind = admin.MoveLock
+	case offer.Engine != engineSQLite:
+	case p.Journal.SharesDataDirWith(offer.From):
+		plan.Kind = admin.MoveLock
 	default:
-		out.Kind = admin.MoveCopy
-		if err := p.Journal.CheckCanReceive(o.Module); err != nil {
-			return out, err
+		plan.Kind = admin.MoveCopy
+		if err := p.Journal.CheckCanReceive(offer.Module); err != nil {
+			return plan, err
 		}
-		if err := checkFreeSpace(p.Node.DataDir, o.Bytes, p.MinFreeBytes); err != nil {
-			return out, err
+		if err := checkFreeSpace(p.Node.DataDir, offer.Bytes, p.MinFreeBytes); err != nil {
+			return plan, err
 		}
 	}
-	migrations, err := compareMigrations(o, own, out.To)
+	migrations, err := compareMigrations(offer, own, plan.To)
 	if err != nil {
-		return out, err
+		return plan, err
 	}
 	if migrations != "" {
 		when := "while calls wait. Calls fail if that takes more than 4 s"
-		if out.Kind == admin.MoveNoFiles || o.Stopped {
+		if plan.Kind == admin.MoveNoFiles || offer.Stopped {
 			when = "when it starts the module"
 		}
-		out.Warnings = append(out.Warnings, fmt.Sprintf("Node %s has newer migrations (%s), and runs them %s. The module cannot move back before node %s is upgraded.",
-			out.To, migrations, when, o.From))
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("Node %s has newer migrations (%s), and runs them %s. The module cannot move back before node %s is upgraded.",
+			plan.To, migrations, when, offer.From))
 	}
-	out.Warnings = append(out.Warnings, compareSettings(o, own, out.To)...)
-	if o.Stopped {
-		out.Warnings = append(out.Warnings, fmt.Sprintf("The module is stopped on node %s. Node %s will start it.", o.From, out.To))
+	plan.Warnings = append(plan.Warnings, compareSettings(offer, own, plan.To)...)
+	if offer.Stopped {
+		plan.Warnings = append(plan.Warnings, fmt.Sprintf("The module is stopped on node %s. Node %s will start it.", offer.From, plan.To))
 	}
-	estimatePause(&out, o, p.Node.DataDir, migrations != "")
-	return out, nil
+	estimatePause(&plan, offer, p.Node.DataDir, migrations != "")
+	return plan, nil
 }
 
 // checkEngine returns an error unless both nodes use the same engine for the module. On PostgreSQL they must also use the same store.
-func checkEngine(ctx context.Context, p *Params, o, own admin.MoveOffer) error {
+func checkEngine(ctx context.Context, p *Params, offer, own admin.MoveOffer) error {
 	const sameDatabaseHint = "start both nodes with the same --database, --database-prefix and --database-modules; holon db copy moves data between files and a server"
-	onPostgres := func(o admin.MoveOffer) bool { return o.Engine != engineSQLite && o.Engine != engineNone }
-	if !onPostgres(o) || !onPostgres(own) {
-		if o.Engine == own.Engine {
+	onPostgres := func(offer admin.MoveOffer) bool { return offer.Engine != engineSQLite && offer.Engine != engineNone }
+	if !onPostgres(offer) || !onPostgres(own) {
+		if offer.Engine == own.Engine {
 			return nil
 		}
-		return refusalError(sameDatabaseHint, "for %s, node %s has %s and node %s has %s", o.Module, o.From, describeEngine(o.Engine), p.Node.Name, describeEngine(own.Engine))
+		return refusalError(sameDatabaseHint, "for %s, node %s has %s and node %s has %s", offer.Module, offer.From, describeEngine(offer.Engine), p.Node.Name, describeEngine(own.Engine))
 	}
 	// Two machines may reach one server by different addresses, so compare the store IDs instead.
-	storeID, err := postgresStoreID(ctx, p, o.Module)
-	if err == nil && o.StoreID != "" && storeID != o.StoreID {
-		return refusalError(sameDatabaseHint, "the database of node %s at %s does not have the data of %s that node %s uses", p.Node.Name, own.Engine, o.Module, o.From)
+	storeID, err := postgresStoreID(ctx, p, offer.Module)
+	if err == nil && offer.StoreID != "" && storeID != offer.StoreID {
+		return refusalError(sameDatabaseHint, "the database of node %s at %s does not have the data of %s that node %s uses", p.Node.Name, own.Engine, offer.Module, offer.From)
 	}
 	return err
 }
@@ -160,13 +160,13 @@ func postgresStoreID(ctx context.Context, p *Params, module string) (string, err
 
 // compareMigrations returns an error if the target lacks migrations of the source. Otherwise it lists the migrations that only the
 // target has.
-func compareMigrations(o, own admin.MoveOffer, to string) (newer string, err error) {
+func compareMigrations(offer, own admin.MoveOffer, to string) (newer string, err error) {
 	var parts []string
-	for _, part := range differingKeys(o.Migrations, own.Migrations) {
-		sourceVersion, targetVersion := o.Migrations[part], own.Migrations[part]
+	for _, part := range differingKeys(offer.Migrations, own.Migrations) {
+		sourceVersion, targetVersion := offer.Migrations[part], own.Migrations[part]
 		if sourceVersion > targetVersion {
 			return "", refusalError("upgrade node "+to+" first", "node %s (release %s) knows the migrations of %s up to %d, and node %s (release %s) has run them up to %d",
-				to, own.Release, part, targetVersion, o.From, o.Release, sourceVersion)
+				to, own.Release, part, targetVersion, offer.From, offer.Release, sourceVersion)
 		}
 		parts = append(parts, fmt.Sprintf("%s from %d to %d", part, sourceVersion, targetVersion))
 	}

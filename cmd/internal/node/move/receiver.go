@@ -169,11 +169,11 @@ func (w *pageWriter) write(m admin.MoveMessage) error {
 		for to < len(m.PageNumbers) && m.PageNumbers[to] == m.PageNumbers[to-1]+1 {
 			to++
 		}
-		run, at := m.Data[from*m.PageSize:to*m.PageSize], int64(m.PageNumbers[from]-1)*pageSize
-		if _, err := w.file.WriteAt(run, at); err != nil {
+		run, offset := m.Data[from*m.PageSize:to*m.PageSize], int64(m.PageNumbers[from]-1)*pageSize
+		if _, err := w.file.WriteAt(run, offset); err != nil {
 			return err
 		}
-		w.size = max(w.size, at+int64(len(run)))
+		w.size = max(w.size, offset+int64(len(run)))
 	}
 	w.unsyncedBytes += int64(len(m.Data))
 	switch {

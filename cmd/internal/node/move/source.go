@@ -45,25 +45,25 @@ func (s *Source) Stop() { s.workers.stop() }
 
 // Offer checks whether a module can leave this node, and describes it for the target's checks. If the same move is already running,
 // the offer holds only that move's plan.
-func (s *Source) Offer(ctx context.Context, o admin.MoveRequest) (admin.MoveOffer, error) {
-	if d := s.workers.latest(o.Module); d != nil && !d.progress.snapshot().Step.Ended() {
-		if d.plan.To != o.To {
-			return admin.MoveOffer{}, refusalError("watch or cancel that first: holon move "+o.Module+" --to "+d.plan.To, "module %s is moving to node %s", o.Module, d.plan.To)
+func (s *Source) Offer(ctx context.Context, req admin.MoveRequest) (admin.MoveOffer, error) {
+	if outgoing := s.workers.latest(req.Module); outgoing != nil && !outgoing.progress.snapshot().Step.Ended() {
+		if outgoing.plan.To != req.To {
+			return admin.MoveOffer{}, refusalError("watch or cancel that first: holon move "+req.Module+" --to "+outgoing.plan.To, "module %s is moving to node %s", req.Module, outgoing.plan.To)
 		}
-		plan := d.plan
+		plan := outgoing.plan
 		plan.Running = true
 		return admin.MoveOffer{Running: &plan}, nil
 	}
-	release, err := s.params.ReserveModule(o.Module, "checking a move of")
+	release, err := s.params.ReserveModule(req.Module, "checking a move of")
 	if err != nil {
 		return admin.MoveOffer{}, err
 	}
-	offer, err := s.checkAndOffer(ctx, o.Module)
+	offer, err := s.checkAndOffer(ctx, req.Module)
 	if release(); err != nil {
 		return offer, toStatusError(s.params.Node.Name, err)
 	}
 	for range 2 { // the first call may have to connect
-		if offer.CallMS, err = measureCallMS(ctx, s.params, o.To); err != nil {
+		if offer.CallMS, err = measureCallMS(ctx, s.params, req.To); err != nil {
 			return offer, err
 		}
 	}
@@ -116,28 +116,28 @@ func (s *Source) launch(plan admin.MovePlan, r moves.Record) error {
 		s.workers.leave()
 		return err
 	}
-	d := newOutgoingMove(s.workers.nodeCtx, s.params, plan, r, release)
-	s.workers.spawn(r.Module, d, d.run)
+	outgoing := newOutgoingMove(s.workers.nodeCtx, s.params, plan, r, release)
+	s.workers.spawn(r.Module, outgoing, outgoing.run)
 	return nil
 }
 
 // Cancel aborts a move unless the module is already handed over. It waits until the move is aborted or handed over, and returns its
 // status.
-func (s *Source) Cancel(ctx context.Context, c admin.MoveCancelRequest) (admin.Move, error) {
+func (s *Source) Cancel(ctx context.Context, req admin.MoveCancelRequest) (admin.Move, error) {
 	for _, m := range s.params.Tracker.All() {
-		d := s.workers.latest(m.Module)
-		if d == nil || d.plan.ID != c.ID {
+		outgoing := s.workers.latest(m.Module)
+		if outgoing == nil || outgoing.plan.ID != req.ID {
 			continue
 		}
-		d.cancel(errCancelled)
+		outgoing.cancel(errCancelled)
 		select {
-		case <-d.decided:
-			return d.progress.snapshot(), nil
+		case <-outgoing.decided:
+			return outgoing.progress.snapshot(), nil
 		case <-ctx.Done():
 			return admin.Move{}, ctx.Err()
 		}
 	}
-	return admin.Move{}, status.New(status.NotFound, "no_such_move", "node %s is not the source of a move with the ID %q", s.params.Node.Name, c.ID)
+	return admin.Move{}, status.New(status.NotFound, "no_such_move", "node %s is not the source of a move with the ID %q", s.params.Node.Name, req.ID)
 }
 
 // Query reports whether a move is pending or handed over, and otherwise whether this node has the module. It changes nothing, so any
@@ -149,7 +149,7 @@ func (s *Source) Query(_ context.Context, q admin.MoveQuery) (admin.MoveQueryRep
 	defer s.workers.leave()
 	// Check the running move before the journal. A hand-over is on disk before the move counts as decided, so this order cannot miss
 	// one.
-	if d := s.workers.latest(q.Module); d != nil && d.plan.ID == q.ID && d.isUndecided() {
+	if outgoing := s.workers.latest(q.Module); outgoing != nil && outgoing.plan.ID == q.ID && outgoing.isUndecided() {
 		return admin.MoveQueryReply{Pending: true}, nil
 	}
 	records, err := s.params.Journal.Records()

@@ -50,36 +50,36 @@ func (t *Target) Stop() { t.workers.stop() }
 
 // Expect checks the source's offer, and returns the plan of the move. Unless the request is a dry run, which has no ID, the Target
 // then accepts that move's messages.
-func (t *Target) Expect(ctx context.Context, e admin.MoveExpectation) (out admin.MovePlan, err error) {
-	p, o := t.params, e.Offer
+func (t *Target) Expect(ctx context.Context, e admin.MoveExpectation) (plan admin.MovePlan, err error) {
+	p, offer := t.params, e.Offer
 	if err := t.workers.enter(); err != nil {
-		return out, err
+		return plan, err
 	}
 	defer t.workers.leave()
-	if a := t.workers.latest(o.Module); a != nil {
-		if err := a.endIfAbandoned(ctx, e.ID == ""); err != nil {
-			return out, err
+	if incoming := t.workers.latest(offer.Module); incoming != nil {
+		if err := incoming.endIfAbandoned(ctx, e.ID == ""); err != nil {
+			return plan, err
 		}
 	}
-	release, err := reserveAndPrepare(ctx, p, o.Module)
+	release, err := reserveAndPrepare(ctx, p, offer.Module)
 	if err != nil {
-		return out, err
+		return plan, err
 	}
-	if out, err = planMove(ctx, p, o); err == nil {
-		_, err = measureCallMS(ctx, p, o.From)
+	if plan, err = planMove(ctx, p, offer); err == nil {
+		_, err = measureCallMS(ctx, p, offer.From)
 	}
-	if out.ID = e.ID; err == nil && e.ID != "" {
-		r := moves.Record{ID: e.ID, Module: o.Module, From: o.From, To: p.Node.Name, Kind: moves.Kind(out.Kind)}
+	if plan.ID = e.ID; err == nil && e.ID != "" {
+		r := moves.Record{ID: e.ID, Module: offer.Module, From: offer.From, To: p.Node.Name, Kind: moves.Kind(plan.Kind)}
 		if r.Kind != moves.KindNoFiles {
-			r.StoreID = o.StoreID
+			r.StoreID = offer.StoreID
 		}
-		if err = t.launch(r, o.Bytes, release); err == nil {
-			return out, nil
+		if err = t.launch(r, offer.Bytes, release); err == nil {
+			return plan, nil
 		}
 	}
-	p.Modules.Remove(ctx, o.Module)
+	p.Modules.Remove(ctx, offer.Module)
 	release()
-	return out, toStatusError(p.Node.Name, err)
+	return plan, toStatusError(p.Node.Name, err)
 }
 
 // reserveAndPrepare reserves and wires a module that is about to move to this node. The caller must call release.
@@ -104,9 +104,9 @@ func (t *Target) launch(r moves.Record, bytes int64, release func()) error {
 	if err := t.workers.enter(); err != nil {
 		return err
 	}
-	a := newIncomingMove(t.workers.nodeCtx, t.params, r, bytes, release)
-	t.workers.spawn(r.Module, a, func() {
-		if a.run(); !a.tookOver || a.startError != "" {
+	incoming := newIncomingMove(t.workers.nodeCtx, t.params, r, bytes, release)
+	t.workers.spawn(r.Module, incoming, func() {
+		if incoming.run(); !incoming.tookOver || incoming.startError != "" {
 			return
 		}
 		// The module may have left a copy here when it moved away. Deleting a large file takes time, so that is done only after the
@@ -124,34 +124,34 @@ func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMess
 		return admin.MoveAck{}, err
 	}
 	defer t.workers.leave()
-	a := t.workers.latest(m.Module)
-	if a == nil || a.record.ID != m.ID {
+	incoming := t.workers.latest(m.Module)
+	if incoming == nil || incoming.record.ID != m.ID {
 		return t.replyFromJournal(m)
 	}
 	// A decision does not require the module in the sender's certificate. A source that restarted after the hand-over may have a
 	// certificate without it.
 	isDecision := m.Kind == admin.MessageHandOver || m.Kind == admin.MessageCancel
-	if !peer.Is(a.record.From) || !isDecision && !peer.Runs(m.Module) {
-		a.progress.logger.Warn("a message of a move was refused: it is not from the source", telemetry.AuditKey, "refusal", "node", peer.Node)
-		return admin.MoveAck{}, status.New(status.PermissionDenied, "caller_unproved", "only node %s may send this move, with a certificate that names %s", a.record.From, m.Module)
+	if !peer.Is(incoming.record.From) || !isDecision && !peer.Runs(m.Module) {
+		incoming.progress.logger.Warn("a message of a move was refused: it is not from the source", telemetry.AuditKey, "refusal", "node", peer.Node)
+		return admin.MoveAck{}, status.New(status.PermissionDenied, "caller_unproved", "only node %s may send this move, with a certificate that names %s", incoming.record.From, m.Module)
 	}
-	if a.record.Kind == moves.KindNoFiles && m.Kind == admin.MessageLast {
-		return t.receiveInBackground(ctx, a, m)
+	if incoming.record.Kind == moves.KindNoFiles && m.Kind == admin.MessageLast {
+		return t.receiveInBackground(ctx, incoming, m)
 	}
-	ack, err := a.handleMessage(ctx, m)
+	ack, err := incoming.handleMessage(ctx, m)
 	return ack, toStatusError(t.params.Node.Name, err)
 }
 
 // receiveInBackground handles a message that starts a module, which may take longer than the call's timeout. If it does, the reply has
 // Starting set, and the source repeats the message.
-func (t *Target) receiveInBackground(ctx context.Context, a *incomingMove, m admin.MoveMessage) (admin.MoveAck, error) {
+func (t *Target) receiveInBackground(ctx context.Context, incoming *incomingMove, m admin.MoveMessage) (admin.MoveAck, error) {
 	if err := t.workers.enter(); err != nil {
 		return admin.MoveAck{}, err
 	}
 	result := make(chan error, 1)
 	go func() {
 		defer t.workers.leave()
-		_, err := a.handleMessage(ctx, m)
+		_, err := incoming.handleMessage(ctx, m)
 		result <- err
 	}()
 	select {

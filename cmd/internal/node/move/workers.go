@@ -23,47 +23,47 @@ type workers[M any] struct {
 }
 
 func newWorkers[M any](node string) *workers[M] {
-	tc := &workers[M]{node: node, cancelNodeCtx: func(error) {}, moves: make(map[string]*M)}
-	tc.running.Close()
-	return tc
+	w := &workers[M]{node: node, cancelNodeCtx: func(error) {}, moves: make(map[string]*M)}
+	w.running.Close()
+	return w
 }
 
-func (tc *workers[M]) start(ctx context.Context) {
-	tc.nodeCtx, tc.cancelNodeCtx = context.WithCancelCause(context.WithoutCancel(ctx))
-	tc.running.Open()
+func (w *workers[M]) start(ctx context.Context) {
+	w.nodeCtx, w.cancelNodeCtx = context.WithCancelCause(context.WithoutCancel(ctx))
+	w.running.Open()
 }
 
 // stop refuses new work, cancels the node's context, and waits for the work that is in progress.
-func (tc *workers[M]) stop() {
-	tc.running.Close()
-	tc.cancelNodeCtx(refusalError("move again when the node is ready", "node %s is stopping", tc.node))
-	<-tc.running.Idle()
+func (w *workers[M]) stop() {
+	w.running.Close()
+	w.cancelNodeCtx(refusalError("move again when the node is ready", "node %s is stopping", w.node))
+	<-w.running.Idle()
 }
 
 // enter makes stop wait until leave is called. It fails before start and after stop.
-func (tc *workers[M]) enter() error {
-	if !tc.running.Begin() {
-		return status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping", tc.node)
+func (w *workers[M]) enter() error {
+	if !w.running.Begin() {
+		return status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping", w.node)
 	}
 	return nil
 }
 
-func (tc *workers[M]) leave() { tc.running.End() }
+func (w *workers[M]) leave() { w.running.End() }
 
 // spawn makes move the module's latest move, and calls run in a new goroutine. The caller has called enter, and the goroutine calls leave.
-func (tc *workers[M]) spawn(module string, move *M, run func()) {
-	tc.mu.Lock()
-	tc.moves[module] = move
-	tc.mu.Unlock()
+func (w *workers[M]) spawn(module string, move *M, run func()) {
+	w.mu.Lock()
+	w.moves[module] = move
+	w.mu.Unlock()
 	go func() {
-		defer tc.leave()
+		defer w.leave()
 		run()
 	}()
 }
 
 // latest returns the latest move of a module, or nil if there has been none.
-func (tc *workers[M]) latest(module string) *M {
-	tc.mu.Lock()
-	defer tc.mu.Unlock()
-	return tc.moves[module]
+func (w *workers[M]) latest(module string) *M {
+	w.mu.Lock()
+	defer w.mu.Unlock()
+	return w.moves[module]
 }
