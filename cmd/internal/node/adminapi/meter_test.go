@@ -53,7 +53,7 @@ func TestMeterForecast(t *testing.T) {
 	for name, c := range map[string]struct {
 		request     web.Sample
 		remoteCalls time.Duration
-		baseMS      time.Duration
+		baseTime    time.Duration
 	}{
 		"on one node":             {sample(branch("a", "c.get", 0, 1)), 0, 100},
 		"in a row":                {sample(branch("a", "b.get", 0, 1), branch("a", "b.get", 2, 3)), 2, 100},
@@ -67,7 +67,7 @@ func TestMeterForecast(t *testing.T) {
 		"long loop, now local":    {sample(first, last), 0, 80},
 	} {
 		m := meter.Analyze([]web.RouteSamples{routeSamples("/", c.request)}, meter.Plan{Nodes: [][]string{{"a", "c", "gateway"}, {"b"}}, RTT: 10 * time.Millisecond}, false)
-		require.Equal(t, c.baseMS*time.Millisecond+c.remoteCalls*(m.RTT+m.RemoteCallOverhead), m.Routes[0].Forecast, name)
+		require.Equal(t, c.baseTime*time.Millisecond+c.remoteCalls*(m.RTT+m.RemoteCallOverhead), m.Routes[0].Forecast, name)
 		require.Equal(t, name == "not reported", len(m.Routes[0].UnreportedModules) > 0, name)
 	}
 }
