@@ -26,19 +26,19 @@ type ClusterClient struct {
 	Cmd    *cobra.Command
 	Env    program.Environment
 	Finder *NodeFinder
-	// Found are the nodes that the flags found last. There is at least one.
-	Found []admin.Client
+	// FoundNodes are the nodes that the flags found last. There is at least one.
+	FoundNodes []admin.Client
 }
 
 func NewClusterClient(c *cobra.Command, e program.Environment, finder *NodeFinder) (*ClusterClient, error) {
 	all, err := finder.FindAll(c, e, true)
-	return &ClusterClient{Cmd: c, Env: e, Finder: finder, Found: all.Nodes}, err
+	return &ClusterClient{Cmd: c, Env: e, Finder: finder, FoundNodes: all.Nodes}, err
 }
 
 // Refresh finds the nodes again. A node that has restarted has another token, and may have another port.
 func (cc *ClusterClient) Refresh() {
 	if all, err := cc.Finder.FindAll(cc.Cmd, cc.Env, false); err == nil {
-		cc.Found = all.Nodes
+		cc.FoundNodes = all.Nodes
 	}
 }
 
@@ -58,10 +58,10 @@ func (cc *ClusterClient) Post(node, path string, in, out any) error {
 }
 
 func (cc *ClusterClient) send(node string, request func(n admin.Client, prefix string) error) (err error) {
-	if i := slices.Index(NodeNames(cc.Found), node); i >= 0 {
-		return request(cc.Found[i], "")
+	if i := slices.Index(NodeNames(cc.FoundNodes), node); i >= 0 {
+		return request(cc.FoundNodes[i], "")
 	}
-	for _, n := range cc.Found {
+	for _, n := range cc.FoundNodes {
 		err = request(n, "/nodes/"+url.PathEscape(node))
 		if _, responded := errors.AsType[*admin.ResponseError](err); responded || err == nil {
 			break
@@ -72,7 +72,7 @@ func (cc *ClusterClient) send(node string, request func(n admin.Client, prefix s
 
 // Members returns the cluster as the first node that answers sees it.
 func (cc *ClusterClient) Members() (l admin.MemberList, err error) {
-	for _, n := range cc.Found {
+	for _, n := range cc.FoundNodes {
 		if err = cc.Get(n.Name, "/members", &l); err == nil {
 			break
 		}

@@ -38,7 +38,7 @@ func newMembers(e program.Environment) *cobra.Command {
 			if output == "json" && watch {
 				return watchMembers(c, e, &finder, n, l, true)
 			}
-			l.Moves = fetchOpenMoves(&cmdutil.ClusterClient{Cmd: c, Env: e, Finder: &finder, Found: []admin.Client{n}}, l)
+			l.Moves = fetchOpenMoves(&cmdutil.ClusterClient{Cmd: c, Env: e, Finder: &finder, FoundNodes: []admin.Client{n}}, l)
 			if output == "json" {
 				return terminal.PrintJSON(c, l)
 			}

@@ -111,7 +111,7 @@ func addMoveCompletions(c *cobra.Command, e program.Environment, finder *cmdutil
 
 // requestMove sends the order to the first node whose release knows moves.
 func requestMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest) (plan admin.MovePlan, err error) {
-	for _, n := range nodes.Found {
+	for _, n := range nodes.FoundNodes {
 		err = n.Post(nodes.Cmd.Context(), admin.MovePath, req, &plan)
 		responseErr, refused := errors.AsType[*admin.ResponseError](err)
 		switch {

@@ -28,7 +28,7 @@ func dryRunMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output term
 	report.Access = cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredAccessAdvice(nodes.Cmd, nodes.Env.Program, plan.Module))
 	if len(report.Crossings) > 0 {
 		var p admin.LiveMap
-		_ = nodes.Found[0].Get(nodes.Cmd.Context(), "/pulse", &p) // the plan is good without rates
+		_ = nodes.FoundNodes[0].Get(nodes.Cmd.Context(), "/pulse", &p) // the plan is good without rates
 		addRates(report.Crossings, p.Edges)
 	}
 	if output == "json" {
