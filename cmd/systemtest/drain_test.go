@@ -80,7 +80,7 @@ func TestDrain(t *testing.T) {
 	require.Contains(t, stopped, "node order has stopped")
 	require.Equal(t, exit.OK, s.order.Wait())
 	require.Regexp(t, `order +- +nobody`, verb(exit.OK, "services", "--node", "g"))
-	require.Contains(t, verb(exit.OK, "explain", "POST", "/orders"), "none: the answer would be 503")
+	require.Contains(t, verb(exit.OK, "explain", "POST", "/orders"), "none: the response would be 503")
 	require.Eventually(t, func() bool { // the second is what it is on a machine that is slow: it was not seen to drain
 		return strings.Contains(watched.String(), "order  left") || strings.Contains(watched.String(), "order  gone")
 	}, 10*time.Second, time.Millisecond)

@@ -51,15 +51,15 @@ func TestProgramOfOneModule(t *testing.T) {
 				{0, []string{"members"}, "pages"},
 				{0, []string{"drain", "--dry-run"}, "pages"},
 				{0, []string{"events", "ls"}, "no such events"},
-				{1, []string{"user", "promote", "ada@example.com"}, "shop user promote asks the module user, which this program does not have"},
-				{1, []string{"apikey", "ls"}, "shop apikey ls asks the module user"},
-				{1, []string{"why-not-ready"}, "shop why-not-ready asks the module registry"},
+				{1, []string{"user", "promote", "ada@example.com"}, "shop user promote needs the module user, which this program does not have"},
+				{1, []string{"apikey", "ls"}, "shop apikey ls needs the module user"},
+				{1, []string{"why-not-ready"}, "shop why-not-ready needs the module registry"},
 				{64, []string{"statsu"}, "shop --help"},
 			}
 			if gateway {
 				lines = append(lines, line{0, []string{"explain", "GET", "/about"}, "pages"}, line{0, []string{"routes", "ls"}, ""}, line{0, []string{"openapi"}, "openapi"})
 			} else {
-				lines = append(lines, line{1, []string{"explain", "GET", "/about"}, "asks the module gateway"})
+				lines = append(lines, line{1, []string{"explain", "GET", "/about"}, "needs the module gateway"})
 			}
 			for _, l := range lines {
 				c := exec.CommandContext(t.Context(), path, append(l.args, "--config", "none", "--data-dir", dir)...)

@@ -20,7 +20,7 @@ func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) s
 	case start.Home != "":
 		return fmt.Sprintf("start node %s again, which has its data: %s", start.Home, start.Command)
 	case start.OnOtherMachine:
-		return start.Command + "   (prints what to type on the machine that is to run it)"
+		return start.Command + "   (prints the command for the machine that will run it)"
 	default:
 		return "run it: " + start.Command
 	}

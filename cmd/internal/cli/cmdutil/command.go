@@ -32,7 +32,7 @@ func RequireModules(e program.Environment, c *cobra.Command, modules ...string) 
 	for _, disabled := range append(c.Commands(), c) {
 		disabled.Args = nil
 		disabled.RunE = func(c *cobra.Command, _ []string) error {
-			return exit.Errorf("", "%s asks the module %s, which this program does not have (it has %s)", c.CommandPath(), missing[0], strings.Join(e.Program.ModuleNames(), ", "))
+			return exit.Errorf("", "%s needs the module %s, which this program does not have (it has %s)", c.CommandPath(), missing[0], strings.Join(e.Program.ModuleNames(), ", "))
 		}
 	}
 	return c

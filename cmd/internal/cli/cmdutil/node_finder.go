@@ -117,7 +117,7 @@ func (f *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDi
 	}
 	next := "holon run --name " + f.NodeName
 	if names := NodeNames(admin.RespondingNodes(c.Context(), recorded)); len(names) > 0 {
-		next = "one that runs: --node " + strings.Join(names, ", --node ")
+		next = "choose a running node: --node " + strings.Join(names, ", --node ")
 	}
 	return nil, exit.Errorf(next, "no node %q runs in %s", f.NodeName, dataDir)
 }

@@ -25,7 +25,7 @@ func ConsoleURL(c *cobra.Command, n admin.Client, readOnly bool) (string, error)
 		return page, nil
 	}
 	if n.Token == "" {
-		return "", exit.Errorf("name its data dir with --data-dir, or only look: holon console --look --admin "+n.AdminAddr,
+		return "", exit.Errorf("name its data dir with --data-dir, or open the console read-only: holon console --look --admin "+n.AdminAddr,
 			"the token of node %s is not in this data dir", n.Name)
 	}
 	var code admin.ConsoleCode

@@ -271,7 +271,7 @@ func continuousBackupLines(s *admin.NodeStatus) []string {
 	case len(c.Modules) == 0 && usesSQLite:
 		lines[1] = "it begins when the node has started"
 	case len(c.Modules) == 0:
-		lines[1] = "this node keeps no data in files"
+		lines[1] = "this node keeps no data in SQLite"
 	case c.Copying && c.Fault == "":
 		lines[1] += "; a full copy is under way"
 	}
@@ -311,8 +311,8 @@ func continuousBackupProblems(c *admin.ContinuousBackup) (out []string) {
 		out = append(out, "the continuous backup is behind; would be lost now: "+formatDataAtRisk(c))
 	}
 	if c.ConflictingGeneration != "" {
-		out = append(out, fmt.Sprintf("another node with this name has written to %s in %s, so this one has begun a generation of its own: "+
-			"give a copy of a data dir another backup.to, or none", c.ConflictingGeneration, c.To))
+		out = append(out, fmt.Sprintf("another node with this name has written to %s in %s, so this node has started a new generation with a full copy: "+
+			"if one data dir is a copy of the other, give the copy another backup.to, or none", c.ConflictingGeneration, c.To))
 	}
 	return out
 }
@@ -342,9 +342,9 @@ func certificateProblems(all []gatewayfx.Certificate, now time.Time) (out []stri
 		}
 		how := "there is none yet"
 		if c.Until.After(now) {
-			how = "it ends at " + c.Until.Format(time.RFC3339)
+			how = "it expires at " + c.Until.Format(time.RFC3339)
 		} else if !c.Until.IsZero() {
-			how = "it has ended at " + c.Until.Format(time.RFC3339)
+			how = "it expired at " + c.Until.Format(time.RFC3339)
 		}
 		switch {
 		case c.Fault != "":
@@ -380,7 +380,7 @@ func gatewayProblems(s *admin.NodeStatus) (out []string) {
 	}
 	for _, i := range s.Gateway.Issuers {
 		if i.Keys == 0 {
-			out = append(out, fmt.Sprintf("issuer %s: holon has none of its keys, and refuses its tokens", i.Name))
+			out = append(out, fmt.Sprintf("issuer %s: the gateway has none of its keys, and refuses its tokens", i.Name))
 		}
 	}
 	return out

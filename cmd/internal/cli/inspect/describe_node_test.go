@@ -54,9 +54,9 @@ func TestCertificateProblems(t *testing.T) {
 	now := time.Date(2026, 12, 21, 8, 0, 0, 0, time.UTC)
 	const day = 24 * time.Hour
 	require.Equal(t, []string{
-		"certificate in soon.pem: it ends at 2026-12-23T08:00:00Z (replace it)",
+		"certificate in soon.pem: it expires at 2026-12-23T08:00:00Z (replace it)",
 		"certificate of new.example: there is none yet, and the request for a new one failed: no way; the next attempt is at 2026-12-21T08:02:00Z (holon routes reload tries at once)",
-		"certificate of old.example: it has ended at 2026-12-20T08:00:00Z, and the request for a new one failed: no way; the next attempt is at 2026-12-21T08:02:00Z (holon routes reload tries at once)",
+		"certificate of old.example: it expired at 2026-12-20T08:00:00Z, and the request for a new one failed: no way; the next attempt is at 2026-12-21T08:02:00Z (holon routes reload tries at once)",
 	}, certificateProblems([]gatewayfx.Certificate{
 		{Hosts: []string{"a.example"}, File: "good.pem", Until: now.Add(30 * day)},
 		{Hosts: []string{"b.example"}, File: "soon.pem", Until: now.Add(2 * day)},

@@ -157,7 +157,7 @@ func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, startAd
 		t.Row("  may call", strings.Join(x.Calls, ", "))
 	}
 	if len(x.Needs) > 0 {
-		t.Row("  which ask", strings.Join(x.Needs, ", "))
+		t.Row("  needs", strings.Join(x.Needs, ", "))
 	}
 	if err := t.Print(w); err != nil {
 		return err
@@ -177,7 +177,7 @@ func writeCandidates(l admin.CandidateList, w io.Writer, now time.Time, startAdv
 	}
 	fmt.Fprintf(w, "\nnodes for calls of %s v%d, as node %s (%s) sees it\n", l.Module, l.Major, l.Node, by)
 	if len(l.Candidates) == 0 {
-		_, err := fmt.Fprintf(w, "  none: the answer would be 503 module_unavailable\n  → %s\n", startAdvice(l.Module))
+		_, err := fmt.Fprintf(w, "  none: the response would be 503 module_unavailable\n  → %s\n", startAdvice(l.Module))
 		return err
 	}
 	t := terminal.NewTable("  NODE", "PLACE", "ADDRESS", "STATE", "IN FLIGHT", "EJECTED FOR", "TAKEN", "WHY")

@@ -56,9 +56,9 @@ func TestExplanationText(t *testing.T) {
 	var out strings.Builder
 	require.NoError(t, x.writeTo(&out, "data", now, nil))
 	require.Equal(t, `POST /orders is taken by POST /orders of module order
-  who may    signed in, Idempotency-Key
-  may call   order.cancel, order.confirm, order.get, order.list, order.place
-  which ask  user
+  who may   signed in, Idempotency-Key
+  may call  order.cancel, order.confirm, order.get, order.list, order.place
+  needs     user
 
 nodes for calls of order v1, as node g (a gateway) sees it
   NODE  PLACE   ADDRESS      STATE  IN FLIGHT  EJECTED FOR  TAKEN  WHY
@@ -68,5 +68,5 @@ nodes for calls of order v1, as node g (a gateway) sees it
 	x.Candidates.Candidates = nil
 	out.Reset()
 	require.NoError(t, writeCandidates(*x.Candidates, &out, now, func(module string) string { return "run " + module }))
-	require.Contains(t, out.String(), "none: the answer would be 503 module_unavailable\n  → run order\n")
+	require.Contains(t, out.String(), "none: the response would be 503 module_unavailable\n  → run order\n")
 }

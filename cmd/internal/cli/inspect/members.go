@@ -150,7 +150,7 @@ func watchMembers(c *cobra.Command, e program.Environment, finder *cmdutil.NodeF
 		}
 		var now admin.MemberList
 		err := finder.Poll(c, e, &n, "/members", &now)
-		changes := []admin.MemberChange{{Node: l.ServedBy, Description: "does not answer; still trying"}}
+		changes := []admin.MemberChange{{Node: l.ServedBy, Description: "does not respond; still trying"}}
 		switch {
 		case ctx.Err() != nil:
 			return nil
@@ -177,7 +177,7 @@ func diffMembers(previous admin.MemberList, current admin.MemberList) []admin.Me
 		out = append(out, admin.MemberChange{Node: node, Description: fmt.Sprintf(format, args...)})
 	}
 	if previous.ServedBy != current.ServedBy {
-		add(current.ServedBy, "is asked now, instead of %s", previous.ServedBy)
+		add(current.ServedBy, "is polled now, instead of %s", previous.ServedBy)
 	}
 	for _, after := range current.Nodes {
 		before, known := cmdutil.FindMember(previous, after.Node)

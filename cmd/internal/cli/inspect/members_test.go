@@ -95,6 +95,6 @@ func TestDiffMembers(t *testing.T) {
 	before := admin.MemberList{ServedBy: "n1", Homes: []admin.MemberHome{{Module: "user", Node: "n1"}}}
 	after := admin.MemberList{ServedBy: "n2", Homes: []admin.MemberHome{{Module: "user", Node: "n2"}, {Module: "order", Node: "n2"}}}
 	require.Equal(t, []admin.MemberChange{
-		{Node: "n2", Description: "is asked now, instead of n1"}, {Node: "n2", Description: "is the home of user (was n1)"},
+		{Node: "n2", Description: "is polled now, instead of n1"}, {Node: "n2", Description: "is the home of user (was n1)"},
 	}, diffMembers(before, after))
 }

@@ -57,7 +57,7 @@ func newMeter(e program.Environment) *cobra.Command {
 				err = writeMeter(c.OutOrStdout(), m, route != "")
 			}
 			if err == nil && len(m.Routes) == 0 && len(m.Missing) > 0 {
-				return exit.Errorf("holon members lists the nodes, their state and their release", "there is nothing to show without the gateways that are left out")
+				return exit.Errorf("holon members lists the nodes, their state and their release", "there is nothing to show, because the gateways above did not report")
 			}
 			return err
 		},
@@ -75,7 +75,7 @@ func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 	}
 	if len(m.Routes) == 0 {
 		if len(m.Missing) == 0 {
-			fmt.Fprintln(w, "no route has had a request since the gateway started; send some, for example with your tests, and ask again")
+			fmt.Fprintln(w, "no route has had a request since the gateway started; send some, for example with your tests, and run meter again")
 		}
 		return nil
 	}

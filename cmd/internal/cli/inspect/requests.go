@@ -40,7 +40,7 @@ func newRequests(e program.Environment) *cobra.Command {
 			case limit < 1 || limit > admin.MaxRows:
 				return exit.UsageError(c, fmt.Sprintf("--limit must be from 1 to %d, not %d", admin.MaxRows, limit))
 			case failedOnly && slowOnly, failedOnly && refusedOnly, slowOnly && refusedOnly:
-				return exit.UsageError(c, "--failed, --slow and --refused are kinds of requests; name one, or none for all")
+				return exit.UsageError(c, "--failed, --slow and --refused exclude each other: use one of them, or none to list all requests")
 			case failedOnly:
 				q.Set("kind", web.Failed)
 			case slowOnly:
@@ -66,7 +66,7 @@ func newRequests(e program.Environment) *cobra.Command {
 			case output == "json":
 				return terminal.PrintJSON(c, l)
 			case len(l.Items) == 0 && len(args) == 1:
-				return exit.Errorf("look in its log: grep trace_id="+args[0]+"   (all that are kept: holon requests)",
+				return exit.Errorf("search its log: grep trace_id="+args[0]+"   (to list the kept requests: holon requests)",
 					"node %s has no request with trace %s: it keeps only failed (5xx, 408, 429, 499, incomplete) and slow ones, and refused tokens, for 15 minutes", n.Name, args[0])
 			case len(l.Items) == 0:
 				_, err := fmt.Fprintf(c.OutOrStdout(), "no such requests on node %s in the last minutes\n", n.Name)
@@ -162,7 +162,7 @@ func formatRequestTime(r web.Request) string {
 		text += ", of which " + cmdutil.ShortDuration(r.Waited) + " until the body had arrived"
 	}
 	if r.Read > r.Took/10 { // any answer takes a moment to write
-		text += ", and " + cmdutil.ShortDuration(r.Read) + " until the client had received the answer"
+		text += ", and " + cmdutil.ShortDuration(r.Read) + " until the client had received the response"
 	}
 	return text
 }

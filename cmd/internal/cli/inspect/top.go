@@ -33,7 +33,7 @@ func newTop(e program.Environment) *cobra.Command {
 		Args:    cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if interval < time.Second {
-				return exit.UsageError(c, fmt.Sprintf("--interval must be at least 1s, not %s: nodes are asked once a second", interval))
+				return exit.UsageError(c, fmt.Sprintf("--interval must be at least 1s, not %s: the nodes are polled once per second", interval))
 			}
 			ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt)
 			defer stop()
@@ -80,7 +80,7 @@ func pollLiveMap(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFi
 		return current
 	}
 	last.Rows, last.Edges, last.Moves = []admin.MapRow{}, []admin.MapEdge{}, nil
-	last.Problems = []admin.ClusterProblem{{Text: "node " + n.Name + " does not answer; still trying"}}
+	last.Problems = []admin.ClusterProblem{{Text: "node " + n.Name + " does not respond; still trying"}}
 	return last
 }
 

@@ -44,7 +44,7 @@ func newWhyNotReady(e program.Environment) *cobra.Command {
 			missing := firstUnreadyDependency(tree)
 			next := adviceForUnready(missing, e.Program, finder.StartAdvice(c, e))
 			if tree.Healthy > 0 && missing.Name != tree.Name {
-				return exit.Errorf(next, "%s is ready, but %s is not, which it needs", tree.Name, missing.Name)
+				return exit.Errorf(next, "%s is ready, but its dependency %s is not", tree.Name, missing.Name)
 			}
 			return exit.Errorf(next, "%s is not ready", tree.Name)
 		},
@@ -82,7 +82,7 @@ func firstUnreadyDependency(s admin.DependencyStatus) admin.DependencyStatus {
 func adviceForUnready(s admin.DependencyStatus, p program.Program, startAdvice func(module string) string) string {
 	switch {
 	case s.Instances > 0:
-		return "look at the log of what does not work"
+		return "check the logs of its instances"
 	case slices.Contains(p.ModuleNames(), s.Name):
 		return startAdvice(s.Name)
 	default:

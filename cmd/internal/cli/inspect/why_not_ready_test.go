@@ -48,7 +48,7 @@ func TestWhyNotReady(t *testing.T) {
 `, out.String())
 	require.Equal(t, "stock", firstUnreadyDependency(why).Name)
 	startAdvice := func(module string) string { return "run " + module }
-	require.Equal(t, "look at the log of what does not work", adviceForUnready(firstUnreadyDependency(why), testProgram, startAdvice))
+	require.Equal(t, "check the logs of its instances", adviceForUnready(firstUnreadyDependency(why), testProgram, startAdvice))
 	require.Equal(t, "register an instance: PUT /registry/services/price/instances/ID on the gateway", adviceForUnready(l.OwnStatus("price"), testProgram, startAdvice))
 	require.Equal(t, "run user", adviceForUnready(l.OwnStatus("user"), testProgram, startAdvice))
 	require.Contains(t, l.OwnStatus("stok").Problems[0], "did you mean stock?")
@@ -70,7 +70,7 @@ func TestStartAdvice(t *testing.T) {
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, admin.NodesDir, "n2"), 0o700))
 	require.Equal(t, again+dir, cmdutil.StartAdvice(c, near, "order", dir))
 	near.Homes, near.Nodes[0].Gossip = nil, "10.0.0.1:7946"
-	require.Equal(t, "why-not-ready token create -m order --data-dir "+dir+"   (prints what to type on the machine that is to run it)",
+	require.Equal(t, "why-not-ready token create -m order --data-dir "+dir+"   (prints the command for the machine that will run it)",
 		cmdutil.StartAdvice(c, near, "order", dir))
 }
 

@@ -49,7 +49,7 @@ func newDemo(e program.Environment) *cobra.Command {
 			}
 			restore, err := terminal.ReadSingleKeys(e.In)
 			if err != nil {
-				return fmt.Errorf("read keys from the terminal: %w", err)
+				return fmt.Errorf("cannot read keys from the terminal: %w", err)
 			}
 			defer restore()
 			return runDemo(c, e, rate, duration, split)
@@ -107,7 +107,7 @@ func runDemo(c *cobra.Command, e program.Environment, rate int, duration time.Du
 	return d.finish(demoCtx)
 }
 
-var errFinishTimeout = exit.Errorf("", "the customers could not finish what they began within %s", finishTimeout)
+var errFinishTimeout = exit.Errorf("", "the simulated customers did not finish their requests within %s", finishTimeout)
 
 // readKeys are the keys that are pressed. The goroutine waits for the next one until the process ends: reading a terminal cannot be given up.
 func readKeys(in io.Reader) <-chan byte {
@@ -159,14 +159,14 @@ func (d *demoSession) printWelcome(rate int) {
 func (d *demoSession) openConsole() {
 	address, err := cmdutil.ConsoleURL(d.command, d.fleet.GatewayClient(), false)
 	if err != nil {
-		d.progress.Println(fmt.Sprintf("the console does not open: %v", err))
+		d.progress.Println(fmt.Sprintf("cannot open the console: %v", err))
 		return
 	}
 	if cmdutil.OpenBrowser(d.command.Context(), d.env.Env, address) {
 		d.progress.Println("  the console opens in the browser; if it does not: " + address)
 		return
 	}
-	d.progress.Println("  console, good for one browser within a minute: " + address)
+	d.progress.Println("  console, valid for one browser for one minute: " + address)
 }
 
 // run tells how it goes, and does what the keys say, until ctx ends.
@@ -198,10 +198,10 @@ func (d *demoSession) handleKey(ctx context.Context, key byte) {
 	switch key {
 	case 'k':
 		if d.splitter == nil && !d.fleet.KillDataNode() {
-			d.progress.Println("the nodes order and user are both away; r brings them back")
+			d.progress.Println("the nodes order and user are both down; press r to start them")
 		}
 		if d.splitter != nil && !d.splitter.KillDataNode(ctx) {
-			d.progress.Println("no node with data runs; r brings them back")
+			d.progress.Println("no node with data is running; press r to start them")
 		}
 	case 's', 'm':
 		if d.splitter != nil {
@@ -217,7 +217,7 @@ func (d *demoSession) handleKey(ctx context.Context, key byte) {
 // finish lets the customers finish, and holds their orders against those that were counted.
 func (d *demoSession) finish(ctx context.Context) error {
 	d.progress.Close()
-	d.progress.Println("\nfinishing what was begun; Ctrl-C ends at once")
+	d.progress.Println("\nwaiting for the last requests; Ctrl-C exits at once")
 	defer d.fleet.KeepRestarting(ctx)()
 	d.crowd.Wait()
 	now := d.crowd.Stats()

@@ -87,10 +87,10 @@ func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev
 		}
 	}
 	if o.Dir, err = os.Getwd(); err != nil {
-		return fmt.Errorf("find the working directory: %w", err)
+		return fmt.Errorf("cannot find the working directory: %w", err)
 	}
 	if o.CacheDir, err = os.UserCacheDir(); err != nil {
-		return exit.Errorf("set HOME or XDG_CACHE_HOME", "find a folder for the binary: %v", err)
+		return exit.Errorf("set HOME or XDG_CACHE_HOME", "cannot find a cache folder for the binary: %v", err)
 	}
 	o.CacheDir = filepath.Join(o.CacheDir, "holon-dev")
 	o.ConfigFiles = []string{"holon.yaml", o.Flags["config"], program.Getenv(e.Env, "HOLON_CONFIG")}

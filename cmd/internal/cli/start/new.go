@@ -54,7 +54,7 @@ func newNewProgram() *cobra.Command {
 				fmt.Fprintf(c.ErrOrStderr(), "%s is not a git repository: %v\n  → git init %s\n", args[0], err, args[0])
 			}
 			if err := scaffold.Require(c.Context(), p.Dir, p.From, c.ErrOrStderr()); err != nil {
-				return exit.Errorf("fix that, and type in "+args[0]+": go mod tidy", "the program is written, but Go did not find all that it needs: %v", err)
+				return exit.Errorf("fix that, and then run in "+args[0]+": go mod tidy", "the program is written, but Go did not find all that it needs: %v", err)
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is written. To run it, and restart it whenever you save (the first build takes a few minutes):\n"+
 				"  cd %s && go run . dev\nThen, in another terminal:\n"+
@@ -114,7 +114,7 @@ func newNewDeploy(e program.Environment) *cobra.Command {
 			}
 			if d.Modules, err = describeModulesForDeploy(e); err != nil {
 				return exit.Errorf("give the modules the settings that they need to be constructed, as variables or in holon.yaml",
-					"find the modules that keep data: %v", err)
+					"cannot find the modules that keep data: %v", err)
 			}
 			readme, err := scaffold.Deploy(d)
 			if errors.Is(err, fs.ErrExist) {

@@ -83,7 +83,7 @@ func runChaos(c *cobra.Command, o chaos.Options, format terminal.OutputFormat) e
 	case ctx.Err() != nil:
 		return &exit.Error{Code: exit.Interrupted, Text: "chaos was interrupted"}
 	case err == nil && len(report.Findings) > 0:
-		return exit.Errorf("", "chaos has %s", terminal.Plural(len(report.Findings), "finding", "findings"))
+		return exit.Errorf("", "chaos reported %s", terminal.Plural(len(report.Findings), "finding", "findings"))
 	default:
 		return err
 	}

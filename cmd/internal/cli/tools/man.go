@@ -19,7 +19,7 @@ func newMan(name string) *cobra.Command {
 		Example: "  holon man man1 && man -l man1/" + name + "-backup.1",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := writeManPages(c.Root(), args[0]); err != nil {
-				return fmt.Errorf("write the man pages: %w", err)
+				return fmt.Errorf("cannot write the man pages: %w", err)
 			}
 			return nil
 		},

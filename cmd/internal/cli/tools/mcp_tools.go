@@ -43,17 +43,17 @@ func availableTools(p program.Program, act bool) []mcpTool {
 var allTools = []mcpTool{
 	{
 		name: "map", title: "Map of the cluster", commandLine: []string{"top", "--once"},
-		description: "Show the whole cluster as it is now: what is wrong, with the command that mends it; the nodes and their modules; and how many requests, " +
+		description: "Show the whole cluster as it is now: what is wrong, with the command that fixes it; the nodes and their modules; and how many requests, " +
 			"calls and events go between the modules in a second, how long they take, and what waits. Begin here.",
 	},
 	{
 		name: "health", title: "Health of nodes and modules", commandLine: []string{"describe", "--cluster"},
-		description: "Show how each node is and each module on it, with the reason for everything that is not well. Use it when the map shows a trouble.",
+		description: "Show how each node is and each module on it, with the reason for everything that is unhealthy. Use it when the map shows a problem.",
 	},
 	{
 		name: "modules", title: "What the modules declare", commandLine: []string{"describe"},
-		description: "Show what each module is for and declares: its HTTP routes, the methods that other modules may call, the events that it announces and " +
-			"listens to, what it needs, and whether it runs on the node that is asked. Use it to find your way in the program before you change code.",
+		description: "Show what each module is for and declares: its HTTP routes, the methods that other modules may call, the events that it publishes and " +
+			"subscribes to, what it needs, and whether it runs on the queried node. Use it to find your way in the program before you change code.",
 	},
 	{
 		name: "requests", title: "Failed and slow requests", commandLine: []string{"requests"}, requiredModule: "gateway",
@@ -71,7 +71,7 @@ var allTools = []mcpTool{
 	},
 	{
 		name: "events", title: "Events and their deliveries", commandLine: []string{"events", "ls"},
-		description: "List events that modules have announced, newest first, with the state of each delivery and why a subscriber refused it. Without a filter it " +
+		description: "List events that modules have published, newest first, with the state of each delivery and why a subscriber refused it. Without a filter it " +
 			"begins with how many deliveries each subscriber waits for, why an outlet (the subscriber outlet.NAME) cannot send to its broker, and the state of " +
 			"each inlet. State parked is what has failed too often and waits for a repair.",
 		flags: []string{"state", "subscriber", "topic", "key", "since", "until", "limit", "before"},
@@ -113,7 +113,7 @@ var allTools = []mcpTool{
 	},
 	{
 		name: "drain", title: "Take a node out of service", commandLine: []string{"drain"}, mutating: true,
-		description: "Have a node step back: it still serves requests but is chosen last, and it delivers no events. undrain ends that. Call it with " +
+		description: "Drain a node: it still serves requests but is chosen last, and it delivers no events. undrain ends that. Call it with " +
 			"dry-run first: it shows what no other node could do.",
 		args: []positionalArg{{name: "node", description: "name of the node, as map shows it"}}, flags: []string{"dry-run"}, required: []string{"node"},
 	},
@@ -125,12 +125,12 @@ var allTools = []mcpTool{
 	{
 		name: "log_level", title: "Change a log level", commandLine: []string{"log-level"}, mutating: true, nonDestructive: true,
 		description: "Change what a node logs, for a time that you must name. At debug every request is in its log.",
-		args:        []positionalArg{{name: "level", description: "what to log from", values: admin.LogLevels}},
+		args:        []positionalArg{{name: "level", description: "lowest level to log", values: admin.LogLevels}},
 		flags:       []string{"for", "node"}, required: []string{"level", "for"},
 	},
 	{
 		name: "reload_routes", title: "Reload routes", commandLine: []string{"routes", "reload"}, requiredModule: "gateway", mutating: true, nonDestructive: true,
-		description: "Have the gateway take over the routes of its configuration file as it is now. A file with an error changes nothing.",
+		description: "Make the gateway apply the routes of its configuration file as it is now. A file with an error changes nothing.",
 		flags:       []string{"node"},
 	},
 }
