@@ -17,7 +17,7 @@ import (
 	"holon/transport/contract"
 )
 
-func NewAPIKey(e program.Environment) *cobra.Command {
+func newAPIKey(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use: "apikey", Short: "create, list and revoke API keys for programs",
 		Long: "apikey creates, lists and revokes API keys. A program that sends a key acts for the key's owner, within the key's scopes.\n\n" +

@@ -16,7 +16,7 @@ import (
 	"holon/transport/contract"
 )
 
-func NewUser(e program.Environment) *cobra.Command {
+func newUser(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "user", Short: "manage accounts, their sessions and roles, and the signing keys"},
 		newUserList(e), newUserPromote(e), newUserDemote(e), newUserRoles(e), newUserSetPassword(e), newUserSessions(e), newUserSignOut(e), newUserRotateKeys(e),
 		newUserSendReset(e), newUserVerify(e), newUserMail(e))

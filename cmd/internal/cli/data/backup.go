@@ -34,7 +34,7 @@ type backupCommand struct {
 	output        terminal.OutputFormat
 }
 
-func NewBackup(e program.Environment) *cobra.Command {
+func newBackup(e program.Environment) *cobra.Command {
 	var b backupCommand
 	c := &cobra.Command{
 		Use: "backup --to DIR", Short: "copy a node's data into a new folder, or check a backup",

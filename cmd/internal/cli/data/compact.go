@@ -13,7 +13,7 @@ import (
 	"holon/modules/storage"
 )
 
-func NewCompact(e program.Environment) *cobra.Command {
+func newCompact(e program.Environment) *cobra.Command {
 	var only []string
 	var output terminal.OutputFormat
 	c := &cobra.Command{

@@ -16,7 +16,7 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-func NewDB(e program.Environment) *cobra.Command {
+func newDB(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "db", Short: "set up a PostgreSQL database, or copy the modules' data to or from it"}, newDBInit(e), newDBCopy(e))
 }
 

@@ -17,7 +17,7 @@ import (
 	"holon/transport/events"
 )
 
-func NewEvents(e program.Environment) *cobra.Command {
+func newEvents(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{
 		Use: "events", Short: "show events and their deliveries, and repair those that are stuck",
 		Long: "events shows the events that modules have published, and repairs their deliveries. Each subscriber of an event gets one " +

@@ -38,7 +38,7 @@ type restoreCommand struct {
 	metadata        restoreMetadata
 }
 
-func NewRestore(e program.Environment) *cobra.Command {
+func newRestore(e program.Environment) *cobra.Command {
 	var r restoreCommand
 	c := withBackupReader(e, &cobra.Command{
 		Use: "restore --from ADDRESS", Short: "restore a backup into the data dir of a stopped node",

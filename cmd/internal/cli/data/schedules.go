@@ -11,7 +11,7 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-func NewSchedules(e program.Environment) *cobra.Command {
+func newSchedules(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "schedules", Short: "list the modules' scheduled work, or run it now"},
 		newSchedulesList(e), newSchedulesRun(e))
 }

@@ -18,7 +18,7 @@ import (
 	"holon/transport/balance"
 )
 
-func NewCanary(e program.Environment) *cobra.Command {
+func newCanary(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "canary", Short: "show guarded versions, or send traffic to a pulled version again"},
 		newCanaryList(e), newCanaryRetry(e))
 }

@@ -20,7 +20,7 @@ import (
 	"holon/transport/trust"
 )
 
-func NewCluster(e program.Environment) *cobra.Command {
+func newCluster(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "cluster", Short: "manage the secret or the certificates by which nodes trust each other"},
 		newClusterSecret(), newClusterInit(e), newClusterBundle(e), newClusterInspect(e), newClusterRotate(e), newClusterRemove(e))
 }

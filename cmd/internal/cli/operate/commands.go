@@ -10,8 +10,8 @@ import (
 // Commands returns the commands under the heading "Operate", in the order of the help.
 func Commands(e program.Environment) []*cobra.Command {
 	return []*cobra.Command{
-		NewDrain(e), NewUndrain(e), NewRestart(e), NewMove(e), NewCanary(e),
-		cmdutil.RequireModules(e, NewRoutes(e), "gateway"),
-		NewLogLevel(e), NewConfig(e), NewCluster(e), NewToken(e),
+		newDrain(e), newUndrain(e), newRestart(e), newMove(e), newCanary(e),
+		cmdutil.RequireModules(e, newRoutes(e), "gateway"),
+		newLogLevel(e), newConfig(e), newCluster(e), newToken(e),
 	}
 }

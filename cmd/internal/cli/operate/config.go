@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-func NewConfig(e program.Environment) *cobra.Command {
+func newConfig(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "config", Short: "show and check the configuration"},
 		cmdutil.Verbatim(e, newConfigShow(e)), newConfigValidate(e), newConfigReference(e.Program))
 }

@@ -20,7 +20,7 @@ import (
 	"holon/transport/wake"
 )
 
-func NewDrain(e program.Environment) *cobra.Command {
+func newDrain(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var req admin.DrainNodeRequest
@@ -59,7 +59,7 @@ func NewDrain(e program.Environment) *cobra.Command {
 	return c
 }
 
-func NewUndrain(e program.Environment) *cobra.Command {
+func newUndrain(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.DrainNodeRequest
 	c := &cobra.Command{

@@ -34,7 +34,7 @@ type moveReport struct {
 	Access string `json:"access_advice,omitempty"`
 }
 
-func NewMove(e program.Environment) *cobra.Command {
+func newMove(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var req admin.MoveRequest

@@ -115,7 +115,7 @@ func TestMoveWatcher(t *testing.T) {
 
 			var out bytes.Buffer
 			e := program.Environment{Program: testProgram, Out: &out, Err: &out}
-			command := NewMove(e)
+			command := newMove(e)
 			command.SetOut(&out)
 			command.SetContext(t.Context())
 			require.NoError(t, command.ParseFlags([]string{"--config=none", "--data-dir=" + t.TempDir()}))

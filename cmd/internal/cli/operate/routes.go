@@ -20,7 +20,7 @@ import (
 	"holon/modules/gateway/gatewayfx"
 )
 
-func NewRoutes(e program.Environment) *cobra.Command {
+func newRoutes(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "routes", Short: "list, check and reload the gateway's routes to services and handlers"},
 		newRoutesList(e), newRoutesValidate(e), newRoutesReload(e))
 }

@@ -21,7 +21,7 @@ import (
 	"holon/transport/trust"
 )
 
-func NewToken(e program.Environment) *cobra.Command {
+func newToken(e program.Environment) *cobra.Command {
 	return cmdutil.Group(&cobra.Command{Use: "token", Short: "manage the tokens with which nodes on other machines join"},
 		newTokenCreate(e), newTokenList(e), newTokenRevoke(e))
 }
