@@ -51,7 +51,7 @@ func withBackupReader(e program.Environment, c *cobra.Command, b *backupReader, 
 			return err
 		}
 		if b.from == "" && b.settings.Config.Backup.To == "" {
-			return exit.UsageError(c, "backup.to is not set, so "+c.Name()+" needs --from, with the folder of a backup or the address of a continuous backup")
+			return exit.UsageError(c, "backup.to is not set, so "+c.Name()+" needs --from DIR, the folder of a backup, or --from ADDRESS, that of a continuous backup")
 		}
 		b.cmd = c
 		defer b.close()
