@@ -101,9 +101,7 @@ func deliveryStateNames() (out []string) {
 
 func topicNames(p program.Program) (out []string) {
 	for _, m := range p.Modules {
-		for _, t := range m.Contract.Topics {
-			out = append(out, t.Info().Name)
-		}
+		out = append(out, cmdutil.TopicNames(m.Contract.Topics)...)
 	}
 	return out
 }
@@ -135,17 +133,11 @@ func subscriberNames(c *cobra.Command, e program.Environment, finder *cmdutil.No
 	return slices.Compact(out)
 }
 
-// eventIDArgs takes arguments that are ids of events, as many as count says.
-func eventIDArgs(count cobra.PositionalArgs) cobra.PositionalArgs {
-	return func(c *cobra.Command, args []string) error {
-		if err := count(c, args); err != nil {
+func eventIDArgs(_ *cobra.Command, args []string) error {
+	for _, id := range args {
+		if err := validateEventID(id); err != nil {
 			return err
 		}
-		for _, id := range args {
-			if err := validateEventID(id); err != nil {
-				return err
-			}
-		}
-		return nil
 	}
+	return nil
 }

@@ -1,6 +1,7 @@
 package data
 
 import (
+	"cmp"
 	"fmt"
 	"net/url"
 	"strconv"
@@ -40,11 +41,7 @@ func newEventsDue(e program.Environment) *cobra.Command {
 				if err := n.Post(c.Context(), "/events/due", admin.TimerRequest{Topic: args[0], Key: args[1], Cancel: cancel}, &done); err != nil {
 					return err
 				}
-				what := "is published now"
-				if cancel {
-					what = "is cancelled"
-				}
-				_, err := fmt.Fprintf(c.OutOrStdout(), "%s of %s %s\n", done.Topic, done.Key, what)
+				_, err := fmt.Fprintf(c.OutOrStdout(), "%s of %s is %s\n", done.Topic, done.Key, cmp.Or(cmdutil.TextIf(cancel, "cancelled"), "published now"))
 				return err
 			}
 			var l admin.TimerList

@@ -58,7 +58,7 @@ func newDeliveryCommand(e program.Environment, v deliveryCommand) *cobra.Command
 	var req admin.EventChangeRequest
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: v.name + " [ID...]", Short: v.short, Long: v.long, Example: v.example, Args: eventIDArgs(cobra.ArbitraryArgs),
+		Use: v.name + " [ID...]", Short: v.short, Long: v.long, Example: v.example, Args: eventIDArgs,
 		RunE: func(c *cobra.Command, ids []string) error {
 			switch {
 			case len(ids) > 0 && req.ID != "":

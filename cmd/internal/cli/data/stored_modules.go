@@ -2,7 +2,6 @@ package data
 
 import (
 	"context"
-	"errors"
 	"os"
 	"slices"
 	"strings"
@@ -47,8 +46,7 @@ func isStrayCopy(ctx context.Context, dir, name string) bool {
 		return false
 	}
 	err := storage.Peek(ctx, dir, name, func(context.Context, storage.DBTX) error { return nil })
-	_, foreign := errors.AsType[*storage.ForeignError](err)
-	return foreign
+	return hasErrorType[*storage.ForeignError](err)
 }
 
 // refuseMovedModules returns an error if one of the modules has left a data dir with its data.

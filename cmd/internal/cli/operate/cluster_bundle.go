@@ -168,12 +168,7 @@ func newClusterInspect(e program.Environment) *cobra.Command {
 				if node == "" {
 					node, until = "(authority)", ""
 				}
-				if b.Group != "" {
-					node += " (group)"
-				}
-				if b.Operator {
-					node += " (operator)"
-				}
+				node += cmdutil.TextIf(b.Group != "", " (group)") + cmdutil.TextIf(b.Operator, " (operator)")
 				t.Row(b.File, b.Cluster, node, strings.Join(b.Modules, ", "), until)
 			}
 			return t.Print(c.OutOrStdout())

@@ -170,10 +170,7 @@ func waitForStop(client admin.Client, c *cobra.Command, r admin.DrainReply, quie
 			return exit.Errorf("check its log", "node %s has not stopped within %s", r.Node, node.StopTimeout+maxLBGrace)
 		}
 	}
-	if quiet {
-		return nil
-	}
-	_, err := fmt.Fprintf(c.OutOrStdout(), "node %s has stopped\n", r.Node)
+	_, err := fmt.Fprint(c.OutOrStdout(), cmdutil.TextIf(!quiet, "node "+r.Node+" has stopped\n"))
 	return err
 }
 

@@ -23,24 +23,22 @@ func newLogLevel(e program.Environment) *cobra.Command {
 		Example: "  holon log-level debug --for 10m",
 		Args:    cobra.MaximumNArgs(1), ValidArgs: admin.LogLevels,
 		RunE: func(c *cobra.Command, args []string) error {
-			if len(args) == 1 {
-				args[0] = strings.ToLower(args[0])
-			}
-			if len(args) == 1 && !admin.IsLogLevel(args[0]) {
-				return exit.UsageError(c, fmt.Sprintf("unknown log level %q: use debug, info, warn or error", args[0]))
-			}
-			if len(args) == 0 && duration != 0 {
+			level, readOnly := strings.ToLower(strings.Join(args, "")), len(args) == 0
+			switch {
+			case readOnly && duration != 0:
 				return exit.UsageError(c, "--for needs a LEVEL")
+			case !readOnly && !admin.IsLogLevel(level):
+				return exit.UsageError(c, fmt.Sprintf("unknown log level %q: use debug, info, warn or error", level))
 			}
-			n, err := finder.Find(c, e, len(args) == 0)
+			n, err := finder.Find(c, e, readOnly)
 			if err != nil {
 				return err
 			}
 			var s admin.LogLevelStatus
-			if len(args) == 0 {
+			if readOnly {
 				err = n.Get(c.Context(), "/log-level", &s)
 			} else {
-				err = n.Post(c.Context(), "/log-level", admin.LogLevelRequest{Level: args[0], Seconds: duration.Seconds()}, &s)
+				err = n.Post(c.Context(), "/log-level", admin.LogLevelRequest{Level: level, Seconds: duration.Seconds()}, &s)
 			}
 			if err != nil {
 				return err

@@ -235,15 +235,13 @@ func newTokenRevoke(e program.Environment) *cobra.Command {
 			if output == "json" {
 				return terminal.PrintJSON(c, newTokenOutput(tokens))
 			}
-			var out strings.Builder
 			for _, t := range tokens {
-				fmt.Fprintf(&out, "token %s is revoked\n", t.ID)
+				fmt.Fprintf(c.OutOrStdout(), "token %s is revoked\n", t.ID)
 				if t.Used > 0 {
-					fmt.Fprintf(&out, "  %s joined with it, and may stay: holon cluster remove NODE locks one out\n", terminal.Plural(t.Used, "node has", "nodes have"))
+					fmt.Fprintf(c.OutOrStdout(), "  %s joined with it, and may stay: holon cluster remove NODE locks one out\n", terminal.Plural(t.Used, "node has", "nodes have"))
 				}
 			}
-			_, err = io.WriteString(c.OutOrStdout(), out.String())
-			return err
+			return nil
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
@@ -307,8 +305,5 @@ func auditEndedTokens(dir string, before []trust.TokenInfo) (string, error) {
 		fmt.Fprintf(&lines, "  %s for %s, which had %d of %d uses left until %s\n",
 			t.ID, strings.Join(t.Modules, ","), t.Uses-t.Used, t.Uses, t.Until.UTC().Format(time.RFC3339))
 	}
-	if lines.Len() == 0 {
-		return "", nil
-	}
-	return "These tokens have ended; replace them wherever nodes start with them (holon token create):\n" + lines.String(), nil
+	return cmdutil.TextIf(lines.Len() > 0, "These tokens have ended; replace them wherever nodes start with them (holon token create):\n"+lines.String()), nil
 }
