@@ -30,11 +30,13 @@ import (
 // customHeading returns the heading under which the help lists the program's own commands.
 func customHeading(root *cobra.Command) string { return "Commands of " + root.Name() }
 
+// validCommandName matches the name of a custom command: one or more words, such as "reindex" or "article reindex".
 var validCommandName = regexp.MustCompile(`^\w[\w:.-]*( \w[\w:.-]*)*$`)
 
-// addCustomCommands adds the program's commands. Each replaces a built-in one of its name, so that a release with a new verb breaks no program.
+// addCustomCommands adds the commands of cmd.Program.Commands. Each replaces a built-in command with the same name, so that a holon
+// release with a new command breaks no program.
 func addCustomCommands(root *cobra.Command, e program.Environment) error {
-	// A command comes before those in its group.
+	// Sorting puts a command before its subcommands.
 	commands := slices.SortedFunc(slices.Values(e.Program.Commands), func(a, b program.Command) int { return strings.Compare(a.Name, b.Name) })
 	for i, custom := range commands {
 		switch {
@@ -58,7 +60,7 @@ func addCustomCommands(root *cobra.Command, e program.Environment) error {
 	return nil
 }
 
-// findOrAddGroup returns the command of this name, and makes a group if there is none that the program can use.
+// findOrAddGroup returns the subcommand with this name. If it is missing or hidden, findOrAddGroup adds an empty group in its place.
 func findOrAddGroup(parent *cobra.Command, name string) *cobra.Command {
 	if c := findSubcommand(parent, name); c != nil && !c.Hidden {
 		return c
@@ -69,6 +71,7 @@ func findOrAddGroup(parent *cobra.Command, name string) *cobra.Command {
 	return c
 }
 
+// findSubcommand returns the direct subcommand with this name, or nil.
 func findSubcommand(parent *cobra.Command, name string) *cobra.Command {
 	for _, c := range parent.Commands() {
 		if c.Name() == name {
@@ -78,6 +81,7 @@ func findSubcommand(parent *cobra.Command, name string) *cobra.Command {
 	return nil
 }
 
+// addOrReplaceCommand adds a custom command to parent, and removes any command with the same name.
 func addOrReplaceCommand(parent, c *cobra.Command) {
 	if old := findSubcommand(parent, c.Name()); old != nil {
 		parent.RemoveCommand(old)
@@ -88,6 +92,7 @@ func addOrReplaceCommand(parent, c *cobra.Command) {
 	parent.AddCommand(c)
 }
 
+// newCustomCommand builds the cobra command for one of the program's own commands. name is the last word of its name.
 func newCustomCommand(e program.Environment, custom program.Command, name string) *cobra.Command {
 	help := strings.TrimSpace(custom.Help)
 	short, _, _ := strings.Cut(help, "\n")
@@ -109,12 +114,12 @@ func newCustomCommand(e program.Environment, custom program.Command, name string
 		custom.Flags(flags)
 		c.Flags().AddGoFlagSet(flags)
 	}
-	if c.Flags().ShorthandLookup("h") != nil && c.Flags().Lookup("help") == nil { // cobra's own --help would claim -h, and panic
+	if c.Flags().ShorthandLookup("h") != nil && c.Flags().Lookup("help") == nil { // Cobra's own --help would also register -h, and panic.
 		c.Flags().Bool("help", false, "help for "+name)
 	}
 	connector.flagHolder.Flags().VisitAll(func(f *pflag.Flag) {
 		if !f.Hidden && c.Flags().Lookup(f.Name) == nil {
-			f.Annotations = nil // --admin and --node exclude each other, but one of them may be the program's
+			f.Annotations = nil // Drop the rule that --admin and --node exclude each other: the program may define one of them itself.
 			c.Flags().AddFlag(f)
 		}
 	})
@@ -122,7 +127,7 @@ func newCustomCommand(e program.Environment, custom program.Command, name string
 	return cmdutil.Verbatim(e, c)
 }
 
-// argsFromUsage accepts as many arguments as a text such as "FROM [TO...]" names.
+// argsFromUsage returns a check that accepts as many arguments as a usage text such as "FROM [TO...]" names.
 func argsFromUsage(usage string) cobra.PositionalArgs {
 	names := strings.Fields(usage)
 	required, _, _ := strings.Cut(usage, "[")
@@ -138,7 +143,8 @@ func argsFromUsage(usage string) cobra.PositionalArgs {
 	}
 }
 
-// escapeIfTerminal leaves files and pipes alone: a command may write CSV or an archive.
+// escapeIfTerminal escapes control characters if w is a terminal. Files and pipes get the exact bytes, since a command may write CSV
+// or an archive.
 func escapeIfTerminal(w io.Writer) io.Writer {
 	if terminal.IsTerminal(w) {
 		return &terminal.SafeWriter{To: w}
@@ -146,7 +152,7 @@ func escapeIfTerminal(w io.Writer) io.Writer {
 	return w
 }
 
-// withHint adds what to type next to the error of a call.
+// withHint adds advice for the user to the error of a module call. It returns other errors unchanged.
 func withHint(err error) error {
 	failure, ok := errors.AsType[*status.Error](err)
 	if !ok || failure == nil {
@@ -162,11 +168,12 @@ func withHint(err error) error {
 	return &exit.Error{Code: exit.Failed, Text: err.Error(), Next: next}
 }
 
-// clientConnector gives a program's command the clients of modules, which call through the admin port of a running node.
+// clientConnector provides module clients to a custom command. The clients send their calls through the admin port of a running node.
 type clientConnector struct {
 	env    program.Environment
 	finder cmdutil.NodeFinder
-	// flagHolder has those that find the node. They are kept apart from the command's own, where --name must not be read as a setting.
+	// flagHolder holds the flags that find the node. They are separate from the command's own flags, so that a custom --name is not
+	// read as a setting.
 	flagHolder cobra.Command
 }
 
@@ -176,7 +183,7 @@ func newClientConnector(e program.Environment) *clientConnector {
 	return c
 }
 
-// connect sets the variable that client points to.
+// connect finds a running node, and stores a client for it in the variable that client points to.
 func (c *clientConnector) connect(ctx context.Context, client any) error {
 	log := slog.New(slog.DiscardHandler)
 	calls, err := rpc.New(rpc.Params{Log: log, Metrics: prometheus.NewRegistry()})
@@ -187,7 +194,7 @@ func (c *clientConnector) connect(ctx context.Context, client any) error {
 		return exit.Errorf("pass cmd.Client an interface from the contract of one of the program's modules",
 			"no module has a client that is a %v", reflect.TypeOf(client).Elem())
 	}
-	command := c.flagHolder // a copy, because a command may connect from several goroutines
+	command := c.flagHolder // Use a copy, because a command may connect from several goroutines.
 	command.SetContext(ctx)
 	node, err := c.finder.Find(&command, c.env, c.finder.AnyNode)
 	if err != nil {
@@ -197,7 +204,7 @@ func (c *clientConnector) connect(ctx context.Context, client any) error {
 	return nil
 }
 
-// populateClient takes the client from the first module that has it, as a constructor would.
+// populateClient sets client from the first module that provides its type, by dependency injection. It reports whether a module did.
 func populateClient(all []modules.Module, base fx.Option, client any) bool {
 	for _, m := range all {
 		part, err := modules.Part(all, string(contract.Node), contract.Node, []string{m.Name}, fx.Populate(client))

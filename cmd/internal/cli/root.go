@@ -50,6 +50,7 @@ func Run(ctx context.Context, args []string, e program.Environment) int {
 	return code
 }
 
+// newRoot builds the tree of all built-in commands.
 func newRoot(e program.Environment) *cobra.Command {
 	root := &cobra.Command{
 		Use:   e.Program.Name,
@@ -73,7 +74,7 @@ func newRoot(e program.Environment) *cobra.Command {
 	addHeading(root, "Accounts", accounts.Commands(e)...)
 	addHeading(root, "Other tools", tools.Commands(e, newRoot)...)
 	addHeading(root, customHeading(root))
-	// Cobra would add these two commands when it runs. They are added now, so that they get a heading and the checks of their arguments.
+	// Cobra would add these two commands only when it runs. Adding them now lets them have a heading and checked arguments.
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
 	completion, help := findSubcommand(root, "completion"), findSubcommand(root, "help")
@@ -93,7 +94,7 @@ func addHeading(root *cobra.Command, title string, commands ...*cobra.Command) {
 	}
 }
 
-// wrapArgErrorsAsUsage makes every refusal of arguments a usage error, whichever command it comes from.
+// wrapArgErrorsAsUsage turns invalid arguments into a usage error, for c and all its subcommands.
 func wrapArgErrorsAsUsage(c *cobra.Command) {
 	if args := c.Args; args != nil {
 		c.Args = func(c *cobra.Command, given []string) error {
@@ -108,7 +109,7 @@ func wrapArgErrorsAsUsage(c *cobra.Command) {
 	}
 }
 
-// suggestFlag adds what was probably meant to a flag that does not exist.
+// suggestFlag turns a flag error into a usage error. For an unknown flag, it suggests the most similar one.
 func suggestFlag(c *cobra.Command, err error) error {
 	text := err.Error()
 	if missing, ok := errors.AsType[*pflag.NotExistError](err); ok {
@@ -121,7 +122,8 @@ func suggestFlag(c *cobra.Command, err error) error {
 	return exit.UsageError(c, text)
 }
 
-// replaceProgramNameInHelp puts the program's name into the help of a command and of those below it.
+// replaceProgramNameInHelp replaces "holon" with the program's name in the command lines that the help of c and its subcommands
+// quotes.
 func replaceProgramNameInHelp(c *cobra.Command, name string) {
 	c.Short, c.Long, c.Example = terminal.ReplaceProgramName(c.Short, name), terminal.ReplaceProgramName(c.Long, name), terminal.ReplaceProgramName(c.Example, name)
 	c.Flags().VisitAll(func(f *pflag.Flag) { f.Usage = terminal.ReplaceProgramName(f.Usage, name) })

@@ -14,7 +14,7 @@ import (
 	"holon/transport/balance"
 )
 
-// StartAdvice is the command that starts a module which no node runs, with the addresses of the cluster that l shows.
+// StartAdvice returns advice on how to start a module that no node runs. The addresses in it come from the member list.
 func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) string {
 	switch start := admin.AdviseStart(l, c.Root().Name(), module, dataDir, !c.Flags().Changed("data-dir")); {
 	case start.Home != "":
@@ -26,20 +26,20 @@ func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) s
 	}
 }
 
-// StartAdvice returns a function that says how to start a module which no node runs, with real addresses where a node tells them.
+// StartAdvice returns a function that calls [StartAdvice] with the member list of a running node, if there is one.
 func (f *NodeFinder) StartAdvice(c *cobra.Command, e program.Environment) func(module string) string {
 	return func(module string) string {
 		var l admin.MemberList
 		all, err := f.FindAll(c, e, true)
 		if err == nil {
-			_ = all.Nodes[0].Get(c.Context(), "/members", &l) // without it the advice has no address
+			_ = all.Nodes[0].Get(c.Context(), "/members", &l) // If this fails, the advice has no address.
 		}
 		return StartAdvice(c, l, module, all.DataDir)
 	}
 }
 
-// RestoredAccessAdvice says which ended access can come back when the data of these modules goes back in time, and how to end it. It is empty
-// if user is not among them.
+// RestoredAccessAdvice warns that older data of the user module can bring back revoked access, and lists the commands that revoke it
+// again. It returns "" if user is not among the modules.
 func RestoredAccessAdvice(c *cobra.Command, p program.Program, modules ...string) string {
 	return TextIf(p.HasModule("user") && slices.Contains(modules, "user"), fmt.Sprintf(`
 Access that has ended since the time of this data can come back: sessions, revoked API keys, deleted accounts, removed roles, old
@@ -54,7 +54,7 @@ Revoke single keys by their ID. Or revoke all keys, including those that program
 `, NodeFlagsAsTyped(c)))
 }
 
-// NodeFlagsAsTyped returns the flags by which a command has found its node, each after a space.
+// NodeFlagsAsTyped returns the flags that the user gave to find the node, for use in a suggested command. Each begins with a space.
 func NodeFlagsAsTyped(c *cobra.Command) (line string) {
 	for _, name := range []string{"data-dir", "config", "admin"} {
 		if f := c.Flags().Lookup(name); f != nil && f.Changed {
@@ -64,13 +64,14 @@ func NodeFlagsAsTyped(c *cobra.Command) (line string) {
 	return line
 }
 
-// WritePulledVersions says when and why a node has pulled versions, and what to type next.
+// WritePulledVersions prints the versions that a node's canary guard has taken out of service, each with the command that retries it.
 func WritePulledVersions(w io.Writer, node string, all admin.PulledVersions) {
 	for _, p := range all {
 		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(PulledVersionText(p)), terminal.Printable(admin.RetryCommand("holon", p)))
 	}
 }
 
+// PulledVersionText says which version a canary guard has taken out of service, when, and why.
 func PulledVersionText(p balance.Pull) string {
 	return fmt.Sprintf("%s at %s: %s", admin.DescribePulledVersion(p), p.At.UTC().Format(time.RFC3339), p.Why)
 }

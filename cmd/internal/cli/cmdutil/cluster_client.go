@@ -18,31 +18,33 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// getTimeout is how long a ClusterClient waits for an answer that takes a node no work.
+// getTimeout limits [ClusterClient.Get]. It is short, because these requests need no work on the node.
 const getTimeout = 2 * time.Second
 
-// ClusterClient sends requests to any node of the cluster while nodes come and go: directly to those that the flags find, and through these to the others.
+// ClusterClient sends requests to any node of the cluster, also while nodes start and stop. It reaches the nodes that the flags find
+// directly, and all others through these.
 type ClusterClient struct {
 	Cmd    *cobra.Command
 	Env    program.Environment
 	Finder *NodeFinder
-	// FoundNodes are the nodes that the flags found last. There is at least one.
+	// FoundNodes holds the result of the latest successful search. It has at least one node.
 	FoundNodes []admin.Client
 }
 
+// NewClusterClient finds the running nodes, and returns a client that uses them.
 func NewClusterClient(c *cobra.Command, e program.Environment, finder *NodeFinder) (*ClusterClient, error) {
 	all, err := finder.FindAll(c, e, true)
 	return &ClusterClient{Cmd: c, Env: e, Finder: finder, FoundNodes: all.Nodes}, err
 }
 
-// Refresh finds the nodes again. A node that has restarted has another token, and may have another port.
+// Refresh finds the nodes again. A node that has restarted has a new token, and may have a new port.
 func (cc *ClusterClient) Refresh() {
 	if all, err := cc.Finder.FindAll(cc.Cmd, cc.Env, false); err == nil {
 		cc.FoundNodes = all.Nodes
 	}
 }
 
-// Get reads a path of a node's admin port.
+// Get reads a path of the named node's admin port.
 func (cc *ClusterClient) Get(node, path string, out any) error {
 	return cc.send(node, func(n admin.Client, prefix string) error {
 		_, err := n.Do(cc.Cmd.Context(), getTimeout, http.MethodGet, prefix+path, nil, out, "")
@@ -50,13 +52,15 @@ func (cc *ClusterClient) Get(node, path string, out any) error {
 	})
 }
 
-// Post has a node do something that may be asked for twice.
+// Post sends a command to the named node. The command must be idempotent, because Post may send it again through another node.
 func (cc *ClusterClient) Post(node, path string, in, out any) error {
 	return cc.send(node, func(n admin.Client, prefix string) error {
 		return n.PostWithTimeout(cc.Cmd.Context(), admin.RequestTimeout, prefix+path, in, out)
 	})
 }
 
+// send calls request with a client and a path prefix that reach the named node. For a node that it cannot reach directly, it tries
+// each found node as a proxy until one responds.
 func (cc *ClusterClient) send(node string, request func(n admin.Client, prefix string) error) (err error) {
 	if i := slices.Index(NodeNames(cc.FoundNodes), node); i >= 0 {
 		return request(cc.FoundNodes[i], "")
@@ -70,7 +74,7 @@ func (cc *ClusterClient) send(node string, request func(n admin.Client, prefix s
 	return err
 }
 
-// Members returns the cluster as the first node that answers sees it.
+// Members returns the member list of the first node that responds.
 func (cc *ClusterClient) Members() (l admin.MemberList, err error) {
 	for _, n := range cc.FoundNodes {
 		if err = cc.Get(n.Name, "/members", &l); err == nil {
@@ -80,15 +84,15 @@ func (cc *ClusterClient) Members() (l admin.MemberList, err error) {
 	return l, err
 }
 
-// NodeResponse is what came of a request to one node.
+// NodeResponse is the result of a request to one node: a reply or an error.
 type NodeResponse[T any] struct {
 	Node  string
 	Reply T
 	Err   error
 }
 
-// SendToAllNodes sends a request to all nodes of the cluster at once: directly to those that the flags find, and through the first of them
-// to the others. send puts prefix before its path. The answers are sorted by node.
+// SendToAllNodes sends a request to all nodes of the cluster concurrently, and returns the responses sorted by node. It reaches the
+// nodes that the flags find directly, and all others through the first of these. send must put prefix before its path.
 func SendToAllNodes[T any](c *cobra.Command, e program.Environment, finder *NodeFinder, send func(n admin.Client, prefix string, reply *T) error) ([]NodeResponse[T], error) {
 	found, err := finder.FindAll(c, e, true)
 	if err != nil {
@@ -111,21 +115,22 @@ func SendToAllNodes[T any](c *cobra.Command, e program.Environment, finder *Node
 		if index := slices.Index(NodeNames(found.Nodes), name); index >= 0 {
 			n, prefix = found.Nodes[index], ""
 		}
-		n.Name, responses[i].Node = name, name // errors name the node that is meant
+		n.Name, responses[i].Node = name, name // Errors must name the target node, not the proxy.
 		requests.Go(func() { responses[i].Err = send(n, prefix, &responses[i].Reply) })
 	}
 	requests.Wait()
 	return responses, nil
 }
 
-// MissingNode is a node that has not done what all were asked to do.
+// MissingNode is a node that failed a request which was sent to all nodes.
 type MissingNode struct {
 	Node string `json:"node"`
-	// TooOld says that its release does not know the request.
+	// TooOld is true if the node's release does not support the request.
 	TooOld bool   `json:"too_old,omitempty"`
 	Reason string `json:"why"`
 }
 
+// AsMissingNode describes why the request failed. Err must not be nil.
 func (r NodeResponse[T]) AsMissingNode() MissingNode {
 	if responseErr, ok := errors.AsType[*admin.ResponseError](r.Err); ok && responseErr.FromOlderRelease() {
 		return MissingNode{Node: r.Node, TooOld: true, Reason: "it runs an older release, which does not have this command"}
@@ -136,12 +141,14 @@ func (r NodeResponse[T]) AsMissingNode() MissingNode {
 	return MissingNode{Node: r.Node, Reason: r.Err.Error()}
 }
 
+// WriteMissingNodes prints a warning for each node that is missing from a command's result.
 func WriteMissingNodes(w io.Writer, all []MissingNode) {
 	for _, m := range all {
 		fmt.Fprintf(w, "!! node %s is left out: %s\n", m.Node, terminal.Printable(m.Reason))
 	}
 }
 
+// FindMember returns the node with this name, and whether the list has it.
 func FindMember(l admin.MemberList, name string) (admin.Member, bool) {
 	for _, m := range l.Nodes {
 		if m.Node == name {

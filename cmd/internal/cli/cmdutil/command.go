@@ -14,7 +14,7 @@ import (
 	"holon/configs"
 )
 
-// Group is a command that does nothing itself and has others below it.
+// Group makes c a command that only holds subcommands. Without a subcommand, it prints its help.
 func Group(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 	c.Args = RejectUnknownCommand
 	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
@@ -38,7 +38,7 @@ func RequireModules(e program.Environment, c *cobra.Command, modules ...string) 
 	return c
 }
 
-// commandSynonyms are verbs of other programs, with the command that does the same here.
+// commandSynonyms maps command names that are common in other programs to their equivalent here.
 var commandSynonyms = map[string]string{
 	"start": "run", "serve": "run", "server": "run", "up": "run", "watch": "dev", "join": "run --join", "mv": "move", "relocate": "move",
 	"stop": "drain --exit", "down": "drain --exit", "shutdown": "drain --exit",
@@ -47,7 +47,7 @@ var commandSynonyms = map[string]string{
 	"ui": "console", "web": "console", "dashboard": "console", "open": "console",
 }
 
-// RejectUnknownCommand refuses a verb that a command does not have, with what was probably meant.
+// RejectUnknownCommand is the argument check of a group. It rejects an unknown subcommand, and suggests a similar one.
 func RejectUnknownCommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -67,13 +67,14 @@ func RejectUnknownCommand(c *cobra.Command, args []string) error {
 	return errors.New(text)
 }
 
-// Verbatim is for commands that print what users have written, such as payloads, names and settings: nothing in their output is renamed.
+// Verbatim stops the replacement of "holon" with the program's name in the output of c. Use it for commands that print user data, such
+// as payloads, names and settings.
 func Verbatim(e program.Environment, c *cobra.Command) *cobra.Command {
 	c.SetOut(&terminal.SafeWriter{To: e.Out})
 	return c
 }
 
-// ExplainError returns what to print of an error, under the program's name, and the exit code.
+// ExplainError returns the message to print for an error, with the program's name in it, and the exit code.
 func ExplainError(p program.Program, err error) (string, int) {
 	message, code := exit.Explain(err)
 	if text, ok := strings.CutPrefix(message, "holon: "); ok {

@@ -40,10 +40,10 @@ Event delivery flags: delivery-*`}
 // AddDataDirFlags adds the flags of all settings, and shows --config and --data-dir in the help.
 func AddDataDirFlags(c *cobra.Command) { AddSettingFlags(c, "data-dir") }
 
-// DaysDuration is a duration that may be in days.
+// DaysDuration is a flag value for a duration that may also be given in days, such as 90d.
 type DaysDuration time.Duration
 
-// Set takes what settings take for a duration.
+// Set parses a duration in the syntax of the settings. It rejects a negative one.
 func (d *DaysDuration) Set(text string) error {
 	duration, err := configs.ParseDuration(text)
 	if err != nil || duration < 0 {
@@ -53,14 +53,16 @@ func (d *DaysDuration) Set(text string) error {
 	return nil
 }
 
+// String returns the duration in Go's syntax.
 func (d *DaysDuration) String() string {
 	if *d == 0 {
-		return "0" // which help leaves out
+		return "0" // pflag omits a default of "0" from the help.
 	}
 	return time.Duration(*d).String()
 }
 
-// Type is the word that help shows for the value.
+// Type returns the name of the value's type in the help.
 func (d *DaysDuration) Type() string { return "duration" }
 
+// HTTPMethods lists the methods that explain accepts.
 var HTTPMethods = []string{http.MethodDelete, http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodPatch, http.MethodPost, http.MethodPut}

@@ -73,8 +73,9 @@ func PrintHelp(c *cobra.Command, _ []string) {
 	fmt.Fprint(c.OutOrStdout(), wrapText(usage, ""))
 }
 
-// wrapText wraps the lines that are wider than [HelpWidth], and leaves the others as they are. After a wrapped line of prose, it fills the
-// rest of the paragraph anew. An indented line continues below its description. If it has none, its parts end with the continuation mark.
+// wrapText wraps the lines that are wider than [HelpWidth]. After a wrapped line of prose, it refills the rest of the paragraph. An
+// indented line continues below its description. An indented line without a description is broken with the continuation mark, as a
+// shell command needs.
 func wrapText(text, continuation string) string {
 	isProse := func(line string) bool { return !notProseLine.MatchString(line) }
 	var wrapped []string

@@ -17,14 +17,15 @@ import (
 	"holon/configs"
 )
 
-// NodeFinder are the flags by which a verb finds its node.
+// NodeFinder finds the running node that a command is sent to. It holds the values of --admin and --node.
 type NodeFinder struct {
 	AdminAddr, NodeName string
-	// AnyNode lets any node make the change: it asks the module, wherever that runs.
+	// AnyNode lets Post use any running node. Set it if the node forwards the request to the module, wherever that runs.
 	AnyNode bool
-	// Modules are the modules that the verb is about, where it is about some: of several nodes it is for one that runs any.
+	// Modules names the modules that the command concerns, if any. Among several nodes, Find prefers those that run one of them.
 	Modules []string
-	// Subscriber is the one that the verb is about: of several nodes it is for one whose logs have events for it.
+	// Subscriber names the subscriber that the command concerns, if any. Among several nodes, Find prefers those that deliver events
+	// to it.
 	Subscriber string
 }
 
@@ -36,8 +37,8 @@ func (f *NodeFinder) AddFlags(c *cobra.Command, shown ...string) {
 	AddSettingFlags(c, append(shown, "data-dir")...)
 }
 
-// Find returns the node to talk to: the one that is named, by a flag before the environment, else the only one that is
-// alive. A looking verb takes any.
+// Find returns the node for a command: the one that a flag or else the environment names, or else a running node of the data dir. If
+// several nodes qualify, a read-only command gets the first, and any other command gets an error.
 func (f *NodeFinder) Find(c *cobra.Command, e program.Environment, readOnly bool) (admin.Client, error) {
 	all, err := f.FindAll(c, e, readOnly)
 	if err != nil {
@@ -52,12 +53,13 @@ func (f *NodeFinder) Find(c *cobra.Command, e program.Environment, readOnly bool
 	return all.Single()
 }
 
-// FoundNodes are the nodes that a command may talk to. There is at least one.
+// FoundNodes holds the running nodes that a command may use. It has at least one node.
 type FoundNodes struct {
 	Nodes   []admin.Client
 	DataDir string
 }
 
+// Single returns the only node, or an error if there are several.
 func (found FoundNodes) Single() (admin.Client, error) {
 	if len(found.Nodes) > 1 {
 		return admin.Client{}, found.AmbiguousError()
@@ -65,15 +67,17 @@ func (found FoundNodes) Single() (admin.Client, error) {
 	return found.Nodes[0], nil
 }
 
+// AmbiguousError returns the error that tells the user to choose one of the nodes.
 func (found FoundNodes) AmbiguousError() error {
 	return exit.Errorf("choose one with --node NAME", "several nodes run in %s: %s", found.DataDir, strings.Join(NodeNames(found.Nodes), ", "))
 }
 
-// FindAll returns the node that is named, or else all that are alive.
+// FindAll loads the settings, and returns the node that the user has named, or else all running nodes of the data dir. It returns an
+// error if no node runs.
 func (f *NodeFinder) FindAll(c *cobra.Command, e program.Environment, readOnly bool) (FoundNodes, error) {
 	s, err := settings.Load(c, e)
 	if _, invalidConfig := errors.AsType[*configs.Error](err); invalidConfig && readOnly && s != nil {
-		// What is wrong there is not what was asked about, and a node that runs may be well: its data dir is enough.
+		// A running node may be healthy despite an invalid configuration, and finding the node needs only the data dir.
 		fmt.Fprintf(e.Err, "%[1]s: the configuration has an error; see: %[1]s config validate\n", e.Program.Name)
 		err = nil
 	}
@@ -99,7 +103,7 @@ func (f *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDi
 	if err != nil {
 		return nil, err
 	}
-	if e.HidePayloads { // a node returns payloads only to a client with its token
+	if e.HidePayloads { // A node returns payloads only to a client with its token.
 		for i := range recorded {
 			recorded[i].Token = ""
 		}
@@ -122,7 +126,7 @@ func (f *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDi
 	return nil, exit.Errorf(next, "no node %q runs in %s", f.NodeName, dataDir)
 }
 
-// Get finds a node and asks it for what it has at a path of its admin port.
+// Get finds a node, and reads a path of its admin port into reply. It returns the node.
 func (f *NodeFinder) Get(c *cobra.Command, e program.Environment, path string, reply any) (admin.Client, error) {
 	n, err := f.Find(c, e, true)
 	if err != nil {
@@ -143,7 +147,7 @@ func (f *NodeFinder) Poll(c *cobra.Command, e program.Environment, node *admin.C
 	return err
 }
 
-// Post finds the node and has it do something.
+// Post finds a node, and sends a command to a path of its admin port.
 func (f *NodeFinder) Post(c *cobra.Command, e program.Environment, path string, request, reply any) error {
 	n, err := f.Find(c, e, f.AnyNode)
 	if err != nil {
@@ -152,8 +156,8 @@ func (f *NodeFinder) Post(c *cobra.Command, e program.Environment, path string, 
 	return n.Post(c.Context(), path, request, reply)
 }
 
-// FilterRelevant are the nodes that run one of the modules or deliver to the subscriber, all of them where none says so. The nodes are asked
-// because the command may not have their configuration, which names the outlets.
+// FilterRelevant returns the nodes that run one of f.Modules or deliver to f.Subscriber. If none does, it returns all nodes. It reads
+// each node's status, because the command may lack the node's configuration, which names the outlets.
 func (f *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Client) []admin.Client {
 	var out []admin.Client
 	for _, n := range nodes {
@@ -161,7 +165,7 @@ func (f *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Client) [
 		if n.Get(ctx, "/status", &status) != nil {
 			continue
 		}
-		// A node that cannot count its backlog may have the subscriber.
+		// A node that cannot count its backlog counts as relevant, because it may have the subscriber.
 		delivers := f.Subscriber != "" && status.EventsFault != "" ||
 			slices.ContainsFunc(status.Events, func(b admin.BacklogStatus) bool { return b.Subscriber == f.Subscriber })
 		if delivers || slices.ContainsFunc(status.Modules, func(m admin.ModuleStatus) bool { return slices.Contains(f.Modules, m.Name) }) {
@@ -174,6 +178,7 @@ func (f *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Client) [
 	return out
 }
 
+// NodeNames returns the names of the nodes, in the same order.
 func NodeNames(nodes []admin.Client) []string {
 	names := make([]string, len(nodes))
 	for i, n := range nodes {
@@ -182,7 +187,8 @@ func NodeNames(nodes []admin.Client) []string {
 	return names
 }
 
-// clientForAddress takes the node at an address; its name tells whether its token lies here.
+// clientForAddress returns a client for the node at an address. It reads the node's name, and uses the token that the data dir has for
+// that name, if any.
 func clientForAddress(c *cobra.Command, p program.Program, addr string, recorded []admin.Client) (admin.Client, error) {
 	if err := configs.Address("admin", addr); err != nil {
 		return admin.Client{}, exit.UsageError(c, err.Error())
@@ -201,7 +207,8 @@ func clientForAddress(c *cobra.Command, p program.Program, addr string, recorded
 	return n, nil
 }
 
-// GetWithToken asks the node as look does, and shows it the token: find has heard from it who it is.
+// GetWithToken is [admin.Client.Get] with the node's token. The node must come from a [NodeFinder], which has checked its name, so
+// that the token goes to no other process.
 func GetWithToken(node admin.Client, c *cobra.Command, path string, out any) error {
 	_, err := node.Do(c.Context(), admin.RequestTimeout, http.MethodGet, path, nil, out, node.Token)
 	return err

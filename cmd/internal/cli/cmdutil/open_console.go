@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// ConsoleURL is where a browser finds the console of a node. Unless it is only to look, the address has a code that is good once.
+// ConsoleURL returns the address of a node's console. Unless readOnly is set, the address includes a sign-in code that works once.
 func ConsoleURL(c *cobra.Command, n admin.Client, readOnly bool) (string, error) {
 	if terminal.IsSocketPath(n.AdminAddr) {
 		return "", exit.Errorf("start the node with a port for it: --admin-addr 127.0.0.1:7948", "the admin port of node %s is a Unix socket, which browsers cannot open", n.Name)

@@ -9,16 +9,19 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// Progress is where a command that takes a while says what happens. On a terminal the last line is the status, which is written over.
+// Progress prints the output of a long-running command. On a terminal, the last line is a status that is updated in place. Progress is
+// safe for concurrent use.
 type Progress struct {
 	mu         sync.Mutex
 	out        io.Writer
 	onTerminal bool
 	status     string
-	// statusCount counts the calls of status. Off a terminal, one in every so many is printed.
+	// statusCount counts the calls of SetStatus. If the output is not a terminal, only one status in printEvery is printed.
 	statusCount, printEvery int
 }
 
+// NewProgress returns a Progress that writes to the terminal, or to out if the standard output is not a terminal. In that case, it
+// prints one status in printEvery.
 func NewProgress(e program.Environment, out io.Writer, printEvery int) *Progress {
 	if terminal.IsTerminal(e.Out) {
 		return &Progress{out: &terminal.SafeWriter{To: e.Out, Colours: true, Program: e.Program.Name}, onTerminal: true}
@@ -26,10 +29,10 @@ func NewProgress(e program.Environment, out io.Writer, printEvery int) *Progress
 	return &Progress{out: out, printEvery: printEvery}
 }
 
-// clearLine goes back to the beginning of the line and empties it.
+// clearLine is the escape sequence that moves the cursor to the start of the line and erases the line.
 const clearLine = "\x1b[G\x1b[K"
 
-// Println writes lines that stay. A terminal that is gone ends the demo by a signal, so nobody looks at errors here.
+// Println prints permanent lines above the status. It ignores write errors, because a closed terminal ends the command with a signal.
 func (p *Progress) Println(lines string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -40,13 +43,14 @@ func (p *Progress) Println(lines string) {
 	fmt.Fprint(p.out, clearLine, lines, "\n", p.status)
 }
 
+// PrintTable prints a table. The status must be empty.
 func (p *Progress) PrintTable(t *terminal.Table) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_ = t.Print(p.out)
 }
 
-// SetStatus is called at a steady rate.
+// SetStatus replaces the status line. Call it at a fixed interval.
 func (p *Progress) SetStatus(line string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -60,7 +64,7 @@ func (p *Progress) SetStatus(line string) {
 	}
 }
 
-// ClearStatus removes the status.
+// ClearStatus removes the status line from the terminal.
 func (p *Progress) ClearStatus() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -70,7 +74,7 @@ func (p *Progress) ClearStatus() {
 	p.status = ""
 }
 
-// Close leaves the status as it is; what follows stands below it.
+// Close keeps the last status as a permanent line, so that later output appears below it.
 func (p *Progress) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -14,11 +14,11 @@ import (
 	"holon/cmd/internal/settings"
 )
 
-// SettingsAfterMoves returns the settings with the modules that a node would run in their data dir, and says what moves have changed. Records
-// that cannot be read are no error: the settings may be for another machine or account.
+// SettingsAfterMoves returns the settings with the modules that a node would really run, given the moves recorded in its data dir. It
+// prints what the moves have changed. Unreadable records are not an error, because the settings may be for another machine or account.
 func SettingsAfterMoves(c *cobra.Command, s *settings.Settings) *settings.Settings {
 	dir := s.Config.Data.Dir
-	name, prefix, _ := credentials.ConfiguredName(s) // a bundle that cannot be read is reported by others
+	name, prefix, _ := credentials.ConfiguredName(s) // Other checks report a bundle that cannot be read.
 	if name == "" {
 		name, _ = datadir.DefaultNodeName(dir, s.Placed, prefix != "" || len(s.Placed) == len(s.Program.Modules))
 	}

@@ -16,11 +16,12 @@ func UntilSignal(ctx context.Context) (context.Context, context.CancelFunc) {
 	return ctx, stop
 }
 
-// OnExitSignal calls shut at each signal that ends demo or chaos. It also calls end at a second one, and when nobody reads the output any more.
+// OnExitSignal calls shutDown for each signal that should end demo or chaos. It also calls abort on a second signal, on SIGHUP, and
+// when the output has lost its reader. The returned function ends the handling.
 func OnExitSignal(shutDown, abort func()) (stop func()) {
 	signals, done, ended := make(chan os.Signal, 4), make(chan struct{}), make(chan struct{})
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGPIPE)
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores SIGHUP, and Notify would undo that.
 		signal.Notify(signals, syscall.SIGHUP)
 	}
 	go func() {
@@ -31,7 +32,7 @@ func OnExitSignal(shutDown, abort func()) (stop func()) {
 				return
 			case sig := <-signals:
 				if sig == syscall.SIGPIPE && !outputBroken() {
-					continue // a write to a node that was killed
+					continue // The signal came from a write to a killed node.
 				}
 				if shutDown(); again || sig == syscall.SIGHUP || sig == syscall.SIGPIPE {
 					abort()
@@ -49,6 +50,6 @@ func OnExitSignal(shutDown, abort func()) (stop func()) {
 // outputBroken reports whether the standard output or the standard error has lost its reader.
 func outputBroken() bool {
 	outputs := []unix.PollFd{{Fd: 1, Events: unix.POLLOUT}, {Fd: 2, Events: unix.POLLOUT}}
-	_, _ = unix.Poll(outputs, 0) // if it fails, the next write brings another signal
+	_, _ = unix.Poll(outputs, 0) // If this fails, the next write raises another signal.
 	return (outputs[0].Revents|outputs[1].Revents)&(unix.POLLERR|unix.POLLHUP) != 0
 }

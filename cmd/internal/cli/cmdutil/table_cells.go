@@ -10,7 +10,7 @@ import (
 	"holon/modules/storage/schedule"
 )
 
-// ShortDuration rounds a duration to what people compare.
+// ShortDuration formats a duration, rounded to a precision that is easy to compare in a table.
 func ShortDuration(d time.Duration) string {
 	switch {
 	case d >= time.Second:
@@ -22,8 +22,10 @@ func ShortDuration(d time.Duration) string {
 	}
 }
 
+// OrDash returns s, or a dash if s is empty.
 func OrDash(s string) string { return cmp.Or(s, terminal.Dash) }
 
+// TextIf returns text if the condition is true, and "" otherwise.
 func TextIf(condition bool, text string) string {
 	if condition {
 		return text
@@ -31,6 +33,7 @@ func TextIf(condition bool, text string) string {
 	return ""
 }
 
+// TimeOrDash formats a time in UTC, or returns a dash for the zero time.
 func TimeOrDash(at time.Time) string {
 	if at.IsZero() {
 		return terminal.Dash
@@ -38,6 +41,7 @@ func TimeOrDash(at time.Time) string {
 	return at.UTC().Format(time.RFC3339)
 }
 
+// PerSecond formats a rate such as "12.5/s". It returns "0" for zero.
 func PerSecond(rate float64) string {
 	if rate == 0 {
 		return "0"
@@ -45,7 +49,7 @@ func PerSecond(rate float64) string {
 	return FormatRate(rate) + "/s"
 }
 
-// FormatRate has four digits, or all that stand before the point.
+// FormatRate formats a rate with four significant digits, or without decimals from 1000 on.
 func FormatRate(rate float64) string {
 	if rate >= 1000 {
 		return fmt.Sprintf("%.0f", rate)
@@ -53,6 +57,7 @@ func FormatRate(rate float64) string {
 	return fmt.Sprintf("%.4g", rate)
 }
 
+// BreakerText formats the state of a circuit breaker, with the remaining time if it is open.
 func BreakerText[S ~string](state S, until, now time.Time) string {
 	if until.After(now) {
 		return fmt.Sprintf("%s, %s more", state, until.Sub(now).Round(time.Second))
@@ -60,6 +65,7 @@ func BreakerText[S ~string](state S, until, now time.Time) string {
 	return string(state)
 }
 
+// ScheduleOutcome formats the result of a schedule's last run.
 func ScheduleOutcome(s schedule.State) string {
 	switch {
 	case s.Began.IsZero():
@@ -73,5 +79,5 @@ func ScheduleOutcome(s schedule.State) string {
 	}
 }
 
-// ModuleOfEndpoint is that of the end of a line.
+// ModuleOfEndpoint returns the module from an endpoint of an edge in the live map, such as "order" from "node1/order".
 func ModuleOfEndpoint(endpoint string) string { return endpoint[strings.LastIndex(endpoint, "/")+1:] }

@@ -7,7 +7,8 @@ import (
 	"holon/transport/contract"
 )
 
-// WatchedTopics returns the topics that a module's Offer and its Surface watch.
+// WatchedTopics returns the names of the topics that a module watches: on each of its instances (offer), and on each gateway
+// (surface).
 func WatchedTopics(m modules.Module) (offer, surface []string) {
 	if m.Surface != nil {
 		surface = TopicNames(m.SurfaceWatches)
@@ -15,6 +16,7 @@ func WatchedTopics(m modules.Module) (offer, surface []string) {
 	return TopicNames(m.Watches), surface
 }
 
+// TopicNames returns the sorted names of the topics.
 func TopicNames(topics []contract.AnyTopic) (names []string) {
 	for _, t := range topics {
 		names = append(names, t.Info().Name)

@@ -11,7 +11,7 @@ import (
 )
 
 func newConsole(e program.Environment) *cobra.Command {
-	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}} // it remembers requests
+	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}} // Prefer a gateway, because it keeps the recent requests.
 	var readOnly bool
 	c := &cobra.Command{
 		Use: "console", Short: "open the web console, to see and operate the cluster in a browser",
@@ -36,7 +36,7 @@ func newConsole(e program.Environment) *cobra.Command {
 			}
 			fmt.Fprintf(c.OutOrStdout(), "%s%s\n", address, validity)
 			if program.Getenv(e.Env, "SSH_CONNECTION") != "" {
-				_, port, _ := net.SplitHostPort(n.AdminAddr) // ConsoleURL has refused a Unix socket
+				_, port, _ := net.SplitHostPort(n.AdminAddr) // ConsoleURL has already rejected a Unix socket.
 				fmt.Fprintf(c.OutOrStdout(), "  → from your own machine, first: ssh -L %s:%s HOST\n", port, n.AdminAddr)
 			}
 			return nil

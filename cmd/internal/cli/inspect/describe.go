@@ -23,26 +23,28 @@ import (
 	"holon/transport/web"
 )
 
-// moduleDescription is a module as `describe -o json` promises it.
+// moduleDescription is one module in the output of `describe -o json`.
 type moduleDescription struct {
 	Name  string `json:"name"`
 	About string `json:"about"`
 	Major int    `json:"major"`
-	// Version is that of a handler, which has one of its own.
+	// Version is set only for a module that is an http.Handler and declares a version.
 	Version string `json:"version,omitempty"`
 	Placed  bool   `json:"placed"`
-	// Status is how the module is on the node that was asked; nothing where none was.
+	// Status is the module's status on the running node. It is nil if no node runs, or if the node does not run the module.
 	Status  *admin.ModuleStatus `json:"now,omitempty"`
 	Needs   []string            `json:"needs"`
 	Methods []methodDescription `json:"methods"`
 	Routes  []routeDescription  `json:"routes"`
-	// Topics are those that the module announces, Subscribers its own interests.
+	// Topics lists the topics that the module publishes, and Subscribers lists its subscriptions.
 	Topics      []topicDescription      `json:"topics"`
 	Subscribers []subscriberDescription `json:"subscribers"`
-	// Watches are the topics that each of its instances hears, SurfaceWatches those that its routes hear on each gateway.
+	// Watches lists the topics that each instance of the module receives. SurfaceWatches lists those that its routes receive on each
+	// gateway.
 	Watches        []string `json:"watches,omitempty"`
 	SurfaceWatches []string `json:"surface_watches,omitempty"`
-	// Brokers are the module's outlets and inlets. BrokerKinds are the kinds that they can use, if it has a public or an inbound topic.
+	// Brokers holds the module's outlets and inlets. BrokerKinds lists the kinds of broker that they can use, if the module has a
+	// public or an inbound topic.
 	admin.Brokers
 	BrokerKinds []string `json:"broker_kinds,omitempty"`
 }
@@ -51,7 +53,7 @@ type methodDescription struct {
 	Name       string   `json:"name"`
 	Idempotent bool     `json:"idempotent"`
 	Callers    []string `json:"callers"`
-	// Granted and Allowed are the callers that the program adds, with Grant and with Allow.
+	// Granted and Allowed list the callers that the program adds with Grant and with Allow.
 	Granted []string `json:"granted,omitempty"`
 	Allowed []string `json:"allowed,omitempty"`
 }
@@ -61,7 +63,8 @@ type routeDescription struct {
 	Path           string `json:"path"`
 	Public         bool   `json:"public"`
 	IdempotencyKey bool   `json:"keyed"`
-	// SignInOptional says that sign-in is optional on a public route. A caller needs one of Roles, if there are any.
+	// SignInOptional is true for a public route that identifies a caller who is signed in. If Roles is not empty, a caller needs one
+	// of them.
 	SignInOptional bool     `json:"knows,omitempty"`
 	Roles          []string `json:"roles,omitempty"`
 }
@@ -72,7 +75,7 @@ type topicDescription struct {
 	Subscribers []string `json:"subscribers"`
 	// Watchers are the modules that watch the topic.
 	Watchers []string `json:"watchers,omitempty"`
-	// Public says that outlets may send the topic, Inbound that inlets may feed it.
+	// Public is true if outlets may send the topic's events to a broker. Inbound is true if inlets may publish to the topic.
 	Public  bool `json:"public,omitempty"`
 	Inbound bool `json:"inbound,omitempty"`
 }
@@ -124,14 +127,15 @@ func newDescribe(e program.Environment) *cobra.Command {
 			return writeDescriptions(c.OutOrStdout(), list)
 		},
 	}
-	// This flag takes the place of the setting with the cluster's name, which does not affect the output.
+	// This flag replaces the --cluster of the settings. That setting is the cluster's name, which does not affect the output.
 	c.Flags().BoolVar(&wholeCluster, "cluster", false, "show a summary of every node of the cluster")
 	finder.AddFlags(c, "modules")
 	output.AddFlag(c)
 	return c
 }
 
-// describeModules lists the modules sorted by name. Routes are served by gateway nodes; without one there are none.
+// describeModules describes all modules of the program, sorted by name. api is nil if the node runs no gateway, and then no routes are
+// listed. nodeStatus is nil if no node runs.
 func describeModules(s *settings.Settings, api *web.API, nodeStatus *admin.NodeStatus) []moduleDescription {
 	var list []moduleDescription
 	for _, m := range s.Placement().All {
@@ -185,6 +189,7 @@ func describeMethods(m modules.Module) []methodDescription {
 	return out
 }
 
+// addedCallers returns the callers that the grants add to a method.
 func addedCallers(list []modules.Grant, method string) (callers []string) {
 	for _, g := range list {
 		if g.Method.Info().Name == method {
@@ -228,7 +233,8 @@ func describeTopics(m modules.Module, p program.Program, outlets []admin.OutletS
 	return out
 }
 
-// moduleBrokers returns a module's outlets and inlets: those of the node that runs it, or else those of the settings.
+// moduleBrokers returns a module's outlets and inlets. They come from the running node if it runs the module, and otherwise from the
+// settings.
 func moduleBrokers(module string, s *settings.Settings, nodeStatus *admin.NodeStatus) admin.Brokers {
 	if FindModuleStatus(nodeStatus, module) == nil {
 		return admin.ConfiguredBrokers(s.Placement(), []string{module})
@@ -256,6 +262,7 @@ func describeSubscribers(m modules.Module) []subscriberDescription {
 	return out
 }
 
+// writeDescriptions prints a block of text for each module.
 func writeDescriptions(w io.Writer, list []moduleDescription) error {
 	for _, d := range list {
 		here := cmdutil.TextIf(!d.Placed, "  (not placed)")
@@ -324,7 +331,7 @@ func writeBrokers(w io.Writer, d moduleDescription) {
 	}
 }
 
-// writeSchedulesAndTimers tells what the module does at a time.
+// writeSchedulesAndTimers prints a module's schedules, and the number of its events that are due later.
 func writeSchedulesAndTimers(w io.Writer, m *admin.ModuleStatus) {
 	for _, s := range m.Schedules {
 		last := "never ran"

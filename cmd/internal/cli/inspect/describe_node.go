@@ -18,7 +18,8 @@ import (
 	"holon/modules/gateway/gatewayfx"
 )
 
-// fetchNodeStatus returns how a running node is: the one that is named, else any of the data dir, nil where none runs there.
+// fetchNodeStatus returns the status of the node that the user has named, or else of any running node of the data dir. It returns nil
+// if no node runs.
 func fetchNodeStatus(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir string) (*admin.NodeStatus, error) {
 	nodes, err := finder.FindRunning(c, e, dataDir)
 	if err != nil || len(nodes) == 0 {
@@ -28,7 +29,7 @@ func fetchNodeStatus(c *cobra.Command, e program.Environment, finder *cmdutil.No
 	return nodeStatus, nodes[0].Get(c.Context(), "/status", nodeStatus)
 }
 
-// splitKnownModules are the modules that the node runs, and strangers those of them that this binary does not have.
+// splitKnownModules splits the modules that a node runs into those that this binary has and those that it does not have.
 func splitKnownModules(s *admin.NodeStatus, p program.Program) (known, unknown []string) {
 	for _, m := range s.Modules {
 		if slices.Contains(p.ModuleNames(), m.Name) {
@@ -40,7 +41,7 @@ func splitKnownModules(s *admin.NodeStatus, p program.Program) (known, unknown [
 	return known, unknown
 }
 
-// FindModuleStatus is how one is, nil where the node does not run it.
+// FindModuleStatus returns the status of a module on a node. It returns nil if s is nil or the node does not run the module.
 func FindModuleStatus(s *admin.NodeStatus, name string) *admin.ModuleStatus {
 	if s == nil {
 		return nil
@@ -53,7 +54,7 @@ func FindModuleStatus(s *admin.NodeStatus, name string) *admin.ModuleStatus {
 	return nil
 }
 
-// formatModuleStatus follows a module's name.
+// formatModuleStatus returns the text after a module's name: its state, and the size or location of its data.
 func formatModuleStatus(m *admin.ModuleStatus) string {
 	if m == nil {
 		return ""
@@ -76,7 +77,7 @@ func formatModuleStatus(m *admin.ModuleStatus) string {
 	return line
 }
 
-// writeNodeDetails says of which node the rest is.
+// writeNodeDetails prints the first block of describe: the node's addresses, data, backups and problems. s is nil if no node runs.
 func writeNodeDetails(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir string, now time.Time) error {
 	if s == nil {
 		_, err := fmt.Fprintf(w, "no node runs in %s; this is what would run\n\n", dataDir)
@@ -115,7 +116,7 @@ func writeNodeDetails(w io.Writer, p program.Program, s *admin.NodeStatus, dataD
 	return err
 }
 
-// addMoveRows adds the moves that are under way, and those that overrule the node's flags.
+// addMoveRows adds a row for each move in progress, and for each finished move that overrides the node's --modules.
 func addMoveRows(t *terminal.Table, s *admin.NodeStatus) {
 	for _, m := range s.Moves {
 		if m.Error == "" {
@@ -127,7 +128,7 @@ func addMoveRows(t *terminal.Table, s *admin.NodeStatus) {
 	}
 }
 
-// formatNodeState is how the node stands, in a word or two.
+// formatNodeState says whether a node is ready, not ready or draining.
 func formatNodeState(s *admin.NodeStatus) string {
 	switch {
 	case !s.DrainingSince.IsZero():
@@ -139,7 +140,7 @@ func formatNodeState(s *admin.NodeStatus) string {
 	}
 }
 
-// nodeProblems are what is wrong with the node, in a line each.
+// nodeProblems returns one line for each problem of a node.
 func nodeProblems(s *admin.NodeStatus, p program.Program) []string {
 	var out []string
 	for _, module := range slices.Sorted(maps.Keys(s.Faults)) {
@@ -173,7 +174,7 @@ func formatTraces(s *admin.NodeStatus) string {
 	return "sent to " + s.Traces
 }
 
-// formatLogLevel is a level and, where it is borrowed, until when.
+// formatLogLevel formats the log level, and says when a temporary level ends.
 func formatLogLevel(l admin.LogLevelStatus) string {
 	if l.Until == nil {
 		return l.Level
@@ -181,7 +182,7 @@ func formatLogLevel(l admin.LogLevelStatus) string {
 	return fmt.Sprintf("%s until %s, then %s", l.Level, l.Until.Format(time.RFC3339), l.RevertsTo)
 }
 
-// describeCluster shows how every node is that a running one knows.
+// describeCluster prints the status of all nodes of the cluster, which one running node collects.
 func describeCluster(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, output terminal.OutputFormat) error {
 	n, err := finder.Find(c, e, true)
 	if err != nil {
@@ -197,7 +198,7 @@ func describeCluster(c *cobra.Command, e program.Environment, finder *cmdutil.No
 	return writeClusterSummary(l, c.OutOrStdout(), e.Program)
 }
 
-// writeClusterSummary writes a block for each node.
+// writeClusterSummary prints the problems of the cluster, and then a block for each node.
 func writeClusterSummary(l admin.ClusterStatus, w io.Writer, p program.Program) error {
 	fmt.Fprintf(w, "%s, as seen by node %s\n", terminal.Plural(len(l.Nodes), "node", "nodes"), l.ServedBy)
 	for _, t := range l.MissingModules {
@@ -219,7 +220,7 @@ func writeClusterSummary(l admin.ClusterStatus, w io.Writer, p program.Program) 
 	return nil
 }
 
-// writeNodeSummary writes a line for the node and each of its modules, and what is wrong with them.
+// writeNodeSummary prints a line for the node and for each of its modules, and then their problems.
 func writeNodeSummary(s *admin.NodeStatus, w io.Writer, p program.Program) error {
 	fmt.Fprintf(w, "node %s (%s %s) is %s, up %s, on %s\n", s.Node, p.Name, s.Version, formatNodeState(s), s.Uptime, cmdutil.OrDash(s.Addresses["node"]))
 	t := terminal.NewTable()
@@ -232,7 +233,7 @@ func writeNodeSummary(s *admin.NodeStatus, w io.Writer, p program.Program) error
 	}
 	for _, m := range s.Modules {
 		for _, why := range m.Problems {
-			if why != s.Faults[m.Name] { // those are among the troubles
+			if why != s.Faults[m.Name] { // nodeProblems already lists the faults.
 				fmt.Fprintf(w, "  !! %s: %s\n", m.Name, terminal.Printable(why))
 			}
 		}
@@ -245,7 +246,7 @@ func writeNodeSummary(s *admin.NodeStatus, w io.Writer, p program.Program) error
 	return nil
 }
 
-// continuousBackupLines says where the continuous backup goes and what a lost disk would cost now, in lines.
+// continuousBackupLines says where the continuous backup goes, and which data would be lost if the disk failed now.
 func continuousBackupLines(s *admin.NodeStatus) []string {
 	var onPostgres []string
 	usesSQLite := false
@@ -281,6 +282,7 @@ func continuousBackupLines(s *admin.NodeStatus) []string {
 	return lines
 }
 
+// formatDataAtRisk says which data is not yet in the continuous backup.
 func formatDataAtRisk(c *admin.ContinuousBackup) string {
 	var lost []string
 	if len(c.UnsavedModules) > 0 {
@@ -297,7 +299,7 @@ func formatDataAtRisk(c *admin.ContinuousBackup) string {
 	return strings.Join(lost, ", and ")
 }
 
-// backupLagTolerance is by how much the lag may exceed backup.every before it is a trouble.
+// backupLagTolerance is how far the continuous backup's lag may exceed backup.every before describe reports a problem.
 const backupLagTolerance = 10 * time.Second
 
 func continuousBackupProblems(c *admin.ContinuousBackup) (out []string) {
@@ -317,11 +319,11 @@ func continuousBackupProblems(c *admin.ContinuousBackup) (out []string) {
 	return out
 }
 
-// failuresUntilUnusable in a row of the only instance mean what an open breaker means of one of several: the last one is not left
-// alone, because nothing would be gained.
+// failuresUntilUnusable is the number of consecutive failures from which describe counts an instance as unusable. The circuit breaker
+// alone is not enough, because it never opens for the last instance of a route.
 const failuresUntilUnusable = 5
 
-// registryProblems are what is wrong with the registry of the node.
+// registryProblems reports that the registry keeps overdue leases because many failed at once.
 func registryProblems(s *admin.NodeStatus) []string {
 	if s.Registry == nil || !s.Registry.Guard {
 		return nil
@@ -330,10 +332,12 @@ func registryProblems(s *admin.NodeStatus) []string {
 		s.Registry.Since, s.Registry.Overdue, s.Registry.Leases)}
 }
 
-// certificateExpiryWarning is how long before its end a certificate should have been replaced: those that last for weeks are by then.
+// certificateExpiryWarning is how long before its expiry a certificate file is reported. By then, a certificate that lasts weeks
+// should have been replaced.
 const certificateExpiryWarning = 5 * 24 * time.Hour
 
-// certificateProblems are certificates of the public port that are missing, end soon, or could not be renewed.
+// certificateProblems reports certificates of the public port that could not be obtained or renewed, and certificate files that expire
+// soon.
 func certificateProblems(all []gatewayfx.Certificate, now time.Time) (out []string) {
 	for _, c := range all {
 		what := "certificate of " + strings.Join(c.Hosts, ", ")
@@ -357,8 +361,7 @@ func certificateProblems(all []gatewayfx.Certificate, now time.Time) (out []stri
 	return out
 }
 
-// gatewayProblems are what is wrong with the gateway and behind it: certificates, services of which no instance is let through,
-// issuers without keys.
+// gatewayProblems reports problems with certificates, routes without a usable instance, and token issuers without keys.
 func gatewayProblems(s *admin.NodeStatus) (out []string) {
 	if s.Gateway == nil {
 		return nil

@@ -1,2 +1,8 @@
-// Package inspect has the commands that show what runs where and how it is doing. None of them changes a node, apart from registry release.
+// Package inspect has the commands under the heading "See what runs", such as describe, top and members.
+//
+// Each command reads from the admin port of a running node, and prints text or JSON. describe and explain also work without a node,
+// from the program and its settings. Only `registry release` changes the state of the cluster.
+//
+// Each command has a file with its name. describe_node.go has the part of describe about nodes and their problems.
+// explain_proxy_route.go has the part of explain about routes that the gateway proxies.
 package inspect

@@ -25,14 +25,15 @@ import (
 	"holon/transport/web"
 )
 
-// explanation is what `holon explain -o json` prints.
+// explanation is the output of `explain -o json`.
 type explanation struct {
 	routeMatch
-	// Candidates is nil where no node was asked.
+	// Candidates lists the nodes that could get the request. It is nil if no node runs or no route of a module's API matches.
 	Candidates *admin.CandidateList `json:"to,omitempty"`
-	// ProxyRoute is the route to a service that is no module, where one takes the request.
+	// ProxyRoute is set if the request matches a configured route, or a module that is an http.Handler.
 	ProxyRoute *proxyRoute `json:"outside,omitempty"`
-	// UnconfiguredRoutes says, where no route takes the request, that a gateway of an older release has routes which the configuration has not.
+	// UnconfiguredRoutes is set only if no route matches and the gateway runs an older release. It names the gateway's routes that
+	// this configuration lacks.
 	UnconfiguredRoutes string `json:"elsewhere,omitempty"`
 }
 
@@ -63,7 +64,8 @@ func newExplain(e program.Environment) *cobra.Command {
 			x := explanation{routeMatch: matchRoute(method, path, allRoutes(configured.API))}
 			found := configured.Routes.Find(method, host, path)
 			running, gatewayResponded := matchGatewayRoute(c, e, &finder, method, host, path)
-			if running != nil && (found == nil || found.Own) { // a route of the configuration at hand may wait for a reload
+			// Prefer a configured route to the running gateway's, since the gateway may not have reloaded yet.
+			if running != nil && (found == nil || found.Own) {
 				found = running
 			}
 			if found != nil {
@@ -93,7 +95,7 @@ func newExplain(e program.Environment) *cobra.Command {
 	return c
 }
 
-// parseMethodAndPath reads the two words of a request; an address may be given whole.
+// parseMethodAndPath validates and normalizes the arguments of explain. The path may be a whole URL.
 func parseMethodAndPath(method, path string) (string, string, error) {
 	method = strings.ToUpper(method)
 	if !slices.Contains(cmdutil.HTTPMethods, method) {
@@ -106,7 +108,7 @@ func parseMethodAndPath(method, path string) (string, string, error) {
 	return method, u.EscapedPath(), nil
 }
 
-// allRoutes are those of a gateway of this binary, with what it serves beside the modules'.
+// allRoutes returns the routes of the modules, and the gateway's own routes for the API documentation.
 func allRoutes(api *web.API) []web.RouteInfo {
 	routes := api.Routes()
 	for _, path := range []string{"/openapi.json", "/docs", "/docs/"} {
@@ -133,7 +135,7 @@ func fetchCandidates(c *cobra.Command, e program.Environment, finder *cmdutil.No
 	return first, nil
 }
 
-// writeTo tells it. run is the command that starts a module.
+// writeTo prints the explanation as text. startAdvice returns advice on how to start a module.
 func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, startAdvice func(module string) string) error {
 	if x.ProxyRoute != nil {
 		return x.ProxyRoute.writeTo(w, x.Method+" "+terminal.Printable(x.Path), dataDir, now)
@@ -170,6 +172,7 @@ func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, startAd
 	return writeCandidates(*x.Candidates, w, now, startAdvice)
 }
 
+// writeCandidates prints the nodes that could get a call of a module, and why each is chosen or not.
 func writeCandidates(l admin.CandidateList, w io.Writer, now time.Time, startAdvice func(module string) string) error {
 	by := "a gateway"
 	if !l.RunsGateway {
@@ -191,25 +194,25 @@ func writeCandidates(l admin.CandidateList, w io.Writer, now time.Time, startAdv
 	return t.Print(w)
 }
 
-// routeMatch is what becomes of a request at a gateway.
+// routeMatch is the result of matching a request against the routes of the modules.
 type routeMatch struct {
 	Method string `json:"method"`
 	Path   string `json:"path"`
-	// Route is the one that takes it, nil for none; then Refusal is what is answered.
+	// Route is the matching route. If it is nil, Refusal describes the gateway's error response.
 	Route   *routeDescription `json:"route,omitempty"`
 	Refusal string            `json:"refusal,omitempty"`
-	// SimilarRoutes are routes that may have been meant.
+	// SimilarRoutes lists routes that the user may have meant.
 	SimilarRoutes []string `json:"near,omitempty"`
-	// Module is whose route it is, Calls are the methods of it that a gateway may call, Needs the modules that it calls.
+	// Module is the owner of the route. Calls lists its methods that a gateway may call, and Needs the modules that it calls.
 	Module string   `json:"module,omitempty"`
 	Calls  []string `json:"calls,omitempty"`
 	Needs  []string `json:"needs,omitempty"`
 }
 
-// maxSimilarRoutes is how many near routes are shown.
+// maxSimilarRoutes limits the number of routes that explain suggests for an unknown path.
 const maxSimilarRoutes = 5
 
-// matchRoute finds the route that takes a request, by the rules of the mux that serves them.
+// matchRoute finds the route for a request. It uses an http.ServeMux, so that the rules are those of the gateway.
 func matchRoute(method, path string, routes []web.RouteInfo) routeMatch {
 	mux, out := http.NewServeMux(), routeMatch{Method: method, Path: path}
 	byPattern := make(map[string]web.RouteInfo, len(routes))
@@ -249,7 +252,7 @@ func matchRoute(method, path string, routes []web.RouteInfo) routeMatch {
 	return out
 }
 
-// similarRoutes are those with a path like this one, else those that begin alike, the shortest first.
+// similarRoutes returns the routes whose path or first path segment is similar to that of path, the shortest first.
 func similarRoutes(path string, routes []web.RouteInfo) []string {
 	firstSegment := func(path string) string {
 		head, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
@@ -269,7 +272,7 @@ func similarRoutes(path string, routes []web.RouteInfo) []string {
 	return near[:min(len(near), maxSimilarRoutes)]
 }
 
-// addModuleDetails adds what the module's declaration says of the request's way on.
+// addModuleDetails fills in Calls and Needs from the declaration of the route's module.
 func (r *routeMatch) addModuleDetails(p program.Program) {
 	for _, m := range p.Modules {
 		if m.Name != r.Module {

@@ -19,18 +19,18 @@ import (
 	"holon/modules/gateway/gatewayfx"
 )
 
-// proxyRoute is a route to a service outside, with what a running gateway makes of its instances.
+// proxyRoute is a route that the gateway proxies, with the state of its instances on a running gateway.
 type proxyRoute struct {
 	gatewayfx.RouteState
-	// Node is the gateway that was asked, "" for none; then the state of instances is that of a beginning.
+	// Node names the gateway that reported the state. If it is empty, no gateway runs, and the instances have their initial state.
 	Node string `json:"node,omitempty"`
-	// Stale says that the gateway has no route of that name, or another one: its configuration was changed and not reloaded.
+	// Stale is true if the gateway has no route with this name and path, because it has not reloaded a changed configuration.
 	Stale bool `json:"stale,omitempty"`
-	// Pulled are the versions that the gateway has pulled.
+	// Pulled lists the versions that the gateway's canary guard has taken out of service.
 	Pulled admin.PulledVersions `json:"pulled,omitempty"`
 }
 
-// fetchRouteState fills in what a running gateway knows of the route.
+// fetchRouteState updates r with the route's state on a running gateway. It does nothing if no node runs.
 func fetchRouteState(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir string, r *proxyRoute) error {
 	if nodes, err := finder.FindRunning(c, e, dataDir); err != nil || len(nodes) == 0 {
 		return err
@@ -49,15 +49,16 @@ func fetchRouteState(c *cobra.Command, e program.Environment, finder *cmdutil.No
 	return nil
 }
 
-// matchGatewayRoute asks a running gateway which route takes a request. asked is false if none runs, or if it is too old to say.
+// matchGatewayRoute returns the route that a running gateway would choose for a request. responded is false if no gateway runs, or if
+// its release does not support this request.
 func matchGatewayRoute(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, method, host, path string) (route *gatewayfx.RouteState, responded bool) {
 	var m admin.RouteMatch
 	_, err := finder.Get(c, e, "/routes/match?"+url.Values{"method": {method}, "host": {host}, "path": {path}}.Encode(), &m)
 	return m.Route, err == nil
 }
 
-// unconfiguredRoutes are the routes that a running gateway has and the configuration at hand has not, in words; "" for none, or where
-// nobody can be asked.
+// unconfiguredRoutes returns a sentence that names the routes of a running gateway which the configuration lacks. It returns "" if
+// there are none, or if no gateway responds.
 func unconfiguredRoutes(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, configured []gatewayfx.RouteState) string {
 	var l admin.RouteList
 	n, err := finder.Get(c, e, "/routes", &l)
@@ -76,6 +77,7 @@ func unconfiguredRoutes(c *cobra.Command, e program.Environment, finder *cmdutil
 	return fmt.Sprintf("the gateway on node %s has routes that are not in this configuration: %s", n.Name, strings.Join(names, ", "))
 }
 
+// writeTo prints the route and its instances as text.
 func (r *proxyRoute) writeTo(w io.Writer, request, dataDir string, now time.Time) error {
 	by := "route " + r.Name + " (gateway.routes)"
 	if r.Own {
@@ -118,7 +120,7 @@ func (r *proxyRoute) writeTo(w io.Writer, request, dataDir string, now time.Time
 	return i.Print(w)
 }
 
-// formatAccess says who may ask.
+// formatAccess says who may use the route.
 func (r *proxyRoute) formatAccess() string {
 	switch {
 	case r.Auth == "none":
@@ -136,7 +138,7 @@ func (r *proxyRoute) formatAccess() string {
 	return who
 }
 
-// formatPreference says in a word or two whether an instance gets requests.
+// formatPreference says whether the gateway chooses an instance first, last or never, and why.
 func (r *proxyRoute) formatPreference(in gatewayfx.Instance, now time.Time) string {
 	direct := slices.ContainsFunc(r.Instances, func(own gatewayfx.Instance) bool { return own.Here && !own.Last })
 	switch {

@@ -54,7 +54,8 @@ func newMembers(e program.Environment) *cobra.Command {
 	return c
 }
 
-// fetchOpenMoves asks all nodes at once for their moves. Nodes that are lost, do not answer or run an older release report none.
+// fetchOpenMoves collects the unfinished moves from all nodes concurrently. It skips nodes that are lost, do not respond or run an
+// older release.
 func fetchOpenMoves(nodes *cmdutil.ClusterClient, l admin.MemberList) (all []admin.Move) {
 	reported := make([][]admin.Move, len(l.Nodes))
 	var requests sync.WaitGroup
@@ -83,7 +84,8 @@ func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
 		fmt.Fprintln(w)
 		t = terminal.NewTable("HOME OF", "STORE", "NODE")
 		for _, h := range l.Homes {
-			t.Row(h.Module, "…"+h.Store[max(len(h.Store)-8, 0):], formatHome(h)) // all begin with the time
+			// Show the end of the store's ID, because all IDs begin with a timestamp.
+			t.Row(h.Module, "…"+h.Store[max(len(h.Store)-8, 0):], formatHome(h))
 		}
 		if err := t.Print(w); err != nil {
 			return err
@@ -98,7 +100,7 @@ func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
 	return nil
 }
 
-// formatModules are those of the node, each with its state where that is not the node's.
+// formatModules lists a node's modules. It adds a module's state if that differs from the node's.
 func formatModules(m admin.Member) string {
 	names := make([]string, len(m.Modules))
 	for i, module := range m.Modules {
@@ -109,6 +111,7 @@ func formatModules(m admin.Member) string {
 	return cmdutil.OrDash(strings.Join(names, ", "))
 }
 
+// formatHome names the node that holds a module's data, and says if the module does not run there.
 func formatHome(h admin.MemberHome) string {
 	switch {
 	case h.NodePresent:
@@ -120,7 +123,7 @@ func formatHome(h admin.MemberHome) string {
 	}
 }
 
-// watchInterval is how often the watch looks. A node that stops is seen draining for about a second before it is gone.
+// watchInterval is how often members -w polls. It is short enough to show a stopping node, which drains for about a second.
 const watchInterval = 400 * time.Millisecond
 
 func writeChange(m admin.MemberChange, w io.Writer, asJSON bool) error {
@@ -131,7 +134,8 @@ func writeChange(m admin.MemberChange, w io.Writer, asJSON bool) error {
 	return err
 }
 
-// watchMembers prints what changes until Ctrl-C. When the node that is asked goes away, another of the data dir is asked.
+// watchMembers prints each change of the member list until Ctrl-C. If the polled node stops, it switches to another node of the data
+// dir.
 func watchMembers(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n admin.Client, l admin.MemberList, asJSON bool) error {
 	ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt)
 	defer stop()
@@ -145,7 +149,7 @@ func watchMembers(c *cobra.Command, e program.Environment, finder *cmdutil.NodeF
 	for {
 		select {
 		case <-ctx.Done():
-			return nil // it was to end
+			return nil // Ctrl-C is the normal way to exit.
 		case <-tick.C:
 		}
 		var now admin.MemberList
@@ -170,7 +174,7 @@ func watchMembers(c *cobra.Command, e program.Environment, finder *cmdutil.NodeF
 	}
 }
 
-// diffMembers are what has become different since l, by node.
+// diffMembers returns the changes between two member lists.
 func diffMembers(previous admin.MemberList, current admin.MemberList) []admin.MemberChange {
 	var out []admin.MemberChange
 	add := func(node, format string, args ...any) {

@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// testMember is a node of a list, with one module in the node's own state.
+// testMember returns a member with one module, which has the same state as the node.
 func testMember(name, state, module string) admin.Member {
 	return admin.Member{
 		Node: name, Boot: "b1", State: state, Address: "127.0.0.1:7947", Gossip: "127.0.0.1:7946", Version: "1.0",

@@ -31,10 +31,11 @@ func newMeter(e program.Environment) *cobra.Command {
 			"how many of those were in a row, and which modules must be up. It reports calls in a loop and cycles between modules. It forecasts " +
 			"each route's median time with the modules on separate nodes. Given a route, such as 'GET /orders/{id}', it shows its tree of calls.",
 		Example: "  holon meter\n  holon meter --apart order --rtt 5ms\n  holon meter POST /orders",
-		Args:    cobra.MaximumNArgs(2), // a route without quotes is two
+		Args:    cobra.MaximumNArgs(2), // A route without quotes is two arguments.
 		RunE: func(c *cobra.Command, args []string) error {
 			route := strings.Join(args, " ")
-			if len(apart) > 0 && len(args) > 0 && e.Program.HasModule(args[0]) { // also the pattern of a module that is an http.Handler
+			// Catch "--apart order user", where the second module would be read as a route.
+			if len(apart) > 0 && len(args) > 0 && e.Program.HasModule(args[0]) {
 				return exit.UsageError(c, fmt.Sprintf("%s is a module: join the modules of --apart with commas, or name a route with its method", args[0]))
 			}
 			n, err := finder.Find(c, e, true)
@@ -69,6 +70,7 @@ func newMeter(e program.Environment) *cobra.Command {
 	return c
 }
 
+// writeMeter prints the table of routes, the loops and the cycles. If trees is set, it also prints each route's tree of calls.
 func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 	for _, g := range m.Missing {
 		cmdutil.WriteMissingNodes(w, []cmdutil.MissingNode{{Node: g.Node, Reason: g.Reason}})
@@ -131,7 +133,7 @@ func formatNeeds(needs []admin.MeterNeed) string {
 	return cmdutil.OrDash(strings.Join(slices.Concat(always, others), ", "))
 }
 
-// writeCallTree shows the calls of a request on a line of time.
+// writeCallTree prints the calls of a route's request with the most calls, on a timeline.
 func writeCallTree(w io.Writer, r admin.MeterRoute) error {
 	if len(r.Tree) == 0 {
 		_, err := fmt.Fprintf(w, "\n%s made no calls\n", r.Route)

@@ -96,7 +96,7 @@ func writeRequests(w io.Writer, list []web.Request) error {
 	return t.Print(w)
 }
 
-// slowestPart names what took most of a request's time: its client or a call.
+// slowestPart names the client if it took more than half of a request's time, and otherwise the slowest call.
 func slowestPart(r web.Request) string {
 	if client := r.Waited + r.Read; client > r.Took/2 {
 		return "the client " + cmdutil.ShortDuration(client)
@@ -108,7 +108,7 @@ func slowestPart(r web.Request) string {
 	return call.Method + " " + cmdutil.ShortDuration(call.Took)
 }
 
-// writeRequest shows one request and its calls on a line of time.
+// writeRequest prints one request, and its calls on a timeline.
 func writeRequest(w io.Writer, r web.Request) error {
 	t := terminal.NewTable()
 	for _, row := range [][2]string{
@@ -141,10 +141,10 @@ func writeRequest(w io.Writer, r web.Request) error {
 	return nil
 }
 
-// barWidth is how many characters stand for the whole time of a request.
+// barWidth is the width of the timeline, in characters. It represents the whole duration of a request.
 const barWidth = 40
 
-// timelineBar draws a part of the whole: where it began and how long it was.
+// timelineBar draws the start and the duration of a call as a bar on the timeline of its request.
 func timelineBar(start, took, whole time.Duration) string {
 	if whole <= 0 {
 		return ""
@@ -155,13 +155,13 @@ func timelineBar(start, took, whole time.Duration) string {
 	return strings.Repeat("·", from) + strings.Repeat("█", to-from) + strings.Repeat("·", barWidth-to)
 }
 
-// formatRequestTime tells of a client that took its time.
+// formatRequestTime formats a request's duration, and the part of it that was spent waiting for the client.
 func formatRequestTime(r web.Request) string {
 	text := cmdutil.ShortDuration(r.Took)
 	if r.Waited > 0 {
 		text += ", of which " + cmdutil.ShortDuration(r.Waited) + " until the body had arrived"
 	}
-	if r.Read > r.Took/10 { // any answer takes a moment to write
+	if r.Read > r.Took/10 { // Every response takes a moment to write, so report only a large share.
 		text += ", and " + cmdutil.ShortDuration(r.Read) + " until the client had received the response"
 	}
 	return text

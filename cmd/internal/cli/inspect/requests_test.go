@@ -11,7 +11,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestSlowClientsAreNamed where a request took its time because its client did.
+// If a request was slow because of its client, the output names the client.
 func TestSlowClientsAreNamed(t *testing.T) {
 	t.Parallel()
 	r := web.Request{Method: "GET", Route: "shop", Path: "/shop/file", Status: 200, Took: 19 * time.Second, Waited: time.Second, Read: 17 * time.Second,

@@ -15,13 +15,13 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// serviceList is what `holon services -o json` prints.
+// serviceList is the output of `services -o json`.
 type serviceList struct {
 	ServedBy string    `json:"asked"`
 	Services []service `json:"services"`
 }
 
-// service is a module and where it runs; Instances is empty for one that runs nowhere.
+// service is a module with the nodes that run it. Instances is empty if no node runs the module.
 type service struct {
 	Name      string            `json:"name"`
 	Instances []serviceInstance `json:"instances"`
@@ -33,7 +33,7 @@ type serviceInstance struct {
 	Address string `json:"address"`
 	Major   int    `json:"major"`
 	State   string `json:"state"`
-	// Place is local for the node that was asked, remote for others.
+	// Place is "local" for the node that reported the list, and "remote" for the others.
 	Place string `json:"place"`
 }
 
@@ -62,7 +62,7 @@ func newServices(e program.Environment) *cobra.Command {
 	return c
 }
 
-// groupByModule turns the nodes around: the modules this binary has and those that others run, sorted.
+// groupByModule converts a list of nodes into a sorted list of modules. It includes the known modules that no node runs.
 func groupByModule(l admin.MemberList, known []string) serviceList {
 	found := make(map[string][]serviceInstance)
 	for _, name := range known {
@@ -74,7 +74,7 @@ func groupByModule(l admin.MemberList, known []string) serviceList {
 			if in.Node == l.ServedBy {
 				in.Place = "local"
 			}
-			// A node's word about itself is about all of its modules, unless that is that it is ready.
+			// If a node is not ready, its state overrides the states of its modules.
 			if m.State != "ready" {
 				in.State = m.State
 			}

@@ -84,8 +84,8 @@ func pollLiveMap(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFi
 	return last
 }
 
-// topScreenLines are a screen: what there is in all, what is wrong, the nodes, and what goes between their modules. The last two stand beside
-// each other where the width, 0 for any, has room.
+// topScreenLines returns the lines of one screen: totals, problems, moves, nodes, and the traffic between modules. The last two tables
+// are side by side if they fit into width. A width of 0 means no limit.
 func topScreenLines(p admin.LiveMap, now time.Time, width int) []string {
 	nodes, requests, failed := 0, 0.0, 0.0
 	for _, r := range p.Rows {
@@ -100,7 +100,7 @@ func topScreenLines(p admin.LiveMap, now time.Time, width int) []string {
 	}
 	out := []string{fmt.Sprintf("cluster %.8s   %s   %s requests/s   %s failed/s   %s",
 		cmdutil.OrDash(p.Cluster), terminal.Plural(nodes, "node", "nodes"), cmdutil.FormatRate(requests), cmdutil.FormatRate(failed), now.Format(time.TimeOnly))}
-	if len(p.Rows) == 0 { // nothing is known
+	if len(p.Rows) == 0 { // No node has responded, so omit the totals.
 		out[0] = fmt.Sprintf("cluster %.8s   %s", cmdutil.OrDash(p.Cluster), now.Format(time.TimeOnly))
 	}
 	for _, t := range p.Problems {
@@ -151,10 +151,10 @@ func nodeTableLines(rows []admin.MapRow, now time.Time) []string {
 	return t.Lines()
 }
 
-// moduleFlow is what goes from one module to another, on all nodes.
+// moduleFlow identifies the traffic from one module to another, summed over all nodes.
 type moduleFlow struct{ from, to, place string }
 
-// trafficTableLines sums up the lines of all nodes by module.
+// trafficTableLines returns the table of calls and events between modules. It sums the edges of all nodes by module.
 func trafficTableLines(edges []admin.MapEdge) []string {
 	var order []moduleFlow
 	sums := make(map[moduleFlow]*admin.MapEdge)
@@ -164,7 +164,7 @@ func trafficTableLines(edges []admin.MapEdge) []string {
 		}
 		f := moduleFlow{cmdutil.ModuleOfEndpoint(l.From), "→ " + cmdutil.ModuleOfEndpoint(l.To), l.Place}
 		if l.Kind == admin.EdgeEvent {
-			f.to = "⇢ " + cmp.Or(l.Subscriber, cmdutil.ModuleOfEndpoint(l.To)) // an inlet's line has no subscriber
+			f.to = "⇢ " + cmp.Or(l.Subscriber, cmdutil.ModuleOfEndpoint(l.To)) // An edge from an inlet has no subscriber.
 		}
 		sum := sums[f]
 		if sum == nil {
@@ -195,7 +195,8 @@ func trafficTableLines(edges []admin.MapEdge) []string {
 	return t.Lines()
 }
 
-// screen draws one text over the other on a terminal, and prints one after the other elsewhere.
+// screen shows a text that changes. On a terminal, each text replaces the previous one. Otherwise, the texts are printed one after
+// another.
 type screen struct {
 	terminal *os.File
 	out      io.Writer
@@ -209,7 +210,7 @@ func newScreen(to, out io.Writer, program string) *screen {
 	return &screen{terminal: to.(*os.File), out: &terminal.SafeWriter{To: to, Colours: true, Program: program}}
 }
 
-// draw draws the lines, cut to the window.
+// draw shows the lines that the function returns for the window's width. On a terminal, it cuts them to the size of the window.
 func (s *screen) draw(lines func(width int) []string) error {
 	var b strings.Builder
 	if s.terminal == nil {
@@ -222,7 +223,7 @@ func (s *screen) draw(lines func(width int) []string) error {
 	} else {
 		width, height := terminal.WindowSize(s.terminal)
 		all := lines(width)
-		if height > 1 && len(all) > height-1 { // the cursor needs one
+		if height > 1 && len(all) > height-1 { // The cursor needs the last row.
 			all = append(all[:height-2:height-2], "…")
 		}
 		if !s.hasDrawn {
@@ -239,11 +240,11 @@ func (s *screen) draw(lines func(width int) []string) error {
 	return err
 }
 
-// sideBySide puts one text at the right of another.
+// sideBySide joins two blocks of lines into two columns.
 func sideBySide(left, right []string) []string {
 	wide := maxWidth(left) + 3
 	out := make([]string, max(len(left), len(right)))
-	left, right = slices.Concat(left, out), slices.Concat(right, out) // pads both with empty lines
+	left, right = slices.Concat(left, out), slices.Concat(right, out) // Pad both with empty lines.
 	for i := range out {
 		out[i] = strings.TrimRight(left[i]+strings.Repeat(" ", wide-terminal.Width(left[i]))+right[i], " ")
 	}

@@ -57,7 +57,7 @@ func newWhyNotReady(e program.Environment) *cobra.Command {
 // checkNameExists returns an error unless the name is a module of the program, is registered, or is a dependency of a registered service.
 func checkNameExists(name string, p program.Program, catalogue admin.Catalogue) error {
 	names := p.ModuleNames()
-	for _, vertex := range catalogue.Graph { // the graph has all registered services and their dependencies
+	for _, vertex := range catalogue.Graph { // The graph has all registered services and their dependencies.
 		names = append(names, vertex.Name)
 	}
 	if slices.Contains(names, name) {
@@ -68,7 +68,8 @@ func checkNameExists(name string, p program.Program, catalogue admin.Catalogue) 
 		"there is no module or registered service %q%s", name, cmdutil.TextIf(near != "", "  (did you mean "+near+"?)"))
 }
 
-// firstUnreadyDependency is the first thing that does not work of all that this one depends on, or the thing itself.
+// firstUnreadyDependency follows the first unready dependency of s down to the root cause. It returns s if there is no such
+// dependency.
 func firstUnreadyDependency(s admin.DependencyStatus) admin.DependencyStatus {
 	for _, need := range s.Needs {
 		if !need.Ready && !need.AlreadyListed {
@@ -78,7 +79,8 @@ func firstUnreadyDependency(s admin.DependencyStatus) admin.DependencyStatus {
 	return s
 }
 
-// adviceForUnready is what to do about something that does not work. How a module is started, run knows.
+// adviceForUnready returns the next step for a module or service that is not ready. startAdvice returns advice on how to start a
+// module.
 func adviceForUnready(s admin.DependencyStatus, p program.Program, startAdvice func(module string) string) string {
 	switch {
 	case s.Instances > 0:
@@ -90,6 +92,7 @@ func adviceForUnready(s admin.DependencyStatus, p program.Program, startAdvice f
 	}
 }
 
+// writeDependencyTree prints the readiness of a module or service, and that of its dependencies indented below it.
 func writeDependencyTree(s admin.DependencyStatus, w io.Writer, indent string) error {
 	state := "ready"
 	switch {

@@ -14,7 +14,7 @@ import (
 	"holon/modules/registry"
 )
 
-// TestWhyNotReady walks through a graph in which something is missing far below, and something depends on itself.
+// The graph has a missing dependency several levels down, and a module that depends on itself.
 func TestWhyNotReady(t *testing.T) {
 	good := registry.Instance{ID: "1", Kind: registry.KindLease, State: "ready", Health: registry.Health{Status: registry.Passing}}
 	bad := registry.Instance{ID: "2", Kind: registry.KindLease, State: "ready", Health: registry.Health{Status: registry.Failing, Reason: "connection refused"}}
@@ -55,7 +55,7 @@ func TestWhyNotReady(t *testing.T) {
 	require.True(t, admin.Catalogue{Services: l.Services}.DependencyTree("cart").Ready)
 }
 
-// TestStartAdvice names real addresses, and the node that has the data.
+// The advice has real addresses, and names the node that has the module's data.
 func TestStartAdvice(t *testing.T) {
 	t.Parallel()
 	c := newWhyNotReady(program.Environment{Program: testProgram})

@@ -20,11 +20,11 @@ import (
 )
 
 const (
-	// maxDemoRate bounds the load, in requests a second: it is to be looked at, not to measure anything.
+	// maxDemoRate limits the load, in requests per second. The demo is for watching, not for benchmarks.
 	maxDemoRate = 200
-	// secondsPerStatusLine is how many seconds lie between two lines of status where each stays.
+	// secondsPerStatusLine is the interval between status lines if the output is not a terminal.
 	secondsPerStatusLine = 5
-	// finishTimeout is how long the customers have at the end to finish what they began, and their orders to be counted.
+	// finishTimeout limits the final wait for the last requests, and for the orders to be counted.
 	finishTimeout = 30 * time.Second
 )
 
@@ -61,9 +61,9 @@ func newDemo(e program.Environment) *cobra.Command {
 	return c
 }
 
-// runDemo runs the demo until it is to end, and says what came of it.
+// runDemo starts the nodes and the load, runs until the user or the duration ends the demo, and prints the result.
 func runDemo(c *cobra.Command, e program.Environment, rate int, duration time.Duration, split bool) (err error) {
-	// open is the time in which customers come, all the time that there is at all. Ctrl-C ends the first, and pressed again the second.
+	// The first Ctrl-C cancels loadCtx, which stops new requests. The second cancels demoCtx, which ends everything.
 	demoCtx, cancelDemo := context.WithCancelCause(c.Context())
 	defer cancelDemo(nil)
 	loadCtx, stopLoad := context.WithCancel(demoCtx)
@@ -82,7 +82,7 @@ func runDemo(c *cobra.Command, e program.Environment, rate int, duration time.Du
 	}
 	defer func() { err = errors.Join(err, fleet.Close()) }()
 	progress.Println("starting " + nodes + " ...")
-	endStartPhase := context.AfterFunc(loadCtx, abort) // until there is something to finish, the first Ctrl-C ends everything
+	endStartPhase := context.AfterFunc(loadCtx, abort) // During the start there is nothing to finish, so the first Ctrl-C ends everything.
 	crowd := demo.NewCustomers(fleet.URL)
 	if err = fleet.Start(demoCtx); err == nil {
 		err = crowd.Register(demoCtx)
@@ -109,7 +109,8 @@ func runDemo(c *cobra.Command, e program.Environment, rate int, duration time.Du
 
 var errFinishTimeout = exit.Errorf("", "the simulated customers did not finish their requests within %s", finishTimeout)
 
-// readKeys are the keys that are pressed. The goroutine waits for the next one until the process ends: reading a terminal cannot be given up.
+// readKeys returns a channel of the keys that the user presses. Its goroutine lasts until the process exits, because a read from a
+// terminal cannot be cancelled.
 func readKeys(in io.Reader) <-chan byte {
 	keys := make(chan byte)
 	if in == nil {
@@ -126,7 +127,7 @@ func readKeys(in io.Reader) <-chan byte {
 	return keys
 }
 
-// demoSession is a demo that runs.
+// demoSession is a running demo: its nodes, its simulated customers and its output.
 type demoSession struct {
 	progress *cmdutil.Progress
 	fleet    *demo.Fleet
@@ -137,6 +138,7 @@ type demoSession struct {
 	splitter *demo.Splitter
 }
 
+// printWelcome prints the addresses and the keys, and opens the console.
 func (d *demoSession) printWelcome(rate int) {
 	t := terminal.NewTable()
 	for _, n := range d.fleet.InitialNodes {
@@ -155,7 +157,8 @@ func (d *demoSession) printWelcome(rate int) {
 	d.progress.Println(keys + "\n  k  kill a node, as kill -9 does     r  bring it back at once\n  c  open the console                 Ctrl-C  end; nothing is left behind\n")
 }
 
-// openConsole opens it in the browser, or says where it is: an address lets in one browser.
+// openConsole opens the console in a browser, and prints its address. Each call gets a new address, since an address signs in only one
+// browser.
 func (d *demoSession) openConsole() {
 	address, err := cmdutil.ConsoleURL(d.command, d.fleet.GatewayClient(), false)
 	if err != nil {
@@ -169,7 +172,7 @@ func (d *demoSession) openConsole() {
 	d.progress.Println("  console, valid for one browser for one minute: " + address)
 }
 
-// run tells how it goes, and does what the keys say, until ctx ends.
+// run updates the status each second and handles keys, until ctx ends.
 func (d *demoSession) run(ctx context.Context, keys <-chan byte) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -214,7 +217,7 @@ func (d *demoSession) handleKey(ctx context.Context, key byte) {
 	}
 }
 
-// finish lets the customers finish, and holds their orders against those that were counted.
+// finish waits for the last requests, and checks that the accounts count exactly the orders that were confirmed.
 func (d *demoSession) finish(ctx context.Context) error {
 	d.progress.Close()
 	d.progress.Println("\nwaiting for the last requests; Ctrl-C exits at once")
@@ -228,7 +231,7 @@ func (d *demoSession) finish(ctx context.Context) error {
 	case errors.Is(context.Cause(ctx), errFinishTimeout):
 		return errFinishTimeout
 	case ctx.Err() != nil:
-		return nil // the person has seen enough
+		return nil // The user pressed Ctrl-C again.
 	case err != nil:
 		return err
 	}
@@ -245,7 +248,7 @@ func (d *demoSession) finish(ctx context.Context) error {
 	return nil
 }
 
-// awaitOrderCount returns how many orders the accounts have, as soon as it is as many as there are.
+// awaitOrderCount polls the number of orders in the accounts until it equals orders or ctx ends. It returns the last count.
 func (d *demoSession) awaitOrderCount(ctx context.Context, orders int64) (int64, error) {
 	for {
 		counted, err := d.crowd.CountOrders(ctx)

@@ -44,7 +44,8 @@ func newDev(e program.Environment) *cobra.Command {
 			if plan && err == nil {
 				return dev.NewPlan(s).Print(e.Out)
 			}
-			// The source may have other modules than this binary, and a file can be mended while dev waits. A wrong flag cannot.
+			// Only an invalid flag is fatal. The source may have other modules than this binary, and the user can fix a file while dev
+			// waits.
 			if configErr, ok := errors.AsType[*configs.Error](err); plan || ok && configErr.Origin.Layer == configs.FromFlag && configErr.Key != "modules" {
 				return err
 			}
@@ -55,16 +56,16 @@ func newDev(e program.Environment) *cobra.Command {
 			return runDev(c, e, s, o)
 		},
 	}
-	c.Flags().SortFlags = false // its own flags come first
+	c.Flags().SortFlags = false // List dev's own flags first.
 	c.Flags().BoolVar(&split, "split", false, "run each module in a process of its own, on loopback")
 	runFlags.VisitAll(func(f *pflag.Flag) { f.Hidden = !slices.Contains(strings.Fields(cmdutil.CommonSettingFlags), f.Name) })
 	c.Flags().AddFlagSet(runFlags)
 	c.Flags().BoolVar(&plan, "plan", false, "print what this binary would run, for a running dev")
-	_ = c.Flags().MarkHidden("plan") // it is defined in the line above
+	_ = c.Flags().MarkHidden("plan") // This cannot fail: the flag exists.
 	return c
 }
 
-// changedFlags returns those of some flags that the user has typed.
+// changedFlags returns the flags of runFlags that the user has set, with their values as text.
 func changedFlags(c *cobra.Command, runFlags *pflag.FlagSet) dev.Flags {
 	flags := make(dev.Flags)
 	c.Flags().Visit(func(f *pflag.Flag) {
@@ -79,7 +80,7 @@ func changedFlags(c *cobra.Command, runFlags *pflag.FlagSet) dev.Flags {
 	return flags
 }
 
-// runDev completes the options. The settings are nil if this binary refuses them.
+// runDev completes the options, and runs the build loop. s is nil if the settings are invalid for this binary.
 func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev.Options) (err error) {
 	for name := range o.Flags {
 		if _, set := dev.FlagsSetBySplit[name]; o.Split && (set || name == "token") {
@@ -104,7 +105,7 @@ func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev
 		o.InitialPlan = dev.NewPlan(s)
 	}
 	o.Listen = func(addr string) (net.Listener, error) {
-		if addr == o.InitialPlan.HTTP { // as run does, which takes the next port if the default is in use
+		if addr == o.InitialPlan.HTTP { // Like run, use the next port if the default port is in use.
 			return (&ports.Opener{Settings: s, Ports: new(modules.Ports), Log: log}).OpenPort(ctx, "http", addr)
 		}
 		return new(net.ListenConfig).Listen(ctx, "tcp", addr)

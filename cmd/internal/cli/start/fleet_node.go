@@ -10,7 +10,8 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// newFleetNode is what demo and chaos run their nodes with: holon run, until the standard input ends, which it does with its parent.
+// newFleetNode returns the hidden command with which demo and chaos start their nodes. It works like run, but stops when its standard
+// input ends. So the node stops when its parent process exits.
 func newFleetNode(e program.Environment) *cobra.Command {
 	var withLinks bool
 	var faults string
@@ -26,7 +27,7 @@ func newFleetNode(e program.Environment) *cobra.Command {
 			defer stop()
 			links := fleet.NewLinks()
 			defer links.Close()
-			go func() { // it ends with the process
+			go func() { // This goroutine lasts until the input ends or the process exits.
 				defer stop()
 				links.ReadTables(e.In)
 			}()

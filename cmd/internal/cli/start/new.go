@@ -132,7 +132,8 @@ func newNewDeploy(e program.Environment) *cobra.Command {
 	return c
 }
 
-// describeModulesForDeploy describes the program's modules. Invalid settings are no obstacle: a secret that a module requires need not be on this machine.
+// describeModulesForDeploy returns each module's need for a database, secrets and settings. It tolerates invalid settings, because a
+// secret that a module requires may be missing on this machine.
 func describeModulesForDeploy(e program.Environment) ([]scaffold.Deployed, error) {
 	s, err := settings.LoadFrom(e.Program, configs.Sources{Env: e.Env})
 	if s == nil {

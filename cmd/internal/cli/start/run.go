@@ -50,17 +50,17 @@ func newRun(e program.Environment) *cobra.Command {
 		},
 	}
 	cmdutil.AddAllSettingFlags(c)
-	// No setting: it is for the one start after which the data dir remembers the new store.
+	// This flag is not a setting, because it applies to one start only. After that, the data dir records the new store.
 	c.Flags().StringSliceVar(&newStores, "new-store", nil,
 		"let these modules start although their old data is missing here, with the current data or none, or let them take over another program's schema (only as a flag)")
 	c.Flags().StringVar(&token, "token", "",
 		"join token for the first start in this data dir (holon token create prints it; "+settings.TokenVariable+" or "+settings.TokenVariable+"_FILE hides it from other users)")
 	c.Flags().StringVar(&devConsole, "dev-console", "", "folder with the files of the console, to work on them without building")
-	_ = c.Flags().MarkHidden("dev-console") // it is defined in the line above
+	_ = c.Flags().MarkHidden("dev-console") // This cannot fail: the flag exists.
 	return c
 }
 
-// validateNewStores checks the modules of --new-store.
+// validateNewStores checks that this node runs each module of --new-store, by its settings or after a move. It returns the names.
 func validateNewStores(c *cobra.Command, s *settings.Settings, names []string) ([]string, error) {
 	if len(names) == 0 {
 		return nil, nil

@@ -18,12 +18,12 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// maxRandomSeed keeps a seed that nobody has named short enough to type.
+// maxRandomSeed keeps a random seed short enough to type.
 const maxRandomSeed = 1_000_000
 
 func newChaos(e program.Environment) *cobra.Command {
 	o := chaos.Options{Program: e.Program, Env: e.Env, Log: e.Err}
-	if !strings.Contains(os.Args[0], "go-build") { // nobody can type the path of what go run has built
+	if !strings.Contains(os.Args[0], "go-build") { // The temporary path of a binary from go run is useless in a suggested command.
 		o.Binary = os.Args[0]
 	}
 	var format terminal.OutputFormat
@@ -63,11 +63,13 @@ func newChaos(e program.Environment) *cobra.Command {
 	return c
 }
 
+// runChaos runs chaos and prints its report. It returns an error if there are findings.
 func runChaos(c *cobra.Command, o chaos.Options, format terminal.OutputFormat) error {
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
 	defer cmdutil.OnExitSignal(cancel, cancel)()
-	// The command inherits this. It runs in the background, where a question on the terminal would stop it for ever; now the read fails.
+	// The user's command runs in the background, where a read from the terminal would suspend it forever. It inherits the ignored
+	// signals, so the read fails instead.
 	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU)
 	report, err := chaos.Run(ctx, o)
 	if report != nil {

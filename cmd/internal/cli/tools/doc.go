@@ -1,2 +1,5 @@
-// Package tools has the remaining commands: chaos, openapi, mcp, man and version.
+// Package tools has the commands under the heading "Other tools": chaos, openapi, mcp, man and version.
+//
+// The mcp command has three files. mcp_tools.go lists the tools that a coding agent gets, mcp.go runs a built-in command for each tool
+// call, and mcp_stream.go protects the session from invalid input.
 package tools

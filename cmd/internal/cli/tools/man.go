@@ -26,8 +26,8 @@ func newMan(name string) *cobra.Command {
 	}
 }
 
-// writeManPages writes a page for a command and for each one below it into a folder, which it makes where there is none. Equal
-// commands give equal pages: no date is in them.
+// writeManPages writes a page for c and for each visible subcommand into dir, which it creates if needed. The pages contain no date,
+// so they are reproducible.
 func writeManPages(c *cobra.Command, dir string) error {
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return err
@@ -47,11 +47,12 @@ func visibleSubcommands(c *cobra.Command) []*cobra.Command {
 	return slices.DeleteFunc(slices.Clone(c.Commands()), func(child *cobra.Command) bool { return !child.IsAvailableCommand() })
 }
 
-// manPageName is what a command's page is called, such as holon-events-ls.
+// manPageName returns the name of a command's page, such as holon-events-ls.
 func manPageName(c *cobra.Command) string { return strings.ReplaceAll(c.CommandPath(), " ", "-") }
 
+// manPage returns a command's page in roff format. It has the same headings and flags as the help.
 func manPage(c *cobra.Command) []byte {
-	c.InitDefaultHelpFlag() // cobra adds both to the command that runs, and only to that
+	c.InitDefaultHelpFlag() // Cobra adds --help and --version only to the command that runs.
 	c.InitDefaultVersionFlag()
 	var b bytes.Buffer
 	section := func(title string) { fmt.Fprintf(&b, ".SH %s\n", title) }
@@ -84,7 +85,7 @@ func manPage(c *cobra.Command) []byte {
 			fmt.Fprintf(&b, ".SS %s\n", s.Title)
 		}
 		for line := range strings.Lines(s.Flags.FlagUsages()) {
-			term, text, _ := strings.Cut(strings.TrimSpace(line), "   ") // pflag's columns
+			term, text, _ := strings.Cut(strings.TrimSpace(line), "   ") // pflag separates its columns with three spaces or more.
 			entry(term, strings.TrimSpace(text))
 		}
 	}
@@ -99,7 +100,7 @@ func manPage(c *cobra.Command) []byte {
 	return b.Bytes()
 }
 
-// roffEscapes are those that roff takes for a command or sets as another sign, which could not be copied into a shell.
+// roffEscapes escapes the characters that roff would interpret, or would print as another character that does not work in a shell.
 var roffEscapes = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`, "\n.", "\n\\&.")
 
 func escapeRoff(text string) string { return strings.TrimPrefix(roffEscapes.Replace("\n"+text), "\n") }

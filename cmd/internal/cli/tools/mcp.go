@@ -42,7 +42,7 @@ func newMCP(e program.Environment, newRoot func(program.Environment) *cobra.Comm
 			s := mcp.NewServer(&mcp.Implementation{Name: e.Program.Name, Title: e.Program.Name, Version: e.Program.Version},
 				&mcp.ServerOptions{Instructions: agentInstructions(e.Program, act), Capabilities: &mcp.ServerCapabilities{}})
 			for _, t := range availableTools(e.Program, act) {
-				if finder.AdminAddr != "" || finder.NodeName != "" { // the user has chosen the node to ask
+				if finder.AdminAddr != "" || finder.NodeName != "" { // The user has chosen the node, so the agent may not.
 					t.flags = slices.DeleteFunc(slices.Clone(t.flags), func(name string) bool { return name == "node" })
 				}
 				t.newRoot = newRoot
@@ -57,7 +57,7 @@ func newMCP(e program.Environment, newRoot func(program.Environment) *cobra.Comm
 	return c
 }
 
-// nodeFlagArgs are those that say which node is meant, as they were given: each tool's command gets them too.
+// nodeFlagArgs returns the flags that the user gave to find the node. Each tool passes them on to its command.
 func nodeFlagArgs(c *cobra.Command) (args []string) {
 	c.Flags().Visit(func(f *pflag.Flag) {
 		if f.Name != "act" {
@@ -67,7 +67,7 @@ func nodeFlagArgs(c *cobra.Command) (args []string) {
 	return args
 }
 
-// agentInstructions tell an agent what this is before it has called anything.
+// agentInstructions returns the introduction that an agent receives at the start of a session.
 func agentInstructions(p program.Program, act bool) string {
 	out := fmt.Sprintf("%s runs the modules %s in one process or split over several nodes. These tools show running nodes as they are now; "+
 		"begin with map. Results are what the commands of %s print, and say what to do next after an arrow. "+
@@ -79,14 +79,14 @@ func agentInstructions(p program.Program, act bool) string {
 	return out + " Nothing here changes anything."
 }
 
-// maxToolResultBytes bounds an answer, in bytes: an agent pays for each, and forgets other things for it.
+// maxToolResultBytes limits the size of a tool's result, because long results use up an agent's context.
 const maxToolResultBytes = 24 << 10
 
-// AddFlags offers the tool. at are the flags that say which node is meant.
+// register adds the tool to the server. nodeFlags holds the flags that find the node.
 func (t mcpTool) register(s *mcp.Server, e program.Environment, nodeFlags []string) {
 	e.HidePayloads = !t.mutating
 	destructive := t.mutating && !t.nonDestructive
-	openWorld := false // it asks nodes, and nobody else
+	openWorld := false // The tools contact only the program's nodes.
 	s.AddTool(&mcp.Tool{
 		Name: t.name, Title: t.title, Description: t.description, InputSchema: t.inputSchema(t.findCommand(e)),
 		Annotations: &mcp.ToolAnnotations{ReadOnlyHint: !t.mutating, DestructiveHint: &destructive, OpenWorldHint: &openWorld},
@@ -99,16 +99,16 @@ func (t mcpTool) register(s *mcp.Server, e program.Environment, nodeFlags []stri
 	})
 }
 
-// findCommand is the one that does the tool's work.
+// findCommand returns the built-in command that the tool runs.
 func (t mcpTool) findCommand(e program.Environment) *cobra.Command {
 	c, _, err := t.newRoot(e).Find(t.commandLine)
 	if err != nil {
-		panic(fmt.Sprintf("tool %s: %v", t.name, err)) // the tests offer every tool
+		panic(fmt.Sprintf("tool %s: %v", t.name, err)) // A test registers every tool, so this is caught before a release.
 	}
 	return c
 }
 
-// inputSchema says what the tool takes. The text of a flag is that of the command's help.
+// inputSchema returns the JSON Schema of the tool's parameters. The description of a flag comes from the command's help.
 func (t mcpTool) inputSchema(c *cobra.Command) map[string]any {
 	properties := make(map[string]any)
 	for _, a := range t.args {
@@ -147,7 +147,8 @@ func schemaProperty(kind, about string, values []string) map[string]any {
 	return p
 }
 
-// commandArgs makes the rest of a command line of what an agent has given. An empty text is none: agents fill in what they leave out.
+// commandArgs converts an agent's JSON arguments to flags and positional arguments. An empty string counts as absent, because agents
+// send one for parameters that they do not use.
 func (t mcpTool) commandArgs(arguments json.RawMessage) ([]string, error) {
 	given := make(map[string]any)
 	if len(arguments) > 0 {
@@ -186,7 +187,7 @@ func (t mcpTool) commandArgs(arguments json.RawMessage) ([]string, error) {
 			delete(values, name)
 		}
 	}
-	args = append(args, "--") // what follows is no flag, whatever it begins with
+	args = append(args, "--") // A positional argument that begins with a dash must not be read as a flag.
 	for _, a := range t.args {
 		if value, ok := values[a.name]; ok {
 			args = append(args, value)
@@ -199,6 +200,7 @@ func (t mcpTool) commandArgs(arguments json.RawMessage) ([]string, error) {
 	return args, nil
 }
 
+// parameterNames lists the tool's parameters for an error message.
 func (t mcpTool) parameterNames() (names []string) {
 	for _, a := range t.args {
 		names = append(names, a.name)
@@ -209,8 +211,8 @@ func (t mcpTool) parameterNames() (names []string) {
 	return names
 }
 
-// run runs the command and returns what it prints. One that has printed something has found something out, also where it then exits with
-// an error, as why-not-ready does.
+// run runs a command line, and returns its output as the tool's result. The result is an error only if the command failed without
+// output. For example, why-not-ready prints a valid report and then exits with 1.
 func (t mcpTool) run(ctx context.Context, e program.Environment, args []string) *mcp.CallToolResult {
 	var out, errs bytes.Buffer
 	e.In, e.Out, e.Err = nil, &out, &errs
@@ -229,7 +231,7 @@ func toolResult(text string, failed bool) *mcp.CallToolResult {
 	return &mcp.CallToolResult{Content: []mcp.Content{&mcp.TextContent{Text: text}}, IsError: failed}
 }
 
-// truncateResult cuts an answer that is too long after a whole line.
+// truncateResult cuts a text that exceeds maxToolResultBytes, at the end of a line if possible.
 func truncateResult(text string) string {
 	if len(text) <= maxToolResultBytes {
 		return text

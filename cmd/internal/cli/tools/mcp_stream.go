@@ -14,11 +14,12 @@ import (
 	"github.com/modelcontextprotocol/go-sdk/mcp"
 )
 
-// firstVersionWithoutBatches is the first version of the protocol without batches.
+// firstVersionWithoutBatches is the first version of MCP that does not allow JSON-RPC batches.
 const firstVersionWithoutBatches = "2025-06-18"
 
-// agentStream stands between an agent and the MCP library, which ends a session at the first bad line, and drops the requests in progress
-// at the end of input. The stream answers bad lines itself, and holds the end of input back until each request has its response.
+// agentStream wraps the connection between an agent and the MCP library, to work around two behaviours of the library. The library
+// ends a session at the first invalid line, so the stream responds to such lines itself. The library also drops pending requests at
+// the end of input, so the stream delays the end until each request has its response.
 type agentStream struct {
 	in *bufio.Reader
 	// unread is the rest of the line that the library is reading.
@@ -38,7 +39,7 @@ func newAgentStream(in io.Reader, out io.Writer) *agentStream {
 	return s
 }
 
-// Read returns only lines that are messages.
+// Read returns the valid lines of the input. It responds to each invalid line with an error, and skips the line.
 func (s *agentStream) Read(p []byte) (int, error) {
 	for len(s.unread) == 0 {
 		line, err := s.readLine()
@@ -61,7 +62,7 @@ func (s *agentStream) Read(p []byte) (int, error) {
 	return n, nil
 }
 
-// readLine returns the next line without the space around it. It drops the rest of one that is too long.
+// readLine returns the next line without surrounding space. It truncates a line that is too long.
 func (s *agentStream) readLine() (line []byte, err error) {
 	for err = bufio.ErrBufferFull; errors.Is(err, bufio.ErrBufferFull); {
 		var part []byte
@@ -75,7 +76,7 @@ func (s *agentStream) readLine() (line []byte, err error) {
 	return bytes.TrimSpace(line), err
 }
 
-// acceptLine notes the requests of a line, or says why the line is refused.
+// acceptLine validates a line, and records its requests as pending. For an invalid line, it returns the error to send.
 func (s *agentStream) acceptLine(line []byte) *jsonrpc.Error {
 	invalid := func(format string, args ...any) *jsonrpc.Error {
 		return &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: fmt.Sprintf(format, args...)}
@@ -105,34 +106,35 @@ func (s *agentStream) acceptLine(line []byte) *jsonrpc.Error {
 			return invalid("the line is not a JSON-RPC 2.0 message: %v", err)
 		}
 		switch r, _ := m.(*jsonrpc.Request); {
-		case r == nil, r.Method == "subscriptions/listen": // which lasts as long as the session
+		case r == nil, r.Method == "subscriptions/listen": // Nothing to wait for: this is a response, or a request that lasts as long as the session.
 		case calls[r.ID] || s.pendingIDs[r.ID]:
 			return invalid("a request with id %v is in progress: give each request its own id", r.ID.Raw())
 		case r.IsCall():
 			calls[r.ID] = true
 		case r.Method == "notifications/cancelled":
-			delete(s.pendingIDs, cancelledID(r.Params)) // it may get no response
+			delete(s.pendingIDs, cancelledID(r.Params)) // A cancelled request may get no response.
 		}
 	}
 	maps.Copy(s.pendingIDs, calls)
 	return nil
 }
 
+// cancelledID returns the ID of the request that a cancellation names.
 func cancelledID(params json.RawMessage) jsonrpc.ID {
 	var p mcp.CancelledParams
-	_ = json.Unmarshal(params, &p)       // without an id it cancels nothing
-	id, _ := jsonrpc.MakeID(p.RequestID) // nor with a wrong one
+	_ = json.Unmarshal(params, &p)       // A missing ID cancels nothing.
+	id, _ := jsonrpc.MakeID(p.RequestID) // An invalid ID cancels nothing either.
 	return id
 }
 
-// writeError answers with the id null, as JSON-RPC demands where the id of a request is unknown.
+// writeError sends an error response with a null ID, as JSON-RPC requires if the request's ID is unknown.
 func (s *agentStream) writeError(rpcErr *jsonrpc.Error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return json.NewEncoder(s.out).Encode(map[string]any{"jsonrpc": "2.0", "id": nil, "error": rpcErr})
 }
 
-// awaitResponses waits until no request is in progress, and returns the version of the protocol that was agreed.
+// awaitResponses waits until no request is pending or the stream is closed. It returns the negotiated protocol version.
 func (s *agentStream) awaitResponses() (version string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -142,7 +144,7 @@ func (s *agentStream) awaitResponses() (version string) {
 	return s.protocolVersion
 }
 
-// Write takes one line from the library: a message or a batch.
+// Write sends one line from the library, which is a message or a batch. Requests with a response in it are no longer pending.
 func (s *agentStream) Write(line []byte) (int, error) {
 	var messages []json.RawMessage
 	if json.Unmarshal(line, &messages) != nil {
@@ -152,7 +154,7 @@ func (s *agentStream) Write(line []byte) (int, error) {
 	defer s.mu.Unlock()
 	defer s.changed.Broadcast()
 	for _, raw := range messages {
-		m, _ := jsonrpc.DecodeMessage(raw) // the library has encoded it
+		m, _ := jsonrpc.DecodeMessage(raw) // The library has encoded the message, so it is valid.
 		if r, ok := m.(*jsonrpc.Response); ok {
 			delete(s.pendingIDs, r.ID)
 			var agreed struct{ ProtocolVersion string }
@@ -164,7 +166,7 @@ func (s *agentStream) Write(line []byte) (int, error) {
 	return s.out.Write(line)
 }
 
-// Close ends the wait for responses. Input and output outlive the session.
+// Close ends the wait for responses. It does not close the input or the output.
 func (s *agentStream) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

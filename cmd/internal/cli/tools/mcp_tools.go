@@ -10,30 +10,32 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// mcpTool is a command as an agent is offered it. What its flags mean, the command itself says.
+// mcpTool describes a built-in command that is offered to an agent as a tool. The descriptions of its flags come from the command's
+// help.
 type mcpTool struct {
 	newRoot                  func(program.Environment) *cobra.Command
 	name, title, description string
-	// commandLine is the command, with what its line always has.
+	// commandLine is the command with its fixed flags, such as "top --once".
 	commandLine []string
-	// args are its arguments, flags those that an agent may set; needed are the names of both that it must.
+	// args lists the positional arguments, and flags the flags that an agent may set. required names the mandatory ones of both.
 	args            []positionalArg
 	flags, required []string
-	// listFlag is a flag that may repeat. An agent gives it as an array.
+	// listFlag names a flag that may repeat. An agent passes its values as an array.
 	listFlag string
-	// requiredModule is one that the program must have.
+	// requiredModule names a module without which the tool is not offered.
 	requiredModule string
-	// mutating says that it changes something, harmless that nothing is lost or done twice by it.
+	// mutating is true if the tool changes something. nonDestructive is true if that change loses nothing and does nothing twice.
 	mutating, nonDestructive bool
 }
 
-// positionalArg is one that stands in a command line by its place.
+// positionalArg describes a positional argument of a tool's command. values lists the allowed values, if they are fixed.
 type positionalArg struct {
 	name, description string
 	values            []string
 }
 
-// availableTools are those that an agent gets. None loses anything for good: dropping events, stopping nodes and restoring data is for people.
+// availableTools returns the tools for a program, including the mutating ones if act is set. No tool destroys anything permanently:
+// only people may drop events, stop nodes and restore data.
 func availableTools(p program.Program, act bool) []mcpTool {
 	return slices.DeleteFunc(slices.Clone(allTools), func(t mcpTool) bool {
 		return t.mutating && !act || t.requiredModule != "" && !p.HasModule(t.requiredModule)

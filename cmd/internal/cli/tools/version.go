@@ -11,7 +11,7 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// versionInfo is what `version -o json` promises.
+// versionInfo is the output of `version -o json`.
 type versionInfo struct {
 	Version  string `json:"version"`
 	Follows  string `json:"follows"`
