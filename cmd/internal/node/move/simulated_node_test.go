@@ -33,7 +33,7 @@ type testNode struct {
 	// dead is true once the node has crashed or stopped.
 	dead, draining atomic.Bool
 
-	// testCluster.modulesMu guards the following fields.
+	// The following fields are guarded by testCluster.modulesMu.
 	prepared, placed, running bool
 	db                        *storage.DB
 	migrations                int
