@@ -144,7 +144,7 @@ func (j *Journal) MarkRefused(modules []string) error {
 // finishInterruptedSteps performs the file operations that are still outstanding for each record, and returns the updated records.
 func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *slog.Logger) (_ Records, err error) {
 	d := j.dir
-	for _, r := range all.filter(func(r Record) bool { return r.State == stateForcing }) {
+	for _, r := range all.InState(stateForcing) {
 		// Ignore cancellation, or a signal would make a good copy count as unusable.
 		if all, err = j.finishForce(context.WithoutCancel(ctx), all, r); errors.Is(err, errCopyUnusable) {
 			log.Warn("an interrupted holon move --force could not be finished, and was cancelled", "module", r.Module, "err", err)

@@ -115,6 +115,11 @@ func (rs Records) HasMovedIn(module string) bool {
 	return slices.ContainsFunc(rs, func(r Record) bool { return r.Module == module && r.State == StateTakenOver })
 }
 
+// InState returns the records that are in the given state.
+func (rs Records) InState(state State) Records {
+	return rs.filter(func(r Record) bool { return r.State == state })
+}
+
 // OfNode returns the records of one node.
 func (rs Records) OfNode(node string) Records {
 	return rs.filter(func(r Record) bool { return r.Node.Name == node })

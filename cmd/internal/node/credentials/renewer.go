@@ -118,12 +118,7 @@ func (r *Renewer) peerAddrs() (addrs []string) {
 			addrs = append(addrs, node.Gossip)
 		}
 	}
-	for _, seed := range append(seedsAndLastPeers(r.Settings, r.NodeDir), r.Cluster.LostPeerAddrs()...) {
-		if addr := cluster.SeedAddr(seed); !slices.Contains(addrs, addr) {
-			addrs = append(addrs, addr)
-		}
-	}
-	return addrs
+	return slices.Concat(addrs, seedsAndLastPeers(r.Settings, r.NodeDir), r.Cluster.LostPeerAddrs()) // resolveSeeds drops duplicates
 }
 
 // checkTokens updates the warnings about join tokens. It does nothing on a node that cannot issue certificates.

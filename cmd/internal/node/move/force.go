@@ -205,7 +205,8 @@ func (a *adoption) overrideUnfinishedMove() {
 		a.incoming.decide(errOverridden)
 		<-a.incoming.done
 	} else {
-		a.outgoing.override()
+		a.outgoing.stopConfirming(errOverridden)
+		<-a.outgoing.done
 	}
 	a.incoming, a.outgoing = nil, nil
 }

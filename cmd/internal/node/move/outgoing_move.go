@@ -64,13 +64,6 @@ func (out *outgoingMove) isUndecided() bool {
 	}
 }
 
-// override stops waiting for the target's confirmation, because an operator forces the module back onto this node. It returns when run
-// has returned.
-func (out *outgoingMove) override() {
-	out.stopConfirming(errOverridden)
-	<-out.done
-}
-
 func (out *outgoingMove) run() {
 	defer close(out.done)
 	defer out.stopConfirming(nil)

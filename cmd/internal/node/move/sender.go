@@ -16,9 +16,8 @@ const batchBytes = 1 << 20
 
 // sender sends the numbered messages of one move from the source to the target.
 type sender struct {
-	peers    admin.MovePeers
+	params   *Params
 	progress *progress
-	timing   Timing
 	target   string
 	// next is the message that is being filled.
 	next admin.MoveMessage
@@ -26,7 +25,7 @@ type sender struct {
 
 func newSender(p *Params, progress *progress) *sender {
 	m := progress.snapshot()
-	return &sender{peers: p.Peers, progress: progress, timing: p.Timing, target: m.To, next: admin.MoveMessage{ID: m.ID, Module: m.Module, Seq: 1}}
+	return &sender{params: p, progress: progress, target: m.To, next: admin.MoveMessage{ID: m.ID, Module: m.Module, Seq: 1}}
 }
 
 func (s *sender) addPage(number uint32, page []byte) {
@@ -51,8 +50,8 @@ func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 	var unreachableSince time.Time
 	for {
 		startedAt := time.Now()
-		call, cancel := context.WithTimeout(ctx, s.timing.CallTimeout)
-		ack, err := s.peers.Send(call, s.target, s.next)
+		call, cancel := context.WithTimeout(ctx, s.params.Timing.CallTimeout)
+		ack, err := s.params.Peers.Send(call, s.target, s.next)
 		cancel()
 		if err == nil && !unreachableSince.IsZero() {
 			s.progress.setStep(s.progress.snapshot().Step)
@@ -72,11 +71,11 @@ func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 			unreachableSince = startedAt
 		}
 		hint := "start node " + s.target + ", or repair the network, and move again"
-		if time.Since(unreachableSince) >= s.timing.UnreachableTimeout {
-			return refusalError(hint, "node %s could not be reached for %s: %s", s.target, s.timing.UnreachableTimeout, callFailureText(err))
+		if time.Since(unreachableSince) >= s.params.Timing.UnreachableTimeout {
+			return refusalError(hint, "node %s could not be reached for %s: %s", s.target, s.params.Timing.UnreachableTimeout, callFailureText(err))
 		}
 		s.progress.setWaiting(fmt.Sprintf("node %s cannot be reached: %s", s.target, callFailureText(err)), hint)
-		_ = wake.Sleep(ctx, s.timing.PollInterval/10)
+		_ = wake.Sleep(ctx, s.params.Timing.PollInterval/10)
 	}
 }
 

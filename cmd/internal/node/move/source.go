@@ -28,10 +28,7 @@ func (s *Source) Start(ctx context.Context) error {
 		return err
 	}
 	s.workers.start(ctx)
-	for _, r := range records.Unfinished() {
-		if r.State != moves.StateHandedOver {
-			continue
-		}
+	for _, r := range records.Unfinished().InState(moves.StateHandedOver) {
 		plan := admin.MovePlan{ID: r.ID, Module: r.Module, From: r.From, To: r.To, Kind: admin.MoveKind(r.Kind)}
 		if err := s.launch(plan, r); err != nil {
 			return err

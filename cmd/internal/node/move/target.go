@@ -30,10 +30,7 @@ func (t *Target) Start(ctx context.Context) error {
 		return err
 	}
 	t.workers.start(ctx)
-	for _, r := range records.Unfinished() {
-		if r.State != moves.StateCopyComplete {
-			continue
-		}
+	for _, r := range records.InState(moves.StateCopyComplete) {
 		release, err := t.params.ReserveModule(r.Module, "receiving")
 		if err == nil {
 			err = t.launch(r, 0, release)
