@@ -42,12 +42,12 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 			if r.Email == "" || r.Name == "" || len(r.Scopes) == 0 {
 				return exit.UsageError(c, "create needs --owner EMAIL, --name NAME and at least one --scope, such as module:order")
 			}
-			for _, scope := range r.Scopes { // the user module makes the other checks, but has no list of the program's modules
+			for _, scope := range r.Scopes { // the user module validates scopes too, but cannot suggest a module's name
 				if module := configs.Nearest(scope, e.Program.ModuleNames()); module != "" && !strings.Contains(scope, ":") {
 					return exit.Errorf("did you mean module:"+module+"?", "the scope %q is neither * nor kind:name", scope)
 				}
 			}
-			c.Flags().Lookup("name").Changed = false // for the settings, whose flag of this name is a node's
+			c.Flags().Lookup("name").Changed = false // otherwise the settings would read --name as the node's name
 			var created user.CreateAPIKeyReply
 			if err := finder.Post(c, e, "/user/create-api-key", r, &created); err != nil {
 				return err
@@ -67,7 +67,7 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 	return c
 }
 
-// writeNewAPIKey prints the key alone where a shell takes it from, and beside it what to know of it.
+// writeNewAPIKey prints the key to out, and the explanation to errOut, so that a shell script can capture just the key.
 func writeNewAPIKey(out, errOut io.Writer, programName string, created user.CreateAPIKeyReply) error {
 	if _, err := fmt.Fprintln(out, string(created.Text)); err != nil {
 		return err
@@ -76,7 +76,7 @@ func writeNewAPIKey(out, errOut io.Writer, programName string, created user.Crea
 	if expiry := created.APIKey.ExpiresAt; !expiry.IsZero() {
 		until = "until " + expiry.Format(time.RFC3339)
 	}
-	how := "in the Authorization header, as you would an access token" // only a gateway knows the program's scheme
+	how := "in the Authorization header, as you would an access token" // a program can configure another scheme in its gateway
 	if programName == "holon" {
 		how = "as Authorization: Bearer " + user.APIKeyPrefix + created.APIKey.ID + "…"
 	}
@@ -85,7 +85,7 @@ func writeNewAPIKey(out, errOut io.Writer, programName string, created user.Crea
 	return err
 }
 
-// APIKeyList is what `holon apikey ls -o json` promises.
+// APIKeyList is the JSON output of `holon apikey ls`.
 type APIKeyList struct {
 	Items []user.APIKey `json:"items"`
 }
@@ -195,8 +195,8 @@ func newAPIKeyRevoke(e program.Environment) *cobra.Command {
 	return c
 }
 
-// parseAPIKeyID takes an id, and a whole key too, which is what people have at hand: its secret goes no further than this.
-// What is neither may be a part of a key, so it is not repeated.
+// parseAPIKeyID returns the ID from a key's ID or from a whole key. The secret part of a whole key is never sent to the node. The
+// error does not quote the text, which may be part of a key.
 func parseAPIKeyID(c *cobra.Command, text string) (string, error) {
 	if id, _, ok := user.ParseAPIKey(text); ok {
 		return id, nil

@@ -77,7 +77,8 @@ func newUserRotateKeys(e program.Environment) *cobra.Command {
 	return c
 }
 
-// newAccountCommand runs a verb on the account with an address. done is a format for that address and the account's id.
+// newAccountCommand builds a subcommand whose only argument is an account's email address. name is also the last part of the admin
+// path, whose request must have just the field "email". doneFormat formats the output from the address and the account's ID.
 func newAccountCommand(e program.Environment, name, short, doneFormat string) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{

@@ -27,7 +27,7 @@ func newUserSetPassword(e program.Environment) *cobra.Command {
 		Example: "  holon user set-password ada@example.com --password-file new-password.txt\n" +
 			"  read -rs PASSWORD && echo \"$PASSWORD\" | holon user set-password ada@example.com",
 		Args: func(c *cobra.Command, args []string) error {
-			if len(args) > 1 { // the second one may be a password, so it is not repeated
+			if len(args) > 1 { // the second argument may be a password, so the error must not quote it
 				return exit.UsageError(c, "set-password takes only an email address: pipe the password in, or pass --password-file")
 			}
 			return cobra.ExactArgs(1)(c, args)
@@ -50,14 +50,15 @@ func newUserSetPassword(e program.Environment) *cobra.Command {
 	return c
 }
 
-// readPassword returns the only line of a file or of standard input. It removes the line break, and nothing else.
+// readPassword reads a password from a file, or from in if file is empty or "-". The input must be a single line. Only the line break
+// is removed, not spaces.
 func readPassword(c *cobra.Command, in io.Reader, file string) (string, error) {
 	if file != "" && file != "-" {
 		f, err := os.Open(file)
 		if err != nil {
 			return "", exit.UsageError(c, fmt.Sprintf("cannot read --password-file: %v", err))
 		}
-		defer func() { _ = f.Close() }() // it only read
+		defer func() { _ = f.Close() }() // the file was only read
 		in = f
 	}
 	if in == nil || terminal.IsTerminal(in) {

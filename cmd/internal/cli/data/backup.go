@@ -25,7 +25,7 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// backupCommand is a backup as it was typed.
+// backupCommand holds the flags of `holon backup`, and takes the backup.
 type backupCommand struct {
 	finder        cmdutil.NodeFinder
 	to            string
@@ -77,6 +77,8 @@ func newBackup(e program.Environment) *cobra.Command {
 	return c
 }
 
+// backUpRunningNode sends a running node the request to write the backup. For modules on PostgreSQL it prints a pg_dump command
+// instead.
 func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.Environment) error {
 	n, err := b.finder.Find(c, e, false)
 	if notFound, ok := errors.AsType[*exit.Error](err); ok && b.finder.AdminAddr == "" && strings.HasPrefix(notFound.Text, "no node ") {
@@ -111,6 +113,7 @@ func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.Environmen
 	return nil
 }
 
+// backUpStoppedNode copies the SQLite files of a stopped node in this process.
 func (b *backupCommand) backUpStoppedNode(c *cobra.Command, e program.Environment) error {
 	s, err := settings.Load(c, e)
 	if err != nil {
@@ -141,12 +144,12 @@ func backupSummary(b admin.BackupReply) string {
 	return fmt.Sprintf("%s: %s of %s, as of %s", b.Dir, terminal.FormatBytes(b.Bytes()), terminal.Plural(len(b.Stores), "module", "modules"), b.TakenAt.Format(time.RFC3339Nano))
 }
 
-// writeBackupReport tells what a backup of a data dir holds, and what to do with it.
+// writeBackupReport prints the contents of a new backup, and the command that restores it.
 func writeBackupReport(w io.Writer, b admin.BackupReply, dataDir string) error {
 	if err := writeStores(w, b.Manifest); err != nil {
 		return err
 	}
-	metadata, _ := parseRestoreMetadata(nil, b.Manifest) // a restore reports that
+	metadata, _ := parseRestoreMetadata(nil, b.Manifest) // a restore reports invalid metadata
 	metadata.writeMissingModules(w, nil, b.Manifest)
 	if b.MovedFilesDir != "" {
 		fmt.Fprintf(w, "\nno node starts with %s in %s any more. The old files are in %s; delete it when you are sure\n", strings.Join(b.Modules(), ", "), dataDir, b.MovedFilesDir)
@@ -160,8 +163,8 @@ func writeBackupReport(w io.Writer, b admin.BackupReply, dataDir string) error {
 	return err
 }
 
-// pgDumpCommand names the modules of a node whose data is on a database server, and returns the command that saves them as of one instant.
-// Both are empty when there are none.
+// pgDumpCommand returns the names of the node's modules on PostgreSQL, and a pg_dump command that saves them in one snapshot. Both are
+// empty if there are no such modules.
 func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 	var names []string
 	var server, schemas string
@@ -173,11 +176,12 @@ func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 	if len(names) == 0 {
 		return "", ""
 	}
-	// The host may be the folder of a socket, and the name of the database may have a colon.
+	// The host may be the folder of a Unix socket, and the database name may contain a colon.
 	if at := postgresAddressPattern.FindStringSubmatch(server); at != nil {
 		server = fmt.Sprintf("-h %s -p %s -d %s", terminal.ShellQuote(at[1]), at[2], terminal.ShellQuote(at[3]))
 	}
 	return strings.Join(names, ", "), fmt.Sprintf("pg_dump %s%s -Fc -f %s.dump", server, schemas, strings.Join(names, "-"))
 }
 
+// postgresAddressPattern splits HOST:PORT/DATABASE into its three parts.
 var postgresAddressPattern = regexp.MustCompile(`^\[?(.*?)\]?:(\d+)/(.*)$`)

@@ -13,27 +13,28 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// listedGeneration is a row of holon backup ls.
+// listedGeneration is one row of `holon backup ls`. A generation is a full copy of a node's databases, and the changes after it.
 type listedGeneration struct {
 	ID      archive.ID `json:"id"`
 	Node    string     `json:"node"`
 	Address string     `json:"address"`
 	Release string     `json:"release,omitempty"`
 	archive.Span
-	// Current says that no other generation supersedes it.
+	// Current is true if no later generation supersedes this one.
 	Current bool `json:"current"`
-	// Replicas has Litestream's address of each module, and Left the node of each that has moved away.
+	// Replicas maps each module to its address for Litestream. Left maps each module that has moved away to its new node.
 	Replicas map[string]string `json:"replicas"`
 	Left     map[string]string `json:"left,omitempty"`
 	Error    string            `json:"error,omitempty"`
 }
 
+// backupListing is the JSON output of `holon backup ls`.
 type backupListing struct {
 	Address     string             `json:"address"`
 	Generations []listedGeneration `json:"generations"`
 	Unfinished  []string           `json:"unfinished,omitempty"`
 	Unreadable  []string           `json:"unreadable,omitempty"`
-	// Folder is set in place of the generations for the folder of holon backup.
+	// Folder is the manifest of a folder backup, which has no generations.
 	Folder *backup.Manifest `json:"folder,omitempty"`
 }
 
@@ -69,6 +70,7 @@ func listFolderBackup(b *backupReader, output terminal.OutputFormat) error {
 	return writeStores(b.cmd.OutOrStdout(), m)
 }
 
+// listContinuousBackup prints all generations at the address, and then the restore command for each history.
 func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 	s, err := b.openCatalog()
 	if err != nil {

@@ -13,19 +13,21 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// choiceJSON is the instant of a continuous backup in JSON.
+// choiceJSON describes a restore point of a continuous backup in JSON output.
 type choiceJSON struct {
 	Address    string     `json:"address"`
 	Generation archive.ID `json:"generation"`
 	archive.Instant
 	Newest    bool       `json:"newest"`
 	Continued archive.ID `json:"continued_in,omitempty"`
-	// Left has the node of each module that has moved away, and Later are the modules that came after the instant.
+	// Left maps each module that has moved away to its new node. Later lists the modules that came to the node after the restore
+	// point.
 	Left    map[string]string `json:"left,omitempty"`
 	Later   []string          `json:"later,omitempty"`
 	Skipped []string          `json:"damaged_files,omitempty"`
 }
 
+// newChoiceJSON returns nil for a nil restore point, which stands for a folder backup.
 func newChoiceJSON(c *archive.RestorePoint) *choiceJSON {
 	if c == nil {
 		return nil
@@ -36,6 +38,7 @@ func newChoiceJSON(c *archive.RestorePoint) *choiceJSON {
 	}
 }
 
+// moveDestinations maps each module that has moved away to the name of its new node.
 func moveDestinations(left map[string]archive.Departure) map[string]string {
 	to := map[string]string{}
 	for module, l := range left {
@@ -44,7 +47,7 @@ func moveDestinations(left map[string]archive.Departure) map[string]string {
 	return to
 }
 
-// writeVerifiedBackup says that a backup of either kind has passed its checks, and what it holds.
+// writeVerifiedBackup prints that a backup has passed verification, and its contents. c is nil for a folder backup.
 func writeVerifiedBackup(w io.Writer, from string, c *archive.RestorePoint, m backup.Manifest, requested time.Time) error {
 	of := "node " + m.Node
 	if m.Stopped {
@@ -55,13 +58,14 @@ func writeVerifiedBackup(w io.Writer, from string, c *archive.RestorePoint, m ba
 	}
 	fmt.Fprintf(w, "backup %s is good: %s as of %s, %s ago\n", from, of, m.TakenAt.Format(time.RFC3339), terminal.Ago(m.TakenAt, time.Now()))
 	writeChoice(w, c, requested)
-	metadata, _ := parseRestoreMetadata(c, m) // a restore reports that
+	metadata, _ := parseRestoreMetadata(c, m) // a restore reports invalid metadata
 	metadata.writeMissingModules(w, c, m)
 	fmt.Fprintln(w)
 	return writeStores(w, m)
 }
 
-// writeChoice says which instant of a continuous backup was taken, and which modules were on other nodes then. c may be nil.
+// writeChoice prints the time of a restore point, how it relates to the requested time, and which modules were on other nodes. It
+// prints nothing if c is nil.
 func writeChoice(w io.Writer, c *archive.RestorePoint, requested time.Time) {
 	if c == nil {
 		return
@@ -99,7 +103,7 @@ func writeChoice(w io.Writer, c *archive.RestorePoint, requested time.Time) {
 	}
 }
 
-// writeStores lists what a backup holds.
+// writeStores prints a table of the databases in a backup.
 func writeStores(w io.Writer, m backup.Manifest) error {
 	t := terminal.NewTable("MODULE", "SIZE", "ROWS", "EVENTS", "OPEN", "PARKED", "RECEIPTS", "SHA-256")
 	for _, s := range m.Stores {

@@ -32,18 +32,21 @@ import (
 	"holon/transport/formats"
 )
 
-// backupReader reads a backup of either kind for a command. A nil *archive.Choice stands for the folder of holon backup.
+// backupReader finds and verifies the backup that a command's flags name. restore, backup ls and backup verify use it.
+//
+// There are two kinds of backup. A folder backup is written by `holon backup`, and holds one point in time. A continuous backup has
+// many restore points, of which the reader chooses one. In all methods, a nil *archive.RestorePoint stands for a folder backup.
 type backupReader struct {
 	cmd      *cobra.Command
 	settings *settings.Settings
-	// from is empty for backup.to.
+	// from, at and only are the flags of those names. An empty from means the setting backup.to, and an empty only means all modules.
 	from        string
 	at          instantFlag
 	only        []string
 	openTargets []*target.Target
 }
 
-// withBackupReader makes c a command that reads the backup that --from or backup.to names.
+// withBackupReader adds --from and the data dir flags to c. When c runs, it loads the settings into b, calls run, and closes b.
 func withBackupReader(e program.Environment, c *cobra.Command, b *backupReader, run func() error) *cobra.Command {
 	c.Args = cobra.NoArgs
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
@@ -62,6 +65,7 @@ func withBackupReader(e program.Environment, c *cobra.Command, b *backupReader, 
 	return c
 }
 
+// openTarget opens the storage at a backup's address, or at backup.to if the address is empty. close closes it.
 func (b *backupReader) openTarget(address string) (*target.Target, error) {
 	t, err := settings.OpenBackupTarget(b.settings, address)
 	if err == nil {
@@ -76,7 +80,8 @@ func (b *backupReader) close() {
 	}
 }
 
-// isFolderBackup reports whether --from is to be read as the folder of holon backup. A folder that cannot be read counts as one.
+// isFolderBackup reports whether --from names a folder backup. A folder that is missing or unreadable counts as one, unless its path
+// shows that it is a continuous backup.
 func (b *backupReader) isFolderBackup() bool {
 	if b.from == "" || strings.Contains(b.from, "://") || strings.HasPrefix(strings.ToLower(b.from), "s3:") {
 		return false
@@ -88,7 +93,7 @@ func (b *backupReader) isFolderBackup() bool {
 		return false
 	}
 	for _, pattern := range []string{archive.GenerationFile, "*Z-*", "*/*Z-*"} {
-		found, _ := fs.Glob(os.DirFS(b.from), pattern) // the patterns are valid
+		found, _ := fs.Glob(os.DirFS(b.from), pattern) // fails only for an invalid pattern
 		if slices.ContainsFunc(found, func(name string) bool { return name == archive.GenerationFile || archive.IsGeneration(name) }) {
 			return false
 		}
@@ -101,6 +106,7 @@ func (b *backupReader) lacksManifest() bool {
 	return b.from != "" && errors.Is(err, fs.ErrNotExist)
 }
 
+// refuseAtFlag returns a usage error if --at is set. It is for folder backups, which have only one point in time.
 func (b *backupReader) refuseAtFlag() error {
 	if b.at.IsZero() {
 		return nil
@@ -108,22 +114,22 @@ func (b *backupReader) refuseAtFlag() error {
 	return exit.UsageError(b.cmd, "--at needs a continuous backup, and there is none in "+b.from)
 }
 
-// backupCatalog is a continuous backup as a command has found it.
+// backupCatalog is the list of generations in a continuous backup, and their relation to this data dir.
 type backupCatalog struct {
 	*archive.Catalog
 	address string
-	// ownGenerations are the generations that have the data of this data dir. They are known only without --from.
+	// ownGenerations are the generations that hold this data dir's data. The list is empty if --from is set.
 	ownGenerations []archive.ID
-	// skippedNodes are the nodes whose backups were left out, because no --from names them.
+	// skippedNodes are the other nodes at the address. findHistories leaves their backups out unless --from is set.
 	skippedNodes []string
 }
 
-// isOwnHistory reports whether a history is that of the data dir.
+// isOwnHistory reports whether a history holds this data dir's data.
 func (s *backupCatalog) isOwnHistory(h *archive.History) bool {
 	return slices.ContainsFunc(h.Generations, func(g *archive.Generation) bool { return slices.Contains(s.ownGenerations, g.ID) })
 }
 
-// openCatalog lists the continuous backup.
+// openCatalog lists the generations of the continuous backup.
 func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	t, err := b.openTarget(b.from)
 	if err != nil {
@@ -136,7 +142,7 @@ func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	s := &backupCatalog{Catalog: c, address: t.String()}
 	if b.from == "" {
 		for _, module := range b.settings.Program.ModuleNames() {
-			record, _ := archive.ReadModuleState(b.settings.Config.Data.Dir, module) // without it the command knows less, and asks
+			record, _ := archive.ReadModuleState(b.settings.Config.Data.Dir, module) // without the record, the operator may have to give --from
 			if record.Generation != "" {
 				s.ownGenerations = append(s.ownGenerations, record.Generation)
 			} else {
@@ -147,7 +153,8 @@ func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	return s, nil
 }
 
-// findHistories returns at least one history. Without --from, they are those of the node that the settings or the data dir name.
+// findHistories returns at least one history, or an error. A history is a chain of generations that continue the same data. Without
+// --from, only the backups of the data dir's nodes count, or else those of the node named in the settings.
 func (b *backupReader) findHistories() (*backupCatalog, []*archive.History, error) {
 	s, err := b.openCatalog()
 	if err != nil {
@@ -184,7 +191,8 @@ func (b *backupReader) findHistories() (*backupCatalog, []*archive.History, erro
 	return nil, nil, exit.Errorf("check the address: it is backup.to, with or without /NODE", "%s has no backup%s", s.address, ofNodes)
 }
 
-// chooseForRestore returns the instant to restore, or nil for the folder of holon backup. It does not choose between histories.
+// chooseForRestore returns the restore point to use, or nil for a folder backup. If several histories match, it returns an error that
+// lists them.
 func (b *backupReader) chooseForRestore(replace bool) (*archive.RestorePoint, error) {
 	if b.isFolderBackup() {
 		return nil, b.refuseAtFlag()
@@ -211,18 +219,21 @@ func (b *backupReader) chooseForRestore(replace bool) (*archive.RestorePoint, er
 	return choice, nil
 }
 
+// chooseInstant returns the last restore point of a history up to --at, or the newest one if --at is not set.
 func (b *backupReader) chooseInstant(h *archive.History) (*archive.RestorePoint, error) {
 	choice, err := h.FindRestorePoint(b.cmd.Context(), b.at.Time)
-	if err == nil && (choice.IsNewest || choice.ContinuedIn != "") && b.at.After(time.Now()) { // a typing error, or another time zone than was meant
+	// a future time is a typing error, or in the wrong time zone
+	if err == nil && (choice.IsNewest || choice.ContinuedIn != "") && b.at.After(time.Now()) {
 		err = h.OutOfRangeError(b.cmd.Context(), b.at.Time)
 	}
 	if left, ok := errors.AsType[*archive.AllModulesMovedError](err); ok && b.at.IsZero() {
-		return left.RestorePoint, nil // the node's move records can still be restored
+		return left.RestorePoint, nil // all modules have moved away, but the node's move records can still be restored
 	}
 	return choice, b.explainError(err, nil)
 }
 
-// verify checks a backup in full, and calls use with the folder of its files. A continuous one is restored to a temporary folder.
+// verify checks a backup in full, and calls use with the folder that has its files. A continuous backup is downloaded to a temporary
+// folder, which is removed afterwards.
 func (b *backupReader) verify(choice *archive.RestorePoint, use func(folder string, m backup.Manifest) error) error {
 	if choice == nil {
 		m, err := backup.Verify(b.cmd.Context(), b.from)
@@ -250,7 +261,7 @@ func (b *backupReader) verify(choice *archive.RestorePoint, use func(folder stri
 	})
 }
 
-// explainError adds the command to type next. It returns nil for nil.
+// explainError adds an exit code and the operator's next step to an error from reading or restoring a backup. It returns nil for nil.
 func (b *backupReader) explainError(err error, choice *archive.RestorePoint) error {
 	if finished, ok := errors.AsType[*backup.PriorRestoreFinishedError](err); ok {
 		text, code := exit.Explain(b.explainError(finished.Err, choice))
@@ -262,7 +273,7 @@ func (b *backupReader) explainError(err error, choice *archive.RestorePoint) err
 	unreadable, isUnreadable := errors.AsType[*archive.UnreadableError](err)
 	switch {
 	case hasErrorType[*formats.NewerError](err), hasErrorType[*storage.NewerStoreError](err):
-		return err // explain knows what to do
+		return err // exit.Explain has the advice for these errors
 	case hasErrorType[*backup.ExistsError](err) && choice != nil:
 		return exit.Errorf(b.commandLine(choice.Generation.Address(), b.at.Time)+" --replace"+moved, "%v", err)
 	case hasErrorType[*backup.ExistsError](err):
@@ -294,7 +305,7 @@ func (b *backupReader) explainError(err error, choice *archive.RestorePoint) err
 	return err
 }
 
-// ambiguousBackupError lists histories, each with the command that names it.
+// ambiguousBackupError returns an error that lists the histories, each with the command that selects it.
 func (b *backupReader) ambiguousBackupError(why string, found []*archive.History) error {
 	next := "type the command of the one that you mean:"
 	for _, h := range found {
@@ -306,7 +317,8 @@ func (b *backupReader) ambiguousBackupError(why string, found []*archive.History
 	return exit.Errorf(next, "%s", why)
 }
 
-// commandLine is the command as it was typed, with another address and time. It leaves out keys.
+// commandLine returns the current command with other values for --from and --at. It leaves out hidden flags that are not in
+// repeatedHiddenFlags, because they can hold secret keys.
 func (b *backupReader) commandLine(from string, at time.Time) string {
 	command := b.cmd.CommandPath() + " --from " + terminal.ShellQuote(from)
 	if !at.IsZero() {
@@ -328,10 +340,10 @@ func (b *backupReader) commandLine(from string, at time.Time) string {
 	return command
 }
 
-// repeatedHiddenFlags are the hidden flags that matter for reading a backup and are not secret.
+// repeatedHiddenFlags are the hidden flags that commandLine keeps. They are needed to read a backup, and are not secret.
 var repeatedHiddenFlags = []string{"backup-s3-endpoint", "backup-s3-region", "backup-s3-insecure", "ca-file"}
 
-// describeHistory has what tells one history from another.
+// describeHistory returns a history's node, modules, size and time range, so that the operator can choose between histories.
 func (b *backupReader) describeHistory(h *archive.History) string {
 	head := h.Head()
 	span, err := head.Span(b.cmd.Context())
@@ -349,14 +361,17 @@ func (b *backupReader) describeHistory(h *archive.History) string {
 	return fmt.Sprintf("%s: %s, from %s to %s (%s ago)", what, terminal.FormatBytes(span.Bytes), terminal.Timestamp(first), terminal.Timestamp(span.Last.At), terminal.Ago(span.Last.At, time.Now()))
 }
 
+// sameNodeNameAdvice helps the operator to choose between two histories with the same node name.
 const sameNodeNameAdvice = "A node that starts on an empty disk begins a backup of its own, under the same name. After a loss, choose the backup that ends at the loss.\n" +
 	"    It is usually the older and larger one. The other is never deleted automatically: delete its generations yourself when you are sure."
 
+// sharesNodeName reports whether another history belongs to a node of the same name.
 func sharesNodeName(h *archive.History, all []*archive.History) bool {
 	return slices.ContainsFunc(all, func(other *archive.History) bool { return other != h && other.Head().ID.Node() == h.Head().ID.Node() })
 }
 
-// historyAddress returns the shortest --from that names only this history.
+// historyAddress returns a value for --from that selects only this history. That is the node's address if it is unambiguous, and
+// otherwise the address of the newest generation.
 func historyAddress(h *archive.History, all []*archive.History) string {
 	address := h.Head().Address()
 	if sharesNodeName(h, all) || !strings.HasSuffix(address, string(h.Head().ID)) {
@@ -365,6 +380,7 @@ func historyAddress(h *archive.History, all []*archive.History) string {
 	return strings.TrimSuffix(address, "/"+path.Base(address))
 }
 
+// describeModules lists a generation's modules, and the new node of each module that has moved away.
 func describeModules(g *archive.Generation, left map[string]archive.Departure) string {
 	names := g.Modules()
 	for i, module := range names {
@@ -377,12 +393,13 @@ func describeModules(g *archive.Generation, left map[string]archive.Departure) s
 
 var errInterrupted = exit.Errorf("", "the command was interrupted, and has removed its temporary copy of the data")
 
-// runInterruptible runs work that has a copy of the data to remove. Ctrl-C, SIGTERM and a closed terminal cancel its context, and a closed
-// pipe does not end the process.
+// runInterruptible runs work that must remove a temporary copy of the data before the process ends. Ctrl-C, SIGTERM and a closed
+// terminal cancel its context, and a closed pipe is ignored. After a cancellation it returns errInterrupted, unless the error shows
+// that the data dir has already changed.
 func runInterruptible(ctx context.Context, work func(context.Context) error) error {
 	ctx, stop := cmdutil.UntilSignal(ctx)
 	defer stop()
-	if !signal.Ignored(syscall.SIGHUP) { // nohup ignores it
+	if !signal.Ignored(syscall.SIGHUP) { // under nohup, SIGHUP must stay ignored
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
 		defer stop()
 	}
@@ -396,10 +413,10 @@ func runInterruptible(ctx context.Context, work func(context.Context) error) err
 	return err
 }
 
-// minBytesForProgress is the size of a download from which its progress is shown.
+// minBytesForProgress is the smallest download whose progress is printed.
 const minBytesForProgress = 32 << 20
 
-// newProgressPrinter prints a line for each tenth of a large download.
+// newProgressPrinter returns a callback that prints one line for each tenth of a large download.
 func newProgressPrinter(w io.Writer) archive.Progress {
 	shown := int64(-1)
 	return func(done, total int64) {
@@ -419,19 +436,19 @@ func hasErrorType[E error](err error) bool {
 	return ok
 }
 
-// interruptedRestore returns the plan of an unfinished restore from this continuous backup. Finishing it does not read the backup, which
-// may have moved on, or be away.
+// interruptedRestore returns the plan of an unfinished restore in the data dir, if that restore was from this continuous backup and
+// matches --only. Finishing it does not read the backup, which may have changed or be unreachable.
 func (b *backupReader) interruptedRestore() (swap storage.Swap, ok bool) {
 	plan, err := os.ReadFile(storage.SwapFile(b.settings.Config.Data.Dir))
 	if err != nil || formats.Decode("", plan, storage.SwapFormat, &swap) != nil || !archive.IsGeneration(swap.From) {
-		return swap, false // Restore reports what it cannot read
+		return swap, false // backup.Restore reports an unreadable plan
 	}
 	t, err := b.openTarget(b.from)
 	return swap, err == nil && strings.HasPrefix(swap.From+"/", t.String()+"/") &&
 		(len(b.only) == 0 || slices.Equal(slices.Compact(slices.Sorted(slices.Values(b.only))), swap.Modules))
 }
 
-// instantFlag is --at. The zero time means the newest instant.
+// instantFlag is the value of --at. The zero time means the newest restore point.
 type instantFlag struct{ time.Time }
 
 func (f *instantFlag) addFlag(c *cobra.Command) {
@@ -452,7 +469,8 @@ func (f *instantFlag) Set(typed string) (err error) {
 	return err
 }
 
-// parseInstant reads a time as other flags do, and also one without a zone, in that of now.
+// parseInstant parses an RFC 3339 time or an age, as other flags do. It also accepts a time without a zone, and uses the zone of now
+// for it.
 func parseInstant(typed string, now time.Time) (time.Time, error) {
 	spaced := strings.Replace(typed, "T", " ", 1)
 	for _, layout := range []string{time.DateTime, "2006-01-02 15:04", time.DateTime + "Z07:00"} {

@@ -18,16 +18,16 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// verifyCommand is holon backup verify as it was typed.
+// verifyCommand holds the flags of `holon backup verify`, and verifies the backups.
 type verifyCommand struct {
 	reader backupReader
 	maxAge time.Duration
 	output terminal.OutputFormat
-	// results are for JSON.
+	// results has one entry for each backup that has been checked so far.
 	results []verifyResult
 }
 
-// verifyResult is the result for one backup.
+// verifyResult is the result for one backup in the JSON output.
 type verifyResult struct {
 	Address    string           `json:"address"`
 	Good       bool             `json:"good"`
@@ -93,7 +93,7 @@ func (v *verifyCommand) run() error {
 	return v.reportResults(outcomes)
 }
 
-// verifyBackup proves one backup. h is nil for the folder of holon backup.
+// verifyBackup verifies one backup, and appends the result to v.results. h is nil for a folder backup.
 func (v *verifyCommand) verifyBackup(address string, h *archive.History) (err error) {
 	b, result := &v.reader, verifyResult{Address: address}
 	defer func() {
@@ -102,7 +102,7 @@ func (v *verifyCommand) verifyBackup(address string, h *archive.History) (err er
 		}
 		v.results = append(v.results, result)
 	}()
-	began := time.Now() // the time that the check takes does not make the backup old
+	began := time.Now() // the age is measured now, so that a slow check does not add to it
 	var choice *archive.RestorePoint
 	if h != nil {
 		if choice, err = b.chooseInstant(h); err != nil {
@@ -135,7 +135,8 @@ func (v *verifyCommand) verifyBackup(address string, h *archive.History) (err er
 	})
 }
 
-// reportResults reports every failure, and returns the one with the highest exit code.
+// reportResults prints the JSON output, if requested. It returns the failure with the highest exit code, and prints the other
+// failures.
 func (v *verifyCommand) reportResults(outcomes []error) error {
 	if v.output == "json" {
 		if err := terminal.PrintJSON(v.reader.cmd, map[string][]verifyResult{"backups": v.results}); err != nil {

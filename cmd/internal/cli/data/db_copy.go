@@ -29,14 +29,14 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// copyCommand is a copy as it was typed.
+// copyCommand holds the flags of `holon db copy`, and copies the data between SQLite and PostgreSQL.
 type copyCommand struct {
 	from, to  string
 	only      []string
 	checkOnly bool
 	output    terminal.OutputFormat
 
-	// dir has the files or gets them, and url is that of the server.
+	// dir is the data dir and url the database's address, whichever of them is the source. server is the parsed url.
 	dir, url string
 	server   postgres.Config
 }
@@ -69,7 +69,7 @@ func newDBCopy(e program.Environment) *cobra.Command {
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
-	c.Flags().Lookup("data-dir").Hidden = true // --from or --to names it
+	c.Flags().Lookup("data-dir").Hidden = true // --from or --to names the data dir
 	c.Flags().Lookup("database-prefix").Hidden = false
 	c.Flags().StringVar(&cp.from, "from", "", "the source: a data dir, or the URL of a database")
 	c.Flags().StringVar(&cp.to, "to", "", "the destination: the URL of a database, or a data dir")
@@ -79,11 +79,11 @@ func newDBCopy(e program.Environment) *cobra.Command {
 	return c
 }
 
-// isDatabaseAddress matches both forms of an address. It also matches what is only meant as one, such as "user:x@db": errors would print that as
-// the name of a folder.
+// isDatabaseAddress reports whether text is a PostgreSQL address, as a URL or as key=value pairs. It also matches malformed addresses
+// such as "user:x@db". Otherwise an error would print them as a folder name, with the password.
 var isDatabaseAddress = regexp.MustCompile(`://|(?i:password)\s*=|(^|\s)(host|hostaddr|port|dbname|user|service)\s*=|^(postgres(ql)?:/)?[^/]*:.*@`).MatchString
 
-// parseEndpoints finds out which of the two is the server.
+// parseEndpoints checks that exactly one of --from and --to is a database, and sets dir, url and server.
 func (cp *copyCommand) parseEndpoints(c *cobra.Command) (err error) {
 	switch {
 	case cp.from == "" || cp.to == "":
@@ -107,6 +107,7 @@ func (cp *copyCommand) parseEndpoints(c *cobra.Command) (err error) {
 
 func (cp *copyCommand) toServer() bool { return cp.dir == cp.from }
 
+// run checks all modules, and then copies them one by one, unless --check is set.
 func (cp *copyCommand) run(c *cobra.Command, s *settings.Settings) (err error) {
 	modules, err := node.ModulesWithStores(s)
 	if err != nil {
@@ -168,6 +169,7 @@ func (cp *copyCommand) run(c *cobra.Command, s *settings.Settings) (err error) {
 	return cp.printNextSteps(c.OutOrStdout(), done, s)
 }
 
+// noDataError returns the error for a source that has no data of any of these modules.
 func (cp *copyCommand) noDataError(modules []string) error {
 	from := cp.dir
 	if !cp.toServer() {
@@ -176,8 +178,11 @@ func (cp *copyCommand) noDataError(modules []string) error {
 	return exit.Errorf("check --from", "%s has no data of %s", from, cmp.Or(strings.Join(modules, ", "), "any module"))
 }
 
-// checkModules names the columns of all modules that cannot be copied, so that no module moves while another has to stay. Before a copy it
-// passes over other errors: the copy may not meet them, as it migrates first, and else it reports them itself.
+// checkModules returns one error that names all columns which cannot be copied. This keeps one module from moving while another has to
+// stay.
+//
+// Without --check it ignores other errors, except a cancellation or an unreachable server. The copy migrates the data first, which may
+// resolve them. If not, the copy reports them itself.
 func (cp *copyCommand) checkModules(ctx context.Context, check func(context.Context, string) (move.Result, error), modules []string, s *settings.Settings) (
 	checked []move.Result, err error) {
 	var incompatible []error
@@ -197,7 +202,7 @@ func (cp *copyCommand) checkModules(ctx context.Context, check func(context.Cont
 	return checked, nil
 }
 
-// printChecked writes what a check has read.
+// printChecked prints the result of --check: each table with its number of rows.
 func (cp *copyCommand) printChecked(c *cobra.Command, checked []move.Result, modules []string) error {
 	if !slices.ContainsFunc(checked, func(r move.Result) bool { return len(r.Tables) > 0 }) {
 		return cp.noDataError(modules)
@@ -218,7 +223,7 @@ func (cp *copyCommand) printChecked(c *cobra.Command, checked []move.Result, mod
 	return nil
 }
 
-// printCopied writes what was compared.
+// printCopied prints each copied table with its number of rows and its checksum.
 func (cp *copyCommand) printCopied(c *cobra.Command, done []move.Result) error {
 	if cp.output == "json" {
 		return terminal.PrintJSON(c, done)
@@ -241,7 +246,7 @@ func (cp *copyCommand) printCopied(c *cobra.Command, done []move.Result) error {
 	return t.Print(c.OutOrStdout())
 }
 
-// printNextSteps says where the old data is, and how to go on.
+// printNextSteps prints where the old data is, and the command that starts a node on the copied data.
 func (cp *copyCommand) printNextSteps(w io.Writer, done []move.Result, s *settings.Settings) error {
 	var replaced []string
 	for _, r := range done {
@@ -277,7 +282,8 @@ func (cp *copyCommand) printNextSteps(w io.Writer, done []move.Result, s *settin
 	return nil
 }
 
-// skipMovedModules leaves the modules out of a copy to a server whose data has left the data dir, and says so.
+// skipMovedModules removes the modules that have moved away from the source data dir, and prints a line for each. It fails if --only
+// names such a module. A copy from PostgreSQL keeps all modules.
 func (cp *copyCommand) skipMovedModules(c *cobra.Command, modules []string) ([]string, error) {
 	if !cp.toServer() {
 		return modules, nil
@@ -295,7 +301,7 @@ func (cp *copyCommand) skipMovedModules(c *cobra.Command, modules []string) ([]s
 	}), err
 }
 
-// explainError adds the command to type next to an error of db copy.
+// explainError adds the operator's next step to an error of the copy. module is empty if the error concerns no single module.
 func (cp *copyCommand) explainError(err error, s *settings.Settings, module string) error {
 	running, isRunning := errors.AsType[*move.RunningError](err)
 	exists, targetExists := errors.AsType[*move.ExistsError](err)

@@ -11,7 +11,8 @@ import (
 	"holon/modules/storage/move"
 )
 
-// TestCopyChecksAllModules names the columns of all at once. Only --check stops at a module that cannot be checked.
+// TestCopyChecksAllModules expects one error with the incompatible columns of all modules. Only --check stops at a module that cannot
+// be checked.
 func TestCopyChecksAllModules(t *testing.T) {
 	t.Parallel()
 	check := func(_ context.Context, module string) (move.Result, error) {

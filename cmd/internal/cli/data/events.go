@@ -29,7 +29,8 @@ func newEvents(e program.Environment) *cobra.Command {
 	}, newEventsList(e), newEventsShow(e), newEventsTail(e), newEventsDue(e), newEventsRetry(e), newEventsReplay(e), newEventsDrop(e))
 }
 
-// eventFilters says what each field of a selection does as a flag.
+// eventFilters has the help text of each filter flag, and an optional function that validates its value. Names such as topics are
+// validated by the node, because only the node has the full list.
 var eventFilters = map[string]struct {
 	help  string
 	check func(string) error
@@ -43,12 +44,12 @@ var eventFilters = map[string]struct {
 	"until":      {"only events before this time, in the format of --since", validateTime},
 }
 
-// addFilterFlags makes flags of the fields with these names.
+// addFilterFlags adds the named filter flags to c, with shell completion. Their values are stored in s.
 func addFilterFlags(s *admin.Selection, c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, names ...string) {
 	for _, name := range names {
 		c.Flags().Var(&filterFlag{value: s.Fields()[name], validate: eventFilters[name].check}, name, eventFilters[name].help)
 	}
-	// These fail only for a flag that the command does not have.
+	// These calls fail only if the command does not have the flag, which is harmless.
 	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(deliveryStateNames(), cobra.ShellCompDirectiveNoFileComp))
 	_ = c.RegisterFlagCompletionFunc("topic", cobra.FixedCompletions(topicNames(e.Program), cobra.ShellCompDirectiveNoFileComp))
 	_ = c.RegisterFlagCompletionFunc("subscriber", func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -56,7 +57,7 @@ func addFilterFlags(s *admin.Selection, c *cobra.Command, e program.Environment,
 	})
 }
 
-// filterFlag is a field of a selection on the command line.
+// filterFlag is a string flag that rejects an empty value. validate may be nil.
 type filterFlag struct {
 	value    *string
 	validate func(string) error
@@ -77,9 +78,10 @@ func (f *filterFlag) Set(text string) error {
 
 func (f *filterFlag) String() string { return *f.value }
 
-// Type is the word that help shows for the value.
+// Type returns the placeholder for the value in the help.
 func (f *filterFlag) Type() string { return "string" }
 
+// validateEventID accepts only a UUID in its canonical form.
 func validateEventID(text string) error {
 	if id, err := uuid.Parse(text); err != nil || id.String() != text {
 		return fmt.Errorf("%.64q is not the ID of an event", text)
@@ -106,10 +108,11 @@ func topicNames(p program.Program) (out []string) {
 	return out
 }
 
-// completionTimeout is how long a completion waits for the nodes.
+// completionTimeout is how long shell completion waits for the nodes.
 const completionTimeout = 2 * time.Second
 
-// subscriberNames returns the program's subscribers, and those of the running nodes if one answers, such as outlets. They are sorted.
+// subscriberNames returns the sorted names of the program's subscribers. If a node responds, it adds the subscribers that only the
+// running nodes have, such as outlets.
 func subscriberNames(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder) []string {
 	var out []string
 	for _, m := range e.Program.Modules {
@@ -122,7 +125,7 @@ func subscriberNames(c *cobra.Command, e program.Environment, finder *cmdutil.No
 	defer cancel()
 	c.SetContext(ctx)
 	defer c.SetContext(parentCtx)
-	e.Err = io.Discard // a warning would land in the middle of the command line
+	e.Err = io.Discard // a warning would be printed in the middle of the user's command line
 	var l admin.EventList
 	if _, err := finder.Get(c, e, "/events/cluster?limit=1", &l); err == nil {
 		for _, b := range l.Backlog {
@@ -133,6 +136,7 @@ func subscriberNames(c *cobra.Command, e program.Environment, finder *cmdutil.No
 	return slices.Compact(out)
 }
 
+// eventIDArgs checks that every argument is an event ID.
 func eventIDArgs(_ *cobra.Command, args []string) error {
 	for _, id := range args {
 		if err := validateEventID(id); err != nil {

@@ -55,7 +55,8 @@ func newEventsList(e program.Environment) *cobra.Command {
 	return c
 }
 
-// listEvents lists the events of all nodes, or of one alone. A node of an earlier release knows only its own.
+// listEvents returns the events of the whole cluster, or only those of node n if ownOnly is set. It also falls back to n's own events
+// if the request for the cluster fails, as it does on earlier releases.
 func listEvents(n admin.Client, c *cobra.Command, req admin.EventsRequest, ownOnly bool) (admin.EventList, error) {
 	l := admin.EventList{Items: []admin.NodeEvent{}}
 	if !ownOnly && cmdutil.GetWithToken(n, c, "/events/cluster?"+req.Query().Encode(), &l) == nil {
@@ -78,12 +79,13 @@ func listEvents(n admin.Client, c *cobra.Command, req admin.EventsRequest, ownOn
 	return l, nil
 }
 
+// writeEvents prints the backlog, the outlets' problems, the inlets and the events. nextPage is the command for the next page, or "".
 func writeEvents(l admin.EventList, w io.Writer, now time.Time, programName, nextPage string) error {
 	nodesText, singleNode := "node "+strings.Join(l.RespondingNodes, ""), len(l.RespondingNodes) == 1
 	if !singleNode {
 		nodesText = "the nodes " + strings.Join(l.RespondingNodes, ", ")
 	}
-	// cells has the node in the second column, where there are several.
+	// cells returns a row. If several nodes are listed, it inserts the node as the second column.
 	cells := func(node string, others ...string) []string {
 		if singleNode {
 			return others
@@ -133,7 +135,7 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, programName, nex
 	return nil
 }
 
-// nextPageCommand is the command line that shows the next page: this one with another --before.
+// nextPageCommand returns the current command with --before set to next. It returns "" if there is no next page.
 func nextPageCommand(c *cobra.Command, next string) string {
 	if next == "" {
 		return ""
@@ -147,7 +149,7 @@ func nextPageCommand(c *cobra.Command, next string) string {
 	return line + " --before " + next
 }
 
-// outletProblems returns lines that say why outlets wait, and what they have dropped.
+// outletProblems returns a warning for each outlet that cannot send, or that has dropped events.
 func outletProblems(outlets []admin.OutletStatus, now time.Time, programName string) string {
 	w := new(strings.Builder)
 	for _, o := range outlets {
@@ -163,7 +165,7 @@ func outletProblems(outlets []admin.OutletStatus, now time.Time, programName str
 	return w.String()
 }
 
-// writeInlets prints the state of each inlet, and its messages since the start of the nodes.
+// writeInlets prints each inlet's state, and its message counts since its node started.
 func writeInlets(w io.Writer, inlets []admin.InletStatus, now time.Time) error {
 	if len(inlets) == 0 {
 		return nil

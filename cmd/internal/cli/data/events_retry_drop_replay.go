@@ -28,7 +28,7 @@ func newEventsRetry(e program.Environment) *cobra.Command {
 		noMatchText:       "nothing to retry: no matching delivery is retrying or parked",
 		noMatchOutletText: "; if the outlet was pausing, it tries again now",
 		doneText:          "due at once",
-		everyReplica:      true, // each has its own pause
+		everyReplica:      true, // each replica has its own backoff
 	})
 }
 
@@ -45,14 +45,17 @@ func newEventsDrop(e program.Environment) *cobra.Command {
 	})
 }
 
-// deliveryCommand is a verb that changes the deliveries a filter takes.
+// deliveryCommand holds what differs between `holon events retry` and `holon events drop`. name is also the last part of the admin
+// path.
 type deliveryCommand struct {
 	name, short, long, example string
-	// noMatchText says that there was nothing to do, done what was done. noMatchOutletText follows none if the subscriber is an outlet.
+	// noMatchText is printed if no delivery matches. noMatchOutletText is appended to it if the subscriber is an outlet. Otherwise
+	// doneText completes the sentence "N deliveries are ...".
 	noMatchText, noMatchOutletText, doneText string
 	everyReplica                             bool
 }
 
+// newDeliveryCommand builds retry or drop. Both select deliveries by event IDs, by filters or with --all.
 func newDeliveryCommand(e program.Environment, v deliveryCommand) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.EventChangeRequest
@@ -133,19 +136,20 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 	return c
 }
 
-// eventChange is a retry, a drop or a replay. Each module has a log of its own, so the events for one subscriber may be on several nodes.
+// eventChange sends a retry, drop or replay to the nodes, and collects the result. It is also the JSON output. Each module has its own
+// event log, so one subscriber's events may be on several nodes.
 type eventChange struct {
 	path string
-	// everyReplica sends the order to all replicas of a module. Otherwise one gets it, as they share the log.
+	// everyReplica sends the request to all replicas of a module. Otherwise one replica is enough, because they share the log.
 	everyReplica bool
 
-	// EventChangeReply has the sum of all nodes. Each node gives its replay an id, and commas separate those.
+	// EventChangeReply is the total over all nodes. Each node assigns its own replay ID, and the IDs are joined by commas.
 	admin.EventChangeReply
-	// Missing says which events the change has not reached.
+	// Missing describes the nodes and modules that the request has not reached.
 	Missing []string `json:"missing,omitempty"`
 }
 
-// send has the nodes that the command can reach carry out the orders. After an error, the result has what was done before.
+// send sends each request to the nodes that have matching events. After an error, ch holds the result up to that point.
 func (ch *eventChange) send(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, requests ...admin.EventChangeRequest) error {
 	ctx := c.Context()
 	all, err := finder.FindAll(c, e, false)
@@ -171,14 +175,15 @@ func (ch *eventChange) send(c *cobra.Command, e program.Environment, finder *cmd
 	return nil
 }
 
-// chooseNodes returns the nodes that get an order, and notes the modules that they leave out.
+// chooseNodes returns the nodes that must receive a request. It records in ch.Missing the modules whose events are on none of these
+// nodes.
 func (ch *eventChange) chooseNodes(ctx context.Context, all cmdutil.FoundNodes, s admin.Selection) ([]admin.Client, error) {
 	switch {
 	case s.ID != "" && len(all.Nodes) > 1:
 		at := slices.IndexFunc(all.Nodes, func(n admin.Client) bool {
 			return n.Get(ctx, "/events/"+url.PathEscape(s.ID), &admin.EventDetails{}) == nil
 		})
-		return []admin.Client{all.Nodes[max(at, 0)]}, nil // if none has the event, the first one says so
+		return []admin.Client{all.Nodes[max(at, 0)]}, nil // if no node has the event, the first node returns that error
 	case s.ID != "" || s.Subscriber == "":
 		n, err := all.Single()
 		return []admin.Client{n}, err
@@ -189,7 +194,7 @@ func (ch *eventChange) chooseNodes(ctx context.Context, all cmdutil.FoundNodes, 
 		cluster.Missing = []string{"the other nodes: " + err.Error()}
 	}
 	if len(publishers) > 1 && slices.ContainsFunc(publishers, func(l publisherNode) bool { return !slices.Contains(cluster.RespondingNodes, l.Name) }) {
-		return nil, all.AmbiguousError() // they may be of different clusters
+		return nil, all.AmbiguousError() // the nodes may belong to different clusters
 	}
 	var nodes []admin.Client
 	var reached []string
@@ -207,19 +212,19 @@ func (ch *eventChange) chooseNodes(ctx context.Context, all cmdutil.FoundNodes, 
 	return nodes, nil
 }
 
-// publisherNode is a node, with those of its modules that announce to a subscriber.
+// publisherNode is a node, and those of its modules that publish events to the selected subscriber.
 type publisherNode struct {
 	admin.Client
 	modules []string
 }
 
-// findPublisherNodes returns the nodes that may have events for the selection's subscriber, those with the most modules first. If there are none, it
-// returns the first node, which says why.
+// findPublisherNodes returns the nodes that may have events for the selected subscriber. Nodes with more such modules come first. If
+// there are none, it returns the first node, whose response will give the reason.
 func findPublisherNodes(ctx context.Context, nodes []admin.Client, s admin.Selection) (publishers []publisherNode) {
 	for _, n := range nodes {
 		var backlog admin.BacklogList
 		if n.Get(ctx, "/events/backlog", &backlog) != nil {
-			continue // the list of the cluster names it as missing
+			continue // chooseNodes reports this node as missing, from the cluster's event list
 		}
 		l := publisherNode{Client: n}
 		for _, b := range backlog.Items {
@@ -238,12 +243,13 @@ func findPublisherNodes(ctx context.Context, nodes []admin.Client, s admin.Selec
 	return publishers
 }
 
-// matchesBacklog reports whether the selection's subscriber and topic take events of this backlog.
+// matchesBacklog reports whether a backlog can hold events for the selected subscriber and topic.
 func matchesBacklog(s admin.Selection, b admin.BacklogStatus) bool {
 	return b.Subscriber == s.Subscriber && (s.Topic == "" || contract.TopicInfo{Name: s.Topic}.Module() == b.Module)
 }
 
-// printResult prints the result: the line, or JSON.
+// printResult prints the result as JSON, or as the given line with a warning for each part that was missed. It returns sendErr, the
+// error from send. If send failed before it changed anything, nothing is printed.
 func (ch *eventChange) printResult(c *cobra.Command, output terminal.OutputFormat, line string, sendErr error) error {
 	if sendErr != nil && ch.Count == 0 {
 		return sendErr

@@ -45,7 +45,7 @@ func newEventsShow(e program.Environment) *cobra.Command {
 				return terminal.PrintJSON(c, d)
 			}
 			if validateEventID(d.Cause) == nil && cmdutil.GetWithToken(n, c, "/events/"+d.Cause, &cause) != nil {
-				cause = admin.EventDetails{} // it is forgotten by now, or in the log of another node
+				cause = admin.EventDetails{} // the cause has expired from the log, or is on another node
 			}
 			hint := payloadAccessHint
 			if e.HidePayloads {
@@ -59,11 +59,12 @@ func newEventsShow(e program.Environment) *cobra.Command {
 	return c
 }
 
-// findNodeWithEvent finds the node that has an event in its log: n, another of the data dir, or one that must be asked on its own machine.
+// findNodeWithEvent returns the node whose log has the event: n, or another node of the data dir. It fails if the event is on a node
+// of another data dir. If the event is not found, it returns n.
 func findNodeWithEvent(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n admin.Client, id string) (admin.Client, error) {
 	l, err := listEvents(n, c, admin.EventsRequest{Selection: admin.Selection{ID: id}, Limit: 1}, false)
 	if err != nil || len(l.Items) == 0 || l.Items[0].Node == n.Name {
-		return n, nil //nolint:nilerr // the node itself says what is wrong
+		return n, nil //nolint:nilerr // the caller's request to n reports the error
 	}
 	byName := *finder
 	byName.NodeName = l.Items[0].Node
@@ -73,10 +74,11 @@ func findNodeWithEvent(c *cobra.Command, e program.Environment, finder *cmdutil.
 	return n, nil
 }
 
-// inletCausePrefix begins the cause of an event that an inlet has announced. The rest names the inlet and the message.
+// inletCausePrefix begins the cause of an event that came from an inlet. The rest of the cause names the inlet and the message.
 const inletCausePrefix = "inlet "
 
-// writeEvent prints an event. hint says what to do where its payload is withheld.
+// writeEvent prints an event with its deliveries and payload. cause is the event that caused it, and may be empty. hint is printed if
+// the payload is withheld.
 func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hint string, now time.Time) error {
 	t := terminal.NewTable()
 	t.Row("event", d.ID)
@@ -112,7 +114,7 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 	}
 	var pretty bytes.Buffer
 	var raw string
-	if json.Unmarshal(d.Data, &raw) == nil && strings.HasPrefix(d.Cause, inletCausePrefix) { // a message that is not JSON
+	if json.Unmarshal(d.Data, &raw) == nil && strings.HasPrefix(d.Cause, inletCausePrefix) { // an inlet's message that is not JSON
 		pretty.WriteString(raw)
 	} else if err := json.Indent(&pretty, d.Data, "", "  "); err != nil {
 		return fmt.Errorf("cannot show the payload: %w", err)
@@ -123,5 +125,5 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 	return nil
 }
 
-// payloadAccessHint says how payloads get to be seen.
+// payloadAccessHint explains how to get access to payloads.
 const payloadAccessHint = "repeat the command with --data-dir and that node's data dir, as a user who can read the node's token"

@@ -18,7 +18,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// tailPollTimeout is how long one request of tail waits; a request as a whole has CallTimeout.
+// tailPollTimeout is how long the node holds one request while it waits for events. It must be shorter than the request's timeout,
+// admin.CallTimeout.
 const tailPollTimeout = admin.RequestTimeout - admin.RequestTimeout/4
 
 func newEventsTail(e program.Environment) *cobra.Command {
@@ -49,7 +50,7 @@ func newEventsTail(e program.Environment) *cobra.Command {
 			q.Set("wait", tailPollTimeout.String())
 			err = followEvents(n, c, q, output == "json")
 			if ctx.Err() != nil {
-				return nil // it was to end
+				return nil // Ctrl-C is the normal way to end tail
 			}
 			return err
 		},
@@ -61,7 +62,7 @@ func newEventsTail(e program.Environment) *cobra.Command {
 	return c
 }
 
-// followEvents prints events until the node stops or the command's context ends.
+// followEvents polls the node and prints its events, until a request fails or the command's context ends.
 func followEvents(client admin.Client, c *cobra.Command, q url.Values, asJSON bool) error {
 	for first := true; ; first = false {
 		var tail admin.EventTail

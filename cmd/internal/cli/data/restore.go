@@ -27,10 +27,11 @@ import (
 	"holon/modules/storage/eventlog"
 )
 
-// restoreCommand is a restore as it was typed.
+// restoreCommand holds the flags of `holon restore`, and runs the restore or its dry run.
 type restoreCommand struct {
 	reader backupReader
-	// onlyFlagSet says that the modules to restore come from --only.
+	// onlyFlagSet is true if the operator gave --only. Without the flag, run may still set reader.only, to skip modules that have
+	// moved away.
 	onlyFlagSet     bool
 	replace, dryRun bool
 	redeliver       bool
@@ -80,13 +81,13 @@ func (r *restoreCommand) run(e program.Environment) error {
 		return err
 	}
 	if choice != nil && len(choice.Modules) == 0 {
-		r.metadata, _ = parseRestoreMetadata(choice, backup.Manifest{}) // the real restore reports that
+		r.metadata, _ = parseRestoreMetadata(choice, backup.Manifest{}) // only a real restore reports invalid metadata
 		return r.restoreMoveRecords(backup.RestoreParams{DataDir: b.settings.Config.Data.Dir}, choice)
 	}
 	return b.verify(choice, func(folder string, m backup.Manifest) error { return r.reportDryRun(choice, folder, m) })
 }
 
-// reportDryRun says what a restore of a verified backup would do. The backup's files are in folder.
+// reportDryRun prints what restoring a verified backup would do. The backup's files are in folder.
 func (r *restoreCommand) reportDryRun(choice *archive.RestorePoint, folder string, m backup.Manifest) error {
 	b, now := &r.reader, time.Now()
 	ahead, err := r.review(folder, m, now)
@@ -109,6 +110,7 @@ func (r *restoreCommand) reportDryRun(choice *archive.RestorePoint, folder strin
 	return nil
 }
 
+// restore copies the backup into the data dir, or finishes an interrupted restore. It then prints the effects.
 func (r *restoreCommand) restore(e program.Environment) error {
 	b := &r.reader
 	log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: b.settings.Config.Log.Format})
@@ -142,8 +144,8 @@ func (r *restoreCommand) restore(e program.Environment) error {
 		return b.explainError(err, choice)
 	}
 	if done.Finished {
-		choice = nil                                             // the interrupted restore has chosen
-		r.metadata, _ = parseRestoreMetadata(nil, done.Manifest) // that restore has checked it
+		choice = nil                                             // the restore point is the one that the interrupted restore chose
+		r.metadata, _ = parseRestoreMetadata(nil, done.Manifest) // the interrupted restore has validated it
 	}
 	effects := r.effects(choice, done.Manifest, ahead)
 	if r.output == "json" {
@@ -161,7 +163,11 @@ func (r *restoreCommand) restore(e program.Environment) error {
 	return nil
 }
 
-// setSource sets where a restore gets its files, and has review see them before they are used.
+// setSource fills in the fields of p that say where the backup's files come from. It returns the restore point, or nil for a folder
+// backup or an interrupted restore.
+//
+// review can veto the restore before any data is replaced. It is called at once for a folder backup, and after the download for a
+// continuous one.
 func (r *restoreCommand) setSource(p *backup.RestoreParams, review func(folder string, m backup.Manifest) error) (*archive.RestorePoint, error) {
 	b := &r.reader
 	if swap, ok := b.interruptedRestore(); ok {
@@ -199,7 +205,7 @@ func (r *restoreCommand) setSource(p *backup.RestoreParams, review func(folder s
 	return choice, nil
 }
 
-// loadMetadata parses the backup's topology into r.memo, and returns it as JSON for the plan of the restore.
+// loadMetadata parses the backup's metadata into r.metadata. It returns the metadata as JSON, to be stored in the plan of the restore.
 func (r *restoreCommand) loadMetadata(choice *archive.RestorePoint, m backup.Manifest) (_ json.RawMessage, err error) {
 	if r.metadata, err = parseRestoreMetadata(choice, m); err != nil {
 		return nil, fmt.Errorf("cannot read its record of the node's other modules: %w", err)
@@ -208,7 +214,8 @@ func (r *restoreCommand) loadMetadata(choice *archive.RestorePoint, m backup.Man
 	return json.Marshal(r.metadata)
 }
 
-// review runs while the files are still there that are to be replaced.
+// review checks that the backup in folder can be restored, and returns the subscribers that have handled later events. It reads the
+// data dir's current files, so it must run before they are replaced. A dry run does not fail for events that could be handled twice.
 func (r *restoreCommand) review(folder string, m backup.Manifest, now time.Time) ([]subscriberAhead, error) {
 	b, restored := &r.reader, r.restoredModules(m)
 	for _, name := range b.only {
@@ -224,6 +231,7 @@ func (r *restoreCommand) review(folder string, m backup.Manifest, now time.Time)
 	return unrestored.subscribersAhead(b.cmd.Context(), folder, m, b.settings.Config.Data.Dir, now), nil
 }
 
+// restoreEffects is the part of the JSON output that a restore and its dry run have in common.
 type restoreEffects struct {
 	Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
 	Continuous *choiceJSON       `json:"continuous,omitempty"`
@@ -234,6 +242,7 @@ func (r *restoreCommand) effects(choice *archive.RestorePoint, m backup.Manifest
 	return restoreEffects{ahead, newChoiceJSON(choice), cmdutil.RestoredAccessAdvice(r.reader.cmd, r.reader.settings.Program, r.restoredModules(m)...)}
 }
 
+// writeEffects prints what the restore loses, and what the operator must do about subscribers, brokers and revoked access.
 func (r *restoreCommand) writeEffects(w io.Writer, effects restoreEffects, m backup.Manifest, continuous bool, now time.Time) {
 	s, restored := r.reader.settings, r.restoredModules(m)
 	writeDataLoss(w, m, continuous, effects.Ahead)
@@ -242,7 +251,8 @@ func (r *restoreCommand) writeEffects(w io.Writer, effects restoreEffects, m bac
 	fmt.Fprint(w, effects.Access)
 }
 
-// restoreMoveRecords restores a node whose modules have all moved away. Without its move records it would start them with empty stores.
+// restoreMoveRecords restores a node whose modules have all moved away. Such a node has no data, but without its move records it would
+// start these modules with empty databases.
 func (r *restoreCommand) restoreMoveRecords(p backup.RestoreParams, choice *archive.RestorePoint) error {
 	c := r.reader.cmd
 	if !r.dryRun {
@@ -263,7 +273,7 @@ func (r *restoreCommand) restoreMoveRecords(p backup.RestoreParams, choice *arch
 	return nil
 }
 
-// restoredModules are those that are restored.
+// restoredModules returns the selected modules, or all modules of the backup if there is no selection.
 func (r *restoreCommand) restoredModules(m backup.Manifest) []string {
 	if len(r.reader.only) > 0 {
 		return r.reader.only
@@ -271,10 +281,10 @@ func (r *restoreCommand) restoredModules(m backup.Manifest) []string {
 	return m.Modules()
 }
 
-// skipModulesMovedSince returns the modules of a backup folder without those that have left a data dir since it was taken, and says so. It
-// returns nil if none has left, or all.
+// skipModulesMovedSince returns the modules of a folder backup, except those that have moved away from the data dir since the backup.
+// It prints a line for each skipped module. If none or all have moved, it prints nothing and returns nil, which selects all modules.
 func skipModulesMovedSince(c *cobra.Command, dir, from string) []string {
-	// The restore reports both errors.
+	// The restore itself reports both of these errors.
 	m, _ := backup.Read(from)
 	records, _ := moves.Read(dir)
 	var lines string
@@ -292,9 +302,10 @@ func skipModulesMovedSince(c *cobra.Command, dir, from string) []string {
 	return staying
 }
 
-// warnOfMovedModules warns of a restore that brings back modules which have left a data dir. Their other node may have newer data.
+// warnOfMovedModules prints a warning for each restored module that has moved away from the data dir. The module's new node may have
+// newer data.
 func warnOfMovedModules(c *cobra.Command, dir string, restored []string) {
-	records, _ := moves.Read(dir) // the restore reports that
+	records, _ := moves.Read(dir) // the restore itself reports this error
 	for _, module := range restored {
 		if r, away := records.MovedOut(module); away {
 			fmt.Fprintf(c.ErrOrStderr(), "%s: warning: %s. To replace the data there with the restored %s, stop node %s before you start this one.\n"+
@@ -303,6 +314,7 @@ func warnOfMovedModules(c *cobra.Command, dir string, restored []string) {
 	}
 }
 
+// writeRestored prints the result of a restore: the time of the data, where the old files are, and each module's event counts.
 func (r *restoreCommand) writeRestored(w io.Writer, done backup.RestoreResult, from string, choice *archive.RestorePoint) error {
 	dir, at := r.reader.settings.Config.Data.Dir, done.Manifest.TakenAt.Format(time.RFC3339)
 	if done.Finished {

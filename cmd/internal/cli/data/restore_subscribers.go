@@ -22,25 +22,27 @@ import (
 	"holon/transport/contract"
 )
 
-// unrestoredModules are the modules whose data a restore leaves as it is, here or on other nodes: they know more than those it
-// restores.
+// unrestoredModules are the program's modules that a restore does not touch, on this node or on others. Their data is newer than the
+// restored data. The methods work out what that means for the events between the two groups.
 type unrestoredModules struct {
 	program program.Program
 	modules []string
-	// eventRetention is how long events that were delivered are kept.
+	// eventRetention is how long delivered events are kept: the setting delivery.keep.
 	eventRetention time.Duration
 }
 
-// newUnrestoredModules returns those that are not to be restored. Which of them are anywhere nobody knows while the node is stopped.
+// newUnrestoredModules returns all of the program's modules except the restored ones. Some may not run on any node, but that cannot be
+// checked while this node is stopped.
 func newUnrestoredModules(p program.Program, restored []string, keep time.Duration) unrestoredModules {
 	return unrestoredModules{program: p, eventRetention: keep, modules: slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return slices.Contains(restored, name) })}
 }
 
-// extraReceiptRetention is how much longer receipts are kept than events.
+// extraReceiptRetention is how much longer receipts are kept than events. A receipt is a subscriber's record that it has handled an
+// event.
 const extraReceiptRetention = 24 * time.Hour
 
-// checkRedelivery refuses deliveries that would be handled twice: the restored ones are handed over again, and subscribers that
-// stay as they are have forgotten by now that they had handled them.
+// checkRedelivery returns an error if the restore could make a subscriber handle an event twice. The backup's open deliveries are sent
+// again after a restore. If the backup is old enough, an unrestored subscriber has already deleted its receipts for them.
 func (o unrestoredModules) checkRedelivery(m backup.Manifest, restored []string, now time.Time) error {
 	if now.Sub(m.TakenAt) < o.eventRetention+extraReceiptRetention {
 		return nil
@@ -60,23 +62,26 @@ func (o unrestoredModules) checkRedelivery(m backup.Manifest, restored []string,
 	return nil
 }
 
-// subscriberAhead is a subscriber that has handled events which a backup does not have, or may have.
+// subscriberAhead is a subscriber that has, or may have, handled events that are missing from the backup.
 type subscriberAhead struct {
 	Subscriber string `json:"subscriber"`
-	// Publishers are the restored modules that it listens to.
+	// Publishers are the restored modules whose events the subscriber receives.
 	Publishers []string `json:"of"`
-	// Events is how many they are. AtMost says that events of other modules may be among them.
+	// Events is the number of handled events that the backup lacks. If AtMost is true, the number may include events of other modules.
 	Events int  `json:"events,omitempty"`
 	AtMost bool `json:"at_most,omitempty"`
-	// Unknown is why they could not be counted.
+	// Unknown is the reason why the events could not be counted, or "".
 	Unknown string `json:"unknown,omitempty"`
-	// Corrected says that holon takes their effects back. Restored says that the subscriber's own data goes back with the backup.
+	// Corrected is true if the subscriber will be corrected automatically when the nodes run. Restored is true if the subscriber's own
+	// module is restored too.
 	Corrected bool `json:"corrected"`
 	Restored  bool `json:"restored,omitempty"`
 }
 
-// subscribersAhead finds the subscribers that know more of the restored modules than the backup in a folder does, as far as the data dir tells.
-// Those that are restored too and allow replays are left out: all their effects are in the data that goes back.
+// subscribersAhead returns the subscribers that have handled events which are missing from the backup in the folder from. It can count
+// these events only for subscribers whose database is in dataDir.
+//
+// It skips a subscriber that is restored too and allows replays, because all of that subscriber's effects are in the restored data.
 func (o unrestoredModules) subscribersAhead(ctx context.Context, from string, m backup.Manifest, dataDir string, now time.Time) (found []subscriberAhead) {
 	for _, module := range o.program.Modules {
 		for _, s := range module.Subscribers {
@@ -105,7 +110,8 @@ func (o unrestoredModules) subscribersAhead(ctx context.Context, from string, m 
 	return found
 }
 
-// countLaterEvents looks into the file of the subscriber's module for events that are newer than the last one in the backup.
+// countLaterEvents sets a.Events from the subscriber's current database. It counts the handled events that are newer than the
+// publisher's last event in the backup. With several publishers, it uses the oldest of their last events.
 func (a *subscriberAhead) countLaterEvents(ctx context.Context, from, dataDir, module string) error {
 	ends := make([]string, len(a.Publishers))
 	for i, source := range a.Publishers {
@@ -123,9 +129,11 @@ func (a *subscriberAhead) countLaterEvents(ctx context.Context, from, dataDir, m
 	})
 }
 
-// writeCatchUpAdvice says how those that were restored and those that stayed come to know the same. Subscribers that forget are compared with
-// the module that they listen to when the nodes run. Others hear again by a replay what they had heard since: it goes back to the oldest
-// event that had not been delivered then, and a minute more, as handlers that allow replays go by versions.
+// writeCatchUpAdvice prints how the restored and the unrestored modules become consistent again.
+//
+// A subscriber that can forget events is corrected automatically when the nodes run. Any other restored subscriber needs a replay of
+// the events that it had handled since the backup. The replay starts one minute before the backup's oldest undelivered event, or
+// before the backup if there is none. The overlap is harmless, because handlers that allow replays compare versions.
 func (o unrestoredModules) writeCatchUpAdvice(w io.Writer, m backup.Manifest, restored []string, now time.Time) {
 	since := m.TakenAt
 	for _, s := range m.Stores {
@@ -135,7 +143,7 @@ func (o unrestoredModules) writeCatchUpAdvice(w io.Writer, m backup.Manifest, re
 	}
 	since = since.Add(-time.Minute).UTC()
 	var otherModules, compared, replays []string
-	behind := false // a restored module has forgotten what it had heard of one that stayed
+	behind := false // true if a restored subscriber has lost the effects of an unrestored module's events
 	for _, module := range o.program.Modules {
 		for _, s := range module.Subscribers {
 			isRestored := slices.Contains(restored, module.Name)
@@ -179,7 +187,7 @@ func (o unrestoredModules) writeCatchUpAdvice(w io.Writer, m backup.Manifest, re
 	}
 }
 
-// writeDataLoss says what a restore loses, and who has acted on it.
+// writeDataLoss prints which writes a restore loses, and which subscribers have already acted on them.
 func writeDataLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subscriberAhead) {
 	switch {
 	case continuous:
@@ -210,7 +218,8 @@ func writeDataLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subs
 	}
 }
 
-// writeBrokerWarnings says what a restore means for the other side of outlets and inlets, which holon cannot compare with the backup.
+// writeBrokerWarnings prints a warning for each outlet and inlet. The external systems behind them cannot be compared with the backup,
+// so the operator must check them.
 func writeBrokerWarnings(w io.Writer, b admin.Brokers, takenAt time.Time) {
 	at := takenAt.Format(time.RFC3339)
 	for _, o := range b.Outlets {
@@ -223,7 +232,7 @@ func writeBrokerWarnings(w io.Writer, b admin.Brokers, takenAt time.Time) {
 	}
 }
 
-// subscribersOf returns those of the listeners that listen to what the module announces.
+// subscribersOf returns the unrestored modules that subscribe to events of the given module.
 func (o unrestoredModules) subscribersOf(module string) (names []string) {
 	for _, m := range o.program.Modules {
 		if slices.Contains(o.modules, m.Name) && slices.ContainsFunc(m.Subscribers, func(s contract.Subscriber) bool { return subscribesTo(s, module) }) {
@@ -233,11 +242,12 @@ func (o unrestoredModules) subscribersOf(module string) (names []string) {
 	return names
 }
 
+// subscribesTo reports whether the subscriber receives any topic of the module.
 func subscribesTo(s contract.Subscriber, module string) bool {
 	return slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Module() == module })
 }
 
-// publishersOf returns the modules that a subscriber listens to.
+// publishersOf returns the modules whose topics the subscriber receives.
 func publishersOf(s contract.Subscriber) (modules []string) {
 	for _, t := range s.Topics {
 		if m := t.Info().Module(); !slices.Contains(modules, m) {

@@ -29,7 +29,7 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// restorer types commands for one data dir.
+// restorer runs commands on one data dir.
 type restorer struct {
 	t   *testing.T
 	dir string
@@ -201,7 +201,7 @@ func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
 	require.Equal(t, []string{"gateway"}, records.Placement(moves.Node{Name: "a", FlagModules: []string{"gateway", "order"}}, testProgram.ModuleNames()).Modules)
 }
 
-// TestRestoreOfAFolderNamesItsCluster holds that the operator is warned before the node begins a second cluster with the old data.
+// TestRestoreOfAFolderNamesItsCluster checks that the operator is warned before the node starts a second cluster with the old data.
 func TestRestoreOfAFolderNamesItsCluster(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -16,17 +16,17 @@ import (
 	"holon/transport/trust"
 )
 
-// restoreMetadata is what a backup brings back beside the databases. It is part of the plan of a restore, so the command that finishes an
-// interrupted one needs no access to the backup.
+// restoreMetadata is what a backup records besides the databases: the node's cluster, its peers, and where its other modules are. It
+// is stored in the plan of a restore, so that an interrupted restore can finish without the backup.
 type restoreMetadata struct {
 	topology.Record
-	// Follows is empty for the folder of holon backup.
+	// Follows lists the generations that the restored data continues. It is empty for a folder backup.
 	Follows []archive.ID `json:"follows"`
-	// Named says that the operator has named the modules with --only.
+	// Named is true if the operator selected the modules with --only.
 	Named bool `json:"named,omitempty"`
 }
 
-// parseRestoreMetadata reads a backup of either kind. c is nil for the folder of holon backup, and m is used only then.
+// parseRestoreMetadata reads the metadata of the restore point c. If c is nil, it reads the manifest m of a folder backup instead.
 func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata restoreMetadata, err error) {
 	if c == nil {
 		if metadata.Record, err = topology.Parse(m.Topology); m.Node != "" {
@@ -46,7 +46,8 @@ func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata 
 	for module, id := range c.StoreIDs() {
 		metadata.Stores[module] = cmp.Or(metadata.Stores[module], topology.Store{ID: id})
 	}
-	// The node may have died before it had saved the record of a move. Without one, its old flags would name a module that it lacks.
+	// The node may have died before it saved the record of a move, so add any missing record. Otherwise the node's old flags would
+	// name a module whose data is not there.
 	for _, module := range slices.Sorted(maps.Keys(c.Departures)) {
 		if last, ok := metadata.Moves.LastOfModule(module); !ok || last.State != moves.StateHandedOver {
 			metadata.Moves = append(slices.DeleteFunc(metadata.Moves, func(r moves.Record) bool { return r.Module == module }), moves.Record{
@@ -58,8 +59,10 @@ func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata 
 	return metadata, nil
 }
 
-// newRecordUpdater returns the last step of a restore of either kind. The node's next generation then follows those of the restored
-// and of the replaced data, and its old flags run the right modules.
+// newRecordUpdater returns the last step of a restore, which writes the metadata into the data dir's records.
+//
+// With these records, the node's old flags start the right modules. The node's next backup generation also follows those of both the
+// restored and the replaced data.
 func newRecordUpdater(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
 	return func(done backup.RestoreResult, raw json.RawMessage) error {
 		var metadata restoreMetadata
@@ -75,7 +78,7 @@ func newRecordUpdater(dataDir, release string) func(backup.RestoreResult, json.R
 			if err := origin.Write(dataDir, s.Module); err != nil {
 				return err
 			}
-			before, _ := archive.ReadModuleState(dataDir, s.Module) // a damaged note is replaced
+			before, _ := archive.ReadModuleState(dataDir, s.Module) // a damaged record is overwritten
 			record := archive.ModuleState{StoreID: s.StoreID, Follows: archive.Predecessors(before, archive.ModuleState{Follows: metadata.Follows}), Unfinished: before.Unfinished}
 			if len(record.Follows) == 0 {
 				continue
@@ -88,13 +91,14 @@ func newRecordUpdater(dataDir, release string) func(backup.RestoreResult, json.R
 	}
 }
 
-// writeMissingModules names the modules that the node once had and that a backup of either kind lacks, and says where to find their data.
+// writeMissingModules prints the modules that the node once had but the backup lacks, and where to find their data. c is nil for a
+// folder backup.
 func (metadata restoreMetadata) writeMissingModules(w io.Writer, c *archive.RestorePoint, m backup.Manifest) {
 	for _, module := range metadata.OmittedModules(m.Modules()) {
 		move, _ := metadata.Moves.LastOfModule(module)
 		switch server := metadata.Stores[module].Server; {
 		case c != nil && (slices.Contains(c.ArrivedLater, module) || slices.Contains(c.Generation.RemainingModules(), module) && move.State != moves.StateHandedOver):
-			// writeChoice has named it, or --only has left it out
+			// writeChoice has already printed this module, or --only excludes it.
 		case server != "":
 			fmt.Fprintf(w, "not in the backup: %s, whose data is on the database server at %s\n", module, server)
 		case move.State == moves.StateHandedOver:
@@ -106,7 +110,7 @@ func (metadata restoreMetadata) writeMissingModules(w io.Writer, c *archive.Rest
 	}
 }
 
-// movedModuleAdvice says what is known of the backup of the node that a module has moved to.
+// movedModuleAdvice returns a sentence on where to find the backup of a module that has moved to another node.
 func movedModuleAdvice(c *archive.RestorePoint, module, to string) string {
 	if c == nil {
 		return "It needs a backup of that node"
@@ -117,7 +121,8 @@ func movedModuleAdvice(c *archive.RestorePoint, module, to string) string {
 	return "That node has NO backup of it at this address"
 }
 
-// writeClusterAdvice warns that the restored node would not be in its cluster. A backup has no certificates.
+// writeClusterAdvice prints a warning if the data dir does not belong to the backup's cluster. A backup contains no certificates, so
+// the other nodes would refuse the restored node.
 func (metadata restoreMetadata) writeClusterAdvice(w io.Writer, dataDir string) {
 	id, err := datadir.ClusterIDFile{DataDir: dataDir}.Get()
 	if err != nil || metadata.Cluster == "" || metadata.Cluster == trust.SecretCluster || metadata.Cluster == id {

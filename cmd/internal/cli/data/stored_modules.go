@@ -11,7 +11,8 @@ import (
 	"holon/modules/storage"
 )
 
-// storedModules returns the modules that have data in a data dir, or those of them that are asked for. verb is the command that asks.
+// storedModules returns the modules that have an SQLite file in the data dir. If only is not empty, it checks that each of these
+// modules has one, and returns only. command begins the hint in the error for a module without data.
 func storedModules(ctx context.Context, dir string, only []string, command string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -40,7 +41,8 @@ func storedModules(ctx context.Context, dir string, only []string, command strin
 	return stored, nil
 }
 
-// isStrayCopy reports whether a file with a dash in its name, such as order-old.db, holds something other than a module of that name.
+// isStrayCopy reports whether a file such as order-old.db is a copy of another module's database. Only names with a dash are checked,
+// because the name alone does not distinguish them from a module such as gift-card.
 func isStrayCopy(ctx context.Context, dir, name string) bool {
 	if !strings.Contains(name, "-") {
 		return false
@@ -49,7 +51,7 @@ func isStrayCopy(ctx context.Context, dir, name string) bool {
 	return hasErrorType[*storage.ForeignError](err)
 }
 
-// refuseMovedModules returns an error if one of the modules has left a data dir with its data.
+// refuseMovedModules returns an error if any of the modules has moved away from the data dir with its data.
 func refuseMovedModules(dir string, modules []string) error {
 	if len(modules) == 0 {
 		return nil

@@ -23,12 +23,14 @@ func newCanary(e program.Environment) *cobra.Command {
 		newCanaryList(e), newCanaryRetry(e))
 }
 
-// canaryList is what `holon canary ls -o json` prints.
+// canaryList is the result of `holon canary ls`, and its JSON output.
 type canaryList struct {
 	Items   []nodeGuard           `json:"items"`
 	Missing []cmdutil.MissingNode `json:"missing,omitempty"`
 }
 
+// nodeGuard is the state of one guard on one node. A guard compares the versions of a route or module, and pulls a failing version: it
+// sends that version no more traffic.
 type nodeGuard struct {
 	Node string `json:"node"`
 	balance.GuardState
@@ -62,6 +64,7 @@ func newCanaryList(e program.Environment) *cobra.Command {
 	return c
 }
 
+// mergeGuardLists combines the guards of all nodes, sorted by name and kind. Nodes that returned an error are listed as missing.
 func mergeGuardLists(responses []cmdutil.NodeResponse[admin.GuardList]) canaryList {
 	l := canaryList{Items: []nodeGuard{}}
 	for _, a := range responses {
@@ -100,12 +103,13 @@ func (l canaryList) print(w io.Writer) error {
 	return nil
 }
 
-// canaryRetryResult is what `holon canary retry -o json` prints.
+// canaryRetryResult is the result of `holon canary retry`, and its JSON output.
 type canaryRetryResult struct {
 	Ended   []nodePull            `json:"ended"`
 	Missing []cmdutil.MissingNode `json:"missing,omitempty"`
 }
 
+// nodePull is a version that one node had pulled.
 type nodePull struct {
 	Node string `json:"node"`
 	balance.Pull
@@ -149,8 +153,10 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 	return c
 }
 
-// mergeRetryResponses sums the answers up. Not every node has every guard and version, so an unknown one fails only if no node knows it.
-// A node of an older release has no guards, and is no failure.
+// mergeRetryResponses combines the nodes' responses to a retry, and returns an error if the retry failed.
+//
+// Not every node has every guard and version, so an unknown name is an error only if no node has it. A node of an older release has no
+// guards, so it does not count as a failure.
 func mergeRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil.NodeResponse[admin.CanaryRetryReply]) (canaryRetryResult, error) {
 	r := canaryRetryResult{Ended: []nodePull{}}
 	notFoundErr := exit.Errorf("holon canary ls", "no node guards a route or module named %q", req.Name)

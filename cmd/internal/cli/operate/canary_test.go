@@ -18,7 +18,8 @@ import (
 	"holon/transport/web"
 )
 
-// TestCanaryNamesTheNodesThatItMisses asks a node of an older release, which passes requests on to another old one and to one that is away.
+// TestCanaryNamesTheNodesThatItMisses sends its requests to a node of an older release. That node forwards them to another old node,
+// and to an unreachable one.
 func TestCanaryNamesTheNodesThatItMisses(t *testing.T) {
 	t.Parallel()
 	mux := http.NewServeMux()

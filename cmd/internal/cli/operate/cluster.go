@@ -73,7 +73,7 @@ func newClusterInit(e program.Environment) *cobra.Command {
 	return c
 }
 
-// What to do in a cluster with a secret, instead of a command for an authority.
+// These hints say what to do instead when a command needs a certificate authority, but the cluster uses a shared secret.
 const (
 	hintJoinWithSecret     = "start the new node with the same HOLON_CLUSTER_SECRET, and with --join"
 	hintMoveToCertificates = "give each node the same secret; to move to certificates, run this command without the secret, in a separate data dir"
@@ -81,6 +81,8 @@ const (
 		"    A node that has only the old secret is then locked out"
 )
 
+// loadAuthoritySettings loads the settings for a command that works on the certificate authority. It fails if the cluster uses a
+// shared secret; see refuseIfClusterSecret.
 func loadAuthoritySettings(c *cobra.Command, e program.Environment, reason, hint string) (*settings.Settings, error) {
 	s, err := settings.Load(c, e)
 	if err != nil {
@@ -89,8 +91,10 @@ func loadAuthoritySettings(c *cobra.Command, e program.Environment, reason, hint
 	return s, refuseIfClusterSecret(c, s, reason, hint)
 }
 
-// refuseIfClusterSecret refuses a command that has no effect where nodes use a cluster secret. A shell may lack the variable that the nodes of
-// its data dir have, so those are asked too.
+// refuseIfClusterSecret returns an error if the cluster uses a shared secret, because commands for the certificate authority have no
+// effect then. reason completes the sentence "a cluster with a secret ...".
+//
+// The operator's shell may lack the variable that the nodes were started with, so the data dir's running nodes are checked too.
 func refuseIfClusterSecret(c *cobra.Command, s *settings.Settings, reason, hint string) error {
 	if s.Config.ClusterSecret != "" {
 		return exit.Errorf(hint, "cluster_secret is set (%s), and a cluster with a secret %s", s.Origin("cluster_secret"), reason)
@@ -100,7 +104,7 @@ func refuseIfClusterSecret(c *cobra.Command, s *settings.Settings, reason, hint 
 		switch {
 		case status.Trust == nil:
 		case !status.Trust.Secret:
-			return nil // it uses the data dir's authority
+			return nil // this node uses the data dir's authority
 		default:
 			secretNode = status.Node
 		}
@@ -111,8 +115,9 @@ func refuseIfClusterSecret(c *cobra.Command, s *settings.Settings, reason, hint 
 	return exit.Errorf(hint, "node %s runs with cluster_secret, and a cluster with a secret %s", secretNode, reason)
 }
 
+// nodeStatuses returns the status of each node of the data dir that responds.
 func nodeStatuses(ctx context.Context, p program.Program, dataDir string) (statuses []admin.NodeStatus) {
-	recorded, _ := admin.RecordedNodes(p, dataDir) // the command tells what is wrong with the data dir
+	recorded, _ := admin.RecordedNodes(p, dataDir) // an unreadable data dir counts as one without nodes
 	for _, n := range admin.RespondingNodes(ctx, recorded) {
 		var status admin.NodeStatus
 		if n.Get(ctx, "/status", &status) == nil {
@@ -122,7 +127,7 @@ func nodeStatuses(ctx context.Context, p program.Program, dataDir string) (statu
 	return statuses
 }
 
-// readSigningAuthority returns the authority of a data dir for a verb that needs its key.
+// readSigningAuthority reads the certificate authority of a data dir. It fails if there is none, or if its private key is not there.
 func readSigningAuthority(dataDir string) (*trust.Authority, error) {
 	a, err := credentials.ReadAuthority(dataDir)
 	if errors.Is(err, trust.ErrNoKey) {
@@ -134,17 +139,18 @@ func readSigningAuthority(dataDir string) (*trust.Authority, error) {
 	return a, err
 }
 
-// chownAuthorityDir gives the owner of a data dir what root has written beside the authority. A node that runs as that user could not read it.
+// chownAuthorityDir gives the files in the authority's folder to the owner of the data dir, if the command runs as root. Otherwise a
+// node that runs as that owner could not read them.
 func chownAuthorityDir(dir string) error {
 	owner, err := storage.FileOwnerOf(dir)
 	if err != nil || owner == (storage.FileOwner{}) {
 		return err
 	}
-	root, err := os.OpenRoot(dir) // no link leads out of it
+	root, err := os.OpenRoot(dir) // keeps symbolic links from leading outside the data dir
 	if err != nil {
 		return err
 	}
-	defer func() { _ = root.Close() }() // it only read
+	defer func() { _ = root.Close() }() // nothing was written through it
 	return fs.WalkDir(root.FS(), datadir.AuthorityDir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && (d.IsDir() || d.Type().IsRegular()) {
 			var f *os.File
@@ -152,7 +158,7 @@ func chownAuthorityDir(dir string) error {
 				err = errors.Join(owner.Give(f), f.Close())
 			}
 		}
-		if errors.Is(err, fs.ErrNotExist) { // a temporary file of another command
+		if errors.Is(err, fs.ErrNotExist) { // another command has removed its temporary file
 			return nil
 		}
 		return err

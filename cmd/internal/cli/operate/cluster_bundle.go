@@ -91,7 +91,8 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 	return c
 }
 
-// parseModuleList reads a list of modules.
+// parseModuleList splits a list of modules at commas and spaces, and checks that the program has each. The list "all" means all
+// modules.
 func parseModuleList(p program.Program, list string) ([]string, error) {
 	names := strings.FieldsFunc(list, func(r rune) bool { return r == ',' || r == ' ' })
 	if len(names) == 0 {
@@ -108,7 +109,8 @@ func parseModuleList(p program.Program, list string) ([]string, error) {
 	return names, nil
 }
 
-// recordBundle only warns when it fails: the authority may be on a disk that is read-only.
+// recordBundle adds a bundle to the data dir's record of issued certificates, which `holon cluster remove` checks names against. A
+// failure is only a warning, because the authority may be on a read-only disk.
 func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
 	err := credentials.RecordIssued(dir, credentials.IssuedRecord{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
 	if err == nil {
@@ -119,11 +121,11 @@ func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
 	}
 }
 
-// certificateInfo is what inspect tells of a certificate.
+// certificateInfo describes one certificate in the output of `holon cluster inspect`.
 type certificateInfo struct {
 	File    string `json:"file"`
 	Cluster string `json:"cluster"`
-	// Node is empty for an authority, and such as "order+*" for a Group.
+	// Node is empty for an authority. For a group of replicas it is a pattern such as "order+*".
 	Node     string    `json:"node,omitempty"`
 	Group    string    `json:"group,omitempty"`
 	Modules  []string  `json:"modules,omitempty"`
@@ -179,7 +181,7 @@ func newClusterInspect(e program.Environment) *cobra.Command {
 	return c
 }
 
-// findCertificateFiles are the files with certificates of a data dir.
+// findCertificateFiles returns the paths of the nodes' bundles and of the authority in a data dir. It fails if there are none.
 func findCertificateFiles(dataDir string) ([]string, error) {
 	found, err := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", credentials.BundleFile))
 	if err != nil {
@@ -194,6 +196,7 @@ func findCertificateFiles(dataDir string) ([]string, error) {
 	return found, nil
 }
 
+// readCertificateInfo reads an authority, with or without its key, or else a bundle. A bundle can be a file or a folder.
 func readCertificateInfo(path string) (certificateInfo, error) {
 	if text, err := os.ReadFile(path); err == nil {
 		if a, err := trust.ParseAuthority(text); a != nil {

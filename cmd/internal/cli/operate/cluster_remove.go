@@ -72,15 +72,17 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 	return c
 }
 
-// knownNodes is what a data dir and its running nodes know of the names in a cluster.
+// knownNodes holds the node names found in a data dir and reported by its running nodes. `holon cluster remove` checks its arguments
+// against them, so that a misspelt name does not look like a successful removal.
 type knownNodes struct {
 	dir string
-	// remote are the nodes of other data dirs, each with its gossip address while it runs.
+	// remote maps each node of another data dir to its gossip address. The address is empty if the node is not running.
 	remote map[string]string
-	// local are the nodes of this data dir, and insecure those of them that run with --insecure-network.
+	// local lists the nodes of this data dir. insecure lists the local nodes that run with --insecure-network.
 	local, insecure []string
 }
 
+// collectKnownNodes gathers names from the running nodes, the data dir's node folders, and its record of issued certificates.
 func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*knownNodes, error) {
 	k := &knownNodes{dir: dir, remote: make(map[string]string)}
 	recorded, err := admin.RecordedNodes(p, dir)
@@ -90,25 +92,26 @@ func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*kno
 	for _, n := range admin.RespondingNodes(ctx, recorded) {
 		k.addFromNode(ctx, n)
 	}
-	folders, _ := os.ReadDir(filepath.Join(dir, admin.NodesDir)) // RecordedNodes has told what is wrong
+	folders, _ := os.ReadDir(filepath.Join(dir, admin.NodesDir)) // RecordedNodes has already reported any error
 	for _, f := range folders {
 		k.local = append(k.local, f.Name())
 		delete(k.remote, f.Name())
 	}
 	issued, err := credentials.ReadIssued(dir)
 	for name := range issued {
-		k.addName(name) // also one that ran here before it moved
+		k.addName(name) // includes a node that once ran in this data dir, and now runs elsewhere
 	}
 	return k, err
 }
 
+// addName records a remote node, and keeps its address if it already has one.
 func (k *knownNodes) addName(name string) {
 	if _, known := k.remote[name]; !known {
 		k.remote[name] = ""
 	}
 }
 
-// certificateName returns the name in a node's certificate: its own, or that of its group.
+// certificateName returns the name in a node's certificate. For a replica named GROUP+HOST, that is the pattern of its group.
 func certificateName(node string) string {
 	if group, _, member := strings.Cut(node, "+"); member {
 		return trust.AnyOf(group)
@@ -116,7 +119,8 @@ func certificateName(node string) string {
 	return node
 }
 
-// addFromNode adds what a running node knows: earlier releases kept no record of certificates.
+// addFromNode adds the cluster members that a running node reports, and records whether that node is insecure. The record of issued
+// certificates is not enough, because earlier releases did not keep one.
 func (k *knownNodes) addFromNode(ctx context.Context, n admin.Client) {
 	var members admin.MemberList
 	if n.Get(ctx, "/members", &members) == nil {
@@ -133,7 +137,7 @@ func (k *knownNodes) addFromNode(ctx context.Context, n admin.Client) {
 	}
 }
 
-// checkRemovable returns why the removal of a name would lock nobody out, nil if it would.
+// checkRemovable returns an error if removing this name would lock no node out.
 func (k *knownNodes) checkRemovable(name string) error {
 	if _, known := k.remote[name]; known {
 		return nil
@@ -154,7 +158,8 @@ func (k *knownNodes) checkRemovable(name string) error {
 		"signed its certificate, add --force", "nothing was removed: %s has no record of a node %q; %s", k.dir, name, terminal.Printable(hint))
 }
 
-// similarNames returns the nodes of a host of that name, as default names begin with it, or else the name that was probably meant.
+// similarNames returns suggestions for an unknown name. If the name is a host, these are that host's nodes, whose default names begin
+// with it. Otherwise it is the name with the closest spelling, if any.
 func (k *knownNodes) similarNames(name string) (near []string) {
 	all := slices.Sorted(maps.Keys(k.remote))
 	host, _, _ := strings.Cut(name, ".")
@@ -169,7 +174,7 @@ func (k *knownNodes) similarNames(name string) (near []string) {
 	return near
 }
 
-// removalWarnings says where removed nodes still get in, because they need no certificate there.
+// removalWarnings returns a warning for each way in which a removed node can still connect.
 func (k *knownNodes) removalWarnings(removed []string) string {
 	var out strings.Builder
 	for _, name := range k.insecure {

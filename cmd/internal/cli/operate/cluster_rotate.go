@@ -23,11 +23,11 @@ import (
 	"holon/transport/wake"
 )
 
-// defaultRotationTTL is for how long nodes with a certificate of the former authority are believed, defaultRemovalTTL when one of them is to go.
+// After a rotation or a removal, certificates of the old authority stay valid for --ttl. These are its defaults and its minimum.
 const (
 	defaultRotationTTL = 24 * time.Hour
 	defaultRemovalTTL  = 10 * time.Minute
-	// minRotationTTL is enough for a few nodes.
+	// minRotationTTL is long enough for a few nodes to get new certificates.
 	minRotationTTL = 40 * time.Second
 )
 
@@ -52,7 +52,7 @@ func newClusterRotate(e program.Environment) *cobra.Command {
 	return c
 }
 
-// rotationDataDir returns the data dir of a command, which has the key of an authority.
+// rotationDataDir validates --ttl and returns the data dir. It fails unless the data dir has the authority's private key.
 func rotationDataDir(c *cobra.Command, e program.Environment, ttl cmdutil.DaysDuration) (string, error) {
 	if time.Duration(ttl) < minRotationTTL {
 		return "", exit.UsageError(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", minRotationTTL))
@@ -65,7 +65,8 @@ func rotationDataDir(c *cobra.Command, e program.Environment, ttl cmdutil.DaysDu
 	return s.Config.Data.Dir, err
 }
 
-// rotateAuthority puts another authority in the place of that of the data dir, and says who is out and what is left to do.
+// rotateAuthority replaces the data dir's certificate authority, and locks the removed nodes out. It then prints the result and what
+// the operator still has to do.
 func rotateAuthority(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []string) error {
 	tokens, err := listTokens(dir)
 	if err != nil {
@@ -75,7 +76,7 @@ func rotateAuthority(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, rem
 	if err != nil {
 		return err
 	}
-	if len(removed) > 0 { // or a removed node could come back with the secret of its token
+	if len(removed) > 0 { // otherwise a removed node could join again with its token
 		if err := credentials.JoinTokens(dir).InvalidateAll(time.Now()); err != nil {
 			return fmt.Errorf("the authority is replaced, but the join tokens could not be revoked: %w", err)
 		}
@@ -118,12 +119,13 @@ func rotateAuthority(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, rem
 	return err
 }
 
-// authorityLockTimeout is how long a command waits for others that replace the authority.
+// authorityLockTimeout is how long a command waits while another command is replacing the authority.
 const authorityLockTimeout = 30 * time.Second
 
-// replaceAuthority puts the next authority into a data dir, and returns it with the time at which all former ones end.
+// replaceAuthority writes a new authority to the data dir and returns it. Certificates of earlier authorities are valid until the
+// returned time at the latest.
 func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, removed []string) (_ *trust.Authority, until time.Time, err error) {
-	lock, err := lockAuthority(ctx, dir) // or one of two removals at once would be lost
+	lock, err := lockAuthority(ctx, dir) // without the lock, one of two concurrent removals would be lost
 	if err != nil {
 		return nil, until, err
 	}
@@ -153,6 +155,7 @@ func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, remove
 	return next, now.Add(ttl), errors.Join(err, chownAuthorityDir(dir))
 }
 
+// lockAuthority takes the file lock on the data dir's authority. It waits up to authorityLockTimeout.
 func lockAuthority(ctx context.Context, dir string) (*storage.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, authorityLockTimeout)
 	defer cancel()

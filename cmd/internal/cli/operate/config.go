@@ -21,10 +21,10 @@ func newConfig(e program.Environment) *cobra.Command {
 		cmdutil.Verbatim(e, newConfigShow(e)), newConfigValidate(e), newConfigReference(e.Program))
 }
 
-// settingJSON is a setting as `config show -o json` promises it.
+// settingJSON is one setting in the output of `holon config show -o json`.
 type settingJSON struct {
 	Key string `json:"key"`
-	// Value has the type it has in the file: true, 10, "10s", a list.
+	// Value has the same type as in the configuration file, such as true, 10, "10s" or a list.
 	Value  any    `json:"value"`
 	Source string `json:"source"`
 }
@@ -43,7 +43,7 @@ func newConfigShow(e program.Environment) *cobra.Command {
 				reportNodeAddress(c, s)
 				cmdutil.SettingsAfterMoves(c, s)
 			}
-			// What was understood is shown beside what was not: that is what the command is for.
+			// Print the settings even if some are invalid: the operator needs them to find the mistake.
 			if output == "json" {
 				return errors.Join(printSettingsJSON(c, s), loadErr)
 			}
@@ -60,8 +60,8 @@ func newConfigShow(e program.Environment) *cobra.Command {
 	return c
 }
 
-// reportNodeAddress fills in the address that a node would choose on this machine, and says why. That it finds none is only a warning: the
-// settings may be for another machine.
+// reportNodeAddress fills in the address that a node would choose on this machine, and prints the reason for the choice. Finding no
+// address is only a warning, because the settings may be for another machine.
 func reportNodeAddress(c *cobra.Command, s *settings.Settings) {
 	switch err := s.FindAddress(c.Context()); {
 	case err != nil:
@@ -75,7 +75,7 @@ func printSettingsJSON(c *cobra.Command, s *settings.Settings) error {
 	list := []settingJSON{}
 	for _, entry := range s.Entries() {
 		out := settingJSON{Key: entry.Key, Source: entry.Source}
-		if strings.HasPrefix(entry.Value, "***") { // a hidden secret, which YAML would take for an alias
+		if strings.HasPrefix(entry.Value, "***") { // a masked secret, which YAML would parse as an alias
 			out.Value = entry.Value
 		} else if err := yaml.Unmarshal([]byte(entry.Value), &out.Value); err != nil {
 			return fmt.Errorf("cannot show %s: %w", entry.Key, err)

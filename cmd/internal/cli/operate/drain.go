@@ -85,8 +85,11 @@ func newUndrain(e program.Environment) *cobra.Command {
 	return c
 }
 
-// findNamedNode finds the node to send a changing verb to: the one that is named as an argument where it runs in the data dir,
-// else any there, which has to know the other. away is then that other's name.
+// findNamedNode returns the node that receives the request of a command with an optional NODE argument. If args has a name, it stores
+// that in targetName.
+//
+// The request goes directly to the named node if that runs in the data dir, unless --admin or --node chooses another. Otherwise a node
+// that finder finds forwards it. Without a name, finder must find exactly one node.
 func findNamedNode(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, args []string, targetName *string) (admin.Client, error) {
 	if len(args) == 0 {
 		return finder.Find(c, e, false)
@@ -108,9 +111,10 @@ func findNamedNode(c *cobra.Command, e program.Environment, finder *cmdutil.Node
 	case len(responding) > 0 && finder.AdminAddr == "" && finder.NodeName == "":
 		return responding[0], nil
 	}
-	return finder.Find(c, e, true) // it only passes the order on
+	return finder.Find(c, e, true) // any node will do, because it only forwards the request
 }
 
+// writeDrainReport prints what a drain does or would do to each module, the work in progress, and the next command.
 func writeDrainReport(r admin.DrainReply, w io.Writer, req admin.DrainRequest) error {
 	switch {
 	case req.DryRun && req.Exit:
@@ -149,7 +153,7 @@ func writeDrainReport(r admin.DrainReply, w io.Writer, req admin.DrainRequest) e
 	return err
 }
 
-// lastInstanceEffect is what it means that nobody else runs a module of the node.
+// lastInstanceEffect describes the effect of the drain on a module that is ready on no other node.
 func lastInstanceEffect(req admin.DrainRequest) string {
 	switch {
 	case req.Exit && req.DryRun:
@@ -161,7 +165,7 @@ func lastInstanceEffect(req admin.DrainRequest) string {
 	}
 }
 
-// waitForStop waits until the node has stopped: one of the data dir has then given its folder back, another is seen by nobody.
+// waitForStop waits until the drained node has stopped, and prints that unless quiet is set.
 func waitForStop(client admin.Client, c *cobra.Command, r admin.DrainReply, quiet bool) error {
 	ctx, cancel := context.WithTimeout(c.Context(), node.StopTimeout+maxLBGrace)
 	defer cancel()
@@ -174,10 +178,11 @@ func waitForStop(client admin.Client, c *cobra.Command, r admin.DrainReply, quie
 	return err
 }
 
-// maxLBGrace is the most that lb_grace may add to a stop.
+// maxLBGrace is the longest time that the setting lb_grace can add to a stop.
 const maxLBGrace = 10 * time.Minute
 
-// hasStopped reports whether the node is gone.
+// hasStopped reports whether the drained node has stopped. If client is that node, its process must be gone; without a known process
+// ID, its admin port must have stopped responding. Otherwise the drained node must have left client's member list, or have restarted.
 func hasStopped(ctx context.Context, client admin.Client, r admin.DrainReply) bool {
 	if client.Name == r.Node {
 		return client.PID > 0 && !admin.ProcessExists(client.PID) || client.PID <= 0 && client.Get(ctx, "/livez", &admin.LivenessReply{}) != nil

@@ -22,15 +22,15 @@ import (
 	"holon/transport/wake"
 )
 
-// moveReport is what `holon move -o json` prints.
+// moveReport is the JSON output of `holon move`.
 type moveReport struct {
 	admin.MovePlan
 	DryRun bool `json:"dry_run,omitempty"`
-	// Crossings are there in a dry run.
+	// Crossings lists the module's traffic that crosses the network before or after the move. Only a dry run sets it.
 	Crossings []trafficFlow `json:"crossings,omitempty"`
-	// Move is the last state that the command saw.
+	// Move is the last state of the move that the command received.
 	Move *admin.Move `json:"move,omitempty"`
-	// Access is there if --force takes the data of user back in time.
+	// Access is advice on revoked access that can become valid again. It is set if --force starts the user module from older data.
 	Access string `json:"access_advice,omitempty"`
 }
 
@@ -82,12 +82,12 @@ func newMove(e program.Environment) *cobra.Command {
 	return c
 }
 
-// movableModules returns the program's modules but the gateway, whose address clients know.
+// movableModules returns the program's modules except the gateway, which cannot move because clients use its address.
 func movableModules(p program.Program) []string {
 	return slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return name == string(contract.Gateway) })
 }
 
-// addMoveCompletions completes the module, the nodes that run it for --from, and the others for --to.
+// addMoveCompletions adds shell completion for the module, for --from (nodes that run the module) and for --to (all other nodes).
 func addMoveCompletions(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder) {
 	c.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
@@ -96,9 +96,10 @@ func addMoveCompletions(c *cobra.Command, e program.Environment, finder *cmdutil
 		return movableModules(e.Program), cobra.ShellCompDirectiveNoFileComp
 	}
 	for flag, running := range map[string]bool{"from": true, "to": false} {
-		_ = c.RegisterFlagCompletionFunc(flag, func(c *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) { // the flag is there
+		_ = c.RegisterFlagCompletionFunc(flag, func(c *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
+			// fails only for an unknown flag
 			var l admin.MemberList
-			_, _ = finder.Get(c, e, "/members", &l) // without a node there are no names
+			_, _ = finder.Get(c, e, "/members", &l) // if no node responds, there is nothing to complete
 			for _, n := range l.Nodes {
 				if len(args) == 0 || slices.Contains(newPlacement(l)[args[0]], n.Node) == running {
 					names = append(names, n.Node)
@@ -109,7 +110,7 @@ func addMoveCompletions(c *cobra.Command, e program.Environment, finder *cmdutil
 	}
 }
 
-// requestMove sends the order to the first node whose release knows moves.
+// requestMove sends the request to the first node whose release supports moves, and returns that node's plan.
 func requestMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest) (plan admin.MovePlan, err error) {
 	for _, n := range nodes.FoundNodes {
 		err = n.Post(nodes.Cmd.Context(), admin.MovePath, req, &plan)
@@ -128,11 +129,11 @@ func requestMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest) (plan admi
 	return plan, err
 }
 
-// targetJoinTimeout is how long a target may be missing from the cluster before its name counts as wrong.
+// targetJoinTimeout is how long the command waits for an unknown target node to join the cluster.
 const targetJoinTimeout = 3 * time.Second
 
-// waitForTarget waits a while for a node that is starting or has not joined yet. A script may have started it just now, and a node joins
-// in the background.
+// waitForTarget waits briefly for a target node that is still starting or has not joined yet. A script may have started that node just
+// now, and nodes join in the background.
 func waitForTarget(nodes *cmdutil.ClusterClient, name string) {
 	ctx, cancel := context.WithTimeout(nodes.Cmd.Context(), moveStallTimeout)
 	defer cancel()
@@ -140,7 +141,7 @@ func waitForTarget(nodes *cmdutil.ClusterClient, name string) {
 		l, err := nodes.Members()
 		n, _ := cmdutil.FindMember(l, name)
 		if joining := err == nil && n.Node == "" && time.Since(began) < targetJoinTimeout; !joining && n.State != "starting" {
-			return // the order reports a node that is unknown or does not answer
+			return // if the node is unknown or unreachable, the move request reports that
 		}
 		if wake.Sleep(ctx, movePollInterval) != nil {
 			return
@@ -148,7 +149,8 @@ func waitForTarget(nodes *cmdutil.ClusterClient, name string) {
 	}
 }
 
-// explainUnknownName replaces a refusal by what was probably meant, if the order has a name that the cluster does not know.
+// explainUnknownName returns an error with a suggestion if the request names an unknown module or node. Otherwise it returns
+// responseErr.
 func explainUnknownName(nodes *cmdutil.ClusterClient, req admin.MoveRequest, responseErr error) error {
 	l, err := nodes.Members()
 	if err != nil {
@@ -182,9 +184,10 @@ func didYouMean(word string, names []string) string {
 	return cmdutil.TextIf(near != "", "  (did you mean "+near+"?)")
 }
 
-// runMove orders the move, and watches it to its end.
+// runMove starts the move, and watches it until it ends.
 func runMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output terminal.OutputFormat) error {
-	// Ctrl-C during the order waits for the answer: only that has the ID of the move to cancel. A second one ends the process.
+	// After Ctrl-C the command still waits for the response, because it needs the move's ID to cancel it. A second Ctrl-C ends the
+	// process.
 	interrupt, stop := signal.NotifyContext(nodes.Cmd.Context(), os.Interrupt)
 	defer stop()
 	defer context.AfterFunc(interrupt, stop)()
@@ -209,7 +212,7 @@ func runMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output termina
 	return err
 }
 
-// moveHeadline is the first line that the command prints. For a plan without a move to watch it is the only one.
+// moveHeadline returns the first line of the output. If there is no move to watch, that line states the result.
 func moveHeadline(p admin.MovePlan) string {
 	switch {
 	case p.Kind == admin.MoveNothing:
@@ -225,7 +228,7 @@ func moveHeadline(p admin.MovePlan) string {
 	}
 }
 
-// moveCommandLine returns the command line of an order, with the flags by which this command has found its node.
+// moveCommandLine returns the command that sends this request, including the flags that the operator gave to select the node.
 func moveCommandLine(c *cobra.Command, o admin.MoveRequest) string {
 	return "holon move " + o.Module + " --to " + terminal.ShellQuote(o.To) + cmdutil.TextIf(o.From != "", " --from "+terminal.ShellQuote(o.From)) + cmdutil.TextIf(o.Force, " --force") + cmdutil.NodeFlagsAsTyped(c)
 }

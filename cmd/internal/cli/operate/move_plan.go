@@ -14,7 +14,7 @@ import (
 	"holon/transport/contract"
 )
 
-// dryRunMove is the dry run.
+// dryRunMove prints what a move would do, and changes nothing.
 func dryRunMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output terminal.OutputFormat) error {
 	plan, err := requestMove(nodes, req)
 	if err != nil {
@@ -28,7 +28,7 @@ func dryRunMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output term
 	report.Access = cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredAccessAdvice(nodes.Cmd, nodes.Env.Program, plan.Module))
 	if len(report.Crossings) > 0 {
 		var p admin.LiveMap
-		_ = nodes.FoundNodes[0].Get(nodes.Cmd.Context(), "/pulse", &p) // the plan is good without rates
+		_ = nodes.FoundNodes[0].Get(nodes.Cmd.Context(), "/pulse", &p) // the plan is still useful without rates
 		addRates(report.Crossings, p.Edges)
 	}
 	if output == "json" {
@@ -37,6 +37,8 @@ func dryRunMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output term
 	return writeMovePlan(nodes.Cmd.OutOrStdout(), report, moveCommandLine(nodes.Cmd, req), cmdutil.NodeFlagsAsTyped(nodes.Cmd))
 }
 
+// writeMovePlan prints the result of a dry run. command is the command for the real move, and flags are the flags that select the
+// node.
 func writeMovePlan(w io.Writer, r moveReport, command, flags string) error {
 	t := terminal.NewTable()
 	switch r.Kind {
@@ -97,21 +99,22 @@ func describeMovedData(p admin.MovePlan) string {
 	}
 }
 
-// trafficFlow is traffic of a module that crosses the network before its move, after it, or both.
+// trafficFlow is the calls or events from one module to another. Before and After are true if they cross the network before and after
+// the move.
 type trafficFlow struct {
-	// Kind is admin.LineCall or admin.LineEvent. From and To are modules.
+	// Kind is the kind of an admin.MapEdge: calls or events. From and To are module names.
 	Kind string `json:"kind"`
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Subscriber is empty for calls, and for events that are watched.
+	// Subscriber is empty for calls, and for events that go to a watcher.
 	Subscriber string `json:"subscriber,omitempty"`
 	Before     bool   `json:"crosses_before"`
 	After      bool   `json:"crosses_after"`
-	// PerSecond is the present rate.
+	// PerSecond is the current rate.
 	PerSecond float64 `json:"per_second"`
 }
 
-// placement has the nodes that run each module.
+// placement maps each module to the nodes that run it. Lost nodes are left out.
 type placement map[string][]string
 
 func newPlacement(l admin.MemberList) placement {
@@ -126,8 +129,8 @@ func newPlacement(l admin.MemberList) placement {
 	return p
 }
 
-// crossesNetwork reports whether some of the traffic leaves its node. Calls and deliveries stay on a node that has both modules, while watchers
-// hear every instance.
+// crossesNetwork reports whether any of a flow's traffic leaves its node. Calls and deliveries stay on a node that runs both modules.
+// Watched events go to every instance of the watching module.
 func (p placement) crossesNetwork(x trafficFlow) bool {
 	from, to := p[x.From], p[x.To]
 	if len(from) == 0 || len(to) == 0 {
@@ -137,7 +140,7 @@ func (p placement) crossesNetwork(x trafficFlow) bool {
 	return watched && len(to) > 1 || slices.ContainsFunc(from, func(node string) bool { return !slices.Contains(to, node) })
 }
 
-// networkFlows returns the crossings of a move, calls first.
+// networkFlows returns the moved module's flows that cross the network before or after the move. Calls come before events.
 func networkFlows(all []modules.Module, before placement, plan admin.MovePlan) (out []trafficFlow) {
 	after := maps.Clone(before)
 	after[plan.Module] = append(slices.DeleteFunc(slices.Clone(before[plan.Module]), func(n string) bool { return n == plan.From || n == plan.To }), plan.To)
@@ -153,7 +156,7 @@ func networkFlows(all []modules.Module, before placement, plan admin.MovePlan) (
 	return slices.Compact(out)
 }
 
-// declaredFlows returns all calls and events that the modules declare, some of them twice.
+// declaredFlows returns all flows of calls and events that the modules declare. The result can contain duplicates.
 func declaredFlows(all []modules.Module) (out []trafficFlow) {
 	gateway, owners := string(contract.Gateway), map[string]string{}
 	for _, m := range all {
@@ -183,7 +186,7 @@ func declaredFlows(all []modules.Module) (out []trafficFlow) {
 	return out
 }
 
-// addRates sums up the lines of the pulse that belong to each crossing.
+// addRates sets each flow's rate to the sum of the matching edges of the live map.
 func addRates(all []trafficFlow, lines []admin.MapEdge) {
 	for i, x := range all {
 		for _, l := range lines {

@@ -66,7 +66,8 @@ nothing has changed
 		crossings(map[string]string{"a": "gateway order", "b": "gateway"}), "one of two gateways is always elsewhere, and user runs nowhere")
 }
 
-// TestMoveWatcher has one node pass on what the source a and the target b say. A node without a step does not answer.
+// TestMoveWatcher uses one fake node that forwards the move's state from the source a and the target b. A node without a step does not
+// respond.
 func TestMoveWatcher(t *testing.T) {
 	t.Parallel()
 	const forgotten = admin.MoveStep("forgotten")

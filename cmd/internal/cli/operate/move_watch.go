@@ -15,32 +15,34 @@ import (
 )
 
 const (
-	// movePollInterval is how often the command asks for the progress, and pollsPerStatusLine how many polls lie between two lines off a terminal.
+	// movePollInterval is how often the command polls the move's progress. If the output is not a terminal, it prints one status line
+	// per pollsPerStatusLine polls.
 	movePollInterval   = 100 * time.Millisecond
 	pollsPerStatusLine = 50
-	// moveStallTimeout is how long the command waits for a move that cannot go on. The nodes keep trying after that.
+	// moveStallTimeout is how long the command waits for a move that is stuck. The nodes keep trying after the command has ended.
 	moveStallTimeout = 10 * time.Second
-	// maxCallWaitMS is how long calls wait for a module before they fail.
+	// maxCallWaitMS is how long a call waits for a paused module before it fails.
 	maxCallWaitMS = 4000
 )
 
-// moveWatcher follows one move to its end. The source knows most; the target is asked while the source does not answer.
+// moveWatcher polls one move until it ends, and prints its progress. It reads the state from the source node. If the source is
+// unreachable or has no record of the move, it reads the target node.
 type moveWatcher struct {
 	nodes    *cmdutil.ClusterClient
 	req      admin.MoveRequest
 	plan     admin.MovePlan
 	progress *cmdutil.Progress
-	// stallTimeout is moveStallTimeout.
+	// stallTimeout is moveStallTimeout, except in tests.
 	stallTimeout time.Duration
-	// state is what a node has said last.
+	// state is the latest state of the move that a node has reported.
 	state admin.Move
-	// cancelPending says that Ctrl-C was pressed, and the source has not heard of it yet.
+	// cancelPending is true from Ctrl-C until the source node has received the request to cancel.
 	cancelPending bool
 }
 
 func newMoveWatcher(nodes *cmdutil.ClusterClient, req admin.MoveRequest, plan admin.MovePlan, output terminal.OutputFormat) *moveWatcher {
 	e, out := nodes.Env, nodes.Cmd.OutOrStdout()
-	if output == "json" { // standard output has the report alone
+	if output == "json" { // progress goes to standard error, so that standard output has only JSON
 		e.Out, out = e.Err, nodes.Cmd.ErrOrStderr()
 	}
 	return &moveWatcher{
@@ -49,7 +51,8 @@ func newMoveWatcher(nodes *cmdutil.ClusterClient, req admin.MoveRequest, plan ad
 	}
 }
 
-// watch returns nil when the module serves on the target.
+// watch polls until the move ends or is stuck for too long. It returns nil if the module then runs on the target. Closing interrupt
+// cancels the move.
 func (w *moveWatcher) watch(interrupt <-chan struct{}) error {
 	defer w.progress.ClearStatus()
 	tick := time.NewTicker(movePollInterval)
@@ -82,7 +85,7 @@ func (w *moveWatcher) watch(interrupt <-chan struct{}) error {
 	}
 }
 
-// cancel asks the source to give the move up. If the source does not answer, the next round asks again.
+// cancel sends the source node a request to cancel the move. If that fails, cancelPending stays set, and watch calls cancel again.
 func (w *moveWatcher) cancel() {
 	var m admin.Move
 	if w.nodes.Post(w.plan.From, admin.MoveCancelPath, admin.MoveCancelRequest{ID: w.plan.ID}, &m) != nil {
@@ -93,7 +96,7 @@ func (w *moveWatcher) cancel() {
 	}
 }
 
-// fetchState returns what a node knows of the move. The ID is empty if it knows nothing.
+// fetchState returns a node's state of the move. The ID is empty if the node has no record of the move, or does not respond.
 func (w *moveWatcher) fetchState(node string) (admin.Move, error) {
 	var all []admin.Move
 	err := w.nodes.Get(node, admin.MovesPath, &all)
@@ -103,7 +106,7 @@ func (w *moveWatcher) fetchState(node string) (admin.Move, error) {
 	return admin.Move{}, err
 }
 
-// poll brings w.last up to date, and returns what keeps the move from going on, if anything does.
+// poll updates w.state. It returns the problem that blocks the move, or nil.
 func (w *moveWatcher) poll() *exit.Error {
 	source, sourceErr := w.fetchState(w.plan.From)
 	if source.ID != "" {
@@ -111,7 +114,7 @@ func (w *moveWatcher) poll() *exit.Error {
 		return w.reportedProblem(source)
 	}
 	w.nodes.Refresh()
-	target, _ := w.fetchState(w.plan.To) // the ID tells whether it has answered
+	target, _ := w.fetchState(w.plan.To) // after an error the state is empty
 	switch {
 	case target.Step == admin.MoveDone, target.Step == admin.MoveStarting, target.Step == admin.MoveFailed && target.Home == w.plan.To:
 		w.state = target
@@ -119,8 +122,9 @@ func (w *moveWatcher) poll() *exit.Error {
 	case sourceErr != nil:
 		return w.unreachableSourceProblem(target)
 	}
-	// The source has restarted. It would remember a hand-over that is not finished, so the cluster has the outcome.
-	l, _ := w.nodes.Members() // without it nobody is known to run the module
+	// The source responds but has no record of the move, so it has restarted. An unfinished hand-over would have survived the restart.
+	// So the move is over, and the node that runs the module shows how it ended.
+	l, _ := w.nodes.Members() // after an error the list is empty, and the outcome stays open
 	switch running := newPlacement(l)[w.plan.Module]; {
 	case slices.Contains(running, w.plan.From):
 		w.state.Step, w.state.Home, w.state.Error = admin.MoveFailed, w.plan.From, "node "+w.plan.From+" restarted before the hand-over"
@@ -131,6 +135,7 @@ func (w *moveWatcher) poll() *exit.Error {
 	return &exit.Error{Text: "node " + w.plan.From + " has restarted, and does not know the move", Next: "holon describe --cluster"}
 }
 
+// reportedProblem returns the error that a node has reported in its state of the move, or nil.
 func (w *moveWatcher) reportedProblem(m admin.Move) *exit.Error {
 	if m.Error == "" {
 		return nil
@@ -138,7 +143,8 @@ func (w *moveWatcher) reportedProblem(m admin.Move) *exit.Error {
 	return &exit.Error{Text: m.Error, Next: cmp.Or(m.Hint, "repeat the command to watch")}
 }
 
-// unreachableSourceProblem says what is known while the source does not answer. target is what the target says, if it does.
+// unreachableSourceProblem describes how far the move got before the source node stopped responding. target is the target node's state
+// of the move, which may be empty.
 func (w *moveWatcher) unreachableSourceProblem(target admin.Move) *exit.Error {
 	p, force := w.plan, admin.MoveRequest{Module: w.plan.Module, To: w.plan.To, Force: w.plan.Kind != admin.MoveNoFiles}
 	unreachable := fmt.Sprintf("node %s does not answer", p.From)
@@ -159,7 +165,7 @@ func (w *moveWatcher) unreachableSourceProblem(target admin.Move) *exit.Error {
 	}
 }
 
-// describeServingNodes says in a sentence where the module runs now.
+// describeServingNodes returns a sentence that names the nodes which serve the module now.
 func (w *moveWatcher) describeServingNodes() string {
 	l, err := w.nodes.Members()
 	if err != nil {
@@ -177,7 +183,7 @@ func (w *moveWatcher) describeServingNodes() string {
 	return fmt.Sprintf("As node %s sees it, %s runs on %s", l.ServedBy, w.plan.Module, strings.Join(serving, ", "))
 }
 
-// reportOutcome tells the end of the move.
+// reportOutcome prints the result of a successful move. For any other outcome it returns an error.
 func (w *moveWatcher) reportOutcome() error {
 	m := w.state
 	again := moveCommandLine(w.nodes.Cmd, w.req)
@@ -210,6 +216,7 @@ func (w *moveWatcher) reportOutcome() error {
 	return nil
 }
 
+// formatMillis formats a duration that is given in milliseconds, rounded up.
 func formatMillis(ms float64) string {
 	return cmdutil.ShortDuration(time.Duration(math.Ceil(ms)) * time.Millisecond)
 }

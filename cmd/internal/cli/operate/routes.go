@@ -108,6 +108,7 @@ func printRouteWarnings(c *cobra.Command, warnings []string) {
 	}
 }
 
+// writeRouteDiff prints each added (+), removed (-) and changed (~) route, and then the totals.
 func writeRouteDiff(w io.Writer, d gatewayfx.Diff) error {
 	for i, names := range [][]string{d.Added, d.Removed, d.Changed} {
 		for _, name := range names {
@@ -118,6 +119,8 @@ func writeRouteDiff(w io.Writer, d gatewayfx.Diff) error {
 	return err
 }
 
+// writeRoutes prints a table with one row per instance of each route's service. A route to a module, or without instances, has one
+// row.
 func writeRoutes(l admin.RouteList, w io.Writer, now time.Time) error {
 	if len(l.Items) == 0 {
 		_, err := fmt.Fprintln(w, "no routes to services; define them in gateway.routes of the configuration")
@@ -151,7 +154,7 @@ func writeRoutes(l admin.RouteList, w io.Writer, now time.Time) error {
 	return t.Print(w)
 }
 
-// instanceState says whether requests go through to an instance.
+// instanceState returns the state of an instance's circuit breaker, and any other reason why the gateway avoids the instance.
 func instanceState(r gatewayfx.RouteState, in gatewayfx.Instance, now time.Time) string {
 	text := cmdutil.BreakerText(in.Breaker, in.Until, now)
 	switch {

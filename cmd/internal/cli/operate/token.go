@@ -26,16 +26,16 @@ func newToken(e program.Environment) *cobra.Command {
 		newTokenCreate(e), newTokenList(e), newTokenRevoke(e))
 }
 
-// defaultTokenTTL is time enough to go to the other machine.
+// defaultTokenTTL leaves the operator enough time to start the node on the other machine.
 const defaultTokenTTL = time.Hour
 
-// CreatedToken is what token create prints as JSON.
+// CreatedToken is the result of `holon token create`, and its JSON output.
 type CreatedToken struct {
 	Token string `json:"token"`
-	// ID names it in token ls and token revoke.
+	// ID identifies the token in `holon token ls` and `holon token revoke`.
 	ID string `json:"id"`
 	trust.Invitation
-	// Join is the gossip address of a node here, empty where none runs.
+	// Join is the gossip address of a node of this data dir. It is empty if none is running.
 	Join string `json:"join,omitempty"`
 }
 
@@ -95,7 +95,8 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 	return c
 }
 
-// localGossipAddress is where a node of a data dir is found by others: one that other machines reach, if there is any; empty where none runs.
+// localGossipAddress returns the gossip address of a running node of the data dir, or "" if none is running. It prefers an address
+// that is not on loopback.
 func localGossipAddress(ctx context.Context, p program.Program, dataDir string) (address string) {
 	for _, status := range nodeStatuses(ctx, p, dataDir) {
 		if address == "" || terminal.IsLoopback(address) {
@@ -105,7 +106,7 @@ func localGossipAddress(ctx context.Context, p program.Program, dataDir string) 
 	return address
 }
 
-// printJoinCommand prints what to type on the other machine.
+// printJoinCommand prints the command that starts the new node on the other machine.
 func (r *CreatedToken) printJoinCommand(w io.Writer, program string) error {
 	nodes, used := "One node", "once"
 	if r.Uses > 1 {
@@ -123,25 +124,26 @@ func (r *CreatedToken) printJoinCommand(w io.Writer, program string) error {
 		warning = "The node here listens on loopback only. Start it with --listen IP, so that other machines can reach it.\n"
 	}
 	modules := strings.Join(r.Modules, ",")
-	// before the command, which scripts take from the end
+	// This hint is printed before the command, because scripts take the command from the end of the output.
 	waiting := cmdutil.TextIf(!slices.Contains(r.Modules, string(contract.Gateway)), "With -m none it waits for "+program+" move. ")
 	_, err := fmt.Fprintf(w, "%s with %s may join, %s, until %s. %sOn its machine:\n  %s run -m %s --listen auto --join %s --token %s\n%s",
 		nodes, strings.Join(r.Modules, ", "), used, r.Until.Format(time.RFC3339), waiting, program, modules, join, r.Token, warning)
 	return err
 }
 
-// TokenList is what token ls and token revoke print as JSON.
+// TokenList is the JSON output of `holon token ls` and `holon token revoke`.
 type TokenList struct {
 	Items []TokenItem `json:"items"`
 }
 
-// TokenItem is a token without its secret.
+// TokenItem describes a token. It does not contain the token's secret.
 type TokenItem struct {
 	trust.TokenInfo
-	// Warning says how a long-lived token is about to end.
+	// Warning is set if a long-lived token will soon stop working.
 	Warning string `json:"warning,omitempty"`
 }
 
+// newTokenOutput adds each token's warning, if it has one.
 func newTokenOutput(tokens []trust.TokenInfo) TokenList {
 	l := TokenList{Items: []TokenItem{}}
 	for _, t := range tokens {
@@ -150,7 +152,7 @@ func newTokenOutput(tokens []trust.TokenInfo) TokenList {
 	return l
 }
 
-// listTokens returns the tokens of a data dir, which must have the key of the authority.
+// listTokens returns the tokens of a data dir. The data dir must have the authority's private key.
 func listTokens(dir string) ([]trust.TokenInfo, error) {
 	a, err := readSigningAuthority(dir)
 	if err != nil {
@@ -159,7 +161,7 @@ func listTokens(dir string) ([]trust.TokenInfo, error) {
 	return credentials.JoinTokens(dir).List(a, time.Now())
 }
 
-// loadTokens returns the data dir of a command, and its tokens.
+// loadTokens loads the settings, and returns the data dir and its tokens.
 func loadTokens(c *cobra.Command, e program.Environment) (dir string, tokens []trust.TokenInfo, err error) {
 	s, err := loadAuthoritySettings(c, e, "needs no tokens", hintJoinWithSecret)
 	if err != nil {
@@ -249,7 +251,8 @@ func newTokenRevoke(e program.Environment) *cobra.Command {
 	return c
 }
 
-// resolveTokenIDs checks all arguments before one is revoked. Its error does not repeat one, which may be a part of a token.
+// resolveTokenIDs turns arguments, each a token or its ID, into IDs. It fails if any is unknown, so that the caller revokes all or
+// none. The error does not quote the argument, which may be part of a secret token.
 func resolveTokenIDs(args []string, tokens []trust.TokenInfo, dir string) (ids []string, err error) {
 	for i, id := range args {
 		if token, err := trust.ParseToken(id); err == nil {
@@ -263,7 +266,7 @@ func resolveTokenIDs(args []string, tokens []trust.TokenInfo, dir string) (ids [
 	return ids, nil
 }
 
-// revokeTokens ends tokens, and returns them as they are then.
+// revokeTokens revokes the tokens with these IDs, and returns their new state.
 func revokeTokens(dir string, ids []string) ([]trust.TokenInfo, error) {
 	for _, id := range ids {
 		if err := credentials.JoinTokens(dir).Revoke(id, time.Now()); err != nil {
@@ -277,7 +280,7 @@ func revokeTokens(dir string, ids []string) ([]trust.TokenInfo, error) {
 	return slices.DeleteFunc(tokens, func(t trust.TokenInfo) bool { return !slices.Contains(ids, t.ID) }), err
 }
 
-// auditTokens records what has happened to tokens.
+// auditTokens writes an audit record of the action for each token.
 func auditTokens(dir, action string, ids ...string) error {
 	for _, id := range ids {
 		if err := credentials.AuditToken(dir, action, id); err != nil {
@@ -287,7 +290,8 @@ func auditTokens(dir, action string, ids ...string) error {
 	return chownAuthorityDir(dir)
 }
 
-// auditEndedTokens records the tokens that were valid before a new authority and are not any more, and returns lines that list them.
+// auditEndedTokens writes an audit record for each token that a new authority has made invalid. It returns a text that lists these
+// tokens, or "". before is the list of tokens from before the rotation.
 func auditEndedTokens(dir string, before []trust.TokenInfo) (string, error) {
 	after, err := listTokens(dir)
 	if err != nil {
