@@ -139,7 +139,7 @@ type TokenList struct {
 // TokenItem describes a token. It does not contain the token's secret.
 type TokenItem struct {
 	trust.TokenInfo
-	// Warning is set if a long-lived token will soon stop working.
+	// Warning is set if a long-lived token will soon stop working, or has recently done so.
 	Warning string `json:"warning,omitempty"`
 }
 
