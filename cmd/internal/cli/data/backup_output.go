@@ -13,8 +13,8 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// choiceJSON describes a restore point of a continuous backup in JSON output.
-type choiceJSON struct {
+// restorePointJSON describes a restore point of a continuous backup in JSON output.
+type restorePointJSON struct {
 	Address    string     `json:"address"`
 	Generation archive.ID `json:"generation"`
 	archive.Instant
@@ -27,12 +27,12 @@ type choiceJSON struct {
 	Skipped []string          `json:"damaged_files,omitempty"`
 }
 
-// newChoiceJSON returns nil for a nil restore point, which stands for a folder backup.
-func newChoiceJSON(c *archive.RestorePoint) *choiceJSON {
+// newRestorePointJSON returns nil for a nil restore point, which stands for a folder backup.
+func newRestorePointJSON(c *archive.RestorePoint) *restorePointJSON {
 	if c == nil {
 		return nil
 	}
-	return &choiceJSON{
+	return &restorePointJSON{
 		Address: c.Generation.Address(), Generation: c.Generation.ID, Instant: c.Instant, Newest: c.IsNewest, Continued: c.ContinuedIn,
 		Left: moveDestinations(c.Departures), Later: c.ArrivedLater, Skipped: c.SkippedFiles,
 	}
@@ -57,16 +57,16 @@ func writeVerifiedBackup(w io.Writer, from string, c *archive.RestorePoint, m ba
 		from = c.Generation.Address()
 	}
 	fmt.Fprintf(w, "backup %s is good: %s as of %s, %s ago\n", from, of, m.TakenAt.Format(time.RFC3339), terminal.Ago(m.TakenAt, time.Now()))
-	writeChoice(w, c, requested)
+	writeRestorePoint(w, c, requested)
 	metadata, _ := parseRestoreMetadata(c, m) // a restore reports invalid metadata
 	metadata.writeMissingModules(w, c, m)
 	fmt.Fprintln(w)
 	return writeStores(w, m)
 }
 
-// writeChoice prints the time of a restore point, how it relates to the requested time, and which modules were on other nodes. It
+// writeRestorePoint prints the time of a restore point, how it relates to the requested time, and which modules were on other nodes. It
 // prints nothing if c is nil.
-func writeChoice(w io.Writer, c *archive.RestorePoint, requested time.Time) {
+func writeRestorePoint(w io.Writer, c *archive.RestorePoint, requested time.Time) {
 	if c == nil {
 		return
 	}

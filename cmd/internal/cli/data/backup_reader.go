@@ -206,44 +206,44 @@ func (b *backupReader) chooseForRestore(replace bool) (*archive.RestorePoint, er
 	case b.from == "" && replace && !s.isOwnHistory(found[0]):
 		return nil, b.ambiguousBackupError(fmt.Sprintf("the backup in %s is not of the data in %s, so --replace needs --from", s.address, b.settings.Config.Data.Dir), found)
 	}
-	choice, err := b.chooseInstant(found[0])
+	point, err := b.chooseRestorePoint(found[0])
 	if err != nil {
 		return nil, err
 	}
-	for _, module := range choice.ArrivedLater {
-		node := choice.Generation.Departures[module].To
-		if address := choice.BackupAddress(node, module); address != "" && slices.Contains(b.only, module) {
+	for _, module := range point.ArrivedLater {
+		node := point.Generation.Departures[module].To
+		if address := point.BackupAddress(node, module); address != "" && slices.Contains(b.only, module) {
 			return nil, exit.Errorf(b.commandLine(address, b.at.Time), "%s was on node %s at that time, and this backup has only older data of it", module, node)
 		}
 	}
-	return choice, nil
+	return point, nil
 }
 
-// chooseInstant returns the last restore point of a history up to --at, or the newest one if --at is not set.
-func (b *backupReader) chooseInstant(h *archive.History) (*archive.RestorePoint, error) {
-	choice, err := h.FindRestorePoint(b.cmd.Context(), b.at.Time)
+// chooseRestorePoint returns the last restore point of a history up to --at, or the newest one if --at is not set.
+func (b *backupReader) chooseRestorePoint(h *archive.History) (*archive.RestorePoint, error) {
+	point, err := h.FindRestorePoint(b.cmd.Context(), b.at.Time)
 	// a future time is a typing error, or in the wrong time zone
-	if err == nil && (choice.IsNewest || choice.ContinuedIn != "") && b.at.After(time.Now()) {
+	if err == nil && (point.IsNewest || point.ContinuedIn != "") && b.at.After(time.Now()) {
 		err = h.OutOfRangeError(b.cmd.Context(), b.at.Time)
 	}
 	if left, ok := errors.AsType[*archive.AllModulesMovedError](err); ok && b.at.IsZero() {
 		return left.RestorePoint, nil // all modules have moved away, but the node's move records can still be restored
 	}
-	return choice, b.explainError(err, nil)
+	return point, b.explainError(err, nil)
 }
 
 // verify checks a backup in full, and calls use with the folder that has its files. A continuous backup is downloaded to a temporary
 // folder, which is removed afterwards.
-func (b *backupReader) verify(choice *archive.RestorePoint, use func(folder string, m backup.Manifest) error) error {
-	if choice == nil {
+func (b *backupReader) verify(point *archive.RestorePoint, use func(folder string, m backup.Manifest) error) error {
+	if point == nil {
 		m, err := backup.Verify(b.cmd.Context(), b.from)
 		if err != nil {
 			return b.explainError(err, nil)
 		}
 		return use(b.from, m)
 	}
-	if len(choice.Modules) == 0 {
-		return b.explainError(&archive.AllModulesMovedError{RestorePoint: choice}, choice)
+	if len(point.Modules) == 0 {
+		return b.explainError(&archive.AllModulesMovedError{RestorePoint: point}, point)
 	}
 	return runInterruptible(b.cmd.Context(), func(ctx context.Context) (err error) {
 		dir, err := os.MkdirTemp("", "holon-verify-")
@@ -251,20 +251,20 @@ func (b *backupReader) verify(choice *archive.RestorePoint, use func(folder stri
 			return exit.Errorf("set TMPDIR to a folder with enough free space for the data", "cannot create a temporary folder: %v", err)
 		}
 		defer func() { err = errors.Join(err, os.RemoveAll(dir)) }()
-		m, err := choice.Fetch(ctx, dir, newProgressPrinter(b.cmd.ErrOrStderr()))
+		m, err := point.Fetch(ctx, dir, newProgressPrinter(b.cmd.ErrOrStderr()))
 		if hasErrorType[*backup.NoSpaceError](err) || errors.Is(err, syscall.ENOSPC) {
 			return exit.Errorf("set TMPDIR to a folder with more free space", "%v", err)
 		} else if err != nil {
-			return b.explainError(err, choice)
+			return b.explainError(err, point)
 		}
 		return use(dir, m)
 	})
 }
 
 // explainError adds an exit code and the operator's next step to an error from reading or restoring a backup. It returns nil for nil.
-func (b *backupReader) explainError(err error, choice *archive.RestorePoint) error {
+func (b *backupReader) explainError(err error, point *archive.RestorePoint) error {
 	if finished, ok := errors.AsType[*backup.PriorRestoreFinishedError](err); ok {
-		text, code := exit.Explain(b.explainError(finished.Err, choice))
+		text, code := exit.Explain(b.explainError(finished.Err, point))
 		_, next, _ := strings.Cut(text, "\n  → ")
 		return &exit.Error{Code: code, Text: err.Error(), Next: next}
 	}
@@ -274,8 +274,8 @@ func (b *backupReader) explainError(err error, choice *archive.RestorePoint) err
 	switch {
 	case hasErrorType[*formats.NewerError](err), hasErrorType[*storage.NewerStoreError](err):
 		return err // exit.Explain has the advice for these errors
-	case hasErrorType[*backup.ExistsError](err) && choice != nil:
-		return exit.Errorf(b.commandLine(choice.Generation.Address(), b.at.Time)+" --replace"+moved, "%v", err)
+	case hasErrorType[*backup.ExistsError](err) && point != nil:
+		return exit.Errorf(b.commandLine(point.Generation.Address(), b.at.Time)+" --replace"+moved, "%v", err)
 	case hasErrorType[*backup.ExistsError](err):
 		return exit.Errorf(ondemand.RestoreCommand(b.from, b.settings.Config.Data.Dir, b.only)+moved, "%v", err)
 	case isDamaged && !damaged.LastIntact.IsZero():
@@ -286,7 +286,7 @@ func (b *backupReader) explainError(err error, choice *archive.RestorePoint) err
 	case isUnreadable:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error() + "; it may be the newest of node " + unreadable.ID.Node(),
 			Next: "name another node or generation with --from; holon backup ls lists them"}
-	case hasErrorType[*backup.DamagedError](err) && choice != nil:
+	case hasErrorType[*backup.DamagedError](err) && point != nil:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "try an earlier instant with --at; holon backup ls shows the range"}
 	case hasErrorType[*backup.DamagedError](err) && b.lacksManifest():
 		return &exit.Error{Code: exit.Corrupt, Text: b.from + " is not a backup: it has no manifest.json, and no files of a continuous backup",

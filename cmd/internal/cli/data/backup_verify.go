@@ -29,12 +29,12 @@ type verifyCommand struct {
 
 // verifyResult is the result for one backup in the JSON output.
 type verifyResult struct {
-	Address    string           `json:"address"`
-	Good       bool             `json:"good"`
-	Error      string           `json:"error,omitempty"`
-	AgeSeconds float64          `json:"age_seconds,omitempty"`
-	Manifest   *backup.Manifest `json:"manifest,omitempty"`
-	Continuous *choiceJSON      `json:"continuous,omitempty"`
+	Address    string            `json:"address"`
+	Good       bool              `json:"good"`
+	Error      string            `json:"error,omitempty"`
+	AgeSeconds float64           `json:"age_seconds,omitempty"`
+	Manifest   *backup.Manifest  `json:"manifest,omitempty"`
+	Continuous *restorePointJSON `json:"continuous,omitempty"`
 }
 
 func newBackupVerify(e program.Environment) *cobra.Command {
@@ -103,30 +103,30 @@ func (v *verifyCommand) verifyBackup(address string, h *archive.History) (err er
 		v.results = append(v.results, result)
 	}()
 	began := time.Now() // the age is measured now, so that a slow check does not add to it
-	var choice *archive.RestorePoint
+	var point *archive.RestorePoint
 	if h != nil {
-		if choice, err = b.chooseInstant(h); err != nil {
+		if point, err = b.chooseRestorePoint(h); err != nil {
 			return err
 		}
 	}
-	return b.verify(choice, func(_ string, m backup.Manifest) error {
+	return b.verify(point, func(_ string, m backup.Manifest) error {
 		age := max(began.Sub(m.TakenAt), 0)
-		result.Manifest, result.Continuous, result.AgeSeconds = &m, newChoiceJSON(choice), age.Seconds()
+		result.Manifest, result.Continuous, result.AgeSeconds = &m, newRestorePointJSON(point), age.Seconds()
 		if w := b.cmd.OutOrStdout(); v.output != "json" {
 			if len(v.results) > 0 {
 				fmt.Fprintln(w)
 			}
-			if err := writeVerifiedBackup(w, address, choice, m, b.at.Time); err != nil {
+			if err := writeVerifiedBackup(w, address, point, m, b.at.Time); err != nil {
 				return err
 			}
 		}
 		switch {
-		case choice != nil && len(choice.SkippedFiles) > 0:
+		case point != nil && len(point.SkippedFiles) > 0:
 			return &exit.Error{Code: exit.Corrupt, Next: "check the disk of the backup",
-				Text: fmt.Sprintf("backup %s can be restored, but has %s", address, terminal.Plural(len(choice.SkippedFiles), "damaged file", "damaged files"))}
+				Text: fmt.Sprintf("backup %s can be restored, but has %s", address, terminal.Plural(len(point.SkippedFiles), "damaged file", "damaged files"))}
 		case v.maxAge > 0 && age > v.maxAge:
 			next := "holon describe shows the node's backup"
-			if choice != nil {
+			if point != nil {
 				next += ". If it shows that nothing would be lost, the node is only idle: raise --max-age"
 			}
 			return exit.Errorf(next, "backup %s is %s old, and --max-age is %s", address, age.Round(time.Millisecond), v.maxAge)

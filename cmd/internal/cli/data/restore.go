@@ -76,25 +76,25 @@ func (r *restoreCommand) run(e program.Environment) error {
 	if !r.dryRun {
 		return r.restore(e)
 	}
-	choice, err := b.chooseForRestore(r.replace)
+	point, err := b.chooseForRestore(r.replace)
 	if err != nil {
 		return err
 	}
-	if choice != nil && len(choice.Modules) == 0 {
-		r.metadata, _ = parseRestoreMetadata(choice, backup.Manifest{}) // only a real restore reports invalid metadata
-		return r.restoreMoveRecords(backup.RestoreParams{DataDir: b.settings.Config.Data.Dir}, choice)
+	if point != nil && len(point.Modules) == 0 {
+		r.metadata, _ = parseRestoreMetadata(point, backup.Manifest{}) // only a real restore reports invalid metadata
+		return r.restoreMoveRecords(backup.RestoreParams{DataDir: b.settings.Config.Data.Dir}, point)
 	}
-	return b.verify(choice, func(folder string, m backup.Manifest) error { return r.reportDryRun(choice, folder, m) })
+	return b.verify(point, func(folder string, m backup.Manifest) error { return r.reportDryRun(point, folder, m) })
 }
 
 // reportDryRun prints what restoring a verified backup would do. The backup's files are in folder.
-func (r *restoreCommand) reportDryRun(choice *archive.RestorePoint, folder string, m backup.Manifest) error {
+func (r *restoreCommand) reportDryRun(point *archive.RestorePoint, folder string, m backup.Manifest) error {
 	b, now := &r.reader, time.Now()
 	ahead, err := r.review(folder, m, now)
 	if err != nil {
 		return err
 	}
-	effects := r.effects(choice, m, ahead)
+	effects := r.effects(point, m, ahead)
 	if r.output == "json" {
 		return terminal.PrintJSON(b.cmd, struct {
 			backup.Manifest
@@ -102,10 +102,10 @@ func (r *restoreCommand) reportDryRun(choice *archive.RestorePoint, folder strin
 		}{m, effects})
 	}
 	w := b.cmd.OutOrStdout()
-	if err := writeVerifiedBackup(w, b.from, choice, m, b.at.Time); err != nil {
+	if err := writeVerifiedBackup(w, b.from, point, m, b.at.Time); err != nil {
 		return err
 	}
-	r.writeEffects(w, effects, m, choice != nil, now)
+	r.writeEffects(w, effects, m, point != nil, now)
 	fmt.Fprintln(w, "\nThis was a dry run: nothing has changed.")
 	return nil
 }
@@ -125,15 +125,15 @@ func (r *restoreCommand) restore(e program.Environment) error {
 		},
 	}
 	var ahead []subscriberAhead
-	choice, err := r.setSource(&p, func(folder string, m backup.Manifest) (err error) {
+	point, err := r.setSource(&p, func(folder string, m backup.Manifest) (err error) {
 		ahead, err = r.review(folder, m, now)
 		return err
 	})
 	if err != nil {
 		return err
 	}
-	if choice != nil && len(choice.Modules) == 0 {
-		return r.restoreMoveRecords(p, choice)
+	if point != nil && len(point.Modules) == 0 {
+		return r.restoreMoveRecords(p, point)
 	}
 	var done backup.RestoreResult
 	err = runInterruptible(b.cmd.Context(), func(ctx context.Context) (err error) {
@@ -141,13 +141,13 @@ func (r *restoreCommand) restore(e program.Environment) error {
 		return err
 	})
 	if err != nil {
-		return b.explainError(err, choice)
+		return b.explainError(err, point)
 	}
 	if done.Finished {
-		choice = nil                                             // the restore point is the one that the interrupted restore chose
+		point = nil                                              // the restore point is the one that the interrupted restore chose
 		r.metadata, _ = parseRestoreMetadata(nil, done.Manifest) // the interrupted restore has validated it
 	}
-	effects := r.effects(choice, done.Manifest, ahead)
+	effects := r.effects(point, done.Manifest, ahead)
 	if r.output == "json" {
 		return terminal.PrintJSON(b.cmd, struct {
 			backup.RestoreResult
@@ -155,7 +155,7 @@ func (r *restoreCommand) restore(e program.Environment) error {
 		}{done, effects})
 	}
 	w := b.cmd.OutOrStdout()
-	if err := r.writeRestored(w, done, p.From, choice); err != nil {
+	if err := r.writeRestored(w, done, p.From, point); err != nil {
 		return err
 	}
 	r.writeEffects(w, effects, done.Manifest, p.Fetch != nil, now)
@@ -177,11 +177,11 @@ func (r *restoreCommand) setSource(p *backup.RestoreParams, review func(folder s
 		}
 		return nil, nil
 	}
-	choice, err := b.chooseForRestore(p.Replace)
+	point, err := b.chooseForRestore(p.Replace)
 	if err != nil {
 		return nil, err
 	}
-	if choice == nil {
+	if point == nil {
 		m, err := backup.Read(b.from)
 		if err != nil {
 			return nil, b.explainError(err, nil)
@@ -191,23 +191,23 @@ func (r *restoreCommand) setSource(p *backup.RestoreParams, review func(folder s
 		}
 		return nil, review(b.from, m)
 	}
-	p.From, p.Only = choice.Generation.Address(), choice.Modules
+	p.From, p.Only = point.Generation.Address(), point.Modules
 	p.Fetch = func(ctx context.Context, dir string) (backup.Manifest, error) {
-		m, err := choice.Fetch(ctx, dir, newProgressPrinter(b.cmd.ErrOrStderr()))
+		m, err := point.Fetch(ctx, dir, newProgressPrinter(b.cmd.ErrOrStderr()))
 		if err != nil {
 			return backup.Manifest{}, err
 		}
 		return m, review(dir, m)
 	}
-	if p.Memo, err = r.loadMetadata(choice, backup.Manifest{}); err != nil {
-		return nil, b.explainError(&backup.DamagedError{Dir: p.From, Err: err}, choice)
+	if p.Memo, err = r.loadMetadata(point, backup.Manifest{}); err != nil {
+		return nil, b.explainError(&backup.DamagedError{Dir: p.From, Err: err}, point)
 	}
-	return choice, nil
+	return point, nil
 }
 
 // loadMetadata parses the backup's metadata into r.metadata. It returns the metadata as JSON, to be stored in the plan of the restore.
-func (r *restoreCommand) loadMetadata(choice *archive.RestorePoint, m backup.Manifest) (_ json.RawMessage, err error) {
-	if r.metadata, err = parseRestoreMetadata(choice, m); err != nil {
+func (r *restoreCommand) loadMetadata(point *archive.RestorePoint, m backup.Manifest) (_ json.RawMessage, err error) {
+	if r.metadata, err = parseRestoreMetadata(point, m); err != nil {
 		return nil, fmt.Errorf("cannot read its record of the node's other modules: %w", err)
 	}
 	r.metadata.Named = r.onlyFlagSet
@@ -234,12 +234,12 @@ func (r *restoreCommand) review(folder string, m backup.Manifest, now time.Time)
 // restoreEffects is the part of the JSON output that a restore and its dry run have in common.
 type restoreEffects struct {
 	Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
-	Continuous *choiceJSON       `json:"continuous,omitempty"`
+	Continuous *restorePointJSON `json:"continuous,omitempty"`
 	Access     string            `json:"access_advice,omitempty"`
 }
 
-func (r *restoreCommand) effects(choice *archive.RestorePoint, m backup.Manifest, ahead []subscriberAhead) restoreEffects {
-	return restoreEffects{ahead, newChoiceJSON(choice), cmdutil.RestoredAccessAdvice(r.reader.cmd, r.reader.settings.Program, r.restoredModules(m)...)}
+func (r *restoreCommand) effects(point *archive.RestorePoint, m backup.Manifest, ahead []subscriberAhead) restoreEffects {
+	return restoreEffects{ahead, newRestorePointJSON(point), cmdutil.RestoredAccessAdvice(r.reader.cmd, r.reader.settings.Program, r.restoredModules(m)...)}
 }
 
 // writeEffects prints what the restore loses, and what the operator must do about subscribers, brokers and revoked access.
@@ -253,7 +253,7 @@ func (r *restoreCommand) writeEffects(w io.Writer, effects restoreEffects, m bac
 
 // restoreMoveRecords restores a node whose modules have all moved away. Such a node has no data, but without its move records it would
 // start these modules with empty databases.
-func (r *restoreCommand) restoreMoveRecords(p backup.RestoreParams, choice *archive.RestorePoint) error {
+func (r *restoreCommand) restoreMoveRecords(p backup.RestoreParams, point *archive.RestorePoint) error {
 	c := r.reader.cmd
 	if !r.dryRun {
 		if err := storage.MkdirAllSynced(p.DataDir); err != nil {
@@ -264,10 +264,10 @@ func (r *restoreCommand) restoreMoveRecords(p backup.RestoreParams, choice *arch
 		}
 	}
 	if r.output == "json" {
-		return terminal.PrintJSON(c, map[string]*choiceJSON{"continuous": newChoiceJSON(choice)})
+		return terminal.PrintJSON(c, map[string]*restorePointJSON{"continuous": newRestorePointJSON(point)})
 	}
-	fmt.Fprintf(c.OutOrStdout(), "node %s had no data left, so data dir %s gets only the records of its moves\n", choice.Node(), p.DataDir)
-	r.metadata.writeMissingModules(c.OutOrStdout(), choice, backup.Manifest{})
+	fmt.Fprintf(c.OutOrStdout(), "node %s had no data left, so data dir %s gets only the records of its moves\n", point.Node(), p.DataDir)
+	r.metadata.writeMissingModules(c.OutOrStdout(), point, backup.Manifest{})
 	r.metadata.writeClusterAdvice(c.OutOrStdout(), p.DataDir)
 	fmt.Fprint(c.OutOrStdout(), cmdutil.TextIf(r.dryRun, "\nThis was a dry run: nothing has changed.\n"))
 	return nil
@@ -315,15 +315,15 @@ func warnOfMovedModules(c *cobra.Command, dir string, restored []string) {
 }
 
 // writeRestored prints the result of a restore: the time of the data, where the old files are, and each module's event counts.
-func (r *restoreCommand) writeRestored(w io.Writer, done backup.RestoreResult, from string, choice *archive.RestorePoint) error {
+func (r *restoreCommand) writeRestored(w io.Writer, done backup.RestoreResult, from string, point *archive.RestorePoint) error {
 	dir, at := r.reader.settings.Config.Data.Dir, done.Manifest.TakenAt.Format(time.RFC3339)
 	if done.Finished {
 		fmt.Fprintf(w, "finished the interrupted restore of %s: data dir %s now has the data of %s\n", from, dir, at)
 	} else {
 		fmt.Fprintf(w, "data dir %s now has the data of %s, from %s\n", dir, at, from)
 	}
-	writeChoice(w, choice, r.reader.at.Time)
-	r.metadata.writeMissingModules(w, choice, done.Manifest)
+	writeRestorePoint(w, point, r.reader.at.Time)
+	r.metadata.writeMissingModules(w, point, done.Manifest)
 	if done.Replaced != "" {
 		names := make([]string, 0, len(done.Stores))
 		for _, s := range done.Stores {

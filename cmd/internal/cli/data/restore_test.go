@@ -104,7 +104,7 @@ func TestRestoreToAnInstant(t *testing.T) {
 
 	var done struct {
 		Replaced   string
-		Continuous choiceJSON
+		Continuous restorePointJSON
 	}
 	require.NoError(t, json.Unmarshal([]byte(r.run(exit.OK, "restore --replace -o json --at "+terminal.Timestamp(w.At(2)))), &done))
 	require.Equal(t, archive.Instant{TXID: 2, At: w.At(2).UTC()}, done.Continuous.Instant)

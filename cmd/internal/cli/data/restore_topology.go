@@ -98,7 +98,7 @@ func (metadata restoreMetadata) writeMissingModules(w io.Writer, c *archive.Rest
 		move, _ := metadata.Moves.LastOfModule(module)
 		switch server := metadata.Stores[module].Server; {
 		case c != nil && (slices.Contains(c.ArrivedLater, module) || slices.Contains(c.Generation.RemainingModules(), module) && move.State != moves.StateHandedOver):
-			// writeChoice has already printed this module, or --only excludes it.
+			// writeRestorePoint has already printed this module, or --only excludes it.
 		case server != "":
 			fmt.Fprintf(w, "not in the backup: %s, whose data is on the database server at %s\n", module, server)
 		case move.State == moves.StateHandedOver:
