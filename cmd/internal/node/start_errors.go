@@ -51,9 +51,8 @@ func (n *node) explainReplaced(ctx context.Context, fault error) error {
 	return n.setup.excludeMovedModules(homecheck.ExplainReplaced(context.WithoutCancel(ctx), fault, lost, n.setup.identity.DataDir), modules)
 }
 
-// excludeMovedModules records that the next start must not run those of the modules that came by a move. The operator could not remove
-// them otherwise, because no flag names them. It adds this fact to the advice in cause, and does nothing unless cause is an
-// *exit.Error.
+// excludeMovedModules keeps the given modules out of the next start, if a move had brought them here. The operator could not remove
+// such modules, because no flag names them. The advice in cause then mentions this. Nothing happens unless cause is an *exit.Error.
 func (s *setup) excludeMovedModules(cause error, modules []string) error {
 	modules = slices.DeleteFunc(slices.Clone(modules), s.process.settings.Runs)
 	exitErr, ok := errors.AsType[*exit.Error](cause)

@@ -145,8 +145,8 @@ func (t *nodeTracker) updateMember(n cluster.Node, r pollResult, now time.Time) 
 	}
 }
 
-// addAbsentHomes adds, as lost, the absent nodes that have the SQLite data of a module that runs nowhere. No other node can run such a
-// module.
+// addAbsentHomes adds a lost node for each module on SQLite whose node is absent. The map must show that node, because no other node
+// has the module's data.
 func (t *nodeTracker) addAbsentHomes(v *cluster.View, homes []cluster.Home) {
 	for _, h := range homes {
 		if _, here := v.Node(h.Node); here || len(v.Instances(h.Module)) > 0 {
