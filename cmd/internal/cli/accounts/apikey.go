@@ -36,7 +36,7 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 			"A scope has the form kind:name, such as module:order. The kinds are " + strings.Join(user.ScopeKinds(), ", ") + ". A name that ends in * matches all names with that " +
 			"prefix. The scope " + contract.ScopeAll + " allows all that the owner may do without roles: a key is never an admin.",
 		Example: "  holon apikey create --owner ada@example.com --name ci --scope module:order --ttl 90d\n" +
-			"  KEY=$(holon apikey create --owner ada@example.com --name shop --scope '*')",
+			"  KEY=$(holon apikey create --owner ada@example.com --name shop --scope module:order)",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if r.Email == "" || r.Name == "" || len(r.Scopes) == 0 {
@@ -153,7 +153,7 @@ func newAPIKeyRevoke(e program.Environment) *cobra.Command {
 		Use: "revoke ID", Short: "revoke a key permanently",
 		Long: "revoke disables an API key permanently. Gateways refuse the key within 5 s. Service instances that were registered with it " +
 			"disappear within 10 s.\n\n" +
-			"holon apikey ls shows each ID: the 16 characters after holon_ in the key.",
+			"`holon apikey ls` shows each ID: the 16 characters after holon_ in the key.",
 		Args: func(c *cobra.Command, args []string) error {
 			if all {
 				return cobra.ExactArgs(0)(c, args)

@@ -43,7 +43,7 @@ func newBackup(e program.Environment) *cobra.Command {
 			"only when the backup is complete and verified.\n\n" +
 			"--stopped backs up the files of a node that was stopped or killed. No node can start with them meanwhile. --move does the same, " +
 			"and then sets the files aside, so that the old node cannot use them again.\n\n" +
-			"For a continuous backup, which copies every change, set backup.to. holon backup ls lists its contents, and holon backup verify " +
+			"For a continuous backup, which copies every change, set backup.to. `holon backup ls` lists its contents, and `holon backup verify` " +
 			"checks either kind of backup.",
 		Example: "  holon backup --to /backups/$(date +%F-%H%M)\n" +
 			"  holon backup --move --only order --to /backups/order    # after its node has stopped",

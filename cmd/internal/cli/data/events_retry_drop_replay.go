@@ -37,7 +37,7 @@ func newEventsDrop(e program.Environment) *cobra.Command {
 		name:  "drop",
 		short: "discard undelivered events for a subscriber",
 		long: "drop removes deliveries that are waiting, retrying or parked. Their subscribers do not get these events, so their data may stay " +
-			"wrong. There is no confirmation prompt, so check first with holon events ls and the same filters.\n\n" +
+			"wrong. There is no confirmation prompt, so check first with `holon events ls` and the same filters.\n\n" +
 			"A replay can still deliver the events for as long as the log keeps them. They are listed as delivered.",
 		example:     "  holon events drop --subscriber user.orders --state parked\n  holon events drop 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
 		noMatchText: "nothing to drop: all matching events are delivered",
@@ -104,7 +104,7 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 		Use: "replay --subscriber NAME", Short: "deliver past events to one subscriber again",
 		Long: "replay delivers past events to one subscriber again, for example to rebuild its data. The subscriber handles every matching " +
 			"event once more, even if it has handled the event before. A second replay makes it handle them again.\n\n" +
-			"Only events that the log still keeps (delivery.keep) can be replayed. holon describe shows which subscribers allow replays; all " +
+			"Only events that the log still keeps (delivery.keep) can be replayed. `holon describe` shows which subscribers allow replays; all " +
 			"outlets do. Replayed events appear in the backlog, but do not count towards delivery.max_backlog.",
 		Example: "  holon events replay --subscriber user.orders --since 2h\n  holon events replay --subscriber user.orders --all",
 		Args:    cobra.NoArgs,

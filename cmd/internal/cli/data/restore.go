@@ -46,7 +46,7 @@ func newRestore(e program.Environment) *cobra.Command {
 		Long: "restore verifies a backup and copies it into a data dir. Stop the data dir's nodes first. Everything that the modules wrote " +
 			"after the backup is lost; --dry-run shows the effects and changes nothing. Existing data is replaced only with --replace, which " +
 			"moves the old files to a folder replaced-<time> in the data dir.\n\n" +
-			"--from is a folder from holon backup, or the address of a continuous backup: a folder or s3://bucket/prefix. Add /NODE if the " +
+			"--from is a folder from `holon backup`, or the address of a continuous backup: a folder or s3://bucket/prefix. Add /NODE if the " +
 			"address has several nodes. The default is backup.to. A continuous backup is restored to its newest data, or to the time in --at.\n\n" +
 			"A module that has moved to another node since the backup stays there. To restore its older data instead, stop that node first, " +
 			"and name the module with --only.\n\n" +
