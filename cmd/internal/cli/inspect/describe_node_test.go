@@ -11,7 +11,7 @@ import (
 	"holon/modules/gateway/gatewayfx"
 )
 
-// describe reports a node that runs modules which this binary does not have.
+// TestNodeOfAnotherBinary checks that describe reports the modules of a node that this binary does not have.
 func TestNodeOfAnotherBinary(t *testing.T) {
 	t.Parallel()
 	s := &admin.NodeStatus{Modules: []admin.ModuleStatus{{Name: "order"}, {Name: "billing"}}}
