@@ -71,7 +71,7 @@ func validateNewStores(c *cobra.Command, s *settings.Settings, names []string) (
 	}
 	for _, name := range names {
 		if !slices.Contains(s.Placed, name) && !records.HasMovedIn(name) {
-			return nil, exit.UsageError(c, fmt.Sprintf("--new-store %s: this node does not run that module; it runs %s", name, cmp.Or(strings.Join(s.Placed, ", "), "no module")))
+			return nil, exit.UsageError(c, fmt.Sprintf("--new-store %s: this node runs %s", name, cmp.Or(strings.Join(s.Placed, ", "), "no module")))
 		}
 	}
 	return names, nil
