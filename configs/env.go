@@ -21,10 +21,10 @@ func (ld *loader) applyEnv() (warnings []string) {
 	ld.addGroupsForVariables(links)
 	known := append([]string{configVariable}, s.KnownEnv...)
 	byEnv := map[string]*setting{}
-	for _, l := range sch.settings {
-		for _, name := range []string{l.env, l.fileEnv} {
+	for _, field := range sch.settings {
+		for _, name := range []string{field.env, field.fileEnv} {
 			if name != "" {
-				byEnv[name] = l
+				byEnv[name] = field
 				known = append(known, name)
 			}
 		}
@@ -41,12 +41,12 @@ func (ld *loader) applyEnv() (warnings []string) {
 			continue
 		}
 		from := Origin{Layer: FromEnv, Name: name}
-		if l := byEnv[name]; l != nil && l.fileEnv != "" {
-			ld.problems.add(ld.applySecret(l))
-			delete(byEnv, l.fileEnv) // applySecret has read both variables
+		if field := byEnv[name]; field != nil && field.fileEnv != "" {
+			ld.problems.add(ld.applySecret(field))
+			delete(byEnv, field.fileEnv) // applySecret has read both variables
 			continue
-		} else if l != nil {
-			ld.problems.add(l.setFromText(value, from))
+		} else if field != nil {
+			ld.problems.add(field.setFromText(value, from))
 			continue
 		}
 		if slices.Contains(known, name) || later[name] != "" && ld.skipIfFromLaterRelease(later[name], from) {
@@ -102,22 +102,22 @@ func isUnrelatedSuffix(name, nearest string, known []string) bool {
 }
 
 // applySecret sets a secret from its variable, or from the file that its _FILE variable names.
-func (ld *loader) applySecret(l *setting) *Error {
-	text, from, e := ld.sources.lookupSecret(l.env)
+func (ld *loader) applySecret(field *setting) *Error {
+	text, from, e := ld.sources.lookupSecret(field.env)
 	switch trimmed := trimNewlines(text); {
 	case e != nil:
-		e.Key = l.key
+		e.Key = field.key
 		return e
-	case from.File != "" && l.isList():
+	case from.File != "" && field.isList():
 		text = linesToCommaList(text)
 	case trimmed == text:
-	case l.flag != "" || l.value.Kind() != reflect.String && parseInto(reflect.New(l.value.Type()).Elem(), text) != nil:
+	case field.flag != "" || field.value.Kind() != reflect.String && parseInto(reflect.New(field.value.Type()).Elem(), text) != nil:
 		text = trimmed
-	case !l.isList() && !strings.Contains(trimmed, "\n"): // keep the newline: a module may have encrypted data with it
-		ld.warnings = append(ld.warnings, l.env+" ends with a newline, which counts as part of "+l.key+
-			": remove it unless that is intended, or use "+l.fileEnv)
+	case !field.isList() && !strings.Contains(trimmed, "\n"): // keep the newline: a module may have encrypted data with it
+		ld.warnings = append(ld.warnings, field.env+" ends with a newline, which counts as part of "+field.key+
+			": remove it unless that is intended, or use "+field.fileEnv)
 	}
-	return l.setFromText(text, from)
+	return field.setFromText(text, from)
 }
 
 // linesToCommaList converts a list with one item per line into a comma-separated list.
@@ -164,18 +164,18 @@ func (l *Loaded) applyPlatformVariables(s Sources) {
 // applyPlatformVariable sets key to text if the setting is unset and the user has opted in. Otherwise it adds a warning, unless the
 // setting already has the same value.
 func (l *Loaded) applyPlatformVariable(variable, key, text string, unset, same bool) {
-	found := l.schema.byKey[key]
+	field := l.schema.byKey[key]
 	switch {
 	case unset && l.Config.PlatformVariables:
-		found.value.SetString(text)
-		found.origin = Origin{Layer: FromEnv, Name: variable}
+		field.value.SetString(text)
+		field.origin = Origin{Layer: FromEnv, Name: variable}
 	case same:
 	case unset:
 		l.Warnings = append(l.Warnings, fmt.Sprintf("the variable %s is ignored and does not set %s: "+
 			"set HOLON_PLATFORM_VARIABLES=true to use it, or false to silence this warning", variable, key))
 	default:
 		l.Warnings = append(l.Warnings, fmt.Sprintf("the variable %s is ignored, as %s comes from %s: "+
-			"HOLON_PLATFORM_VARIABLES=false silences this warning", variable, key, found.origin))
+			"HOLON_PLATFORM_VARIABLES=false silences this warning", variable, key, field.origin))
 	}
 }
 

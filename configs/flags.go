@@ -30,9 +30,9 @@ func AddFlags(fs *pflag.FlagSet) {
 // --config.
 func Typed(fs *pflag.FlagSet) (flags map[string]string, file string) {
 	flags = map[string]string{}
-	for _, l := range coreSchema().settings {
-		if f := fs.Lookup(l.flag); f != nil && f.Changed {
-			flags[l.key] = f.Value.String()
+	for _, field := range coreSchema().settings {
+		if f := fs.Lookup(field.flag); f != nil && f.Changed {
+			flags[field.key] = f.Value.String()
 		}
 	}
 	if f := fs.Lookup("config"); f != nil {
@@ -54,13 +54,13 @@ var coreSchema = sync.OnceValue(func() *schema {
 // applyFlags applies the flags in the order in which the settings are declared.
 func (ld *loader) applyFlags() error {
 	for key := range ld.sources.Flags {
-		if l := ld.schema.byKey[key]; l == nil || l.flag == "" {
+		if field := ld.schema.byKey[key]; field == nil || field.flag == "" {
 			return fmt.Errorf("configs: %q has no flag", key)
 		}
 	}
-	for _, l := range ld.schema.settings {
-		if text, ok := ld.sources.Flags[l.key]; ok {
-			ld.problems.add(l.setFromText(text, Origin{Layer: FromFlag, Name: "--" + l.flag}))
+	for _, field := range ld.schema.settings {
+		if text, ok := ld.sources.Flags[field.key]; ok {
+			ld.problems.add(field.setFromText(text, Origin{Layer: FromFlag, Name: "--" + field.flag}))
 		}
 	}
 	return nil

@@ -30,16 +30,16 @@ func (s *schema) forEachKey(add func(key string)) {
 			add(group)
 		}
 	}
-	for key, l := range s.byKey {
+	for key, field := range s.byKey {
 		add(key)
-		if l.fileEnv != "" {
+		if field.fileEnv != "" {
 			add(key + "_file")
 		}
-		if !isGroupList(l.value.Type()) {
+		if !isGroupList(field.value.Type()) {
 			continue
 		}
 		item := emptySchema()
-		if err := item.addStruct(key+"[]", reflect.New(l.value.Type().Elem()).Elem()); err == nil { // newSchema has checked the item type
+		if err := item.addStruct(key+"[]", reflect.New(field.value.Type().Elem()).Elem()); err == nil { // newSchema has checked the item type
 			item.forEachKey(add)
 		}
 	}

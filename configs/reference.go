@@ -39,11 +39,11 @@ func Reference(sections ...Section) (string, error) {
 // are commented out too.
 func (s *schema) writeReference(b *strings.Builder, open []string) error {
 	commentPrefix := strings.Repeat("#", len(open))
-	for _, l := range s.settings {
-		if l.secret && !l.value.IsZero() {
-			return fmt.Errorf("configs: %s: a secret cannot have a default", l.key)
+	for _, field := range s.settings {
+		if field.secret && !field.value.IsZero() {
+			return fmt.Errorf("configs: %s: a secret cannot have a default", field.key)
 		}
-		path := strings.Split(l.key, ".")
+		path := strings.Split(field.key, ".")
 		groups, name := path[:len(path)-1], path[len(path)-1]
 		shared := 0
 		for shared < len(open) && shared < len(groups) && open[shared] == groups[shared] {
@@ -57,15 +57,15 @@ func (s *schema) writeReference(b *strings.Builder, open []string) error {
 		}
 		open = groups
 		margin := strings.Repeat("  ", len(groups))
-		if isGroupList(l.value.Type()) {
-			fmt.Fprintf(b, "%s# %s\n%s# a list, which only the file can set; each item has these settings:\n", margin, l.help, margin)
-			if err := l.writeItemReference(b, margin); err != nil {
+		if isGroupList(field.value.Type()) {
+			fmt.Fprintf(b, "%s# %s\n%s# a list, which only the file can set; each item has these settings:\n", margin, field.help, margin)
+			if err := field.writeItemReference(b, margin); err != nil {
 				return err
 			}
 			fmt.Fprintf(b, "%s#%s: []\n", margin, name)
 			continue
 		}
-		fmt.Fprintf(b, "%s# %s\n%s# %s\n%s#%s: %s\n", margin, l.help, margin, l.flagAndVariables(), margin, name, formatYAML(l.value))
+		fmt.Fprintf(b, "%s# %s\n%s# %s\n%s#%s: %s\n", margin, field.help, margin, field.flagAndVariables(), margin, name, formatYAML(field.value))
 	}
 	return nil
 }

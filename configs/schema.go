@@ -56,9 +56,9 @@ func newSchema(core *Config, sections []Section) (*schema, error) {
 	if err := sch.addStruct("", reflect.ValueOf(core).Elem()); err != nil {
 		return nil, err
 	}
-	for _, l := range sch.settings {
-		if !isGroupList(l.value.Type()) {
-			l.flag = flagName(l.key)
+	for _, field := range sch.settings {
+		if !isGroupList(field.value.Type()) {
+			field.flag = flagName(field.key)
 		}
 	}
 	for _, section := range sections {
@@ -161,26 +161,26 @@ func (s *schema) checkItemType(key string, list reflect.Type) error {
 	return err
 }
 
-func (s *schema) addSetting(l *setting) {
-	if !isInListItem(l.key) && !isGroupList(l.value.Type()) { // variables cannot set a list of groups
-		l.env = envName(l.key)
+func (s *schema) addSetting(field *setting) {
+	if !isInListItem(field.key) && !isGroupList(field.value.Type()) { // variables cannot set a list of groups
+		field.env = envName(field.key)
 	}
-	if name := lastName(l.key); l.secret && s.namedSectionForKey(l.key) == nil && !slices.Contains(s.secretNames, name) {
+	if name := lastName(field.key); field.secret && s.namedSectionForKey(field.key) == nil && !slices.Contains(s.secretNames, name) {
 		s.secretNames = append(s.secretNames, name)
 	}
-	s.settings = append(s.settings, l)
-	s.byKey[l.key] = l
+	s.settings = append(s.settings, field)
+	s.byKey[field.key] = field
 }
 
 // assignFileVariables gives each secret a variable with the suffix _FILE, unless another setting has that variable.
 func (s *schema) assignFileVariables() {
 	taken := map[string]bool{}
-	for _, l := range s.settings {
-		taken[l.env] = true
+	for _, field := range s.settings {
+		taken[field.env] = true
 	}
-	for _, l := range s.settings {
-		if l.secret && l.env != "" && !taken[l.env+fileSuffix] {
-			l.fileEnv = l.env + fileSuffix
+	for _, field := range s.settings {
+		if field.secret && field.env != "" && !taken[field.env+fileSuffix] {
+			field.fileEnv = field.env + fileSuffix
 		}
 	}
 }
@@ -240,16 +240,16 @@ func (s *schema) isSecret(name, section string) bool {
 // that item or group was set.
 func (s *schema) originOf(key string) Origin {
 	from := s.groupOrigins[key]
-	if l := s.byKey[key]; l != nil {
-		from = l.origin
+	if field := s.byKey[key]; field != nil {
+		from = field.origin
 	}
 	end := strings.LastIndexAny(key, ".[")
 	if from.Layer != FromDefault || end < 0 || !isInListItem(key) && s.namedSectionForKey(key) == nil {
 		return from
 	}
-	if l := s.byKey[key[:end]]; l != nil && l.isList() {
-		if item, err := strconv.Atoi(strings.Trim(key[end:], "[]")); err == nil && item >= 0 && l.origin.Layer != FromDefault {
-			return l.itemOrigin(item)
+	if field := s.byKey[key[:end]]; field != nil && field.isList() {
+		if item, err := strconv.Atoi(strings.Trim(key[end:], "[]")); err == nil && item >= 0 && field.origin.Layer != FromDefault {
+			return field.itemOrigin(item)
 		}
 	}
 	return s.originOf(key[:end])
@@ -259,17 +259,17 @@ func (s *schema) originOf(key string) Origin {
 // the file has it, or if a variable gives one of its settings a value. Empty variables do not count, because templates often produce
 // them.
 func (s *schema) keepGroupIfSet(group string) bool {
-	inside := func(l *setting) bool { return strings.HasPrefix(l.key, group+".") }
-	for _, l := range s.settings {
-		if inside(l) && l.origin.Layer == FromEnv && !l.isEmpty() {
-			s.groupOrigins[group] = cmp.Or(s.groupOrigins[group], l.origin)
+	inside := func(field *setting) bool { return strings.HasPrefix(field.key, group+".") }
+	for _, field := range s.settings {
+		if inside(field) && field.origin.Layer == FromEnv && !field.isEmpty() {
+			s.groupOrigins[group] = cmp.Or(s.groupOrigins[group], field.origin)
 		}
 	}
 	if _, given := s.groupOrigins[group]; given {
 		return true
 	}
 	s.settings = slices.DeleteFunc(s.settings, inside)
-	maps.DeleteFunc(s.byKey, func(_ string, l *setting) bool { return inside(l) })
+	maps.DeleteFunc(s.byKey, func(_ string, field *setting) bool { return inside(field) })
 	return false
 }
 
@@ -285,12 +285,12 @@ const noExpansionHint = "~ and variables are not expanded, so write the full pat
 // unexpandedPathWarnings returns a warning for each path such as ~/data or ${DATA}/holon. Such a path names a folder that is literally
 // called ~ or ${DATA}.
 func (s *schema) unexpandedPathWarnings() (warnings []string) {
-	for _, l := range s.settings {
-		if l.origin.Layer == FromDefault || l.secret || l.value.Kind() != reflect.String {
+	for _, field := range s.settings {
+		if field.origin.Layer == FromDefault || field.secret || field.value.Kind() != reflect.String {
 			continue
 		}
-		if path := l.value.String(); pathSettingPattern.MatchString(lastName(l.key)) && shellPathPattern.MatchString(path) {
-			warnings = append(warnings, l.key+" ("+l.origin.String()+") is "+quote(path)+", which is used as it is written: "+noExpansionHint)
+		if path := field.value.String(); pathSettingPattern.MatchString(lastName(field.key)) && shellPathPattern.MatchString(path) {
+			warnings = append(warnings, field.key+" ("+field.origin.String()+") is "+quote(path)+", which is used as it is written: "+noExpansionHint)
 		}
 	}
 	return warnings

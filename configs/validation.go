@@ -218,8 +218,8 @@ func (v *validator) correctCase(group string, errs []error) (changed bool) {
 		if !ok || invalid.corrected == "" {
 			continue
 		}
-		if l := v.schema.byKey[joinKey(group, invalid.key)]; l != nil && l.value.Kind() == reflect.String && l.value.String() == invalid.given {
-			l.value.SetString(invalid.corrected)
+		if field := v.schema.byKey[joinKey(group, invalid.key)]; field != nil && field.value.Kind() == reflect.String && field.value.String() == invalid.given {
+			field.value.SetString(invalid.corrected)
 			changed = true
 		}
 	}

@@ -61,7 +61,7 @@ func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, lin
 			return e
 		}
 	}
-	l, isSetting := d.schema.byKey[key]
+	field, isSetting := d.schema.byKey[key]
 	switch {
 	case isUnsupportedNode(k):
 		e.Message = "a key cannot have an anchor or a tag, or be an alias; write a plain key"
@@ -73,7 +73,7 @@ func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, lin
 		e.Hint = "did you mean " + quote(name[dot+1:]) + " in a group " + quote(name[:dot]) + "?"
 	case isSetting:
 		seen[name] = at
-		return d.decodeSetting(l, v, at)
+		return d.decodeSetting(field, v, at)
 	case d.schema.isGroup(key):
 		seen[name], d.schema.groupOrigins[key] = at, at
 		d.decodeGroup(v, key, at.Line)
@@ -111,67 +111,67 @@ func inGroupSuffix(group string) string {
 }
 
 // decodeSetting applies the value v to a setting. The argument key is the position of the setting's key.
-func (d *fileDecoder) decodeSetting(l *setting, v ast.Node, key Origin) *Error {
-	if isGroupList(l.value.Type()) {
-		return d.decodeGroupList(l, v, key)
+func (d *fileDecoder) decodeSetting(field *setting, v ast.Node, key Origin) *Error {
+	if isGroupList(field.value.Type()) {
+		return d.decodeGroupList(field, v, key)
 	}
 	at := d.file.tokenOrigin(v.GetToken(), key.parentLine)
 	if at.Line != key.Line {
 		at.parentLine = key.Line
 	}
 	if text, ok := scalarText(v); ok {
-		return l.setFromText(text, at)
+		return field.setFromText(text, at)
 	}
-	if seq, ok := v.(*ast.SequenceNode); ok && l.isList() {
-		return d.decodeList(l, seq, at)
+	if seq, ok := v.(*ast.SequenceNode); ok && field.isList() {
+		return d.decodeList(field, seq, at)
 	}
-	e := &Error{Origin: at, Key: l.key}
+	e := &Error{Origin: at, Key: field.key}
 	switch {
 	case v.Type() == ast.NullType:
-		e.Origin, e.Message, e.Hint = key, l.key+" has no value", "leave the key out for the default"
+		e.Origin, e.Message, e.Hint = key, field.key+" has no value", "leave the key out for the default"
 	case isUnsupportedNode(v):
-		e.Message = "tags are not supported; write the value of " + l.key + " without one"
+		e.Message = "tags are not supported; write the value of " + field.key + " without one"
 	default:
-		e.Message = l.key + " must be a single value, not " + describeNode(v)
+		e.Message = field.key + " must be a single value, not " + describeNode(v)
 	}
 	return e
 }
 
 // decodeList applies a YAML list to a setting, and records the position of each item.
-func (d *fileDecoder) decodeList(l *setting, seq *ast.SequenceNode, from Origin) *Error {
+func (d *fileDecoder) decodeList(field *setting, seq *ast.SequenceNode, from Origin) *Error {
 	items, origins := []string{}, []Origin{}
 	for _, v := range seq.Values {
 		item, start, ok := itemText(v)
 		at := d.file.tokenOrigin(start, from.parentLine)
 		if !ok {
-			return &Error{Origin: at, Key: l.key, Message: l.key + " must be a list of single values, not of " + describeNode(v)}
+			return &Error{Origin: at, Key: field.key, Message: field.key + " must be a list of single values, not of " + describeNode(v)}
 		}
 		items, origins = append(items, item), append(origins, at)
 	}
 	if i := slices.Index(items, ""); i >= 0 {
-		return &Error{Origin: origins[i], Key: l.key, Message: l.key + " must not have an empty item"}
+		return &Error{Origin: origins[i], Key: field.key, Message: field.key + " must not have an empty item"}
 	}
-	l.value.Set(reflect.ValueOf(items).Convert(l.value.Type()))
-	l.origin, l.itemOrigins = from, origins
+	field.value.Set(reflect.ValueOf(items).Convert(field.value.Type()))
+	field.origin, field.itemOrigins = from, origins
 	return nil
 }
 
 // decodeGroupList applies a list of groups, and adds the settings of each item to the schema.
-func (d *fileDecoder) decodeGroupList(l *setting, v ast.Node, key Origin) *Error {
+func (d *fileDecoder) decodeGroupList(field *setting, v ast.Node, key Origin) *Error {
 	if v.Type() == ast.NullType {
-		return &Error{Origin: key, Key: l.key, Message: l.key + " has no value", Hint: "leave the key out for an empty list"}
+		return &Error{Origin: key, Key: field.key, Message: field.key + " has no value", Hint: "leave the key out for an empty list"}
 	}
 	seq, ok := v.(*ast.SequenceNode)
 	if !ok {
-		return &Error{Origin: d.file.tokenOrigin(v.GetToken(), key.parentLine), Key: l.key, Message: l.key + " must be a list of groups, not " + describeNode(v),
+		return &Error{Origin: d.file.tokenOrigin(v.GetToken(), key.parentLine), Key: field.key, Message: field.key + " must be a list of groups, not " + describeNode(v),
 			Hint: "begin each with a dash"}
 	}
 	// Allocate the whole list first, because the items' settings point into it.
-	list := reflect.MakeSlice(l.value.Type(), len(seq.Values), len(seq.Values))
-	l.value.Set(list)
-	l.origin = key
+	list := reflect.MakeSlice(field.value.Type(), len(seq.Values), len(seq.Values))
+	field.value.Set(list)
+	field.origin = key
 	for i, node := range seq.Values {
-		name, start := Item(l.key, i), d.file.tokenOrigin(node.GetToken(), key.Line)
+		name, start := Item(field.key, i), d.file.tokenOrigin(node.GetToken(), key.Line)
 		list.Index(i).Set(newListItem(list.Type()))
 		if err := d.schema.addStruct(name, list.Index(i)); err != nil { // newSchema has checked the item type
 			return &Error{Origin: start, Key: name, Message: err.Error()}
