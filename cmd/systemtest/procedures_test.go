@@ -58,7 +58,7 @@ func TestMoveUndone(t *testing.T) {
 	o.serve()
 	o.nodes["shop"].Kill()
 	o.enter(exit.OK, "holon backup --move --to /backups/all")
-	require.Contains(t, o.enter(exit.Corrupt, "holon run --name shop"), "the same with -m gateway,registry\n")
+	require.Contains(t, o.enter(exit.Corrupt, "holon run --name shop"), "the same command with -m gateway,registry\n")
 	o.enter(exit.OK, "mv holon-data/replaced-*/*.db* holon-data")
 	o.run("--name shop")
 	o.check()

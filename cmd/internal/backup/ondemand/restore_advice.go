@@ -56,7 +56,7 @@ func AdviseMoved(err error, s *settings.Settings) error {
 	}
 	next := "leave this node stopped"
 	if remaining := slices.DeleteFunc(slices.Clone(s.Placed), func(p string) bool { return slices.Contains(m.Modules(), p) }); len(remaining) > 0 {
-		next = "run only the other modules here: the same with -m " + strings.Join(remaining, ",")
+		next = "to run only the other modules here, run the same command with -m " + strings.Join(remaining, ",")
 	}
 	return &exit.Error{
 		Code: exit.Corrupt,
