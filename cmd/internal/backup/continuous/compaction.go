@@ -1,6 +1,7 @@
 package continuous
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -86,17 +87,12 @@ func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 // have deleted them, and uploads would still succeed.
 func (c *compactor) checkGenerationExists(ctx context.Context, replicas []*moduleReplica) error {
 	entries, err := c.shared.Target.List(ctx, string(c.generation.ID))
-	if err != nil {
-		return err
-	}
-	if !archive.HasGenerationFile(entries) {
-		return permanentError{errGenerationDamaged}
+	if err != nil || !archive.HasGenerationFile(entries) {
+		return cmp.Or[error](err, permanentError{errGenerationDamaged})
 	}
 	for _, m := range replicas {
-		if files, err := listLTXFiles(ctx, m.client, litestream.SnapshotLevel, 0, 1); err != nil {
-			return err
-		} else if len(files) == 0 {
-			return permanentError{errGenerationDamaged}
+		if files, err := listLTXFiles(ctx, m.client, litestream.SnapshotLevel, 0, 1); err != nil || len(files) == 0 {
+			return cmp.Or[error](err, permanentError{errGenerationDamaged})
 		}
 	}
 	return nil

@@ -186,9 +186,7 @@ func (r *roundWriter) upload(ctx context.Context, replicas []*moduleReplica) err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	if r.spooledRound.TXID != 0 {
-		r.lastRound = r.spooledRound
-	}
+	r.lastRound = cmp.Or(r.spooledRound, r.lastRound)
 	r.spooledRound, r.oldestSpooledCommit = archive.Instant{}, time.Time{}
 	return nil
 }

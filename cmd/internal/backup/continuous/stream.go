@@ -62,9 +62,8 @@ func (s *stream) run(ctx context.Context) error {
 	var compaction sync.WaitGroup
 	defer compaction.Wait()
 	defer cancel()
-	compaction.Go(func() {
-		(&compactor{shared: s.shared, generation: s.generation, rounds: s.rounds, cancelStream: s.cancel}).run(ctx, startedAt)
-	})
+	c := &compactor{shared: s.shared, generation: s.generation, rounds: s.rounds, cancelStream: s.cancel}
+	compaction.Go(func() { c.run(ctx, startedAt) })
 	tick := time.NewTicker(s.shared.Interval)
 	defer tick.Stop()
 	for {

@@ -91,7 +91,7 @@ func (x *ltxIndex) newestIntactTime(ctx context.Context, limit time.Time) (time.
 // was deleted after it was listed.
 func (x *ltxIndex) dropDamagedFiles(ctx context.Context, id ltx.TXID, intact map[string]bool) (problems []string, err error) {
 	for _, module := range x.modules {
-		client := x.replicaClient(module, nil)
+		client := x.replicaClient(module, func(int) {})
 		plan, err := litestream.CalcRestorePlan(ctx, client, id, time.Time{}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			return nil, err

@@ -128,7 +128,7 @@ const restoreSpaceMargin = 1 << 20
 // planDownload returns the number of bytes to download, and checks that dir has enough free space for the databases.
 func (p *RestorePoint) planDownload(ctx context.Context, dir string) (total int64, err error) {
 	for _, module := range p.Modules {
-		plan, err := litestream.CalcRestorePlan(ctx, p.index.replicaClient(module, nil), p.Instant.TXID, time.Time{}, slog.New(slog.DiscardHandler))
+		plan, err := litestream.CalcRestorePlan(ctx, p.index.replicaClient(module, func(int) {}), p.Instant.TXID, time.Time{}, slog.New(slog.DiscardHandler))
 		if err != nil {
 			return 0, err
 		}

@@ -16,7 +16,7 @@ import (
 type indexedReplica struct {
 	litestream.ReplicaClient
 	files []*ltx.FileInfo
-	// onRead is called with the number of bytes of each read. It may be nil.
+	// onRead is called with the number of bytes of each read.
 	onRead func(n int)
 }
 
@@ -61,9 +61,7 @@ func (r *ltxReader) Read(p []byte) (int, error) {
 	r.size += int64(n)
 	r.tail = append(r.tail, p[max(0, n-footerSize):n]...)
 	r.tail = slices.Delete(r.tail, 0, max(0, len(r.tail)-footerSize))
-	if r.onRead != nil {
-		r.onRead(n)
-	}
+	r.onRead(n)
 	if err == io.EOF && len(r.tail) == footerSize && !isFooter(r.tail, r.size) { // an io.Reader returns EOF unwrapped
 		r.padding, err = bytes.NewReader(bytes.Repeat([]byte{1}, ltx.ChecksumSize)), nil
 	}

@@ -82,7 +82,7 @@ func (u *upload) options() minio.PutObjectOptions {
 // putWholeFile uploads a file that fits into one part.
 func (u *upload) putWholeFile(ctx context.Context) error {
 	put := func(o minio.PutObjectOptions) error {
-		_, err := u.bucket.client.PutObject(ctx, u.bucket.s3Config.bucketName, u.bucket.key(u.name), bytes.NewReader(u.part.Bytes()), int64(u.part.Len()), u.lastPartSum(), "", o)
+		_, err := u.bucket.client.PutObject(ctx, u.bucket.bucketName, u.bucket.key(u.name), bytes.NewReader(u.part.Bytes()), int64(u.part.Len()), u.lastPartSum(), "", o)
 		return err
 	}
 	if _, err := u.commit(ctx, u.bucket.conditionSupport.Load() == conditionsHonored, u.options(), put); err != nil {
@@ -106,7 +106,7 @@ func withIfNoneMatch(o minio.PutObjectOptions) minio.PutObjectOptions {
 
 // putInParts uploads a large file as a multipart upload, and aborts that upload on failure.
 func (u *upload) putInParts(ctx context.Context) error {
-	bucket, key := u.bucket.s3Config.bucketName, u.bucket.key(u.name)
+	bucket, key := u.bucket.bucketName, u.bucket.key(u.name)
 	id, err := u.bucket.client.NewMultipartUpload(ctx, bucket, key, u.options())
 	if err != nil {
 		return u.bucket.explain(err)
