@@ -25,10 +25,10 @@ func TestDevSplit(t *testing.T) {
 	buildCache, err := exec.Command("go", "env", "GOCACHE").Output()
 	require.NoError(t, err)
 	c := nodetest.Program{Path: binary, Env: []string{"XDG_CACHE_HOME=" + t.TempDir(), "GOCACHE=" + strings.TrimSpace(string(buildCache))}}.
-		Command("dev", "--split", "--config", config, "--data-dir", dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
+		Command("dev", "holon/cmd/holon", "--split", "--config", config, "--data-dir", dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
 	dev := spawn(t, c)
 	starts := func() int { return dev.CountSoFar("dev: ready") }
-	require.Eventually(t, func() bool { return starts() == 1 }, 10*time.Minute, 50*time.Millisecond, "%s", dev)
+	require.Eventually(t, func() bool { return starts() == 1 || dev.Exited() }, 10*time.Minute, 50*time.Millisecond, "%s", dev)
 	ada := &person{t: t, url: dev.AwaitMatch(`gateway +\| +API +(\S+)\s`)[1]}
 	ada.register("ada@example.com")
 
