@@ -103,7 +103,7 @@ func TestRestoreVerb(t *testing.T) {
 
 	// Order's file is whole: user alone goes back, and hears again what it has missed, by itself.
 	out := try(exit.OK, "restore", "--from", to, "--replace", "--data-dir", dir, "--only", "user")
-	require.Contains(t, out, "corrects it: order.customers, user.orders")
+	require.Contains(t, out, "correct it: order.customers, user.orders")
 	node = start(t, dir)
 	ada.url = node.URL
 	ada.agrees(id)

@@ -44,7 +44,7 @@ func backUpApart(t *testing.T, first string) {
 	s.stop()
 	for _, node := range []string{first, second} {
 		out := holon(t, "restore", "--from", filepath.Join(backups, node), "--replace", "--data-dir", s.dir)
-		require.Contains(t, out, "holon compares", out)
+		require.Contains(t, out, "they compare", out)
 	}
 
 	s = startSplit(t, s.dir)

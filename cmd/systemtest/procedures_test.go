@@ -98,7 +98,7 @@ func TestRestoreAsWritten(t *testing.T) {
 	}{
 		{"all", "Restore", "", "To move a module without loss"},
 		{"order", "Restore one module", "order", "of order that the backup does not have.\n  It will be corrected"},
-		{"user", "Restore one module", "user", "corrects it: order.customers, user.orders"},
+		{"user", "Restore one module", "user", "correct it: order.customers, user.orders"},
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
