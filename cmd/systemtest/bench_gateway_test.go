@@ -19,9 +19,6 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// earlierVariable names an earlier binary of holon, which then takes turns by HTTP/1.1 too.
-const earlierVariable = "HOLON_BENCH_EARLIER"
-
 // BenchmarkProxy sends 64 requests at a time to a bare service, through a gateway and through other proxies. They take turns, and
 // what is reported are medians of ratios within one turn, so that it matters little what else the machine does: the requests a
 // second, and the CPU time for each of what stands in between and of the service behind it.

@@ -18,41 +18,9 @@ import (
 	"holon/transport/trust"
 )
 
-// mount writes files as Kubernetes updates a mounted secret: into a new read-only folder, to which a link is then moved.
-func (m *machine) mount(dir string, files map[string]string) {
-	must := func(err error) {
-		if err != nil && !os.IsExist(err) {
-			m.fail("mount %s: %v", dir, err)
-		}
-	}
-	must(os.MkdirAll(dir, 0o700))
-	version, err := os.MkdirTemp(dir, "..version")
-	must(err)
-	for name, text := range files {
-		must(os.WriteFile(filepath.Join(version, name), []byte(text), 0o400))
-		must(os.Symlink(filepath.Join("..data", name), filepath.Join(dir, name)))
-	}
-	must(os.Symlink(filepath.Base(version), filepath.Join(dir, "..next")))
-	must(os.Rename(filepath.Join(dir, "..next"), filepath.Join(dir, "..data")))
-}
-
 // giveSecrets replaces the file of a node, whether it runs or not.
 func (f *five) giveSecrets(name string, list ...string) {
 	f.mount(filepath.Join(f.folders[name], "secret"), map[string]string{"value": strings.Join(list, "\n") + "\n"})
-}
-
-// ready waits without starting a process each time that it looks.
-func (f *five) ready(names ...string) {
-	for _, name := range names {
-		f.running[name].AwaitOutput("node ready")
-	}
-}
-
-// apart is the time between two nodes that get a new file. It is longer than a dropped gossip key lasts.
-func apart() {
-	if testenv.Proving() {
-		<-time.After(11 * time.Second)
-	}
 }
 
 // TestNewSecretUnderLoad replaces the secret in the files of running nodes, one after the other, while clients ask. The node that keeps the

@@ -2,11 +2,8 @@ package systemtest
 
 import (
 	"bytes"
-	"database/sql"
 	"fmt"
 	"math/rand/v2"
-	"os"
-	"slices"
 	"strings"
 	"sync/atomic"
 	"syscall"
@@ -15,169 +12,9 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/process/nodetest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/storage/postgres/postgrestest"
 )
-
-// deployment is how the nodes of a cluster come to their database.
-type deployment struct {
-	// pooled has the nodes of this release go through PgBouncer in transaction mode.
-	pooled bool
-	// mixed has one node run an earlier release, which connects directly.
-	mixed bool
-}
-
-// mixedRelease is the latest release, and for make prove the first one that had PostgreSQL.
-func mixedRelease() string {
-	if testenv.Proving() {
-		return "0.2"
-	}
-	return latestRelease
-}
-
-func (d deployment) String() string {
-	name := "direct"
-	if d.pooled {
-		name = "PgBouncer"
-	}
-	if d.mixed {
-		name += " beside " + mixedRelease()
-	}
-	return name
-}
-
-// through returns the address by which the nodes of this release reach a server.
-func (d deployment) through(t *testing.T, address string) string {
-	t.Helper()
-	if !d.pooled {
-		return address
-	}
-	// By default PgBouncer itself leaves a server alone for 15 s after a failed connection.
-	return postgrestest.Pooler(t, address, "transaction", "server_login_retry=1")
-}
-
-// inDeployments runs a test in the first deployment, and for make prove in the others too.
-func inDeployments(t *testing.T, all []deployment, test func(*testing.T, deployment)) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
-	if !testenv.Proving() {
-		all = all[:1]
-	}
-	if slices.ContainsFunc(all, func(d deployment) bool { return d.mixed }) {
-		buildRelease(t, mixedRelease()) // before other tests run beside this one
-	}
-	t.Parallel()
-	for _, d := range all {
-		t.Run(d.String(), func(t *testing.T) {
-			t.Parallel()
-			takeCore(t)
-			test(t, d)
-		})
-	}
-}
-
-// sharing are the nodes of a cluster whose modules share a database, and their clients.
-type sharing struct {
-	t *testing.T
-	deployment
-	dir   string
-	nodes []*process
-	// commands are what each node is started with, so that it is found where it was.
-	commands [][]string
-	load     *orderLoad
-}
-
-// The modules of each node. Both have order and user on several nodes.
-var (
-	fiveNodes = []string{"gateway,registry", "gateway,user", "user,order", "order", "order"}
-	twoNodes  = []string{"gateway,registry,user,order", "gateway,user,order"}
-)
-
-// startSharing starts nodes on an empty database. Those of this release reach it by address. In a mixed deployment, the first node with
-// order is the old one, and has the address direct.
-func startSharing(t *testing.T, d deployment, groups []string, address, direct string) *sharing {
-	t.Helper()
-	s := &sharing{t: t, deployment: d, dir: t.TempDir(), nodes: make([]*process, len(groups))}
-	old := slices.IndexFunc(groups, func(modules string) bool { return strings.Contains(modules, "order") })
-	if d.mixed {
-		runBinary(t, buildRelease(t, mixedRelease()), "db", "init", direct)
-	} else {
-		initDatabase(t, direct)
-	}
-	var seeds, urls []string
-	for i, modules := range groups {
-		path, database := binary, address
-		if d.mixed && i == old {
-			path, database = buildRelease(t, mixedRelease()), direct
-		}
-		command := []string{path, "--name", fmt.Sprint("n", i+1), "-m", modules, "--database", database,
-			"--http-addr", nodetest.ReserveAddr(t), "--gossip-addr", nodetest.ReserveAddr(t)}
-		if len(seeds) > 0 {
-			command = append(command, "--join", strings.Join(seeds, ","))
-		}
-		s.commands = append(s.commands, command)
-		s.start(i)
-		node := s.nodes[i]
-		if strings.HasPrefix(modules, "gateway") {
-			seeds, urls = append(seeds, node.GossipAddr()), append(urls, node.URL)
-		}
-	}
-	s.load = startLoad(t, burstLoad(), urls...)
-	s.load.awaitOrders(50)
-	return s
-}
-
-func (s *sharing) start(i int) {
-	s.t.Helper()
-	s.nodes[i] = startBinary(s.t, s.commands[i][0], s.dir, s.commands[i][1:]...)
-}
-
-// finish has more requests succeed, and then requires exact data and responses that say what to do.
-func (s *sharing) finish() {
-	s.t.Helper()
-	s.load.awaitOrders(50)
-	s.load.requireExact(s.nodes...)
-	s.load.requireNone("503 without Retry-After", func(r loadResponse) bool { return r.code == 503 && r.header.Get("Retry-After") == "" })
-	if !s.mixed { // the old release answers 500 during a failover
-		s.load.requireNone("500", func(r loadResponse) bool { return r.code == 500 })
-	}
-}
-
-// directDatabase returns a new database with no pooler before it, whatever HOLON_TEST_POOLER says.
-func directDatabase(t *testing.T) string {
-	t.Helper()
-	if os.Getenv("HOLON_TEST_POOLER") != "" {
-		return postgrestest.Start(t).Database(t)
-	}
-	return postgrestest.Database(t)
-}
-
-// openDatabase is a client of the database beside the nodes.
-func openDatabase(t *testing.T, address string) *sql.DB {
-	t.Helper()
-	db, err := sql.Open("pgx", address)
-	require.NoError(t, err)
-	t.Cleanup(func() { require.NoError(t, db.Close()) })
-	return db
-}
-
-// runSQL runs statements, one by one, on a connection that it closes afterwards.
-func runSQL(t *testing.T, address string, statements ...string) {
-	t.Helper()
-	db := openDatabase(t, address)
-	for _, statement := range statements {
-		_, err := db.ExecContext(t.Context(), statement)
-		require.NoError(t, err, statement)
-	}
-	require.NoError(t, db.Close())
-}
-
-func queryValue[T any](t *testing.T, db *sql.DB, query string) (value T) {
-	t.Helper()
-	require.NoError(t, db.QueryRowContext(t.Context(), query).Scan(&value), query)
-	return value
-}
 
 // TestSharedDataOutlivesNodes kills nodes at random and then restarts one after the other while clients order; make prove freezes some,
 // too. Clients that retry are all served, nothing that was answered is lost, and each event has its effect once.
@@ -264,4 +101,55 @@ func TestResponsesOfTheServerAreLost(t *testing.T) {
 		require.True(t, queryValue[bool](t, openDatabase(t, database), `SELECT count(DISTINCT xmin::text) < count(*) FROM "order".orders WHERE status <> 'cancelled'`),
 			"no two orders have shared a commit")
 	})
+}
+
+// TestBatchesGoToOneInstance runs a subscriber's module on two nodes apart from the publisher. One of them handles all events.
+func TestBatchesGoToOneInstance(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir, database := t.TempDir(), newDatabase(t)
+	a := start(t, dir, "--name", "a", "-m", "gateway,registry,user", "--database", database)
+	b := start(t, dir, "--name", "b", "-m", "gateway,user", "--database", database, "--join", a.GossipAddr())
+	publisher := start(t, dir, "--name", "c", "-m", "gateway,order", "--database", database, "--join", a.GossipAddr()+","+b.GossipAddr())
+	ada := &person{t: t, url: publisher.URL}
+	id := ada.register("ada@example.com")
+	handled := func(p *process) (n int) {
+		metrics := string((&person{t: t, url: "http://" + p.Admin}).ask(200, "GET", "/metrics", "").raw)
+		_, count, _ := strings.Cut(metrics, `holon_event_handling_seconds_count{subscriber="user.orders"} `)
+		_, _ = fmt.Sscan(count, &n) // a node that has handled none may not have the metric
+		return n
+	}
+	const orders = 16
+	for range orders { // each in a batch of its own
+		ada.ask(201, "POST", "/orders", oneBook)
+		publisher.AwaitDelivered()
+	}
+	ada.exact(id)
+	require.GreaterOrEqual(t, max(handled(a), handled(b)), orders-2, "the first may go out before the publisher has reached both")
+}
+
+// TestDrainedNodeLeavesItsShare drains one of two nodes that share a database. The other one delivers all events, and the first delivers
+// again when it is the only one left.
+func TestDrainedNodeLeavesItsShare(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir, database := t.TempDir(), newDatabase(t)
+	a := start(t, dir, "--name", "a", "--database", database)
+	b := start(t, dir, "--name", "b", "--database", database, "--join", a.GossipAddr())
+	ada := &person{t: t, url: b.URL}
+	id := ada.register("ada@example.com")
+	order := func() {
+		for range 30 {
+			ada.ask(201, "POST", "/orders", oneBook)
+		}
+		b.AwaitDelivered()
+		ada.exact(id)
+	}
+	a.Run("drain")
+	order()
+	a.Run("undrain")
+	b.Run("drain")
+	order()
 }

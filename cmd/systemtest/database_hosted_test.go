@@ -4,6 +4,10 @@ import (
 	"database/sql"
 	"fmt"
 	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -12,6 +16,7 @@ import (
 
 	"holon/cmd/internal/process/nodetest"
 	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
 	"holon/modules/storage/postgres/postgrestest"
 )
 
@@ -144,4 +149,90 @@ func TestBehindPgBouncer(t *testing.T) {
 			}
 		})
 	}
+}
+
+// TestDatabaseThatSortsByALanguage moves a shop to a database that sorts "aa" after "z" and digits by their value, and back. Its address
+// has the form key=value, and its schemas have a prefix.
+func TestDatabaseThatSortsByALanguage(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	admin := postgrestest.Start(t).Database(t)
+	db, err := sql.Open("pgx", admin)
+	require.NoError(t, err)
+	_, err = db.ExecContext(t.Context(), `CREATE DATABASE danish TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'da-u-kn'`)
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+	server, err := url.Parse(admin)
+	require.NoError(t, err)
+	address := fmt.Sprintf("host=%s port=%s user=holon dbname=danish", server.Hostname(), server.Port())
+
+	out := printedBy(t, nil, "db", "init", address+" password=hunter2", "--database-prefix", "shop_")
+	require.Contains(t, out, "made schema shop_order\n")
+	require.Contains(t, out, "can read the password in the list of processes")
+	require.Contains(t, out, "next: holon run --database '"+address+"' --database-prefix shop_\n")
+
+	dir := t.TempDir()
+	node := start(t, dir)
+	ada := &person{t: t, url: node.URL}
+	user := ada.register("ada@example.com")
+	var placed []string
+	place := func() {
+		for range 20 {
+			placed = append(placed, ada.ask(201, "POST", "/orders", oneBook).field(t, "id"))
+		}
+		var listed []string
+		for _, o := range slices.Backward(ada.allOrders()) {
+			listed = append(listed, o.ID)
+		}
+		require.Equal(t, placed, listed)
+		ada.agrees(user)
+	}
+	place()
+	node.Stop()
+
+	runBinary(t, binary, "db", "copy", "--from", dir, "--to", address, "--database-prefix", "shop_")
+	node = start(t, dir, "--database", address, "--database-prefix", "shop_")
+	ada.url = node.URL
+	place()
+	require.Contains(t, holon(t, "events", "ls", "--data-dir", dir), placed[len(placed)-1])
+	node.Stop()
+	node.RequireNoOutput("bytewise.txt")
+	runBinary(t, binary, "db", "copy", "--from", address, "--to", dir, "--database-prefix", "shop_")
+}
+
+// TestDatabaseOfAPlatform has a user on the server by the file's address, finds the same one by DATABASE_URL on request, and none without.
+func TestDatabaseOfAPlatform(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	database, file := postgrestest.Database(t), filepath.Join(t.TempDir(), "database")
+	require.NoError(t, os.WriteFile(file, []byte(database+"\r\n"), 0o600))
+	verb := func(args ...string) string {
+		c := exec.Command(binary, append(args, "--config", "none")...)
+		c.Env = append(nodetest.CleanEnv(), "HOLON_DATABASE_FILE="+file)
+		out, err := c.CombinedOutput()
+		require.NoError(t, err, "%s", out)
+		return string(out)
+	}
+	run := func(env ...string) (*process, *person) {
+		p := startWithEnv(t, env, t.TempDir(), "-m", "gateway,user")
+		return p, &person{t: t, url: p.URL}
+	}
+	const signIn = `{"email":"ada@example.com","password":"correct horse"}`
+	require.Contains(t, verb("db", "init"), "next: holon run\n")
+	p, ada := run("HOLON_DATABASE_FILE=" + file)
+	ada.register("ada@example.com")
+	require.Equal(t, "node n1 is ready\n", verb("health", "--data-dir", p.Dir))
+	p.Stop()
+
+	p, ada = run("DATABASE_URL="+database, "HOLON_PLATFORM_VARIABLES=true")
+	ada.ask(201, "POST", "/sessions", signIn)
+	p.Stop()
+
+	p, ada = run("DATABASE_URL=" + database)
+	ada.ask(401, "POST", "/sessions", signIn)
+	require.FileExists(t, filepath.Join(p.Dir, storage.FileOf("user")))
+	p.AwaitOutput("the variable DATABASE_URL is ignored")
+	p.RequireNoOutput(database)
 }

@@ -1,0 +1,194 @@
+package systemtest
+
+import (
+	"encoding/json"
+	"os"
+	"os/exec"
+	"slices"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
+	"holon/cmd/systemtest/testdata/shapes"
+	"holon/modules/modulestest/testenv"
+)
+
+func shapesBinary(t *testing.T) string {
+	t.Helper()
+	path, err := exec.LookPath("shapes")
+	require.NoError(t, err)
+	return path
+}
+
+// meterOf runs the command against the node with this admin port.
+func meterOf(t *testing.T, path, node string, args ...string) (m admin.Meter) {
+	t.Helper()
+	out := runBinary(t, path, append([]string{"meter", "--config", "none", "--admin", node, "-o", "json"}, args...)...)
+	require.NoError(t, json.Unmarshal(out, &m))
+	return m
+}
+
+// TestMeter has a gateway with back, a gateway alone, and a node with the other modules, which is the one that is asked.
+func TestMeter(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	path, dir := shapesBinary(t), t.TempDir()
+	first := startBinary(t, path, dir, "-m", "gateway,back")
+	var status admin.NodeStatus
+	first.Get("/status", &status)
+	asked := startBinary(t, path, dir, "-m", "front,deep", "--name", "n2", "--join", status.Addresses["gossip"])
+	second := startBinary(t, path, dir, "-m", "gateway", "--name", "n3", "--join", status.Addresses["gossip"])
+	require.Eventually(t, func() bool {
+		var m admin.Meter
+		return admin.Client{AdminAddr: asked.Admin}.Get(t.Context(), "/meter", &m) == nil && len(m.Gateways) == 2
+	}, time.Minute, 10*time.Millisecond, "gossip tells n2 that n3 is ready")
+	verb := func(code int, args ...string) string {
+		t.Helper()
+		c := exec.CommandContext(t.Context(), path, append([]string{"meter", "--config", "none", "--admin", asked.Admin}, args...)...)
+		c.Env = nodetest.CleanEnv()
+		out, _ := c.CombinedOutput()
+		require.Equal(t, code, c.ProcessState.ExitCode(), "%s", out)
+		return string(out)
+	}
+	require.Contains(t, verb(exit.OK), "no route has had a request")
+
+	for _, gateway := range []*process{first, second} {
+		for name := range shapes.Routes {
+			(&person{t: t, url: gateway.URL}).ask(200, "GET", "/"+name, "")
+		}
+	}
+	m := meterOf(t, path, asked.Admin, "--apart", "none")
+	require.Equal(t, []string{"n1", "n3"}, m.Gateways)
+	got := make(map[string][3]int)
+	for _, r := range m.Routes {
+		got[r.Route] = [3]int{int(r.Requests), r.Calls.Median, r.SequentialCalls.Median}
+		require.Less(t, r.Forecast, r.Took, "%s gets its network time back", r.Route)
+	}
+	require.Equal(t, map[string][3]int{
+		"GET /one": {2, 1, 1}, "GET /nested": {2, 3, 3}, "GET /loop": {2, 11, 11}, "GET /long": {2, 201, 201}, "GET /parallel": {2, 5, 2}, "GET /lanes": {2, 5, 3},
+	}, got)
+
+	out := verb(exit.OK, "--apart", "back,deep", "--rtt", "1s")
+	require.Regexp(t, `(?m)^GET /loop +2 +11 +11 +\S+ +10(\.\d+)?s +back, front$`, out)
+	require.Contains(t, out, "forecast for front,gateway | back,deep, with a round trip of 1s")
+	require.Regexp(t, `loop: in GET /long, front calls back\.get up to 200 times in a row \(\S*shapes\.go:\d+\)`, out)
+	require.NotContains(t, out, "loop: in GET /parallel")
+	out = verb(exit.OK, "GET", "/nested", "--apart", "deep")
+	require.Regexp(t, `(?m)^front\.show +gateway .* remote +local .*\n  back\.get +front .*\n    deep\.look +back .* remote +remote `, out)
+	require.NotContains(t, out, "loop")
+	require.Contains(t, verb(exit.OK, "/parallel"), "back.get ×4 (parallel)")
+	require.Contains(t, verb(exit.Failed, "/nowhere"), "name a route that has had a request: GET /lanes, GET /long,")
+	require.Contains(t, verb(exit.Usage, "--apart", "back", "deep"), "with commas")
+	require.Contains(t, verb(exit.Usage, "--apart", "bak"), "the modules are back, deep, front, gateway")
+	require.Contains(t, verb(exit.Usage, "--rtt", "-1ms"), "from 0s to 10s")
+}
+
+// TestForecast loads a program in one process, and compares the forecast for each route with what the gateway measures when each module
+// has its own node. It needs an idle machine.
+func TestForecast(t *testing.T) {
+	testenv.LongProof(t)
+	conduit, err := goBuild("../../docs/examples/conduit", "conduit")
+	require.NoError(t, err)
+	for _, p := range []struct {
+		name, path string
+		routes     int
+		// prepare returns what requests each route once.
+		prepare func(*person) (round func())
+	}{{"shapes", shapesBinary(t), 5, useShapes}, {"holon", binary, 3, useHolon}, {"conduit", conduit, 5, useConduit}} {
+		for _, rtt := range []time.Duration{time.Millisecond, 5 * time.Millisecond} {
+			t.Run(p.name+"/"+rtt.String(), func(t *testing.T) {
+				whole := startBinary(t, p.path, t.TempDir())
+				url, node := splitWithDelay(t, p.path, rtt)
+				useWhole, useSplit := p.prepare(&person{t: t, url: whole.URL}), p.prepare(&person{t: t, url: url})
+				for range forecastRounds { // by turns, because the speed of the disk drifts
+					useWhole()
+					useSplit()
+				}
+				require.Equal(t, p.routes, compareForecast(t, meterOf(t, p.path, whole.Admin, "--rtt", rtt.String()), meterOf(t, p.path, node)))
+			})
+		}
+	}
+}
+
+// forecastRounds is how many requests of a route the meter keeps.
+const forecastRounds = 64
+
+// compareForecast returns how many routes it has compared. The meter assumes a fixed cost for a call to another node, but the real one
+// depends on the processor. So each forecast is first corrected by the median cost of this run.
+func compareForecast(t *testing.T, before, after admin.Meter) int {
+	t.Helper()
+	// Routes with fewer requests only prepared the others.
+	routes := slices.DeleteFunc(before.Routes, func(r admin.MeterRoute) bool { return r.Requests < forecastRounds })
+	var measured, costs []time.Duration
+	for _, r := range routes {
+		split := after.Routes[slices.IndexFunc(after.Routes, func(o admin.MeterRoute) bool { return o.Route == r.Route })]
+		require.Equal(t, [2]int{r.Calls.Median, r.SequentialCalls.Median}, [2]int{split.Calls.Median, split.SequentialCalls.Median}, r.Route)
+		measured, costs = append(measured, split.Took), append(costs, (split.Took-r.Took)/time.Duration(r.SequentialCalls.Median)-before.RTT)
+	}
+	slices.Sort(costs)
+	cost := costs[len(costs)/2]
+	t.Logf("a call to another node costs %s beside the round trip; the meter assumes %s", cost, before.RemoteCallOverhead)
+	for i, r := range routes {
+		t.Logf("%-30s %2d calls, %2d in a row: %s, forecast %s, measured %s", r.Route, r.Calls.Median, r.SequentialCalls.Median, r.Took, r.Forecast, measured[i])
+		require.InEpsilon(t, measured[i], r.Forecast+time.Duration(r.SequentialCalls.Median)*(cost-before.RemoteCallOverhead), 0.2, r.Route)
+	}
+	return len(routes)
+}
+
+// splitWithDelay runs a program with a node for each module until the test ends, and returns its URL and an admin port.
+func splitWithDelay(t *testing.T, path string, rtt time.Duration) (url, node string) {
+	t.Helper()
+	chaos := spawn(t, nodetest.Program{Path: path}.Command("chaos", "--faults", "none", "--rtt", rtt.String(), "--",
+		"sh", "-c", `echo "split at $CHAOS_URL in $HOLON_DATA_DIR"; exec sleep 600`))
+	t.Cleanup(func() {
+		chaos.Signal(os.Interrupt)
+		chaos.Wait()
+	})
+	found := chaos.AwaitMatch(`split at (http\S+) in (.+)\n`)
+	nodes, err := admin.RecordedNodes(tested, found[2])
+	require.NoError(t, err)
+	return found[1], nodes[0].AdminAddr
+}
+
+func useShapes(p *person) func() {
+	return func() {
+		for name := range shapes.Routes {
+			if name != "long" { // a second for each request
+				p.ask(200, "GET", "/"+name, "")
+			}
+		}
+	}
+}
+
+func useHolon(p *person) func() {
+	p.register("ada@example.com")
+	return func() {
+		order := p.ask(201, "POST", "/orders", oneBook).field(p.t, "id")
+		p.ask(200, "GET", "/orders/"+order, "")
+		p.ask(200, "GET", "/orders", "")
+	}
+}
+
+func useConduit(p *person) func() {
+	var answer struct {
+		User    struct{ Token string }
+		Article struct{ Slug string }
+	}
+	read := func(code int, method, path, body string) {
+		require.NoError(p.t, json.Unmarshal(p.ask(code, method, "/api"+path, body, "Authorization", "Token "+answer.User.Token).raw, &answer))
+	}
+	signUp := `{"user":{"username":"ada","email":"ada@example.com","password":"correct horse"}}`
+	require.NoError(p.t, json.Unmarshal(p.ask(201, "POST", "/api/users", signUp).raw, &answer))
+	return func() {
+		read(201, "POST", "/articles", `{"article":{"title":"t","description":"d","body":"b","tagList":["go"]}}`)
+		read(200, "GET", "/articles/"+answer.Article.Slug, "")
+		read(200, "GET", "/articles?author=ada&favorited=ada", "")
+		read(200, "GET", "/articles/feed", "")
+		read(200, "GET", "/profiles/ada", "")
+	}
+}

@@ -1,0 +1,163 @@
+package systemtest
+
+import (
+	"fmt"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"sync/atomic"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
+
+// BenchmarkHTTP asks over 64 connections and reports the CPU time that the serving process, not the asking one, took
+// for a request, beside a bare net/http handler. The two take turns, and each figure is the median of the rounds.
+func BenchmarkHTTP(b *testing.B) {
+	const rounds, requests = 7, 20_000
+	bare, node := startPeer(b), start(b, b.TempDir())
+	ada := &person{t: b, url: node.URL}
+	id := ada.register("ada@example.com")
+	beside := func(b *testing.B, want int, request func() *http.Request) {
+		all := make(figures)
+		for range b.N * rounds {
+			least, _ := sendAll(b, requests, bare.pid, func() *http.Request {
+				return newRequest(b, http.MethodGet, "http://"+bare.addr+"/users/u1", "", "")
+			}, http.StatusOK)
+			before := cpuOf(b, node.PID())
+			_, rate := sendAll(b, requests, node.PID(), request, want)
+			node.AwaitDelivered() // its events are a part of an order
+			cpu := float64((cpuOf(b, node.PID()) - before).Microseconds()) / requests
+			all.add("bare-cpu-µs/op", least)
+			all.add("cpu-µs/op", cpu)
+			all.add("x-bare-cpu", cpu/least)
+			all.add("req/s", rate)
+		}
+		all.report(b)
+	}
+	b.Run("get-user", func(b *testing.B) {
+		beside(b, http.StatusOK, func() *http.Request { return newRequest(b, http.MethodGet, node.URL+"/users/"+id, ada.token, "") })
+	})
+	var keys atomic.Int64
+	b.Run("place-order", func(b *testing.B) {
+		beside(b, http.StatusCreated, func() *http.Request {
+			r := newRequest(b, http.MethodPost, node.URL+"/orders", ada.token, oneBook)
+			r.Header.Set("Idempotency-Key", strconv.FormatInt(keys.Add(1), 10))
+			return r
+		})
+	})
+}
+
+// wrkSeconds is how long each load of BenchmarkOrders lasts.
+const wrkSeconds = 6
+
+var (
+	wrkRate    = regexp.MustCompile(`Requests/sec:\s+([0-9.]+)`)
+	wrkRefused = regexp.MustCompile(`Non-2xx or 3xx responses: \d+|Socket errors: .*`)
+)
+
+// BenchmarkOrders has wrk place orders with keys, durable before they are answered and with their events delivered
+// meanwhile, and reports how many a second the machine takes, wrk included. It ends each time when every event has had
+// its effect.
+func BenchmarkOrders(b *testing.B) {
+	wrk, err := exec.LookPath("wrk")
+	if err != nil {
+		b.Skip("wrk is not installed: apt-get install wrk")
+	}
+	script, err := filepath.Abs(filepath.Join("testdata", "wrk", "orders.lua"))
+	require.NoError(b, err)
+	node := start(b, b.TempDir())
+	ada := &person{t: b, url: node.URL}
+	ada.register("ada@example.com")
+	for _, clients := range []int{1, 16, 64, 128} {
+		b.Run(strconv.Itoa(clients), func(b *testing.B) {
+			cmd := exec.CommandContext(b.Context(), wrk, "-t1", fmt.Sprint("-c", clients), fmt.Sprintf("-d%ds", wrkSeconds),
+				"-s", script, node.URL)
+			cmd.Env = append(os.Environ(), "TOKEN="+ada.token, "ORDER="+oneBook, fmt.Sprintf("RUN=%d-%d", clients, b.N))
+			before := cpuOf(b, node.PID())
+			out, err := cmd.CombinedOutput()
+			require.NoError(b, err, "%s", out)
+			require.NotRegexp(b, wrkRefused, string(out))
+			node.AwaitDelivered()
+			found := wrkRate.FindStringSubmatch(string(out))
+			require.Len(b, found, 2, "%s", out)
+			rate, err := strconv.ParseFloat(found[1], 64)
+			require.NoError(b, err)
+			b.ReportMetric(rate, "orders/s")
+			b.ReportMetric(float64((cpuOf(b, node.PID())-before).Microseconds())/(rate*wrkSeconds), "cpu-µs/op")
+			b.ReportMetric(0, "ns/op")
+		})
+	}
+}
+
+const (
+	// splitRounds is how often BenchmarkSplit asks each side, for splitSeconds each time.
+	splitRounds  = 7
+	splitSeconds = 2
+)
+
+// BenchmarkSplit has wrk read an account and place orders over 64 connections, from one process that runs everything and from two: the
+// gateway, and user and order behind it. Both are asked in turns. It reports the rate of the two as a part of that of the one, and the CPU
+// time of all that serve, so that what a module costs elsewhere is seen; each is the median of the rounds.
+func BenchmarkSplit(b *testing.B) {
+	if _, err := exec.LookPath("wrk"); err != nil {
+		b.Skip("wrk is not installed: apt-get install wrk")
+	}
+	script, err := filepath.Abs(filepath.Join("testdata", "wrk", "orders.lua"))
+	require.NoError(b, err)
+	whole := start(b, b.TempDir())
+	dir := b.TempDir()
+	front := start(b, dir, "--name", "front", "-m", "gateway,registry")
+	back := start(b, dir, "--name", "back", "-m", "user,order", "--join", front.GossipAddr())
+	sides := []*side{{name: "one", nodes: []*process{whole}}, {name: "two", nodes: []*process{front, back}}}
+	for _, s := range sides {
+		s.person = &person{t: b, url: s.nodes[0].URL}
+		s.id = s.person.register("ada@example.com")
+	}
+	run := 0
+	for _, c := range []struct {
+		name string
+		ask  func(b *testing.B, s *side, seconds int) float64
+	}{
+		{"get-user", func(b *testing.B, s *side, seconds int) float64 {
+			return wrkGet(b, s.person.url+"/users/"+s.id, s.person.token, seconds)
+		}},
+		{"place-order", func(b *testing.B, s *side, seconds int) float64 {
+			run++
+			rate := wrk(b, seconds, []string{"TOKEN=" + s.person.token, "ORDER=" + oneBook, fmt.Sprint("RUN=", run)}, "-s", script, s.person.url)
+			for _, p := range s.nodes {
+				p.AwaitDelivered()
+			}
+			return rate
+		}},
+	} {
+		b.Run(c.name, func(b *testing.B) {
+			for _, s := range sides {
+				c.ask(b, s, 1) // connections are opened, and buffers as large as they will be
+			}
+			all := make(figures)
+			for range splitRounds {
+				var rates [2]float64
+				for i, s := range sides {
+					before := cpuOfAll(b, s.nodes)
+					rates[i] = c.ask(b, s, splitSeconds)
+					all.add(s.name+"-req/s", rates[i])
+					all.add(s.name+"-cpu-µs/op", float64((cpuOfAll(b, s.nodes)-before).Microseconds())/(rates[i]*splitSeconds))
+				}
+				all.add("two/one", rates[1]/rates[0])
+			}
+			all.report(b)
+		})
+	}
+}
+
+// side is one of those that are compared: its nodes, the gateway's first.
+type side struct {
+	name   string
+	nodes  []*process
+	person *person
+	id     string
+}

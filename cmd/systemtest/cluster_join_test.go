@@ -1,0 +1,146 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"os"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+
+	"holon/cmd/internal/datadir"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestTwoMachines types what a person types who puts a module on a second machine. Its addresses are not loopback ones, so nobody
+// there is believed without a certificate.
+func TestTwoMachines(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	onMachine(t, func(m *machine) {
+		for i := range byte(2) {
+			if err := loopbackAddress(i+1, [4]byte{10, 9, 0, i + 1}, true); err != nil {
+				m.fail("address: %v", err)
+			}
+		}
+		first, second := m.t.TempDir(), m.t.TempDir()
+		m.run("a", first, "-m", "gateway,registry,user", "--listen", "10.9.0.1")
+		m.sees(first, "a", "a")
+
+		refused, code := m.verb(second, "run", "-m", "order", "--name", "b", "--listen", "10.9.0.2", "--join", "10.9.0.1")
+		m.want(refused, "the nodes of 10.9.0.1 require proof that it belongs to their cluster")
+		m.want(refused, "the first node of a cluster starts without --join")
+		m.want(refused, "holon token create -m order")
+		if code != exit.Config {
+			m.fail("exit code %d: %s", code, refused)
+		}
+		printed, _ := m.verb(first, "token", "create", "-m", "order")
+		m.want(printed, "holon run -m order --listen auto --join 10.9.0.1 --token hln1.")
+		_, line, _ := strings.Cut(strings.ReplaceAll(printed, "--listen auto", "--listen 10.9.0.2"), "holon run ")
+		m.run("b", second, strings.Fields(line)...)
+		m.sees(first, "a", "a", "b")
+		m.sees(second, "b", "a", "b")
+
+		const web = "127.0.0.1:8080"
+		_, ada := m.signUp(web)
+		m.ask(web, 201, "POST", "/orders", ada, oneBook)
+
+		// The node has its certificate now: neither token nor seed are needed, and nobody else may use them.
+		m.stop("b", syscall.SIGTERM)
+		m.run("b", second, "-m", "order", "--listen", "10.9.0.2")
+		m.sees(first, "a", "a", "b")
+		m.ask(web, 201, "POST", "/orders", ada, oneBook)
+		again, _ := m.verb(m.t.TempDir(), append([]string{"run", "--name", "c"}, strings.Fields(line)...)...)
+		m.want(again, "the token was used by b")
+		another, _ := m.verb(second, "run", "-m", "user", "--name", "d", "--listen", "10.9.0.2")
+		m.want(another, "holon token create -m user")
+
+		// It looks at others, and does not command them.
+		seen, _ := m.verb(second, "describe", "--cluster")
+		m.want(seen, "node a (holon")
+		commanded, _ := m.verb(second, "user", "promote", "ada@example.com")
+		m.want(commanded, "the certificate of node b does not allow it to control other nodes")
+		if _, err := os.Stat(filepath.Join(second, "holon-data", datadir.AuthorityDir, datadir.AuthorityFile)); err != nil {
+			m.fail("the second machine does not know its cluster: %v", err)
+		}
+	})
+}
+
+// TestEveryOrderOfStart starts three nodes with their usual ports in every order, all joining the gateway's, which is the
+// first, the second or the last to be there.
+func TestEveryOrderOfStart(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	args := map[string][]string{
+		"a": {"-m", "gateway,registry"},
+		"b": {"-m", "user", "--join", "localhost"},
+		"c": {"-m", "order", "--join", "127.0.0.1:7946"},
+	}
+	for _, order := range []string{"abc", "acb", "bac", "bca", "cab", "cba"} {
+		t.Run(order, func(t *testing.T) {
+			t.Parallel()
+			onMachine(t, func(m *machine) {
+				folder := t.TempDir()
+				for _, name := range strings.Split(order, "") {
+					m.run(name, folder, args[name]...)
+				}
+				for _, name := range []string{"a", "b", "c"} {
+					m.sees(folder, name, "a", "b", "c")
+				}
+			})
+		})
+	}
+}
+
+// TestSeedThatRestarts is found again, and finds the others, whether it says good-bye or not.
+func TestSeedThatRestarts(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	for name, sig := range map[string]syscall.Signal{"stopped": syscall.SIGTERM, "killed": syscall.SIGKILL} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			onMachine(t, func(m *machine) {
+				folder := t.TempDir()
+				m.run("a", folder, "-m", "gateway,registry")
+				m.sees(folder, "a", "a")
+				m.run("b", folder, "-m", "user", "--join", "127.0.0.1:7946")
+				m.sees(folder, "b", "a", "b")
+				m.stop("a", sig)
+				m.run("a", folder, "-m", "gateway,registry")
+				m.sees(folder, "a", "a", "b")
+				m.sees(folder, "b", "a", "b")
+				m.run("c", folder, "-m", "order", "--join", "127.0.0.1:7946")
+				for _, name := range []string{"a", "b", "c"} {
+					m.sees(folder, name, "a", "b", "c")
+				}
+			})
+		})
+	}
+}
+
+// TestTwoProjectsOnOneMachine never become one cluster, whichever ports their nodes step to.
+func TestTwoProjectsOnOneMachine(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	onMachine(t, func(m *machine) {
+		one, two := t.TempDir(), t.TempDir()
+		m.run("a1", one)
+		m.sees(one, "a1", "a1")
+		m.run("a2", two)
+		m.sees(two, "a2", "a2")
+		m.run("b1", one, "-m", "gateway", "--join", "127.0.0.1:7946")
+		m.sees(one, "b1", "a1", "b1")
+		m.run("b2", two, "-m", "gateway", "--join", "127.0.0.1:7956")
+		m.sees(two, "b2", "a2", "b2")
+		// A node of one project that is told to join the other.
+		m.run("c2", two, "-m", "registry", "--join", "127.0.0.1:7946,127.0.0.1:7956")
+		m.sees(two, "c2", "a2", "b2", "c2")
+		m.sees(one, "a1", "a1", "b1")
+	})
+}

@@ -1,0 +1,78 @@
+package systemtest
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules"
+	"holon/modules/modulestest/testenv"
+	"holon/transport/web"
+)
+
+// TestPlacements goes one journey in each of the 15 ways to group the four modules on nodes, and in each it is the same.
+func TestPlacements(t *testing.T) {
+	testenv.SkipIfShort(t)
+	all := groupings(tested.ModuleNames())
+	require.Len(t, all, 15)
+	if testenv.Race { // the others are no other code
+		all = [][][]string{all[0], all[len(all)-1]}
+	}
+	var mu sync.Mutex
+	stories := make(map[string]story)
+	began := time.Now()
+	room := make(chan struct{}, atOnce)
+	var wg sync.WaitGroup
+	for _, groups := range all {
+		wg.Go(func() {
+			room <- struct{}{}
+			defer func() { <-room }()
+			t.Run(nameOf(groups), func(t *testing.T) {
+				s := travel(t, groups)
+				mu.Lock()
+				defer mu.Unlock()
+				stories[nameOf(groups)] = s
+			})
+		})
+	}
+	wg.Wait()
+	t.Logf("%d placements in %s", len(all), time.Since(began).Round(time.Millisecond))
+	requireSame(t, stories)
+}
+
+// many are modules whose names and versions a node's metadata has no room for.
+func many() (all []modules.Module) {
+	for i := range 100 {
+		name := fmt.Sprintf("one-module-of-many-with-a-long-name-%03d", i)
+		all = append(all, modules.FromHTTP(modules.HTTP{
+			Name: name, Version: "1.4.2", Prefix: "/" + name + "/", Access: web.Public,
+			Handler: func() http.Handler {
+				return http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, name) })
+			},
+		}))
+	}
+	return all
+}
+
+// TestManyModules runs 100 modules on a node of their own, and asks each through the gateway of another.
+func TestManyModules(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	path, err := exec.LookPath("holon-of-many")
+	require.NoError(t, err)
+	nodes := startGroups(t, path, []string{"gateway,order,registry,user", strings.Join(modules.Names(many()), ",")})
+	client := &person{t: t, url: nodes[0].URL}
+	for _, name := range modules.Names(many()) {
+		require.Eventually(t, func() bool {
+			a, err := client.try("GET", "/"+name+"/", "")
+			return err == nil && a.code == http.StatusOK && string(a.raw) == name
+		}, 20*time.Second, 20*time.Millisecond, name)
+	}
+}

@@ -1,0 +1,183 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"net/http"
+	"path/filepath"
+	"regexp"
+	"strconv"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestSplitOut stops a monolith and starts three nodes in its folder: they find its data.
+func TestSplitOut(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	dir := t.TempDir()
+	whole := start(t, dir)
+	ada := &person{t: t, url: whole.URL}
+	id := ada.register("ada@example.com")
+	ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", "k")
+	whole.AwaitDelivered()
+	whole.Stop()
+
+	s := startSplit(t, dir)
+	ada.url = s.gateway.URL
+	ada.signIn("ada@example.com")
+	again := ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", "k")
+	require.Equal(t, "true", again.header.Get("Idempotent-Replayed"))
+	ada.ask(201, "POST", "/orders", oneBook)
+	s.order.AwaitDelivered()
+	require.Len(t, ada.exact(id), 2)
+	s.stop()
+
+	whole = start(t, dir) // and back
+	ada.url = whole.URL
+	require.Len(t, ada.exact(id), 2)
+}
+
+// TestVerbsSpeakForTheCluster asks any node of three for events and for what keeps a module from working, also while one is away.
+func TestVerbsSpeakForTheCluster(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	s := startSplit(t, t.TempDir())
+	ada := &person{t: t, url: s.gateway.URL}
+	ada.register("ada@example.com")
+	ada.ask(201, "POST", "/orders", oneBook)
+	s.order.AwaitDelivered()
+
+	list := verbIn(t, s.dir, 0, "events", "ls")
+	require.Contains(t, list, "backlog of the nodes g, order, user\n  FROM   NODE   SUBSCRIBER")
+	require.Regexp(t, `(?s)\S+Z  order  \S+  order\.created .*\S+Z  user   \S+  user\.created `, list, "newest first")
+	require.NotContains(t, list, "missing")
+	first := verbIn(t, s.dir, 0, "events", "ls", "--limit", "1")
+	require.Contains(t, first, "order.created")
+	next := regexp.MustCompile(`--before (\S+)`).FindStringSubmatch(first)
+	require.Len(t, next, 2, first)
+	require.Contains(t, verbIn(t, s.dir, 0, "events", "ls", "--before", next[1]), "user.created", "on the next page")
+	require.Contains(t, verbIn(t, s.dir, 0, "events", "show", next[1]), "order.created", "from the node that has it")
+	require.NotContains(t, verbIn(t, s.dir, 0, "events", "ls", "--node", "user"), "order.created")
+	require.Contains(t, verbIn(t, s.dir, 1, "events", "ls", "--topic", "order.made"), `publishes topic "order.made"`)
+
+	s.order.Stop()
+	list = verbIn(t, s.dir, 0, "events", "ls", "--topic", "order.created")
+	require.Contains(t, list, "some events are missing from this list\n  !! module order: its data is on node order, which does not run now\n")
+	why := verbIn(t, s.dir, 1, "why-not-ready", "order")
+	require.Contains(t, why, "order is NOT READY: 0 of 0 instances work\n")
+	require.Contains(t, why, "→ start node order again, which has its data: ")
+	require.Contains(t, why, " run -m order --name order --join "+s.gossip()+" --data-dir "+s.dir)
+	require.Contains(t, verbIn(t, s.dir, 0, "why-not-ready", "user"), "user is ready: 1 of 1 instance works\n")
+}
+
+// TestKilledNodes kills the order node and the user node under load and starts them again on other ports. Meanwhile the
+// other routes work, and the routes of what is gone say so in time. Nothing that was answered is lost.
+func TestKilledNodes(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	s := startSplit(t, t.TempDir())
+	load := startLoad(t, loadOptions{perSecond: 200}, s.gateway.URL)
+	c, order, account := load.customer(), load.accounts[0].lastOrderPath(), "/users/"+load.accounts[0].id
+	for _, victim := range []struct {
+		process     **process
+		name        string
+		gone, works string
+	}{
+		{&s.order, "order", order, account},
+		{&s.user, "user", account, order},
+	} {
+		load.awaitOrders(50)
+		(*victim.process).Kill()
+		load.setRate(50) // leaves the CPU to the node that starts
+		began := time.Now()
+		a, err := c.try("GET", victim.gone, "")
+		if err == nil && a.code == http.StatusGatewayTimeout { // sent before the gateway had read the end of the connection
+			require.Contains(t, string(a.raw), "outcome_unknown")
+			began = time.Now()
+			a, err = c.try("GET", victim.gone, "")
+		}
+		require.NoError(t, err)
+		require.Equal(t, http.StatusServiceUnavailable, a.code, "%s", a.raw)
+		require.Equal(t, "application/problem+json", a.header.Get("Content-Type"))
+		retry, err := strconv.Atoi(a.header.Get("Retry-After"))
+		require.NoError(t, err)
+		require.Positive(t, retry)
+		require.Less(t, time.Since(began), 10*time.Second, "inside its deadline")
+		c.ask(200, "GET", victim.works, "")
+
+		*victim.process = s.launch(victim.name)
+		(*victim.process).AwaitStarted()
+		ready := time.Now()
+		require.Eventually(t, func() bool {
+			a, err := c.try("GET", victim.gone, "")
+			return err == nil && a.code == 200
+		}, 5*time.Second, time.Millisecond, "the node is not routed before the next full sync of gossip")
+		load.setRate(200)
+		t.Logf("%s is routed %s after it was seen ready", victim.name, time.Since(ready).Round(time.Millisecond))
+	}
+	load.awaitOrders(50)
+	load.requireExact(s.order)
+	load.requireNoFailures(0, 503, 504)
+}
+
+// TestRestartOfTheOnlyNode restarts the only node of a module while clients send 200 requests a second. Not one fails: calls
+// wait for it at the gateway.
+func TestRestartOfTheOnlyNode(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	s := startSplit(t, t.TempDir())
+	load := startLoad(t, streamLoad, s.gateway.URL)
+	for range 4 {
+		load.awaitOrders(25)
+		s.order.Stop()
+		s.order = s.launch("order")
+		s.order.AwaitStarted()
+	}
+	load.requireExact(s.order)
+	load.requireNoFailures()
+}
+
+// TestTakenNameEndsAStart holds that a second node of a name goes, and says how it may stay.
+func TestTakenNameEndsAStart(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	s := startSplit(t, t.TempDir())
+	p := launch(t, t.TempDir(), "--name", "user", "-m", "registry", "--join", s.gossip())
+	require.Equal(t, exit.InUse, p.Wait(), "%s", p)
+	p.AwaitOutput(`a node named "user" already runs at 127.0.0.1:`, "run the same command with --name user-2")
+	ada := &person{t: t, url: s.gateway.URL}
+	ada.register("ada@example.com")
+}
+
+// TestOtherDataIsRefused where the cluster remembers a module's data: to its users everything would be gone.
+func TestOtherDataIsRefused(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	s := startSplit(t, t.TempDir())
+	ada := &person{t: t, url: s.gateway.URL}
+	ada.register("ada@example.com")
+	ada.ask(201, "POST", "/orders", oneBook)
+	s.order.Stop()
+	elsewhere := filepath.Join(t.TempDir(), "empty")
+	args := []string{"--name", "order2", "-m", "order", "--join", s.gossip()}
+	p := launch(t, elsewhere, args...)
+	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
+	p.AwaitOutput("on node order at ", "the same command with --new-store order")
+	require.NoDirExists(t, elsewhere, "a refused start leaves nothing")
+
+	start(t, elsewhere, append(args, "--new-store", "order")...)
+	require.Empty(t, ada.allOrders(), "as was asked for")
+	p = s.launch("order") // and the former data has no home any more
+	require.Equal(t, exit.InUse, p.Wait(), "%s", p)
+	p.AwaitOutput("module order already runs on node order2 at ")
+}

@@ -1,0 +1,80 @@
+package systemtest
+
+import (
+	"bytes"
+	"errors"
+	"os"
+	"path/filepath"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/cluster"
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest/testenv"
+)
+
+// A check runs on machines that lack what a node has: its folder, its secrets, its cluster.
+func TestValidateRunsOnlyWhatModulesInvoke(t *testing.T) {
+	t.Parallel()
+	validate := func(offer fx.Option) (int, string) {
+		var out bytes.Buffer
+		p := program.Program{Name: "shop", Modules: []modules.Module{gatewayfx.Module(), {Name: "a", Offer: offer}}}
+		code := cli.Run(t.Context(), []string{"config", "validate", "--config", "none", "--data-dir", t.TempDir()},
+			program.Environment{Program: p, Out: &out, Err: &out})
+		return code, out.String()
+	}
+	code, out := validate(modules.Run(func(*cluster.Cluster) (modules.Runner, error) { return nil, errors.New("no key on this machine") }))
+	require.Equal(t, exit.OK, code, out)
+
+	code, out = validate(fx.Invoke(func(modules.Node) error { return errors.New("the limits contradict each other") }))
+	require.Equal(t, exit.Failed, code)
+	require.Contains(t, out, "module a: the limits contradict each other")
+}
+
+// TestGoingBackWithLaterSettings starts on data where a later release ran, with its configuration, more than once. A slip of the
+// finger is still an error.
+func TestGoingBackWithLaterSettings(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir, file := t.TempDir(), filepath.Join(t.TempDir(), "holon.yaml")
+	later := filepath.Join(dir, admin.NodesDir, "n1", settings.KnownSettingsFile)
+	require.NoError(t, os.MkdirAll(filepath.Dir(later), 0o700))
+	require.NoError(t, os.WriteFile(later, []byte(`{"format":1,"release":"0.9.0","settings":{"http.zone":"0.9.0","http.addr":"0.9.0"}}`), 0o600))
+	require.NoError(t, os.WriteFile(file, []byte("http:\n  zone: eu\n"), 0o600))
+	for range 2 {
+		node := start(t, dir, "--config", file)
+		node.AwaitOutput("http.zone (file " + file + ":2:3) is a setting of release 0.9.0")
+		node.Stop()
+	}
+	require.NoError(t, os.WriteFile(file, []byte("http:\n  zoen: eu\n"), 0o600))
+	node := launch(t, dir, "--config", file)
+	require.Equal(t, exit.Config, node.Wait())
+	node.AwaitOutput(`unknown key "zoen" in http`)
+}
+
+func TestBackupSettingsAreChecked(t *testing.T) {
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir := t.TempDir()
+	for _, verb := range [][]string{{"config", "validate"}, {"run", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"}} {
+		said := typed(t, exit.Config, dir, append(verb, "--backup-to", "s3://ada:hunter2@bucket/holon")...)
+		require.Contains(t, said, "backup.to from flag --backup-to")
+		require.Contains(t, said, "set backup.s3.access_key")
+		require.NotContains(t, said, "hunter2")
+	}
+	validate := func(to string) string {
+		return typed(t, exit.OK, filepath.Join(dir, "not", "yet"), "config", "validate", "--backup-to", to)
+	}
+	require.Contains(t, validate(t.TempDir()), "is on the same disk as the data dir")
+	require.Contains(t, validate(filepath.Join(dir, "unmounted")), "does not exist: mount its disk")
+	require.NotContains(t, validate("/dev"), "warning")
+}

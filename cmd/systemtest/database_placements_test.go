@@ -1,0 +1,73 @@
+package systemtest
+
+import (
+	"cmp"
+	"slices"
+	"sync"
+	"testing"
+	"time"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
+)
+
+// TestPlacementsOnADatabase goes the journey of TestPlacements with the data on a server, or with that of some modules: it is the same as
+// with files. Modules run on several nodes there, also behind PgBouncer.
+func TestPlacementsOnADatabase(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	whole := []string{"gateway", "order", "registry", "user"}
+	type placement struct {
+		groups [][]string
+		some   string // modules whose data the server keeps, all for none
+		pooler string // the mode of PgBouncer before the server, if there is one
+	}
+	all := []placement{
+		{groups: [][]string{whole, whole, whole}, pooler: "transaction"},
+		{groups: [][]string{{"gateway", "registry"}, {"order"}, {"order"}, {"user"}}, some: "order"},
+		{groups: [][]string{{"gateway"}, {"order"}, {"registry"}, {"user"}}, pooler: "session"},
+	}
+	if testenv.Proving() {
+		all = append(all, placement{groups: [][]string{whole, whole, whole}})
+		all = append(all, placement{groups: [][]string{{"gateway", "registry"}, {"user"}, {"user"}, {"order"}}, some: "user"})
+		for _, groups := range groupings(tested.ModuleNames()) {
+			all = append(all, placement{groups: groups})
+		}
+	}
+	stories := map[string]story{"files": {}}
+	var mu sync.Mutex
+	travelOn := func(t *testing.T, name string, groups [][]string, args ...string) {
+		s := travel(t, groups, args...)
+		mu.Lock()
+		defer mu.Unlock()
+		stories[name] = s
+	}
+	began := time.Now()
+	room := make(chan struct{}, atOnce)
+	var wg sync.WaitGroup
+	wg.Go(func() { t.Run("files", func(t *testing.T) { travelOn(t, "files", [][]string{whole}) }) })
+	for _, p := range all {
+		wg.Go(func() {
+			room <- struct{}{}
+			defer func() { <-room }()
+			name := "server of " + cmp.Or(p.some, "all") + ": " + nameOf(p.groups)
+			if p.pooler != "" {
+				name += " behind PgBouncer in " + p.pooler + " mode"
+			}
+			t.Run(name, func(t *testing.T) {
+				database := newDatabase(t)
+				if p.pooler != "" {
+					database = postgrestest.Pooler(t, database, p.pooler)
+				}
+				args := []string{"--database", database}
+				if p.some != "" {
+					args = append(args, "--database-modules", p.some)
+				}
+				travelOn(t, name, slices.Clone(p.groups), args...)
+			})
+		})
+	}
+	wg.Wait()
+	t.Logf("%d placements in %s", len(all), time.Since(began).Round(time.Millisecond))
+	requireSame(t, stories)
+}

@@ -1,0 +1,231 @@
+package systemtest
+
+import (
+	"errors"
+	"io/fs"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/goccy/go-yaml"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/program"
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/user/userfx"
+)
+
+// sourceOfHolon makes a folder with as much of this repository as holon new deploy reads.
+func sourceOfHolon(t *testing.T) string {
+	t.Helper()
+	root := t.TempDir()
+	require.NoError(t, os.MkdirAll(filepath.Join(root, "cmd", "holon"), 0o755))
+	for _, name := range []string{"go.mod", "cmd/holon/modules.go"} {
+		text, err := os.ReadFile(filepath.Join("..", "..", name))
+		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(filepath.Join(root, name), text, 0o600))
+	}
+	return root
+}
+
+// textsBelow returns the files below a folder, by their paths.
+func textsBelow(t *testing.T, dir string) map[string]string {
+	t.Helper()
+	texts := make(map[string]string)
+	require.NoError(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		text, err := os.ReadFile(filepath.Join(dir, name))
+		texts[name] = string(text)
+		return err
+	}))
+	return texts
+}
+
+type mailSettings struct {
+	Password string `yaml:"password" secret:"true" help:"password of the mail server"`
+}
+
+func (s *mailSettings) Validate() error {
+	if s.Password == "" {
+		return errors.New("the password is missing")
+	}
+	return nil
+}
+
+// programOfSecrets has no registry, and a module that cannot do without its secret.
+func programOfSecrets() program.Program {
+	return program.Program{Name: "My_Shop", Version: "1.0.0", Modules: []modules.Module{
+		gatewayfx.Module(), userfx.Module(), {Name: "mail_out", Settings: func() any { return new(mailSettings) }, Offer: fx.Options()},
+	}}
+}
+
+// container is what a compose file or a Deployment starts. Mounted are the files of its secrets.
+type container struct {
+	args, mounted []string
+	env           map[string]string
+}
+
+// containersIn returns the program's containers in a generated file.
+func containersIn(t *testing.T, text string) (all []container) {
+	t.Helper()
+	var file struct {
+		Services map[string]struct {
+			Command, Secrets []string
+			Environment      map[string]string
+		}
+		Spec struct {
+			Template struct {
+				Spec struct {
+					Containers []struct {
+						Args   []string
+						Env    []struct{ Name, Value string }
+						Mounts []struct {
+							Path string `yaml:"mountPath"`
+						} `yaml:"volumeMounts"`
+					}
+				}
+			}
+		}
+	}
+	require.NoError(t, yaml.Unmarshal([]byte(text), &file))
+	for _, s := range file.Services {
+		if c := (container{args: s.Command, env: s.Environment}); len(c.args) > 0 && c.args[0] == "run" {
+			for _, secret := range s.Secrets {
+				c.mounted = append(c.mounted, "/run/secrets/"+secret)
+			}
+			all = append(all, c)
+		}
+	}
+	for _, s := range file.Spec.Template.Spec.Containers {
+		c := container{args: s.Args, env: make(map[string]string)}
+		for _, e := range s.Env {
+			c.env[e.Name] = e.Value
+		}
+		for _, m := range s.Mounts {
+			c.mounted = append(c.mounted, m.Path+"/value")
+		}
+		all = append(all, c)
+	}
+	return all
+}
+
+// TestDeployedSettingsAreValid makes the secrets with the commands of the README, and has each container's settings checked.
+func TestDeployedSettingsAreValid(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	for name, containers := range map[string]int{"holon": 8, "shop": 6, "shop-alone": 4, "holon-of-secrets": 8} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			root := sourceOfHolon(t)
+			out, code := typeIn(t, root, nil, name, "new", "deploy")
+			require.Zero(t, code, out)
+			require.Contains(t, out, "docker compose -f deploy/compose.yaml up")
+			out, code = typeIn(t, root, nil, name, "new", "deploy")
+			require.Equal(t, 1, code)
+			require.Contains(t, out, "--force")
+
+			files := textsBelow(t, filepath.Join(root, "deploy"))
+			script := regexp.MustCompile(`(?s)    mkdir .*?\n\n`).FindString(files["README.md"])
+			script = strings.NewReplacer("go run ./cmd/holon", name, "    cat >", "echo pasted >").Replace(script)
+			out, code = typeIn(t, root, nil, "sh", "-ec", "umask 077\n"+script)
+			require.Zero(t, code, out)
+
+			var all []container
+			for file, text := range files {
+				if strings.HasSuffix(file, ".yaml") {
+					all = append(all, containersIn(t, text)...)
+				}
+			}
+			require.Len(t, all, containers)
+			for _, c := range all {
+				env := []string{"HOLON_CONFIG=none"}
+				for variable, value := range c.env {
+					if strings.HasSuffix(variable, "_FILE") {
+						require.Contains(t, c.mounted, value)
+						value = filepath.Join(root, "deploy/secrets", filepath.Base(strings.TrimSuffix(value, "/value")))
+						info, err := os.Stat(value)
+						require.NoError(t, err)
+						require.NotZero(t, info.Mode()&0o004, "the container's user cannot read %s", value)
+					} else if variable == "HOLON_DATA_DIR" {
+						value = root
+					}
+					env = append(env, variable+"="+value)
+				}
+				out, code := typeIn(t, root, env, append([]string{name, "config", "validate"}, c.args[1:]...)...)
+				require.Zero(t, code, "%v: %s", c, out)
+				require.Regexp(t, `^[^\n]* valid\n$`, out, "%v", c)
+			}
+		})
+	}
+}
+
+// buildsAsItsDockerfileSays runs the commands of a program's Dockerfile that read its source, with neither a proxy nor a module cache.
+func buildsAsItsDockerfileSays(t *testing.T, root string, withNetwork func(command string)) {
+	t.Helper()
+	text, err := os.ReadFile(filepath.Join(root, "deploy", "Dockerfile"))
+	require.NoError(t, err)
+	runs := regexp.MustCompile(`(?m)^RUN (?:--mount=\S+ )*((?:.*\\\n)*.*\bgo (?:mod|build) .*)$`).FindAllStringSubmatch(string(text), -1)
+	require.Len(t, runs, 2)
+	out := t.TempDir()
+	script := strings.ReplaceAll(runs[0][1]+"\n"+runs[1][1], " /out/", " "+out+"/")
+	env := []string{"GOFLAGS=", "GOPROXY=off", "GOMODCACHE=" + t.TempDir(), "VERSION=4.5.6"}
+	said, code := typeIn(t, root, env, "sh", "-ec", script)
+	require.NotZero(t, code)
+	_, advice, _ := strings.Cut(said, "type: ")
+	require.Equal(t, "go mod vendor -o deploy/vendor\n", advice)
+	withNetwork(advice)
+	said, code = typeIn(t, root, env, "sh", "-ec", script)
+	require.Zero(t, code, said)
+	said, _ = typeIn(t, root, nil, filepath.Join(out, "shop"), "version")
+	require.Contains(t, said, "shop 4.5.6 ")
+	files := textsBelow(t, filepath.Join(root, "deploy"))
+	for _, module := range []string{"note", "gift-card", "time-window"} {
+		require.Contains(t, files["kubernetes/split/deployment-"+module+".yaml"], "HOLON_DATABASE_FILE")
+	}
+}
+
+// TestKubernetesExample starts a node with the arguments of the example, but for its addresses and folder.
+func TestKubernetesExample(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	raw, err := os.ReadFile("../../configs/examples/kubernetes.yaml")
+	require.NoError(t, err)
+	var d struct {
+		Spec struct {
+			Strategy struct{ Type string }
+			Template struct {
+				Spec struct {
+					TerminationGracePeriodSeconds int `yaml:"terminationGracePeriodSeconds"`
+					Containers                    []struct{ Args []string }
+				}
+			}
+		}
+	}
+	require.NoError(t, yaml.Unmarshal(raw, &d))
+	require.Equal(t, "Recreate", d.Spec.Strategy.Type)
+	require.Greater(t, d.Spec.Template.Spec.TerminationGracePeriodSeconds, int(node.StopTimeout.Seconds()))
+	args := d.Spec.Template.Spec.Containers[0].Args
+	require.Equal(t, "run", args[0])
+	dir := t.TempDir()
+	for i, arg := range args {
+		switch arg {
+		case "--data-dir":
+			args[i+1] = dir
+		case "--http-addr", "--health-addr":
+			require.Regexp(t, `^:\d+$`, args[i+1])
+			args[i+1] = "127.0.0.1:0"
+		}
+	}
+	node := start(t, dir, append(args[1:], "--admin-addr", "127.0.0.1:0")...)
+	node.Stop()
+}

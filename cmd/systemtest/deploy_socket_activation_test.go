@@ -1,0 +1,165 @@
+package systemtest
+
+import (
+	"context"
+	"fmt"
+	"net"
+	"net/http"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// socket is what a service manager does with one: it listens, and hands the socket to every process it starts.
+type socket struct {
+	file *os.File
+	URL  string
+}
+
+func openSocket(t *testing.T) *socket {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	require.NoError(t, err)
+	file, err := ln.(*net.TCPListener).File()
+	require.NoError(t, err)
+	require.NoError(t, ln.Close())
+	t.Cleanup(func() { require.NoError(t, file.Close()) })
+	return &socket{file, "http://" + ln.Addr().String()}
+}
+
+// handOver gives the socket to a command under a name.
+func (s *socket) handOver(name string) func(*exec.Cmd) { return handOver(name, s.file) }
+
+// handOver gives sockets to a command under their names, with colons between. LISTEN_PID must be the process's own, which
+// a shell finds out.
+func handOver(names string, files ...*os.File) func(*exec.Cmd) {
+	return func(c *exec.Cmd) {
+		for name := range strings.SplitSeq(names, ":") {
+			nodetest.RemoveFlags(c, "--"+name+"-addr")
+		}
+		c.ExtraFiles = files
+		c.Env = append(c.Env, fmt.Sprintf("LISTEN_FDS=%d", len(files)), "LISTEN_FDNAMES="+names)
+		c.Args = append([]string{"sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`, c.Path}, c.Args[1:]...)
+		c.Path = "/bin/sh"
+	}
+}
+
+// TestRestarts restarts a node 16 times while clients send 200 requests a second through a socket that stays open, half of
+// them orders without a key that nobody may repeat. Not one fails, and every order is there once.
+func TestRestarts(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t) // 200 requests a second are more than a node answers then
+	const restarts = 16
+	dir, s := t.TempDir(), openSocket(t)
+	begin := func() *process {
+		p := launchWith(t, dir, s.handOver("http"))
+		p.AwaitStarted()
+		return p
+	}
+	node := begin()
+	require.Equal(t, s.URL, node.URL)
+
+	load := startLoad(t, streamLoad, s.URL)
+	slowest := time.Duration(0)
+	for range restarts {
+		began := time.Now()
+		node.Stop()
+		node = begin()
+		slowest = max(slowest, time.Since(began))
+	}
+	load.requireExact(node)
+	load.requireNoFailures()
+	t.Logf("the slowest of %d restarts took %s", restarts, slowest.Round(time.Millisecond))
+}
+
+func TestSocketsThatDoNotFit(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	for name, c := range map[string]struct{ socket, modules, want string }{
+		"for a port that is not opened": {"http", "user", "a socket for the http port (LISTEN_FDS), but this node has no such port"},
+		"for the health port":           {"health", "all", ""},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			s := openSocket(t)
+			p := launchWith(t, t.TempDir(), s.handOver(c.socket), "-m", c.modules)
+			if c.want == "" {
+				p.AwaitStarted()
+				(&person{t: t, url: s.URL}).ask(200, "GET", "/readyz", "")
+				return
+			}
+			require.Equal(t, exit.Config, p.Wait())
+			p.AwaitOutput(c.want)
+		})
+	}
+}
+
+// unixSocket is one that a service manager holds open, in a folder of its own.
+func unixSocket(t *testing.T, dir, name string) (path string, file *os.File) {
+	t.Helper()
+	path = filepath.Join(dir, name)
+	ln, err := net.Listen("unix", path)
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = ln.Close() })
+	file, err = ln.(*net.UnixListener).File()
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = file.Close() })
+	return path, file
+}
+
+// TestSeveralSockets serves units with several ListenStream= lines on each of them. At the Unix socket for the API is a proxy
+// whose word is taken, so that each of its clients has a limit of its own.
+func TestSeveralSockets(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	dir, one, two := t.TempDir(), openSocket(t), openSocket(t)
+	path, api := unixSocket(t, dir, "api.sock")
+	_, admin := unixSocket(t, dir, "admin.sock")
+	configFile(t, dir, "gateway:\n  trusted_proxies: [unix]\n  rate_limits: [{name: few, requests: 2, per: 1h}]\n")
+	p := launchWith(t, dir, handOver("http:http:http:admin", one.file, api, two.file, admin), "--config", filepath.Join(dir, "holon.yaml"))
+	p.AwaitStarted()
+
+	proxy := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
+		return (&net.Dialer{}).DialContext(ctx, "unix", path)
+	}}}
+	t.Cleanup(proxy.CloseIdleConnections)
+	through := func(client string) int {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://shop/health", nil)
+		require.NoError(t, err)
+		r.Header.Set("X-Forwarded-For", client)
+		resp, err := proxy.Do(r)
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
+		return resp.StatusCode
+	}
+	require.Equal(t, []int{200, 200, 429, 200}, []int{through("203.0.113.1"), through("203.0.113.1"), through("203.0.113.1"), through("203.0.113.2")})
+	(&person{t: t, url: one.URL}).ask(200, "GET", "/health", "")
+	(&person{t: t, url: two.URL}).ask(200, "GET", "/health", "")
+	for _, at := range []string{strings.TrimPrefix(one.URL, "http://"), strings.TrimPrefix(two.URL, "http://"), path} {
+		p.AwaitOutput(at) // it says where it is
+	}
+	p.Stop()
+}
+
+// TestServiceManager hears what the node says to whoever started it.
+func TestServiceManager(t *testing.T) {
+	t.Parallel()
+	m := startManager(t)
+	p := launchWith(t, t.TempDir(), m.hear)
+	require.Equal(t, "READY=1", m.next(t))
+	p.AwaitStarted()
+	p.Signal(syscall.SIGTERM)
+	require.Equal(t, "STOPPING=1", m.next(t))
+	require.Equal(t, exit.OK, p.Wait())
+}

@@ -1,0 +1,143 @@
+package systemtest
+
+import (
+	"context"
+	"encoding/json"
+	"fmt"
+	"net"
+	"os"
+	"path/filepath"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/develop/chaos"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// startChaos runs holon chaos on two nodes, in the folder dir, until the file done is there. Its command leaves a temporary file, and a child
+// that ignores SIGTERM. It returns the standard output, and the gateway as the command was told it.
+func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demonstration, *lockedBuffer, *person) {
+	t.Helper()
+	const command = `(trap '' TERM; exec sleep 600) & touch "$TMPDIR/left"; echo "at $CHAOS_URL with $$ $!"
+		echo "$CHAOS_SEED" > "$CHAOS_DIR/seed"; until [ -e done ]; do sleep 0.2; done`
+	tmp, stdout := t.TempDir(), &lockedBuffer{}
+	c := nodetest.Program{Path: "holon-as-listed", Env: append(env, "TMPDIR="+tmp)}.
+		Command(slices.Concat([]string{"chaos", "--apart", "order,user"}, flags, []string{"--", "sh", "-c", command})...)
+	c.Dir, c.Stdout = dir, stdout
+	d := &demonstration{process: spawn(t, c), tmp: tmp, pids: make(map[int]bool)}
+	said := d.AwaitMatch(`at (http://\S+) with (\d+) (\d+)\n`)
+	for _, word := range said[2:] {
+		pid, err := strconv.Atoi(word)
+		require.NoError(t, err)
+		d.pids[pid] = true
+	}
+	return d, stdout, &person{t: t, url: said[1]}
+}
+
+// TestChaos runs beside a configuration that names a database, a broker and a backup, and finds the route that a kill fails.
+func TestChaos(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	server, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, server.Close()) }()
+	dir, backups := t.TempDir(), t.TempDir()
+	database := fmt.Sprintf("postgres://shop@%s/shop", server.Addr())
+	config := fmt.Sprintf("database: %s\nbackup: {to: %q}\noutlets:\n  crm: {topics: [user.created], kafka: {brokers: [%q], topic: users}}\n", database, backups, server.Addr())
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "holon.yaml"), []byte(config), 0o600))
+
+	// The check gets as far as exit 3 only if it finds the command's file, and the event on these nodes.
+	check := `grep -q 7 "$CHAOS_DIR/seed" && '` + binary + `' events ls | grep -q user.created && exit 3`
+	env := []string{"HOLON_DATABASE=" + database, "DATABASE_URL=" + database, "HOLON_BACKUP_TO=" + backups, "HOLON_ADMIN=not an address"}
+	d, stdout, ada := startChaos(t, dir, env, "--seed", "7", "--faults", "kill,repeat", "--config", "holon.yaml", "--check", check, "--narrow=false", "-o", "json")
+	for _, code := range []int{201, 503} {
+		require.Eventually(t, func() bool {
+			a, err := ada.try("POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`, "Idempotency-Key", "once")
+			return err == nil && a.code == code
+		}, time.Minute, 300*time.Millisecond, "no %d in:\n%s", code, d)
+	}
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "done"), nil, 0o600))
+	require.Equal(t, exit.Failed, d.Wait(), "%s", d)
+
+	var report chaos.Report
+	require.NoError(t, json.Unmarshal([]byte(stdout.String()), &report), "%s", d)
+	require.Equal(t, []chaos.Finding{{Kind: "check", Text: "the check failed (exit status 3)"}}, report.Findings, "%s", d)
+	require.True(t, slices.ContainsFunc(report.Outages, func(o chaos.Outage) bool {
+		return o.Fault == "kill:order" && slices.ContainsFunc(o.Failed, func(f chaos.Failure) bool {
+			return f.Route == "POST /users" && f.Status == 503 && f.Call == "user.register"
+		})
+	}), "%s", stdout)
+	require.True(t, strings.HasPrefix(report.RepeatCommand, "holon-as-listed chaos --seed 7 --apart order,user --faults kill,repeat --config holon.yaml --check "), report.RepeatCommand)
+
+	require.Regexp(t, "do not get these settings: .*database", d.FinalOutput())
+	require.NoError(t, server.SetDeadline(time.Now().Add(50*time.Millisecond)))
+	_, err = server.Accept()
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded, "nobody has connected to the database or the broker")
+	left, err := os.ReadDir(backups)
+	require.NoError(t, err)
+	require.Empty(t, left)
+	d.noNodes()
+	d.nothingLeft()
+}
+
+func TestChaosWithARequestOnlyDuringTheCheck(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	dir := t.TempDir()
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "done"), nil, 0o600))
+	d, _, ada := startChaos(t, dir, nil, "--faults", "none", "--check", "echo check has begun; until [ -e asked ]; do sleep 0.05; done")
+	d.AwaitOutput("check has begun")
+	_, err := ada.try("GET", "/users/1", "")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "asked"), nil, 0o600))
+	require.Equal(t, exit.Unavailable, d.Wait(), "%s", d)
+	d.AwaitOutput("the run proves nothing")
+	d.RequireNoOutput("no findings")
+}
+
+func TestChaosInterruptedDuringAFreeze(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	d, stdout, _ := startChaos(t, t.TempDir(), nil, "--faults", "freeze")
+	folders, err := filepath.Glob(filepath.Join(d.tmp, "holon-chaos-*"))
+	require.NoError(t, err)
+	require.Len(t, folders, 1)
+	nodes, err := admin.RecordedNodes(tested, folders[0])
+	require.NoError(t, err)
+	require.Len(t, nodes, 2)
+	d.AwaitOutput("freeze:order")
+	require.Eventually(t, func() bool {
+		ctx, cancel := context.WithTimeout(t.Context(), 300*time.Millisecond)
+		defer cancel()
+		return slices.ContainsFunc(nodes, func(n admin.Client) bool { return n.Get(ctx, "/members", &admin.MemberList{}) != nil })
+	}, time.Minute, 50*time.Millisecond)
+
+	d.Signal(os.Interrupt)
+	require.Equal(t, exit.Interrupted, d.Wait(), "%s", d)
+	require.Empty(t, stdout.String())
+	d.noNodes() // the command's child is an orphan, which the system reaps in its own time
+	d.pids[nodes[0].PID], d.pids[nodes[1].PID] = true, true
+	d.nothingLeft()
+}
+
+// TestChaosFindsNothing runs the demo's customers under four seeds. A minute is long enough for every kind of fault.
+func TestChaosFindsNothing(t *testing.T) {
+	testenv.LongProof(t)
+	t.Parallel()
+	for _, seed := range []string{"1", "2", "3", "4"} {
+		t.Run(seed, func(t *testing.T) {
+			t.Parallel()
+			runBinary(t, binary, "chaos", "--seed", seed, "--for", "1m")
+		})
+	}
+}

@@ -1,0 +1,82 @@
+package systemtest
+
+import (
+	"os"
+	"path/filepath"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestDemo kills one node by key, stops another as the console does, lets the third hang, and finds that no request failed.
+func TestDemo(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	d := piped(t)
+	first := d.nodes()
+	require.Len(t, first, 3)
+	d.Signal(syscall.SIGPIPE) // as from a write to a killed node: the demo goes on
+	d.press("k")
+	d.AwaitOutput("node order has ended (signal: killed)")
+	d.press("r")
+	d.AwaitOutput("node order is back")
+	require.NotEqual(t, first["order"], d.nodes()["order"])
+
+	page := d.console()
+	page.ask(200, "POST", "/drain", `{"node":"user"}`, "Sec-Fetch-Site", "same-origin")
+	d.AwaitOutput("node user has ended (exit status 0)")
+	d.AwaitOutput("node user is back") // by itself
+
+	require.NoError(t, syscall.Kill(d.nodes()["edge"], syscall.SIGSTOP))
+	d.Signal(os.Interrupt)
+	require.Equal(t, exit.OK, d.Wait(), "%s", d)
+	d.AwaitOutput("; 0 failed", "none lost, none doubled")
+	d.nothingLeft()
+}
+
+// TestDemoThatIsKilled holds that neither its nodes, of which one is frozen, nor its files outlive it.
+func TestDemoThatIsKilled(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	d := piped(t)
+	require.Len(t, d.nodes(), 3)
+	require.NoError(t, syscall.Kill(d.nodes()["order"], syscall.SIGSTOP))
+	d.Kill()
+	d.noNodes()
+	require.Eventually(t, func() bool {
+		left, err := os.ReadDir(d.tmp)
+		return err == nil && len(left) == 0
+	}, 30*time.Second, 10*time.Millisecond, "files are left")
+}
+
+// TestDemoThatSplits moves both modules out, kills the node that has got order, and finds that no request failed.
+func TestDemoThatSplits(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	d := piped(t, "--split")
+	require.Len(t, d.nodes(), 1)
+	d.press("s")
+	d.AwaitOutput("three processes serve now")
+	require.Len(t, d.nodes(), 3)
+	require.FileExists(t, filepath.Join(d.dir(), "c", "user.db"))
+	d.press("k")
+	d.AwaitOutput("node b has ended (signal: killed)")
+	d.press("r")
+	d.AwaitOutput("node b is back")
+	d.nodes()
+	d.press("m")
+	d.AwaitOutput("one process serves everything")
+	require.NoFileExists(t, filepath.Join(d.dir(), "c", "user.db"))
+
+	d.Signal(os.Interrupt)
+	require.Equal(t, exit.OK, d.Wait(), "%s", d)
+	require.Regexp(t, `; 0 failed\n.*none lost, none doubled\nthe longest wait for an answer was [\d.]+m?s`, d.FinalOutput())
+	d.nothingLeft()
+}

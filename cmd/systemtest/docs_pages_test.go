@@ -1,0 +1,232 @@
+package systemtest
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"runtime"
+	"slices"
+	"strconv"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/ThreeDotsLabs/watermill/message"
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
+	"holon/configs"
+	"holon/modules"
+	"holon/modules/broker"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/contract"
+	"holon/transport/web"
+)
+
+// TestOutletsAndInletsOfTheManual loads each example, in a program that has the topic and the kind that they name.
+func TestOutletsAndInletsOfTheManual(t *testing.T) {
+	t.Parallel()
+	topics := []contract.AnyTopic{contract.Topic[struct{}]{Name: "payment.settled", Schema: 1}}
+	payment := modules.Module{
+		Name: "payment", Contract: contract.Contract{Topics: topics}, Inbound: topics,
+		Subscribers: []contract.Subscriber{{Name: "payment.balances", Topics: topics}},
+	}
+	nats := broker.Watermill{
+		Name: "nats",
+		Publisher: func(context.Context, broker.WatermillConfig) (message.Publisher, error) {
+			return nil, errors.ErrUnsupported
+		},
+		Subscriber: func(context.Context, broker.WatermillConfig) (message.Subscriber, error) {
+			return nil, errors.ErrUnsupported
+		},
+	}
+	p := program.Program{Modules: append(four(), payment), Brokers: append(brokers(), nats.Kind())}
+	pages, err := filepath.Glob("../../docs/brokers/*.md")
+	require.NoError(t, err)
+	require.NotEmpty(t, pages)
+	for _, name := range append(pages, "../../docs/brokers.md", "../../docs/configuration.md") {
+		page, err := os.ReadFile(name)
+		require.NoError(t, err)
+		examples := regexp.MustCompile("(?s)```yaml\n((?:out|in)lets:.*?)```").FindAllSubmatch(page, -1)
+		require.NotEmpty(t, examples, name)
+		for _, example := range examples {
+			file := filepath.Join(t.TempDir(), "holon.yaml")
+			require.NoError(t, os.WriteFile(file, example[1], 0o600))
+			s, err := settings.LoadFrom(p, configs.Sources{File: file})
+			require.NoError(t, err, name)
+			require.Positive(t, len(s.Outlets)+len(s.Inlets), name)
+		}
+	}
+}
+
+// A program that lacks a built-in kind names the package to import.
+func TestEveryBuiltInKindHasItsHint(t *testing.T) {
+	t.Parallel()
+	for i, kind := range brokers() {
+		others := slices.Delete(brokers(), i, i+1)
+		sources := configs.Sources{File: "none", Env: []string{"HOLON_OUTLETS_A_" + strings.ToUpper(kind.Name) + "_URL=x"}}
+		_, err := settings.LoadFrom(program.Program{Modules: four(), Brokers: others}, sources)
+		require.ErrorContains(t, err, "holon/modules/broker/"+kind.Name)
+	}
+}
+
+var databaseBlock = regexp.MustCompile("(?s)<!-- database -->\n```console\n(.*?)```")
+
+// TestDatabasePage types the commands of docs/database.md, with a server of its own, and compares what they print.
+func TestDatabasePage(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	server, err := url.Parse(postgrestest.Start(t).Database(t))
+	require.NoError(t, err)
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "database.md"))
+	require.NoError(t, err)
+	blocks := blocksOf(t, databaseBlock, string(page))
+	require.Len(t, blocks, 2)
+	dir := t.TempDir()
+	here := func(line string) string {
+		line = strings.ReplaceAll(strings.TrimSpace(line), "postgres@127.0.0.1:5432", server.User.Username()+"@"+server.Host+"/postgres")
+		return strings.ReplaceAll(line, "127.0.0.1:5432", server.Host)
+	}
+
+	sh := openShell(t, checkout(t))
+	for _, c := range blocks[0].commands {
+		// The account of the test's server is the one that the page makes.
+		want := strings.ReplaceAll(c.output, "made role holon\n", "")
+		require.Equal(t, steady(want), steady(sh.run(here(c.line))), "%s", c.line)
+	}
+	var gossip, addr string
+	for i, c := range blocks[1].commands {
+		if example, given := strings.CutPrefix(strings.TrimSpace(c.line), "./bin/holon run --config "); given {
+			text, err := os.ReadFile(filepath.Join("..", "..", example))
+			require.NoError(t, err)
+			file := filepath.Join(t.TempDir(), "holon.yaml")
+			require.NoError(t, os.WriteFile(file, []byte(strings.ReplaceAll(here(string(text)), "127.0.0.1:7946", gossip)), 0o600))
+			start(t, dir, "--config", file, "--name", "d"+strconv.Itoa(i))
+			continue
+		}
+		line := strings.Replace(here(strings.TrimPrefix(c.line, "./bin/holon run ")), "127.0.0.1:7946", gossip, 1)
+		node := start(t, dir, append(strings.Fields(line), "--http-addr", "127.0.0.1:0", "--name", "d"+strconv.Itoa(i))...)
+		if i == 0 {
+			gossip, addr = node.GossipAddr(), strings.TrimPrefix(node.URL, "http://")
+		}
+	}
+	for _, c := range readmeJourney(t)[0].commands {
+		require.Equal(t, steady(c.output), steady(sh.run(strings.ReplaceAll(strings.TrimSpace(c.line), "127.0.0.1:8080", addr))), "%s", c.line)
+	}
+	sh.end()
+}
+
+var paymentsBlock = regexp.MustCompile("(?s)<!-- payments -->\n```console\n(.*?)```")
+
+// TestPaymentsPage types the commands of docs/payments.md and compares what they print.
+func TestPaymentsPage(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	source, err := filepath.Abs(filepath.Join("..", ".."))
+	require.NoError(t, err)
+	raw, err := os.ReadFile(filepath.Join(source, "docs", "payments.md"))
+	require.NoError(t, err)
+	page := string(raw)
+	blocks := blocksOf(t, paymentsBlock, page)
+	require.Len(t, blocks, 5)
+	_, code, found := strings.Cut(page, "```go\n")
+	require.True(t, found)
+	code, _, _ = strings.Cut(code, "```")
+	shown, err := os.ReadFile(filepath.Join(source, "cmd", "shop", "payment", "payment.go"))
+	require.NoError(t, err)
+	require.Contains(t, string(shown), code, "copy it into the page")
+
+	home := t.TempDir()
+	in := filepath.Join(home, "holon")
+	require.NoError(t, os.MkdirAll(filepath.Join(in, "bin"), 0o755))
+	require.NoError(t, os.Symlink(binary, filepath.Join(in, "bin", "holon")))
+	bank, addr := nodetest.ReserveAddr(t), nodetest.ReserveAddr(t)
+	here := func(line string) string {
+		return strings.NewReplacer("--from .", "--from "+source, "docs/examples/shop", source+"/docs/examples/shop", "127.0.0.1:8080", addr, "127.0.0.1:9090", bank).
+			Replace(strings.TrimSpace(line))
+	}
+	sh := openShell(t, in, "GOFLAGS=-mod=mod "+os.Getenv("GOFLAGS"))
+	for _, c := range blocks[0].commands { // Go and holon tell what they do
+		said := sh.run(here(c.line) + " && echo it is done")
+		require.Contains(t, said, "it is done", "%s", c.line)
+	}
+
+	t.Parallel()
+	require.Equal(t, "./teller\n", blocks[1].commands[0].line)
+	spawn(t, exec.Command(filepath.Join(home, "shop", "teller"), "--addr", bank, "--silent", "5s"))
+	data := t.TempDir()
+	shop := func(line string) *process {
+		require.Equal(t, "./shop run\n", line)
+		return startProgram(t, nodetest.Program{Path: filepath.Join(home, "shop", "shop"), Env: []string{"HOLON_PAYMENT_BANK=http://" + bank}},
+			data, "--http-addr", addr)
+	}
+	node := shop(blocks[1].commands[1].line)
+	for _, c := range slices.Concat(readmeJourney(t)[0].commands[:2], blocks[2].commands) {
+		require.Equal(t, steady(c.output), steady(sh.run(here(c.line))), "%s", c.line)
+	}
+	knows := func(what string) {
+		t.Helper()
+		require.Eventually(t, func() bool { return strings.Contains(sh.run(here("curl -s 127.0.0.1:9090/payments")), what) }, time.Minute, 20*time.Millisecond)
+	}
+	knows(`"reserved":true,"captured":false`)
+	require.Equal(t, "kill -9 $(pidof shop)\n", blocks[3].commands[0].line)
+	node.Kill()
+	node = shop(blocks[3].commands[1].line)
+	knows(`"captured":true`)
+	for _, c := range blocks[4].commands {
+		require.Equal(t, steady(c.output), steady(sh.run(here(c.line))), "%s", c.line)
+	}
+	sh.end()
+	node.Stop()
+}
+
+// TestLimitsOfTheReadme holds that the table in docs/limits.md is what a node with default settings says of itself, and that
+// every metric it names is there.
+func TestLimitsOfTheReadme(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "limits.md"))
+	require.NoError(t, err)
+	_, table, found := strings.Cut(string(raw), "<!-- limits -->\n")
+	require.True(t, found)
+	table, _, _ = strings.Cut(table, "\n\n")
+	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
+	require.NoError(t, err)
+	rows := []string{"| limit | default | beyond it | counted by |", "|---|---|---|---|"}
+	limits := node.ListLimits(web.DefaultLimits(), s)
+	for _, l := range limits {
+		now := l.Now
+		if l.Name == "user.hashes" {
+			require.Equal(t, fmt.Sprint(runtime.GOMAXPROCS(0)), now)
+			now = "one for each core"
+		}
+		name := "`" + l.Setting + "`"
+		if l.Setting == "" {
+			name = l.Name
+		}
+		rows = append(rows, fmt.Sprintf("| %s | %s | %s | `%s` |", name, now, l.Refusal, l.Metric))
+	}
+	require.Equal(t, strings.Join(rows, "\n"), table, "copy the rows into docs/limits.md")
+
+	node := start(t, t.TempDir())
+	(&person{t: t, url: node.URL}).register("ada@example.com")
+	metrics := string((&person{t: t, url: "http://" + node.Admin}).ask(200, "GET", "/metrics", "").raw)
+	for _, l := range limits {
+		name, label, _ := strings.Cut(l.Metric, "{")
+		require.Contains(t, metrics, "\n"+name+"{", l.Name)
+		if name == "holon_http_refused_total" {
+			require.Contains(t, metrics, "\n"+name+"{"+label, l.Name)
+		}
+	}
+}

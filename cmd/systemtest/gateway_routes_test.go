@@ -1,0 +1,269 @@
+package systemtest
+
+import (
+	"context"
+	"crypto/tls"
+	"crypto/x509"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
+	"holon/configs"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestExampleOfServices is the file that docs/gateway.md points to.
+func TestExampleOfServices(t *testing.T) {
+	t.Parallel()
+	s, err := settings.LoadFrom(tested, configs.Sources{File: "../../configs/examples/services.yaml"})
+	require.NoError(t, err)
+	own, err := node.InspectGateway(s.WithAllModules())
+	require.NoError(t, err)
+	require.Equal(t, "people-v1", own.Routes.Find("GET", "h", "/v1/people/7").Name)
+	listed := slices.DeleteFunc(own.Routes.List(), func(r gatewayfx.RouteState) bool { return r.Own })
+	require.Len(t, listed, len(s.Sections["gateway"].(*gatewayfx.Settings).Routes))
+}
+
+// TestRateLimitsForWhatIsNotThere are refused.
+func TestRateLimitsForWhatIsNotThere(t *testing.T) {
+	t.Parallel()
+	path := filepath.Join(t.TempDir(), "holon.yaml")
+	require.NoError(t, os.WriteFile(path, []byte("gateway: {rate_limits: [{name: x, requests: 1, for: ['route:sing-in']}]}"), 0o600))
+	s, err := settings.LoadFrom(tested, configs.Sources{File: path})
+	require.NoError(t, err)
+	_, err = node.InspectGateway(s.WithAllModules())
+	require.ErrorContains(t, err, `gateway.rate_limits[0].for, route must be one of`)
+}
+
+// TestReloadUnderLoad reloads a hundred times, by the verb and by SIGHUP, while clients are at work. No request fails.
+func TestReloadUnderLoad(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	up := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") }))
+	t.Cleanup(up.Close)
+	dir := t.TempDir()
+	head := "gateway:\n  routes:\n" + routeTo("kept", "/kept", up.URL)
+	file := configFile(t, dir, head)
+	node := start(t, dir, "--config", file)
+	ctx, stop := context.WithCancel(t.Context())
+	var clients sync.WaitGroup
+	var mu sync.Mutex
+	answers := map[string]int{}
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8}}
+	for range 8 {
+		clients.Go(func() {
+			for ctx.Err() == nil {
+				resp, err := client.Get(node.URL + "/kept")
+				what := "ok"
+				if err != nil {
+					what = err.Error()
+				} else if body, _ := io.ReadAll(resp.Body); resp.StatusCode != http.StatusOK || string(body) != "here" {
+					what = resp.Status
+				}
+				if err == nil {
+					_ = resp.Body.Close()
+				}
+				mu.Lock()
+				answers[what]++
+				mu.Unlock()
+			}
+		})
+	}
+	for i := range 100 {
+		text := head
+		if i%2 == 0 {
+			text += routeTo("other", "/other", up.URL)
+		}
+		configFile(t, dir, text)
+		if i%10 == 9 {
+			node.Signal(syscall.SIGHUP)
+			continue
+		}
+		require.Contains(t, typedWith(t, exit.OK, "routes", "reload", "--config", file, "--data-dir", dir), " unchanged")
+	}
+	stop()
+	clients.Wait()
+	require.Len(t, answers, 1, "%v", answers)
+	t.Logf("%d requests while routes were reloaded 100 times", answers["ok"])
+
+	configFile(t, dir, head+"    - {name: kept, path: /again, upstreams: [{url: '"+up.URL+"'}]}\n")
+	require.Contains(t, typedWith(t, exit.Config, "routes", "reload", "--config", file, "--data-dir", dir), `is "kept", as is that of`)
+	node.Signal(syscall.SIGHUP)
+	node.AwaitOutput("routes not reloaded")
+	require.NoError(t, os.Truncate(file, 0))
+	require.Contains(t, typedWith(t, exit.Failed, "routes", "reload", "--config", "none", "--data-dir", dir), "is missing or empty")
+	resp, err := client.Get(node.URL + "/kept")
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
+	require.Equal(t, 200, resp.StatusCode, "nothing was changed")
+	client.CloseIdleConnections()
+}
+
+// TestExplainOutside shows the route, its instances and which of them are left alone.
+func TestExplainOutside(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	good := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") }))
+	t.Cleanup(good.Close)
+	bad := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusBadGateway) }))
+	t.Cleanup(bad.Close)
+	gone := httptest.NewServer(nil)
+	gone.Close()
+	dir := t.TempDir()
+	file := configFile(t, dir, "gateway:\n  routes:\n    - {name: shop, path: '/shop/{rest...}', auth: none, upstreams: [{url: '"+
+		good.URL+"'}, {url: '"+bad.URL+"'}, {url: '"+gone.URL+"'}]}\n")
+	node := start(t, dir, "--config", file)
+	require.Eventually(t, func() bool {
+		getOnce(http.DefaultClient, node.URL+"/shop/x")
+		out := typedWith(t, exit.OK, "explain", "GET", "/shop/x", "--config", file, "--data-dir", dir)
+		return strings.Contains(out, "is taken by route shop (gateway.routes)") && strings.Contains(out, "last: it has failed too often") &&
+			strings.Contains(out, "last: it cannot be reached") && strings.Contains(out, good.URL)
+	}, 20*time.Second, 10*time.Millisecond)
+	require.Contains(t, typedWith(t, exit.OK, "routes", "ls", "--config", file, "--data-dir", dir), "open", "or half-open by now")
+	require.Contains(t, typedWith(t, exit.OK, "explain", "GET", "/health", "--config", file, "--data-dir", dir), "of module gateway")
+	require.Contains(t, typedWith(t, exit.OK, "explain", "GET", "/shop/x", "--config", "none", "--data-dir", dir),
+		"is taken by route shop (gateway.routes)", "the running gateway knows its routes")
+	require.Contains(t, typedWith(t, exit.OK, "explain", "GET", "/other", "--config", "none", "--data-dir", dir), "404 no_route\n  → all routes")
+}
+
+// TestTLS serves the public port with a certificate, and with the next one once its files are there.
+func TestTLS(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	dir := t.TempDir()
+	first := certify(t, dir, "first.example")
+	file := configFile(t, dir, "gateway: {tls: {cert_file: '"+filepath.Join(dir, "tls.crt")+"', key_file: '"+filepath.Join(dir, "tls.key")+"'}}")
+	node := start(t, dir, "--config", file)
+	addr := strings.TrimPrefix(node.URL, "http://")
+	ask := func(pool *x509.CertPool, name string) error {
+		client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{RootCAs: pool, ServerName: name}}}
+		resp, err := client.Get("https://" + addr + "/health")
+		if err != nil {
+			return err
+		}
+		return resp.Body.Close()
+	}
+	require.NoError(t, ask(first, "first.example"))
+	second := certify(t, dir, "second.example")
+	require.Eventually(t, func() bool { return ask(second, "second.example") == nil }, 10*time.Second, 50*time.Millisecond)
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "tls.crt"), []byte("garbage"), 0o600))
+	require.Eventually(t, func() bool {
+		return ask(second, "second.example") == nil && node.CountSoFar("cannot use the new certificate") > 0
+	}, 10*time.Second, 50*time.Millisecond)
+}
+
+// TestOwnPortsAreNoService holds that nobody gets to a node's own ports through a lease or a route, and that another node's public
+// port is a service like any other.
+func TestOwnPortsAreNoService(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir := t.TempDir()
+	file := configFile(t, dir, "gateway: {}")
+	node := start(t, dir, "--config", file, "--http-addr", nodetest.ReserveAddr(t), "--health-addr", "127.0.0.1:0")
+	var now admin.NodeStatus
+	node.Get("/status", &now)
+	require.Len(t, now.Addresses, 5)
+	ada := &person{t: t, url: node.URL}
+	ada.register("ada@example.com")
+	lessee := &person{t: t, url: node.URL, token: leaseKey(t, dir)}
+	const at = "/registry/services/shop/instances/1"
+	for what, addr := range now.Addresses {
+		_, port, err := net.SplitHostPort(addr)
+		require.NoError(t, err)
+		for _, address := range []string{addr, "localhost:" + port} {
+			a := lessee.ask(422, "PUT", at, `{"address":"`+address+`","check":{"tcp":true}}`)
+			require.Equal(t, "own_port", a.field(t, "code"))
+			require.Contains(t, a.field(t, "detail"), fmt.Sprintf("%s is the %s port of this holon node itself", address, what))
+			require.Contains(t, a.field(t, "hint"), "where the service itself takes requests")
+
+			require.NotContains(t, string(ada.ask(403, "PUT", at, `{"address":"`+address+`"}`).raw), "port of", "who may not register learns nothing")
+
+			configFile(t, dir, "gateway:\n  routes:\n"+routeTo("inside", "/inside/{rest...}", "http://"+address))
+			out := typedWith(t, exit.Failed, "routes", "reload", "--config", file, "--data-dir", dir)
+			require.Contains(t, out, fmt.Sprintf("gateway.routes[0].upstreams must not go there: %s is the %s port of this holon node itself", address, what))
+		}
+	}
+	lessee.ask(404, "GET", "/registry/services/shop", "")
+
+	// What a node would open is known before it starts.
+	configFile(t, dir, "gateway:\n  routes:\n"+routeTo("inside", "/inside/{rest...}", "http://"+now.Addresses["gossip"]))
+	typedWith(t, exit.OK, "routes", "validate", "--config", file, "--data-dir", dir)
+	for _, verb := range []string{"routes", "config"} {
+		out := typedWith(t, exit.Config, verb, "validate", "--config", file, "--data-dir", dir, "--gossip-addr", now.Addresses["gossip"])
+		require.Contains(t, out, "gossip port of this holon node itself")
+	}
+
+	// Another node may have it as a service, and the node itself does not start like that.
+	configFile(t, dir, "gateway:\n  routes:\n"+routeTo("first", "/first/{rest...}", node.URL))
+	other := start(t, t.TempDir(), "--config", file)
+	(&person{t: t, url: other.URL}).ask(404, "GET", "/first/nothing", "")
+	require.Contains(t, string((&person{t: t, url: other.URL}).ask(404, "GET", "/first/nothing", "").raw), "no route for /first/nothing")
+	node.Stop()
+	again := launch(t, dir, "--config", file, "--http-addr", now.Addresses["http"])
+	require.Equal(t, exit.Config, again.Wait())
+	again.AwaitOutput("is the http port of this holon node itself")
+}
+
+// TestRevokedKeysEndTheirStreams has one that watches with a key, one with a route's stream, and one without a key.
+func TestRevokedKeysEndTheirStreams(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	up := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		_ = http.NewResponseController(w).Flush()
+		<-r.Context().Done()
+	}))
+	t.Cleanup(up.Close)
+	dir := t.TempDir()
+	file := configFile(t, dir, "gateway:\n  routes:\n    - {name: tail, path: /tail, streams: true, upstreams: [{url: '"+up.URL+"'}]}\n")
+	node := start(t, dir, "--config", file)
+	(&person{t: t, url: node.URL}).register("ada@example.com")
+	made := holon(t, "apikey", "create", "--owner", "ada@example.com", "--name", "streams", "--scope", "registry:shop", "--scope", "service:tail", "--data-dir", dir)
+	key := apiKeys.FindString(made)
+	client := &http.Client{Transport: &http.Transport{}}
+	t.Cleanup(client.CloseIdleConnections)
+	open := func(path, token string) io.Reader {
+		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, node.URL+path, nil)
+		require.NoError(t, err)
+		if token != "" {
+			r.Header.Set("Authorization", "Bearer "+token)
+		}
+		resp, err := client.Do(r)
+		require.NoError(t, err)
+		t.Cleanup(func() { _ = resp.Body.Close() })
+		require.Equal(t, http.StatusOK, resp.StatusCode)
+		return resp.Body
+	}
+	ended := make(chan string, 3)
+	for name, body := range map[string]io.Reader{"anybody": open("/registry/watch", ""), "watch": open("/registry/watch", key), "tail": open("/tail", key)} {
+		go func() {
+			_, _ = io.Copy(io.Discard, body)
+			ended <- name
+		}()
+	}
+	holon(t, "apikey", "revoke", strings.Split(key, "_")[1], "--data-dir", dir)
+	require.ElementsMatch(t, []string{"watch", "tail"}, []string{<-ended, <-ended})
+	require.Empty(t, ended)
+	node.Signal(syscall.SIGTERM)
+	require.Equal(t, "anybody", <-ended)
+}

@@ -1,0 +1,293 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"crypto/sha256"
+	"database/sql"
+	"encoding/json"
+	"fmt"
+	"os"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/systemtest/testdata/reminder"
+	"holon/modules/modulestest/testenv"
+)
+
+// trips is how often a module moves there and back.
+func trips(long int) int {
+	if testenv.Proving() {
+		return long
+	}
+	return 1
+}
+
+// shuttle moves a module from a to b and back under load. No request may fail, and nothing may be lost or doubled.
+func (s *sites) shuttle(load *orderLoad, module string, a, b *site, times int) {
+	s.t.Helper()
+	s.agreed(module)
+	load.start()
+	for range times {
+		for _, to := range []*site{b, a} {
+			load.awaitOrders(moveRate() / 4)
+			s.move(module, to)
+		}
+	}
+	load.awaitOrders(moveRate() / 4)
+	s.t.Logf("%s moved there and back %d times", module, times)
+	load.requireExact(s.processes()...)
+	load.requireNoFailures()
+}
+
+// restart stops these nodes, and starts them in that order with their old flags.
+func (s *sites) restart(nodes ...*site) {
+	s.t.Helper()
+	for _, n := range nodes {
+		n.Stop()
+	}
+	for _, n := range nodes {
+		s.start(n)
+	}
+}
+
+// TestMoveOutOfOneProcess splits order out of a node that runs everything, to another machine.
+func TestMoveOutOfOneProcess(t *testing.T) {
+	testenv.Proof(t)
+	t.Parallel()
+	s := newSites(t)
+	s.lan = newLAN(t)
+	a, b := s.add("a", "all"), s.add("b", "none")
+	load := newMoveLoad(t, moveRate(), a)
+	s.shuttle(load, "order", a, b, trips(20))
+
+	for _, home := range []*site{b, a}[:trips(2)] {
+		s.move("order", home)
+		s.restart(a, b)
+		require.Same(t, home, s.agreed("order"), "after both nodes have started with their old flags")
+		load.start()
+		load.awaitOrders(moveRate() / 10)
+		load.requireExact(a.process, b.process)
+	}
+}
+
+// TestMoveBehindAGateway has the gateway on a third node, which has to follow each move.
+func TestMoveBehindAGateway(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	s := newSites(t)
+	g, a, b := s.add("g", "gateway"), s.add("a", "order,registry,reminder,user"), s.add("b", "none")
+	s.agreed("order")
+	load := newMoveLoad(t, moveRate(), g)
+	s.shuttle(load, "order", a, b, trips(20))
+	s.shuttle(load, "user", a, b, trips(5))
+
+	service := &person{t: t, url: g.URL, token: leaseKeyOf(t, a.Dir, load.accounts[0].email, "leases")}
+	service.ask(200, "PUT", instancePath("load", "one"), leaseOf("one", 600))
+	for _, to := range []*site{b, a} {
+		s.move("registry", to)
+		require.Contains(t, string(service.ask(200, "GET", "/registry/services/load", "").raw), `"rack":"one"`, "the lease has moved to %s", to.Name)
+	}
+	s.moveTimers(&person{t: t, url: g.URL}, a, b)
+
+	for _, module := range []string{"order", "registry", "reminder", "user"} {
+		s.move(module, b)
+	}
+	s.restart(b, a)
+	for _, module := range []string{"order", "registry", "reminder", "user"} {
+		require.Same(t, b, s.agreed(module), "%s, after both nodes have started with their old flags", module)
+	}
+	load.requireExact(a.process, b.process)
+}
+
+// moveTimers moves reminder while its timers come due, 50 a second. Each fires once, and its schedule goes on at each node.
+func (s *sites) moveTimers(client *person, a, b *site) {
+	t := s.t
+	t.Helper()
+	notes := func() (timers []string, sweeps int) {
+		all := strings.Fields(string(client.ask(200, "GET", "/reminders/", "").raw))
+		timers = slices.DeleteFunc(slices.Clone(all), func(note string) bool { return note == reminder.Sweep })
+		return timers, len(all) - len(timers)
+	}
+	began := time.Now()
+	_, before := notes()
+
+	var set []string
+	var setter sync.WaitGroup
+	stop := make(chan struct{})
+	leave := sync.OnceFunc(func() { close(stop); setter.Wait() })
+	defer leave()
+	setter.Go(func() {
+		for tick := time.Tick(20 * time.Millisecond); ; <-tick {
+			select {
+			case <-stop:
+				return
+			default:
+			}
+			set = append(set, fmt.Sprint("timer-", len(set)))
+			body, _ := json.Marshal(reminder.Reminder{Text: set[len(set)-1], At: time.Now().Add(300 * time.Millisecond)}) // it has only text and a time
+			if got, err := client.try("POST", "/reminders/", string(body)); err != nil || got.code != 200 {
+				t.Errorf("set a timer: %v %d %s", err, got.code, got.raw)
+			}
+		}
+	})
+	require.Eventually(t, func() bool { fired, _ := notes(); return len(fired) > 0 }, 30*time.Second, 20*time.Millisecond)
+	moves := 2 * trips(5)
+	for i := range moves {
+		s.move("reminder", []*site{b, a}[i%2])
+		_, was := notes()
+		require.Eventually(t, func() bool { _, sweeps := notes(); return sweeps > was }, 30*time.Second, 20*time.Millisecond, "the schedule has stopped")
+	}
+	leave()
+	require.Eventually(t, func() bool { fired, _ := notes(); return len(fired) >= len(set) }, 30*time.Second, 20*time.Millisecond)
+	fired, sweeps := notes()
+	require.ElementsMatch(t, set, fired)
+	// A run that a move interrupts starts again on the other node.
+	require.LessOrEqual(t, sweeps-before, int(time.Since(began).Seconds())+1+moves, "the schedule has run twice at a time")
+	t.Logf("reminder moved %d times in %.1f s: %d timers fired once each, and the schedule ran %d times", moves, time.Since(began).Seconds(), len(set), sweeps-before)
+}
+
+// TestMoveWithoutACopy moves order where no data travels: within one data dir, and on PostgreSQL.
+func TestMoveWithoutACopy(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	prove := func(s *sites, flags ...string) {
+		g, a, b := s.add("g", "gateway,registry,user", flags...), s.add("a", "order", flags...), s.add("b", "none", flags...)
+		s.agreed("order")
+		load := newMoveLoad(s.t, moveRate(), g)
+		s.shuttle(load, "order", a, b, trips(5))
+		s.move("order", b)
+		s.restart(a, b)
+		require.Same(s.t, b, s.agreed("order"), "after both nodes have started with their old flags")
+		load.requireExact(b.process)
+	}
+	t.Run("one data dir", func(t *testing.T) {
+		t.Parallel()
+		s := newSites(t)
+		s.dataDir = t.TempDir()
+		prove(s)
+	})
+	t.Run("PostgreSQL", func(t *testing.T) {
+		t.Parallel()
+		prove(newSites(t), "--database", newDatabase(t))
+	})
+}
+
+// TestMoveAmongOlderNodes has a gateway of the last release without moves follow them. Such a node is refused as source and as target.
+func TestMoveAmongOlderNodes(t *testing.T) {
+	testenv.LongProof(t)
+	old := buildRelease(t, "0.2")
+	s := newSites(t)
+	s.dataDir = t.TempDir()
+	a := s.add("a", "order")
+	g := s.addOf(old, "g", "gateway,registry,user")
+	s.dataDir, s.noTokens = "", true
+	b := s.add("b", "none")
+	s.agreed("order")
+	s.shuttle(newMoveLoad(t, moveRate(), g), "order", a, b, 5)
+
+	for _, args := range [][]string{{"move", "order", "--to", "g"}, {"move", "user", "--to", "b"}} {
+		out, code := s.said(a, append(args, "--node", "a")...)
+		require.NotZero(t, code, out)
+		require.Regexp(t, `(?s)node g .*upgrade`, out)
+	}
+	require.Same(t, a, s.agreed("order"))
+	require.Same(t, g, s.agreed("user"))
+}
+
+// TestMoveOfAGigabyte moves a store of 1 GB to another machine and back under load, and compares all rows.
+func TestMoveOfAGigabyte(t *testing.T) {
+	testenv.LongProof(t)
+	const rows, rowSize, memoryLimit = 1 << 20, 1000, 256 << 20
+	s := newSites(t)
+	s.lan = newLAN(t)
+	g, a, b := s.add("g", "gateway,registry,user"), s.add("a", "order"), s.add("b", "none")
+	s.agreed("order")
+	load := newMoveLoad(t, moveRate(), g)
+
+	var want string
+	s.inStore(a, func(db *sql.DB) {
+		_, err := db.ExecContext(t.Context(), `CREATE TABLE filler (id bigint PRIMARY KEY, pad bytea NOT NULL)`)
+		require.NoError(t, err)
+		const batch = 1 << 15 // keeps the journal small
+		for from := 0; from < rows; from += batch {
+			_, err = db.ExecContext(t.Context(), `WITH RECURSIVE n(i) AS (SELECT ? UNION ALL SELECT i+1 FROM n LIMIT ?)
+				INSERT INTO filler SELECT i, randomblob(?) FROM n`, from, batch, rowSize)
+			require.NoError(t, err)
+		}
+		want = hashOfFiller(t, db)
+	})
+	for _, nodes := range [][2]*site{{a, b}, {b, a}} {
+		from, to := nodes[0], nodes[1]
+		file, err := os.Stat(filepath.Join(from.Dir, "order.db"))
+		require.NoError(t, err)
+		s.agreed("order")
+		load.start()
+		load.awaitOrders(moveRate())
+		began := time.Now()
+		s.move("order", to)
+		took := time.Since(began)
+		load.awaitOrders(3 * moveRate())
+		load.stop()
+		source, target := peakMemory(t, from.process), peakMemory(t, to.process)
+		t.Logf("%d MiB moved from %s to %s in %.1f s: %s; peak memory of the source %d MiB, of the target %d MiB",
+			file.Size()>>20, from.Name, to.Name, took.Seconds(), load, source>>20, target>>20)
+		require.Less(t, max(source, target), memoryLimit)
+		load.requireNoFailures()
+		load.requireExact(s.processes()...)
+		s.inStore(to, func(db *sql.DB) {
+			require.Equal(t, "ok", queryValue[string](t, db, "PRAGMA integrity_check"))
+			require.Equal(t, want, hashOfFiller(t, db))
+		})
+	}
+}
+
+// inStore stops a node while do has the file of order open.
+func (s *sites) inStore(n *site, do func(*sql.DB)) {
+	s.t.Helper()
+	n.Stop()
+	db, err := sql.Open("sqlite", filepath.Join(n.Dir, "order.db"))
+	require.NoError(s.t, err)
+	defer db.Close()
+	do(db)
+	require.NoError(s.t, db.Close())
+	s.start(n)
+}
+
+func hashOfFiller(t *testing.T, db *sql.DB) string {
+	t.Helper()
+	rows, err := db.QueryContext(t.Context(), "SELECT id, pad FROM filler ORDER BY id")
+	require.NoError(t, err)
+	defer rows.Close()
+	sum, count := sha256.New(), 0
+	for ; rows.Next(); count++ {
+		var id, pad sql.RawBytes
+		require.NoError(t, rows.Scan(&id, &pad))
+		sum.Write(id)
+		sum.Write(pad)
+	}
+	require.NoError(t, rows.Err())
+	return fmt.Sprintf("%d rows, %x", count, sum.Sum(nil))
+}
+
+// peakMemory is the most resident memory that a process has had, in bytes.
+func peakMemory(t *testing.T, p *process) int {
+	t.Helper()
+	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
+	require.NoError(t, err)
+	peak := regexp.MustCompile(`VmHWM:\s*(\d+) kB`).FindSubmatch(status)
+	require.NotNil(t, peak, "%s", status)
+	kB, err := strconv.Atoi(string(peak[1]))
+	require.NoError(t, err)
+	return kB << 10
+}

@@ -1,0 +1,97 @@
+package systemtest
+
+import (
+	"net"
+	"net/http"
+	"os/exec"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+)
+
+// TestNothingIsShedBelowCapacity sends 600 requests a second to a node with one core, which takes a small part of that core. They
+// close their connections, or take 200 ms, and sign-ins keep the core busy at first. The node refuses none. It runs
+// alone, because beside other tests the node might really lack CPU.
+func TestNothingIsShedBelowCapacity(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	slow := newService(t, func(w http.ResponseWriter, r *http.Request) {
+		<-time.After(200 * time.Millisecond)
+		fine(w, r)
+	})
+	dir := t.TempDir()
+	file := configFile(t, dir, "gateway: {routes: [{name: slow, path: /slow, auth: none, upstreams: [{url: '"+slow.URL+"'}]}]}")
+	node := startWithEnv(t, []string{"GOMAXPROCS=1"}, dir, "--config", file)
+	ada := &person{t: t, url: node.URL}
+	ada.register("ada@example.com")
+	closing, keeping := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1000}}
+	defer keeping.CloseIdleConnections()
+
+	var closed, kept tally
+	var running sync.WaitGroup
+	running.Go(func() {
+		for range 4 {
+			_, _ = ada.try("POST", "/sessions", `{"email":"ada@example.com","password":"a wrong guess"}`) // it costs a hash
+		}
+	})
+	tick := time.NewTicker(10 * time.Millisecond)
+	defer tick.Stop()
+	for range window(4*time.Second, 30*time.Second) / (10 * time.Millisecond) {
+		<-tick.C
+		for range 3 {
+			running.Go(func() { closed.add(getOnce(closing, node.URL+"/orders")) })
+			running.Go(func() { kept.add(getOnce(keeping, node.URL+"/slow")) })
+		}
+	}
+	running.Wait()
+	codes := closed.take()
+	t.Logf("closed connections: %v, slow route: %v", codes, kept.take())
+	require.Len(t, codes, 1)
+	require.Positive(t, codes[http.StatusUnauthorized])
+	node.RequireNoOutput("this node is overloaded")
+}
+
+// TestFewDescriptors opens more connections than the process may have files. Those beyond wait for idle ones to make room; the node
+// goes on and looks after its own files.
+func TestFewDescriptors(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	limited := func(c *exec.Cmd) {
+		c.Args = append([]string{"sh", "-c", `ulimit -n 300; exec "$0" "$@"`, c.Path}, c.Args[1:]...)
+		c.Path = "/bin/sh"
+	}
+	node := launchWith(t, t.TempDir(), limited)
+	node.AwaitStarted()
+	node.AwaitOutput("fewer connections than configured")
+	ada := &person{t: t, url: node.URL}
+	ada.register("ada@example.com")
+
+	var crowd []net.Conn
+	leave := func() {
+		for _, c := range crowd {
+			_ = c.Close()
+		}
+		crowd = nil
+	}
+	t.Cleanup(leave)
+	for range 400 {
+		c, err := net.Dial("tcp", strings.TrimPrefix(node.URL, "http://"))
+		require.NoError(t, err)
+		crowd = append(crowd, c)
+	}
+	admin := &person{t: t, url: "http://" + node.Admin}
+	admin.ask(200, "GET", "/readyz", "")
+	admin.ask(200, "GET", "/status", "")
+	// Whoever has nothing to say makes room for somebody who has.
+	fresh := &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
+	require.True(t, ada.once(fresh, "GET", "/orders", "", 200))
+	leave()
+	ada.ask(201, "POST", "/orders", oneBook)
+	node.RequireNoOutput("too many open files")
+}

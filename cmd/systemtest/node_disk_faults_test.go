@@ -1,0 +1,263 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"errors"
+	"fmt"
+	"io/fs"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestFullDisk is what a user and an operator see of a disk that is low, and then full to the last byte: refusals that
+// say what they are, reads as ever, and everything goes on by itself once there is room.
+func TestFullDisk(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	t.Run("low", lowDisk)
+	t.Run("full", fullDisk)
+	t.Run("of the subscriber", subscribersDisk)
+	t.Run("at the start", startOnFullDisk)
+}
+
+// startOnFullDisk has a node wait for the room it needs to start.
+func startOnFullDisk(t *testing.T) {
+	t.Parallel()
+	dir, s := smallDisk(t), openSocket(t)
+	fill := filler{t, dir}
+	fill.leave(0)
+	waiting := func() *process {
+		p := launchWith(t, dir, s.handOver("http"), "--data-min-free", "0")
+		p.AwaitOutput("the disk is full, so the node cannot start")
+		return p
+	}
+	node := waiting()
+	node.Stop()
+	node = waiting()
+	fill.remove()
+	node.AwaitStarted()
+	require.Equal(t, s.URL, node.URL, "what it was handed over is not lost by a start that failed")
+}
+
+const diskSize = 64 << 20
+
+// smallDisk mounts a disk in memory that is there until the test ends.
+func smallDisk(t *testing.T) string {
+	t.Helper()
+	dir := t.TempDir()
+	err := syscall.Mount("holon-test", dir, "tmpfs", 0, fmt.Sprintf("size=%d,mode=0700", diskSize))
+	if errors.Is(err, syscall.EPERM) && os.Getenv("CI") != "true" {
+		t.Skip("this user may not mount the small disk that the test fills")
+	}
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, syscall.Unmount(dir, syscall.MNT_DETACH)) })
+	return dir
+}
+
+// filler is a file that takes room, beside the node's own.
+type filler struct {
+	t   *testing.T
+	dir string
+}
+
+func (f filler) path() string { return filepath.Join(f.dir, "filler") }
+
+// leave takes all room but so many bytes, 0 for the very last page.
+func (f filler) leave(left int64) {
+	f.t.Helper()
+	file, err := os.OpenFile(f.path(), os.O_CREATE|os.O_WRONLY, 0o600)
+	require.NoError(f.t, err)
+	defer file.Close()
+	info, err := file.Stat()
+	require.NoError(f.t, err)
+	size := info.Size()
+	for step := int64(1 << 20); step >= 4096; {
+		var s syscall.Statfs_t
+		require.NoError(f.t, syscall.Statfs(f.dir, &s))
+		if int64(s.Bavail)*s.Bsize-step < left {
+			step /= 2
+			continue
+		}
+		err := syscall.Fallocate(int(file.Fd()), 0, size, step)
+		if errors.Is(err, syscall.ENOSPC) { // the node was faster
+			step /= 2
+			continue
+		}
+		require.NoError(f.t, err)
+		size += step
+	}
+}
+
+func (f filler) remove() {
+	f.t.Helper()
+	require.NoError(f.t, os.Remove(f.path()))
+}
+
+var diskLoad = loadOptions{perSecond: 200}
+
+// requireReads requires that reading and signing in still work.
+func requireReads(t *testing.T, load *orderLoad) {
+	t.Helper()
+	account := load.accounts[0]
+	for _, path := range []string{"/orders", account.lastOrderPath(), "/users/" + account.id} {
+		load.customer().ask(200, "GET", path, "")
+	}
+	load.customer().signIn(account.email)
+}
+
+func lowDisk(t *testing.T) {
+	t.Parallel()
+	dir := smallDisk(t)
+	node := start(t, dir, "--data-min-free", "16MiB")
+	load := startLoad(t, diskLoad, node.URL)
+	load.awaitOrders(50)
+
+	fill := filler{t, dir}
+	fill.leave(12 << 20)
+	load.awaitStatus(507, 50)
+	refusal := load.customer().ask(507, "POST", "/orders", oneBook)
+	require.NotEmpty(t, refusal.header.Get("Retry-After"))
+	require.Contains(t, string(refusal.raw), `"storage_full"`)
+	require.Contains(t, string(refusal.raw), "data.min_free")
+	requireReads(t, load)
+	health := load.customer().ask(200, "GET", "/health", "")
+	require.Contains(t, string(health.raw), `"degraded"`)
+	require.Contains(t, string(health.raw), `"unwell"`)
+	node.AwaitDelivered() // what was confirmed before is finished on what is left
+	node.AwaitOutput("the disk is low")
+	admin := &person{t: t, url: "http://" + node.Admin}
+	admin.ask(200, "GET", "/readyz", "")
+	require.Contains(t, string(admin.ask(200, "GET", "/metrics", "").raw), `holon_disk_low{module="order"} 1`)
+
+	fill.remove()
+	load.awaitOrders(50)
+	load.stop()
+	require.Eventually(t, func() bool { return node.CountSoFar("the disk has space again") == node.CountSoFar("the disk is low") }, 10*time.Second,
+		10*time.Millisecond, "each module says so by itself")
+	require.LessOrEqual(t, node.CountSoFar("the disk is low"), 3, "once a module")
+	load.requireExact(node)
+	load.requireNoFailures(0, 503, 507)
+}
+
+func fullDisk(t *testing.T) {
+	t.Parallel()
+	dir := smallDisk(t)
+	addr := nodetest.ReserveAddr(t)
+	node := start(t, dir, "--data-min-free", "0", "--http-addr", addr)
+	load := startLoad(t, diskLoad, node.URL)
+	fill := filler{t, dir}
+	for range 2 {
+		load.awaitOrders(50)
+		fill.leave(0)
+		load.awaitStatus(507, 100)
+		requireReads(t, load)
+		fill.remove()
+	}
+	load.awaitOrders(50)
+	require.Less(t, node.CountSoFar("\n"), 100, "an operator can read it: %s", node)
+
+	fill.leave(0)
+	load.awaitStatus(507, 100)
+	node.Kill() // and started again while the disk is full, which may work, if all its files are there
+	node = launch(t, dir, "--data-min-free", "0", "--http-addr", addr)
+	fill.remove()
+	node.AwaitStarted()
+	load.awaitOrders(50)
+	load.requireExact(node)
+	load.requireNoFailures(0, 503, 507)
+}
+
+// subscribersDisk fills the disk of user alone, so that orders are placed and what user must learn of them waits.
+func subscribersDisk(t *testing.T) {
+	t.Parallel()
+	dir, own := smallDisk(t), smallDisk(t)
+	require.NoError(t, os.Symlink(filepath.Join(own, "user.db"), filepath.Join(dir, "user.db")))
+	node := start(t, dir, "--data-min-free", "0")
+	load := startLoad(t, diskLoad, node.URL)
+	load.awaitOrders(50)
+	fill := filler{t, own}
+	fill.leave(0)
+	node.awaitMetric(`holon_event_line_resting{module="order",subscriber="user.orders"} 1`)
+	load.awaitOrders(50)
+	load.stop()
+	requireReads(t, load)
+
+	load.requireNoFailures(0, 503)
+	fill.remove()
+	node.awaitMetric(`holon_event_line_resting{module="order",subscriber="user.orders"} 0`)
+	load.requireExact(node)
+	outages := node.CountSoFar("a subscriber accepts no events")
+	require.LessOrEqual(t, outages, 1, "once a minute at most: %s", node)
+	require.Equal(t, outages, node.AwaitCount("a subscriber accepts events again", outages))
+}
+
+// awaitMetric waits until /metrics has a line.
+func (p *process) awaitMetric(line string) {
+	p.t.Helper()
+	admin := &person{t: p.t, url: "http://" + p.Admin}
+	require.Eventually(p.t, func() bool {
+		return strings.Contains(string(admin.ask(200, "GET", "/metrics", "").raw), line)
+	}, 60*time.Second, 10*time.Millisecond, "never %s", line)
+}
+
+// TestFolderOfSomebodyElse starts a node as the user of the image, on a folder that root has made.
+func TestFolderOfSomebodyElse(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	if os.Getuid() != 0 {
+		t.Skip("only root can run a program as another user")
+	}
+	dir, err := os.MkdirTemp("", "holon-denied") // which others may enter, unlike the test's own
+	require.NoError(t, err)
+	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
+	require.NoError(t, os.Chmod(dir, 0o755))
+	program, err := os.ReadFile(binary)
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(dir+"/holon", program, 0o755))
+	folder := func(name string, mode os.FileMode, owner int) string {
+		path := filepath.Join(dir, name)
+		require.NoError(t, os.Mkdir(path, 0o755))
+		require.NoError(t, os.Chmod(path, mode))
+		require.NoError(t, os.Chown(path, owner, owner))
+		return path
+	}
+	made, half, locked, hidden := folder("made", 0o755, 0), folder("half", 0o755, 65532), folder("locked", 0o555, 65532), folder("hidden", 0o700, 0)
+	_ = folder("half/nodes", 0o755, 0)
+	once := folder("once", 0o755, 0) // by root, and then given away but for one file
+	root := start(t, once, "-m", "user")
+	root.Stop()
+	require.NoError(t, filepath.WalkDir(once, func(path string, _ fs.DirEntry, err error) error {
+		return errors.Join(err, os.Chown(path, 65532, 65532))
+	}))
+	require.NoError(t, os.Chown(once+"/user.db", 0, 0))
+	for _, row := range []struct{ data, inTheWay, next string }{
+		{made, made + " belongs to user 0 with mode -rwxr-xr-x", "chown -R 65532:65532 " + made + " "},
+		{made + "/new", made + " belongs to user 0", "mkdir -p " + made + "/new && chown 65532:65532 " + made + "/new "},
+		{half, half + "/nodes belongs to user 0", "chown -R 65532:65532 " + half + " "},
+		{locked, locked + " belongs to user 65532 with mode -r-xr-xr-x", "chmod -R u+rwX " + locked + " "},
+		{once, once + "/user.db belongs to user 0 with mode -rw-------", "chown -R 65532:65532 " + once + " "},
+		{hidden + "/new", hidden + " belongs to user 0", "use another --data-dir, in a folder that this user may enter"},
+	} {
+		c := exec.CommandContext(t.Context(), dir+"/holon", "run", "--config", "none", "--data-dir", row.data)
+		c.Env, c.Dir = nodetest.CleanEnv(), dir
+		c.SysProcAttr = &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: 65532, Gid: 65532}}
+		out, _ := c.CombinedOutput()
+		require.Equal(t, exit.Config, c.ProcessState.ExitCode(), "%s", out)
+		require.Contains(t, string(out), "This program runs as user 65532, and "+row.inTheWay)
+		require.Contains(t, string(out), "→ "+row.next)
+	}
+}

@@ -1,0 +1,290 @@
+package systemtest
+
+import (
+	"database/sql"
+	"encoding/base64"
+	"fmt"
+	"net"
+	"net/http"
+	"os/exec"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	_ "modernc.org/sqlite"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/node"
+	"holon/cmd/internal/node/ports"
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/user"
+)
+
+// TestJourney is the tutorial's, on the real binary: everything is there after a kill -9.
+func TestJourney(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	node := start(t, dir)
+	ada := &person{t: t, url: node.URL}
+	id := ada.register("ada@example.com")
+	placed := ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", "first")
+	path := placed.header.Get("Location")
+	require.Equal(t, "/orders/"+placed.field(t, "id"), path)
+	require.Equal(t, id, placed.field(t, "user_id"))
+	before := ada.ask(200, "GET", path, "")
+	node.AwaitDelivered()
+	profile := ada.ask(200, "GET", "/users/"+id, "")
+
+	node.Kill()
+	node = start(t, dir)
+	ada.url = node.URL
+	require.Equal(t, string(before.raw), string(ada.ask(200, "GET", path, "").raw), "the token and the order outlive the process")
+	require.Equal(t, string(profile.raw), string(ada.ask(200, "GET", "/users/"+id, "").raw))
+	again := ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", "first")
+	require.Equal(t, "true", again.header.Get("Idempotent-Replayed"))
+	require.Equal(t, string(placed.raw), string(again.raw))
+
+	require.Contains(t, holon(t, "user", "promote", "ada@example.com", "--data-dir", dir), "is an admin from the next sign-in on")
+	ada.ask(403, "GET", "/users", "")
+	ada.signIn("ada@example.com")
+	ada.ask(200, "GET", "/users", "")
+	require.Equal(t, "confirmed", ada.ask(200, "POST", path+"/confirm", "").field(t, "status"))
+	require.Contains(t, ada.ask(409, "POST", path+"/cancel", "").field(t, "detail"), "the order is confirmed")
+
+	require.Contains(t, holon(t, "health", "--data-dir", dir), "node n1 is ready")
+	node.Stop()
+}
+
+// TestSecondSignal holds that a stop that waits for a request is cut short by a second signal.
+func TestSecondSignal(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	one := start(t, t.TempDir())
+	conn, err := net.Dial("tcp", strings.TrimPrefix(one.URL, "http://"))
+	require.NoError(t, err)
+	defer func() { _ = conn.Close() }()
+	// A request whose body never arrives keeps the stop waiting.
+	_, err = conn.Write([]byte("POST /users HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 10\r\n\r\n{"))
+	require.NoError(t, err)
+	ada := &person{t: t, url: "http://" + one.Admin}
+	require.Eventually(t, func() bool {
+		return strings.Contains(string(ada.ask(200, "GET", "/metrics", "").raw), `holon_http_requests_in_flight{method="POST",route="/users"} 1`)
+	}, 5*time.Second, 5*time.Millisecond)
+	one.Signal(syscall.SIGTERM)
+	one.AwaitOutput("a second signal stops at once")
+	one.Signal(syscall.SIGINT) // passed on twice, as wrappers do: still one wish
+	<-time.After(2 * node.DuplicateSignalWindow)
+	one.Signal(syscall.SIGINT)
+	require.Equal(t, exit.Failed, one.Wait(), "%s", one)
+	one.AwaitOutput("stopped at once by a second signal")
+}
+
+// TestSignalWhileStarting holds that a start which waits can be given up.
+func TestSignalWhileStarting(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	dir := t.TempDir()
+	node := start(t, dir)
+	node.Kill()
+	other, err := sql.Open("sqlite", filepath.Join(dir, "user.db"))
+	require.NoError(t, err)
+	defer func() { _ = other.Close() }()
+	tx, err := other.BeginTx(t.Context(), nil)
+	require.NoError(t, err)
+	_, err = tx.ExecContext(t.Context(), "DELETE FROM accounts") // the write lock that the start will wait for
+	require.NoError(t, err)
+	defer func() { _ = tx.Rollback() }()
+
+	node = launch(t, dir, "--log-level", "debug")
+	node.AwaitOutput(`step="health port"`)
+	node.Signal(syscall.SIGTERM)
+	node.Stop()
+	node.AwaitOutput("start cancelled")
+}
+
+// TestSecondOpener holds that no two processes have one module's data, and that the second is told by whom.
+func TestSecondOpener(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	dir := t.TempDir()
+	start(t, dir)
+	second := launch(t, dir, "--name", "n2")
+	require.Equal(t, exit.InUse, second.Wait())
+	second.AwaitOutput("node n1")
+	same := launch(t, dir)
+	require.Equal(t, exit.InUse, same.Wait(), "the name is taken too")
+}
+
+// TestPorts holds that ports nobody asked for step aside and that those asked for do not.
+func TestPorts(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	one := start(t, t.TempDir())
+	taken := strings.TrimPrefix(one.URL, "http://")
+	asked := launch(t, t.TempDir(), "--http-addr", taken)
+	require.Equal(t, exit.Failed, asked.Wait())
+	asked.AwaitOutput(taken + " is in use (http.addr from flag --http-addr)")
+	defaultPort := nodetest.Program{Path: binary, Prepare: func(c *exec.Cmd) { nodetest.RemoveFlags(c, "--http-addr") }}
+	first, second := defaultPort.Start(t, t.TempDir()), defaultPort.Start(t, t.TempDir())
+	a, b := portOf(t, first.URL), portOf(t, second.URL)
+	require.NotEqual(t, a, b)
+	require.Zero(t, (a-b)%ports.PortStride, "ports step in strides: %d, %d", a, b)
+}
+
+func portOf(t *testing.T, url string) int {
+	t.Helper()
+	_, text, err := net.SplitHostPort(strings.TrimPrefix(url, "http://"))
+	require.NoError(t, err)
+	port, err := strconv.Atoi(text)
+	require.NoError(t, err)
+	return port
+}
+
+// TestKeysOnDisk holds that a gateway without the user module says that it cannot tell, and recognises tokens by the
+// keys of an earlier run.
+func TestKeysOnDisk(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir := t.TempDir()
+	alone := start(t, dir, "-m", "gateway")
+	nobody := &person{t: t, url: alone.URL, token: "eyJhbGciOiJFZERTQSIsImtpZCI6IngifQ." +
+		base64.RawURLEncoding.EncodeToString([]byte(`{"iss":"`+user.Issuer+`"}`)) + ".AAAA"}
+	require.Equal(t, "no_keys", nobody.ask(503, "GET", "/orders", "").field(t, "code"))
+	alone.Kill()
+
+	whole := start(t, dir)
+	ada := &person{t: t, url: whole.URL}
+	id := ada.register("ada@example.com")
+	ada.ask(200, "GET", "/users/"+id, "")
+	whole.Kill()
+	alone = start(t, dir, "-m", "gateway")
+	ada.url = alone.URL
+	require.Equal(t, "module_unavailable", ada.ask(503, "GET", "/users/"+id, "").field(t, "code"))
+	nobody.url = alone.URL
+	nobody.ask(401, "GET", "/users/"+id, "")
+}
+
+// TestStopCountsDown holds that a stop finishes a request that is still arriving, says meanwhile what it waits for and
+// how long yet, and serves everything until the load balancer's time is over.
+func TestStopCountsDown(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir := t.TempDir()
+	node := start(t, dir, "--lb-grace", "2s")
+	ada := &person{t: t, url: node.URL}
+	ada.register("ada@example.com")
+	admin := &person{t: t, url: "http://" + node.Admin}
+
+	conn, err := net.Dial("tcp", strings.TrimPrefix(node.URL, "http://"))
+	require.NoError(t, err)
+	t.Cleanup(func() { _ = conn.Close() })
+	_, err = fmt.Fprintf(conn, "POST /orders HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n",
+		ada.token, len(oneBook))
+	require.NoError(t, err)
+	inFlight := func() bool {
+		return strings.Contains(string(admin.ask(200, "GET", "/metrics", "").raw), `holon_http_requests_in_flight{method="POST",route="/orders"} 1`)
+	}
+	require.Eventually(t, inFlight, 5*time.Second, 5*time.Millisecond)
+
+	node.Signal(syscall.SIGTERM)
+	notReady := func() bool {
+		a, err := admin.try("GET", "/readyz", "")
+		return err == nil && a.code == http.StatusServiceUnavailable
+	}
+	require.Eventually(t, notReady, 5*time.Second, 5*time.Millisecond)
+	require.Equal(t, "not_ready", ada.ask(503, "GET", "/health?ready=true", "").field(t, "code"), "for who sees this port only")
+	ada.ask(200, "GET", "/orders", "") // on a connection that is there, and
+	fresh := &http.Client{Transport: &http.Transport{}}
+	t.Cleanup(fresh.CloseIdleConnections)
+	require.True(t, ada.once(fresh, "GET", "/orders", "", 200), "on a new one")
+
+	for _, says := range []string{"stopping: waiting for=readiness left=", `stopping: waiting for=requests left=1`, "requests=1"} {
+		node.AwaitOutput(says)
+	}
+	_, err = conn.Write([]byte(oneBook))
+	require.NoError(t, err)
+	answer := make([]byte, 12)
+	_, err = conn.Read(answer)
+	require.NoError(t, err)
+	require.Equal(t, "HTTP/1.1 201", string(answer))
+	require.Equal(t, exit.OK, node.Wait())
+	node = start(t, dir)
+	ada.url = node.URL
+	require.Len(t, ada.allOrders(), 1)
+}
+
+// TestStoppedNodesLeaveNoGoroutines runs a cluster in this process, where TestMain looks for leaks after all tests. Its nodes exchange
+// calls and events, and keep their data in files and on a server.
+func TestStoppedNodesLeaveNoGoroutines(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	front, back := &office{person: person{t: t}, program: tested}, &office{person: person{t: t}, program: tested}
+	front.open(t, "modules: [gateway, registry, user]")
+	back.open(t, "modules: [order]", "--name", "n2", "--join", front.gossip, "--database", newDatabase(t))
+	id := front.register("ada@example.com")
+	require.Eventually(t, func() bool { // on a busy machine, gossip can take longer than a call waits for an instance
+		a, err := front.try("GET", "/orders", "")
+		return err == nil && a.code == http.StatusOK
+	}, 30*time.Second, 10*time.Millisecond, "the gateway does not reach order")
+	front.ask(http.StatusCreated, "POST", "/orders", oneBook)
+	back.settled()
+	require.Len(t, front.exact(id), 1)
+}
+
+// TestLongOpening starts a node on a store whose references take minutes to check, as after the migration of many rows: the
+// process is alive and says what it does, and a signal ends it at once.
+func TestLongOpening(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir := t.TempDir()
+	start(t, dir).Stop()
+	path := filepath.Join(dir, "order.db")
+	db, err := sql.Open("sqlite", path)
+	require.NoError(t, err)
+	for _, statement := range []string{
+		`CREATE TABLE many (id INTEGER PRIMARY KEY)`,
+		`CREATE TABLE few (id TEXT PRIMARY KEY)`,
+		`INSERT INTO few VALUES ('1000000')`,
+		`INSERT INTO many (id) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100000) SELECT i FROM n`,
+		// Each row has a megabyte to make before it can be looked up.
+		`ALTER TABLE many ADD COLUMN refers TEXT AS (length(hex(zeroblob(500000 + id * 0)))) REFERENCES few (id)`,
+		`UPDATE holon_store SET unchecked = 1`,
+	} {
+		_, err := db.ExecContext(t.Context(), statement)
+		require.NoError(t, err)
+	}
+	require.NoError(t, db.Close())
+
+	node := launch(t, dir)
+	node.AwaitOutput("storage of order, checking references")
+	recorded, err := admin.RecordedNodes(tested, dir)
+	require.NoError(t, err)
+	require.Len(t, recorded, 1)
+	require.Len(t, admin.RespondingNodes(t.Context(), recorded), 1, "/livez answers")
+	var r admin.ReadinessReply
+	require.NoError(t, recorded[0].Get(t.Context(), "/readyz", &r))
+	require.Equal(t, "not ready", r.Status)
+	require.Contains(t, r.Faults["order"], "not open yet: checking references")
+	require.Contains(t, r.Faults["node"], "starting: storage of order, checking references")
+	require.Contains(t, verbIn(t, dir, exit.Failed, "health"), "checking references")
+	require.Contains(t, verbIn(t, dir, exit.Failed, "why-not-ready", "order"), "checking references")
+	require.Contains(t, verbIn(t, dir, exit.OK, "describe"), "checking references")
+	node.Stop()
+
+	db, err = sql.Open("sqlite", path)
+	require.NoError(t, err)
+	_, err = db.ExecContext(t.Context(), `DROP TABLE many`)
+	require.NoError(t, err)
+	require.NoError(t, db.Close())
+	start(t, dir).Stop()
+}

@@ -1,0 +1,78 @@
+package systemtest
+
+import (
+	"bytes"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/cli"
+	"holon/cmd/internal/program"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestShippedBinary builds the program from main.go and modules.go, as the Makefile does, and runs it. Other tests start this
+// test binary in its place.
+func TestShippedBinary(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	shipped, err := goBuild("../holon", "holon-shipped", "-ldflags", "-s -w -X main.version=9.8.7")
+	require.NoError(t, err)
+	out, err := exec.CommandContext(t.Context(), shipped, "version").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Contains(t, string(out), "holon 9.8.7 ")
+	node := startBinary(t, shipped, t.TempDir())
+	(&person{t: t, url: node.URL}).register("ada@example.com")
+	node.Stop()
+	stored, err := os.ReadFile(filepath.Join(node.Dir, "user.db"))
+	require.NoError(t, err)
+	require.True(t, bytes.Contains(stored, []byte("$argon2id$v=19$m=19456,t=2,p=1$")), "only test binaries may hash cheaply")
+}
+
+func TestVersionOfTheBuild(t *testing.T) {
+	t.Parallel()
+	for version, want := range map[string]string{"": `\S+`, "2.0": `2\.0`} {
+		var out lockedBuffer
+		team := program.Program{Name: "shop", Version: version}
+		require.Equal(t, exit.OK, cli.Run(t.Context(), []string{"version"}, program.Environment{Program: team, Out: &out, Err: &out}))
+		require.Regexp(t, `^shop `+want+`  go.*  follows holon `+program.Release+`\n$`, out.String())
+	}
+}
+
+// TestOneModuleMore adds a module to modules.go and runs the tests that can see it: whoever does that finds them green. Only
+// configs/examples/holon.yaml is written anew then, by make generate.
+func TestOneModuleMore(t *testing.T) {
+	testenv.LongProof(t)
+	testenv.SkipIfRace(t)
+	t.Setenv("HOLON_TEST_LONG", "") // the inner run is a short one
+	withMarket(t)
+	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-v", "-run", testsOfAllModules(t), "-skip", "TestReferenceFile",
+		"-overlay", filepath.Join(built, "overlay.json"), ".").CombinedOutput()
+	require.NoError(t, err, "%s", out)
+	require.Contains(t, string(out), "--- PASS: TestEveryModuleFits")
+}
+
+// testsOfAllModules returns a pattern of the tests in the files that read the list in modules.go.
+func testsOfAllModules(t *testing.T) string {
+	t.Helper()
+	files, err := filepath.Glob("*_test.go")
+	require.NoError(t, err)
+	readsList, test := regexp.MustCompile(`\b(all|moduleNames)\(\)`), regexp.MustCompile(`(?m)^func (Test\w+)`)
+	var names []string
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		require.NoError(t, err)
+		if readsList.Match(text) {
+			for _, found := range test.FindAllSubmatch(text, -1) {
+				names = append(names, string(found[1]))
+			}
+		}
+	}
+	return "^(" + strings.Join(names, "|") + ")$"
+}

@@ -1,0 +1,135 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"encoding/json"
+	"maps"
+	"net/http"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+)
+
+// TestClosedRegistry reads every route that the OpenAPI document lists for the registry, with the gateway and the registry on two nodes.
+// It is closed when either of them says so.
+func TestClosedRegistry(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	closed := filepath.Join(t.TempDir(), "holon.yaml")
+	require.NoError(t, os.WriteFile(closed, []byte("registry: {anonymous_read: false}"), 0o600))
+	for name, c := range map[string]struct {
+		gateway, registry string
+		anonymous         int
+	}{"gateway": {closed, "none", 401}, "both": {closed, closed, 401}, "registry": {"none", closed, 403}} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			dir := t.TempDir()
+			gateway := start(t, dir, "-m", "gateway,user", "--config", c.gateway)
+			start(t, dir, "--name", "n2", "-m", "registry", "--config", c.registry, "--join", gateway.GossipAddr())
+			gateway.AwaitReady()
+			url := gateway.URL
+			user, admin := &person{t: t, url: url}, &person{t: t, url: url}
+			user.register("eve@example.com")
+			admin.register("ada@example.com")
+			holon(t, "user", "promote", "ada@example.com", "--data-dir", dir)
+			admin.token = admin.ask(201, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`).field(t, "access_token")
+			key := func(scope string) string {
+				return apiKeys.FindString(holon(t, "apikey", "create", "--owner", "eve@example.com", "--name", scope, "--scope", scope, "--data-dir", dir))
+			}
+			refused := map[string]int{"": c.anonymous, user.token: 403, key("*"): 403, key("module:order"): 403}
+			chosen := []string{admin.token, key("module:registry"), key("registry:shop")}
+			one := key("route:list-nodes")
+
+			var document struct {
+				Paths map[string]struct {
+					Get *struct{ Security []map[string]any }
+				}
+			}
+			require.NoError(t, json.Unmarshal(user.ask(200, "GET", "/openapi.json", "").raw, &document))
+			routes := 0
+			for path, item := range document.Paths {
+				if !strings.HasPrefix(path, "/registry/") || item.Get == nil {
+					continue
+				}
+				routes++
+				path = strings.Replace(path, "{name}", "user", 1)
+				for token, code := range refused {
+					require.Equal(t, code, statusOfGet(t, url+path, token), path)
+				}
+				if c.gateway != closed {
+					continue
+				}
+				require.Len(t, item.Get.Security, 1, path)
+				require.NotEmpty(t, item.Get.Security[0], path)
+				for _, token := range chosen {
+					if code := statusOfGet(t, url+path, token); path != "/registry/prometheus" || code != 503 { // it is still learning
+						require.Equal(t, 200, code, path)
+					}
+				}
+				require.Equal(t, path == "/registry/nodes", statusOfGet(t, url+path, one) != 403, path)
+			}
+			require.Equal(t, 6, routes)
+			require.Contains(t, holon(t, "services", "--data-dir", dir), "registry", "operators still see it")
+			holon(t, "registry", "ls", "--data-dir", dir)
+		})
+	}
+}
+
+// statusOfGet does not read the body, which may be a stream.
+func statusOfGet(t *testing.T, url, token string) int {
+	t.Helper()
+	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
+	require.NoError(t, err)
+	if token != "" {
+		r.Header.Set("Authorization", "Bearer "+token)
+	}
+	resp, err := http.DefaultClient.Do(r)
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
+	return resp.StatusCode
+}
+
+// TestRegistryRevoked ends a key and an account, whose leases of an hour are gone from all registry nodes soon, while the user module
+// runs on a third.
+func TestRegistryRevoked(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	r := startRegistries(t, 2)
+	good := r.key
+	eve := &person{t: t, url: r.url(1)}
+	id := eve.register("eve@example.com")
+	revoked, hers := leaseKeyOf(t, r.dir, "ada@example.com", "another"), leaseKeyOf(t, r.dir, "eve@example.com", "hers")
+	for id, key := range map[string]string{"good": good, "revoked": revoked, "hers": hers} {
+		r.key = key
+		r.lease(0, "shop", id, 3600)
+	}
+	r.key = good
+	only := func(began time.Time, ids ...string) {
+		t.Helper()
+		for i := range r.nodes {
+			require.Eventually(t, func() bool {
+				there, err := r.leases(r.url(i))
+				return err == nil && slices.Equal(ids, slices.Sorted(maps.Keys(there)))
+			}, 15*time.Second, 20*time.Millisecond, "r%d: %v", i+1, ids)
+			t.Logf("r%d has only %v after %s", i+1, ids, time.Since(began).Round(10*time.Millisecond))
+		}
+	}
+	only(time.Now(), "shop/good", "shop/hers", "shop/revoked")
+	r.key = hers
+	require.Equal(t, 403, r.send(http.MethodPut, r.url(1)+instancePath("shop", "good"), leaseOf("good", 3600), nil))
+	r.key = good
+	holon(t, "apikey", "revoke", revoked, "--data-dir", r.dir)
+	only(time.Now(), "shop/good", "shop/hers")
+	eve.ask(204, "DELETE", "/users/"+id, "")
+	only(time.Now(), "shop/good")
+}

@@ -1,0 +1,191 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/registry"
+)
+
+// TestRegistryPrometheus runs a real Prometheus with the example for it: it scrapes an instance that registers, under the
+// names that the file gives it, and holon itself, and no longer scrapes who has said goodbye. The registry is closed to anonymous readers.
+func TestRegistryPrometheus(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	needs(t, "prometheus", "promtool")
+	t.Parallel()
+	shipped := filepath.Join("..", "..", "configs", "examples", "prometheus.yaml")
+	out, err := exec.Command("promtool", "check", "config", shipped).CombinedOutput()
+	require.NoError(t, err, "%s", out)
+
+	dir := t.TempDir()
+	closed, key := filepath.Join(t.TempDir(), "holon.yaml"), filepath.Join(t.TempDir(), "holon.key")
+	require.NoError(t, os.WriteFile(closed, []byte("registry: {anonymous_read: false}"), 0o600))
+	node := start(t, dir, "--config", closed)
+	(&person{t: t, url: node.URL}).register("ada@example.com")
+	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/own/metrics" {
+			w.WriteHeader(http.StatusNotFound)
+			return
+		}
+		_, _ = io.WriteString(w, "shop_sales 42\n")
+	}))
+	t.Cleanup(shop.Close)
+	api := &person{t: t, url: node.URL, token: leaseKey(t, dir)}
+	path := instancePath("shop", "till-1")
+	api.ask(200, "PUT", path, fmt.Sprintf(`{"address":%q,"version":"2.1.0","ttl_seconds":300,"metadata":{"metrics_path":"/own/metrics"}}`,
+		strings.TrimPrefix(shop.URL, "http://")))
+
+	made, err := exec.Command(binary, "apikey", "create", "--owner", "ada@example.com", "--name", "prometheus", "--scope", "route:list-targets",
+		"--data-dir", dir).Output()
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(key, made, 0o600))
+	prometheus := startPrometheus(t, shipped, strings.NewReplacer("http://127.0.0.1:8080", node.URL, "127.0.0.1:7948", node.Admin,
+		"interval: 15s", "interval: 1s", "#authorization", "authorization", "/etc/prometheus/holon.key", key))
+	asked := func(query string, want ...string) {
+		t.Helper()
+		began := time.Now()
+		for all, err := prometheus.query(t, query); err != nil || !slices.Equal(all, want); all, err = prometheus.query(t, query) {
+			require.Less(t, time.Since(began), time.Minute, "%s: %v %v\n%s", query, all, err, prometheus.process)
+			<-time.After(50 * time.Millisecond)
+		}
+	}
+	asked(`shop_sales`, `instance=till-1 job=shop version=2.1.0 42`)
+	asked(`up{job="shop"}`, `instance=till-1 job=shop version=2.1.0 1`)
+	asked(`up{job="holon"}`, "instance="+node.Admin+" job=holon 1")
+	api.ask(204, "DELETE", path, "")
+	asked(`shop_sales`)
+}
+
+// TestRegistrySnippets runs the lease clients of the documentation: each registers, with a check that the instance passes,
+// repeats it at the heartbeat that it is told, also after a time without an answer, and says goodbye when it is ended.
+func TestRegistrySnippets(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir := t.TempDir()
+	node := start(t, dir)
+	(&person{t: t, url: node.URL}).register("ada@example.com")
+	r := &registries{t: t, dir: dir, key: leaseKey(t, dir), client: keepAlive(t)}
+	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/health" {
+			w.WriteHeader(http.StatusNotFound)
+		}
+	}))
+	t.Cleanup(shop.Close)
+	for tool, file := range map[string]string{"curl": "lease.sh", "python3": "lease.py"} {
+		t.Run(file, func(t *testing.T) {
+			t.Parallel()
+			needs(t, tool)
+			front := countedFront(t, node.URL)
+			path, err := filepath.Abs(filepath.Join("..", "..", "configs", "examples", file))
+			require.NoError(t, err)
+			c := exec.Command(path, tool, "one", shop.Listener.Addr().String())
+			c.Env = append(os.Environ(), "GATEWAY="+front.URL, "API_KEY="+r.key, "TTL=10", "CHECK=/health")
+			script := spawn(t, c)
+
+			health := func() string {
+				all, err := r.leases(node.URL)
+				if err != nil {
+					return err.Error()
+				}
+				return all[tool+"/one"].Health.Status
+			}
+			require.Eventually(t, func() bool { return health() == registry.Passing }, 15*time.Second, 20*time.Millisecond)
+			front.broken(1)
+			require.Eventually(t, func() bool { return front.count(http.MethodPut) >= 3 && front.idle() }, 15*time.Second, 20*time.Millisecond)
+			require.GreaterOrEqual(t, front.pause(), 1500*time.Millisecond, "nobody is asked all the time")
+			script.Stop()
+			require.Equal(t, 1, front.count(http.MethodDelete))
+			require.Empty(t, health(), "it is no longer there")
+			require.NotContains(t, script.FinalOutput(), r.key)
+		})
+	}
+}
+
+// front stands before a gateway and counts what it is asked.
+type front struct {
+	*httptest.Server
+	mu      sync.Mutex
+	asked   map[string][]time.Time
+	failing int
+	// busy is how many requests are under way: who is ended in the middle of one may say goodbye before it arrives.
+	busy int
+}
+
+func countedFront(t *testing.T, to string) *front {
+	t.Helper()
+	target, err := url.Parse(to)
+	require.NoError(t, err)
+	f := &front{asked: make(map[string][]time.Time)}
+	proxy := httputil.NewSingleHostReverseProxy(target)
+	f.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		f.mu.Lock()
+		f.asked[r.Method] = append(f.asked[r.Method], time.Now())
+		f.busy++
+		fail := f.failing > 0
+		if fail {
+			f.failing--
+		}
+		f.mu.Unlock()
+		defer func() {
+			f.mu.Lock()
+			defer f.mu.Unlock()
+			f.busy--
+		}()
+		if fail {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		proxy.ServeHTTP(w, r)
+	}))
+	t.Cleanup(f.Close)
+	return f
+}
+
+// broken has the next n requests fail.
+func (f *front) broken(n int) {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	f.failing = n
+}
+
+func (f *front) count(method string) int {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return len(f.asked[method])
+}
+
+func (f *front) idle() bool {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	return f.busy == 0
+}
+
+// pause is the shortest between two PUTs.
+func (f *front) pause() time.Duration {
+	f.mu.Lock()
+	defer f.mu.Unlock()
+	shortest, puts := time.Hour, f.asked[http.MethodPut]
+	for i := 1; i < len(puts); i++ {
+		shortest = min(shortest, puts[i].Sub(puts[i-1]))
+	}
+	return shortest
+}

@@ -1,0 +1,391 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"encoding/json"
+	"fmt"
+	"maps"
+	"math/rand/v2"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"slices"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/registry"
+)
+
+// TestRegistryFleet: services of three instances beat at any of three registry nodes, which are killed and started again at
+// random. Who lives is on every node but for one heartbeat, who is dead is on none TTL + 5 s later, and then all nodes list the
+// same.
+func TestRegistryFleet(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	services, ttl, beat, lasts := 50, 10, 3*time.Second, 11*time.Second // longer than who stops is seen
+	if testenv.Proving() {
+		services, ttl, beat, lasts = 1000, 30, 10*time.Second, time.Minute
+	}
+	r := startRegistries(t, 3)
+	h := startLessees(t, r, services, ttl, beat)
+	o := startObserver(t, h, window(200*time.Millisecond, time.Second))
+	registered := func(i int) bool {
+		all, err := r.leases(r.url(i))
+		return err == nil && len(all) == len(h.all)
+	}
+	require.Eventually(t, func() bool { return registered(0) && registered(1) && registered(2) }, 3*beat, 50*time.Millisecond)
+
+	before := make([]spent, 3)
+	began := time.Now()
+	h.quit(false, h.all[:len(h.all)/10]...)
+	h.quit(true, h.all[len(h.all)-len(h.all)/20:]...)
+	kills := 0
+	for time.Since(began) < lasts {
+		victims := rand.Perm(3)[:1+rand.IntN(2)] // one always knows all
+		for _, i := range victims {
+			before[i] = spentBy(r.nodes[i]).add(before[i])
+			r.kill(i)
+			kills++
+		}
+		<-time.After(time.Duration(rand.Int64N(int64(window(time.Second, 4*time.Second)))))
+		for _, i := range victims {
+			r.start(i)
+		}
+		<-time.After(time.Duration(rand.Int64N(int64(window(2*time.Second, 6*time.Second)))))
+	}
+	t.Logf("%d kills within %s", kills, time.Since(began).Round(time.Second))
+	t.Logf("all list the same after %s of quiet", o.alike(beat).Round(time.Millisecond))
+	o.end()
+	h.end()
+	var late time.Duration
+	for _, l := range h.all {
+		late = max(late, l.late)
+	}
+	for i, p := range r.nodes {
+		t.Logf("r%d: %s", i+1, spentBy(p).add(before[i]))
+	}
+	t.Logf("%d looks; missing for %s at the most (%s), dead and listed for %s (%s), %s between two beats", o.looks,
+		o.missing, o.missingWho, o.lingering, o.lingersWho, late.Round(time.Millisecond))
+	require.Empty(t, o.refused, "nodes that are ready answer")
+	require.LessOrEqual(t, o.missing, beat, o.missingWho)
+	require.LessOrEqual(t, o.lingering, time.Duration(ttl)*time.Second+5*time.Second, o.lingersWho)
+}
+
+// TestRegistryGuard has all clients fall silent, which is more likely to be a cut than the death of them all: nothing is gone,
+// the log says so, and who comes again is as before. When then a third stops, that third goes.
+func TestRegistryGuard(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	const ttl, size = 10, 15
+	r := startRegistries(t, 2)
+	h := startLessees(t, r, size/3, ttl, 2*time.Second)
+	states := func(i int) map[string]int {
+		n := make(map[string]int)
+		for _, l := range r.mustLeases(i) {
+			n[l.State]++
+		}
+		return n
+	}
+	on := func(patience time.Duration, want map[string]int, why string) {
+		t.Helper()
+		for i := range r.nodes {
+			require.Eventually(t, func() bool { return maps.Equal(want, states(i)) }, patience, 50*time.Millisecond, "r%d: %s %v", i+1, why, states(i))
+		}
+	}
+	on(10*time.Second, map[string]int{"ready": size}, "all are registered")
+
+	h.end()
+	silent := time.Now()
+	on(ttl*time.Second+5*time.Second, map[string]int{"overdue": size}, "all are kept, and shown to be late")
+	t.Logf("overdue %s after the last heartbeat", time.Since(silent).Round(100*time.Millisecond))
+	<-time.After(window(0, time.Until(silent.Add(ttl*time.Second+5*time.Second))))
+	for i, p := range r.nodes {
+		require.Equal(t, map[string]int{"overdue": size}, states(i))
+		p.AwaitOutput("REGISTRY GUARD HOLDS", `ERR`)
+	}
+
+	h = startLessees(t, r, size/3, ttl, 2*time.Second)
+	on(5*time.Second, map[string]int{"ready": size}, "who comes again is late no more")
+	if !testenv.Proving() {
+		return
+	}
+	for _, p := range r.nodes {
+		p.AwaitOutput("registry guard has ended")
+	}
+	h.quit(false, h.all[:size/3]...)
+	stopped := time.Now()
+	on(ttl*time.Second+5*time.Second, map[string]int{"ready": size - size/3}, "a third that stops is dead")
+	require.LessOrEqual(t, time.Since(stopped), ttl*time.Second+5*time.Second)
+	t.Logf("a third was gone %s after its last heartbeat", time.Since(stopped).Round(100*time.Millisecond))
+}
+
+// TestRegistryRestartedOneByOne kills every registry node, each as soon as the one before is ready again. Nobody beats
+// meanwhile: all that is known is what a node has learnt of the others before it says that it is ready.
+func TestRegistryRestartedOneByOne(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	r := startRegistries(t, 3)
+	for i := range 500 {
+		r.lease(0, fmt.Sprintf("svc-%d", i%100), fmt.Sprint(i/100), 600)
+	}
+	for i := range r.nodes {
+		require.Eventually(t, func() bool { return len(r.mustLeases(i)) == 500 }, 10*time.Second, 20*time.Millisecond)
+	}
+	for round := range 2 {
+		for i := range r.nodes {
+			r.kill(i)
+			r.start(i)
+			require.Len(t, r.mustLeases(i), 500, "r%d is ready, in round %d", i+1, round+1)
+		}
+	}
+}
+
+// TestRegistryPartition cuts three registry nodes from each other and has each take leases and goodbyes. Healed, each knows all
+// of both, and of what was written on two sides all know the same.
+func TestRegistryPartition(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	onMachine(t, func(m *machine) {
+		c := startCut(m)
+		for i := range 3 {
+			c.put(i, fmt.Sprintf("before-%d", i), "1.0.0")
+			c.put(i, fmt.Sprintf("stays-%d", i), "1.0.0")
+		}
+		c.all("before the cut", "before-0", "before-1", "before-2", "stays-0", "stays-1", "stays-2")
+
+		c.lines(false)
+		began := time.Now()
+		for i := range 3 {
+			c.put(i, fmt.Sprintf("during-%d", i), "1.0.0")
+			c.put(i, "both", fmt.Sprintf("1.0.%d", i))
+			c.ask(i, 204, "DELETE", instancePath("shop", fmt.Sprintf("before-%d", i)), "")
+		}
+		if testenv.Proving() { // else it is over before anybody has given up the others
+			c.alone(30 * time.Second)
+			t.Logf("each has given up the others %s after the cut", time.Since(began).Round(100*time.Millisecond))
+		}
+		<-time.After(time.Until(began.Add(window(2*time.Second, 40*time.Second))))
+		for i := range 3 {
+			want := []string{"both", fmt.Sprintf("during-%d", i), "stays-0", "stays-1", "stays-2"}
+			for j := range 3 {
+				if j != i {
+					want = append(want, fmt.Sprintf("before-%d", j))
+				}
+			}
+			slices.Sort(want)
+			if got := slices.Sorted(maps.Keys(c.shop(i))); !slices.Equal(got, want) {
+				m.fail("r%d cannot know more than %v, but says %v", i, want, got)
+			}
+		}
+
+		c.lines(true)
+		healed := time.Now()
+		c.all("after the cut", "both", "during-0", "during-1", "during-2", "stays-0", "stays-1", "stays-2")
+		t.Logf("all know the same %s after it was healed", time.Since(healed).Round(100*time.Millisecond))
+	})
+}
+
+// cut are three registry nodes with an address each, which can be taken away.
+type cut struct {
+	*machine
+	folder, token string
+}
+
+func startCut(m *machine) *cut {
+	c := &cut{machine: m, folder: m.t.TempDir()}
+	c.lines(true)
+	for i, modules := range []string{"gateway,registry,user", "gateway,registry", "gateway,registry"} {
+		ip := fmt.Sprintf("10.9.0.%d:", i+1)
+		c.run(fmt.Sprintf("r%d", i), c.folder, "-m", modules, "--insecure-network", "--gossip-addr", ip+"7946", "--node-addr", ip+"7947",
+			"--http-addr", c.at(i), "--admin-addr", fmt.Sprintf("127.0.0.1:%d", 9000+i), "--join", "10.9.0.1")
+	}
+	for i := range 3 {
+		c.sees(c.folder, fmt.Sprintf("r%d", i), "r0", "r1", "r2")
+	}
+	account := `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`
+	c.ask(0, 201, "POST", "/users", account)
+	holon(m.t, "user", "promote", "ada@example.com", "--data-dir", c.running["r0"].Dir, "--node", "r0")
+	var session struct {
+		Token string `json:"access_token"`
+	}
+	c.read(c.ask(0, 201, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`), &session)
+	c.token = session.Token
+	return c
+}
+
+func (c *cut) at(i int) string { return fmt.Sprintf("127.0.0.1:%d", 8000+i) }
+
+// lines takes the addresses of the nodes away, or gives them back.
+func (c *cut) lines(up bool) {
+	for i := range byte(3) {
+		if err := loopbackAddress(i+1, [4]byte{10, 9, 0, i + 1}, up); err != nil {
+			c.fail("address 10.9.0.%d: %v", i+1, err)
+		}
+	}
+}
+
+func (c *cut) put(i int, id, version string) {
+	c.ask(i, 200, "PUT", instancePath("shop", id), fmt.Sprintf(`{"address":"127.0.0.1:9","version":%q,"ttl_seconds":300}`, version))
+}
+
+// ask asks a node, again for a while if it cannot, and expects a code.
+func (c *cut) ask(i, code int, method, path, body string) []byte {
+	return c.machine.ask(c.at(i), code, method, path, c.token, body)
+}
+
+func (c *cut) read(raw []byte, into any) {
+	if err := json.Unmarshal(raw, into); err != nil {
+		c.fail("%v: %s", err, raw)
+	}
+}
+
+// shop are the instances that a node lists, by id.
+func (c *cut) shop(i int) map[string]registry.Instance {
+	var l registry.Listing
+	c.read(c.ask(i, 200, "GET", "/registry/services/shop", ""), &l)
+	out := make(map[string]registry.Instance)
+	for _, i := range l.Instances {
+		out[i.ID] = i
+	}
+	return out
+}
+
+// all waits until every node lists just these, and of each the same.
+func (c *cut) all(when string, want ...string) {
+	c.await(time.Minute, when, func() (bool, string) {
+		first := c.shop(0)
+		text := fmt.Sprint(first)
+		same := slices.Equal(slices.Sorted(maps.Keys(first)), want)
+		for i := 1; i < 3; i++ {
+			other := fmt.Sprint(c.shop(i))
+			same = same && other == fmt.Sprint(first)
+			text += "\n" + other
+		}
+		return same, text
+	})
+}
+
+// alone waits until every node believes itself to be so.
+func (c *cut) alone(patience time.Duration) {
+	c.await(patience, "alone", func() (bool, string) {
+		var text strings.Builder
+		for i := range 3 {
+			var r registry.NodesReply
+			c.read(c.ask(i, 200, "GET", "/registry/nodes", ""), &r)
+			for _, n := range r.Nodes {
+				if n.Name != fmt.Sprintf("r%d", i) && n.State == "ready" {
+					fmt.Fprintf(&text, "r%d sees %s; ", i, n.Name)
+				}
+			}
+		}
+		return text.Len() == 0, text.String()
+	})
+}
+
+func (c *cut) await(patience time.Duration, what string, reached func() (bool, string)) {
+	is, text := reached()
+	for over := time.Now().Add(patience); !is && time.Now().Before(over); is, text = reached() {
+		<-time.After(20 * time.Millisecond)
+	}
+	if !is {
+		c.fail("%s: %s", what, text)
+	}
+}
+
+// TestRegistryClockSkew has three registry nodes whose clocks are far apart. Leases live and end as everywhere: only what
+// passes on one node counts, and what was written last is right whatever time its writer had.
+//
+// No process can be given a clock of its own: static binaries read the kernel's, which has one for all. So the binary is built
+// anew with a file of it replaced (go build -overlay). That file has Go's own time.Now, so the whole node is off, and
+// everything compiles once more.
+func TestRegistryClockSkew(t *testing.T) {
+	testenv.LongProof(t)
+	program := buildSkewed(t)
+	t.Parallel()
+	const ttl, beat = 10, 2 * time.Second
+	off := 25 * time.Minute // certificates let the clocks of whole nodes differ by an hour
+	shifts := []time.Duration{off, 0, -off}
+	r := startRegistriesWith(t, len(shifts), func(i int, c *exec.Cmd) {
+		c.Path = program
+		c.Env = append(c.Env, "CLOCK_SHIFT="+shifts[i].String())
+	})
+	for i, shift := range shifts {
+		id := string('a' + rune(i))
+		r.lease(i, "clock", id, 60)
+		since := r.mustLeases(i)["clock/"+id].Since
+		require.WithinDuration(t, time.Now().Add(shift), since, time.Minute, "r%d has the clock that it was given", i+1)
+	}
+	for i := range shifts { // a goodbye is right after what another clock has written, where that is known
+		key, at := "clock/"+string('a'+rune(i)), (i+1)%3
+		require.Eventually(t, func() bool { _, is := r.mustLeases(at)[key]; return is }, 5*time.Second, 20*time.Millisecond, "%s at r%d", key, at+1)
+		r.goodbye(at, "clock", string('a'+rune(i)))
+	}
+	for round := range 6 { // what was written last is right
+		at := round % 3
+		r.lease(at, "row", "one", 60+round)
+		for i := range shifts {
+			require.Eventually(t, func() bool { return r.mustLeases(i)["row/one"].TTL == 60+round }, 5*time.Second, 20*time.Millisecond,
+				"r%d after r%d has written", i+1, at+1)
+		}
+	}
+	r.goodbye(0, "row", "one")
+
+	h := startLessees(t, r, 10, ttl, beat)
+	o := startObserver(t, h, 200*time.Millisecond)
+	o.alike(3 * beat)
+	h.quit(false, h.all[:6]...)
+	h.quit(true, h.all[6:9]...)
+	stopped := time.Now()
+	for i := range shifts { // each learns from those with other clocks
+		r.kill(i)
+		r.start(i)
+	}
+	<-time.After(time.Minute)
+	o.alike(ttl*time.Second + 5*time.Second)
+	t.Logf("all list the same, those that live, %s after others were stopped", time.Since(stopped).Round(10*time.Millisecond))
+	o.end()
+	t.Logf("%d looks; missing for %s at the most (%s), dead and listed for %s (%s)", o.looks, o.missing, o.missingWho, o.lingering, o.lingersWho)
+	require.Empty(t, o.refused, "nodes that are ready answer")
+	require.LessOrEqual(t, o.missing, beat, o.missingWho)
+	require.LessOrEqual(t, o.lingering, ttl*time.Second+5*time.Second, o.lingersWho)
+}
+
+// buildSkewed builds the program so that CLOCK_SHIFT sets its clock off.
+func buildSkewed(t *testing.T) string {
+	t.Helper()
+	file, from, to := filepath.Join(goRoot(t), "src", "time", "time.go"), "mono := runtimeNow()\n", "mono := runtimeNow()\n\tsec += shift\n"
+	beside := "package time\n\nimport \"syscall\"\n\nvar shift = readShift()\n\nfunc readShift() int64 {\n" +
+		"\ttext, _ := syscall.Getenv(\"CLOCK_SHIFT\")\n\td, _ := ParseDuration(text)\n\treturn int64(d / Second)\n}\n"
+	text, err := os.ReadFile(file)
+	require.NoError(t, err)
+	require.Equal(t, 1, strings.Count(string(text), from), "%s reads the clock in another way: %q", file, from)
+	dir := t.TempDir()
+	put := func(name, text string) string {
+		path := filepath.Join(dir, name)
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
+		return path
+	}
+	overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{
+		file: put("replaced.go", strings.Replace(string(text), from, to, 1)), filepath.Join(filepath.Dir(file), "shift.go"): put("shift.go", beside),
+	}})
+	require.NoError(t, err)
+	program, err := goBuild("../holon", "holon-skewed", "-overlay", put("overlay.json", string(overlay)))
+	require.NoError(t, err)
+	return program
+}
+
+func goRoot(t *testing.T) string {
+	t.Helper()
+	out, err := exec.Command("go", "env", "GOROOT").Output()
+	require.NoError(t, err)
+	return strings.TrimSpace(string(out))
+}

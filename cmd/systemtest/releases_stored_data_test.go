@@ -1,0 +1,349 @@
+package systemtest
+
+import (
+	"archive/tar"
+	"bytes"
+	"compress/gzip"
+	"database/sql"
+	"encoding/json"
+	"errors"
+	"flag"
+	"io"
+	"io/fs"
+	"net"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/postgres/postgrestest"
+	"holon/transport/trust"
+)
+
+// unpack returns a folder with what a release has left behind, and what it had answered.
+func unpack(t *testing.T, release string) (dir string, k kept) {
+	t.Helper()
+	raw, err := os.ReadFile(filepath.Join(releaseFolder(release), "answers.json"))
+	require.NoError(t, err)
+	require.NoError(t, json.Unmarshal(raw, &k))
+	f, err := os.Open(filepath.Join(releaseFolder(release), "files.tar.gz"))
+	require.NoError(t, err)
+	defer f.Close()
+	z, err := gzip.NewReader(f)
+	require.NoError(t, err)
+	dir = t.TempDir()
+	for files := tar.NewReader(z); ; {
+		head, err := files.Next()
+		if errors.Is(err, io.EOF) {
+			return dir, k
+		}
+		require.NoError(t, err)
+		content, err := io.ReadAll(files)
+		require.NoError(t, err)
+		path := filepath.Join(dir, filepath.FromSlash(head.Name))
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		require.NoError(t, os.WriteFile(path, content, 0o600))
+	}
+}
+
+// TestKeptReleases opens what earlier releases have left behind, and reads all of it.
+func TestKeptReleases(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	for release := range releaseCommits {
+		settings, err := filepath.Abs(filepath.Join(releaseFolder(release), "holon.yaml"))
+		require.NoError(t, err)
+		t.Run(release+"/data of a killed node", func(t *testing.T) {
+			t.Parallel()
+			dir, k := unpack(t, release)
+			node := startBinary(t, k.binary(t), filepath.Join(dir, "data"), "--config", settings)
+			k.requireWhole(t, node)
+			if k.Planned != nil {
+				k.requireTrusted(t, node, filepath.Join(dir, "edge.pem"))
+			}
+		})
+		backups := []string{"backup"}
+		if release != "0.1" && release != "0.2" {
+			backups = append(backups, "continuous")
+			t.Run(release+"/moved module", func(t *testing.T) {
+				t.Parallel()
+				dir, k := unpack(t, release)
+				source, target := startMovers(t, k.binary(t), dir)
+				target.AwaitDelivered()
+				k.requireWhole(t, source)
+				require.NoFileExists(t, filepath.Join(source.Dir, "order.db"), "the record of the move overrules the source's flags")
+				source.Run("move", "order", "--to", source.Name)
+				target.Stop()
+				(&person{t: t, url: source.URL, token: k.Key}).ask(200, "GET", "/orders/"+k.Orders[len(k.Orders)-1]["id"].(string), "") // the key owner's order
+			})
+		}
+		for _, backup := range backups {
+			t.Run(release+"/"+backup, func(t *testing.T) {
+				t.Parallel()
+				dir, k := unpack(t, release)
+				restored := filepath.Join(dir, "restored")
+				runBinary(t, k.binary(t), "restore", "--config", "none", "--from", filepath.Join(dir, backup), "--data-dir", restored)
+				k.requireWholeWithSessions(t, "sqlite", filepath.Join(restored, "user.db"), "sessions", restored)
+			})
+		}
+		dump, err := os.ReadFile(filepath.Join(releaseFolder(release), "database.sql"))
+		if errors.Is(err, fs.ErrNotExist) {
+			continue // from before data could be on a server
+		}
+		require.NoError(t, err)
+		t.Run(release+"/database", func(t *testing.T) {
+			t.Parallel()
+			var k kept
+			raw, err := os.ReadFile(filepath.Join(releaseFolder(release), "database.json"))
+			require.NoError(t, err)
+			require.NoError(t, json.Unmarshal(raw, &k))
+			database := postgrestest.Database(t)
+			db, err := sql.Open("pgx", database)
+			require.NoError(t, err)
+			_, err = db.ExecContext(t.Context(), string(dump))
+			require.NoError(t, errors.Join(err, db.Close()))
+			k.requireWholeWithSessions(t, "pgx", database, `"user".sessions`, t.TempDir(), "--database", database)
+		})
+	}
+}
+
+// binary is today's program with the modules that the release had.
+func (k *kept) binary(t *testing.T) string {
+	t.Helper()
+	if k.Planned == nil {
+		return binary
+	}
+	return reminderBinary(t)
+}
+
+// requireTrusted joins a gateway with a certificate that the release has issued. On loopback a node also accepts strangers,
+// so the proof is that it renews the certificate.
+func (k *kept) requireTrusted(t *testing.T, node *process, bundle string) {
+	t.Helper()
+	edge := startBinary(t, k.binary(t), t.TempDir(), "--name", "edge", "-m", "gateway", "--bundle", bundle, "--join", node.GossipAddr())
+	(&person{t: t, url: edge.URL, token: k.Key}).ask(200, "GET", "/orders", "")
+	text, err := os.ReadFile(bundle)
+	require.NoError(t, err)
+	old, err := trust.ParseBundle(text)
+	require.NoError(t, err)
+	renewed, err := old.Renew(t.Context(), new(net.Dialer).DialContext, node.GossipAddr())
+	require.NoError(t, err)
+	require.Equal(t, old.Subject, renewed.Subject)
+}
+
+// requireWholeWithSessions starts a node on the data, and checks its sessions before it calls requireWhole. No session lasts for more
+// than a year, so it first shifts the times in the table of sessions, as if the release had written them just now.
+func (k *kept) requireWholeWithSessions(t *testing.T, driver, database, table, dir string, args ...string) {
+	t.Helper()
+	if k.OpenSession != "" {
+		db, err := sql.Open(driver, database)
+		require.NoError(t, err)
+		_, err = db.ExecContext(t.Context(), `UPDATE `+table+` SET used_at = $1, created_at = created_at - used_at + $1,
+			expires_at = expires_at - used_at + $1, kept_until = kept_until - used_at + $1`, time.Now().UnixMicro())
+		require.NoError(t, errors.Join(err, db.Close()))
+	}
+	node := startBinary(t, k.binary(t), dir, args...)
+	if bob := (&person{t: t, url: node.URL}); k.OpenSession != "" {
+		bob.token = bob.refresh(200, k.OpenSession).field(t, "access_token")
+		bob.ask(200, "GET", "/orders", "")
+		require.Equal(t, "invalid_refresh_token", bob.refresh(401, k.EndedSession).field(t, "code"))
+	}
+	k.requireWhole(t, node)
+}
+
+func (p *person) refresh(code int, token string) answer {
+	p.t.Helper()
+	return p.ask(code, "POST", "/sessions/refresh", `{"refresh_token":"`+token+`"}`)
+}
+
+// requireWhole holds a node to all that was answered, and to what follows from it once the events have had their effect.
+func (k *kept) requireWhole(t *testing.T, node *process) {
+	t.Helper()
+	node.AwaitDelivered()
+	ada := &person{t: t, url: node.URL}
+	ada.signIn("ada@example.com")
+	list := func(path string) (items []map[string]any) {
+		require.NoError(t, json.Unmarshal(ada.ask(200, "GET", path, "").raw, &struct {
+			Items *[]map[string]any `json:"items"`
+		}{&items}))
+		return items
+	}
+	orders, users := list("/orders"), list("/users")
+	require.Len(t, orders, len(k.Orders))
+	count := map[any]float64{}
+	for i, was := range k.Orders {
+		for field, value := range was {
+			require.Equal(t, value, orders[i][field], field)
+		}
+		if was["status"] != "cancelled" {
+			count[was["user_id"]]++
+		}
+	}
+	require.Len(t, users, len(k.Users))
+	for i, was := range k.Users {
+		for _, field := range []string{"id", "name", "email", "created_at"} {
+			require.Equal(t, was[field], users[i][field], field)
+		}
+		require.InDelta(t, count[was["id"]], users[i]["order_count"], 0, "%v", users[i])
+	}
+	if k.Planned != nil {
+		k.Planned.requireKept(t, ada, node, "overdue")
+	}
+	changed := ada.ask(200, "PUT", "/users/"+users[0]["id"].(string)+"/password", `{"current_password":"correct horse","password":"correct horse"}`)
+	ada.refresh(200, changed.field(t, "refresh_token"))
+	(&person{t: t, url: node.URL, token: k.Key}).ask(200, "GET", "/orders", "") // a new password ends no API key
+}
+
+var keepAs = flag.String("keep-release", "", "the release of which TestKeepRelease makes testdata/releases/RELEASE")
+
+// kept is what a release answered, for later ones to answer too.
+type kept struct {
+	Password string `json:"password"`
+	// Key is an API key of the first user.
+	Key    string           `json:"key"`
+	Users  []map[string]any `json:"users"`
+	Orders []map[string]any `json:"orders"`
+	// Planned is nil for release 0.1, which was kept without the module reminder.
+	Planned *planned `json:"planned"`
+	// OpenSession and EndedSession are refresh tokens. They are empty for the releases before 0.3, which had no sessions.
+	OpenSession  string `json:"open_session"`
+	EndedSession string `json:"ended_session"`
+}
+
+func releaseFolder(release string) string { return filepath.Join("testdata", "releases", release) }
+
+// setting is a line of the reference that would set something.
+var setting = regexp.MustCompile(`(?m)^( *)#([a-z_]+:)`)
+
+// TestKeepRelease makes what a release leaves behind, with its own binary: the data dir of a node that was killed while events
+// and timers waited, a backup, a continuous backup, two nodes after a move, a certificate, a PostgreSQL dump, a configuration with
+// every setting, and what it had answered. It runs on demand; docs/releases.md has the command.
+func TestKeepRelease(t *testing.T) {
+	if *keepAs == "" {
+		t.Skip("on demand: -keep-release RELEASE")
+	}
+	old := buildRelease(t, *keepAs)
+	release := func(args ...string) []byte { return runBinary(t, old, args...) }
+	root, folder := t.TempDir(), releaseFolder(*keepAs)
+	dir, saved := filepath.Join(root, "data"), filepath.Join(root, "backup")
+	continuous := filepath.Join(root, "continuous")
+	require.NoError(t, os.Mkdir(continuous, 0o700))
+	k, node := leaveBehind(t, old, dir, "--backup-to", continuous)
+	node.backedUp()
+	release("backup", "--to", saved, "--data-dir", dir, "--config", "none")
+	require.Len(t, node.planned().Timers.Items, 2, "the overdue timer has fired too early")
+	node.Kill()
+	release("cluster", "bundle", "edge=gateway", "--ttl", "876000h", "--to", root, "--data-dir", dir, "--config", "none")
+
+	release("restore", "--from", saved, "--data-dir", filepath.Join(root, "source"), "--config", "none")
+	source, target := startMovers(t, old, root)
+	source.Run("move", "order", "--to", target.Name)
+	for _, n := range []*process{source, target} {
+		n.Kill()
+		// By the time that a test starts these nodes, their ports may belong to others.
+		require.NoError(t, os.RemoveAll(filepath.Join(n.Dir, "nodes", n.Name, "peers.json")))
+	}
+
+	require.NoError(t, os.MkdirAll(folder, 0o755))
+	settings := setting.ReplaceAll(release("config", "reference"), []byte("$1$2"))
+	require.NoError(t, os.WriteFile(filepath.Join(folder, "holon.yaml"), settings, 0o644))
+	k.write(t, filepath.Join(folder, "answers.json"))
+	pack(t, root, filepath.Join(folder, "files.tar.gz"))
+	database := postgrestest.Database(t)
+	release("db", "init", database)
+	k, node = leaveBehind(t, old, t.TempDir(), "--database", database)
+	require.Len(t, node.planned().Timers.Items, 2, "the overdue timer has fired too early")
+	node.Kill()
+	dump, err := exec.CommandContext(t.Context(), "pg_dump", "--no-owner", "--inserts", database).Output()
+	require.NoError(t, err)
+	dump = regexp.MustCompile(`(?m)^(--.*|\\.*|)\n`).ReplaceAll(dump, nil) // comments, and what only psql understands
+	require.NoError(t, os.WriteFile(filepath.Join(folder, "database.sql"), dump, 0o644))
+	k.write(t, filepath.Join(folder, "database.json"))
+}
+
+// startMovers starts the source and the target of a move, with the flags that they had before it.
+func startMovers(t *testing.T, path, root string) (source, target *process) {
+	t.Helper()
+	source = startBinary(t, path, filepath.Join(root, "source"))
+	return source, startBinary(t, path, filepath.Join(root, "target"), "--name", "target", "-m", "none", "--join", source.GossipAddr())
+}
+
+// leaveBehind has a node of a release do all that leaves something, and returns what it answered. Events wait when it returns.
+func leaveBehind(t *testing.T, old, dir string, args ...string) (kept, *process) {
+	t.Helper()
+	release := func(args ...string) []byte { return runBinary(t, old, args...) }
+	node := startBinary(t, old, dir, args...)
+
+	k := kept{Password: "correct horse"}
+	ada, bob := &person{t: t, url: node.URL}, &person{t: t, url: node.URL}
+	ada.register("ada@example.com")
+	bob.register("bob@example.com")
+	release("user", "promote", "ada@example.com", "--data-dir", dir, "--config", "none")
+	ada.signIn("ada@example.com")
+	out := release("apikey", "create", "--owner", "ada@example.com", "--name", "kept", "--scope", "module:order", "--data-dir", dir, "--config", "none")
+	k.Key = string(regexp.MustCompile(`holon_[a-z0-9]+_[a-z0-9]+`).Find(out))
+	first := ada.ask(201, "POST", "/orders", oneBook)
+	ada.ask(200, "POST", "/orders/"+first.field(t, "id")+"/confirm", "")
+	second := bob.ask(201, "POST", "/orders", oneBook)
+	bob.ask(200, "POST", "/orders/"+second.field(t, "id")+"/cancel", "")
+	const signIn = `{"email":"bob@example.com","password":"correct horse"}`
+	k.OpenSession = bob.refresh(200, bob.ask(201, "POST", "/sessions", signIn).field(t, "refresh_token")).field(t, "refresh_token")
+	ended := bob.ask(201, "POST", "/sessions", signIn)
+	k.EndedSession = ended.field(t, "refresh_token")
+	bob.ask(204, "DELETE", "/sessions/"+ended.field(t, "session_id"), "")
+	k.Planned = new(plan(t, ada, node))
+	node.AwaitDelivered()
+	release("drain", node.Name, "--data-dir", dir, "--config", "none") // from here on events wait
+	bob.ask(201, "POST", "/orders", oneBook)
+	bob.ask(201, "POST", "/orders", oneBook)
+	require.NoError(t, json.Unmarshal(ada.ask(200, "GET", "/users", "").raw, &struct {
+		Items *[]map[string]any `json:"items"`
+	}{&k.Users}))
+	require.NoError(t, json.Unmarshal(ada.ask(200, "GET", "/orders", "").raw, &struct {
+		Items *[]map[string]any `json:"items"`
+	}{&k.Orders}))
+	ada.remind("overdue", time.Now().Add(10*time.Second)) // its time comes when the node is dead
+	return k, node
+}
+
+func (k *kept) write(t *testing.T, path string) {
+	t.Helper()
+	answers, err := json.MarshalIndent(k, "", "  ")
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(path, append(answers, '\n'), 0o644))
+}
+
+// pack writes a folder into an archive.
+func pack(t *testing.T, root, to string) {
+	t.Helper()
+	var b bytes.Buffer
+	z, err := gzip.NewWriterLevel(&b, gzip.BestCompression)
+	require.NoError(t, err)
+	w := tar.NewWriter(z)
+	require.NoError(t, filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
+		if err != nil || d.IsDir() {
+			return err
+		}
+		content, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		name, err := filepath.Rel(root, path)
+		if err == nil {
+			err = w.WriteHeader(&tar.Header{Name: name, Mode: 0o600, Size: int64(len(content))})
+		}
+		if err == nil {
+			_, err = w.Write(content)
+		}
+		return err
+	}))
+	require.NoError(t, w.Close())
+	require.NoError(t, z.Close())
+	require.NoError(t, os.WriteFile(to, b.Bytes(), 0o644))
+}

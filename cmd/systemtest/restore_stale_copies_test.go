@@ -1,0 +1,199 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"fmt"
+	"os"
+	"path/filepath"
+	"slices"
+	"sync"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/terminal/exit"
+	"holon/modules/modulestest/testenv"
+)
+
+// TestCopiesOfAStore moves a module's data to other nodes, by a restore and by a copy of the folder. Whoever comes with what
+// it was copied from is refused: what was written since is not in there.
+func TestCopiesOfAStore(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	s := startSplit(t, t.TempDir())
+	ada := &person{t: t, url: s.gateway.URL}
+	ada.register("ada@example.com")
+	ada.ask(201, "POST", "/orders", oneBook)
+	to, restored := filepath.Join(t.TempDir(), "backup"), t.TempDir()
+	holon(t, "backup", "--to", to, "--node", "order", "--data-dir", s.dir)
+	s.order.Stop()
+
+	second := func(dir string) *process {
+		t.Helper()
+		return launch(t, dir, "--name", "second", "-m", "order", "--join", s.gossip())
+	}
+	write := func(p *process) {
+		t.Helper()
+		p.AwaitStarted()
+		ada.ask(201, "POST", "/orders", oneBook)
+		p.Stop()
+	}
+	holon(t, "restore", "--from", to, "--data-dir", restored)
+	write(second(restored))
+	write(second(restored))
+	p := s.launch("order")
+	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
+	p.AwaitOutput("on node second at ")
+
+	copied := filepath.Join(t.TempDir(), "copied")
+	require.NoError(t, os.CopyFS(copied, os.DirFS(restored)))
+	write(second(copied))
+	p = second(restored)
+	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
+	p.AwaitOutput("and what was written there is missing here", "the same command with --new-store order")
+	second(copied).AwaitStarted()
+	require.Len(t, ada.allOrders(), 4)
+}
+
+// TestRestoreIsKnownToAllGroupings restores a monolith's data, and runs it on other nodes of the folder and back.
+func TestRestoreIsKnownToAllGroupings(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	dir := t.TempDir()
+	s := startSplit(t, dir)
+	ada := &person{t: t, url: s.gateway.URL}
+	ada.register("ada@example.com")
+	ada.ask(201, "POST", "/orders", oneBook)
+	s.order.AwaitDelivered()
+	s.stop()
+
+	to := filepath.Join(t.TempDir(), "backup")
+	whole := start(t, dir)
+	holon(t, "backup", "--to", to, "--data-dir", dir)
+	whole.Stop()
+	holon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
+	start(t, dir).Stop()
+
+	s = startSplit(t, dir)
+	ada.url = s.gateway.URL
+	ada.signIn("ada@example.com")
+	require.Len(t, ada.allOrders(), 1)
+	s.stop()
+	start(t, dir).Stop()
+}
+
+// TestCopyOfARunningNode is missing what was written after it was made, so it is refused once the node has gone.
+func TestCopyOfARunningNode(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	s := startSplit(t, t.TempDir())
+	ada := &person{t: t, url: s.gateway.URL}
+	ada.register("ada@example.com")
+	ada.ask(201, "POST", "/orders", oneBook)
+	copied := filepath.Join(t.TempDir(), "copied")
+	require.NoError(t, os.CopyFS(copied, os.DirFS(s.dir)))
+	ada.ask(201, "POST", "/orders", oneBook)
+	s.order.Stop()
+	p := launch(t, copied, "--name", "second", "-m", "order", "--join", s.gossip())
+	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
+	p.AwaitOutput("and what was written there is missing here")
+	s.launch("order").AwaitStarted()
+	require.Len(t, ada.allOrders(), 2)
+}
+
+// TestFrozenNodeComesBack suspends a node, puts its module back from a backup elsewhere, and lets the first one go on. It finds out
+// before it answers anything: whatever clients were told is in the store that counts.
+func TestFrozenNodeComesBack(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	t.Parallel()
+	pauses := []time.Duration{6 * time.Second}
+	if testenv.Proving() {
+		pauses = []time.Duration{6 * time.Second, 20 * time.Second, 40 * time.Second, 70 * time.Second}
+	}
+	var runs sync.WaitGroup // not t.Parallel, which would keep other tests from running while these only wait
+	for i, pause := range pauses {
+		module := [...]string{"order", "user"}[i%2]
+		runs.Go(func() { t.Run(fmt.Sprint(module, " for ", pause), func(t *testing.T) { freeze(t, module, pause) }) })
+	}
+	runs.Wait()
+}
+
+func freeze(t *testing.T, module string, frozen time.Duration) {
+	busy := window(time.Second, 4*time.Second) // of ordering before the node wakes
+	s := startSplit(t, t.TempDir())
+	old := map[string]*process{"order": s.order, "user": s.user}[module]
+	load := newLoad(t, loadOptions{perSecond: 200}, s.gateway.URL)
+	old.AwaitDelivered()
+	to, restored := filepath.Join(t.TempDir(), "backup"), t.TempDir()
+	holon(t, "backup", "--to", to, "--node", module, "--data-dir", s.dir)
+
+	require.NoError(t, old.Freeze())
+	woken := time.Now().Add(frozen)
+	holon(t, "restore", "--from", to, "--data-dir", restored)
+	second := start(t, restored, "--name", "second", "-m", module, "--join", s.gossip())
+	require.Eventually(t, func() bool { // or an order goes to the frozen node, and nobody knows what became of it
+		var seen admin.MemberList
+		require.NoError(t, admin.Client{Name: "g", AdminAddr: s.gateway.Admin}.Get(t.Context(), "/members", &seen))
+		return slices.ContainsFunc(seen.Homes, func(h admin.MemberHome) bool { return h.Module == module && h.Node == "second" }) &&
+			!slices.ContainsFunc(seen.Nodes, func(n admin.Member) bool { return n.Node == module }) // calls follow the view, which lags behind homes
+	}, 10*time.Second, 10*time.Millisecond)
+
+	load.requireOrder()
+	<-time.After(time.Until(woken) - busy)
+	load.start()
+	<-time.After(time.Until(woken))
+	old.Signal(syscall.SIGCONT)
+	require.Equal(t, exit.InUse, old.Wait(), "%s", old)
+	old.AwaitOutput("node second at "+second.NodeAddr()+" now runs module "+module, "events that may be missing there are listed in "+s.dir)
+	old.RequireNoOutput("panic")
+	load.awaitOrders(50)
+	load.requireExact(slices.DeleteFunc([]*process{s.order, s.user, second}, func(p *process) bool { return p == old })...)
+}
+
+// TestFrozenNodeMeetsItsCopy suspends a node and has a copy of its data go on under its name, as a machine that was restored from a
+// snapshot does. The first one wakes at the worst moment, when the copy has just become the home.
+func TestFrozenNodeMeetsItsCopy(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	times := 1
+	if testenv.Proving() {
+		times = 5
+	}
+	for i := range times {
+		t.Run(fmt.Sprint(i), meetCopy)
+	}
+}
+
+func meetCopy(t *testing.T) {
+	s := &split{t: t, dir: t.TempDir()}
+	s.gateway = start(t, s.dir, "--name", "g", "-m", "gateway,registry")
+	s.user = s.launch("user")
+	s.user.AwaitStarted()
+	run := func(dir string) *process {
+		p := launch(t, dir, "--name", "order", "-m", "order", "--join", s.gossip())
+		p.URL = s.gateway.URL
+		return p
+	}
+	first, second := t.TempDir(), filepath.Join(t.TempDir(), "copy")
+	old := run(first)
+	old.AwaitStarted()
+	load := startLoad(t, loadOptions{perSecond: flatOut}, s.gateway.URL)
+	load.awaitOrders(50)
+
+	require.NoError(t, old.Freeze())
+	require.NoError(t, os.CopyFS(second, os.DirFS(first)))
+	heir := run(second)
+	heir.AwaitStarted()
+	old.Signal(syscall.SIGCONT)
+	require.Equal(t, exit.InUse, old.Wait(), "%s", old)
+	load.awaitOrders(50)
+	load.requireExact(heir)
+}

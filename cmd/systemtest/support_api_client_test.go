@@ -1,0 +1,205 @@
+package systemtest
+
+import (
+	"bytes"
+	"cmp"
+	"encoding/json"
+	"io"
+	"maps"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+// person uses the public API of a process.
+type person struct {
+	t     testing.TB
+	url   string
+	token string
+	// client is http.DefaultClient if it is nil.
+	client *http.Client
+}
+
+// answer is what came back.
+type answer struct {
+	code   int
+	header http.Header
+	raw    []byte
+}
+
+// field returns a string field of a JSON answer.
+func (a answer) field(t testing.TB, name string) string {
+	t.Helper()
+	var m map[string]any
+	require.NoError(t, json.Unmarshal(a.raw, &m), "%s", a.raw)
+	s, _ := m[name].(string)
+	return s
+}
+
+// try asks and returns an error where the connection breaks. headers are name and value by turns.
+func (p *person) try(method, path, body string, headers ...string) (answer, error) {
+	r, err := http.NewRequestWithContext(p.t.Context(), method, p.url+path, bytes.NewBufferString(body))
+	if err != nil {
+		return answer{}, err
+	}
+	if body != "" {
+		r.Header.Set("Content-Type", "application/json")
+	}
+	if p.token != "" {
+		r.Header.Set("Authorization", "Bearer "+p.token)
+	}
+	for i := 0; i < len(headers); i += 2 {
+		r.Header.Set(headers[i], headers[i+1])
+	}
+	resp, err := cmp.Or(p.client, http.DefaultClient).Do(r)
+	if err != nil {
+		return answer{}, err
+	}
+	raw, err := io.ReadAll(resp.Body)
+	if err != nil {
+		return answer{}, err
+	}
+	return answer{resp.StatusCode, resp.Header, raw}, resp.Body.Close()
+}
+
+// ask asks, expects a code and returns the answer.
+func (p *person) ask(code int, method, path, body string, headers ...string) answer {
+	p.t.Helper()
+	a, err := p.try(method, path, body, headers...)
+	require.NoError(p.t, err)
+	require.Equal(p.t, code, a.code, "%s %s: %s", method, path, a.raw)
+	return a
+}
+
+// register makes an account and signs in; it returns the account's id.
+func (p *person) register(email string) string {
+	p.t.Helper()
+	a := p.ask(201, "POST", "/users", `{"name":"Ada Lovelace","email":"`+email+`","password":"correct horse"}`)
+	p.signIn(email)
+	return a.field(p.t, "id")
+}
+
+func (p *person) signIn(email string) {
+	p.t.Helper()
+	a := p.ask(201, "POST", "/sessions", `{"email":"`+email+`","password":"correct horse"}`)
+	p.token = a.field(p.t, "access_token")
+}
+
+// bodyOf is the body of a client's nth order.
+func bodyOf(n int) string {
+	if n%2 == 0 {
+		return oneBook
+	}
+	return strings.Replace(oneBook, "EUR", "JPY", 1)
+}
+
+type storedOrder struct {
+	ID       string `json:"id"`
+	Status   string `json:"status"`
+	Currency string `json:"currency"`
+	Total    int64  `json:"total"`
+}
+
+// allOrders walks the pages of the person's orders.
+func (p *person) allOrders() []storedOrder {
+	p.t.Helper()
+	var out []storedOrder
+	for cursor := ""; ; {
+		a := p.ask(200, "GET", "/orders?limit=200&cursor="+cursor, "")
+		var page struct {
+			Items      []storedOrder `json:"items"`
+			NextCursor string        `json:"next_cursor"`
+		}
+		require.NoError(p.t, json.Unmarshal(a.raw, &page))
+		out = append(out, page.Items...)
+		if cursor = page.NextCursor; cursor == "" {
+			return out
+		}
+	}
+}
+
+// orderSums are the number and the totals of an account's orders that are not cancelled.
+type orderSums struct {
+	Count  int              `json:"order_count"`
+	Totals map[string]int64 `json:"order_totals"`
+}
+
+// sums returns the person's orders by id, their sums, and the sums that module user has counted from events.
+func (p *person) sums(user string) (orders map[string]storedOrder, stored, counted orderSums) {
+	p.t.Helper()
+	orders, stored.Totals = make(map[string]storedOrder), make(map[string]int64)
+	for _, o := range p.allOrders() {
+		require.Zero(p.t, orders[o.ID], "listed twice") // NotContains would walk the whole map
+		orders[o.ID] = o
+		if o.Status != "cancelled" {
+			stored.Count++
+			stored.Totals[o.Currency] += o.Total
+		}
+	}
+	require.NoError(p.t, json.Unmarshal(p.ask(200, "GET", "/users/"+user, "").raw, &counted))
+	return orders, stored, counted
+}
+
+// exact returns the person's orders by id. It fails the test unless module user has counted exactly these.
+func (p *person) exact(user string) map[string]storedOrder {
+	p.t.Helper()
+	orders, stored, counted := p.sums(user)
+	require.Equal(p.t, stored, counted, "module user's sums differ from the orders")
+	return orders
+}
+
+// agrees waits until module user has counted exactly the person's orders.
+func (p *person) agrees(user string) {
+	p.t.Helper()
+	require.Eventually(p.t, func() bool {
+		_, stored, counted := p.sums(user)
+		return stored.Count == counted.Count && maps.Equal(stored.Totals, counted.Totals)
+	}, 30*time.Second, 50*time.Millisecond, "module user's sums never match the orders")
+}
+
+// leaseKey is a key of ada's for leases of all names.
+func leaseKey(t *testing.T, dir string) string {
+	t.Helper()
+	return leaseKeyOf(t, dir, "ada@example.com", "leases")
+}
+
+func leaseKeyOf(t *testing.T, dir, owner, name string) string {
+	t.Helper()
+	out := holon(t, "apikey", "create", "--owner", owner, "--name", name, "--scope", "registry:*", "--data-dir", dir)
+	return apiKeys.FindString(out)
+}
+
+// apiKeys finds one in what a command has printed.
+var apiKeys = regexp.MustCompile(`holon_[a-z0-9]+_[a-z0-9]+`)
+
+const oneBook = `{"currency":"EUR","items":[{"sku":"book-1","quantity":1,"unit_price":4997}]}`
+
+// once sends a request that the client library does not repeat by itself: its body cannot be had again.
+func (p *person) once(client *http.Client, method, path, body string, code int) bool {
+	r, err := http.NewRequestWithContext(p.t.Context(), method, p.url+path, io.NopCloser(strings.NewReader(body)))
+	if err != nil {
+		p.t.Error(err)
+		return false
+	}
+	r.Header.Set("Authorization", "Bearer "+p.token)
+	if body == "" {
+		r.Body = nil
+	} else {
+		r.Header.Set("Content-Type", "application/json")
+	}
+	resp, err := client.Do(r)
+	if err != nil {
+		p.t.Errorf("%s %s is lost: %v", method, path, err)
+		return false
+	}
+	raw, err := io.ReadAll(resp.Body)
+	if err != nil || resp.Body.Close() != nil || resp.StatusCode != code {
+		p.t.Errorf("%s %s: %d %s %v", method, path, resp.StatusCode, raw, err)
+		return false
+	}
+	return true
+}

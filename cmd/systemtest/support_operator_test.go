@@ -1,0 +1,238 @@
+package systemtest
+
+import (
+	"cmp"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/cmd/internal/terminal/exit"
+)
+
+var commandBlock = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
+
+// procedure returns the commands under a heading of a page in docs, block by block, without prompts, comments and output.
+func procedure(t *testing.T, page, heading string) (blocks [][]string) {
+	t.Helper()
+	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", page))
+	require.NoError(t, err)
+	_, section, found := strings.Cut(string(raw), "# "+heading+"\n")
+	require.True(t, found, "%s has no heading %q", page, heading)
+	section, _, _ = strings.Cut(section, "\n##")
+	for _, block := range commandBlock.FindAllStringSubmatch(section, -1) {
+		var commands []string
+		for line := range strings.Lines(strings.ReplaceAll(block[2], "\\\n", "")) {
+			line, prompted := strings.CutPrefix(line, "$ ")
+			if line, _, _ = strings.Cut(line, " # "); prompted || block[1] == "sh" {
+				commands = append(commands, strings.TrimSpace(line))
+			}
+		}
+		blocks = append(blocks, commands)
+	}
+	require.NotEmpty(t, blocks, "%s has no commands under %q", page, heading)
+	return blocks
+}
+
+// operator types the commands of the manual into a shell while customers order. Its folder has the default data dir, and stands in
+// for /backups and /usr/local/bin.
+type operator struct {
+	t         *testing.T
+	home, dir string
+	sh        *shell
+	// words are what the pages write and what is typed for it, by turns. Later pairs win.
+	words []string
+	nodes map[string]*process
+	// prepare changes the command of each node before it runs; it may be nil.
+	prepare func(*exec.Cmd)
+	// gateway is the URL of the gateway that started last.
+	gateway string
+	// load is nil until open.
+	load *orderLoad
+	// loss is what the test's restore must undo. It is zero while nothing may be lost.
+	loss loss
+}
+
+func newOperator(t *testing.T) *operator {
+	t.Helper()
+	return newOperatorIn(t, t.TempDir())
+}
+
+func newOperatorIn(t *testing.T, home string) *operator {
+	t.Helper()
+	o := &operator{t: t, home: home, dir: filepath.Join(home, "holon-data"), nodes: map[string]*process{}}
+	bin, backups := filepath.Join(home, "bin"), filepath.Join(home, "backups")
+	require.NoError(t, os.Mkdir(bin, 0o755))
+	require.NoError(t, os.Mkdir(backups, 0o755))
+	require.NoError(t, os.Symlink(binary, filepath.Join(bin, "holon")))
+	o.means("sudo ", "", " /backups/", " "+backups+"/", "/usr/local/bin", bin)
+	o.sh = openShell(t, home, "PATH="+bin+":"+os.Getenv("PATH"), "GORACE=atexit_sleep_ms=0")
+	t.Cleanup(func() { _ = o.sh.cmd.Wait() }) // the test's context has ended it
+	return o
+}
+
+// means sets what is typed for words of the pages, by turns.
+func (o *operator) means(words ...string) { o.words = slices.Concat(words, o.words) }
+
+// follow types the commands of a block, each of which must succeed, and returns what they print. While the shop is open, orders are
+// answered before each command and after the last.
+func (o *operator) follow(commands []string) (printed string) {
+	o.t.Helper()
+	for _, line := range commands {
+		o.serve()
+		printed += o.enter(exit.OK, line)
+	}
+	o.serve()
+	return printed
+}
+
+// timed follows a block of one command, and says when that ran.
+func (o *operator) timed(commands []string) period {
+	o.t.Helper()
+	require.Len(o.t, commands, 1)
+	o.serve()
+	defer o.serve()
+	return during(func() { o.enter(exit.OK, commands[0]) })
+}
+
+// enter types a command and expects an exit code. holon run gets a terminal of its own.
+func (o *operator) enter(code int, line string) string {
+	o.t.Helper()
+	line = strings.NewReplacer(o.words...).Replace(line)
+	if flags, ok := strings.CutPrefix(line, "holon run "); ok {
+		p := o.launch(strings.Fields(flags)...)
+		if code == exit.OK {
+			o.await(p)
+			return p.AwaitOutput("node ready")
+		}
+		require.Equal(o.t, code, p.Wait(), "%s: %s", line, p)
+		return p.FinalOutput()
+	}
+	defer o.hurry()()
+	out := o.sh.must(code, line)
+	if words := strings.Fields(line); slices.Contains(words, "drain") && slices.Contains(words, "--exit") {
+		require.Equal(o.t, exit.OK, o.nodes[words[2]].Wait())
+	}
+	return out
+}
+
+// joined are the flags of a node that joins those which run.
+const joined = " --join 127.0.0.1:7946"
+
+// run starts a node with these flags.
+func (o *operator) run(flags string) {
+	o.t.Helper()
+	o.enter(exit.OK, "holon run "+flags)
+}
+
+// launch starts the installed binary on free ports. The default gossip address stands for that of a node which runs.
+func (o *operator) launch(flags ...string) *process {
+	o.t.Helper()
+	dir := o.dir
+	if i := slices.Index(flags, "--data-dir"); i >= 0 {
+		dir = flags[i+1]
+	}
+	if i := slices.Index(flags, "127.0.0.1:7946"); i >= 0 {
+		flags[i] = o.running()[0].GossipAddr()
+	}
+	installed := nodetest.Program{Path: filepath.Join(o.home, "bin", "holon"), Prepare: o.prepare}
+	return &process{installed.Launch(o.t, dir, append(flags, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")...), o.t}
+}
+
+// await waits for a node, and sends the customers to it if it is the gateway.
+func (o *operator) await(p *process) {
+	o.t.Helper()
+	p.AwaitStarted()
+	o.nodes[p.Name] = p
+	if p.runs("gateway") {
+		if o.gateway = p.URL; o.load != nil {
+			o.load.setGateway(p.URL)
+		}
+	}
+}
+
+// runs reports whether the node was started with a module.
+func (p *process) runs(module string) bool {
+	i := slices.Index(p.Cmd.Args, "-m")
+	return i < 0 || slices.Contains(strings.Split(p.Cmd.Args[i+1], ","), module)
+}
+
+// running are the nodes that have not ended, by name.
+func (o *operator) running() (nodes []*process) {
+	for _, p := range o.nodes {
+		if !p.Exited() {
+			nodes = append(nodes, p)
+		}
+	}
+	slices.SortFunc(nodes, func(a, b *process) int { return cmp.Compare(a.Name, b.Name) })
+	return nodes
+}
+
+// The customers are fast during commands and while a test waits for orders. Otherwise they leave the CPU to nodes that start.
+const slowOrderRate, fastOrderRate = 15, 150
+
+// open starts the customers.
+func (o *operator) open() {
+	o.t.Helper()
+	o.load = startLoad(o.t, loadOptions{perSecond: slowOrderRate, maxClients: 4, allowMissingOrders: true}, o.gateway)
+}
+
+// hurry speeds the customers up, if there are any, until done is called.
+func (o *operator) hurry() (done func()) {
+	if o.load == nil {
+		return func() {}
+	}
+	o.load.setRate(fastOrderRate)
+	return func() { o.load.setRate(slowOrderRate) }
+}
+
+// awaitOrders waits for n more orders, if there are customers.
+func (o *operator) awaitOrders(n int) {
+	o.t.Helper()
+	if o.load != nil {
+		defer o.hurry()()
+		o.load.awaitOrders(n)
+	}
+}
+
+// pause calls do while no request is in progress.
+func (o *operator) pause(do func()) {
+	o.load.stop()
+	do()
+	o.load.start()
+}
+
+// serve waits for more orders to be answered, unless a module is away.
+func (o *operator) serve() {
+	o.t.Helper()
+	for _, module := range []string{"gateway", "user", "order"} {
+		if !slices.ContainsFunc(o.running(), func(p *process) bool { return p.runs(module) }) {
+			return
+		}
+	}
+	o.awaitOrders(8)
+}
+
+// check sends the customers home, and fails unless all they were answered is there and counted, except for what had to be lost.
+func (o *operator) check() {
+	o.t.Helper()
+	o.serve()
+	o.load.stop()
+	o.requireSettled()
+}
+
+// requireSettled is that check while no request is under way.
+func (o *operator) requireSettled() {
+	o.t.Helper()
+	for _, p := range o.running() {
+		p.AwaitDelivered()
+	}
+	o.load.awaitCounts() // the nodes may still be comparing their modules
+	o.load.requireExactAfter(o.loss, o.running()...)
+}

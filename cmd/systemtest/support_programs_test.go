@@ -1,0 +1,82 @@
+package systemtest
+
+import (
+	"context"
+	"io/fs"
+	"net/http"
+	"os"
+	"testing/fstest"
+
+	"go.uber.org/fx"
+
+	"holon/cmd/internal/program"
+	"holon/modules"
+	"holon/modules/broker"
+	"holon/modules/broker/eventbridge"
+	"holon/modules/broker/kafka"
+	"holon/modules/broker/rabbitmq"
+	"holon/modules/broker/webhook"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/order"
+	"holon/modules/order/orderfx"
+	"holon/modules/registry/registryfx"
+	"holon/modules/user/userfx"
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+// four returns the modules that the tests run. The list repeats that of cmd/holon, so that a fork can add a module there without
+// changing these tests.
+func four() []modules.Module {
+	return []modules.Module{
+		gatewayfx.With(apiInfo),
+		orderfx.Module(),
+		registryfx.Module(),
+		userfx.Module(),
+	}
+}
+
+// brokers returns the kinds of brokers that come with holon.
+func brokers() []broker.Kind {
+	return []broker.Kind{eventbridge.Kind(), kafka.Kind(), rabbitmq.Kind(), webhook.Kind()}
+}
+
+// apiInfo opens the OpenAPI document.
+var apiInfo = gatewayfx.Options{
+	License: "Apache-2.0",
+	Description: "Errors are RFC 9457 problems; switch on their `code`. Times are RFC 3339 in UTC, money is in minor " +
+		"units, and lists are paginated. Any route may respond with 414 or 431 if the URL or the headers are too large, with 429 if the " +
+		"client is over its rate limit, and with 500, without details, if the server fails.",
+}
+
+// exportURLVariable names the service to which the module export sends orders.
+const exportURLVariable = "EXPORT_URL"
+
+var exportJobs = contract.Subscriber{Name: "export.orders", Topics: []contract.AnyTopic{order.WasCreated}, Concurrency: 2}
+
+// withExport is a team's program, with a module that sends each order to a slow service.
+func withExport() program.Program {
+	send := func(ctx context.Context, o order.Order) error {
+		host, err := os.Hostname()
+		if err != nil {
+			return err
+		}
+		request, err := http.NewRequestWithContext(ctx, http.MethodPut, os.Getenv(exportURLVariable)+"/"+host+"/"+o.ID, nil)
+		if err != nil {
+			return err
+		}
+		response, err := http.DefaultClient.Do(request)
+		if err != nil {
+			return err
+		}
+		return response.Body.Close()
+	}
+	return program.Program{Name: "shop", Modules: append(four(), modules.Module{
+		Name: "export", About: "sends orders elsewhere", Subscribers: []contract.Subscriber{exportJobs},
+		Offer: fx.Options(
+			modules.Storage(func() (fs.FS, error) { return fstest.MapFS{}, nil }),
+			modules.Subscriptions(func() []events.Subscription {
+				return []events.Subscription{events.Subscribe(exportJobs, events.OnPrepared(order.WasCreated, send, func(context.Context, order.Order) error { return nil }))}
+			})),
+	})}
+}

@@ -1,0 +1,223 @@
+//go:build linux
+
+package systemtest
+
+import (
+	"bufio"
+	"context"
+	"encoding/json"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"strconv"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/modules/registry"
+)
+
+// registries are nodes that each run the gateway and the registry, and one that knows users, all in one data dir.
+type registries struct {
+	t    *testing.T
+	dir  string
+	user *process
+	// nodes are the processes, for who starts and kills them. at is where they take requests, "" while they do not, for all.
+	nodes  []*process
+	at     []atomic.Pointer[string]
+	key    string
+	client *http.Client
+	// change is made to the command of a node before it runs.
+	change func(i int, c *exec.Cmd)
+}
+
+// startRegistries starts so many of them, and makes an API key that may lease any name.
+func startRegistries(t *testing.T, n int) *registries {
+	t.Helper()
+	return startRegistriesWith(t, n, func(int, *exec.Cmd) {})
+}
+
+func startRegistriesWith(t *testing.T, n int, change func(i int, c *exec.Cmd)) *registries {
+	t.Helper()
+	r := &registries{t: t, dir: t.TempDir(), nodes: make([]*process, n), at: make([]atomic.Pointer[string], n), client: keepAlive(t), change: change}
+	r.user = start(t, r.dir, "--name", "user", "-m", "user")
+	for i := range n {
+		r.start(i)
+	}
+	ada := &person{t: t, url: r.url(0)}
+	ada.register("ada@example.com")
+	r.key = leaseKey(t, r.dir)
+	return r
+}
+
+// keepAlive is a client for many requests at once, for one test.
+func keepAlive(t *testing.T) *http.Client {
+	c := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}}
+	t.Cleanup(c.CloseIdleConnections)
+	return c
+}
+
+// start starts a node, on ports that nobody knows before, and returns when it is ready.
+func (r *registries) start(i int) {
+	r.t.Helper()
+	r.nodes[i] = launchWith(r.t, r.dir, func(c *exec.Cmd) { r.change(i, c) }, "--name", fmt.Sprintf("r%d", i+1), "-m", "gateway,registry",
+		"--join", r.user.GossipAddr())
+	r.nodes[i].AwaitStarted()
+	r.at[i].Store(&r.nodes[i].URL)
+}
+
+// kill is kill -9.
+func (r *registries) kill(i int) {
+	r.at[i].Store(new(string))
+	r.nodes[i].Kill()
+}
+
+// url is where a node takes requests, "" while it does not.
+func (r *registries) url(i int) string {
+	if at := r.at[i].Load(); at != nil {
+		return *at
+	}
+	return ""
+}
+
+// send asks one gateway, and returns the status of its answer, 0 for none.
+func (r *registries) send(method, url, body string, into any) int {
+	q, err := http.NewRequestWithContext(r.t.Context(), method, url, strings.NewReader(body))
+	if err != nil {
+		return 0
+	}
+	if body != "" {
+		q.Header.Set("Content-Type", "application/json")
+	}
+	q.Header.Set("Authorization", "Bearer "+r.key)
+	resp, err := r.client.Do(q)
+	if err != nil {
+		return 0
+	}
+	defer resp.Body.Close()
+	raw, err := io.ReadAll(resp.Body)
+	if err != nil || into != nil && resp.StatusCode < 300 && json.Unmarshal(raw, into) != nil {
+		return 0
+	}
+	return resp.StatusCode
+}
+
+// lease puts a lease through a node, and expects it to be taken.
+func (r *registries) lease(i int, service, id string, ttl int) {
+	r.t.Helper()
+	require.Equal(r.t, 200, r.send(http.MethodPut, r.url(i)+instancePath(service, id), leaseOf(id, ttl), nil), "%s/%s", service, id)
+}
+
+// goodbye ends one through a node.
+func (r *registries) goodbye(i int, service, id string) {
+	r.t.Helper()
+	require.Equal(r.t, 204, r.send(http.MethodDelete, r.url(i)+instancePath(service, id), "", nil), "%s/%s", service, id)
+}
+
+func instancePath(service, id string) string {
+	return "/registry/services/" + service + "/instances/" + id
+}
+
+// leaseOf is what an instance says of itself; nothing listens there.
+func leaseOf(id string, ttl int) string {
+	return fmt.Sprintf(`{"address":"127.0.0.1:9","version":"1.2.0","ttl_seconds":%d,"metadata":{"rack":%q}}`, ttl, id)
+}
+
+// leases are all that a node lists, page by page, by service and id.
+func (r *registries) leases(at string) (map[string]registry.Instance, error) {
+	out := make(map[string]registry.Instance)
+	for cursor, more := "", true; more; more = cursor != "" {
+		var page struct {
+			Services   []registry.Listing `json:"services"`
+			NextCursor string             `json:"next_cursor"`
+		}
+		if code := r.send(http.MethodGet, at+"/registry/services?limit=200&cursor="+url.QueryEscape(cursor), "", &page); code != 200 {
+			return nil, fmt.Errorf("GET /registry/services of %s: %d", at, code)
+		}
+		for _, s := range page.Services {
+			for _, i := range s.Instances {
+				if i.Kind == registry.KindLease {
+					out[s.Name+"/"+i.ID] = i
+				}
+			}
+		}
+		cursor = page.NextCursor
+	}
+	return out, nil
+}
+
+// mustLeases are those of a node that is there.
+func (r *registries) mustLeases(i int) map[string]registry.Instance {
+	r.t.Helper()
+	all, err := r.leases(r.url(i))
+	require.NoError(r.t, err)
+	return all
+}
+
+// spent is what a process has used.
+type spent struct {
+	cpu time.Duration
+	// rss and peak are in KiB. wire is what calls of other nodes have sent and received, in bytes; gossip is not in it.
+	rss, peak int
+	wire      float64
+}
+
+func (u spent) String() string {
+	return fmt.Sprintf("CPU %s, RSS %d MiB (at most %d MiB), %.1f MiB on the wire", u.cpu.Round(10*time.Millisecond), u.rss>>10, u.peak>>10, u.wire/(1<<20))
+}
+
+// add counts a life that has ended before this one.
+func (u spent) add(before spent) spent {
+	return spent{u.cpu + before.cpu, u.rss, max(u.peak, before.peak), u.wire + before.wire}
+}
+
+// spentBy looks at a process that runs. What cannot be seen is 0.
+func spentBy(p *process) (u spent) {
+	proc := fmt.Sprintf("/proc/%d/", p.PID())
+	raw, _ := os.ReadFile(proc + "stat")
+	_, behind, _ := strings.Cut(string(raw), ") ")
+	if f := strings.Fields(behind); len(f) > 13 {
+		user, _ := strconv.Atoi(f[11])
+		system, _ := strconv.Atoi(f[12])
+		u.cpu = time.Duration(user+system) * (time.Second / 100) // USER_HZ is 100 on all that Go runs on
+	}
+	raw, _ = os.ReadFile(proc + "status")
+	for line := range strings.Lines(string(raw)) {
+		if f := strings.Fields(line); len(f) > 1 && f[0] == "VmRSS:" {
+			u.rss, _ = strconv.Atoi(f[1])
+		} else if len(f) > 1 && f[0] == "VmHWM:" {
+			u.peak, _ = strconv.Atoi(f[1])
+		}
+	}
+	u.wire = metricSum("http://"+p.Admin, "holon_wire_bytes_total")
+	return u
+}
+
+// metricSum adds up a family of a node's metrics.
+func metricSum(admin, family string) (sum float64) {
+	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
+	defer cancel()
+	q, err := http.NewRequestWithContext(ctx, http.MethodGet, admin+"/metrics", nil)
+	if err != nil {
+		return 0
+	}
+	resp, err := http.DefaultClient.Do(q)
+	if err != nil {
+		return 0
+	}
+	defer resp.Body.Close()
+	for lines := bufio.NewScanner(resp.Body); lines.Scan(); {
+		if name, _, _ := strings.Cut(lines.Text(), "{"); name == family {
+			f := strings.Fields(lines.Text())
+			v, _ := strconv.ParseFloat(f[len(f)-1], 64)
+			sum += v
+		}
+	}
+	return sum
+}

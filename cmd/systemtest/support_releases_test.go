@@ -1,0 +1,160 @@
+package systemtest
+
+import (
+	"encoding/json"
+	"errors"
+	"fmt"
+	"os"
+	"os/exec"
+	"path/filepath"
+	"strings"
+	"sync"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/program"
+	"holon/cmd/systemtest/testdata/reminder"
+)
+
+// latestRelease is the only release that make check builds. make prove builds the others too.
+const latestRelease = "0.3"
+
+// releaseCommits has the commit of each release.
+var releaseCommits = map[string]string{"0.1": "47fb551", "0.2": "86a1bbc", "0.3": "59d527e"}
+
+// builtReleases has a func() (string, error) for each release, which builds it once.
+var builtReleases sync.Map
+
+// buildRelease returns the binary of a release from the repository's history. Without its commit the test is skipped, and fails in CI.
+func buildRelease(t *testing.T, release string) string {
+	t.Helper()
+	require.Contains(t, releaseCommits, release)
+	commit := releaseCommits[release]
+	if out, err := exec.CommandContext(t.Context(), "git", "cat-file", "-e", commit+"^{commit}").CombinedOutput(); err != nil {
+		missing := fmt.Sprintf("git has no commit %s to build; use a whole clone (git fetch --unshallow): %v: %s", commit, err, out)
+		require.Empty(t, os.Getenv("CI"), missing)
+		t.Skip(missing)
+	}
+	build, _ := builtReleases.LoadOrStore(release, sync.OnceValues(func() (string, error) { return buildCommit(release, commit) }))
+	file, err := build.(func() (string, error))()
+	require.NoError(t, err)
+	return file
+}
+
+// buildCommit builds a release, with the module reminder if the release has schedules.
+func buildCommit(release, commit string) (string, error) {
+	source, archive := filepath.Join(built, commit), filepath.Join(built, commit+".tar")
+	for _, args := range [][]string{
+		{"git", "-C", filepath.Join("..", ".."), "archive", "--prefix", commit + "/", "-o", archive, commit},
+		{"tar", "-xf", archive, "-C", built},
+	} {
+		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
+			return "", fmt.Errorf("%v: %w: %s", args, err, out)
+		}
+	}
+	main := filepath.Join(source, "cmd", "holon")
+	if _, err := os.Stat(filepath.Join(source, "modules", "storage", "schedule")); err == nil {
+		if err := errors.Join(
+			os.CopyFS(filepath.Join(main, "reminder"), os.DirFS(filepath.Join("testdata", "reminder"))),
+			os.WriteFile(filepath.Join(main, "main.go"), []byte(mainWithReminder), 0o600),
+		); err != nil {
+			return "", err
+		}
+	}
+	// With the compiler flags of the present build, every package that has not changed since comes from the build cache.
+	return goBuild(main, "holon-"+release, "-ldflags", "-s -w -X main.version="+release)
+}
+
+const mainWithReminder = `package main
+
+import (
+	"os"
+
+	"holon/cmd"
+	"holon/cmd/holon/reminder"
+)
+
+var version string
+
+func main() { os.Exit(cmd.Program{Name: "holon", Version: version, Modules: append(all(), reminder.Module())}.Main()) }
+`
+
+// withReminder is the tested program with a module that has timers and a schedule.
+func withReminder() program.Program {
+	p := tested
+	p.Modules = append(four(), reminder.Module())
+	return p
+}
+
+// reminderBinary is the binary of withReminder.
+func reminderBinary(t *testing.T) string {
+	t.Helper()
+	path, err := exec.LookPath("holon-reminder")
+	require.NoError(t, err)
+	return path
+}
+
+// remind sets a timer.
+func (p *person) remind(text string, at time.Time) {
+	p.t.Helper()
+	body, err := json.Marshal(reminder.Reminder{Text: text, At: at})
+	require.NoError(p.t, err)
+	p.ask(200, "POST", "/reminders/", string(body))
+}
+
+// requireReminded waits until these timers and runs of the schedule have taken effect, and no others.
+func (p *person) requireReminded(want ...string) {
+	p.t.Helper()
+	var texts []string
+	require.Eventually(p.t, func() bool {
+		texts = strings.Fields(string(p.ask(200, "GET", "/reminders/", "").raw))
+		return len(texts) >= len(want)
+	}, 30*time.Second, 20*time.Millisecond, "want %v, got %v", want, &texts)
+	require.ElementsMatch(p.t, want, texts)
+}
+
+// planned is what a node says of its timers and schedules.
+type planned struct {
+	Timers    admin.TimerList    `json:"timers"`
+	Schedules admin.ScheduleList `json:"schedules"`
+}
+
+func (p *process) planned() (now planned) {
+	p.t.Helper()
+	node := admin.Client{AdminAddr: p.Admin}
+	require.NoError(p.t, node.Get(p.t.Context(), "/events/due", &now.Timers))
+	require.NoError(p.t, node.Get(p.t.Context(), "/schedules", &now.Schedules))
+	for i := range now.Timers.Items {
+		now.Timers.Items[i].Due = now.Timers.Items[i].Due.UTC()
+	}
+	for i := range now.Schedules.Items {
+		s := &now.Schedules.Items[i]
+		s.Next, s.Began, s.Ended = s.Next.UTC(), s.Began.UTC(), s.Ended.UTC()
+	}
+	return now
+}
+
+// plan leaves a timer that has fired, one that waits for a century, and a schedule that has run once.
+func plan(t *testing.T, client *person, node *process) planned {
+	t.Helper()
+	client.remind("fired", time.Now())
+	client.remind("waiting", time.Now().AddDate(100, 0, 0))
+	node.Run("schedules", "run", reminder.Sweep)
+	client.requireReminded("fired", reminder.Sweep)
+	require.Eventually(t, func() bool { return !node.planned().Schedules.Items[0].Ended.IsZero() }, 10*time.Second, 10*time.Millisecond)
+	return node.planned()
+}
+
+// requireKept requires that a node has what plan left, and can go on with it. Due are the timers that were set after plan.
+func (was planned) requireKept(t *testing.T, client *person, node *process, due ...string) {
+	t.Helper()
+	due = append(due, "fired", reminder.Sweep)
+	client.requireReminded(due...)
+	require.Equal(t, was, node.planned())
+	node.Run("events", "due", reminder.IsDue.Name, "waiting", "--now")
+	node.Run("schedules", "run", reminder.Sweep)
+	client.requireReminded(append(due, "waiting", reminder.Sweep)...)
+}
