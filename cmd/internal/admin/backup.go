@@ -17,7 +17,8 @@ type BackupReply struct {
 	Dir string `json:"dir"`
 	// SameDisk is true if the backup is on the same disk as the data, so that a disk failure would destroy both.
 	SameDisk bool `json:"same_disk"`
-	// MovedFilesDir is set after a backup for a move. It is the folder into which the modules' original files were moved.
+	// MovedFilesDir is set if the backup was made to move the modules to a new data dir. It is the folder in which their original files
+	// were set aside.
 	MovedFilesDir string `json:"aside,omitempty"`
 	backup.Manifest
 }
@@ -47,21 +48,21 @@ type ContinuousBackup struct {
 	IntervalSeconds float64 `json:"every_seconds"`
 	// Modules lists the modules in the backup. Only modules on SQLite are included.
 	Modules []string `json:"modules"`
-	// Generation is the folder of the backup that receives the changes, as NODE/GENERATION. A generation is one full copy and the
-	// changes since. The field is empty until the first copy is complete.
+	// Generation is the backup folder that currently receives changes, as NODE/GENERATION. Each such folder holds one full copy and
+	// the changes since. The field is empty until the first copy is complete.
 	Generation string `json:"generation,omitempty"`
 	// Copying is true while a full copy is being made.
 	Copying bool `json:"copying,omitempty"`
-	// LagSeconds is the age of the oldest commit that a restore would lack, or 0 if there is none. It leaves out UnsavedModules, which
-	// have no known copy at the target.
+	// LagSeconds is the age of the oldest commit that is not backed up yet, or 0 if there is none. It does not cover UnsavedModules,
+	// which are the modules with no known copy in the backup.
 	LagSeconds     float64  `json:"lag_seconds"`
 	UnsavedModules []string `json:"unsaved,omitempty"`
 	// Fault is the error of the last attempt, if that failed.
 	Fault      string    `json:"fault,omitempty"`
 	FaultSince time.Time `json:"fault_since,omitzero"`
-	// ConflictingGeneration is a generation that another node has written to under this node's name.
+	// ConflictingGeneration names a backup folder that another node has written to, using this node's name.
 	ConflictingGeneration string `json:"rival,omitempty"`
-	// SameDisk is true if the target is on the same disk as the data, so that a disk failure would destroy both.
+	// SameDisk is true if the backup is on the same disk as the data, so that a disk failure would destroy both.
 	SameDisk bool `json:"same_disk,omitempty"`
 }
 

@@ -14,15 +14,15 @@ import (
 	"holon/transport/contract"
 )
 
-// Brokers lists the outlets and inlets of one node, or of several nodes after [Brokers.Merge]. A node of an earlier release reports
-// none.
+// Brokers lists a node's connections to external message brokers. An outlet sends events to a broker, and an inlet receives events
+// from a broker. [Brokers.Merge] combines the lists of several nodes. A node of an earlier release reports empty lists.
 type Brokers struct {
 	Outlets []OutletStatus `json:"outlets,omitempty"`
 	Inlets  []InletStatus  `json:"inlets,omitempty"`
 }
 
-// OutletStatus describes how an outlet sends the events of one module. Its backlog is reported separately, under the name from
-// [OutletStatus.Subscriber].
+// OutletStatus is the state of an outlet, which sends a module's events to an external broker. The outlet's backlog is reported
+// separately, like that of any subscriber.
 type OutletStatus struct {
 	Name   string `json:"name"`
 	Module string `json:"module"`
@@ -31,9 +31,9 @@ type OutletStatus struct {
 	To         string   `json:"to"`
 	Topics     []string `json:"topics"`
 	MaxBacklog int      `json:"max_backlog"`
-	// Node is the node that reported the fields below. It is empty in the result of [ConfiguredBrokers].
+	// Node is the node that reported the outlet's runtime state. It is empty if the status was built from the configuration alone.
 	Node string `json:"node,omitempty"`
-	// Since and Reason say since when and why events have been waiting. They are empty while the broker accepts events.
+	// Since is when the broker stopped accepting events, and Reason says why. Both are empty while the broker accepts events.
 	Since  time.Time `json:"since,omitzero"`
 	Reason string    `json:"reason,omitempty"`
 	// NextAttempt is the time of the next retry while events are waiting. It is zero if that time is unknown.
@@ -44,7 +44,8 @@ type OutletStatus struct {
 	DroppedSince time.Time `json:"dropped_since,omitzero"`
 }
 
-// InletStatus describes an inlet. Its counters start at zero when the node starts.
+// InletStatus is the state of an inlet, which receives events from an external broker. Its counters start at zero when the node
+// starts.
 type InletStatus struct {
 	Name   string `json:"name"`
 	Module string `json:"module"`
@@ -52,7 +53,7 @@ type InletStatus struct {
 	Kind   string   `json:"kind"`
 	From   string   `json:"from"`
 	Topics []string `json:"topics"`
-	// Node is the node that reported the state. It is empty in the result of [ConfiguredBrokers].
+	// Node is the node that reported the inlet's runtime state. It is empty if the status was built from the configuration alone.
 	Node     string    `json:"node,omitempty"`
 	State    string    `json:"state,omitempty"`
 	Since    time.Time `json:"since,omitzero"`
@@ -63,20 +64,20 @@ type InletStatus struct {
 	Ignored  int64     `json:"ignored"`
 }
 
-// OutletPrefix begins the subscriber name of an outlet. InletPrefix begins the name of an inlet in a [LiveMap]. No module name has
-// either prefix.
+// These prefixes distinguish broker connections from modules, whose names never have them. OutletPrefix begins the subscriber name of
+// a connection that sends events. InletPrefix begins the name of a connection that receives events, in a [LiveMap].
 const (
 	OutletPrefix = "outlet."
 	InletPrefix  = "inlet."
 )
 
-// inletStatesByPriority lists the states of an inlet, lowest priority first. If its replicas differ, the state with the highest
-// priority is shown.
+// inletStatesByPriority ranks the states of a connection that receives from a broker, lowest first. If nodes report different states
+// for the same connection, the highest is shown.
 var inletStatesByPriority = []string{"standby", "paused", "connecting", "receiving", inletFailing}
 
 const inletFailing = "failing"
 
-// ConfiguredBrokers returns the outlets and inlets that are configured for the named modules. The result has no runtime state.
+// ConfiguredBrokers returns the broker connections that are configured for the named modules. The result has no runtime state.
 func ConfiguredBrokers(p modules.Placement, names []string) (b Brokers) {
 	for _, module := range names {
 		for _, o := range p.Outlets {
@@ -108,7 +109,7 @@ func configuredInlet(in broker.Inlet) InletStatus {
 	return s
 }
 
-// Merge adds the report of another node. Counters are summed. If one node reports a problem and another does not, the problem is kept.
+// Merge adds another node's broker connections to b, and sums their counters. A problem that only one of the nodes reports is kept.
 func (b *Brokers) Merge(other Brokers) {
 	for _, o := range other.Outlets {
 		at := slices.IndexFunc(b.Outlets, func(k OutletStatus) bool { return k.Name == o.Name && k.Module == o.Module })
@@ -151,18 +152,19 @@ func (b *Brokers) sort() {
 	slices.SortFunc(b.Inlets, func(x, y InletStatus) int { return strings.Compare(x.Name, y.Name) })
 }
 
-// Subscriber returns the name that --subscriber takes for the outlet.
+// Subscriber returns the name under which this broker connection subscribes to events, such as "outlet.billing".
 func (o OutletStatus) Subscriber() string { return OutletPrefix + o.Name }
 
-// DescribeDropped describes the dropped deliveries, and returns the arguments of the command that sends them again.
+// DescribeDropped returns a sentence about the events that were dropped because the broker's backlog was full. It also returns the
+// arguments of the command that sends these events again.
 func (o OutletStatus) DescribeDropped() (description, replayArgs string) {
 	description = fmt.Sprintf("outlet %s has dropped %s of %s, because its backlog was full (max_backlog)",
 		o.Name, terminal.Plural(int(o.Dropped), "event", "events"), o.Module)
 	return description, fmt.Sprintf("events replay --subscriber %s --since %s --node %s", o.Subscriber(), terminal.Timestamp(o.DroppedSince), o.Node)
 }
 
-// Failing reports whether the inlet cannot receive because of an error.
+// Failing reports whether an error prevents receiving from the broker.
 func (in InletStatus) Failing() bool { return in.State == inletFailing }
 
-// AckedCount returns how many messages the inlet has acknowledged.
+// AckedCount returns how many messages from the broker have been acknowledged.
 func (in InletStatus) AckedCount() int64 { return in.Stored + in.Repeated + in.Parked + in.Ignored }

@@ -42,8 +42,8 @@ type Client struct {
 	UserAgent string
 }
 
-// Get sends a GET request and decodes the JSON response into out. It sends no token, because another process may have taken over the
-// port of a stopped node.
+// Get sends a GET request and decodes the JSON response into out. It omits the secret admin token, because the node may have stopped
+// and another process may now own its port.
 func (c Client) Get(ctx context.Context, path string, out any) error {
 	_, err := c.Do(ctx, RequestTimeout, http.MethodGet, path, nil, out, "")
 	return err
@@ -54,7 +54,7 @@ func (c Client) Post(ctx context.Context, path string, in, out any) error {
 	return c.PostWithTimeout(ctx, commandTimeout, path, in, out)
 }
 
-// PostWithTimeout is [Client.Post] with a timeout that the caller chooses.
+// PostWithTimeout sends an authenticated command, and decodes the JSON response into out. It gives up after timeout.
 func (c Client) PostWithTimeout(ctx context.Context, timeout time.Duration, path string, in, out any) error {
 	code, err := c.Do(ctx, timeout, http.MethodPost, path, in, out, c.Token)
 	if err == nil && code != http.StatusOK {
@@ -86,8 +86,8 @@ func (c Client) CallMethod(ctx context.Context, method string, request []byte) (
 	return out.Reply, nil
 }
 
-// Do sends in as JSON, decodes the response into out, and returns the HTTP status. A problem response, or one that is not JSON,
-// becomes a [ResponseError].
+// Do sends one HTTP request with the JSON body in, and decodes the response into out. It returns the HTTP status. An error response,
+// or a response that is not JSON, becomes a [ResponseError].
 func (c Client) Do(
 	ctx context.Context, timeout time.Duration, method, path string, in, out any, token string,
 ) (code int, err error) {
@@ -173,7 +173,7 @@ func (c Client) explainNoResponse(err error, timeout time.Duration) error {
 // ResponseError is an error response from a node. Commands use its fields to distinguish kinds of errors.
 type ResponseError struct {
 	Status int
-	// Code is the error code of the problem response. It is empty if the response was not JSON.
+	// Code is the error code in the node's JSON error response. It is empty if the response was not JSON.
 	Code string
 	Err  error
 }

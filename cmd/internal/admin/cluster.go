@@ -19,7 +19,8 @@ type MemberList struct {
 	Nodes    []Member `json:"nodes"`
 	// Homes lists, for each module, the node that has its data or had it last.
 	Homes []MemberHome `json:"homes"`
-	// Moves lists the moves that have not ended. The command fills it in by querying each node.
+	// Moves lists the unfinished moves of modules between nodes. The `holon members` command fills in this field by querying each
+	// node.
 	Moves []Move `json:"moves,omitempty"`
 	// Seeds lists the addresses that the node is configured to join. JoinFault is the error if joining has failed so far.
 	Seeds     []string `json:"seeds,omitempty"`
@@ -50,14 +51,14 @@ type MemberHome struct {
 	Module string `json:"module"`
 	Store  string `json:"store"`
 	Node   string `json:"node"`
-	// NodePresent is true if the process that claimed the data is still a member of the cluster.
+	// NodePresent is true if the process that last owned the module's data is still a member of the cluster.
 	NodePresent bool `json:"here"`
 	// Starting is true if the node has been restarted and its new process is still starting.
 	Starting bool `json:"starting,omitempty"`
 }
 
-// StateLost is the state of a node that disappeared at the same time as all other nodes. It may still be running, because the
-// reporting node may be the one that is cut off.
+// StateLost is the state of a node that vanished from the cluster together with all other peers. Such a node may still be running,
+// because the fault may be in the reporting node's own network.
 const StateLost = "lost"
 
 // MemberChange is one change of a member, as `holon members --watch` reports it.
@@ -73,12 +74,12 @@ type ClusterStatus struct {
 	Nodes    []NodeReport `json:"nodes"`
 	// MissingModules lists the modules that the cluster had or needs, but that no node runs.
 	MissingModules []ClusterProblem `json:"nowhere,omitempty"`
-	// Warnings names the nodes that lack a continuous backup or an outlet which the node ServedBy has. That can happen to the target
-	// of a move.
+	// Warnings names the nodes that lack a continuous backup or a broker connection, although the reporting node has it configured.
+	// That can happen after a module has moved to another node.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// OpenMoves returns the moves that have not ended, collected from all nodes.
+// OpenMoves returns the unfinished moves of modules between nodes, as reported by all nodes.
 func (s ClusterStatus) OpenMoves() (all []Move) {
 	for _, n := range s.Nodes {
 		if n.Status != nil {
@@ -99,16 +100,16 @@ type NodeReport struct {
 
 // StartAdvice says how to start a module that no node runs.
 type StartAdvice struct {
-	// Command is the command line that starts the module. If OnOtherMachine is true, it instead prints a command to run on another
-	// machine.
+	// Command is the command line that starts the module. If OnOtherMachine is true, running Command only prints the start command,
+	// which must then be run on another machine.
 	Command        string
 	OnOtherMachine bool
 	// Home is the node that has the module's data, or "" if there is none.
 	Home string
 }
 
-// AdviseStart returns the command that starts a module in the given cluster. dataDir is the data dir of the node members.ServedBy.
-// isDefaultDataDir is true if commands find that folder without a flag.
+// AdviseStart returns the command that an operator should run to start a module in this cluster. dataDir is the data directory of the
+// node that listed the members. isDefaultDataDir is true if that directory needs no --data-dir flag.
 func AdviseStart(members MemberList, program, module, dataDir string, isDefaultDataDir bool) StartAdvice {
 	var joinFlag, dataDirFlag, gossipAddr string
 	if i := slices.IndexFunc(members.Nodes, func(n Member) bool { return n.Node == members.ServedBy }); i >= 0 && members.Nodes[i].Gossip != "" {
@@ -133,7 +134,8 @@ func AdviseStart(members MemberList, program, module, dataDir string, isDefaultD
 	return StartAdvice{Command: program + " run -m " + module + joinFlag + dataDirFlag}
 }
 
-// BootTime returns when a process started, by reading the timestamp in its boot ID. It returns zero if the ID is not a version 7 UUID.
+// BootTime returns when a node's process started, given the ID that the process generated at its start. It returns zero if the ID is
+// not a version 7 UUID, which contains a timestamp.
 func BootTime(boot string) time.Time {
 	id, err := uuid.Parse(boot)
 	if err != nil || id.Version() != 7 {

@@ -7,24 +7,24 @@ import (
 // ConsolePath is the path of the console's web page on the admin port.
 const ConsolePath = "/console/"
 
-// ConsoleCodeRequest is the body of POST /console/code. User names the console's user in the audit log.
+// ConsoleCodeRequest requests a single-use sign-in code for the web console, at POST /console/code. User is the name to show in the
+// audit log.
 type ConsoleCodeRequest struct {
 	User string `json:"user"`
 }
 
-// ConsoleCode is a single-use code that a browser exchanges for a [ConsoleKey].
+// ConsoleCode is a single-use sign-in code for the web console. The browser exchanges it for a [ConsoleKey].
 type ConsoleCode struct {
 	Code      string    `json:"code"`
 	ExpiresAt time.Time `json:"until"`
 }
 
-// ConsoleKeyRequest is the body of POST /console/key, which exchanges a code for a key.
+// ConsoleKeyRequest is the body of POST /console/key, which exchanges the web console's sign-in code for a bearer token.
 type ConsoleKeyRequest struct {
 	Code string `json:"code"`
 }
 
-// ConsoleKey is the bearer token that the console sends in place of the node's token. It is valid until ExpiresAt, or until the node
-// stops.
+// ConsoleKey is the bearer token with which the web console authenticates. It is valid until ExpiresAt, or until the node stops.
 type ConsoleKey struct {
 	Key       string    `json:"key"`
 	User      string    `json:"user"`

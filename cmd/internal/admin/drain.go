@@ -6,7 +6,7 @@ import (
 
 // DrainRequest makes a node drain, so that other nodes take over its work.
 type DrainRequest struct {
-	// Exit also stops the node, as a signal would. DryRun changes nothing, and only reports what the drain would affect.
+	// Exit also shuts the node down, as SIGTERM would. DryRun changes nothing, and only reports what the drain would affect.
 	Exit   bool `json:"exit,omitempty"`
 	DryRun bool `json:"dry_run,omitempty"`
 }
@@ -25,7 +25,7 @@ type DrainReply struct {
 	Backlog []BacklogStatus `json:"waiting"`
 }
 
-// DrainModule is a module of the draining node, with the other nodes on which that module is ready.
+// DrainModule names a module of a draining node, and the other nodes that can serve that module.
 type DrainModule struct {
 	Module     string   `json:"module"`
 	OtherNodes []string `json:"others"`

@@ -38,7 +38,7 @@ func (s *Selection) Fields() map[string]*string {
 // HasFilter reports whether any field is set.
 func (s Selection) HasFilter() bool { return s != Selection{} }
 
-// Filter converts the selection for events.Admin. It returns an Invalid error if Since or Until cannot be parsed.
+// Filter converts the selection to an events.Filter. It returns an Invalid error if Since or Until cannot be parsed.
 func (s Selection) Filter(now time.Time) (events.Filter, error) {
 	f := events.Filter{ID: s.ID, Topic: s.Topic, Key: s.Key, Subscriber: s.Subscriber, State: events.State(s.State)}
 	var err error
@@ -62,8 +62,8 @@ func (s Selection) Query() url.Values {
 	return q
 }
 
-// DefaultRows and MaxRows are the default and the largest page size of a list. MaxTailHistory is the largest number of past events
-// with which a tail can begin.
+// DefaultRows and MaxRows are the default and the largest page size of a list. MaxTailHistory limits how many past events `holon
+// events tail` shows before it follows new events.
 const (
 	DefaultRows    = 50
 	MaxRows        = 1000
@@ -83,7 +83,7 @@ type EventRow struct {
 	DeliveryStatus
 }
 
-// NewEventRow converts an entry of the event log.
+// NewEventRow converts an entry of the event log to a row of an event list.
 func NewEventRow(e events.Entry) EventRow {
 	head := EventHead{
 		ID: e.Event.ID, Topic: e.Event.Topic, Key: e.Event.Key, Version: e.Event.Version,
@@ -104,11 +104,12 @@ type EventHead struct {
 	Cause   string    `json:"cause,omitempty"`
 }
 
-// DeliveryStatus is the state of one delivery. An event without subscribers has a single DeliveryStatus, with an empty Subscriber.
+// DeliveryStatus is the state of an event's delivery to one subscriber. An event without subscribers has a single DeliveryStatus, with
+// an empty Subscriber.
 type DeliveryStatus struct {
 	Subscriber string       `json:"subscriber,omitempty"`
 	State      events.State `json:"state"`
-	// Replay is the ID of the replay that created the delivery. It is empty for the original delivery.
+	// Replay is set if an operator had the event sent again, and is the ID of that operation. It is empty for the original delivery.
 	Replay   string    `json:"replay,omitempty"`
 	Attempts int       `json:"attempts"`
 	Due      time.Time `json:"due,omitzero"`
@@ -134,7 +135,7 @@ func (d DeliveryStatus) FormatNextAttempt(now time.Time) string {
 	}
 }
 
-// FormatSubscriber returns a table cell with the subscriber's name, marked if the delivery is a replay.
+// FormatSubscriber returns the subscriber's name for a table. It appends "(replay)" if an operator had the event sent again.
 func (d DeliveryStatus) FormatSubscriber() string {
 	switch {
 	case d.Subscriber == "":
@@ -149,8 +150,8 @@ func (d DeliveryStatus) FormatSubscriber() string {
 // EventsRequest requests one page of a node's events.
 type EventsRequest struct {
 	Selection
-	// Before is an event ID: only older events are returned. Limit is the page size in rows. A page can be longer, because the rows of
-	// one event are never split.
+	// Before is an event ID: only older events are returned. Limit is the page size, with one row per event and subscriber. A page may
+	// exceed Limit, because the rows of one event stay on the same page.
 	Before string `json:"before,omitempty"`
 	Limit  int    `json:"limit"`
 }
@@ -176,8 +177,8 @@ func (r EventsRequest) Query() url.Values {
 // IncludesBacklog reports whether the reply includes the backlog. Only the first page of an unfiltered list does.
 func (r EventsRequest) IncludesBacklog() bool { return !r.HasFilter() && r.Before == "" }
 
-// SelectBrokers returns the outlets and inlets that belong in the reply. A reply with the backlog has all of them. Any other reply has
-// only the outlet that the request names as subscriber.
+// SelectBrokers returns the broker connections to include in the reply. The first page of an unfiltered list includes all connections.
+// Any other page includes only the connection that the subscriber filter names.
 func (r EventsRequest) SelectBrokers(b Brokers) Brokers {
 	if r.IncludesBacklog() {
 		return b
@@ -194,26 +195,26 @@ type EventsReply struct {
 
 // EventList is one page of the events of all nodes. GET /events/cluster returns it, and `holon events ls -o json` prints it.
 type EventList struct {
-	// Backlog and Brokers are set on the first page of an unfiltered list. A list that is filtered by an outlet's subscriber name
-	// includes that outlet.
+	// Backlog and Brokers are set on the first page of an unfiltered list. Brokers also has an entry if the subscriber filter names a
+	// broker connection.
 	Backlog []NodeBacklog `json:"backlog,omitempty"`
 	Brokers
 	Items []NodeEvent `json:"items"`
 	// Next is the value of the parameter "before" for the next page. It is empty on the last page.
 	Next string `json:"next"`
-	// RespondingNodes lists the nodes whose events are included. Missing has a sentence for each node or module whose events are not,
-	// with the reason.
+	// RespondingNodes lists the nodes whose events are included. Missing explains, in one sentence each, why a node's or a module's
+	// events are absent.
 	RespondingNodes []string `json:"asked"`
 	Missing         []string `json:"missing,omitempty"`
 }
 
-// NodeBacklog is a backlog with the name of the node that reported it.
+// NodeBacklog is a count of undelivered events, with the name of the node that reported the count.
 type NodeBacklog struct {
 	Node string `json:"node"`
 	BacklogStatus
 }
 
-// NodeEvent is a row with the name of the node that reported it.
+// NodeEvent is a row of an event list, with the name of the node that reported the row.
 type NodeEvent struct {
 	Node string `json:"node"`
 	EventRow
@@ -262,7 +263,8 @@ type EventWithPayload struct {
 	Data json.RawMessage `json:"data,omitempty"`
 }
 
-// PayloadJSON returns an event's data as JSON. An inlet stores a bad message as text, which becomes a JSON string.
+// PayloadJSON returns an event's payload as JSON. A payload that is not JSON, such as a malformed message from a broker, becomes a
+// JSON string.
 func PayloadJSON(data []byte) json.RawMessage {
 	if len(data) == 0 || json.Valid(data) {
 		return data
@@ -309,7 +311,7 @@ func ReadBacklog(ctx context.Context, eventAdmin *events.Admin) ([]BacklogStatus
 	return BacklogStatuses(backlog), err
 }
 
-// BacklogStatuses converts a backlog from package events.
+// BacklogStatuses converts counts of undelivered events to the type that the admin API returns.
 func BacklogStatuses(backlog []events.ModuleBacklog) []BacklogStatus {
 	out := make([]BacklogStatus, len(backlog))
 	for i, b := range backlog {
@@ -328,7 +330,7 @@ type EventChangeRequest struct {
 // EventChangeReply has the number of deliveries that were retried, dropped or replayed.
 type EventChangeReply struct {
 	Count int `json:"count"`
-	// Replay is the ID of the replay, which each of its deliveries carries.
+	// Replay is set if past events were sent again. It is an ID that all the new deliveries carry.
 	Replay string `json:"replay,omitempty"`
 }
 

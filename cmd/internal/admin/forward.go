@@ -17,6 +17,6 @@ type ForwardedReply struct {
 	Body        []byte `json:"body"`
 }
 
-// NotForwardablePrefix begins the error for a forwarded request whose path the node does not serve. Code in every release matches this
-// text, so it must not change.
+// NotForwardablePrefix begins the error message with which a node refuses a path that peers may not request. Every release matches
+// this text, so it must not change.
 const NotForwardablePrefix = "nodes answer each other for"

@@ -15,7 +15,8 @@ type RouteList struct {
 	Pulled PulledVersions `json:"pulled,omitempty"`
 }
 
-// RouteMatch is the reply of GET /routes/match. Route is nil if no route to a service or a plain module matches.
+// RouteMatch is the reply of GET /routes/match, which finds the proxy route for a URL. Route is nil unless the gateway would proxy the
+// request to a service or to a module's http.Handler.
 type RouteMatch struct {
 	Route *gateway.RouteState `json:"route"`
 }
@@ -34,13 +35,14 @@ type TryRequest struct {
 	Body    string            `json:"body,omitempty"`
 }
 
-// TryReply is the response to a [TryRequest], with the gateway's record of that request.
+// TryReply is the HTTP response to a test request ([TryRequest]), with the details that the gateway logged about that request.
 type TryReply struct {
 	Status  int         `json:"status"`
 	Headers http.Header `json:"headers"`
 	Body    string      `json:"body"`
 	// Truncated is true if the body was too long or could not be read to its end.
 	Truncated bool `json:"cut,omitempty"`
-	// Request is nil if the gateway made no record. For example, invalid HTTP is rejected before it reaches the gateway.
+	// Request has the details that the gateway logged about the test request. It is nil if the gateway logged nothing, for example
+	// because the request was not valid HTTP.
 	Request *web.Request `json:"request,omitempty"`
 }

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// CountersRequest is the empty request of MethodCounters.
+// CountersRequest requests a node's traffic counters. It has no parameters.
 type CountersRequest struct{}
 
 // NodeCounters has a node's totals since it started. Rates come from the difference between two readings.
@@ -29,7 +29,7 @@ type NodeCounters struct {
 type CallCount struct {
 	Caller string `json:"caller"`
 	Module string `json:"module"`
-	// Remote is true for calls that may have gone to other nodes. [InstanceCount] has their distribution over nodes.
+	// Remote is true for calls that may have gone to other nodes. NodeCounters.RemoteCalls says which nodes received them.
 	Remote bool          `json:"remote,omitempty"`
 	Calls  uint64        `json:"calls"`
 	Failed uint64        `json:"failed,omitempty"`
@@ -38,7 +38,7 @@ type CallCount struct {
 	Waiting int `json:"waiting,omitempty"`
 }
 
-// InstanceCount counts a node's remote calls to one module on one node, summed over all callers.
+// InstanceCount counts the calls that the reporting node has sent to one module on one target node.
 type InstanceCount struct {
 	Module string `json:"module"`
 	Node   string `json:"node"`
@@ -62,12 +62,12 @@ type LiveMap struct {
 	ServedBy string `json:"asked"`
 	Version  string `json:"version"`
 	Cluster  string `json:"cluster"`
-	// IntervalMS is the time between two updates of GET /pulse/feed.
+	// IntervalMS is the time between two updates of the live map, in milliseconds.
 	IntervalMS int64 `json:"every_ms"`
 	// Modules lists all modules of the program, each before the modules that it calls.
 	Modules  []string         `json:"modules"`
 	Problems []ClusterProblem `json:"troubles,omitempty"`
-	// Moves has a sentence for each running move. A move that is stuck is listed in Problems instead.
+	// Moves has a sentence for each module that is being moved to another node. A move that is stuck is listed in Problems instead.
 	Moves []string  `json:"moves,omitempty"`
 	Rows  []MapRow  `json:"rows"`
 	Edges []MapEdge `json:"lines"`
@@ -83,7 +83,8 @@ type ClusterProblem struct {
 
 // MapRow is one row of a [LiveMap]: a node, or a group of nodes that run the same modules.
 type MapRow struct {
-	// ID is the node's name. The ID of a group contains a space, so it cannot collide with a node name.
+	// ID is the node's name, or a label if the row stands for a group of nodes. A label contains a space, so it cannot collide with a
+	// node name.
 	ID    string `json:"id"`
 	Nodes int    `json:"nodes"`
 	// State is starting, ready, draining, StateUnresponsive or StateLost. For the last two, Since is when the state began.
@@ -111,25 +112,26 @@ const (
 	EdgeEvent = "event"
 )
 
-// MapEdge is the traffic from one module to another. From and To have the form "<row>/<module>", where the row is empty if no node
-// runs the module. An outlet is "/outlet.NAME", and an inlet is "/inlet.NAME".
+// MapEdge is the traffic from one module to another in a [LiveMap]. From and To have the form "<row ID>/<module>", such as
+// "node1/order". The row ID is empty if no node runs the module. A connection to a broker is "/outlet.NAME" if it sends events, and
+// "/inlet.NAME" if it receives them.
 type MapEdge struct {
 	Kind string `json:"kind"`
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Subscriber is set on an edge of events.
+	// Subscriber names the subscriber that receives the events. It is empty for traffic other than events.
 	Subscriber string `json:"subscriber"`
 	// Place is "remote" if the traffic crosses the network, and "local" otherwise.
 	Place     string  `json:"place"`
 	PerSecond float64 `json:"per_second"`
-	// FailedPerSecond is the rate of server failures. It leaves out requests that were rejected for a valid reason.
+	// FailedPerSecond is the rate of server errors. Client errors, such as invalid requests, do not count.
 	FailedPerSecond float64 `json:"failed_per_second"`
 	// MeanMS is the mean duration of a call, or 0 if there were no calls.
 	MeanMS float64 `json:"mean_ms"`
 	// Waiting counts the calls that are waiting because no instance is reachable.
 	Waiting int `json:"waiting"`
-	// Open counts the events that await delivery, and Parked those whose retries have all failed. OldestSeconds is the age of the
-	// oldest open event.
+	// Open counts the events that await delivery. Parked counts the events whose retries have all failed. OldestSeconds is the age of
+	// the oldest event that awaits delivery.
 	Open          int     `json:"open"`
 	Parked        int     `json:"parked"`
 	OldestSeconds float64 `json:"oldest_seconds"`
@@ -144,7 +146,7 @@ func (e MapEdge) MarshalJSON() ([]byte, error) {
 		Subscriber string  `json:"subscriber,omitempty"`
 		Place      string  `json:"place,omitempty"`
 		PerSecond  float64 `json:"per_second"`
-		// These are pointers, so that a zero is written if the field applies.
+		// These fields are pointers, so that omitempty drops a field that does not apply, but keeps a real zero.
 		Failed  *float64 `json:"failed_per_second,omitempty"`
 		Mean    *float64 `json:"mean_ms,omitempty"`
 		Waiting *int     `json:"waiting,omitempty"`

@@ -22,7 +22,7 @@ type CandidateList struct {
 	Pulled PulledVersions `json:"pulled,omitempty"`
 }
 
-// Candidate is a node that runs the module, as rated by the calling node.
+// Candidate is a node that could receive calls to a module, as rated by the caller's load balancer.
 type Candidate struct {
 	Node    string `json:"node"`
 	Boot    string `json:"boot"`
@@ -32,25 +32,26 @@ type Candidate struct {
 	// InFlight counts the calling node's running calls to the candidate.
 	InFlight     int       `json:"in_flight"`
 	EjectedUntil time.Time `json:"ejected_until,omitzero"`
-	// Verdict is VerdictFirst, VerdictLast or VerdictNever. Reasons explains the verdict, and lists any other problems.
+	// Verdict says whether the load balancer prefers this node, uses it as a last resort, or never uses it. Reasons explains the
+	// verdict, and lists any other problems.
 	Verdict string   `json:"verdict"`
 	Reasons []string `json:"why,omitempty"`
 }
 
-// The verdicts on a [Candidate]: it is preferred, used as a last resort, or never used.
+// The values of Candidate.Verdict. The load balancer prefers the node, uses it as a last resort, or never uses it.
 const (
 	VerdictFirst = "first"
 	VerdictLast  = "last"
 	VerdictNever = "never"
 )
 
-// GuardList is the reply of GET /canary. A guard tracks the failures of each version of a route or module on one node.
+// GuardList is the reply of GET /canary. It has the failure statistics that a node keeps for each version of a route or module.
 type GuardList struct {
 	Items []balance.GuardState `json:"items"`
 }
 
-// CanaryRetryRequest is the body of POST /canary/retry, which gives traffic to a pulled version again. An empty Version means all
-// pulled versions.
+// CanaryRetryRequest is the body of POST /canary/retry, which resumes traffic to a canary version that was stopped for failing. An
+// empty Version means all stopped versions.
 type CanaryRetryRequest struct {
 	Name    string `json:"name"`
 	Version string `json:"version,omitempty"`
@@ -64,7 +65,7 @@ type CanaryRetryReply struct {
 // PulledVersions lists canary versions to which a node has stopped sending traffic, because they failed too often.
 type PulledVersions []balance.Pull
 
-// CurrentPulls returns the versions that the guards have currently taken out of traffic.
+// CurrentPulls returns the canary versions that currently get no traffic, because they failed too often.
 func CurrentPulls(guards []balance.GuardState) (out PulledVersions) {
 	for _, g := range guards {
 		for _, v := range g.Versions {
@@ -76,12 +77,13 @@ func CurrentPulls(guards []balance.GuardState) (out PulledVersions) {
 	return out
 }
 
-// ForModule returns the pulled versions of a module.
+// ForModule filters the list down to the versions of the named module.
 func (pulls PulledVersions) ForModule(name string) PulledVersions {
 	return slices.DeleteFunc(slices.Clone(pulls), func(p balance.Pull) bool { return p.Kind != balance.KindModule || p.Name != name })
 }
 
-// ForRoute returns the pulled versions of a route. For a route to a plain module, it includes that module's versions.
+// ForRoute filters the list down to the versions of a route. If the route leads to a module's http.Handler, that module's versions are
+// kept too.
 func (pulls PulledVersions) ForRoute(r gateway.RouteState) PulledVersions {
 	return slices.DeleteFunc(slices.Clone(pulls), func(p balance.Pull) bool {
 		if p.Kind == balance.KindModule {
@@ -104,7 +106,7 @@ func DescribePulledVersion(p balance.Pull) string {
 	return fmt.Sprintf("version %s of %s %s", p.Version, p.Kind, p.Name)
 }
 
-// RetryCommand returns the command line that gives traffic to a pulled version again.
+// RetryCommand returns the command line that resumes traffic to a canary version that was stopped for failing.
 func RetryCommand(program string, p balance.Pull) string {
 	command := program + " canary retry " + terminal.ShellQuote(p.Name)
 	if p.Version != "" {

@@ -17,7 +17,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// NodeRecord is the content of RecordFile. A running node writes it, so that commands can find its admin port.
+// NodeRecord is the content of the file node.json. A running node writes that file, so that commands can find its admin port.
 type NodeRecord struct {
 	Name      string `json:"name"`
 	AdminAddr string `json:"admin"`
@@ -31,8 +31,8 @@ const (
 	TokenFile  = "token"
 )
 
-// RecordedNodes returns a client for each node that has a [NodeRecord] in the data dir, sorted by name. A killed node leaves its
-// record behind, so some may not be running.
+// RecordedNodes returns a client for each node that has written its address to the data directory, sorted by name. Some of these nodes
+// may not be running, because a killed node leaves its file behind.
 func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
 	folders, err := os.ReadDir(filepath.Join(dataDir, NodesDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
@@ -76,8 +76,8 @@ func RespondingNodes(ctx context.Context, nodes []Client) []Client {
 // livenessTimeout is how long RespondingNodes waits for the nodes.
 const livenessTimeout = 2 * time.Second
 
-// UnresponsiveError returns an error if the process of one of the nodes still exists, and nil otherwise. Call it when the nodes do not
-// respond, so that the operator is not told to start a second process beside a hung one.
+// UnresponsiveError checks whether a node that did not respond is hung rather than stopped. It returns an error if any of the nodes
+// still has a process. The error keeps the operator from starting a second process beside the hung process.
 func UnresponsiveError(recorded []Client) error {
 	for _, n := range recorded {
 		if n.PID > 0 && n.PID != os.Getpid() && ProcessExists(n.PID) {

@@ -2,13 +2,13 @@ package admin
 
 import "time"
 
-// The default and the largest round-trip time between nodes that a forecast assumes.
+// The default and the largest network round-trip time for which a route's latency can be forecast.
 const (
 	DefaultRTT = time.Millisecond
 	MaxRTT     = 10 * time.Second
 )
 
-// CodeBadForecast is the error code for an invalid placement or round-trip time.
+// CodeBadForecast is the error code for a latency forecast with invalid parameters: the grouping of modules, or the round-trip time.
 const CodeBadForecast = "bad_forecast"
 
 // Meter describes the calls that recent requests of each route made, on all gateways. It also forecasts each route's latency for a
@@ -20,9 +20,10 @@ const CodeBadForecast = "bad_forecast"
 //   - rtt is the round-trip time between nodes, such as 5ms.
 //   - route keeps only the named route, and adds its call tree. Give "GET /orders/{id}", or /orders/{id} for all methods.
 type Meter struct {
-	// Placement has the modules of each node in the forecast, the gateway's node first.
+	// Placement lists the modules that the latency forecast assumes on each node. The gateway's node is first.
 	Placement [][]string `json:"placement"`
-	// RTT is the assumed round-trip time between these nodes. RemoteCallOverhead is the additional cost of each call to another node.
+	// RTT is the network round-trip time that the latency forecast assumes. RemoteCallOverhead is the additional cost of each call to
+	// another node.
 	RTT                time.Duration `json:"rtt_ns"`
 	RemoteCallOverhead time.Duration `json:"crossing_ns"`
 	// Gateways lists the nodes whose requests are included, and Missing those whose requests could not be fetched.
@@ -34,14 +35,14 @@ type Meter struct {
 	Cycles []MeterCycle `json:"cycles"`
 }
 
-// MeterMissingGateway is a gateway whose requests are left out.
+// MeterMissingGateway names a gateway whose sampled requests could not be fetched, and gives the reason.
 type MeterMissingGateway struct {
 	Node   string `json:"node"`
 	Reason string `json:"why"`
 }
 
-// MeterRoute describes the calls of one route. If any sampled request had a status below 400, the figures cover only such successful
-// requests.
+// MeterRoute summarizes the calls between modules that one HTTP route causes. The figures cover the sampled requests with a status
+// below 400, or the failed requests if none succeeded.
 type MeterRoute struct {
 	// Route is the method and the pattern, such as "GET /orders/{id}".
 	Route string `json:"route"`
@@ -58,20 +59,21 @@ type MeterRoute struct {
 	Needs []MeterNeed `json:"needs"`
 	// UnreportedModules are the modules that did not report their own calls, because they run an older release.
 	UnreportedModules []string `json:"unseen,omitempty"`
-	// Took is the measured median latency, and Forecast the expected median with the placement.
+	// Took is the measured median latency. Forecast is the expected median if the modules ran on the nodes in Meter.Placement.
 	Took     time.Duration `json:"took_ns"`
 	Forecast time.Duration `json:"forecast_ns"`
-	// Tree lists the calls of the request that made the most, depth first. It is set only if the query names the route.
+	// Tree lists the calls of the sampled request with the most calls, depth first. It is set only if the query parameter "route" is
+	// given.
 	Tree []MeterCall `json:"tree,omitempty"`
 }
 
-// MeterCount is a count per request: the median of recent requests, and the maximum of all requests.
+// MeterCount is a number of calls per request. Median covers recent requests, and Max covers all requests.
 type MeterCount struct {
 	Median int `json:"median"`
 	Max    int `json:"most"`
 }
 
-// The values of MeterNeed.When.
+// The values of MeterNeed.When, which says how much a route depends on a module.
 const (
 	// NeedAlways means that every successful request called the module.
 	NeedAlways = "always"
@@ -93,7 +95,8 @@ type MeterNeed struct {
 // MeterEdge is a pair of a calling module and a called method.
 type MeterEdge struct {
 	Caller string `json:"caller"`
-	// Method is a full name such as user.get. For a plain module it also begins with the module's name.
+	// Method is the called method's full name, such as user.get. It begins with the module's name even if the module is only an
+	// http.Handler.
 	Method string `json:"method"`
 }
 
@@ -101,7 +104,7 @@ type MeterEdge struct {
 type MeterLoop struct {
 	Route string `json:"route"`
 	MeterEdge
-	// Times is the highest number of repetitions that was sampled.
+	// Times is the highest number of times that the call was repeated in any sampled request.
 	Times int `json:"times"`
 	// Parallel is true if the calls do not wait for each other.
 	Parallel bool `json:"parallel,omitempty"`
@@ -116,7 +119,7 @@ type MeterLoop struct {
 type MeterCycle struct {
 	// Modules lists the modules in call order. The last module calls the first.
 	Modules []string `json:"modules"`
-	// Calls has one call from each module to the next. Routes lists all routes in which one of the modules calls the next.
+	// Calls has one example call for each step of the cycle. Routes lists the HTTP routes that cause any step of the cycle.
 	Calls  []MeterEdge `json:"calls"`
 	Routes []string    `json:"routes"`
 	// Text describes the cycle in a sentence, and Advice says how to break it.
@@ -129,8 +132,8 @@ type MeterCall struct {
 	// Level is the depth: 0 for a call that the gateway makes, 1 for a call inside that one, and so on.
 	Level int `json:"level"`
 	MeterEdge
-	// Times is above 1 if the row merges consecutive calls of one method. Took then runs from the start of the first call to the end
-	// of the last.
+	// Times is the number of consecutive calls of one method that this row stands for. Took runs from the start of the first call to
+	// the end of the last.
 	Times int           `json:"times"`
 	Start time.Duration `json:"start_ns"`
 	Took  time.Duration `json:"took_ns"`
@@ -138,7 +141,8 @@ type MeterCall struct {
 	Code string `json:"code"`
 	// Parallel is true if the call does not wait for the previous call.
 	Parallel bool `json:"parallel,omitempty"`
-	// Remote is true if the call went to another node. RemoteInForecast is true if it would do so with the placement.
+	// Remote is true if the call went to another node. RemoteInForecast is true if the call would go to another node under
+	// Meter.Placement.
 	Remote           bool   `json:"remote,omitempty"`
 	RemoteInForecast bool   `json:"crosses,omitempty"`
 	Site             string `json:"site,omitempty"`

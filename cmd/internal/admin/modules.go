@@ -38,10 +38,11 @@ type RunScheduleRequest struct {
 // MaxCallBytes limits CallRequest.Request to the size that one node can pass to another.
 const MaxCallBytes = wire.MaxMessage
 
-// CallRequest is the body of POST /call. The node calls the module's method as the caller "node".
+// CallRequest is the body of POST /call, which calls a module's method for an operator. The method sees "node" as the name of its
+// caller.
 type CallRequest struct {
 	Method string `json:"method"`
-	// Request is in the encoding that nodes use between each other.
+	// Request is the method's argument, already encoded as for a call between nodes.
 	Request []byte `json:"request"`
 }
 

@@ -8,15 +8,18 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// The paths that a command uses for a move. The command posts a MoveRequest to any node. That node finds the source, prepares the
-// target, and makes the source begin. The command then polls /nodes/SOURCE + MovesPath until the move has ended.
+// The admin paths with which a command moves a module from a source node to a target node. The command posts a MoveRequest to any
+// node. That node finds the source, prepares the target, and makes the source begin. The command then polls /nodes/SOURCE + MovesPath
+// until the move has ended.
 const (
-	// MovePath takes a MoveRequest and returns a MovePlan. If the move is refused, the error has a hint.
+	// MovePath starts moving a module to another node. It takes a MoveRequest and returns a MovePlan. If the move is refused, the
+	// error has a hint.
 	MovePath = "/move"
-	// MovesPath returns a node's []Move, newest first. It lists all unfinished moves, and the last move of each module since the node
-	// started.
+	// MovesPath lists the moves of modules to and from a node, as a []Move, newest first. The list has all unfinished moves, and each
+	// module's last move since the node started.
 	MovesPath = "/moves"
-	// MoveCancelPath takes a MoveCancelRequest at the source, and returns the Move once it has ended or is past the hand-over.
+	// MoveCancelPath cancels the move of a module. It takes a MoveCancelRequest, at the source node. It returns the Move once that has
+	// ended, or once the target node owns the module.
 	MoveCancelPath = "/move/cancel"
 )
 
@@ -28,19 +31,21 @@ type MoveRequest struct {
 	From string `json:"from,omitempty"`
 	// DryRun checks both nodes and changes nothing.
 	DryRun bool `json:"dry_run,omitempty"`
-	// Force starts the module from a complete copy on the node To, as a new store. It is refused while a node serves the module.
+	// Force starts the module from a complete copy of its database that the target node already has. The copy gets a new database ID.
+	// Force is refused while any node serves the module.
 	Force bool `json:"force,omitempty"`
 }
 
-// MoveCancelRequest cancels a move. That is possible only before the hand-over has begun.
+// MoveCancelRequest cancels the move of a module. That is possible only until the source node begins to transfer ownership.
 type MoveCancelRequest struct {
 	ID string `json:"id"`
 }
 
-// MoveKind says what happens to a module's data.
+// MoveKind says what happens to a module's data when the module moves to another node.
 type MoveKind string
 
-// The kinds of a move. The last three have no progress to poll, because the reply to the MoveRequest comes only when the module runs.
+// The ways to move a module to another node. MoveStart, MoveForce and MoveNothing have no progress to poll, because the module already
+// runs when the reply arrives.
 const (
 	MoveCopy    MoveKind = "copy"     // the SQLite file is copied to another data dir
 	MoveLock    MoveKind = "lock"     // both nodes share a data dir, so only the file's lock is transferred
@@ -50,9 +55,9 @@ const (
 	MoveNothing MoveKind = "nothing"  // the module already runs on the target
 )
 
-// MovePlan describes what a move will do.
+// MovePlan describes how a module will be moved to another node.
 type MovePlan struct {
-	// ID identifies the move. It is empty for a dry run, and for the kinds that have no progress to poll.
+	// ID identifies the move. It is empty for a dry run, and for a move that is already complete when the reply arrives.
 	ID     string   `json:"id,omitempty"`
 	Module string   `json:"module"`
 	From   string   `json:"from,omitempty"`
@@ -63,20 +68,21 @@ type MovePlan struct {
 	// Bytes is the size of the SQLite file. FreeBytes is the free space on the target's disk beyond data.min_free.
 	Bytes     int64 `json:"bytes"`
 	FreeBytes int64 `json:"room_bytes"`
-	// PauseMS is how long calls are expected to wait during the hand-over. PauseBasis is a phrase that explains the estimate.
+	// PauseMS is how long calls are expected to wait while the module switches nodes. PauseBasis is a phrase that explains the
+	// estimate.
 	PauseMS    float64 `json:"expected_pause_ms"`
 	PauseBasis string  `json:"expected_pause_basis"`
-	// Warnings has whole sentences: about settings that differ, migrations that will run during the pause, and data that Force may
-	// lose.
+	// Warnings has a sentence for each risk of the move: settings that differ between the nodes, migrations that will prolong the
+	// pause, and data that a forced move may lose.
 	Warnings []string `json:"warnings,omitempty"`
 	// Running is true if the move was already running when the request arrived.
 	Running bool `json:"running,omitempty"`
 }
 
-// MoveStep is the stage that a move has reached.
+// MoveStep says how far the move of a module to another node has progressed.
 type MoveStep string
 
-// The steps of a move, in order. A move may go back from MoveHolding to MoveCopying.
+// The steps of moving a module to another node, in order. A move may go back from MoveHolding to MoveCopying.
 const (
 	MoveExpected     MoveStep = "expected"  // the target waits for the source to begin
 	MoveCopying      MoveStep = "copying"   // the source copies the file while the module still serves
@@ -89,10 +95,10 @@ const (
 	MoveFailed       MoveStep = "failed"    // Move.Error has the reason, and Move.Home the module's node
 )
 
-// Ended reports whether the step is final.
+// Ended reports whether the move is over: done, cancelled or failed.
 func (s MoveStep) Ended() bool { return s == MoveDone || s == MoveCancelled || s == MoveFailed }
 
-// Move is the state of a move, as reported by its source or its target.
+// Move is the progress of moving a module between two nodes, as reported by either node.
 type Move struct {
 	ID        string    `json:"id"`
 	Module    string    `json:"module"`
@@ -105,8 +111,7 @@ type Move struct {
 	// again, so the sum may grow.
 	CopiedBytes    int64 `json:"copied_bytes"`
 	RemainingBytes int64 `json:"left_bytes"`
-	// PauseMS is the longest time that a call had to wait: from when calls were held until the module served again. TookMS is the
-	// duration of the whole move.
+	// PauseMS is the longest time that a call had to wait while the module switched nodes. TookMS is the duration of the whole move.
 	PauseMS float64 `json:"pause_ms,omitempty"`
 	TookMS  float64 `json:"took_ms,omitempty"`
 	// Home is the node that has the module after the move has ended.
@@ -144,7 +149,7 @@ func (m Move) Describe() string {
 	return fmt.Sprintf("%s is moving from node %s to node %s: %s", m.Module, m.From, m.To, m.Progress())
 }
 
-// DescribeWithHint is [Move.Describe], followed by the hint if there is one.
+// DescribeWithHint returns a sentence about the move's progress or error, followed by any hint for the operator.
 func (m Move) DescribeWithHint() string {
 	if m.Hint == "" {
 		return m.Describe()
@@ -152,15 +157,15 @@ func (m Move) DescribeWithHint() string {
 	return m.Describe() + " → " + m.Hint
 }
 
-// MovedModule is a module that a node gained or lost through a move, which overrides the node's flags. To is set if the node lost the
-// module.
+// MovedModule is a module that was moved to or from a node. The move overrides the node's -m flag, which lists the modules to run. To
+// is set if the module was moved away.
 type MovedModule struct {
 	Module string `json:"module"`
 	From   string `json:"from,omitempty"`
 	To     string `json:"to,omitempty"`
 }
 
-// Describe returns a sentence about the module, in which "here" is the reporting node.
+// Describe returns a sentence that says where the module was moved. In that sentence, "here" means the reporting node.
 func (m MovedModule) Describe() string {
 	if m.To != "" {
 		return fmt.Sprintf("%s was moved to node %s, and does not start here", m.Module, m.To)
@@ -171,8 +176,8 @@ func (m MovedModule) Describe() string {
 	return fmt.Sprintf("%s was moved here from node %s, and starts here without -m", m.Module, m.From)
 }
 
-// MergeOpenMoves adds the unfinished moves that one node reported to all. If both nodes of a move report it, the source's report wins,
-// unless only the target's report has an error.
+// MergeOpenMoves adds one node's unfinished module moves to the list all, without duplicates. Both the source and the target node may
+// report a move. The source's report is preferred, except when only the target reports an error.
 func MergeOpenMoves(all []Move, node string, reported []Move) []Move {
 	for _, m := range reported {
 		i := slices.IndexFunc(all, func(o Move) bool { return o.ID == m.ID })

@@ -7,25 +7,27 @@ import (
 	"holon/transport/rpc"
 )
 
-// The methods that the source and the target of a move call on each other. Neither node needs operator rights. The target accepts
-// messages only for a move that an operator has registered with a [MoveExpectation], and only from the source named there.
+// The methods that two nodes call on each other while a module moves from the source node to the target node. Neither node needs the
+// right to command other nodes. Instead, an operator first registers the move at the target with a [MoveExpectation]. The target
+// accepts messages only for that move, and only from its source.
 var (
 	MethodMoveMessage = contract.Method[MoveMessage, MoveAck]{Name: "node.move", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
 	MethodMoveQuery   = contract.Method[MoveQuery, MoveQueryReply]{Name: "node.moved", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
 )
 
-// MovePeers calls MethodMoveMessage and MethodMoveQuery on other nodes.
+// MovePeers is the client with which a node calls the other node while a module moves between them.
 type MovePeers struct {
 	Send  func(ctx context.Context, node string, m MoveMessage) (MoveAck, error)
 	Query func(ctx context.Context, node string, q MoveQuery) (MoveQueryReply, error)
 }
 
-// NewMovePeers returns a MovePeers that calls through the link.
+// NewMovePeers returns a MovePeers that sends its calls over the given RPC link.
 func NewMovePeers(l rpc.Link) MovePeers {
 	return MovePeers{Send: rpc.BindAt(l, MethodMoveMessage), Query: rpc.BindAt(l, MethodMoveQuery)}
 }
 
-// The paths that the node which received a MoveRequest calls on the source and the target. They need operator rights.
+// The admin paths that set up the move of a module. The node that received the MoveRequest calls them on the source and target nodes.
+// That node needs the right to command other nodes.
 const (
 	MoveOfferPath  = "/move/offer"  // on the source: takes a MoveRequest, returns a MoveOffer
 	MoveExpectPath = "/move/expect" // on the target: takes a MoveExpectation, returns a MovePlan
@@ -33,19 +35,20 @@ const (
 	MoveAdoptPath  = "/move/adopt"  // on the target, if there is no source: takes a MoveRequest, returns a MovePlan
 )
 
-// MoveOffer is the source's description of a module. The target checks it before the move begins.
+// MoveOffer describes a module that a source node is about to move. The target node checks the description before the move begins.
 type MoveOffer struct {
 	Module  string `json:"module"`
 	From    string `json:"from"`
 	Release string `json:"release"`
-	// Engine has the same values as MovePlan.Engine.
+	// Engine is "file" for SQLite, "none" for a module without data, or the address of the PostgreSQL server.
 	Engine  string `json:"engine"`
 	StoreID string `json:"store_id,omitempty"`
 	Bytes   int64  `json:"bytes"`
 	Stopped bool   `json:"stopped,omitempty"`
-	// Migrations has the number of the source's newest migration, for the module and for each part of its store.
+	// Migrations has the number of the newest schema migration on the source node. There is an entry for the module's own tables, and
+	// for each component that keeps tables in the same database.
 	Migrations map[string]int64 `json:"migrations,omitempty"`
-	// Settings has the settings of the module, its outlets and its inlets, with secrets hidden.
+	// Settings has the settings of the module and of its broker connections, with secrets hidden.
 	Settings map[string]string `json:"settings,omitempty"`
 	// NodeSettings has the source's settings for the continuous backup and for event delivery. BackedUp is true if `holon backup` has
 	// been used on the source.
@@ -58,13 +61,14 @@ type MoveOffer struct {
 	Running *MovePlan `json:"running,omitempty"`
 }
 
-// MoveExpectation makes the target check an offer. Unless ID is empty, the target then accepts the messages of that move.
+// MoveExpectation prepares the target node for a module that will move there. The target checks that it can run the module in Offer.
+// If ID is set, the target then accepts the messages of that move.
 type MoveExpectation struct {
 	ID    string    `json:"id,omitempty"`
 	Offer MoveOffer `json:"offer"`
 }
 
-// MoveMessageKind says what the target must do with a [MoveMessage].
+// MoveMessageKind says what the node that receives a moving module must do with a [MoveMessage].
 type MoveMessageKind string
 
 // The kinds of a MoveMessage.
@@ -76,12 +80,12 @@ const (
 	MessageCancel   MoveMessageKind = "cancel" // abandon the move, because the source keeps the module
 )
 
-// MoveMessage is a message from the source of a move to its target. It may arrive late, or twice.
+// MoveMessage carries database pages or an instruction to the node that receives a moving module. A message may arrive late, or twice.
 type MoveMessage struct {
 	ID     string          `json:"id"`
 	Module string          `json:"module"`
 	Kind   MoveMessageKind `json:"kind"`
-	// Seq numbers the messages that carry pages, starting at 1.
+	// Seq numbers the messages that carry database pages, starting at 1.
 	Seq int64 `json:"seq,omitempty"`
 	// PageSize is in bytes, and PageCount is the size of the whole file in pages. Data is the concatenated content of the pages in
 	// PageNumbers.
@@ -93,7 +97,7 @@ type MoveMessage struct {
 	RemainingBytes int64 `json:"left,omitempty"`
 }
 
-// MoveAck is the reply to a [MoveMessage]. Its fields are set only if the message makes the target start the module.
+// MoveAck is the target node's reply to a [MoveMessage]. It is empty unless the message made that node start the moved module.
 type MoveAck struct {
 	// Starting is true if the module is still starting. The source must then repeat the message.
 	Starting bool `json:"starting,omitempty"`
@@ -101,19 +105,21 @@ type MoveAck struct {
 	StartError string `json:"start_error,omitempty"`
 }
 
-// MoveQuery requests the outcome of a move from another node.
+// MoveQuery requests the outcome of a module's move from the other node involved.
 type MoveQuery struct {
 	ID     string `json:"id"`
 	Module string `json:"module"`
 }
 
-// MoveQueryReply is the reply to a [MoveQuery]. At most one flag is set. None is set if the node has neither the move nor the module.
+// MoveQueryReply says how a module's move ended, according to the queried node. At most one of its booleans is true. All are false if
+// the node has no record of the move and does not run the module.
 type MoveQueryReply struct {
-	// Pending is true if the node is the source of the move and has not decided on the hand-over yet.
+	// Pending is true if the node is the source of the move, and has not decided yet whether to give up the module.
 	Pending bool `json:"pending,omitempty"`
-	// HandedOver is true if the node has recorded the hand-over.
+	// HandedOver is true if the node has recorded that the move's target now owns the module.
 	HandedOver bool `json:"given,omitempty"`
-	// RunsModule is true if the node did not hand the module over in this move, and runs it. StoreID then identifies its store.
+	// RunsModule is true if the queried node runs the module, and did not give it up in this move. StoreID then identifies the
+	// module's database.
 	RunsModule bool   `json:"has,omitempty"`
 	StoreID    string `json:"store_id,omitempty"`
 }

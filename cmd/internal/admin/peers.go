@@ -16,8 +16,8 @@ var NodeContract = contract.Contract{Module: string(contract.Node), Major: 1, Me
 	MethodStatus, MethodCounters, MethodEvents, MethodDrain, MethodUndrain, MethodForwardRead, MethodForwardCommand, MethodMoveMessage, MethodMoveQuery,
 }}
 
-// The methods of NodeContract, apart from those of a move. A method with Looks set may also be called by a node without operator
-// rights.
+// The methods that nodes call on each other for an operator. Looks marks a method that any node may call. The other methods need a
+// certificate with the right to command other nodes.
 var (
 	MethodStatus         = contract.Method[StatusRequest, NodeStatus]{Name: "node.status", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
 	MethodCounters       = contract.Method[CountersRequest, NodeCounters]{Name: "node.pulse", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
@@ -28,13 +28,13 @@ var (
 	MethodUndrain        = contract.Method[UndrainRequest, UndrainReply]{Name: "node.undrain", Idempotent: true, Callers: []contract.Caller{contract.Node}}
 )
 
-// StatusRequest is the empty request of MethodStatus.
+// StatusRequest requests a node's status. It has no parameters.
 type StatusRequest struct{}
 
 // PeerTimeout is the timeout of a call to another node.
 const PeerTimeout = 5 * time.Second
 
-// Peers calls the methods of [NodeContract] on a named node.
+// Peers is the client for admin calls to other nodes. Each function takes the name of the node to call.
 type Peers struct {
 	Status   func(ctx context.Context, node string, r StatusRequest) (NodeStatus, error)
 	Counters func(ctx context.Context, node string, r CountersRequest) (NodeCounters, error)
@@ -47,7 +47,7 @@ type Peers struct {
 	Undrain        func(ctx context.Context, node string, r UndrainRequest) (UndrainReply, error)
 }
 
-// NewPeers returns a Peers that calls through the link.
+// NewPeers returns a client for admin calls to other nodes, which sends them over the given RPC link.
 func NewPeers(l rpc.Link) Peers {
 	return Peers{
 		Status: rpc.BindAt(l, MethodStatus), Counters: rpc.BindAt(l, MethodCounters), Events: rpc.BindAt(l, MethodEvents),

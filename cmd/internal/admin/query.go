@@ -30,7 +30,8 @@ func ParseQuery(q url.Values, fields map[string]*string) error {
 	return nil
 }
 
-// ParseListQuery is [ParseQuery] for a list. It also accepts the parameter limit, and returns its value or DefaultRows.
+// ParseListQuery parses the query parameters of a paged list into fields. It also returns the page size from the parameter "limit", or
+// DefaultRows if that is absent.
 func ParseListQuery(q url.Values, fields map[string]*string) (limit int, err error) {
 	fields["limit"] = new(string)
 	if err := ParseQuery(q, fields); err != nil {

@@ -29,14 +29,14 @@ type DependencyStatus struct {
 	Needs         []DependencyStatus `json:"needs,omitempty"`
 }
 
-// DependencyTree returns the readiness of a module or service and of all its dependencies. Each name is expanded only once, so cycles
-// are safe.
+// DependencyTree returns the readiness of a module or service and of all its dependencies. Each name is expanded only once, so a
+// dependency cycle cannot cause endless recursion.
 func (c Catalogue) DependencyTree(name string) DependencyStatus {
 	return c.dependencyTree(name, make(map[string]bool))
 }
 
-// dependencyTree is the recursion of DependencyTree. readyByName has the names visited so far, with their readiness as far as it is
-// known yet.
+// dependencyTree recursively builds the dependency tree below name. readyByName records the readiness found so far for each visited
+// name.
 func (c Catalogue) dependencyTree(name string, readyByName map[string]bool) DependencyStatus {
 	s := c.OwnStatus(name)
 	if ready, visited := readyByName[name]; visited {

@@ -19,7 +19,7 @@ type NodeStatus struct {
 	// Ready is the same result as /readyz gives. Faults has the reasons for not being ready, by module.
 	Ready  bool              `json:"ready"`
 	Faults map[string]string `json:"faults,omitempty"`
-	// WaitsFor says what a started node still needs from other nodes. Faults has an entry for it too.
+	// WaitsFor says what this node still needs from other nodes in order to become ready. The same reason also appears in Faults.
 	WaitsFor string `json:"waits_for,omitempty"`
 	// DrainingSince is when `holon drain` was run on the node. It is zero if the node is not draining.
 	DrainingSince time.Time         `json:"draining_since,omitzero"`
@@ -36,7 +36,7 @@ type NodeStatus struct {
 	Gateway  *GatewayStatus  `json:"gateway,omitempty"`
 	Registry *registry.State `json:"registry,omitempty"`
 	Events   []BacklogStatus `json:"events"`
-	// EventsFault is set if Events could not be read.
+	// EventsFault is the error if the counts of undelivered events could not be read.
 	EventsFault string `json:"events_fault,omitempty"`
 	Brokers
 	Disk   *DiskStatus `json:"disk,omitempty"`
@@ -51,16 +51,17 @@ type NodeStatus struct {
 	TokenWarnings []string `json:"token_warnings,omitempty"`
 	// Pulled lists the canary versions of routes and modules to which the node has stopped sending traffic.
 	Pulled PulledVersions `json:"pulled,omitempty"`
-	// Moves lists the unfinished moves to and from this node.
+	// Moves lists the unfinished moves of modules to and from this node.
 	Moves []Move `json:"moves,omitempty"`
-	// MovedModules lists where the node's modules differ from its flags because of a move.
+	// MovedModules lists the modules that were moved to or from this node, overriding its -m flag.
 	MovedModules []MovedModule `json:"moved,omitempty"`
-	// ClockJump is the size of a sudden change of the wall clock. It is set until the node accepts the new time, and meanwhile nothing
-	// expires because of the change.
+	// ClockJump is the size of a sudden change of the wall clock. It stays set until the node accepts the new time. Until then, the
+	// jump does not make any stored data expire.
 	ClockJump string `json:"clock_jump,omitempty"`
 }
 
-// GatewayStatus has the fields of gatewayfx.Status. It is declared again here, so that users of this package do not link the gateway.
+// GatewayStatus describes the traffic, routes and certificates of a node's gateway. It duplicates gatewayfx.Status, so that importing
+// this package does not link the gateway into a binary.
 type GatewayStatus struct {
 	Traffic      []web.Traffic         `json:"traffic"`
 	Routes       []gateway.RouteState  `json:"routes"`
@@ -119,7 +120,8 @@ type StoreStatus struct {
 // number. Retries counts the transactions that were repeated after a conflict.
 type PostgresStatus struct {
 	Address string `json:"at"`
-	// Schema is empty if the node runs a release that always names the schema after the module.
+	// Schema is the PostgreSQL schema of the module's tables. Older releases leave it empty, and always name the schema after the
+	// module.
 	Schema  string `json:"schema,omitempty"`
 	Writers int    `json:"writers"`
 	Busy    int    `json:"busy"`
@@ -130,7 +132,7 @@ type PostgresStatus struct {
 type DiskStatus struct {
 	Free    int64 `json:"free_bytes"`
 	MinFree int64 `json:"min_free_bytes"`
-	// Low is true while business writes are refused for lack of space. Since is when that began.
+	// Low is true while the disk is so full that modules may not write application data. Since is when that began.
 	Low   bool      `json:"low"`
 	Since time.Time `json:"since,omitzero"`
 }

@@ -78,8 +78,8 @@ func (a *API) Handler() http.Handler {
 	return localOnly(mux)
 }
 
-// mountForwardable adds the routes that can also be reached through any other node, under /nodes/NODE/. They need the same
-// authentication there. A node serves no other route to its peers.
+// mountForwardable adds the routes that other nodes may forward to this node. A client reaches these routes through any node, under
+// /nodes/NODE/, with the usual authentication. Requests for all other routes cannot be forwarded.
 func (a *API) mountForwardable(mux *http.ServeMux) {
 	mux.HandleFunc("GET /requests", jsonHandler(a.Gateway.listRequests))
 	mux.HandleFunc("GET "+samplesPath, a.Gateway.serveSamples)
@@ -104,8 +104,8 @@ func (a *API) mountForwardable(mux *http.ServeMux) {
 	a.Moves.mount(mux, a.Auth)
 }
 
-// RegisterPeerMethods registers the handlers of admin.NodeContract. Other nodes can call them once the dispatcher serves that
-// contract.
+// RegisterPeerMethods registers the handlers for admin calls from other nodes. They become reachable once the dispatcher serves
+// admin.NodeContract.
 func (a *API) RegisterPeerMethods(calls *rpc.Dispatcher) error {
 	forward := a.newForwarder()
 	return calls.Register(admin.NodeContract,

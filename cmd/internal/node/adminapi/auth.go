@@ -20,7 +20,8 @@ import (
 	"holon/transport/web"
 )
 
-// Auth authenticates commands and writes them to the audit log. A command needs the token from the node's folder, or a console key.
+// Auth authenticates operators' commands and writes them to the audit log. A command needs a bearer token: either the token in the
+// node's folder, or a key issued to the web console.
 type Auth struct {
 	nodeDir *datadir.NodeDir
 	// program and dataDir appear in the hints of error responses.
@@ -41,7 +42,8 @@ func (a *Auth) command(name string, do commandFunc) http.HandlerFunc {
 	return a.redactedCommand(truncateForLog, name, do)
 }
 
-// redactedCommand is [Auth.command] for a body that may hold secrets. redact returns the text to log in place of the body.
+// redactedCommand returns the handler for an authenticated route whose body may hold secrets. redact returns the text that the audit
+// log gets in place of the body.
 func (a *Auth) redactedCommand(redact func(body []byte) string, name string, do commandFunc) http.HandlerFunc {
 	return jsonHandler(func(r *http.Request) (any, error) {
 		requester, ok := a.authenticate(r)

@@ -8,7 +8,7 @@ import (
 	"holon/transport/events"
 )
 
-// BrokerReporter describes the outlets and inlets of a node.
+// BrokerReporter reports the state of a node's connections to external message brokers.
 type BrokerReporter struct {
 	Node      string
 	Placement modules.Placement
@@ -19,8 +19,7 @@ type BrokerReporter struct {
 	}
 }
 
-// Report returns the node's outlets and inlets with their current state. It does no disk I/O, because the live map calls it every
-// second.
+// Report returns the current state of the node's broker connections. It does no disk I/O, because the live map calls it every second.
 func (r *BrokerReporter) Report() admin.Brokers {
 	b := admin.ConfiguredBrokers(r.Placement, r.Host.Placed())
 	relays, inlets := r.Host.Events().RelayStates(), r.Host.Inlets()

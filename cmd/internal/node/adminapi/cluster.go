@@ -19,7 +19,8 @@ import (
 	"holon/transport/status"
 )
 
-// ClusterHandler lists the members of the cluster, their status, and the nodes that could get a call of a module.
+// ClusterHandler serves the routes that list the cluster's nodes and their status. It also shows which nodes the load balancer could
+// choose for a module.
 type ClusterHandler struct {
 	// Node is the node's name.
 	Node     string
@@ -36,7 +37,7 @@ type ClusterHandler struct {
 	MissingModules func() []admin.ClusterProblem
 }
 
-// clusterStatus serves GET /cluster. It fetches the status of all nodes in parallel, including lost nodes.
+// clusterStatus serves GET /cluster. It fetches the status of all nodes in parallel, even of nodes with which gossip has lost contact.
 func (h *ClusterHandler) clusterStatus(r *http.Request) (any, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), nodeStatusTimeout)
 	defer cancel()
@@ -57,7 +58,8 @@ func (h *ClusterHandler) clusterStatus(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// missingSettingWarnings warns if another node lacks a continuous backup or an outlet that this node would give to the same modules.
+// missingSettingWarnings compares another node's status with this node's configuration. It returns a warning for each continuous
+// backup or broker connection that the other node's modules lack.
 func (h *ClusterHandler) missingSettingWarnings(s *admin.NodeStatus) (warnings []string) {
 	for _, m := range s.Modules {
 		if h.Settings.Config.Backup.To != "" && s.ContinuousBackup == nil && m.Store != nil && m.Store.Postgres == nil {
@@ -137,7 +139,8 @@ func newMember(n cluster.Node, state string) admin.Member {
 	return m
 }
 
-// Advice returns what the live map needs to suggest commands, based on this node's data dir and gossip address.
+// Advice returns the values that the live map needs to suggest a command for each problem. The commands use this node's data directory
+// and gossip address.
 func (h *ClusterHandler) Advice() livemap.Advice {
 	program, isDefault := h.Settings.Program.Name, h.Settings.Origin("data.dir").Layer == configs.FromDefault
 	return livemap.Advice{Program: program, Start: func(module string) string {

@@ -29,7 +29,7 @@ import (
 	"holon/transport/web"
 )
 
-// ConsoleHandler serves the files of the console.
+// ConsoleHandler serves the static files of the web console.
 type ConsoleHandler struct {
 	Program string
 	// DevDir is a folder whose files replace the embedded ones, for work on the console. It is usually empty.
@@ -48,8 +48,8 @@ func (c *ConsoleHandler) mount(mux *http.ServeMux) {
 	mux.Handle("GET "+admin.ConsolePath+"icon.svg", withSecurityHeaders(http.HandlerFunc(c.serveIcon)))
 }
 
-// contentSecurityPolicy lets the page load resources only from the admin port. Trusted Types keep text from clients from becoming
-// markup.
+// contentSecurityPolicy lets the web console load resources only from the admin port. It also requires Trusted Types, so that
+// untrusted text cannot be injected as HTML.
 const contentSecurityPolicy = "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; " +
 	"base-uri 'none'; form-action 'none'; frame-ancestors 'none'; require-trusted-types-for 'script'; trusted-types lit-html"
 
@@ -112,8 +112,8 @@ func isConsoleNavigation(r *http.Request) bool {
 		r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
 }
 
-// mountConsoleKeys adds the routes with which a console gets its key. A console key cannot request a new code, so a console cannot
-// extend its own access.
+// mountConsoleKeys adds the web console's sign-in routes. One route issues a single-use code, and the other exchanges that code for a
+// key. A key does not authorize a new code, so a console cannot extend its own access.
 func (a *Auth) mountConsoleKeys(mux *http.ServeMux) {
 	code := a.command("console", jsonCommand(a.consoleKeys.issueCode))
 	mux.HandleFunc("POST /console/code", func(w http.ResponseWriter, r *http.Request) {
@@ -126,7 +126,8 @@ func (a *Auth) mountConsoleKeys(mux *http.ServeMux) {
 	mux.HandleFunc("POST /console/key", a.serveConsoleKey)
 }
 
-// serveConsoleKey exchanges a code for a key. It needs no token, because the code authenticates the request.
+// serveConsoleKey exchanges the web console's single-use sign-in code for a key. The request needs no token, because the code
+// authenticates it.
 func (a *Auth) serveConsoleKey(w http.ResponseWriter, r *http.Request) {
 	var req admin.ConsoleKeyRequest
 	if err := json.NewDecoder(io.LimitReader(r.Body, maxBodyBytes)).Decode(&req); err != nil {
@@ -144,7 +145,7 @@ func (a *Auth) serveConsoleKey(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, key)
 }
 
-// consoleRefusal returns the error for a console without a valid key. The hint says how to open a console with one.
+// consoleRefusal returns the error for a web console that is not signed in. The hint says how to sign in.
 func (a *Auth) consoleRefusal(reason string) error {
 	return status.New(status.Unauthenticated, "console_key", "%s", reason).
 		With(status.DetailHint, "in a terminal on this machine: "+a.program+" console")
@@ -161,16 +162,17 @@ func consoleRequester(user string) string { return "console of " + user }
 const (
 	consoleCodeTTL = time.Minute
 	consoleKeyTTL  = 12 * time.Hour
-	// maxConsoleSecrets limits the number of valid codes, and separately that of valid keys.
+	// maxConsoleSecrets limits how many sign-in codes are valid at once. The same limit applies separately to keys.
 	maxConsoleSecrets = 100
 	// maxConsoleUserBytes is the length at which a user's name is cut off.
 	maxConsoleUserBytes = 64
-	// consoleKeyPrefix begins every key. It distinguishes a console with an expired key from a command with a wrong token.
+	// consoleKeyPrefix begins every bearer token of the web console. With the prefix, an expired console key can get a different error
+	// than a wrong token.
 	consoleKeyPrefix = "console-"
 )
 
-// consoleKeys issues the codes and keys that let a console send commands. A user with the node's token requests a code, and the page
-// exchanges it for a key. Both are kept only in memory, so a restart invalidates them.
+// consoleKeys signs users in to the web console. A user with the node's token requests a single-use code. The browser exchanges that
+// code for a key, which authenticates commands. Codes and keys are kept only in memory, so a restart invalidates them.
 type consoleKeys struct {
 	mu          sync.Mutex
 	codes, keys secretStore
@@ -179,7 +181,7 @@ type consoleKeys struct {
 // secretStore holds secrets by their SHA-256 hash, so that the time of a lookup reveals nothing about a secret.
 type secretStore map[[sha256.Size]byte]issuedSecret
 
-// issuedSecret is the owner and the expiry of a code or key.
+// issuedSecret records who owns a sign-in code or key of the web console, and when it expires.
 type issuedSecret struct {
 	user      string
 	expiresAt time.Time
@@ -206,7 +208,7 @@ func (s secretStore) find(secret string) (user string, ok bool) {
 	return found.user, ok && found.expiresAt.After(time.Now())
 }
 
-// issueCode serves POST /console/code.
+// issueCode returns a new single-use sign-in code for the web console. It serves POST /console/code.
 func (k *consoleKeys) issueCode(_ context.Context, r admin.ConsoleCodeRequest) (any, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
@@ -214,7 +216,8 @@ func (k *consoleKeys) issueCode(_ context.Context, r admin.ConsoleCodeRequest) (
 	return admin.ConsoleCode{Code: code, ExpiresAt: until}, nil
 }
 
-// exchangeCode consumes a code and returns a new key. It returns false if the code is not valid.
+// exchangeCode uses up a single-use sign-in code, and returns a new key for the web console. It returns false if the code is not
+// valid.
 func (k *consoleKeys) exchangeCode(code string) (admin.ConsoleKey, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()

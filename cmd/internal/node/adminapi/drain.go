@@ -10,8 +10,8 @@ import (
 	"holon/modules"
 )
 
-// DrainHandler drains and undrains a node. A draining node still serves requests, but is chosen last, fails /readyz and delivers no
-// events.
+// DrainHandler prepares a node for shutdown (drain), or returns it to normal service (undrain). A draining node still serves requests,
+// but load balancers choose it last. It also fails /readyz and delivers no events.
 type DrainHandler struct {
 	Node          modules.Node
 	PlacedModules func() []string
@@ -19,16 +19,16 @@ type DrainHandler struct {
 	// View returns the node's current view of the cluster.
 	View  func() *cluster.View
 	Peers admin.Peers
-	// Modules provides the node's event backlog, and Registry the callers of each module.
+	// Modules provides the node's undelivered events. Registry provides the callers of each module.
 	Modules  *ModuleReporter
 	Registry *RegistryHandler
 	// RequestsInFlight counts the running client requests, and CallsInFlight the running calls from other nodes.
 	RequestsInFlight, CallsInFlight func() int
-	// Exit stops the node as a signal does.
+	// Exit shuts the node down, as SIGTERM does.
 	Exit func()
 }
 
-// drain drains this node. In a dry run it only returns the report.
+// drain marks this node as draining, and returns a report of its unfinished work. A dry run only returns the report.
 func (h *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
 	if !r.DryRun {
 		if err := h.State.SetDrainState(ctx, cluster.Draining); err != nil {

@@ -20,7 +20,7 @@ type EventHandler struct {
 	// Node is the node's name.
 	Node    string
 	Modules []modules.Module
-	// EventAdmin is called for each request, because its result changes when a module restarts.
+	// EventAdmin returns access to the node's stored events. Do not cache the result, because it changes when a module restarts.
 	EventAdmin func() *events.Admin
 	Brokers    func() admin.Brokers
 	Cluster    *cluster.Cluster
@@ -125,8 +125,8 @@ func (h *EventHandler) listCluster(r *http.Request) (any, error) {
 	return list, nil
 }
 
-// unreachableModules describes each module whose events cannot be listed, because the node with its data is not in nodes. If topic is
-// set, only the module that publishes it counts.
+// unreachableModules returns a sentence for each module whose events cannot be listed, because the node that holds its data is absent.
+// If topic is set, only the module that publishes that topic is checked.
 func (h *EventHandler) unreachableModules(nodes []cluster.Node, topic string) []string {
 	var out []string
 	for _, home := range h.Cluster.Homes() {
@@ -139,7 +139,7 @@ func (h *EventHandler) unreachableModules(nodes []cluster.Node, topic string) []
 	return out
 }
 
-// publishes reports whether the module owns the topic. For an empty topic it reports whether the module owns any.
+// publishes reports whether the module publishes the topic. An empty topic matches any topic.
 func (h *EventHandler) publishes(module, topic string) bool {
 	matches := func(t contract.AnyTopic) bool { return topic == "" || t.Info().Name == topic }
 	return slices.ContainsFunc(h.Modules, func(m modules.Module) bool {
@@ -147,7 +147,7 @@ func (h *EventHandler) publishes(module, topic string) bool {
 	})
 }
 
-// listTimers serves GET /events/due.
+// listTimers lists the events that are scheduled for later publication. It serves GET /events/due.
 func (h *EventHandler) listTimers(r *http.Request) (any, error) {
 	var topic, key string
 	n, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"topic": &topic, "key": &key})

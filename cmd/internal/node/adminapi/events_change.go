@@ -14,9 +14,9 @@ import (
 	"holon/transport/status"
 )
 
-// EventChangeHandler retries, drops and replays deliveries, and fires or cancels timers.
+// EventChangeHandler serves the commands that retry, drop or resend events. It also publishes a scheduled event early, or cancels it.
 type EventChangeHandler struct {
-	// EventAdmin is called for each request, because its result changes when a module restarts.
+	// EventAdmin returns access to the node's stored events. Do not cache the result, because it changes when a module restarts.
 	EventAdmin func() *events.Admin
 	Log        *slog.Logger
 }
@@ -94,7 +94,7 @@ func errFilterMissing(action string) error {
 	return status.New(status.Invalid, "filter_missing", "give a filter, or set \"all\": true to %s everything", action)
 }
 
-// fireOrCancelTimer serves POST /events/due.
+// fireOrCancelTimer publishes a scheduled event now, or cancels it. It serves POST /events/due.
 func (h *EventChangeHandler) fireOrCancelTimer(ctx context.Context, req admin.TimerRequest) (any, error) {
 	due := time.Now().UTC()
 	if req.Cancel {

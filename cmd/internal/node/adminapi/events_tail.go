@@ -15,8 +15,8 @@ import (
 
 // Limits of GET /events/tail.
 const (
-	// maxTailWait is the longest time that a request waits for an event. While waiting, it checks every readinessPollInterval whether
-	// the node is stopping.
+	// maxTailWait limits how long a long-polling request waits for an event. During the wait, the handler checks every
+	// readinessPollInterval whether the node is stopping.
 	maxTailWait           = 25 * time.Second
 	readinessPollInterval = 250 * time.Millisecond
 	// tailBatchSize is how many events are read from each module at once.
@@ -26,7 +26,7 @@ const (
 // EventTailHandler serves /events/tail, with which a client follows new events by long polling.
 type EventTailHandler struct {
 	Modules []modules.Module
-	// EventAdmin is called for each request, because its result changes when a module restarts.
+	// EventAdmin returns access to the node's stored events. Do not cache the result, because it changes when a module restarts.
 	EventAdmin func() *events.Admin
 	Brokers    func() admin.Brokers
 	Auth       *Auth
@@ -83,8 +83,8 @@ func parseWait(text string) (time.Duration, error) {
 	return min(d, maxTailWait), nil
 }
 
-// awaitEvents returns the events after the cursor that match the filter's topic, key and subscriber, and the next cursor. It waits
-// until there is such an event, or until the timeout.
+// awaitEvents waits for events after the cursor, and returns them with the next cursor. Only events that match the filter's topic, key
+// and subscriber count. After the timeout it returns no events.
 func (h *EventTailHandler) awaitEvents(ctx context.Context, f events.Filter, cursor string, timeout time.Duration) ([]events.Event, string, error) {
 	topics := h.subscribedTopics(f.Subscriber)
 	for until := time.Now().Add(timeout); ; {
@@ -105,7 +105,7 @@ func (h *EventTailHandler) awaitEvents(ctx context.Context, f events.Filter, cur
 	}
 }
 
-// subscribedTopics returns the topics that a subscriber receives. The subscriber may belong to a module or an outlet.
+// subscribedTopics returns the topics that a subscriber receives. The subscriber may be part of a module, or a connection to a broker.
 func (h *EventTailHandler) subscribedTopics(subscriber string) (topics []string) {
 	for _, m := range h.Modules {
 		for _, s := range m.Subscribers {

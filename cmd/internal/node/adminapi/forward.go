@@ -67,7 +67,8 @@ func (f *forwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
 
 // send passes a request to the named node, which may be this node. trusted is true if the requester is authenticated.
 //
-// If this node lacks operator rights, the peer denies a trusted request. A GET is then repeated as an unauthenticated read.
+// The peer denies a trusted request if this node has no right to command other nodes. In that case, send repeats a GET without
+// authentication.
 func (f *forwarder) send(ctx context.Context, name string, req admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if name == f.node {
 		return f.serveLocally(ctx, req, trusted)
@@ -88,8 +89,8 @@ func (f *forwarder) send(ctx context.Context, name string, req admin.ForwardedRe
 	return f.peers.ForwardRead(ctx, name, req)
 }
 
-// serveLocally runs a forwarded request against this node's routes. A trusted request gets this node's token. Any other request must
-// be a GET.
+// serveLocally serves a request that was forwarded to this node. If trusted is true, the request is authenticated with this node's
+// token. Otherwise only GET is allowed.
 func (f *forwarder) serveLocally(ctx context.Context, r admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if r.Method != http.MethodGet && !trusted {
 		return admin.ForwardedReply{}, status.New(status.PermissionDenied, "", "a request that another node forwards without a token can only read")
@@ -131,7 +132,7 @@ func isReleaseTooOld(err error) bool {
 	return e != nil && (e.Code == status.Unimplemented || strings.HasPrefix(e.Message, admin.NotForwardablePrefix))
 }
 
-// withMembersHint adds a hint about `holon members` to the error of a call to a peer, unless the error has a hint already.
+// withMembersHint adds the advice to run `holon members` to the error of a call to another node. An existing hint is kept.
 func withMembersHint(err error) error {
 	if err == nil {
 		return nil

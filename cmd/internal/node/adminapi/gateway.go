@@ -30,7 +30,7 @@ import (
 // GatewayHandler shows and reloads the routes of a node's gateway, lists its requests and sends test requests.
 type GatewayHandler struct {
 	Settings *settings.Settings
-	// API, Routes and Recorder are nil without a gateway.
+	// API, Routes and Recorder are nil if this node does not run the gateway.
 	API      *web.API
 	Routes   *gatewayfx.Routes
 	Recorder *web.Recorder
@@ -64,10 +64,10 @@ func (h *GatewayHandler) matchRoute(r *http.Request) (any, error) {
 	return admin.RouteMatch{Route: h.Routes.Find(method, host, path)}, nil
 }
 
-// reloadCommand serves POST /routes/reload.
+// reloadCommand reloads the gateway's routes from the configuration. It serves POST /routes/reload.
 func (h *GatewayHandler) reloadCommand(context.Context, []byte) (any, error) { return h.reloadRoutes() }
 
-// reloadRoutes reads the settings again from the sources that the node started with, and applies their routes and rate limits.
+// reloadRoutes rereads the node's configuration, and applies its routes and rate limits to the gateway.
 func (h *GatewayHandler) reloadRoutes() (any, error) {
 	if h.Routes == nil {
 		return nil, errNoGateway
@@ -116,9 +116,9 @@ func (h *GatewayHandler) listRequests(r *http.Request) (any, error) {
 }
 
 const (
-	// maxTryBodyBytes limits the response body in a TryReply.
+	// maxTryBodyBytes limits how much of the response to a test request is returned to the operator.
 	maxTryBodyBytes = 256 << 10
-	// recordTimeout is how long try waits for the gateway's record of the request, once the response has arrived.
+	// recordTimeout limits the wait for the gateway to log a test request, after its response has arrived.
 	recordTimeout = 2 * time.Second
 )
 
@@ -179,7 +179,7 @@ func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, erro
 	return out, nil
 }
 
-// setNewTraceID gives a request a new trace ID, by which try finds the gateway's record.
+// setNewTraceID gives a test request a new trace ID. The ID is used to find what the gateway logged about that request.
 func setNewTraceID(h http.Header) (traceID string) {
 	var ids [24]byte
 	_, _ = rand.Read(ids[:]) // crypto/rand.Read never fails

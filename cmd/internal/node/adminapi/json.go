@@ -22,7 +22,8 @@ func writeJSON(w http.ResponseWriter, code int, v any) {
 	_ = e.Encode(v) // an error means that the client has disconnected
 }
 
-// jsonHandler adapts a function to an HTTP handler. It writes the result as JSON, or the error as a problem response.
+// jsonHandler adapts a function to an HTTP handler. The handler writes the function's result as JSON, or its error as
+// application/problem+json.
 func jsonHandler(handle func(*http.Request) (any, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		reply, err := handle(r)

@@ -17,7 +17,8 @@ import (
 	"holon/transport/status"
 )
 
-// listCandidates serves GET /candidates. It rates each node that has the module, including lost nodes.
+// listCandidates serves GET /candidates, which shows how the load balancer rates each node that has a module. It includes nodes with
+// which gossip has lost contact.
 func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	var module string
 	if err := admin.ParseQuery(r.URL.Query(), map[string]*string{"module": &module}); err != nil {
@@ -53,8 +54,8 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// rateCandidate says whether this node would send a call to module m on the given node, and why not. isLocal is true if that node is
-// this node. readyLocally is true if the module is ready on this node.
+// rateCandidate reports whether the load balancer would send calls for module m to the given node, with its reasons. isLocal is true
+// if the given node is the local node. readyLocally is true if the module is ready on the local node.
 func rateCandidate(node cluster.Node, m cluster.ModuleState, isLocal, readyLocally bool, c contract.Contract, states []rpc.State) admin.Candidate {
 	out := admin.Candidate{Node: node.Name, Boot: node.Boot, Place: "remote", Address: node.Addr, State: m.State.String(), Verdict: admin.VerdictFirst}
 	if node.State != cluster.Ready {
@@ -71,7 +72,8 @@ func rateCandidate(node cluster.Node, m cluster.ModuleState, isLocal, readyLocal
 		lowerVerdict(&out, admin.VerdictNever, "the module is ready on this node, so other nodes get no requests")
 	}
 	i := slices.IndexFunc(states, func(s rpc.State) bool { return s.Instance.Node() == node.Name && s.Instance.Boot() == node.Boot })
-	// Gossip carries only a node's newest major version. The connection shows whether the node also serves the version needed here.
+	// Gossip carries only the newest major version of the module's contract. The other node may still serve the version needed here,
+	// which only an open connection shows.
 	if m.Major != c.Major && (i < 0 || states[i].Major != c.Major) {
 		lowerVerdict(&out, admin.VerdictNever, fmt.Sprintf("it runs major version %d, and this node needs %d", m.Major, c.Major))
 	}
@@ -89,8 +91,8 @@ func rateCandidate(node cluster.Node, m cluster.ModuleState, isLocal, readyLocal
 	return out
 }
 
-// applyCallState adds what this node's own calls have shown about the candidate: its load, an ejection, missing methods or a failed
-// connection.
+// applyCallState updates a node's load-balancing rating from the calls that were sent to that node. It adds the calls in flight, an
+// ejection after failures, missing methods and connection errors.
 func applyCallState(c *admin.Candidate, s rpc.State, moduleContract contract.Contract) {
 	c.InFlight = s.InFlight
 	if !s.Until.IsZero() {
@@ -112,7 +114,7 @@ func applyCallState(c *admin.Candidate, s rpc.State, moduleContract contract.Con
 	}
 }
 
-// lowerVerdict adds a reason and sets the verdict, unless that is VerdictNever already.
+// lowerVerdict sets a node's load-balancing rating to verdict, and records the reason. A rating of VerdictNever is never changed.
 func lowerVerdict(c *admin.Candidate, verdict, reason string) {
 	c.Reasons = append(c.Reasons, reason)
 	if c.Verdict != admin.VerdictNever {
@@ -120,7 +122,7 @@ func lowerVerdict(c *admin.Candidate, verdict, reason string) {
 	}
 }
 
-// CanaryHandler lists this node's canary guards, and gives traffic to pulled versions again.
+// CanaryHandler shows the failure statistics of canary versions. It also resumes traffic to a version that was stopped for failing.
 type CanaryHandler struct{ Guards *balance.Guards }
 
 func (h *CanaryHandler) listGuards(*http.Request) (any, error) {

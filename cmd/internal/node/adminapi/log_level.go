@@ -17,7 +17,7 @@ type LogLevelHandler struct{ Level *telemetry.LogLevel }
 // maxLevelDuration limits how long a temporary log level can last.
 const maxLevelDuration = 24 * time.Hour
 
-// changeLevel serves POST /log-level.
+// changeLevel sets the node's log level, permanently or for a limited time. It serves POST /log-level.
 func (h *LogLevelHandler) changeLevel(_ context.Context, r admin.LogLevelRequest) (any, error) {
 	var level slog.Level
 	duration := time.Duration(r.Seconds * float64(time.Second))

@@ -23,7 +23,7 @@ import (
 	"holon/transport/wire"
 )
 
-// samplesPath is the route at which a gateway returns its sampled call trees to the node that serves GET /meter.
+// samplesPath is the admin route from which other nodes fetch a gateway's sampled requests, for `holon meter`.
 const samplesPath = "/meter/samples"
 
 // maxSamplesBytes limits the encoded samples, so that they fit in one message between nodes even as base64.
@@ -38,8 +38,8 @@ func (h *GatewayHandler) serveSamples(w http.ResponseWriter, r *http.Request) {
 	_, _ = w.Write(encodeSamples(h.API.Samples(), maxSamplesBytes)) // an error means that the client has disconnected
 }
 
-// encodeSamples encodes the samples as JSON, aiming at no more than maxBytes. Each route gets an equal share, and drops its older
-// samples to fit. Small routes are encoded first, so that larger routes can use what they leave.
+// encodeSamples encodes the sampled requests as JSON, and tries to stay within maxBytes. Each route gets an equal share of the bytes,
+// and its older samples are dropped to fit. Small routes are encoded first, so that their unused bytes go to larger routes.
 func encodeSamples(routes []web.RouteSamples, maxBytes int) []byte {
 	size := func(r web.RouteSamples) int { return (len(r.Good) + len(r.Failed)) * (1 + r.Largest.Tree.Count()) }
 	slices.SortFunc(routes, func(a, b web.RouteSamples) int { return cmp.Compare(size(a), size(b)) })
@@ -57,14 +57,16 @@ func encodeSamples(routes []web.RouteSamples, maxBytes int) []byte {
 	return fmt.Appendf(nil, "[%s]", bytes.Join(encoded, []byte(",")))
 }
 
-// meterHandler collects the sampled requests of all gateways, and passes them to package meter.
+// meterHandler serves the report on the calls that each HTTP route causes. It collects sampled requests from all gateways, and has
+// package meter analyze them.
 type meterHandler struct {
 	program program.Program
 	view    func() *cluster.View
 	forward *forwarder
 }
 
-// readMeter serves GET /meter. A gateway that does not respond is listed as missing, and does not fail the request.
+// readMeter serves GET /meter, the report on the calls that each HTTP route causes. If a gateway does not respond, the report lists it
+// as missing.
 func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	apart, rtt, route, err := parseMeterQuery(r.URL.Query())
 	if err != nil {
@@ -98,7 +100,7 @@ func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	return filterByRoute(m, route)
 }
 
-// parseMeterQuery parses the query parameters that admin.Meter documents.
+// parseMeterQuery parses the query of GET /meter. Each element of apart lists modules that the latency forecast puts on one node.
 func parseMeterQuery(q url.Values) (apart []string, rtt time.Duration, route string, err error) {
 	apart, rttText := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
 	q.Set("apart", "") // ParseQuery rejects repeated parameters, but this one may repeat
@@ -111,8 +113,8 @@ func parseMeterQuery(q url.Values) (apart []string, rtt time.Duration, route str
 	return apart, rtt, route, nil
 }
 
-// withCalledModules adds the modules that the samples call but this program lacks, so that the forecast can place them. Such modules
-// run on nodes of another release.
+// withCalledModules returns p, extended by any unknown module that the sampled requests called. Nodes of another release may run such
+// modules, and the latency forecast must assign them to nodes too.
 func withCalledModules(p program.Program, samples []web.RouteSamples) program.Program {
 	for _, name := range meter.CalledModules(samples) {
 		if !p.HasModule(name) {
@@ -122,7 +124,8 @@ func withCalledModules(p program.Program, samples []web.RouteSamples) program.Pr
 	return p
 }
 
-// fetchSamples gets the samples of one gateway. The error's text is shown as the reason why that gateway is missing.
+// fetchSamples gets the sampled requests of the gateway on the named node. Its error messages appear in the report that the operator
+// sees.
 func (h *meterHandler) fetchSamples(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
 	reply, err := h.forward.send(ctx, node, admin.ForwardedRequest{Method: http.MethodGet, Path: samplesPath}, false)
 	switch {

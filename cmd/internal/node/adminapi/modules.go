@@ -38,13 +38,13 @@ type RestartHandler struct {
 
 	// restartMu is held during a restart.
 	restartMu sync.Mutex
-	// lifetime is the context of all restarts, and ends when the node stops. The request's context is not used, because a client that
-	// disconnects must not leave a module stopped.
+	// lifetime is the context in which modules are restarted. It ends when the node stops. With the HTTP request's context, a client
+	// that disconnects could leave a module stopped.
 	lifetime context.Context
 	cancel   context.CancelFunc
 }
 
-// Start allows restarts.
+// Start enables the handler, so that it accepts requests to restart a module.
 func (h *RestartHandler) Start(ctx context.Context) error {
 	h.restartMu.Lock()
 	defer h.restartMu.Unlock()
@@ -113,7 +113,7 @@ func (h *ScheduleHandler) listSchedules(r *http.Request) (any, error) {
 	return admin.ScheduleList{Items: all}, err
 }
 
-// runSchedule serves POST /schedules/run.
+// runSchedule runs a scheduled job now. It serves POST /schedules/run.
 func (h *ScheduleHandler) runSchedule(_ context.Context, req admin.RunScheduleRequest) (any, error) {
 	if !h.Host.RunSchedule(req.Name) {
 		return nil, status.New(status.NotFound, "schedule_not_found", "no module of this node has a schedule %q", req.Name).
@@ -125,7 +125,7 @@ func (h *ScheduleHandler) runSchedule(_ context.Context, req admin.RunScheduleRe
 // CallHandler serves POST /call, through which a program's own commands call the methods of modules.
 type CallHandler struct {
 	Modules []modules.Module
-	// Link makes calls as the caller "node".
+	// Link sends the calls to modules, which see "node" as the name of their caller.
 	Link rpc.Link
 	Auth *Auth
 }
@@ -160,8 +160,8 @@ func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
 	writeJSON(w, http.StatusOK, admin.CallReply{Reply: reply, Error: failure})
 }
 
-// call calls the named method, if it is in a module's contract. That check excludes the methods with which nodes command each other,
-// which the dispatcher also has.
+// call calls a module's method by name. It refuses methods outside the modules' contracts, so that the internal methods between nodes
+// cannot be reached this way.
 func (h *CallHandler) call(ctx context.Context, in admin.CallRequest) ([]byte, error) {
 	for _, m := range h.Modules {
 		if slices.ContainsFunc(m.Contract.Infos(), func(i contract.Info) bool { return i.Name == in.Method }) {
@@ -174,8 +174,8 @@ func (h *CallHandler) call(ctx context.Context, in admin.CallRequest) ([]byte, e
 		With(status.DetailHint, "run the command with the same binary as the node")
 }
 
-// registerMethods calls the constructor of a module's client, and discards the client. As a side effect the dispatcher registers the
-// module's methods, which it needs if the module runs on another node.
+// registerMethods makes a module's methods callable even if the module runs on another node. It calls the constructor of the module's
+// client, which registers the methods as a side effect. The client itself is discarded.
 func (h *CallHandler) registerMethods(constructor any) {
 	link := reflect.ValueOf(h.Link)
 	if f := reflect.ValueOf(constructor); f.Kind() == reflect.Func && f.Type().NumIn() == 1 && f.Type().In(0) == link.Type() {

@@ -17,7 +17,8 @@ import (
 	"holon/transport/web"
 )
 
-// MoveHandler serves the routes of a move. A node may act as the source, the target or the coordinator.
+// MoveHandler serves the routes that move a module between nodes. This node may be the source, the target, or only the coordinator
+// that sets up the move.
 type MoveHandler struct {
 	Source  *move.Source
 	Target  *move.Target
@@ -25,7 +26,7 @@ type MoveHandler struct {
 	View    func() *cluster.View
 }
 
-// mount adds the routes that a node serves as the source or the target of a move.
+// mount adds the routes that a node serves when a module moves to or from that node.
 func (h *MoveHandler) mount(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("GET "+admin.MovesPath, jsonHandler(func(*http.Request) (any, error) { return h.Tracker.All(), nil }))
 	mux.HandleFunc("POST "+admin.MoveOfferPath, auth.command("move offer", jsonCommand(h.Source.Offer)))
@@ -37,14 +38,15 @@ func (h *MoveHandler) mount(mux *http.ServeMux, auth *Auth) {
 	})))
 }
 
-// redactMoveExpectation returns the audit log's text for a MoveExpectation. It leaves out the settings in the offer.
+// redactMoveExpectation returns the audit log's text for a request that prepares a node to receive a module. The text omits the
+// module's settings.
 func redactMoveExpectation(body []byte) string {
 	var e admin.MoveExpectation
 	_ = json.Unmarshal(body, &e) // the command has already decoded this body
 	return fmt.Sprintf("module %.64q from node %.64q, id %.64q", e.Offer.Module, e.Offer.From, e.ID)
 }
 
-// coordinatorHandler returns the handler of POST /move, which runs a moveCoordinator for each request.
+// coordinatorHandler returns the handler of POST /move, which starts moving a module to another node.
 func (h *MoveHandler) coordinatorHandler(auth *Auth, forward *forwarder) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		requester, _ := auth.authenticate(r)
@@ -54,8 +56,8 @@ func (h *MoveHandler) coordinatorHandler(auth *Auth, forward *forwarder) http.Ha
 	}
 }
 
-// moveCoordinator handles one MoveRequest. It finds the source, prepares the target and makes the source begin. The two nodes then
-// complete the move without the coordinator.
+// moveCoordinator sets up the move of one module to another node. It finds the source node, prepares the target node and makes the
+// source begin. The two nodes then complete the move without the coordinator.
 type moveCoordinator struct {
 	forward   *forwarder
 	requester string
@@ -67,8 +69,8 @@ func refuseMove(hint, format string, args ...any) error {
 	return status.New(status.Conflict, "move_refused", format, args...).With(status.DetailHint, hint)
 }
 
-// run validates the request and starts the move. Unless exactly one node other than the target has the module, it first checks all
-// nodes for unfinished moves.
+// run validates the request and starts moving the module. Normally exactly one node has the module, and that node is not the target.
+// In any other case, run first checks all nodes for an unfinished move of the module.
 func (m moveCoordinator) run(ctx context.Context) (plan admin.MovePlan, err error) {
 	req, holders := m.request, nodeNames(nodesWithModule(m.view, m.request.Module))
 	if req.Module == "" || req.To == "" || req.From == req.To {
@@ -108,7 +110,8 @@ func (m moveCoordinator) run(ctx context.Context) (plan admin.MovePlan, err erro
 	}
 }
 
-// begin gets the source's offer and has the target check it. Unless this is a dry run, it then makes the source begin.
+// begin starts moving the module away from the node named from. It first fetches that node's description of the module, and has the
+// target node check the description. A dry run stops after this check.
 func (m moveCoordinator) begin(ctx context.Context, from string) (plan admin.MovePlan, err error) {
 	var e admin.MoveExpectation
 	if err := m.post(ctx, from, admin.MoveOfferPath, m.request, &e.Offer); err != nil {
@@ -117,7 +120,8 @@ func (m moveCoordinator) begin(ctx context.Context, from string) (plan admin.Mov
 	if e.Offer.Running != nil {
 		return *e.Offer.Running, nil
 	}
-	// The source and the target may lack operator rights, so their replies must not decide which module moves where.
+	// Take the module and the source from the operator's request, not from a node's reply. A node without the right to command other
+	// nodes must not decide which module moves where.
 	e.Offer.Module, e.Offer.From = m.request.Module, from
 	if !m.request.DryRun {
 		e.ID = rand.Text()
@@ -129,7 +133,7 @@ func (m moveCoordinator) begin(ctx context.Context, from string) (plan admin.Mov
 	return plan, m.post(ctx, from, admin.MoveBeginPath, plan, &plan)
 }
 
-// listMovesTimeout is how long openMoves waits for the nodes.
+// listMovesTimeout limits the wait for other nodes to list their unfinished module moves.
 const listMovesTimeout = 2 * time.Second
 
 // openMoves returns the module's moves that have begun but not ended. A move appears once for each node that reports it.
@@ -146,8 +150,9 @@ func (m moveCoordinator) openMoves(ctx context.Context) []admin.Move {
 	})
 }
 
-// checkNoNewerCopy refuses a forced move if the latest unfinished move has left a complete copy on another node. targetInOpenMove is
-// true if the requested target is itself a node of that move.
+// checkNoNewerCopy keeps a forced move from starting a module with outdated data. It returns an error if the latest unfinished move
+// has left a complete copy on a node other than the requested target. targetInOpenMove is true if the requested target is the source
+// or the target of that unfinished move.
 func (m moveCoordinator) checkNoNewerCopy(all []admin.Move) (targetInOpenMove bool, err error) {
 	req := m.request
 	slices.SortFunc(all, func(a, b admin.Move) int { return b.StartedAt.Compare(a.StartedAt) })
@@ -196,7 +201,7 @@ func (m moveCoordinator) post(ctx context.Context, node, path string, in, out an
 	})
 }
 
-// call sends an admin request to a node, and decodes the reply into out. A problem response becomes an error.
+// call sends an admin request to a node, and decodes the reply into out. An HTTP error response becomes a Go error.
 func (m moveCoordinator) call(ctx context.Context, node string, r admin.ForwardedRequest, out any) error {
 	r.Requester = m.requester
 	reply, err := m.forward.send(ctx, node, r, r.Method != http.MethodGet)

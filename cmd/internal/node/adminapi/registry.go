@@ -12,9 +12,10 @@ import (
 	"holon/transport/status"
 )
 
-// RegistryHandler shows the catalogue of services and releases leases.
+// RegistryHandler lists the services in the service registry. It also removes expired registrations on an operator's command.
 type RegistryHandler struct {
-	// Client is nil if the program has no registry. Local returns nil while this node does not run the registry.
+	// Client calls the service registry, and is nil if the program has none. Local returns the registry on this node, or nil if it
+	// does not run here.
 	Client  registry.Service
 	Local   func() *registry.Admin
 	Modules []modules.Module
@@ -46,7 +47,8 @@ func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
 	return admin.Catalogue{Services: services, Graph: graph.Services}, err
 }
 
-// releaseLeases removes, on all registry nodes, the expired leases that were kept because most heartbeats stopped at once.
+// releaseLeases removes expired service registrations on all registry nodes. The registry keeps such registrations when most
+// heartbeats stop at once, because that suggests a network fault.
 func (h *RegistryHandler) releaseLeases(ctx context.Context, _ []byte) (any, error) {
 	local := h.Local()
 	if local == nil {
@@ -55,8 +57,8 @@ func (h *RegistryHandler) releaseLeases(ctx context.Context, _ []byte) (any, err
 	return (*local).Release(ctx), nil
 }
 
-// neededBy returns the callers of each module, as listed in the registry. If the registry is not available, it uses the needs that the
-// modules declare.
+// neededBy returns the callers of each module, as listed in the service registry. If the registry is unavailable, neededBy uses the
+// dependencies that the modules declare.
 func (h *RegistryHandler) neededBy(ctx context.Context) map[string][]string {
 	out := make(map[string][]string)
 	if h.Client != nil {

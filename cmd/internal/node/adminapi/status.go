@@ -124,8 +124,8 @@ func (r *ModuleReporter) backlog(ctx context.Context, faults map[string]error) (
 	return backlog, ""
 }
 
-// schedulesAndTimers returns the schedules and the timer counts, by module. Both are empty if a store has timed out, which the status
-// reports as a fault.
+// schedulesAndTimers returns each module's scheduled jobs, and the number of its events that await later publication. Both results are
+// empty if faults shows that a database has timed out.
 func (r *ModuleReporter) schedulesAndTimers(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, timers map[string]*admin.TimerStatus) {
 	schedules, timers = make(map[string][]schedule.State), make(map[string]*admin.TimerStatus)
 	if anyStorageTimeout(faults) {
@@ -175,8 +175,8 @@ type ProbeHandler struct {
 
 // NewProbeHandler returns a ProbeHandler and registers its metric. faults returns the reasons why the node is not ready, by module.
 func NewProbeHandler(node string, faults func(context.Context) map[string]error, gatherer prometheus.Gatherer, registerer prometheus.Registerer) (*ProbeHandler, error) {
-	// This is a counter, because a gauge would have to check the stores on each scrape. The check needs database connections, so it
-	// would distort the connection metrics of the same scrape.
+	// Readiness is a counter of probe results rather than a gauge. A gauge would have to check the databases on each scrape, which
+	// would distort that scrape's connection metrics.
 	probes := prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_readiness_checks_total", Help: "Answers of /readyz, by whether the node was ready (true, false).",
 	}, []string{"ready"})

@@ -10,7 +10,7 @@ import (
 //go:embed static
 var static embed.FS
 
-// Files returns the page's files, with index.html at the root.
+// Files returns the static files of the web console, with index.html at the root.
 func Files() fs.FS {
 	files, err := fs.Sub(static, "static")
 	if err != nil {

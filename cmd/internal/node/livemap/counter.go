@@ -21,7 +21,7 @@ type Counter struct {
 	Events  func() *events.Admin
 	Brokers func() admin.Brokers
 	Guards  *balance.Guards
-	// Moves returns the node's unfinished moves. It may be nil.
+	// Moves returns the unfinished moves of modules to and from this node. The field may be nil.
 	Moves func() []admin.Move
 	// API and Routes are nil if the node has no gateway.
 	API    *web.API
@@ -60,8 +60,8 @@ func (c *Counter) Collect() admin.NodeCounters {
 	return p
 }
 
-// addPlainModuleRequests adds the gateway's requests to plain HTTP modules, as calls from the gateway. These requests bypass the
-// dispatcher, so only the gateway counts them. It also adds their number for each node, including this one.
+// addPlainModuleRequests counts the requests that the gateway proxied to modules that are only an http.Handler. They are added to p as
+// calls from the gateway, both in total and per target node. These requests bypass RPC, so the call counters miss them.
 func (c *Counter) addPlainModuleRequests(p *admin.NodeCounters) {
 	if c.Routes == nil {
 		return

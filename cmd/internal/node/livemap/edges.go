@@ -11,34 +11,37 @@ import (
 	"holon/transport/contract"
 )
 
-// edgeBuilder sums up the nodes' traffic into the edges of the map. An edge connects two cells, and a cell is one module in one row.
+// edgeBuilder sums up the nodes' traffic into the edges of the live map. The map is a grid with a row per node and a column per
+// module. An edge is the traffic between two cells of that grid.
 type edgeBuilder struct {
 	nodes []nodeSample
-	// rowByNode maps each node's name to the ID of its row.
+	// rowByNode maps each node's name to the ID of the live map's row that shows the node.
 	rowByNode map[string]string
 	edges     map[edgeKey]*edgeTotals
-	// shownBacklogs has the event backlogs that an edge already shows, by module and subscriber. Each replica of a module reports the
-	// whole backlog, which must be counted once.
+	// shownBacklogs keeps undelivered events from being counted twice, since every replica of a module reports the same backlog. It
+	// holds the pairs of module and subscriber that are already counted.
 	shownBacklogs map[[2]string]bool
 }
 
-// edgeKinds is the order in which the map lists its edges.
+// edgeKinds lists the kinds of traffic in the order in which the live map shows them.
 var edgeKinds = []string{admin.EdgeHTTP, admin.EdgeCall, admin.EdgeEvent}
 
-// edgeKey identifies an edge. from and to are cell IDs, and subscriber is set only for events.
+// edgeKey identifies a flow of traffic in the live map. from and to have the form "ROW/MODULE". subscriber is set only for events.
 type edgeKey struct{ kind, from, to, subscriber string }
 
-// edgeTotals is the sum of the traffic on one edge.
+// edgeTotals sums up the traffic between two modules in the live map.
 type edgeTotals struct {
 	remote bool
-	// calls and failed are counts per second. took is the calls' total duration, in seconds per second.
+	// calls and failed are counts per second. took is the total time spent in these calls per second, so took/calls is their mean
+	// duration in seconds.
 	calls, failed, took float64
 	waiting             int
 	open, parked        int
 	oldest              time.Time
 }
 
-// buildEdges returns the map's edges, sorted. rows maps each node's name to the ID of its row.
+// buildEdges returns the flows of traffic that the live map shows, sorted. rows maps each node's name to the ID of the map's row for
+// that node.
 func buildEdges(nodes []nodeSample, rows map[string]string, now time.Time) []admin.MapEdge {
 	builder := edgeBuilder{nodes: nodes, rowByNode: rows, edges: make(map[edgeKey]*edgeTotals), shownBacklogs: make(map[[2]string]bool)}
 	for i := range nodes {
@@ -86,7 +89,7 @@ func roundRate(rate float64) float64 {
 	return math.Round(10*rate) / 10
 }
 
-// edge returns the totals of the edge between two cells, and creates them if necessary.
+// edge returns the traffic totals from one module to another, and creates an empty entry if there is none yet.
 func (b *edgeBuilder) edge(kind, from, to, subscriber string) *edgeTotals {
 	key := edgeKey{kind, from, to, subscriber}
 	if b.edges[key] == nil {
@@ -95,10 +98,11 @@ func (b *edgeBuilder) edge(kind, from, to, subscriber string) *edgeTotals {
 	return b.edges[key]
 }
 
-// cellID returns "ROW/MODULE". The row is empty for an empty node name, which stands for a place outside the grid.
+// cellID returns a module's position in the live map's grid, as "ROW/MODULE". For something that is on no node, such as a broker, node
+// and ROW are empty.
 func (b *edgeBuilder) cellID(node, module string) string { return b.rowByNode[node] + "/" + module }
 
-// addRequests adds the edge from the clients to the node's gateway.
+// addRequests adds the traffic from HTTP clients to the node's gateway.
 func (b *edgeBuilder) addRequests(n *nodeSample) {
 	gateway := string(contract.Gateway)
 	if !n.runs(gateway) {
@@ -109,10 +113,10 @@ func (b *edgeBuilder) addRequests(n *nodeSample) {
 	edge.failed += n.perSecond(n.counters.Errors, n.earlierCounters.Errors)
 }
 
-// addCalls adds the edges from the node's modules to the modules that they call.
+// addCalls adds the traffic from the node's modules to the modules that they call.
 //
-// A node counts calls by calling module and, separately, by target node. addCalls assumes that each calling module's calls are
-// distributed over the target nodes like the total.
+// A node does not count which calling module reached which target node. So addCalls assumes that all calling modules spread their
+// calls over the target nodes in the same proportions.
 func (b *edgeBuilder) addCalls(n *nodeSample) {
 	for _, c := range n.counters.Calls {
 		if !n.runs(c.Caller) {
@@ -148,13 +152,13 @@ func (b *edgeBuilder) runs(node, module string) bool {
 	return slices.ContainsFunc(b.nodes, func(n nodeSample) bool { return n.name == node && n.runs(module) })
 }
 
-// isResponding reports whether the named node is on the map, and neither unresponsive nor lost.
+// isResponding reports whether the named node is still in the cluster and responds to polls.
 func (b *edgeBuilder) isResponding(node string) bool {
 	at := slices.IndexFunc(b.nodes, func(n nodeSample) bool { return n.name == node })
 	return at >= 0 && severity(b.nodes[at].state) < severity(admin.StateUnresponsive)
 }
 
-// addEvents adds the edges from the node's modules to the subscribers of their events.
+// addEvents adds the traffic from the node's modules to the subscribers of their events.
 func (b *edgeBuilder) addEvents(n *nodeSample) {
 	for _, e := range n.counters.Events {
 		if !n.runs(e.Module) {
@@ -192,10 +196,10 @@ type trafficShare struct {
 	fraction float64
 }
 
-// trafficShares returns how the traffic from node n to a module is distributed over the module's nodes.
+// trafficShares returns the fraction of node n's calls to a module that goes to each target node.
 //
-// It uses the recent calls to each node, or all calls if there were no recent ones. Without any calls, it returns one node that has
-// the module, preferably a ready one. If no node has the module, the node's name is empty.
+// The fractions come from recent calls, or from all calls if none are recent. If there were no calls at all, one node with the module
+// gets everything, preferably a ready node. If no node has the module, the result has an empty node name.
 func (b *edgeBuilder) trafficShares(n *nodeSample, module string) []trafficShare {
 	recent, total := make(map[string]float64), make(map[string]float64)
 	for _, r := range n.counters.RemoteCalls {
@@ -245,8 +249,8 @@ func normalizeShares(counts map[string]float64) []trafficShare {
 	return out
 }
 
-// addBrokers adds the edges to the node's outlets, including idle ones, and from its inlets. Brokers are outside the cluster, so their
-// cells are in no row. The counts of an outlet come from addEvents.
+// addBrokers adds the traffic between the node's modules and external message brokers. For outgoing connections it only creates the
+// edge, so that idle connections are shown too. addEvents fills in their counts.
 func (b *edgeBuilder) addBrokers(n *nodeSample) {
 	for _, o := range n.counters.Outlets {
 		b.edge(admin.EdgeEvent, b.cellID(n.name, o.Module), b.cellID("", o.Subscriber()), o.Subscriber()).remote = true

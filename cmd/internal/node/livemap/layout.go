@@ -48,7 +48,8 @@ func layoutColumns(all []modules.Module) []string {
 	return out
 }
 
-// maxRows limits the rows of the map. If there are more nodes, at most maxGroups of the rows are for groups of healthy nodes.
+// maxRows limits the rows of the live map. In a cluster with more nodes, healthy nodes are grouped, and their groups take at most
+// maxGroups rows.
 const (
 	maxRows   = 12
 	maxGroups = 8
@@ -130,8 +131,8 @@ func joinModuleNames(n nodeSample) string {
 	return strings.Join(names, ", ")
 }
 
-// newRow returns the row for one or more nodes, and records its ID for each of them in rowByNode. The row has the modules of all these
-// nodes, and the worst of their states.
+// newRow returns a row of the live map that shows the given nodes together. The row has all their modules, and the worst of their
+// states. newRow also records the row's ID for each node in rowByNode.
 func newRow(rowByNode map[string]string, id string, nodes ...nodeSample) admin.MapRow {
 	for _, n := range nodes {
 		rowByNode[n.name] = id

@@ -25,11 +25,13 @@ const (
 	largeClusterSize         = 20
 	// pollTimeout is how long a node has to respond to a poll.
 	pollTimeout = 800 * time.Millisecond
-	// idleTimeout is how long polling continues after the last request, so that a client that repeats its request gets rates at once.
+	// idleTimeout is how long the nodes are still polled after the last request for the map. A client that returns within this time
+	// need not wait for new readings.
 	idleTimeout = 10 * time.Second
-	// maxFeeds limits the open event streams. The admin port has few connections, and some must remain for an operator's commands.
+	// maxFeeds limits how many clients may stream the map at once. The admin port allows few connections, and some must remain for an
+	// operator's commands.
 	maxFeeds = 8
-	// keepAliveInterval is how often a feed sends a comment while the map does not change.
+	// keepAliveInterval is how often an idle stream of server-sent events gets a comment line, to keep its connection open.
 	keepAliveInterval = 15 * time.Second
 )
 
@@ -45,7 +47,7 @@ type Monitor struct {
 	Log           *slog.Logger
 
 	moduleHistory moduleHistory
-	// stopWatching ends the goroutine that Start began.
+	// stopWatching ends the goroutine that watches the cluster's membership.
 	stopWatching func()
 
 	// mu guards feeds, lastRequest, stopPolling, closed and latest.
@@ -56,7 +58,7 @@ type Monitor struct {
 	stopPolling context.CancelFunc
 	running     sync.WaitGroup
 	closed      bool
-	// latest is the newest map, or nil before the first poll has finished. changed is sent when publish replaces it.
+	// latest is the newest map, or nil before the first poll has finished. changed wakes waiting clients when latest is replaced.
 	latest  *snapshot
 	changed wake.Signal
 }
@@ -74,7 +76,7 @@ func (m *Monitor) Start(context.Context) error {
 	return nil
 }
 
-// MissingModules returns a problem for each module that should run but runs on no node. It uses the cluster's view, and polls no node.
+// MissingModules returns a problem for each module that should run but runs on no node. It uses only gossip data, and polls no node.
 func (m *Monitor) MissingModules() []admin.ClusterProblem {
 	nodes := new(nodeTracker).update(m.Cluster.View(), m.Cluster.Homes(), nil, time.Now().UTC())
 	return missingModuleProblems(m.Modules, m.moduleHistory.knownModules(), nodes, nil, m.Advice)
@@ -98,7 +100,8 @@ func (m *Monitor) currentSnapshot() (*snapshot, <-chan struct{}, error) {
 	return m.latest, m.changed.Next(), nil
 }
 
-// stopIfIdle stops polling if no feed is open and the last request was at least idleTimeout ago. It reports whether it did.
+// stopIfIdle stops polling the nodes if no client is streaming the map, and none has requested it for idleTimeout. It returns true if
+// polling was stopped.
 func (m *Monitor) stopIfIdle() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -136,7 +139,8 @@ func (m *Monitor) pollLoop(ctx context.Context) {
 	}
 }
 
-// publish encodes a map and makes it the newest one. It skips a map that equals the previous one, unless that one had no rates yet.
+// publish makes snap the newest map, and wakes the waiting clients. An unchanged map is skipped, except to replace the first map,
+// which has no traffic rates.
 func (m *Monitor) publish(snap *snapshot) {
 	text, err := json.Marshal(snap.LiveMap)
 	if err != nil {
@@ -177,7 +181,7 @@ func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *snap
 	return snap
 }
 
-// pollNodes fetches the counters of all nodes in the view concurrently. It returns the results by node name.
+// pollNodes fetches the traffic counters of all known nodes concurrently. It returns the results by node name.
 func (m *Monitor) pollNodes(ctx context.Context, v *cluster.View) map[string]pollResult {
 	ctx, cancel := context.WithTimeout(ctx, pollTimeout)
 	defer cancel()
@@ -203,7 +207,7 @@ func (m *Monitor) pollNodes(ctx context.Context, v *cluster.View) map[string]pol
 	return out
 }
 
-// ServeMap returns the current map. It waits until the map has rates, which takes two polls.
+// ServeMap returns the current live map. It waits until the nodes have been polled twice, because traffic rates need two readings.
 func (m *Monitor) ServeMap(r *http.Request) (any, error) {
 	for {
 		snap, changed, err := m.currentSnapshot()
@@ -259,7 +263,7 @@ func (m *Monitor) ServeFeed(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// addFeed counts a new feed. It returns false if maxFeeds are already open.
+// addFeed counts one more client that streams the map. It returns false if the limit of maxFeeds clients is reached.
 func (m *Monitor) addFeed() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()

@@ -15,13 +15,13 @@ import (
 // nodeSample is the state of one node at one poll.
 type nodeSample struct {
 	name string
-	// state, since, noDataReason and modules are the values for the node's admin.MapRow.
+	// state, since, noDataReason and modules are copied into the node's row of the live map.
 	state        string
 	since        time.Time
 	noDataReason string
 	modules      []admin.MapModule
-	// counters are the node's newest counters, and earlierCounters those from up to rateWindowPolls polls before. Both are nil if the
-	// node has reported none. They are the same if there is only one reading.
+	// counters is the node's newest reading. earlierCounters is an older reading, from which rates are computed. It is at most
+	// rateWindowPolls polls older. With only one reading both fields are equal, and with none both are nil.
 	counters, earlierCounters *admin.NodeCounters
 }
 
@@ -29,13 +29,13 @@ func (n *nodeSample) runs(module string) bool {
 	return slices.ContainsFunc(n.modules, func(m admin.MapModule) bool { return m.Name == module })
 }
 
-// healthy reports whether the node and all its modules are ready, and the node has not refused its counters.
+// healthy reports whether the node and all its modules are ready. A node that refused to report its traffic counters is not healthy.
 func (n *nodeSample) healthy() bool {
 	return n.state == stateReady && n.noDataReason == "" &&
 		!slices.ContainsFunc(n.modules, func(m admin.MapModule) bool { return m.State != stateReady })
 }
 
-// perSecond returns the rate of a counter from its values in counters (now) and earlierCounters (before).
+// perSecond returns how fast a counter grew between two readings of this node. now is the newer value, and before is the older value.
 func (n *nodeSample) perSecond(now, before uint64) float64 {
 	span := n.counters.Uptime - n.earlierCounters.Uptime
 	if span <= 0 || now < before {
@@ -59,16 +59,16 @@ type trackedNode struct {
 	cluster.Node
 	// counters are the node's latest readings, oldest first.
 	counters []*admin.NodeCounters
-	// since is when the node became unresponsive or was lost. It is zero if the node is neither, or if the time is unknown.
+	// since is when the node stopped responding or left the cluster. It is zero if neither has happened, or if the time is unknown.
 	since time.Time
 	lost  bool
-	// replacedAt is when all modules of a lost node were first seen running on other nodes.
+	// replacedAt is set for a node that has left the cluster. It is when other nodes were first seen to run all its modules.
 	replacedAt   time.Time
 	noDataReason string
 }
 
-// pollResult is the result of polling one node: its counters, or the reason why it refused them. unresponsive is true if the poll
-// failed in any other way.
+// pollResult is the result of requesting one node's traffic counters. noDataReason is set if the node refused the request.
+// unresponsive is true if the request failed in any other way.
 type pollResult struct {
 	counters     *admin.NodeCounters
 	unresponsive bool
@@ -91,14 +91,14 @@ func newPollResult(counts admin.NodeCounters, err error) pollResult {
 const (
 	// rateWindowPolls is the number of poll intervals over which rates are averaged.
 	rateWindowPolls = 3
-	// A lost node stays on the map for replacedNodeRetention once other nodes run all its modules, and otherwise for
-	// lostNodeRetention.
+	// These limit how long the live map shows a node that has left the cluster. replacedNodeRetention applies once other nodes run all
+	// its modules, and lostNodeRetention applies otherwise.
 	replacedNodeRetention = 15 * time.Second
 	lostNodeRetention     = time.Hour
 )
 
-// update records the cluster's view and the results of a poll. It returns a sample for each node that the map should show, sorted by
-// name.
+// update records the cluster's membership and the results of polling its nodes. It returns the state of each node that the live map
+// should show, sorted by name.
 func (t *nodeTracker) update(v *cluster.View, homes []cluster.Home, results map[string]pollResult, now time.Time) []nodeSample {
 	if t.nodes == nil {
 		t.nodes = make(map[string]*trackedNode)
@@ -119,7 +119,7 @@ func (t *nodeTracker) update(v *cluster.View, homes []cluster.Home, results map[
 	return out
 }
 
-// updateMember records the poll result of a node that is in the view.
+// updateMember records the poll result of a node that gossip still lists.
 func (t *nodeTracker) updateMember(n cluster.Node, r pollResult, now time.Time) {
 	w := t.nodes[n.Name]
 	if w == nil || w.Boot != n.Boot {
@@ -145,8 +145,8 @@ func (t *nodeTracker) updateMember(n cluster.Node, r pollResult, now time.Time) 
 	}
 }
 
-// addAbsentHomes adds a lost node for each module on SQLite whose node is absent. The map must show that node, because no other node
-// has the module's data.
+// addAbsentHomes tracks the nodes that are absent from the cluster but hold a module's SQLite file. The live map must show these
+// nodes, because no other node has that data.
 func (t *nodeTracker) addAbsentHomes(v *cluster.View, homes []cluster.Home) {
 	for _, h := range homes {
 		if _, here := v.Node(h.Node); here || len(v.Instances(h.Module)) > 0 {
@@ -164,8 +164,8 @@ func (t *nodeTracker) addAbsentHomes(v *cluster.View, homes []cluster.Home) {
 	}
 }
 
-// recordAbsence records that the node is no longer in the view, and reports whether the map should still show it. A node that left in
-// an orderly way is shown only if one of its modules now runs nowhere.
+// recordAbsence records that the node has left the cluster, and reports whether the live map should still show the node. After a
+// graceful shutdown, the node is shown only if it had a module that no other node runs.
 func (n *trackedNode) recordAbsence(v *cluster.View, now time.Time) bool {
 	hasMissingModule := slices.ContainsFunc(n.Modules, func(m cluster.ModuleState) bool {
 		return m.Name != admin.NodeContract.Module && len(v.Instances(m.Name)) == 0
@@ -221,7 +221,7 @@ type moduleHistory struct {
 	missingSince map[string]time.Time
 }
 
-// update records a new view of the cluster.
+// update records which modules the cluster runs now, and since when the other known modules have been missing.
 func (h *moduleHistory) update(v *cluster.View, now time.Time) {
 	h.mu.Lock()
 	defer h.mu.Unlock()
@@ -239,7 +239,8 @@ func (h *moduleHistory) update(v *cluster.View, now time.Time) {
 	h.missingSince = next
 }
 
-// knownModules returns a copy of missingSince.
+// knownModules maps each module that the cluster has run to the time when it went missing. The time is zero while the module runs. The
+// result is a copy.
 func (h *moduleHistory) knownModules() map[string]time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()

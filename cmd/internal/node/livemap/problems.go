@@ -13,7 +13,7 @@ import (
 	"holon/transport/contract"
 )
 
-// Advice has the values for the commands that the map suggests with each problem.
+// Advice holds what is needed to suggest a command line that fixes a problem of the cluster.
 type Advice struct {
 	// Program is the program's name, with which each command begins.
 	Program string
@@ -21,7 +21,7 @@ type Advice struct {
 	Start func(module string) string
 }
 
-// findProblems lists missing modules, unresponsive nodes, modules whose health checks fail, and parked events.
+// findProblems lists missing modules, unresponsive nodes, failing health checks, and events whose retries have all failed.
 func findProblems(all []modules.Module, known map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge, a Advice) []admin.ClusterProblem {
 	out := missingModuleProblems(all, known, nodes, edges, a)
 	for _, n := range nodes {
@@ -46,10 +46,11 @@ func findProblems(all []modules.Module, known map[string]time.Time, nodes []node
 	return slices.CompactFunc(out, func(x, y admin.ClusterProblem) bool { return x.Text == y.Text })
 }
 
-// runsNowhereSuffix ends the text of a missing module's problem. AdviseForMoves finds the problem by this text.
+// runsNowhereSuffix ends the message about a module that no node runs. AdviseForMoves recognizes such messages by this suffix.
 const runsNowhereSuffix = " runs nowhere"
 
-// missingModuleProblems returns a problem for each missing module. known is the result of moduleHistory.knownModules.
+// missingModuleProblems returns a problem for each module that should run but runs on no node. known has the modules that ran before,
+// each with the time when it went missing.
 func missingModuleProblems(all []modules.Module, known map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge, a Advice) (out []admin.ClusterProblem) {
 	for _, m := range all {
 		if since, missed := isMissing(m.Name, all, known, nodes, edges); missed {
@@ -64,9 +65,12 @@ func dependsOn(m modules.Module, module string) bool {
 	return slices.Contains(m.Needs, module) || module == string(contract.Gateway) && (m.Surface != nil || m.HTTP != nil)
 }
 
-// isMissing reports whether a module runs on no node although it should, and since when if that is known.
+// isMissing reports whether a module should run but runs on no node. since is when it went missing, if known.
 //
-// A module should run if it ran before, a lost node has it, a running module depends on it, or calls or events are waiting for it.
+// A module should run in any of these cases:
+//   - It ran before, or a node that has left the cluster had it.
+//   - A running module depends on it.
+//   - Calls or events are waiting for it.
 func isMissing(module string, all []modules.Module, known map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge) (since time.Time, missed bool) {
 	since, missed = known[module]
 	for _, n := range nodes {
@@ -88,7 +92,8 @@ func isMissing(module string, all []modules.Module, known map[string]time.Time, 
 	})
 }
 
-// unfinishedMoves merges the unfinished moves that the nodes report. It ignores unresponsive nodes, whose last report may be outdated.
+// unfinishedMoves lists the modules that are being moved between nodes. It ignores unresponsive nodes, whose last report may be
+// outdated.
 func unfinishedMoves(nodes []nodeSample) (all []admin.Move) {
 	for _, n := range nodes {
 		if n.counters != nil && severity(n.state) < severity(admin.StateUnresponsive) {
@@ -98,7 +103,7 @@ func unfinishedMoves(nodes []nodeSample) (all []admin.Move) {
 	return all
 }
 
-// describeActiveMoves returns a sentence for each move that has no error.
+// describeActiveMoves returns a sentence for each module that is moving to another node without errors.
 func describeActiveMoves(moves []admin.Move) (out []string) {
 	for _, m := range moves {
 		if m.Error == "" {
@@ -108,7 +113,7 @@ func describeActiveMoves(moves []admin.Move) (out []string) {
 	return out
 }
 
-// moveProblems returns a problem for each move that an error has stalled.
+// moveProblems returns a problem for each module whose move to another node is stuck on an error.
 func moveProblems(moves []admin.Move, a Advice) (out []admin.ClusterProblem) {
 	for _, m := range moves {
 		if m.Error != "" {
@@ -118,8 +123,8 @@ func moveProblems(moves []admin.Move, a Advice) (out []admin.ClusterProblem) {
 	return out
 }
 
-// AdviseForMoves changes the suggested command for a module that runs nowhere because it is being moved. Starting that module manually
-// would not help, so the command repeats the move.
+// AdviseForMoves corrects the suggested fix for a module that is down because it is being moved to another node. Starting that module
+// manually would not help, so the new suggestion is to repeat the move command.
 func AdviseForMoves(problems []admin.ClusterProblem, moves []admin.Move, a Advice) {
 	for _, m := range moves {
 		for i, t := range problems {
@@ -130,8 +135,8 @@ func AdviseForMoves(problems []admin.ClusterProblem, moves []admin.Move, a Advic
 	}
 }
 
-// canaryProblems returns a problem for each version that a canary guard has pulled out of service. The reason is that of the first
-// node that reports the version.
+// canaryProblems returns a problem for each canary version that gets no traffic because it failed too often. If several nodes report
+// the version, the problem shows the first node's reason.
 func canaryProblems(nodes []nodeSample, a Advice) (out []admin.ClusterProblem) {
 	var first admin.PulledVersions
 	nodesByVersion := make(map[string][]string)
@@ -156,7 +161,7 @@ func canaryProblems(nodes []nodeSample, a Advice) (out []admin.ClusterProblem) {
 	return out
 }
 
-// mergeBrokers merges the outlets and inlets of all nodes.
+// mergeBrokers combines the broker connections of all nodes into one list.
 func mergeBrokers(nodes []nodeSample) (all admin.Brokers) {
 	for _, n := range nodes {
 		if n.counters != nil {
@@ -166,13 +171,13 @@ func mergeBrokers(nodes []nodeSample) (all admin.Brokers) {
 	return all
 }
 
-// brokerProblems returns the problems of outlets that cannot send or have dropped events, and of inlets that cannot receive.
+// brokerProblems returns a problem for each broker connection that cannot send, cannot receive, or has dropped events.
 func brokerProblems(b admin.Brokers, a Advice) (out []admin.ClusterProblem) {
 	for _, o := range b.Outlets {
 		waits := admin.ClusterProblem{
 			Text: fmt.Sprintf("outlet %s cannot send: %s", o.Name, o.Reason), Since: o.Since, Command: a.Program + " events ls --subscriber " + o.Subscriber(),
 		}
-		// an outlet has one entry for each module, but gets one problem
+		// An outgoing broker connection is listed once for each module that uses it. Report its failure only once.
 		if o.Reason != "" && !slices.ContainsFunc(out, func(t admin.ClusterProblem) bool { return t.Command == waits.Command }) {
 			out = append(out, waits)
 		}

@@ -14,7 +14,8 @@ import (
 // callGraph has the calls between modules, indexed by the calling module and then the called module.
 type callGraph map[string]map[string]moduleCalls
 
-// moduleCalls lists the routes in which one module calls another. method is an example, taken from the first route.
+// moduleCalls lists the HTTP routes during which one module calls a certain other module. method is an example of a called method,
+// from the first route.
 type moduleCalls struct {
 	method string
 	routes []string
@@ -32,8 +33,8 @@ func (g callGraph) addRoute(route string, samples []web.Sample) {
 	}
 }
 
-// findCycles returns the shortest cycle through each call that is part of a cycle. Longer cycles over the same calls would add no
-// information.
+// findCycles finds modules that call each other in a cycle. For each call, it reports only the shortest cycle, because longer cycles
+// would add no information.
 func (g callGraph) findCycles() []admin.MeterCycle {
 	var cycles [][]string
 	for from, owners := range g {

@@ -11,7 +11,7 @@ import (
 // each side. TestForecast in cmd/systemtest measures it.
 const remoteCallOverhead = 350 * time.Microsecond
 
-// Plan is an assumed placement of modules on nodes, for which the meter forecasts latency.
+// Plan is a hypothetical assignment of modules to nodes, for which latency is forecast.
 type Plan struct {
 	// Nodes lists the modules of each node, the gateway's node first. A module that is not listed counts as being on the first node.
 	Nodes [][]string
@@ -26,10 +26,11 @@ func (p Plan) isRemote(b contract.Branch) bool {
 	return node(string(b.Caller)) != node(b.Module())
 }
 
-// addedLatency returns how much longer a request or handler would take with the plan. The result is negative if it would be faster.
+// addedLatency returns how much longer a request or handler would take if the modules ran on the nodes in p. The result is negative if
+// it would be faster.
 //
-// The caller's own work between calls keeps its duration. Each call is delayed by as much as the latest of the calls that it waits
-// for.
+// The caller's own work between calls is assumed to take the same time. A call that waits for earlier calls starts later if the last
+// of them ends later.
 func (p Plan) addedLatency(t contract.Tree) time.Duration {
 	ends := make([]time.Duration, len(t.Calls))
 	shift := func(upTo int, awaited func(contract.Branch) bool) time.Duration {

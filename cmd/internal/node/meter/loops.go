@@ -14,7 +14,8 @@ import (
 // minLoopCalls is how often a handler must call one method for that to count as a loop.
 const minLoopCalls = 5
 
-// findLoops returns the longest loop for each pair of caller and method in the samples of a route.
+// findLoops finds methods that a module calls repeatedly in a route's sampled requests. It returns the longest such loop for each
+// caller and method.
 func findLoops(route string, samples []web.Sample) (out []admin.MeterLoop) {
 	longest := make(map[admin.MeterEdge]admin.MeterLoop)
 	var search func(contract.Tree)
@@ -56,8 +57,8 @@ func findLoops(route string, samples []web.Sample) (out []admin.MeterLoop) {
 	return out
 }
 
-// callsToOtherModules returns the top-level calls of a tree that go to other modules. A module's call to itself never leaves the node,
-// so it is replaced by the calls inside it.
+// callsToOtherModules returns the calls that a handler makes to other modules, without their nested calls. If the module calls itself,
+// the calls nested in that call count as the handler's own.
 func callsToOtherModules(t contract.Tree) (calls []contract.Branch) {
 	for _, b := range t.Calls {
 		if string(b.Caller) != b.Module() {

@@ -17,8 +17,8 @@ import (
 	"holon/transport/web"
 )
 
-// Analyze summarizes the samples of all gateways, with forecasts for the plan. If withTrees is true, each route includes the call tree
-// of its largest request.
+// Analyze summarizes the sampled requests of all gateways by route. It also forecasts each route's latency if the modules ran on the
+// nodes in p. If withTrees is true, each route includes the call tree of the request with the most calls.
 func Analyze(samples []web.RouteSamples, p Plan, withTrees bool) admin.Meter {
 	m := admin.Meter{Placement: p.Nodes, RTT: p.RTT, RemoteCallOverhead: remoteCallOverhead, Routes: []admin.MeterRoute{}, Loops: []admin.MeterLoop{}}
 	calls := make(callGraph)
@@ -87,7 +87,8 @@ func summarizeRoute(r web.RouteSamples, p Plan) admin.MeterRoute {
 	out.Took = median(latest, func(s web.Sample) time.Duration { return s.Took })
 	out.Forecast = median(latest, func(s web.Sample) time.Duration { return max(s.Took+p.addedLatency(s.Tree), 0) })
 
-	// Only successful calls count, because a node that fails may not respond at all.
+	// Find the modules that did not report their nested calls. Ignore failed calls, because the called node may not have responded at
+	// all.
 	out.UnreportedModules = targetModules(slices.DeleteFunc(allCalls(latest...), func(b contract.Branch) bool { return !b.Unseen || b.Code != "ok" }))
 	if succeeded(r.Largest) {
 		latest = all
@@ -145,8 +146,9 @@ func compareEdges(a, b admin.MeterEdge) int {
 	return cmp.Or(strings.Compare(a.Caller, b.Caller), strings.Compare(a.Method, b.Method))
 }
 
-// appendTreeRows flattens a tree into rows. offset is the tree's start within the request. Consecutive calls with the same method,
-// call site and result become one row, followed by the calls inside the first.
+// appendTreeRows appends a table row for each call in a call tree. offset is the time from the start of the request to the start of
+// the tree. Consecutive calls with the same method, call site and result share a row. Only the first of these calls has its nested
+// calls listed.
 func appendTreeRows(out []admin.MeterCall, t contract.Tree, level int, offset time.Duration, p Plan) []admin.MeterCall {
 	row := 0
 	for i, b := range t.Calls {

@@ -10,8 +10,9 @@ import (
 	"holon/transport/web"
 )
 
-// findNeeds lists the modules that the samples of a route call, and how much the route depends on each. A call is optional if a
-// request succeeded without it, unless it caused one of the failed requests.
+// findNeeds lists the modules that a route's sampled requests call, and how much the route depends on each. A call is optional if a
+// request succeeded although that call was unavailable. However, a call that caused any of the requests in failed to fail is never
+// optional.
 func findNeeds(samples, failed []web.Sample) []admin.MeterNeed {
 	optional := toleratedFailures(samples)
 	for _, s := range failed {
@@ -43,8 +44,9 @@ func findNeeds(samples, failed []web.Sample) []admin.MeterNeed {
 	return out
 }
 
-// failureChain returns the unavailable call that made a request fail, and the calls that passed the failure on. It returns nil if the
-// request had no server error, or if several methods were unavailable, because the cause is then ambiguous.
+// failureChain returns the calls that caused a request's server error: the call to an unavailable method, and the calls that passed
+// its error up. It returns nil if the request had no server error. It also returns nil if several methods were unavailable, because
+// the cause is then ambiguous.
 func failureChain(s web.Sample) (chain []admin.MeterEdge) {
 	isUnavailable := func(b contract.Branch) bool { return b.Unavailable }
 	innermost := make(map[admin.MeterEdge]bool)
@@ -62,8 +64,8 @@ func failureChain(s web.Sample) (chain []admin.MeterEdge) {
 	return chain
 }
 
-// toleratedFailures marks the calls that were unavailable in a request that still succeeded. A call that succeeded on a retry does not
-// count.
+// toleratedFailures returns the set of calls that a request survived, although the called module was unavailable. A call that
+// succeeded on a retry does not count.
 func toleratedFailures(samples []web.Sample) map[admin.MeterEdge]bool {
 	out := make(map[admin.MeterEdge]bool)
 	for _, s := range samples {
