@@ -229,7 +229,7 @@ func TestPulseOfTheFirstRelease(t *testing.T) {
 	now = node.awaits("calls to it are not seen", func(now admin.LiveMap) bool { return lineIn(now, "n1/gateway", "old/user").PerSecond > 0 })
 	require.Equal(t, "remote", lineIn(now, "n1/gateway", "old/user").Place)
 
-	var m admin.Meter
+	var m admin.RouteCallReport
 	node.Get("/meter?route=POST+/users", &m)
 	require.Len(t, m.Routes, 1)
 	require.Equal(t, []any{1, []string{"user"}}, []any{m.Routes[0].Calls.Max, m.Routes[0].UnreportedModules}, "it answers a measured call, without a report")

@@ -25,7 +25,7 @@ func shapesBinary(t *testing.T) string {
 }
 
 // meterOf runs the command against the node with this admin port.
-func meterOf(t *testing.T, path, node string, args ...string) (m admin.Meter) {
+func meterOf(t *testing.T, path, node string, args ...string) (m admin.RouteCallReport) {
 	t.Helper()
 	out := runBinary(t, path, append([]string{"meter", "--config", "none", "--admin", node, "-o", "json"}, args...)...)
 	require.NoError(t, json.Unmarshal(out, &m))
@@ -44,7 +44,7 @@ func TestMeter(t *testing.T) {
 	asked := startBinary(t, path, dir, "-m", "front,deep", "--name", "n2", "--join", status.Addresses["gossip"])
 	second := startBinary(t, path, dir, "-m", "gateway", "--name", "n3", "--join", status.Addresses["gossip"])
 	require.Eventually(t, func() bool {
-		var m admin.Meter
+		var m admin.RouteCallReport
 		return admin.Client{AdminAddr: asked.Admin}.Get(t.Context(), "/meter", &m) == nil && len(m.Gateways) == 2
 	}, time.Minute, 10*time.Millisecond, "gossip tells n2 that n3 is ready")
 	verb := func(code int, args ...string) string {
@@ -120,13 +120,13 @@ const forecastRounds = 64
 
 // compareForecast returns how many routes it has compared. The meter assumes a fixed cost for a call to another node, but the real one
 // depends on the processor. So each forecast is first corrected by the median cost of this run.
-func compareForecast(t *testing.T, before, after admin.Meter) int {
+func compareForecast(t *testing.T, before, after admin.RouteCallReport) int {
 	t.Helper()
 	// Routes with fewer requests only prepared the others.
-	routes := slices.DeleteFunc(before.Routes, func(r admin.MeterRoute) bool { return r.Requests < forecastRounds })
+	routes := slices.DeleteFunc(before.Routes, func(r admin.RouteCallSummary) bool { return r.Requests < forecastRounds })
 	var measured, costs []time.Duration
 	for _, r := range routes {
-		split := after.Routes[slices.IndexFunc(after.Routes, func(o admin.MeterRoute) bool { return o.Route == r.Route })]
+		split := after.Routes[slices.IndexFunc(after.Routes, func(o admin.RouteCallSummary) bool { return o.Route == r.Route })]
 		require.Equal(t, [2]int{r.Calls.Median, r.SequentialCalls.Median}, [2]int{split.Calls.Median, split.SequentialCalls.Median}, r.Route)
 		measured, costs = append(measured, split.Took), append(costs, (split.Took-r.Took)/time.Duration(r.SequentialCalls.Median)-before.RTT)
 	}
@@ -150,7 +150,7 @@ func splitWithDelay(t *testing.T, path string, rtt time.Duration) (url, node str
 		chaos.Wait()
 	})
 	found := chaos.AwaitMatch(`split at (http\S+) in (.+)\n`)
-	nodes, err := admin.RecordedNodes(tested, found[2])
+	nodes, err := admin.LocalNodeClients(tested, found[2])
 	require.NoError(t, err)
 	return found[1], nodes[0].AdminAddr
 }

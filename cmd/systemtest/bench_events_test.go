@@ -77,7 +77,7 @@ func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 // steering is a node with the token that lets it be steered.
 func steering(b *testing.B, p *process) admin.Client {
 	b.Helper()
-	recorded, err := admin.RecordedNodes(tested, p.Dir)
+	recorded, err := admin.LocalNodeClients(tested, p.Dir)
 	require.NoError(b, err)
 	for _, n := range recorded {
 		if n.Name == p.Name {

@@ -112,7 +112,7 @@ func askInside(t *testing.T, c contract.Caller) (refused map[string]bool) {
 			note(journal)
 		}
 	}
-	others := admin.NewPeers(link)
+	others := admin.NewPeerClient(link)
 	for _, ask := range []func(context.Context){
 		func(ctx context.Context) { _, _ = others.Status(ctx, "", admin.StatusRequest{}) },
 		func(ctx context.Context) { _, _ = others.Counters(ctx, "", admin.CountersRequest{}) },

@@ -112,7 +112,7 @@ func TestChaosInterruptedDuringAFreeze(t *testing.T) {
 	folders, err := filepath.Glob(filepath.Join(d.tmp, "holon-chaos-*"))
 	require.NoError(t, err)
 	require.Len(t, folders, 1)
-	nodes, err := admin.RecordedNodes(tested, folders[0])
+	nodes, err := admin.LocalNodeClients(tested, folders[0])
 	require.NoError(t, err)
 	require.Len(t, nodes, 2)
 	d.AwaitOutput("freeze:order")

@@ -267,7 +267,7 @@ func TestLongOpening(t *testing.T) {
 
 	node := launch(t, dir)
 	node.AwaitOutput("storage of order, checking references")
-	recorded, err := admin.RecordedNodes(tested, dir)
+	recorded, err := admin.LocalNodeClients(tested, dir)
 	require.NoError(t, err)
 	require.Len(t, recorded, 1)
 	require.Len(t, admin.RespondingNodes(t.Context(), recorded), 1, "/livez answers")

@@ -142,7 +142,7 @@ func freeze(t *testing.T, module string, frozen time.Duration) {
 	require.Eventually(t, func() bool { // or an order goes to the frozen node, and nobody knows what became of it
 		var seen admin.MemberList
 		require.NoError(t, admin.Client{Name: "g", AdminAddr: s.gateway.Admin}.Get(t.Context(), "/members", &seen))
-		return slices.ContainsFunc(seen.Homes, func(h admin.MemberHome) bool { return h.Module == module && h.Node == "second" }) &&
+		return slices.ContainsFunc(seen.Homes, func(h admin.ModuleDataLocation) bool { return h.Module == module && h.Node == "second" }) &&
 			!slices.ContainsFunc(seen.Nodes, func(n admin.Member) bool { return n.Node == module }) // calls follow the view, which lags behind homes
 	}, 10*time.Second, 10*time.Millisecond)
 

@@ -77,7 +77,7 @@ func (d *demonstration) nodes() map[string]int {
 	d.t.Helper()
 	out := make(map[string]int)
 	for _, own := range []string{"", "a", "b", "c"} { // the nodes of --split have a data dir each
-		recorded, err := admin.RecordedNodes(tested, filepath.Join(d.dir(), own))
+		recorded, err := admin.LocalNodeClients(tested, filepath.Join(d.dir(), own))
 		require.NoError(d.t, err)
 		for _, n := range recorded {
 			out[n.Name], d.pids[n.PID] = n.PID, true

@@ -120,7 +120,7 @@ func (o *office) open(t *testing.T, config string, args ...string) {
 		require.Zero(t, o.stop(), "%s", &output)
 	})
 	require.Eventually(t, func() bool {
-		recorded, err := admin.RecordedNodes(o.program, o.dir)
+		recorded, err := admin.LocalNodeClients(o.program, o.dir)
 		var s admin.NodeStatus
 		if err != nil || len(recorded) == 0 || recorded[0].Get(t.Context(), "/status", &s) != nil || !s.Started() {
 			return false

@@ -205,7 +205,7 @@ func (s *sites) disagreement(module string, running []string) error {
 				return fmt.Errorf("%s sees %s as %s, with %v", n.Name, other.Node, other.State, other.Modules)
 			}
 		}
-		if slices.ContainsFunc(seen.Homes, func(h admin.MemberHome) bool { return h.Module == module && h.Node != running[0] }) {
+		if slices.ContainsFunc(seen.Homes, func(h admin.ModuleDataLocation) bool { return h.Module == module && h.Node != running[0] }) {
 			return fmt.Errorf("%s sees the homes %v", n.Name, seen.Homes)
 		}
 	}

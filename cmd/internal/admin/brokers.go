@@ -78,8 +78,8 @@ var inletStatesByPriority = []string{"standby", "paused", "connecting", "receivi
 const inletFailing = "failing"
 
 // ConfiguredBrokers returns the broker connections that are configured for the named modules. The result has no runtime state.
-func ConfiguredBrokers(p modules.Placement, names []string) (b Brokers) {
-	for _, module := range names {
+func ConfiguredBrokers(p modules.Placement, moduleNames []string) (b Brokers) {
+	for _, module := range moduleNames {
 		for _, o := range p.Outlets {
 			topics := slices.DeleteFunc(slices.Clone(o.Topics), func(t string) bool { return contract.TopicInfo{Name: t}.Module() != module })
 			if len(topics) > 0 {
@@ -88,7 +88,7 @@ func ConfiguredBrokers(p modules.Placement, names []string) (b Brokers) {
 		}
 		for _, in := range p.Inlets {
 			if in.Module == module {
-				b.Inlets = append(b.Inlets, configuredInlet(in))
+				b.Inlets = append(b.Inlets, newInletStatus(in))
 			}
 		}
 	}
@@ -96,7 +96,7 @@ func ConfiguredBrokers(p modules.Placement, names []string) (b Brokers) {
 	return b
 }
 
-func configuredInlet(in broker.Inlet) InletStatus {
+func newInletStatus(in broker.Inlet) InletStatus {
 	topics := append(slices.Collect(maps.Values(in.Types)), in.Topic)
 	slices.Sort(topics)
 	topics = slices.DeleteFunc(slices.Compact(topics), func(topic string) bool { return topic == "" })
@@ -152,15 +152,15 @@ func (b *Brokers) sort() {
 	slices.SortFunc(b.Inlets, func(x, y InletStatus) int { return strings.Compare(x.Name, y.Name) })
 }
 
-// Subscriber returns the name under which this broker connection subscribes to events, such as "outlet.billing".
-func (o OutletStatus) Subscriber() string { return OutletPrefix + o.Name }
+// SubscriberName returns the name under which this broker connection subscribes to events, such as "outlet.billing".
+func (o OutletStatus) SubscriberName() string { return OutletPrefix + o.Name }
 
-// DescribeDropped returns a sentence about the events that were dropped because the broker's backlog was full. It also returns the
+// DescribeDroppedEvents returns a sentence about the events that were dropped because the broker's backlog was full. It also returns the
 // arguments of the command that sends these events again.
-func (o OutletStatus) DescribeDropped() (description, replayArgs string) {
+func (o OutletStatus) DescribeDroppedEvents() (description, replayArgs string) {
 	description = fmt.Sprintf("outlet %s has dropped %s of %s, because its backlog was full (max_backlog)",
 		o.Name, terminal.Plural(int(o.Dropped), "event", "events"), o.Module)
-	return description, fmt.Sprintf("events replay --subscriber %s --since %s --node %s", o.Subscriber(), terminal.Timestamp(o.DroppedSince), o.Node)
+	return description, fmt.Sprintf("events replay --subscriber %s --since %s --node %s", o.SubscriberName(), terminal.Timestamp(o.DroppedSince), o.Node)
 }
 
 // Failing reports whether an error prevents receiving from the broker.

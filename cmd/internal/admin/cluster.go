@@ -18,7 +18,7 @@ type MemberList struct {
 	Cluster  string   `json:"cluster"`
 	Nodes    []Member `json:"nodes"`
 	// Homes lists, for each module, the node that has its data or had it last.
-	Homes []MemberHome `json:"homes"`
+	Homes []ModuleDataLocation `json:"homes"`
 	// Moves lists the unfinished moves of modules between nodes. The `holon members` command fills in this field by querying each
 	// node.
 	Moves []Move `json:"moves,omitempty"`
@@ -46,8 +46,8 @@ type MemberModule struct {
 	State string `json:"state"`
 }
 
-// MemberHome names the node that has a module's data.
-type MemberHome struct {
+// ModuleDataLocation names the node that has a module's data.
+type ModuleDataLocation struct {
 	Module string `json:"module"`
 	Store  string `json:"store"`
 	Node   string `json:"node"`
@@ -79,11 +79,11 @@ type ClusterStatus struct {
 	Warnings []string `json:"warnings,omitempty"`
 }
 
-// OpenMoves returns the unfinished moves of modules between nodes, as reported by all nodes.
-func (s ClusterStatus) OpenMoves() (all []Move) {
+// UnfinishedMoves returns the unfinished moves of modules between nodes, as reported by all nodes.
+func (s ClusterStatus) UnfinishedMoves() (all []Move) {
 	for _, n := range s.Nodes {
 		if n.Status != nil {
-			all = MergeOpenMoves(all, n.Node, n.Status.Moves)
+			all = MergeUnfinishedMoves(all, n.Node, n.Status.Moves)
 		}
 	}
 	return all
@@ -98,8 +98,8 @@ type NodeReport struct {
 	Fault   string      `json:"fault,omitempty"`
 }
 
-// StartAdvice says how to start a module that no node runs.
-type StartAdvice struct {
+// StartCommandSuggestion says how to start a module that no node runs.
+type StartCommandSuggestion struct {
 	// Command is the command line that starts the module. If OnOtherMachine is true, running Command only prints the start command,
 	// which must then be run on another machine.
 	Command        string
@@ -108,9 +108,9 @@ type StartAdvice struct {
 	Home string
 }
 
-// AdviseStart returns the command that an operator should run to start a module in this cluster. dataDir is the data directory of the
+// SuggestStartCommand returns the command that an operator should run to start a module in this cluster. dataDir is the data directory of the
 // node that listed the members. isDefaultDataDir is true if that directory needs no --data-dir flag.
-func AdviseStart(members MemberList, program, module, dataDir string, isDefaultDataDir bool) StartAdvice {
+func SuggestStartCommand(members MemberList, program, module, dataDir string, isDefaultDataDir bool) StartCommandSuggestion {
 	var joinFlag, dataDirFlag, gossipAddr string
 	if i := slices.IndexFunc(members.Nodes, func(n Member) bool { return n.Node == members.ServedBy }); i >= 0 && members.Nodes[i].Gossip != "" {
 		gossipAddr = members.Nodes[i].Gossip
@@ -126,18 +126,18 @@ func AdviseStart(members MemberList, program, module, dataDir string, isDefaultD
 		if _, err := os.Stat(filepath.Join(dataDir, NodesDir, h.Node)); err != nil { // the node uses another data dir
 			dataDirFlag = " --data-dir DIR   # that of node " + h.Node + "; if it is lost, restore that node's backup into DIR first"
 		}
-		return StartAdvice{Home: h.Node, Command: program + " run -m " + module + " --name " + h.Node + joinFlag + dataDirFlag}
+		return StartCommandSuggestion{Home: h.Node, Command: program + " run -m " + module + " --name " + h.Node + joinFlag + dataDirFlag}
 	}
 	if gossipAddr != "" && !terminal.IsLoopback(gossipAddr) {
-		return StartAdvice{OnOtherMachine: true, Command: program + " token create -m " + module + dataDirFlag}
+		return StartCommandSuggestion{OnOtherMachine: true, Command: program + " token create -m " + module + dataDirFlag}
 	}
-	return StartAdvice{Command: program + " run -m " + module + joinFlag + dataDirFlag}
+	return StartCommandSuggestion{Command: program + " run -m " + module + joinFlag + dataDirFlag}
 }
 
 // BootTime returns when a node's process started, given the ID that the process generated at its start. It returns zero if the ID is
 // not a version 7 UUID, which contains a timestamp.
-func BootTime(boot string) time.Time {
-	id, err := uuid.Parse(boot)
+func BootTime(bootID string) time.Time {
+	id, err := uuid.Parse(bootID)
 	if err != nil || id.Version() != 7 {
 		return time.Time{}
 	}

@@ -16,8 +16,8 @@ type DrainReply struct {
 	Node string `json:"node"`
 	Boot string `json:"boot"`
 	// Since is when the drain began. It is zero if the node is not draining.
-	Since   time.Time     `json:"since,omitzero"`
-	Modules []DrainModule `json:"modules"`
+	Since   time.Time              `json:"since,omitzero"`
+	Modules []DrainingModuleStatus `json:"modules"`
 	// Requests counts the client requests in flight, and Calls the calls in flight from other nodes.
 	Requests int `json:"requests"`
 	Calls    int `json:"calls"`
@@ -25,8 +25,8 @@ type DrainReply struct {
 	Backlog []BacklogStatus `json:"waiting"`
 }
 
-// DrainModule names a module of a draining node, and the other nodes that can serve that module.
-type DrainModule struct {
+// DrainingModuleStatus names a module of a draining node, and the other nodes that can serve that module.
+type DrainingModuleStatus struct {
 	Module     string   `json:"module"`
 	OtherNodes []string `json:"others"`
 	// NeededBy lists the modules and services that call this module. It is set only if OtherNodes is empty.

@@ -183,7 +183,7 @@ func (r EventsRequest) SelectBrokers(b Brokers) Brokers {
 	if r.IncludesBacklog() {
 		return b
 	}
-	return Brokers{Outlets: slices.DeleteFunc(slices.Clone(b.Outlets), func(o OutletStatus) bool { return o.Subscriber() != r.Subscriber })}
+	return Brokers{Outlets: slices.DeleteFunc(slices.Clone(b.Outlets), func(o OutletStatus) bool { return o.SubscriberName() != r.Subscriber })}
 }
 
 // EventsReply is one node's reply to an [EventsRequest].

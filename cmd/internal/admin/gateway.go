@@ -26,8 +26,8 @@ type RequestList struct {
 	Items []web.Request `json:"items"`
 }
 
-// TryRequest is a test request that a node sends to its own public port. The console uses it to show where a request spends its time.
-type TryRequest struct {
+// TrialHTTPRequest is a test request that a node sends to its own public port. The console uses it to show where a request spends its time.
+type TrialHTTPRequest struct {
 	Method string `json:"method"`
 	// Path begins with a slash and may have a query.
 	Path    string            `json:"path"`
@@ -35,8 +35,8 @@ type TryRequest struct {
 	Body    string            `json:"body,omitempty"`
 }
 
-// TryReply is the HTTP response to a test request ([TryRequest]), with the details that the gateway logged about that request.
-type TryReply struct {
+// TrialHTTPReply is the HTTP response to a test request ([TrialHTTPRequest]), with the details that the gateway logged about that request.
+type TrialHTTPReply struct {
 	Status  int         `json:"status"`
 	Headers http.Header `json:"headers"`
 	Body    string      `json:"body"`

@@ -15,13 +15,13 @@ type NodeCounters struct {
 	Uptime time.Duration `json:"up"`
 	// Requests counts client requests, and Errors the responses with a status of 500 or higher. Both are 0 on a node without a
 	// gateway.
-	Requests    uint64          `json:"requests,omitempty"`
-	Errors      uint64          `json:"errors,omitempty"`
-	Calls       []CallCount     `json:"calls,omitempty"`
-	RemoteCalls []InstanceCount `json:"reached,omitempty"`
-	Events      []EventCount    `json:"events,omitempty"`
-	Pulled      PulledVersions  `json:"pulled,omitempty"`
-	Moves       []Move          `json:"moves,omitempty"`
+	Requests    uint64            `json:"requests,omitempty"`
+	Errors      uint64            `json:"errors,omitempty"`
+	Calls       []CallCount       `json:"calls,omitempty"`
+	RemoteCalls []RemoteCallCount `json:"reached,omitempty"`
+	Events      []EventCount      `json:"events,omitempty"`
+	Pulled      PulledVersions    `json:"pulled,omitempty"`
+	Moves       []Move            `json:"moves,omitempty"`
 	Brokers
 }
 
@@ -38,8 +38,8 @@ type CallCount struct {
 	Waiting int `json:"waiting,omitempty"`
 }
 
-// InstanceCount counts the calls that the reporting node has sent to one module on one target node.
-type InstanceCount struct {
+// RemoteCallCount counts the calls that the reporting node has sent to one module on one target node.
+type RemoteCallCount struct {
 	Module string `json:"module"`
 	Node   string `json:"node"`
 	Calls  uint64 `json:"calls"`

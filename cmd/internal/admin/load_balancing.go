@@ -10,20 +10,20 @@ import (
 	"holon/transport/balance"
 )
 
-// CandidateList lists the nodes to which one node could send a call of a module. GET /candidates returns it.
-type CandidateList struct {
+// CandidateNodeList lists the nodes to which one node could send a call of a module. GET /candidates returns it.
+type CandidateNodeList struct {
 	Node string `json:"node"`
 	// RunsGateway is true if Node receives client requests.
-	RunsGateway bool        `json:"gateway"`
-	Module      string      `json:"module"`
-	Major       int         `json:"major"`
-	Candidates  []Candidate `json:"candidates"`
+	RunsGateway bool            `json:"gateway"`
+	Module      string          `json:"module"`
+	Major       int             `json:"major"`
+	Candidates  []CandidateNode `json:"candidates"`
 	// Pulled lists the canary versions of the module to which Node has stopped sending traffic.
 	Pulled PulledVersions `json:"pulled,omitempty"`
 }
 
-// Candidate is a node that could receive calls to a module, as rated by the caller's load balancer.
-type Candidate struct {
+// CandidateNode is a node that could receive calls to a module, as rated by the caller's load balancer.
+type CandidateNode struct {
 	Node    string `json:"node"`
 	Boot    string `json:"boot"`
 	Place   string `json:"place"`
@@ -45,8 +45,8 @@ const (
 	VerdictNever = "never"
 )
 
-// GuardList is the reply of GET /canary. It has the failure statistics that a node keeps for each version of a route or module.
-type GuardList struct {
+// CanaryStatusList is the reply of GET /canary. It has the failure statistics that a node keeps for each version of a route or module.
+type CanaryStatusList struct {
 	Items []balance.GuardState `json:"items"`
 }
 
@@ -65,8 +65,8 @@ type CanaryRetryReply struct {
 // PulledVersions lists canary versions to which a node has stopped sending traffic, because they failed too often.
 type PulledVersions []balance.Pull
 
-// CurrentPulls returns the canary versions that currently get no traffic, because they failed too often.
-func CurrentPulls(guards []balance.GuardState) (out PulledVersions) {
+// CurrentPulledVersions returns the canary versions that currently get no traffic, because they failed too often.
+func CurrentPulledVersions(guards []balance.GuardState) (out PulledVersions) {
 	for _, g := range guards {
 		for _, v := range g.Versions {
 			if !v.Pulled.IsZero() {
@@ -106,8 +106,8 @@ func DescribePulledVersion(p balance.Pull) string {
 	return fmt.Sprintf("version %s of %s %s", p.Version, p.Kind, p.Name)
 }
 
-// RetryCommand returns the command line that resumes traffic to a canary version that was stopped for failing.
-func RetryCommand(program string, p balance.Pull) string {
+// CanaryRetryCommand returns the command line that resumes traffic to a canary version that was stopped for failing.
+func CanaryRetryCommand(program string, p balance.Pull) string {
 	command := program + " canary retry " + terminal.ShellQuote(p.Name)
 	if p.Version != "" {
 		command += " " + terminal.ShellQuote(p.Version)

@@ -31,9 +31,9 @@ const (
 	TokenFile  = "token"
 )
 
-// RecordedNodes returns a client for each node that has written its address to the data directory, sorted by name. Some of these nodes
+// LocalNodeClients returns a client for each node that has written its address to the data directory, sorted by name. Some of these nodes
 // may not be running, because a killed node leaves its file behind.
-func RecordedNodes(p program.Program, dataDir string) ([]Client, error) {
+func LocalNodeClients(p program.Program, dataDir string) ([]Client, error) {
 	folders, err := os.ReadDir(filepath.Join(dataDir, NodesDir))
 	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, fmt.Errorf("cannot list the nodes of the data dir: %w", err)
@@ -76,10 +76,10 @@ func RespondingNodes(ctx context.Context, nodes []Client) []Client {
 // livenessTimeout is how long RespondingNodes waits for the nodes.
 const livenessTimeout = 2 * time.Second
 
-// UnresponsiveError checks whether a node that did not respond is hung rather than stopped. It returns an error if any of the nodes
+// CheckForHungNodes checks whether a node that did not respond is hung rather than stopped. It returns an error if any of the nodes
 // still has a process. The error keeps the operator from starting a second process beside the hung process.
-func UnresponsiveError(recorded []Client) error {
-	for _, n := range recorded {
+func CheckForHungNodes(nodes []Client) error {
+	for _, n := range nodes {
 		if n.PID > 0 && n.PID != os.Getpid() && ProcessExists(n.PID) {
 			return exit.Errorf("check its log; kill -QUIT ends the process and logs what it was doing",
 				"node %s does not answer on %s within %s, and its process %d is still there", n.Name, n.AdminAddr, livenessTimeout, n.PID)

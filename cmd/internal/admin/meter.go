@@ -11,7 +11,7 @@ const (
 // CodeBadForecast is the error code for a latency forecast with invalid parameters: the grouping of modules, or the round-trip time.
 const CodeBadForecast = "bad_forecast"
 
-// Meter describes the calls that recent requests of each route made, on all gateways. It also forecasts each route's latency for a
+// RouteCallReport describes the calls that recent requests of each route made, on all gateways. It also forecasts each route's latency for a
 // given placement of modules on nodes. GET /meter returns it, and `holon meter -o json` prints it.
 //
 // The query parameters are:
@@ -19,7 +19,7 @@ const CodeBadForecast = "bad_forecast"
 //     node.
 //   - rtt is the round-trip time between nodes, such as 5ms.
 //   - route keeps only the named route, and adds its call tree. Give "GET /orders/{id}", or /orders/{id} for all methods.
-type Meter struct {
+type RouteCallReport struct {
 	// Placement lists the modules that the latency forecast assumes on each node. The gateway's node is first.
 	Placement [][]string `json:"placement"`
 	// RTT is the network round-trip time that the latency forecast assumes. RemoteCallOverhead is the additional cost of each call to
@@ -27,23 +27,23 @@ type Meter struct {
 	RTT                time.Duration `json:"rtt_ns"`
 	RemoteCallOverhead time.Duration `json:"crossing_ns"`
 	// Gateways lists the nodes whose requests are included, and Missing those whose requests could not be fetched.
-	Gateways []string              `json:"gateways"`
-	Missing  []MeterMissingGateway `json:"missing,omitempty"`
+	Gateways []string             `json:"gateways"`
+	Missing  []UnavailableGateway `json:"missing,omitempty"`
 	// Routes are sorted by path and method.
-	Routes []MeterRoute `json:"routes"`
-	Loops  []MeterLoop  `json:"loops"`
-	Cycles []MeterCycle `json:"cycles"`
+	Routes []RouteCallSummary `json:"routes"`
+	Loops  []RepeatedCall     `json:"loops"`
+	Cycles []ModuleCallCycle  `json:"cycles"`
 }
 
-// MeterMissingGateway names a gateway whose sampled requests could not be fetched, and gives the reason.
-type MeterMissingGateway struct {
+// UnavailableGateway names a gateway whose sampled requests could not be fetched, and gives the reason.
+type UnavailableGateway struct {
 	Node   string `json:"node"`
 	Reason string `json:"why"`
 }
 
-// MeterRoute summarizes the calls between modules that one HTTP route causes. The figures cover the sampled requests with a status
+// RouteCallSummary summarizes the calls between modules that one HTTP route causes. The figures cover the sampled requests with a status
 // below 400, or the failed requests if none succeeded.
-type MeterRoute struct {
+type RouteCallSummary struct {
 	// Route is the method and the pattern, such as "GET /orders/{id}".
 	Route string `json:"route"`
 	// Module is the module that owns the route.
@@ -53,10 +53,10 @@ type MeterRoute struct {
 	Failing  bool   `json:"failing,omitempty"`
 	// Calls is the number of calls between modules per request. SequentialCalls is the length of the longest chain of calls that wait
 	// for each other.
-	Calls           MeterCount `json:"calls"`
-	SequentialCalls MeterCount `json:"in_a_row"`
+	Calls           CallsPerRequest `json:"calls"`
+	SequentialCalls CallsPerRequest `json:"in_a_row"`
 	// Needs are the modules that the route calls, sorted by name.
-	Needs []MeterNeed `json:"needs"`
+	Needs []RouteDependency `json:"needs"`
 	// UnreportedModules are the modules that did not report their own calls, because they run an older release.
 	UnreportedModules []string `json:"unseen,omitempty"`
 	// Took is the measured median latency. Forecast is the expected median if the modules ran on the nodes in Meter.Placement.
@@ -64,16 +64,16 @@ type MeterRoute struct {
 	Forecast time.Duration `json:"forecast_ns"`
 	// Tree lists the calls of the sampled request with the most calls, depth first. It is set only if the query parameter "route" is
 	// given.
-	Tree []MeterCall `json:"tree,omitempty"`
+	Tree []CallTreeRow `json:"tree,omitempty"`
 }
 
-// MeterCount is a number of calls per request. Median covers recent requests, and Max covers all requests.
-type MeterCount struct {
+// CallsPerRequest is a number of calls per request. Median covers recent requests, and Max covers all requests.
+type CallsPerRequest struct {
 	Median int `json:"median"`
 	Max    int `json:"most"`
 }
 
-// The values of MeterNeed.When, which says how much a route depends on a module.
+// The values of RouteDependency.When, which says how much a route depends on a module.
 const (
 	// NeedAlways means that every successful request called the module.
 	NeedAlways = "always"
@@ -83,8 +83,8 @@ const (
 	NeedOptional = "optional"
 )
 
-// MeterNeed is a module that a route calls.
-type MeterNeed struct {
+// RouteDependency is a module that a route calls.
+type RouteDependency struct {
 	Module string `json:"module"`
 	// When is NeedAlways, NeedSometimes or NeedOptional.
 	When string `json:"when"`
@@ -100,8 +100,8 @@ type MeterEdge struct {
 	Method string `json:"method"`
 }
 
-// MeterLoop is a method that one module calls many times while it handles a single call.
-type MeterLoop struct {
+// RepeatedCall is a method that one module calls many times while it handles a single call.
+type RepeatedCall struct {
 	Route string `json:"route"`
 	MeterEdge
 	// Times is the highest number of times that the call was repeated in any sampled request.
@@ -115,8 +115,8 @@ type MeterLoop struct {
 	Advice string `json:"advice"`
 }
 
-// MeterCycle is a cycle of modules that call each other.
-type MeterCycle struct {
+// ModuleCallCycle is a cycle of modules that call each other.
+type ModuleCallCycle struct {
 	// Modules lists the modules in call order. The last module calls the first.
 	Modules []string `json:"modules"`
 	// Calls has one example call for each step of the cycle. Routes lists the HTTP routes that cause any step of the cycle.
@@ -127,8 +127,8 @@ type MeterCycle struct {
 	Advice string `json:"advice"`
 }
 
-// MeterCall is one row of a flattened call tree.
-type MeterCall struct {
+// CallTreeRow is one row of a flattened call tree.
+type CallTreeRow struct {
 	// Level is the depth: 0 for a call that the gateway makes, 1 for a call inside that one, and so on.
 	Level int `json:"level"`
 	MeterEdge

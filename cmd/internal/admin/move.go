@@ -176,9 +176,9 @@ func (m MovedModule) Describe() string {
 	return fmt.Sprintf("%s was moved here from node %s, and starts here without -m", m.Module, m.From)
 }
 
-// MergeOpenMoves adds one node's unfinished module moves to the list all, without duplicates. Both the source and the target node may
+// MergeUnfinishedMoves adds one node's unfinished module moves to the list all, without duplicates. Both the source and the target node may
 // report a move. The source's report is preferred, except when only the target reports an error.
-func MergeOpenMoves(all []Move, node string, reported []Move) []Move {
+func MergeUnfinishedMoves(all []Move, node string, reported []Move) []Move {
 	for _, m := range reported {
 		i := slices.IndexFunc(all, func(o Move) bool { return o.ID == m.ID })
 		switch {

@@ -8,29 +8,29 @@ import (
 )
 
 // The methods that two nodes call on each other while a module moves from the source node to the target node. Neither node needs the
-// right to command other nodes. Instead, an operator first registers the move at the target with a [MoveExpectation]. The target
+// right to command other nodes. Instead, an operator first registers the move at the target with a [PrepareMoveRequest]. The target
 // accepts messages only for that move, and only from its source.
 var (
 	MethodMoveMessage = contract.Method[MoveMessage, MoveAck]{Name: "node.move", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
-	MethodMoveQuery   = contract.Method[MoveQuery, MoveQueryReply]{Name: "node.moved", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
+	MethodMoveQuery   = contract.Method[MoveOutcomeRequest, MoveOutcomeReply]{Name: "node.moved", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
 )
 
-// MovePeers is the client with which a node calls the other node while a module moves between them.
-type MovePeers struct {
+// MovePeerClient is the client with which a node calls the other node while a module moves between them.
+type MovePeerClient struct {
 	Send  func(ctx context.Context, node string, m MoveMessage) (MoveAck, error)
-	Query func(ctx context.Context, node string, q MoveQuery) (MoveQueryReply, error)
+	Query func(ctx context.Context, node string, q MoveOutcomeRequest) (MoveOutcomeReply, error)
 }
 
-// NewMovePeers returns a MovePeers that sends its calls over the given RPC link.
-func NewMovePeers(l rpc.Link) MovePeers {
-	return MovePeers{Send: rpc.BindAt(l, MethodMoveMessage), Query: rpc.BindAt(l, MethodMoveQuery)}
+// NewMovePeerClient returns a MovePeerClient that sends its calls over the given RPC link.
+func NewMovePeerClient(link rpc.Link) MovePeerClient {
+	return MovePeerClient{Send: rpc.BindAt(link, MethodMoveMessage), Query: rpc.BindAt(link, MethodMoveQuery)}
 }
 
 // The admin paths that set up the move of a module. The node that received the MoveRequest calls them on the source and target nodes.
 // That node needs the right to command other nodes.
 const (
 	MoveOfferPath  = "/move/offer"  // on the source: takes a MoveRequest, returns a MoveOffer
-	MoveExpectPath = "/move/expect" // on the target: takes a MoveExpectation, returns a MovePlan
+	MoveExpectPath = "/move/expect" // on the target: takes a PrepareMoveRequest, returns a MovePlan
 	MoveBeginPath  = "/move/begin"  // on the source: takes and returns a MovePlan
 	MoveAdoptPath  = "/move/adopt"  // on the target, if there is no source: takes a MoveRequest, returns a MovePlan
 )
@@ -61,9 +61,9 @@ type MoveOffer struct {
 	Running *MovePlan `json:"running,omitempty"`
 }
 
-// MoveExpectation prepares the target node for a module that will move there. The target checks that it can run the module in Offer.
+// PrepareMoveRequest prepares the target node for a module that will move there. The target checks that it can run the module in Offer.
 // If ID is set, the target then accepts the messages of that move.
-type MoveExpectation struct {
+type PrepareMoveRequest struct {
 	ID    string    `json:"id,omitempty"`
 	Offer MoveOffer `json:"offer"`
 }
@@ -105,15 +105,15 @@ type MoveAck struct {
 	StartError string `json:"start_error,omitempty"`
 }
 
-// MoveQuery requests the outcome of a module's move from the other node involved.
-type MoveQuery struct {
+// MoveOutcomeRequest requests the outcome of a module's move from the other node involved.
+type MoveOutcomeRequest struct {
 	ID     string `json:"id"`
 	Module string `json:"module"`
 }
 
-// MoveQueryReply says how a module's move ended, according to the queried node. At most one of its booleans is true. All are false if
+// MoveOutcomeReply says how a module's move ended, according to the queried node. At most one of its booleans is true. All are false if
 // the node has no record of the move and does not run the module.
-type MoveQueryReply struct {
+type MoveOutcomeReply struct {
 	// Pending is true if the node is the source of the move, and has not decided yet whether to give up the module.
 	Pending bool `json:"pending,omitempty"`
 	// HandedOver is true if the node has recorded that the move's target now owns the module.

@@ -34,8 +34,8 @@ type StatusRequest struct{}
 // PeerTimeout is the timeout of a call to another node.
 const PeerTimeout = 5 * time.Second
 
-// Peers is the client for admin calls to other nodes. Each function takes the name of the node to call.
-type Peers struct {
+// PeerClient is the client for admin calls to other nodes. Each function takes the name of the node to call.
+type PeerClient struct {
 	Status   func(ctx context.Context, node string, r StatusRequest) (NodeStatus, error)
 	Counters func(ctx context.Context, node string, r CountersRequest) (NodeCounters, error)
 	Events   func(ctx context.Context, node string, r EventsRequest) (EventsReply, error)
@@ -47,12 +47,12 @@ type Peers struct {
 	Undrain        func(ctx context.Context, node string, r UndrainRequest) (UndrainReply, error)
 }
 
-// NewPeers returns a client for admin calls to other nodes, which sends them over the given RPC link.
-func NewPeers(l rpc.Link) Peers {
-	return Peers{
-		Status: rpc.BindAt(l, MethodStatus), Counters: rpc.BindAt(l, MethodCounters), Events: rpc.BindAt(l, MethodEvents),
-		ForwardRead: rpc.BindAt(l, MethodForwardRead), ForwardCommand: rpc.BindAt(l, MethodForwardCommand),
-		Drain: rpc.BindAt(l, MethodDrain), Undrain: rpc.BindAt(l, MethodUndrain),
+// NewPeerClient returns a client for admin calls to other nodes, which sends them over the given RPC link.
+func NewPeerClient(link rpc.Link) PeerClient {
+	return PeerClient{
+		Status: rpc.BindAt(link, MethodStatus), Counters: rpc.BindAt(link, MethodCounters), Events: rpc.BindAt(link, MethodEvents),
+		ForwardRead: rpc.BindAt(link, MethodForwardRead), ForwardCommand: rpc.BindAt(link, MethodForwardCommand),
+		Drain: rpc.BindAt(link, MethodDrain), Undrain: rpc.BindAt(link, MethodUndrain),
 	}
 }
 

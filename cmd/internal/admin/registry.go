@@ -8,8 +8,8 @@ import (
 	"holon/modules/registry"
 )
 
-// Catalogue has all modules and services in the registry, and their dependencies. GET /catalogue returns it.
-type Catalogue struct {
+// ServiceCatalogue has all modules and services in the registry, and their dependencies. GET /catalogue returns it.
+type ServiceCatalogue struct {
 	Services []registry.Listing `json:"services"`
 	Graph    []registry.Vertex  `json:"graph"`
 }
@@ -31,14 +31,14 @@ type DependencyStatus struct {
 
 // DependencyTree returns the readiness of a module or service and of all its dependencies. Each name is expanded only once, so a
 // dependency cycle cannot cause endless recursion.
-func (c Catalogue) DependencyTree(name string) DependencyStatus {
-	return c.dependencyTree(name, make(map[string]bool))
+func (c ServiceCatalogue) DependencyTree(name string) DependencyStatus {
+	return c.buildDependencyTree(name, make(map[string]bool))
 }
 
-// dependencyTree recursively builds the dependency tree below name. readyByName records the readiness found so far for each visited
+// buildDependencyTree recursively builds the dependency tree below name. readyByName records the readiness found so far for each visited
 // name.
-func (c Catalogue) dependencyTree(name string, readyByName map[string]bool) DependencyStatus {
-	s := c.OwnStatus(name)
+func (c ServiceCatalogue) buildDependencyTree(name string, readyByName map[string]bool) DependencyStatus {
+	s := c.StatusWithoutDependencies(name)
 	if ready, visited := readyByName[name]; visited {
 		s.Ready, s.AlreadyListed = ready, true
 		return s
@@ -50,7 +50,7 @@ func (c Catalogue) dependencyTree(name string, readyByName map[string]bool) Depe
 		return s
 	}
 	for _, need := range c.Graph[i].DependsOn {
-		dependency := c.dependencyTree(need, readyByName)
+		dependency := c.buildDependencyTree(need, readyByName)
 		s.Needs = append(s.Needs, dependency)
 		s.Ready = s.Ready && dependency.Ready
 	}
@@ -60,8 +60,8 @@ func (c Catalogue) dependencyTree(name string, readyByName map[string]bool) Depe
 // maxListedProblems limits the length of DependencyStatus.Problems.
 const maxListedProblems = 5
 
-// OwnStatus returns the readiness of a module or service, ignoring its dependencies.
-func (c Catalogue) OwnStatus(name string) DependencyStatus {
+// StatusWithoutDependencies returns the readiness of a module or service, ignoring its dependencies.
+func (c ServiceCatalogue) StatusWithoutDependencies(name string) DependencyStatus {
 	s := DependencyStatus{Name: name}
 	i := slices.IndexFunc(c.Services, func(x registry.Listing) bool { return x.Name == name })
 	if i < 0 {

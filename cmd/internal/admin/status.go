@@ -25,10 +25,10 @@ type NodeStatus struct {
 	DrainingSince time.Time         `json:"draining_since,omitzero"`
 	Addresses     map[string]string `json:"addresses"`
 	// Trust describes the certificate with which the node authenticates to other nodes.
-	Trust   *TrustStatus   `json:"trust,omitempty"`
-	DataDir string         `json:"data_dir"`
-	Config  string         `json:"config,omitempty"`
-	Log     LogLevelStatus `json:"log"`
+	Trust   *CertificateStatus `json:"trust,omitempty"`
+	DataDir string             `json:"data_dir"`
+	Config  string             `json:"config,omitempty"`
+	Log     LogLevelStatus     `json:"log"`
 	// Traces is the address to which traces are sent. It is empty if tracing is off.
 	Traces  string         `json:"traces,omitempty"`
 	Modules []ModuleStatus `json:"modules"`
@@ -70,8 +70,8 @@ type GatewayStatus struct {
 	Certificates []gateway.Certificate `json:"certificates,omitempty"`
 }
 
-// TrustStatus describes a node's certificate.
-type TrustStatus struct {
+// CertificateStatus describes a node's certificate.
+type CertificateStatus struct {
 	Cluster   string    `json:"cluster"`
 	ExpiresAt time.Time `json:"until"`
 	// Operator is true if the node may send commands to other nodes. Authority is true if its data dir has the key that signs

@@ -33,11 +33,11 @@ func BenchmarkNodePulse(b *testing.B) {
 }
 
 // counterWithTraffic returns the Counter of an unstarted node that has counted calls and HTTP requests.
-func counterWithTraffic(tb testing.TB) *livemap.Counter {
+func counterWithTraffic(tb testing.TB) *livemap.CounterCollector {
 	tb.Helper()
 	s, err := settings.LoadFrom(testProgram, configs.Sources{File: "none"})
 	require.NoError(tb, err)
-	n := &livemap.Counter{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
+	n := &livemap.CounterCollector{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
 	n.Brokers = func() admin.Brokers { return admin.Brokers{} }
 	var host *modules.Host
 	err = buildGraph(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))

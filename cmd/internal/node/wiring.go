@@ -72,7 +72,7 @@ func (p *parts) wire(ctx context.Context) error {
 	if err := buildGraph(s, p.identity, p.log, fx.Supply(p.setup.credentials, p.setup.restored), p.traces.Option(), provideNetwork(), clientsOption, fx.Populate(g)); err != nil {
 		return err
 	}
-	net, peers := g.Network, admin.NewPeers(g.Calls.For(contract.Node))
+	net, peers := g.Network, admin.NewPeerClient(g.Calls.For(contract.Node))
 	if err := net.mesh.Attach(g.Calls, g.Handlers, net.gatewayConns); err != nil {
 		return err
 	}
@@ -139,7 +139,7 @@ func (p *parts) moduleOpenFiles() int {
 }
 
 // newAdminAPI creates the admin API, and gives each of its handlers the values that it needs.
-func (p *parts) newAdminAPI(peers admin.Peers, probes *adminapi.ProbeHandler) *adminapi.API {
+func (p *parts) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeHandler) *adminapi.API {
 	s, g, net, name := p.settings, p.graph, p.graph.Network, p.identity.Name
 	auth := adminapi.NewAuth(p.setup.nodeDir, s.Program.Name, p.identity.DataDir, p.log)
 	nodes := &adminapi.ClusterHandler{
@@ -147,12 +147,12 @@ func (p *parts) newAdminAPI(peers admin.Peers, probes *adminapi.ProbeHandler) *a
 		Ready: p.state.Ready, Status: p.status,
 	}
 	services := &adminapi.RegistryHandler{Client: g.AdminClients.registry, Local: g.Registry.Load, Modules: s.Program.Modules, State: p.state}
-	counter := &livemap.Counter{
+	counter := &livemap.CounterCollector{
 		Node: p.identity, Uptime: p.state.Uptime, Calls: g.Calls, Events: g.Host.Events, Brokers: p.moduleReporter.Brokers, Guards: g.Guards, API: g.API, Routes: g.Routes,
 		Moves: p.moves.Tracker.Unfinished,
 	}
 	monitor := &livemap.Monitor{
-		Node: p.identity, Modules: s.Program.Modules, Cluster: net.cluster, LocalCounters: counter.Collect, PeerCounters: peers.Counters, Advice: nodes.Advice(), Log: p.log,
+		Node: p.identity, Modules: s.Program.Modules, Cluster: net.cluster, LocalCounters: counter.Collect, PeerCounters: peers.Counters, Advice: nodes.CommandSuggester(), Log: p.log,
 	}
 	nodes.MissingModules = monitor.MissingModules
 	return &adminapi.API{
@@ -188,7 +188,7 @@ func (p *parts) newMoveHandler() (*adminapi.MoveHandler, error) {
 	s, g, members := p.settings, p.graph, p.graph.Network.cluster
 	params := &move.Params{
 		Node: p.identity, MinFreeBytes: int64(s.Config.Data.MinFree), Journal: p.setup.moveJournal, Tracker: move.NewTracker(p.log),
-		Peers: admin.NewMovePeers(g.Calls.For(contract.Node)), ReserveModule: p.moduleControl.Reserve, HoldBackups: p.backups.PauseBackups, Timing: move.DefaultTiming,
+		Peers: admin.NewMovePeerClient(g.Calls.For(contract.Node)), ReserveModule: p.moduleControl.Reserve, HoldBackups: p.backups.PauseBackups, Timing: move.DefaultTiming,
 		NewestBackup: p.continuousBackup.NewestBackup, NodeSettings: map[string]string{},
 		HasOnDemandBackup: func() bool { last, _ := p.backups.LastBackup(); return last != nil },
 		Modules: &move.LocalModules{

@@ -16,7 +16,7 @@ import (
 
 // StartAdvice returns advice on how to start a module that no node runs. The addresses in it come from the member list.
 func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) string {
-	switch start := admin.AdviseStart(l, c.Root().Name(), module, dataDir, !c.Flags().Changed("data-dir")); {
+	switch start := admin.SuggestStartCommand(l, c.Root().Name(), module, dataDir, !c.Flags().Changed("data-dir")); {
 	case start.Home != "":
 		return fmt.Sprintf("start node %s again, which has its data: %s", start.Home, start.Command)
 	case start.OnOtherMachine:
@@ -67,7 +67,7 @@ func NodeFlagsAsTyped(c *cobra.Command) (line string) {
 // WritePulledVersions prints the versions that a node's canary guard has taken out of service, each with the command that retries it.
 func WritePulledVersions(w io.Writer, node string, all admin.PulledVersions) {
 	for _, p := range all {
-		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(PulledVersionText(p)), terminal.Printable(admin.RetryCommand("holon", p)))
+		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(PulledVersionText(p)), terminal.Printable(admin.CanaryRetryCommand("holon", p)))
 	}
 }
 

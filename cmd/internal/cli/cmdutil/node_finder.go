@@ -99,7 +99,7 @@ func (f *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDi
 	if addr == "" && f.NodeName == "" {
 		addr = program.Getenv(e.Env, settings.AdminVariable)
 	}
-	recorded, err := admin.RecordedNodes(e.Program, dataDir)
+	recorded, err := admin.LocalNodeClients(e.Program, dataDir)
 	if err != nil {
 		return nil, err
 	}
@@ -116,7 +116,7 @@ func (f *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDi
 	if nodes := admin.RespondingNodes(c.Context(), candidates); len(nodes) > 0 {
 		return nodes, nil
 	}
-	if err := admin.UnresponsiveError(candidates); err != nil || f.NodeName == "" {
+	if err := admin.CheckForHungNodes(candidates); err != nil || f.NodeName == "" {
 		return nil, err
 	}
 	next := "holon run --name " + f.NodeName

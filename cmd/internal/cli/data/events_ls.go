@@ -158,7 +158,7 @@ func outletProblems(outlets []admin.OutletStatus, now time.Time, programName str
 			fmt.Fprintf(w, "  !! outlet %s cannot send the events of %s (for %s%s): %s\n", o.Name, o.Module, terminal.Ago(o.Since, now), next, terminal.Printable(o.Reason))
 		}
 		if o.Dropped > 0 {
-			what, replay := o.DescribeDropped()
+			what, replay := o.DescribeDroppedEvents()
 			fmt.Fprintf(w, "  !! %s\n     → %s %s\n", what, programName, replay)
 		}
 	}

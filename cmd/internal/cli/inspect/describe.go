@@ -212,7 +212,7 @@ func describeTopics(m modules.Module, p program.Program, outlets []admin.OutletS
 		d.Public, d.Inbound = slices.Contains(cmdutil.TopicNames(m.Public), d.Name), slices.Contains(cmdutil.TopicNames(m.Inbound), d.Name)
 		for _, o := range outlets {
 			if slices.Contains(o.Topics, d.Name) {
-				d.Subscribers = append(d.Subscribers, o.Subscriber())
+				d.Subscribers = append(d.Subscribers, o.SubscriberName())
 			}
 		}
 		for _, other := range p.Modules {

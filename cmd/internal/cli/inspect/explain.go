@@ -29,7 +29,7 @@ import (
 type explanation struct {
 	routeMatch
 	// Candidates lists the nodes that could get the request. It is nil if no node runs or no route of a module's API matches.
-	Candidates *admin.CandidateList `json:"to,omitempty"`
+	Candidates *admin.CandidateNodeList `json:"to,omitempty"`
 	// ProxyRoute is set if the request matches a configured route, or a module that is an http.Handler.
 	ProxyRoute *proxyRoute `json:"outside,omitempty"`
 	// UnconfiguredRoutes is set only if no route matches and the gateway runs an older release. It names the gateway's routes that
@@ -119,14 +119,14 @@ func allRoutes(api *web.API) []web.RouteInfo {
 
 // fetchCandidates returns the nodes that could get a call of the module, as the first running gateway sees them. Without a gateway, it
 // returns the view of the first running node. It returns nil if no node runs.
-func fetchCandidates(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateList, error) {
+func fetchCandidates(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateNodeList, error) {
 	nodes, err := finder.FindRunning(c, e, dataDir)
 	if err != nil {
 		return nil, err
 	}
-	var first *admin.CandidateList
+	var first *admin.CandidateNodeList
 	for _, n := range nodes {
-		list := new(admin.CandidateList)
+		list := new(admin.CandidateNodeList)
 		if err := n.Get(c.Context(), "/candidates?"+url.Values{"module": {module}}.Encode(), list); err != nil || list.RunsGateway {
 			return list, err
 		}
@@ -173,7 +173,7 @@ func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, startAd
 }
 
 // writeCandidates prints the nodes that could get a call of a module, and why each is chosen or not.
-func writeCandidates(l admin.CandidateList, w io.Writer, now time.Time, startAdvice func(module string) string) error {
+func writeCandidates(l admin.CandidateNodeList, w io.Writer, now time.Time, startAdvice func(module string) string) error {
 	by := "a gateway"
 	if !l.RunsGateway {
 		by = "not a gateway: name one with --node or --admin"

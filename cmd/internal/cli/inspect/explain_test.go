@@ -49,7 +49,7 @@ func TestExplanationText(t *testing.T) {
 	now := time.Unix(1000, 0)
 	x := explanation{routeMatch: routeMatch{Method: "POST", Path: "/orders", Module: "order", Route: &routeDescription{Method: "POST", Path: "/orders", IdempotencyKey: true}}}
 	x.addModuleDetails(testProgram)
-	x.Candidates = &admin.CandidateList{Node: "g", RunsGateway: true, Module: "order", Major: 1, Candidates: []admin.Candidate{
+	x.Candidates = &admin.CandidateNodeList{Node: "g", RunsGateway: true, Module: "order", Major: 1, Candidates: []admin.CandidateNode{
 		{Node: "n2", Place: "remote", Address: "127.0.0.1:1", State: "ready", InFlight: 2, Verdict: admin.VerdictFirst},
 		{Node: "n3", Place: "remote", Address: "127.0.0.1:2", State: "ready", EjectedUntil: now.Add(4 * time.Second), Verdict: admin.VerdictLast, Reasons: []string{"it is ejected: calls to it failed"}},
 	}}

@@ -66,7 +66,7 @@ func fetchOpenMoves(nodes *cmdutil.ClusterClient, l admin.MemberList) (all []adm
 	}
 	requests.Wait()
 	for i, n := range l.Nodes {
-		all = admin.MergeOpenMoves(all, n.Node, reported[i])
+		all = admin.MergeUnfinishedMoves(all, n.Node, reported[i])
 	}
 	return all
 }
@@ -112,7 +112,7 @@ func formatModules(m admin.Member) string {
 }
 
 // formatHome names the node that holds a module's data, and says if the module does not run there.
-func formatHome(h admin.MemberHome) string {
+func formatHome(h admin.ModuleDataLocation) string {
 	switch {
 	case h.NodePresent:
 		return h.Node

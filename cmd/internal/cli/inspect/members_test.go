@@ -24,7 +24,7 @@ func TestMembersAsATable(t *testing.T) {
 	slow.Modules[0].State = "starting"
 	l := admin.MemberList{
 		ServedBy: "n1", Cluster: "c1", Nodes: []admin.Member{testMember("n1", "ready", "order"), slow, testMember("n3", "lost", "gate\x1bway")},
-		Homes: []admin.MemberHome{{Module: "order", Store: "01a208f4-0000-7000-8000-00000badcafe", Node: "n1", NodePresent: true, Starting: false}, {Module: "user", Store: "s", Node: "n9", NodePresent: false, Starting: false}},
+		Homes: []admin.ModuleDataLocation{{Module: "order", Store: "01a208f4-0000-7000-8000-00000badcafe", Node: "n1", NodePresent: true, Starting: false}, {Module: "user", Store: "s", Node: "n9", NodePresent: false, Starting: false}},
 		Seeds: []string{"10.0.0.1:7946"}, JoinFault: "connection refused",
 	}
 	var out strings.Builder
@@ -92,8 +92,8 @@ func TestDiffMembers(t *testing.T) {
 		}
 		require.Equal(t, row.want, got, name)
 	}
-	before := admin.MemberList{ServedBy: "n1", Homes: []admin.MemberHome{{Module: "user", Node: "n1"}}}
-	after := admin.MemberList{ServedBy: "n2", Homes: []admin.MemberHome{{Module: "user", Node: "n2"}, {Module: "order", Node: "n2"}}}
+	before := admin.MemberList{ServedBy: "n1", Homes: []admin.ModuleDataLocation{{Module: "user", Node: "n1"}}}
+	after := admin.MemberList{ServedBy: "n2", Homes: []admin.ModuleDataLocation{{Module: "user", Node: "n2"}, {Module: "order", Node: "n2"}}}
 	require.Equal(t, []admin.MemberChange{
 		{Node: "n2", Description: "is polled now, instead of n1"}, {Node: "n2", Description: "is the home of user (was n1)"},
 	}, diffMembers(before, after))

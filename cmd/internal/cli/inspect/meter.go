@@ -42,7 +42,7 @@ func newMeter(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			var m admin.Meter
+			var m admin.RouteCallReport
 			err = n.Get(c.Context(), "/meter?"+url.Values{"apart": apart, "rtt": {rtt.String()}, "route": {route}}.Encode(), &m)
 			refusal, refused := errors.AsType[*admin.ResponseError](err)
 			switch {
@@ -71,7 +71,7 @@ func newMeter(e program.Environment) *cobra.Command {
 }
 
 // writeMeter prints the table of routes, the loops and the cycles. If trees is set, it also prints each route's tree of calls.
-func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
+func writeMeter(w io.Writer, m admin.RouteCallReport, trees bool) error {
 	for _, g := range m.Missing {
 		cmdutil.WriteMissingNodes(w, []cmdutil.MissingNode{{Node: g.Node, Reason: g.Reason}})
 	}
@@ -113,7 +113,7 @@ func writeMeter(w io.Writer, m admin.Meter, trees bool) error {
 	return nil
 }
 
-func formatCount(n admin.MeterCount) string {
+func formatCount(n admin.CallsPerRequest) string {
 	if n.Max > n.Median {
 		return fmt.Sprintf("%d (max %d)", n.Median, n.Max)
 	}
@@ -121,7 +121,7 @@ func formatCount(n admin.MeterCount) string {
 }
 
 // formatNeeds lists the modules, first those that a route always needs.
-func formatNeeds(needs []admin.MeterNeed) string {
+func formatNeeds(needs []admin.RouteDependency) string {
 	var always, others []string
 	for _, n := range needs {
 		if n.When == admin.NeedAlways {
@@ -134,13 +134,13 @@ func formatNeeds(needs []admin.MeterNeed) string {
 }
 
 // writeCallTree prints the calls of a route's request with the most calls, on a timeline.
-func writeCallTree(w io.Writer, r admin.MeterRoute) error {
+func writeCallTree(w io.Writer, r admin.RouteCallSummary) error {
 	if len(r.Tree) == 0 {
 		_, err := fmt.Fprintf(w, "\n%s made no calls\n", r.Route)
 		return err
 	}
 	fmt.Fprintf(w, "\n%s, the request with the most calls:\n", r.Route)
-	last := slices.MaxFunc(r.Tree, func(a, b admin.MeterCall) int { return cmp.Compare(a.Start+a.Took, b.Start+b.Took) })
+	last := slices.MaxFunc(r.Tree, func(a, b admin.CallTreeRow) int { return cmp.Compare(a.Start+a.Took, b.Start+b.Took) })
 	t := terminal.NewTable("CALL", "CALLER", "TOOK", "ANSWER", "NOW", "FORECAST", "WHEN", "")
 	place := map[bool]string{false: "local", true: "remote"}
 	for _, c := range r.Tree {

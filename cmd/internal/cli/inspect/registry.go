@@ -29,7 +29,7 @@ func newRegistryLs(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "ls", Short: "list all instances of modules and registered services, with their health", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			var l admin.Catalogue
+			var l admin.ServiceCatalogue
 			if _, err := finder.Get(c, e, "/catalogue", &l); err != nil {
 				return err
 			}

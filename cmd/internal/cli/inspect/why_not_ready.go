@@ -26,7 +26,7 @@ func newWhyNotReady(e program.Environment) *cobra.Command {
 			"exits with 1 if one of these modules or services has no working instance.",
 		Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			var l admin.Catalogue
+			var l admin.ServiceCatalogue
 			_, err := finder.Get(c, e, "/catalogue", &l)
 			if err != nil {
 				return err
@@ -55,7 +55,7 @@ func newWhyNotReady(e program.Environment) *cobra.Command {
 }
 
 // checkNameExists returns an error unless the name is a module of the program, is registered, or is a dependency of a registered service.
-func checkNameExists(name string, p program.Program, catalogue admin.Catalogue) error {
+func checkNameExists(name string, p program.Program, catalogue admin.ServiceCatalogue) error {
 	names := p.ModuleNames()
 	for _, vertex := range catalogue.Graph { // The graph has all registered services and their dependencies.
 		names = append(names, vertex.Name)

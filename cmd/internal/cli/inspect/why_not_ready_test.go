@@ -19,7 +19,7 @@ func TestWhyNotReady(t *testing.T) {
 	good := registry.Instance{ID: "1", Kind: registry.KindLease, State: "ready", Health: registry.Health{Status: registry.Passing}}
 	bad := registry.Instance{ID: "2", Kind: registry.KindLease, State: "ready", Health: registry.Health{Status: registry.Failing, Reason: "connection refused"}}
 	late := registry.Instance{ID: "n1~b", Node: "n1", Kind: registry.KindModule, State: "draining", Health: registry.Health{Status: registry.Passing}}
-	l := admin.Catalogue{
+	l := admin.ServiceCatalogue{
 		Services: []registry.Listing{
 			{Name: "cart", Instances: []registry.Instance{good, bad}}, {Name: "order", Instances: []registry.Instance{late}},
 			{Name: "stock", Instances: []registry.Instance{bad}},
@@ -49,10 +49,10 @@ func TestWhyNotReady(t *testing.T) {
 	require.Equal(t, "stock", firstUnreadyDependency(why).Name)
 	startAdvice := func(module string) string { return "run " + module }
 	require.Equal(t, "check the logs of its instances", adviceForUnready(firstUnreadyDependency(why), testProgram, startAdvice))
-	require.Equal(t, "register an instance: PUT /registry/services/price/instances/ID on the gateway", adviceForUnready(l.OwnStatus("price"), testProgram, startAdvice))
-	require.Equal(t, "run user", adviceForUnready(l.OwnStatus("user"), testProgram, startAdvice))
-	require.Contains(t, l.OwnStatus("stok").Problems[0], "did you mean stock?")
-	require.True(t, admin.Catalogue{Services: l.Services}.DependencyTree("cart").Ready)
+	require.Equal(t, "register an instance: PUT /registry/services/price/instances/ID on the gateway", adviceForUnready(l.StatusWithoutDependencies("price"), testProgram, startAdvice))
+	require.Equal(t, "run user", adviceForUnready(l.StatusWithoutDependencies("user"), testProgram, startAdvice))
+	require.Contains(t, l.StatusWithoutDependencies("stok").Problems[0], "did you mean stock?")
+	require.True(t, admin.ServiceCatalogue{Services: l.Services}.DependencyTree("cart").Ready)
 }
 
 // The advice has real addresses, and names the node that has the module's data.
@@ -62,7 +62,7 @@ func TestStartAdvice(t *testing.T) {
 	require.Equal(t, "run it: why-not-ready run -m order", cmdutil.StartAdvice(c, admin.MemberList{}, "order", ""))
 	near := admin.MemberList{ServedBy: "n1", Nodes: []admin.Member{testMember("n1", "ready", "user")}}
 	require.Equal(t, "run it: why-not-ready run -m order --join 127.0.0.1:7946", cmdutil.StartAdvice(c, near, "order", ""))
-	near.Homes = []admin.MemberHome{{Module: "order", Node: "n2"}}
+	near.Homes = []admin.ModuleDataLocation{{Module: "order", Node: "n2"}}
 	dir := t.TempDir()
 	require.NoError(t, c.Flags().Set("data-dir", dir))
 	const again = "start node n2 again, which has its data: why-not-ready run -m order --name n2 --join 127.0.0.1:7946 --data-dir "
@@ -76,7 +76,7 @@ func TestStartAdvice(t *testing.T) {
 
 func TestWhyNotReadyRejectsUnknownNames(t *testing.T) {
 	t.Parallel()
-	catalogue := admin.Catalogue{Graph: []registry.Vertex{{Name: "cart", DependsOn: []string{"price"}}, {Name: "price"}}}
+	catalogue := admin.ServiceCatalogue{Graph: []registry.Vertex{{Name: "cart", DependsOn: []string{"price"}}, {Name: "price"}}}
 	for _, name := range []string{"order", "cart", "price"} {
 		require.NoError(t, checkNameExists(name, testProgram, catalogue))
 	}

@@ -46,7 +46,7 @@ func newCanaryList(e program.Environment) *cobra.Command {
 			"Each calling node decides by itself, so ls reads all nodes of the cluster. It names the nodes that do not respond.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			responses, err := cmdutil.SendToAllNodes(c, e, &finder, func(n admin.Client, prefix string, l *admin.GuardList) error {
+			responses, err := cmdutil.SendToAllNodes(c, e, &finder, func(n admin.Client, prefix string, l *admin.CanaryStatusList) error {
 				return n.Get(c.Context(), prefix+"/canary", l)
 			})
 			if err != nil {
@@ -65,7 +65,7 @@ func newCanaryList(e program.Environment) *cobra.Command {
 }
 
 // mergeGuardLists combines the guards of all nodes, sorted by name and kind. Nodes that returned an error are listed as missing.
-func mergeGuardLists(responses []cmdutil.NodeResponse[admin.GuardList]) canaryList {
+func mergeGuardLists(responses []cmdutil.NodeResponse[admin.CanaryStatusList]) canaryList {
 	l := canaryList{Items: []nodeGuard{}}
 	for _, a := range responses {
 		if a.Err != nil {
@@ -98,7 +98,7 @@ func (l canaryList) print(w io.Writer) error {
 		return err
 	}
 	for _, g := range l.Items {
-		cmdutil.WritePulledVersions(w, g.Node, admin.CurrentPulls([]balance.GuardState{g.GuardState}))
+		cmdutil.WritePulledVersions(w, g.Node, admin.CurrentPulledVersions([]balance.GuardState{g.GuardState}))
 	}
 	return nil
 }

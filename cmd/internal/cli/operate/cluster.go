@@ -117,7 +117,7 @@ func refuseIfClusterSecret(c *cobra.Command, s *settings.Settings, reason, hint 
 
 // nodeStatuses returns the status of each node of the data dir that responds.
 func nodeStatuses(ctx context.Context, p program.Program, dataDir string) (statuses []admin.NodeStatus) {
-	recorded, _ := admin.RecordedNodes(p, dataDir) // an unreadable data dir counts as one without nodes
+	recorded, _ := admin.LocalNodeClients(p, dataDir) // an unreadable data dir counts as one without nodes
 	for _, n := range admin.RespondingNodes(ctx, recorded) {
 		var status admin.NodeStatus
 		if n.Get(ctx, "/status", &status) == nil {

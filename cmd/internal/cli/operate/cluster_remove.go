@@ -85,7 +85,7 @@ type knownNodes struct {
 // collectKnownNodes gathers names from the running nodes, the data dir's node folders, and its record of issued certificates.
 func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*knownNodes, error) {
 	k := &knownNodes{dir: dir, remote: make(map[string]string)}
-	recorded, err := admin.RecordedNodes(p, dir)
+	recorded, err := admin.LocalNodeClients(p, dir)
 	if err != nil {
 		return nil, err
 	}

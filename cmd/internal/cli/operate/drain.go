@@ -99,15 +99,15 @@ func findNamedNode(c *cobra.Command, e program.Environment, finder *cmdutil.Node
 	if err != nil {
 		return admin.Client{}, err
 	}
-	recorded, err := admin.RecordedNodes(e.Program, s.Config.Data.Dir)
+	recorded, err := admin.LocalNodeClients(e.Program, s.Config.Data.Dir)
 	if err != nil {
 		return admin.Client{}, err
 	}
 	named := slices.DeleteFunc(recorded, func(n admin.Client) bool { return n.Name != args[0] })
 	responding := admin.RespondingNodes(c.Context(), named)
 	switch {
-	case len(responding) == 0 && admin.UnresponsiveError(named) != nil:
-		return admin.Client{}, admin.UnresponsiveError(named)
+	case len(responding) == 0 && admin.CheckForHungNodes(named) != nil:
+		return admin.Client{}, admin.CheckForHungNodes(named)
 	case len(responding) > 0 && finder.AdminAddr == "" && finder.NodeName == "":
 		return responding[0], nil
 	}

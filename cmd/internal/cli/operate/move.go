@@ -164,7 +164,7 @@ func explainUnknownName(nodes *cmdutil.ClusterClient, req admin.MoveRequest, res
 		running = append(running, n.Node)
 	}
 	for _, name := range []string{req.To, req.From} {
-		home := slices.ContainsFunc(l.Homes, func(h admin.MemberHome) bool { return h.Node == name })
+		home := slices.ContainsFunc(l.Homes, func(h admin.ModuleDataLocation) bool { return h.Node == name })
 		if name == "" || home || slices.Contains(running, name) {
 			continue
 		}

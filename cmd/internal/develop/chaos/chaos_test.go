@@ -195,7 +195,7 @@ func TestFailureAnalyzer(t *testing.T) {
 		"a 500":                       {request(20, 500, "internal", "gateway order.create internal"), nil, "error POST /orders"},
 	} {
 		r := Report{Outages: []Outage{{Fault: "kill:payment", StartedAfter: 2 * time.Second, Duration: 5 * time.Second}, {Fault: "freeze:order", StartedAfter: 8 * time.Second, Duration: time.Second}}}
-		meter := admin.Meter{Routes: []admin.MeterRoute{{Route: "POST /orders", Module: "order"}}}
+		meter := admin.RouteCallReport{Routes: []admin.RouteCallSummary{{Route: "POST /orders", Module: "order"}}}
 		failureAnalyzer{modules: shop.Modules, placement: placement{{"gateway"}, {"order"}, {"payment", "user"}}, optionalModules: c.optional, meter: meter, began: began}.addToReport(&r, []failedRequest{c.request, c.request})
 		var found []string
 		for _, f := range r.Findings {
@@ -206,9 +206,9 @@ func TestFailureAnalyzer(t *testing.T) {
 	}
 
 	r := Report{Outages: []Outage{{Fault: "restart:order"}, {Fault: "kill:user", StartedAfter: 2 * time.Second, Duration: 5 * time.Second, Requests: 30}}, RepeatCommand: "shop chaos --seed 7"}
-	meter := admin.Meter{
-		Loops:  []admin.MeterLoop{{MeterEdge: admin.MeterEdge{Caller: "order", Method: "user.get"}, Text: "order calls user.get 9 times", Advice: "Get all in one call."}},
-		Cycles: []admin.MeterCycle{{Modules: []string{"order", "user"}, Text: "order and user call each other", Advice: "Send an event."}},
+	meter := admin.RouteCallReport{
+		Loops:  []admin.RepeatedCall{{MeterEdge: admin.MeterEdge{Caller: "order", Method: "user.get"}, Text: "order calls user.get 9 times", Advice: "Get all in one call."}},
+		Cycles: []admin.ModuleCallCycle{{Modules: []string{"order", "user"}, Text: "order and user call each other", Advice: "Send an event."}},
 	}
 	var together Report
 	failureAnalyzer{placement: placement{{"gateway"}, {"order", "user"}}, meter: meter}.addToReport(&together, nil)

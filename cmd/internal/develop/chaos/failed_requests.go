@@ -92,7 +92,7 @@ type failureAnalyzer struct {
 	placement placement
 	// optionalModules are the values of --optional. A route of another module must not fail without them.
 	optionalModules []string
-	meter           admin.Meter
+	meter           admin.RouteCallReport
 	// began is the time from which Outage.StartedAfter counts.
 	began time.Time
 }
@@ -155,7 +155,7 @@ func (f failedRequest) detail() string {
 // findNeedlessDependency checks whether a request failed only because the active fault made an optional module unreachable. If so, it
 // returns the call to that module, and the reason why the module is optional. Otherwise reason is empty.
 func (a failureAnalyzer) findNeedlessDependency(f failedRequest, activeFault string) (_ contract.Call, reason string) {
-	at := slices.IndexFunc(a.meter.Routes, func(r admin.MeterRoute) bool { return r.Route == f.Route })
+	at := slices.IndexFunc(a.meter.Routes, func(r admin.RouteCallSummary) bool { return r.Route == f.Route })
 	if at < 0 || f.Status < http.StatusInternalServerError || len(f.failedCalls) == 0 || !slices.Contains(unreachableCodes, f.failedCalls[0].Code) {
 		return contract.Call{}, ""
 	}

@@ -85,7 +85,7 @@ type trafficSnapshot struct {
 }
 
 func (r *run) readTraffic(ctx context.Context) (t trafficSnapshot, _ error) {
-	var meter admin.Meter
+	var meter admin.RouteCallReport
 	var events admin.EventList
 	err := retry(ctx, func() error { // a gateway under a heavy load may be slow
 		return errors.Join(r.fleet.GatewayClient().Get(ctx, "/meter", &meter), r.fleet.GatewayClient().Get(ctx, "/events/cluster?limit=1", &events))

@@ -120,7 +120,7 @@ func (s *Splitter) nodeWithData(ctx context.Context, module string) *fleet.Node 
 			continue
 		}
 		for _, m := range s.fleet.Nodes {
-			if slices.ContainsFunc(l.Homes, func(h admin.MemberHome) bool { return h.Module == module && h.Node == m.Name }) {
+			if slices.ContainsFunc(l.Homes, func(h admin.ModuleDataLocation) bool { return h.Module == module && h.Node == m.Name }) {
 				return m
 			}
 		}

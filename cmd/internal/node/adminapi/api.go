@@ -16,7 +16,7 @@ import (
 type API struct {
 	// Node is the node's name.
 	Node  string
-	Peers admin.Peers
+	Peers admin.PeerClient
 	Auth  *Auth
 
 	Status   func(context.Context) admin.NodeStatus
@@ -45,7 +45,7 @@ type API struct {
 // Handler returns the HTTP handler of the admin port.
 func (a *API) Handler() http.Handler {
 	mux, forward := a.Probes.Handler(), a.newForwarder()
-	meter := &meterHandler{program: a.Cluster.Settings.Program, view: a.Cluster.Cluster.View, forward: forward}
+	meter := &callReportHandler{program: a.Cluster.Settings.Program, view: a.Cluster.Cluster.View, forward: forward}
 	mux.HandleFunc("GET /{$}", listPaths)
 	a.Console.mount(mux)
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) { writeJSON(w, http.StatusOK, a.Status(r.Context())) })
@@ -58,49 +58,49 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("GET /candidates", jsonHandler(a.Cluster.listCandidates))
 	mux.HandleFunc("GET /cluster", jsonHandler(a.Cluster.clusterStatus))
 	mux.HandleFunc("GET /pulse", jsonHandler(a.LiveMap.ServeMap))
-	mux.HandleFunc("GET /pulse/feed", a.LiveMap.ServeFeed)
-	mux.HandleFunc("GET /meter", jsonHandler(meter.readMeter))
+	mux.HandleFunc("GET /pulse/feed", a.LiveMap.ServeMapStream)
+	mux.HandleFunc("GET /meter", jsonHandler(meter.serveReport))
 	mux.HandleFunc("GET /catalogue", jsonHandler(a.Registry.readCatalogue))
-	mux.HandleFunc("POST /registry/release", a.Auth.command("registry release", a.Registry.releaseLeases))
+	mux.HandleFunc("POST /registry/release", a.Auth.commandHandler("registry release", a.Registry.removeExpiredLeases))
 	mux.HandleFunc("GET /schedules", jsonHandler(a.Schedules.listSchedules))
-	mux.HandleFunc("POST /schedules/run", a.Auth.command("schedules run", jsonCommand(a.Schedules.runSchedule)))
-	mux.HandleFunc("POST /drain", a.Auth.command("drain", jsonCommand(a.Drain.drainCommand)))
-	mux.HandleFunc("POST /undrain", a.Auth.command("undrain", jsonCommand(a.Drain.undrainCommand)))
+	mux.HandleFunc("POST /schedules/run", a.Auth.commandHandler("schedules run", jsonCommand(a.Schedules.runSchedule)))
+	mux.HandleFunc("POST /drain", a.Auth.commandHandler("drain", jsonCommand(a.Drain.handleDrain)))
+	mux.HandleFunc("POST /undrain", a.Auth.commandHandler("undrain", jsonCommand(a.Drain.handleUndrain)))
 	mux.HandleFunc("POST "+admin.MovePath, a.Moves.coordinatorHandler(a.Auth, forward))
 	mux.HandleFunc("POST /call", a.Calls.serve)
-	mux.HandleFunc("POST /backup", a.Auth.command("backup", jsonCommand(a.Backup)))
+	mux.HandleFunc("POST /backup", a.Auth.commandHandler("backup", jsonCommand(a.Backup)))
 	a.Users.mount(mux, a.Auth)
 	a.Auth.mountConsoleKeys(mux)
-	a.mountForwardable(mux)
-	mux.HandleFunc("POST /try", a.Auth.redactedCommand(redactTryRequest, "try", jsonCommand(a.Gateway.try)))
+	a.mountForwardableRoutes(mux)
+	mux.HandleFunc("POST /try", a.Auth.redactedCommandHandler(redactTestRequest, "try", jsonCommand(a.Gateway.sendTestRequest)))
 	mux.HandleFunc("GET /nodes/{node}/{path...}", forward.serveHTTP)
 	mux.HandleFunc("POST /nodes/{node}/{path...}", forward.serveHTTP)
 	return localOnly(mux)
 }
 
-// mountForwardable adds the routes that other nodes may forward to this node. A client reaches these routes through any node, under
+// mountForwardableRoutes adds the routes that other nodes may forward to this node. A client reaches these routes through any node, under
 // /nodes/NODE/, with the usual authentication. Requests for all other routes cannot be forwarded.
-func (a *API) mountForwardable(mux *http.ServeMux) {
+func (a *API) mountForwardableRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /requests", jsonHandler(a.Gateway.listRequests))
 	mux.HandleFunc("GET "+samplesPath, a.Gateway.serveSamples)
 	mux.HandleFunc("GET /routes", jsonHandler(a.Gateway.listRoutes))
 	mux.HandleFunc("GET /routes/match", jsonHandler(a.Gateway.matchRoute))
-	mux.HandleFunc("POST /routes/reload", a.Auth.command("routes reload", a.Gateway.reloadCommand))
-	mux.HandleFunc("GET /canary", jsonHandler(a.Canary.listGuards))
-	mux.HandleFunc("POST /canary/retry", a.Auth.command("canary retry", jsonCommand(a.Canary.retry)))
+	mux.HandleFunc("POST /routes/reload", a.Auth.commandHandler("routes reload", a.Gateway.handleReload))
+	mux.HandleFunc("GET /canary", jsonHandler(a.Canary.listCanaries))
+	mux.HandleFunc("POST /canary/retry", a.Auth.commandHandler("canary retry", jsonCommand(a.Canary.retryVersion)))
 	mux.HandleFunc("GET /log-level", jsonHandler(a.LogLevel.showLevel))
-	mux.HandleFunc("POST /log-level", a.Auth.command("log-level", jsonCommand(a.LogLevel.changeLevel)))
-	mux.HandleFunc("POST /restart", a.Auth.command("restart", jsonCommand(a.Restart.restart)))
-	mux.HandleFunc("GET /events", jsonHandler(a.Events.list))
-	mux.HandleFunc("GET /events/cluster", jsonHandler(a.Events.listCluster))
-	mux.HandleFunc("GET /events/backlog", jsonHandler(a.Events.backlog))
+	mux.HandleFunc("POST /log-level", a.Auth.commandHandler("log-level", jsonCommand(a.LogLevel.changeLevel)))
+	mux.HandleFunc("POST /restart", a.Auth.commandHandler("restart", jsonCommand(a.Restart.restart)))
+	mux.HandleFunc("GET /events", jsonHandler(a.Events.listLocalEvents))
+	mux.HandleFunc("GET /events/cluster", jsonHandler(a.Events.listClusterEvents))
+	mux.HandleFunc("GET /events/backlog", jsonHandler(a.Events.listBacklog))
 	mux.HandleFunc("GET /events/due", jsonHandler(a.Events.listTimers))
-	mux.HandleFunc("GET /events/{id}", jsonHandler(a.Events.show))
-	mux.HandleFunc("GET /events/tail", jsonHandler(a.EventTail.tail))
-	mux.HandleFunc("POST /events/due", a.Auth.command("events due", jsonCommand(a.EventChanges.fireOrCancelTimer)))
-	mux.HandleFunc("POST /events/retry", a.Auth.command("events retry", a.EventChanges.retry))
-	mux.HandleFunc("POST /events/replay", a.Auth.command("events replay", a.EventChanges.replay))
-	mux.HandleFunc("POST /events/drop", a.Auth.command("events drop", a.EventChanges.drop))
+	mux.HandleFunc("GET /events/{id}", jsonHandler(a.Events.showEvent))
+	mux.HandleFunc("GET /events/tail", jsonHandler(a.EventTail.tailEvents))
+	mux.HandleFunc("POST /events/due", a.Auth.commandHandler("events due", jsonCommand(a.EventChanges.fireOrCancelTimer)))
+	mux.HandleFunc("POST /events/retry", a.Auth.commandHandler("events retry", a.EventChanges.retryDeliveries))
+	mux.HandleFunc("POST /events/replay", a.Auth.commandHandler("events replay", a.EventChanges.replayEvents))
+	mux.HandleFunc("POST /events/drop", a.Auth.commandHandler("events drop", a.EventChanges.dropDeliveries))
 	a.Moves.mount(mux, a.Auth)
 }
 
@@ -111,7 +111,7 @@ func (a *API) RegisterPeerMethods(calls *rpc.Dispatcher) error {
 	return calls.Register(admin.NodeContract,
 		rpc.Handle(admin.MethodStatus, func(ctx context.Context, _ admin.StatusRequest) (admin.NodeStatus, error) { return a.Status(ctx), nil }),
 		rpc.Handle(admin.MethodCounters, func(context.Context, admin.CountersRequest) (admin.NodeCounters, error) { return a.Counters(), nil }),
-		rpc.Handle(admin.MethodEvents, a.Events.localPage),
+		rpc.Handle(admin.MethodEvents, a.Events.readLocalEvents),
 		rpc.Handle(admin.MethodForwardRead, func(ctx context.Context, r admin.ForwardedRequest) (admin.ForwardedReply, error) {
 			return forward.serveLocally(ctx, r, false)
 		}),

@@ -32,19 +32,19 @@ type Auth struct {
 }
 
 // NewAuth returns an Auth that has not issued any console key yet.
-func NewAuth(f *datadir.NodeDir, program, dataDir string, log *slog.Logger) *Auth {
-	return &Auth{nodeDir: f, program: program, dataDir: dataDir, log: log, consoleKeys: newConsoleKeys()}
+func NewAuth(nodeDir *datadir.NodeDir, program, dataDir string, log *slog.Logger) *Auth {
+	return &Auth{nodeDir: nodeDir, program: program, dataDir: dataDir, log: log, consoleKeys: newConsoleKeys()}
 }
 
-// command returns the handler for a route that needs authentication. If the command succeeds, its name, body and requester go to the
+// commandHandler returns the handler for a route that needs authentication. If the command succeeds, its name, body and requester go to the
 // audit log.
-func (a *Auth) command(name string, do commandFunc) http.HandlerFunc {
-	return a.redactedCommand(truncateForLog, name, do)
+func (a *Auth) commandHandler(name string, do commandFunc) http.HandlerFunc {
+	return a.redactedCommandHandler(truncateForLog, name, do)
 }
 
-// redactedCommand returns the handler for an authenticated route whose body may hold secrets. redact returns the text that the audit
+// redactedCommandHandler returns the handler for an authenticated route whose body may hold secrets. redact returns the text that the audit
 // log gets in place of the body.
-func (a *Auth) redactedCommand(redact func(body []byte) string, name string, do commandFunc) http.HandlerFunc {
+func (a *Auth) redactedCommandHandler(redact func(body []byte) string, name string, do commandFunc) http.HandlerFunc {
 	return jsonHandler(func(r *http.Request) (any, error) {
 		requester, ok := a.authenticate(r)
 		if !ok {
@@ -81,7 +81,7 @@ func (a *Auth) authenticate(r *http.Request) (requester string, ok bool) {
 		return r.UserAgent(), true
 	}
 	if user, ok := a.consoleKeys.keyOwner(token); ok {
-		return consoleRequester(user), true
+		return consoleAuditName(user), true
 	}
 	return r.UserAgent(), false
 }
@@ -91,17 +91,17 @@ func (a *Auth) refuseCommand(r *http.Request, name, requester string) error {
 	a.log.Warn("operator's command refused: wrong token", telemetry.AuditKey, "refusal", "verb", name, "by", requester)
 	switch {
 	case hasConsoleKey(r):
-		return a.consoleRefusal("this console is read-only now: its key has expired after 12 hours, or the node has started again")
+		return a.errConsoleUnauthenticated("this console is read-only now: its key has expired after 12 hours, or the node has started again")
 	case r.Header.Get("Sec-Fetch-Site") != "": // a browser that has no key
-		return a.consoleRefusal("this console is read-only")
+		return a.errConsoleUnauthenticated("this console is read-only")
 	default:
 		return status.New(status.Unauthenticated, "", "commands that change something need the token in the node's folder").
 			With(status.DetailHint, "run the command on the node's machine with --data-dir "+absolutePath(a.dataDir)+", as a user who may read that folder")
 	}
 }
 
-// payloadRefusal returns the reason why the requester may not see event payloads. It returns "" if the request is authenticated.
-func (a *Auth) payloadRefusal(r *http.Request) string {
+// reasonToHidePayloads returns the reason why the requester may not see event payloads. It returns "" if the request is authenticated.
+func (a *Auth) reasonToHidePayloads(r *http.Request) string {
 	if _, ok := a.authenticate(r); ok {
 		return ""
 	}

@@ -27,7 +27,7 @@ func (r *BrokerReporter) Report() admin.Brokers {
 		o := &b.Outlets[i]
 		o.Node = r.Node
 		if at := slices.IndexFunc(relays, func(relay events.RelayState) bool {
-			return relay.Module == o.Module && relay.Subscriber == o.Subscriber()
+			return relay.Module == o.Module && relay.Subscriber == o.SubscriberName()
 		}); at >= 0 {
 			relay := relays[at]
 			o.Since, o.Reason, o.NextAttempt, o.Dropped, o.DroppedSince = relay.Since, relay.Reason, relay.Until, relay.Dropped, relay.DroppedSince

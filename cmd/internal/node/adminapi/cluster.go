@@ -26,7 +26,7 @@ type ClusterHandler struct {
 	Node     string
 	Settings *settings.Settings
 	Cluster  *cluster.Cluster
-	Peers    admin.Peers
+	Peers    admin.PeerClient
 	// Instances returns this node's connection and load-balancing state for a module's instances on other nodes.
 	Instances func(module string) []rpc.State
 	Guards    *balance.Guards
@@ -48,7 +48,7 @@ func (h *ClusterHandler) clusterStatus(r *http.Request) (any, error) {
 		wg.Go(func() { out.Nodes[i] = h.nodeReport(ctx, node, i >= len(v.Nodes)) })
 	}
 	wg.Wait()
-	livemap.AdviseForMoves(out.MissingModules, out.OpenMoves(), h.Advice())
+	livemap.SuggestMoveCommands(out.MissingModules, out.UnfinishedMoves(), h.CommandSuggester())
 	slices.SortFunc(out.Nodes, func(a, b admin.NodeReport) int { return strings.Compare(a.Node, b.Node) })
 	for _, n := range out.Nodes {
 		if n.Status != nil {
@@ -106,7 +106,7 @@ func (h *ClusterHandler) listMembers(*http.Request) (any, error) { return h.memb
 func (h *ClusterHandler) members() admin.MemberList {
 	c := h.Cluster
 	v := c.View()
-	out := admin.MemberList{ServedBy: h.Node, Cluster: v.Cluster, Nodes: []admin.Member{}, Homes: []admin.MemberHome{}, Seeds: h.Settings.Config.Join}
+	out := admin.MemberList{ServedBy: h.Node, Cluster: v.Cluster, Nodes: []admin.Member{}, Homes: []admin.ModuleDataLocation{}, Seeds: h.Settings.Config.Join}
 	if err := c.JoinError(); err != nil && c.HasSeeds() {
 		out.JoinFault = err.Error()
 	}
@@ -119,10 +119,10 @@ func (h *ClusterHandler) members() admin.MemberList {
 	slices.SortStableFunc(out.Nodes, func(a, b admin.Member) int { return strings.Compare(a.Node, b.Node) })
 	for _, home := range c.Homes() {
 		node, inView := v.Node(home.Node)
-		out.Homes = append(out.Homes, admin.MemberHome{Module: home.Module, Store: home.StoreID, Node: home.Node,
+		out.Homes = append(out.Homes, admin.ModuleDataLocation{Module: home.Module, Store: home.StoreID, Node: home.Node,
 			NodePresent: inView && node.Boot == home.Boot, Starting: inView && node.Boot != home.Boot && node.State == cluster.Starting})
 	}
-	slices.SortFunc(out.Homes, func(a, b admin.MemberHome) int { return strings.Compare(a.Module, b.Module) })
+	slices.SortFunc(out.Homes, func(a, b admin.ModuleDataLocation) int { return strings.Compare(a.Module, b.Module) })
 	return out
 }
 
@@ -139,12 +139,12 @@ func newMember(n cluster.Node, state string) admin.Member {
 	return m
 }
 
-// Advice returns the values that the live map needs to suggest a command for each problem. The commands use this node's data directory
+// CommandSuggester returns the values that the live map needs to suggest a command for each problem. The commands use this node's data directory
 // and gossip address.
-func (h *ClusterHandler) Advice() livemap.Advice {
+func (h *ClusterHandler) CommandSuggester() livemap.CommandSuggester {
 	program, isDefault := h.Settings.Program.Name, h.Settings.Origin("data.dir").Layer == configs.FromDefault
-	return livemap.Advice{Program: program, Start: func(module string) string {
-		return admin.AdviseStart(h.members(), program, module, h.Settings.Config.Data.Dir, isDefault).Command
+	return livemap.CommandSuggester{Program: program, Start: func(module string) string {
+		return admin.SuggestStartCommand(h.members(), program, module, h.Settings.Config.Data.Dir, isDefault).Command
 	}}
 }
 

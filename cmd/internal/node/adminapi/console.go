@@ -44,7 +44,7 @@ func (c *ConsoleHandler) mount(mux *http.ServeMux) {
 	if c.DevDir != "" {
 		files = os.DirFS(c.DevDir)
 	}
-	mux.Handle("GET "+admin.ConsolePath, withSecurityHeaders(consoleFiles(files, c.Program)))
+	mux.Handle("GET "+admin.ConsolePath, withSecurityHeaders(consoleFileServer(files, c.Program)))
 	mux.Handle("GET "+admin.ConsolePath+"icon.svg", withSecurityHeaders(http.HandlerFunc(c.serveIcon)))
 }
 
@@ -72,9 +72,9 @@ var consoleContentTypes = map[string]string{
 	".html": "text/html; charset=utf-8", ".js": "text/javascript; charset=utf-8", ".css": "text/css; charset=utf-8", "": "text/plain; charset=utf-8",
 }
 
-// consoleFiles serves files, but no folder listings. The ETag is a hash of the content, because two different builds may have the same
+// consoleFileServer serves files, but no folder listings. The ETag is a hash of the content, because two different builds may have the same
 // version.
-func consoleFiles(files fs.FS, program string) http.Handler {
+func consoleFileServer(files fs.FS, program string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := strings.TrimPrefix(r.URL.Path, admin.ConsolePath)
 		if name == "" {
@@ -115,10 +115,10 @@ func isConsoleNavigation(r *http.Request) bool {
 // mountConsoleKeys adds the web console's sign-in routes. One route issues a single-use code, and the other exchanges that code for a
 // key. A key does not authorize a new code, so a console cannot extend its own access.
 func (a *Auth) mountConsoleKeys(mux *http.ServeMux) {
-	code := a.command("console", jsonCommand(a.consoleKeys.issueCode))
+	code := a.commandHandler("console", jsonCommand(a.consoleKeys.issueCode))
 	mux.HandleFunc("POST /console/code", func(w http.ResponseWriter, r *http.Request) {
 		if hasConsoleKey(r) {
-			web.WriteProblem(w, r, a.consoleRefusal("a console cannot open another console"))
+			web.WriteProblem(w, r, a.errConsoleUnauthenticated("a console cannot open another console"))
 			return
 		}
 		code(w, r)
@@ -137,16 +137,16 @@ func (a *Auth) serveConsoleKey(w http.ResponseWriter, r *http.Request) {
 	key, ok := a.consoleKeys.exchangeCode(req.Code)
 	if !ok {
 		a.log.Warn("console refused: its code was used, is older than a minute, or was never made", telemetry.AuditKey, "refusal", "by", r.UserAgent())
-		web.WriteProblem(w, r, a.consoleRefusal("this address was used already, or is older than a minute: the console is read-only"))
+		web.WriteProblem(w, r, a.errConsoleUnauthenticated("this address was used already, or is older than a minute: the console is read-only"))
 		return
 	}
-	a.log.Info("console opened", telemetry.AuditKey, "verb", "by", consoleRequester(key.User), "until", key.ExpiresAt)
+	a.log.Info("console opened", telemetry.AuditKey, "verb", "by", consoleAuditName(key.User), "until", key.ExpiresAt)
 	w.Header().Set("Cache-Control", "no-store")
 	writeJSON(w, http.StatusOK, key)
 }
 
-// consoleRefusal returns the error for a web console that is not signed in. The hint says how to sign in.
-func (a *Auth) consoleRefusal(reason string) error {
+// errConsoleUnauthenticated returns the error for a web console that is not signed in. The hint says how to sign in.
+func (a *Auth) errConsoleUnauthenticated(reason string) error {
 	return status.New(status.Unauthenticated, "console_key", "%s", reason).
 		With(status.DetailHint, "in a terminal on this machine: "+a.program+" console")
 }
@@ -154,8 +154,8 @@ func (a *Auth) consoleRefusal(reason string) error {
 // hasConsoleKey reports whether a request carries a console key, valid or not.
 func hasConsoleKey(r *http.Request) bool { return strings.HasPrefix(bearerToken(r), consoleKeyPrefix) }
 
-// consoleRequester returns the name under which a console appears in the audit log.
-func consoleRequester(user string) string { return "console of " + user }
+// consoleAuditName returns the name under which a console appears in the audit log.
+func consoleAuditName(user string) string { return "console of " + user }
 
 // Other users can read a browser's command line and history. So the console's URL carries only a short-lived code, which the page
 // exchanges for a key.

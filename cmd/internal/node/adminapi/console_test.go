@@ -18,7 +18,7 @@ import (
 func TestConsoleNamesItsProgram(t *testing.T) {
 	t.Parallel()
 	w := httptest.NewRecorder()
-	consoleFiles(console.Files(), "shop").ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, admin.ConsolePath, nil))
+	consoleFileServer(console.Files(), "shop").ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, admin.ConsolePath, nil))
 	require.Contains(t, w.Body.String(), "<title>shop</title>")
 	require.NotContains(t, w.Body.String(), "holon")
 }

@@ -18,7 +18,7 @@ type DrainHandler struct {
 	State         *lifecycle.State
 	// View returns the node's current view of the cluster.
 	View  func() *cluster.View
-	Peers admin.Peers
+	Peers admin.PeerClient
 	// Modules provides the node's undelivered events. Registry provides the callers of each module.
 	Modules  *ModuleReporter
 	Registry *RegistryHandler
@@ -35,7 +35,7 @@ func (h *DrainHandler) drain(ctx context.Context, r admin.DrainRequest) (admin.D
 			return admin.DrainReply{}, err
 		}
 	}
-	reply := h.report(ctx)
+	reply := h.drainStatus(ctx)
 	if r.Exit && !r.DryRun {
 		h.Exit()
 	}
@@ -47,8 +47,8 @@ func (h *DrainHandler) undrain(ctx context.Context, _ admin.UndrainRequest) (adm
 	return admin.UndrainReply{Node: h.Node.Name, WasDraining: wasDraining}, h.State.SetDrainState(ctx, cluster.Ready)
 }
 
-// report describes the node's unfinished work, and which other nodes run its modules.
-func (h *DrainHandler) report(ctx context.Context) admin.DrainReply {
+// drainStatus describes the node's unfinished work, and which other nodes run its modules.
+func (h *DrainHandler) drainStatus(ctx context.Context) admin.DrainReply {
 	ctx, cancel := context.WithTimeout(ctx, CheckTimeout)
 	defer cancel()
 	out := admin.DrainReply{
@@ -57,9 +57,9 @@ func (h *DrainHandler) report(ctx context.Context) admin.DrainReply {
 	backlog, _ := h.Modules.backlog(ctx, h.Modules.Host.Check(ctx)) // /status reports a store that cannot be read
 	out.Backlog = append(out.Backlog, slices.DeleteFunc(backlog, func(b admin.BacklogStatus) bool { return b.Open == 0 && b.Parked == 0 })...)
 	v := h.View()
-	callers := h.Registry.neededBy(ctx)
+	callers := h.Registry.callersByModule(ctx)
 	for _, name := range h.PlacedModules() {
-		m := admin.DrainModule{Module: name, OtherNodes: []string{}}
+		m := admin.DrainingModuleStatus{Module: name, OtherNodes: []string{}}
 		for _, other := range v.Nodes {
 			if other.Name != h.Node.Name && other.State == cluster.Ready && moduleState(other, name) == cluster.Ready {
 				m.OtherNodes = append(m.OtherNodes, other.Name)
@@ -73,8 +73,8 @@ func (h *DrainHandler) report(ctx context.Context) admin.DrainReply {
 	return out
 }
 
-// drainCommand serves POST /drain, for this node or for the peer that the request names.
-func (h *DrainHandler) drainCommand(ctx context.Context, req admin.DrainNodeRequest) (any, error) {
+// handleDrain serves POST /drain, for this node or for the peer that the request names.
+func (h *DrainHandler) handleDrain(ctx context.Context, req admin.DrainNodeRequest) (any, error) {
 	if h.targetsThisNode(req) {
 		return h.drain(ctx, req.DrainRequest)
 	}
@@ -84,8 +84,8 @@ func (h *DrainHandler) drainCommand(ctx context.Context, req admin.DrainNodeRequ
 	return reply, withMembersHint(err)
 }
 
-// undrainCommand serves POST /undrain, for this node or for the peer that the request names.
-func (h *DrainHandler) undrainCommand(ctx context.Context, req admin.DrainNodeRequest) (any, error) {
+// handleUndrain serves POST /undrain, for this node or for the peer that the request names.
+func (h *DrainHandler) handleUndrain(ctx context.Context, req admin.DrainNodeRequest) (any, error) {
 	if h.targetsThisNode(req) {
 		return h.undrain(ctx, admin.UndrainRequest{})
 	}

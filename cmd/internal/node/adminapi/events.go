@@ -24,21 +24,21 @@ type EventHandler struct {
 	EventAdmin func() *events.Admin
 	Brokers    func() admin.Brokers
 	Cluster    *cluster.Cluster
-	Peers      admin.Peers
+	Peers      admin.PeerClient
 	Auth       *Auth
 }
 
-func (h *EventHandler) list(r *http.Request) (any, error) {
+func (h *EventHandler) listLocalEvents(r *http.Request) (any, error) {
 	req, err := admin.ParseEventsRequest(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
-	reply, err := h.localPage(r.Context(), req)
+	reply, err := h.readLocalEvents(r.Context(), req)
 	return reply.EventPage, err
 }
 
-// show serves GET /events/{id}. It includes the payload only if the request is authenticated.
-func (h *EventHandler) show(r *http.Request) (any, error) {
+// showEvent serves GET /events/{id}. It includes the payload only if the request is authenticated.
+func (h *EventHandler) showEvent(r *http.Request) (any, error) {
 	e, entries, err := h.EventAdmin().Event(r.Context(), r.PathValue("id"))
 	if err != nil {
 		return nil, err
@@ -47,19 +47,19 @@ func (h *EventHandler) show(r *http.Request) (any, error) {
 	for _, entry := range entries {
 		out.Deliveries = append(out.Deliveries, admin.NewDeliveryStatus(entry))
 	}
-	if out.DataWithheld = h.Auth.payloadRefusal(r); out.DataWithheld == "" {
+	if out.DataWithheld = h.Auth.reasonToHidePayloads(r); out.DataWithheld == "" {
 		out.Data = admin.PayloadJSON(e.Data)
 	}
 	return out, nil
 }
 
-func (h *EventHandler) backlog(r *http.Request) (any, error) {
+func (h *EventHandler) listBacklog(r *http.Request) (any, error) {
 	items, err := admin.ReadBacklog(r.Context(), h.EventAdmin())
 	return admin.BacklogList{Items: items, Brokers: h.Brokers()}, err
 }
 
-// localPage returns one page of this node's events.
-func (h *EventHandler) localPage(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
+// readLocalEvents returns one page of this node's events.
+func (h *EventHandler) readLocalEvents(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
 	eventAdmin := h.EventAdmin()
 	out := admin.EventsReply{EventPage: admin.EventPage{Items: []admin.EventRow{}}, Brokers: r.SelectBrokers(h.Brokers())}
 	f, err := r.Filter(time.Now())
@@ -91,8 +91,8 @@ func (h *EventHandler) localPage(ctx context.Context, r admin.EventsRequest) (ad
 	return out, err
 }
 
-// listCluster merges the events of all nodes into one page. A node that fails is listed as missing, and does not fail the request.
-func (h *EventHandler) listCluster(r *http.Request) (any, error) {
+// listClusterEvents merges the events of all nodes into one page. A node that fails is listed as missing, and does not fail the request.
+func (h *EventHandler) listClusterEvents(r *http.Request) (any, error) {
 	req, err := admin.ParseEventsRequest(r.URL.Query())
 	if err != nil {
 		return nil, err
@@ -102,11 +102,11 @@ func (h *EventHandler) listCluster(r *http.Request) (any, error) {
 	nodes := h.Cluster.View().Nodes
 	replies, errs := queryNodes(nodes, func(node cluster.Node) (admin.EventsReply, error) {
 		if node.Name == h.Node {
-			return h.localPage(ctx, req)
+			return h.readLocalEvents(ctx, req)
 		}
 		return h.Peers.Events(ctx, node.Name, req)
 	})
-	list := admin.EventList{Items: []admin.NodeEvent{}, Missing: h.unreachableModules(nodes, req.Topic)}
+	list := admin.EventList{Items: []admin.NodeEvent{}, Missing: h.describeUnreachableModules(nodes, req.Topic)}
 	var refusal error
 	for i, node := range nodes {
 		switch err := errs[i]; {
@@ -125,13 +125,13 @@ func (h *EventHandler) listCluster(r *http.Request) (any, error) {
 	return list, nil
 }
 
-// unreachableModules returns a sentence for each module whose events cannot be listed, because the node that holds its data is absent.
+// describeUnreachableModules returns a sentence for each module whose events cannot be listed, because the node that holds its data is absent.
 // If topic is set, only the module that publishes that topic is checked.
-func (h *EventHandler) unreachableModules(nodes []cluster.Node, topic string) []string {
+func (h *EventHandler) describeUnreachableModules(nodes []cluster.Node, topic string) []string {
 	var out []string
 	for _, home := range h.Cluster.Homes() {
 		inView := slices.ContainsFunc(nodes, func(node cluster.Node) bool { return node.Name == home.Node })
-		if !inView && h.publishes(home.Module, topic) {
+		if !inView && h.modulePublishesTopic(home.Module, topic) {
 			out = append(out, fmt.Sprintf("module %s: its data is on node %s, which does not run now", home.Module, home.Node))
 		}
 	}
@@ -139,8 +139,8 @@ func (h *EventHandler) unreachableModules(nodes []cluster.Node, topic string) []
 	return out
 }
 
-// publishes reports whether the module publishes the topic. An empty topic matches any topic.
-func (h *EventHandler) publishes(module, topic string) bool {
+// modulePublishesTopic reports whether the module publishes the topic. An empty topic matches any topic.
+func (h *EventHandler) modulePublishesTopic(module, topic string) bool {
 	matches := func(t contract.AnyTopic) bool { return topic == "" || t.Info().Name == topic }
 	return slices.ContainsFunc(h.Modules, func(m modules.Module) bool {
 		return m.Name == module && slices.ContainsFunc(m.Contract.Topics, matches)

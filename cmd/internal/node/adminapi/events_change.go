@@ -21,11 +21,11 @@ type EventChangeHandler struct {
 	Log        *slog.Logger
 }
 
-func (h *EventChangeHandler) retry(ctx context.Context, body []byte) (any, error) {
+func (h *EventChangeHandler) retryDeliveries(ctx context.Context, body []byte) (any, error) {
 	return h.changeDeliveries(ctx, "retry", body, h.EventAdmin().Retry)
 }
 
-func (h *EventChangeHandler) drop(ctx context.Context, body []byte) (any, error) {
+func (h *EventChangeHandler) dropDeliveries(ctx context.Context, body []byte) (any, error) {
 	return h.changeDeliveries(ctx, "drop", body, h.EventAdmin().Drop)
 }
 
@@ -33,7 +33,7 @@ func (h *EventChangeHandler) drop(ctx context.Context, body []byte) (any, error)
 func (h *EventChangeHandler) changeDeliveries(
 	ctx context.Context, action string, body []byte, do func(context.Context, events.Filter) (int, error),
 ) (any, error) {
-	req, f, err := parseChangeRequest(body)
+	req, f, err := parseEventChangeRequest(body)
 	if err != nil {
 		return nil, err
 	}
@@ -51,8 +51,8 @@ func (h *EventChangeHandler) changeDeliveries(
 	return admin.EventChangeReply{Count: n}, nil
 }
 
-func (h *EventChangeHandler) replay(ctx context.Context, body []byte) (any, error) {
-	req, f, err := parseChangeRequest(body)
+func (h *EventChangeHandler) replayEvents(ctx context.Context, body []byte) (any, error) {
+	req, f, err := parseEventChangeRequest(body)
 	if err != nil {
 		return nil, err
 	}
@@ -72,9 +72,9 @@ func (h *EventChangeHandler) replay(ctx context.Context, body []byte) (any, erro
 	return admin.EventChangeReply{Count: n, Replay: id}, nil
 }
 
-// parseChangeRequest decodes the body of a retry, drop or replay. It rejects unknown fields, because a misspelt filter would select
+// parseEventChangeRequest decodes the body of a retry, drop or replay. It rejects unknown fields, because a misspelt filter would select
 // too much.
-func parseChangeRequest(body []byte) (req admin.EventChangeRequest, f events.Filter, err error) {
+func parseEventChangeRequest(body []byte) (req admin.EventChangeRequest, f events.Filter, err error) {
 	d := json.NewDecoder(bytes.NewReader(body))
 	d.DisallowUnknownFields()
 	if err = d.Decode(&req); err == nil {

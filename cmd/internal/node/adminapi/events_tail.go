@@ -34,9 +34,9 @@ type EventTailHandler struct {
 	Ready func() bool
 }
 
-// tail returns the events after the cursor, and waits if there are none yet. Without a cursor it returns the most recent events and a
+// tailEvents returns the events after the cursor, and waits if there are none yet. Without a cursor it returns the most recent events and a
 // first cursor.
-func (h *EventTailHandler) tail(r *http.Request) (any, error) {
+func (h *EventTailHandler) tailEvents(r *http.Request) (any, error) {
 	var f events.Filter
 	var cursor, wait, last string
 	err := admin.ParseQuery(r.URL.Query(), map[string]*string{
@@ -45,7 +45,7 @@ func (h *EventTailHandler) tail(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	timeout, err := parseWait(wait)
+	timeout, err := parseWaitParam(wait)
 	if err != nil {
 		return nil, err
 	}
@@ -53,7 +53,7 @@ func (h *EventTailHandler) tail(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := admin.EventTail{Items: []admin.EventWithPayload{}, DataWithheld: h.Auth.payloadRefusal(r)}
+	out := admin.EventTail{Items: []admin.EventWithPayload{}, DataWithheld: h.Auth.reasonToHidePayloads(r)}
 	withPayloads := out.DataWithheld == ""
 	var found []events.Event
 	if cursor == "" {
@@ -74,8 +74,8 @@ func (h *EventTailHandler) tail(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// parseWait parses the parameter "wait", and caps it at maxTailWait.
-func parseWait(text string) (time.Duration, error) {
+// parseWaitParam parses the parameter "wait", and caps it at maxTailWait.
+func parseWaitParam(text string) (time.Duration, error) {
 	d, err := time.ParseDuration(cmp.Or(text, "0s"))
 	if err != nil || d < 0 {
 		return 0, status.New(status.Invalid, "", "wait must be a duration such as 10s, not %.64q", text)
@@ -117,7 +117,7 @@ func (h *EventTailHandler) subscribedTopics(subscriber string) (topics []string)
 		}
 	}
 	for _, o := range h.Brokers().Outlets {
-		if o.Subscriber() == subscriber {
+		if o.SubscriberName() == subscriber {
 			topics = append(topics, o.Topics...)
 		}
 	}

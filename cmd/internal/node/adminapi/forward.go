@@ -18,7 +18,7 @@ import (
 // forwarder passes admin requests to other nodes, and serves the requests that other nodes pass to this node.
 type forwarder struct {
 	node  string
-	peers admin.Peers
+	peers admin.PeerClient
 	auth  *Auth
 	// routes has only the routes that may be forwarded.
 	routes *http.ServeMux
@@ -26,7 +26,7 @@ type forwarder struct {
 
 func (a *API) newForwarder() *forwarder {
 	routes := http.NewServeMux()
-	a.mountForwardable(routes)
+	a.mountForwardableRoutes(routes)
 	return &forwarder{node: a.Node, peers: a.Peers, auth: a.Auth, routes: routes}
 }
 
@@ -69,8 +69,8 @@ func (f *forwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
 //
 // The peer denies a trusted request if this node has no right to command other nodes. In that case, send repeats a GET without
 // authentication.
-func (f *forwarder) send(ctx context.Context, name string, req admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
-	if name == f.node {
+func (f *forwarder) send(ctx context.Context, node string, req admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
+	if node == f.node {
 		return f.serveLocally(ctx, req, trusted)
 	}
 	req.Requester += ", by way of node " + f.node
@@ -81,12 +81,12 @@ func (f *forwarder) send(ctx context.Context, name string, req admin.ForwardedRe
 	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
 	if trusted {
-		reply, err := f.peers.ForwardCommand(ctx, name, req)
+		reply, err := f.peers.ForwardCommand(ctx, node, req)
 		if req.Method != http.MethodGet || status.CodeOf(err) != status.PermissionDenied {
 			return reply, err
 		}
 	}
-	return f.peers.ForwardRead(ctx, name, req)
+	return f.peers.ForwardRead(ctx, node, req)
 }
 
 // serveLocally serves a request that was forwarded to this node. If trusted is true, the request is authenticated with this node's

@@ -49,7 +49,7 @@ func (h *GatewayHandler) listRoutes(*http.Request) (any, error) {
 	if h.Routes == nil {
 		return nil, errNoGateway
 	}
-	return admin.RouteList{Items: h.Routes.List(), Crowds: h.Routes.Crowds(), Pulled: admin.CurrentPulls(h.Guards.States())}, nil
+	return admin.RouteList{Items: h.Routes.List(), Crowds: h.Routes.Crowds(), Pulled: admin.CurrentPulledVersions(h.Guards.States())}, nil
 }
 
 // matchRoute serves GET /routes/match. It returns the route that would serve the given method, host and path.
@@ -64,8 +64,8 @@ func (h *GatewayHandler) matchRoute(r *http.Request) (any, error) {
 	return admin.RouteMatch{Route: h.Routes.Find(method, host, path)}, nil
 }
 
-// reloadCommand reloads the gateway's routes from the configuration. It serves POST /routes/reload.
-func (h *GatewayHandler) reloadCommand(context.Context, []byte) (any, error) { return h.reloadRoutes() }
+// handleReload reloads the gateway's routes from the configuration. It serves POST /routes/reload.
+func (h *GatewayHandler) handleReload(context.Context, []byte) (any, error) { return h.reloadRoutes() }
 
 // reloadRoutes rereads the node's configuration, and applies its routes and rate limits to the gateway.
 func (h *GatewayHandler) reloadRoutes() (any, error) {
@@ -122,16 +122,16 @@ const (
 	recordTimeout = 2 * time.Second
 )
 
-// redactTryRequest returns only the method and path for the audit log. The headers may hold a token, and the body a password.
-func redactTryRequest(body []byte) string {
-	var r admin.TryRequest
+// redactTestRequest returns only the method and path for the audit log. The headers may hold a token, and the body a password.
+func redactTestRequest(body []byte) string {
+	var r admin.TrialHTTPRequest
 	_ = json.Unmarshal(body, &r) // the command has already decoded this body
 	path, _, _ := strings.Cut(r.Path, "?")
 	return truncateForLog([]byte(r.Method + " " + path))
 }
 
-// try sends a test request to this node's own public port, so that it takes the same path as a client's request.
-func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, error) {
+// sendTestRequest sends a test request to this node's own public port, so that it takes the same path as a client's request.
+func (h *GatewayHandler) sendTestRequest(ctx context.Context, r admin.TrialHTTPRequest) (any, error) {
 	if h.Recorder == nil {
 		return nil, status.New(status.NotFound, "no_gateway", "this node runs no gateway, so it gets no requests").
 			With(status.DetailHint, "open the console of a node that runs one: "+h.Settings.Program.Name+" console --node NAME")
@@ -160,14 +160,14 @@ func (h *GatewayHandler) try(ctx context.Context, r admin.TryRequest) (any, erro
 	traceID := setNewTraceID(req.Header)
 	recorded, stop := h.Recorder.Await(traceID)
 	defer stop()
-	client := http.Client{Transport: ownPortTransport(address), CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
+	client := http.Client{Transport: fixedAddressTransport(address), CheckRedirect: func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }}
 	defer client.CloseIdleConnections()
 	resp, err := client.Do(req)
 	if err != nil {
 		return nil, explainSendError(ctx, err)
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxTryBodyBytes+1))
-	out := admin.TryReply{Status: resp.StatusCode, Headers: resp.Header, Truncated: err != nil || len(body) > maxTryBodyBytes}
+	out := admin.TrialHTTPReply{Status: resp.StatusCode, Headers: resp.Header, Truncated: err != nil || len(body) > maxTryBodyBytes}
 	out.Body = strings.ToValidUTF8(string(body[:min(len(body), maxTryBodyBytes)]), "\uFFFD")
 	_ = resp.Body.Close() // closing also ends an endless stream
 	select {
@@ -188,8 +188,8 @@ func setNewTraceID(h http.Header) (traceID string) {
 	return traceID
 }
 
-// ownPortTransport returns a transport that always dials the given address, whatever host the request names.
-func ownPortTransport(address string) *http.Transport {
+// fixedAddressTransport returns a transport that always dials the given address, whatever host the request names.
+func fixedAddressTransport(address string) *http.Transport {
 	return &http.Transport{
 		DisableKeepAlives: true,
 		DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {

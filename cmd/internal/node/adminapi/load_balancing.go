@@ -30,9 +30,9 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 		return nil, status.New(status.NotFound, "", "unknown module %q; this node knows %s", module, strings.Join(p.ModuleNames(), ", "))
 	}
 	c := modules.Contracts(p.Modules)[at]
-	out := admin.CandidateList{
-		Node: h.Node, RunsGateway: h.Settings.Runs(string(contract.Gateway)), Module: module, Major: c.Major, Candidates: []admin.Candidate{},
-		Pulled: admin.CurrentPulls(h.Guards.States()).ForModule(module),
+	out := admin.CandidateNodeList{
+		Node: h.Node, RunsGateway: h.Settings.Runs(string(contract.Gateway)), Module: module, Major: c.Major, Candidates: []admin.CandidateNode{},
+		Pulled: admin.CurrentPulledVersions(h.Guards.States()).ForModule(module),
 	}
 	states, v := h.Instances(module), h.Cluster.View()
 	readyLocally := moduleState(v.Self, module) != cluster.Starting && h.Ready()
@@ -41,63 +41,63 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 		if !has {
 			continue
 		}
-		candidate := rateCandidate(at, m, at.Name == h.Node, readyLocally, c, states)
+		candidate := rateCandidateNode(at, m, at.Name == h.Node, readyLocally, c, states)
 		if version := cmp.Or(m.Version, at.Version); at.Name != h.Node && out.Pulled.HasVersion(version) {
-			lowerVerdict(&candidate, admin.VerdictLast, "its version "+version+" is pulled")
+			setVerdictWithReason(&candidate, admin.VerdictLast, "its version "+version+" is pulled")
 		}
 		if i >= len(v.Nodes) {
 			candidate.State = admin.StateLost
-			lowerVerdict(&candidate, candidate.Verdict, "it was lost together with all other nodes, and may still be running")
+			setVerdictWithReason(&candidate, candidate.Verdict, "it was lost together with all other nodes, and may still be running")
 		}
 		out.Candidates = append(out.Candidates, candidate)
 	}
 	return out, nil
 }
 
-// rateCandidate reports whether the load balancer would send calls for module m to the given node, with its reasons. isLocal is true
+// rateCandidateNode reports whether the load balancer would send calls for module m to the given node, with its reasons. isLocal is true
 // if the given node is the local node. readyLocally is true if the module is ready on the local node.
-func rateCandidate(node cluster.Node, m cluster.ModuleState, isLocal, readyLocally bool, c contract.Contract, states []rpc.State) admin.Candidate {
-	out := admin.Candidate{Node: node.Name, Boot: node.Boot, Place: "remote", Address: node.Addr, State: m.State.String(), Verdict: admin.VerdictFirst}
+func rateCandidateNode(node cluster.Node, module cluster.ModuleState, isLocal, readyLocally bool, moduleContract contract.Contract, connections []rpc.State) admin.CandidateNode {
+	out := admin.CandidateNode{Node: node.Name, Boot: node.Boot, Place: "remote", Address: node.Addr, State: module.State.String(), Verdict: admin.VerdictFirst}
 	if node.State != cluster.Ready {
 		out.State = node.State.String()
 	}
 	if isLocal {
 		out.Place = "local"
 		if !readyLocally {
-			lowerVerdict(&out, admin.VerdictNever, "it is starting or stopping here")
+			setVerdictWithReason(&out, admin.VerdictNever, "it is starting or stopping here")
 		}
 		return out
 	}
 	if readyLocally {
-		lowerVerdict(&out, admin.VerdictNever, "the module is ready on this node, so other nodes get no requests")
+		setVerdictWithReason(&out, admin.VerdictNever, "the module is ready on this node, so other nodes get no requests")
 	}
-	i := slices.IndexFunc(states, func(s rpc.State) bool { return s.Instance.Node() == node.Name && s.Instance.Boot() == node.Boot })
+	i := slices.IndexFunc(connections, func(s rpc.State) bool { return s.Instance.Node() == node.Name && s.Instance.Boot() == node.Boot })
 	// Gossip carries only the newest major version of the module's contract. The other node may still serve the version needed here,
 	// which only an open connection shows.
-	if m.Major != c.Major && (i < 0 || states[i].Major != c.Major) {
-		lowerVerdict(&out, admin.VerdictNever, fmt.Sprintf("it runs major version %d, and this node needs %d", m.Major, c.Major))
+	if module.Major != moduleContract.Major && (i < 0 || connections[i].Major != moduleContract.Major) {
+		setVerdictWithReason(&out, admin.VerdictNever, fmt.Sprintf("it runs major version %d, and this node needs %d", module.Major, moduleContract.Major))
 	}
 	switch out.State {
 	case cluster.Starting.String():
-		lowerVerdict(&out, admin.VerdictNever, "it is starting")
+		setVerdictWithReason(&out, admin.VerdictNever, "it is starting")
 	case cluster.Draining.String():
-		lowerVerdict(&out, admin.VerdictLast, "it is draining")
+		setVerdictWithReason(&out, admin.VerdictLast, "it is draining")
 	case cluster.Failing.String():
-		lowerVerdict(&out, admin.VerdictLast, "its health checks fail")
+		setVerdictWithReason(&out, admin.VerdictLast, "its health checks fail")
 	}
 	if i >= 0 {
-		applyCallState(&out, states[i], c)
+		applyConnectionState(&out, connections[i], moduleContract)
 	}
 	return out
 }
 
-// applyCallState updates a node's load-balancing rating from the calls that were sent to that node. It adds the calls in flight, an
+// applyConnectionState updates a node's load-balancing rating from the calls that were sent to that node. It adds the calls in flight, an
 // ejection after failures, missing methods and connection errors.
-func applyCallState(c *admin.Candidate, s rpc.State, moduleContract contract.Contract) {
+func applyConnectionState(c *admin.CandidateNode, s rpc.State, moduleContract contract.Contract) {
 	c.InFlight = s.InFlight
 	if !s.Until.IsZero() {
 		c.EjectedUntil = s.Until.UTC()
-		lowerVerdict(c, admin.VerdictLast, "it is ejected: calls to it failed")
+		setVerdictWithReason(c, admin.VerdictLast, "it is ejected: calls to it failed")
 	}
 	if s.Connected {
 		var missing []string
@@ -107,15 +107,15 @@ func applyCallState(c *admin.Candidate, s rpc.State, moduleContract contract.Con
 			}
 		}
 		if len(missing) > 0 {
-			lowerVerdict(c, c.Verdict, "it lacks the methods "+strings.Join(missing, ", "))
+			setVerdictWithReason(c, c.Verdict, "it lacks the methods "+strings.Join(missing, ", "))
 		}
 	} else if s.Failed != nil {
-		lowerVerdict(c, c.Verdict, "no connection: "+s.Failed.Error())
+		setVerdictWithReason(c, c.Verdict, "no connection: "+s.Failed.Error())
 	}
 }
 
-// lowerVerdict sets a node's load-balancing rating to verdict, and records the reason. A rating of VerdictNever is never changed.
-func lowerVerdict(c *admin.Candidate, verdict, reason string) {
+// setVerdictWithReason sets a node's load-balancing rating to verdict, and records the reason. A rating of VerdictNever is never changed.
+func setVerdictWithReason(c *admin.CandidateNode, verdict, reason string) {
 	c.Reasons = append(c.Reasons, reason)
 	if c.Verdict != admin.VerdictNever {
 		c.Verdict = verdict
@@ -125,11 +125,11 @@ func lowerVerdict(c *admin.Candidate, verdict, reason string) {
 // CanaryHandler shows the failure statistics of canary versions. It also resumes traffic to a version that was stopped for failing.
 type CanaryHandler struct{ Guards *balance.Guards }
 
-func (h *CanaryHandler) listGuards(*http.Request) (any, error) {
-	return admin.GuardList{Items: append([]balance.GuardState{}, h.Guards.States()...)}, nil
+func (h *CanaryHandler) listCanaries(*http.Request) (any, error) {
+	return admin.CanaryStatusList{Items: append([]balance.GuardState{}, h.Guards.States()...)}, nil
 }
 
-func (h *CanaryHandler) retry(_ context.Context, r admin.CanaryRetryRequest) (any, error) {
+func (h *CanaryHandler) retryVersion(_ context.Context, r admin.CanaryRetryRequest) (any, error) {
 	ended, err := h.Guards.Retry(r.Name, r.Version)
 	return admin.CanaryRetryReply{EndedPulls: append(admin.PulledVersions{}, ended...)}, err
 }

@@ -66,7 +66,7 @@ func TestRateCandidate(t *testing.T) {
 		if row.known != nil {
 			row.known(&s)
 		}
-		got := rateCandidate(n, m, row.isLocal, row.readyLocally, order, []rpc.State{s})
+		got := rateCandidateNode(n, m, row.isLocal, row.readyLocally, order, []rpc.State{s})
 		require.Equal(t, row.verdict, got.Verdict, name)
 		require.Equal(t, row.reasons, strings.Join(got.Reasons, "; "), name)
 		if !row.isLocal {

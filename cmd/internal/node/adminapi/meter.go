@@ -57,18 +57,18 @@ func encodeSamples(routes []web.RouteSamples, maxBytes int) []byte {
 	return fmt.Appendf(nil, "[%s]", bytes.Join(encoded, []byte(",")))
 }
 
-// meterHandler serves the report on the calls that each HTTP route causes. It collects sampled requests from all gateways, and has
+// callReportHandler serves the report on the calls that each HTTP route causes. It collects sampled requests from all gateways, and has
 // package meter analyze them.
-type meterHandler struct {
+type callReportHandler struct {
 	program program.Program
 	view    func() *cluster.View
 	forward *forwarder
 }
 
-// readMeter serves GET /meter, the report on the calls that each HTTP route causes. If a gateway does not respond, the report lists it
+// serveReport serves GET /meter, the report on the calls that each HTTP route causes. If a gateway does not respond, the report lists it
 // as missing.
-func (h *meterHandler) readMeter(r *http.Request) (any, error) {
-	apart, rtt, route, err := parseMeterQuery(r.URL.Query())
+func (h *callReportHandler) serveReport(r *http.Request) (any, error) {
+	apart, rtt, route, err := parseCallReportQuery(r.URL.Query())
 	if err != nil {
 		return nil, err
 	}
@@ -85,11 +85,11 @@ func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, status.New(status.Invalid, admin.CodeBadForecast, "%v", err)
 	}
-	m := meter.Analyze(measured, meter.Plan{Nodes: nodes, RTT: rtt}, route != "")
+	m := meter.Analyze(measured, meter.AssumedPlacement{Nodes: nodes, RTT: rtt}, route != "")
 	m.Gateways = []string{}
 	for i, node := range gateways {
 		if errs[i] != nil {
-			m.Missing = append(m.Missing, admin.MeterMissingGateway{Node: node.Name, Reason: errs[i].Error()})
+			m.Missing = append(m.Missing, admin.UnavailableGateway{Node: node.Name, Reason: errs[i].Error()})
 		} else {
 			m.Gateways = append(m.Gateways, node.Name)
 		}
@@ -100,9 +100,9 @@ func (h *meterHandler) readMeter(r *http.Request) (any, error) {
 	return filterByRoute(m, route)
 }
 
-// parseMeterQuery parses the query of GET /meter. Each element of apart lists modules that the latency forecast puts on one node.
-func parseMeterQuery(q url.Values) (apart []string, rtt time.Duration, route string, err error) {
-	apart, rttText := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
+// parseCallReportQuery parses the query of GET /meter. Each element of apart lists modules that the latency forecast puts on one node.
+func parseCallReportQuery(q url.Values) (moduleGroups []string, rtt time.Duration, route string, err error) {
+	moduleGroups, rttText := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
 	q.Set("apart", "") // ParseQuery rejects repeated parameters, but this one may repeat
 	if err := admin.ParseQuery(q, map[string]*string{"apart": new(string), "rtt": &rttText, "route": &route}); err != nil {
 		return nil, 0, "", err
@@ -110,7 +110,7 @@ func parseMeterQuery(q url.Values) (apart []string, rtt time.Duration, route str
 	if rtt, err = time.ParseDuration(cmp.Or(rttText, admin.DefaultRTT.String())); err != nil || rtt < 0 || rtt > admin.MaxRTT {
 		return nil, 0, "", status.New(status.Invalid, admin.CodeBadForecast, "rtt must be a time from 0s to %s, such as 5ms, not %.64q", admin.MaxRTT, rttText)
 	}
-	return apart, rtt, route, nil
+	return moduleGroups, rtt, route, nil
 }
 
 // withCalledModules returns p, extended by any unknown module that the sampled requests called. Nodes of another release may run such
@@ -126,7 +126,7 @@ func withCalledModules(p program.Program, samples []web.RouteSamples) program.Pr
 
 // fetchSamples gets the sampled requests of the gateway on the named node. Its error messages appear in the report that the operator
 // sees.
-func (h *meterHandler) fetchSamples(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
+func (h *callReportHandler) fetchSamples(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
 	reply, err := h.forward.send(ctx, node, admin.ForwardedRequest{Method: http.MethodGet, Path: samplesPath}, false)
 	switch {
 	case isReleaseTooOld(err):
@@ -146,7 +146,7 @@ func (h *meterHandler) fetchSamples(ctx context.Context, node string) (samples [
 const maxRoutesInHint = 12
 
 // filterByRoute keeps only the results for one route. The route is "METHOD PATTERN", or just a pattern, which matches all methods.
-func filterByRoute(m admin.Meter, route string) (admin.Meter, error) {
+func filterByRoute(m admin.RouteCallReport, route string) (admin.RouteCallReport, error) {
 	matches := func(name string) bool {
 		_, pattern, _ := strings.Cut(name, " ")
 		return strings.EqualFold(name, route) || pattern == route
@@ -158,9 +158,9 @@ func filterByRoute(m admin.Meter, route string) (admin.Meter, error) {
 	if len(known) > maxRoutesInHint {
 		known = append(known[:maxRoutesInHint], "…")
 	}
-	m.Routes = slices.DeleteFunc(m.Routes, func(r admin.MeterRoute) bool { return !matches(r.Route) })
-	m.Loops = slices.DeleteFunc(m.Loops, func(l admin.MeterLoop) bool { return !matches(l.Route) })
-	m.Cycles = slices.DeleteFunc(m.Cycles, func(c admin.MeterCycle) bool { return !slices.ContainsFunc(c.Routes, matches) })
+	m.Routes = slices.DeleteFunc(m.Routes, func(r admin.RouteCallSummary) bool { return !matches(r.Route) })
+	m.Loops = slices.DeleteFunc(m.Loops, func(l admin.RepeatedCall) bool { return !matches(l.Route) })
+	m.Cycles = slices.DeleteFunc(m.Cycles, func(c admin.ModuleCallCycle) bool { return !slices.ContainsFunc(c.Routes, matches) })
 	if len(m.Routes) == 0 && len(m.Missing) == 0 { // a missing gateway might have the route
 		return m, status.New(status.NotFound, "not_measured", "the meter has no route named %.64q", route).
 			With(status.DetailHint, "name a route that has had a request: "+cmp.Or(strings.Join(known, ", "), "there is none yet"))

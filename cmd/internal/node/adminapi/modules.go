@@ -176,9 +176,9 @@ func (h *CallHandler) call(ctx context.Context, in admin.CallRequest) ([]byte, e
 
 // registerMethods makes a module's methods callable even if the module runs on another node. It calls the constructor of the module's
 // client, which registers the methods as a side effect. The client itself is discarded.
-func (h *CallHandler) registerMethods(constructor any) {
+func (h *CallHandler) registerMethods(newClient any) {
 	link := reflect.ValueOf(h.Link)
-	if f := reflect.ValueOf(constructor); f.Kind() == reflect.Func && f.Type().NumIn() == 1 && f.Type().In(0) == link.Type() {
+	if f := reflect.ValueOf(newClient); f.Kind() == reflect.Func && f.Type().NumIn() == 1 && f.Type().In(0) == link.Type() {
 		f.Call([]reflect.Value{link})
 	}
 }

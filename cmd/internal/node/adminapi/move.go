@@ -29,19 +29,19 @@ type MoveHandler struct {
 // mount adds the routes that a node serves when a module moves to or from that node.
 func (h *MoveHandler) mount(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("GET "+admin.MovesPath, jsonHandler(func(*http.Request) (any, error) { return h.Tracker.All(), nil }))
-	mux.HandleFunc("POST "+admin.MoveOfferPath, auth.command("move offer", jsonCommand(h.Source.Offer)))
-	mux.HandleFunc("POST "+admin.MoveExpectPath, auth.redactedCommand(redactMoveExpectation, "move expect", jsonCommand(h.Target.Expect)))
-	mux.HandleFunc("POST "+admin.MoveBeginPath, auth.command("move begin", jsonCommand(h.Source.Begin)))
-	mux.HandleFunc("POST "+admin.MoveCancelPath, auth.command("move cancel", jsonCommand(h.Source.Cancel)))
-	mux.HandleFunc("POST "+admin.MoveAdoptPath, auth.command("move adopt", jsonCommand(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
+	mux.HandleFunc("POST "+admin.MoveOfferPath, auth.commandHandler("move offer", jsonCommand(h.Source.Offer)))
+	mux.HandleFunc("POST "+admin.MoveExpectPath, auth.redactedCommandHandler(redactPrepareMoveRequest, "move expect", jsonCommand(h.Target.Expect)))
+	mux.HandleFunc("POST "+admin.MoveBeginPath, auth.commandHandler("move begin", jsonCommand(h.Source.Begin)))
+	mux.HandleFunc("POST "+admin.MoveCancelPath, auth.commandHandler("move cancel", jsonCommand(h.Source.Cancel)))
+	mux.HandleFunc("POST "+admin.MoveAdoptPath, auth.commandHandler("move adopt", jsonCommand(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
 		return move.Adopt(ctx, h.Source, h.Target, o)
 	})))
 }
 
-// redactMoveExpectation returns the audit log's text for a request that prepares a node to receive a module. The text omits the
+// redactPrepareMoveRequest returns the audit log's text for a request that prepares a node to receive a module. The text omits the
 // module's settings.
-func redactMoveExpectation(body []byte) string {
-	var e admin.MoveExpectation
+func redactPrepareMoveRequest(body []byte) string {
+	var e admin.PrepareMoveRequest
 	_ = json.Unmarshal(body, &e) // the command has already decoded this body
 	return fmt.Sprintf("module %.64q from node %.64q, id %.64q", e.Offer.Module, e.Offer.From, e.ID)
 }
@@ -50,7 +50,7 @@ func redactMoveExpectation(body []byte) string {
 func (h *MoveHandler) coordinatorHandler(auth *Auth, forward *forwarder) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		requester, _ := auth.authenticate(r)
-		auth.command("move", jsonCommand(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
+		auth.commandHandler("move", jsonCommand(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
 			return moveCoordinator{forward: forward, requester: requester, request: o, view: h.View()}.run(ctx)
 		}))(w, r)
 	}
@@ -65,7 +65,7 @@ type moveCoordinator struct {
 	view      *cluster.View
 }
 
-func refuseMove(hint, format string, args ...any) error {
+func errMoveRefused(hint, format string, args ...any) error {
 	return status.New(status.Conflict, "move_refused", format, args...).With(status.DetailHint, hint)
 }
 
@@ -77,13 +77,13 @@ func (m moveCoordinator) run(ctx context.Context) (plan admin.MovePlan, err erro
 		return plan, status.New(status.Invalid, "", "a move needs a module and a target node, and the target must differ from the source")
 	}
 	target, known := m.view.Node(req.To)
-	var targetInOpenMove bool
+	var targetInUnfinishedMove bool
 	switch isSimple := known && len(holders) == 1 && holders[0] != req.To; {
 	case isSimple:
 	case req.Force:
-		targetInOpenMove, err = m.checkNoNewerCopy(m.openMoves(ctx))
+		targetInUnfinishedMove, err = m.checkNoNewerCopy(m.listUnfinishedMoves(ctx))
 	default:
-		plan, err = m.findRunningMove(m.openMoves(ctx))
+		plan, err = m.findRunningMove(m.listUnfinishedMoves(ctx))
 	}
 	if plan.Running || err != nil {
 		return plan, err
@@ -92,29 +92,29 @@ func (m moveCoordinator) run(ctx context.Context) (plan admin.MovePlan, err erro
 	case !known:
 		return plan, status.New(status.NotFound, "no_such_node", "unknown node %.64q: the cluster has %s", req.To, strings.Join(nodeNames(m.view.Nodes), ", ")).
 			With(status.DetailHint, "start a node that waits for modules: holon run -m none --join ADDRESS")
-	case len(holders) == 0 || req.Force && (!has || targetInOpenMove):
+	case len(holders) == 0 || req.Force && (!has || targetInUnfinishedMove):
 		return plan, m.post(ctx, req.To, admin.MoveAdoptPath, req, &plan)
 	case has && !slices.Contains(holders, req.From) && onTarget.State == cluster.Starting:
-		return plan, refuseMove("holon health says why; holon restart "+req.Module+" "+req.To+" starts it", "node %s has module %s already, but it does not run", req.To, req.Module)
+		return plan, errMoveRefused("holon health says why; holon restart "+req.Module+" "+req.To+" starts it", "node %s has module %s already, but it does not run", req.To, req.Module)
 	case has && !slices.Contains(holders, req.From):
 		return admin.MovePlan{Module: req.Module, From: req.To, To: req.To, Kind: admin.MoveNothing}, nil
 	case req.From != "" && !slices.Contains(holders, req.From):
-		return plan, refuseMove("leave out --from, or name one of these nodes", "module %s runs on %s, and not on node %s", req.Module, strings.Join(holders, ", "), req.From)
+		return plan, errMoveRefused("leave out --from, or name one of these nodes", "module %s runs on %s, and not on node %s", req.Module, strings.Join(holders, ", "), req.From)
 	case req.From != "":
-		return m.begin(ctx, req.From)
+		return m.startMove(ctx, req.From)
 	case len(holders) > 1:
-		return plan, refuseMove(fmt.Sprintf("name the source node: holon move %s --from %s --to %s", req.Module, holders[0], req.To),
+		return plan, errMoveRefused(fmt.Sprintf("name the source node: holon move %s --from %s --to %s", req.Module, holders[0], req.To),
 			"module %s runs on several nodes: %s", req.Module, strings.Join(holders, ", "))
 	default:
-		return m.begin(ctx, holders[0])
+		return m.startMove(ctx, holders[0])
 	}
 }
 
-// begin starts moving the module away from the node named from. It first fetches that node's description of the module, and has the
+// startMove starts moving the module away from sourceNode. It first fetches that node's description of the module, and has the
 // target node check the description. A dry run stops after this check.
-func (m moveCoordinator) begin(ctx context.Context, from string) (plan admin.MovePlan, err error) {
-	var e admin.MoveExpectation
-	if err := m.post(ctx, from, admin.MoveOfferPath, m.request, &e.Offer); err != nil {
+func (m moveCoordinator) startMove(ctx context.Context, sourceNode string) (plan admin.MovePlan, err error) {
+	var e admin.PrepareMoveRequest
+	if err := m.post(ctx, sourceNode, admin.MoveOfferPath, m.request, &e.Offer); err != nil {
 		return plan, err
 	}
 	if e.Offer.Running != nil {
@@ -122,22 +122,22 @@ func (m moveCoordinator) begin(ctx context.Context, from string) (plan admin.Mov
 	}
 	// Take the module and the source from the operator's request, not from a node's reply. A node without the right to command other
 	// nodes must not decide which module moves where.
-	e.Offer.Module, e.Offer.From = m.request.Module, from
+	e.Offer.Module, e.Offer.From = m.request.Module, sourceNode
 	if !m.request.DryRun {
 		e.ID = rand.Text()
 	}
 	if err := m.post(ctx, m.request.To, admin.MoveExpectPath, e, &plan); err != nil || m.request.DryRun {
 		return plan, err
 	}
-	plan.ID, plan.Module, plan.From, plan.To = e.ID, m.request.Module, from, m.request.To
-	return plan, m.post(ctx, from, admin.MoveBeginPath, plan, &plan)
+	plan.ID, plan.Module, plan.From, plan.To = e.ID, m.request.Module, sourceNode, m.request.To
+	return plan, m.post(ctx, sourceNode, admin.MoveBeginPath, plan, &plan)
 }
 
 // listMovesTimeout limits the wait for other nodes to list their unfinished module moves.
 const listMovesTimeout = 2 * time.Second
 
-// openMoves returns the module's moves that have begun but not ended. A move appears once for each node that reports it.
-func (m moveCoordinator) openMoves(ctx context.Context) []admin.Move {
+// listUnfinishedMoves returns the module's moves that have begun but not ended. A move appears once for each node that reports it.
+func (m moveCoordinator) listUnfinishedMoves(ctx context.Context) []admin.Move {
 	ctx, cancel := context.WithTimeout(ctx, listMovesTimeout)
 	defer cancel()
 	// The errors are dropped: a node that does not respond counts as having no moves.
@@ -151,12 +151,12 @@ func (m moveCoordinator) openMoves(ctx context.Context) []admin.Move {
 }
 
 // checkNoNewerCopy keeps a forced move from starting a module with outdated data. It returns an error if the latest unfinished move
-// has left a complete copy on a node other than the requested target. targetInOpenMove is true if the requested target is the source
+// has left a complete copy on a node other than the requested target. targetInUnfinishedMove is true if the requested target is the source
 // or the target of that unfinished move.
-func (m moveCoordinator) checkNoNewerCopy(all []admin.Move) (targetInOpenMove bool, err error) {
+func (m moveCoordinator) checkNoNewerCopy(moves []admin.Move) (targetInUnfinishedMove bool, err error) {
 	req := m.request
-	slices.SortFunc(all, func(a, b admin.Move) int { return b.StartedAt.Compare(a.StartedAt) })
-	for _, open := range all {
+	slices.SortFunc(moves, func(a, b admin.Move) int { return b.StartedAt.Compare(a.StartedAt) })
+	for _, open := range moves {
 		switch {
 		case open.Step == admin.MoveCopying || open.Step == admin.MoveHolding:
 		case open.From == req.To || open.To == req.To:
@@ -166,7 +166,7 @@ func (m moveCoordinator) checkNoNewerCopy(all []admin.Move) (targetInOpenMove bo
 			if open.Step == admin.MoveHandedOver {
 				node = open.From
 			}
-			return false, refuseMove(fmt.Sprintf("holon move %s --to %s --force; to use an older copy, stop node %s first", req.Module, node, node),
+			return false, errMoveRefused(fmt.Sprintf("holon move %s --to %s --force; to use an older copy, stop node %s first", req.Module, node, node),
 				"node %s has a newer copy of %s, from a move that has not ended", node, req.Module)
 		}
 	}
@@ -175,16 +175,16 @@ func (m moveCoordinator) checkNoNewerCopy(all []admin.Move) (targetInOpenMove bo
 
 // findRunningMove returns the plan of the requested move, if that is already running. It returns an error if a different move of the
 // module is running.
-func (m moveCoordinator) findRunningMove(all []admin.Move) (plan admin.MovePlan, err error) {
-	for _, open := range all {
+func (m moveCoordinator) findRunningMove(moves []admin.Move) (plan admin.MovePlan, err error) {
+	for _, open := range moves {
 		switch req := m.request; {
 		case open.To == req.To && (req.From == "" || req.From == open.From):
 			return admin.MovePlan{ID: open.ID, Module: open.Module, From: open.From, To: open.To, Kind: open.Kind, Bytes: open.CopiedBytes + open.RemainingBytes, Running: true}, nil
 		case open.Kind == admin.MoveNoFiles: // without files, other instances can move at the same time
 		case open.Error != "":
-			err = refuseMove(open.Hint, "a move of %s has not ended: %s", req.Module, open.Error)
+			err = errMoveRefused(open.Hint, "a move of %s has not ended: %s", req.Module, open.Error)
 		default:
-			err = refuseMove("try again when that has ended", "module %s is moving from node %s to node %s", req.Module, open.From, open.To)
+			err = errMoveRefused("try again when that has ended", "module %s is moving from node %s to node %s", req.Module, open.From, open.To)
 		}
 	}
 	return plan, err

@@ -34,7 +34,7 @@ func coordinateMove(t *testing.T, o admin.MoveRequest, holder string, replies ma
 		return admin.ForwardedReply{Status: http.StatusOK, Body: body}, err
 	}
 	o.Module = "order"
-	plan, err := moveCoordinator{forward: &forwarder{node: "edge", peers: admin.Peers{ForwardRead: forward, ForwardCommand: forward}}, request: o, view: view}.run(t.Context())
+	plan, err := moveCoordinator{forward: &forwarder{node: "edge", peers: admin.PeerClient{ForwardRead: forward, ForwardCommand: forward}}, request: o, view: view}.run(t.Context())
 	return plan, posted, err
 }
 
@@ -46,7 +46,7 @@ func TestRepliesCannotChangeWhatMoves(t *testing.T) {
 		"b" + admin.MoveExpectPath: admin.MovePlan{ID: "other", Module: "user", From: "c", To: "c", Kind: admin.MoveCopy},
 	})
 	require.NoError(t, err)
-	var e admin.MoveExpectation
+	var e admin.PrepareMoveRequest
 	require.NoError(t, json.Unmarshal(posted["b"+admin.MoveExpectPath], &e))
 	require.Equal(t, admin.MoveOffer{Module: "order", From: "a"}, e.Offer)
 	var plan admin.MovePlan

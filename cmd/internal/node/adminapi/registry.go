@@ -44,12 +44,12 @@ func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
 		}
 	}
 	graph, err := h.Client.Graph(ctx, registry.GraphRequest{})
-	return admin.Catalogue{Services: services, Graph: graph.Services}, err
+	return admin.ServiceCatalogue{Services: services, Graph: graph.Services}, err
 }
 
-// releaseLeases removes expired service registrations on all registry nodes. The registry keeps such registrations when most
+// removeExpiredLeases removes expired service registrations on all registry nodes. The registry keeps such registrations when most
 // heartbeats stop at once, because that suggests a network fault.
-func (h *RegistryHandler) releaseLeases(ctx context.Context, _ []byte) (any, error) {
+func (h *RegistryHandler) removeExpiredLeases(ctx context.Context, _ []byte) (any, error) {
 	local := h.Local()
 	if local == nil {
 		return nil, status.New(status.NotFound, "no_registry", "this node runs no registry")
@@ -57,9 +57,9 @@ func (h *RegistryHandler) releaseLeases(ctx context.Context, _ []byte) (any, err
 	return (*local).Release(ctx), nil
 }
 
-// neededBy returns the callers of each module, as listed in the service registry. If the registry is unavailable, neededBy uses the
+// callersByModule returns the callers of each module, as listed in the service registry. If the registry is unavailable, callersByModule uses the
 // dependencies that the modules declare.
-func (h *RegistryHandler) neededBy(ctx context.Context) map[string][]string {
+func (h *RegistryHandler) callersByModule(ctx context.Context) map[string][]string {
 	out := make(map[string][]string)
 	if h.Client != nil {
 		if graph, err := h.Client.Graph(ctx, registry.GraphRequest{}); err == nil {

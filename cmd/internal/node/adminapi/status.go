@@ -92,7 +92,7 @@ func moduleProblems(module string, faults map[string]error, relays []events.Rela
 	}
 	for _, o := range s.Outlets {
 		if o.Module == module && o.Dropped > 0 {
-			description, replay := o.DescribeDropped()
+			description, replay := o.DescribeDroppedEvents()
 			problems = append(problems, description+": holon "+replay)
 		}
 	}

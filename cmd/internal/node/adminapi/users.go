@@ -20,21 +20,21 @@ type UserHandler struct {
 
 // mount adds the routes under /user/. Even the read-only routes need the token, because they return email addresses.
 func (h *UserHandler) mount(mux *http.ServeMux, auth *Auth) {
-	mux.HandleFunc("POST /user/promote", auth.command("user promote", jsonCommand(h.promote)))
-	mux.HandleFunc("POST /user/demote", auth.command("user demote", jsonCommand(h.demote)))
-	mux.HandleFunc("POST /user/rotate-keys", auth.command("user rotate-keys", h.rotateKeys))
-	mux.HandleFunc("POST /user/create-api-key", auth.command("apikey create", userCommand(h.Users, user.Service.CreateAPIKey)))
-	mux.HandleFunc("POST /user/list-api-keys", auth.command("apikey ls", userCommand(h.Users, user.Service.ListAPIKeys)))
-	mux.HandleFunc("POST /user/revoke-api-key", auth.command("apikey revoke", userCommand(h.Users, user.Service.RevokeAPIKey)))
-	directory, _ := h.Accounts.(user.Directory) // userCommand rejects a nil client
-	mux.HandleFunc("POST /user/list", auth.command("user ls", userCommand(directory, user.Directory.ListAccounts)))
-	mux.HandleFunc("POST /user/set-password", auth.redactedCommand(redactPassword, "user set-password", userCommand(h.Accounts, user.Operators.AssignPassword)))
-	mux.HandleFunc("POST /user/sessions", auth.command("user sessions", userCommand(h.Accounts, user.Operators.FindSessions)))
-	mux.HandleFunc("POST /user/sign-out", auth.command("user sign-out", userCommand(h.Accounts, user.Operators.SignOut)))
-	mux.HandleFunc("POST /user/roles", auth.command("user roles", userCommand(h.Accounts, user.Operators.AssignRoles)))
-	mux.HandleFunc("POST /user/send-reset", auth.command("user send-reset", userCommand(h.Mail, user.MailAdmin.SendReset)))
-	mux.HandleFunc("POST /user/verify", auth.command("user verify", userCommand(h.Mail, user.MailAdmin.MarkVerified)))
-	mux.HandleFunc("POST /user/mail", auth.command("user mail", userCommand(h.Mail, user.MailAdmin.ListMail)))
+	mux.HandleFunc("POST /user/promote", auth.commandHandler("user promote", jsonCommand(h.promote)))
+	mux.HandleFunc("POST /user/demote", auth.commandHandler("user demote", jsonCommand(h.demote)))
+	mux.HandleFunc("POST /user/rotate-keys", auth.commandHandler("user rotate-keys", h.rotateKeys))
+	mux.HandleFunc("POST /user/create-api-key", auth.commandHandler("apikey create", userModuleCommand(h.Users, user.Service.CreateAPIKey)))
+	mux.HandleFunc("POST /user/list-api-keys", auth.commandHandler("apikey ls", userModuleCommand(h.Users, user.Service.ListAPIKeys)))
+	mux.HandleFunc("POST /user/revoke-api-key", auth.commandHandler("apikey revoke", userModuleCommand(h.Users, user.Service.RevokeAPIKey)))
+	directory, _ := h.Accounts.(user.Directory) // userModuleCommand rejects a nil client
+	mux.HandleFunc("POST /user/list", auth.commandHandler("user ls", userModuleCommand(directory, user.Directory.ListAccounts)))
+	mux.HandleFunc("POST /user/set-password", auth.redactedCommandHandler(redactPassword, "user set-password", userModuleCommand(h.Accounts, user.Operators.AssignPassword)))
+	mux.HandleFunc("POST /user/sessions", auth.commandHandler("user sessions", userModuleCommand(h.Accounts, user.Operators.FindSessions)))
+	mux.HandleFunc("POST /user/sign-out", auth.commandHandler("user sign-out", userModuleCommand(h.Accounts, user.Operators.SignOut)))
+	mux.HandleFunc("POST /user/roles", auth.commandHandler("user roles", userModuleCommand(h.Accounts, user.Operators.AssignRoles)))
+	mux.HandleFunc("POST /user/send-reset", auth.commandHandler("user send-reset", userModuleCommand(h.Mail, user.MailAdmin.SendReset)))
+	mux.HandleFunc("POST /user/verify", auth.commandHandler("user verify", userModuleCommand(h.Mail, user.MailAdmin.MarkVerified)))
+	mux.HandleFunc("POST /user/mail", auth.commandHandler("user mail", userModuleCommand(h.Mail, user.MailAdmin.ListMail)))
 }
 
 func (h *UserHandler) promote(ctx context.Context, r user.PromoteRequest) (any, error) {
@@ -62,9 +62,9 @@ func (h *UserHandler) rotateKeys(ctx context.Context, _ []byte) (any, error) {
 	return h.Users.RotateKeys(ctx, user.RotateKeysRequest{})
 }
 
-// userCommand returns a commandFunc that calls a method of the user module. It rejects unknown JSON fields, because a misspelt
+// userModuleCommand returns a commandFunc that calls a method of the user module. It rejects unknown JSON fields, because a misspelt
 // lifetime would create an API key that never expires.
-func userCommand[S, Req, Resp any](users S, do func(S, context.Context, Req) (Resp, error)) commandFunc {
+func userModuleCommand[S, Req, Resp any](users S, do func(S, context.Context, Req) (Resp, error)) commandFunc {
 	return func(ctx context.Context, body []byte) (any, error) {
 		if any(users) == nil {
 			return nil, errNoSuchModule("user")

@@ -49,12 +49,12 @@ func (c Credentials) NewPeerAuth(insecure bool, links program.Links) (*trust.Pee
 }
 
 // Status describes the credentials for the admin API. It returns nil while the certificate cannot be read.
-func (c Credentials) Status(insecure bool) *admin.TrustStatus {
+func (c Credentials) Status(insecure bool) *admin.CertificateStatus {
 	b, err := c.source.Bundle()
 	if err != nil {
 		return nil
 	}
-	return &admin.TrustStatus{Cluster: b.Cluster, ExpiresAt: b.Until, Operator: b.Operator, Authority: c.issuer != nil, Insecure: insecure, Secret: c.FromClusterSecret}
+	return &admin.CertificateStatus{Cluster: b.Cluster, ExpiresAt: b.Until, Operator: b.Operator, Authority: c.issuer != nil, Insecure: insecure, Secret: c.FromClusterSecret}
 }
 
 // CheckModule returns nil if the node's certificate allows it to run a module. Otherwise it returns an *exit.Error that explains how

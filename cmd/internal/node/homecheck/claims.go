@@ -26,7 +26,7 @@ type Claims struct {
 	Placed  []string
 	Cluster *cluster.Cluster
 	Host    Stores
-	Peers   admin.Peers
+	Peers   admin.PeerClient
 	Log     *slog.Logger
 	// Restored describes the stores that were restored from a backup and have not been used since.
 	Restored *Restored

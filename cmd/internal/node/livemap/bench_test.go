@@ -22,7 +22,7 @@ func BenchmarkPulseOfHundredNodes(b *testing.B) {
 		if i < 10 {
 			n.Modules = []cluster.ModuleState{{Name: "order", State: cluster.Ready}, {Name: "user", State: cluster.Ready}}
 			for _, m := range n.Modules {
-				answer.RemoteCalls = append(answer.RemoteCalls, admin.InstanceCount{Module: m.Name, Node: n.Name, Calls: 1e5})
+				answer.RemoteCalls = append(answer.RemoteCalls, admin.RemoteCallCount{Module: m.Name, Node: n.Name, Calls: 1e5})
 			}
 		}
 		v.Nodes = append(v.Nodes, n)
@@ -50,7 +50,7 @@ func BenchmarkPulseOfHundredNodes(b *testing.B) {
 		var rows map[string]string
 		p.Rows, rows = layoutRows(nodes)
 		p.Edges = buildEdges(nodes, rows, began.Add(answer.Uptime))
-		p.Problems = findProblems(testProgram.Modules, nil, nodes, p.Edges, Advice{})
+		p.Problems = findProblems(testProgram.Modules, nil, nodes, p.Edges, CommandSuggester{})
 		text, err := json.Marshal(p)
 		require.NoError(b, err)
 		size = len(text)

@@ -13,8 +13,8 @@ import (
 	"holon/transport/web"
 )
 
-// Counter reads the traffic counters of the local node.
-type Counter struct {
+// CounterCollector reads the traffic counters of the local node.
+type CounterCollector struct {
 	Node    modules.Node
 	Uptime  func() time.Duration
 	Calls   *rpc.Dispatcher
@@ -29,8 +29,8 @@ type Counter struct {
 }
 
 // Collect returns the node's totals since its start. It only reads memory, because every node may be polled each second.
-func (c *Counter) Collect() admin.NodeCounters {
-	p := admin.NodeCounters{Boot: c.Node.Boot, Uptime: c.Uptime(), Brokers: c.Brokers(), Pulled: admin.CurrentPulls(c.Guards.States())}
+func (c *CounterCollector) Collect() admin.NodeCounters {
+	p := admin.NodeCounters{Boot: c.Node.Boot, Uptime: c.Uptime(), Brokers: c.Brokers(), Pulled: admin.CurrentPulledVersions(c.Guards.States())}
 	if c.Moves != nil {
 		p.Moves = c.Moves()
 	}
@@ -47,9 +47,9 @@ func (c *Counter) Collect() admin.NodeCounters {
 		}
 	}
 	for _, l := range c.Calls.Loads() {
-		p.RemoteCalls = append(p.RemoteCalls, admin.InstanceCount{Module: l.Module, Node: l.Node, Calls: l.Calls})
+		p.RemoteCalls = append(p.RemoteCalls, admin.RemoteCallCount{Module: l.Module, Node: l.Node, Calls: l.Calls})
 	}
-	c.addPlainModuleRequests(&p)
+	c.addProxiedRequests(&p)
 	for _, t := range c.Events().Traffic() {
 		if t.Delivered > 0 || t.Open > 0 || t.Parked > 0 {
 			p.Events = append(p.Events, admin.EventCount{
@@ -60,23 +60,23 @@ func (c *Counter) Collect() admin.NodeCounters {
 	return p
 }
 
-// addPlainModuleRequests counts the requests that the gateway proxied to modules that are only an http.Handler. They are added to p as
+// addProxiedRequests counts the requests that the gateway proxied to modules that are only an http.Handler. They are added to p as
 // calls from the gateway, both in total and per target node. These requests bypass RPC, so the call counters miss them.
-func (c *Counter) addPlainModuleRequests(p *admin.NodeCounters) {
+func (c *CounterCollector) addProxiedRequests(counters *admin.NodeCounters) {
 	if c.Routes == nil {
 		return
 	}
 	for _, h := range c.Routes.Handled() {
-		p.Calls = append(p.Calls, admin.CallCount{
+		counters.Calls = append(counters.Calls, admin.CallCount{
 			Caller: string(contract.Gateway), Module: h.Module, Remote: true, Calls: h.Requests, Failed: h.Errors, Took: h.Took,
 		})
 		here := h.Requests
 		for node, calls := range h.Elsewhere {
 			here -= min(calls, here)
-			p.RemoteCalls = append(p.RemoteCalls, admin.InstanceCount{Module: h.Module, Node: node, Calls: calls})
+			counters.RemoteCalls = append(counters.RemoteCalls, admin.RemoteCallCount{Module: h.Module, Node: node, Calls: calls})
 		}
 		if here > 0 {
-			p.RemoteCalls = append(p.RemoteCalls, admin.InstanceCount{Module: h.Module, Node: c.Node.Name, Calls: here})
+			counters.RemoteCalls = append(counters.RemoteCalls, admin.RemoteCallCount{Module: h.Module, Node: c.Node.Name, Calls: here})
 		}
 	}
 }

@@ -46,10 +46,10 @@ func buildEdges(nodes []nodeSample, rows map[string]string, now time.Time) []adm
 	builder := edgeBuilder{nodes: nodes, rowByNode: rows, edges: make(map[edgeKey]*edgeTotals), shownBacklogs: make(map[[2]string]bool)}
 	for i := range nodes {
 		if n := &nodes[i]; n.counters != nil && n.state != admin.StateLost {
-			builder.addRequests(n)
-			builder.addCalls(n)
-			builder.addEvents(n)
-			builder.addBrokers(n)
+			builder.addHTTPEdge(n)
+			builder.addCallEdges(n)
+			builder.addEventEdges(n)
+			builder.addBrokerEdges(n)
 		}
 	}
 	out := make([]admin.MapEdge, 0, len(builder.edges))
@@ -89,8 +89,8 @@ func roundRate(rate float64) float64 {
 	return math.Round(10*rate) / 10
 }
 
-// edge returns the traffic totals from one module to another, and creates an empty entry if there is none yet.
-func (b *edgeBuilder) edge(kind, from, to, subscriber string) *edgeTotals {
+// getOrCreateEdge returns the traffic totals from one module to another, and creates an empty entry if there is none yet.
+func (b *edgeBuilder) getOrCreateEdge(kind, from, to, subscriber string) *edgeTotals {
 	key := edgeKey{kind, from, to, subscriber}
 	if b.edges[key] == nil {
 		b.edges[key] = &edgeTotals{}
@@ -102,44 +102,44 @@ func (b *edgeBuilder) edge(kind, from, to, subscriber string) *edgeTotals {
 // and ROW are empty.
 func (b *edgeBuilder) cellID(node, module string) string { return b.rowByNode[node] + "/" + module }
 
-// addRequests adds the traffic from HTTP clients to the node's gateway.
-func (b *edgeBuilder) addRequests(n *nodeSample) {
+// addHTTPEdge adds the traffic from HTTP clients to the node's gateway.
+func (b *edgeBuilder) addHTTPEdge(n *nodeSample) {
 	gateway := string(contract.Gateway)
-	if !n.runs(gateway) {
+	if !n.runsModule(gateway) {
 		return
 	}
-	edge := b.edge(admin.EdgeHTTP, "", b.cellID(n.name, gateway), "")
-	edge.calls += n.perSecond(n.counters.Requests, n.earlierCounters.Requests)
-	edge.failed += n.perSecond(n.counters.Errors, n.earlierCounters.Errors)
+	edge := b.getOrCreateEdge(admin.EdgeHTTP, "", b.cellID(n.name, gateway), "")
+	edge.calls += n.ratePerSecond(n.counters.Requests, n.earlierCounters.Requests)
+	edge.failed += n.ratePerSecond(n.counters.Errors, n.earlierCounters.Errors)
 }
 
-// addCalls adds the traffic from the node's modules to the modules that they call.
+// addCallEdges adds the traffic from the node's modules to the modules that they call.
 //
-// A node does not count which calling module reached which target node. So addCalls assumes that all calling modules spread their
+// A node does not count which calling module reached which target node. So addCallEdges assumes that all calling modules spread their
 // calls over the target nodes in the same proportions.
-func (b *edgeBuilder) addCalls(n *nodeSample) {
+func (b *edgeBuilder) addCallEdges(n *nodeSample) {
 	for _, c := range n.counters.Calls {
-		if !n.runs(c.Caller) {
+		if !n.runsModule(c.Caller) {
 			continue // the caller has moved to another node, but its counters remain
 		}
 		before := findOrZero(n.earlierCounters.Calls, func(o admin.CallCount) bool {
 			return o.Caller == c.Caller && o.Module == c.Module && o.Remote == c.Remote
 		})
 		shares := []trafficShare{{n.name, 1}}
-		if c.Remote || !n.runs(c.Module) {
+		if c.Remote || !n.runsModule(c.Module) {
 			shares = b.trafficShares(n, c.Module)
 		}
 		waiting := c.Waiting
 		for i, s := range shares {
-			edge := b.edge(admin.EdgeCall, b.cellID(n.name, c.Caller), b.cellID(s.node, c.Module), "")
+			edge := b.getOrCreateEdge(admin.EdgeCall, b.cellID(n.name, c.Caller), b.cellID(s.node, c.Module), "")
 			edge.remote = edge.remote || s.node != n.name
-			calls, failed := n.perSecond(c.Calls, before.Calls), n.perSecond(c.Failed, before.Failed)
+			calls, failed := n.ratePerSecond(c.Calls, before.Calls), n.ratePerSecond(c.Failed, before.Failed)
 			if !b.isResponding(s.node) {
 				calls = min(calls, failed) // successful calls are from before the node stopped responding
 			}
 			edge.calls += s.fraction * calls
 			edge.failed += s.fraction * failed
-			edge.took += s.fraction * n.perSecond(uint64(c.Took), uint64(before.Took)) * 1e-9
+			edge.took += s.fraction * n.ratePerSecond(uint64(c.Took), uint64(before.Took)) * 1e-9
 			part := waiting / (len(shares) - i)
 			edge.waiting += part
 			waiting -= part
@@ -147,26 +147,26 @@ func (b *edgeBuilder) addCalls(n *nodeSample) {
 	}
 }
 
-// runs reports whether the named node currently has the module.
-func (b *edgeBuilder) runs(node, module string) bool {
-	return slices.ContainsFunc(b.nodes, func(n nodeSample) bool { return n.name == node && n.runs(module) })
+// nodeRunsModule reports whether the named node currently has the module.
+func (b *edgeBuilder) nodeRunsModule(node, module string) bool {
+	return slices.ContainsFunc(b.nodes, func(n nodeSample) bool { return n.name == node && n.runsModule(module) })
 }
 
 // isResponding reports whether the named node is still in the cluster and responds to polls.
 func (b *edgeBuilder) isResponding(node string) bool {
 	at := slices.IndexFunc(b.nodes, func(n nodeSample) bool { return n.name == node })
-	return at >= 0 && severity(b.nodes[at].state) < severity(admin.StateUnresponsive)
+	return at >= 0 && stateSeverity(b.nodes[at].state) < stateSeverity(admin.StateUnresponsive)
 }
 
-// addEvents adds the traffic from the node's modules to the subscribers of their events.
-func (b *edgeBuilder) addEvents(n *nodeSample) {
+// addEventEdges adds the traffic from the node's modules to the subscribers of their events.
+func (b *edgeBuilder) addEventEdges(n *nodeSample) {
 	for _, e := range n.counters.Events {
-		if !n.runs(e.Module) {
+		if !n.runsModule(e.Module) {
 			continue
 		}
 		before := findOrZero(n.earlierCounters.Events, func(o admin.EventCount) bool { return o.Module == e.Module && o.Subscriber == e.Subscriber })
 		module, _, _ := strings.Cut(e.Subscriber, ".")
-		shares, remote := []trafficShare{{n.name, 1}}, !n.runs(module)
+		shares, remote := []trafficShare{{n.name, 1}}, !n.runsModule(module)
 		switch {
 		case strings.HasPrefix(e.Subscriber, admin.OutletPrefix):
 			module, shares = e.Subscriber, []trafficShare{{"", 1}}
@@ -175,9 +175,9 @@ func (b *edgeBuilder) addEvents(n *nodeSample) {
 		}
 		backlog := [2]string{e.Module, e.Subscriber}
 		for _, s := range shares {
-			edge := b.edge(admin.EdgeEvent, b.cellID(n.name, e.Module), b.cellID(s.node, module), e.Subscriber)
+			edge := b.getOrCreateEdge(admin.EdgeEvent, b.cellID(n.name, e.Module), b.cellID(s.node, module), e.Subscriber)
 			edge.remote = edge.remote || remote
-			edge.calls += s.fraction * n.perSecond(e.Delivered, before.Delivered)
+			edge.calls += s.fraction * n.ratePerSecond(e.Delivered, before.Delivered)
 			if b.shownBacklogs[backlog] || e.Open+e.Parked == 0 {
 				continue // a backlog has no target node yet, so only the first edge shows it
 			}
@@ -203,10 +203,10 @@ type trafficShare struct {
 func (b *edgeBuilder) trafficShares(n *nodeSample, module string) []trafficShare {
 	recent, total := make(map[string]float64), make(map[string]float64)
 	for _, r := range n.counters.RemoteCalls {
-		if r.Module != module || !b.runs(r.Node, module) {
+		if r.Module != module || !b.nodeRunsModule(r.Node, module) {
 			continue
 		}
-		before := findOrZero(n.earlierCounters.RemoteCalls, func(o admin.InstanceCount) bool { return o.Module == r.Module && o.Node == r.Node }).Calls
+		before := findOrZero(n.earlierCounters.RemoteCalls, func(o admin.RemoteCallCount) bool { return o.Module == r.Module && o.Node == r.Node }).Calls
 		total[r.Node] += float64(r.Calls)
 		if r.Calls > before {
 			recent[r.Node] += float64(r.Calls - before)
@@ -218,7 +218,7 @@ func (b *edgeBuilder) trafficShares(n *nodeSample, module string) []trafficShare
 	if len(recent) > 0 {
 		return normalizeShares(recent)
 	}
-	if n.runs(module) { // the module has moved to n
+	if n.runsModule(module) { // the module has moved to n
 		return []trafficShare{{n.name, 1}}
 	}
 	for _, wanted := range []func(state string) bool{
@@ -227,7 +227,7 @@ func (b *edgeBuilder) trafficShares(n *nodeSample, module string) []trafficShare
 		func(string) bool { return true },
 	} {
 		for _, o := range b.nodes {
-			if o.name != n.name && o.runs(module) && wanted(o.state) {
+			if o.name != n.name && o.runsModule(module) && wanted(o.state) {
 				return []trafficShare{{o.name, 1}}
 			}
 		}
@@ -249,17 +249,17 @@ func normalizeShares(counts map[string]float64) []trafficShare {
 	return out
 }
 
-// addBrokers adds the traffic between the node's modules and external message brokers. For outgoing connections it only creates the
-// edge, so that idle connections are shown too. addEvents fills in their counts.
-func (b *edgeBuilder) addBrokers(n *nodeSample) {
+// addBrokerEdges adds the traffic between the node's modules and external message brokers. For outgoing connections it only creates the
+// edge, so that idle connections are shown too. addEventEdges fills in their counts.
+func (b *edgeBuilder) addBrokerEdges(n *nodeSample) {
 	for _, o := range n.counters.Outlets {
-		b.edge(admin.EdgeEvent, b.cellID(n.name, o.Module), b.cellID("", o.Subscriber()), o.Subscriber()).remote = true
+		b.getOrCreateEdge(admin.EdgeEvent, b.cellID(n.name, o.Module), b.cellID("", o.SubscriberName()), o.SubscriberName()).remote = true
 	}
 	for _, in := range n.counters.Inlets {
 		before := findOrZero(n.earlierCounters.Inlets, func(o admin.InletStatus) bool { return o.Name == in.Name })
-		edge := b.edge(admin.EdgeEvent, b.cellID("", admin.InletPrefix+in.Name), b.cellID(n.name, in.Module), "")
+		edge := b.getOrCreateEdge(admin.EdgeEvent, b.cellID("", admin.InletPrefix+in.Name), b.cellID(n.name, in.Module), "")
 		edge.remote = true
-		edge.calls += n.perSecond(uint64(in.AckedCount()), uint64(before.AckedCount()))
+		edge.calls += n.ratePerSecond(uint64(in.AckedCount()), uint64(before.AckedCount()))
 	}
 }
 

@@ -23,9 +23,9 @@ func TestEdges(t *testing.T) {
 	calls := func(n uint64) []admin.CallCount {
 		return []admin.CallCount{{Caller: "gateway", Module: "order", Remote: true, Calls: n, Took: time.Duration(n) * 2 * time.Millisecond}}
 	}
-	to := func(counts ...uint64) (out []admin.InstanceCount) {
+	to := func(counts ...uint64) (out []admin.RemoteCallCount) {
 		for i, n := range counts {
-			out = append(out, admin.InstanceCount{Module: "order", Node: fmt.Sprintf("o%d", i+1), Calls: n})
+			out = append(out, admin.RemoteCallCount{Module: "order", Node: fmt.Sprintf("o%d", i+1), Calls: n})
 		}
 		return out
 	}
@@ -131,5 +131,5 @@ func TestBrokersOfReplicas(t *testing.T) {
 	require.Equal(t, []admin.InletStatus{{Name: "bank", Module: "order", Node: "b", State: "receiving", Stored: 9}}, all.Inlets)
 	require.Equal(t, []admin.ClusterProblem{
 		{Text: "outlet warehouse cannot send: connection refused", Command: "holon events ls --subscriber outlet.warehouse"},
-	}, brokerProblems(all, Advice{Program: "holon"}))
+	}, brokerProblems(all, CommandSuggester{Program: "holon"}))
 }

@@ -140,7 +140,7 @@ func newRow(rowByNode map[string]string, id string, nodes ...nodeSample) admin.M
 	first := nodes[0]
 	row := admin.MapRow{ID: id, Nodes: len(nodes), State: first.state, Since: first.since, NoDataReason: first.noDataReason, Modules: append([]admin.MapModule{}, first.modules...)}
 	for _, n := range nodes[1:] {
-		if severity(n.state) > severity(row.State) {
+		if stateSeverity(n.state) > stateSeverity(row.State) {
 			row.State, row.Since, row.NoDataReason = n.state, n.since, n.noDataReason
 		}
 		for _, m := range n.modules {
@@ -148,7 +148,7 @@ func newRow(rowByNode map[string]string, id string, nodes ...nodeSample) admin.M
 			switch {
 			case known < 0:
 				row.Modules = append(row.Modules, m)
-			case severity(m.State) > severity(row.Modules[known].State):
+			case stateSeverity(m.State) > stateSeverity(row.Modules[known].State):
 				row.Modules[known].State = m.State
 			}
 			if known >= 0 && m.Home {

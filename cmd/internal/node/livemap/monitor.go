@@ -28,9 +28,9 @@ const (
 	// idleTimeout is how long the nodes are still polled after the last request for the map. A client that returns within this time
 	// need not wait for new readings.
 	idleTimeout = 10 * time.Second
-	// maxFeeds limits how many clients may stream the map at once. The admin port allows few connections, and some must remain for an
+	// maxStreams limits how many clients may stream the map at once. The admin port allows few connections, and some must remain for an
 	// operator's commands.
-	maxFeeds = 8
+	maxStreams = 8
 	// keepAliveInterval is how often an idle stream of server-sent events gets a comment line, to keep its connection open.
 	keepAliveInterval = 15 * time.Second
 )
@@ -43,7 +43,7 @@ type Monitor struct {
 	// LocalCounters returns this node's counters, and PeerCounters fetches those of another node.
 	LocalCounters func() admin.NodeCounters
 	PeerCounters  func(ctx context.Context, node string, r admin.CountersRequest) (admin.NodeCounters, error)
-	Advice        Advice
+	Advice        CommandSuggester
 	Log           *slog.Logger
 
 	moduleHistory moduleHistory
@@ -52,14 +52,14 @@ type Monitor struct {
 
 	// mu guards feeds, lastRequest, stopPolling, closed and latest.
 	mu          sync.Mutex
-	feeds       int
+	openStreams int
 	lastRequest time.Time
 	// stopPolling ends pollLoop. It is nil while the monitor is idle.
 	stopPolling context.CancelFunc
 	running     sync.WaitGroup
 	closed      bool
 	// latest is the newest map, or nil before the first poll has finished. changed wakes waiting clients when latest is replaced.
-	latest  *snapshot
+	latest  *mapSnapshot
 	changed wake.Signal
 }
 
@@ -84,7 +84,7 @@ func (m *Monitor) MissingModules() []admin.ClusterProblem {
 
 // currentSnapshot returns the newest map, which may be nil, and a channel that is closed when the map changes. It starts polling if
 // the monitor is idle, and fails after Close.
-func (m *Monitor) currentSnapshot() (*snapshot, <-chan struct{}, error) {
+func (m *Monitor) currentSnapshot() (*mapSnapshot, <-chan struct{}, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.closed {
@@ -105,7 +105,7 @@ func (m *Monitor) currentSnapshot() (*snapshot, <-chan struct{}, error) {
 func (m *Monitor) stopIfIdle() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.feeds > 0 || time.Since(m.lastRequest) < idleTimeout {
+	if m.openStreams > 0 || time.Since(m.lastRequest) < idleTimeout {
 		return false
 	}
 	m.stopPolling()
@@ -141,7 +141,7 @@ func (m *Monitor) pollLoop(ctx context.Context) {
 
 // publish makes snap the newest map, and wakes the waiting clients. An unchanged map is skipped, except to replace the first map,
 // which has no traffic rates.
-func (m *Monitor) publish(snap *snapshot) {
+func (m *Monitor) publish(snap *mapSnapshot) {
 	text, err := json.Marshal(snap.LiveMap)
 	if err != nil {
 		m.Log.Error("could not encode the live map", "err", err)
@@ -158,12 +158,12 @@ func (m *Monitor) publish(snap *snapshot) {
 }
 
 // buildSnapshot polls all nodes, and computes the map from the results.
-func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *snapshot {
+func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *mapSnapshot {
 	v, homes := m.Cluster.View(), m.Cluster.Homes()
 	results := m.pollNodes(ctx, v)
 	now := time.Now().UTC()
 	nodes := tracker.update(v, homes, results, now)
-	snap := &snapshot{LiveMap: admin.LiveMap{
+	snap := &mapSnapshot{LiveMap: admin.LiveMap{
 		ServedBy: m.Node.Name, Version: m.Node.Version, Cluster: v.Cluster, IntervalMS: pollInterval.Milliseconds(), Modules: layoutColumns(m.Modules),
 	}}
 	if len(v.Nodes) >= largeClusterSize {
@@ -177,7 +177,7 @@ func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *snap
 	snap.Moves = describeActiveMoves(moves)
 	snap.Problems = slices.Concat(findProblems(m.Modules, m.moduleHistory.knownModules(), nodes, snap.Edges, m.Advice),
 		moveProblems(moves, m.Advice), canaryProblems(nodes, m.Advice), brokerProblems(snap.Brokers, m.Advice))
-	AdviseForMoves(snap.Problems, moves, m.Advice)
+	SuggestMoveCommands(snap.Problems, moves, m.Advice)
 	return snap
 }
 
@@ -225,19 +225,19 @@ func (m *Monitor) ServeMap(r *http.Request) (any, error) {
 	}
 }
 
-// ServeFeed streams the map as server-sent events: first the current one, and then each change.
-func (m *Monitor) ServeFeed(w http.ResponseWriter, r *http.Request) {
-	if !m.addFeed() {
-		web.WriteProblem(w, r, status.New(status.Unavailable, "too_many_feeds", "%d feeds of the map are open already", maxFeeds).
+// ServeMapStream streams the map as server-sent events: first the current one, and then each change.
+func (m *Monitor) ServeMapStream(w http.ResponseWriter, r *http.Request) {
+	if !m.tryAddStream() {
+		web.WriteProblem(w, r, status.New(status.Unavailable, "too_many_feeds", "%d feeds of the map are open already", maxStreams).
 			With(status.DetailRetryAfter, "5").With(status.DetailHint, "GET /pulse has the map as it is"))
 		return
 	}
-	defer m.removeFeed()
+	defer m.removeStream()
 	s := web.OpenStream(w, r, "text/event-stream")
 	if _, err := s.Write([]byte("retry: 1000\n\n")); err != nil {
 		return
 	}
-	var last *snapshot
+	var last *mapSnapshot
 	lastWrite := time.Now()
 	for {
 		snap, changed, err := m.currentSnapshot()
@@ -263,25 +263,25 @@ func (m *Monitor) ServeFeed(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// addFeed counts one more client that streams the map. It returns false if the limit of maxFeeds clients is reached.
-func (m *Monitor) addFeed() bool {
+// tryAddStream counts one more client that streams the map. It returns false if the limit of maxStreams clients is reached.
+func (m *Monitor) tryAddStream() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if m.feeds >= maxFeeds {
+	if m.openStreams >= maxStreams {
 		return false
 	}
-	m.feeds++
+	m.openStreams++
 	return true
 }
 
-func (m *Monitor) removeFeed() {
+func (m *Monitor) removeStream() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.feeds--
+	m.openStreams--
 }
 
-// snapshot is one version of the map, with its encoding as a server-sent event.
-type snapshot struct {
+// mapSnapshot is one version of the map, with its encoding as a server-sent event.
+type mapSnapshot struct {
 	admin.LiveMap
 
 	event []byte

@@ -25,7 +25,7 @@ type nodeSample struct {
 	counters, earlierCounters *admin.NodeCounters
 }
 
-func (n *nodeSample) runs(module string) bool {
+func (n *nodeSample) runsModule(module string) bool {
 	return slices.ContainsFunc(n.modules, func(m admin.MapModule) bool { return m.Name == module })
 }
 
@@ -35,19 +35,19 @@ func (n *nodeSample) healthy() bool {
 		!slices.ContainsFunc(n.modules, func(m admin.MapModule) bool { return m.State != stateReady })
 }
 
-// perSecond returns how fast a counter grew between two readings of this node. now is the newer value, and before is the older value.
-func (n *nodeSample) perSecond(now, before uint64) float64 {
+// ratePerSecond returns how fast a counter grew between two readings of this node. now is the newer value, and before is the older value.
+func (n *nodeSample) ratePerSecond(newerCount, olderCount uint64) float64 {
 	span := n.counters.Uptime - n.earlierCounters.Uptime
-	if span <= 0 || now < before {
+	if span <= 0 || newerCount < olderCount {
 		return 0
 	}
-	return float64(now-before) / span.Seconds()
+	return float64(newerCount-olderCount) / span.Seconds()
 }
 
 const stateReady = "ready"
 
-// severity ranks the states of nodes and modules. A worse state has a higher number.
-func severity(state string) int {
+// stateSeverity ranks the states of nodes and modules. A worse state has a higher number.
+func stateSeverity(state string) int {
 	return slices.Index([]string{stateReady, "starting", "draining", "failing", admin.StateUnresponsive, admin.StateLost}, state)
 }
 
@@ -106,14 +106,14 @@ func (t *nodeTracker) update(v *cluster.View, homes []cluster.Home, results map[
 	for _, n := range slices.Concat(v.Nodes, v.Stale) {
 		t.updateMember(n, results[n.Name], now)
 	}
-	t.addAbsentHomes(v, homes)
+	t.addAbsentDataOwners(v, homes)
 	out := make([]nodeSample, 0, len(t.nodes))
 	for name, w := range t.nodes {
 		if _, here := v.Node(name); !here && !w.recordAbsence(v, now) {
 			delete(t.nodes, name)
 			continue
 		}
-		out = append(out, w.sample(homes))
+		out = append(out, w.toSample(homes))
 	}
 	slices.SortFunc(out, func(a, b nodeSample) int { return strings.Compare(a.name, b.name) })
 	return out
@@ -145,9 +145,9 @@ func (t *nodeTracker) updateMember(n cluster.Node, r pollResult, now time.Time) 
 	}
 }
 
-// addAbsentHomes tracks the nodes that are absent from the cluster but hold a module's SQLite file. The live map must show these
+// addAbsentDataOwners tracks the nodes that are absent from the cluster but hold a module's SQLite file. The live map must show these
 // nodes, because no other node has that data.
-func (t *nodeTracker) addAbsentHomes(v *cluster.View, homes []cluster.Home) {
+func (t *nodeTracker) addAbsentDataOwners(v *cluster.View, homes []cluster.Home) {
 	for _, h := range homes {
 		if _, here := v.Node(h.Node); here || len(v.Instances(h.Module)) > 0 {
 			continue
@@ -187,7 +187,7 @@ func (n *trackedNode) recordAbsence(v *cluster.View, now time.Time) bool {
 	return now.Sub(n.replacedAt) < replacedNodeRetention
 }
 
-func (n *trackedNode) sample(homes []cluster.Home) nodeSample {
+func (n *trackedNode) toSample(homes []cluster.Home) nodeSample {
 	sample := nodeSample{name: n.Name, state: n.State.String(), since: n.since, noDataReason: n.noDataReason}
 	switch {
 	case n.lost:

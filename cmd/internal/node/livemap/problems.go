@@ -13,8 +13,8 @@ import (
 	"holon/transport/contract"
 )
 
-// Advice holds what is needed to suggest a command line that fixes a problem of the cluster.
-type Advice struct {
+// CommandSuggester holds what is needed to suggest a command line that fixes a problem of the cluster.
+type CommandSuggester struct {
 	// Program is the program's name, with which each command begins.
 	Program string
 	// Start returns the command that starts a module.
@@ -22,16 +22,16 @@ type Advice struct {
 }
 
 // findProblems lists missing modules, unresponsive nodes, failing health checks, and events whose retries have all failed.
-func findProblems(all []modules.Module, known map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge, a Advice) []admin.ClusterProblem {
-	out := missingModuleProblems(all, known, nodes, edges, a)
+func findProblems(all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge, suggester CommandSuggester) []admin.ClusterProblem {
+	out := missingModuleProblems(all, missingSince, nodes, edges, suggester)
 	for _, n := range nodes {
 		if n.state == admin.StateUnresponsive {
-			out = append(out, admin.ClusterProblem{Text: "node " + n.name + " does not answer", Since: n.since, Command: a.Program + " members"})
+			out = append(out, admin.ClusterProblem{Text: "node " + n.name + " does not answer", Since: n.since, Command: suggester.Program + " members"})
 			continue
 		}
 		for _, m := range n.modules {
 			if m.State == "failing" {
-				out = append(out, admin.ClusterProblem{Text: m.Name + " is failing on node " + n.name, Command: a.Program + " describe --cluster"})
+				out = append(out, admin.ClusterProblem{Text: m.Name + " is failing on node " + n.name, Command: suggester.Program + " describe --cluster"})
 			}
 		}
 	}
@@ -39,22 +39,22 @@ func findProblems(all []modules.Module, known map[string]time.Time, nodes []node
 		if l.Parked > 0 {
 			out = append(out, admin.ClusterProblem{
 				Text:    fmt.Sprintf("%s parked for %s", terminal.Plural(l.Parked, "event is", "events are"), l.Subscriber),
-				Command: a.Program + " events ls --state parked --subscriber " + l.Subscriber,
+				Command: suggester.Program + " events ls --state parked --subscriber " + l.Subscriber,
 			})
 		}
 	}
 	return slices.CompactFunc(out, func(x, y admin.ClusterProblem) bool { return x.Text == y.Text })
 }
 
-// runsNowhereSuffix ends the message about a module that no node runs. AdviseForMoves recognizes such messages by this suffix.
+// runsNowhereSuffix ends the message about a module that no node runs. SuggestMoveCommands recognizes such messages by this suffix.
 const runsNowhereSuffix = " runs nowhere"
 
 // missingModuleProblems returns a problem for each module that should run but runs on no node. known has the modules that ran before,
 // each with the time when it went missing.
-func missingModuleProblems(all []modules.Module, known map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge, a Advice) (out []admin.ClusterProblem) {
+func missingModuleProblems(all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge, suggester CommandSuggester) (out []admin.ClusterProblem) {
 	for _, m := range all {
-		if since, missed := isMissing(m.Name, all, known, nodes, edges); missed {
-			out = append(out, admin.ClusterProblem{Text: m.Name + runsNowhereSuffix, Since: since, Command: a.Start(m.Name)})
+		if since, missed := isModuleMissing(m.Name, all, missingSince, nodes, edges); missed {
+			out = append(out, admin.ClusterProblem{Text: m.Name + runsNowhereSuffix, Since: since, Command: suggester.Start(m.Name)})
 		}
 	}
 	return out
@@ -65,29 +65,29 @@ func dependsOn(m modules.Module, module string) bool {
 	return slices.Contains(m.Needs, module) || module == string(contract.Gateway) && (m.Surface != nil || m.HTTP != nil)
 }
 
-// isMissing reports whether a module should run but runs on no node. since is when it went missing, if known.
+// isModuleMissing reports whether a module should run but runs on no node. since is when it went missing, if known.
 //
 // A module should run in any of these cases:
 //   - It ran before, or a node that has left the cluster had it.
 //   - A running module depends on it.
 //   - Calls or events are waiting for it.
-func isMissing(module string, all []modules.Module, known map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge) (since time.Time, missed bool) {
-	since, missed = known[module]
+func isModuleMissing(module string, all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge) (since time.Time, missing bool) {
+	since, missing = missingSince[module]
 	for _, n := range nodes {
 		switch {
-		case n.runs(module) && n.state != admin.StateLost:
+		case n.runsModule(module) && n.state != admin.StateLost:
 			return time.Time{}, false
-		case n.runs(module):
-			missed = true
+		case n.runsModule(module):
+			missing = true
 			if since.Before(n.since) {
 				since = n.since // the time at which its last node was lost
 			}
 		}
 	}
-	missed = missed || slices.ContainsFunc(all, func(m modules.Module) bool {
-		return dependsOn(m, module) && slices.ContainsFunc(nodes, func(n nodeSample) bool { return n.state != admin.StateLost && n.runs(m.Name) })
+	missing = missing || slices.ContainsFunc(all, func(m modules.Module) bool {
+		return dependsOn(m, module) && slices.ContainsFunc(nodes, func(n nodeSample) bool { return n.state != admin.StateLost && n.runsModule(m.Name) })
 	})
-	return since, missed || slices.ContainsFunc(edges, func(l admin.MapEdge) bool {
+	return since, missing || slices.ContainsFunc(edges, func(l admin.MapEdge) bool {
 		return strings.HasSuffix(l.To, "/"+module) && cmp.Or(l.Waiting, l.Open) > 0
 	})
 }
@@ -96,8 +96,8 @@ func isMissing(module string, all []modules.Module, known map[string]time.Time, 
 // outdated.
 func unfinishedMoves(nodes []nodeSample) (all []admin.Move) {
 	for _, n := range nodes {
-		if n.counters != nil && severity(n.state) < severity(admin.StateUnresponsive) {
-			all = admin.MergeOpenMoves(all, n.name, n.counters.Moves)
+		if n.counters != nil && stateSeverity(n.state) < stateSeverity(admin.StateUnresponsive) {
+			all = admin.MergeUnfinishedMoves(all, n.name, n.counters.Moves)
 		}
 	}
 	return all
@@ -114,22 +114,22 @@ func describeActiveMoves(moves []admin.Move) (out []string) {
 }
 
 // moveProblems returns a problem for each module whose move to another node is stuck on an error.
-func moveProblems(moves []admin.Move, a Advice) (out []admin.ClusterProblem) {
+func moveProblems(moves []admin.Move, suggester CommandSuggester) (out []admin.ClusterProblem) {
 	for _, m := range moves {
 		if m.Error != "" {
-			out = append(out, admin.ClusterProblem{Text: terminal.ReplaceProgramName(m.DescribeWithHint(), a.Program)})
+			out = append(out, admin.ClusterProblem{Text: terminal.ReplaceProgramName(m.DescribeWithHint(), suggester.Program)})
 		}
 	}
 	return out
 }
 
-// AdviseForMoves corrects the suggested fix for a module that is down because it is being moved to another node. Starting that module
+// SuggestMoveCommands corrects the suggested fix for a module that is down because it is being moved to another node. Starting that module
 // manually would not help, so the new suggestion is to repeat the move command.
-func AdviseForMoves(problems []admin.ClusterProblem, moves []admin.Move, a Advice) {
+func SuggestMoveCommands(problems []admin.ClusterProblem, moves []admin.Move, suggester CommandSuggester) {
 	for _, m := range moves {
 		for i, t := range problems {
 			if t.Text == m.Module+runsNowhereSuffix {
-				problems[i].Command = a.Program + " move " + m.Module + " --to " + terminal.ShellQuote(m.To)
+				problems[i].Command = suggester.Program + " move " + m.Module + " --to " + terminal.ShellQuote(m.To)
 			}
 		}
 	}
@@ -137,7 +137,7 @@ func AdviseForMoves(problems []admin.ClusterProblem, moves []admin.Move, a Advic
 
 // canaryProblems returns a problem for each canary version that gets no traffic because it failed too often. If several nodes report
 // the version, the problem shows the first node's reason.
-func canaryProblems(nodes []nodeSample, a Advice) (out []admin.ClusterProblem) {
+func canaryProblems(nodes []nodeSample, suggester CommandSuggester) (out []admin.ClusterProblem) {
 	var first admin.PulledVersions
 	nodesByVersion := make(map[string][]string)
 	for _, n := range nodes {
@@ -155,7 +155,7 @@ func canaryProblems(nodes []nodeSample, a Advice) (out []admin.ClusterProblem) {
 			where += " and " + terminal.Plural(more, "other", "others")
 		}
 		out = append(out, admin.ClusterProblem{
-			Text: fmt.Sprintf("%s is pulled on node %s (%s)", version, where, p.Why), Since: p.At, Command: admin.RetryCommand(a.Program, p),
+			Text: fmt.Sprintf("%s is pulled on node %s (%s)", version, where, p.Why), Since: p.At, Command: admin.CanaryRetryCommand(suggester.Program, p),
 		})
 	}
 	return out
@@ -172,24 +172,24 @@ func mergeBrokers(nodes []nodeSample) (all admin.Brokers) {
 }
 
 // brokerProblems returns a problem for each broker connection that cannot send, cannot receive, or has dropped events.
-func brokerProblems(b admin.Brokers, a Advice) (out []admin.ClusterProblem) {
+func brokerProblems(b admin.Brokers, suggester CommandSuggester) (out []admin.ClusterProblem) {
 	for _, o := range b.Outlets {
 		waits := admin.ClusterProblem{
-			Text: fmt.Sprintf("outlet %s cannot send: %s", o.Name, o.Reason), Since: o.Since, Command: a.Program + " events ls --subscriber " + o.Subscriber(),
+			Text: fmt.Sprintf("outlet %s cannot send: %s", o.Name, o.Reason), Since: o.Since, Command: suggester.Program + " events ls --subscriber " + o.SubscriberName(),
 		}
 		// An outgoing broker connection is listed once for each module that uses it. Report its failure only once.
 		if o.Reason != "" && !slices.ContainsFunc(out, func(t admin.ClusterProblem) bool { return t.Command == waits.Command }) {
 			out = append(out, waits)
 		}
 		if o.Dropped > 0 {
-			what, replay := o.DescribeDropped()
-			out = append(out, admin.ClusterProblem{Text: what, Command: a.Program + " " + replay})
+			what, replay := o.DescribeDroppedEvents()
+			out = append(out, admin.ClusterProblem{Text: what, Command: suggester.Program + " " + replay})
 		}
 	}
 	for _, in := range b.Inlets {
 		if in.Failing() {
 			out = append(out, admin.ClusterProblem{
-				Text: fmt.Sprintf("inlet %s cannot receive on node %s: %s", in.Name, in.Node, in.Reason), Since: in.Since, Command: a.Program + " events ls",
+				Text: fmt.Sprintf("inlet %s cannot receive on node %s: %s", in.Name, in.Node, in.Reason), Since: in.Since, Command: suggester.Program + " events ls",
 			})
 		}
 	}

@@ -53,7 +53,7 @@ func TestProblems(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			got := findProblems(all, nil, row.nodes, row.lines, Advice{Program: "holon", Start: func(module string) string { return "holon run -m " + module }})
+			got := findProblems(all, nil, row.nodes, row.lines, CommandSuggester{Program: "holon", Start: func(module string) string { return "holon run -m " + module }})
 			require.Equal(t, row.want, got)
 		})
 	}
@@ -62,7 +62,7 @@ func TestProblems(t *testing.T) {
 func TestModulesThatRunNowhere(t *testing.T) {
 	t.Parallel()
 	gateway, site, worker := modules.Module{Name: "gateway"}, modules.Module{Name: "site", HTTP: new(modules.HTTP)}, modules.Module{Name: "worker"}
-	advice := Advice{Start: func(module string) string { return "run " + module }}
+	advice := CommandSuggester{Start: func(module string) string { return "run " + module }}
 	all := []modules.Module{gateway, site, worker}
 	require.Equal(t, []admin.ClusterProblem{{Text: "gateway runs nowhere", Command: "run gateway"}}, missingModuleProblems(all, nil, []nodeSample{sampleWith("a", "ready", "site")}, nil, advice))
 	require.Empty(t, missingModuleProblems(all, nil, []nodeSample{sampleWith("a", "ready", "worker")}, nil, advice), "nothing that runs has routes")
@@ -84,7 +84,7 @@ func TestMoves(t *testing.T) {
 		m.ID, m.Module, m.From, m.To = "7", "order", "z", "b"
 		return withCounters(sampleWith(node, state), admin.NodeCounters{}, admin.NodeCounters{Moves: []admin.Move{m}})
 	}
-	copying, advice := admin.Move{Step: admin.MoveCopying, CopiedBytes: 1 << 20, RemainingBytes: 3 << 20}, Advice{Program: "shop"}
+	copying, advice := admin.Move{Step: admin.MoveCopying, CopiedBytes: 1 << 20, RemainingBytes: 3 << 20}, CommandSuggester{Program: "shop"}
 
 	moves := unfinishedMoves([]nodeSample{reports("b", "ready", admin.Move{Step: admin.MoveCopying}), reports("z", "ready", copying)})
 	require.Equal(t, []string{"order is moving from node z to node b: copied 1 MiB of 4 MiB (25%)"}, describeActiveMoves(moves), "the source knows more")
@@ -94,7 +94,7 @@ func TestMoves(t *testing.T) {
 	moves = unfinishedMoves([]nodeSample{reports("b", "ready", waiting), reports("z", admin.StateUnresponsive, copying)})
 	require.Empty(t, describeActiveMoves(moves))
 	problems := append(moveProblems(moves, advice), admin.ClusterProblem{Text: "order runs nowhere", Command: "shop run -m order"})
-	AdviseForMoves(problems, moves, advice)
+	SuggestMoveCommands(problems, moves, advice)
 	require.Equal(t, []admin.ClusterProblem{
 		{Text: "the move of order from node z to node b has not finished: node z does not answer → shop move order --to b --force"},
 		{Text: "order runs nowhere", Command: "shop move order --to b"},

@@ -35,7 +35,7 @@ func (g callGraph) addRoute(route string, samples []web.Sample) {
 
 // findCycles finds modules that call each other in a cycle. For each call, it reports only the shortest cycle, because longer cycles
 // would add no information.
-func (g callGraph) findCycles() []admin.MeterCycle {
+func (g callGraph) findCycles() []admin.ModuleCallCycle {
 	var cycles [][]string
 	for from, owners := range g {
 		for to := range owners {
@@ -46,9 +46,9 @@ func (g callGraph) findCycles() []admin.MeterCycle {
 		}
 	}
 	slices.SortFunc(cycles, slices.Compare)
-	out := []admin.MeterCycle{}
+	out := []admin.ModuleCallCycle{}
 	for _, cycle := range slices.CompactFunc(cycles, slices.Equal) {
-		c := admin.MeterCycle{Modules: cycle, Advice: "These modules depend on each other to be up. Replace one of the calls with an event, or keep the modules on one node."}
+		c := admin.ModuleCallCycle{Modules: cycle, Advice: "These modules depend on each other to be up. Replace one of the calls with an event, or keep the modules on one node."}
 		var steps []string
 		for i, from := range cycle {
 			call := g[from][cycle[(i+1)%len(cycle)]]

@@ -11,15 +11,15 @@ import (
 // each side. TestForecast in cmd/systemtest measures it.
 const remoteCallOverhead = 350 * time.Microsecond
 
-// Plan is a hypothetical assignment of modules to nodes, for which latency is forecast.
-type Plan struct {
+// AssumedPlacement is a hypothetical assignment of modules to nodes, for which latency is forecast.
+type AssumedPlacement struct {
 	// Nodes lists the modules of each node, the gateway's node first. A module that is not listed counts as being on the first node.
 	Nodes [][]string
 	RTT   time.Duration
 }
 
 // isRemote reports whether the plan puts the caller and the called module on different nodes.
-func (p Plan) isRemote(b contract.Branch) bool {
+func (p AssumedPlacement) isRemote(b contract.Branch) bool {
 	node := func(module string) int {
 		return max(slices.IndexFunc(p.Nodes, func(modules []string) bool { return slices.Contains(modules, module) }), 0)
 	}
@@ -31,7 +31,7 @@ func (p Plan) isRemote(b contract.Branch) bool {
 //
 // The caller's own work between calls is assumed to take the same time. A call that waits for earlier calls starts later if the last
 // of them ends later.
-func (p Plan) addedLatency(t contract.Tree) time.Duration {
+func (p AssumedPlacement) addedLatency(t contract.Tree) time.Duration {
 	ends := make([]time.Duration, len(t.Calls))
 	shift := func(upTo int, awaited func(contract.Branch) bool) time.Duration {
 		var measuredEnd, forecastEnd time.Duration

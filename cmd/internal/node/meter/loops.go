@@ -14,21 +14,21 @@ import (
 // minLoopCalls is how often a handler must call one method for that to count as a loop.
 const minLoopCalls = 5
 
-// findLoops finds methods that a module calls repeatedly in a route's sampled requests. It returns the longest such loop for each
+// findRepeatedCalls finds methods that a module calls repeatedly in a route's sampled requests. It returns the longest such loop for each
 // caller and method.
-func findLoops(route string, samples []web.Sample) (out []admin.MeterLoop) {
-	longest := make(map[admin.MeterEdge]admin.MeterLoop)
+func findRepeatedCalls(route string, samples []web.Sample) (out []admin.RepeatedCall) {
+	longest := make(map[admin.MeterEdge]admin.RepeatedCall)
 	var search func(contract.Tree)
 	search = func(t contract.Tree) {
 		callsByEdge := make(map[admin.MeterEdge][]contract.Branch)
 		for _, b := range callsToOtherModules(t) {
 			if !b.Unavailable { // retries are not a loop
-				callsByEdge[callEdge(b)] = append(callsByEdge[callEdge(b)], b)
+				callsByEdge[callerAndMethod(b)] = append(callsByEdge[callerAndMethod(b)], b)
 			}
 			search(b.Inside)
 		}
 		for edge, calls := range callsByEdge {
-			l := admin.MeterLoop{Route: route, MeterEdge: edge, Site: calls[len(calls)/2].Site}
+			l := admin.RepeatedCall{Route: route, MeterEdge: edge, Site: calls[len(calls)/2].Site}
 			for i, b := range calls {
 				l.Times += 1 + b.Again
 				l.Parallel = l.Parallel || i > 0 && !b.WaitsFor(calls[i-1])

@@ -19,8 +19,8 @@ import (
 
 // Analyze summarizes the sampled requests of all gateways by route. It also forecasts each route's latency if the modules ran on the
 // nodes in p. If withTrees is true, each route includes the call tree of the request with the most calls.
-func Analyze(samples []web.RouteSamples, p Plan, withTrees bool) admin.Meter {
-	m := admin.Meter{Placement: p.Nodes, RTT: p.RTT, RemoteCallOverhead: remoteCallOverhead, Routes: []admin.MeterRoute{}, Loops: []admin.MeterLoop{}}
+func Analyze(samples []web.RouteSamples, p AssumedPlacement, withTrees bool) admin.RouteCallReport {
+	m := admin.RouteCallReport{Placement: p.Nodes, RTT: p.RTT, RemoteCallOverhead: remoteCallOverhead, Routes: []admin.RouteCallSummary{}, Loops: []admin.RepeatedCall{}}
 	calls := make(callGraph)
 	for _, r := range mergeByRoute(samples) {
 		route := summarizeRoute(r, p)
@@ -29,7 +29,7 @@ func Analyze(samples []web.RouteSamples, p Plan, withTrees bool) admin.Meter {
 		}
 		all := allSamples(r)
 		calls.addRoute(route.Route, all)
-		m.Routes, m.Loops = append(m.Routes, route), append(m.Loops, findLoops(route.Route, all)...)
+		m.Routes, m.Loops = append(m.Routes, route), append(m.Loops, findRepeatedCalls(route.Route, all)...)
 	}
 	m.Cycles = calls.findCycles()
 	return m
@@ -69,14 +69,14 @@ func mergeByRoute(samples []web.RouteSamples) (out []web.RouteSamples) {
 }
 
 // summarizeRoute computes the figures of one route. It uses the successful requests, or the failed ones if none succeeded.
-func summarizeRoute(r web.RouteSamples, p Plan) admin.MeterRoute {
-	out := admin.MeterRoute{Route: r.Method + " " + r.Route, Module: r.Module, Requests: r.Requests, Failing: len(r.Good) == 0}
+func summarizeRoute(r web.RouteSamples, p AssumedPlacement) admin.RouteCallSummary {
+	out := admin.RouteCallSummary{Route: r.Method + " " + r.Route, Module: r.Module, Requests: r.Requests, Failing: len(r.Good) == 0}
 	latest := r.Good
 	if out.Failing {
 		latest = r.Failed
 	}
 	all := append(slices.Clip(latest), r.Largest)
-	count := func(measure func(contract.Tree) int) (n admin.MeterCount) {
+	count := func(measure func(contract.Tree) int) (n admin.CallsPerRequest) {
 		for _, s := range all {
 			n.Max = max(n.Max, measure(s.Tree))
 		}
@@ -93,7 +93,7 @@ func summarizeRoute(r web.RouteSamples, p Plan) admin.MeterRoute {
 	if succeeded(r.Largest) {
 		latest = all
 	}
-	out.Needs = findNeeds(latest, r.Failed)
+	out.Needs = findDependencies(latest, r.Failed)
 	return out
 }
 
@@ -122,7 +122,7 @@ func allCalls(samples ...web.Sample) (calls []contract.Branch) {
 // appendCalls appends the calls of a tree, depth first. It leaves out the calls in skip, and all calls inside them.
 func appendCalls(calls []contract.Branch, t contract.Tree, skip map[admin.MeterEdge]bool) []contract.Branch {
 	for _, b := range t.Calls {
-		if !skip[callEdge(b)] {
+		if !skip[callerAndMethod(b)] {
 			calls = appendCalls(append(calls, b), b.Inside, skip)
 		}
 	}
@@ -138,7 +138,7 @@ func targetModules(calls []contract.Branch) (modules []string) {
 	return slices.Compact(modules)
 }
 
-func callEdge(b contract.Branch) admin.MeterEdge {
+func callerAndMethod(b contract.Branch) admin.MeterEdge {
 	return admin.MeterEdge{Caller: string(b.Caller), Method: b.Method}
 }
 
@@ -149,7 +149,7 @@ func compareEdges(a, b admin.MeterEdge) int {
 // appendTreeRows appends a table row for each call in a call tree. offset is the time from the start of the request to the start of
 // the tree. Consecutive calls with the same method, call site and result share a row. Only the first of these calls has its nested
 // calls listed.
-func appendTreeRows(out []admin.MeterCall, t contract.Tree, level int, offset time.Duration, p Plan) []admin.MeterCall {
+func appendTreeRows(out []admin.CallTreeRow, t contract.Tree, level int, offset time.Duration, p AssumedPlacement) []admin.CallTreeRow {
 	row := 0
 	for i, b := range t.Calls {
 		previous := t.Calls[max(i-1, 0)]
@@ -161,8 +161,8 @@ func appendTreeRows(out []admin.MeterCall, t contract.Tree, level int, offset ti
 			continue
 		}
 		row = len(out)
-		out = append(out, admin.MeterCall{
-			Level: level, MeterEdge: callEdge(b), Times: 1 + b.Again, Start: offset + b.Start, Took: b.Took, Code: b.Code,
+		out = append(out, admin.CallTreeRow{
+			Level: level, MeterEdge: callerAndMethod(b), Times: 1 + b.Again, Start: offset + b.Start, Took: b.Took, Code: b.Code,
 			Parallel: parallel, Remote: b.Place == "remote", RemoteInForecast: p.isRemote(b), Site: b.Site,
 		})
 		out = appendTreeRows(out, b.Inside, level+1, offset+b.Start+(b.Took-b.Served)/2, p)

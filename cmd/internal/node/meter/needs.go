@@ -10,19 +10,19 @@ import (
 	"holon/transport/web"
 )
 
-// findNeeds lists the modules that a route's sampled requests call, and how much the route depends on each. A call is optional if a
+// findDependencies lists the modules that a route's sampled requests call, and how much the route depends on each. A call is optional if a
 // request succeeded although that call was unavailable. However, a call that caused any of the requests in failed to fail is never
 // optional.
-func findNeeds(samples, failed []web.Sample) []admin.MeterNeed {
-	optional := toleratedFailures(samples)
+func findDependencies(samples, failed []web.Sample) []admin.RouteDependency {
+	optional := toleratedFailedCalls(samples)
 	for _, s := range failed {
-		for _, edge := range failureChain(s) {
+		for _, edge := range callsCausingFailure(s) {
 			delete(optional, edge)
 		}
 	}
 	edgesByModule := make(map[string][]admin.MeterEdge)
 	for _, b := range allCalls(samples...) {
-		edgesByModule[b.Module()] = append(edgesByModule[b.Module()], callEdge(b))
+		edgesByModule[b.Module()] = append(edgesByModule[b.Module()], callerAndMethod(b))
 	}
 	neededIn := make(map[string]int) // how many requests needed a module
 	for _, s := range samples {
@@ -30,9 +30,9 @@ func findNeeds(samples, failed []web.Sample) []admin.MeterNeed {
 			neededIn[module]++
 		}
 	}
-	out := []admin.MeterNeed{}
+	out := []admin.RouteDependency{}
 	for _, module := range slices.Sorted(maps.Keys(edgesByModule)) {
-		n := admin.MeterNeed{Module: module, When: admin.NeedSometimes, Calls: slices.Compact(slices.SortedFunc(slices.Values(edgesByModule[module]), compareEdges))}
+		n := admin.RouteDependency{Module: module, When: admin.NeedSometimes, Calls: slices.Compact(slices.SortedFunc(slices.Values(edgesByModule[module]), compareEdges))}
 		switch neededIn[module] {
 		case 0:
 			n.When = admin.NeedOptional
@@ -44,17 +44,17 @@ func findNeeds(samples, failed []web.Sample) []admin.MeterNeed {
 	return out
 }
 
-// failureChain returns the calls that caused a request's server error: the call to an unavailable method, and the calls that passed
+// callsCausingFailure returns the calls that caused a request's server error: the call to an unavailable method, and the calls that passed
 // its error up. It returns nil if the request had no server error. It also returns nil if several methods were unavailable, because
 // the cause is then ambiguous.
-func failureChain(s web.Sample) (chain []admin.MeterEdge) {
+func callsCausingFailure(s web.Sample) (chain []admin.MeterEdge) {
 	isUnavailable := func(b contract.Branch) bool { return b.Unavailable }
 	innermost := make(map[admin.MeterEdge]bool)
 	for _, b := range allCalls(s) {
 		if isUnavailable(b) {
-			chain = append(chain, callEdge(b))
+			chain = append(chain, callerAndMethod(b))
 			if !slices.ContainsFunc(b.Inside.Calls, isUnavailable) {
-				innermost[callEdge(b)] = true
+				innermost[callerAndMethod(b)] = true
 			}
 		}
 	}
@@ -64,14 +64,14 @@ func failureChain(s web.Sample) (chain []admin.MeterEdge) {
 	return chain
 }
 
-// toleratedFailures returns the set of calls that a request survived, although the called module was unavailable. A call that
+// toleratedFailedCalls returns the set of calls that a request survived, although the called module was unavailable. A call that
 // succeeded on a retry does not count.
-func toleratedFailures(samples []web.Sample) map[admin.MeterEdge]bool {
+func toleratedFailedCalls(samples []web.Sample) map[admin.MeterEdge]bool {
 	out := make(map[admin.MeterEdge]bool)
 	for _, s := range samples {
 		failed := make(map[admin.MeterEdge]bool) // whether the last attempt failed
 		for _, b := range allCalls(s) {
-			failed[callEdge(b)] = b.Unavailable
+			failed[callerAndMethod(b)] = b.Unavailable
 		}
 		for edge := range failed {
 			out[edge] = out[edge] || failed[edge] && succeeded(s)

@@ -199,33 +199,33 @@ func (in *incomingMove) pollDecision(ctx context.Context) {
 
 // queryDecision queries the source for the state of the move. If the source has no information, it queries the node that now serves
 // the module's file. That node is the source under a new name, or a node to which the module has moved since.
-func (in *incomingMove) queryDecision(ctx context.Context) (admin.MoveQueryReply, error) {
+func (in *incomingMove) queryDecision(ctx context.Context) (admin.MoveOutcomeReply, error) {
 	r := in.record
-	queryNode := func(node string) (admin.MoveQueryReply, error) {
+	queryNode := func(node string) (admin.MoveOutcomeReply, error) {
 		ctx, cancel := context.WithTimeout(ctx, in.params.Timing.CallTimeout)
 		defer cancel()
-		return in.params.Peers.Query(ctx, node, admin.MoveQuery{ID: r.ID, Module: r.Module})
+		return in.params.Peers.Query(ctx, node, admin.MoveOutcomeRequest{ID: r.ID, Module: r.Module})
 	}
 	reply, err := queryNode(r.From)
-	if reply != (admin.MoveQueryReply{}) {
+	if reply != (admin.MoveOutcomeReply{}) {
 		return reply, nil
 	}
 	home, serves := in.params.Modules.FindOtherInstance(r.Module)
 	if r.Kind == moves.KindNoFiles && err == nil { // the source no longer has the module, so it has moved it elsewhere
-		return admin.MoveQueryReply{RunsModule: serves}, nil
+		return admin.MoveOutcomeReply{RunsModule: serves}, nil
 	}
 	if serves && home != r.From && r.Kind != moves.KindNoFiles {
-		if reply, _ = queryNode(home); reply != (admin.MoveQueryReply{}) {
+		if reply, _ = queryNode(home); reply != (admin.MoveOutcomeReply{}) {
 			return reply, nil
 		}
 	}
-	return admin.MoveQueryReply{}, err
+	return admin.MoveOutcomeReply{}, err
 }
 
 // anyNodeHasDecision reports whether the source or another node returns any information about the move.
 func (in *incomingMove) anyNodeHasDecision(ctx context.Context) bool {
 	reply, _ := in.queryDecision(ctx) // after an error, reply is the zero value
-	return reply != admin.MoveQueryReply{}
+	return reply != admin.MoveOutcomeReply{}
 }
 
 // takeOver records that this node runs the module, and starts it. If that cannot be recorded, for example on a full disk, it retries

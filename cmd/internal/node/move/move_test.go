@@ -168,7 +168,7 @@ func TestFailedSyncProbeDoesNotStopAMove(t *testing.T) {
 		b.params.Node.DataDir = notAFolder
 		// The source needs its data dir for the checks, which come before its call to the target. The probe follows that call.
 		query := a.params.Peers.Query
-		a.params.Peers.Query = func(ctx context.Context, to string, q admin.MoveQuery) (admin.MoveQueryReply, error) {
+		a.params.Peers.Query = func(ctx context.Context, to string, q admin.MoveOutcomeRequest) (admin.MoveOutcomeReply, error) {
 			a.params.Node.DataDir = notAFolder
 			return query(ctx, to, q)
 		}

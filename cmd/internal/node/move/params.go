@@ -18,7 +18,7 @@ type Params struct {
 	Modules      Modules
 	Journal      *moves.Journal
 	Tracker      *Tracker
-	Peers        admin.MovePeers
+	Peers        admin.MovePeerClient
 	// ReserveModule blocks restarts and other moves of a module until release is called. doing, such as "moving", appears in their
 	// errors.
 	ReserveModule func(module, doing string) (release func(), err error)

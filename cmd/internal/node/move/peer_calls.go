@@ -35,7 +35,7 @@ func measureCallMS(ctx context.Context, p *Params, node string) (float64, error)
 	var startedAt time.Time
 	err := RetryWhileNodeStarts(ctx, func() error {
 		startedAt = time.Now()
-		_, err := p.Peers.Query(ctx, node, admin.MoveQuery{})
+		_, err := p.Peers.Query(ctx, node, admin.MoveOutcomeRequest{})
 		return err
 	})
 	switch {

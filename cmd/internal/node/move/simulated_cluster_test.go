@@ -166,8 +166,8 @@ func peerOf(name string) *trust.Peer {
 	return &trust.Peer{Subject: trust.Subject{Node: name, Modules: []string{module}}}
 }
 
-func (tc *testCluster) peers(from *testNode) admin.MovePeers {
-	return admin.MovePeers{
+func (tc *testCluster) peers(from *testNode) admin.MovePeerClient {
+	return admin.MovePeerClient{
 		Send: func(ctx context.Context, to string, m admin.MoveMessage) (admin.MoveAck, error) {
 			m.PageNumbers, m.Data = slices.Clone(m.PageNumbers), slices.Clone(m.Data)
 			tc.mu.Lock()
@@ -188,13 +188,13 @@ func (tc *testCluster) peers(from *testNode) admin.MovePeers {
 			}
 			return ack, asRemoteError(err)
 		},
-		Query: func(ctx context.Context, to string, q admin.MoveQuery) (admin.MoveQueryReply, error) {
+		Query: func(ctx context.Context, to string, q admin.MoveOutcomeRequest) (admin.MoveOutcomeReply, error) {
 			n := tc.reachableNode(from, to)
 			if n == nil {
-				return admin.MoveQueryReply{}, noReply(ctx)
+				return admin.MoveOutcomeReply{}, noReply(ctx)
 			}
 			if time.Since(n.booted) < gossipDelay {
-				return admin.MoveQueryReply{}, status.New(status.NotFound, "no_such_node", "unknown node")
+				return admin.MoveOutcomeReply{}, status.New(status.NotFound, "no_such_node", "unknown node")
 			}
 			reply, err := n.source.Query(ctx, q)
 			return reply, asRemoteError(err)
@@ -215,7 +215,7 @@ func (tc *testCluster) expect(from, to string, dryRun bool) (admin.MovePlan, err
 	if err != nil {
 		return admin.MovePlan{}, err
 	}
-	e := admin.MoveExpectation{Offer: offer}
+	e := admin.PrepareMoveRequest{Offer: offer}
 	if !dryRun {
 		tc.ids++
 		e.ID = fmt.Sprint("move-", tc.ids)

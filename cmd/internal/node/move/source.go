@@ -139,26 +139,26 @@ func (s *Source) Cancel(ctx context.Context, req admin.MoveCancelRequest) (admin
 
 // Query reports whether a move is pending or handed over, and otherwise whether this node has the module. It changes nothing, so any
 // node may call it.
-func (s *Source) Query(_ context.Context, q admin.MoveQuery) (admin.MoveQueryReply, error) {
+func (s *Source) Query(_ context.Context, q admin.MoveOutcomeRequest) (admin.MoveOutcomeReply, error) {
 	if err := s.workers.enter(); err != nil { // before Start, the cluster has not yet accepted this node's stores
-		return admin.MoveQueryReply{}, err
+		return admin.MoveOutcomeReply{}, err
 	}
 	defer s.workers.leave()
 	// Check the running move before the journal. A hand-over is on disk before the move counts as decided, so this order cannot miss
 	// one.
 	if outgoing := s.workers.latest(q.Module); outgoing != nil && outgoing.plan.ID == q.ID && outgoing.isUndecided() {
-		return admin.MoveQueryReply{Pending: true}, nil
+		return admin.MoveOutcomeReply{Pending: true}, nil
 	}
 	records, err := s.params.Journal.Records()
 	if err != nil {
-		return admin.MoveQueryReply{}, toStatusError(s.params.Node.Name, err)
+		return admin.MoveOutcomeReply{}, toStatusError(s.params.Node.Name, err)
 	}
 	if r, ok := records.FindByID(q.ID); ok && r.State == moves.StateHandedOver {
-		return admin.MoveQueryReply{HandedOver: true}, nil
+		return admin.MoveOutcomeReply{HandedOver: true}, nil
 	}
 	if placed, _ := s.params.Modules.State(q.Module); !placed {
-		return admin.MoveQueryReply{}, nil
+		return admin.MoveOutcomeReply{}, nil
 	}
 	storeID, err := localStoreID(s.params, q.Module)
-	return admin.MoveQueryReply{RunsModule: true, StoreID: storeID}, toStatusError(s.params.Node.Name, err)
+	return admin.MoveOutcomeReply{RunsModule: true, StoreID: storeID}, toStatusError(s.params.Node.Name, err)
 }

@@ -47,7 +47,7 @@ func (t *Target) Stop() { t.workers.stop() }
 
 // Expect checks the source's offer, and returns the plan of the move. Unless the request is a dry run, which has no ID, the Target
 // then accepts that move's messages.
-func (t *Target) Expect(ctx context.Context, e admin.MoveExpectation) (plan admin.MovePlan, err error) {
+func (t *Target) Expect(ctx context.Context, e admin.PrepareMoveRequest) (plan admin.MovePlan, err error) {
 	p, offer := t.params, e.Offer
 	if err := t.workers.enter(); err != nil {
 		return plan, err

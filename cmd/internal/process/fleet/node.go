@@ -133,7 +133,7 @@ func (n *Node) awaitStarted(ctx context.Context, child *process.Child) bool {
 	defer cancel()
 	f := n.fleet
 	status, err := child.AwaitNode(ctx, n.dataDir, process.NodeStatus.Started)
-	recorded, _ := admin.RecordedNodes(f.options.Program, n.dataDir) // an error leaves the list empty
+	recorded, _ := admin.LocalNodeClients(f.options.Program, n.dataDir) // an error leaves the list empty
 	at := slices.IndexFunc(recorded, func(t admin.Client) bool { return t.Name == n.Name })
 	if err != nil || at < 0 {
 		return false
