@@ -38,7 +38,7 @@ type CandidateNode struct {
 	Reasons []string `json:"why,omitempty"`
 }
 
-// The values of Candidate.Verdict. The load balancer prefers the node, uses it as a last resort, or never uses it.
+// The values of CandidateNode.Verdict. The load balancer prefers the node, uses it as a last resort, or never uses it.
 const (
 	VerdictFirst = "first"
 	VerdictLast  = "last"

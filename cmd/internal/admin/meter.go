@@ -59,7 +59,7 @@ type RouteCallSummary struct {
 	Needs []RouteDependency `json:"needs"`
 	// UnreportedModules are the modules that did not report their own calls, because they run an older release.
 	UnreportedModules []string `json:"unseen,omitempty"`
-	// Took is the measured median latency. Forecast is the expected median if the modules ran on the nodes in Meter.Placement.
+	// Took is the measured median latency. Forecast is the expected median if the modules ran on the nodes in RouteCallReport.Placement.
 	Took     time.Duration `json:"took_ns"`
 	Forecast time.Duration `json:"forecast_ns"`
 	// Tree lists the calls of the sampled request with the most calls, depth first. It is set only if the query parameter "route" is
@@ -142,7 +142,7 @@ type CallTreeRow struct {
 	// Parallel is true if the call does not wait for the previous call.
 	Parallel bool `json:"parallel,omitempty"`
 	// Remote is true if the call went to another node. RemoteInForecast is true if the call would go to another node under
-	// Meter.Placement.
+	// RouteCallReport.Placement.
 	Remote           bool   `json:"remote,omitempty"`
 	RemoteInForecast bool   `json:"crosses,omitempty"`
 	Site             string `json:"site,omitempty"`

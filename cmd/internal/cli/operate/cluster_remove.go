@@ -92,7 +92,7 @@ func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*kno
 	for _, n := range admin.RespondingNodes(ctx, recorded) {
 		k.addFromNode(ctx, n)
 	}
-	folders, _ := os.ReadDir(filepath.Join(dir, admin.NodesDir)) // RecordedNodes has already reported any error
+	folders, _ := os.ReadDir(filepath.Join(dir, admin.NodesDir)) // LocalNodeClients has already reported any error
 	for _, f := range folders {
 		k.local = append(k.local, f.Name())
 		delete(k.remote, f.Name())

@@ -100,7 +100,7 @@ func (h *callReportHandler) serveReport(r *http.Request) (any, error) {
 	return filterByRoute(m, route)
 }
 
-// parseCallReportQuery parses the query of GET /meter. Each element of apart lists modules that the latency forecast puts on one node.
+// parseCallReportQuery parses the query of GET /meter. Each of moduleGroups lists modules that the latency forecast puts on one node.
 func parseCallReportQuery(q url.Values) (moduleGroups []string, rtt time.Duration, route string, err error) {
 	moduleGroups, rttText := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
 	q.Set("apart", "") // ParseQuery rejects repeated parameters, but this one may repeat

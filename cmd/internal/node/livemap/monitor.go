@@ -50,7 +50,7 @@ type Monitor struct {
 	// stopWatching ends the goroutine that watches the cluster's membership.
 	stopWatching func()
 
-	// mu guards feeds, lastRequest, stopPolling, closed and latest.
+	// mu guards openStreams, lastRequest, stopPolling, closed and latest.
 	mu          sync.Mutex
 	openStreams int
 	lastRequest time.Time

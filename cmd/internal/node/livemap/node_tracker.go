@@ -35,7 +35,7 @@ func (n *nodeSample) healthy() bool {
 		!slices.ContainsFunc(n.modules, func(m admin.MapModule) bool { return m.State != stateReady })
 }
 
-// ratePerSecond returns how fast a counter grew between two readings of this node. now is the newer value, and before is the older value.
+// ratePerSecond returns how fast a counter grew between two readings of this node.
 func (n *nodeSample) ratePerSecond(newerCount, olderCount uint64) float64 {
 	span := n.counters.Uptime - n.earlierCounters.Uptime
 	if span <= 0 || newerCount < olderCount {

@@ -49,7 +49,7 @@ func findProblems(all []modules.Module, missingSince map[string]time.Time, nodes
 // runsNowhereSuffix ends the message about a module that no node runs. SuggestMoveCommands recognizes such messages by this suffix.
 const runsNowhereSuffix = " runs nowhere"
 
-// missingModuleProblems returns a problem for each module that should run but runs on no node. known has the modules that ran before,
+// missingModuleProblems returns a problem for each module that should run but runs on no node. missingSince has the modules that ran before,
 // each with the time when it went missing.
 func missingModuleProblems(all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge, suggester CommandSuggester) (out []admin.ClusterProblem) {
 	for _, m := range all {
