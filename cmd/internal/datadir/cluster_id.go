@@ -24,7 +24,7 @@ func (c ClusterIDFile) Get() (string, error) {
 	return strings.TrimSpace(string(raw)), nil
 }
 
-// Adopt stores id unless an ID is stored already. It returns the stored ID.
+// Adopt saves id as the cluster's ID, unless the file already holds an ID. It returns the ID that applies from now on.
 func (c ClusterIDFile) Adopt(id string) (storedID string, err error) {
 	if id == trust.SecretCluster { // this ID matches every cluster, so it must not outlive the cluster secret in a file
 		return id, nil

@@ -10,8 +10,8 @@ import (
 	"holon/modules/storage"
 )
 
-// FirstStartCleanup undoes a node's start in an empty data dir, if the cluster refuses the stores that the node has just created.
-// Otherwise those empty stores would be refused again, or later be mistaken for the modules' real data.
+// FirstStartCleanup empties a new data dir again, if the cluster refuses the empty databases that the node has just created there.
+// Otherwise those databases would be refused again, or later be mistaken for the modules' real data.
 type FirstStartCleanup struct {
 	dir string
 	// wasMissing is true if the data dir did not exist before the start. wasEmpty is true if it was missing or empty.
@@ -25,8 +25,10 @@ func NewFirstStartCleanup(dir string) FirstStartCleanup {
 	return FirstStartCleanup{dir: dir, wasMissing: missing, wasEmpty: missing || err == nil && len(entries) == 0}
 }
 
-// RemoveRefusedData deletes the stores of the refused modules, which must be closed. It does nothing unless the data dir was empty. If
-// no store remains and no other node has used the data dir, it also deletes the node's other files.
+// RemoveRefusedData deletes the new databases of the modules that the cluster has refused. The databases must be closed. It does
+// nothing unless the data dir was empty before the start.
+//
+// If no database remains and no other node has used the data dir, it also deletes the node's other files.
 func (c FirstStartCleanup) RemoveRefusedData(node string, refused []string) error {
 	if !c.wasEmpty || len(refused) == 0 {
 		return nil

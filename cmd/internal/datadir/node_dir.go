@@ -32,8 +32,8 @@ const (
 // LockNodeDir locks the folder of the node with the given name. If name is empty, it uses the first default name that no running node
 // has.
 //
-// prefix comes from a certificate for a group of replicas, and is put before the name. It already identifies the modules, so a default
-// name then omits them.
+// prefix is put before the name. It is set if several replicas share one certificate. A default name normally lists the node's
+// modules, but omits them after a prefix, which already identifies the modules.
 func LockNodeDir(dataDir, prefix, name string, placed []string, runsAllModules bool) (*NodeDir, error) {
 	if name != "" {
 		return LockNamedNodeDir(dataDir, prefix+name)
@@ -66,8 +66,10 @@ func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
 	if dir.lock, err = storage.Acquire(filepath.Join(dir.Path, lockFile), storage.ThisProcess(name)); err != nil {
 		return nil, ExplainDirError(fmt.Errorf("cannot lock the node name %q: %w", name, err), dataDir)
 	}
-	// A killed node leaves its admin address behind. Remove that first, or commands would send the new token to whichever process has
-	// the old port now. Each start creates a new token, so that a leaked old one is useless.
+	// Remove the admin address that a killed node may have left. Otherwise commands would send the new token to whichever process has
+	// the old port now.
+	//
+	// Each start creates a new token, so that a leaked old token is useless.
 	if err = dir.removeAdminAddr(); err == nil {
 		err = dir.WriteFile(admin.TokenFile, []byte(dir.Token))
 	}
@@ -128,7 +130,8 @@ func (d *NodeDir) Release() error {
 }
 
 // AuthorityFile, in the folder AuthorityDir, holds the cluster's certificate authority. It includes the private key only in the data
-// dir where the cluster was started. Anyone who can read that key can impersonate any node, but can read the data dir anyway.
+// dir where the cluster was started. That key lets its reader impersonate any node, but such a reader already has access to the data
+// dir.
 const (
 	AuthorityDir  = "cluster"
 	AuthorityFile = "authority.pem"

@@ -14,10 +14,11 @@ import (
 )
 
 const (
-	// maxDefaultNameLen leaves space for the number that LockNodeDir may append.
+	// maxDefaultNameLen limits the length of a generated node name. It leaves space for a suffix such as "-2", which makes the name
+	// unique.
 	maxDefaultNameLen = configs.MaxName - len("-100")
-	// A shortened name keeps the last hostTailLen bytes of the host name, because replicas differ there. It keeps at most
-	// maxModuleSuffixLen bytes of the module list.
+	// These lengths apply when a generated node name is too long. The name keeps the last hostTailLen bytes of the host name, where
+	// replicas differ, and at most maxModuleSuffixLen bytes of the module list.
 	hostTailLen, maxModuleSuffixLen = 16, 24
 )
 
@@ -27,7 +28,8 @@ var (
 	hostPrefixPattern = regexp.MustCompile(`^[^.]*((\.[0-9]+)+(\.|$))?`)
 )
 
-// DefaultNodeName returns the name for a node on this host that was given none. placed lists the modules that the node runs.
+// DefaultNodeName generates a node name from the host name and the modules that the node runs. It is used if the operator gives no
+// name.
 func DefaultNodeName(dataDir string, placed []string, runsAllModules bool) (string, error) {
 	host, err := os.Hostname()
 	if err != nil {

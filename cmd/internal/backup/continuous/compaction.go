@@ -20,23 +20,25 @@ import (
 	"holon/transport/wake"
 )
 
-// compactionLevel describes one level of merged files. Level 0, which holds one file for each round, has no compactionLevel.
+// compactionLevel configures one step of merging small backup files into larger files. Level 0 holds the unmerged files, and needs no
+// compactionLevel.
 type compactionLevel struct {
-	// roundsPerFile is the number of rounds in each file of the level. It is a multiple of the value of the level below.
+	// roundsPerFile is how many rounds (uploaded batches of changes) are merged into each file of this level. It is a multiple of
+	// roundsPerFile of the level below.
 	roundsPerFile ltx.TXID
-	// keepSourceRounds delays the deletion of the merged files of the level below by this many rounds. Until then, a restore can still
-	// choose their finer instants.
+	// keepSourceRounds is how long the smaller files stay after they were merged, counted in rounds (uploaded batches of changes).
+	// While those files exist, a restore can choose among more points in time.
 	keepSourceRounds ltx.TXID
 }
 
-// lastFullFileEnd returns the last transaction of the last complete file that this level can make from transactions up to id.
-// Transaction 1 is the full copy, which is never merged.
+// lastFullFileEnd rounds a transaction ID down to the end of a merged file of this level. With 60 transactions in a file, files end at
+// 61, 121 and so on, because transaction 1 is the full copy and is never merged.
 func (l compactionLevel) lastFullFileEnd(id ltx.TXID) ltx.TXID {
 	return (id-1)/l.roundsPerFile*l.roundsPerFile + 1
 }
 
-// compactor merges the small files of a generation into larger ones, while the stream keeps adding rounds. It also checks that the
-// target still has the generation.
+// compactor merges small backup files into larger files, while new changes are still being uploaded. It works on one generation (a
+// full copy plus later changes), and also checks that this generation has not been deleted.
 //
 // The range of transactions in a file depends only on its level. So all modules have the same ranges, even after a crash. Source files
 // are deleted only when every module has the merged files that replace them.
@@ -46,12 +48,15 @@ type compactor struct {
 	rounds       *roundWriter
 	cancelStream context.CancelCauseFunc
 
-	// mergedUpTo holds, for each level, the transaction up to which all modules are merged. It starts at zero in each process.
+	// mergedUpTo holds, for each compaction level, the last transaction that is merged for all modules. It starts at zero in each
+	// process.
 	mergedUpTo [2]ltx.TXID
 }
 
-// run compacts the generation until ctx ends, and periodically checks that the target still has it. A failure of any task after
-// checkedAt causes an extra check. If files are damaged or another node writes the generation, run cancels the stream.
+// run merges backup files until ctx ends, and periodically checks that the backup has not been deleted. Any backup failure after
+// checkedAt causes an extra check.
+//
+// If files are damaged, or another node writes to the same folder, run cancels the generationWriter.
 func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 	defer c.shared.failures.report(taskCompaction, nil)
 	limits, checkedTXID := c.shared.limits, ltx.TXID(0)
@@ -98,7 +103,7 @@ func (c *compactor) checkGenerationExists(ctx context.Context, replicas []*modul
 	return nil
 }
 
-// compact writes all merged files that the rounds up to last allow, and deletes source files that are old enough.
+// compact merges the backup files up to transaction last, at every level. It then deletes the merged source files that are old enough.
 func (c *compactor) compact(ctx context.Context, replicas []*moduleReplica, last ltx.TXID) error {
 	for i, l := range c.shared.limits.compactionLevels {
 		if last = l.lastFullFileEnd(last); last <= max(c.mergedUpTo[i], 1) {
@@ -126,7 +131,7 @@ func (c *compactor) compact(ctx context.Context, replicas []*moduleReplica, last
 	return nil
 }
 
-// writeLevel writes the files that a module still lacks at a level, up to the transaction upTo.
+// writeLevel writes a module's missing merged files at one compaction level, up to the transaction upTo.
 func (c *compactor) writeLevel(ctx context.Context, m *moduleReplica, level int, upTo ltx.TXID) error {
 	done := max(c.mergedUpTo[level-1], 1)
 	existing, err := listLTXFiles(ctx, m.client, level, done+1, upTo)
@@ -184,10 +189,10 @@ func mergeLTXFiles(ctx context.Context, replica litestream.ReplicaClient, level 
 	return file, err
 }
 
-// mergeClient is the client that Litestream's compactor uses to write one merged file. It lists only the sources of that file, because
-// the compactor merges every file that it finds.
+// mergeClient makes Litestream's compactor write exactly one merged file. It lists only the sources of that file, because the
+// compactor merges every file that it finds.
 //
-// It also records which side failed. If the merged output failed although every source could be read, a source is damaged.
+// It also records whether reading or merging failed. If merging failed although every source could be read, a source is damaged.
 type mergeClient struct {
 	litestream.ReplicaClient
 

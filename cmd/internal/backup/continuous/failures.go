@@ -13,8 +13,8 @@ import (
 	"holon/transport/wake"
 )
 
-// task identifies a part of the continuous backup that can fail independently. If several tasks fail, the status shows the error of
-// the lowest one.
+// task identifies an activity of the continuous backup that can fail independently, such as compaction. If several tasks fail, the
+// status shows the error of the task with the lowest value.
 type task int
 
 const (
@@ -29,15 +29,16 @@ const (
 // failureLogInterval is the time between two log lines while the backup keeps failing.
 const failureLogInterval = 5 * time.Minute
 
-// failureTracker holds the latest error of each task, counts failures, and logs when they begin and end.
+// failureTracker holds the latest error of each backup activity, such as uploading or compaction. It counts failures, and logs when
+// the backup starts to fail and when it recovers.
 type failureTracker struct {
 	log     *slog.Logger
 	counter prometheus.Counter
 
 	mu   sync.Mutex
 	errs [taskCount]error
-	// failingSince is when the current series of failures began. lastFailureAt is the time of the latest failure, and lastLoggedAt the
-	// time of the latest log line about one.
+	// failingSince is when the current series of failures began. lastFailureAt is the time of the latest failure. lastLoggedAt is when
+	// a failure was last logged.
 	failingSince, lastFailureAt, lastLoggedAt time.Time
 }
 
@@ -79,13 +80,14 @@ func (f *failureTracker) failedSince(t time.Time) bool {
 	return f.lastFailureAt.After(t)
 }
 
-// permanentError wraps an error that a retry cannot fix. It stops [failureTracker.retry], and so ends the stream.
+// permanentError wraps an error that a retry cannot fix. [failureTracker.retry] returns such an error at once, which ends the
+// generationWriter.
 type permanentError struct{ error }
 
 func (e permanentError) Unwrap() error { return e.error }
 
-// retry calls do until it succeeds or returns a permanentError, or until ctx ends. It reports every other failure. It does not report
-// a success, because do may be only one step of the task.
+// retry calls do until it succeeds or returns a permanentError, or until ctx ends. Each temporary failure is recorded as the task's
+// error. A success does not clear that error, because do may be only one step of the task.
 func (f *failureTracker) retry(ctx context.Context, t task, do func(context.Context) error) error {
 	backoff := wake.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
 	for attempt := 0; ctx.Err() == nil; attempt++ {

@@ -13,8 +13,8 @@ import (
 	"holon/modules/storage"
 )
 
-// coverage tracks how far each of the node's modules is backed up, and computes the lag from that. The lag is the age of the oldest
-// commit that a restore would lack.
+// coverage tracks how far each of the node's modules is backed up, and computes the lag. The lag is the age of the oldest commit that
+// a restore would lack.
 type coverage struct {
 	shared *sharedState
 	// createdAt is when the Writer was created, which is before any store was opened.
@@ -22,16 +22,18 @@ type coverage struct {
 
 	mu     sync.Mutex
 	stores map[string]*storage.DB
-	// current writes the published generation, and next writes the full copy of a new generation. Each may be nil.
+	// current uploads changes to the backup that can already be restored. next writes a new full copy, which will replace that backup.
+	// Each may be nil.
 	current, next *stream
-	// backedUpUntil is used for modules that the current stream does not cover. An earlier generation has all of the module's commits
-	// before this time. A zero time means that it has every commit.
+	// backedUpUntil holds a time for modules that the current writer does not back up. An earlier backup has all of the module's
+	// commits before that time. A zero time means that the earlier backup has every commit.
 	backedUpUntil map[string]time.Time
-	// conflictingGeneration is the last generation to which another node has also written, or empty.
+	// conflictingGeneration identifies the last backup folder to which a second node has also written. It is empty if that has not
+	// happened.
 	conflictingGeneration archive.ID
 }
 
-// fillStatus sets the lag, the modules and the generation in out.
+// fillStatus copies the lag and the state of the backup into the status out.
 func (c *coverage) fillStatus(out *admin.ContinuousBackup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -58,7 +60,7 @@ func (c *coverage) fillStatus(out *admin.ContinuousBackup) {
 	}
 }
 
-// snapshot returns a copy of the stores, and the two streams.
+// snapshot returns a copy of the map of stores, and the current and the next writer.
 func (c *coverage) snapshot() (stores map[string]*storage.DB, current, next *stream) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -78,8 +80,8 @@ func (c *coverage) addStore(db *storage.DB) (current, next *stream, sameStore bo
 	return c.current, c.next, sameStore
 }
 
-// removeStore takes a module that has moved away out of both streams. It calls queueDeparture for each generation that has the module,
-// before that generation can write a round without it.
+// removeStore stops backing up a module that has moved to another node. It calls queueDeparture for each generation (a full copy plus
+// later changes) that has the module. That call comes before any upload that lacks the module.
 func (c *coverage) removeStore(module string, queueDeparture func(archive.ID)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -96,7 +98,8 @@ func (c *coverage) removeStore(module string, queueDeparture func(archive.ID)) {
 	}
 }
 
-// addStream registers a resumed stream as current, and a new stream as next. stores are the stores that the stream was created for.
+// addStream registers a writer: as current if it continues an existing backup, and as next if it begins a full copy. stores are the
+// stores that the writer was created for.
 func (c *coverage) addStream(s *stream, stores map[string]*storage.DB) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -110,7 +113,7 @@ func (c *coverage) addStream(s *stream, stores map[string]*storage.DB) {
 	}
 }
 
-// promote makes the newly published stream s the current one, and cancels the previous one.
+// promote makes s the current writer after its full copy is complete, and cancels the previous writer.
 func (c *coverage) promote(s *stream) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -120,7 +123,7 @@ func (c *coverage) promote(s *stream) {
 	c.current, c.next = s, nil
 }
 
-// cancelOptionalCopy cancels a running full copy if the current generation covers all modules anyway.
+// cancelOptionalCopy cancels a running full copy if the existing backup already has all modules.
 func (c *coverage) cancelOptionalCopy() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -129,8 +132,8 @@ func (c *coverage) cancelOptionalCopy() {
 	}
 }
 
-// retire removes a stream that has ended with err, and records how far its modules are backed up. wasCopying is true if the stream was
-// still writing its full copy.
+// retire removes a writer that has ended with err, and records how far its modules are backed up. wasCopying is true if the writer had
+// not finished its full copy.
 func (c *coverage) retire(s *stream, err error) (wasCopying bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
@@ -156,8 +159,8 @@ func (c *coverage) retire(s *stream, err error) (wasCopying bool) {
 		if c.next = nil; !s.mayBePublished.Load() {
 			return true
 		}
-		// The new generation may have been published. A restore then prefers it, so later rounds of the current generation do not
-		// count.
+		// The new full copy may already be visible to a restore, which would prefer it. So changes that the current writer uploads
+		// later do not count as backed up.
 		for module, at := range c.backedUpUntil {
 			c.backedUpUntil[module] = earliestNonZero(at, missingSince)
 		}
@@ -169,8 +172,8 @@ func (c *coverage) retire(s *stream, err error) (wasCopying bool) {
 	return false
 }
 
-// loadEarlierBackups fills backedUpUntil from the generations that earlier runs of the node have published. The lag needs these times
-// until a new full copy is complete.
+// loadEarlierBackups reads how far each module was backed up before this process started, and stores the times in backedUpUntil. The
+// lag is computed from these times until a new full copy is complete.
 func (c *coverage) loadEarlierBackups(ctx context.Context) error {
 	backedUp, states := map[string]time.Time{}, c.shared.states.snapshot()
 	for _, id := range c.shared.states.publishedIDs() {
@@ -184,14 +187,14 @@ func (c *coverage) loadEarlierBackups(ctx context.Context) error {
 		}
 		for module, state := range states {
 			if !span.Empty() && state.Generation == id && slices.Contains(g.RemainingModules(), module) {
-				backedUp[module] = span.Last.At.Add(-time.Millisecond) // the time of a round is rounded up
+				backedUp[module] = span.Last.At.Add(-time.Millisecond) // the time of an uploaded batch is rounded up
 			}
 		}
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	for module, at := range backedUp {
-		// a later time means that the clock was set back
+		// A backup time after createdAt means that the clock was set back, so that time is ignored.
 		if _, known := c.backedUpUntil[module]; !known && c.stores[module] != nil && at.Before(c.createdAt) {
 			c.backedUpUntil[module] = at
 		}

@@ -10,23 +10,24 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 )
 
-// moveRecorder writes to the target which modules have moved to other nodes. A restore needs this to leave those modules out.
+// moveRecorder records in the backup which modules have moved to other nodes, so that a restore can leave those modules out.
 type moveRecorder struct {
 	shared *sharedState
 
 	mu sync.Mutex
-	// pending holds the departures that are not written yet.
+	// pending holds the moves to other nodes that are not recorded in the backup yet.
 	pending []departure
 }
 
-// departure records that a module of a generation has moved to another node.
+// departure describes a module's move to another node, and names the backup folder in which to record that move.
 type departure struct {
 	generation archive.ID
 	module, to string
 	at         time.Time
 }
 
-// run writes pending departures and changed move records to the target, until ctx ends or the node is replaced.
+// run keeps the backup's information about moved modules up to date. It returns when ctx ends, or when another node has replaced this
+// node.
 func (r *moveRecorder) run(ctx context.Context) {
 	written := map[archive.ID][]byte{}
 	for {
@@ -59,7 +60,8 @@ func (r *moveRecorder) run(ctx context.Context) {
 	}
 }
 
-// queueDeparture adds d to the pending departures. It ignores duplicates, and a departure without a generation.
+// queueDeparture queues a module's move to be recorded in the backup. It ignores a duplicate, and a move whose generation field is
+// empty.
 func (r *moveRecorder) queueDeparture(d departure) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -68,7 +70,8 @@ func (r *moveRecorder) queueDeparture(d departure) {
 	}
 }
 
-// writeDepartures writes the pending departures. If it returns nil, none that was queued before the call is still pending.
+// writeDepartures records the queued moves of modules in the backup. A nil error means that every move queued before the call is
+// recorded.
 func (r *moveRecorder) writeDepartures(ctx context.Context) error {
 	r.mu.Lock()
 	pending := slices.Clone(r.pending)
@@ -88,7 +91,7 @@ func (r *moveRecorder) writeDepartures(ctx context.Context) error {
 	return nil
 }
 
-// writeMoveRecords stores the node's move records in a generation, unless the generation has the same records already.
+// writeMoveRecords stores the node's list of module moves in the backup folder id, unless the folder already has the same list.
 func (r *moveRecorder) writeMoveRecords(ctx context.Context, id archive.ID, records []byte) error {
 	g, err := readUsableGeneration(ctx, r.shared.Target, id)
 	if g == nil || bytes.Equal(bytes.Join(bytes.Fields(g.Moves), nil), bytes.Join(bytes.Fields(records), nil)) {

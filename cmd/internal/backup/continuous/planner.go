@@ -16,7 +16,8 @@ import (
 	"holon/transport/status"
 )
 
-// planner decides when a generation begins, starts the streams, and handles their end. It never waits for the target.
+// planner decides when to begin a new generation (a full copy plus later changes). It starts a writer for each generation, and cleans
+// up when that writer ends. It never waits for the backup storage.
 type planner struct {
 	shared    *sharedState
 	coverage  *coverage
@@ -29,15 +30,16 @@ type planner struct {
 	mu sync.Mutex
 	// cancelAll ends all goroutines of the Writer. It is nil before start.
 	cancelAll context.CancelCauseFunc
-	// resumableFollowers holds a follower for each store that is unchanged since the last clean stop. start empties it.
+	// resumableFollowers holds a change reader for each store that is unchanged since the last clean stop. The backup of such a store
+	// can continue without a new full copy. The method start empties the map.
 	resumableFollowers map[string]*storage.Follower
 	// nextCopyAt is the earliest time at which a failed full copy is tried again.
 	nextCopyAt time.Time
 	stopped    bool
 }
 
-// addStore adds a store that was opened to the backup. If the module has only restarted, the current generation continues with it. A
-// running full copy has to begin again.
+// addStore adds a newly opened store to the backup. If the module has only restarted, its backup continues without a new full copy. A
+// full copy that is in progress has to begin again.
 func (p *planner) addStore(ctx context.Context, db *storage.DB) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -59,7 +61,8 @@ func (p *planner) addStore(ctx context.Context, db *storage.DB) {
 	}
 }
 
-// keepFollowerIfUnchanged adds a follower to resumableFollowers if the store's file is unchanged since the last clean stop.
+// keepFollowerIfUnchanged prepares to continue a store's backup without a new full copy. If the store's file is unchanged since the
+// last clean stop, it adds a reader of the store's changes to resumableFollowers.
 func (p *planner) keepFollowerIfUnchanged(ctx context.Context, db *storage.DB, closedState string) {
 	f, err := db.Follow(ctx, closedState)
 	if err != nil {
@@ -72,8 +75,8 @@ func (p *planner) keepFollowerIfUnchanged(ctx context.Context, db *storage.DB, c
 	p.resumableFollowers[db.Module()] = f
 }
 
-// start returns the context for all goroutines of the Writer. It also resumes the generation of the last clean stop, if all stores are
-// unchanged and their state files name the same round.
+// start returns the context for all goroutines of the Writer, and tries to continue the existing backup without a new full copy. That
+// requires that no store has changed since the last clean stop, and that the backups of all stores end at the same point.
 func (p *planner) start(ctx context.Context) (_ context.Context, resumed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -100,7 +103,7 @@ func (p *planner) start(ctx context.Context) (_ context.Context, resumed bool) {
 	return ctx, true
 }
 
-// stop makes the streams write their last round, and prevents new generations. It reports whether start was called.
+// stop makes the writers upload their final changes, and prevents new full copies. It reports whether start was called.
 func (p *planner) stop() (started bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -118,7 +121,7 @@ func closeFollowers(followers map[string]*storage.Follower) {
 	clear(followers)
 }
 
-// run starts new generations when they are due, until ctx ends.
+// run starts a new full copy whenever one is due, until ctx ends.
 func (p *planner) run(ctx context.Context) {
 	for {
 		changed := p.shared.changed.Next()
@@ -129,7 +132,7 @@ func (p *planner) run(ctx context.Context) {
 	}
 }
 
-// startGenerationIfDue starts a full copy if a module has no current generation, or if the current generation is due for rotation.
+// startGenerationIfDue starts a new full copy if the running backup lacks a module, or has reached a limit such as its maximum age.
 func (p *planner) startGenerationIfDue(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -166,7 +169,7 @@ func (p *planner) startGenerationIfDue(ctx context.Context) {
 	p.startStream(ctx, s, stores)
 }
 
-// followAll creates a follower for each store. The first read of such a follower returns all pages.
+// followAll creates a storage.Follower, which reads changed database pages, for each store. The first read returns all pages.
 func followAll(ctx context.Context, stores map[string]*storage.DB) (map[string]*storage.Follower, error) {
 	followers := map[string]*storage.Follower{}
 	for module, db := range stores {
@@ -196,7 +199,7 @@ func (p *planner) newStream(id archive.ID, stores map[string]*storage.DB, follow
 	return s
 }
 
-// startStream registers s, which was created for the given stores, and runs it in a new goroutine.
+// startStream registers the writer s and runs it in a new goroutine. stores are the stores that s was created for.
 func (p *planner) startStream(ctx context.Context, s *stream, stores map[string]*storage.DB) {
 	ctx, s.cancel = context.WithCancelCause(ctx)
 	p.coverage.addStream(s, stores)
@@ -208,9 +211,10 @@ func (p *planner) startStream(ctx context.Context, s *stream, stores map[string]
 	})
 }
 
-// handlePublished records a generation that was just published, and makes its stream the current one.
+// handlePublished is called when the full copy of s is complete and can be restored. It records that in the data dir, and makes s the
+// current writer.
 func (p *planner) handlePublished(s *stream) {
-	// the state files still list it as unfinished, so a later generation follows it anyway
+	// A failure is harmless. The MODULE.backup files still list this copy as unfinished, so the next full copy is linked to it anyway.
 	if err := p.shared.states.recordPublished(s.generation); err != nil {
 		p.shared.Log.Warn("the generation of the continuous backup is valid, but could not be recorded in the data dir", "err", err)
 	}
@@ -224,7 +228,7 @@ func (p *planner) handlePublished(s *stream) {
 // maxCopyBackoff limits the pause after a failed full copy. Below this limit, the pause is ten times the duration of the failed copy.
 const maxCopyBackoff = 10 * time.Minute
 
-// handleStreamEnd closes the followers of a stream that has ended, and reports err if it is a real failure.
+// handleStreamEnd releases the resources of a writer that has ended. It reports err, unless err is expected, such as a cancellation.
 func (p *planner) handleStreamEnd(s *stream, err error, took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

@@ -10,10 +10,10 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 )
 
-// retention deletes expired generations and unfinished full copies from the target.
+// retention deletes expired backups and unfinished full copies from the backup storage.
 type retention struct{ shared *sharedState }
 
-// run deletes the generations that are older than backup.keep, periodically and after each new generation.
+// run deletes backups that are older than the setting backup.keep. It does so periodically, and after each new full copy.
 func (r *retention) run(ctx context.Context) {
 	var lastPublished []archive.ID
 	for due := time.Now(); ; {
@@ -38,8 +38,8 @@ func (r *retention) run(ctx context.Context) {
 	}
 }
 
-// deleteExpired deletes the generations that no restore to a time after cutoff needs. It also records a clock correction for
-// generations that were written while the clock was ahead.
+// deleteExpired deletes the old backups that no restore to a time after cutoff needs. It also marks the backups that were written
+// while the clock was ahead.
 func (r *retention) deleteExpired(ctx context.Context, cutoff time.Time) error {
 	published := r.shared.states.publishedIDs()
 	if len(published) == 0 {
@@ -76,7 +76,8 @@ func (r *retention) deleteExpired(ctx context.Context, cutoff time.Time) error {
 	return nil
 }
 
-// deleteGeneration deletes generation.json first and then the other files, so that no restore chooses a partly deleted generation.
+// deleteGeneration deletes one full copy and its later changes. It deletes generation.json first, so that no restore chooses a partly
+// deleted backup.
 func (r *retention) deleteGeneration(ctx context.Context, id archive.ID) error {
 	dir := r.shared.Target.Sub(string(id))
 	if err := dir.Delete(ctx, archive.GenerationFile); err != nil {
@@ -89,8 +90,8 @@ func (r *retention) deleteGeneration(ctx context.Context, id archive.ID) error {
 	return nil
 }
 
-// deleteUnfinished deletes the full copies that earlier streams did not finish, and returns their IDs. A failed deletion is only
-// reported, so that it does not block the next full copy.
+// deleteUnfinished deletes the full copies that were begun but never finished, and returns their IDs. A failed deletion is reported
+// but not returned, so that it does not block the next full copy.
 func (r *retention) deleteUnfinished(ctx context.Context) (deleted []archive.ID, _ error) {
 	var ids []archive.ID
 	for _, state := range r.shared.states.snapshot() {

@@ -17,17 +17,19 @@ import (
 	"holon/modules/storage"
 )
 
-// errConflictingWriter means that a second node has written to the generation.
+// errConflictingWriter means that a second node has written to this node's backup folder.
 var errConflictingWriter = errors.New("another node with this name and a copy of this data dir has written to the generation: give that copy another backup.to, or none")
 
-// moduleReplica connects one module's store to that module's folder in a generation.
+// moduleReplica holds what is needed to back up one module: the reader of its changes, a buffer, and the client for its backup folder.
 type moduleReplica struct {
 	module   string
 	follower *storage.Follower
 	client   litestream.ReplicaClient
 
-	// Only the stream's goroutine, and the uploads that it waits for, use the next three fields. closedState is the
-	// storage.Changes.Closed of the last read. uploaded is true once the target has the file of the spooled round.
+	// spool holds the module's changes until they are uploaded, and uploaded is true afterwards. closedState is the fingerprint of the
+	// database file if the last read found the store closed.
+	//
+	// Only the generationWriter's goroutine, and the uploads that it waits for, use these three fields.
 	spool       spool
 	closedState string
 	uploaded    bool
@@ -36,35 +38,37 @@ type moduleReplica struct {
 	movedAway bool
 }
 
-// roundWriter writes the rounds of one generation. A round holds the changed pages of all modules at one instant, as one LTX file for
-// each module.
+// roundWriter reads and uploads rounds. A round is a batch of the database pages that have changed in all modules up to the same
+// moment. It has one file for each module, in Litestream's LTX format.
 type roundWriter struct {
 	// writerID is a random number in each file's header, so that the files of two nodes always differ.
 	writerID     uint64
 	writtenBytes prometheus.Counter
-	// spooledRound is the round that waits in the spools, or zero. mayConflict is true until the first upload to a resumed generation,
-	// because a node with a copy of the data dir may write the same round.
+	// spooledRound identifies the batch of changes that waits for its upload, or is zero.
+	//
+	// mayConflict is true from a restart that continues an existing backup until the first upload. A node with a copy of the data dir
+	// could be continuing the same backup.
 	spooledRound archive.Instant
 	mayConflict  bool
 
 	mu       sync.Mutex
 	replicas []*moduleReplica
-	// lastRound is the newest round that is completely uploaded.
+	// lastRound identifies the newest batch of changes that is completely uploaded.
 	lastRound archive.Instant
-	// oldestSpooledCommit is the time of the oldest commit that was read from a follower and is not uploaded yet, or zero.
+	// oldestSpooledCommit is the time of the oldest commit that is buffered but not uploaded yet, or zero.
 	oldestSpooledCommit time.Time
-	// abandonedSince is the time from which commits count as missing, because the generation was abandoned. It is zero otherwise.
+	// abandonedSince is set when this writer is given up. Commits from that time on count as not backed up.
 	abandonedSince time.Time
 }
 
-// snapshot returns the replicas of the modules that are still on this node, and the last complete round.
+// snapshot returns the modules that are still on this node, and the last batch of changes that is completely uploaded.
 func (r *roundWriter) snapshot() ([]*moduleReplica, archive.Instant) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(r.replicas), func(m *moduleReplica) bool { return m.movedAway }), r.lastRound
 }
 
-// findReplica returns the replica of a module. It returns nil if the module has moved away or is not in the generation.
+// findReplica returns the backup state of a module. It returns nil if the module has moved away, or is not part of this backup.
 func (r *roundWriter) findReplica(module string) *moduleReplica {
 	replicas, _ := r.snapshot()
 	if i := slices.IndexFunc(replicas, func(m *moduleReplica) bool { return m.module == module }); i >= 0 {
@@ -81,7 +85,8 @@ func (r *roundWriter) setMovedAway(module string) {
 	}
 }
 
-// closeMovedReplicas closes and removes the replicas of modules that have moved away. Call it only between rounds.
+// closeMovedReplicas releases the readers and buffers of modules that have moved to other nodes. Do not call it while a batch of
+// changes is being read or uploaded.
 func (r *roundWriter) closeMovedReplicas() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -98,7 +103,7 @@ func (m *moduleReplica) close() {
 	_ = m.follower.Close() // a follower only reads, so no data can be lost
 }
 
-// oldestMissingCommit returns the time of the oldest commit that the target lacks, or zero if it has all commits.
+// oldestMissingCommit returns the time of the oldest commit that is not backed up, or zero if all commits are backed up.
 func (r *roundWriter) oldestMissingCommit() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -131,7 +136,7 @@ func earliestNonZero(a, b time.Time) time.Time {
 	return a
 }
 
-// spoolChanges reads the next round into the spools of the replicas. It spools nothing if no page has changed.
+// spoolChanges reads the changed pages of each module into that module's upload buffer. It buffers nothing if no page has changed.
 func (r *roundWriter) spoolChanges(ctx context.Context, replicas []*moduleReplica, last archive.Instant) error {
 	followers := make([]*storage.Follower, len(replicas))
 	for i, m := range replicas {
@@ -165,7 +170,7 @@ func (r *roundWriter) spoolChanges(ctx context.Context, replicas []*moduleReplic
 	return err
 }
 
-// upload sends, in parallel, the spooled files that the target still lacks. If it succeeds, the round is complete.
+// upload sends the buffered files of all modules in parallel. It skips the files that an earlier attempt has uploaded.
 func (r *roundWriter) upload(ctx context.Context, replicas []*moduleReplica) error {
 	if r.spooledRound.TXID != 0 {
 		if r.mayConflict { // upload one file first: only the node that wins it writes the rest of the round

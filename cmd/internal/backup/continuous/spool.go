@@ -13,16 +13,16 @@ import (
 )
 
 const (
-	// maxSpoolMemory limits how many bytes of one module's round are kept in memory. The rest goes to a temporary file.
+	// maxSpoolMemory limits how many bytes of a module's changes wait in memory for their upload. The rest goes to a temporary file.
 	maxSpoolMemory = 4 << 20
-	// spoolFreeSpaceMargin is the disk space that a spool leaves free in addition to data.min_free. So a spool never causes a module
-	// to refuse writes.
+	// spoolFreeSpaceMargin is the disk space that an upload buffer leaves free, in addition to the setting data.min_free. So buffering
+	// never causes a module to refuse writes.
 	spoolFreeSpaceMargin = 32 << 20
 )
 
 var errNoSpace = errors.New("the data dir has too little free space for the pages that wait to be uploaded")
 
-// spool buffers one LTX file until it is uploaded, in memory and if necessary on disk. It is reused for every round.
+// spool holds one backup file until it is uploaded, in memory and if necessary on disk. It is reused for the next file.
 type spool struct {
 	dataDir string
 	minFree int64
@@ -73,7 +73,7 @@ func (s *spool) checkFreeSpace(extraBytes int64) error {
 	return err
 }
 
-// checkDiskUse returns errNoSpace if the spool occupies disk space while the disk is nearly full.
+// checkDiskUse returns errNoSpace if the buffer occupies disk space while the disk is nearly full.
 func (s *spool) checkDiskUse() error {
 	if s.file == nil {
 		return nil

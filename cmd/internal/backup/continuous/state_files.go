@@ -10,24 +10,24 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 )
 
-// maxUnfinishedGenerations limits the list of unfinished generations in a state file. The list grows while the target refuses
-// deletions.
+// maxUnfinishedGenerations limits how many unfinished full copies a MODULE.backup file lists. The list grows while the backup storage
+// refuses deletions.
 const maxUnfinishedGenerations = 100
 
-// stateFiles caches and updates the MODULE.backup files in the data dir. Each file is an [archive.ModuleState], which names the
-// generations that hold the module's data.
+// stateFiles caches and updates the MODULE.backup files in the data dir. Each file is an [archive.ModuleState], which records where
+// the module's backups are.
 type stateFiles struct {
 	dataDir, address, node string
 	log                    *slog.Logger
 
 	mu       sync.Mutex
 	byModule map[string]archive.ModuleState
-	// movedAway has the modules that have moved to another node. Their state files are no longer written, because that node may use
-	// the same data dir.
+	// movedAway has the modules that have moved to another node. Their MODULE.backup files are no longer written, because the other
+	// node may use the same data dir.
 	movedAway map[string]bool
 }
 
-// load reads and caches the state of a module that now runs on this node.
+// load reads and caches the MODULE.backup file of a module that now runs on this node.
 func (f *stateFiles) load(module, storeID string) archive.ModuleState {
 	state := f.read(module)
 	if state.StoreID != storeID { // the state is of another store, whose backup this data must never replace
@@ -39,7 +39,8 @@ func (f *stateFiles) load(module, storeID string) archive.ModuleState {
 	return state
 }
 
-// read returns the content of a module's state file. For an unreadable file it logs a warning and returns the zero state.
+// read returns the content of a module's MODULE.backup file. If the file is unreadable, read logs a warning and returns the zero
+// value.
 func (f *stateFiles) read(module string) archive.ModuleState {
 	state, err := archive.ReadModuleState(f.dataDir, module)
 	if err != nil {
@@ -48,8 +49,8 @@ func (f *stateFiles) read(module string) archive.ModuleState {
 	return state
 }
 
-// setMovedAway stops the updates of a module's state file. It returns the last generation that this node has published for the module,
-// or "".
+// setMovedAway stops the updates of a module's MODULE.backup file. It returns the ID of this node's latest restorable backup of the
+// module, or "".
 func (f *stateFiles) setMovedAway(module string) archive.ID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -64,12 +65,13 @@ func (f *stateFiles) setMovedAway(module string) archive.ID {
 	return state.Generation
 }
 
-// isOwnGeneration reports whether this node has published the state's generation at the configured address.
+// isOwnGeneration reports whether the backup named in state was written by this node, at the address that is configured now.
 func (f *stateFiles) isOwnGeneration(state archive.ModuleState) bool {
 	return state.To == f.address && state.Generation != "" && state.Generation.Node() == f.node
 }
 
-// update applies change to the state of each given module, and writes the files durably. It skips modules that have moved away.
+// update applies change to the MODULE.backup file of each given module, and writes the files durably. It skips modules that have moved
+// away.
 func (f *stateFiles) update(modules []string, change func(module string, state *archive.ModuleState)) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -89,8 +91,8 @@ func (f *stateFiles) snapshot() map[string]archive.ModuleState {
 	return maps.Clone(f.byModule)
 }
 
-// recordUnfinished records a new generation before its first file is written, so that a later run can delete an incomplete copy. It
-// drops the deleted generations from the list, and returns the predecessors of the new generation.
+// recordUnfinished records a new full copy before its first file is written, so that the copy can be deleted after a crash. It removes
+// the IDs in deleted from the list of unfinished copies. It returns the IDs of the earlier backups of the same data.
 func (f *stateFiles) recordUnfinished(modules []string, id archive.ID, deleted []archive.ID) ([]archive.ID, error) {
 	err := f.update(modules, func(_ string, state *archive.ModuleState) {
 		unfinished := withoutIDs(withoutIDs(state.Unfinished, deleted...), id)
@@ -99,15 +101,15 @@ func (f *stateFiles) recordUnfinished(modules []string, id archive.ID, deleted [
 	return withoutIDs(archive.Predecessors(slices.Collect(maps.Values(f.snapshot()))...), id), err
 }
 
-// recordPublished records g as the current generation of all its modules.
+// recordPublished records g as the latest restorable backup in the MODULE.backup file of each of its modules.
 func (f *stateFiles) recordPublished(g *archive.Generation) error {
 	return f.update(g.Modules(), func(_ string, state *archive.ModuleState) {
 		*state = archive.ModuleState{StoreID: state.StoreID, To: f.address, Generation: g.ID, Follows: g.Follows}
 	})
 }
 
-// forgetGeneration removes a generation that another node writes from the state files. This node then neither supersedes nor deletes
-// that generation.
+// forgetGeneration removes a backup's ID from the MODULE.backup files, because another node writes to that backup. This node then
+// neither supersedes nor deletes that backup.
 func (f *stateFiles) forgetGeneration(id archive.ID) error {
 	return f.update(slices.Collect(maps.Keys(f.snapshot())), func(_ string, state *archive.ModuleState) {
 		if state.Generation == id {
@@ -120,7 +122,7 @@ func withoutIDs(ids []archive.ID, drop ...archive.ID) []archive.ID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id archive.ID) bool { return slices.Contains(drop, id) })
 }
 
-// publishedIDs returns the latest published generation of each module at the configured address, without duplicates.
+// publishedIDs returns the ID of each module's latest restorable backup at the configured address, without duplicates.
 func (f *stateFiles) publishedIDs() (ids []archive.ID) {
 	for _, state := range f.snapshot() {
 		if state.To == f.address && state.Generation != "" && !slices.Contains(ids, state.Generation) {

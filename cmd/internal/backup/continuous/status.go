@@ -13,8 +13,7 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 )
 
-// Status returns the lag and the current failure, without accessing the target or the disk. It returns nil if the continuous backup is
-// off.
+// Status returns the backup's lag and its current failure, from memory alone. It returns nil if the continuous backup is off.
 func (w *Writer) Status() *admin.ContinuousBackup {
 	if w == nil {
 		return nil
@@ -27,8 +26,8 @@ func (w *Writer) Status() *admin.ContinuousBackup {
 	return out
 }
 
-// NewestBackup finds another node's backup of a module in this node's target, and returns its address and the time of its last round.
-// The address is empty if there is no such backup, or if the target cannot be read.
+// NewestBackup finds another node's backup of a module in the storage that this node backs up to. It returns the address of that
+// backup, and the time of its newest changes. The address is empty if there is no such backup, or if the storage cannot be read.
 func (w *Writer) NewestBackup(ctx context.Context, node, module string) (address string, at time.Time) {
 	if w == nil {
 		return "", at

@@ -19,18 +19,18 @@ import (
 )
 
 var (
-	// errGenerationDamaged means that the generation can no longer be restored.
+	// errGenerationDamaged means that files of the backup being written are missing or damaged, so that it can no longer be restored.
 	errGenerationDamaged = errors.New("files of the generation are missing or damaged in the target")
-	// errOutdated cancels a stream that is no longer needed. It does not count as a failure.
+	// errOutdated cancels a generationWriter that is no longer needed. It does not count as a failure.
 	errOutdated = errors.New("the generation does not fit the node's modules any more")
 	errReplaced = errors.New("another node has taken the place of this one")
 )
 
-// maxCatchUpRounds limits the rounds before a new generation is published. Normally it is published after the first round that takes
-// less than backup.every.
+// maxCatchUpRounds limits how many uploads a new full copy gets to catch up with recent changes, before it becomes restorable.
+// Normally the catch-up ends with the first upload that takes less than the interval backup.every.
 const maxCatchUpRounds = 8
 
-// stream writes one generation: first the full copy, then one round in each interval in which data has changed.
+// stream writes one generation of the backup: first a full copy of all modules, and then their changes at regular intervals.
 type stream struct {
 	shared      *sharedState
 	moves       *moveRecorder
@@ -39,17 +39,18 @@ type stream struct {
 
 	generation *archive.Generation
 	rounds     *roundWriter
-	// cancel ends the stream. Its argument becomes the stream's error.
+	// cancel stops this writer. The method run then returns the given cause.
 	cancel context.CancelCauseFunc
-	// beganUnixMilli is when the generation began. It is 0 until the full copy is prepared, or the generation is resumed.
+	// beganUnixMilli is when the full copy began. It is 0 until the writer has prepared a new copy, or has checked the existing copy
+	// that it continues.
 	beganUnixMilli atomic.Int64
-	// mayBePublished is true if a restore may find the generation. It is set before the write of generation.json, because a write that
-	// reports a failure may still have arrived.
+	// mayBePublished is true if a restore may already find this full copy. It is set before generation.json is written, because a
+	// write that reports a failure may still have succeeded.
 	mayBePublished atomic.Bool
 }
 
-// run writes the generation until it fails or is canceled. It returns nil after the last round of a stop, or when all modules have
-// moved away.
+// run writes the full copy, or continues an existing backup, and then uploads changes until it fails or is canceled. It returns nil
+// after the final upload of a clean stop, or when all modules have moved away.
 func (s *stream) run(ctx context.Context) error {
 	start, startedAt := s.writeFullCopy, time.Now()
 	if s.mayBePublished.Load() {
@@ -86,7 +87,7 @@ func (s *stream) run(ctx context.Context) error {
 	}
 }
 
-// writeFullCopy writes all pages of a new generation, catches up with the changes made meanwhile, and publishes the generation.
+// writeFullCopy uploads all database pages, and then the changes made meanwhile. Finally it makes the copy available to restores.
 func (s *stream) writeFullCopy(ctx context.Context) error {
 	if err := s.shared.failures.retry(ctx, taskFullCopy, s.prepareFullCopy); err != nil {
 		return err
@@ -117,8 +118,8 @@ func (s *stream) writeFullCopy(ctx context.Context) error {
 	return nil
 }
 
-// prepareFullCopy deletes unfinished copies, and records the new generation in the state files. It fails while the target is
-// unreachable, so that no full copy occupies the local disk during an outage.
+// prepareFullCopy deletes unfinished copies, and records the new copy in the data dir. It fails while the backup storage is
+// unreachable, so that no buffered copy occupies the local disk during an outage.
 func (s *stream) prepareFullCopy(ctx context.Context) error {
 	if s.shared.Replaced() {
 		return permanentError{errReplaced}
@@ -139,7 +140,7 @@ func (s *stream) prepareFullCopy(ctx context.Context) error {
 	return err
 }
 
-// resume checks that the generation in the target is unchanged since the last clean stop.
+// resume prepares to continue an existing backup. It checks that the backup is unchanged since the node's last clean stop.
 func (s *stream) resume(ctx context.Context) error {
 	return s.shared.failures.retry(ctx, taskRounds, func(ctx context.Context) error {
 		g, err := readUsableGeneration(ctx, s.shared.Target, s.generation.ID)
@@ -160,14 +161,14 @@ func (s *stream) resume(ctx context.Context) error {
 	})
 }
 
-// detectSharedDisk records whether the target is a folder on the same disk as the data dir.
+// detectSharedDisk records whether the backup goes to a folder on the same disk as the data dir.
 func (s *stream) detectSharedDisk(ctx context.Context) error {
 	same, err := s.shared.Target.SharesDisk(ctx, s.shared.DataDir)
 	s.shared.targetOnDataDisk.Store(same)
 	return err
 }
 
-// checkLastRound checks that the newest round in the target is the last round that this node has written.
+// checkLastRound checks that the backup g ends with the last batch of changes that this node has uploaded.
 func (s *stream) checkLastRound(ctx context.Context, g *archive.Generation) error {
 	span, err := g.Span(ctx)
 	switch _, last := s.rounds.snapshot(); {
@@ -208,7 +209,7 @@ func (s *stream) writeRound(ctx context.Context, t task) error {
 		if s.shared.Replaced() {
 			return permanentError{errReplaced}
 		}
-		// Departures are written first. Without them, a restore would stop at the last round of a module that has moved away.
+		// Record moved modules first. Otherwise a restore would stop at the last upload of a module that has moved away.
 		err := s.moves.writeDepartures(ctx)
 		if err == nil {
 			err = s.checkTargetSpace(replicas)
@@ -225,7 +226,8 @@ func (s *stream) writeRound(ctx context.Context, t task) error {
 	})
 }
 
-// checkTargetSpace fails if the target is on the data dir's disk, and the spooled round would take space that the modules need.
+// checkTargetSpace fails if the next upload would use disk space that the modules need. That can happen only if the backup folder is
+// on the same disk as the data dir.
 func (s *stream) checkTargetSpace(replicas []*moduleReplica) error {
 	if !s.shared.targetOnDataDisk.Load() {
 		return nil
@@ -240,8 +242,8 @@ func (s *stream) checkTargetSpace(replicas []*moduleReplica) error {
 	return nil
 }
 
-// writeLastRound writes the last changes of the closed stores. It then records that round in the state files, so that the next start
-// can resume the generation.
+// writeLastRound uploads the final changes of the closed stores. It then records in the data dir where the backup ends, so that the
+// next start needs no new full copy.
 func (s *stream) writeLastRound(ctx context.Context) error {
 	if err := s.writeRound(ctx, taskRounds); err != nil {
 		return err
@@ -254,13 +256,13 @@ func (s *stream) writeLastRound(ctx context.Context) error {
 	})
 }
 
-// abandon cancels the stream. For the lag, all commits from since on count as missing.
+// abandon cancels this writer. All commits from the time since onward count as not backed up.
 func (s *stream) abandon(since time.Time) {
 	s.rounds.abandon(since)
 	s.cancel(errOutdated)
 }
 
-// hasAllModules reports whether the generation covers the modules of all given stores.
+// hasAllModules reports whether this writer backs up the modules of all given stores.
 func (s *stream) hasAllModules(stores map[string]*storage.DB) bool {
 	for module := range stores {
 		if s.rounds.findReplica(module) == nil {
@@ -270,7 +272,7 @@ func (s *stream) hasAllModules(stores map[string]*storage.DB) bool {
 	return true
 }
 
-// rotationReason returns why a new generation should replace this one, or "" if there is no reason.
+// rotationReason returns why the backup should begin again with a new full copy, or "" if there is no reason.
 func (s *stream) rotationReason() string {
 	_, last := s.rounds.snapshot()
 	now, began := time.Now(), s.beganUnixMilli.Load()
@@ -282,13 +284,14 @@ func (s *stream) rotationReason() string {
 	case last.TXID > s.shared.limits.maxGenerationRounds:
 		return fmt.Sprintf("the current generation has more than %d rounds", s.shared.limits.maxGenerationRounds)
 	case last.At.Sub(time.UnixMilli(began)) > s.shared.limits.maxGenerationAge:
-		// measured at the last round, so that an idle node keeps its generation
+		// The age is measured at the last upload, so that an idle node makes no new full copy.
 		return "the current generation has reached its maximum age"
 	}
 	return ""
 }
 
-// readUsableGeneration reads a published generation. It returns nil and no error if the generation is missing or unreadable.
+// readUsableGeneration reads the metadata of the backup with the given ID. It returns nil and no error if that backup is missing,
+// unfinished or unreadable.
 func readUsableGeneration(ctx context.Context, root *target.Target, id archive.ID) (*archive.Generation, error) {
 	g, err := archive.Read(ctx, root, id)
 	if _, unreadable := errors.AsType[*archive.UnreadableError](err); unreadable || errors.Is(err, fs.ErrNotExist) {

@@ -17,14 +17,14 @@ import (
 	"holon/transport/wake"
 )
 
-// StopTimeout limits how long [Writer.Stop] tries to write the last round.
+// StopTimeout limits how long [Writer.Stop] tries to upload the final changes.
 const StopTimeout = 2 * time.Second
 
 // Params are the settings and dependencies of a Writer.
 type Params struct {
 	Node, Release, DataDir string
 	Target                 *target.Target
-	// Interval is the time between two rounds (backup.every). Retention is how far back a restore can go (backup.keep).
+	// Interval is the time between two uploads of changes (backup.every). Retention is how far back a restore can go (backup.keep).
 	Interval, Retention time.Duration
 	// MinFree is the number of bytes that must stay free on the data dir's disk.
 	MinFree int64
@@ -32,17 +32,18 @@ type Params struct {
 	ClusterID func() string
 	// Replaced reports whether another node has taken over this node's modules. The Writer then stops writing.
 	Replaced func() bool
-	// ClockJumped reports whether the system clock has jumped. While it returns true, no generation expires.
+	// ClockJumped reports whether the system clock has jumped. While it returns true, no old backup expires.
 	ClockJumped func() bool
 	Moves       func() Moves
-	// Topology returns the node's topology.Record as JSON.
+	// Topology returns a description of the cluster's nodes and stores, which is saved with the backup. It is a topology.Record as
+	// JSON.
 	Topology func() json.RawMessage
 	Log      *slog.Logger
 }
 
-// Moves describes the moves of modules that the node has taken part in.
+// Moves describes which modules have moved to or from this node.
 type Moves struct {
-	// Records are the node's move records as JSON. They are stored in the backup, and a restore writes them back.
+	// Records lists the node's module moves as JSON. The list is stored in the backup, and a restore writes it back.
 	Records json.RawMessage
 	// Destinations maps each module that has moved away to the node that received it.
 	Destinations map[string]string
@@ -50,15 +51,16 @@ type Moves struct {
 
 // limits holds the thresholds and intervals that are not configurable. Tests use smaller values.
 type limits struct {
-	// A new generation begins when the current one exceeds one of the next three limits.
+	// The backup begins again with a new full copy when it exceeds one of the next three limits.
 	maxGenerationAge    time.Duration
 	maxGenerationRounds ltx.TXID
 	maxClockSetback     time.Duration
 	compactionLevels    [2]compactionLevel
-	// pollInterval is the time between two checks for work that is due. These checks send no request to the target.
+	// pollInterval is how often the background goroutines check for work that is due. These checks send no request to the backup
+	// storage.
 	pollInterval time.Duration
-	// checkInterval is the time between two checks that the target still has the generation. idleCheckInterval replaces it while no
-	// rounds are written. retentionInterval is the time between two searches for expired generations.
+	// checkInterval is how often the node checks that its backup has not been deleted. idleCheckInterval applies instead while nothing
+	// is uploaded. retentionInterval is how often the node searches for expired backups.
 	checkInterval, idleCheckInterval, retentionInterval time.Duration
 }
 
@@ -68,7 +70,7 @@ var defaultLimits = limits{
 	pollInterval:     time.Second, checkInterval: 30 * time.Second, idleCheckInterval: 10 * time.Minute, retentionInterval: time.Hour,
 }
 
-// sharedState holds the settings, state files, metrics and signals that all parts of a Writer use.
+// sharedState holds the settings, metrics and signals that all components of a Writer use, and their cache of the MODULE.backup files.
 type sharedState struct {
 	Params
 
@@ -76,9 +78,10 @@ type sharedState struct {
 	states       *stateFiles
 	failures     *failureTracker
 	writtenBytes prometheus.Counter
-	// targetOnDataDisk is true if the target is a folder on the same disk as the data dir.
+	// targetOnDataDisk is true if the backup goes to a folder on the same disk as the data dir.
 	targetOnDataDisk atomic.Bool
-	// changed is sent when a module or a stream is added or removed. stopping is closed when the streams must write their last round.
+	// changed signals that a module or a generationWriter was added or removed. stopping is closed when the writers must upload their
+	// final changes.
 	changed  wake.Signal
 	stopping chan struct{}
 }
@@ -116,15 +119,15 @@ func New(p Params, r prometheus.Registerer) (*Writer, error) {
 	return w, w.registerMetrics(r)
 }
 
-// AddStore includes a module's SQLite store in the backup, and ignores a store on PostgreSQL. Call it each time the module starts, as
-// soon as the cluster has agreed that this node holds the module's data. It does not wait for the target.
+// AddStore includes a module's SQLite database in the backup, without waiting for an upload. It ignores a database on PostgreSQL. Call
+// it each time the module starts, as soon as the cluster has agreed that this node holds the module's data.
 func (w *Writer) AddStore(ctx context.Context, db *storage.DB) {
 	if w != nil && !db.Shared() {
 		w.planner.addStore(ctx, db)
 	}
 }
 
-// RecordMove ends the backup of a module that has moved to another node. The move is written to the target in the background.
+// RecordMove ends the backup of a module that has moved to another node. The move is recorded in the backup in the background.
 func (w *Writer) RecordMove(module, to string) {
 	if w == nil {
 		return
@@ -158,8 +161,8 @@ func (w *Writer) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop writes the last round within StopTimeout, and closes the target. Call it after the stores are closed, even if Start was never
-// called.
+// Stop uploads the final changes within StopTimeout, and closes the backup storage. Call it after the stores are closed, even if Start
+// was never called.
 func (w *Writer) Stop(ctx context.Context) {
 	if w == nil {
 		return

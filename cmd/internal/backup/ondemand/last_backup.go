@@ -11,8 +11,8 @@ import (
 	"holon/cmd/internal/datadir"
 )
 
-// lastBackupFile records where and when the last backup was taken. A running node writes it to its own folder, and a backup of stopped
-// modules writes it to the data dir.
+// lastBackupFile records where and when the last backup was taken. A running node writes this file in the node's folder. A backup of
+// stopped modules writes it at the top of the data dir.
 const lastBackupFile = "backup.json"
 
 // writeLastBackup passes the JSON of last to writeFile. A failure is only logged, because the backup itself is valid.

@@ -18,8 +18,9 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// AdviseRestore adds the command that restores a backup to an error about damaged data. It returns other errors unchanged. If the
-// backup has more modules than stores, the command restores only those in stores, because the others belong to another node.
+// AdviseRestore adds the suitable restore command to an error about damaged data. It returns other errors unchanged.
+//
+// The command restores only the given modules, because any other module in the backup belongs to another node.
 func AdviseRestore(err error, dir string, stores []string) error {
 	if unfinished, ok := errors.AsType[*storage.UnfinishedRestoreError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(),
@@ -43,8 +44,8 @@ func AdviseRestore(err error, dir string, stores []string) error {
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + fileAdvice + newStoreAdvice(err)}
 }
 
-// AdviseMoved explains a store that is missing because "holon backup --move" has moved it away, and adds how to continue. It returns
-// other errors unchanged.
+// AdviseMoved explains the error about a missing database, if "holon backup --move" has moved that database away. The new error states
+// how to continue. Other errors are returned unchanged.
 func AdviseMoved(err error, s *settings.Settings) error {
 	lost, ok := errors.AsType[*storage.LostStoreError](err)
 	if !ok || lost.Server != "" {
@@ -75,7 +76,8 @@ func onlyFlagModules(dir string, modules []string) []string {
 	return modules
 }
 
-// newStoreAdvice explains how to start without the missing data. It returns "" unless err is about a lost or an exchanged store.
+// newStoreAdvice returns advice on how to start a module with the flag --new-store. It returns "" unless err means that the module's
+// database is missing, or was swapped for another database.
 func newStoreAdvice(err error) string {
 	lost, isLost := errors.AsType[*storage.LostStoreError](err)
 	other, isOther := errors.AsType[*storage.OtherStoreError](err)
@@ -99,11 +101,11 @@ func RestoreCommand(from, dir string, only []string) string {
 	return command
 }
 
-// databaseAddressPattern splits the result of postgres.Config.Where into host, port and database name.
+// databaseAddressPattern splits a PostgreSQL address of the form host:port/database into its three parts.
 var databaseAddressPattern = regexp.MustCompile(`^(.*?)(:\d+/)(.*)$`)
 
-// databaseURL converts the result of postgres.Config.Where into a quoted URL for --database. The host may be the path of a socket, so
-// it is escaped.
+// databaseURL converts host:port/database into a shell-quoted URL for the flag --database. The host is escaped, because it may be the
+// path of a socket.
 func databaseURL(where string) string {
 	if m := databaseAddressPattern.FindStringSubmatch(where); m != nil {
 		encode := strings.NewReplacer("%", "%25", "/", "%2F", "@", "%40", "?", "%3F").Replace
@@ -112,8 +114,8 @@ func databaseURL(where string) string {
 	return terminal.ShellQuote("postgres://USER@" + where)
 }
 
-// continuousRestoreCommand returns the command that restores the modules from their continuous backup. It returns "" unless all their
-// state files name the same backup.
+// continuousRestoreCommand returns the command that restores the modules from their continuous backup. It returns "" unless all the
+// modules are backed up to the same address.
 func continuousRestoreCommand(dataDir string, modules []string) string {
 	if len(modules) == 0 {
 		return ""
@@ -132,7 +134,7 @@ func continuousRestoreCommand(dataDir string, modules []string) string {
 	return RestoreCommand(from, dataDir, nil)
 }
 
-// continuousAddress returns ADDRESS/NODE of a module's continuous backup, or "" if the module has none.
+// continuousAddress returns the address of the node's folder in a module's continuous backup, or "" if the module has no such backup.
 func continuousAddress(dataDir, module string) string {
 	state, err := archive.ReadModuleState(dataDir, module)
 	if err != nil || state.To == "" || state.Generation == "" {

@@ -30,7 +30,8 @@ type Params struct {
 	Folder *datadir.NodeDir
 	// Stores returns the stores of the modules that the node currently runs.
 	Stores func() []*storage.DB
-	// Topology returns the node's topology.Record as JSON.
+	// Topology returns a description of the cluster's nodes and stores, which is saved with the backup. It is a topology.Record as
+	// JSON.
 	Topology func() json.RawMessage
 	// Ready reports whether the node is neither starting nor stopping.
 	Ready func() bool
@@ -48,7 +49,7 @@ type Manager struct {
 	// lastFailure describes the last attempt if it failed. It is nil after a successful backup.
 	lastFailure atomic.Pointer[admin.BackupFault]
 
-	// running counts the backups in progress. Stop cancels stopped, which cancels those backups.
+	// running counts the backups in progress. stopped is a context that the method Stop cancels, which aborts those backups.
 	running wake.InFlight
 	stopped context.Context
 	stop    context.CancelFunc

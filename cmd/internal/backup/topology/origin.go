@@ -17,22 +17,24 @@ import (
 // originFormat is the version of MODULE.restored that this release writes. It is also the newest version that it reads.
 const originFormat = 1
 
-// Origin records which backup a restored store comes from. The node uses it at its first start with that store.
+// Origin records which backup a module's database was restored from. The node reads it when it first starts the module after the
+// restore.
 type Origin struct {
 	formats.Mark
 	// StoreID is the ID that the restore gave the store. If the module has another store now, the Origin does not apply.
 	StoreID string    `json:"store_id"`
 	TakenAt time.Time `json:"taken_at"`
-	// Nodes and Peers are copied from the backup's Record.
+	// Nodes names the nodes that had used the backed-up data dir. Peers are the gossip addresses of the other nodes at that time.
 	Nodes []string `json:"nodes,omitempty"`
 	Peers []string `json:"peers,omitempty"`
 	// NamedByOperator is true if the operator selected this module with --only.
 	NamedByOperator bool `json:"named,omitempty"`
 }
 
-// Replaces reports whether the restored store is meant to replace the module's data on the given node. That is true for the nodes that
-// the backup comes from. Any other node has received the module after the backup. If the backup names no node, Replaces is always
-// true.
+// Replaces reports whether the restored database is meant to replace the module's data on the given node.
+//
+// That is true for the nodes that the backup comes from, and for all nodes if the backup names none. Any other node can only have
+// received the module after the backup was taken.
 func (o Origin) Replaces(node string) bool {
 	return len(o.Nodes) == 0 || slices.Contains(o.Nodes, node)
 }
@@ -49,8 +51,10 @@ func (o Origin) Write(dataDir, module string) error {
 	return err
 }
 
-// ReadOrigins returns the Origin of each given module that was restored and has not started since. It adds the data dir's own nodes to
-// a non-empty Origin.Nodes, because the restore has replaced their data too.
+// ReadOrigins returns, for each newly restored module, which backup its data comes from. It omits modules that have started since
+// their restore.
+//
+// The data dir's own nodes are added to a non-empty Origin.Nodes, because the restore has replaced their data too.
 func ReadOrigins(dataDir string, modules []string) (map[string]Origin, error) {
 	origins := map[string]Origin{}
 	for _, module := range modules {
@@ -74,7 +78,7 @@ func ReadOrigins(dataDir string, modules []string) (map[string]Origin, error) {
 	return origins, nil
 }
 
-// RemoveOrigin removes the origin of a module, if there is one.
+// RemoveOrigin deletes the file MODULE.restored, which records the backup that a module was restored from. A missing file is ignored.
 func RemoveOrigin(dataDir, module string) {
 	_ = os.Remove(originPath(dataDir, module)) // a file that remains only makes the node search for its old peers again
 }

@@ -18,7 +18,8 @@ import (
 	"holon/modules/storage"
 )
 
-// Record describes the cluster as a data dir had recorded it when a backup was taken.
+// Record describes the cluster at the time of a backup: its nodes, their addresses, and the modules' databases and moves. It holds
+// only what the backed-up data dir had stored.
 type Record struct {
 	// Cluster is the ID of the data dir's cluster. It may be empty if the cluster uses a shared secret.
 	Cluster string `json:"cluster,omitempty"`
@@ -38,8 +39,10 @@ type Store struct {
 	Server string `json:"server,omitempty"`
 }
 
-// Capture returns the Record of a data dir as JSON. A running node passes its current peers, because it saves them to disk only after
-// a delay. An unreadable file does not fail the backup, because a backup with an incomplete record is better than none.
+// Capture describes the cluster of a data dir for a backup, and returns that Record as JSON. A running node passes its current peers,
+// because it saves them to disk only after a delay.
+//
+// Unreadable files are skipped, because a backup with an incomplete description is better than no backup.
 func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage {
 	r := Record{Nodes: nodeNames(dataDir), Stores: map[string]Store{}}
 	r.Cluster, _ = datadir.ClusterIDFile{DataDir: dataDir}.Get() // the ID is only used for advice after a restore
@@ -73,7 +76,7 @@ func nodeNames(dataDir string) (names []string) {
 	return names
 }
 
-// Parse decodes and validates the result of Capture. Empty text yields an empty Record.
+// Parse decodes and validates the description of the cluster that is stored in a backup. Empty text yields an empty Record.
 func Parse(text json.RawMessage) (Record, error) {
 	r := Record{Stores: map[string]Store{}}
 	if len(text) == 0 {
@@ -90,15 +93,16 @@ func Parse(text json.RawMessage) (Record, error) {
 	return r, nil
 }
 
-// OmittedModules returns the sorted names of the recorded modules that are not in modules.
+// OmittedModules returns the sorted names of the modules that have a store in r, but are not in the given list.
 func (r Record) OmittedModules(modules []string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Stores)), func(m string) bool { return slices.Contains(modules, m) })
 }
 
-// Restore writes the record to a data dir, after the databases of the restored modules are in place. It is safe to call twice.
+// Restore writes the backup's information about stores and module moves to a data dir. Call it after the restored databases are in
+// place. It is safe to call twice.
 //
-// For each module that was not restored, it records the store ID, unless the data dir already has that module's database or store
-// record. A node then refuses to start that module with an empty store.
+// It saves the store ID of each module that was not restored, so that no node starts such a module with an empty database. It skips a
+// module whose database or store ID is in the data dir already.
 func (r Record) Restore(dataDir, release string, restored []string) error {
 	for _, module := range r.OmittedModules(restored) {
 		if exists(filepath.Join(dataDir, storage.RecordFileOf(module))) || exists(filepath.Join(dataDir, storage.FileOf(module))) {

@@ -1,17 +1,17 @@
 // Package moves records on disk which modules have moved to or from a data dir. It also performs the durable steps of a move, on both
-// the source and the target. It uses no network: package node/move has the protocol.
+// the source node and the target node. It uses no network: package node/move has the protocol.
 //
-// A [Journal] is one node's access to the [Records]. steps.go has the steps of an ordinary move, and force.go those of holon move
-// --force. A [Placement] is the list of modules that a node runs, once the records have corrected its -m flag. [Restore] puts the
-// records from a backup back.
+// A [Journal] is one node's access to the [Records] of these moves. steps.go has the steps of an ordinary move, and force.go has the
+// steps of "holon move --force". A [Placement] lists the modules that a node runs: the modules of its -m flag, adjusted for the moves.
+// [Restore] puts the records from a backup back.
 //
 // # Files
 //
-//	moves.json          the records of all nodes of the data dir
-//	incoming/order.db   a copy that is being received, or that is complete and waits for the hand-over
-//	moved/order.db      the last copy of a module that has moved away
+//   - moves.json holds the records of all nodes of the data dir.
+//   - incoming/MODULE.db is a copy that is being received, or that is complete and waits until the source gives the module up.
+//   - moved/MODULE.db is the last copy of a module that has moved away.
 //
-// The file order.store, which holds the store's ID, stays when the module leaves. So an older release without moves notices that the
+// The file MODULE.store, which holds the store's ID, stays when the module leaves. So an older release without moves notices that the
 // store is missing, and refuses to start.
 //
 // # Crashes

@@ -16,8 +16,8 @@ import (
 	"holon/transport/formats"
 )
 
-// These folders of a data dir hold copies of databases that no module opens. incomingDir has those that are arriving, and MovedDir
-// those of modules that have left.
+// These folders of a data dir hold copies of databases that no module opens. incomingDir holds the copies that are being received.
+// MovedDir holds the last copies of modules that have moved away.
 const (
 	incomingDir = "incoming"
 	MovedDir    = "moved"
@@ -26,7 +26,8 @@ const (
 // storeSuffixes lists the endings of a store's files: "" for the database file, and then those of its SQLite journals.
 var storeSuffixes = append([]string{""}, storage.Suffixes[:]...)
 
-// dataDir performs the file operations of moves. Files that root creates are given to the owner of the data dir.
+// dataDir performs the file operations for moving a module between nodes. If root creates a file, the owner of the data dir becomes
+// its owner.
 type dataDir struct {
 	path string
 	// onChange is called after each file operation. Tests set it to capture every state that a crash can leave.
@@ -52,9 +53,10 @@ func exists(path string) bool {
 	return !errors.Is(err, fs.ErrNotExist)
 }
 
-// reconcileWithFiles corrects the stored records by checking where the files are. The record of an interrupted step becomes its
-// outcome if the file was renamed, and is dropped otherwise. Records that a restore, a backup or --new-store has made obsolete are
-// dropped too.
+// reconcileWithFiles corrects the stored records of module moves, by checking where the database files really are.
+//
+// A step that a crash has interrupted counts as done if its file was renamed. Otherwise its record is dropped. Records that a restore,
+// a backup or the flag --new-store has made obsolete are dropped too.
 func (d dataDir) reconcileWithFiles(stored Records) Records {
 	all := append(Records(nil), stored...)
 	for _, r := range stored {
@@ -98,7 +100,7 @@ func (d dataDir) wasMovedByBackup(storeID string) bool {
 	return aside != ""
 }
 
-// reportChange calls onChange if the operation has succeeded, and returns err.
+// reportChange calls the test hook onChange if err is nil. It returns err.
 func (d dataDir) reportChange(err error) error {
 	if d.onChange != nil && err == nil {
 		d.onChange()
@@ -202,8 +204,8 @@ func (d dataDir) moveStore(from, to string) error {
 	return nil
 }
 
-// recordStoreID saves the ID of a module's store in the data dir. Unlike storage.RecordStore, it does not make the cluster prefer this
-// store to others.
+// recordStoreID saves the ID of a module's database in the data dir. Unlike storage.RecordStore, it does not make the cluster prefer
+// this database to other databases of the module.
 func (d dataDir) recordStoreID(module, storeID string) error {
 	return d.reportChange(storage.RecordServerStore(d.path, module, storeID, ""))
 }
@@ -227,9 +229,10 @@ func (d dataDir) readRecords() (Records, error) {
 	return file.Moves, nil
 }
 
-// previousNodeName returns the name that this node had before its host name changed, or "" if there is none. That happens when a
-// container is recreated on the same volume. It searches the records for a node that has the same -m flag and another host name, and
-// is not running.
+// previousNodeName returns the name that this node had before its host name changed, or "" if there is none. The host name changes
+// when a container is recreated on the same volume.
+//
+// The previous name belongs to a recorded node that has another host name, is configured with the same modules, and is not running.
 func (d dataDir) previousNodeName(all Records, self Node) string {
 	if len(all.OfNode(self.Name)) > 0 {
 		return ""
@@ -240,7 +243,8 @@ func (d dataDir) previousNodeName(all Records, self Node) string {
 	return r.Node.Name
 }
 
-// removeOldCopy deletes the module's copy in MovedDir, if the same store has moved back and is in place.
+// removeOldCopy deletes the copy that a module left behind when it moved away. It does so only if the same database has moved back and
+// is in place.
 func (d dataDir) removeOldCopy(all Records, module string) error {
 	r, cameBack := all.findLast(func(r Record) bool { return r.Module == module && r.State == StateTakenOver && r.Kind == KindCopy })
 	if !cameBack || !exists(d.livePath(module)) || d.hasCopyOfOtherStore(module, r.StoreID) {
@@ -249,8 +253,8 @@ func (d dataDir) removeOldCopy(all Records, module string) error {
 	return d.removeStore(d.movedPath(module))
 }
 
-// clearMovedPath frees the module's path in MovedDir for a new copy of the given store. It deletes an older copy of the same store. A
-// copy of another store is moved to a folder for replaced files instead.
+// clearMovedPath makes room for the copy that a module leaves behind when it moves away. An older copy with the same store ID is
+// deleted. A copy with another ID is moved to a folder for replaced files.
 func (d dataDir) clearMovedPath(module, storeID string) error {
 	moved := d.movedPath(module)
 	if err := d.mkdir(filepath.Dir(moved)); err != nil {
@@ -266,7 +270,8 @@ func (d dataDir) clearMovedPath(module, storeID string) error {
 	return d.moveStore(moved, filepath.Join(d.path, replacedDir, storage.FileOf(module)))
 }
 
-// hasCopyOfOtherStore reports whether MovedDir holds a file of the module that has another store ID, or whose ID cannot be read.
+// hasCopyOfOtherStore reports whether the copy that a module left behind in MovedDir is of another database than storeID. A copy whose
+// ID cannot be read counts as another database.
 func (d dataDir) hasCopyOfOtherStore(module, storeID string) bool {
 	if !exists(d.movedPath(module)) {
 		return false

@@ -12,19 +12,19 @@ import (
 	"holon/modules/storage/eventlog"
 )
 
-// SpareCopy is a complete copy of a module's data that no node serves.
+// SpareCopy is a complete but unused copy of a module's database, which a move has left on this node.
 type SpareCopy struct {
 	Path  string
 	Bytes int64
 	// ModTime is when the copy was last written.
 	ModTime time.Time
-	// Move is the record of the move that left the copy here: StateCopyComplete on a target, StateHandedOver on a source. It is the
-	// zero Record if no such record remains.
+	// Move describes the move that left the copy here. Its state is StateCopyComplete if the module was arriving, and StateHandedOver
+	// if the module has left. It is zero if that move is no longer recorded.
 	Move Record
 }
 
-// FindSpareCopy returns the copy from which ForceTakeOver would start a module. It prefers a complete copy in incomingDir to the copy
-// in MovedDir. If there is neither, it returns an *exit.Error.
+// FindSpareCopy returns the unused copy of a module's database that a forced move would start from. It prefers a completely received
+// copy to the copy left by a move away. If there is neither, it returns an *exit.Error.
 func (j *Journal) FindSpareCopy(module string) (SpareCopy, error) {
 	all, err := Read(j.dir.path)
 	if err != nil {
@@ -52,10 +52,10 @@ func (j *Journal) findSpareCopy(all Records, module string) (SpareCopy, error) {
 	return s, nil
 }
 
-// ForceTakeOver records that this node runs a module, although no source has handed it over.
+// ForceTakeOver records that this node runs a module from now on, without the consent of the module's previous node.
 //
-// For KindCopy it installs the SpareCopy as a new store. As after a restore, the cluster then prefers that store to the previous one.
-// The other kinds change only the records.
+// For KindCopy it installs the unused copy from FindSpareCopy under a new store ID. As after a restore, the cluster then prefers that
+// store to the previous store. For the other kinds it changes only the records.
 func (j *Journal) ForceTakeOver(ctx context.Context, move Record) error {
 	move.Forced, move.To = true, j.self.Name
 	move = j.ownRecord(move, stateForcing)
@@ -82,10 +82,12 @@ func (j *Journal) ForceTakeOver(ctx context.Context, move Record) error {
 	})
 }
 
-// errCopyUnusable means that a spare copy could not be turned into a new store. The copy and the records are unchanged.
+// errCopyUnusable means that a forced move could not turn a leftover copy into the module's database. The copy and the records are
+// unchanged.
 var errCopyUnusable = errors.New("cannot be used as a new store")
 
-// finishForce performs the steps of ForceTakeOver that follow the recorded intent. It writes the resulting records and returns them.
+// finishForce installs the leftover copy of a module's database, after the start of a forced move was recorded. It writes the
+// resulting records and returns them.
 func (j *Journal) finishForce(ctx context.Context, all Records, move Record) (Records, error) {
 	storeID, from, err := j.assignNewStoreID(ctx, all, move.Module)
 	if err != nil {
@@ -101,8 +103,8 @@ func (j *Journal) finishForce(ctx context.Context, all Records, move Record) (Re
 	return all, j.writeRecords(all)
 }
 
-// assignNewStoreID gives the spare copy a new store ID, because the original store may still exist somewhere, with newer data. Opening
-// the copy also merges any SQLite journal into the file.
+// assignNewStoreID gives the leftover copy of a module's database a new ID, because the original may still exist somewhere, with newer
+// data. Opening the copy also merges any SQLite journal into the file.
 func (j *Journal) assignNewStoreID(ctx context.Context, all Records, module string) (storeID, path string, err error) {
 	s, err := j.findSpareCopy(all, module)
 	if err != nil {

@@ -20,25 +20,25 @@ import (
 )
 
 const (
-	// FileName is the file in the data dir that holds the records.
+	// FileName is the file in the data dir that records which modules have moved between nodes.
 	FileName = "moves.json"
-	// formatVersion is the format in which that file is written, and the newest one that can be read.
+	// formatVersion is the version of moves.json that this release writes. It is also the newest version that it reads.
 	formatVersion = 1
-	// lockFileName is the lock that lets only one process at a time change the records. It cannot clash with a module's lock, because
-	// no module name begins with a dot.
+	// lockFileName is the lock file that lets only one process at a time change moves.json. It cannot clash with a module's lock file,
+	// because no module name begins with a dot.
 	lockFileName = ".moves.lock"
-	// lockTimeout is how long a step waits while another process holds that lock.
+	// lockTimeout is how long to wait while another process holds the lock on moves.json.
 	lockTimeout = 5 * time.Second
 )
 
-// journalFile is the content of the file FileName.
+// journalFile is the content of moves.json.
 type journalFile struct {
 	formats.Mark
 	Moves Records `json:"moves"`
 }
 
-// Journal gives one node access to the records of its data dir. Each method reads the records from disk, and each change is durable
-// when the method returns. A Journal is safe for concurrent use, and so are Journals of several processes on one data dir.
+// Journal reads and writes one node's records of module moves in the data dir. Each method reads the records from disk, and each
+// change is durable when the method returns. A Journal is safe for concurrent use, even if several processes share the data dir.
 type Journal struct {
 	dir     dataDir
 	self    Node
@@ -52,7 +52,7 @@ func Open(dir string, self Node, release string) *Journal {
 	return &Journal{dir: dataDir{path: dir}, self: self, release: release}
 }
 
-// Read returns the valid records of all nodes of a data dir. It writes nothing.
+// Read returns the module moves of all nodes of a data dir, corrected for steps that a crash has interrupted. It writes nothing.
 func Read(dir string) (Records, error) {
 	d := dataDir{path: dir}
 	stored, err := d.readRecords()
@@ -62,7 +62,7 @@ func Read(dir string) (Records, error) {
 	return d.reconcileWithFiles(stored).without(func(r Record) bool { return r.State == stateForcing }), nil
 }
 
-// Records returns this node's records.
+// Records returns the module moves that this node has recorded.
 func (j *Journal) Records() (Records, error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
@@ -82,15 +82,16 @@ func (j *Journal) HasDatabaseFile(module string) bool { return exists(j.dir.live
 type StartParams struct {
 	// ProgramModules lists all modules of the program.
 	ProgramModules []string
-	// NewStores lists the modules named by --new-store. They run here even if they were handed over.
+	// NewStores lists the modules named by the flag --new-store. Their moves to other nodes are forgotten, so that they can run here
+	// again.
 	NewStores []string
 	// IsFirstStart is true if no node with this name has started in the data dir before.
 	IsFirstStart bool
 	Log          *slog.Logger
 }
 
-// Start finishes the steps that a crash has interrupted, and returns the modules that this node is to run. It writes nothing in a data
-// dir that has never been part of a move.
+// Start returns the modules that this node is to run. It first finishes any step of a module move that a crash has interrupted. It
+// writes nothing in a data dir that has never been part of a move.
 func (j *Journal) Start(ctx context.Context, p StartParams) (Placement, error) {
 	d := j.dir
 	if !exists(filepath.Join(d.path, FileName)) && !exists(filepath.Join(d.path, incomingDir)) {
@@ -133,15 +134,15 @@ func (j *Journal) PreviewPlacement(programModules []string) (Placement, error) {
 	return all.Placement(j.self, programModules), err
 }
 
-// MarkRefused records that the cluster has refused this node's data of modules that had moved here. The node's next start omits these
-// modules, unless -m or --new-store names them. Their files stay.
+// MarkRefused records that the cluster has rejected this node's data of the given modules, which had moved here. Their files stay. The
+// node's next start omits these modules, unless the flag -m or --new-store names them.
 func (j *Journal) MarkRefused(modules []string) error {
 	return j.updateOwnRecords(func(r *Record) {
 		r.Refused = r.Refused || r.State == StateTakenOver && slices.Contains(modules, r.Module)
 	})
 }
 
-// finishInterruptedSteps performs the file operations that are still outstanding for each record, and returns the updated records.
+// finishInterruptedSteps completes the file operations of module moves that a crash has interrupted. It returns the updated records.
 func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *slog.Logger) (_ Records, err error) {
 	d := j.dir
 	for _, r := range all.InState(stateForcing) {
@@ -174,7 +175,7 @@ func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *
 	return all, nil
 }
 
-// removePartialCopies deletes the copies that were still being received when their node stopped.
+// removePartialCopies deletes the incomplete database copies that a node was still receiving when it stopped.
 func (j *Journal) removePartialCopies() error {
 	entries, _ := os.ReadDir(filepath.Join(j.dir.path, incomingDir)) // a missing folder means that there are no copies
 	for _, e := range entries {
@@ -214,7 +215,8 @@ func (j *Journal) updateOwnRecords(change func(*Record)) error {
 	})
 }
 
-// update applies change to the reconciled records under the lock. It writes the result if that differs from the file.
+// update changes moves.json under its lock. change receives the records after they were corrected to match the database files. The
+// result is written if it differs from the file.
 func (j *Journal) update(change func(Records) (Records, error)) error {
 	return j.withLock(func(stored Records) error {
 		all, err := change(j.dir.reconcileWithFiles(stored))
@@ -225,7 +227,7 @@ func (j *Journal) update(change func(Records) (Records, error)) error {
 	})
 }
 
-// withLock calls step with the records exactly as stored. It locks out other goroutines and other processes meanwhile.
+// withLock calls step with the uncorrected content of moves.json. Meanwhile no other goroutine or process can change that file.
 func (j *Journal) withLock(step func(stored Records) error) (err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

@@ -7,23 +7,25 @@ import (
 	"time"
 )
 
-// Placement lists the modules that a node runs, after the records of moves have corrected its -m flag.
+// Placement lists the modules that a node runs. These are the modules named by its -m flag, plus modules that have moved in, minus
+// modules that have moved out.
 type Placement struct {
 	// Modules lists the modules to run, sorted.
 	Modules []string
-	// MovedIn holds the records of modules that run here although -m does not name them. MovedOut holds the records of modules that -m
-	// names but that do not run here.
+	// MovedIn holds the moves of modules that run here although the -m flag does not name them. MovedOut holds the moves of modules
+	// that the flag names, but that have left.
 	MovedIn, MovedOut Records
-	// Refused holds the records of modules that moved here, but for which the cluster now uses other data.
+	// Refused holds the moves of modules that came here but do not run, because the cluster now uses another database for them.
 	Refused Records
 	// Unfinished holds this node's moves that still need a reply from the other node.
 	Unfinished Records
-	// NotRunning holds the records of modules that moved into the data dir, but that this node does not run. Journal.Start omits those
-	// whose node is running.
+	// NotRunning holds the moves of modules whose data came into this data dir, but that this node does not run. Journal.Start leaves
+	// out the modules of other nodes that are running.
 	NotRunning Records
 }
 
-// Placement returns the modules that the node self runs according to these records. programModules lists all modules of the program.
+// Placement returns the modules that the node self runs once these moves are taken into account. programModules lists all modules of
+// the program.
 func (rs Records) Placement(self Node, programModules []string) Placement {
 	own := rs.OfNode(self.Name)
 	p := Placement{Modules: []string{}, Unfinished: own.Unfinished()}
@@ -55,7 +57,7 @@ func (rs Records) Placement(self Node, programModules []string) Placement {
 	return p
 }
 
-// Messages explains how the placement differs from the -m flag, in one message for each record.
+// Messages explains why the node runs other modules than its -m flag names. It returns one message for each move.
 func (p Placement) Messages() (messages []string) {
 	for _, r := range p.MovedIn {
 		how := "from node " + r.From
@@ -80,7 +82,7 @@ func (p Placement) Messages() (messages []string) {
 	return messages
 }
 
-// DescribeMoveOut returns a sentence that states to which node a module was handed over, and when.
+// DescribeMoveOut returns a sentence that states to which node a module has moved, and when.
 func (r Record) DescribeMoveOut() string {
 	return fmt.Sprintf("%s moved to node %s at %s", r.Module, r.To, r.RecordedAt.Format(time.RFC3339))
 }
@@ -89,7 +91,7 @@ func (r Record) forceCommand() string {
 	return fmt.Sprintf("holon move %s --to %s --force", r.Module, r.Node.Name)
 }
 
-// Log logs how the placement differs from the -m flag, with advice.
+// Log logs why the node runs other modules than its -m flag names, with advice for the operator.
 func (p Placement) Log(log *slog.Logger) {
 	for _, r := range p.MovedIn {
 		log.Info("running a module that has moved here, although -m does not name it", "module", r.Module, "from", r.From, "at", r.RecordedAt)

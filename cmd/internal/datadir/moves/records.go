@@ -25,47 +25,49 @@ const (
 type State string
 
 const (
-	// StateCopyComplete means that the target has all data, and waits to learn whether the source has handed the module over.
+	// StateCopyComplete means that the receiving node has all of the module's data, and waits for the source node to give the module
+	// up.
 	StateCopyComplete State = "whole"
-	// StateTakenOver means that the target runs the module from now on.
+	// StateTakenOver means that the receiving node runs the module from now on.
 	StateTakenOver State = "taken"
-	// StateHandedOver means that the source no longer runs the module.
+	// StateHandedOver means that the source node has given the module up, and no longer runs it.
 	StateHandedOver State = "given"
 
-	// stateHandingOver and stateForcing record the intent to rename a file. They are on disk only during that step, or after a crash.
+	// stateHandingOver and stateForcing mean that a module's database file is about to be renamed. These states are on disk only
+	// during that step, or after a crash.
 	stateHandingOver State = "giving"
 	stateForcing     State = "forcing"
 )
 
-// Node identifies the node that a record belongs to.
+// Node identifies the node that has recorded a module's move.
 type Node struct {
 	Name string `json:"name"`
-	// Host and FlagModules let a node find its records when it restarts under another host name. FlagModules lists the modules of its
-	// -m flag or setting.
+	// Host and FlagModules let a node recognize its own moves when it restarts under another host name. FlagModules lists the modules
+	// that the node is configured to run, by its -m flag or by a setting.
 	Host        string   `json:"host,omitempty"`
 	FlagModules []string `json:"flags,omitempty"`
 }
 
-// Record is the state of one move on one node. For each module, a node has at most one record in StateTakenOver or StateHandedOver. It
-// may also have one in StateCopyComplete.
+// Record describes one move of a module between nodes, as one of the two nodes sees it. For each module, a node has at most one record
+// in StateTakenOver or StateHandedOver. The node may also have a record in StateCopyComplete.
 type Record struct {
 	ID     string `json:"id"`
 	Module string `json:"module"`
 	From   string `json:"from,omitempty"`
 	To     string `json:"to"`
-	// StoreID is empty for KindNoFiles.
+	// StoreID identifies the database that moves. It is empty if the module has no SQLite file (KindNoFiles).
 	StoreID string `json:"store_id,omitempty"`
 	Kind    Kind   `json:"kind"`
 
 	// The Journal sets the following fields.
 
 	State State `json:"state"`
-	// Confirmed is true on the source once the target has taken the module over.
+	// Confirmed is set on the source node once the receiving node has confirmed that it runs the module.
 	Confirmed bool `json:"confirmed,omitempty"`
-	// Forced is true if the module was taken over without a hand-over by a source.
+	// Forced is true if this node took the module without the consent of its previous node.
 	Forced bool `json:"forced,omitempty"`
-	// Refused is true if the module was taken over, but the cluster now uses other data for it. The node then no longer runs the
-	// module unless -m names it.
+	// Refused is true if the module moved here, but the cluster now uses another database for it. The node then runs the module only
+	// if the -m flag names it.
 	Refused    bool      `json:"refused,omitempty"`
 	RecordedAt time.Time `json:"at"`
 	Node       Node      `json:"node"`
@@ -73,7 +75,8 @@ type Record struct {
 	TakeOverIDs []string `json:"took,omitempty"`
 }
 
-// maxTakeOverIDs limits Record.TakeOverIDs. The old IDs let a target confirm a move to a source that was down for a long time.
+// maxTakeOverIDs limits how many earlier moves of a module a node remembers. With their IDs, the node can still confirm a move to a
+// source node that was down for a long time.
 const maxTakeOverIDs = 16
 
 // IsUnfinished reports whether the node still needs a reply from the other node of the move.
@@ -81,10 +84,10 @@ func (r Record) IsUnfinished() bool {
 	return r.State == StateCopyComplete || r.State == StateHandedOver && !r.Confirmed
 }
 
-// isDecided reports whether the record determines where the module runs.
+// isDecided reports whether the move has reached its final state on this node: the module has either arrived or left.
 func (r Record) isDecided() bool { return r.State == StateTakenOver || r.State == StateHandedOver }
 
-// Records is a list of records, oldest first. A backup stores it as JSON, and [Restore] puts it back.
+// Records lists module moves, oldest first. A backup stores the list as JSON, and [Restore] puts it back.
 type Records []Record
 
 // FindByID returns the newest record of the move with this ID.
@@ -92,7 +95,7 @@ func (rs Records) FindByID(id string) (Record, bool) {
 	return rs.findLast(func(r Record) bool { return r.ID == id })
 }
 
-// LastOfModule returns the newest record of a module.
+// LastOfModule returns the record of a module's newest move.
 func (rs Records) LastOfModule(module string) (Record, bool) {
 	return rs.findLast(func(r Record) bool { return r.Module == module })
 }
@@ -105,7 +108,7 @@ func (rs Records) TookOver(id string) bool {
 	return slices.ContainsFunc(rs, func(r Record) bool { return slices.Contains(r.TakeOverIDs, id) })
 }
 
-// MovedOut returns the record of the hand-over if the module's file has left the data dir.
+// MovedOut returns the move by which the module's database file has left the data dir, if there is one.
 func (rs Records) MovedOut(module string) (Record, bool) {
 	return rs.findLast(func(r Record) bool { return r.Module == module && r.State == StateHandedOver && r.Kind == KindCopy })
 }
@@ -147,15 +150,17 @@ func (rs Records) without(match func(Record) bool) Records {
 	return rs.filter(func(r Record) bool { return !match(r) })
 }
 
-// withoutRecord returns the records without the one that has the ID, state and node of unwanted.
+// withoutRecord returns a copy of the list without unwanted. Records are compared by ID, state and node.
 func (rs Records) withoutRecord(unwanted Record) Records {
 	return rs.without(func(r Record) bool {
 		return r.ID == unwanted.ID && r.State == unwanted.State && r.Node.Name == unwanted.Node.Name
 	})
 }
 
-// withDecision returns the records with move added in the given state. The move replaces its node's earlier records of the module. The
-// records of other nodes in the data dir are adjusted, because only one of these nodes can have the module's file.
+// withDecision returns a copy of the list with the outcome of a move added. The new record replaces the same node's earlier records of
+// the module.
+//
+// The records of other nodes in the data dir are adjusted, because only one of these nodes can have the module's file.
 func (rs Records) withDecision(move Record, state State) (out Records) {
 	move.State, move.TakeOverIDs = state, nil
 	for _, r := range rs {
@@ -184,13 +189,12 @@ func (rs Records) withDecision(move Record, state State) (out Records) {
 	return append(out, move)
 }
 
-// completeCopy returns the record of the module's complete copy in incomingDir, if there is one.
+// completeCopy returns the move whose copy of the module's database is completely received but not yet in use, if there is one.
 func (rs Records) completeCopy(module string) (Record, bool) {
 	return rs.findLast(func(r Record) bool { return r.Module == module && r.State == StateCopyComplete && r.Kind == KindCopy })
 }
 
-// validate returns an error for records that no release can have written. This matters because module and node names are used in
-// paths.
+// validate checks that the records are well-formed. This matters because module and node names are used in paths.
 func (rs Records) validate() error {
 	for _, r := range rs {
 		switch {
@@ -209,7 +213,7 @@ func (rs Records) validate() error {
 	return nil
 }
 
-// withNodeRenamed returns a copy of the records in which the node named from is named to.
+// withNodeRenamed returns a copy of the records in which every mention of one node has its new name.
 func (rs Records) withNodeRenamed(from, to string) Records {
 	rs = slices.Clone(rs)
 	for i := range rs {

@@ -5,11 +5,11 @@ import (
 	"slices"
 )
 
-// Restore merges the records from a node's backup into a data dir. The restored node then runs the right modules with its old -m flag.
-// Call Restore after the stores are in place, and list their modules in restored. It is idempotent.
+// Restore merges the module moves saved in a backup into a data dir. The restored node then runs the right modules with its old -m
+// flag. Call Restore after the databases are in place, and list their modules in restored. It is idempotent.
 //
-// An existing record for the same node and module stays unless it is older. A restored module no longer counts as handed over, unless
-// another node of the data dir has taken it over.
+// A saved record replaces an existing record for the same node and module only if the saved record is newer. A restored module no
+// longer counts as moved away, unless it has moved to another node of the same data dir.
 func Restore(dir, release string, saved Records, restored []string) error {
 	saved = saved.filter(Record.isDecided) // a backup does not include copies that were being received
 	if err := saved.validate(); err != nil || len(saved) == 0 && !exists(filepath.Join(dir, FileName)) {
@@ -27,7 +27,8 @@ func Restore(dir, release string, saved Records, restored []string) error {
 			case r.State == StateTakenOver && !hasFile, r.State == StateHandedOver && r.Kind == KindCopy && hasFile:
 				continue // the record contradicts the files; for a missing file, the node would create an empty store
 			case r.State == StateHandedOver && !hasFile && r.StoreID != "":
-				// Keeps an older release without moves from creating an empty store.
+				// Save the ID of the missing database. Otherwise an older release, which ignores moves.json, would create an empty
+				// database.
 				if err := journal.dir.recordStoreID(r.Module, r.StoreID); err != nil {
 					return nil, err
 				}

@@ -12,12 +12,12 @@ import (
 	"holon/modules/storage"
 )
 
-// ErrHandOverUncertain means that the disk failed during the hand-over, which may or may not be durable. The source must neither serve
-// the module nor notify the target. Its next start reads the outcome from the disk.
+// ErrHandOverUncertain means that the disk failed while the source node was giving a module up, so the outcome is unknown. The node
+// must neither serve the module nor notify the receiving node. Its next start reads the outcome from the disk.
 var ErrHandOverUncertain = errors.New("the disk failed during the hand-over, so it is unknown whether the hand-over was recorded")
 
-// HandOver records on the source that the module now belongs to the target. This cannot be undone. For KindCopy it also moves the
-// module's file to MovedDir.
+// HandOver records on the source node that the module now belongs to the receiving node. This cannot be undone. If the database was
+// copied (KindCopy), HandOver also moves the local file to MovedDir.
 //
 // The store must be closed, and the caller must not hold its lock. After any error other than ErrHandOverUncertain, the module still
 // belongs to this node.
@@ -46,8 +46,8 @@ func (j *Journal) HandOver(move Record) error {
 		if err := j.dir.rename(live, moved); err != nil {
 			return uncertainIfNotSynced(fmt.Errorf("cannot set the data of %s aside: %w", move.Module, err))
 		}
-		// The rename has completed the hand-over, and readers of the records infer that from the intent. So errors are ignored from
-		// here on: the next start repeats what fails.
+		// With the rename, this node has given the module up. Readers infer that from the record written above and the file's new
+		// place. So errors are ignored from here on, and the next start repeats any step that fails.
 		if j.dir.moveStore(live, moved) == nil {
 			_ = j.writeRecords(all.withDecision(move, StateHandedOver))
 		}
@@ -55,8 +55,8 @@ func (j *Journal) HandOver(move Record) error {
 	})
 }
 
-// HandOverRestored is HandOver for a store that was restored and never used. It sets the copy's modification time to the time of the
-// backup, which FindSpareCopy then reports.
+// HandOverRestored gives up a module like [Journal.HandOver], when its database was restored but never used. The copy that stays
+// behind gets the backup's time as its modification time, so that FindSpareCopy reports the true age of the data.
 func (j *Journal) HandOverRestored(move Record, takenAt time.Time) error {
 	if err := j.HandOver(move); err != nil {
 		return err
@@ -64,8 +64,8 @@ func (j *Journal) HandOverRestored(move Record, takenAt time.Time) error {
 	return os.Chtimes(j.dir.movedPath(move.Module), takenAt, takenAt)
 }
 
-// prepareHandOver frees the module's path in MovedDir. It also makes sure that the store's ID is saved in the data dir, so that any
-// release notices that the file is missing.
+// prepareHandOver makes room for the copy that a module leaves behind on the source node. It also saves the database's ID in the data
+// dir, so that even older releases notice that the database is missing.
 func (j *Journal) prepareHandOver(move Record) error {
 	d := j.dir
 	if !exists(d.livePath(move.Module)) {
@@ -89,7 +89,7 @@ func (j *Journal) prepareHandOver(move Record) error {
 	return d.clearMovedPath(move.Module, move.StoreID)
 }
 
-// uncertainIfNotSynced marks the error of a rename that was done but not synced as ErrHandOverUncertain.
+// uncertainIfNotSynced wraps err in ErrHandOverUncertain if a file was renamed, but the rename could not be synced to disk.
 func uncertainIfNotSynced(err error) error {
 	if errors.Is(err, errRenameNotSynced) {
 		return fmt.Errorf("%w: %w", ErrHandOverUncertain, err)
@@ -97,13 +97,13 @@ func uncertainIfNotSynced(err error) error {
 	return err
 }
 
-// MarkConfirmed records on the source that the target has taken the module over.
+// MarkConfirmed records on the source node that the receiving node now runs the module of the given move.
 func (j *Journal) MarkConfirmed(id string) error {
 	return j.updateOwnRecords(func(r *Record) { r.Confirmed = r.Confirmed || r.ID == id && r.State == StateHandedOver })
 }
 
-// IncomingFile is the file into which the target writes a module's pages. Until it is closed, no other node of the data dir can
-// receive that module.
+// IncomingFile is the file into which a node writes the database of a module that is moving to it. Until the file is closed, no other
+// node of the data dir can receive that module.
 type IncomingFile struct {
 	*os.File
 	journal *Journal
@@ -140,8 +140,8 @@ func (j *Journal) checkNoData(module string) error {
 	return nil
 }
 
-// CreateIncomingFile creates an empty file in incomingDir for a module's pages. It returns the errors of CheckCanReceive, and a
-// *storage.LockedError while another copy of the module is being received.
+// CreateIncomingFile creates the empty file that receives the database of an arriving module. It fails if CheckCanReceive fails. It
+// returns a *storage.LockedError while another copy of the module is being received.
 func (j *Journal) CreateIncomingFile(module string) (*IncomingFile, error) {
 	if !storage.IsModule(module) {
 		return nil, fmt.Errorf("%q is not a module's name", module)
@@ -152,7 +152,8 @@ func (j *Journal) CreateIncomingFile(module string) (*IncomingFile, error) {
 	}
 	in := &IncomingFile{journal: j, module: module, lock: lock}
 	if err = j.CheckCanReceive(module); err == nil {
-		// Writes the reconciled records, so that no record of an earlier copy stays.
+		// This update changes nothing itself, but drops obsolete records from moves.json. So no record of an earlier copy can be taken
+		// to describe the new file.
 		err = j.update(func(all Records) (Records, error) { return all, nil })
 	}
 	if err == nil {
@@ -188,7 +189,8 @@ func (in *IncomingFile) Close() error {
 	return errors.Join(in.journal.removePartialCopy(in.module), in.lock.Release())
 }
 
-// removePartialCopy deletes the module's copy in incomingDir, unless a record refers to it. The caller holds the copy's lock.
+// removePartialCopy deletes the received copy of a module's database, unless the copy is recorded as complete or a forced move is
+// using it. The caller holds the copy's lock.
 func (j *Journal) removePartialCopy(module string) error {
 	stored, err := j.dir.readRecords()
 	_, isComplete := stored.completeCopy(module)
@@ -198,8 +200,8 @@ func (j *Journal) removePartialCopy(module string) error {
 	return j.dir.removeStore(j.dir.incomingPath(module))
 }
 
-// MarkCopyComplete records on the target that it has all data of a module. For KindCopy, sync the IncomingFile before this call, and
-// close it afterwards. This record alone does not make the node run the module at its next start.
+// MarkCopyComplete records on the receiving node that it has all data of a module. This record alone does not make the node run the
+// module at its next start. For KindCopy, sync the IncomingFile before this call, and close it afterwards.
 func (j *Journal) MarkCopyComplete(move Record) error {
 	move = j.ownRecord(move, StateCopyComplete)
 	if err := (Records{move}).validate(); err != nil {
@@ -215,8 +217,8 @@ func (j *Journal) MarkCopyComplete(move Record) error {
 	})
 }
 
-// TakeOver records on the target that it runs the module from now on. The move must be in StateCopyComplete. For KindCopy it also
-// moves the file into place. It can be called again after an error, and does nothing if it has succeeded before.
+// TakeOver records on the receiving node that it runs the module from now on. The move must be in StateCopyComplete. If the database
+// was copied, TakeOver also moves the file into place. It is idempotent, so it can be called again after an error.
 func (j *Journal) TakeOver(id string) error {
 	return j.update(func(all Records) (Records, error) {
 		own := all.OfNode(j.self.Name)
@@ -236,8 +238,8 @@ func (j *Journal) TakeOver(id string) error {
 	})
 }
 
-// installFile renames the file at from to the module's SQLite file. It saves the store's ID first, so that no release creates an empty
-// store in between.
+// installFile makes the file at from the module's database, by renaming it. It saves the database's ID first, so that after a crash in
+// between no release creates an empty database.
 func (j *Journal) installFile(module, from string, recordStoreID func() error) error {
 	lock, err := j.acquireLock(storage.LockFile(j.dir.path, module), 0)
 	if err != nil {
@@ -256,14 +258,14 @@ func (j *Journal) installFile(module, from string, recordStoreID func() error) e
 	return nil
 }
 
-// DiscardCopy deletes the complete copy of a move and its record, because the source still serves that store. An earlier record of the
-// module stays valid. It does nothing if the move is not in StateCopyComplete.
+// DiscardCopy cancels a move on the receiving node, when the source node still serves the module. It deletes the received copy and the
+// move's record. An earlier record of the module stays valid. It does nothing unless the move is in StateCopyComplete.
 func (j *Journal) DiscardCopy(id string) error {
 	return j.abandonMove(id, func(move Record) error { return j.dir.removeStore(j.dir.incomingPath(move.Module)) })
 }
 
-// SetCopyAside is like DiscardCopy, but moves the copy to MovedDir. Use it when another store has replaced the copied one, because the
-// copy may then be the last one of its store.
+// SetCopyAside cancels a move on the receiving node, but keeps the received copy in MovedDir. Use it instead of DiscardCopy if the
+// module has another database by now, because no other copy of the old database may exist.
 func (j *Journal) SetCopyAside(id string) error {
 	return j.abandonMove(id, func(move Record) error {
 		if err := j.dir.clearMovedPath(move.Module, move.StoreID); err != nil {
@@ -273,7 +275,8 @@ func (j *Journal) SetCopyAside(id string) error {
 	})
 }
 
-// abandonMove removes the record of a move in StateCopyComplete. For KindCopy it first calls dispose to get rid of the file.
+// abandonMove forgets a move whose data was completely received but never used. If a database was copied, abandonMove first calls
+// dispose to get rid of the file.
 func (j *Journal) abandonMove(id string, dispose func(Record) error) error {
 	return j.update(func(all Records) (Records, error) {
 		move, ok := all.OfNode(j.self.Name).FindByID(id)
@@ -289,11 +292,11 @@ func (j *Journal) abandonMove(id string, dispose func(Record) error) error {
 	})
 }
 
-// RemoveOldCopy deletes the module's copy in MovedDir after the same store has moved back. TakeOver leaves this step out, because
-// deleting a large file takes time.
+// RemoveOldCopy deletes the copy that a module left behind in MovedDir, after the same database has moved back. TakeOver leaves this
+// step out, because deleting a large file takes time.
 //
-// A copy of another store is never deleted. --force, a restore or --new-store has replaced that store, so the copy may hold writes
-// that exist nowhere else.
+// A copy of another database is never deleted, because it may hold writes that exist nowhere else. Such a copy remains after a forced
+// move, a restore or the flag --new-store.
 func (j *Journal) RemoveOldCopy(module string) error {
 	return j.withLock(func(stored Records) error { return j.dir.removeOldCopy(j.dir.reconcileWithFiles(stored), module) })
 }

@@ -13,9 +13,9 @@ import (
 	"holon/modules/storage"
 )
 
-// UnreadableError means that a JSON file of a generation is damaged, or was written in a newer format.
+// UnreadableError means that a JSON metadata file of a backup is damaged, or was written in a newer format.
 type UnreadableError struct {
-	// ID is derived from the path of the generation's folder. Address is the address of that folder.
+	// ID is derived from the path of the unreadable backup's folder. Address is the address of that folder.
 	ID      ID
 	Address string
 	Err     error
@@ -27,25 +27,26 @@ func (e *UnreadableError) Error() string {
 
 func (e *UnreadableError) Unwrap() error { return e.Err }
 
-// Listing holds the generations that were found below an address.
+// Listing holds the generations that were found below an address. A generation is a folder with a full copy plus later changes.
 type Listing struct {
-	// Generations holds the published generations, oldest first.
+	// Generations holds the backups whose full copy is complete, oldest first.
 	Generations []*Generation
-	// Unfinished holds the addresses of generation folders that have no generation.json.
+	// Unfinished holds the addresses of incomplete full copies, whose folders have no generation.json.
 	Unfinished []string
 	Unreadable []*UnreadableError
 }
 
-// List returns the published, readable generations below an address, oldest first.
+// List returns the complete, readable backups below an address, oldest first.
 func List(ctx context.Context, root *target.Target) ([]*Generation, error) {
 	l, err := Scan(ctx, root)
 	return l.Generations, err
 }
 
-// IsGeneration reports whether an address ends with the name of a generation.
+// IsGeneration reports whether an address names the folder of a single full copy, such as .../20260102T150405.000Z-abcdefgh.
 func IsGeneration(address string) bool { return generationNamePattern.MatchString(path.Base(address)) }
 
-// Scan finds all generations below ADDRESS, ADDRESS/NODE or ADDRESS/NODE/GENERATION.
+// Scan finds all backups below an address, including unfinished and unreadable backups. The address may be the backup's root, a node's
+// folder, or the folder of one full copy.
 func Scan(ctx context.Context, at *target.Target) (l Listing, err error) {
 	if err := l.scan(ctx, at, 2); err != nil {
 		return Listing{}, err
@@ -54,7 +55,7 @@ func Scan(ctx context.Context, at *target.Target) (l Listing, err error) {
 	return l, nil
 }
 
-// scan adds the generations that are at most depth folders below dir.
+// scan adds the backups that are at most depth folders below dir to the listing.
 func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error {
 	entries, err := dir.List(ctx, "")
 	if err != nil {
@@ -87,8 +88,8 @@ func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error
 	return nil
 }
 
-// Read returns a published generation. The error is fs.ErrNotExist if the generation does not exist, and an *UnreadableError if it is
-// damaged.
+// Read returns the metadata of the backup with the given ID. The error is fs.ErrNotExist if the backup is missing or unfinished, and
+// an *UnreadableError if its metadata is damaged.
 func Read(ctx context.Context, root *target.Target, id ID) (*Generation, error) {
 	dir := root.Sub(string(id))
 	entries, err := dir.List(ctx, "")
@@ -98,7 +99,7 @@ func Read(ctx context.Context, root *target.Target, id ID) (*Generation, error) 
 	return readGeneration(ctx, dir, entries)
 }
 
-// readGeneration reads the JSON files in a generation's folder.
+// readGeneration reads the JSON metadata files in the backup folder dir.
 func readGeneration(ctx context.Context, dir *target.Target, entries []target.Entry) (*Generation, error) {
 	g := &Generation{Departures: map[string]Departure{}, dir: dir}
 	if err := g.readFile(ctx, GenerationFile, g); err != nil {
@@ -137,21 +138,24 @@ func readGeneration(ctx context.Context, dir *target.Target, entries []target.En
 	return g, nil
 }
 
-// HasGenerationFile reports whether a folder with these entries is a published generation.
+// HasGenerationFile reports whether a folder's entries include generation.json, which marks a complete full copy.
 func HasGenerationFile(entries []target.Entry) bool {
 	return slices.ContainsFunc(entries, func(e target.Entry) bool { return !e.Dir && e.Name == GenerationFile })
 }
 
-// Catalog lists the generations below an address. It also has the generations of the other nodes, to detect moves and successors.
+// Catalog lists the backups below an address, from which a restore can choose. It also has the backups of the other nodes, to detect
+// modules that have moved and backups that were superseded.
 type Catalog struct {
 	Listing
-	// allGenerations holds the generations of all nodes, even if the address names only one node or one generation.
+	// allGenerations holds the backups of all nodes, even if the address selects only one node or one full copy.
 	allGenerations []*Generation
 }
 
-// Open reads the catalog of ADDRESS, ADDRESS/NODE or ADDRESS/NODE/GENERATION. For the last two forms it also calls open with ADDRESS,
-// to read the generations of all nodes. If that fails, for example because the S3 keys allow only one node's folder, the catalog has
-// only the generations below at.
+// Open lists the backups at an address for a restore. The address may be the backup's root, a node's folder, or the folder of one full
+// copy.
+//
+// In the last two cases, Open also opens the root, to list the backups of all nodes. That may fail, for example if the S3 keys allow
+// only one node's folder. The catalog then has only the backups below the given address.
 func Open(ctx context.Context, at *target.Target, open func(address string) (*target.Target, error)) (*Catalog, error) {
 	l, err := Scan(ctx, at)
 	if err != nil {
@@ -172,7 +176,7 @@ func Open(ctx context.Context, at *target.Target, open func(address string) (*ta
 	return c, ctx.Err()
 }
 
-// KeepNodes removes the generations of all other nodes from the listing.
+// KeepNodes restricts the listing to the backups of the given nodes.
 func (c *Catalog) KeepNodes(nodes ...string) {
 	c.Generations = slices.DeleteFunc(slices.Clone(c.Generations), func(g *Generation) bool { return !slices.Contains(nodes, g.ID.Node()) })
 	c.Unreadable = slices.DeleteFunc(c.Unreadable, func(u *UnreadableError) bool { return !slices.Contains(nodes, u.ID.Node()) })

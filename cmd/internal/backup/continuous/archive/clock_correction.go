@@ -7,24 +7,25 @@ import (
 	"holon/transport/formats"
 )
 
-// clockCorrectionFile is added to a generation that was written while the node's clock was ahead. Without this file, the generation
-// would appear newer than its successor, and a restore would offer it.
+// clockCorrectionFile marks a backup that was written while the node's clock was ahead. Without this file, that backup would appear
+// newer than the backup that replaced it, and a restore would offer it.
 const clockCorrectionFile = "ahead.json"
 
-// clockCorrection is the content of clockCorrectionFile.
+// clockCorrection records when a backup really ended, if the node's clock was ahead while the backup was written. It is stored in
+// clockCorrectionFile.
 type clockCorrection struct {
 	formats.Mark
-	// Until is a time on the wrong clock. All rounds up to Until were really written before Ended, which is a time on the corrected
-	// clock.
+	// Until is a time on the clock that was ahead. All changes with a timestamp up to Until were really written before Ended, which is
+	// a time on the corrected clock.
 	Until time.Time `json:"until"`
 	Ended time.Time `json:"ended"`
 }
 
-// lateUploadMargin allows for a round that was still being uploaded when its generation ended.
+// lateUploadMargin allows for an upload that was still in progress when a new full copy replaced its backup.
 const lateUploadMargin = time.Second
 
-// RecordClockCorrections writes a clockCorrectionFile to each ancestor of g whose last round has a time in the future. all is the
-// result of [List].
+// RecordClockCorrections marks the backups that were written while the clock was ahead. It adds a clockCorrectionFile to each backup
+// that precedes g and ends in the future. all is the result of [List].
 func RecordClockCorrections(ctx context.Context, all []*Generation, g *Generation) error {
 	for _, old := range ancestors(all, g) {
 		if last := lastRoundTime(ctx, old); old.clockCorrection.Until.IsZero() && time.Until(last) > lateUploadMargin {
@@ -36,8 +37,8 @@ func RecordClockCorrections(ctx context.Context, all []*Generation, g *Generatio
 	return nil
 }
 
-// apply converts the time of a generation's last round to the corrected clock. It returns last unchanged if the generation has rounds
-// after Until, or has no correction.
+// apply converts the time of a backup's last upload to the corrected clock. It returns last unchanged if last is after Until, or if
+// the correction is zero.
 func (c clockCorrection) apply(last time.Time) time.Time {
 	if last.After(c.Until) {
 		return last

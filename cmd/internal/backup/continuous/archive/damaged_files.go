@@ -15,10 +15,10 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// DamagedError means that an instant cannot be restored, because a file is missing or damaged.
+// DamagedError means that the requested point in time cannot be restored, because a backup file is missing or damaged.
 type DamagedError struct {
 	Address, Reason string
-	// LastIntact is the time of the newest earlier instant whose files are all intact. It is zero if there is none.
+	// LastIntact is the newest earlier point in time that can be restored from intact files. It is zero if there is none.
 	LastIntact time.Time
 }
 
@@ -26,8 +26,8 @@ func (e *DamagedError) Error() string {
 	return fmt.Sprintf("backup %s is damaged: %s", e.Address, e.Reason)
 }
 
-// newDamagedError returns a *DamagedError. To fill in LastIntact, it verifies the files of earlier instants until it finds an intact
-// one.
+// newDamagedError returns a *DamagedError with the given reason. It searches backwards for the newest point in time whose files are
+// intact, and puts that time in LastIntact.
 func (p *RestorePoint) newDamagedError(ctx context.Context, reason string) error {
 	e := &DamagedError{Address: p.Generation.Address(), Reason: reason}
 	generations := p.history.Generations
@@ -52,8 +52,8 @@ func (p *RestorePoint) newDamagedError(ctx context.Context, reason string) error
 	return e
 }
 
-// explainHeaderError converts an error from reading an LTX header into a *DamagedError if the file is invalid or truncated. It returns
-// a failure of the target unchanged.
+// explainHeaderError returns a *DamagedError if err means that a backup file's header is invalid or truncated. It returns other
+// errors, such as a network failure, unchanged.
 func (p *RestorePoint) explainHeaderError(ctx context.Context, err error) error {
 	if !errors.Is(err, ltx.ErrInvalidFile) && !errors.Is(err, io.ErrUnexpectedEOF) && !errors.Is(err, io.EOF) {
 		return err
@@ -61,8 +61,8 @@ func (p *RestorePoint) explainHeaderError(ctx context.Context, err error) error 
 	return p.newDamagedError(ctx, err.Error())
 }
 
-// newestIntactTime returns the time of the newest instant up to limit whose files pass their checksums. It returns zero if there is
-// none.
+// newestIntactTime returns the newest time up to limit that can be restored from files with valid checksums. It returns zero if there
+// is none.
 func (x *ltxIndex) newestIntactTime(ctx context.Context, limit time.Time) (time.Time, error) {
 	intact := map[string]bool{}
 	for ids := x.commonTXIDs(); len(ids) > 0; {
@@ -86,9 +86,11 @@ func (x *ltxIndex) newestIntactTime(ctx context.Context, limit time.Time) (time.
 	return time.Time{}, nil
 }
 
-// dropDamagedFiles verifies the files that a restore to transaction id needs, and removes the damaged ones from the index. It returns
-// a description of each damaged file. It skips the files in intact, and adds those that pass. The error is fs.ErrNotExist if a file
-// was deleted after it was listed.
+// dropDamagedFiles verifies the files that a restore to transaction id needs, and removes the damaged files from the index. It returns
+// a description of each damaged file.
+//
+// The set intact caches the files that have passed, so that no file is verified twice. The error is fs.ErrNotExist if a file was
+// deleted after it was listed.
 func (x *ltxIndex) dropDamagedFiles(ctx context.Context, id ltx.TXID, intact map[string]bool) (problems []string, err error) {
 	for _, module := range x.modules {
 		client := x.replicaClient(module, func(int) {})
@@ -114,7 +116,8 @@ func (x *ltxIndex) dropDamagedFiles(ctx context.Context, id ltx.TXID, intact map
 	return problems, nil
 }
 
-// verifyFile reads a whole LTX file and checks it. damage describes invalid content, and err is a failure of the target.
+// verifyFile reads a whole backup file and verifies its content. damage describes invalid content, and err is a failure to read the
+// file.
 func verifyFile(ctx context.Context, client litestream.ReplicaClient, f *ltx.FileInfo) (damage, err error) {
 	r, err := client.OpenLTXFile(ctx, f.Level, f.MinTXID, f.MaxTXID, 0, 0)
 	if err != nil {
@@ -147,7 +150,8 @@ func (r watchedReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// isDeletedError reports whether err means that files were deleted after they were listed. The compaction of a running node does that.
+// isDeletedError reports whether err means that files were deleted after they were listed. A running node deletes files after it has
+// merged them.
 func isDeletedError(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, litestream.ErrTxNotAvailable)
 }

@@ -24,18 +24,21 @@ import (
 	"holon/modules/storage/eventlog"
 )
 
-// maxParallelDownloads limits how many modules are downloaded at once, because each keeps all its files open. Downloads run in
-// parallel because a running node soon deletes the newest files, and a file that is already open stays readable.
+// maxParallelDownloads limits how many modules are downloaded at once, because each download keeps all its files open.
+//
+// Parallel downloads open the newest files sooner, before a running node merges and deletes them. An open file stays readable.
 const maxParallelDownloads = 4
 
 // Progress receives the number of bytes downloaded so far, and the total. It is never called concurrently.
 type Progress func(done, total int64)
 
-// Fetch downloads the databases of the restore point into dir, and checks them completely. Only the current user can read the files.
-// If a running node deletes the instant by compaction meanwhile, Fetch chooses another instant and updates p. progress may be nil.
+// Fetch downloads the databases into dir, and checks them completely. Only the current user can read the files. progress may be nil.
 //
-// The error is a *DamagedError, a *backup.NoSpaceError, an error of [History.FindRestorePoint], or a failure of the target or the file
-// system.
+// A running node may meanwhile merge files, so that the chosen point in time is no longer available. Fetch then chooses another point
+// and updates p.
+//
+// The error is a *DamagedError, a *backup.NoSpaceError, an error of [History.FindRestorePoint], or a failure of the backup storage or
+// the file system.
 func (p *RestorePoint) Fetch(ctx context.Context, dir string, progress Progress) (backup.Manifest, error) {
 	for attempt := 1; ; {
 		err := p.download(ctx, dir, progress)
@@ -63,7 +66,8 @@ func isPathErrorIn(err error, dir string) bool {
 	return ok && strings.HasPrefix(e.Path, dir)
 }
 
-// skipDamagedFiles finds the damaged files that made a download fail. It returns nil if the instant can be restored from other files.
+// skipDamagedFiles finds the damaged files that made a download fail, and excludes them. It returns nil if the same point in time can
+// be restored from other files.
 func (p *RestorePoint) skipDamagedFiles(ctx context.Context, failure error) error {
 	problems, err := p.index.dropDamagedFiles(ctx, p.Instant.TXID, map[string]bool{})
 	switch {
@@ -78,7 +82,7 @@ func (p *RestorePoint) skipDamagedFiles(ctx context.Context, failure error) erro
 	return nil
 }
 
-// refresh lists the files again. If the instant is no longer available, it chooses another one.
+// refresh lists the backup files again. If the chosen point in time is no longer available, refresh chooses a new point.
 func (p *RestorePoint) refresh(ctx context.Context) error {
 	if err := p.index.listAll(ctx); err != nil || slices.Contains(p.index.commonTXIDs(), p.Instant.TXID) {
 		return err

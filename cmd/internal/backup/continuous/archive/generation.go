@@ -22,27 +22,28 @@ import (
 // Format is the version of the JSON files that this release writes. It is also the newest version that it reads.
 const Format = 1
 
-// GenerationFile is the file that publishes a generation. It is written after the full copy, and deleted before all other files. A
-// folder without it is an unfinished copy.
+// GenerationFile is the metadata file that marks a full copy as complete and restorable. It is written after the copy, and deleted
+// before all other files.
 const GenerationFile = "generation.json"
 
-// nameTimeLayout formats the time in names of generations and files, so that the names sort by time.
+// nameTimeLayout formats the time in the names of backup folders and files, so that the names sort by time.
 const nameTimeLayout = "20060102T150405.000Z"
 
 var generationNamePattern = regexp.MustCompile(`^\d{8}T\d{6}\.\d{3}Z-[a-z2-7]{8}$`)
 
-// ID identifies a generation. It is the path below the backup's address: NODE/GENERATION.
+// ID identifies a generation (a full copy plus later changes). It is the path of the generation's folder below the backup's address:
+// NODE/GENERATION.
 type ID string
 
-// NewID returns a unique ID for a generation that the node begins at the given time.
+// NewID returns a unique ID for a full copy that the node begins at the given time.
 func NewID(node string, now time.Time) ID {
 	return ID(node + "/" + now.UTC().Format(nameTimeLayout) + "-" + strings.ToLower(rand.Text()[:8]))
 }
 
-// Node returns the name of the node that writes the generation.
+// Node returns the first element of the ID, which is the name of the node that writes the backup.
 func (id ID) Node() string { return path.Dir(string(id)) }
 
-// Name returns the name of the generation's folder. Names sort by time.
+// Name returns the last element of the ID, which is the name of the backup's folder. Names sort by time.
 func (id ID) Name() string { return path.Base(string(id)) }
 
 // Generation is a full copy of a fixed set of modules, and the changes that follow it. Its JSON form is the content of
@@ -57,20 +58,20 @@ type Generation struct {
 	Cluster string `json:"cluster,omitempty"`
 	// Stores maps each module to its store ID.
 	Stores map[string]string `json:"stores"`
-	// Follows lists the earlier generations of the same data. See [Predecessors].
+	// Follows lists the IDs of the earlier backups of the same data, which this backup continues. [Predecessors] computes the list.
 	Follows []ID `json:"follows,omitempty"`
-	// Moves holds the node's move records, in the format of package moves. After [Read] it holds the newest records that the
-	// generation has.
+	// Moves lists the modules that have moved to or from the node, in the format of package moves. [Read] fills it with the newest
+	// version of the list in the backup.
 	Moves json.RawMessage `json:"moves,omitempty"`
-	// Topology is the node's topology.Record. It is updated together with Moves.
+	// Topology describes the cluster's nodes and stores, as the JSON of a topology.Record. It is updated together with Moves.
 	Topology json.RawMessage `json:"topology,omitempty"`
 
-	// Departures has an entry for each module that has moved to another node. They are read from the left.MODULE.json files.
+	// Departures has an entry for each module that has moved to another node. The entries are read from the left.MODULE.json files.
 	Departures map[string]Departure `json:"-"`
 
-	// clockCorrection is zero unless the generation has a clockCorrectionFile.
+	// clockCorrection is zero unless this backup was marked as written while the node's clock was ahead.
 	clockCorrection clockCorrection
-	// dir is the generation's folder.
+	// dir is the folder that holds this backup's files.
 	dir *target.Target
 }
 
@@ -81,22 +82,24 @@ type Departure struct {
 	At time.Time `json:"at"`
 }
 
-// movesFile is the content of moves.TIME.json. Its move records are newer than those in generation.json.
+// movesFile is the content of moves.TIME.json. That file updates the list of module moves in generation.json, which cannot be
+// overwritten.
 type movesFile struct {
 	formats.Mark
 	Moves    json.RawMessage `json:"moves"`
 	Topology json.RawMessage `json:"topology,omitempty"`
 }
 
-// New returns a copy of g that is located below root. g must have an ID, and needs Began and Stores before Publish. New writes
-// nothing.
+// New returns a copy of g whose files will be stored below root. It writes nothing. g must have an ID. Set Began and Stores before you
+// call Publish.
 func New(root *target.Target, g Generation) *Generation {
 	g.Format, g.dir = Format, root.Sub(string(g.ID))
 	return &g
 }
 
-// Publish writes generation.json. From then on a restore prefers this generation to its predecessors, so call Publish only when the
-// generation has all their commits. It is safe to retry.
+// Publish makes the backup available to restores by writing generation.json. It is safe to retry.
+//
+// A restore then prefers this backup to earlier backups of the same data. So call Publish only when this backup has all their commits.
 func (g *Generation) Publish(ctx context.Context) error {
 	if err := g.validate(); err != nil {
 		return fmt.Errorf("publish generation %s: %w", g.ID, err)
@@ -108,7 +111,7 @@ func (g *Generation) Publish(ctx context.Context) error {
 	return g.createFile(ctx, GenerationFile, file)
 }
 
-// Modules returns the sorted names of all modules of the generation.
+// Modules returns the sorted names of all modules in this backup.
 func (g *Generation) Modules() []string { return slices.Sorted(maps.Keys(g.Stores)) }
 
 // RemainingModules returns the sorted names of the modules that have not moved to another node.
@@ -116,24 +119,25 @@ func (g *Generation) RemainingModules() []string {
 	return slices.DeleteFunc(g.Modules(), func(m string) bool { _, left := g.Departures[m]; return left })
 }
 
-// Replica returns the folder with a module's LTX files. Litestream calls such a folder a replica.
+// Replica returns the folder with a module's backup files. Litestream calls such a folder a replica.
 func (g *Generation) Replica(module string) *target.Target { return g.dir.Sub(module) }
 
-// Address returns the value for --from that selects this generation.
+// Address returns the address of this backup's folder, as "holon restore --from" accepts it.
 func (g *Generation) Address() string { return g.dir.String() }
 
-// RecordDeparture records in the target that a module has moved to another node. It is safe to retry, and does not update g.
+// RecordDeparture records in the backup that a module has moved to another node. It is safe to retry, and does not update g.
 func (g *Generation) RecordDeparture(ctx context.Context, module, to string, at time.Time) error {
 	return g.createFile(ctx, "left."+module+".json", Departure{Mark: g.Mark, To: to, At: at})
 }
 
-// RecordMoves stores a new version of the node's move records and topology in the target. It does not update g.
+// RecordMoves stores a new version of the list of module moves in the backup, together with the description of the cluster. It does
+// not update g.
 func (g *Generation) RecordMoves(ctx context.Context, moves, topology json.RawMessage, at time.Time) error {
 	return g.createFile(ctx, "moves."+at.UTC().Format(nameTimeLayout)+".json", movesFile{Mark: g.Mark, Moves: moves, Topology: topology})
 }
 
-// createFile writes v as a JSON file. An existing file counts as success: the generation's name is random, so an earlier attempt must
-// have written it.
+// createFile writes v as a JSON file in the backup's folder. An existing file counts as success: the folder's name is random, so an
+// earlier attempt must have written the file.
 func (g *Generation) createFile(ctx context.Context, name string, v any) error {
 	text, err := json.MarshalIndent(v, "", "  ")
 	if err != nil {
@@ -145,7 +149,7 @@ func (g *Generation) createFile(ctx context.Context, name string, v any) error {
 	return nil
 }
 
-// readFile decodes one of the generation's JSON files.
+// readFile decodes a JSON file in the backup's folder.
 func (g *Generation) readFile(ctx context.Context, name string, into any) error {
 	text, err := g.dir.ReadAll(ctx, name)
 	if err != nil {

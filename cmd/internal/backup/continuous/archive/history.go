@@ -9,33 +9,35 @@ import (
 	"time"
 )
 
-// History is the chain of generations of one node's data. It consists of a generation that is not superseded, called the head, and its
-// ancestors.
+// History is the sequence of backups of one node's data. Each backup is a [Generation]: a full copy plus later changes. The newest
+// generation is called the head.
 type History struct {
-	// Generations holds the head and its ancestors, newest first.
+	// Generations holds the backups of this history, newest first.
 	Generations    []*Generation
 	allGenerations []*Generation
-	// successors holds the generations that supersede the head, but are outside the given address. They exist if the address names an
-	// old generation, or a node's old name.
+	// successors holds newer backups of the same data that are outside the address to restore from. They exist if that address names
+	// an old full copy, or a node's old name.
 	successors []*Generation
-	// unfinishedCopy is the address of an incomplete full copy that the node began after the head, or empty.
+	// unfinishedCopy is the address of an incomplete full copy that is newer than all backups of this history, or empty.
 	unfinishedCopy string
 	// onlyModules holds the modules that the operator has selected. It is empty for all modules.
 	onlyModules []string
-	// lastRoundAt is the time of the node's last round.
+	// lastRoundAt is the time of the newest changes that the node has backed up.
 	lastRoundAt time.Time
 }
 
-// Head returns the newest generation.
+// Head returns the newest backup of the history.
 func (h *History) Head() *Generation { return h.Generations[0] }
 
-// Histories returns the histories that a restore can choose from, sorted by node. If only is not empty, generations that lack one of
-// those modules are ignored.
+// Histories groups the backups into one sequence for each node's data, from which a restore can choose. The result is sorted by node.
+// If only is not empty, a backup must have all modules in that list.
 //
-// A history whose modules have all moved away is normally left out. It is returned if no history has modules left. It is also returned
-// if the same node has an older history that still seems to have modules, because the older one was then abandoned.
+// A history whose modules have all moved away is left out, with two exceptions:
 //
-// The error is an *UnreadableError if an unreadable generation may be the newest of its node.
+//   - No history has modules left.
+//   - The same node has an older history that still seems to have modules. That older history was abandoned.
+//
+// The error is an *UnreadableError if an unreadable backup may be the newest of its node.
 func (c *Catalog) Histories(ctx context.Context, only []string) ([]*History, error) {
 	for _, u := range c.Unreadable {
 		if !slices.ContainsFunc(c.allGenerations, func(g *Generation) bool { return slices.Contains(g.Follows, u.ID) }) {
@@ -79,15 +81,18 @@ func (c *Catalog) Histories(ctx context.Context, only []string) ([]*History, err
 	return live, ctx.Err()
 }
 
-// maxOverlap is how long a generation may still get rounds after its successor was published.
+// maxOverlap is how long an old backup may still receive changes after the full copy that replaces it is complete.
 const maxOverlap = time.Minute
 
-// isSuperseded reports whether the generations in later replace g. That needs a successor on the same node, or successors that
-// together have all modules of g. If only is not empty, any successor is enough.
+// isSuperseded reports whether the newer backups in later replace the backup g. They do in each of these cases:
 //
-// A successor is ignored if g got rounds long after the successor was published. A successor with restored data is ignored if g got
-// any round after the successor began. In both cases the successor belongs to a copy of the data, as in a restore drill, and both are
-// in use.
+//   - The same node has written one of the newer backups.
+//   - The newer backups together have all modules of g.
+//   - The operator has selected modules, so only is not empty.
+//
+// A newer backup is ignored if it belongs to a second copy of the data, as in a restore drill. That is assumed if g still received
+// changes long after the newer backup was complete. If the newer backup has restored data, any change to g after that backup began is
+// enough.
 func isSuperseded(ctx context.Context, g *Generation, later []*Generation, only []string) bool {
 	if len(later) == 0 {
 		return false
@@ -101,8 +106,8 @@ func isSuperseded(ctx context.Context, g *Generation, later []*Generation, only 
 	return len(later) > 0 && (len(only) > 0 || slices.ContainsFunc(later, sameNode) || coveredBy(g, later))
 }
 
-// lastRoundTime returns the time of the last round of g, or zero if it cannot be read. It returns no error, because a damaged or
-// deleted old generation must not prevent the restore of a newer one.
+// lastRoundTime returns the time of the newest changes in the backup g, or zero if that time cannot be read. It returns no error,
+// because a damaged or deleted old backup must not prevent the restore of a newer backup.
 func lastRoundTime(ctx context.Context, g *Generation) time.Time {
 	modules := g.RemainingModules()
 	x, err := g.newIndex(ctx, modules[:min(1, len(modules))])
@@ -122,15 +127,15 @@ func (h *History) allModulesMoved() bool {
 	return !slices.ContainsFunc(wanted, func(m string) bool { _, gone := left[m]; return !gone })
 }
 
-// withLaterGenerations returns the history's generations and the successors that the same node has written, newest first. Such
-// successors exist if the address names an old generation, or if a selected module has moved away.
+// withLaterGenerations returns the history's backups, plus the same node's later backups of that data, newest first. Later backups
+// exist if the restore's address names an old full copy, or if a selected module has moved away.
 func (h *History) withLaterGenerations() []*Generation {
 	later := slices.DeleteFunc(successorsByID(h.allGenerations)[h.Head().ID], func(g *Generation) bool { return g.ID.Node() != h.Head().ID.Node() })
 	slices.Reverse(later)
 	return append(later, h.Generations...)
 }
 
-// Departures returns the modules of g that are on another node now. g must be one of the history's generations.
+// Departures returns the modules of the backup g that are on another node now. g must be in h.Generations.
 func (h *History) Departures(g *Generation) map[string]Departure {
 	left, generations, successors := map[string]Departure{}, h.withLaterGenerations(), successorsByID(h.allGenerations)
 	for _, module := range g.Modules() {
@@ -140,16 +145,16 @@ func (h *History) Departures(g *Generation) map[string]Departure {
 		} else if last.ID.Node() != h.Head().ID.Node() { // this node took over only other modules from that node's generation
 			left[module] = Departure{To: last.ID.Node(), At: last.Began}
 		}
-		// Check the other nodes' generations too. The node may have crashed before it recorded the departure, or the module may have
+		// Check the backups of the other nodes too. This node may have crashed before it recorded the move, or the module may have
 		// moved again.
 		_, hasDeparture := left[module]
 		for _, other := range h.allGenerations {
 			tookOver := other.Stores[module] == last.Stores[module] && other.Began.After(last.Began) && slices.Contains(other.RemainingModules(), module) &&
 				other.ID.Node() != last.ID.Node() && other.ID.Node() != left[module].To && !slices.ContainsFunc(generations, other.sameAs)
-			// both nodes kept writing the same store
+			// isCopy means that the other node has a copy of the store: this node recorded no move, and kept writing.
 			isCopy := !hasDeparture && last == generations[0] && h.lastRoundAt.After(other.Began.Add(maxOverlap))
 			passedOn := slices.ContainsFunc(successors[other.ID], func(successor *Generation) bool {
-				// a departure is recorded only in a node's last generation
+				// A node records a module's move only in its newest backup, so check the later backups of the other node.
 				_, gone := successor.Departures[module]
 				return gone && successor.ID.Node() == other.ID.Node()
 			})

@@ -11,8 +11,8 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// indexedReplica is a Litestream client that lists a module's files from an ltxIndex. So Litestream sends no further list request, and
-// does not use files that are known to be damaged.
+// indexedReplica is a Litestream client that serves file listings from memory. So Litestream sends no further list request, and does
+// not use files that are known to be damaged.
 type indexedReplica struct {
 	litestream.ReplicaClient
 	files []*ltx.FileInfo

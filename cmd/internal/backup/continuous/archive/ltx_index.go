@@ -12,24 +12,25 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// Instant identifies one round of a generation. All modules can be restored to it consistently.
+// Instant is a point in time to which all modules can be restored consistently. Each uploaded batch of changes creates an Instant.
 type Instant struct {
 	TXID ltx.TXID  `json:"txid"`
 	At   time.Time `json:"at"`
 }
 
-// Span describes the range of instants in a generation.
+// Span describes the first and the last point in time that can be restored from one backup.
 type Span struct {
 	First Instant `json:"first"`
 	Last  Instant `json:"last"`
-	// Bytes is the size of the databases at the last instant.
+	// Bytes is the total size of the databases if they are restored to Last.
 	Bytes int64 `json:"bytes"`
 }
 
-// Empty reports whether the generation has no instant, because the full copy of some module is incomplete.
+// Empty reports whether nothing can be restored, because the full copy of some module is incomplete.
 func (s Span) Empty() bool { return s.Last.TXID == 0 }
 
-// Span returns the first and the last instant. It ignores modules that have moved away, unless all of them have.
+// Span returns the first and the last point in time that can be restored from g. It ignores modules that have moved away, unless all
+// modules have.
 func (g *Generation) Span(ctx context.Context) (s Span, err error) {
 	modules := g.RemainingModules()
 	if len(modules) == 0 {
@@ -52,13 +53,13 @@ func (g *Generation) Span(ctx context.Context) (s Span, err error) {
 	return s, err
 }
 
-// ltxIndex is a listing of the LTX files of selected modules in one generation.
+// ltxIndex lists the backup files of selected modules: one full copy and its later changes. The files are in Litestream's LTX format.
 type ltxIndex struct {
 	generation *Generation
 	modules    []string
 	// files holds the files of each module, sorted by their last transaction.
 	files map[string][]*ltx.FileInfo
-	// damagedFiles holds the files that later listings leave out. Its keys come from describeFile.
+	// damagedFiles is the set of files that failed verification, and that later listings leave out. Its keys come from describeFile.
 	damagedFiles map[string]bool
 }
 
@@ -165,8 +166,8 @@ func (x *ltxIndex) databaseBytes(ctx context.Context, id ltx.TXID) (bytes int64,
 	return bytes, nil
 }
 
-// findInstant returns the newest instant that is not after limit, or the zero Instant if there is none. A zero limit selects the
-// newest instant. Times increase with each round, so a binary search reads only a few headers.
+// findInstant returns the newest restorable point in time that is not after limit, or the zero Instant if there is none. A zero limit
+// means no limit. Times increase with the transaction ID, so a binary search reads only a few file headers.
 func (x *ltxIndex) findInstant(ctx context.Context, limit time.Time) (found Instant, err error) {
 	ids := x.commonTXIDs()
 	for low, high, probe := 0, len(ids), len(ids)-1; low < high; probe = (low + high) / 2 {
@@ -186,7 +187,7 @@ func (x *ltxIndex) findInstant(ctx context.Context, limit time.Time) (found Inst
 // findMissingTXID detects lost files. It returns a module whose files end too early, and the first transaction that this module lacks.
 // module is empty if nothing is missing.
 //
-// A module may be one transaction behind the others, because a node can crash during a round.
+// A module may be one transaction behind the others, because a node can crash between the uploads of two modules.
 func (x *ltxIndex) findMissingTXID(ctx context.Context) (module string, id ltx.TXID, err error) {
 	last, newest := map[string]ltx.TXID{}, ltx.TXID(1)
 	for m, files := range x.files {

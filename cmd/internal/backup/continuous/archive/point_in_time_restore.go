@@ -12,22 +12,25 @@ import (
 	"time"
 )
 
-// RestorePoint is the generation, the instant and the modules that a restore will download. [History.FindRestorePoint] returns it.
+// RestorePoint describes what a restore will download: from which backup, as of which time, and for which modules.
+// [History.FindRestorePoint] returns it.
 type RestorePoint struct {
 	Generation *Generation
 	Instant    Instant
-	// IsNewest is true if the backup has no later instant of this data.
+	// IsNewest is true if the backup has no later state of this data.
 	IsNewest bool
-	// ContinuedIn is the newest successor of the history that may have a better instant, or empty. It was not chosen because it is
-	// outside the given address.
+	// ContinuedIn identifies a newer backup of the same data that may be closer to the requested time, or is empty. That backup was
+	// not chosen because it is outside the address to restore from.
 	ContinuedIn ID
 	// Modules holds the modules to restore.
 	Modules []string
-	// Departures holds the generation's modules that are on another node now. Such a module is in Modules only if the operator has
-	// selected it.
+	// Departures holds the backed-up modules that are on another node now. Such a module is restored only if the operator has selected
+	// it.
 	Departures map[string]Departure
-	// ArrivedLater holds the modules that moved to the node, or returned to it, after the requested time. A module that returned is in
-	// Modules only if the operator has selected it, or if the node had no other module.
+	// ArrivedLater holds the modules that moved to the node after the requested time.
+	//
+	// That includes a module that had left and came back. Such a module is restored only if the operator has selected it, or if the
+	// node had no other module.
 	ArrivedLater []string
 	// SkippedFiles describes the damaged files that Fetch found, and replaced with other files.
 	SkippedFiles []string
@@ -37,14 +40,15 @@ type RestorePoint struct {
 	index   *ltxIndex
 }
 
-// RangeError means that a history has no instant for the requested time.
+// RangeError means that the requested time is outside the range that the backup can restore.
 type RangeError struct{ Requested, First, Last time.Time }
 
 func (e *RangeError) Error() string {
 	return fmt.Sprintf("the backup has nothing for %s: it reaches from %s to %s", formatTime(e.Requested), formatTime(e.First), formatTime(e.Last))
 }
 
-// AllModulesMovedError means that all modules of a generation are on other nodes now. Its RestorePoint has no modules and no instant.
+// AllModulesMovedError means that there is nothing to restore, because all modules of the backup are on other nodes now. The fields
+// Modules and Instant of its RestorePoint are empty.
 type AllModulesMovedError struct{ *RestorePoint }
 
 func (e *AllModulesMovedError) Error() string {
@@ -60,10 +64,10 @@ func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05
 // maxReadAttempts limits the attempts of a read that fails because a running node has deleted the listed files.
 const maxReadAttempts = 4
 
-// FindRestorePoint returns the newest instant that is not after limit. A zero limit selects the newest instant.
+// FindRestorePoint returns the newest restorable point in time that is not after limit. A zero limit means no limit.
 //
-// The error is a *RangeError, an *AllModulesMovedError, a failure of the target, or a *DamagedError if files between that instant and
-// limit are missing.
+// The error is a *DamagedError if files between that point and limit are missing. Otherwise it is a *RangeError, an
+// *AllModulesMovedError, or a failure of the backup storage.
 func (h *History) FindRestorePoint(ctx context.Context, limit time.Time) (point *RestorePoint, err error) {
 	for range maxReadAttempts {
 		if point, err = h.findRestorePointOnce(ctx, limit); !errors.Is(err, fs.ErrNotExist) {
@@ -102,7 +106,8 @@ func (h *History) findRestorePointOnce(ctx context.Context, limit time.Time) (be
 	return nil, h.OutOfRangeError(ctx, limit)
 }
 
-// OutOfRangeError returns a *RangeError for the requested time, or the error from reading the history's range.
+// OutOfRangeError returns a *RangeError with the requested time and the range that can be restored. If that range cannot be read, it
+// returns the read error.
 func (h *History) OutOfRangeError(ctx context.Context, requested time.Time) error {
 	first, last, err := h.TimeRange(ctx)
 	if err != nil {
@@ -111,7 +116,7 @@ func (h *History) OutOfRangeError(ctx context.Context, requested time.Time) erro
 	return &RangeError{Requested: requested, First: first, Last: last}
 }
 
-// newRestorePoint decides which modules of a generation are restored, and lists their files.
+// newRestorePoint decides which modules are restored from the backup g, and lists their files.
 func (h *History) newRestorePoint(ctx context.Context, g *Generation, limit time.Time) (point *RestorePoint, err error) {
 	point = &RestorePoint{Generation: g, history: h, limit: limit, Departures: h.Departures(g), Modules: slices.Compact(slices.Sorted(slices.Values(h.onlyModules)))}
 	if len(h.onlyModules) == 0 {
@@ -121,8 +126,8 @@ func (h *History) newRestorePoint(ctx context.Context, g *Generation, limit time
 	if len(point.Modules) == 0 {
 		return nil, &AllModulesMovedError{point}
 	}
-	// A module that was on another node at the requested time has no rounds for that time. Including it would restore all modules to
-	// the time of its departure.
+	// Skip a module that was on another node at the requested time, because its backup ends earlier. Including that module would
+	// restore all modules to the time at which it left.
 	wasAway := func(m string) bool {
 		departure, hasDeparture := g.Departures[m]
 		_, left := point.Departures[m]
@@ -142,7 +147,8 @@ func (h *History) newRestorePoint(ctx context.Context, g *Generation, limit time
 	return point, err
 }
 
-// findInstant sets p.Instant and p.IsNewest. The instant stays zero if the generation begins after the limit.
+// findInstant chooses the point in time to restore, and sets p.Instant and p.IsNewest. p.Instant stays zero if the backup begins after
+// the requested time.
 func (p *RestorePoint) findInstant(ctx context.Context) error {
 	module, missingTXID, err := p.index.findMissingTXID(ctx)
 	if err != nil {
@@ -160,8 +166,8 @@ func (p *RestorePoint) findInstant(ctx context.Context) error {
 	return p.newDamagedError(ctx, fmt.Sprintf("module %s has no file with transaction %s", module, missingTXID))
 }
 
-// Predecessors returns the generations that a new generation of the restored data must follow. These are the history, and the
-// successors that its node has written.
+// Predecessors returns the IDs of the backups that the next full copy of the restored data will continue. These are the backups of the
+// restored history, and the same node's later backups of that data.
 func (p *RestorePoint) Predecessors() (ids []ID) {
 	for _, g := range p.history.withLaterGenerations() {
 		ids = append(ids, g.ID)
@@ -169,16 +175,17 @@ func (p *RestorePoint) Predecessors() (ids []ID) {
 	return ids
 }
 
-// Moves returns the node's newest move records. They show where the modules are now, regardless of the restored instant.
+// Moves returns the newest list of module moves in the node's backups. The list shows where the modules are now, regardless of the
+// time that is restored.
 func (p *RestorePoint) Moves() json.RawMessage { return p.history.withLaterGenerations()[0].Moves }
 
-// Topology returns the node's newest topology.Record.
+// Topology returns the newest description of the cluster in the node's backups, as the JSON of a topology.Record.
 func (p *RestorePoint) Topology() json.RawMessage {
 	return p.history.withLaterGenerations()[0].Topology
 }
 
-// StoreIDs returns the newest store ID of every module in the node's generations. A restore needs it for generations of release 0.3,
-// which have no topology to list the other modules.
+// StoreIDs returns the newest database ID of every module in the node's backups. A restore needs this for backups of release 0.3,
+// which have no other list of the modules that are not restored.
 func (p *RestorePoint) StoreIDs() map[string]string {
 	stores := map[string]string{}
 	for _, g := range slices.Backward(p.history.withLaterGenerations()) {
@@ -187,7 +194,7 @@ func (p *RestorePoint) StoreIDs() map[string]string {
 	return stores
 }
 
-// BackupAddress returns the address of another node's backup of a module, or "" if the same target has none.
+// BackupAddress returns the address of another node's backup of a module, or "" if the same backup storage has none.
 func (p *RestorePoint) BackupAddress(node, module string) string {
 	for _, g := range p.history.allGenerations {
 		if g.ID.Node() == node && g.Stores[module] != "" {
@@ -197,8 +204,9 @@ func (p *RestorePoint) BackupAddress(node, module string) string {
 	return ""
 }
 
-// UnfinishedCopy returns the address of a later full copy of this node that has no generation.json, or "".
+// UnfinishedCopy returns the address of a newer full copy that this node began but did not finish, or "".
 func (p *RestorePoint) UnfinishedCopy() string { return p.history.unfinishedCopy }
 
-// Node returns the name of the node in the newest generation. An older generation may have another name, if the node was renamed.
+// Node returns the name of the node that wrote the newest backup of this data. Older backups may have another name, if the node was
+// renamed.
 func (p *RestorePoint) Node() string { return p.history.Head().ID.Node() }

@@ -6,10 +6,13 @@ import (
 	"time"
 )
 
-// Expired returns the ancestors of g that may be deleted, oldest first. all is the result of [List].
+// Expired returns the backups that precede g and may be deleted, oldest first. Every moment since cutoff can still be restored without
+// them. all is the result of [List].
 //
-// An ancestor has expired if it has no instant after cutoff, and if successors that began before cutoff have all its remaining
-// modules. So every moment since cutoff can still be restored.
+// A backup has expired if both conditions hold:
+//
+//   - It has no changes after cutoff.
+//   - Newer backups that began before cutoff have all its modules, apart from modules that have moved away.
 func Expired(ctx context.Context, all []*Generation, g *Generation, cutoff time.Time) (expired []*Generation, err error) {
 	successors := successorsByID(all)
 	for _, old := range ancestors(all, g) {

@@ -10,7 +10,7 @@ import (
 	"holon/modules/storage"
 )
 
-// EncodeRound writes a module's changed pages to w as the LTX file of one round.
+// EncodeRound writes one batch of a module's changed database pages to w, in Litestream's LTX format.
 func EncodeRound(w io.Writer, changes storage.Changes, round Instant, writerID uint64) error {
 	e, err := ltx.NewEncoder(w)
 	if err != nil {
@@ -29,7 +29,7 @@ func EncodeRound(w io.Writer, changes storage.Changes, round Instant, writerID u
 	return e.Close()
 }
 
-// WriteRound stores the LTX file of a round in a module's replica. Transaction 1 is the full copy, and goes to Litestream's snapshot
+// WriteRound uploads the file with one batch of a module's changes. Transaction 1 is the full copy, and goes to Litestream's snapshot
 // level.
 func WriteRound(ctx context.Context, replica litestream.ReplicaClient, id ltx.TXID, file io.Reader) (*ltx.FileInfo, error) {
 	level := 0

@@ -13,22 +13,21 @@ import (
 	"holon/transport/formats"
 )
 
-// ModuleState records which generations of the continuous backup hold a module's data. It is the content of the file MODULE.backup in
-// the data dir.
+// ModuleState records where the continuous backup holds a module's data. It is the content of the file MODULE.backup in the data dir.
 type ModuleState struct {
 	formats.Mark
-	// StoreID identifies the store. If the module has another store now, the state does not apply.
+	// StoreID identifies the database that was backed up. If the module has another database now, this ModuleState does not apply.
 	StoreID string `json:"store_id"`
-	// To is the backup's address. Generation is the last generation that a node has published there for the store. Both are empty
-	// after a restore.
+	// To is the backup's address. Generation identifies the store's last complete full copy at that address. Both are empty after a
+	// restore.
 	To         string `json:"to,omitempty"`
 	Generation ID     `json:"generation,omitempty"`
-	// Follows lists the earlier generations of this data.
+	// Follows lists the IDs of the earlier backups of this data.
 	Follows []ID `json:"follows,omitempty"`
-	// Unfinished lists the generations that a node has begun, but may not have published.
+	// Unfinished lists the full copies that a node has begun, but may not have completed.
 	Unfinished []ID `json:"unfinished,omitempty"`
-	// TXID, At and Closed are set by a clean stop, so that the next start can resume the generation. They are the last transaction,
-	// its time, and its storage.Changes.Closed.
+	// TXID, At and Closed are set by a clean stop, so that the next start needs no new full copy. TXID and At identify the last
+	// uploaded transaction. Closed is a fingerprint of the closed database file (storage.Changes.Closed).
 	TXID   ltx.TXID  `json:"txid,omitempty"`
 	At     time.Time `json:"at,omitzero"`
 	Closed string    `json:"closed,omitempty"`
@@ -36,7 +35,7 @@ type ModuleState struct {
 
 func stateFilePath(dataDir, module string) string { return filepath.Join(dataDir, module+".backup") }
 
-// ReadModuleState reads a module's state file. It returns the zero ModuleState if the file does not exist.
+// ReadModuleState reads the file MODULE.backup in the data dir. It returns the zero ModuleState if the file does not exist.
 func ReadModuleState(dataDir, module string) (state ModuleState, err error) {
 	path := stateFilePath(dataDir, module)
 	text, err := datadir.ReadIfExists(path)
@@ -49,7 +48,8 @@ func ReadModuleState(dataDir, module string) (state ModuleState, err error) {
 	return state, nil
 }
 
-// WriteModuleState durably replaces a module's state file. The caller holds the module's lock, or has just released it.
+// WriteModuleState durably replaces the file MODULE.backup in the data dir. The caller holds the module's lock, or has just released
+// it.
 func WriteModuleState(dataDir, module string, state ModuleState) error {
 	state.Format = Format
 	path := stateFilePath(dataDir, module)
@@ -63,13 +63,14 @@ func WriteModuleState(dataDir, module string, state ModuleState) error {
 	return nil
 }
 
-// maxPredecessors limits the length of a Follows list. Ancestors are found transitively, so a list only has to bridge generations that
-// are missing from the target.
+// maxPredecessors limits how many earlier backups a backup links to. Links are followed transitively, so the list only has to bridge
+// backups that are missing.
 const maxPredecessors = 100
 
-// Predecessors returns the generations that a new generation follows, given the states of its stores. The caller must leave out a
-// state whose StoreID does not match. Unfinished generations are included, because the node may have crashed between Publish and the
-// update of the state file.
+// Predecessors returns the IDs of the earlier backups that a new full copy continues, according to the modules' MODULE.backup files.
+// The caller must leave out a state whose StoreID is not the module's current store.
+//
+// Copies that are listed as unfinished are included, because the node may have crashed just after it completed such a copy.
 func Predecessors(states ...ModuleState) (ids []ID) {
 	for _, state := range states {
 		ids = slices.Concat(ids, []ID{state.Generation}, state.Follows, state.Unfinished)

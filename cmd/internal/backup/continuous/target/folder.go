@@ -27,7 +27,7 @@ const markerFile = ".holon-backup"
 type folder struct {
 	root      string
 	abandoned wake.InFlight
-	// markerSeen is set once this process has found or created markerFile.
+	// markerSeen is true once this process has found or created markerFile, the empty file that shows that the disk is mounted.
 	markerSeen atomic.Bool
 	// lastSweepUnix is when leftover temporary files were last removed, in Unix seconds.
 	lastSweepUnix atomic.Int64
@@ -43,8 +43,8 @@ func (f *folder) replicaURL(name string) string {
 	return (&url.URL{Scheme: "file", Path: f.address(name)}).String()
 }
 
-// checkMounted fails if the folder is missing, or if its markerFile has disappeared. The error is never fs.ErrNotExist, which callers
-// take to mean that a single file is missing.
+// checkMounted fails if the folder's disk seems to be unmounted: the folder is missing, or its marker file has disappeared. The error
+// is never fs.ErrNotExist, which callers take to mean that a single file is missing.
 func (f *folder) checkMounted() error {
 	markerSeen := f.markerSeen.Load() // load before the Stat, because a concurrent write may create the marker
 	_, err := os.Stat(f.address(markerFile))
@@ -175,7 +175,7 @@ func (r *fileReader) Close() error {
 	return nil
 }
 
-// removeBatchSize is the number of files that are removed within one stallTimeout.
+// removeBatchSize is the number of file removals that share one timeout.
 const removeBatchSize = 100
 
 func (f *folder) remove(ctx context.Context, names []string) error {

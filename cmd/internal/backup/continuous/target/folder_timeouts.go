@@ -12,8 +12,7 @@ import (
 // after a timeout.
 
 const (
-	// maxAbandonedOperations limits the goroutines, and so the threads, that a hanging share can block. Further operations fail at
-	// once.
+	// maxAbandonedOperations limits how many threads a hanging network share can block. Further operations fail at once.
 	maxAbandonedOperations = 32
 	// cleanupTimeout limits how long a caller waits for files to be closed and removed.
 	cleanupTimeout = time.Second
@@ -25,8 +24,8 @@ var errStalled = fmt.Errorf("the folder has not responded for %s: check its disk
 type operation struct {
 	abandoned *wake.InFlight
 	ctx       context.Context
-	// abandonedResult receives the result of a step that timed out or was canceled, and err is the reason. No further step runs after
-	// that.
+	// abandonedResult is set when a file system call timed out or was canceled, and later receives that call's result. err is the
+	// reason why the call was abandoned. The operation then makes no further calls.
 	abandonedResult chan error
 	err             error
 }
@@ -35,8 +34,10 @@ func (f *folder) beginOperation(ctx context.Context) *operation {
 	return &operation{abandoned: &f.abandoned, ctx: ctx}
 }
 
-// runStep runs fn, and waits until it returns, the context ends or stallTimeout passes. After an error, fn may still be running. The
-// caller may then access the variables that fn uses only in the cleanup function of end.
+// runStep runs fn, and waits until fn returns, the context ends or stallTimeout passes.
+//
+// After an error, fn may still be running. The variables that fn uses are then safe to access only in the cleanup function passed to
+// [operation.end].
 func (op *operation) runStep(fn func() error) error {
 	switch {
 	case op.err != nil:
@@ -60,8 +61,8 @@ func (op *operation) runStep(fn func() error) error {
 	return op.err
 }
 
-// end runs cleanup after the last step has returned. If the folder hangs or the context ends, end returns early and cleanup runs in
-// the background.
+// end finishes the operation, and runs cleanup once no file system call is in progress. If the folder hangs or the context ends, end
+// returns early and cleanup runs in the background.
 func (op *operation) end(cleanup func()) {
 	ended := make(chan struct{})
 	go func() {
@@ -86,7 +87,7 @@ func (op *operation) end(cleanup func()) {
 	}()
 }
 
-// close waits up to cleanupTimeout for the abandoned operations.
+// close waits up to cleanupTimeout for file system calls that have timed out but are still running.
 func (f *folder) close() {
 	select {
 	case <-f.abandoned.Idle():
@@ -94,7 +95,7 @@ func (f *folder) close() {
 	}
 }
 
-// runOperation runs fn as an operation with a single step.
+// runOperation runs fn, which makes file system calls, with a timeout.
 func (f *folder) runOperation(ctx context.Context, fn func() error) error {
 	j := f.beginOperation(ctx)
 	defer j.end(func() {})

@@ -77,7 +77,8 @@ type tempFile struct {
 	unsyncedBytes int
 }
 
-// open creates the temporary file. It also creates the folder's markerFile, and occasionally removes leftovers.
+// open creates the temporary file. It also creates the folder's marker file if necessary, and occasionally removes temporary files
+// that a crash has left.
 func (t *tempFile) open() (err error) {
 	f := t.folder
 	if err := f.checkMounted(); err != nil {
@@ -137,7 +138,7 @@ func (t *tempFile) discard() {
 	}
 }
 
-// publish durably gives the file its final path. If the path exists, the content must be the same.
+// publish durably gives the temporary file its final path. If a file with other content is there already, the error is ErrExists.
 func (t *tempFile) publish(path string, at time.Time) error {
 	if err := errors.Join(t.file.Sync(), t.file.Close()); err != nil {
 		return err
@@ -183,7 +184,7 @@ func (t *tempFile) linkTo(path string) error {
 	return os.Rename(t.file.Name(), path)
 }
 
-// makeDir durably creates a folder and its parents. It never creates the target's root.
+// makeDir durably creates a folder and its parents. It never creates the backup's root folder.
 func (t *tempFile) makeDir(dir string) error {
 	if len(dir) <= len(t.folder.root) {
 		return t.folder.checkMounted()

@@ -17,7 +17,7 @@ import (
 // S3. Its WriteLTXFile has the same guarantees as [Target.Create].
 func (t *Target) Client() litestream.ReplicaClient { return replicaClient{t} }
 
-// replicaClient implements litestream.ReplicaClient on a Target.
+// replicaClient lets Litestream's library read and write backup files through a Target. It implements litestream.ReplicaClient.
 type replicaClient struct{ target *Target }
 
 func (replicaClient) Type() string               { return "holon" }
@@ -28,8 +28,10 @@ func (c replicaClient) fileName(level int, minTXID, maxTXID ltx.TXID) string {
 	return path.Join(c.target.backend.levelDir(level), ltx.FormatFilename(minTXID, maxTXID))
 }
 
-// LTXFiles lists the files of a level that begin at transaction seek or later. CreatedAt is the time in the listing. useMetadata is
-// not supported: Litestream sets it only for a restore by timestamp, and package archive restores by transaction ID.
+// LTXFiles lists the files of a compaction level that begin at transaction seek or later. Each file's CreatedAt is its modification or
+// upload time.
+//
+// useMetadata must be false. Litestream sets it only for a restore by timestamp, and holon restores by transaction ID.
 func (c replicaClient) LTXFiles(ctx context.Context, level int, seek ltx.TXID, useMetadata bool) (ltx.FileIterator, error) {
 	if useMetadata {
 		return nil, errors.ErrUnsupported

@@ -11,9 +11,10 @@ import (
 	"holon/configs"
 )
 
-// Open returns the target at an address, which is a folder's path, file:///folder or s3://bucket/prefix. It validates the address and
-// the settings, but accesses neither the disk nor the network. env holds NAME=value entries. If roots is nil, the system's certificate
-// authorities are used. The caller must close the target.
+// Open returns the backup storage at an address: a folder's path, file:///folder or s3://bucket/prefix. It validates the address and
+// the settings, but accesses neither the disk nor the network. The caller must close the Target.
+//
+// env holds environment variables as NAME=value. If roots is nil, the system's certificate authorities are used.
 //
 // A folder must exist when it is used. It is never created, because its absence may mean that a disk is not mounted.
 func Open(address string, settings configs.Backup, env []string, roots *x509.CertPool) (*Target, error) {

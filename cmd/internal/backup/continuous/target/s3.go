@@ -28,7 +28,7 @@ type bucket struct {
 	s3Config
 	client    *minio.Core
 	transport *http.Transport
-	// conditionSupport records whether the server honors If-None-Match. It holds one of the conditions constants.
+	// conditionSupport records whether the server honors If-None-Match: conditionsUnknown, conditionsHonored or conditionsIgnored.
 	conditionSupport atomic.Int32
 	partSize         int64
 }

@@ -142,8 +142,8 @@ func (u *upload) putInParts(ctx context.Context) error {
 	return err
 }
 
-// commit calls send to make the file appear, unless the file already exists. skipCheck leaves that check to If-None-Match. sent
-// reports whether send succeeded.
+// commit calls send to create the file on the server, unless the file already exists. If skipCheck is true, commit does not first look
+// for the file, and relies on the header If-None-Match. sent reports whether send succeeded.
 func (u *upload) commit(ctx context.Context, skipCheck bool, o minio.PutObjectOptions, send func(minio.PutObjectOptions) error) (sent bool, err error) {
 	if !skipCheck {
 		if err := u.compareWithStored(ctx); !errors.Is(err, fs.ErrNotExist) {

@@ -35,19 +35,20 @@ type Entry struct {
 	Time time.Time
 }
 
-// backend is implemented by folder and bucket. Names are clean, slash-separated paths relative to the address. The name "" is the
-// address itself.
+// backend stores files, either in a folder or in an S3 bucket. File names are clean, slash-separated paths relative to the backup's
+// root. The name "" is the root itself.
 type backend interface {
 	// list returns the entries of dir whose names are greater than after. Their order is unspecified.
 	list(ctx context.Context, dir, after string) ([]Entry, error)
 	read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error)
-	// create writes a new file. Unless at is zero, it is stored as the file's time, where Litestream expects it.
+	// create writes a new file. A nonzero time is stored as the file's timestamp, in the place where Litestream expects it.
 	create(ctx context.Context, name string, r io.Reader, at time.Time) error
 	remove(ctx context.Context, names []string) error
 	removeAll(ctx context.Context, dir string) error
 	close()
 
-	// address returns the address of a name for [Open]. replicaURL returns it for Litestream's command.
+	// address returns a file's full address in the form that [Open] accepts. replicaURL returns the same address in the form that the
+	// litestream command accepts.
 	address(name string) string
 	replicaURL(name string) string
 	// levelDir returns the folder in which Litestream keeps the files of a compaction level.
@@ -88,7 +89,7 @@ func (t *Target) SharesDisk(ctx context.Context, dir string) (bool, error) {
 	return f.sharesDisk(ctx, dir)
 }
 
-// Close releases the connections that t shares with all targets from Sub.
+// Close releases the network connections, which all Targets from Sub share.
 func (t *Target) Close() { t.backend.close() }
 
 // List returns the direct entries of dir, sorted by name. An empty dir means t itself. Names that begin with a dot are left out. A
@@ -108,7 +109,7 @@ func (t *Target) listAfter(ctx context.Context, dir, after string) ([]Entry, err
 }
 
 // Read opens a file for reading size bytes from offset. A size of 0 reads to the end. The reader works until ctx ends. The error is
-// fs.ErrNotExist only if the target is reachable and lacks the file.
+// fs.ErrNotExist only if the storage is reachable and lacks the file.
 func (t *Target) Read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
 	r, err := t.backend.read(ctx, t.fullPath(name), offset, size)
 	return r, t.wrapError("read", name, err)

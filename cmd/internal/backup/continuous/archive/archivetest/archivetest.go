@@ -1,5 +1,5 @@
-// Package archivetest writes continuous backups for tests, one round at a time. The test controls the content and the time of each
-// round, and can simulate a crash during a round.
+// Package archivetest writes continuous backups for tests, one batch of changes at a time. The test controls the content and the time
+// of each batch, and can simulate a crash during an upload.
 package archivetest
 
 import (
@@ -51,7 +51,7 @@ func Rows(t testing.TB, dir, module string) (n int) {
 	return n
 }
 
-// Writer writes one generation. Transaction n has the time Began plus n-1 seconds.
+// Writer writes a test backup: one full copy, and then batches of changes. Transaction n has the time Began plus n-1 seconds.
 type Writer struct {
 	*archive.Generation
 	t         testing.TB
@@ -60,8 +60,8 @@ type Writer struct {
 	lastTXID  ltx.TXID
 }
 
-// Begin writes the full copy of a new generation, and publishes it. A store can be in only one Writer at a time, so call Close before
-// you use it in another.
+// Begin writes a restorable full copy of the stores, and returns a Writer that adds changes. A store can be in only one Writer at a
+// time, so call Close before you pass the store to another Writer.
 func Begin(t testing.TB, root *target.Target, node string, began time.Time, follows []archive.ID, stores ...*Store) *Writer {
 	t.Helper()
 	w := &Writer{t: t, stores: stores}
@@ -78,7 +78,7 @@ func Begin(t testing.TB, root *target.Target, node string, began time.Time, foll
 	return w
 }
 
-// Close stops following the stores.
+// Close stops tracking the changes of the stores, so that another Writer can use them.
 func (w *Writer) Close() {
 	for _, f := range w.followers {
 		require.NoError(w.t, f.Close())
@@ -89,7 +89,7 @@ func (w *Writer) Close() {
 // At returns the time of a transaction.
 func (w *Writer) At(id ltx.TXID) time.Time { return w.Began.Add(time.Duration(id-1) * time.Second) }
 
-// Rounds writes n rounds. Each adds one row to every store.
+// Rounds uploads the given number of batches of changes. Each batch adds one row to every store.
 func (w *Writer) Rounds(n int) {
 	w.t.Helper()
 	for range n {
@@ -97,7 +97,8 @@ func (w *Writer) Rounds(n int) {
 	}
 }
 
-// PartialRound adds a row to every store, but writes the round only for the first n stores.
+// PartialRound simulates a crash during an upload. It adds a row to every store, but uploads the changes of only the first storeCount
+// stores.
 func (w *Writer) PartialRound(n int) {
 	w.t.Helper()
 	for _, s := range w.stores {
@@ -125,14 +126,14 @@ func (w *Writer) write(n int) {
 	}
 }
 
-// Compact merges a module's rounds since its last compaction into one file of level 1.
+// Compact merges the files that a module has uploaded since its last compaction into one file of level 1.
 func (w *Writer) Compact(module string) {
 	w.t.Helper()
 	_, err := litestream.NewCompactor(w.Replica(module).Client(), slog.New(slog.DiscardHandler)).Compact(w.t.Context(), 1)
 	require.NoError(w.t, err)
 }
 
-// Delete removes a module's level 0 files for the transactions from first to last.
+// Delete removes a module's unmerged backup files for the transactions from first to last.
 func (w *Writer) Delete(module string, first, last ltx.TXID) {
 	w.t.Helper()
 	for id := first; id <= last; id++ {
@@ -140,7 +141,7 @@ func (w *Writer) Delete(module string, first, last ltx.TXID) {
 	}
 }
 
-// Path returns the path of an LTX file. The target must be a folder.
+// Path returns the local path of a backup file. The backup must be in a folder, not on S3.
 func (w *Writer) Path(module string, level int, first, last ltx.TXID) string {
 	return litestream.LTXFilePath(w.Replica(module).String(), level, first, last)
 }

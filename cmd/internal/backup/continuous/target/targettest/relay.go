@@ -19,7 +19,7 @@ type Relay struct {
 
 	mu     sync.Mutex
 	handle func(context.Context, net.Conn)
-	// stateCtx is canceled when the relay changes its state.
+	// stateCtx is canceled by Disconnect, Hang and Reconnect, which closes the open connections.
 	stateCtx    context.Context
 	cancelState context.CancelFunc
 }

@@ -19,7 +19,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// Server is a seaweedfs process with one bucket.
+// Server is a local S3 server for tests. It runs seaweedfs with one bucket.
 type Server struct {
 	program, dir string
 	// addr is the address of the S3 API. All ports stay the same across a restart, because seaweedfs stores them.
@@ -30,8 +30,8 @@ type Server struct {
 	exited    chan struct{}
 }
 
-// StartServer starts a server for this test alone, which the test may kill and restart. It skips the test unless testenv.Proof lets it
-// run.
+// StartServer starts an S3 server for this test alone, which the test may kill and restart. It skips the test under -short, except in
+// "make prove".
 func StartServer(t testing.TB) *Server {
 	t.Helper()
 	testenv.Proof(t)

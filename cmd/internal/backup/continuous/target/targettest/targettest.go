@@ -31,7 +31,7 @@ const (
 	installLitestream = "go install github.com/benbjohnson/litestream/cmd/litestream@v0.5.18"
 )
 
-// Bucket is an empty prefix on an S3 server. It is reached through its own Relay, so a test can break the connection.
+// Bucket is an empty key prefix on a test S3 server. It is reached through its own TCP proxy, so a test can break the connection.
 type Bucket struct {
 	// Address is s3://bucket/prefix.
 	Address string
@@ -49,8 +49,9 @@ var sharedServer struct {
 	users  int
 }
 
-// S3 returns an empty prefix on a shared server. The server takes 2.5 s to start, and stops after the last test that uses it. Tests
-// that call S3 before t.Parallel share one start. S3 skips the test unless testenv.Proof lets it run.
+// S3 returns an empty key prefix on an S3 server that concurrent tests share. It skips the test under -short, except in "make prove".
+//
+// The server takes 2.5 s to start, and stops after the last test that uses it. Tests that call S3 before t.Parallel share one start.
 func S3(t testing.TB) *Bucket {
 	t.Helper()
 	testenv.Proof(t)
@@ -101,8 +102,8 @@ func open(t testing.TB, address string, settings configs.Backup) *target.Target 
 	return opened
 }
 
-// Litestream runs Litestream's command and returns its output. The command gets the keys of the test servers, and no variable of this
-// process. An S3 address must come from ReplicaURL, so that it names the endpoint.
+// Litestream runs the litestream command and returns its output. The command's environment has the credentials of the test servers,
+// and inherits nothing. An S3 address in args must come from ReplicaURL, so that it names the test server.
 func Litestream(t testing.TB, args ...string) string {
 	t.Helper()
 	for _, arg := range args {
