@@ -32,11 +32,12 @@ type banner struct {
 	stores   []*storage.DB
 	// backup is the status of the continuous backup. It is nil if backup.to is not set.
 	backup *admin.ContinuousBackup
-	// scheme is the public port's URL scheme. waitingFor describes what the node still needs from other nodes, and may be empty.
+	// scheme is "http" or "https", for the public port. waitingFor names what the node needs from other nodes before it can serve, and
+	// may be empty.
 	scheme, waitingFor string
 	startDuration      time.Duration
 	credentials        credentials.Credentials
-	// movedModules has one message for each module that a move has added to the modules of -m, or removed from them.
+	// movedModules has one message for each module that has moved to or from this node, contrary to the node's -m flag.
 	movedModules []string
 }
 
@@ -149,7 +150,8 @@ func (b banner) write(w io.Writer, colour bool) {
 	fmt.Fprintf(w, "\n  Ctrl-C stops; twice stops at once.\n\n")
 }
 
-// describeBrokers returns one line of text for each outlet and each inlet of the node.
+// describeBrokers describes the node's connections to message brokers and webhooks, one line each. Outlets send events, and inlets
+// receive them.
 func (b banner) describeBrokers() (outlets, inlets []string) {
 	all := admin.ConfiguredBrokers(b.settings.Placement(), b.settings.Placed)
 	var topics []string
@@ -201,7 +203,8 @@ func (b banner) describeStorage() (files string, servers []string) {
 	return "SQLite, synced to disk before each response", servers
 }
 
-// describeBackup returns which data the continuous backup covers. onServer is true if some of the node's data is on PostgreSQL.
+// describeBackup describes which data the continuous backup covers. usesPostgres is true if some of the node's data is in PostgreSQL,
+// which the backup omits.
 func (b banner) describeBackup(onServer bool) string {
 	what := "continuous; this node keeps no data in files"
 	if len(b.backup.Modules) > 0 {
@@ -222,7 +225,8 @@ func (b banner) displayDataDir() string {
 	return "./" + dir
 }
 
-// describeSecurity returns lines of text on which ports other machines can reach, and how nodes authenticate each other.
+// describeSecurity returns the banner's lines about security. They list the ports that other machines can reach, and how nodes
+// authenticate each other.
 func (b banner) describeSecurity(addrs map[string]string) []string {
 	trust, scheme := b.credentials.Status(b.settings.Config.InsecureNetwork), b.scheme
 	open := describeExposedPorts(addrs, scheme, trust != nil && trust.Insecure)
@@ -252,7 +256,7 @@ func (b banner) describeSecurity(addrs map[string]string) []string {
 	return texts
 }
 
-// describeExposedPorts returns a warning for each address that other machines can use without a node's certificate.
+// describeExposedPorts returns a warning for each of this node's addresses that is open to anyone on the network.
 func describeExposedPorts(addrs map[string]string, scheme string, insecure bool) (open []string) {
 	how := " is plain HTTP and open to everyone: put TLS in front"
 	if scheme == "https" {

@@ -28,8 +28,8 @@ import (
 	"holon/transport/web"
 )
 
-// graphValues has the values that the node takes from its fx graph. Each component gets only the values that it needs, never the whole
-// struct.
+// graphValues holds the objects that fx, the dependency injector, builds for the node. Each component gets only the fields that it
+// needs, never the whole struct.
 type graphValues struct {
 	fx.In
 
@@ -42,8 +42,8 @@ type graphValues struct {
 	Guards       *balance.Guards
 	Handlers     *adapter.Adapter
 	AdminClients *adminClients
-	// Cluster and PeerAuth are listed for modules that move to this node later. Such a module can only get values that fx has already
-	// built.
+	// Listing Cluster and PeerAuth here makes fx build them at the start. A module that moves to this node later may need them, and fx
+	// builds nothing new by then.
 	Cluster  *cluster.Cluster
 	PeerAuth *trust.PeerAuth
 	// API and Limits are set only if the gateway runs on this node.
@@ -54,14 +54,16 @@ type graphValues struct {
 	// Routes are the gateway's routes to external services. TLS is the public port's configuration, or nil for plain HTTP.
 	Routes *gatewayfx.Routes `optional:"true"`
 	TLS    *tls.Config       `optional:"true"`
-	// Registry points to this node's instance of the registry module. It holds nil while that module does not run here.
+	// Registry points to the local registry module, which lists external services. The pointer that it holds is nil while that module
+	// does not run here.
 	Registry *atomic.Pointer[registry.Admin]
 }
 
-// buildGraph builds the fx graph of a node. It opens no file and no port, because constructors only validate and allocate.
+// buildGraph runs a node's constructors through fx, the dependency injector. It opens no file and no port, because the constructors
+// only validate and allocate.
 //
-// The caller takes values from the graph with the extra options, such as fx.Populate. The modules are wired only if one of these
-// options requires the *modules.Host.
+// To get the constructed values, pass an option such as fx.Populate in extra. The modules are constructed only if such an option
+// requires the *modules.Host.
 func buildGraph(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...fx.Option) error {
 	if slices.Contains(s.Placed, string(contract.Gateway)) {
 		// Require the API here, so that a missing dependency of the API is an error. Elsewhere the API is optional, and fx silently
@@ -79,7 +81,8 @@ type adminClients struct {
 	registry registry.Service
 }
 
-// provideAdminClients returns the option that provides *adminClients. The clients make their calls as the caller "node".
+// provideAdminClients returns the fx option that provides *adminClients. Modules see the calls of these clients as coming from a
+// caller named "node".
 func provideAdminClients(p program.Program) (fx.Option, error) {
 	needs := slices.DeleteFunc([]string{"registry", "user"}, func(name string) bool { return !p.HasModule(name) })
 	type clients struct {
@@ -96,7 +99,8 @@ func provideAdminClients(p program.Program) (fx.Option, error) {
 		}))
 }
 
-// newMetricsRegistry returns one registry, with the Go and process collectors, under each of the types that fx consumers request.
+// newMetricsRegistry creates a Prometheus registry with the Go and process collectors. It returns that one registry three times,
+// because fx matches dependencies by type.
 func newMetricsRegistry() (*prometheus.Registry, prometheus.Registerer, prometheus.Gatherer) {
 	r := prometheus.NewRegistry()
 	r.MustRegister(collectors.NewGoCollector(), collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))

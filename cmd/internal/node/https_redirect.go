@@ -43,7 +43,8 @@ func (h httpsRedirect) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		web.WriteRefusal(w, r, http.StatusMisdirectedRequest, "unknown_host", "this port only redirects to HTTPS, and the gateway has no certificate for this host")
 		return
 	}
-	// A client that used port 80 is sent to port 443. NAT or a container may forward these two ports to any local ones.
+	// If the client used port 80, redirect it to port 443, whatever the local HTTPS port is. NAT or a container may map both standard
+	// ports to other local ports.
 	port := "443"
 	if _, publicPort, err := net.SplitHostPort(h.publicAddr()); err == nil && requested.Port() != "" && requested.Port() != "80" {
 		port = publicPort

@@ -19,7 +19,8 @@ import (
 	"holon/transport/web"
 )
 
-// GatewayParts has the gateway's values from a node's graph. All fields are nil if the node does not run the gateway.
+// GatewayParts holds the gateway's API, routes and TLS configuration, for commands that inspect them. All fields are nil if the node
+// does not run the gateway.
 type GatewayParts struct {
 	fx.In
 
@@ -35,17 +36,17 @@ func InspectAPI(s *settings.Settings) (*web.API, error) {
 	return found.API, err
 }
 
-// InspectGateway builds the graph of a node with these settings, and returns the gateway's values. It starts nothing.
+// InspectGateway returns the API, routes and TLS configuration that a gateway with these settings would have. It starts nothing.
 func InspectGateway(s *settings.Settings) (found GatewayParts, err error) {
 	n := modules.Node{Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: s.Config.Data.Dir}
 	err = buildGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&found))
 	return found, err
 }
 
-// Validate checks the settings as a start would, without starting a node.
+// Validate checks the settings without starting a node.
 //
-// It also rejects gateway routes that lead to one of the node's configured ports. A start checks its routes against the ports that it has
-// really opened, which may differ.
+// It also rejects a gateway route that points back to one of the node's configured ports. A real start repeats that check with the
+// ports that it has opened, which may be different ones.
 func Validate(ctx context.Context, s *settings.Settings) error {
 	if err := credentials.ValidateSettings(s); err != nil {
 		return err

@@ -15,7 +15,7 @@ import (
 	"holon/transport/wire"
 )
 
-// ListLimits lists a node's limits with their current values. The public port's limits (edge) come first, then those of modules,
+// ListLimits lists a node's limits with their current values. The limits of the public port come first, then the limits of modules,
 // storage and calls between nodes.
 func ListLimits(edge web.Limits, s *settings.Settings) []admin.NodeLimit {
 	var out []admin.NodeLimit

@@ -25,8 +25,7 @@ import (
 	"holon/transport/wake"
 )
 
-// membership manages a node's place in its cluster. It opens the node port, joins the cluster, reacts to the cluster's changes, and
-// leaves.
+// membership joins the cluster, reacts to changes in the cluster, and leaves it. It also opens the port for calls from other nodes.
 type membership struct {
 	network  *network
 	settings *settings.Settings
@@ -63,8 +62,8 @@ func (m *membership) startNodePort(ctx context.Context) error {
 	return nil
 }
 
-// advertisedAddr returns the address at which other nodes reach the node port. It applies the settings advertise and
-// node.advertise_port.
+// advertisedAddr returns the address that other nodes must use to call this node. The settings advertise and node.advertise_port
+// override the listener's host and port.
 func (m *membership) advertisedAddr(at net.Addr) string {
 	host, port, err := net.SplitHostPort(at.String())
 	if err == nil && m.settings.Config.Advertise != "" {
@@ -97,7 +96,7 @@ func (m *membership) join(ctx context.Context) error {
 		m.opener.Ports.Set("gossip", at)
 	}
 	nw.remote.Start()
-	// inCluster ends when the node has left the cluster, because watchView returns then.
+	// The context inCluster is cancelled when the node leaves the cluster. The goroutine that runs watchView cancels it on return.
 	inCluster, cancel := context.WithCancel(context.WithoutCancel(ctx))
 	m.watchers.Go(func() { m.watchFaults(inCluster) })
 	m.watchers.Go(func() {
@@ -117,8 +116,8 @@ func (m *membership) join(ctx context.Context) error {
 // insecureWarningInterval is the time between two warnings about --insecure-network.
 const insecureWarningInterval = time.Minute
 
-// repeatInsecureWarning warns at intervals that the node port at the address at accepts anyone. Each warning lists the nodes that have
-// no certificate yet.
+// repeatInsecureWarning periodically logs that anyone who can reach addr controls this node. Each warning lists the nodes that have no
+// certificate yet.
 func (m *membership) repeatInsecureWarning(ctx context.Context, at string) {
 	wake.Every(ctx, insecureWarningInterval, func(context.Context) {
 		m.log.Warn("anyone who reaches this node controls it (--insecure-network)", "at", at, "without certificate", m.network.cluster.UncertifiedNodes())
@@ -131,10 +130,11 @@ func (m *membership) stopOutgoingCalls(context.Context) error {
 	return nil
 }
 
-// leave announces that this node leaves the cluster, and waits for the watchers. It runs after the stores are closed, so another node
-// may then take over their data.
+// leave announces that this node is leaving the cluster, and waits for the goroutines that join started. The node's databases are
+// closed by then, so another node may take over their data.
 //
-// A missing confirmation is no error. The peers may be stopping too or be unreachable, and they detect the absence themselves.
+// It is no error if the peers do not confirm. They may be stopping or unreachable, and will detect by themselves that the node is
+// gone.
 func (m *membership) leave(ctx context.Context) error {
 	if err := m.network.cluster.Leave(ctx); err != nil {
 		m.log.Info("left the cluster without confirmation from its peers", "err", err)
@@ -159,7 +159,7 @@ func (m *membership) watchFaults(ctx context.Context) {
 	}
 }
 
-// logMemberChanges logs the nodes that have joined, restarted or left between two views.
+// logMemberChanges compares two snapshots of the cluster's members, and logs the nodes that have joined, restarted or left.
 func (m *membership) logMemberChanges(before, v *cluster.View) {
 	for _, at := range v.Nodes {
 		was, here := before.Node(at.Name)
@@ -179,8 +179,10 @@ func (m *membership) logMemberChanges(before, v *cluster.View) {
 	}
 }
 
-// warnIfGuardedOnSQLite warns if a module with a canary guard runs on another node and uses SQLite there. It reports whether it has
-// warned. Only the cluster's view shows this case, not this node's settings.
+// warnIfGuardedOnSQLite warns if the module's canary guard can have no effect, and reports whether it has warned.
+//
+// A canary guard takes traffic away from a failing version of a module. That needs several instances, but a module on SQLite has only
+// one. This method covers modules on other nodes, whose database engine is known only through gossip.
 func (m *membership) warnIfGuardedOnSQLite(v *cluster.View, module string) bool {
 	for _, home := range m.network.cluster.Homes() {
 		at, _ := v.Node(home.Node)
@@ -193,8 +195,8 @@ func (m *membership) warnIfGuardedOnSQLite(v *cluster.View, module string) bool 
 	return false
 }
 
-// watchView reacts to each new view of the cluster, until the node leaves. It logs changes of the members, and repeats the checks
-// whose result a move can change.
+// watchView handles each change in the cluster's nodes and modules, until this node leaves. It logs which nodes have come or gone. A
+// module may have moved, so it also rechecks the canary guards, open files and memory.
 func (m *membership) watchView() {
 	changes, stop := m.network.cluster.Watch()
 	defer stop()
@@ -212,10 +214,11 @@ func (m *membership) watchView() {
 	}
 }
 
-// wakeRelaysOnChange retries the delivery of events to a module whenever its instances on other nodes change. It runs until ctx ends.
+// wakeRelaysOnChange retries the delivery of events to a module whenever the module's instances on other nodes change. It runs until
+// ctx ends.
 //
-// It watches the list of instances from which calls choose. The cluster's view changes slightly before that list, so a retry after a
-// new view could come too early.
+// It watches the load balancer's list of instances, not the cluster's member list. The member list changes slightly earlier, so a
+// retry at that moment could miss the new instance.
 func (m *membership) wakeRelaysOnChange(ctx context.Context, module string) {
 	_, changed := m.network.remote.Instances(module)
 	m.host.Events().Wake(module)

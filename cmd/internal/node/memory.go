@@ -18,7 +18,7 @@ const gcPercent = 200
 // the databases' page caches (totalPageCache in package modules), which grow with the data.
 const NonHeapMemory = 96 << 20
 
-// These are the bytes that a node needs: baseMemory, plus memoryPerHash for each password that it hashes at the same time.
+// A node needs baseMemory bytes, plus memoryPerHash bytes for each concurrent password hash.
 const (
 	baseMemory    = 64 << 20
 	memoryPerHash = 19 << 20
@@ -62,8 +62,11 @@ func freeStartupMemory() {
 	debug.FreeOSMemory()
 }
 
-// heapLimit returns the heap's limit for a process with the given memory limit: 90 % of it, less NonHeapMemory. The result is at least
-// half of the memory limit, because the collector would run constantly under a limit that it cannot meet.
+// heapLimit returns the Go heap limit for a process with the given memory limit. The result is 90 % of the memory limit, minus
+// NonHeapMemory.
+//
+// The result is never below half of the memory limit. With a heap limit that is too low to meet, the garbage collector would run
+// constantly.
 func heapLimit(limit uint64) int64 {
 	const noLimit = 1 << 62 // some systems report a huge number instead of no limit
 	total := int64(min(limit, noLimit))

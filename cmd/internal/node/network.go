@@ -37,8 +37,8 @@ type network struct {
 	peerAuth *trust.PeerAuth
 
 	self modules.Node
-	// gatewayConns is the maximum number of connections from other nodes' gateways. It is 0 unless the program has a plain HTTP
-	// module. That module need not run here, because it may move here later.
+	// gatewayConns limits the connections that other nodes' gateways open to forward requests to modules made from an http.Handler. It
+	// is 0 if the program has no such module. It is set even if such a module runs elsewhere, because the module may move here.
 	gatewayConns int
 }
 
@@ -49,7 +49,8 @@ func provideNetwork() fx.Option {
 		func(w *network) *trust.PeerAuth { return w.peerAuth }, func(w *network) *mesh.Node { return w.mesh })
 }
 
-// newGuards returns the node's canary guards, which both its calls and its gateway use.
+// newGuards creates the node's canary guards, which take traffic away from a failing version of a module. Calls between modules and
+// the gateway share the guards.
 func newGuards(s *settings.Settings, log *slog.Logger, r prometheus.Registerer) (*balance.Guards, error) {
 	guards := balance.NewGuards(log, s.Config.GuardedModules...)
 	if err := r.Register(guards); err != nil {
@@ -84,8 +85,8 @@ func newNetwork(
 		Trust: net.peerAuth,
 		Node:  self.Name, Boot: self.Boot, Version: self.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: ports.NearbySeeds(s),
 		Seeds: s.Config.Join, Known: append(s.Program.ModuleNames(), admin.NodeContract.Module), Folder: self.Dir, Others: datadir.OtherNodeDirs(self), ID: creds.ClusterIDStore(s), Probe: net.mesh.Probe, Log: log, Metrics: metrics,
-		// The node's own contract comes first. Gossip splits a long list of modules into pages, and older releases read only the first
-		// page.
+		// List the node's built-in admin service before the real modules. Gossip splits a long list of modules into pages, and older
+		// releases read only the first page.
 		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
 	}
 	if len(p.Seeds) == 0 { // with seeds, the node may be joining a different cluster than the backup's
@@ -114,8 +115,8 @@ func clusterModule(m modules.Module, n modules.Node) cluster.Module {
 	return out
 }
 
-// moduleVersion returns the version of a module's instance on another node. That is a plain HTTP module's own version if it has one,
-// and otherwise the node's release. It returns "" if the node has left.
+// moduleVersion returns the version of a module on another node, or "" if that node has left. A module made from an http.Handler may
+// declare its own version. All other modules have the version of their node.
 func (n *network) moduleVersion(module string, in balance.Instance) string {
 	v := n.cluster.View()
 	for _, node := range slices.Concat(v.Nodes, v.Stale) {
@@ -133,7 +134,8 @@ func (n *network) closeUntrusted(ctx context.Context) {
 	n.mesh.CloseUntrusted()
 }
 
-// probeAllTimeout is the time that peers have to present their certificates again after a cluster secret was removed.
+// probeAllTimeout limits how long the node tries to reconnect to its peers to recheck their certificates. The recheck follows the
+// removal of a cluster secret.
 const probeAllTimeout = 5 * time.Second
 
 // probeAllPeers opens a new connection to each peer, so that the peer presents its current certificates. It retries a failed

@@ -65,7 +65,7 @@ func RunNode(ctx context.Context, s *settings.Settings, env program.Environment)
 	return p.runNodeWithRetries(ctx)
 }
 
-// process has the resources that all attempts to start a node share.
+// process holds the resources that outlive a failed start of the node, such as the log and the signal channels.
 type process struct {
 	settings *settings.Settings
 	env      program.Environment
@@ -112,10 +112,10 @@ func (p *process) awaitAddress(ctx context.Context) (stopped bool, err error) {
 // diskFullRetryInterval is the time between attempts to start while the disk is full.
 const diskFullRetryInterval = 5 * time.Second
 
-// runNodeWithRetries runs the node, and repeats a start that found the disk full or returned errRestart.
+// runNodeWithRetries runs the node, and starts it again if the start fails with a full disk or with errRestart.
 //
-// The process does not exit on a full disk, because a service manager gives up after a few failed starts. The node would then stay
-// down after space was freed.
+// Exiting on a full disk would be worse. A service manager gives up after a few failed starts, so the node would stay down even after
+// space was freed.
 func (p *process) runNodeWithRetries(ctx context.Context) error {
 	throttle := rate.Sometimes{First: 1, Interval: time.Minute}
 	for {

@@ -19,21 +19,23 @@ import (
 	"holon/modules"
 )
 
-// setup has the first steps of a start as methods, and their results as fields. The node's fx graph is built from these results.
+// setup prepares a node's start: it locks and reads the data dir, and loads the certificates. Each method is one step, and saves its
+// result in a field. The node's components are built from these fields.
 type setup struct {
 	process *process
 	log     *slog.Logger
 
-	// settings begin as the process's settings. recoverMoves replaces them with a copy that lists the modules that the node really
-	// runs.
+	// settings are the node's settings. At first they list the modules of the -m flag. recoverMoves then corrects that list for the
+	// modules that have moved to or from this node.
 	settings *settings.Settings
 	nodeDir  *datadir.NodeDir
-	// moveJournal records the moves of modules to and from this node. placement is the result of applying these moves to -m at the
-	// start.
+	// moveJournal is the on-disk record of the modules that have moved to or from this node. placement lists the modules to run at
+	// this start: the -m flag, corrected by those moves.
 	moveJournal *moves.Journal
 	placement   moves.Placement
 	restored    *homecheck.Restored
-	// sockets are this attempt's duplicates of the inherited sockets.
+	// sockets are duplicates of the service manager's listening sockets. A failed start can close the duplicates and leave the
+	// originals for the next attempt.
 	sockets  ports.Sockets
 	identity modules.Node
 	// credentials authenticate this node to other nodes.
@@ -52,7 +54,8 @@ func (s *setup) lockNodeDir(context.Context) error {
 	return err
 }
 
-// releaseNodeDir unlocks the node's folder. If this was the first start in the data dir, it also removes the data of refused modules.
+// releaseNodeDir unlocks the node's folder. If the data dir was empty before this start, it also deletes the new databases of modules
+// that the cluster did not allow to run here.
 func (s *setup) releaseNodeDir(context.Context) error {
 	return errors.Join(s.nodeDir.Release(), s.process.firstStart.RemoveRefusedData(s.nodeDir.Name, s.refusedModules))
 }
@@ -60,8 +63,8 @@ func (s *setup) releaseNodeDir(context.Context) error {
 func (s *setup) openAuditLog(context.Context) error  { return s.process.audit.Open(s.nodeDir.Path) }
 func (s *setup) closeAuditLog(context.Context) error { return s.process.audit.Close() }
 
-// recoverMoves finishes the moves that a crash has interrupted. It then adds the modules that have moved here to those of -m, and
-// removes the modules that have moved away.
+// recoverMoves works out which modules this node runs, given the modules that have moved between nodes. It first finishes any move
+// that a crash interrupted. Then it takes the -m flag, adds the modules that moved here, and removes the modules that moved away.
 func (s *setup) recoverMoves(ctx context.Context) (err error) {
 	config := s.settings
 	s.moveJournal = moves.Open(config.Config.Data.Dir, config.MoveIdentity(s.nodeDir.Name), config.Program.Version)
@@ -85,7 +88,7 @@ func (s *setup) findRestoredStores(context.Context) error {
 	return err
 }
 
-// recordSettings records in the node's folder which settings this release supports.
+// recordSettings writes the names of all settings that this release supports to the node's folder.
 func (s *setup) recordSettings(context.Context) error {
 	config := s.settings
 	return settings.RecordKnownSettings(s.nodeDir, config.Config.Data.Dir, config.Known(), config.Program.Version)
@@ -98,7 +101,8 @@ func (s *setup) copySockets(context.Context) (err error) {
 
 func (s *setup) closeSockets(context.Context) error { return s.sockets.Close() }
 
-// createIdentity checks the backup and database settings, and creates the description of the node that modules get.
+// createIdentity sets s.identity, which gives modules the node's name, folders and database server. It first validates the backup and
+// database settings.
 func (s *setup) createIdentity(ctx context.Context) (err error) {
 	if err := settings.CheckBackup(ctx, s.settings); err != nil {
 		return err
@@ -116,8 +120,8 @@ func (s *setup) loadCredentials(ctx context.Context) (err error) {
 	return err
 }
 
-// newIdentity returns the description of the node that modules get. It has a new boot ID, which tells this run of the node from
-// earlier ones.
+// newIdentity returns the facts about the node that modules receive, such as its name and folders. They include a new boot ID, which
+// is unique to this start of the node.
 func newIdentity(s *settings.Settings, dir *datadir.NodeDir) (modules.Node, error) {
 	bootID, err := uuid.NewV7()
 	if err != nil {

@@ -15,8 +15,8 @@ import (
 	"holon/modules/storage"
 )
 
-// addStorageAdvice adds the command to run next to the error of a start that could not use a database. It returns other errors
-// unchanged.
+// addStorageAdvice extends a database error of a failed start with the command that the operator should run next. It returns other
+// errors unchanged.
 func addStorageAdvice(err error, s *settings.Settings, stores []*storage.DB) error {
 	return ondemand.AdviseRestore(ondemand.AdviseMoved(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, storeModuleNames(stores))
 }
@@ -38,8 +38,9 @@ func (s *setup) withDataDirAdvice(start func(context.Context) error) func(contex
 	}
 }
 
-// explainReplaced explains the error that stopped the node, if other nodes have taken over its modules. It also excludes such modules,
-// and refused ones, from the next start if only a move had brought them here.
+// explainReplaced adds details and advice to fault if the node stopped because other nodes took over its modules.
+//
+// It also passes those modules to excludeMovedModules, along with any module that the cluster did not allow to start here.
 func (n *node) explainReplaced(ctx context.Context, fault error) error {
 	if fault == nil {
 		return nil
@@ -51,8 +52,10 @@ func (n *node) explainReplaced(ctx context.Context, fault error) error {
 	return n.setup.excludeMovedModules(homecheck.ExplainReplaced(context.WithoutCancel(ctx), fault, lost, n.setup.identity.DataDir), modules)
 }
 
-// excludeMovedModules keeps the given modules out of the next start, if a move had brought them here. The operator could not remove
-// such modules, because no flag names them. The advice in cause then mentions this. Nothing happens unless cause is an *exit.Error.
+// excludeMovedModules keeps the node's next start from running the given modules, and adds a note about that to cause.
+//
+// It affects only modules that came here through holon move. The -m flag does not list such a module, so the operator has no other way
+// to remove it. The method does nothing unless cause is an *exit.Error.
 func (s *setup) excludeMovedModules(cause error, modules []string) error {
 	modules = slices.DeleteFunc(slices.Clone(modules), s.process.settings.Runs)
 	exitErr, ok := errors.AsType[*exit.Error](cause)

@@ -16,11 +16,12 @@ import (
 	"holon/transport/wake"
 )
 
-// node starts and stops one node. A process creates a new one for each attempt to start.
+// node runs one start and one stop of a holon node. The process creates a new value for each attempt to start.
 type node struct {
 	process *process
 	log     *slog.Logger
-	// setup has the results of the first steps. parts has the components, and is nil until the step "wiring".
+	// setup holds what the start has read from the data dir. The next field holds the node's components, and is nil until wireParts
+	// has run.
 	setup *setup
 	parts *parts
 
@@ -86,11 +87,13 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	p, host, grace := n.parts, n.parts.graph.Host, n.setup.settings.Config.LBGrace
 	n.steps = &stepRunner{state: p.state, signals: n.process.signals, faults: n.faults, stopTimeout: n.stopTimeout, log: n.log}
 	stopped, err = n.steps.start(ctx, []step{
-		// Steps with a noop start only have work at the stop. These three run last, after the stores are closed.
+		// A step whose start is noop exists only for its stop function. Steps stop in reverse order, so these three stop last, after
+		// the databases are closed.
 		{name: "traces", start: noop, stop: p.traces.Stop, stopTimeout: time.Second},
 		{name: "gossip", start: noop, stop: p.membership.leave, stopTimeout: 2 * time.Second},
 		{name: "last changes of the backup", start: noop, stop: n.stopContinuousBackup, stopTimeout: continuous.StopTimeout + time.Second},
-		// Lock the stores before any port opens, so that a second node on the same data reports the lock and not a port in use.
+		// Lock the databases before opening any port. A second node on the same data then fails with a clear error about the lock,
+		// instead of "port in use".
 		{name: "locks", start: n.setup.withDataDirAdvice(host.ClaimStores), stop: host.CloseStores, stopTimeout: time.Second},
 		// Open the admin and health ports before the storage. Checking and migrating may take minutes, and a liveness probe must
 		// succeed meanwhile.
@@ -99,11 +102,11 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "health port", start: p.healthPort.Start, stop: p.healthPort.Stop, stopTimeout: time.Second},
 		{name: "storage", start: n.setup.withDataDirAdvice(host.OpenStores), stop: host.CloseStores, stopTimeout: 6 * time.Second},
 		{name: "backups", start: noop, stop: abandonOnTimeout(p.backups.Stop), stopTimeout: 3 * time.Second},
-		// Open the remaining ports. Connections to the public port wait until the step "requests".
+		// Open the remaining ports. The public port only listens for now: it accepts connections from the step "requests" on.
 		{name: "redirect port", start: p.redirectPort.Start, stop: p.redirectPort.Stop, stopTimeout: time.Second},
 		{name: "public port", start: p.publicPort.Listen, stop: p.publicPort.Close, stopTimeout: time.Second},
 		{name: "node port", start: p.membership.startNodePort, stop: p.membership.closeNodePort, stopTimeout: time.Second},
-		// Join the cluster. Then get its agreement that this node is the only one that serves its SQLite stores (their home).
+		// Join the cluster. Then claim each module on SQLite for this node, because only one node may run such a module.
 		{name: "cluster", start: p.membership.join, stop: p.membership.stopOutgoingCalls, stopTimeout: time.Second},
 		{name: "homes", start: p.claims.ClaimHomes, stop: p.claims.ReleaseHomes, stopTimeout: time.Second, errorPrefix: "cannot claim the modules' data"},
 		{name: "continuous backup", start: p.continuousBackup.Start, stop: noop, stopTimeout: time.Second},
@@ -114,11 +117,12 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "relays", start: host.StartRelays, stop: abandonOnTimeout(host.StopRelays), stopTimeout: 11 * time.Second, errorPrefix: "cannot deliver events"},
 		{name: "restarts", start: p.api.Restart.Start, stop: p.api.Restart.Stop, stopTimeoutFunc: n.stopTimeout},
 		{name: "readiness", start: p.state.AnnounceReady, stop: p.state.AnnounceStopping, stopTimeout: grace + 2*time.Second},
-		// Accept moves last, because only a ready node can announce a module that arrives.
+		// Accept moves of modules last. A module that moves here must be announced to the cluster, and only a ready node can do that.
 		{name: "moves to this node", start: p.moves.Target.Start, stop: abandonOnTimeout(p.moves.Target.Stop), stopTimeoutFunc: n.stopTimeout},
 		{name: "moves from this node", start: p.moves.Source.Start, stop: abandonOnTimeout(p.moves.Source.Stop), stopTimeoutFunc: n.stopTimeout},
 	})
-	// A restored module may turn out to run on another node. Record that as a move, and start again without the module.
+	// A module that was restored from a backup may have moved to another node since the backup. If so, record that move, and restart
+	// without the module.
 	if moved, recordErr := n.setup.restored.RecordMoves(n.setup.moveJournal, n.setup.identity.Name, p.claims.HomesElsewhere()); moved && !stopped {
 		return false, errRestart
 	} else if recordErr != nil {
@@ -191,17 +195,18 @@ func (n *node) stopContinuousBackup(ctx context.Context) error {
 	return nil
 }
 
-// startTimeout only ends a start that hangs. It is long, because migrations and the check of large files after a crash can take hours.
-// If a timeout interrupted them, it would interrupt them at every start.
+// startTimeout limits a node's start, and is only meant to end a start that hangs. Migrations, or the check of large files after a
+// crash, can take hours. A shorter limit would interrupt that work at every start.
 //
-// StopTimeout limits the whole stop, apart from the time that lb_grace and the modules add. Each step also has its own limit.
+// StopTimeout is the base limit for a node's whole stop. The setting lb_grace and the modules' own stop timeouts are added to it. Each
+// step of the stop also has its own limit.
 const (
 	startTimeout = 24 * time.Hour
 	StopTimeout  = 60 * time.Second
 )
 
-// stopTimeout returns the time limit for the whole stop. It includes lb_grace, and the StopTimeout of each module that the node runs
-// now.
+// stopTimeout returns the time limit for the node's whole stop. It includes the grace period for load balancers (lb_grace), and the
+// StopTimeout of each module that the node runs now.
 func (n *node) stopTimeout() time.Duration {
 	sum, placed := StopTimeout+n.setup.settings.Config.LBGrace, n.parts.graph.Host.Placed()
 	for _, m := range n.setup.settings.Program.Modules {

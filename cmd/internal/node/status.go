@@ -16,8 +16,10 @@ import (
 	"holon/transport/web"
 )
 
-// status returns the node's full status, for /status and the commands that show it. If a module's health check shows that its disk
-// does not respond, status reads nothing more from that disk. The operator needs a response most in that situation.
+// status returns the node's full status, for /status and the commands that show it.
+//
+// If a module's health check finds that the disk hangs, status skips all further reads from that disk. The operator then still gets a
+// response.
 func (p *parts) status(ctx context.Context) admin.NodeStatus {
 	ctx, cancel := context.WithTimeout(ctx, adminapi.CheckTimeout)
 	defer cancel()
@@ -55,10 +57,11 @@ func (p *parts) status(ctx context.Context) admin.NodeStatus {
 	return out
 }
 
-// movedModules lists the differences between the modules that the node self runs (placed) and those that its flags name (configured).
+// movedModules lists the modules that have moved to or from the node named self. It finds them by comparing the node's current modules
+// with the modules in its flags.
 //
-// Each entry names the other node of the module's latest move, or else of its move record from the start. Both are in memory, so
-// movedModules does not read the disk.
+// Each entry names the other node of the move. That name comes from latest, or else from the records that were read at the start. Both
+// are in memory, so the function never reads the disk.
 func movedModules(configured, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.MovedModule) {
 	for _, module := range slices.Concat(placed, configured) {
 		r, _ := slices.Concat(start.MovedIn, start.MovedOut).LastOfModule(module)

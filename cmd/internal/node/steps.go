@@ -23,7 +23,7 @@ type step struct {
 	start       func(context.Context) error
 	stop        func(context.Context) error
 	stopTimeout time.Duration
-	// errorPrefix is put before the errors of start. Only steps whose errors do not say what failed need one.
+	// errorPrefix is prepended to an error from the start function. It is set only for steps whose errors do not say what failed.
 	errorPrefix string
 	// stopTimeoutFunc replaces stopTimeout if it is set. It is for limits that depend on the modules, which can move while the node
 	// runs.
@@ -32,11 +32,11 @@ type step struct {
 	waitAttrs func() []any
 }
 
-// noop is the start or the stop of a step that has no work in that direction.
+// noop does nothing. It fills in for the missing function of a step that only starts or only stops something.
 func noop(context.Context) error { return nil }
 
-// abandonOnTimeout adapts a stop function that takes no context. If the step's time ends first, stop is left running, so that the
-// remaining steps still get their time.
+// abandonOnTimeout wraps a stop function that takes no context, so that the caller stops waiting when the context ends. The stop
+// function then keeps running, and does not delay the rest of the node's shutdown.
 func abandonOnTimeout(stop func()) func(context.Context) error {
 	return func(ctx context.Context) error { return waitUntilDone(ctx, func() error { stop(); return nil }) }
 }
@@ -53,8 +53,8 @@ func waitUntilDone(ctx context.Context, do func() error) error {
 	}
 }
 
-// setupRunner runs the first steps of a start, which come before the node has a lifecycle.State to report progress to. These steps
-// have no time limit, and their stop may be nil.
+// setupRunner runs the early steps of a node's start, and undoes them at the stop. It reports no progress, because the node has no
+// lifecycle.State yet. The steps have no time limit, and a step's stop function may be nil.
 type setupRunner struct{ started []step }
 
 func (r *setupRunner) start(ctx context.Context, steps []step) error {
@@ -83,7 +83,7 @@ type stepRunner struct {
 	signals <-chan os.Signal
 	// faults receives an error that cancels the start.
 	faults <-chan error
-	// stopTimeout limits the whole stop.
+	// stopTimeout returns the time limit for stopping all steps.
 	stopTimeout func() time.Duration
 	log         *slog.Logger
 
@@ -91,8 +91,8 @@ type stepRunner struct {
 	started []step
 }
 
-// start runs the steps in order. If a step fails, or a signal or a fault cancels the start, it stops the steps that have started.
-// stopped is true if a signal cancelled the start.
+// start runs the steps in order. A failed step, a signal or an error on r.faults aborts the start, and the steps that have started are
+// then stopped. stopped is true if the cause was a signal.
 func (r *stepRunner) start(ctx context.Context, steps []step) (stopped bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
@@ -211,8 +211,8 @@ func reportWhileRunning(do func() error, report func(), interval wake.Backoff) e
 // terminal, and from a parent process that forwards it.
 const DuplicateSignalWindow = 500 * time.Millisecond
 
-// waitUnlessSecondSignal returns the result from done. It returns an error instead if a signal arrives first, later than
-// DuplicateSignalWindow after the call.
+// waitUnlessSecondSignal waits for the result from done, but gives up with an error if the process receives another stop signal.
+// Signals during the first DuplicateSignalWindow are ignored, as duplicates of the first signal.
 func waitUnlessSecondSignal(done <-chan error, signals <-chan os.Signal) error {
 	windowEnd := time.After(DuplicateSignalWindow)
 	for windowEnded := false; ; {

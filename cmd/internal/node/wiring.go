@@ -31,9 +31,9 @@ import (
 	"holon/transport/contract"
 )
 
-// parts has the components of a node. The method wire creates and connects them, and the type node starts and stops them.
+// parts holds the components of a node, such as its ports, backups and admin API. The method wire creates and connects them.
 type parts struct {
-	// The first fields are the inputs of wire.
+	// The caller sets the fields from here to requestStop before it calls wire.
 	setup    *setup
 	settings *settings.Settings
 	identity modules.Node
@@ -58,7 +58,7 @@ type parts struct {
 	continuousBackup *continuous.Writer
 }
 
-// wire builds the fx graph with the modules, and then creates the node's components from it. It opens no port and no database.
+// wire creates and connects the node's modules and components. It opens no port and no database.
 func (p *parts) wire(ctx context.Context) error {
 	s, g := p.settings, &p.graph
 	clientsOption, err := provideAdminClients(s.Program)
@@ -183,7 +183,7 @@ func (p *parts) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeHandle
 	}
 }
 
-// newMoveHandler creates the source and the target for moves of modules from and to this node.
+// newMoveHandler creates the admin handler for holon move, which moves modules to and from this node.
 func (p *parts) newMoveHandler() (*adminapi.MoveHandler, error) {
 	s, g, members := p.settings, p.graph, p.graph.Network.cluster
 	params := &move.Params{
@@ -238,7 +238,8 @@ func (p *parts) newContinuousBackup() (*continuous.Writer, error) {
 	return writer, nil
 }
 
-// captureTopology returns the description of the cluster that a backup of this node stores with the databases.
+// captureTopology returns facts about the cluster, such as the peers' addresses, as JSON. Each backup saves them next to the
+// databases.
 func (p *parts) captureTopology() json.RawMessage {
 	var peers []string
 	for _, peer := range p.graph.Network.cluster.View().Nodes {
@@ -249,8 +250,10 @@ func (p *parts) captureTopology() json.RawMessage {
 	return topology.Capture(p.identity.DataDir, p.log, peers...)
 }
 
-// movesForBackup returns the node's move records for the continuous backup. It returns no moves if the journal cannot be read. The
-// backup's writer calls it again later, and a move reports the read error.
+// movesForBackup reads which modules have moved to or from this node, so that the continuous backup can save that too.
+//
+// If the journal cannot be read, the result is empty. The error can be dropped: the backup calls this function again later, and the
+// next move reports the error.
 func movesForBackup(journal *moves.Journal) (out continuous.Moves) {
 	records, err := journal.Records()
 	if err != nil || len(records) == 0 {

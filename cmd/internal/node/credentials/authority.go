@@ -41,8 +41,9 @@ func ReadAuthority(dataDir string) (*trust.Authority, error) {
 	return a, err
 }
 
-// reloadingAuthority returns a function that returns the data dir's current authority. That function rereads the file when it changes,
-// because an operator may replace it at any time. If the new file is unusable, the previous authority stays in use.
+// reloadingAuthority returns a getter for the data dir's certificate authority. The getter rereads the authority's file when it
+// changes, because an operator may replace the file at any time. If the new file is unusable, the getter returns the previous
+// authority.
 func reloadingAuthority(dataDir string, initial *trust.Authority, log *slog.Logger) func() (*trust.Authority, error) {
 	var mu sync.Mutex
 	current, loadedVersion := initial, "" // the first call rereads the file, which may have been replaced already
@@ -74,9 +75,10 @@ func fileVersion(path string) string {
 	return fmt.Sprint(info.ModTime().UnixNano(), info.Size())
 }
 
-// CreateAuthority creates the certificate authority when the first node of a data dir starts. The authority is named after the data
-// dir's cluster ID, or gets a random name. That name becomes the cluster ID, unless isJoining is set: a joining node gets the ID from
-// its peers.
+// CreateAuthority creates the certificate authority for the nodes of a data dir. The authority's name is the data dir's cluster ID, or
+// a random name if there is no ID yet.
+//
+// The name is then saved as the cluster ID. That is skipped if isJoining is set, because a joining node gets the ID from its peers.
 func CreateAuthority(dataDir string, isJoining bool) (*trust.Authority, error) {
 	if err := os.MkdirAll(filepath.Join(dataDir, datadir.AuthorityDir), 0o700); err != nil {
 		return nil, err
@@ -106,8 +108,8 @@ func CreateAuthority(dataDir string, isJoining bool) (*trust.Authority, error) {
 	return a, err
 }
 
-// saveTrustedAuthorities writes the cluster's authority certificates, without a key, into the data dir of a node that has joined.
-// Further nodes of that data dir then need a token too.
+// saveTrustedAuthorities saves the cluster's CA certificates in the data dir, after the node has joined with a token. The file has no
+// private key, so further nodes in this data dir need a token too.
 func saveTrustedAuthorities(dataDir string, b *trust.Bundle) error {
 	if err := os.MkdirAll(filepath.Join(dataDir, datadir.AuthorityDir), 0o700); err != nil {
 		return err

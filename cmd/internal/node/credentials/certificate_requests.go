@@ -27,9 +27,10 @@ const (
 // requestFunc requests a certificate from the node at addr, which has the form ip:port.
 type requestFunc func(ctx context.Context, addr string) (*trust.Bundle, error)
 
-// requestCertificate tries all addresses of the seeds, the nodes to join, until one issues a certificate. It retries until ctx ends,
-// as long as an address was unreachable or a host name may resolve to more addresses later. A final refusal, such as for an invalid
-// token, ends it at once.
+// requestCertificate gets a certificate from any of the nodes at the addresses in seeds.
+//
+// It retries until ctx ends if an address was unreachable, or if a seed is a DNS name that may get more addresses. A permanent
+// refusal, such as for an invalid token, ends the retries at once.
 func requestCertificate(ctx context.Context, log *slog.Logger, seeds []string, request requestFunc) (*trust.Bundle, error) {
 	if len(seeds) == 0 {
 		return nil, errors.New("no known node can issue a certificate")
@@ -70,8 +71,8 @@ func requestCertificate(ctx context.Context, log *slog.Logger, seeds []string, r
 	}
 }
 
-// resolveSeeds returns the IP addresses and ports of the seeds, without duplicates. hasHostName is true if a seed is a DNS name, which
-// may resolve to more addresses later.
+// resolveSeeds resolves the addresses of the nodes to join (seeds) to ip:port pairs, without duplicates. hasHostName is true if a seed
+// is a DNS name, which may resolve to more addresses later.
 func resolveSeeds(ctx context.Context, seeds []string) (addrs []string, errs []error, hasHostName bool) {
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()

@@ -15,24 +15,25 @@ import (
 	"holon/transport/trust"
 )
 
-// BundleFile is the file in a node's folder that holds the certificate and key with which the node has joined a cluster by token.
+// BundleFile is the name of the file in which a node saves its certificate and private key after joining with a token.
 const BundleFile = "bundle.pem"
 
 // Credentials provide the certificate with which a node authenticates to its peers.
 type Credentials struct {
 	source trust.Source
-	// issuer signs certificates for other nodes. It is nil unless the data dir has the authority's key.
+	// issuer signs certificates for other nodes. It is nil unless the data dir has the private key of the cluster's certificate
+	// authority.
 	issuer *trust.CertIssuer
 	// ownBundlePath is the file of a certificate that the node got by token and renews itself. It is empty for all other credentials.
 	ownBundlePath string
 	// FromClusterSecret is true if the certificate is derived from the setting cluster_secret.
 	FromClusterSecret bool
-	// groupClusterID is the cluster ID in a certificate for a group of replicas. It is empty for other certificates.
+	// groupClusterID is the cluster ID from the node's certificate, if several replicas share that certificate. It is empty otherwise.
 	groupClusterID string
 }
 
-// NewPeerAuth returns the authenticator for connections between this node and its peers. links is nil, except in a node that holon
-// chaos runs.
+// NewPeerAuth returns the authenticator for connections between this node and its peers. links lets the holon chaos command inject
+// network faults, and is nil in normal use.
 func (c Credentials) NewPeerAuth(insecure bool, links program.Links) (*trust.PeerAuth, error) {
 	source := c.source
 	if links != nil {
@@ -78,8 +79,8 @@ func (c Credentials) CheckModule(module string) error {
 	if b.Operator {
 		command += " --operator"
 	}
-	// The advice includes --name. Without its certificate, a recreated container would get another name, and would not run the modules
-	// that have moved to it.
+	// The advice includes --name, to keep the node's name. A recreated container recovers its old name from its certificate, which the
+	// advice removes. Under a new name, the node would not run the modules that have moved to it.
 	return missingModuleError(b, module, fmt.Sprintf("where the cluster was started: %s\n"+
 		"    then stop node %s, remove %s on its machine, and start it with its old -m, --name %[2]s, --join and that token", command, b.Node, c.ownBundlePath))
 }
@@ -92,13 +93,14 @@ func missingModuleError(b *trust.Bundle, module, hint string) error {
 	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate of %s is for %s, and not for the module %s", holder, formatModules(b.Modules), module), Next: hint}
 }
 
-// tokenCommand returns the command that creates a join token for these modules. For an empty list it has a placeholder, where the
-// operator names the modules that may move to the node.
+// tokenCommand returns the shell command that creates a join token for a node with these modules. If the list is empty, the command
+// has the placeholder MODULES for the operator to fill in.
 func tokenCommand(modules []string) string {
 	return "holon token create -m " + cmp.Or(strings.Join(modules, ","), "MODULES")
 }
 
-// bundleCommand returns the command that creates a new bundle with these modules for the node or group that holds b.
+// bundleCommand returns the shell command that creates a replacement for the certificate file b. The new certificate has the same
+// holder, and allows the given modules.
 func bundleCommand(b *trust.Bundle, modules []string) string {
 	holder := b.Node
 	if group := b.Group(); group != "" {
@@ -109,8 +111,10 @@ func bundleCommand(b *trust.Bundle, modules []string) string {
 
 func formatModules(modules []string) string { return cmp.Or(strings.Join(modules, ", "), "no module") }
 
-// ClusterIDStore returns the place where the node reads and saves its cluster ID. With --insecure-network that is always the data dir,
-// because the node may be joining peers that only have the ID in theirs.
+// ClusterIDStore returns the store from which the node reads its cluster ID, and in which it saves the ID.
+//
+// With --insecure-network the store is always the file in the data dir. The peers may then have no certificate, and take their ID from
+// such a file too.
 func (c Credentials) ClusterIDStore(s *settings.Settings) cluster.IDStore {
 	file := datadir.ClusterIDFile{DataDir: s.Config.Data.Dir}
 	switch {
@@ -124,8 +128,8 @@ func (c Credentials) ClusterIDStore(s *settings.Settings) cluster.IDStore {
 	return file
 }
 
-// secretIDStore provides the fixed cluster ID of nodes with a cluster secret. The ID in the data dir stays untouched, in case the node
-// runs without a secret again.
+// secretIDStore returns the constant cluster ID that all nodes with the setting cluster_secret use. It never changes the ID file in
+// the data dir, which is needed again if the secret is removed.
 type secretIDStore struct{}
 
 func (secretIDStore) Get() (string, error) { return trust.SecretCluster, nil }
@@ -136,8 +140,8 @@ func (secretIDStore) Adopt(string) (string, error) { return trust.SecretCluster,
 // their own.
 const maxClusterIDLen = 40
 
-// certificateIDStore returns the cluster ID from the data dir, or the ID in the certificate while the data dir has none. So the
-// replicas of a group can start in any order.
+// certificateIDStore reads the cluster ID from the data dir, and falls back to the ID in the node's certificate. Replicas that share a
+// certificate therefore agree on the ID, whichever of them starts first.
 type certificateIDStore struct {
 	datadir.ClusterIDFile
 	certificateID string

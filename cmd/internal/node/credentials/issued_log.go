@@ -13,9 +13,11 @@ import (
 	"holon/cmd/internal/datadir"
 )
 
-// IssuedFile is the log of issued certificates, in the authority's folder. It has a line for each certificate that went to a node of
-// another data dir, and for each removal of a node. Any process of the data dir may append to it. It lacks the certificates that
-// earlier releases or copies of the authority have signed.
+// IssuedFile is the name of the log of issued certificates, which is kept next to the certificate authority. It has a line for each
+// certificate for a node of another data dir, and for each removal of a node.
+//
+// Any process that uses the data dir may append to the log. Certificates that an earlier release or a copy of the authority has signed
+// are missing from it.
 const IssuedFile = "issued.jsonl"
 
 // These are the values of IssuedRecord.How: the way in which a node got its certificate, or that the node was removed.
@@ -25,12 +27,12 @@ const (
 	IssuedRemoved   = "removed"
 )
 
-// IssuedRecord is one line of IssuedFile.
+// IssuedRecord is a log entry which says that a node got a certificate, or was removed from the cluster.
 type IssuedRecord struct {
 	Node string    `json:"node"`
 	How  string    `json:"how"`
 	At   time.Time `json:"at"`
-	// Until is when the certificate expires. It is set only for IssuedAsBundle.
+	// Until is when the certificate expires. It is set only for a certificate that an operator created as a file (IssuedAsBundle).
 	Until time.Time `json:"until,omitzero"`
 }
 
@@ -56,7 +58,8 @@ func RecordIssued(dataDir string, record IssuedRecord) error {
 	return nil
 }
 
-// ReadIssued returns the latest record of each node, by name. It includes the nodes that are only recorded as users of a join token.
+// ReadIssued returns the nodes that got a certificate from this data dir's authority, with the latest log entry for each name. It
+// includes nodes that have used a join token but have no log entry.
 func ReadIssued(dataDir string) (map[string]IssuedRecord, error) {
 	text, err := datadir.ReadIfExists(issuedPath(dataDir))
 	if err != nil {

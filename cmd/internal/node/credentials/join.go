@@ -85,8 +85,9 @@ func (l *Loader) join(ctx context.Context, nodeDir *datadir.NodeDir, token trust
 	return nil
 }
 
-// JoinKeyFile is the file that holds a node's private key while the node requests its first certificate. A used token stays valid for
-// the key that used it. So a node that crashes before it has saved its certificate gets the certificate again.
+// JoinKeyFile is the name of the file that holds a node's private key while the node requests its first certificate.
+//
+// The file lets a node repeat the request after a crash. A join token that is used up still works with the key that used it.
 const JoinKeyFile = "joining.pem"
 
 func loadOrCreateJoinKey(nodeDir *datadir.NodeDir) (crypto.Signer, error) {

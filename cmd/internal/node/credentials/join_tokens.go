@@ -22,10 +22,10 @@ import (
 
 const (
 	day = 24 * time.Hour
-	// A token that lives longer than longLivedTokenLifetime is probably in a template from which nodes start unattended. So the
-	// operator needs a warning before it ends.
+	// longLivedTokenLifetime is the lifetime above which the operator is warned before a join token expires. Such a token is probably
+	// in a deployment template, from which nodes start unattended.
 	longLivedTokenLifetime = day
-	// Warnings about a token begin at most warnBeforeExpiry before it expires, and end warnAfterExpiry after that.
+	// Warnings about a join token begin at most warnBeforeExpiry before its expiry. They end warnAfterExpiry after its expiry.
 	warnBeforeExpiry = 14 * day
 	warnAfterExpiry  = 7 * day
 )
@@ -100,8 +100,8 @@ func (m *tokenMonitor) metric() prometheus.Collector {
 	}, func() float64 { return float64(len(m.warnings())) })
 }
 
-// AuditToken appends an entry to the audit log in the authority's folder. The token commands write there directly, because they work
-// without a running node.
+// AuditToken records an action on a join token, such as its creation, in the audit log next to the certificate authority. It writes
+// the file directly, because the token commands work without a running node.
 func AuditToken(dataDir, action, id string) error {
 	f, err := os.OpenFile(filepath.Join(dataDir, datadir.AuthorityDir, telemetry.AuditFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {

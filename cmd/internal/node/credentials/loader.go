@@ -25,19 +25,19 @@ import (
 // Loader finds or creates the credentials of a starting node.
 type Loader struct {
 	Settings *settings.Settings
-	// FlagModules lists the modules of the -m flag, before the records of moves have corrected that list.
+	// FlagModules lists the modules in the node's -m flag. Settings may list different modules, if some have moved to or from this
+	// node.
 	FlagModules []string
 	Log         *slog.Logger
 	// Signals delivers the signals that interrupt the wait for a certificate.
 	Signals <-chan os.Signal
 }
 
-// Load returns the node's credentials from the first of these sources that applies:
-//
-//   - the cluster secret or the bundle in the settings
-//   - the bundle that the node saved when it joined
-//   - a join token
-//   - the data dir's authority, which the first node there creates
+// Load returns the node's certificate and key, from the first of these sources that applies:
+//   - the setting cluster_secret, or the certificate file in the setting bundle
+//   - the certificate that the node saved when it joined the cluster
+//   - a join token, which another node exchanges for a certificate
+//   - the data dir's certificate authority, which is created if necessary
 func (l *Loader) Load(ctx context.Context, nodeDir *datadir.NodeDir) (Credentials, error) {
 	s := l.Settings
 	if s.Config.ClusterSecret != "" {
@@ -85,7 +85,7 @@ func (l *Loader) fromSecret(node string) (Credentials, error) {
 	return Credentials{source: source, FromClusterSecret: true}, err
 }
 
-// fromBundle returns the credentials from the bundle that the settings name. An operator or another tool maintains that file.
+// fromBundle loads the credentials from the PEM file that the setting bundle names. An operator or another tool maintains that file.
 func (l *Loader) fromBundle(node string) (Credentials, error) {
 	c := l.Settings.Config
 	source, err := trust.File(c.Bundle, l.Log)
@@ -110,8 +110,10 @@ func (l *Loader) fromBundle(node string) (Credentials, error) {
 	return out, l.validateBundle(b, node)
 }
 
-// fromNodeDir returns the credentials that the node saved when it joined. If the certificate has expired, it tries to renew it before
-// peers refuse the node. The node starts even if that fails, because it may be the only node left.
+// fromNodeDir loads the credentials that the node saved when it joined the cluster.
+//
+// If the certificate has expired, fromNodeDir tries to renew it, because peers would refuse the node. A failed renewal is no error,
+// because this node may be the only one left.
 func (l *Loader) fromNodeDir(ctx context.Context, nodeDir *datadir.NodeDir, path string) (Credentials, error) {
 	source, err := trust.File(path, l.Log)
 	if err != nil {
@@ -133,14 +135,14 @@ func invalidBundleError(err error) error {
 	return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "holon cluster inspect FILE shows what a bundle has"}
 }
 
-// fromAuthority returns the credentials of a node whose data dir has the authority's key. Such a node signs its own certificate, and
-// those of nodes that join.
+// fromAuthority returns the credentials of a node that has the private key of the cluster's certificate authority. Such a node signs
+// its own certificate, and the certificates of nodes that join.
 func (l *Loader) fromAuthority(a *trust.Authority, node string) Credentials {
 	dir := l.Settings.Config.Data.Dir
 	currentAuthority := reloadingAuthority(dir, a, l.Log)
 	issuer := trust.NewCertIssuer(currentAuthority, JoinTokens(dir), l.Log)
 	issuer.OnAdmit(func(subject trust.Subject) {
-		// Only logged: a full disk must not prevent renewals.
+		// A failure to record the certificate is only logged, because a full disk must not prevent renewals.
 		if err := RecordIssued(dir, IssuedRecord{Node: subject.Node, How: IssuedOnRequest}); err != nil {
 			l.Log.Warn("certificate not recorded: holon cluster remove may need --force for that node", "err", err)
 		}
@@ -148,14 +150,14 @@ func (l *Loader) fromAuthority(a *trust.Authority, node string) Credentials {
 	return Credentials{source: trust.IssuedBy(currentAuthority, trust.Subject{Node: node, Modules: selfSignedModules(l.Settings), Operator: true}), issuer: issuer}
 }
 
-// selfSignedModules returns the modules for a certificate that the node signs itself. These are all modules of the program, because
-// any may move here. The gateway cannot move, so it is included only if the node runs it.
+// selfSignedModules returns the modules that a node lists in a certificate that it signs itself. The list has all modules of the
+// program, because any of them may move here. Only the gateway cannot move, so it is listed only if the node runs it.
 func selfSignedModules(s *settings.Settings) []string {
 	return slices.DeleteFunc(slices.Clone(s.Program.ModuleNames()), func(m string) bool { return m == string(contract.Gateway) && !s.Runs(m) })
 }
 
-// tokenToJoinWith parses the node's join token. It returns nil if there is no token, or if this data dir's own authority has issued
-// it.
+// tokenToJoinWith parses the node's join token. It returns nil if text is empty. It also returns nil if the token comes from this data
+// dir's own certificate authority, since the node can then sign its own certificate.
 func (l *Loader) tokenToJoinWith(text string) (*trust.Token, error) {
 	if text == "" {
 		return nil, nil //nolint:nilnil // nil means that no token is needed
@@ -171,8 +173,8 @@ func (l *Loader) tokenToJoinWith(text string) (*trust.Token, error) {
 	return nil, err
 }
 
-// loadOrCreateAuthority returns the data dir's authority, and creates it if necessary. If the node must join another cluster instead,
-// the error explains how to get a token.
+// loadOrCreateAuthority returns the data dir's certificate authority, and creates one if necessary. It fails if the node belongs to a
+// cluster whose authority is elsewhere. The error then explains how to get a join token.
 func (l *Loader) loadOrCreateAuthority(node string) (*trust.Authority, error) {
 	s := l.Settings
 	a, err := ReadAuthority(s.Config.Data.Dir)
@@ -187,13 +189,14 @@ func (l *Loader) loadOrCreateAuthority(node string) (*trust.Authority, error) {
 	return CreateAuthority(s.Config.Data.Dir, len(s.Config.Join) > 0)
 }
 
-// isLocalSeed reports whether a seed is on this machine, or has no valid address.
+// isLocalSeed reports whether an address from --join is a loopback address. An invalid address counts as local too.
 func isLocalSeed(seed string) bool {
 	host, _, err := net.SplitHostPort(cluster.SeedAddr(seed))
 	return err != nil || strings.EqualFold(host, "localhost") || net.ParseIP(host).IsLoopback()
 }
 
-// validateBundle checks that a bundle covers the node's name and modules, and has a gossip key if the node needs one.
+// validateBundle checks that the certificate in b is valid for this node's name and modules. If the node gossips over the network, b
+// must also contain the key that encrypts gossip.
 func (l *Loader) validateBundle(b *trust.Bundle, node string) error {
 	if !b.Covers(node) {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate is for node %s, and this one is %s", b.Node, node),
@@ -215,15 +218,16 @@ func (l *Loader) validateBundle(b *trust.Bundle, node string) error {
 	return nil
 }
 
-// needsTokenError returns an error that explains how to get a certificate. The formatted reason is appended to the error's first
-// words.
+// needsTokenError returns an error that says "node NAME needs a certificate", followed by the formatted reason. Its advice explains
+// how to get a join token.
 func (l *Loader) needsTokenError(node, reason string, args ...any) error {
 	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s needs a certificate", node) + fmt.Sprintf(reason, args...),
 		Next: "where the cluster was started: " + tokenCommand(l.Settings.Placed) + "   (it prints what to type here)\n" +
 			"    or give all nodes the same HOLON_CLUSTER_SECRET: holon cluster secret prints one"}
 }
 
-// needsBundleError returns the error for a module that the node is to run, but that its bundle does not allow.
+// needsBundleError returns the error for a module that the node's certificate file does not allow. Its advice explains how to get a
+// new file.
 func (l *Loader) needsBundleError(b *trust.Bundle, module string) error {
 	hint := "get another: " + bundleCommand(b, l.Settings.Placed)
 	if slices.Contains(l.FlagModules, module) { // otherwise the module has moved here, and changing -m would not help
@@ -232,9 +236,11 @@ func (l *Loader) needsBundleError(b *trust.Bundle, module string) error {
 	return missingModuleError(b, module, hint)
 }
 
-// warnIfClusterIDsDiffer warns if an old authority was restored into a data dir that has since started a new cluster. The IDs also
-// differ in a data dir that has joined other nodes on the same machine. That case gets no warning, and is recognized by its saved
-// peers.
+// warnIfClusterIDsDiffer warns if the certificate authority and the data dir belong to different clusters. That happens when an old
+// authority is restored into a data dir that has already started a new cluster.
+//
+// The IDs also differ, harmlessly, if the node has joined other nodes on the same machine. So there is no warning if the node has
+// saved the addresses of peers.
 func (l *Loader) warnIfClusterIDsDiffer(a *trust.Authority, nodeDir *datadir.NodeDir) {
 	id, _ := datadir.ClusterIDFile{DataDir: l.Settings.Config.Data.Dir}.Get() // package cluster reports errors of these two reads
 	peers, _ := cluster.LastPeers(nodeDir.Path)

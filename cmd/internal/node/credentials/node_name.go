@@ -16,8 +16,8 @@ import (
 	"holon/transport/trust"
 )
 
-// ConfiguredName returns the node's name from its settings or its bundle, or "" if neither has one. A bundle for a group of replicas
-// gives a prefix instead, which goes before the configured or default name.
+// ConfiguredName returns the node's name from its settings or its certificate file, or "" if neither has a name. A certificate that
+// several replicas share has no name, but a prefix that the caller must put before the node's name.
 func ConfiguredName(s *settings.Settings) (name, prefix string, err error) {
 	if s.Config.Bundle == "" {
 		return s.Config.Name, "", nil
@@ -43,8 +43,8 @@ const (
 	flagModulesFile = "token.modules"
 )
 
-// LockOwnNodeDir chooses the node's name and locks its folder. It prefers the configured name, then a name that the node had under
-// another host name, and then a default name.
+// LockOwnNodeDir chooses the node's name, and locks the folder of that name in the data dir. A configured name has priority. Next
+// comes the node's previous name, in case the host name has changed. The last choice is a default name.
 func LockOwnNodeDir(s *settings.Settings, prefix, name string) (*datadir.NodeDir, error) {
 	runsAllModules := len(s.Placed) == len(s.Program.Modules)
 	if name == "" {
@@ -58,11 +58,11 @@ func LockOwnNodeDir(s *settings.Settings, prefix, name string) (*datadir.NodeDir
 	return datadir.LockNodeDir(s.Config.Data.Dir, prefix, name, s.Placed, runsAllModules)
 }
 
-// previousNodeNames returns the nodes of the data dir whose name and certificate this node may take over. A container that is
-// recreated on the same volume needs that: it has a new host name, and its token may be used up.
+// previousNodeNames returns the names that this node may have had before its host name changed. A container that is recreated on the
+// same volume must reuse its old name and certificate, because its join token may be used up.
 //
-// The result is empty if the default name already has a certificate. Nodes that joined with a different token are omitted, as on a
-// cloned machine.
+// The result is empty if there is a certificate for the default name. Names that joined with a different token are omitted, because
+// they may stem from a cloned machine.
 func previousNodeNames(s *settings.Settings, runsAllModules bool) (names []string) {
 	if _, err := ReadAuthority(s.Config.Data.Dir); !errors.Is(err, trust.ErrNoKey) || s.Config.Bundle != "" || s.Config.ClusterSecret != "" {
 		return nil
@@ -89,11 +89,12 @@ func previousNodeNames(s *settings.Settings, runsAllModules bool) (names []strin
 	return names
 }
 
-// hadSameModules reports whether the holder of a certificate ran the modules that this node is to run. It compares the modules that
-// the holder joined with, and those that it has after its moves.
+// hadSameModules reports whether the node named in certificate b ran the same modules as this node will. Either of its two lists may
+// match: the modules that it joined with, or the modules that it had after later moves.
 func hadSameModules(s *settings.Settings, b *trust.Bundle) bool {
 	dir := s.Config.Data.Dir
-	// Earlier releases wrote no flagModulesFile, and requested exactly the modules of -m.
+	// By default, assume that the node joined with the modules in its certificate. That is true for earlier releases, which did not
+	// write flagModulesFile.
 	previous := moves.Node{Name: b.Node, FlagModules: slices.Sorted(slices.Values(b.Modules))}
 	if text, err := os.ReadFile(filepath.Join(dir, admin.NodesDir, b.Node, flagModulesFile)); err == nil {
 		previous.FlagModules = strings.Fields(string(text))

@@ -21,7 +21,8 @@ import (
 const (
 	// renewalRetryInterval is the time between attempts to renew a certificate that is still valid.
 	renewalRetryInterval = time.Hour
-	// minRenewalInterval is the time between attempts if the certificate has expired, or if the cluster has a new authority.
+	// minRenewalInterval is the time between urgent attempts to renew a certificate. A renewal is urgent if the certificate has
+	// expired, or if the cluster has a new certificate authority.
 	minRenewalInterval = 30 * time.Second
 	// trustCheckInterval is how often a node checks its certificate, its peers and the join tokens.
 	trustCheckInterval = 5 * time.Second
@@ -98,7 +99,7 @@ func (r *Renewer) renewOrWarn(ctx context.Context, b *trust.Bundle) {
 	}
 }
 
-// hasNewAuthority reports whether the node's trusted authorities now differ from those in the bundle before.
+// hasNewAuthority reports whether the node's trusted certificate authorities have changed since the credentials before were loaded.
 func (r *Renewer) hasNewAuthority(before *trust.Bundle) bool {
 	b, err := r.Credentials.source.Bundle()
 	if err != nil {
@@ -109,8 +110,10 @@ func (r *Renewer) hasNewAuthority(before *trust.Bundle) bool {
 	return !slices.Equal(then, now)
 }
 
-// peerAddrs returns the gossip addresses from which to request a certificate. The current members come first, and then the seeds and
-// earlier peers. Those are needed because a node with an expired certificate sees no members, or only ones whose certificates have
+// peerAddrs returns the addresses of the nodes from which to request a new certificate. Current members come first, followed by the
+// addresses from --join and earlier peers.
+//
+// The members alone are not enough. A node with an expired certificate sees no members, or only members whose certificates have
 // expired too.
 func (r *Renewer) peerAddrs() (addrs []string) {
 	for _, node := range r.Cluster.View().Nodes {
@@ -154,8 +157,8 @@ var (
 		"When the node's certificate expires; 0 while the node cannot get one.", nil, nil)
 )
 
-// collectCertificateMetrics reports the validity period of the certificate. Reading the bundle also renews or reloads it if that is
-// due.
+// collectCertificateMetrics reports to Prometheus when the node's certificate became valid and when it expires. As a side effect, the
+// certificate is renewed or reloaded if that is due.
 func (r *Renewer) collectCertificateMetrics(to chan<- prometheus.Metric) {
 	var start, end int64
 	if b, err := r.Credentials.source.Bundle(); err == nil {

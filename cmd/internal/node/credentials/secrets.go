@@ -13,7 +13,7 @@ import (
 
 const (
 	clusterSecretSetting = "cluster_secret"
-	// newSecretHint is the advice for an unusable secret.
+	// newSecretHint tells the operator how to generate a new secret, in errors about a weak or unreadable one.
 	newSecretHint = "holon cluster secret   (it prints a new one; so does openssl rand -base64 32)"
 	// secretReloadInterval is how often a running node rereads a file with secrets.
 	secretReloadInterval = time.Second
@@ -28,7 +28,8 @@ func ValidateSettings(s *settings.Settings) error {
 	return err
 }
 
-// validateClusterSecret returns an error if the cluster secret is weak, or if a bundle or a join token is set as well.
+// validateClusterSecret returns an error if the cluster secret is weak. It also fails if the settings name a second source of
+// credentials: a certificate file or a join token.
 func validateClusterSecret(s *settings.Settings) error {
 	if s.Config.ClusterSecret == "" {
 		return nil
@@ -50,11 +51,13 @@ func validateClusterSecret(s *settings.Settings) error {
 	return nil
 }
 
-// reloadingSecret returns a function that returns the current content of a secret's file, beginning with initial. Calls of that
-// function must not overlap.
+// reloadingSecret returns a getter for a secret that may change in its file. The getter starts with the value initial, and is not safe
+// for concurrent use.
 //
-// The file is reread at intervals, because a new secret has the size of the old one and may have its modification time. If path is
-// empty or is a pipe, the result is always initial. A pipe has no more data, and opening it again could block.
+// The getter rereads the file at intervals. Checking the file's size and modification time would not do, because a new secret may
+// change neither.
+//
+// If path is empty or a pipe, the getter always returns initial. Opening a pipe again could block.
 func reloadingSecret(path, initial string) func() (string, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		path = ""

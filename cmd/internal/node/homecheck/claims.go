@@ -12,13 +12,14 @@ import (
 	"holon/modules/storage"
 )
 
-// Stores is the part of *modules.Host that Claims uses.
+// Stores gives Claims access to the modules' databases. *modules.Host implements it.
 type Stores interface {
 	Stores() []*storage.DB
 	ClaimHomes(ctx context.Context, agree func(context.Context, *storage.DB) error) error
 }
 
-// Claims makes this node the home of its modules on SQLite, if the cluster agrees. A module's home is the only node that may run it.
+// Claims gets the cluster's permission for this node to run its modules on SQLite. Only one node may run such a module. That node is
+// called the module's home.
 type Claims struct {
 	// Node is the node's name.
 	Node string
@@ -30,7 +31,8 @@ type Claims struct {
 	Log     *slog.Logger
 	// Restored describes the stores that were restored from a backup and have not been used since.
 	Restored *Restored
-	// OnClaimed is called with each SQLite store whose home this node has become, before the store's module starts. It may be nil.
+	// OnClaimed is called for each SQLite database that the cluster allows this node to use, before the database's module starts. It
+	// may be nil.
 	OnClaimed func(context.Context, *storage.DB)
 
 	refused refusedStores
@@ -40,11 +42,14 @@ type Claims struct {
 // them.
 func (c *Claims) RefusedModules() []string { return c.refused.modules() }
 
-// HomesElsewhere maps each refused module that runs on another node to that node. Call it only after ClaimHomes has returned.
+// HomesElsewhere returns the modules that may not start here because another node runs them. Each value is that node's name. Call it
+// only after ClaimHomes has returned.
 func (c *Claims) HomesElsewhere() map[string]string { return c.refused.homesElsewhere }
 
-// ClaimHomes checks each store against the peers' data, and makes this node the home of each SQLite store. If the cluster refuses
-// modules, the error has advice that covers all of them.
+// ClaimHomes gets the cluster's permission to use each module's database on this node. It checks that no peer has different data for
+// the module. For SQLite, it also registers this node as the only one that runs the module.
+//
+// If the cluster refuses several modules, one error covers all of them.
 func (c *Claims) ClaimHomes(ctx context.Context) error {
 	c.Restored.dropOutdatedOrigins(c.Host.Stores())
 	if err := c.Restored.awaitPeers(ctx, c.Cluster); err != nil {
@@ -71,8 +76,8 @@ func (c *Claims) ClaimHomes(ctx context.Context) error {
 	}), c.Placed)
 }
 
-// ReleaseHomes writes a new version ID into each SQLite store at an orderly stop. A copy that was made while the node ran lacks this
-// ID, so the cluster recognizes it as outdated. A failure is only logged.
+// ReleaseHomes writes a new random ID into each SQLite database when the node stops cleanly. A copy of the file that was made while
+// the node ran lacks this ID. The cluster can then reject that copy as outdated. A failure is only logged.
 func (c *Claims) ReleaseHomes(ctx context.Context) error {
 	stores := c.Host.Stores()
 	err := c.Cluster.Close(ctx, func(ctx context.Context, h cluster.Home) error {

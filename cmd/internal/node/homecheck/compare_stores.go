@@ -13,17 +13,18 @@ import (
 	"holon/transport/wake"
 )
 
-// checkSameDatabase returns an error if another node runs the store's module with a different database. That is the case if one node
-// uses SQLite and the other PostgreSQL, or if they use different PostgreSQL stores.
+// checkSameDatabase returns an error if another node runs the same module with a different database. For example, one node may use
+// SQLite and the other PostgreSQL, or they may use different PostgreSQL schemas.
 //
-// It also refuses a store that another program created, unless a peer uses the same store.
+// A database that a different program created is refused too, unless a peer already uses it.
 func (c *Claims) checkSameDatabase(ctx context.Context, d *storage.DB) error {
 	if d.Shared() {
 		if err := c.Cluster.AwaitMembers(ctx); err != nil {
 			return err
 		}
 	}
-	// A node that has just joined may not reach its peers yet. So retry for a while before refusing the store as another program's.
+	// A database that a different program created is accepted only if a peer uses it. Retry for a while, because a node that has just
+	// joined may not reach its peers yet.
 	for deadline := time.Now().Add(otherProgramTimeout); ; {
 		err := c.compareStores(ctx, d)
 		if _, otherProgram := errors.AsType[*storage.OtherProgramError](err); !otherProgram || time.Now().After(deadline) {
@@ -35,10 +36,11 @@ func (c *Claims) checkSameDatabase(ctx context.Context, d *storage.DB) error {
 	}
 }
 
-// otherProgramTimeout limits the search for a peer that uses a store which another program created.
+// otherProgramTimeout limits how long a node waits before it refuses a database that a different program created. Meanwhile it
+// searches for a peer that uses the same database.
 const otherProgramTimeout = 3 * time.Second
 
-// compareStores compares the store once with that of each peer that runs its module.
+// compareStores checks that each peer that runs d's module uses the same database as this node. It does not retry.
 func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 	peerHasSameStore := false
 	for _, peer := range c.Cluster.View().Nodes {

@@ -32,17 +32,18 @@ func ExplainClusterError(err error) error {
 	return err
 }
 
-// refusedStores collects the modules whose data the cluster has refused. One error then covers all of them, so that the operator needs
-// only one more start.
+// refusedStores collects the modules whose local database the cluster has rejected at the node's start. One error then lists all of
+// them, so the operator does not discover them one start at a time.
 type refusedStores struct {
 	mu sync.Mutex
-	// outdated lists the modules whose store is not the one that the cluster last used, or is an old copy of it. homesElsewhere maps
-	// the modules that run on another node to that node.
+	// outdated lists the modules whose local database is not the one that the cluster last used, or is an old copy. homesElsewhere
+	// holds the modules that already run on another node, with that node's name.
 	outdated       []string
 	homesElsewhere map[string]string
 }
 
-// record records the module if err is a refusal of its data, and returns err. It passes other errors through ExplainClusterError.
+// record remembers the module if err means that the cluster has rejected the module's database. It returns such an error unchanged,
+// and any other error with the advice of ExplainClusterError.
 func (r *refusedStores) record(module string, err error) error {
 	_, otherStore := errors.AsType[*cluster.OtherStoreError](err)
 	_, oldStore := errors.AsType[*cluster.OldStoreError](err)
@@ -70,7 +71,8 @@ func (r *refusedStores) modules() []string {
 	return slices.Sorted(slices.Values(slices.Concat(r.outdated, slices.Collect(maps.Keys(r.homesElsewhere)))))
 }
 
-// addAdvice adds an exit code and advice to err if any module was refused. placed are the modules that the node was configured to run.
+// addAdvice adds an exit code and advice to err if the cluster has rejected any module's database. configuredModules are the modules
+// that the node was to run.
 func (r *refusedStores) addAdvice(err error, placed []string) error {
 	refused := r.modules()
 	switch {

@@ -25,11 +25,11 @@ type exportedEvent struct {
 	Data json.RawMessage `json:"data"`
 }
 
-// ExplainReplaced returns the error for a node whose modules other nodes have taken over. If lost is empty, it returns fault
-// unchanged.
+// ExplainReplaced builds the operator's error message after other nodes have taken over modules of this node. If lost is empty, it
+// returns fault unchanged.
 //
-// The error says which data the cluster now uses, which events may exist only on this node, and what to do. ExplainReplaced also
-// writes these events to a file in the data dir. The stores must be closed.
+// The message says which data the cluster now uses, and what to do. Events that may exist only on this node are exported to a file in
+// the data dir. The node's databases must be closed.
 func ExplainReplaced(ctx context.Context, fault error, lost []*cluster.TakenError, dataDir string) error {
 	if len(lost) == 0 {
 		return fault
@@ -44,7 +44,8 @@ func ExplainReplaced(ctx context.Context, fault error, lost []*cluster.TakenErro
 			"--new-store %[1]s: what was written there is lost then", strings.Join(modules, ","), strings.Join(slices.Compact(nodes), ", "))}
 }
 
-// describeLostHome explains the takeover of one module, and exports the events that the new home may lack.
+// describeLostHome explains that another node has taken over one of this node's modules. It also exports the module's events that the
+// other node may lack.
 func describeLostHome(ctx context.Context, taken *cluster.TakenError, dataDir string) string {
 	lost, winner, file := taken.Lost, taken.Winner, filepath.Join(dataDir, storage.FileOf(taken.Module))
 	text := fmt.Sprintf("node %s at %s now runs module %s, in place of this node.\n", winner.Node, winner.Addr, taken.Module)

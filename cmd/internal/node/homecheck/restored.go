@@ -18,13 +18,14 @@ import (
 // seconds.
 const rejoinTimeout = 15 * time.Second
 
-// Restored keeps stores that were restored from a backup from replacing newer data. A module may have moved to another node after the
-// backup, and only the other nodes have a record of that.
+// Restored prevents a database that was restored from a backup from replacing newer data in the cluster. The module may have moved to
+// another node after the backup, and only the other nodes have a record of that move.
 type Restored struct {
 	DataDir string
 	// Origins describes the backup that each restored store comes from, by module.
 	Origins map[string]topology.Origin
-	// PeersMayRejoin is true if the node has no seeds but belongs to a cluster, whose running nodes may be trying to reach it.
+	// PeersMayRejoin is true if other nodes may be trying to reconnect to this node. That is the case if it belongs to a cluster, but
+	// was started without --join and without --start-alone.
 	PeersMayRejoin bool
 	Log            *slog.Logger
 }
@@ -37,8 +38,10 @@ func (r *Restored) Peers() (addrs []string) {
 	return addrs
 }
 
-// awaitPeers waits up to rejoinTimeout for a running node to reach this one. It waits only if the node has restored stores, no seeds,
-// and no record of the cluster's homes. The addresses in the backup are not enough, because nodes may have joined since.
+// awaitPeers gives running nodes time to connect to this node before it serves restored data, because they may have newer data. It
+// waits up to rejoinTimeout. Trying the addresses in the backup is not enough, because nodes may have joined since.
+//
+// It does not wait without restored data or PeersMayRejoin, or if the node already has a record of where modules run.
 func (r *Restored) awaitPeers(ctx context.Context, members *cluster.Cluster) error {
 	if len(r.Origins) == 0 || !r.PeersMayRejoin || len(members.Homes()) > 0 {
 		return nil
@@ -59,8 +62,8 @@ func (r *Restored) awaitPeers(ctx context.Context, members *cluster.Cluster) err
 	return nil
 }
 
-// dropOutdatedOrigins removes the origins that no longer apply. That is the case if the store has been used or replaced since its
-// restore, or was copied to PostgreSQL.
+// dropOutdatedOrigins stops treating a database as freshly restored once it has been used, replaced or copied to PostgreSQL. It
+// deletes the record of the backup that the database came from.
 func (r *Restored) dropOutdatedOrigins(stores []*storage.DB) {
 	for _, d := range stores {
 		if o, ok := r.Origins[d.Module()]; ok && (d.Shared() || !d.Placed() || o.StoreID != d.StoreID()) {
@@ -70,10 +73,11 @@ func (r *Restored) dropOutdatedOrigins(stores []*storage.DB) {
 	}
 }
 
-// replacesFunc returns the function for cluster.Claim.Replaces, which limits whose data a restored store may replace.
+// replacesFunc returns a function that reports whether the restored database d may replace another node's data. The result is for
+// cluster.Claim.Replaces.
 //
-// It returns nil, which means no limit, if the store was not restored or the operator named its module with --only. It compares the
-// store's ID, because a move can give the module another store while the node runs.
+// A nil result allows any replacement. It is nil if the operator named the module with restore --only, or if d was not restored. That
+// is checked by the database's ID, because a move can give the module a different database while the node runs.
 func (r *Restored) replacesFunc(d *storage.DB) func(cluster.Home) bool {
 	o, ok := r.Origins[d.Module()]
 	if !ok || o.NamedByOperator || o.StoreID != d.StoreID() {
@@ -82,10 +86,10 @@ func (r *Restored) replacesFunc(d *storage.DB) func(cluster.Home) bool {
 	return func(h cluster.Home) bool { return o.Replaces(h.Node) }
 }
 
-// RecordMoves records the moves that happened after the backups, as if this node had just handed the modules over. taken maps each
-// refused module to the node that runs it.
+// RecordMoves handles restored modules that have moved to another node since their backup. It records each such move in the journal,
+// so that the node's next start omits the module. found is true if there was such a module.
 //
-// found is true if there was such a move. The node can then start without these modules. The stores must be closed.
+// nodeByModule names the node that runs each module which was refused here. The node's databases must be closed.
 func (r *Restored) RecordMoves(journal *moves.Journal, self string, taken map[string]string) (found bool, err error) {
 	for _, module := range slices.Sorted(maps.Keys(r.Origins)) {
 		o, to := r.Origins[module], taken[module]

@@ -21,8 +21,8 @@ func (s *State) DrainingSince() time.Time {
 // announceTimeout limits how long a drain command waits for peers to confirm the new state. Gossip reaches the remaining peers later.
 const announceTimeout = 2 * time.Second
 
-// SetDrainState drains the node if to is cluster.Draining, and ends the drain if it is cluster.Ready. It pauses or resumes the
-// delivery of events, and announces the state to the peers. It fails while the node is starting or stopping.
+// SetDrainState drains the node (cluster.Draining) or returns it to normal service (cluster.Ready). A drained node still serves
+// requests, but delivers no events. The peers are notified of the new state. The call fails while the node is starting or stopping.
 func (s *State) SetDrainState(ctx context.Context, to cluster.State) error {
 	s.drainMu.Lock()
 	defer s.drainMu.Unlock()

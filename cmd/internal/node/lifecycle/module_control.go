@@ -15,7 +15,7 @@ type ModuleControl struct {
 	state ModuleAnnouncer
 
 	mu sync.Mutex
-	// reserved maps each reserved module to its activity, such as "moving".
+	// reserved holds the modules that a restart or a move is working on. Each value names the activity, such as "moving".
 	reserved map[string]string
 }
 
@@ -50,11 +50,12 @@ func (c *ModuleControl) Reserve(module, activity string) (release func(), err er
 	}), nil
 }
 
-// announceStartingDelay is how long a module's start may take before the node announces that the module is unavailable. For a quick
-// start, the announcement and its correction would take longer than the start, and calls would wait for both.
+// announceStartingDelay is how long a module may be starting before the node announces it as unavailable. A faster start is not
+// announced. Announcing "unavailable" and then "ready" would make callers wait longer than the start itself.
 const announceStartingDelay = time.Second
 
-// Start starts a module that the caller has reserved. It then announces to other nodes whether the module is serving.
+// Start starts a module, and then announces to other nodes whether the module is serving. The caller must have called Reserve for the
+// module.
 func (c *ModuleControl) Start(ctx context.Context, module string) error {
 	if err := ctx.Err(); err != nil {
 		return err

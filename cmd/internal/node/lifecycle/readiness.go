@@ -43,11 +43,11 @@ func (s *State) describeJoin() string {
 	}
 }
 
-// WaitingFor describes what the node still needs before it can serve, or returns "". After its own start, only a node with seeds
-// (--join) waits, for modules on other nodes.
+// WaitingFor describes what the node needs before it can serve, or returns "" if it needs nothing. A node that was started with --join
+// may need modules on other nodes. Any other node only needs to finish its start.
 //
-// Once WaitingFor has returned "", it always does. If the loss of one module made the nodes that call it unready, a load balancer
-// would have no node left for the other routes.
+// Once the result has been "", it stays "", even if a needed module is lost later. Otherwise one lost module would make all its
+// callers unready, and the load balancer could not serve unrelated routes.
 func (s *State) WaitingFor() string {
 	if s.dependenciesMet.Load() {
 		return ""
@@ -72,16 +72,16 @@ func (s *State) WaitingFor() string {
 }
 
 const (
-	// peerWaitTimeout is how long after its start a node that could already serve some routes waits for its seeds and for starting
-	// modules.
+	// peerWaitTimeout limits how long a node that can serve some routes delays its readiness after the start. Meanwhile it waits for
+	// the nodes in --join to respond, and for modules that are still starting.
 	peerWaitTimeout = 10 * time.Second
 	// readinessPollInterval is how often a waiting node checks its dependencies. firstWarningDelay is how long it waits before it logs
 	// a warning.
 	readinessPollInterval, firstWarningDelay = 100 * time.Millisecond, 3 * time.Second
 )
 
-// watchReadiness polls WaitingFor until the node can serve, so that the moment is recorded even if no probe arrives. It logs warnings
-// at growing intervals while the wait lasts.
+// watchReadiness polls WaitingFor until the node can serve, and logs warnings at growing intervals meanwhile. The polling ensures that
+// the node becomes ready even if nobody requests /readyz.
 func (s *State) watchReadiness(ctx context.Context) {
 	began, nextWarning := time.Now(), firstWarningDelay
 	for missing := s.WaitingFor(); missing != ""; missing = s.WaitingFor() {
@@ -98,14 +98,14 @@ func (s *State) watchReadiness(ctx context.Context) {
 	}
 }
 
-// dependencyCheck has the facts that decide whether a node with seeds can serve.
+// dependencyCheck decides whether a node that joins a cluster can reach enough modules to serve.
 type dependencyCheck struct {
 	programModules []modules.Module
 	// placed are the modules that run on this node.
 	placed []string
 	view   *cluster.View
-	// joining is true during the first attempt to join, and joined once a peer has responded. justStarted is true for peerWaitTimeout
-	// after the start.
+	// joining is true during the node's first attempt to join the cluster. joined is true once a peer has responded. justStarted is
+	// true until peerWaitTimeout has passed since the start.
 	joining, joined, justStarted bool
 	// routes and hasTokenKeys describe this node's gateway, if it has one. The gateway needs the keys to verify access tokens.
 	routes       []gatewayfx.RouteState
@@ -114,8 +114,8 @@ type dependencyCheck struct {
 
 const gatewayModule = string(contract.Gateway)
 
-// waitingFor describes what the node lacks, or returns "" if it can serve. A gateway needs at least one route that works. Any other
-// node needs at least one module whose dependencies are available, and a possible caller.
+// waitingFor describes what the node needs before it can serve, or returns "" if it needs nothing. A node with a gateway needs one
+// working route. Any other node needs one module whose dependencies are available, and a peer that could call it.
 func (c dependencyCheck) waitingFor() string {
 	if len(c.placed) == len(c.programModules) {
 		return ""
@@ -151,13 +151,14 @@ func (c dependencyCheck) modulesWithRoutes() (names []string) {
 	return names
 }
 
-// worksWithoutModules reports whether a route leads to an external service, and so works without the program's modules. A route to a
-// registered service still needs the registry.
+// worksWithoutModules reports whether a gateway route can work while the program's modules are down. That is true of a route to an
+// external service. If the route looks the service up by name, the registry module must still be available.
 func (c dependencyCheck) worksWithoutModules(r gatewayfx.RouteState) bool {
 	return r.Module == "" && !r.Handler && (r.Service == "" || c.available("registry"))
 }
 
-// withDependencies returns the named modules and their transitive Needs, sorted. It omits modules that the program does not have.
+// withDependencies returns the named modules and all their direct and indirect dependencies, sorted. It omits modules that the program
+// does not have.
 func (c dependencyCheck) withDependencies(names ...string) (found []string) {
 	for next := slices.Clone(names); len(next) > 0; next = next[1:] {
 		i := slices.IndexFunc(c.programModules, func(m modules.Module) bool { return m.Name == next[0] })
@@ -176,19 +177,20 @@ func (c dependencyCheck) available(module string) bool {
 	return c.runsHere(module) || len(c.view.Instances(module)) > 0
 }
 
-// availableWithDependencies reports whether a module and all its transitive Needs are available.
+// availableWithDependencies reports whether a module and all its direct and indirect dependencies can be called.
 func (c dependencyCheck) availableWithDependencies(module string) bool {
 	return !slices.ContainsFunc(c.withDependencies(module), func(m string) bool { return !c.available(m) })
 }
 
-// isOnAnyNode reports whether some node has the module, in any state. For a module that is not available, this means that it is
-// starting.
+// isOnAnyNode reports whether any node has the module, even if the module is still starting there.
 func (c dependencyCheck) isOnAnyNode(module string) bool {
 	return slices.ContainsFunc(c.view.Nodes, func(at cluster.Node) bool { _, has := at.Module(module); return has })
 }
 
-// hasCallers reports whether a node without a gateway can receive work, because some peer has a module that this node lacks. Replicas
-// of this node do not count: with a wrong --join or secret, they may have found only each other.
+// hasCallers reports whether some peer could send work to this node, which has no gateway. A peer counts only if it has a module that
+// this node lacks.
+//
+// So replicas of this node do not count. With a wrong --join or cluster secret, the replicas may have found only each other.
 func (c dependencyCheck) hasCallers() bool {
 	if !slices.ContainsFunc(c.programModules, func(m modules.Module) bool { return m.Name == gatewayModule }) {
 		return true // without a gateway, work originates in the modules themselves

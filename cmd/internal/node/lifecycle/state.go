@@ -15,7 +15,7 @@ import (
 	"holon/transport/wake"
 )
 
-// Host is the part of *modules.Host that State uses.
+// Host gives State access to the node's modules and relays. *modules.Host implements it.
 type Host interface {
 	Check(context.Context) map[string]error
 	Placed() []string
@@ -32,16 +32,16 @@ type State struct {
 	Settings *settings.Settings
 	Cluster  *cluster.Cluster
 	Host     Host
-	// Handlers runs the plain HTTP modules, which have their own health checks.
+	// Handlers runs the modules that are made from an http.Handler, and their health checks.
 	Handlers *adapter.Adapter
 	// Routes is nil if the node has no gateway.
 	Routes *gatewayfx.Routes
-	// OnStopping is called when the stop begins, before the grace period for load balancers.
+	// OnStopping is called when the node begins to stop, before it waits for load balancers to notice.
 	OnStopping func()
 	Log        *slog.Logger
 
 	startedAt time.Time
-	// startDuration is written once, before ready becomes true.
+	// startDuration is how long the node's start took. It is written once, before ready becomes true.
 	startDuration time.Duration
 	ready         atomic.Bool
 	// dependenciesMet is set once other nodes have provided all that this node needs. It is never reset.
@@ -89,8 +89,8 @@ func (s *State) Stage() string {
 // The node may still serve requests.
 func (s *State) OutOfRotation() bool { return !s.ready.Load() || !s.DrainingSince().IsZero() }
 
-// AnnounceReady marks the node as ready, and announces its state and its modules' states to the cluster. It also starts the health
-// checks of plain HTTP modules.
+// AnnounceReady marks the node as ready, and announces the state of the node and of each module to the cluster. It also starts the
+// health checks of modules that are made from an http.Handler.
 func (s *State) AnnounceReady(context.Context) error {
 	s.Handlers.StartChecks(s.announceHealth)
 	s.healthMu.Lock()
@@ -110,12 +110,12 @@ func (s *State) AnnounceReady(context.Context) error {
 	return nil
 }
 
-// announceHealth announces that the health of a plain HTTP module has changed.
+// announceHealth announces the new result of a module's health check to the cluster. fault is nil if the module is healthy.
 func (s *State) announceHealth(module string, fault error) {
 	s.announceModuleState(module, func() cluster.State { return moduleStateForHealth(fault) })
 }
 
-// AnnounceModule announces that a module is unavailable between two runs, or is serving again.
+// AnnounceModule announces to the cluster that a module is unavailable during a restart or move, or that it is serving again.
 func (s *State) AnnounceModule(module string, serves bool) {
 	s.announceModuleState(module, func() cluster.State {
 		if !serves {
@@ -125,8 +125,8 @@ func (s *State) AnnounceModule(module string, serves bool) {
 	})
 }
 
-// announceModuleState announces the result of state, which it calls under healthMu. It does nothing unless the node is ready, because
-// AnnounceReady announces all modules together.
+// announceModuleState announces a module's state to the cluster. It gets the state by calling the given function with healthMu held.
+// It does nothing unless the node is ready, because AnnounceReady announces all modules at once.
 func (s *State) announceModuleState(module string, state func() cluster.State) {
 	s.healthMu.Lock()
 	defer s.healthMu.Unlock()
@@ -145,10 +145,10 @@ func moduleStateForHealth(fault error) cluster.State {
 	return cluster.Ready
 }
 
-// AnnounceStopping marks the node as not ready, and announces to the cluster that it is draining. /readyz and /health?ready=true then
-// fail, and each response closes its connection.
+// AnnounceStopping makes peers and load balancers send their traffic to other nodes. It announces that the node is draining, and makes
+// /readyz and /health?ready=true fail. Each further response closes its connection.
 //
-// It then waits for lb_grace, so that a load balancer can notice while the node still serves all requests.
+// It then waits for the time in the setting lb_grace, so that load balancers can notice. The node still serves all requests meanwhile.
 func (s *State) AnnounceStopping(ctx context.Context) error {
 	s.ready.Store(false)
 	s.OnStopping()

@@ -14,8 +14,7 @@ func refusalError(hint, format string, args ...any) error {
 	return status.New(status.Conflict, "move_refused", format, args...).With(status.DetailHint, hint)
 }
 
-// toStatusError converts an error of this node to a status error, whose text and hint survive the trip to another node or to the
-// command.
+// toStatusError converts a local error to a *status.Error, so that its text and advice reach a remote caller.
 func toStatusError(node string, err error) error {
 	if err == nil {
 		return nil
@@ -50,8 +49,8 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// callFailureText describes why a call to a node failed. The text calls the node "it", so the caller's sentence must name the node
-// first.
+// callFailureText describes why a call to a node failed, for example "it does not answer". The caller's message must name the node
+// before this text.
 func callFailureText(err error) string {
 	switch e := status.From(err); {
 	case e.Reason == "no_such_node":

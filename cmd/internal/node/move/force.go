@@ -12,8 +12,10 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// Adopt starts a module that no other node runs, on the node that s and t belong to. A module on SQLite requires the request's Force
-// flag, and starts from the file or the copy in this node's data dir.
+// Adopt starts a module on this node when no other node runs it, for example because its node was lost. source and target must both
+// belong to this node.
+//
+// For a module on SQLite, req.Force must be set. The module then starts from whichever database file or older copy this data dir has.
 func Adopt(ctx context.Context, s *Source, t *Target, req admin.MoveRequest) (admin.MovePlan, error) {
 	p := t.params
 	if err := t.workers.enter(); err != nil {
@@ -31,7 +33,7 @@ func Adopt(ctx context.Context, s *Source, t *Target, req admin.MoveRequest) (ad
 	return plan, toStatusError(p.Node.Name, err)
 }
 
-// adoption holds the state of one call of Adopt.
+// adoption is one request to start a module here that no other node runs, for example after its node was lost.
 type adoption struct {
 	params  *Params
 	request admin.MoveRequest
@@ -40,14 +42,16 @@ type adoption struct {
 	outgoing *outgoingMove
 }
 
-// run checks the request and plans it. Unless it is a dry run, run then ends any unfinished move and starts the module.
+// run validates the request to start the module on this node, and returns the plan. Unless the request is a dry run, it then ends any
+// unfinished move of the module, and starts the module.
 func (a *adoption) run(ctx, nodeCtx context.Context) (admin.MovePlan, error) {
 	p, module := a.params, a.request.Module
 	plan := admin.MovePlan{Module: module, To: p.Node.Name, Kind: admin.MoveStart, PauseBasis: "no node runs the module now"}
 	if err := a.checkNoOtherHome(ctx); err != nil {
 		return plan, err
 	}
-	// An unfinished move has already reserved the module. That move is ended only after the plan has passed all checks.
+	// If the module has an unfinished move, do not reserve the module: that move still holds the reservation. The move is ended
+	// further down, once all checks have passed.
 	unfinished, release := a.unfinishedMove(), func() {}
 	var err error
 	if unfinished.ID == "" {
@@ -118,7 +122,8 @@ func (a *adoption) checkNoOtherHome(ctx context.Context) error {
 	return nil
 }
 
-// chooseDataSource decides which data the module starts from, and adds that to the plan. It returns the kind of move to record.
+// chooseDataSource decides which database the module will start from, and describes the choice in plan. The result says whether that
+// is the module's own SQLite file, an older copy, or no file at all.
 func (a *adoption) chooseDataSource(ctx context.Context, plan *admin.MovePlan, unfinished moves.Record) (moves.Kind, error) {
 	p, module := a.params, a.request.Module
 	own, err := buildOffer(p, module)
@@ -158,8 +163,9 @@ func (a *adoption) chooseDataSource(ctx context.Context, plan *admin.MovePlan, u
 	return moves.KindCopy, err
 }
 
-// nodeWithNewerCopy returns a node that may have a newer copy than spare, or "". That is the node to which this node handed the module
-// over, if the module has moved on from there since.
+// nodeWithNewerCopy names a node that may have a newer copy of the module's database than the local copy spare, or returns "".
+//
+// For example, a module moves from this node to B, and later to C. B then keeps a newer copy than this node.
 func (a *adoption) nodeWithNewerCopy(spare moves.SpareCopy, home string) string {
 	if spare.Move.State != moves.StateHandedOver || home == "" || home == spare.Move.To || home == a.params.Node.Name {
 		return ""
@@ -167,8 +173,8 @@ func (a *adoption) nodeWithNewerCopy(spare moves.SpareCopy, home string) string 
 	return spare.Move.To
 }
 
-// restoreAdvice returns instructions for restoring the module from the backup of home, the node that ran it last. That backup is newer
-// than any copy that a move has left behind.
+// restoreAdvice tells the operator how to restore the module from the backup of lastNode, the node that ran the module last. That
+// backup is newer than any copy that an earlier move left on this node.
 func (a *adoption) restoreAdvice(ctx context.Context, home string) string {
 	ctx, cancel := context.WithTimeout(ctx, a.params.Timing.CallTimeout/2) // the command is waiting for the reply
 	defer cancel()
@@ -180,8 +186,8 @@ func (a *adoption) restoreAdvice(ctx context.Context, home string) string {
 		at.Format(time.RFC3339), terminal.Ago(at, time.Now()), terminal.ShellQuote(address))
 }
 
-// needsForceError returns the refusal for a module on SQLite when --force is missing. Its hint lists the ways to get the module back,
-// beginning with the way that loses the least data.
+// needsForceError returns the error for a request without --force to start an SQLite module that no node runs. The error's hint lists
+// the ways to recover the module, with the least loss of data first.
 func (a *adoption) needsForceError(ctx context.Context, home string) error {
 	module, self := a.request.Module, a.params.Node.Name
 	hint := "start the node that has its data"
@@ -198,8 +204,8 @@ func (a *adoption) needsForceError(ctx context.Context, home string) error {
 	return refusalError(hint, "no node runs module %s, and its data is in a file", module)
 }
 
-// overrideUnfinishedMove ends the unfinished move, and waits for its goroutine. The move's files and its record stay for
-// Journal.ForceTakeOver.
+// overrideUnfinishedMove interrupts the module's unfinished move, and waits for the move's goroutine to return. It keeps the move's
+// files and journal record, which Journal.ForceTakeOver needs next.
 func (a *adoption) overrideUnfinishedMove() {
 	if a.incoming != nil {
 		a.incoming.decide(errOverridden)
@@ -211,8 +217,8 @@ func (a *adoption) overrideUnfinishedMove() {
 	a.incoming, a.outgoing = nil, nil
 }
 
-// recordAndStart records that this node runs the module, and starts it. A module without files is started first, and recorded only if
-// the start succeeds.
+// recordAndStart writes to the journal that this node now runs the module, and starts the module. For a module without an SQLite file
+// the order is reversed, so that a failed start is not recorded.
 func (a *adoption) recordAndStart(nodeCtx context.Context, r moves.Record, release func()) (err error) {
 	p := a.params
 	progress := p.Tracker.track(statusFromRecord(r, admin.MoveStarting))

@@ -12,8 +12,8 @@ import (
 	"holon/transport/wake"
 )
 
-// incomingMove is one move on the target node. Its receiver writes the pages. Its run method waits for the source's decision, and then
-// takes the module over or aborts.
+// incomingMove is the receiving side of a module's move between nodes. It first receives a copy of the module's database. It then
+// waits until the source node gives the module up or aborts the move.
 type incomingMove struct {
 	params        *Params
 	record        moves.Record
@@ -21,7 +21,8 @@ type incomingMove struct {
 	receiver      *receiver
 	releaseModule func()
 
-	// nodeCtx ends when the node stops. undecidedCtx also ends at the first call of decide, and has that decision as its cause.
+	// nodeCtx ends when the node stops. undecidedCtx ends then too, or earlier when decide is called. The error passed to decide says
+	// how the move is to end, and becomes the context's cause.
 	nodeCtx, undecidedCtx context.Context
 	decide                context.CancelCauseFunc
 	// done is closed when run returns. Other goroutines may read tookOver and startError only after that.
@@ -30,8 +31,8 @@ type incomingMove struct {
 	startError string
 }
 
-// These errors are the decisions that end an incoming move, along with errOverridden. Any other error only ends a move whose copy is
-// still partial.
+// These errors, and errOverridden, are passed to incomingMove.decide to say how a move ends. Only they can end a move whose database
+// copy is complete. A move with a partial copy ends on any error.
 var (
 	errHandedOver      = errors.New("the source has handed the module over")
 	errAbortedBySource = errors.New("the source has aborted the move")
@@ -53,7 +54,7 @@ func newIncomingMove(nodeCtx context.Context, p *Params, r moves.Record, bytes i
 	return in
 }
 
-// handleMessage handles one message from the source.
+// handleMessage handles one message from the node that sends the module: database pages, a cancellation, or the final hand-over.
 func (in *incomingMove) handleMessage(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
 	switch m.Kind {
 	case admin.MessagePages, admin.MessageSync, admin.MessageLast:
@@ -89,8 +90,8 @@ func (in *incomingMove) waitForEnd(ctx context.Context) bool {
 	return false
 }
 
-// confirmHandOver returns the reply to the source's hand-over message. While the module is still starting, the reply has Starting set,
-// and the source repeats the message.
+// confirmHandOver builds the reply to the message in which the source node gives the module up. If the module is still starting here,
+// the reply has Starting set, and the source node repeats its message.
 func (in *incomingMove) confirmHandOver(ctx context.Context) (admin.MoveAck, error) {
 	ended, m := in.waitForEnd(ctx), in.progress.snapshot()
 	switch {
@@ -107,9 +108,11 @@ func (in *incomingMove) confirmHandOver(ctx context.Context) (admin.MoveAck, err
 	}
 }
 
-// endIfAbandoned ends this move if its source has abandoned it, so that a new move of the module can begin. It returns an error if
-// this move is still active. A move that has received no message counts as abandoned, because a source makes a new offer only while it
-// has no active move of the module.
+// endIfAbandoned ends this move if the source node has given up on it, so that a new move of the module can begin. It returns an error
+// if this move is still active.
+//
+// A move without any message so far counts as abandoned. The source node would not propose a new move while it was still working on
+// this one.
 func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
 	if in.progress.snapshot().Step.Ended() {
 		return nil
@@ -130,12 +133,14 @@ func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
 	return refusalError("try again when that has ended", "node %s is receiving %s from node %s", r.To, r.Module, r.From)
 }
 
-// run waits for a decision on the move, and then carries it out. While no messages arrive, it polls the source.
+// run waits until the source node hands the module over or aborts the move. It then starts the module or discards the copy. If the
+// source node falls silent, run polls it.
 func (in *incomingMove) run() {
 	defer close(in.done)
 	for in.undecidedCtx.Err() == nil {
 		_ = wake.Sleep(in.undecidedCtx, in.params.Timing.PollInterval)
-		// The source begins a moment after the Expect request, so the first message may take longer than the following ones.
+		// Poll the source node if it has been silent for too long. Allow more time for the first message, because the source begins
+		// sending a moment after this node has accepted the move.
 		if isComplete, hasBegun, silentFor := in.receiver.state(); silentFor >= in.params.Timing.PollInterval && (isComplete || hasBegun) || silentFor >= in.params.Timing.CallTimeout {
 			in.pollDecision(in.undecidedCtx)
 		}
@@ -155,17 +160,18 @@ func (in *incomingMove) run() {
 	}
 }
 
-// removeIfOnlyPrepared undoes Modules.Prepare. It leaves a module alone that is placed on this node.
+// removeIfOnlyPrepared discards the module that Modules.Prepare constructed for this move. It does nothing if the module already
+// belongs to this node.
 func (in *incomingMove) removeIfOnlyPrepared() {
 	if placed, _ := in.params.Modules.State(in.record.Module); !placed {
 		in.params.Modules.Remove(in.nodeCtx, in.record.Module)
 	}
 }
 
-// pollDecision queries the state of the move once, and calls decide if the reply is conclusive.
+// pollDecision queries once whether the source node has handed the module over or aborted the move. If so, it calls decide.
 func (in *incomingMove) pollDecision(ctx context.Context) {
-	// The receiver's state is read before the query. A reply is conclusive for a complete copy only if the copy was complete before
-	// the query was sent.
+	// Check whether the copy is complete before sending the query, not afterwards. Otherwise an outdated reply could decide the fate
+	// of a copy that was completed in the meantime.
 	r := in.record
 	isComplete, _, silentFor := in.receiver.state()
 	reply, err := in.queryDecision(ctx)
@@ -197,8 +203,10 @@ func (in *incomingMove) pollDecision(ctx context.Context) {
 	}
 }
 
-// queryDecision queries the source for the state of the move. If the source has no information, it queries the node that now serves
-// the module's file. That node is the source under a new name, or a node to which the module has moved since.
+// queryDecision queries the source node for the state of the move.
+//
+// If the source gives no information, the query goes to the node that now runs the module on SQLite, if any. That node may be the
+// source under a new name, or a node to which the module has moved since.
 func (in *incomingMove) queryDecision(ctx context.Context) (admin.MoveOutcomeReply, error) {
 	r := in.record
 	queryNode := func(node string) (admin.MoveOutcomeReply, error) {
@@ -271,7 +279,8 @@ func (in *incomingMove) takeOver() {
 	in.progress.end(o, in.releaseModule)
 }
 
-// abort ends a move without taking the module over. dispose removes the record and the file of a complete copy, and may be nil.
+// abort ends the move without running the module on this node. If dispose is not nil, it is called to remove the received database
+// file and the move's journal record.
 func (in *incomingMove) abort(reason error, dispose func(id string) error) {
 	r, ctx := in.record, context.WithoutCancel(in.nodeCtx)
 	if in.removeIfOnlyPrepared(); in.receiver.startedModule { // a module that the node's flags started keeps running

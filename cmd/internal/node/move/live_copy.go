@@ -16,16 +16,17 @@ import (
 )
 
 const (
-	// maxHoldAttempts limits how often a move tries to stop a module whose running calls do not end in time.
+	// maxHoldAttempts limits how often a move tries to stop the module. An attempt fails if the module's running calls do not finish
+	// in time.
 	maxHoldAttempts = 3
-	// The module is stopped when the remaining pages would take about finalCopyDuration to send. minFinalBytes and maxFinalBytes bound
-	// the size of that remainder.
+	// A move stops the module once the rest of its database can be sent in about finalCopyDuration. The corresponding number of bytes
+	// is clamped to between minFinalBytes and maxFinalBytes.
 	finalCopyDuration            = 100 * time.Millisecond
 	minFinalBytes, maxFinalBytes = 256 << 10, 8 << 20
 )
 
-// liveCopy moves a running module that has an SQLite file. It copies pages while the module serves, until few remain. Then it holds
-// the module, which stops it and makes new calls wait, and sends the remaining pages.
+// liveCopy moves a running module and its SQLite file to another node, with only a short pause. It copies database pages while the
+// module serves, until few remain. Then it makes new calls wait, stops the module, and sends the remaining pages.
 type liveCopy struct {
 	*outgoingMove
 	sender *sender
@@ -36,7 +37,8 @@ type liveCopy struct {
 	sendDuration time.Duration
 }
 
-// run copies the module and hands it over. If running calls keep the module from stopping, it lets the module serve and tries again.
+// run copies the module's database to the target node, and hands the module over to that node. If slow calls keep the module from
+// stopping, run lets it serve for a moment and tries again.
 func (c *liveCopy) run(ctx context.Context) (err error) {
 	if c.record.Kind == moves.KindCopy {
 		if c.follower, err = c.params.Modules.Store(c.record.Module).Follow(ctx, ""); err != nil {
@@ -66,8 +68,10 @@ func (c *liveCopy) run(ctx context.Context) (err error) {
 	}
 }
 
-// catchUp copies until few pages remain, the target has synced its file, and no backup is running. New backups then wait until the
-// caller calls release. It fails if the module changes faster than it can be copied.
+// catchUp copies database pages until the module can be stopped for the final copy. That requires that few pages remain, that the
+// target has synced its file, and that no backup is running.
+//
+// On success, new backups wait until the caller calls release. catchUp fails if the module writes faster than its pages can be copied.
 func (c *liveCopy) catchUp(ctx context.Context) (release func(), err error) {
 	minRemaining, minRemainingAt := int64(math.MaxInt64), time.Now()
 	for {
@@ -96,7 +100,8 @@ func (c *liveCopy) catchUp(ctx context.Context) (release func(), err error) {
 	}
 }
 
-// sendBatch sends one batch of pages. If the hold may follow next, it requests a sync from the target, and returns synced = true.
+// sendBatch sends one batch of database pages to the target node. When the copy is nearly finished, it also makes the target sync its
+// file to disk, and returns synced = true.
 func (c *liveCopy) sendBatch(ctx context.Context) (synced bool, err error) {
 	startedAt := time.Now()
 	if c.follower != nil {
@@ -104,8 +109,8 @@ func (c *liveCopy) sendBatch(ctx context.Context) (synced bool, err error) {
 			return false, err
 		}
 	}
-	// A sync is normally requested once the remainder is minimal. A module that writes as fast as the batches are sent never gets
-	// there, so below the hold threshold every 16th batch requests one too.
+	// Request an fsync on the target when at most minFinalBytes remain. A module that writes as fast as pages are sent may never get
+	// that low. So also request one with every 16th batch, once few enough bytes remain to stop the module.
 	kind, n := admin.MessagePages, int64(len(c.sender.next.Data))
 	if remaining := c.remainingBytes(); remaining <= minFinalBytes || remaining <= c.holdThreshold() && c.sender.next.Seq%(2*maxFinalBytes/batchBytes) == 0 {
 		kind = admin.MessageSync
@@ -122,7 +127,7 @@ func (c *liveCopy) remainingBytes() (bytes int64) {
 	return bytes
 }
 
-// holdThreshold returns how many bytes may remain when the hold begins. It depends on the speed of the copy so far.
+// holdThreshold returns how few bytes must be left to copy before the module is stopped. A faster copy gives a higher threshold.
 func (c *liveCopy) holdThreshold() int64 {
 	return min(max(int64(float64(c.sentBytes)*float64(finalCopyDuration)/float64(c.sendDuration+1)), minFinalBytes), maxFinalBytes)
 }
@@ -134,8 +139,9 @@ func (e *restartFailedError) Error() string {
 	return fmt.Sprintf("%s; the module did not start again, and stays stopped: %s", errorText(e.moveErr), errorText(e.startErr))
 }
 
-// holdAndHandOver stops the module, sends the last pages and hands the module over. If that fails, it starts the module again, unless
-// the error is moves.ErrHandOverUncertain.
+// holdAndHandOver stops the module, sends the last database pages, and hands the module over to the target node.
+//
+// After an error it restarts the module here. The exception is moves.ErrHandOverUncertain, because the hand-over may then be on disk.
 func (c *liveCopy) holdAndHandOver(ctx context.Context) (err error) {
 	module := c.record.Module
 	c.progress.setStep(admin.MoveHolding)
@@ -160,8 +166,8 @@ func (c *liveCopy) holdAndHandOver(ctx context.Context) (err error) {
 	return err
 }
 
-// sendLastPages sends the pages that remain after the store has closed. A stop of the node does not interrupt it, because finishing
-// the move is as quick as undoing it.
+// sendLastPages sends the remaining database pages after the module has stopped. It continues even if the node is stopping, because
+// finishing the move is as quick as undoing it.
 func (c *liveCopy) sendLastPages() error {
 	limit := c.params.Timing.LastPagesTimeout
 	ctx, cancel := context.WithTimeoutCause(c.cancelCtx, limit,

@@ -16,7 +16,8 @@ import (
 	"holon/transport/contract"
 )
 
-// LocalModules implements [Modules] for a running node. The interface documents its methods.
+// LocalModules starts, stops and removes this node's modules on behalf of moves. Its methods are documented on the [Modules]
+// interface.
 type LocalModules struct {
 	Config      *settings.Settings
 	Host        *modules.Host
@@ -24,11 +25,11 @@ type LocalModules struct {
 	Cluster     *cluster.Cluster
 	Readiness   *lifecycle.State
 	Control     *lifecycle.ModuleControl
-	// CheckCertificate returns an error if the node's certificate does not name a module.
+	// CheckCertificate returns an error if the node's certificate does not allow it to run the module.
 	CheckCertificate func(module string) error
 	// Announcement returns the description of a local module that this node gossips to its peers.
 	Announcement func(module string) cluster.Module
-	// OnHandOver is called when a module's file has been handed over. It must not block.
+	// OnHandOver is called when this node has given a module on SQLite up to the node named to. It must not block.
 	OnHandOver func(module, to string)
 	Log        *slog.Logger
 }
@@ -95,9 +96,10 @@ func (l *LocalModules) Start(ctx context.Context, module string) error {
 func (l *LocalModules) Hold(ctx context.Context, module string) (time.Time, error) {
 	if _, running := l.State(module); running {
 		db := l.Host.Store(module)
-		// This write saves a new version ID in the database, by which the cluster can tell the moved file from older copies. SQLite
-		// stores refuse ordinary writes when the disk is nearly full, and keep the last few megabytes for writes marked with
-		// storage.Freeing. This write frees nothing itself, but it is tiny, and without it a module could not move off a full disk.
+		// Write a new random ID into the database, so that the cluster can tell the moved file from older copies.
+		//
+		// When the disk is nearly full, the store accepts only writes that are marked with storage.Freeing. This tiny write frees no
+		// space, but is marked too. Otherwise a module could not move off a full disk.
 		err := l.Cluster.PrepareHandOver(ctx, module, func(ctx context.Context, h cluster.Home) error {
 			return db.RecordHome(storage.Freeing(ctx), h.Settled, h.Mark)
 		})
@@ -114,7 +116,8 @@ func (l *LocalModules) ReleaseHome(ctx context.Context, module, to string) {
 }
 
 func (l *LocalModules) Remove(ctx context.Context, module string) {
-	// A module on SQLite needs no stop here: either Hold has stopped it, or it has never run on this node.
+	// Stop the module, unless it uses SQLite. Such a module was already stopped before its file was copied, or has never run on this
+	// node.
 	if db := l.Host.Store(module); (db == nil || db.Shared()) && slices.Contains(l.Host.Placed(), module) {
 		if err := l.Host.StopModules(context.WithoutCancel(ctx), module); err != nil {
 			l.Log.Warn("a module did not stop cleanly", "module", module, "err", err)

@@ -19,8 +19,8 @@ var (
 	errOverridden = errors.New("an operator has started the module on this node again")
 )
 
-// outgoingMove is one move on the source node. Its run method copies the data, hands the module over, and waits for the target's
-// confirmation.
+// outgoingMove is the sending side of a module's move between nodes. It copies the module's data to the target node, gives the module
+// up, and waits for the target's confirmation.
 type outgoingMove struct {
 	params        *Params
 	plan          admin.MovePlan
@@ -28,8 +28,8 @@ type outgoingMove struct {
 	progress      *progress
 	releaseModule func()
 
-	// nodeCtx ends when the node stops, or when stopConfirming is called. cancelCtx ends when cancel is called, and affects only the
-	// steps before the hand-over.
+	// nodeCtx ends when the node stops or stopConfirming is called. cancelCtx ends when an operator cancels the move. Cancelling has
+	// no effect once this node has given the module up.
 	nodeCtx, cancelCtx     context.Context
 	cancel, stopConfirming context.CancelCauseFunc
 	// decided is closed once the module is handed over or the move is aborted. done is closed when run returns.
@@ -38,8 +38,8 @@ type outgoingMove struct {
 	heldSince time.Time
 }
 
-// newOutgoingMove creates a move and adds it to the tracker. If the record shows a hand-over from before a restart, only the
-// confirmation remains to be done.
+// newOutgoingMove creates the sending side of a move, and adds the move to the Tracker. If r shows that this node gave the module up
+// before a restart, the move only waits for the target's confirmation.
 func newOutgoingMove(nodeCtx context.Context, p *Params, plan admin.MovePlan, r moves.Record, release func()) *outgoingMove {
 	out := &outgoingMove{params: p, plan: plan, record: r, releaseModule: release, decided: make(chan struct{}), done: make(chan struct{})}
 	out.nodeCtx, out.stopConfirming = context.WithCancelCause(nodeCtx)
@@ -83,7 +83,7 @@ func (out *outgoingMove) run() {
 	out.awaitConfirmation()
 }
 
-// copyAndHandOver performs all steps up to and including the hand-over, and removes the module from this node.
+// copyAndHandOver copies the module's data to the target node, gives the module up to that node, and removes it here.
 func (out *outgoingMove) copyAndHandOver() error {
 	ctx, cancel := context.WithCancelCause(out.cancelCtx)
 	defer cancel(nil)
@@ -92,7 +92,8 @@ func (out *outgoingMove) copyAndHandOver() error {
 	if _, running := out.params.Modules.State(out.record.Module); running && out.record.Kind != moves.KindNoFiles {
 		return (&liveCopy{outgoingMove: out, sender: sender}).run(ctx)
 	}
-	// No calls have to wait: either the module is stopped already, or the target starts its own instance while this one still runs.
+	// This move makes no calls wait. Either the module is already stopped, or it has no SQLite file and can run on both nodes for a
+	// moment.
 	if out.record.Kind != moves.KindNoFiles {
 		if _, err := out.params.Modules.Hold(ctx, out.record.Module); err != nil { // a stopped module's store may still be open
 			return err
@@ -109,8 +110,8 @@ func (out *outgoingMove) copyAndHandOver() error {
 	return out.handOver()
 }
 
-// handOver records the hand-over, which cannot be undone, and removes the module from this node. The target must have acknowledged the
-// last message.
+// handOver irrevocably gives the module up to the target node. It records that in the journal, and removes the module from this node.
+// Call it only after the target has acknowledged all data.
 func (out *outgoingMove) handOver() error {
 	out.progress.logStep("sent")
 	if err := context.Cause(out.cancelCtx); err != nil {
@@ -126,18 +127,20 @@ func (out *outgoingMove) handOver() error {
 	if r.Kind != moves.KindNoFiles {
 		out.params.Modules.ReleaseHome(ctx, r.Module, r.To)
 	}
-	// Not before ReleaseHome: a source that is suspended while it is still the home would compete with the target on waking, and one
-	// of them would exit.
+	// Signal the decision only after ReleaseHome has withdrawn this node's claim to the module. Otherwise this process could be
+	// suspended with its claim intact while the target starts the module. When it resumed, both nodes would claim the module, and one
+	// would exit.
 	close(out.decided)
 	out.params.Modules.Remove(ctx, r.Module)
 	out.progress.logStep("released")
 	return nil
 }
 
-// abort ends a move before the hand-over. The module is unchanged, unless it failed to start again.
+// abort ends a move while the module still belongs to this node. The module continues as before, unless the move had stopped it and
+// its restart failed.
 func (out *outgoingMove) abort(reason error) {
 	r, self := out.record, out.params.Node.Name
-	// The message is sent only once. A target that misses it polls this node.
+	// Notify the target of the abort, without retries. If the message is lost, the target finds out by polling this node.
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(out.nodeCtx), out.params.Timing.PollInterval)
 	defer cancel()
 	_, _ = out.params.Peers.Send(ctx, r.To, admin.MoveMessage{ID: r.ID, Module: r.Module, Kind: admin.MessageCancel})
@@ -153,7 +156,8 @@ func (out *outgoingMove) abort(reason error) {
 	close(out.decided)
 }
 
-// awaitConfirmation repeats the hand-over message until the target has taken the module over, or until another node serves the module.
+// awaitConfirmation notifies the target node that the module is now its own, and retries until the target confirms. It also returns if
+// some other node turns out to serve the module.
 func (out *outgoingMove) awaitConfirmation() {
 	r, startedAt := out.record, time.Now()
 	if r.Kind == moves.KindCopy {
@@ -161,7 +165,7 @@ func (out *outgoingMove) awaitConfirmation() {
 			m.KeptFile = filepath.Join(out.params.Node.DataDir, moves.MovedDir, storage.FileOf(r.Module))
 		})
 	}
-	// The first attempt is made even if the node is stopping, because calls are waiting for the target.
+	// Send the message at least once, even if this node is stopping. Calls to the module are waiting until the target starts it.
 	ctx, uncancelledCtx := context.WithoutCancel(out.nodeCtx), context.WithoutCancel(out.nodeCtx)
 	for first := true; ctx.Err() == nil; ctx, first = out.nodeCtx, false {
 		call, cancel := context.WithTimeout(ctx, out.params.Timing.CallTimeout)
@@ -169,11 +173,12 @@ func (out *outgoingMove) awaitConfirmation() {
 		cancel()
 		out.recordPause()
 		if first || err == nil {
-			// Also announces the release of the home again, which the target may have missed.
+			// Announce that this node no longer has the module. That also repeats the withdrawal of this node's claim to the module,
+			// in case the target missed it.
 			out.params.Modules.AnnounceRemoval(uncancelledCtx, r.Module)
 		}
-		// A module without files can have several instances. So another instance does not prove that the target runs it, and counts
-		// only after SilenceTimeout.
+		// If another node serves the module, the move is over even without a confirmation. But a module without an SQLite file can run
+		// on several nodes, so for such a module wait for SilenceTimeout first.
 		home, serves := out.params.Modules.FindOtherInstance(r.Module)
 		switch {
 		case err == nil && ack.Starting:
@@ -194,7 +199,8 @@ func (out *outgoingMove) awaitConfirmation() {
 	}
 }
 
-// unconfirmedHint returns advice for the operator when the hand-over message has failed with err.
+// unconfirmedHint returns advice for the operator when the target node has not confirmed that it took over the module. err is the
+// error of the call to the target.
 func (out *outgoingMove) unconfirmedHint(err error) string {
 	r := out.record
 	switch {
@@ -207,7 +213,8 @@ func (out *outgoingMove) unconfirmedHint(err error) string {
 	}
 }
 
-// finish records the confirmation and ends the move. startError is the reason why the target could not start the module, or "".
+// finish ends the move once another node, newNode, has taken over the module, and records that in the journal. startError is the
+// reason why that node could not start the module, or "".
 func (out *outgoingMove) finish(home, startError string) {
 	r := out.record
 	out.progress.logStep("confirmed")

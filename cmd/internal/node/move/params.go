@@ -10,7 +10,7 @@ import (
 	"holon/modules/storage"
 )
 
-// Params holds the parts of the node that Source and Target use.
+// Params holds the dependencies for moving modules to and from this node.
 type Params struct {
 	Node modules.Node
 	// MinFreeBytes is how much space a copy must leave free on the target's disk.
@@ -19,8 +19,8 @@ type Params struct {
 	Journal      *moves.Journal
 	Tracker      *Tracker
 	Peers        admin.MovePeerClient
-	// ReserveModule blocks restarts and other moves of a module until release is called. doing, such as "moving", appears in their
-	// errors.
+	// ReserveModule makes restarts and other moves of a module fail until release is called. Their error quotes doing, a word such as
+	// "moving".
 	ReserveModule func(module, doing string) (release func(), err error)
 	// HoldBackups makes new backups wait until release is called. It returns ok = false while a backup is running.
 	HoldBackups func() (release func(), ok bool)
@@ -34,30 +34,31 @@ type Params struct {
 	Timing       Timing
 }
 
-// Modules controls the node's modules, and announces changes to the cluster. [LocalModules] implements it.
+// Modules lets a move start, stop and remove this node's modules, and announce that to the cluster. [LocalModules] implements it.
 //
-// A module is prepared when it is wired but not yet part of the node. It is placed when it is part of the node, whether it runs or
-// not.
+// A "prepared" module is constructed, but does not belong to the node yet. A "placed" module belongs to the node, whether it is
+// running or stopped.
 type Modules interface {
 	// CheckReady returns an error while the node is starting, draining or stopping.
 	CheckReady() error
 	// CanMove returns an error if the module cannot move between nodes at all.
 	CanMove(module string) error
-	// State reports whether the module is placed on this node, and whether it is running.
+	// State reports whether the module belongs to this node (placed), and whether it is running.
 	State(module string) (placed, running bool)
-	// Store returns the database of a placed or prepared module, or nil if it has none.
+	// Store returns the database of a module that is on this node or about to move here. It returns nil if the module has no database.
 	Store(module string) *storage.DB
-	// ModuleSettings returns the settings of a module and of its outlets and inlets, with secrets hidden.
+	// ModuleSettings returns a module's settings, including those of its connections to brokers and webhooks. Secrets are hidden.
 	ModuleSettings(module string) map[string]string
 
-	// Prepare wires a module that is about to move here. The module is not yet visible to calls or to other nodes.
+	// Prepare constructs a module that is about to move here, without starting it. Callers and other nodes cannot see the module yet.
 	Prepare(ctx context.Context, module string) error
-	// Start starts a prepared or held module, and announces it to all nodes. After an error the module is placed but stopped.
+	// Start starts a module after Prepare or Hold, and announces it to all nodes. After an error the module belongs to this node, but
+	// is stopped.
 	Start(ctx context.Context, module string) error
-	// Hold makes new calls to a module wait, stops the module and closes its store. It returns when calls began to wait. After an
-	// error the module serves as before.
+	// Hold makes new calls to a module wait, stops the module and closes its database. The result is the time at which calls began to
+	// wait. After an error the module serves as before.
 	Hold(ctx context.Context, module string) (since time.Time, err error)
-	// ReleaseHome gives up this node's claim to the module's SQLite file, so that the node named to can serve the module.
+	// ReleaseHome withdraws this node's exclusive right to run a module on SQLite, so that the target node can run it.
 	ReleaseHome(ctx context.Context, module, to string)
 	// Remove removes a module from the node. If the module is running, Remove stops it first.
 	Remove(ctx context.Context, module string)
@@ -76,18 +77,20 @@ type Timing struct {
 	CallTimeout time.Duration
 	// LastPagesTimeout limits the transfer of the last pages, during which calls to the module wait.
 	LastPagesTimeout time.Duration
-	// UnreachableTimeout limits how long the source repeats a message before the hand-over, while the target is unreachable.
+	// UnreachableTimeout limits how long the sending node retries an unreachable target during the copy, before it aborts the move.
 	UnreachableTimeout time.Duration
-	// CatchUpTimeout limits how long the copy may continue without gaining on the module's writes.
+	// CatchUpTimeout limits how long a database copy may continue while the amount left to copy does not shrink.
 	CatchUpTimeout time.Duration
-	// SilenceTimeout limits how long the target keeps a partial copy while the source is unreachable. It also limits how long the
-	// source waits for a confirmation when another node serves a module without files.
+	// SilenceTimeout limits how long the target node keeps a partial copy while the source node is unreachable.
+	//
+	// The source uses it too, for a module without an SQLite file. After this time without a confirmation, it accepts any other
+	// serving instance as the end of the move.
 	SilenceTimeout time.Duration
 	// PollInterval is the time between two attempts to reach the other node.
 	PollInterval time.Duration
 }
 
-// DefaultTiming holds the values that docs/limits.md lists.
+// DefaultTiming holds the timeouts and intervals that moves use in production. docs/limits.md lists them too.
 var DefaultTiming = Timing{
 	CallTimeout: 5 * time.Second, LastPagesTimeout: 1500 * time.Millisecond, UnreachableTimeout: 8 * time.Second, CatchUpTimeout: 30 * time.Second, SilenceTimeout: 20 * time.Second,
 	PollInterval: 500 * time.Millisecond,

@@ -10,15 +10,16 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// These constants model the pause, the time for which calls wait during a move. It consists of syncs on each disk, calls between the
-// nodes, and the module's stop and start. The syncs were counted with strace. moduleRestartMS is the processor time that module order
-// takes to stop and start.
+// These constants estimate how long calls to a module wait while it moves. The wait consists of fsyncs on both nodes, calls between
+// the nodes, and the module's stop and start. The fsyncs were counted with strace. moduleRestartMS is the CPU time of a stop and
+// start, measured with the example module "order".
 const (
 	sourceSyncsPerPause, targetSyncsPerPause, callsPerPause = 10, 16, 4
 	moduleRestartMS                                         = 40
 )
 
-// estimatePause sets the plan's PauseMS, the time for which calls are expected to wait, and its explanation PauseBasis.
+// estimatePause estimates how long calls to the module will wait during its move. It stores the estimate in plan.PauseMS, and an
+// explanation in plan.PauseBasis.
 func estimatePause(plan *admin.MovePlan, offer admin.MoveOffer, dataDir string, migrates bool) {
 	switch {
 	case plan.Kind == admin.MoveNoFiles:

@@ -20,8 +20,8 @@ const (
 	engineNone   = "none"
 )
 
-// buildOffer describes a placed or prepared module as this node has it: its engine, migrations and settings. The target builds an
-// offer too, to compare it with the source's.
+// buildOffer describes a module on this node: its database engine, migrations and settings. Both nodes of a move build this
+// description, and the target compares the two.
 func buildOffer(p *Params, module string) (offer admin.MoveOffer, err error) {
 	offer = admin.MoveOffer{
 		Module: module, Release: p.Node.Version, Engine: engineNone, Settings: p.Modules.ModuleSettings(module), NodeSettings: p.NodeSettings,
@@ -41,7 +41,7 @@ func buildOffer(p *Params, module string) (offer admin.MoveOffer, err error) {
 	return offer, nil
 }
 
-// addFileDetails adds the size and the store ID of a placed module's SQLite file to an offer.
+// addFileDetails adds the size and the unique ID of the module's SQLite database to offer, the description of the module.
 func addFileDetails(ctx context.Context, p *Params, offer *admin.MoveOffer) error {
 	err := storage.Peek(ctx, p.Node.DataDir, offer.Module, func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT page_size * page_count FROM pragma_page_size, pragma_page_count").Scan(&offer.Bytes)
@@ -52,7 +52,7 @@ func addFileDetails(ctx context.Context, p *Params, offer *admin.MoveOffer) erro
 	return err
 }
 
-// localStoreID returns the ID of a placed module's store, even if the store could not be opened.
+// localStoreID returns the unique ID of a module's database on this node, even if the database could not be opened.
 func localStoreID(p *Params, module string) (string, error) {
 	db := p.Modules.Store(module)
 	switch {
@@ -65,7 +65,7 @@ func localStoreID(p *Params, module string) (string, error) {
 	}
 }
 
-// planMove compares the source's offer with the module as this node has prepared it. It returns the plan of the move with its
+// planMove checks on the target node whether the module that offer describes can move here. It returns the plan of the move with any
 // warnings, or the reason why the move is impossible.
 func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.MovePlan, error) {
 	plan := admin.MovePlan{Module: offer.Module, From: offer.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: offer.Engine, Bytes: offer.Bytes}
@@ -112,7 +112,8 @@ func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.Move
 	return plan, nil
 }
 
-// checkEngine returns an error unless both nodes use the same engine for the module. On PostgreSQL they must also use the same store.
+// checkEngine returns an error unless both nodes of a move use the same database engine for the module. With PostgreSQL, they must
+// also be connected to the same data.
 func checkEngine(ctx context.Context, p *Params, offer, own admin.MoveOffer) error {
 	const sameDatabaseHint = "start both nodes with the same --database, --database-prefix and --database-modules; holon db copy moves data between files and a server"
 	onPostgres := func(offer admin.MoveOffer) bool { return offer.Engine != engineSQLite && offer.Engine != engineNone }
@@ -122,7 +123,8 @@ func checkEngine(ctx context.Context, p *Params, offer, own admin.MoveOffer) err
 		}
 		return refusalError(sameDatabaseHint, "for %s, node %s has %s and node %s has %s", offer.Module, offer.From, describeEngine(offer.Engine), p.Node.Name, describeEngine(own.Engine))
 	}
-	// Two machines may reach one server by different addresses, so compare the store IDs instead.
+	// Two machines may reach the same PostgreSQL server by different addresses. So compare the unique IDs stored in the module's
+	// schema instead.
 	storeID, err := postgresStoreID(ctx, p, offer.Module)
 	if err == nil && offer.StoreID != "" && storeID != offer.StoreID {
 		return refusalError(sameDatabaseHint, "the database of node %s at %s does not have the data of %s that node %s uses", p.Node.Name, own.Engine, offer.Module, offer.From)

@@ -51,13 +51,13 @@ func (t *Tracker) Unfinished() []admin.Move {
 
 var waitingDesc = prometheus.NewDesc("holon_move_waiting", "1 while a move of the module cannot go on, else 0.", []string{"module"}, nil)
 
-// Describe implements prometheus.Collector.
+// Describe sends the descriptors of the move metrics to Prometheus.
 func (t *Tracker) Describe(ch chan<- *prometheus.Desc) {
 	t.endedTotal.Describe(ch)
 	ch <- waitingDesc
 }
 
-// Collect implements prometheus.Collector.
+// Collect sends the move metrics to Prometheus: how many moves have ended, and which moves are blocked.
 func (t *Tracker) Collect(ch chan<- prometheus.Metric) {
 	t.endedTotal.Collect(ch)
 	for _, m := range t.All() {
@@ -127,14 +127,14 @@ type outcome struct {
 	step admin.MoveStep
 	// logStep is the value of the attribute "step" in the last log entry.
 	logStep string
-	// home is the node that has the module now.
+	// home is the name of the node that has the module after the move.
 	home string
 	err  error
 	hint string
 }
 
-// end logs the outcome, calls release, and then marks the move as ended. The status changes last, because a client that sees the end
-// may begin the next move at once.
+// end finishes a move: it logs the outcome, calls release to unlock the module, and sets the final status. The status changes last,
+// because a client that sees it may begin the next move at once.
 func (p *progress) end(o outcome, release func()) {
 	m, reason := p.snapshot(), ""
 	took := time.Since(m.StartedAt)

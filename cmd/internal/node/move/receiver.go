@@ -27,17 +27,20 @@ type receiver struct {
 	// lastSeq is the number of the last message that was applied, and lastMessageAt is when that was.
 	lastSeq       int64
 	lastMessageAt time.Time
-	// pages is nil before the first page arrives, and again after the file is closed.
+	// pages writes the received database pages to a file. It is nil before the first page arrives, and after the file is closed.
 	pages *pageWriter
-	// isComplete is true once the journal records the copy as complete. If closeErr is set, all further messages are refused with it.
+	// isComplete is true once all data has arrived and that fact is recorded on disk. closeErr, if set, is returned for every further
+	// message.
 	isComplete bool
 	closeErr   error
-	// startedModule is true if this move has started a module without files. It does not change after closeIfPartial has returned.
+	// startedModule is true if this move has already started the module here, which happens only for a module without an SQLite file.
+	// It does not change after closeIfPartial has returned.
 	startedModule bool
 }
 
-// apply applies a message, and ignores a repeated one. An error ends the move. It takes the node's context, because the start of a
-// module must outlast the call that triggers it.
+// apply processes one message from the source node, and ignores a duplicate. An error ends the move.
+//
+// A message may start the module, and that start must outlast the remote call. So apply takes the node's context.
 func (r *receiver) apply(nodeCtx context.Context, m admin.MoveMessage) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

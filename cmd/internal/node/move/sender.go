@@ -19,7 +19,7 @@ type sender struct {
 	params   *Params
 	progress *progress
 	target   string
-	// next is the message that is being filled.
+	// next collects the database pages for the next message to the target node.
 	next admin.MoveMessage
 }
 
@@ -43,8 +43,8 @@ func (s *sender) readChanges(ctx context.Context, f *storage.Follower) (last boo
 	return last, err
 }
 
-// send sends the next message. It retries while the target is unreachable, up to UnreachableTimeout, and while the target is starting
-// the module. The target ignores a message that it has already applied.
+// send sends the message in s.next to the target node. It retries for up to UnreachableTimeout if the target is unreachable. It also
+// retries while the target replies that it is starting the module. Retries are safe, because the target ignores duplicates.
 func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 	s.next.Kind = kind
 	var unreachableSince time.Time

@@ -20,8 +20,8 @@ func NewSource(p *Params) *Source {
 	return &Source{params: p, workers: newWorkers[outgoingMove](p.Node.Name)}
 }
 
-// Start makes the Source accept moves. It resumes the moves that were handed over before a restart, but not yet confirmed by their
-// target.
+// Start makes the Source accept moves. It also resumes each move that a restart interrupted after this node gave the module up, but
+// before the target confirmed.
 func (s *Source) Start(ctx context.Context) error {
 	records, err := s.params.Journal.Records()
 	if err != nil {
@@ -37,11 +37,12 @@ func (s *Source) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop aborts the moves that have not stopped their module yet, and waits for the others to hand over.
+// Stop aborts the moves in progress, and waits for them to end. A move that has already paused its module for the final copy is
+// allowed to hand the module over.
 func (s *Source) Stop() { s.workers.stop() }
 
-// Offer checks whether a module can leave this node, and describes it for the target's checks. If the same move is already running,
-// the offer holds only that move's plan.
+// Offer checks whether a module can leave this node, and returns a description of the module for the target node to check. If the
+// requested move is already running, the result holds only that move's plan.
 func (s *Source) Offer(ctx context.Context, req admin.MoveRequest) (admin.MoveOffer, error) {
 	if outgoing := s.workers.latest(req.Module); outgoing != nil && !outgoing.progress.snapshot().Step.Ended() {
 		if outgoing.plan.To != req.To {
@@ -68,7 +69,8 @@ func (s *Source) Offer(ctx context.Context, req admin.MoveRequest) (admin.MoveOf
 	return offer, nil
 }
 
-// checkAndOffer checks that the module can leave this node, and returns its offer without the measured times.
+// checkAndOffer checks that the module can leave this node, and describes the module for the target node. It leaves the disk and
+// network latencies in the description unset.
 func (s *Source) checkAndOffer(ctx context.Context, module string) (admin.MoveOffer, error) {
 	p := s.params
 	if err := errors.Join(p.Modules.CanMove(module), p.Modules.CheckReady()); err != nil {
@@ -86,7 +88,8 @@ func (s *Source) checkAndOffer(ctx context.Context, module string) (admin.MoveOf
 	return offer, err
 }
 
-// Begin starts a move in the background. The plan must come from the target's Expect.
+// Begin starts moving a module away from this node, in the background. plan must be the result of [Target.Expect] on the receiving
+// node.
 func (s *Source) Begin(ctx context.Context, plan admin.MovePlan) (admin.MovePlan, error) {
 	r := moves.Record{ID: plan.ID, Module: plan.Module, From: s.params.Node.Name, To: plan.To, Kind: moves.Kind(plan.Kind)}
 	offer, err := s.checkAndOffer(ctx, plan.Module)
@@ -103,7 +106,8 @@ func (s *Source) Begin(ctx context.Context, plan admin.MovePlan) (admin.MovePlan
 	return plan, s.launch(plan, r)
 }
 
-// launch reserves the module and runs its move in a new goroutine. The move is either new, or was handed over before a restart.
+// launch runs a move in a new goroutine, and blocks restarts and other moves of the module meanwhile. It serves both new moves and
+// moves that resume after a restart.
 func (s *Source) launch(plan admin.MovePlan, r moves.Record) error {
 	if err := s.workers.enter(); err != nil {
 		return err
@@ -118,8 +122,8 @@ func (s *Source) launch(plan admin.MovePlan, r moves.Record) error {
 	return nil
 }
 
-// Cancel aborts a move unless the module is already handed over. It waits until the move is aborted or handed over, and returns its
-// status.
+// Cancel aborts a move, unless this node has already given the module up to the target. It waits until one of the two has happened,
+// and returns the move's status.
 func (s *Source) Cancel(ctx context.Context, req admin.MoveCancelRequest) (admin.Move, error) {
 	for _, m := range s.params.Tracker.All() {
 		outgoing := s.workers.latest(m.Module)
@@ -137,15 +141,15 @@ func (s *Source) Cancel(ctx context.Context, req admin.MoveCancelRequest) (admin
 	return admin.Move{}, status.New(status.NotFound, "no_such_move", "node %s is not the source of a move with the ID %q", s.params.Node.Name, req.ID)
 }
 
-// Query reports whether a move is pending or handed over, and otherwise whether this node has the module. It changes nothing, so any
-// node may call it.
+// Query reports whether a move is still in progress, or has handed the module to the target. If neither, it reports whether this node
+// has the module. It changes nothing, so any node may call it.
 func (s *Source) Query(_ context.Context, q admin.MoveOutcomeRequest) (admin.MoveOutcomeReply, error) {
 	if err := s.workers.enter(); err != nil { // before Start, the cluster has not yet accepted this node's stores
 		return admin.MoveOutcomeReply{}, err
 	}
 	defer s.workers.leave()
-	// Check the running move before the journal. A hand-over is on disk before the move counts as decided, so this order cannot miss
-	// one.
+	// Check the move in memory first, and the journal second. A move writes its hand-over to the journal before it stops being
+	// pending. In the opposite order, a hand-over between the two checks would be missed.
 	if outgoing := s.workers.latest(q.Module); outgoing != nil && outgoing.plan.ID == q.ID && outgoing.isUndecided() {
 		return admin.MoveOutcomeReply{Pending: true}, nil
 	}

@@ -45,8 +45,8 @@ func (t *Target) Start(ctx context.Context) error {
 // Stop deletes partial copies, and cancels any start of a module that is in progress. Complete copies stay for the node's next start.
 func (t *Target) Stop() { t.workers.stop() }
 
-// Expect checks the source's offer, and returns the plan of the move. Unless the request is a dry run, which has no ID, the Target
-// then accepts that move's messages.
+// Expect checks whether this node can receive a module, and returns the plan of the move. From then on the Target accepts that move's
+// messages. If e.ID is empty, the request is a dry run and only returns the plan.
 func (t *Target) Expect(ctx context.Context, e admin.PrepareMoveRequest) (plan admin.MovePlan, err error) {
 	p, offer := t.params, e.Offer
 	if err := t.workers.enter(); err != nil {
@@ -79,7 +79,8 @@ func (t *Target) Expect(ctx context.Context, e admin.PrepareMoveRequest) (plan a
 	return plan, toStatusError(p.Node.Name, err)
 }
 
-// reserveAndPrepare reserves and wires a module that is about to move to this node. The caller must call release.
+// reserveAndPrepare constructs a module that is about to move to this node. It also blocks restarts and other moves of the module,
+// until the caller calls release.
 func reserveAndPrepare(ctx context.Context, p *Params, module string) (release func(), err error) {
 	if err := errors.Join(p.Modules.CanMove(module), p.Modules.CheckReady()); err != nil {
 		return nil, toStatusError(p.Node.Name, err)
@@ -96,7 +97,8 @@ func reserveAndPrepare(ctx context.Context, p *Params, module string) (release f
 	return nil, toStatusError(p.Node.Name, err)
 }
 
-// launch runs an incoming move in a new goroutine. If it succeeds, the move calls release when it ends.
+// launch runs an incoming move in a new goroutine. If launch returns nil, the move calls release at its end. Otherwise the caller must
+// call release.
 func (t *Target) launch(r moves.Record, bytes int64, release func()) error {
 	if err := t.workers.enter(); err != nil {
 		return err
@@ -125,8 +127,8 @@ func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMess
 	if incoming == nil || incoming.record.ID != m.ID {
 		return t.replyFromJournal(m)
 	}
-	// A decision does not require the module in the sender's certificate. A source that restarted after the hand-over may have a
-	// certificate without it.
+	// The sender's certificate must list the module, except for the final hand-over or cancel message. A source node that restarted
+	// after giving the module up may have a new certificate without the module.
 	isDecision := m.Kind == admin.MessageHandOver || m.Kind == admin.MessageCancel
 	if !peer.Is(incoming.record.From) || !isDecision && !peer.Runs(m.Module) {
 		incoming.progress.logger.Warn("a message of a move was refused: it is not from the source", telemetry.AuditKey, "refusal", "node", peer.Node)
@@ -139,8 +141,8 @@ func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMess
 	return ack, toStatusError(t.params.Node.Name, err)
 }
 
-// receiveInBackground handles a message that starts a module, which may take longer than the call's timeout. If it does, the reply has
-// Starting set, and the source repeats the message.
+// receiveInBackground handles a message that starts the module, in a new goroutine. If the start is too slow for the remote call's
+// timeout, the reply has Starting set. The source node then repeats the message.
 func (t *Target) receiveInBackground(ctx context.Context, incoming *incomingMove, m admin.MoveMessage) (admin.MoveAck, error) {
 	if err := t.workers.enter(); err != nil {
 		return admin.MoveAck{}, err
@@ -159,8 +161,8 @@ func (t *Target) receiveInBackground(ctx context.Context, incoming *incomingMove
 	}
 }
 
-// replyFromJournal replies to a message of a move that is no longer in memory. It confirms the hand-over if the journal shows that
-// this node took the module over.
+// replyFromJournal replies to a message for a move that is not in memory, for example after a restart. If the records on disk show
+// that this node took the module over, the reply confirms that.
 func (t *Target) replyFromJournal(m admin.MoveMessage) (ack admin.MoveAck, err error) {
 	records, err := t.params.Journal.Records()
 	if err != nil {

@@ -8,12 +8,14 @@ import (
 	"holon/transport/wake"
 )
 
-// workers runs the goroutines of a Source or a Target, from the node's start to its stop. M is the type of one move on that side.
+// workers tracks the running moves of a Source or a Target, so that the node's stop can wait for them. M is outgoingMove or
+// incomingMove.
 type workers[M any] struct {
 	node string
-	// running counts the moves and the requests that are in progress. It is open only between start and stop.
+	// running counts the moves and requests in progress. It admits new work only between the calls of start and stop.
 	running wake.InFlight
-	// nodeCtx ends when the node stops. start sets it before it opens running, so it may be read after a successful enter.
+	// nodeCtx ends when the node stops. It is set before any work is admitted, so code may read it without a lock once enter has
+	// succeeded.
 	nodeCtx       context.Context
 	cancelNodeCtx context.CancelCauseFunc
 
@@ -40,7 +42,8 @@ func (w *workers[M]) stop() {
 	<-w.running.Idle()
 }
 
-// enter makes stop wait until leave is called. It fails before start and after stop.
+// enter registers a move or request as in progress, so that stop waits for it. The caller must call leave afterwards. enter fails
+// before start and after stop.
 func (w *workers[M]) enter() error {
 	if !w.running.Begin() {
 		return status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping", w.node)
@@ -50,7 +53,8 @@ func (w *workers[M]) enter() error {
 
 func (w *workers[M]) leave() { w.running.End() }
 
-// spawn makes move the module's latest move, and calls run in a new goroutine. The caller has called enter, and the goroutine calls leave.
+// spawn calls run in a new goroutine, and remembers move as the module's latest move. The caller must have called enter. The goroutine
+// calls leave when run returns.
 func (w *workers[M]) spawn(module string, move *M, run func()) {
 	w.mu.Lock()
 	w.moves[module] = move

@@ -9,7 +9,7 @@ import (
 	"holon/transport/web"
 )
 
-// The connections of the admin and health ports must fit into reservedFiles.
+// The admin and health ports allow few connections, because the node reserves only reservedFiles file descriptors for its own use.
 
 // adminLimits returns the limits of the admin port, which only the local machine can reach.
 func adminLimits() web.Limits {
@@ -31,7 +31,7 @@ const Redirect = "http.redirect"
 // maxRedirectConns limits the open connections of the redirect port. Each carries one short request.
 const maxRedirectConns = 256
 
-// Server serves the admin port, the health port or the redirect port.
+// Server is the HTTP server of one of a node's secondary ports: admin, health, or the redirect to HTTPS.
 type Server struct {
 	opener     *Opener
 	name, addr string
@@ -41,7 +41,8 @@ type Server struct {
 	recordAddr func(addr string) error
 }
 
-// Admin returns the admin port. Its Start calls recordAddr with the address, so that commands can find the node.
+// Admin returns the server of the admin port, not yet started. Once the port is open, the server passes its address to recordAddr, so
+// that CLI commands can find the node.
 func (o *Opener) Admin(h http.Handler, recordAddr func(addr string) error) *Server {
 	return &Server{opener: o, name: "admin", addr: o.Settings.Config.Admin.Addr, web: web.NewServer(h, adminLimits(), o.Log), recordAddr: recordAddr}
 }
@@ -55,8 +56,8 @@ func (o *Opener) Health(h http.Handler) *Server {
 	return s
 }
 
-// Redirect returns the port that redirects plain HTTP to HTTPS. l are the public port's limits, which it lowers. The port opens only
-// if h is not nil, and if it has a configured address or an inherited socket.
+// Redirect returns the server that redirects plain HTTP to HTTPS. It uses a stricter version of the public port's limits. The server
+// does nothing if h is nil, or if the port has neither a configured address nor an inherited socket.
 func (o *Opener) Redirect(h http.Handler, l web.Limits) *Server {
 	s := &Server{opener: o, name: Redirect, addr: o.Settings.Config.HTTP.Redirect.Addr}
 	if h != nil && o.redirectConfigured() {

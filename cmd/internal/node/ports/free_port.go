@@ -17,18 +17,18 @@ import (
 	"holon/configs"
 )
 
-// If a default port is in use, the node tries up to maxPortTries ports, PortStride apart. The stride keeps the ports of one node next
-// to each other. nearbyPortCount is the number of such ports that NearbySeeds returns.
+// If a default port is in use, the node tries the port PortStride higher, and so on, up to maxPortTries ports. The gap keeps the
+// different ports of one node next to each other. NearbySeeds returns the first nearbyPortCount of these alternatives.
 const (
 	PortStride      = 10
 	maxPortTries    = 100
 	nearbyPortCount = 3
 )
 
-// TryPorts calls try with addr, the value of the setting key, and with further ports if the port is in use.
+// TryPorts finds a free port by calling try, first with addr. addr is the value of the setting named key.
 //
-// If the operator chose the port, no other one is tried, and the error names the flag. A default port is replaced by the next free
-// one. TryPorts then skips the ports of seeds on this machine, because other nodes will need them.
+// If the operator chose the port and it is in use, TryPorts fails with an error that names the flag. If it is a default port, TryPorts
+// continues with higher ports. It skips local ports that --join lists, because other nodes will need them.
 func TryPorts(s *settings.Settings, log *slog.Logger, key, addr string, try func(addr string) (taken bool, err error)) error {
 	from := s.Origin(key)
 	explicit := from.Layer != configs.FromDefault && from != s.Origin("listen") // the setting listen gives only the host
@@ -64,7 +64,7 @@ func TryPorts(s *settings.Settings, log *slog.Logger, key, addr string, try func
 	return exit.Errorf("give a free address with "+flagName(key), "no free port for %s: tried %d ports, beginning at %s", key, maxPortTries, addr)
 }
 
-// isSeedPort reports whether one of the seeds is this port on this machine.
+// isSeedPort reports whether the addresses from --join (seeds) include the given port on this machine.
 func isSeedPort(seeds []string, host, port string) bool {
 	return slices.ContainsFunc(seeds, func(seed string) bool {
 		h, p, _ := net.SplitHostPort(cluster.SeedAddr(seed)) // the settings' validation has checked the seed
@@ -73,8 +73,9 @@ func isSeedPort(seeds []string, host, port string) bool {
 	})
 }
 
-// seedsIncludeSelf reports whether a seed is this node's own gossip address, as when all nodes have the same list of seeds. The
-// addresses 127.0.0.1 and ::1 do not count. All nodes of a machine share them, so such a seed means another node.
+// seedsIncludeSelf reports whether --join lists this node's own gossip address. That is common when all nodes have the same flags.
+//
+// 127.0.0.1 and ::1 do not count. All nodes of a machine share these addresses, so there they refer to another node.
 func seedsIncludeSelf(s *settings.Settings) bool {
 	bind, err := netip.ParseAddrPort(s.Config.Gossip.Addr)
 	if err != nil || bind.Addr() == netip.IPv6Loopback() || bind.Addr().String() == "127.0.0.1" {
@@ -87,10 +88,10 @@ func seedsIncludeSelf(s *settings.Settings) bool {
 	})
 }
 
-// NearbySeeds returns additional gossip addresses to try, if one of the seeds is this node's own address.
+// NearbySeeds returns further local addresses at which to search for peers, if --join lists this node's own address.
 //
-// That seed may have been meant for another node on this machine. If that node starts later, it finds the port in use and takes one of
-// the returned ports.
+// That address may have been meant for a second node on this machine. If the second node starts later, it finds its port in use and
+// takes one of the returned addresses.
 func NearbySeeds(s *settings.Settings) (addrs []string) {
 	if !seedsIncludeSelf(s) || s.Config.Gossip.AdvertisePort != 0 {
 		return nil
@@ -106,8 +107,8 @@ func NearbySeeds(s *settings.Settings) (addrs []string) {
 	return addrs
 }
 
-// portChangeLogLevel returns the log level for the message that a port differs from its default. Only the public port needs a warning:
-// the nodes of one machine find each other's ports, but clients do not find the API.
+// portChangeLogLevel returns the level at which to log that a default port was in use and another was taken. Only the public port gets
+// a warning, because API clients still use the default port. Nodes on one machine find each other's ports automatically.
 func portChangeLogLevel(key string) slog.Level {
 	if key == "http.addr" {
 		return slog.LevelWarn

@@ -19,7 +19,8 @@ import (
 // The sockets outlive the process. Connections that arrive during a restart wait in them instead of being refused.
 type Sockets map[string][]net.Listener
 
-// socketNames lists the ports that can use inherited sockets. If no socket has one of these names, all sockets are for the first port.
+// socketNames lists the ports that can use a socket from the service manager. If none of the passed sockets has such a name, all of
+// them go to the "http" port.
 var socketNames = []string{"http", "admin", "health", Redirect}
 
 // InheritSockets returns the sockets that the variable LISTEN_FDS passes (sd_listen_fds(3)), named by LISTEN_FDNAMES.

@@ -15,10 +15,10 @@ const reservedFiles = 152
 // minPublicConns is the smallest number of public connections with which a node agrees to start.
 const minPublicConns = 64
 
-// publicConnLimit returns how many public connections may be open: the configured number, or fewer if the limit of open files is too
-// low. reserved is the number of descriptors needed elsewhere, in addition to reservedFiles.
+// publicConnLimit returns how many connections the public port may have open. It lowers the configured number if clients could
+// otherwise use up the file descriptors that the node needs. Further connections wait in the socket's queue.
 //
-// Further connections wait in the socket's queue. Without this bound, clients could keep the node from opening its own files.
+// The node keeps reservedFiles descriptors for itself, plus otherFiles.
 func publicConnLimit(log *slog.Logger, configured, reserved int) (int, error) {
 	files, err := openFileLimit()
 	if err != nil {
@@ -36,7 +36,8 @@ func openFileLimit() (uint64, error) {
 	return limit.Cur, nil
 }
 
-// maxGatewayConns limits the connections that a node accepts from gateways for its plain HTTP modules.
+// maxGatewayConns limits the connections that other nodes' gateways may open to this node. They carry requests for modules that are
+// made from an http.Handler.
 const maxGatewayConns = 4096
 
 // GatewayConnLimit returns how many connections from gateways the node accepts. They may use a quarter of the unreserved file
@@ -49,8 +50,8 @@ func GatewayConnLimit() (int, error) {
 	return int(min(maxGatewayConns, (files-reservedFiles)/4+1)), nil
 }
 
-// fitConnsToFileLimit returns how many of the configured connections fit into files descriptors, of which reserved are needed
-// elsewhere. It warns if that is fewer than configured, and fails if it is also fewer than minPublicConns.
+// fitConnsToFileLimit lowers the configured number of connections, so that reserved of the process's fileLimit descriptors stay free.
+// It logs a warning if it lowers the number, and fails if it would have to go below minPublicConns.
 func fitConnsToFileLimit(log *slog.Logger, configured int, files, reserved uint64) (int, error) {
 	if files >= uint64(configured)+reserved {
 		return configured, nil

@@ -24,8 +24,8 @@ type Public struct {
 	warnedOfFiles bool
 }
 
-// Public returns the public port for api, which is nil on a node without a gateway. It lowers the limit of connections if necessary,
-// so that reserved file descriptors remain for the modules.
+// Public creates the port of the public API, without opening it. api is nil on a node without a gateway. If necessary, the connection
+// limit is lowered to leave moduleFiles file descriptors for the modules.
 func (o *Opener) Public(api *web.API, limits web.Limits, tlsConfig *tls.Config, reserved int) (_ *Public, err error) {
 	p := &Public{opener: o, hasTLS: tlsConfig != nil}
 	if api == nil {
@@ -44,13 +44,13 @@ func (o *Opener) Public(api *web.API, limits web.Limits, tlsConfig *tls.Config, 
 	return p, nil
 }
 
-// CheckOpenFiles logs a warning, at most once, if the port's connections may leave fewer than reserved file descriptors for the
-// modules.
+// CheckOpenFiles logs a warning if clients' connections could leave the modules with fewer than moduleFiles file descriptors. It warns
+// only once.
 func (p *Public) CheckOpenFiles(reserved int) {
 	if p.server == nil || p.warnedOfFiles {
 		return
 	}
-	// allowed is 0 after an error
+	// The error can be ignored: allowed is then 0, which causes the warning.
 	if allowed, _ := publicConnLimit(slog.New(slog.DiscardHandler), p.limits.MaxConns, reserved+p.redirectFiles); allowed < p.limits.MaxConns {
 		p.warnedOfFiles = true
 		p.opener.Log.Warn("a module has moved here, and may run out of open files while the gateway has all its connections",
@@ -83,10 +83,10 @@ func (p *Public) Scheme() string {
 	return "http"
 }
 
-// Listen opens the port, but connections wait until Serve. The node calls it before the modules start, so that a port in use fails the
-// start early.
+// Listen opens the port, but accepts no connection until Serve is called. Opening it before the modules start makes the node fail
+// early if the port is in use.
 //
-// Listen also fails if an inherited socket is still unused, so the other ports that can inherit sockets must open first.
+// Listen also fails if a socket from the service manager is still unused. So start the admin, health and redirect ports first.
 func (p *Public) Listen(ctx context.Context) (err error) {
 	if p.server != nil {
 		p.listeners, err = p.opener.listeners(ctx, "http", p.opener.Settings.Config.HTTP.Addr)
@@ -120,8 +120,8 @@ func (p *Public) DisableKeepAlive() {
 	}
 }
 
-// Drain stops accepting connections, and waits up to drainTimeout for running requests. Cutting off a longer request is only logged,
-// because a download may take an hour.
+// Drain stops accepting connections, and waits up to drainTimeout for running requests. Requests that take longer are cut off. That is
+// logged but is no error, because a download may take an hour.
 func (p *Public) Drain(ctx context.Context) error {
 	if p.server == nil {
 		return nil
@@ -135,5 +135,6 @@ func (p *Public) Drain(ctx context.Context) error {
 	return nil
 }
 
-// drainTimeout limits the wait for the clients' requests. It leaves part of the step's stop timeout for the calls from other nodes.
+// drainTimeout limits how long a stopping node waits for its clients' requests. It is shorter than the time limit for draining, so
+// that time remains for the calls from other nodes.
 const drainTimeout = 15 * time.Second

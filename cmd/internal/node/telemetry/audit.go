@@ -12,8 +12,8 @@ import (
 	"sync/atomic"
 )
 
-// AuditKey is the log attribute that copies an entry to the audit log, whatever the log's current level. Its value is the kind of
-// event, such as a join, a refusal or an operator's command. Such an entry must have level info or higher.
+// AuditKey is the key of the log attribute that marks an entry for the audit log. The attribute's value is the kind of event, such as
+// "join". The entry must have level info or higher. It is then audited even if the current log level hides it.
 const AuditKey = "audit"
 
 const (

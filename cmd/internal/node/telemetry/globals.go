@@ -16,8 +16,8 @@ import (
 	"go.opentelemetry.io/otel/trace/embedded"
 )
 
-// SetDefaultLogger redirects slog's default logger and package log to the node's log. It changes neither if the program has configured
-// one of them, because by default slog writes through package log.
+// SetDefaultLogger sends the output of slog's default logger and of the standard log package to the given logger. If the program has
+// configured either of the two, both are left alone, because slog writes through package log by default.
 func SetDefaultLogger(to *slog.Logger) {
 	if hasLibraryType(slog.Default().Handler(), "log/slog", "defaultHandler") && log.Writer() == os.Stderr { //nolint:forbidigo // it is about to be set
 		slog.SetDefault(to)
@@ -49,7 +49,7 @@ func (w stdLogWriter) Write(message []byte) (int, error) {
 	return slog.NewLogLogger(w.handler, level).Writer().Write(message)
 }
 
-// otelGlobalPackage defines the types of OpenTelemetry's default globals.
+// otelGlobalPackage is the import path of the package that implements OpenTelemetry's default tracer provider and propagator.
 const otelGlobalPackage = "go.opentelemetry.io/otel/internal/global"
 
 // SetGlobals connects otel.Tracer to the node's traces, and makes instrumented clients send the traceparent header. It does not
@@ -67,8 +67,11 @@ func (t Traces) SetGlobals() {
 	}
 }
 
-// delegatingProvider is the global tracer provider, which forwards to the provider of the current node. Each attempt to start a node
-// creates a new provider, but otel permanently binds tracers in package variables to the first global one.
+// delegatingProvider is a tracer provider that forwards to the running node's provider. It is installed as OpenTelemetry's global
+// provider.
+//
+// Each attempt to start the node creates a new provider. Without this indirection, a tracer in a package variable would stay bound to
+// the first attempt's provider.
 type delegatingProvider struct {
 	embedded.TracerProvider
 

@@ -17,8 +17,8 @@ import (
 	"holon/configs"
 )
 
-// NewLogger returns a logger that writes text or JSON to standard error, and the level that controls it. The logger hides secrets, and
-// puts the program's name into the commands that messages mention.
+// NewLogger returns a logger that writes text or JSON to standard error, and the level that controls it. The logger hides secrets. In
+// commands that a message suggests, it replaces "holon" with the program's own name.
 func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *LogLevel, error) {
 	var log *slog.Logger
 	w := e.Err
@@ -44,8 +44,8 @@ func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *LogLevel, e
 
 type attrReplacer = func(groups []string, a slog.Attr) slog.Attr
 
-// replaceProgramName puts the program's name into the commands in a message, hint or error. Other attributes are data, and stay
-// unchanged.
+// replaceProgramName rewrites a command such as "holon restore" in a log attribute to use the program's own name. It changes only
+// attributes with prose, such as messages, hints and errors.
 func replaceProgramName(a slog.Attr, program string) slog.Attr {
 	switch a.Key {
 	case slog.MessageKey, "hint", "err", "warning", "what", "why":
@@ -88,8 +88,8 @@ func hideSecrets(_ []string, a slog.Attr) slog.Attr {
 	return a
 }
 
-// formatTextAttr hides secrets, and removes escape characters from a value. A coloured log lets escape sequences through, so the
-// terminal would execute those in a value too.
+// formatTextAttr hides secrets in an attribute of the text log, and removes escape characters. A coloured log is written to the
+// terminal with its escape sequences, so a logged value could otherwise control the terminal.
 func formatTextAttr(groups []string, a slog.Attr) slog.Attr {
 	a = hideSecrets(groups, a)
 	if kind := a.Value.Kind(); kind == slog.KindString || kind == slog.KindAny {

@@ -21,8 +21,8 @@ type LogLevel struct {
 	onRevert func(slog.Level)
 }
 
-// Change sets the level for the given duration, or permanently if duration is 0. After overlapping temporary changes, the level from
-// before the first one is restored.
+// Change sets the log level for the given duration, or permanently if duration is 0. If temporary changes overlap, the level finally
+// returns to its value from before the first change.
 func (l *LogLevel) Change(level slog.Level, duration time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()

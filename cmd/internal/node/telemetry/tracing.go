@@ -23,8 +23,8 @@ import (
 
 // newTracerProvider returns a provider that exports spans in batches until it is shut down. It opens no connection yet.
 func newTracerProvider(ctx context.Context, n modules.Node, endpointURL string, v *otelEnv) (*sdk.TracerProvider, error) {
-	// Silence the libraries while they read the variables. Their messages repeat values that may be secret, and v has its own
-	// warnings.
+	// Silence the OpenTelemetry libraries while they read the OTEL environment variables. Their messages may quote secrets, and
+	// otelEnv already warns of invalid values.
 	otel.SetLogger(logr.Discard())
 	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {}))
 	attrs, err := v.resourceAttributes()

@@ -41,13 +41,14 @@ func (v *otelEnv) firstSet(names ...string) (name, value string) {
 	return "", ""
 }
 
-// otlpVariables returns the two variables for an exporter setting, in order of precedence: the one for traces, and the one for all
-// signals.
+// otlpVariables returns the names of the two environment variables for an exporter setting. The variable that is specific to traces
+// comes first, because it overrides the general one.
 func otlpVariables(setting string) []string {
 	return []string{"OTEL_EXPORTER_OTLP_TRACES_" + setting, "OTEL_EXPORTER_OTLP_" + setting}
 }
 
-// choice returns the variable's value in lower case if it is one of allowed. Otherwise it returns the default, allowed[0].
+// choice reads the first of the named variables that is set, and returns its value in lower case. If that value is not in allowed,
+// choice returns the default, allowed[0].
 func (v *otelEnv) choice(allowed []string, names ...string) string {
 	name, value := v.firstSet(names...)
 	if lower := strings.ToLower(value); slices.Contains(allowed, lower) {
@@ -74,7 +75,8 @@ func (v *otelEnv) number(fallback, minimum, maximum int, names ...string) int {
 	return used
 }
 
-// millis is like number, for a duration in milliseconds of at most one day.
+// millis reads a duration in milliseconds from the first of the named variables that is set. It returns at most one day, and fallback
+// if the value is unset, invalid or below minimum.
 func (v *otelEnv) millis(fallback, minimum int, names ...string) time.Duration {
 	return time.Duration(v.number(fallback, minimum, 24*60*60*1000, names...)) * time.Millisecond
 }
@@ -112,7 +114,8 @@ func (v *otelEnv) collectorURL() (endpointURL string) {
 	return endpointURL
 }
 
-// parseEndpoint returns the URL's scheme, host and path, or "" if the URL is invalid. The INSECURE variables can override the scheme.
+// parseEndpoint reduces a collector's URL to its scheme, host and path. It returns "" if the URL is invalid.
+// OTEL_EXPORTER_OTLP_INSECURE and its variant for traces can override the scheme.
 func (v *otelEnv) parseEndpoint(variable, endpoint string) string {
 	u, err := url.Parse(endpoint)
 	if err == nil && u.Port() != "" {

@@ -43,7 +43,8 @@ func (v *otelEnv) encoding() otlptracehttp.Encoding {
 	return otlptracehttp.EncodingProtobuf
 }
 
-// headers returns the valid entries of the HEADERS variables. They may contain credentials, so no warning quotes any part of them.
+// headers returns the HTTP headers for export requests, from OTEL_EXPORTER_OTLP_HEADERS or its variant for traces. An invalid entry is
+// skipped with a warning. The warning does not quote the entry, which may contain credentials.
 func (v *otelEnv) headers() map[string]string {
 	headers := map[string]string{}
 	variable, list := v.firstSet(otlpVariables("HEADERS")...)
@@ -81,8 +82,10 @@ func newHeaderRedactor(env []string) *strings.Replacer {
 	return strings.NewReplacer(pairs...)
 }
 
-// tlsConfig returns the exporter's TLS configuration. It returns nil for an endpoint without TLS, because the library rejects
-// certificates then. No warning quotes a path, because users sometimes put the key itself into the variable.
+// tlsConfig returns the trace exporter's TLS configuration. It returns nil if the endpoint has no TLS, because the exporter would
+// reject a configuration then.
+//
+// Its warnings never quote a variable's value, because users sometimes set the private key itself instead of a path.
 func (v *otelEnv) tlsConfig(secure bool) *tls.Config {
 	caName, caFile := v.firstSet(otlpVariables("CERTIFICATE")...)
 	certName, certFile := v.firstSet(otlpVariables("CLIENT_CERTIFICATE")...)
