@@ -24,8 +24,8 @@ import (
 	"holon/modules/storage"
 )
 
-// banner has the facts that a node prints and logs once it is ready.
-type banner struct {
+// startupBanner has the facts that a node prints and logs once it is ready.
+type startupBanner struct {
 	settings *settings.Settings
 	node     modules.Node
 	cluster  *cluster.Cluster
@@ -41,8 +41,8 @@ type banner struct {
 	movedModules []string
 }
 
-func newBanner(s *setup, p *parts) banner {
-	return banner{
+func newBanner(s *nodeSetup, p *components) startupBanner {
+	return startupBanner{
 		settings: s.settings, node: s.identity, credentials: s.credentials, movedModules: s.placement.Messages(),
 		cluster: p.graph.Network.cluster, stores: p.graph.Host.Stores(), backup: p.continuousBackup.Status(),
 		scheme: p.publicPort.Scheme(), waitingFor: p.state.WaitingFor(), startDuration: p.state.StartDuration(),
@@ -51,7 +51,7 @@ func newBanner(s *setup, p *parts) banner {
 
 // reportReady reports that the node is ready, and on which addresses. It always writes log entries, which programs can parse. If the
 // log format is text, it first prints the banner.
-func (b banner) reportReady(e program.Environment, log *slog.Logger) {
+func (b startupBanner) reportReady(e program.Environment, log *slog.Logger) {
 	s := b.settings
 	if telemetry.IsTextLog(e.Err, s.Config.Log) {
 		b.write(&terminal.SafeWriter{To: e.Err, Colours: true, Program: e.Program.Name}, telemetry.UseColour(e.Err, e.Env))
@@ -82,7 +82,7 @@ func sortedAttrs(m map[string]string) []any {
 }
 
 // write prints the banner: a table of the node's addresses, data, security and cluster.
-func (b banner) write(w io.Writer, colour bool) {
+func (b startupBanner) write(w io.Writer, colour bool) {
 	bold := func(s string) string {
 		if !colour {
 			return s
@@ -152,7 +152,7 @@ func (b banner) write(w io.Writer, colour bool) {
 
 // describeBrokers describes the node's connections to message brokers and webhooks, one line each. Outlets send events, and inlets
 // receive them.
-func (b banner) describeBrokers() (outlets, inlets []string) {
+func (b startupBanner) describeBrokers() (outlets, inlets []string) {
 	all := admin.ConfiguredBrokers(b.settings.Placement(), b.settings.Placed)
 	var topics []string
 	for i, o := range all.Outlets { // an outlet has one entry for each module, and these are adjacent
@@ -168,7 +168,7 @@ func (b banner) describeBrokers() (outlets, inlets []string) {
 }
 
 // describeCluster returns the number of peers. For a node that is alone, it returns how to add another node.
-func (b banner) describeCluster() string {
+func (b startupBanner) describeCluster() string {
 	c := b.cluster
 	v := c.View()
 	id, s := cmp.Or(b.settings.Config.Cluster, v.Cluster), b.settings
@@ -187,7 +187,7 @@ func (b banner) describeCluster() string {
 }
 
 // describeStorage returns a description of the data dir's contents, and one line for each PostgreSQL database with its modules.
-func (b banner) describeStorage() (files string, servers []string) {
+func (b startupBanner) describeStorage() (files string, servers []string) {
 	at := make(map[string][]string)
 	for _, d := range b.stores {
 		if s := d.Stats().Server; s != nil {
@@ -205,19 +205,19 @@ func (b banner) describeStorage() (files string, servers []string) {
 
 // describeBackup describes which data the continuous backup covers. usesPostgres is true if some of the node's data is in PostgreSQL,
 // which the backup omits.
-func (b banner) describeBackup(onServer bool) string {
+func (b startupBanner) describeBackup(usesPostgres bool) string {
 	what := "continuous; this node keeps no data in files"
 	if len(b.backup.Modules) > 0 {
 		what = fmt.Sprintf("continuous, the changes of %s every %s", strings.Join(b.backup.Modules, ", "), b.settings.Config.Backup.Every)
 	}
-	if onServer {
+	if usesPostgres {
 		what += "; NOT the data on PostgreSQL"
 	}
 	return what
 }
 
 // displayDataDir returns the data dir with "./" before a relative path, so that it is recognizable as a path.
-func (b banner) displayDataDir() string {
+func (b startupBanner) displayDataDir() string {
 	dir := b.node.DataDir
 	if filepath.IsAbs(dir) || strings.HasPrefix(dir, ".") {
 		return dir
@@ -227,7 +227,7 @@ func (b banner) displayDataDir() string {
 
 // describeSecurity returns the banner's lines about security. They list the ports that other machines can reach, and how nodes
 // authenticate each other.
-func (b banner) describeSecurity(addrs map[string]string) []string {
+func (b startupBanner) describeSecurity(addrs map[string]string) []string {
 	trust, scheme := b.credentials.Status(b.settings.Config.InsecureNetwork), b.scheme
 	open := describeExposedPorts(addrs, scheme, trust != nil && trust.Insecure)
 	nodePortsExposed := !terminal.IsLoopback(addrs["node"]) || !terminal.IsLoopback(addrs["gossip"])

@@ -28,16 +28,16 @@ import (
 	"holon/transport/web"
 )
 
-// graphValues holds the objects that fx, the dependency injector, builds for the node. Each component gets only the fields that it
+// fxGraphValues holds the objects that fx, the dependency injector, builds for the node. Each component gets only the fields that it
 // needs, never the whole struct.
-type graphValues struct {
+type fxGraphValues struct {
 	fx.In
 
 	Gatherer     prometheus.Gatherer
 	Metrics      prometheus.Registerer
 	Host         *modules.Host
 	StatusTable  *modules.StatusTable
-	Network      *network
+	Network      *clusterNetwork
 	Calls        *rpc.Dispatcher
 	Guards       *balance.Guards
 	Handlers     *adapter.Adapter
@@ -59,12 +59,12 @@ type graphValues struct {
 	Registry *atomic.Pointer[registry.Admin]
 }
 
-// buildGraph runs a node's constructors through fx, the dependency injector. It opens no file and no port, because the constructors
+// buildFxGraph runs a node's constructors through fx, the dependency injector. It opens no file and no port, because the constructors
 // only validate and allocate.
 //
 // To get the constructed values, pass an option such as fx.Populate in extra. The modules are constructed only if such an option
 // requires the *modules.Host.
-func buildGraph(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...fx.Option) error {
+func buildFxGraph(s *settings.Settings, n modules.Node, log *slog.Logger, extra ...fx.Option) error {
 	if slices.Contains(s.Placed, string(contract.Gateway)) {
 		// Require the API here, so that a missing dependency of the API is an error. Elsewhere the API is optional, and fx silently
 		// omits an optional value whose dependencies are missing.

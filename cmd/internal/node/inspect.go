@@ -19,9 +19,9 @@ import (
 	"holon/transport/web"
 )
 
-// GatewayParts holds the gateway's API, routes and TLS configuration, for commands that inspect them. All fields are nil if the node
+// GatewayComponents holds the gateway's API, routes and TLS configuration, for commands that inspect them. All fields are nil if the node
 // does not run the gateway.
-type GatewayParts struct {
+type GatewayComponents struct {
 	fx.In
 
 	API    *web.API          `optional:"true"`
@@ -37,9 +37,9 @@ func InspectAPI(s *settings.Settings) (*web.API, error) {
 }
 
 // InspectGateway returns the API, routes and TLS configuration that a gateway with these settings would have. It starts nothing.
-func InspectGateway(s *settings.Settings) (found GatewayParts, err error) {
+func InspectGateway(s *settings.Settings) (found GatewayComponents, err error) {
 	n := modules.Node{Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: s.Config.Data.Dir}
-	err = buildGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&found))
+	err = buildFxGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&found))
 	return found, err
 }
 
@@ -117,7 +117,7 @@ func unopenedStores(s *settings.Settings, dataDir string, server *storage.Server
 	n := modules.Node{
 		Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: dataDir, Server: func(string) *storage.Server { return server },
 	}
-	if err := buildGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&host)); err != nil {
+	if err := buildFxGraph(s, n, slog.New(slog.DiscardHandler), fx.Populate(&host)); err != nil {
 		return nil, err
 	}
 	return host.Stores(), nil

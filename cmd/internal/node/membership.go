@@ -25,9 +25,9 @@ import (
 	"holon/transport/wake"
 )
 
-// membership joins the cluster, reacts to changes in the cluster, and leaves it. It also opens the port for calls from other nodes.
-type membership struct {
-	network  *network
+// clusterMembership joins the cluster, reacts to changes in the cluster, and leaves it. It also opens the port for calls from other nodes.
+type clusterMembership struct {
+	network  *clusterNetwork
 	settings *settings.Settings
 	opener   *ports.Opener
 	renewer  *credentials.Renewer
@@ -48,7 +48,7 @@ type membership struct {
 
 // startNodePort opens the port for calls from other nodes. Calls to a module are refused until that module has started, so that
 // callers try another node.
-func (m *membership) startNodePort(ctx context.Context) error {
+func (m *clusterMembership) startNodePort(ctx context.Context) error {
 	ln, err := m.opener.OpenPort(ctx, "node", m.settings.Config.Node.Addr)
 	if err != nil {
 		return err
@@ -64,8 +64,8 @@ func (m *membership) startNodePort(ctx context.Context) error {
 
 // advertisedAddr returns the address that other nodes must use to call this node. The settings advertise and node.advertise_port
 // override the listener's host and port.
-func (m *membership) advertisedAddr(at net.Addr) string {
-	host, port, err := net.SplitHostPort(at.String())
+func (m *clusterMembership) advertisedAddr(listenAddr net.Addr) string {
+	host, port, err := net.SplitHostPort(listenAddr.String())
 	if err == nil && m.settings.Config.Advertise != "" {
 		host = m.settings.Config.Advertise
 	}
@@ -75,11 +75,11 @@ func (m *membership) advertisedAddr(at net.Addr) string {
 	return net.JoinHostPort(host, port)
 }
 
-func (m *membership) closeNodePort(context.Context) error { return m.network.mesh.Close() }
+func (m *clusterMembership) closeNodePort(context.Context) error { return m.network.mesh.Close() }
 
 // join opens the gossip port and starts the goroutines that react to the cluster. It does not wait for peers: the search for them
 // continues in the background while the node runs.
-func (m *membership) join(ctx context.Context) error {
+func (m *clusterMembership) join(ctx context.Context) error {
 	nw, s := m.network, m.settings
 	try := func(addr string) (bool, error) {
 		if err := nw.cluster.SetBind(addr); err != nil {
@@ -96,12 +96,12 @@ func (m *membership) join(ctx context.Context) error {
 		m.opener.Ports.Set("gossip", at)
 	}
 	nw.remote.Start()
-	// The context inCluster is cancelled when the node leaves the cluster. The goroutine that runs watchView cancels it on return.
+	// The context inCluster is cancelled when the node leaves the cluster. The goroutine that runs watchClusterChanges cancels it on return.
 	inCluster, cancel := context.WithCancel(context.WithoutCancel(ctx))
-	m.watchers.Go(func() { m.watchFaults(inCluster) })
+	m.watchers.Go(func() { m.stopOnClusterConflict(inCluster) })
 	m.watchers.Go(func() {
 		defer cancel()
-		m.watchView()
+		m.watchClusterChanges()
 	})
 	for _, module := range s.Program.ModuleNames() {
 		m.watchers.Go(func() { m.wakeRelaysOnChange(inCluster, module) })
@@ -118,14 +118,14 @@ const insecureWarningInterval = time.Minute
 
 // repeatInsecureWarning periodically logs that anyone who can reach addr controls this node. Each warning lists the nodes that have no
 // certificate yet.
-func (m *membership) repeatInsecureWarning(ctx context.Context, at string) {
+func (m *clusterMembership) repeatInsecureWarning(ctx context.Context, addr string) {
 	wake.Every(ctx, insecureWarningInterval, func(context.Context) {
-		m.log.Warn("anyone who reaches this node controls it (--insecure-network)", "at", at, "without certificate", m.network.cluster.UncertifiedNodes())
+		m.log.Warn("anyone who reaches this node controls it (--insecure-network)", "at", addr, "without certificate", m.network.cluster.UncertifiedNodes())
 	})
 }
 
 // stopOutgoingCalls shuts down the client for calls to other nodes. The modules have stopped by then, so no caller is left.
-func (m *membership) stopOutgoingCalls(context.Context) error {
+func (m *clusterMembership) stopOutgoingCalls(context.Context) error {
 	m.network.remote.Stop()
 	return nil
 }
@@ -135,7 +135,7 @@ func (m *membership) stopOutgoingCalls(context.Context) error {
 //
 // It is no error if the peers do not confirm. They may be stopping or unreachable, and will detect by themselves that the node is
 // gone.
-func (m *membership) leave(ctx context.Context) error {
+func (m *clusterMembership) leave(ctx context.Context) error {
 	if err := m.network.cluster.Leave(ctx); err != nil {
 		m.log.Info("left the cluster without confirmation from its peers", "err", err)
 	}
@@ -143,9 +143,9 @@ func (m *membership) leave(ctx context.Context) error {
 	return nil
 }
 
-// watchFaults stops the node when the cluster reports a fatal conflict, such as another node that has taken over a module. It runs
+// stopOnClusterConflict stops the node when the cluster reports a fatal conflict, such as another node that has taken over a module. It runs
 // until ctx ends.
-func (m *membership) watchFaults(ctx context.Context) {
+func (m *clusterMembership) stopOnClusterConflict(ctx context.Context) {
 	for {
 		select {
 		case err := <-m.network.cluster.Fault():
@@ -160,30 +160,30 @@ func (m *membership) watchFaults(ctx context.Context) {
 }
 
 // logMemberChanges compares two snapshots of the cluster's members, and logs the nodes that have joined, restarted or left.
-func (m *membership) logMemberChanges(before, v *cluster.View) {
-	for _, at := range v.Nodes {
+func (m *clusterMembership) logMemberChanges(before, after *cluster.View) {
+	for _, at := range after.Nodes {
 		was, here := before.Node(at.Name)
-		if at.Name != v.Self.Name && (!here || was.Boot != at.Boot) {
-			m.log.Info("node joined", "node", at.Name, "addr", at.Addr, "others", v.Peers())
+		if at.Name != after.Self.Name && (!here || was.Boot != at.Boot) {
+			m.log.Info("node joined", "node", at.Name, "addr", at.Addr, "others", after.Peers())
 		}
 	}
 	for _, was := range before.Nodes {
-		if _, here := v.Node(was.Name); here || was.Name == v.Self.Name {
+		if _, here := after.Node(was.Name); here || was.Name == after.Self.Name {
 			continue
 		}
 		how := "lost"
 		if was.State == cluster.Draining {
 			how = "left"
 		}
-		m.log.Info("node is gone", "node", was.Name, "how", how, "others", v.Peers())
+		m.log.Info("node is gone", "node", was.Name, "how", how, "others", after.Peers())
 	}
 }
 
-// warnIfGuardedOnSQLite warns if the module's canary guard can have no effect, and reports whether it has warned.
+// warnIfCanaryUsesSQLite warns if the module's canary guard can have no effect, and reports whether it has warned.
 //
 // A canary guard takes traffic away from a failing version of a module. That needs several instances, but a module on SQLite has only
 // one. This method covers modules on other nodes, whose database engine is known only through gossip.
-func (m *membership) warnIfGuardedOnSQLite(v *cluster.View, module string) bool {
+func (m *clusterMembership) warnIfCanaryUsesSQLite(v *cluster.View, module string) bool {
 	for _, home := range m.network.cluster.Homes() {
 		at, _ := v.Node(home.Node)
 		if state, runs := at.Module(module); home.Module == module && runs && !state.Shared && at.Name != v.Self.Name {
@@ -195,16 +195,16 @@ func (m *membership) warnIfGuardedOnSQLite(v *cluster.View, module string) bool 
 	return false
 }
 
-// watchView handles each change in the cluster's nodes and modules, until this node leaves. It logs which nodes have come or gone. A
+// watchClusterChanges handles each change in the cluster's nodes and modules, until this node leaves. It logs which nodes have come or gone. A
 // module may have moved, so it also rechecks the canary guards, open files and memory.
-func (m *membership) watchView() {
+func (m *clusterMembership) watchClusterChanges() {
 	changes, stop := m.network.cluster.Watch()
 	defer stop()
 	last := new(cluster.View)
 	guarded, runsUserModule := slices.Clone(m.settings.Config.GuardedModules), m.settings.Runs("user")
 	for v := range changes {
 		m.logMemberChanges(last, v)
-		guarded = slices.DeleteFunc(guarded, func(module string) bool { return m.warnIfGuardedOnSQLite(v, module) })
+		guarded = slices.DeleteFunc(guarded, func(module string) bool { return m.warnIfCanaryUsesSQLite(v, module) })
 		last = v
 		m.checkOpenFiles()
 		if _, here := v.Self.Module("user"); here && !runsUserModule {
@@ -219,7 +219,7 @@ func (m *membership) watchView() {
 //
 // It watches the load balancer's list of instances, not the cluster's member list. The member list changes slightly earlier, so a
 // retry at that moment could miss the new instance.
-func (m *membership) wakeRelaysOnChange(ctx context.Context, module string) {
+func (m *clusterMembership) wakeRelaysOnChange(ctx context.Context, module string) {
 	_, changed := m.network.remote.Instances(module)
 	m.host.Events().Wake(module)
 	for {

@@ -28,7 +28,7 @@ const (
 //
 // If the cgroup has a memory limit, configureGC sets a lower one for the heap. The collector then runs more often near the limit, so
 // that the system does not kill the process. hashes is the number of passwords that may be hashed at the same time.
-func configureGC(log *slog.Logger, limit memlimit.Provider, hashes int) {
+func configureGC(log *slog.Logger, limit memlimit.Provider, passwordHashes int) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)
 	}
@@ -37,7 +37,7 @@ func configureGC(log *slog.Logger, limit memlimit.Provider, hashes int) {
 		log.Debug("no memory limit found", "err", err) // the cgroup has no limit, or there is no cgroup
 		return
 	}
-	warnIfLowMemory(log, limit, hashes)
+	warnIfLowMemory(log, limit, passwordHashes)
 	if os.Getenv("GOMEMLIMIT") != "" {
 		return
 	}
@@ -47,8 +47,8 @@ func configureGC(log *slog.Logger, limit memlimit.Provider, hashes int) {
 }
 
 // warnIfLowMemory logs a warning if the memory limit is too low for hashing this many passwords at the same time.
-func warnIfLowMemory(log *slog.Logger, limit memlimit.Provider, hashes int) {
-	needed := uint64(baseMemory + hashes*memoryPerHash)
+func warnIfLowMemory(log *slog.Logger, limit memlimit.Provider, passwordHashes int) {
+	needed := uint64(baseMemory + passwordHashes*memoryPerHash)
 	if bytes, err := limit(); err == nil && bytes < needed {
 		log.Warn("little memory: the system may kill this node under load", "limit_bytes", bytes, "needs_bytes", needed,
 			"hint", "raise the limit, or hash fewer passwords at once with user.hashes, "+strconv.Itoa(memoryPerHash>>20)+" MiB each")
@@ -67,8 +67,8 @@ func freeStartupMemory() {
 //
 // The result is never below half of the memory limit. With a heap limit that is too low to meet, the garbage collector would run
 // constantly.
-func heapLimit(limit uint64) int64 {
+func heapLimit(memoryLimit uint64) int64 {
 	const noLimit = 1 << 62 // some systems report a huge number instead of no limit
-	total := int64(min(limit, noLimit))
+	total := int64(min(memoryLimit, noLimit))
 	return max(total/10*9-NonHeapMemory, total/2)
 }

@@ -28,8 +28,8 @@ import (
 	"holon/transport/wake"
 )
 
-// network has a node's connections to other nodes: gossip (cluster), incoming calls (mesh) and outgoing calls (remote).
-type network struct {
+// clusterNetwork has a node's connections to other nodes: gossip (cluster), incoming calls (mesh) and outgoing calls (remote).
+type clusterNetwork struct {
 	cluster *cluster.Cluster
 	mesh    *mesh.Node
 	remote  *rpc.Remote
@@ -44,14 +44,14 @@ type network struct {
 
 // provideNetwork returns the option that adds the network and its components to the fx graph.
 func provideNetwork() fx.Option {
-	return fx.Provide(newNetwork, newGuards,
-		func(w *network) *rpc.Remote { return w.remote }, func(w *network) *cluster.Cluster { return w.cluster },
-		func(w *network) *trust.PeerAuth { return w.peerAuth }, func(w *network) *mesh.Node { return w.mesh })
+	return fx.Provide(newNetwork, newCanaryGuards,
+		func(w *clusterNetwork) *rpc.Remote { return w.remote }, func(w *clusterNetwork) *cluster.Cluster { return w.cluster },
+		func(w *clusterNetwork) *trust.PeerAuth { return w.peerAuth }, func(w *clusterNetwork) *mesh.Node { return w.mesh })
 }
 
-// newGuards creates the node's canary guards, which take traffic away from a failing version of a module. Calls between modules and
+// newCanaryGuards creates the node's canary guards, which take traffic away from a failing version of a module. Calls between modules and
 // the gateway share the guards.
-func newGuards(s *settings.Settings, log *slog.Logger, r prometheus.Registerer) (*balance.Guards, error) {
+func newCanaryGuards(s *settings.Settings, log *slog.Logger, r prometheus.Registerer) (*balance.Guards, error) {
 	guards := balance.NewGuards(log, s.Config.GuardedModules...)
 	if err := r.Register(guards); err != nil {
 		return nil, fmt.Errorf("register metrics of the canary guards: %w", err)
@@ -61,10 +61,10 @@ func newGuards(s *settings.Settings, log *slog.Logger, r prometheus.Registerer) 
 
 // newNetwork creates the network. It opens no port.
 func newNetwork(
-	s *settings.Settings, self modules.Node, creds credentials.Credentials, restored *homecheck.Restored, guards *balance.Guards,
+	s *settings.Settings, self modules.Node, creds credentials.Credentials, restored *homecheck.RestoredStores, guards *balance.Guards,
 	log *slog.Logger, r prometheus.Registerer,
-) (*network, error) {
-	net := &network{self: self}
+) (*clusterNetwork, error) {
+	net := &clusterNetwork{self: self}
 	metrics, err := cluster.NewMetrics(r)
 	if err != nil {
 		return nil, fmt.Errorf("register metrics of the cluster: %w", err)
@@ -83,18 +83,18 @@ func newNetwork(
 	net.remote = net.mesh.Remote()
 	p := cluster.Params{
 		Trust: net.peerAuth,
-		Node:  self.Name, Boot: self.Boot, Version: self.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: ports.NearbySeeds(s),
+		Node:  self.Name, Boot: self.Boot, Version: self.Version, Advertise: s.AdvertisedGossip(), StartAlone: s.Config.StartAlone, Nearby: ports.AlternateLocalSeeds(s),
 		Seeds: s.Config.Join, Known: append(s.Program.ModuleNames(), admin.NodeContract.Module), Folder: self.Dir, Others: datadir.OtherNodeDirs(self), ID: creds.ClusterIDStore(s), Probe: net.mesh.Probe, Log: log, Metrics: metrics,
 		// List the node's built-in admin service before the real modules. Gossip splits a long list of modules into pages, and older
 		// releases read only the first page.
 		Modules: []cluster.Module{{Name: admin.NodeContract.Module, Major: admin.NodeContract.Major}},
 	}
 	if len(p.Seeds) == 0 { // with seeds, the node may be joining a different cluster than the backup's
-		p.Nearby = append(p.Nearby, restored.Peers()...)
+		p.Nearby = append(p.Nearby, restored.PeerAddrsFromBackups()...)
 	}
 	for _, m := range s.Placement().All {
 		if s.Runs(m.Name) {
-			p.Modules = append(p.Modules, clusterModule(m, self))
+			p.Modules = append(p.Modules, describeModuleForGossip(m, self))
 		}
 	}
 	if net.cluster, err = cluster.New(p); err != nil {
@@ -106,8 +106,8 @@ func newNetwork(
 	return net, err
 }
 
-// clusterModule returns the description of a local module that gossip sends to other nodes.
-func clusterModule(m modules.Module, n modules.Node) cluster.Module {
+// describeModuleForGossip returns the description of a local module that gossip sends to other nodes.
+func describeModuleForGossip(m modules.Module, n modules.Node) cluster.Module {
 	out := cluster.Module{Name: m.Name, Major: m.Contract.Major, Shared: n.Server != nil && n.Server(m.Name) != nil}
 	if m.HTTP != nil {
 		out.Version = m.HTTP.Version
@@ -117,7 +117,7 @@ func clusterModule(m modules.Module, n modules.Node) cluster.Module {
 
 // moduleVersion returns the version of a module on another node, or "" if that node has left. A module made from an http.Handler may
 // declare its own version. All other modules have the version of their node.
-func (n *network) moduleVersion(module string, in balance.Instance) string {
+func (n *clusterNetwork) moduleVersion(module string, in balance.Instance) string {
 	v := n.cluster.View()
 	for _, node := range slices.Concat(v.Nodes, v.Stale) {
 		if node.Name == in.Node() && node.Boot == in.Boot() {
@@ -128,8 +128,8 @@ func (n *network) moduleVersion(module string, in balance.Instance) string {
 	return ""
 }
 
-// closeUntrusted closes the connections of nodes whose certificates are no longer trusted.
-func (n *network) closeUntrusted(ctx context.Context) {
+// closeUntrustedConns closes the connections of nodes whose certificates are no longer trusted.
+func (n *clusterNetwork) closeUntrustedConns(ctx context.Context) {
 	n.peerAuth.Recheck(func() { n.probeAllPeers(ctx) })
 	n.mesh.CloseUntrusted()
 }
@@ -140,7 +140,7 @@ const probeAllTimeout = 5 * time.Second
 
 // probeAllPeers opens a new connection to each peer, so that the peer presents its current certificates. It retries a failed
 // connection every second, for up to probeAllTimeout.
-func (n *network) probeAllPeers(ctx context.Context) {
+func (n *clusterNetwork) probeAllPeers(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, probeAllTimeout)
 	defer cancel()
 	var probes sync.WaitGroup

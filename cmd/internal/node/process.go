@@ -39,7 +39,7 @@ func RunNode(ctx context.Context, s *settings.Settings, env program.Environment)
 	if err := credentials.ValidateSettings(s); err != nil {
 		return err
 	}
-	audit := new(telemetry.Audit)
+	audit := new(telemetry.AuditLog)
 	log = slog.New(telemetry.AuditHandler{Handler: log.Handler(), Audit: audit})
 	concurrentHashes := 0
 	if slices.Contains(s.Placed, "user") {
@@ -58,23 +58,23 @@ func RunNode(ctx context.Context, s *settings.Settings, env program.Environment)
 	hangUps := make(chan os.Signal, 1)
 	signal.Notify(hangUps, syscall.SIGHUP)
 	defer signal.Stop(hangUps)
-	p := process{settings: s, env: env, log: log, audit: audit, logLevel: level, sockets: inherited, signals: signals, hangUps: hangUps, firstStart: datadir.NewFirstStartCleanup(s.Config.Data.Dir)}
+	p := processResources{settings: s, env: env, log: log, audit: audit, logLevel: level, sockets: inherited, signals: signals, hangUps: hangUps, firstStart: datadir.NewFirstStartCleanup(s.Config.Data.Dir)}
 	if stopped, err := p.awaitAddress(ctx); stopped || err != nil {
 		return err
 	}
 	return p.runNodeWithRetries(ctx)
 }
 
-// process holds the resources that outlive a failed start of the node, such as the log and the signal channels.
-type process struct {
+// processResources holds the resources that outlive a failed start of the node, such as the log and the signal channels.
+type processResources struct {
 	settings *settings.Settings
 	env      program.Environment
 	log      *slog.Logger
-	audit    *telemetry.Audit
+	audit    *telemetry.AuditLog
 	logLevel *telemetry.LogLevel
 	// sockets are the sockets from the service manager. They stay open until a node is ready. Each attempt to start uses duplicates,
 	// which it closes if it fails.
-	sockets ports.Sockets
+	sockets ports.InheritedSockets
 	// signals receives SIGINT and SIGTERM, which stop the node.
 	signals <-chan os.Signal
 	// hangUps receives SIGHUP, which reloads the gateway's routes.
@@ -85,7 +85,7 @@ type process struct {
 
 // awaitAddress determines the node's network address and stores it in the settings. If DNS cannot resolve the configured name yet, it
 // retries every second. stopped is true if a signal or ctx ended the wait.
-func (p *process) awaitAddress(ctx context.Context) (stopped bool, err error) {
+func (p *processResources) awaitAddress(ctx context.Context) (stopped bool, err error) {
 	s, throttle := p.settings, rate.Sometimes{First: 1, Interval: 30 * time.Second}
 	for err = s.FindAddress(ctx); errors.Is(err, advertise.ErrNameNotResolved); err = s.FindAddress(ctx) {
 		throttle.Do(func() {
@@ -116,7 +116,7 @@ const diskFullRetryInterval = 5 * time.Second
 //
 // Exiting on a full disk would be worse. A service manager gives up after a few failed starts, so the node would stay down even after
 // space was freed.
-func (p *process) runNodeWithRetries(ctx context.Context) error {
+func (p *processResources) runNodeWithRetries(ctx context.Context) error {
 	throttle := rate.Sometimes{First: 1, Interval: time.Minute}
 	for {
 		done, err := newNode(p).run(ctx)

@@ -40,7 +40,7 @@ func counterWithTraffic(tb testing.TB) *livemap.CounterCollector {
 	n := &livemap.CounterCollector{Node: modules.Node{Name: "a", Boot: "1"}, Uptime: func() time.Duration { return time.Hour }}
 	n.Brokers = func() admin.Brokers { return admin.Brokers{} }
 	var host *modules.Host
-	err = buildGraph(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
+	err = buildFxGraph(s, modules.Node{Name: "a", Boot: "1", DataDir: tb.TempDir()}, slog.New(slog.DiscardHandler), fx.Populate(&n.Calls, &host, &n.API, &n.Routes))
 	require.NoError(tb, err)
 	n.Events = host.Events
 	for _, caller := range testProgram.ModuleNames() {

@@ -19,10 +19,10 @@ import (
 	"holon/modules"
 )
 
-// setup prepares a node's start: it locks and reads the data dir, and loads the certificates. Each method is one step, and saves its
+// nodeSetup prepares a node's start: it locks and reads the data dir, and loads the certificates. Each method is one step, and saves its
 // result in a field. The node's components are built from these fields.
-type setup struct {
-	process *process
+type nodeSetup struct {
+	process *processResources
 	log     *slog.Logger
 
 	// settings are the node's settings. At first they list the modules of the -m flag. recoverMoves then corrects that list for the
@@ -33,10 +33,10 @@ type setup struct {
 	// this start: the -m flag, corrected by those moves.
 	moveJournal *moves.Journal
 	placement   moves.Placement
-	restored    *homecheck.Restored
+	restored    *homecheck.RestoredStores
 	// sockets are duplicates of the service manager's listening sockets. A failed start can close the duplicates and leave the
 	// originals for the next attempt.
-	sockets  ports.Sockets
+	sockets  ports.InheritedSockets
 	identity modules.Node
 	// credentials authenticate this node to other nodes.
 	credentials credentials.Credentials
@@ -46,8 +46,8 @@ type setup struct {
 }
 
 // lockNodeDir chooses the node's name, and locks the folder of that name in the data dir.
-func (s *setup) lockNodeDir(context.Context) error {
-	name, prefix, err := credentials.ConfiguredName(s.settings)
+func (s *nodeSetup) lockNodeDir(context.Context) error {
+	name, prefix, err := credentials.ConfiguredNodeName(s.settings)
 	if err == nil {
 		s.nodeDir, err = credentials.LockOwnNodeDir(s.settings, prefix, name)
 	}
@@ -56,16 +56,16 @@ func (s *setup) lockNodeDir(context.Context) error {
 
 // releaseNodeDir unlocks the node's folder. If the data dir was empty before this start, it also deletes the new databases of modules
 // that the cluster did not allow to run here.
-func (s *setup) releaseNodeDir(context.Context) error {
+func (s *nodeSetup) releaseNodeDir(context.Context) error {
 	return errors.Join(s.nodeDir.Release(), s.process.firstStart.RemoveRefusedData(s.nodeDir.Name, s.refusedModules))
 }
 
-func (s *setup) openAuditLog(context.Context) error  { return s.process.audit.Open(s.nodeDir.Path) }
-func (s *setup) closeAuditLog(context.Context) error { return s.process.audit.Close() }
+func (s *nodeSetup) openAuditLog(context.Context) error  { return s.process.audit.Open(s.nodeDir.Path) }
+func (s *nodeSetup) closeAuditLog(context.Context) error { return s.process.audit.Close() }
 
 // recoverMoves works out which modules this node runs, given the modules that have moved between nodes. It first finishes any move
 // that a crash interrupted. Then it takes the -m flag, adds the modules that moved here, and removes the modules that moved away.
-func (s *setup) recoverMoves(ctx context.Context) (err error) {
+func (s *nodeSetup) recoverMoves(ctx context.Context) (err error) {
 	config := s.settings
 	s.moveJournal = moves.Open(config.Config.Data.Dir, config.MoveIdentity(s.nodeDir.Name), config.Program.Version)
 	s.placement, err = s.moveJournal.Start(ctx, moves.StartParams{ProgramModules: config.Program.ModuleNames(), NewStores: config.NewStores, IsFirstStart: !settings.HasStartedBefore(s.nodeDir), Log: s.log})
@@ -79,31 +79,31 @@ func (s *setup) recoverMoves(ctx context.Context) (err error) {
 
 // findRestoredStores finds the stores that were restored from a backup. It must run before loadCredentials, which may create a new
 // cluster ID.
-func (s *setup) findRestoredStores(context.Context) error {
+func (s *nodeSetup) findRestoredStores(context.Context) error {
 	config, c := s.settings, s.settings.Config
 	origins, err := topology.ReadOrigins(c.Data.Dir, slices.DeleteFunc(slices.Clone(config.Placed), func(m string) bool { return slices.Contains(config.NewStores, m) }))
 	id, _ := datadir.ClusterIDFile{DataDir: c.Data.Dir}.Get() // a later step reports the error
 	inCluster := id != "" || c.Bundle != "" || c.ClusterSecret != ""
-	s.restored = &homecheck.Restored{DataDir: c.Data.Dir, Origins: origins, PeersMayRejoin: inCluster && len(c.Join) == 0 && !c.StartAlone, Log: s.log}
+	s.restored = &homecheck.RestoredStores{DataDir: c.Data.Dir, Origins: origins, PeersMayRejoin: inCluster && len(c.Join) == 0 && !c.StartAlone, Log: s.log}
 	return err
 }
 
-// recordSettings writes the names of all settings that this release supports to the node's folder.
-func (s *setup) recordSettings(context.Context) error {
+// recordSupportedSettings writes the names of all settings that this release supports to the node's folder.
+func (s *nodeSetup) recordSupportedSettings(context.Context) error {
 	config := s.settings
 	return settings.RecordKnownSettings(s.nodeDir, config.Config.Data.Dir, config.Known(), config.Program.Version)
 }
 
-func (s *setup) copySockets(context.Context) (err error) {
-	s.sockets, err = s.process.sockets.Copy()
+func (s *nodeSetup) copySockets(context.Context) (err error) {
+	s.sockets, err = s.process.sockets.Duplicate()
 	return err
 }
 
-func (s *setup) closeSockets(context.Context) error { return s.sockets.Close() }
+func (s *nodeSetup) closeSockets(context.Context) error { return s.sockets.Close() }
 
 // createIdentity sets s.identity, which gives modules the node's name, folders and database server. It first validates the backup and
 // database settings.
-func (s *setup) createIdentity(ctx context.Context) (err error) {
+func (s *nodeSetup) createIdentity(ctx context.Context) (err error) {
 	if err := settings.CheckBackup(ctx, s.settings); err != nil {
 		return err
 	}
@@ -114,7 +114,7 @@ func (s *setup) createIdentity(ctx context.Context) (err error) {
 }
 
 // loadCredentials loads or obtains the node's certificates. It returns credentials.ErrStopped if a signal ends the wait for them.
-func (s *setup) loadCredentials(ctx context.Context) (err error) {
+func (s *nodeSetup) loadCredentials(ctx context.Context) (err error) {
 	loader := credentials.Loader{Settings: s.settings, FlagModules: s.process.settings.Placed, Log: s.log, Signals: s.process.signals}
 	s.credentials, err = loader.Load(ctx, s.nodeDir)
 	return err

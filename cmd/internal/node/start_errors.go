@@ -23,7 +23,7 @@ func addStorageAdvice(err error, s *settings.Settings, stores []*storage.DB) err
 
 // withDataDirAdvice wraps a step that opens files in the data dir, and explains two kinds of error. If a file is locked, the error
 // names the node that holds the lock. If a file is not writable, for example after a run as root, the error says how to correct that.
-func (s *setup) withDataDirAdvice(start func(context.Context) error) func(context.Context) error {
+func (s *nodeSetup) withDataDirAdvice(start func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		dir, err := s.settings.Config.Data.Dir, start(ctx)
 		locked, isLocked := errors.AsType[*storage.LockedError](err)
@@ -38,25 +38,25 @@ func (s *setup) withDataDirAdvice(start func(context.Context) error) func(contex
 	}
 }
 
-// explainReplaced adds details and advice to fault if the node stopped because other nodes took over its modules.
+// explainTakeover adds details and advice to fault if the node stopped because other nodes took over its modules.
 //
 // It also passes those modules to excludeMovedModules, along with any module that the cluster did not allow to start here.
-func (n *node) explainReplaced(ctx context.Context, fault error) error {
+func (n *node) explainTakeover(ctx context.Context, fault error) error {
 	if fault == nil {
 		return nil
 	}
-	lost, modules := n.parts.graph.Network.cluster.LostHomes(), slices.Clone(n.setup.refusedModules)
+	lost, modules := n.components.graph.Network.cluster.LostHomes(), slices.Clone(n.setup.refusedModules)
 	for _, taken := range lost {
 		modules = append(modules, taken.Module)
 	}
-	return n.setup.excludeMovedModules(homecheck.ExplainReplaced(context.WithoutCancel(ctx), fault, lost, n.setup.identity.DataDir), modules)
+	return n.setup.excludeMovedModules(homecheck.ExplainTakeover(context.WithoutCancel(ctx), fault, lost, n.setup.identity.DataDir), modules)
 }
 
 // excludeMovedModules keeps the node's next start from running the given modules, and adds a note about that to cause.
 //
 // It affects only modules that came here through holon move. The -m flag does not list such a module, so the operator has no other way
 // to remove it. The method does nothing unless cause is an *exit.Error.
-func (s *setup) excludeMovedModules(cause error, modules []string) error {
+func (s *nodeSetup) excludeMovedModules(cause error, modules []string) error {
 	modules = slices.DeleteFunc(slices.Clone(modules), s.process.settings.Runs)
 	exitErr, ok := errors.AsType[*exit.Error](cause)
 	if len(modules) == 0 || !ok {

@@ -18,12 +18,12 @@ import (
 
 // node runs one start and one stop of a holon node. The process creates a new value for each attempt to start.
 type node struct {
-	process *process
+	process *processResources
 	log     *slog.Logger
-	// setup holds what the start has read from the data dir. The next field holds the node's components, and is nil until wireParts
+	// setup holds what the start has read from the data dir. The next field holds the node's components, and is nil until createComponents
 	// has run.
-	setup *setup
-	parts *parts
+	setup      *nodeSetup
+	components *components
 
 	// setupSteps and steps record the steps that have started, so that the stop can undo them.
 	setupSteps setupRunner
@@ -35,8 +35,8 @@ type node struct {
 	stopRequests chan struct{}
 }
 
-func newNode(p *process) *node {
-	setup := &setup{process: p, settings: p.settings, log: p.log}
+func newNode(p *processResources) *node {
+	setup := &nodeSetup{process: p, settings: p.settings, log: p.log}
 	return &node{process: p, log: p.log, setup: setup, faults: make(chan error, 1), stopRequests: make(chan struct{}, 1)}
 }
 
@@ -50,16 +50,16 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 	if err := n.process.sockets.Close(); err != nil {
 		n.log.Warn("could not close the inherited sockets", "err", err) // not fatal, because the node uses duplicates
 	}
-	newBanner(n.setup, n.parts).reportReady(n.process.env, n.log)
+	newBanner(n.setup, n.components).reportReady(n.process.env, n.log)
 	notifyServiceManager(n.log, daemon.SdNotifyReady)
 	freeStartupMemory()
 	fault := n.waitForStop(ctx)
 	notifyServiceManager(n.log, daemon.SdNotifyStopping)
 	if err := n.steps.stop(ctx); err != nil {
-		return true, errors.Join(n.explainReplaced(ctx, fault), err)
+		return true, errors.Join(n.explainTakeover(ctx, fault), err)
 	}
 	n.log.Info("stopped")
-	return true, n.explainReplaced(ctx, fault)
+	return true, n.explainTakeover(ctx, fault)
 }
 
 // start runs all steps of the start, from top to bottom. A stop runs the stop functions of the same steps, from bottom to top. stopped
@@ -71,11 +71,11 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "audit log", start: n.setup.openAuditLog, stop: n.setup.closeAuditLog},
 		{name: "moves", start: n.setup.recoverMoves},
 		{name: "restored stores", start: n.setup.findRestoredStores},
-		{name: "settings", start: n.setup.recordSettings},
+		{name: "settings", start: n.setup.recordSupportedSettings},
 		{name: "sockets", start: n.setup.copySockets, stop: n.setup.closeSockets},
 		{name: "identity", start: n.setup.createIdentity},
 		{name: "certificates", start: n.setup.loadCredentials},
-		{name: "wiring", start: n.wireParts},
+		{name: "wiring", start: n.createComponents},
 	})
 	if errors.Is(err, credentials.ErrStopped) {
 		n.log.Info("stopped while waiting for a certificate")
@@ -84,7 +84,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	if err != nil {
 		return false, err
 	}
-	p, host, grace := n.parts, n.parts.graph.Host, n.setup.settings.Config.LBGrace
+	p, host, grace := n.components, n.components.graph.Host, n.setup.settings.Config.LBGrace
 	n.steps = &stepRunner{state: p.state, signals: n.process.signals, faults: n.faults, stopTimeout: n.stopTimeout, log: n.log}
 	stopped, err = n.steps.start(ctx, []step{
 		// A step whose start is noop exists only for its stop function. Steps stop in reverse order, so these three stop last, after
@@ -113,7 +113,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		// Start the modules, and then their work: event subscribers, public requests, and the delivery of their own events.
 		{name: "modules", start: host.Start, stop: host.Shutdown, stopTimeoutFunc: host.StopTimeout},
 		{name: "consumers", start: host.StartConsumers, stop: abandonOnTimeout(host.StopConsumers), stopTimeout: 7 * time.Second, errorPrefix: "cannot subscribe to events"},
-		{name: "requests", start: p.publicPort.Serve, stop: n.drainRequests, stopTimeout: 20 * time.Second, waitAttrs: n.inFlightAttrs},
+		{name: "requests", start: p.publicPort.Serve, stop: n.drainRequests, stopTimeout: 20 * time.Second, waitAttrs: n.inFlightLogAttrs},
 		{name: "relays", start: host.StartRelays, stop: abandonOnTimeout(host.StopRelays), stopTimeout: 11 * time.Second, errorPrefix: "cannot deliver events"},
 		{name: "restarts", start: p.api.Restart.Start, stop: p.api.Restart.Stop, stopTimeoutFunc: n.stopTimeout},
 		{name: "readiness", start: p.state.AnnounceReady, stop: p.state.AnnounceStopping, stopTimeout: grace + 2*time.Second},
@@ -123,19 +123,19 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	})
 	// A module that was restored from a backup may have moved to another node since the backup. If so, record that move, and restart
 	// without the module.
-	if moved, recordErr := n.setup.restored.RecordMoves(n.setup.moveJournal, n.setup.identity.Name, p.claims.HomesElsewhere()); moved && !stopped {
+	if moved, recordErr := n.setup.restored.RecordMovesSinceBackup(n.setup.moveJournal, n.setup.identity.Name, p.claims.ModulesOnOtherNodes()); moved && !stopped {
 		return false, errRestart
 	} else if recordErr != nil {
 		return false, errors.Join(err, recordErr)
 	}
 	n.setup.refusedModules = p.claims.RefusedModules()
-	return stopped, addStorageAdvice(n.explainReplaced(ctx, err), n.setup.settings, host.Stores())
+	return stopped, addStorageAdvice(n.explainTakeover(ctx, err), n.setup.settings, host.Stores())
 }
 
-// wireParts creates the node's components from the results of the setup steps.
-func (n *node) wireParts(ctx context.Context) error {
-	n.parts = &parts{setup: n.setup, settings: n.setup.settings, identity: n.setup.identity, log: n.log, fail: n.fail, requestStop: func() { wake.Notify(n.stopRequests) }}
-	return n.parts.wire(ctx)
+// createComponents creates the node's components from the results of the setup steps.
+func (n *node) createComponents(ctx context.Context) error {
+	n.components = &components{setup: n.setup, settings: n.setup.settings, identity: n.setup.identity, log: n.log, fail: n.fail, requestStop: func() { wake.Notify(n.stopRequests) }}
+	return n.components.wire(ctx)
 }
 
 // waitForStop blocks until the node must stop. It returns the error that caused the stop, or nil for a normal stop. Meanwhile it
@@ -146,14 +146,14 @@ func (n *node) waitForStop(ctx context.Context) (fault error) {
 		case <-ctx.Done():
 			return nil
 		case <-n.process.hangUps:
-			n.parts.api.Gateway.ReloadOnSignal()
+			n.components.api.Gateway.ReloadOnSignal()
 		case sig := <-n.process.signals:
 			n.log.Info("stopping; a second signal stops at once", "signal", sig.String(), "within", n.stopTimeout().String())
 			return nil
 		case <-n.stopRequests:
 			n.log.Info("stopping on an operator's command; a signal stops at once", "within", n.stopTimeout().String())
 			return nil
-		case r := <-n.parts.graph.Host.StopRequests():
+		case r := <-n.components.graph.Host.StopRequests():
 			n.log.Info("stopping because a module asks for it; a signal stops at once", "module", r.Module, "within", n.stopTimeout().String())
 			if r.ExitCode != exit.OK {
 				return &exit.Error{Code: r.ExitCode, Text: fmt.Sprintf("module %s stopped the node with exit code %d", r.Module, r.ExitCode)}
@@ -176,13 +176,13 @@ func (n *node) fail(err error) {
 // drainRequests stops accepting requests and calls, and waits for those in flight. It drains the clients' requests before the calls
 // from other nodes, because a request may call another node that calls back to this one.
 func (n *node) drainRequests(ctx context.Context) error {
-	return errors.Join(n.parts.publicPort.Drain(ctx), n.parts.graph.Network.mesh.Drain(ctx))
+	return errors.Join(n.components.publicPort.Drain(ctx), n.components.graph.Network.mesh.Drain(ctx))
 }
 
-// inFlightAttrs returns the counts of the work that drainRequests waits for, as log attributes.
-func (n *node) inFlightAttrs() []any {
-	attrs := []any{"calls", n.parts.graph.Network.mesh.InFlight()}
-	if public := n.parts.publicPort.Server(); public != nil {
+// inFlightLogAttrs returns the counts of the work that drainRequests waits for, as log attributes.
+func (n *node) inFlightLogAttrs() []any {
+	attrs := []any{"calls", n.components.graph.Network.mesh.InFlight()}
+	if public := n.components.publicPort.Server(); public != nil {
 		attrs = append(attrs, "requests", public.InFlight(), "connections", public.Connections())
 	}
 	return attrs
@@ -191,7 +191,7 @@ func (n *node) inFlightAttrs() []any {
 // stopContinuousBackup sends the last changes to the continuous backup, until ctx ends. It never fails, because the data dir still has
 // all changes that were not sent.
 func (n *node) stopContinuousBackup(ctx context.Context) error {
-	_ = waitUntilDone(ctx, func() error { n.parts.continuousBackup.Stop(ctx); return nil })
+	_ = runOrAbandon(ctx, func() error { n.components.continuousBackup.Stop(ctx); return nil })
 	return nil
 }
 
@@ -208,7 +208,7 @@ const (
 // stopTimeout returns the time limit for the node's whole stop. It includes the grace period for load balancers (lb_grace), and the
 // StopTimeout of each module that the node runs now.
 func (n *node) stopTimeout() time.Duration {
-	sum, placed := StopTimeout+n.setup.settings.Config.LBGrace, n.parts.graph.Host.Placed()
+	sum, placed := StopTimeout+n.setup.settings.Config.LBGrace, n.components.graph.Host.Placed()
 	for _, m := range n.setup.settings.Program.Modules {
 		if slices.Contains(placed, m.Name) {
 			sum += m.StopTimeout

@@ -20,10 +20,10 @@ import (
 //
 // If a module's health check finds that the disk hangs, status skips all further reads from that disk. The operator then still gets a
 // response.
-func (p *parts) status(ctx context.Context) admin.NodeStatus {
+func (p *components) status(ctx context.Context) admin.NodeStatus {
 	ctx, cancel := context.WithTimeout(ctx, adminapi.CheckTimeout)
 	defer cancel()
-	faults := p.state.Faults(ctx)
+	faults := p.state.ReadinessErrors(ctx)
 	out := admin.NodeStatus{
 		Node: p.identity.Name, Version: p.identity.Version, Boot: p.identity.Boot,
 		Uptime: p.state.Uptime().Round(time.Second).String(), Ready: len(faults) == 0, Faults: errorTexts(faults), DrainingSince: p.state.DrainingSince(),
@@ -32,7 +32,7 @@ func (p *parts) status(ctx context.Context) admin.NodeStatus {
 	}
 	out.Backup, out.BackupFault = p.backups.LastBackup()
 	out.Modules, out.Moves = []admin.ModuleStatus{}, p.moves.Tracker.Unfinished()
-	out.MovedModules = movedModules(p.setup.process.settings.Placed, p.graph.Host.Placed(), p.setup.placement, p.moves.Tracker.All(), p.identity.Name)
+	out.MovedModules = listMovedModules(p.setup.process.settings.Placed, p.graph.Host.Placed(), p.setup.placement, p.moves.Tracker.All(), p.identity.Name)
 	out.ContinuousBackup = p.continuousBackup.Status()
 	if !out.Ready && !p.state.OutOfRotation() {
 		out.WaitsFor = p.state.WaitingFor()
@@ -57,12 +57,12 @@ func (p *parts) status(ctx context.Context) admin.NodeStatus {
 	return out
 }
 
-// movedModules lists the modules that have moved to or from the node named self. It finds them by comparing the node's current modules
+// listMovedModules lists the modules that have moved to or from the node named self. It finds them by comparing the node's current modules
 // with the modules in its flags.
 //
 // Each entry names the other node of the move. That name comes from latest, or else from the records that were read at the start. Both
 // are in memory, so the function never reads the disk.
-func movedModules(configured, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.MovedModule) {
+func listMovedModules(configured, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.MovedModule) {
 	for _, module := range slices.Concat(placed, configured) {
 		r, _ := slices.Concat(start.MovedIn, start.MovedOut).LastOfModule(module)
 		if i := slices.IndexFunc(latest, func(m admin.Move) bool { return m.Module == module }); i >= 0 {

@@ -16,7 +16,7 @@ import (
 )
 
 // idleHost opens no store.
-type idleHost struct{ lifecycle.Host }
+type idleHost struct{ lifecycle.ModuleHost }
 
 func (idleHost) StoreOpenProgress() (module, progress string) { return "", "" }
 

@@ -31,10 +31,10 @@ import (
 	"holon/transport/contract"
 )
 
-// parts holds the components of a node, such as its ports, backups and admin API. The method wire creates and connects them.
-type parts struct {
+// components holds the components of a node, such as its ports, backups and admin API. The method wire creates and connects them.
+type components struct {
 	// The caller sets the fields from here to requestStop before it calls wire.
-	setup    *setup
+	setup    *nodeSetup
 	settings *settings.Settings
 	identity modules.Node
 	log      *slog.Logger
@@ -42,14 +42,14 @@ type parts struct {
 	fail        func(error)
 	requestStop func()
 
-	graph                               graphValues
-	traces                              telemetry.Traces
+	graph                               fxGraphValues
+	traces                              telemetry.TraceExporter
 	state                               *lifecycle.State
 	moduleControl                       *lifecycle.ModuleControl
-	publicPort                          *ports.Public
-	adminPort, healthPort, redirectPort *ports.Server
-	membership                          *membership
-	claims                              *homecheck.Claims
+	publicPort                          *ports.PublicPort
+	adminPort, healthPort, redirectPort *ports.SecondaryPort
+	membership                          *clusterMembership
+	claims                              *homecheck.StoreClaimer
 	backups                             *ondemand.Manager
 	moves                               *adminapi.MoveHandler
 	moduleReporter                      *adminapi.ModuleReporter
@@ -59,17 +59,17 @@ type parts struct {
 }
 
 // wire creates and connects the node's modules and components. It opens no port and no database.
-func (p *parts) wire(ctx context.Context) error {
+func (p *components) wire(ctx context.Context) error {
 	s, g := p.settings, &p.graph
 	clientsOption, err := provideAdminClients(s.Program)
 	if err != nil {
 		return err
 	}
-	p.traces = telemetry.NewTraces(ctx, p.identity, p.setup.process.env.Env, p.log)
+	p.traces = telemetry.NewTraceExporter(ctx, p.identity, p.setup.process.env.Env, p.log)
 	if p.setup.process.env.OwnsProcess {
-		p.traces.SetGlobals()
+		p.traces.SetOtelGlobals()
 	}
-	if err := buildGraph(s, p.identity, p.log, fx.Supply(p.setup.credentials, p.setup.restored), p.traces.Option(), provideNetwork(), clientsOption, fx.Populate(g)); err != nil {
+	if err := buildFxGraph(s, p.identity, p.log, fx.Supply(p.setup.credentials, p.setup.restored), p.traces.FxOption(), provideNetwork(), clientsOption, fx.Populate(g)); err != nil {
 		return err
 	}
 	net, peers := g.Network, admin.NewPeerClient(g.Calls.For(contract.Node))
@@ -77,14 +77,14 @@ func (p *parts) wire(ctx context.Context) error {
 		return err
 	}
 	opener := &ports.Opener{Settings: s, Sockets: p.setup.sockets, Ports: p.identity.Ports, Fail: p.fail, Log: p.log}
-	if p.publicPort, err = opener.Public(g.API, g.Limits, g.TLS, p.moduleOpenFiles()); err != nil {
+	if p.publicPort, err = opener.NewPublicPort(g.API, g.Limits, g.TLS, p.filesNeededByModules()); err != nil {
 		return err
 	}
 	toHTTPS, err := newHTTPSRedirect(s, g.Routes, g.TLS, p.publicPort.Addr)
 	if err != nil {
 		return err
 	}
-	p.redirectPort = opener.Redirect(toHTTPS, p.publicPort.Limits())
+	p.redirectPort = opener.NewRedirectPort(toHTTPS, p.publicPort.Limits())
 	p.state = &lifecycle.State{
 		Node: p.identity.Name, Settings: s, Cluster: net.cluster, Host: g.Host, Handlers: g.Handlers, Routes: g.Routes, OnStopping: p.publicPort.DisableKeepAlive, Log: p.log,
 	}
@@ -92,16 +92,16 @@ func (p *parts) wire(ctx context.Context) error {
 	g.StatusTable.SetLeavingFunc(p.state.OutOfRotation)
 	g.StatusTable.SetAwaitedFunc(p.state.WaitingFor)
 	renewer := &credentials.Renewer{
-		Credentials: p.setup.credentials, Settings: s, NodeDir: p.setup.nodeDir, Cluster: net.cluster, SawNewAuthority: net.peerAuth.SawUnknownAuthority, CloseUntrustedPeers: net.closeUntrusted, Log: p.log,
+		Credentials: p.setup.credentials, Settings: s, NodeDir: p.setup.nodeDir, Cluster: net.cluster, SawNewAuthority: net.peerAuth.SawUnknownAuthority, CloseUntrustedPeers: net.closeUntrustedConns, Log: p.log,
 	}
-	p.membership = &membership{
+	p.membership = &clusterMembership{
 		network: net, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: p.fail, log: p.log,
-		checkOpenFiles: func() { p.publicPort.CheckOpenFiles(p.moduleOpenFiles()) },
+		checkOpenFiles: func() { p.publicPort.WarnIfShortOfFiles(p.filesNeededByModules()) },
 	}
 	if p.continuousBackup, err = p.newContinuousBackup(); err != nil {
 		return err
 	}
-	p.claims = &homecheck.Claims{
+	p.claims = &homecheck.StoreClaimer{
 		Node: p.identity.Name, Placed: s.Placed, Cluster: net.cluster, Host: g.Host, Peers: peers, Log: p.log,
 		Restored: p.setup.restored, OnClaimed: p.continuousBackup.AddStore,
 	}
@@ -109,7 +109,7 @@ func (p *parts) wire(ctx context.Context) error {
 	p.moduleReporter = &adminapi.ModuleReporter{Host: g.Host, Brokers: brokers.Report, Statuses: g.StatusTable, Log: p.log}
 	p.backups, err = ondemand.NewManager(ondemand.Params{
 		Node: p.identity, Folder: p.setup.nodeDir, Stores: g.Host.Stores, Ready: p.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: p.log,
-		Topology: p.captureTopology,
+		Topology: p.describeClusterForBackup,
 	}, g.Metrics)
 	if err != nil {
 		return fmt.Errorf("register backup metrics: %w", err)
@@ -120,17 +120,17 @@ func (p *parts) wire(ctx context.Context) error {
 	if p.setup.process.env.OwnsProcess {
 		g.Gatherer = telemetry.WithDefaultMetrics(g.Gatherer, p.log)
 	}
-	probes, err := adminapi.NewProbeHandler(p.identity.Name, p.state.Faults, g.Gatherer, g.Metrics)
+	probes, err := adminapi.NewProbeHandler(p.identity.Name, p.state.ReadinessErrors, g.Gatherer, g.Metrics)
 	if err = errors.Join(err, renewer.RegisterMetrics(g.Metrics), registerNodeMetrics(g.Metrics, s.Program, p.identity, g.Host.Stores)); err != nil {
 		return fmt.Errorf("register metrics of the node: %w", err)
 	}
 	p.api = p.newAdminAPI(peers, probes)
-	p.adminPort, p.healthPort = opener.Admin(p.api.Handler(), p.setup.nodeDir.WriteAdminAddr), opener.Health(probes.Handler())
+	p.adminPort, p.healthPort = opener.NewAdminPort(p.api.Handler(), p.setup.nodeDir.WriteAdminAddr), opener.NewHealthPort(probes.Handler())
 	return p.api.RegisterPeerMethods(g.Calls)
 }
 
-// moduleOpenFiles returns how many file descriptors the node's current modules may need.
-func (p *parts) moduleOpenFiles() int {
+// filesNeededByModules returns how many file descriptors the node's current modules may need.
+func (p *components) filesNeededByModules() int {
 	placed, files := p.graph.Host.Placed(), storage.MaxOpenFiles*len(p.graph.Host.Stores())
 	if slices.ContainsFunc(p.settings.Program.Modules, func(m modules.Module) bool { return m.HTTP != nil && slices.Contains(placed, m.Name) }) {
 		files += p.graph.Network.gatewayConns
@@ -139,7 +139,7 @@ func (p *parts) moduleOpenFiles() int {
 }
 
 // newAdminAPI creates the admin API, and gives each of its handlers the values that it needs.
-func (p *parts) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeHandler) *adminapi.API {
+func (p *components) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeHandler) *adminapi.API {
 	s, g, net, name := p.settings, p.graph, p.graph.Network, p.identity.Name
 	auth := adminapi.NewAuth(p.setup.nodeDir, s.Program.Name, p.identity.DataDir, p.log)
 	nodes := &adminapi.ClusterHandler{
@@ -165,7 +165,7 @@ func (p *parts) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeHandle
 		Cluster: nodes,
 		Drain: &adminapi.DrainHandler{
 			Node: p.identity, PlacedModules: g.Host.Placed, State: p.state, View: net.cluster.View, Peers: peers, Modules: p.moduleReporter, Registry: services,
-			RequestsInFlight: p.publicPort.InFlight, CallsInFlight: net.mesh.InFlight, Exit: p.requestStop,
+			RequestsInFlight: p.publicPort.RequestsInFlight, CallsInFlight: net.mesh.InFlight, Exit: p.requestStop,
 		},
 		Events: &adminapi.EventHandler{
 			Node: name, Modules: s.Program.Modules, EventAdmin: g.Host.Events, Brokers: p.moduleReporter.Brokers,
@@ -184,7 +184,7 @@ func (p *parts) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeHandle
 }
 
 // newMoveHandler creates the admin handler for holon move, which moves modules to and from this node.
-func (p *parts) newMoveHandler() (*adminapi.MoveHandler, error) {
+func (p *components) newMoveHandler() (*adminapi.MoveHandler, error) {
 	s, g, members := p.settings, p.graph, p.graph.Network.cluster
 	params := &move.Params{
 		Node: p.identity, MinFreeBytes: int64(s.Config.Data.MinFree), Journal: p.setup.moveJournal, Tracker: move.NewTracker(p.log),
@@ -193,10 +193,10 @@ func (p *parts) newMoveHandler() (*adminapi.MoveHandler, error) {
 		HasOnDemandBackup: func() bool { last, _ := p.backups.LastBackup(); return last != nil },
 		Modules: &move.LocalModules{
 			Config: s, Host: g.Host, StatusTable: g.StatusTable, Cluster: members, Readiness: p.state, Control: p.moduleControl,
-			CheckCertificate: p.setup.credentials.CheckModule, OnHandOver: p.continuousBackup.RecordMove, Log: p.log,
+			CheckCertificate: p.setup.credentials.CheckModuleAllowed, OnHandOver: p.continuousBackup.RecordMove, Log: p.log,
 			Announcement: func(module string) cluster.Module {
 				all := s.Program.Modules
-				return clusterModule(all[slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == module })], p.identity)
+				return describeModuleForGossip(all[slices.IndexFunc(all, func(m modules.Module) bool { return m.Name == module })], p.identity)
 			},
 		},
 	}
@@ -213,7 +213,7 @@ func (p *parts) newMoveHandler() (*adminapi.MoveHandler, error) {
 }
 
 // newContinuousBackup returns the writer of the continuous backup, or nil if backup.to is not set.
-func (p *parts) newContinuousBackup() (*continuous.Writer, error) {
+func (p *components) newContinuousBackup() (*continuous.Writer, error) {
 	s, cluster, host := p.settings, p.graph.Network.cluster, p.graph.Host
 	target, err := settings.OpenBackupTarget(s, "")
 	if target == nil {
@@ -229,7 +229,7 @@ func (p *parts) newContinuousBackup() (*continuous.Writer, error) {
 		},
 		ClockJumped: func() bool { return host.Events().ClockJump().By != 0 },
 		Moves:       func() continuous.Moves { return movesForBackup(p.setup.moveJournal) },
-		Topology:    p.captureTopology,
+		Topology:    p.describeClusterForBackup,
 		Log:         p.log,
 	}, p.graph.Metrics)
 	if err != nil {
@@ -238,9 +238,9 @@ func (p *parts) newContinuousBackup() (*continuous.Writer, error) {
 	return writer, nil
 }
 
-// captureTopology returns facts about the cluster, such as the peers' addresses, as JSON. Each backup saves them next to the
+// describeClusterForBackup returns facts about the cluster, such as the peers' addresses, as JSON. Each backup saves them next to the
 // databases.
-func (p *parts) captureTopology() json.RawMessage {
+func (p *components) describeClusterForBackup() json.RawMessage {
 	var peers []string
 	for _, peer := range p.graph.Network.cluster.View().Nodes {
 		if peer.Name != p.identity.Name {

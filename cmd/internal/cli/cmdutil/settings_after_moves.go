@@ -18,7 +18,7 @@ import (
 // prints what the moves have changed. Unreadable records are not an error, because the settings may be for another machine or account.
 func SettingsAfterMoves(c *cobra.Command, s *settings.Settings) *settings.Settings {
 	dir := s.Config.Data.Dir
-	name, prefix, _ := credentials.ConfiguredName(s) // Other checks report a bundle that cannot be read.
+	name, prefix, _ := credentials.ConfiguredNodeName(s) // Other checks report a bundle that cannot be read.
 	if name == "" {
 		name, _ = datadir.DefaultNodeName(dir, s.Placed, prefix != "" || len(s.Placed) == len(s.Program.Modules))
 	}

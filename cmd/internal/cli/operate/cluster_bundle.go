@@ -112,7 +112,7 @@ func parseModuleList(p program.Program, list string) ([]string, error) {
 // recordBundle adds a bundle to the data dir's record of issued certificates, which `holon cluster remove` checks names against. A
 // failure is only a warning, because the authority may be on a read-only disk.
 func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
-	err := credentials.RecordIssued(dir, credentials.IssuedRecord{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
+	err := credentials.RecordIssuedCertificate(dir, credentials.CertificateRecord{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
 	if err == nil {
 		err = chownAuthorityDir(dir)
 	}

@@ -97,7 +97,7 @@ func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*kno
 		k.local = append(k.local, f.Name())
 		delete(k.remote, f.Name())
 	}
-	issued, err := credentials.ReadIssued(dir)
+	issued, err := credentials.ReadIssuedCertificates(dir)
 	for name := range issued {
 		k.addName(name) // includes a node that once ran in this data dir, and now runs elsewhere
 	}

@@ -77,7 +77,7 @@ func rotateAuthority(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, rem
 		return err
 	}
 	if len(removed) > 0 { // otherwise a removed node could join again with its token
-		if err := credentials.JoinTokens(dir).InvalidateAll(time.Now()); err != nil {
+		if err := credentials.JoinTokenStore(dir).InvalidateAll(time.Now()); err != nil {
 			return fmt.Errorf("the authority is replaced, but the join tokens could not be revoked: %w", err)
 		}
 	}
@@ -85,7 +85,7 @@ func rotateAuthority(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, rem
 	if err != nil {
 		return err
 	}
-	issued, err := credentials.ReadIssued(dir)
+	issued, err := credentials.ReadIssuedCertificates(dir)
 	if err != nil {
 		return err
 	}
@@ -150,7 +150,7 @@ func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, remove
 		return nil, until, fmt.Errorf("cannot write the authority: %w", err)
 	}
 	for _, name := range removed {
-		err = errors.Join(err, credentials.RecordIssued(dir, credentials.IssuedRecord{Node: name, How: credentials.IssuedRemoved}))
+		err = errors.Join(err, credentials.RecordIssuedCertificate(dir, credentials.CertificateRecord{Node: name, How: credentials.IssuedRemoved}))
 	}
 	return next, now.Add(ttl), errors.Join(err, chownAuthorityDir(dir))
 }

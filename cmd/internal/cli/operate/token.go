@@ -72,7 +72,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			now := time.Now()
 			invitation.Until = now.Add(time.Duration(ttl)).UTC().Truncate(time.Second)
 			token := a.NewToken()
-			if err = credentials.JoinTokens(s.Config.Data.Dir).Add(token, invitation, now); err == nil {
+			if err = credentials.JoinTokenStore(s.Config.Data.Dir).Add(token, invitation, now); err == nil {
 				err = auditTokens(s.Config.Data.Dir, "token created", token.ID())
 			}
 			if err != nil {
@@ -158,7 +158,7 @@ func listTokens(dir string) ([]trust.TokenInfo, error) {
 	if err != nil {
 		return nil, err
 	}
-	return credentials.JoinTokens(dir).List(a, time.Now())
+	return credentials.JoinTokenStore(dir).List(a, time.Now())
 }
 
 // loadTokens loads the settings, and returns the data dir and its tokens.
@@ -269,7 +269,7 @@ func resolveTokenIDs(args []string, tokens []trust.TokenInfo, dir string) (ids [
 // revokeTokens revokes the tokens with these IDs, and returns their new state.
 func revokeTokens(dir string, ids []string) ([]trust.TokenInfo, error) {
 	for _, id := range ids {
-		if err := credentials.JoinTokens(dir).Revoke(id, time.Now()); err != nil {
+		if err := credentials.JoinTokenStore(dir).Revoke(id, time.Now()); err != nil {
 			return nil, fmt.Errorf("cannot revoke token %s: %w", id, err)
 		}
 	}
@@ -283,7 +283,7 @@ func revokeTokens(dir string, ids []string) ([]trust.TokenInfo, error) {
 // auditTokens writes an audit record of the action for each token.
 func auditTokens(dir, action string, ids ...string) error {
 	for _, id := range ids {
-		if err := credentials.AuditToken(dir, action, id); err != nil {
+		if err := credentials.AuditTokenAction(dir, action, id); err != nil {
 			return fmt.Errorf("%s, but not recorded: %w", action, err)
 		}
 	}

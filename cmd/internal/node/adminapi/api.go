@@ -118,9 +118,9 @@ func (a *API) RegisterPeerMethods(calls *rpc.Dispatcher) error {
 		rpc.Handle(admin.MethodForwardCommand, func(ctx context.Context, r admin.ForwardedRequest) (admin.ForwardedReply, error) {
 			return forward.serveLocally(ctx, r, true)
 		}),
-		rpc.Handle(admin.MethodMoveQuery, a.Moves.Source.Query),
+		rpc.Handle(admin.MethodMoveQuery, a.Moves.Source.MoveOutcome),
 		rpc.Handle(admin.MethodMoveMessage, func(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
-			return a.Moves.Target.Receive(ctx, rpc.PeerOf(ctx), m)
+			return a.Moves.Target.ReceiveMessage(ctx, rpc.PeerOf(ctx), m)
 		}),
 		rpc.Handle(admin.MethodDrain, func(ctx context.Context, r admin.DrainRequest) (admin.DrainReply, error) {
 			reply, err := a.Drain.drain(ctx, r)

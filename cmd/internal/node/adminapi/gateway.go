@@ -35,7 +35,7 @@ type GatewayHandler struct {
 	Routes   *gatewayfx.Routes
 	Recorder *web.Recorder
 	Guards   *balance.Guards
-	Public   *ports.Public
+	Public   *ports.PublicPort
 	// Ready reports whether the node is neither starting nor stopping.
 	Ready func() bool
 	Log   *slog.Logger

@@ -29,12 +29,12 @@ type MoveHandler struct {
 // mount adds the routes that a node serves when a module moves to or from that node.
 func (h *MoveHandler) mount(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("GET "+admin.MovesPath, jsonHandler(func(*http.Request) (any, error) { return h.Tracker.All(), nil }))
-	mux.HandleFunc("POST "+admin.MoveOfferPath, auth.commandHandler("move offer", jsonCommand(h.Source.Offer)))
-	mux.HandleFunc("POST "+admin.MoveExpectPath, auth.redactedCommandHandler(redactPrepareMoveRequest, "move expect", jsonCommand(h.Target.Expect)))
-	mux.HandleFunc("POST "+admin.MoveBeginPath, auth.commandHandler("move begin", jsonCommand(h.Source.Begin)))
+	mux.HandleFunc("POST "+admin.MoveOfferPath, auth.commandHandler("move offer", jsonCommand(h.Source.OfferModule)))
+	mux.HandleFunc("POST "+admin.MoveExpectPath, auth.redactedCommandHandler(redactPrepareMoveRequest, "move expect", jsonCommand(h.Target.PrepareMove)))
+	mux.HandleFunc("POST "+admin.MoveBeginPath, auth.commandHandler("move begin", jsonCommand(h.Source.BeginMove)))
 	mux.HandleFunc("POST "+admin.MoveCancelPath, auth.commandHandler("move cancel", jsonCommand(h.Source.Cancel)))
 	mux.HandleFunc("POST "+admin.MoveAdoptPath, auth.commandHandler("move adopt", jsonCommand(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
-		return move.Adopt(ctx, h.Source, h.Target, o)
+		return move.StartOrphanedModule(ctx, h.Source, h.Target, o)
 	})))
 }
 

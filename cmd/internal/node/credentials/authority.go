@@ -41,10 +41,10 @@ func ReadAuthority(dataDir string) (*trust.Authority, error) {
 	return a, err
 }
 
-// reloadingAuthority returns a getter for the data dir's certificate authority. The getter rereads the authority's file when it
+// newAuthorityReloader returns a getter for the data dir's certificate authority. The getter rereads the authority's file when it
 // changes, because an operator may replace the file at any time. If the new file is unusable, the getter returns the previous
 // authority.
-func reloadingAuthority(dataDir string, initial *trust.Authority, log *slog.Logger) func() (*trust.Authority, error) {
+func newAuthorityReloader(dataDir string, initial *trust.Authority, log *slog.Logger) func() (*trust.Authority, error) {
 	var mu sync.Mutex
 	current, loadedVersion := initial, "" // the first call rereads the file, which may have been replaced already
 	warn := rate.Sometimes{First: 1, Interval: time.Minute}

@@ -24,21 +24,21 @@ const (
 	lookupTimeout        = 2 * time.Second
 )
 
-// requestFunc requests a certificate from the node at addr, which has the form ip:port.
-type requestFunc func(ctx context.Context, addr string) (*trust.Bundle, error)
+// certificateRequestFunc requests a certificate from the node at addr, which has the form ip:port.
+type certificateRequestFunc func(ctx context.Context, addr string) (*trust.Bundle, error)
 
 // requestCertificate gets a certificate from any of the nodes at the addresses in seeds.
 //
 // It retries until ctx ends if an address was unreachable, or if a seed is a DNS name that may get more addresses. A permanent
 // refusal, such as for an invalid token, ends the retries at once.
-func requestCertificate(ctx context.Context, log *slog.Logger, seeds []string, request requestFunc) (*trust.Bundle, error) {
+func requestCertificate(ctx context.Context, log *slog.Logger, seeds []string, request certificateRequestFunc) (*trust.Bundle, error) {
 	if len(seeds) == 0 {
 		return nil, errors.New("no known node can issue a certificate")
 	}
 	var lastErr error
 	for {
 		addrs, errs, hasHostName := resolveSeeds(ctx, seeds)
-		b, failures := requestFromEach(ctx, addrs, request)
+		b, failures := requestCertificateFromAny(ctx, addrs, request)
 		if b != nil {
 			return b, nil
 		}
@@ -100,9 +100,9 @@ func resolveSeeds(ctx context.Context, seeds []string) (addrs []string, errs []e
 	return addrs, slices.DeleteFunc(failed, func(err error) bool { return err == nil }), hasHostName
 }
 
-// requestFromEach returns the first certificate that any address issues, or else the error of each address. It starts the next request
+// requestCertificateFromAny returns the first certificate that any address issues, or else the error of each address. It starts the next request
 // when the previous one fails or is slow. So a frozen node causes little delay, and usually only one node signs a certificate.
-func requestFromEach(ctx context.Context, addrs []string, request requestFunc) (*trust.Bundle, []error) {
+func requestCertificateFromAny(ctx context.Context, addrs []string, request certificateRequestFunc) (*trust.Bundle, []error) {
 	ctx, stop := context.WithCancel(ctx)
 	defer stop()
 	bundles, errs := make([]*trust.Bundle, len(addrs)), make([]error, len(addrs))

@@ -58,9 +58,9 @@ func (c Credentials) Status(insecure bool) *admin.CertificateStatus {
 	return &admin.CertificateStatus{Cluster: b.Cluster, ExpiresAt: b.Until, Operator: b.Operator, Authority: c.issuer != nil, Insecure: insecure, Secret: c.FromClusterSecret}
 }
 
-// CheckModule returns nil if the node's certificate allows it to run a module. Otherwise it returns an *exit.Error that explains how
+// CheckModuleAllowed returns nil if the node's certificate allows it to run a module. Otherwise it returns an *exit.Error that explains how
 // to get such a certificate.
-func (c Credentials) CheckModule(module string) error {
+func (c Credentials) CheckModuleAllowed(module string) error {
 	b, err := c.source.Bundle()
 	if err != nil {
 		return fmt.Errorf("cannot read the node's certificate: %w", err)
@@ -73,9 +73,9 @@ func (c Credentials) CheckModule(module string) error {
 	case c.issuer != nil || c.FromClusterSecret:
 		return missingModuleError(b, module, "start a node with -m "+module)
 	case c.ownBundlePath == "":
-		return missingModuleError(b, module, bundleCommand(b, neededModules)+"   (or ask whoever makes its bundle), and restart the node with the new bundle")
+		return missingModuleError(b, module, createBundleCommand(b, neededModules)+"   (or ask whoever makes its bundle), and restart the node with the new bundle")
 	}
-	command := tokenCommand(neededModules)
+	command := createTokenCommand(neededModules)
 	if b.Operator {
 		command += " --operator"
 	}
@@ -93,15 +93,15 @@ func missingModuleError(b *trust.Bundle, module, hint string) error {
 	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate of %s is for %s, and not for the module %s", holder, formatModules(b.Modules), module), Next: hint}
 }
 
-// tokenCommand returns the shell command that creates a join token for a node with these modules. If the list is empty, the command
+// createTokenCommand returns the shell command that creates a join token for a node with these modules. If the list is empty, the command
 // has the placeholder MODULES for the operator to fill in.
-func tokenCommand(modules []string) string {
+func createTokenCommand(modules []string) string {
 	return "holon token create -m " + cmp.Or(strings.Join(modules, ","), "MODULES")
 }
 
-// bundleCommand returns the shell command that creates a replacement for the certificate file b. The new certificate has the same
+// createBundleCommand returns the shell command that creates a replacement for the certificate file b. The new certificate has the same
 // holder, and allows the given modules.
-func bundleCommand(b *trust.Bundle, modules []string) string {
+func createBundleCommand(b *trust.Bundle, modules []string) string {
 	holder := b.Node
 	if group := b.Group(); group != "" {
 		holder = "--group " + group
@@ -121,33 +121,33 @@ func (c Credentials) ClusterIDStore(s *settings.Settings) cluster.IDStore {
 	case s.Config.InsecureNetwork:
 		return file
 	case c.FromClusterSecret:
-		return secretIDStore{}
+		return fixedClusterIDStore{}
 	case c.groupClusterID != "" && len(c.groupClusterID) <= maxClusterIDLen:
-		return certificateIDStore{file, c.groupClusterID}
+		return certificateClusterIDStore{file, c.groupClusterID}
 	}
 	return file
 }
 
-// secretIDStore returns the constant cluster ID that all nodes with the setting cluster_secret use. It never changes the ID file in
+// fixedClusterIDStore returns the constant cluster ID that all nodes with the setting cluster_secret use. It never changes the ID file in
 // the data dir, which is needed again if the secret is removed.
-type secretIDStore struct{}
+type fixedClusterIDStore struct{}
 
-func (secretIDStore) Get() (string, error) { return trust.SecretCluster, nil }
+func (fixedClusterIDStore) Get() (string, error) { return trust.SecretCluster, nil }
 
-func (secretIDStore) Adopt(string) (string, error) { return trust.SecretCluster, nil }
+func (fixedClusterIDStore) Adopt(string) (string, error) { return trust.SecretCluster, nil }
 
 // maxClusterIDLen is the longest cluster ID that gossip can carry, in bytes. If the certificate has a longer one, the nodes create
 // their own.
 const maxClusterIDLen = 40
 
-// certificateIDStore reads the cluster ID from the data dir, and falls back to the ID in the node's certificate. Replicas that share a
+// certificateClusterIDStore reads the cluster ID from the data dir, and falls back to the ID in the node's certificate. Replicas that share a
 // certificate therefore agree on the ID, whichever of them starts first.
-type certificateIDStore struct {
+type certificateClusterIDStore struct {
 	datadir.ClusterIDFile
 	certificateID string
 }
 
-func (c certificateIDStore) Get() (string, error) {
+func (c certificateClusterIDStore) Get() (string, error) {
 	id, err := c.ClusterIDFile.Get()
 	return cmp.Or(id, c.certificateID), err
 }

@@ -58,18 +58,18 @@ func TestCheckModule(t *testing.T) {
 	t.Parallel()
 	hint := func(c Credentials, module string) string {
 		var told *exit.Error
-		require.ErrorAs(t, c.CheckModule(module), &told)
+		require.ErrorAs(t, c.CheckModuleAllowed(module), &told)
 		return told.Next
 	}
 	signer := loadCredentials(t, nodeSettings(t.TempDir()), "a")
-	require.NoError(t, signer.CheckModule("user"))
+	require.NoError(t, signer.CheckModuleAllowed("user"))
 	require.Equal(t, "start a node with -m gateway", hint(signer, "gateway"))
-	require.NoError(t, loadCredentials(t, nodeSettings(t.TempDir(), "gateway"), "a").CheckModule("gateway"))
+	require.NoError(t, loadCredentials(t, nodeSettings(t.TempDir(), "gateway"), "a").CheckModuleAllowed("gateway"))
 
 	dir := joinedDataDir(t)
 	own := filepath.Join(dir, "nodes", "b", BundleFile)
 	byToken := loadCredentials(t, nodeSettings(dir), "b")
-	require.NoError(t, byToken.CheckModule("order"))
+	require.NoError(t, byToken.CheckModuleAllowed("order"))
 	require.Contains(t, hint(byToken, "user"), "holon token create -m order,user")
 	require.Contains(t, hint(byToken, "user"), own+" on its machine, and start it with its old -m, --name b,")
 

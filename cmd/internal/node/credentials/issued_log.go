@@ -20,15 +20,15 @@ import (
 // are missing from it.
 const IssuedFile = "issued.jsonl"
 
-// These are the values of IssuedRecord.How: the way in which a node got its certificate, or that the node was removed.
+// These are the values of CertificateRecord.How: the way in which a node got its certificate, or that the node was removed.
 const (
 	IssuedOnRequest = "request"
 	IssuedAsBundle  = "bundle"
 	IssuedRemoved   = "removed"
 )
 
-// IssuedRecord is a log entry which says that a node got a certificate, or was removed from the cluster.
-type IssuedRecord struct {
+// CertificateRecord is a log entry which says that a node got a certificate, or was removed from the cluster.
+type CertificateRecord struct {
 	Node string    `json:"node"`
 	How  string    `json:"how"`
 	At   time.Time `json:"at"`
@@ -36,18 +36,18 @@ type IssuedRecord struct {
 	Until time.Time `json:"until,omitzero"`
 }
 
-func issuedPath(dataDir string) string {
+func issuedLogPath(dataDir string) string {
 	return filepath.Join(dataDir, datadir.AuthorityDir, IssuedFile)
 }
 
-// RecordIssued appends a record to IssuedFile, with the current time.
-func RecordIssued(dataDir string, record IssuedRecord) error {
+// RecordIssuedCertificate appends a record to IssuedFile, with the current time.
+func RecordIssuedCertificate(dataDir string, record CertificateRecord) error {
 	record.At = time.Now().UTC().Truncate(time.Second)
 	line, err := json.Marshal(record)
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(issuedPath(dataDir), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
+	f, err := os.OpenFile(issuedLogPath(dataDir), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
 	if err == nil {
 		_, err = f.Write(append([]byte("\n"), line...)) // the newline comes first, because a crash may have truncated the last line
 		err = errors.Join(err, f.Sync(), f.Close())
@@ -58,19 +58,19 @@ func RecordIssued(dataDir string, record IssuedRecord) error {
 	return nil
 }
 
-// ReadIssued returns the nodes that got a certificate from this data dir's authority, with the latest log entry for each name. It
+// ReadIssuedCertificates returns the nodes that got a certificate from this data dir's authority, with the latest log entry for each name. It
 // includes nodes that have used a join token but have no log entry.
-func ReadIssued(dataDir string) (map[string]IssuedRecord, error) {
-	text, err := datadir.ReadIfExists(issuedPath(dataDir))
+func ReadIssuedCertificates(dataDir string) (map[string]CertificateRecord, error) {
+	text, err := datadir.ReadIfExists(issuedLogPath(dataDir))
 	if err != nil {
 		return nil, err
 	}
-	all := make(map[string]IssuedRecord)
-	for _, name := range JoinTokens(dataDir).Nodes() {
-		all[name] = IssuedRecord{Node: name, How: IssuedOnRequest}
+	all := make(map[string]CertificateRecord)
+	for _, name := range JoinTokenStore(dataDir).Nodes() {
+		all[name] = CertificateRecord{Node: name, How: IssuedOnRequest}
 	}
 	for line := range bytes.Lines(text) {
-		var record IssuedRecord
+		var record CertificateRecord
 		if json.Unmarshal(line, &record) == nil {
 			all[record.Node] = record
 		}

@@ -28,8 +28,8 @@ const (
 // ErrStopped means that a signal stopped the node while it was waiting for its certificate.
 var ErrStopped = errors.New("stopped by a signal")
 
-// join exchanges a join token for a certificate, and saves that in the node's folder.
-func (l *Loader) join(ctx context.Context, nodeDir *datadir.NodeDir, token trust.Token) error {
+// joinWithToken exchanges a join token for a certificate, and saves that in the node's folder.
+func (l *Loader) joinWithToken(ctx context.Context, nodeDir *datadir.NodeDir, token trust.Token) error {
 	s := l.Settings
 	if len(s.Config.Join) == 0 {
 		return &exit.Error{Code: exit.Config, Text: "a token is for joining a cluster, but --join is missing",
@@ -64,7 +64,7 @@ func (l *Loader) join(ctx context.Context, nodeDir *datadir.NodeDir, token trust
 	}
 	if err != nil {
 		return &exit.Error{Code: exit.Config, Text: "this node got no certificate for token " + token.ID() + ": " + err.Error(),
-			Next: "where the cluster was started: holon token ls, or " + tokenCommand(s.Placed)}
+			Next: "where the cluster was started: holon token ls, or " + createTokenCommand(s.Placed)}
 	}
 	if err := nodeDir.WriteFile(tokenIDFile, []byte(token.ID()+"\n")); err != nil {
 		return err

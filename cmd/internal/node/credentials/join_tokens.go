@@ -71,9 +71,9 @@ func (m *tokenMonitor) warnings() []string {
 func (m *tokenMonitor) check(dataDir string, log *slog.Logger, now time.Time) {
 	a, err := ReadAuthority(dataDir)
 	if a == nil || err != nil {
-		return // reloadingAuthority logs that problem
+		return // newAuthorityReloader logs that problem
 	}
-	tokens, err := JoinTokens(dataDir).List(a, now)
+	tokens, err := JoinTokenStore(dataDir).List(a, now)
 	if err != nil {
 		return // a node that tries to join gets that error
 	}
@@ -100,9 +100,9 @@ func (m *tokenMonitor) metric() prometheus.Collector {
 	}, func() float64 { return float64(len(m.warnings())) })
 }
 
-// AuditToken records an action on a join token, such as its creation, in the audit log next to the certificate authority. It writes
+// AuditTokenAction records an action on a join token, such as its creation, in the audit log next to the certificate authority. It writes
 // the file directly, because the token commands work without a running node.
-func AuditToken(dataDir, action, id string) error {
+func AuditTokenAction(dataDir, action, id string) error {
 	f, err := os.OpenFile(filepath.Join(dataDir, datadir.AuthorityDir, telemetry.AuditFile), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
 	if err != nil {
 		return err
@@ -116,7 +116,7 @@ func AuditToken(dataDir, action, id string) error {
 	return errors.Join(slog.NewJSONHandler(f, nil).Handle(context.Background(), record), f.Sync(), f.Close())
 }
 
-// JoinTokens returns the store of the join tokens that were created in a data dir.
-func JoinTokens(dataDir string) trust.Invitations {
+// JoinTokenStore returns the store of the join tokens that were created in a data dir.
+func JoinTokenStore(dataDir string) trust.Invitations {
 	return trust.InvitationsIn(filepath.Join(dataDir, datadir.AuthorityDir, "tokens"))
 }

@@ -52,7 +52,7 @@ func TestTokenIsWarnedOfOnceADay(t *testing.T) {
 	dir, now := t.TempDir(), time.Now()
 	a, err := CreateAuthority(dir, false)
 	require.NoError(t, err)
-	require.NoError(t, JoinTokens(dir).Add(a.NewToken(), trust.Invitation{Until: now.Add(100 * day), Uses: 9}, now))
+	require.NoError(t, JoinTokenStore(dir).Add(a.NewToken(), trust.Invitation{Until: now.Add(100 * day), Uses: 9}, now))
 	var w tokenMonitor
 	var out bytes.Buffer
 	for hours := 0; hours < 89*24; hours += 6 {

@@ -41,10 +41,10 @@ type Loader struct {
 func (l *Loader) Load(ctx context.Context, nodeDir *datadir.NodeDir) (Credentials, error) {
 	s := l.Settings
 	if s.Config.ClusterSecret != "" {
-		return l.fromSecret(nodeDir.Name)
+		return l.deriveFromSecret(nodeDir.Name)
 	}
 	if s.Config.Bundle != "" {
-		return l.fromBundle(nodeDir.Name)
+		return l.loadFromBundleFile(nodeDir.Name)
 	}
 	bundlePath := filepath.Join(nodeDir.Path, BundleFile)
 	bundleText, err := datadir.ReadIfExists(bundlePath)
@@ -52,14 +52,14 @@ func (l *Loader) Load(ctx context.Context, nodeDir *datadir.NodeDir) (Credential
 		return Credentials{}, err
 	}
 	if len(bundleText) > 0 {
-		if c, err := l.fromNodeDir(ctx, nodeDir, bundlePath); err == nil || s.JoinToken == "" {
+		if c, err := l.loadFromNodeDir(ctx, nodeDir, bundlePath); err == nil || s.JoinToken == "" {
 			return c, err
 		}
 	}
 	if token, err := l.tokenToJoinWith(s.JoinToken); err != nil {
 		return Credentials{}, err
 	} else if token != nil {
-		if err := l.join(ctx, nodeDir, *token); err != nil {
+		if err := l.joinWithToken(ctx, nodeDir, *token); err != nil {
 			return Credentials{}, err
 		}
 		source, err := trust.File(bundlePath, l.Log)
@@ -70,23 +70,23 @@ func (l *Loader) Load(ctx context.Context, nodeDir *datadir.NodeDir) (Credential
 		return Credentials{}, err
 	}
 	l.warnIfClusterIDsDiffer(a, nodeDir)
-	return l.fromAuthority(a, nodeDir.Name), nil
+	return l.issueFromAuthority(a, nodeDir.Name), nil
 }
 
-// fromSecret derives the credentials from the cluster secret. The certificate has operator rights, since any holder of the secret
+// deriveFromSecret derives the credentials from the cluster secret. The certificate has operator rights, since any holder of the secret
 // could create such a certificate anyway.
-func (l *Loader) fromSecret(node string) (Credentials, error) {
+func (l *Loader) deriveFromSecret(node string) (Credentials, error) {
 	s := l.Settings
 	if s.Origin(clusterSecretSetting).Layer == configs.FromFlag {
 		l.Log.Warn("every user of this machine can read the cluster secret in the process list", "hint", "set HOLON_CLUSTER_SECRET or HOLON_CLUSTER_SECRET_FILE instead")
 	}
-	read := reloadingSecret(s.Origin(clusterSecretSetting).File, s.Config.ClusterSecret)
-	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: selfSignedModules(s), Operator: true}, l.Log)
+	read := newSecretReloader(s.Origin(clusterSecretSetting).File, s.Config.ClusterSecret)
+	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: modulesForOwnCertificate(s), Operator: true}, l.Log)
 	return Credentials{source: source, FromClusterSecret: true}, err
 }
 
-// fromBundle loads the credentials from the PEM file that the setting bundle names. An operator or another tool maintains that file.
-func (l *Loader) fromBundle(node string) (Credentials, error) {
+// loadFromBundleFile loads the credentials from the PEM file that the setting bundle names. An operator or another tool maintains that file.
+func (l *Loader) loadFromBundleFile(node string) (Credentials, error) {
 	c := l.Settings.Config
 	source, err := trust.File(c.Bundle, l.Log)
 	if err != nil {
@@ -94,7 +94,7 @@ func (l *Loader) fromBundle(node string) (Credentials, error) {
 	}
 	keys, err := readGossipKeys(l.Settings)
 	if err == nil && keys != "" {
-		source, err = trust.WithGossipKeys(source, reloadingSecret(c.Gossip.KeyFile, keys), l.Log)
+		source, err = trust.WithGossipKeys(source, newSecretReloader(c.Gossip.KeyFile, keys), l.Log)
 	}
 	if err != nil {
 		return Credentials{}, err
@@ -110,11 +110,11 @@ func (l *Loader) fromBundle(node string) (Credentials, error) {
 	return out, l.validateBundle(b, node)
 }
 
-// fromNodeDir loads the credentials that the node saved when it joined the cluster.
+// loadFromNodeDir loads the credentials that the node saved when it joined the cluster.
 //
-// If the certificate has expired, fromNodeDir tries to renew it, because peers would refuse the node. A failed renewal is no error,
+// If the certificate has expired, loadFromNodeDir tries to renew it, because peers would refuse the node. A failed renewal is no error,
 // because this node may be the only one left.
-func (l *Loader) fromNodeDir(ctx context.Context, nodeDir *datadir.NodeDir, path string) (Credentials, error) {
+func (l *Loader) loadFromNodeDir(ctx context.Context, nodeDir *datadir.NodeDir, path string) (Credentials, error) {
 	source, err := trust.File(path, l.Log)
 	if err != nil {
 		return Credentials{}, err
@@ -135,24 +135,24 @@ func invalidBundleError(err error) error {
 	return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "holon cluster inspect FILE shows what a bundle has"}
 }
 
-// fromAuthority returns the credentials of a node that has the private key of the cluster's certificate authority. Such a node signs
+// issueFromAuthority returns the credentials of a node that has the private key of the cluster's certificate authority. Such a node signs
 // its own certificate, and the certificates of nodes that join.
-func (l *Loader) fromAuthority(a *trust.Authority, node string) Credentials {
+func (l *Loader) issueFromAuthority(a *trust.Authority, node string) Credentials {
 	dir := l.Settings.Config.Data.Dir
-	currentAuthority := reloadingAuthority(dir, a, l.Log)
-	issuer := trust.NewCertIssuer(currentAuthority, JoinTokens(dir), l.Log)
+	currentAuthority := newAuthorityReloader(dir, a, l.Log)
+	issuer := trust.NewCertIssuer(currentAuthority, JoinTokenStore(dir), l.Log)
 	issuer.OnAdmit(func(subject trust.Subject) {
 		// A failure to record the certificate is only logged, because a full disk must not prevent renewals.
-		if err := RecordIssued(dir, IssuedRecord{Node: subject.Node, How: IssuedOnRequest}); err != nil {
+		if err := RecordIssuedCertificate(dir, CertificateRecord{Node: subject.Node, How: IssuedOnRequest}); err != nil {
 			l.Log.Warn("certificate not recorded: holon cluster remove may need --force for that node", "err", err)
 		}
 	})
-	return Credentials{source: trust.IssuedBy(currentAuthority, trust.Subject{Node: node, Modules: selfSignedModules(l.Settings), Operator: true}), issuer: issuer}
+	return Credentials{source: trust.IssuedBy(currentAuthority, trust.Subject{Node: node, Modules: modulesForOwnCertificate(l.Settings), Operator: true}), issuer: issuer}
 }
 
-// selfSignedModules returns the modules that a node lists in a certificate that it signs itself. The list has all modules of the
+// modulesForOwnCertificate returns the modules that a node lists in a certificate that it signs itself. The list has all modules of the
 // program, because any of them may move here. Only the gateway cannot move, so it is listed only if the node runs it.
-func selfSignedModules(s *settings.Settings) []string {
+func modulesForOwnCertificate(s *settings.Settings) []string {
 	return slices.DeleteFunc(slices.Clone(s.Program.ModuleNames()), func(m string) bool { return m == string(contract.Gateway) && !s.Runs(m) })
 }
 
@@ -222,14 +222,14 @@ func (l *Loader) validateBundle(b *trust.Bundle, node string) error {
 // how to get a join token.
 func (l *Loader) needsTokenError(node, reason string, args ...any) error {
 	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s needs a certificate", node) + fmt.Sprintf(reason, args...),
-		Next: "where the cluster was started: " + tokenCommand(l.Settings.Placed) + "   (it prints what to type here)\n" +
+		Next: "where the cluster was started: " + createTokenCommand(l.Settings.Placed) + "   (it prints what to type here)\n" +
 			"    or give all nodes the same HOLON_CLUSTER_SECRET: holon cluster secret prints one"}
 }
 
 // needsBundleError returns the error for a module that the node's certificate file does not allow. Its advice explains how to get a
 // new file.
 func (l *Loader) needsBundleError(b *trust.Bundle, module string) error {
-	hint := "get another: " + bundleCommand(b, l.Settings.Placed)
+	hint := "get another: " + createBundleCommand(b, l.Settings.Placed)
 	if slices.Contains(l.FlagModules, module) { // otherwise the module has moved here, and changing -m would not help
 		hint = fmt.Sprintf("run it with -m %s, or %s", settings.ModulesFlag(b.Modules), hint)
 	}

@@ -16,9 +16,9 @@ import (
 	"holon/transport/trust"
 )
 
-// ConfiguredName returns the node's name from its settings or its certificate file, or "" if neither has a name. A certificate that
+// ConfiguredNodeName returns the node's name from its settings or its certificate file, or "" if neither has a name. A certificate that
 // several replicas share has no name, but a prefix that the caller must put before the node's name.
-func ConfiguredName(s *settings.Settings) (name, prefix string, err error) {
+func ConfiguredNodeName(s *settings.Settings) (name, prefix string, err error) {
 	if s.Config.Bundle == "" {
 		return s.Config.Name, "", nil
 	}
@@ -82,16 +82,16 @@ func previousNodeNames(s *settings.Settings, runsAllModules bool) (names []strin
 		}
 		tokenID, _ := os.ReadFile(filepath.Join(nodes, e.Name(), tokenIDFile))
 		sameToken := s.JoinToken == "" || strings.TrimSpace(string(tokenID)) == token.ID()
-		if sameToken && hadSameModules(s, b) {
+		if sameToken && holderRanSameModules(s, b) {
 			names = append(names, b.Node)
 		}
 	}
 	return names
 }
 
-// hadSameModules reports whether the node named in certificate b ran the same modules as this node will. Either of its two lists may
+// holderRanSameModules reports whether the node named in certificate b ran the same modules as this node will. Either of its two lists may
 // match: the modules that it joined with, or the modules that it had after later moves.
-func hadSameModules(s *settings.Settings, b *trust.Bundle) bool {
+func holderRanSameModules(s *settings.Settings, b *trust.Bundle) bool {
 	dir := s.Config.Data.Dir
 	// By default, assume that the node joined with the modules in its certificate. That is true for earlier releases, which did not
 	// write flagModulesFile.

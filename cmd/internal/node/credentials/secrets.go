@@ -51,14 +51,14 @@ func validateClusterSecret(s *settings.Settings) error {
 	return nil
 }
 
-// reloadingSecret returns a getter for a secret that may change in its file. The getter starts with the value initial, and is not safe
+// newSecretReloader returns a getter for a secret that may change in its file. The getter starts with the value initial, and is not safe
 // for concurrent use.
 //
 // The getter rereads the file at intervals. Checking the file's size and modification time would not do, because a new secret may
 // change neither.
 //
 // If path is empty or a pipe, the getter always returns initial. Opening a pipe again could block.
-func reloadingSecret(path, initial string) func() (string, error) {
+func newSecretReloader(path, initial string) func() (string, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		path = ""
 	}

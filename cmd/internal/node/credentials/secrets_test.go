@@ -20,7 +20,7 @@ func TestPipeIsReadOnce(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, []byte("next\n"), 0o600))
 	synctest.Test(t, func(t *testing.T) {
 		for path, want := range map[string]string{pipe: "first", file: "next"} {
-			read := reloadingSecret(path, "first")
+			read := newSecretReloader(path, "first")
 			<-time.After(secretReloadInterval)
 			text, err := read()
 			require.NoError(t, err)

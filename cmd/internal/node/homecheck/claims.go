@@ -12,25 +12,25 @@ import (
 	"holon/modules/storage"
 )
 
-// Stores gives Claims access to the modules' databases. *modules.Host implements it.
-type Stores interface {
+// StoreHost gives Claims access to the modules' databases. *modules.Host implements it.
+type StoreHost interface {
 	Stores() []*storage.DB
 	ClaimHomes(ctx context.Context, agree func(context.Context, *storage.DB) error) error
 }
 
-// Claims gets the cluster's permission for this node to run its modules on SQLite. Only one node may run such a module. That node is
+// StoreClaimer gets the cluster's permission for this node to run its modules on SQLite. Only one node may run such a module. That node is
 // called the module's home.
-type Claims struct {
+type StoreClaimer struct {
 	// Node is the node's name.
 	Node string
 	// Placed are the modules that the node is configured to run.
 	Placed  []string
 	Cluster *cluster.Cluster
-	Host    Stores
+	Host    StoreHost
 	Peers   admin.PeerClient
 	Log     *slog.Logger
 	// Restored describes the stores that were restored from a backup and have not been used since.
-	Restored *Restored
+	Restored *RestoredStores
 	// OnClaimed is called for each SQLite database that the cluster allows this node to use, before the database's module starts. It
 	// may be nil.
 	OnClaimed func(context.Context, *storage.DB)
@@ -40,18 +40,18 @@ type Claims struct {
 
 // RefusedModules returns the modules that may not start here, because another node runs them or the cluster has different data for
 // them.
-func (c *Claims) RefusedModules() []string { return c.refused.modules() }
+func (c *StoreClaimer) RefusedModules() []string { return c.refused.modules() }
 
-// HomesElsewhere returns the modules that may not start here because another node runs them. Each value is that node's name. Call it
+// ModulesOnOtherNodes returns the modules that may not start here because another node runs them. Each value is that node's name. Call it
 // only after ClaimHomes has returned.
-func (c *Claims) HomesElsewhere() map[string]string { return c.refused.homesElsewhere }
+func (c *StoreClaimer) ModulesOnOtherNodes() map[string]string { return c.refused.onOtherNodes }
 
 // ClaimHomes gets the cluster's permission to use each module's database on this node. It checks that no peer has different data for
 // the module. For SQLite, it also registers this node as the only one that runs the module.
 //
 // If the cluster refuses several modules, one error covers all of them.
-func (c *Claims) ClaimHomes(ctx context.Context) error {
-	c.Restored.dropOutdatedOrigins(c.Host.Stores())
+func (c *StoreClaimer) ClaimHomes(ctx context.Context) error {
+	c.Restored.dropOutdatedRestoreRecords(c.Host.Stores())
 	if err := c.Restored.awaitPeers(ctx, c.Cluster); err != nil {
 		return err
 	}
@@ -62,7 +62,7 @@ func (c *Claims) ClaimHomes(ctx context.Context) error {
 		tenure := d.Tenure()
 		_, err := c.Cluster.ClaimHome(ctx, cluster.Claim{
 			Module: d.Module(), StoreID: d.StoreID(), Settled: tenure.Since, Marks: tenure.Marks, NewStore: d.Placed(),
-			Replaces: c.Restored.replacesFunc(d),
+			Replaces: c.Restored.mayReplaceFunc(d),
 			Keep:     func(ctx context.Context, h cluster.Home) error { return d.RecordHome(ctx, h.Settled, h.Mark) },
 		})
 		if err == nil {
@@ -72,13 +72,13 @@ func (c *Claims) ClaimHomes(ctx context.Context) error {
 				c.OnClaimed(ctx, d)
 			}
 		}
-		return c.refused.record(d.Module(), err)
+		return c.refused.recordIfRefused(d.Module(), err)
 	}), c.Placed)
 }
 
 // ReleaseHomes writes a new random ID into each SQLite database when the node stops cleanly. A copy of the file that was made while
 // the node ran lacks this ID. The cluster can then reject that copy as outdated. A failure is only logged.
-func (c *Claims) ReleaseHomes(ctx context.Context) error {
+func (c *StoreClaimer) ReleaseHomes(ctx context.Context) error {
 	stores := c.Host.Stores()
 	err := c.Cluster.Close(ctx, func(ctx context.Context, h cluster.Home) error {
 		at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == h.Module })

@@ -17,7 +17,7 @@ import (
 // SQLite and the other PostgreSQL, or they may use different PostgreSQL schemas.
 //
 // A database that a different program created is refused too, unless a peer already uses it.
-func (c *Claims) checkSameDatabase(ctx context.Context, d *storage.DB) error {
+func (c *StoreClaimer) checkSameDatabase(ctx context.Context, d *storage.DB) error {
 	if d.Shared() {
 		if err := c.Cluster.AwaitMembers(ctx); err != nil {
 			return err
@@ -26,7 +26,7 @@ func (c *Claims) checkSameDatabase(ctx context.Context, d *storage.DB) error {
 	// A database that a different program created is accepted only if a peer uses it. Retry for a while, because a node that has just
 	// joined may not reach its peers yet.
 	for deadline := time.Now().Add(otherProgramTimeout); ; {
-		err := c.compareStores(ctx, d)
+		err := c.compareStoreWithPeers(ctx, d)
 		if _, otherProgram := errors.AsType[*storage.OtherProgramError](err); !otherProgram || time.Now().After(deadline) {
 			return err
 		}
@@ -40,8 +40,8 @@ func (c *Claims) checkSameDatabase(ctx context.Context, d *storage.DB) error {
 // searches for a peer that uses the same database.
 const otherProgramTimeout = 3 * time.Second
 
-// compareStores checks that each peer that runs d's module uses the same database as this node. It does not retry.
-func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
+// compareStoreWithPeers checks that each peer that runs d's module uses the same database as this node. It does not retry.
+func (c *StoreClaimer) compareStoreWithPeers(ctx context.Context, d *storage.DB) error {
 	peerHasSameStore := false
 	for _, peer := range c.Cluster.View().Nodes {
 		m, has := peer.Module(d.Module())
@@ -77,7 +77,7 @@ func (c *Claims) compareStores(ctx context.Context, d *storage.DB) error {
 
 // dataMismatchError returns the error for a peer that has different data for the store's module. how completes the sentence "that node
 // ...".
-func dataMismatchError(d *storage.DB, peer cluster.Node, how string) error {
-	return &exit.Error{Code: exit.Corrupt, Text: fmt.Sprintf("node %s at %s has different data for module %s: that node %s", peer.Name, peer.Addr, d.Module(), how),
+func dataMismatchError(d *storage.DB, peer cluster.Node, difference string) error {
+	return &exit.Error{Code: exit.Corrupt, Text: fmt.Sprintf("node %s at %s has different data for module %s: that node %s", peer.Name, peer.Addr, d.Module(), difference),
 		Next: "start all nodes that run " + d.Module() + " with the same --database and --database-prefix, or stop the other one first"}
 }

@@ -36,15 +36,15 @@ func ExplainClusterError(err error) error {
 // them, so the operator does not discover them one start at a time.
 type refusedStores struct {
 	mu sync.Mutex
-	// outdated lists the modules whose local database is not the one that the cluster last used, or is an old copy. homesElsewhere
+	// outdated lists the modules whose local database is not the one that the cluster last used, or is an old copy. onOtherNodes
 	// holds the modules that already run on another node, with that node's name.
-	outdated       []string
-	homesElsewhere map[string]string
+	outdated     []string
+	onOtherNodes map[string]string
 }
 
-// record remembers the module if err means that the cluster has rejected the module's database. It returns such an error unchanged,
+// recordIfRefused remembers the module if err means that the cluster has rejected the module's database. It returns such an error unchanged,
 // and any other error with the advice of ExplainClusterError.
-func (r *refusedStores) record(module string, err error) error {
+func (r *refusedStores) recordIfRefused(module string, err error) error {
 	_, otherStore := errors.AsType[*cluster.OtherStoreError](err)
 	_, oldStore := errors.AsType[*cluster.OldStoreError](err)
 	taken, isTaken := errors.AsType[*cluster.TakenError](err)
@@ -54,10 +54,10 @@ func (r *refusedStores) record(module string, err error) error {
 	case otherStore || oldStore:
 		r.outdated = append(r.outdated, module)
 	case isTaken:
-		if r.homesElsewhere == nil {
-			r.homesElsewhere = make(map[string]string)
+		if r.onOtherNodes == nil {
+			r.onOtherNodes = make(map[string]string)
 		}
-		r.homesElsewhere[module] = taken.Winner.Node
+		r.onOtherNodes[module] = taken.Winner.Node
 	default:
 		return ExplainClusterError(err)
 	}
@@ -68,20 +68,20 @@ func (r *refusedStores) record(module string, err error) error {
 func (r *refusedStores) modules() []string {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.Sorted(slices.Values(slices.Concat(r.outdated, slices.Collect(maps.Keys(r.homesElsewhere)))))
+	return slices.Sorted(slices.Values(slices.Concat(r.outdated, slices.Collect(maps.Keys(r.onOtherNodes)))))
 }
 
 // addAdvice adds an exit code and advice to err if the cluster has rejected any module's database. configuredModules are the modules
 // that the node was to run.
-func (r *refusedStores) addAdvice(err error, placed []string) error {
+func (r *refusedStores) addAdvice(err error, configuredModules []string) error {
 	refused := r.modules()
 	switch {
 	case len(refused) == 0:
 		return err
-	case len(r.homesElsewhere) > 0:
-		nodes := slices.Compact(slices.Sorted(maps.Values(r.homesElsewhere)))
+	case len(r.onOtherNodes) > 0:
+		nodes := slices.Compact(slices.Sorted(maps.Values(r.onOtherNodes)))
 		next := "nothing to do if the module should stay there; to run it here, stop node " + strings.Join(nodes, ", ") + " first"
-		remaining := slices.DeleteFunc(slices.Clone(placed), func(m string) bool { return slices.Contains(refused, m) })
+		remaining := slices.DeleteFunc(slices.Clone(configuredModules), func(m string) bool { return slices.Contains(refused, m) })
 		if len(remaining) > 0 {
 			next = "to run only the other modules here, run the same command with -m " + strings.Join(remaining, ",")
 		}

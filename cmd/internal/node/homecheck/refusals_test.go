@@ -14,7 +14,7 @@ import (
 func TestRefusedNodeSaysHowToMove(t *testing.T) {
 	t.Parallel()
 	var refused refusedStores
-	err := refused.record("order", &cluster.TakenError{Module: "order", Winner: cluster.Home{Node: "old"}})
+	err := refused.recordIfRefused("order", &cluster.TakenError{Module: "order", Winner: cluster.Home{Node: "old"}})
 	text, code := exit.Explain(refused.addAdvice(err, []string{"order"}))
 	require.Equal(t, exit.InUse, code)
 	require.Contains(t, text, "stop node old first\n    The data here lacks what was written there.")

@@ -25,18 +25,18 @@ type exportedEvent struct {
 	Data json.RawMessage `json:"data"`
 }
 
-// ExplainReplaced builds the operator's error message after other nodes have taken over modules of this node. If lost is empty, it
+// ExplainTakeover builds the operator's error message after other nodes have taken over modules of this node. If lost is empty, it
 // returns fault unchanged.
 //
 // The message says which data the cluster now uses, and what to do. Events that may exist only on this node are exported to a file in
 // the data dir. The node's databases must be closed.
-func ExplainReplaced(ctx context.Context, fault error, lost []*cluster.TakenError, dataDir string) error {
+func ExplainTakeover(ctx context.Context, fault error, lost []*cluster.TakenError, dataDir string) error {
 	if len(lost) == 0 {
 		return fault
 	}
 	text, modules, nodes := make([]string, len(lost)), make([]string, len(lost)), make([]string, len(lost))
 	for i, taken := range lost {
-		text[i], modules[i], nodes[i] = describeLostHome(ctx, taken, dataDir), taken.Module, taken.Winner.Node
+		text[i], modules[i], nodes[i] = describeTakeover(ctx, taken, dataDir), taken.Module, taken.Winner.Node
 	}
 	slices.Sort(nodes)
 	return &exit.Error{Code: exit.InUse, Text: strings.Join(text, "\n"), Next: fmt.Sprintf(
@@ -44,9 +44,9 @@ func ExplainReplaced(ctx context.Context, fault error, lost []*cluster.TakenErro
 			"--new-store %[1]s: what was written there is lost then", strings.Join(modules, ","), strings.Join(slices.Compact(nodes), ", "))}
 }
 
-// describeLostHome explains that another node has taken over one of this node's modules. It also exports the module's events that the
+// describeTakeover explains that another node has taken over one of this node's modules. It also exports the module's events that the
 // other node may lack.
-func describeLostHome(ctx context.Context, taken *cluster.TakenError, dataDir string) string {
+func describeTakeover(ctx context.Context, taken *cluster.TakenError, dataDir string) string {
 	lost, winner, file := taken.Lost, taken.Winner, filepath.Join(dataDir, storage.FileOf(taken.Module))
 	text := fmt.Sprintf("node %s at %s now runs module %s, in place of this node.\n", winner.Node, winner.Addr, taken.Module)
 	var since time.Time // zero exports all events, because the age of a restored backup is unknown

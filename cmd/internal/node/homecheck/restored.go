@@ -18,9 +18,9 @@ import (
 // seconds.
 const rejoinTimeout = 15 * time.Second
 
-// Restored prevents a database that was restored from a backup from replacing newer data in the cluster. The module may have moved to
+// RestoredStores prevents a database that was restored from a backup from replacing newer data in the cluster. The module may have moved to
 // another node after the backup, and only the other nodes have a record of that move.
-type Restored struct {
+type RestoredStores struct {
 	DataDir string
 	// Origins describes the backup that each restored store comes from, by module.
 	Origins map[string]topology.Origin
@@ -30,8 +30,8 @@ type Restored struct {
 	Log            *slog.Logger
 }
 
-// Peers returns the gossip addresses of the other nodes, as the backups recorded them.
-func (r *Restored) Peers() (addrs []string) {
+// PeerAddrsFromBackups returns the gossip addresses of the other nodes, as the backups recorded them.
+func (r *RestoredStores) PeerAddrsFromBackups() (addrs []string) {
 	for _, o := range r.Origins {
 		addrs = append(addrs, o.Peers...)
 	}
@@ -42,7 +42,7 @@ func (r *Restored) Peers() (addrs []string) {
 // waits up to rejoinTimeout. Trying the addresses in the backup is not enough, because nodes may have joined since.
 //
 // It does not wait without restored data or PeersMayRejoin, or if the node already has a record of where modules run.
-func (r *Restored) awaitPeers(ctx context.Context, members *cluster.Cluster) error {
+func (r *RestoredStores) awaitPeers(ctx context.Context, members *cluster.Cluster) error {
 	if len(r.Origins) == 0 || !r.PeersMayRejoin || len(members.Homes()) > 0 {
 		return nil
 	}
@@ -62,9 +62,9 @@ func (r *Restored) awaitPeers(ctx context.Context, members *cluster.Cluster) err
 	return nil
 }
 
-// dropOutdatedOrigins stops treating a database as freshly restored once it has been used, replaced or copied to PostgreSQL. It
+// dropOutdatedRestoreRecords stops treating a database as freshly restored once it has been used, replaced or copied to PostgreSQL. It
 // deletes the record of the backup that the database came from.
-func (r *Restored) dropOutdatedOrigins(stores []*storage.DB) {
+func (r *RestoredStores) dropOutdatedRestoreRecords(stores []*storage.DB) {
 	for _, d := range stores {
 		if o, ok := r.Origins[d.Module()]; ok && (d.Shared() || !d.Placed() || o.StoreID != d.StoreID()) {
 			delete(r.Origins, d.Module())
@@ -73,12 +73,12 @@ func (r *Restored) dropOutdatedOrigins(stores []*storage.DB) {
 	}
 }
 
-// replacesFunc returns a function that reports whether the restored database d may replace another node's data. The result is for
+// mayReplaceFunc returns a function that reports whether the restored database d may replace another node's data. The result is for
 // cluster.Claim.Replaces.
 //
 // A nil result allows any replacement. It is nil if the operator named the module with restore --only, or if d was not restored. That
 // is checked by the database's ID, because a move can give the module a different database while the node runs.
-func (r *Restored) replacesFunc(d *storage.DB) func(cluster.Home) bool {
+func (r *RestoredStores) mayReplaceFunc(d *storage.DB) func(cluster.Home) bool {
 	o, ok := r.Origins[d.Module()]
 	if !ok || o.NamedByOperator || o.StoreID != d.StoreID() {
 		return nil
@@ -86,13 +86,13 @@ func (r *Restored) replacesFunc(d *storage.DB) func(cluster.Home) bool {
 	return func(h cluster.Home) bool { return o.Replaces(h.Node) }
 }
 
-// RecordMoves handles restored modules that have moved to another node since their backup. It records each such move in the journal,
+// RecordMovesSinceBackup handles restored modules that have moved to another node since their backup. It records each such move in the journal,
 // so that the node's next start omits the module. found is true if there was such a module.
 //
 // nodeByModule names the node that runs each module which was refused here. The node's databases must be closed.
-func (r *Restored) RecordMoves(journal *moves.Journal, self string, taken map[string]string) (found bool, err error) {
+func (r *RestoredStores) RecordMovesSinceBackup(journal *moves.Journal, self string, nodeByModule map[string]string) (found bool, err error) {
 	for _, module := range slices.Sorted(maps.Keys(r.Origins)) {
-		o, to := r.Origins[module], taken[module]
+		o, to := r.Origins[module], nodeByModule[module]
 		if to == "" || o.NamedByOperator || o.Replaces(to) {
 			continue
 		}

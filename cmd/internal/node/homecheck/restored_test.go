@@ -30,18 +30,18 @@ func TestOriginOfAStoreOnAServerIsDropped(t *testing.T) {
 	require.NoError(t, err)
 
 	stores := []*storage.DB{inFile, onServer}
-	r := Restored{DataDir: dir, Origins: map[string]topology.Origin{}}
+	r := RestoredStores{DataDir: dir, Origins: map[string]topology.Origin{}}
 	for _, d := range stores {
 		r.Origins[d.Module()] = topology.Origin{StoreID: d.StoreID()}
 		require.NoError(t, r.Origins[d.Module()].Write(dir, d.Module()))
 	}
-	r.dropOutdatedOrigins(stores)
+	r.dropOutdatedRestoreRecords(stores)
 	saved, err := topology.ReadOrigins(dir, []string{"order", "user"})
 	require.NoError(t, err)
 	require.Equal(t, []string{"order"}, slices.Collect(maps.Keys(saved)))
 	require.Equal(t, []string{"order"}, slices.Collect(maps.Keys(r.Origins)))
 
-	require.NotNil(t, r.replacesFunc(inFile))
+	require.NotNil(t, r.mayReplaceFunc(inFile))
 	r.Origins["order"] = topology.Origin{StoreID: "restored earlier"}
-	require.Nil(t, r.replacesFunc(inFile), "holon move --force has brought another store")
+	require.Nil(t, r.mayReplaceFunc(inFile), "holon move --force has brought another store")
 }

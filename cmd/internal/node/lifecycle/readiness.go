@@ -16,22 +16,22 @@ import (
 	"holon/transport/wake"
 )
 
-// Faults returns the reasons why the node is not ready, by module. The key "node" is for the node as a whole. The map is empty if the
+// ReadinessErrors returns the reasons why the node is not ready, by module. The key "node" is for the node as a whole. The map is empty if the
 // node is ready.
-func (s *State) Faults(ctx context.Context) map[string]error {
+func (s *State) ReadinessErrors(ctx context.Context) map[string]error {
 	faults := s.Host.Check(ctx)
 	if !s.ready.Load() {
 		faults["node"] = errors.New("the node is " + s.Stage())
 	} else if since := s.DrainingSince(); !since.IsZero() {
 		faults["node"] = fmt.Errorf("the node is draining since %s (%s undrain %s)", since.Format(time.RFC3339), s.Settings.Program.Name, s.Node)
 	} else if missing := s.WaitingFor(); missing != "" {
-		faults["node"] = fmt.Errorf("the node waits for %s: %s", missing, s.describeJoin())
+		faults["node"] = fmt.Errorf("the node waits for %s: %s", missing, s.describeJoinAttempts())
 	}
 	return faults
 }
 
-// describeJoin describes the result of the attempts to join the addresses in --join.
-func (s *State) describeJoin() string {
+// describeJoinAttempts describes the result of the attempts to join the addresses in --join.
+func (s *State) describeJoinAttempts() string {
 	c, seeds := s.Cluster, strings.Join(s.Settings.Config.Join, ", ")
 	switch err := c.JoinError(); {
 	case c.Joined():
@@ -56,14 +56,14 @@ func (s *State) WaitingFor() string {
 		return "its own start"
 	}
 	c := s.Cluster
-	check := dependencyCheck{programModules: s.Settings.Program.Modules, placed: s.Host.Placed(), joining: !c.Joined() && !c.JoinAttempted(), joined: c.Joined(), view: c.View()}
+	check := dependencyCheck{programModules: s.Settings.Program.Modules, localModules: s.Host.Placed(), joining: !c.Joined() && !c.JoinAttempted(), joined: c.Joined(), view: c.View()}
 	check.justStarted = time.Since(s.startedAt)-s.startDuration < peerWaitTimeout
 	if r := s.Routes; r != nil {
 		check.routes, check.hasTokenKeys = r.List(), r.HasKeys()
 	}
 	missing := ""
 	if c.HasSeeds() {
-		missing = check.waitingFor()
+		missing = check.describeMissing()
 	}
 	if missing == "" {
 		s.dependenciesMet.Store(true)
@@ -86,7 +86,7 @@ func (s *State) watchReadiness(ctx context.Context) {
 	began, nextWarning := time.Now(), firstWarningDelay
 	for missing := s.WaitingFor(); missing != ""; missing = s.WaitingFor() {
 		if time.Since(began) > nextWarning && s.ready.Load() {
-			s.Log.Warn("not ready: this node cannot serve yet", "waits_for", missing, "cluster", s.describeJoin())
+			s.Log.Warn("not ready: this node cannot serve yet", "waits_for", missing, "cluster", s.describeJoinAttempts())
 			nextWarning += min(2*nextWarning, 10*time.Minute)
 		}
 		if wake.Sleep(ctx, readinessPollInterval) != nil {
@@ -101,9 +101,9 @@ func (s *State) watchReadiness(ctx context.Context) {
 // dependencyCheck decides whether a node that joins a cluster can reach enough modules to serve.
 type dependencyCheck struct {
 	programModules []modules.Module
-	// placed are the modules that run on this node.
-	placed []string
-	view   *cluster.View
+	// localModules are the modules that run on this node.
+	localModules []string
+	view         *cluster.View
 	// joining is true during the node's first attempt to join the cluster. joined is true once a peer has responded. justStarted is
 	// true until peerWaitTimeout has passed since the start.
 	joining, joined, justStarted bool
@@ -114,20 +114,20 @@ type dependencyCheck struct {
 
 const gatewayModule = string(contract.Gateway)
 
-// waitingFor describes what the node needs before it can serve, or returns "" if it needs nothing. A node with a gateway needs one
+// describeMissing describes what the node needs before it can serve, or returns "" if it needs nothing. A node with a gateway needs one
 // working route. Any other node needs one module whose dependencies are available, and a peer that could call it.
-func (c dependencyCheck) waitingFor() string {
-	if len(c.placed) == len(c.programModules) {
+func (c dependencyCheck) describeMissing() string {
+	if len(c.localModules) == len(c.programModules) {
 		return ""
 	}
-	wanted := c.placed
+	wanted := c.localModules
 	if c.runsHere(gatewayModule) {
 		wanted = c.modulesWithRoutes()
 	}
 	selfSufficient := len(wanted) == 0 || slices.ContainsFunc(c.routes, c.worksWithoutModules)
-	absent := slices.DeleteFunc(c.withDependencies(wanted...), c.available)
+	absent := slices.DeleteFunc(c.withDependencies(wanted...), c.isAvailable)
 	switch {
-	case !selfSufficient && !slices.ContainsFunc(wanted, c.availableWithDependencies):
+	case !selfSufficient && !slices.ContainsFunc(wanted, c.isAvailableWithDependencies):
 		return "a node with " + strings.Join(absent, " or ")
 	case !c.runsHere(gatewayModule) && !c.hasCallers():
 		return "a node with other modules, such as a gateway"
@@ -135,7 +135,7 @@ func (c dependencyCheck) waitingFor() string {
 		return "a response from its seeds"
 	case c.justStarted && slices.ContainsFunc(absent, c.isOnAnyNode):
 		return strings.Join(slices.DeleteFunc(absent, func(m string) bool { return !c.isOnAnyNode(m) }), " and ") + " to start"
-	case c.runsHere(gatewayModule) && !c.hasTokenKeys && !c.runsHere("user") && c.available("user") && (c.justStarted || !selfSufficient):
+	case c.runsHere(gatewayModule) && !c.hasTokenKeys && !c.runsHere("user") && c.isAvailable("user") && (c.justStarted || !selfSufficient):
 		return "the keys of access tokens, from module user"
 	}
 	return ""
@@ -154,7 +154,7 @@ func (c dependencyCheck) modulesWithRoutes() (names []string) {
 // worksWithoutModules reports whether a gateway route can work while the program's modules are down. That is true of a route to an
 // external service. If the route looks the service up by name, the registry module must still be available.
 func (c dependencyCheck) worksWithoutModules(r gatewayfx.RouteState) bool {
-	return r.Module == "" && !r.Handler && (r.Service == "" || c.available("registry"))
+	return r.Module == "" && !r.Handler && (r.Service == "" || c.isAvailable("registry"))
 }
 
 // withDependencies returns the named modules and all their direct and indirect dependencies, sorted. It omits modules that the program
@@ -170,16 +170,16 @@ func (c dependencyCheck) withDependencies(names ...string) (found []string) {
 	return found
 }
 
-func (c dependencyCheck) runsHere(module string) bool { return slices.Contains(c.placed, module) }
+func (c dependencyCheck) runsHere(module string) bool { return slices.Contains(c.localModules, module) }
 
-// available reports whether a module runs on this node or can be called on another.
-func (c dependencyCheck) available(module string) bool {
+// isAvailable reports whether a module runs on this node or can be called on another.
+func (c dependencyCheck) isAvailable(module string) bool {
 	return c.runsHere(module) || len(c.view.Instances(module)) > 0
 }
 
-// availableWithDependencies reports whether a module and all its direct and indirect dependencies can be called.
-func (c dependencyCheck) availableWithDependencies(module string) bool {
-	return !slices.ContainsFunc(c.withDependencies(module), func(m string) bool { return !c.available(m) })
+// isAvailableWithDependencies reports whether a module and all its direct and indirect dependencies can be called.
+func (c dependencyCheck) isAvailableWithDependencies(module string) bool {
+	return !slices.ContainsFunc(c.withDependencies(module), func(m string) bool { return !c.isAvailable(m) })
 }
 
 // isOnAnyNode reports whether any node has the module, even if the module is still starting there.

@@ -51,7 +51,7 @@ func TestWhatANodeWaitsFor(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			check := c.at
-			if check.placed, check.view = strings.Split(c.placed, ","), new(cluster.View); check.programModules == nil {
+			if check.localModules, check.view = strings.Split(c.placed, ","), new(cluster.View); check.programModules == nil {
 				check.programModules = shop
 			}
 			for _, list := range append(strings.Fields(c.peers), c.placed) {
@@ -65,7 +65,7 @@ func TestWhatANodeWaitsFor(t *testing.T) {
 				}
 				check.view.Nodes = append(check.view.Nodes, n)
 			}
-			require.Equal(t, c.want, check.waitingFor())
+			require.Equal(t, c.want, check.describeMissing())
 		})
 	}
 }

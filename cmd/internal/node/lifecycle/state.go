@@ -15,8 +15,8 @@ import (
 	"holon/transport/wake"
 )
 
-// Host gives State access to the node's modules and relays. *modules.Host implements it.
-type Host interface {
+// ModuleHost gives State access to the node's modules and relays. *modules.Host implements it.
+type ModuleHost interface {
 	Check(context.Context) map[string]error
 	Placed() []string
 	StoreOpenProgress() (module, progress string)
@@ -31,7 +31,7 @@ type State struct {
 	Node     string
 	Settings *settings.Settings
 	Cluster  *cluster.Cluster
-	Host     Host
+	Host     ModuleHost
 	// Handlers runs the modules that are made from an http.Handler, and their health checks.
 	Handlers *adapter.Adapter
 	// Routes is nil if the node has no gateway.
@@ -58,10 +58,10 @@ type State struct {
 	drainingSince atomic.Pointer[time.Time]
 }
 
-// RecordStart records the time at which the start begins. Call it before all other methods.
-func (s *State) RecordStart() { s.startedAt = time.Now() }
+// RecordStartTime records the time at which the start begins. Call it before all other methods.
+func (s *State) RecordStartTime() { s.startedAt = time.Now() }
 
-// Uptime returns the time since RecordStart.
+// Uptime returns the time since RecordStartTime.
 func (s *State) Uptime() time.Duration { return time.Since(s.startedAt) }
 
 // StartDuration returns how long the start took. Call it only once the node is ready.

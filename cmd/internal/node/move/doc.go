@@ -7,7 +7,7 @@
 //     pages, and a liveCopy if the module is running.
 //   - [Target] serves the requests on the target node. It checks the move (plan.go), and runs an incomingMove, whose receiver writes
 //     the pages.
-//   - [Adopt] starts a module that has no source, as holon move --force does.
+//   - [StartOrphanedModule] starts a module that has no source, as holon move --force does.
 //   - [Tracker] holds the progress of moves, for the admin API, the log and the metrics.
 //   - [LocalModules] starts and stops the node's modules for both sides.
 //

@@ -123,7 +123,7 @@ func TestLateMessagesChangeNothing(t *testing.T) {
 	withCluster(t, true, func(t *testing.T, tc *testCluster) {
 		replay := func(letters []sentMessage) {
 			for _, l := range letters {
-				_, _ = tc.node(l.to).target.Receive(t.Context(), peerOf(l.from), l.MoveMessage)
+				_, _ = tc.node(l.to).target.ReceiveMessage(t.Context(), peerOf(l.from), l.MoveMessage)
 			}
 		}
 		// The last pages arrive after the source has aborted, and the source's cancel message is lost.

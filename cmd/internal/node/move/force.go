@@ -12,29 +12,29 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// Adopt starts a module on this node when no other node runs it, for example because its node was lost. source and target must both
+// StartOrphanedModule starts a module on this node when no other node runs it, for example because its node was lost. source and target must both
 // belong to this node.
 //
 // For a module on SQLite, req.Force must be set. The module then starts from whichever database file or older copy this data dir has.
-func Adopt(ctx context.Context, s *Source, t *Target, req admin.MoveRequest) (admin.MovePlan, error) {
-	p := t.params
-	if err := t.workers.enter(); err != nil {
+func StartOrphanedModule(ctx context.Context, source *Source, target *Target, req admin.MoveRequest) (admin.MovePlan, error) {
+	p := target.params
+	if err := target.runner.beginWork(); err != nil {
 		return admin.MovePlan{}, err
 	}
-	defer t.workers.leave()
-	a := adoption{params: p, request: req, incoming: t.workers.latest(req.Module)}
+	defer target.runner.endWork()
+	a := orphanStart{params: p, request: req, incoming: target.runner.latestMove(req.Module)}
 	if a.incoming != nil && a.incoming.progress.snapshot().Step.Ended() {
 		a.incoming = nil
 	}
-	if outgoing := s.workers.latest(req.Module); outgoing != nil && !outgoing.progress.snapshot().Step.Ended() {
+	if outgoing := source.runner.latestMove(req.Module); outgoing != nil && !outgoing.progress.snapshot().Step.Ended() {
 		a.outgoing = outgoing
 	}
-	plan, err := a.run(ctx, t.workers.nodeCtx)
+	plan, err := a.run(ctx, target.runner.nodeCtx)
 	return plan, toStatusError(p.Node.Name, err)
 }
 
-// adoption is one request to start a module here that no other node runs, for example after its node was lost.
-type adoption struct {
+// orphanStart is one request to start a module here that no other node runs, for example after its node was lost.
+type orphanStart struct {
 	params  *Params
 	request admin.MoveRequest
 	// incoming and outgoing are the module's unfinished moves to and from this node. Each is nil if there is no such move.
@@ -44,10 +44,10 @@ type adoption struct {
 
 // run validates the request to start the module on this node, and returns the plan. Unless the request is a dry run, it then ends any
 // unfinished move of the module, and starts the module.
-func (a *adoption) run(ctx, nodeCtx context.Context) (admin.MovePlan, error) {
+func (a *orphanStart) run(ctx, nodeCtx context.Context) (admin.MovePlan, error) {
 	p, module := a.params, a.request.Module
 	plan := admin.MovePlan{Module: module, To: p.Node.Name, Kind: admin.MoveStart, PauseBasis: "no node runs the module now"}
-	if err := a.checkNoOtherHome(ctx); err != nil {
+	if err := a.checkModuleIsOrphaned(ctx); err != nil {
 		return plan, err
 	}
 	// If the module has an unfinished move, do not reserve the module: that move still holds the reservation. The move is ended
@@ -55,7 +55,7 @@ func (a *adoption) run(ctx, nodeCtx context.Context) (admin.MovePlan, error) {
 	unfinished, release := a.unfinishedMove(), func() {}
 	var err error
 	if unfinished.ID == "" {
-		if release, err = reserveAndPrepare(ctx, p, module); err != nil {
+		if release, err = reserveAndPrepareModule(ctx, p, module); err != nil {
 			return plan, err
 		}
 	}
@@ -73,20 +73,20 @@ func (a *adoption) run(ctx, nodeCtx context.Context) (admin.MovePlan, error) {
 		if a.incoming != nil && r.Kind == moves.KindNoFiles { // the move may have started the module already, so let it finish
 			a.incoming.decide(errHandedOver)
 			<-a.incoming.done
-			return plan, a.startError(a.incoming.startError)
+			return plan, a.startFailedError(a.incoming.startError)
 		}
 		a.overrideUnfinishedMove()
-		releaseAgain, err := reserveAndPrepare(ctx, p, module)
+		releaseAgain, err := reserveAndPrepareModule(ctx, p, module)
 		if err != nil {
 			return plan, err
 		}
 		release = releaseAgain
 	}
-	return plan, a.recordAndStart(nodeCtx, r, release)
+	return plan, a.recordAndStartModule(nodeCtx, r, release)
 }
 
 // unfinishedMove returns the record of the module's unfinished move on this node, or the zero Record if there is none.
-func (a *adoption) unfinishedMove() moves.Record {
+func (a *orphanStart) unfinishedMove() moves.Record {
 	switch {
 	case a.incoming != nil:
 		return a.incoming.record
@@ -97,8 +97,8 @@ func (a *adoption) unfinishedMove() moves.Record {
 	}
 }
 
-// checkNoOtherHome returns an error if another node has the module, or if an unfinished move of the module can still end by itself.
-func (a *adoption) checkNoOtherHome(ctx context.Context) error {
+// checkModuleIsOrphaned returns an error if another node has the module, or if an unfinished move of the module can still end by itself.
+func (a *orphanStart) checkModuleIsOrphaned(ctx context.Context) error {
 	p, module := a.params, a.request.Module
 	if err := p.Modules.CanMove(module); err != nil {
 		return err
@@ -111,12 +111,12 @@ func (a *adoption) checkNoOtherHome(ctx context.Context) error {
 	if r.ID == "" {
 		return nil
 	}
-	stuck := a.outgoing != nil && !a.outgoing.isUndecided()
+	stuck := a.outgoing != nil && !a.outgoing.isAbortable()
 	if a.incoming != nil {
-		isComplete, _, _ := a.incoming.receiver.state()
+		isComplete, _, _ := a.incoming.receiver.copyState()
 		stuck = isComplete && a.incoming.undecidedCtx.Err() == nil // after the hand-over, the target finishes without the source
 	}
-	if !stuck || a.incoming != nil && a.incoming.anyNodeHasDecision(ctx) {
+	if !stuck || a.incoming != nil && a.incoming.anyNodeReportsMove(ctx) {
 		return refusalError("watch it: holon move "+module+" --to "+r.To, "the move of %s from node %s to node %s has not ended, and can still finish", module, r.From, r.To)
 	}
 	return nil
@@ -124,16 +124,16 @@ func (a *adoption) checkNoOtherHome(ctx context.Context) error {
 
 // chooseDataSource decides which database the module will start from, and describes the choice in plan. The result says whether that
 // is the module's own SQLite file, an older copy, or no file at all.
-func (a *adoption) chooseDataSource(ctx context.Context, plan *admin.MovePlan, unfinished moves.Record) (moves.Kind, error) {
+func (a *orphanStart) chooseDataSource(ctx context.Context, plan *admin.MovePlan, unfinished moves.Record) (moves.Kind, error) {
 	p, module := a.params, a.request.Module
-	own, err := buildOffer(p, module)
+	own, err := describeModule(p, module)
 	if err != nil {
 		return "", err
 	}
 	if plan.Engine = own.Engine; unfinished.ID != "" && unfinished.Kind != moves.KindNoFiles {
-		plan.Engine = engineSQLite // the module may not be prepared, so buildOffer may have found no store
+		plan.Engine = engineSQLite // the module may not be prepared, so describeModule may have found no store
 	}
-	home := p.Modules.LastHome(module)
+	home := p.Modules.LastSQLiteNode(module)
 	switch {
 	case plan.Engine == engineNone:
 		return moves.KindNoFiles, nil
@@ -166,8 +166,8 @@ func (a *adoption) chooseDataSource(ctx context.Context, plan *admin.MovePlan, u
 // nodeWithNewerCopy names a node that may have a newer copy of the module's database than the local copy spare, or returns "".
 //
 // For example, a module moves from this node to B, and later to C. B then keeps a newer copy than this node.
-func (a *adoption) nodeWithNewerCopy(spare moves.SpareCopy, home string) string {
-	if spare.Move.State != moves.StateHandedOver || home == "" || home == spare.Move.To || home == a.params.Node.Name {
+func (a *orphanStart) nodeWithNewerCopy(spare moves.SpareCopy, lastNode string) string {
+	if spare.Move.State != moves.StateHandedOver || lastNode == "" || lastNode == spare.Move.To || lastNode == a.params.Node.Name {
 		return ""
 	}
 	return spare.Move.To
@@ -175,10 +175,10 @@ func (a *adoption) nodeWithNewerCopy(spare moves.SpareCopy, home string) string 
 
 // restoreAdvice tells the operator how to restore the module from the backup of lastNode, the node that ran the module last. That
 // backup is newer than any copy that an earlier move left on this node.
-func (a *adoption) restoreAdvice(ctx context.Context, home string) string {
+func (a *orphanStart) restoreAdvice(ctx context.Context, lastNode string) string {
 	ctx, cancel := context.WithTimeout(ctx, a.params.Timing.CallTimeout/2) // the command is waiting for the reply
 	defer cancel()
-	address, at := a.params.NewestBackup(ctx, home, a.request.Module)
+	address, at := a.params.NewestBackup(ctx, lastNode, a.request.Module)
 	if address == "" {
 		return "if its disk is lost, restore a backup of that node, if there is one from after the move"
 	}
@@ -188,17 +188,17 @@ func (a *adoption) restoreAdvice(ctx context.Context, home string) string {
 
 // needsForceError returns the error for a request without --force to start an SQLite module that no node runs. The error's hint lists
 // the ways to recover the module, with the least loss of data first.
-func (a *adoption) needsForceError(ctx context.Context, home string) error {
+func (a *orphanStart) needsForceError(ctx context.Context, lastNode string) error {
 	module, self := a.request.Module, a.params.Node.Name
 	hint := "start the node that has its data"
-	if home != "" && home != self {
-		hint = "start node " + home + ", which ran it last; " + a.restoreAdvice(ctx, home)
+	if lastNode != "" && lastNode != self {
+		hint = "start node " + lastNode + ", which ran it last; " + a.restoreAdvice(ctx, lastNode)
 	}
 	spare, err := a.params.Journal.FindSpareCopy(module)
 	if err == nil || a.params.Journal.HasDatabaseFile(module) {
 		hint += "; as a last resort, start from the older copy here: holon move " + module + " --to " + self + " --force"
 	}
-	if other := a.nodeWithNewerCopy(spare, home); other != "" {
+	if other := a.nodeWithNewerCopy(spare, lastNode); other != "" {
 		hint += " (but node " + other + " may have a newer copy)"
 	}
 	return refusalError(hint, "no node runs module %s, and its data is in a file", module)
@@ -206,7 +206,7 @@ func (a *adoption) needsForceError(ctx context.Context, home string) error {
 
 // overrideUnfinishedMove interrupts the module's unfinished move, and waits for the move's goroutine to return. It keeps the move's
 // files and journal record, which Journal.ForceTakeOver needs next.
-func (a *adoption) overrideUnfinishedMove() {
+func (a *orphanStart) overrideUnfinishedMove() {
 	if a.incoming != nil {
 		a.incoming.decide(errOverridden)
 		<-a.incoming.done
@@ -217,12 +217,12 @@ func (a *adoption) overrideUnfinishedMove() {
 	a.incoming, a.outgoing = nil, nil
 }
 
-// recordAndStart writes to the journal that this node now runs the module, and starts the module. For a module without an SQLite file
+// recordAndStartModule writes to the journal that this node now runs the module, and starts the module. For a module without an SQLite file
 // the order is reversed, so that a failed start is not recorded.
-func (a *adoption) recordAndStart(nodeCtx context.Context, r moves.Record, release func()) (err error) {
+func (a *orphanStart) recordAndStartModule(nodeCtx context.Context, r moves.Record, release func()) (err error) {
 	p := a.params
 	progress := p.Tracker.track(statusFromRecord(r, admin.MoveStarting))
-	o := outcome{step: admin.MoveDone, logStep: "forced", home: p.Node.Name}
+	o := moveOutcome{step: admin.MoveDone, logStep: "forced", home: p.Node.Name}
 	if r.Kind == moves.KindNoFiles {
 		if err = startModule(nodeCtx, p, r.Module); err == nil {
 			err = p.Journal.ForceTakeOver(nodeCtx, r)
@@ -235,7 +235,7 @@ func (a *adoption) recordAndStart(nodeCtx context.Context, r moves.Record, relea
 	} else if err = p.Journal.ForceTakeOver(nodeCtx, r); err != nil {
 		o.home = ""
 	} else if err = startModule(nodeCtx, p, r.Module); err != nil {
-		err = a.startError(errorText(err))
+		err = a.startFailedError(errorText(err))
 	}
 	if err != nil {
 		o.step, o.logStep, o.err, o.hint = admin.MoveFailed, "failed", err, errorHint(err)
@@ -244,8 +244,8 @@ func (a *adoption) recordAndStart(nodeCtx context.Context, r moves.Record, relea
 	return err
 }
 
-// startError returns the error for a module that this node has taken over but could not start. It returns nil if reason is empty.
-func (a *adoption) startError(reason string) error {
+// startFailedError returns the error for a module that this node has taken over but could not start. It returns nil if reason is empty.
+func (a *orphanStart) startFailedError(reason string) error {
 	if reason == "" {
 		return nil
 	}

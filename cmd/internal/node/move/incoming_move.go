@@ -17,15 +17,15 @@ import (
 type incomingMove struct {
 	params        *Params
 	record        moves.Record
-	progress      *progress
-	receiver      *receiver
+	progress      *moveProgress
+	receiver      *pageReceiver
 	releaseModule func()
 
 	// nodeCtx ends when the node stops. undecidedCtx ends then too, or earlier when decide is called. The error passed to decide says
 	// how the move is to end, and becomes the context's cause.
 	nodeCtx, undecidedCtx context.Context
 	decide                context.CancelCauseFunc
-	// done is closed when run returns. Other goroutines may read tookOver and startError only after that.
+	// done is closed when run returns. Other goroutines may read tookOver and startFailedError only after that.
 	done       chan struct{}
 	tookOver   bool
 	startError string
@@ -47,9 +47,9 @@ func newIncomingMove(nodeCtx context.Context, p *Params, r moves.Record, bytes i
 		m.Step, m.RemainingBytes = admin.MoveExpected, bytes
 	}
 	in.progress = p.Tracker.track(m)
-	in.receiver = &receiver{params: p, record: r, progress: in.progress, isComplete: isComplete, lastMessageAt: time.Now()}
+	in.receiver = &pageReceiver{params: p, record: r, progress: in.progress, isComplete: isComplete, lastMessageAt: time.Now()}
 	if !isComplete {
-		in.progress.auditStep("expect")
+		in.progress.logAndAuditStep("expect")
 	}
 	return in
 }
@@ -58,7 +58,7 @@ func newIncomingMove(nodeCtx context.Context, p *Params, r moves.Record, bytes i
 func (in *incomingMove) handleMessage(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
 	switch m.Kind {
 	case admin.MessagePages, admin.MessageSync, admin.MessageLast:
-		err := in.receiver.apply(in.nodeCtx, m)
+		err := in.receiver.applyMessage(in.nodeCtx, m)
 		if err != nil {
 			in.decide(err)
 		}
@@ -68,7 +68,7 @@ func (in *incomingMove) handleMessage(ctx context.Context, m admin.MoveMessage) 
 		in.waitForEnd(ctx)
 		return admin.MoveAck{}, nil
 	case admin.MessageHandOver:
-		if isComplete, _, _ := in.receiver.state(); !isComplete {
+		if isComplete, _, _ := in.receiver.copyState(); !isComplete {
 			return admin.MoveAck{}, noSuchMoveError(in.params.Node.Name, m.Module)
 		}
 		in.decide(errHandedOver)
@@ -117,10 +117,10 @@ func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
 	if in.progress.snapshot().Step.Ended() {
 		return nil
 	}
-	isComplete, hasBegun, _ := in.receiver.state()
+	isComplete, hasBegun, _ := in.receiver.copyState()
 	if isComplete || hasBegun {
-		in.pollDecision(ctx)
-	} else if reason := errors.New("another move of the module was requested before this one began"); !dryRun && in.receiver.closeIfPartial(reason) {
+		in.pollSourceDecision(ctx)
+	} else if reason := errors.New("another move of the module was requested before this one began"); !dryRun && in.receiver.discardIfIncomplete(reason) {
 		in.decide(reason)
 	}
 	if in.undecidedCtx.Err() != nil && in.waitForEnd(ctx) {
@@ -141,40 +141,40 @@ func (in *incomingMove) run() {
 		_ = wake.Sleep(in.undecidedCtx, in.params.Timing.PollInterval)
 		// Poll the source node if it has been silent for too long. Allow more time for the first message, because the source begins
 		// sending a moment after this node has accepted the move.
-		if isComplete, hasBegun, silentFor := in.receiver.state(); silentFor >= in.params.Timing.PollInterval && (isComplete || hasBegun) || silentFor >= in.params.Timing.CallTimeout {
-			in.pollDecision(in.undecidedCtx)
+		if isComplete, hasBegun, silentFor := in.receiver.copyState(); silentFor >= in.params.Timing.PollInterval && (isComplete || hasBegun) || silentFor >= in.params.Timing.CallTimeout {
+			in.pollSourceDecision(in.undecidedCtx)
 		}
 	}
 	decision := context.Cause(in.undecidedCtx)
-	switch partial := in.receiver.closeIfPartial(noSuchMoveError(in.params.Node.Name, in.record.Module)); {
+	switch partial := in.receiver.discardIfIncomplete(noSuchMoveError(in.params.Node.Name, in.record.Module)); {
 	case partial, errors.Is(decision, errOverridden):
 		in.abort(decision, nil)
 	case errors.Is(decision, errHandedOver):
-		in.takeOver()
+		in.takeOverModule()
 	case errors.Is(decision, errAbortedBySource):
 		in.abort(decision, in.params.Journal.DiscardCopy)
 	case errors.Is(decision, errStoreReplaced):
 		in.abort(decision, in.params.Journal.SetCopyAside)
 	default: // the node is stopping, and its next start resumes the move
-		in.removeIfOnlyPrepared()
+		in.discardPreparedModule()
 	}
 }
 
-// removeIfOnlyPrepared discards the module that Modules.Prepare constructed for this move. It does nothing if the module already
+// discardPreparedModule discards the module that Modules.Prepare constructed for this move. It does nothing if the module already
 // belongs to this node.
-func (in *incomingMove) removeIfOnlyPrepared() {
+func (in *incomingMove) discardPreparedModule() {
 	if placed, _ := in.params.Modules.State(in.record.Module); !placed {
 		in.params.Modules.Remove(in.nodeCtx, in.record.Module)
 	}
 }
 
-// pollDecision queries once whether the source node has handed the module over or aborted the move. If so, it calls decide.
-func (in *incomingMove) pollDecision(ctx context.Context) {
+// pollSourceDecision queries once whether the source node has handed the module over or aborted the move. If so, it calls decide.
+func (in *incomingMove) pollSourceDecision(ctx context.Context) {
 	// Check whether the copy is complete before sending the query, not afterwards. Otherwise an outdated reply could decide the fate
 	// of a copy that was completed in the meantime.
 	r := in.record
-	isComplete, _, silentFor := in.receiver.state()
-	reply, err := in.queryDecision(ctx)
+	isComplete, _, silentFor := in.receiver.copyState()
+	reply, err := in.queryMoveState(ctx)
 	switch {
 	case ctx.Err() != nil:
 	case reply.Pending && isComplete:
@@ -185,7 +185,7 @@ func (in *incomingMove) pollDecision(ctx context.Context) {
 		if err != nil {
 			reason = fmt.Errorf("node %s has been silent for %s: %s", r.From, in.params.Timing.SilenceTimeout, callFailureText(err))
 		}
-		if (err == nil || silentFor >= in.params.Timing.SilenceTimeout) && in.receiver.closeIfPartial(reason) {
+		if (err == nil || silentFor >= in.params.Timing.SilenceTimeout) && in.receiver.discardIfIncomplete(reason) {
 			in.decide(reason)
 		}
 	case reply.HandedOver:
@@ -199,15 +199,15 @@ func (in *incomingMove) pollDecision(ctx context.Context) {
 		if err != nil {
 			reason = callFailureText(err)
 		}
-		in.progress.setWaiting(fmt.Sprintf("node %s has not reported whether it has handed over %s: %s", r.From, r.Module, reason), forceHint(r.Module, r.To, r.From))
+		in.progress.reportBlocked(fmt.Sprintf("node %s has not reported whether it has handed over %s: %s", r.From, r.Module, reason), forceHint(r.Module, r.To, r.From))
 	}
 }
 
-// queryDecision queries the source node for the state of the move.
+// queryMoveState queries the source node for the state of the move.
 //
 // If the source gives no information, the query goes to the node that now runs the module on SQLite, if any. That node may be the
 // source under a new name, or a node to which the module has moved since.
-func (in *incomingMove) queryDecision(ctx context.Context) (admin.MoveOutcomeReply, error) {
+func (in *incomingMove) queryMoveState(ctx context.Context) (admin.MoveOutcomeReply, error) {
 	r := in.record
 	queryNode := func(node string) (admin.MoveOutcomeReply, error) {
 		ctx, cancel := context.WithTimeout(ctx, in.params.Timing.CallTimeout)
@@ -230,15 +230,15 @@ func (in *incomingMove) queryDecision(ctx context.Context) (admin.MoveOutcomeRep
 	return admin.MoveOutcomeReply{}, err
 }
 
-// anyNodeHasDecision reports whether the source or another node returns any information about the move.
-func (in *incomingMove) anyNodeHasDecision(ctx context.Context) bool {
-	reply, _ := in.queryDecision(ctx) // after an error, reply is the zero value
+// anyNodeReportsMove reports whether the source or another node returns any information about the move.
+func (in *incomingMove) anyNodeReportsMove(ctx context.Context) bool {
+	reply, _ := in.queryMoveState(ctx) // after an error, reply is the zero value
 	return reply != admin.MoveOutcomeReply{}
 }
 
-// takeOver records that this node runs the module, and starts it. If that cannot be recorded, for example on a full disk, it retries
+// takeOverModule records that this node runs the module, and starts it. If that cannot be recorded, for example on a full disk, it retries
 // until the node stops.
-func (in *incomingMove) takeOver() {
+func (in *incomingMove) takeOverModule() {
 	p, r := in.params, in.record
 	in.progress.setStep(admin.MoveStarting)
 	in.progress.logStep("taking")
@@ -254,19 +254,19 @@ func (in *incomingMove) takeOver() {
 		if err == nil {
 			break
 		}
-		if reply, _ := in.queryDecision(in.nodeCtx); reply.RunsModule { // an operator has started the module elsewhere with --force
+		if reply, _ := in.queryMoveState(in.nodeCtx); reply.RunsModule { // an operator has started the module elsewhere with --force
 			in.abort(errStoreReplaced, p.Journal.SetCopyAside)
 			return
 		}
-		in.progress.setWaiting(fmt.Sprintf("node %s cannot take over %s: %s", p.Node.Name, r.Module, errorText(err)), "fix that on node "+p.Node.Name+"; the move then continues")
+		in.progress.reportBlocked(fmt.Sprintf("node %s cannot take over %s: %s", p.Node.Name, r.Module, errorText(err)), "fix that on node "+p.Node.Name+"; the move then continues")
 		if wake.Sleep(in.nodeCtx, p.Timing.PollInterval) != nil {
-			in.removeIfOnlyPrepared()
+			in.discardPreparedModule()
 			return
 		}
 	}
 	in.progress.setStep(admin.MoveStarting)
-	in.progress.auditStep("taken")
-	o := outcome{step: admin.MoveDone, logStep: "started", home: p.Node.Name}
+	in.progress.logAndAuditStep("taken")
+	o := moveOutcome{step: admin.MoveDone, logStep: "started", home: p.Node.Name}
 	if !placed {
 		if err := startModule(in.nodeCtx, p, r.Module); in.nodeCtx.Err() != nil && err != nil {
 			return // the node is stopping, and its next start runs the module
@@ -283,12 +283,12 @@ func (in *incomingMove) takeOver() {
 // file and the move's journal record.
 func (in *incomingMove) abort(reason error, dispose func(id string) error) {
 	r, ctx := in.record, context.WithoutCancel(in.nodeCtx)
-	if in.removeIfOnlyPrepared(); in.receiver.startedModule { // a module that the node's flags started keeps running
+	if in.discardPreparedModule(); in.receiver.startedModule { // a module that the node's flags started keeps running
 		in.params.Modules.Remove(ctx, r.Module)
 		in.params.Modules.AnnounceRemoval(ctx, r.Module)
 	}
 	if dispose != nil {
 		reason = errors.Join(reason, dispose(r.ID))
 	}
-	in.progress.end(outcome{step: admin.MoveFailed, logStep: "dropped", home: r.From, err: reason}, in.releaseModule)
+	in.progress.end(moveOutcome{step: admin.MoveFailed, logStep: "dropped", home: r.From, err: reason}, in.releaseModule)
 }

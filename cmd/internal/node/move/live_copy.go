@@ -29,7 +29,7 @@ const (
 // module serves, until few remain. Then it makes new calls wait, stops the module, and sends the remaining pages.
 type liveCopy struct {
 	*outgoingMove
-	sender *sender
+	sender *pageSender
 	// follower reports the pages that have changed. It is nil if both nodes share the data dir, because nothing is copied then.
 	follower *storage.Follower
 	// sentBytes and sendDuration are totals over all batches so far. Together they give the speed of the copy.
@@ -47,14 +47,14 @@ func (c *liveCopy) run(ctx context.Context) (err error) {
 		defer func() { _ = c.follower.Close() }() // the follower has only read, so no data can be lost
 	}
 	for attempt := 1; ; attempt++ {
-		releaseBackups, err := c.catchUp(ctx)
+		releaseBackups, err := c.copyUntilNearlyDone(ctx)
 		if err != nil {
 			return err
 		}
 		if attempt == 1 {
 			c.progress.logStep("copied")
 		}
-		err = c.holdAndHandOver(ctx)
+		err = c.stopModuleAndHandOver(ctx)
 		releaseBackups()
 		if err == nil || !c.heldSince.IsZero() || status.From(err).Reason != "module_busy" {
 			return err
@@ -68,11 +68,11 @@ func (c *liveCopy) run(ctx context.Context) (err error) {
 	}
 }
 
-// catchUp copies database pages until the module can be stopped for the final copy. That requires that few pages remain, that the
+// copyUntilNearlyDone copies database pages until the module can be stopped for the final copy. That requires that few pages remain, that the
 // target has synced its file, and that no backup is running.
 //
-// On success, new backups wait until the caller calls release. catchUp fails if the module writes faster than its pages can be copied.
-func (c *liveCopy) catchUp(ctx context.Context) (release func(), err error) {
+// On success, new backups wait until the caller calls release. copyUntilNearlyDone fails if the module writes faster than its pages can be copied.
+func (c *liveCopy) copyUntilNearlyDone(ctx context.Context) (release func(), err error) {
 	minRemaining, minRemainingAt := int64(math.MaxInt64), time.Now()
 	for {
 		if err := errors.Join(context.Cause(ctx), c.params.Modules.CheckReady()); err != nil {
@@ -84,17 +84,17 @@ func (c *liveCopy) catchUp(ctx context.Context) (release func(), err error) {
 		}
 		remaining := c.remainingBytes()
 		switch {
-		case remaining > c.holdThreshold() && remaining < minRemaining:
+		case remaining > c.finalCopyThreshold() && remaining < minRemaining:
 			minRemaining, minRemainingAt = remaining, time.Now()
-		case remaining > c.holdThreshold() && time.Since(minRemainingAt) > c.params.Timing.CatchUpTimeout:
+		case remaining > c.finalCopyThreshold() && time.Since(minRemainingAt) > c.params.Timing.CatchUpTimeout:
 			return nil, refusalError("move again when the module has fewer writes, or over a faster network",
 				"module %s changes faster than it can be copied: the uncopied data never fell below %s within %s", c.record.Module, terminal.FormatBytes(minRemaining), c.params.Timing.CatchUpTimeout)
-		case remaining <= c.holdThreshold() && synced:
+		case remaining <= c.finalCopyThreshold() && synced:
 			if release, ok := c.params.HoldBackups(); ok {
 				return release, nil
 			}
 			minRemaining = math.MaxInt64
-			c.progress.setWaiting(fmt.Sprintf("node %s is taking a backup", c.params.Node.Name), "wait: the move continues when the backup has ended")
+			c.progress.reportBlocked(fmt.Sprintf("node %s is taking a backup", c.params.Node.Name), "wait: the move continues when the backup has ended")
 			_ = wake.Sleep(ctx, c.params.Timing.PollInterval/5)
 		}
 	}
@@ -112,7 +112,7 @@ func (c *liveCopy) sendBatch(ctx context.Context) (synced bool, err error) {
 	// Request an fsync on the target when at most minFinalBytes remain. A module that writes as fast as pages are sent may never get
 	// that low. So also request one with every 16th batch, once few enough bytes remain to stop the module.
 	kind, n := admin.MessagePages, int64(len(c.sender.next.Data))
-	if remaining := c.remainingBytes(); remaining <= minFinalBytes || remaining <= c.holdThreshold() && c.sender.next.Seq%(2*maxFinalBytes/batchBytes) == 0 {
+	if remaining := c.remainingBytes(); remaining <= minFinalBytes || remaining <= c.finalCopyThreshold() && c.sender.next.Seq%(2*maxFinalBytes/batchBytes) == 0 {
 		kind = admin.MessageSync
 	}
 	err = c.sender.send(ctx, kind)
@@ -127,8 +127,8 @@ func (c *liveCopy) remainingBytes() (bytes int64) {
 	return bytes
 }
 
-// holdThreshold returns how few bytes must be left to copy before the module is stopped. A faster copy gives a higher threshold.
-func (c *liveCopy) holdThreshold() int64 {
+// finalCopyThreshold returns how few bytes must be left to copy before the module is stopped. A faster copy gives a higher threshold.
+func (c *liveCopy) finalCopyThreshold() int64 {
 	return min(max(int64(float64(c.sentBytes)*float64(finalCopyDuration)/float64(c.sendDuration+1)), minFinalBytes), maxFinalBytes)
 }
 
@@ -139,28 +139,28 @@ func (e *restartFailedError) Error() string {
 	return fmt.Sprintf("%s; the module did not start again, and stays stopped: %s", errorText(e.moveErr), errorText(e.startErr))
 }
 
-// holdAndHandOver stops the module, sends the last database pages, and hands the module over to the target node.
+// stopModuleAndHandOver stops the module, sends the last database pages, and hands the module over to the target node.
 //
 // After an error it restarts the module here. The exception is moves.ErrHandOverUncertain, because the hand-over may then be on disk.
-func (c *liveCopy) holdAndHandOver(ctx context.Context) (err error) {
+func (c *liveCopy) stopModuleAndHandOver(ctx context.Context) (err error) {
 	module := c.record.Module
 	c.progress.setStep(admin.MoveHolding)
 	c.progress.logStep("hold")
-	since, err := c.params.Modules.Hold(ctx, module)
+	since, err := c.params.Modules.PauseAndStop(ctx, module)
 	if err != nil {
 		return err
 	}
 	c.heldSince = since
 	c.progress.logStep("held")
 	if err = c.sendLastPages(); err == nil {
-		err = c.handOver()
+		err = c.handOverModule()
 	}
 	if err == nil || errors.Is(err, moves.ErrHandOverUncertain) {
 		return err
 	}
 	// Start the module even if the node is stopping, so that the waiting calls are served.
 	startErr := c.params.Modules.Start(context.WithoutCancel(ctx), module)
-	if c.recordPause(); startErr != nil {
+	if c.recordCallWaitTime(); startErr != nil {
 		return &restartFailedError{moveErr: err, startErr: startErr}
 	}
 	return err

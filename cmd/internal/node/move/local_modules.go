@@ -93,7 +93,7 @@ func (l *LocalModules) Start(ctx context.Context, module string) error {
 	return l.Control.Start(ctx, module)
 }
 
-func (l *LocalModules) Hold(ctx context.Context, module string) (time.Time, error) {
+func (l *LocalModules) PauseAndStop(ctx context.Context, module string) (time.Time, error) {
 	if _, running := l.State(module); running {
 		db := l.Host.Store(module)
 		// Write a new random ID into the database, so that the cluster can tell the moved file from older copies.
@@ -110,7 +110,7 @@ func (l *LocalModules) Hold(ctx context.Context, module string) (time.Time, erro
 	return l.Host.Hold(ctx, module)
 }
 
-func (l *LocalModules) ReleaseHome(ctx context.Context, module, to string) {
+func (l *LocalModules) ReleaseOwnership(ctx context.Context, module, to string) {
 	l.OnHandOver(module, to)
 	l.Cluster.Release(ctx, module, to)
 }
@@ -132,7 +132,7 @@ func (l *LocalModules) AnnounceRemoval(ctx context.Context, module string) {
 }
 
 func (l *LocalModules) FindOtherInstance(module string) (node string, serves bool) {
-	v, home := l.Cluster.View(), l.LastHome(module)
+	v, home := l.Cluster.View(), l.LastSQLiteNode(module)
 	for _, n := range v.Nodes {
 		m, has := n.Module(module)
 		if !has || n.Name == v.Self.Name {
@@ -146,7 +146,7 @@ func (l *LocalModules) FindOtherInstance(module string) (node string, serves boo
 	return node, false
 }
 
-func (l *LocalModules) LastHome(module string) string {
+func (l *LocalModules) LastSQLiteNode(module string) string {
 	for _, h := range l.Cluster.Homes() {
 		if h.Module == module {
 			return h.Node

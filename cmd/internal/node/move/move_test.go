@@ -110,7 +110,7 @@ func TestOnlyTheSourceMaySend(t *testing.T) {
 		send := func(peer *trust.Peer, change func(*admin.MoveMessage)) status.Code {
 			m := good
 			change(&m)
-			_, err := tc.node("b").target.Receive(t.Context(), peer, m)
+			_, err := tc.node("b").target.ReceiveMessage(t.Context(), peer, m)
 			return status.CodeOf(err)
 		}
 		same := func(*admin.MoveMessage) {}
@@ -177,7 +177,7 @@ func TestFailedSyncProbeDoesNotStopAMove(t *testing.T) {
 		require.Positive(t, plan.PauseMS)
 
 		a.params.Node.DataDir = a.dir
-		_, err = a.source.Begin(t.Context(), plan)
+		_, err = a.source.BeginMove(t.Context(), plan)
 		require.NoError(t, err)
 		tc.requireOnlyHome("b")
 	})
@@ -252,7 +252,7 @@ func TestWithoutFilesAFailedStartChangesNothing(t *testing.T) {
 
 func adopt(n *testNode, o admin.MoveRequest) (admin.MovePlan, error) {
 	o.Module, o.To = module, n.name
-	return Adopt(n.cluster.t.Context(), n.source, n.target, o)
+	return StartOrphanedModule(n.cluster.t.Context(), n.source, n.target, o)
 }
 
 func TestForceWhenTheOtherNodeIsGone(t *testing.T) {

@@ -25,7 +25,7 @@ type outgoingMove struct {
 	params        *Params
 	plan          admin.MovePlan
 	record        moves.Record
-	progress      *progress
+	progress      *moveProgress
 	releaseModule func()
 
 	// nodeCtx ends when the node stops or stopConfirming is called. cancelCtx ends when an operator cancels the move. Cancelling has
@@ -54,8 +54,8 @@ func newOutgoingMove(nodeCtx context.Context, p *Params, plan admin.MovePlan, r 
 	return out
 }
 
-// isUndecided reports whether the move is neither handed over nor aborted yet.
-func (out *outgoingMove) isUndecided() bool {
+// isAbortable reports whether the move is neither handed over nor aborted yet.
+func (out *outgoingMove) isAbortable() bool {
 	select {
 	case <-out.decided:
 		return false
@@ -68,11 +68,11 @@ func (out *outgoingMove) run() {
 	defer close(out.done)
 	defer out.stopConfirming(nil)
 	defer out.cancel(nil)
-	if out.isUndecided() {
-		out.progress.auditStep("begin")
+	if out.isAbortable() {
+		out.progress.logAndAuditStep("begin")
 		err := out.copyAndHandOver()
 		if errors.Is(err, moves.ErrHandOverUncertain) {
-			out.progress.setWaiting(err.Error(), "repair the disk, and restart node "+out.params.Node.Name)
+			out.progress.reportBlocked(err.Error(), "repair the disk, and restart node "+out.params.Node.Name)
 			return
 		}
 		if err != nil {
@@ -88,31 +88,31 @@ func (out *outgoingMove) copyAndHandOver() error {
 	ctx, cancel := context.WithCancelCause(out.cancelCtx)
 	defer cancel(nil)
 	defer context.AfterFunc(out.nodeCtx, func() { cancel(context.Cause(out.nodeCtx)) })()
-	sender := newSender(out.params, out.progress)
+	sender := newPageSender(out.params, out.progress)
 	if _, running := out.params.Modules.State(out.record.Module); running && out.record.Kind != moves.KindNoFiles {
 		return (&liveCopy{outgoingMove: out, sender: sender}).run(ctx)
 	}
 	// This move makes no calls wait. Either the module is already stopped, or it has no SQLite file and can run on both nodes for a
 	// moment.
 	if out.record.Kind != moves.KindNoFiles {
-		if _, err := out.params.Modules.Hold(ctx, out.record.Module); err != nil { // a stopped module's store may still be open
+		if _, err := out.params.Modules.PauseAndStop(ctx, out.record.Module); err != nil { // a stopped module's store may still be open
 			return err
 		}
 	}
 	if out.record.Kind == moves.KindCopy {
-		if err := sender.sendStoppedFile(ctx, out.params.Node.DataDir); err != nil {
+		if err := sender.sendStoppedModuleFile(ctx, out.params.Node.DataDir); err != nil {
 			return err
 		}
 	}
 	if err := sender.send(ctx, admin.MessageLast); err != nil {
 		return err
 	}
-	return out.handOver()
+	return out.handOverModule()
 }
 
-// handOver irrevocably gives the module up to the target node. It records that in the journal, and removes the module from this node.
+// handOverModule irrevocably gives the module up to the target node. It records that in the journal, and removes the module from this node.
 // Call it only after the target has acknowledged all data.
-func (out *outgoingMove) handOver() error {
+func (out *outgoingMove) handOverModule() error {
 	out.progress.logStep("sent")
 	if err := context.Cause(out.cancelCtx); err != nil {
 		return err
@@ -122,12 +122,12 @@ func (out *outgoingMove) handOver() error {
 	if err := out.params.Journal.HandOver(r); err != nil {
 		return err
 	}
-	out.progress.auditStep("given")
+	out.progress.logAndAuditStep("given")
 	out.progress.setStep(admin.MoveHandedOver)
 	if r.Kind != moves.KindNoFiles {
-		out.params.Modules.ReleaseHome(ctx, r.Module, r.To)
+		out.params.Modules.ReleaseOwnership(ctx, r.Module, r.To)
 	}
-	// Signal the decision only after ReleaseHome has withdrawn this node's claim to the module. Otherwise this process could be
+	// Signal the decision only after ReleaseOwnership has withdrawn this node's claim to the module. Otherwise this process could be
 	// suspended with its claim intact while the target starts the module. When it resumed, both nodes would claim the module, and one
 	// would exit.
 	close(out.decided)
@@ -145,7 +145,7 @@ func (out *outgoingMove) abort(reason error) {
 	defer cancel()
 	_, _ = out.params.Peers.Send(ctx, r.To, admin.MoveMessage{ID: r.ID, Module: r.Module, Kind: admin.MessageCancel})
 
-	o := outcome{step: admin.MoveCancelled, logStep: "cancelled", home: self}
+	o := moveOutcome{step: admin.MoveCancelled, logStep: "cancelled", home: self}
 	if _, restartFailed := errors.AsType[*restartFailedError](reason); restartFailed {
 		o.step, o.logStep, o.err, o.hint = admin.MoveFailed, "failed", reason, restartHint(r.Module, self)
 	} else if !errors.Is(context.Cause(out.cancelCtx), errCancelled) {
@@ -171,7 +171,7 @@ func (out *outgoingMove) awaitConfirmation() {
 		call, cancel := context.WithTimeout(ctx, out.params.Timing.CallTimeout)
 		ack, err := out.params.Peers.Send(call, r.To, admin.MoveMessage{ID: r.ID, Module: r.Module, Kind: admin.MessageHandOver})
 		cancel()
-		out.recordPause()
+		out.recordCallWaitTime()
 		if first || err == nil {
 			// Announce that this node no longer has the module. That also repeats the withdrawal of this node's claim to the module,
 			// in case the target missed it.
@@ -190,12 +190,12 @@ func (out *outgoingMove) awaitConfirmation() {
 			out.finish(home, "")
 			return
 		case ctx.Err() == nil:
-			out.progress.setWaiting(fmt.Sprintf("node %s has not confirmed that it has taken over %s: %s", r.To, r.Module, callFailureText(err)), out.unconfirmedHint(err))
+			out.progress.reportBlocked(fmt.Sprintf("node %s has not confirmed that it has taken over %s: %s", r.To, r.Module, callFailureText(err)), out.unconfirmedHint(err))
 			_ = wake.Sleep(out.nodeCtx, out.params.Timing.PollInterval)
 		}
 	}
 	if reason := context.Cause(out.nodeCtx); errors.Is(reason, errOverridden) {
-		out.progress.end(outcome{step: admin.MoveFailed, logStep: "failed", home: out.params.Node.Name, err: reason}, out.releaseModule)
+		out.progress.end(moveOutcome{step: admin.MoveFailed, logStep: "failed", home: out.params.Node.Name, err: reason}, out.releaseModule)
 	}
 }
 
@@ -213,31 +213,31 @@ func (out *outgoingMove) unconfirmedHint(err error) string {
 	}
 }
 
-// finish ends the move once another node, newNode, has taken over the module, and records that in the journal. startError is the
+// finish ends the move once another node, newNode, has taken over the module, and records that in the journal. startFailedError is the
 // reason why that node could not start the module, or "".
-func (out *outgoingMove) finish(home, startError string) {
+func (out *outgoingMove) finish(newNode, startError string) {
 	r := out.record
 	out.progress.logStep("confirmed")
 	if err := out.params.Journal.MarkConfirmed(r.ID); err != nil {
 		out.progress.logger.Warn("the end of a move was not recorded, so the next start contacts the target again", "err", err)
 	}
-	o := outcome{step: admin.MoveDone, logStep: "done", home: home}
+	o := moveOutcome{step: admin.MoveDone, logStep: "done", home: newNode}
 	if startError != "" {
 		o = startFailedOutcome(r, startError)
 	}
 	out.progress.end(o, out.releaseModule)
 }
 
-// recordPause updates the move's status with how long calls have waited so far.
-func (out *outgoingMove) recordPause() {
+// recordCallWaitTime updates the move's status with how long calls have waited so far.
+func (out *outgoingMove) recordCallWaitTime() {
 	if !out.heldSince.IsZero() {
 		out.progress.update(func(m *admin.Move) { m.PauseMS = milliseconds(time.Since(out.heldSince)) })
 	}
 }
 
 // startFailedOutcome returns the outcome of a move whose target has taken the module over, but could not start it.
-func startFailedOutcome(r moves.Record, reason string) outcome {
-	return outcome{
+func startFailedOutcome(r moves.Record, reason string) moveOutcome {
+	return moveOutcome{
 		step: admin.MoveFailed, logStep: "failed", home: r.To, err: fmt.Errorf("node %s has taken over %s, but could not start it: %s", r.To, r.Module, reason),
 		hint: restartHint(r.Module, r.To) + "; or move it back: holon move " + r.Module + " --to " + r.From,
 	}

@@ -55,11 +55,11 @@ type Modules interface {
 	// Start starts a module after Prepare or Hold, and announces it to all nodes. After an error the module belongs to this node, but
 	// is stopped.
 	Start(ctx context.Context, module string) error
-	// Hold makes new calls to a module wait, stops the module and closes its database. The result is the time at which calls began to
+	// PauseAndStop makes new calls to a module wait, stops the module and closes its database. The result is the time at which calls began to
 	// wait. After an error the module serves as before.
-	Hold(ctx context.Context, module string) (since time.Time, err error)
-	// ReleaseHome withdraws this node's exclusive right to run a module on SQLite, so that the target node can run it.
-	ReleaseHome(ctx context.Context, module, to string)
+	PauseAndStop(ctx context.Context, module string) (since time.Time, err error)
+	// ReleaseOwnership withdraws this node's exclusive right to run a module on SQLite, so that the target node can run it.
+	ReleaseOwnership(ctx context.Context, module, to string)
 	// Remove removes a module from the node. If the module is running, Remove stops it first.
 	Remove(ctx context.Context, module string)
 	// AnnounceRemoval notifies all nodes that this node no longer has the module.
@@ -67,8 +67,8 @@ type Modules interface {
 
 	// FindOtherInstance returns another node that has the module now, or "" if there is none. serves is true if calls go to that node.
 	FindOtherInstance(module string) (node string, serves bool)
-	// LastHome returns the last node that ran the module from its SQLite file, or "" if none is known.
-	LastHome(module string) string
+	// LastSQLiteNode returns the last node that ran the module from its SQLite file, or "" if none is known.
+	LastSQLiteNode(module string) string
 }
 
 // Timing holds the timeouts and intervals of a move.

@@ -20,7 +20,7 @@ const (
 
 // estimatePause estimates how long calls to the module will wait during its move. It stores the estimate in plan.PauseMS, and an
 // explanation in plan.PauseBasis.
-func estimatePause(plan *admin.MovePlan, offer admin.MoveOffer, dataDir string, migrates bool) {
+func estimatePause(plan *admin.MovePlan, offer admin.MoveOffer, dataDir string, runsMigrations bool) {
 	switch {
 	case plan.Kind == admin.MoveNoFiles:
 		plan.PauseBasis = "the module starts on the target before it stops on the source"
@@ -29,18 +29,18 @@ func estimatePause(plan *admin.MovePlan, offer admin.MoveOffer, dataDir string, 
 		plan.PauseBasis = "the module is stopped, so no call waits for the move"
 		return
 	}
-	syncMS := measureSyncMS(dataDir)
+	syncMS := measureFsyncMS(dataDir)
 	plan.PauseMS = 10 * math.Ceil((moduleRestartMS+sourceSyncsPerPause*offer.SyncMS+targetSyncsPerPause*syncMS+callsPerPause*offer.CallMS)/10)
 	plan.PauseBasis = fmt.Sprintf("a sync takes %.1f ms on %s and %.1f ms on %s, and a call between them %.1f ms; running calls and a busy machine add to it",
 		offer.SyncMS, offer.From, syncMS, plan.To, offer.CallMS)
-	if migrates {
+	if runsMigrations {
 		plan.PauseBasis += ", and so do the migrations"
 	}
 }
 
-// measureSyncMS returns the median time of three small synced writes in dir, in milliseconds. It returns 0 if a write fails, for
+// measureFsyncMS returns the median time of three small synced writes in dir, in milliseconds. It returns 0 if a write fails, for
 // example on a full disk. The result only serves an estimate, so a failure must not stop a move.
-func measureSyncMS(dir string) float64 {
+func measureFsyncMS(dir string) float64 {
 	f, err := os.CreateTemp(dir, ".sync-*")
 	if err != nil {
 		return 0

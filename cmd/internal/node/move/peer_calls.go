@@ -27,9 +27,9 @@ func RetryWhileNodeStarts(ctx context.Context, call func() error) error {
 	}
 }
 
-// measureCallMS returns how long a call to another node takes, in milliseconds. An error means that no move between the two nodes is
+// measureCallLatencyMS returns how long a call to another node takes, in milliseconds. An error means that no move between the two nodes is
 // possible.
-func measureCallMS(ctx context.Context, p *Params, node string) (float64, error) {
+func measureCallLatencyMS(ctx context.Context, p *Params, node string) (float64, error) {
 	ctx, cancel := context.WithTimeout(ctx, p.Timing.CallTimeout)
 	defer cancel()
 	var startedAt time.Time

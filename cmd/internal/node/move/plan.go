@@ -20,9 +20,9 @@ const (
 	engineNone   = "none"
 )
 
-// buildOffer describes a module on this node: its database engine, migrations and settings. Both nodes of a move build this
+// describeModule describes a module on this node: its database engine, migrations and settings. Both nodes of a move build this
 // description, and the target compares the two.
-func buildOffer(p *Params, module string) (offer admin.MoveOffer, err error) {
+func describeModule(p *Params, module string) (offer admin.MoveOffer, err error) {
 	offer = admin.MoveOffer{
 		Module: module, Release: p.Node.Version, Engine: engineNone, Settings: p.Modules.ModuleSettings(module), NodeSettings: p.NodeSettings,
 		BackedUp: p.HasOnDemandBackup(),
@@ -69,7 +69,7 @@ func localStoreID(p *Params, module string) (string, error) {
 // warnings, or the reason why the move is impossible.
 func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.MovePlan, error) {
 	plan := admin.MovePlan{Module: offer.Module, From: offer.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: offer.Engine, Bytes: offer.Bytes}
-	own, err := buildOffer(p, offer.Module)
+	own, err := describeModule(p, offer.Module)
 	if err == nil {
 		err = checkEngine(ctx, p, offer, own)
 	}

@@ -20,12 +20,12 @@ type Tracker struct {
 	endedTotal *prometheus.CounterVec
 
 	mu     sync.Mutex
-	latest map[string]*progress
+	latest map[string]*moveProgress
 }
 
 // NewTracker returns an empty Tracker, which logs each step of a move to log.
 func NewTracker(log *slog.Logger) *Tracker {
-	return &Tracker{log: log, latest: make(map[string]*progress), endedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
+	return &Tracker{log: log, latest: make(map[string]*moveProgress), endedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_moves_total", Help: "Moves of a module to or from this node that have ended.",
 	}, []string{"module", "outcome"})}
 }
@@ -70,51 +70,51 @@ func (t *Tracker) Collect(ch chan<- prometheus.Metric) {
 }
 
 // track adds a move, which replaces the previous move of the same module.
-func (t *Tracker) track(m admin.Move) *progress {
+func (t *Tracker) track(m admin.Move) *moveProgress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if m.StartedAt.IsZero() {
 		m.StartedAt = time.Now().UTC()
 	}
-	p := &progress{tracker: t, move: m, logger: t.log.With("module", m.Module, "id", m.ID, "from", m.From, "to", m.To)}
+	p := &moveProgress{tracker: t, move: m, logger: t.log.With("module", m.Module, "id", m.ID, "from", m.From, "to", m.To)}
 	t.latest[m.Module] = p
 	return p
 }
 
-// progress updates and logs the status of one move. The tracker's mutex guards the field move.
-type progress struct {
+// moveProgress updates and logs the status of one move. The tracker's mutex guards the field move.
+type moveProgress struct {
 	tracker *Tracker
 	logger  *slog.Logger
 	move    admin.Move
 }
 
-func (p *progress) snapshot() admin.Move {
+func (p *moveProgress) snapshot() admin.Move {
 	p.tracker.mu.Lock()
 	defer p.tracker.mu.Unlock()
 	return p.move
 }
 
-func (p *progress) update(change func(*admin.Move)) {
+func (p *moveProgress) update(change func(*admin.Move)) {
 	p.tracker.mu.Lock()
 	defer p.tracker.mu.Unlock()
 	change(&p.move)
 }
 
 // logStep logs a step of the move. It is called before the next step begins, so that the log shows where a crash happened.
-func (p *progress) logStep(step string, attrs ...any) {
+func (p *moveProgress) logStep(step string, attrs ...any) {
 	p.logger.Info("move", append([]any{"step", step}, attrs...)...)
 }
 
-// auditStep is like logStep, but also writes to the audit log. It is for steps that begin a move or change which node has the module.
-func (p *progress) auditStep(step string) { p.logStep(step, telemetry.AuditKey, "move") }
+// logAndAuditStep is like logStep, but also writes to the audit log. It is for steps that begin a move or change which node has the module.
+func (p *moveProgress) logAndAuditStep(step string) { p.logStep(step, telemetry.AuditKey, "move") }
 
-// setStep sets the move's current step, and clears the problem that setWaiting has set.
-func (p *progress) setStep(step admin.MoveStep) {
+// setStep sets the move's current step, and clears the problem that reportBlocked has set.
+func (p *moveProgress) setStep(step admin.MoveStep) {
 	p.update(func(m *admin.Move) { m.Step, m.Error, m.Hint = step, "", "" })
 }
 
-// setWaiting records why the move cannot continue, with advice for the operator. It logs a warning only when the advice changes.
-func (p *progress) setWaiting(reason, hint string) {
+// reportBlocked records why the move cannot continue, with advice for the operator. It logs a warning only when the advice changes.
+func (p *moveProgress) reportBlocked(reason, hint string) {
 	var sameHint bool
 	p.update(func(m *admin.Move) { sameHint, m.Error, m.Hint = m.Hint == hint, reason, hint })
 	if !sameHint {
@@ -122,8 +122,8 @@ func (p *progress) setWaiting(reason, hint string) {
 	}
 }
 
-// outcome describes how a move has ended.
-type outcome struct {
+// moveOutcome describes how a move has ended.
+type moveOutcome struct {
 	step admin.MoveStep
 	// logStep is the value of the attribute "step" in the last log entry.
 	logStep string
@@ -135,7 +135,7 @@ type outcome struct {
 
 // end finishes a move: it logs the outcome, calls release to unlock the module, and sets the final status. The status changes last,
 // because a client that sees it may begin the next move at once.
-func (p *progress) end(o outcome, release func()) {
+func (p *moveProgress) end(o moveOutcome, release func()) {
 	m, reason := p.snapshot(), ""
 	took := time.Since(m.StartedAt)
 	attrs := []any{"step", o.logStep, telemetry.AuditKey, "move", "home", o.home, "took", took.Round(time.Millisecond).String()}

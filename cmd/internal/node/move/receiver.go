@@ -16,11 +16,11 @@ import (
 	"holon/transport/status"
 )
 
-// receiver applies the numbered messages of one move on the target, each once and in order, until the copy is complete.
-type receiver struct {
+// pageReceiver applies the numbered messages of one move on the target, each once and in order, until the copy is complete.
+type pageReceiver struct {
 	params   *Params
 	record   moves.Record
-	progress *progress
+	progress *moveProgress
 
 	// mu guards the fields below. It is held for the whole time that a message is applied.
 	mu sync.Mutex
@@ -34,14 +34,14 @@ type receiver struct {
 	isComplete bool
 	closeErr   error
 	// startedModule is true if this move has already started the module here, which happens only for a module without an SQLite file.
-	// It does not change after closeIfPartial has returned.
+	// It does not change after discardIfIncomplete has returned.
 	startedModule bool
 }
 
-// apply processes one message from the source node, and ignores a duplicate. An error ends the move.
+// applyMessage processes one message from the source node, and ignores a duplicate. An error ends the move.
 //
 // A message may start the module, and that start must outlast the remote call. So apply takes the node's context.
-func (r *receiver) apply(nodeCtx context.Context, m admin.MoveMessage) error {
+func (r *pageReceiver) applyMessage(nodeCtx context.Context, m admin.MoveMessage) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.closeErr != nil || m.Seq <= r.lastSeq || r.isComplete {
@@ -51,13 +51,13 @@ func (r *receiver) apply(nodeCtx context.Context, m admin.MoveMessage) error {
 	if m.Seq != r.lastSeq+1 {
 		r.closeErr = status.New(status.Malformed, "", "message %d of the move has come after message %d", m.Seq, r.lastSeq)
 	} else if r.closeErr = r.params.Modules.CheckReady(); r.closeErr == nil {
-		r.lastSeq, r.closeErr = m.Seq, r.applyNext(nodeCtx, m)
+		r.lastSeq, r.closeErr = m.Seq, r.applyNextMessage(nodeCtx, m)
 	}
 	return r.closeErr
 }
 
-// applyNext applies the message that is next in order. After the last message it records the copy as complete. The caller holds mu.
-func (r *receiver) applyNext(nodeCtx context.Context, m admin.MoveMessage) error {
+// applyNextMessage applies the message that is next in order. After the last message it records the copy as complete. The caller holds mu.
+func (r *pageReceiver) applyNextMessage(nodeCtx context.Context, m admin.MoveMessage) error {
 	r.progress.setStep(admin.MoveCopying)
 	switch {
 	case r.record.Kind == moves.KindCopy:
@@ -84,7 +84,7 @@ func (r *receiver) applyNext(nodeCtx context.Context, m admin.MoveMessage) error
 	return nil
 }
 
-func (r *receiver) writePages(m admin.MoveMessage) error {
+func (r *pageReceiver) writePages(m admin.MoveMessage) error {
 	first := r.pages == nil
 	if first {
 		file, err := r.params.Journal.CreateIncomingFile(r.record.Module)
@@ -105,16 +105,16 @@ func (r *receiver) writePages(m admin.MoveMessage) error {
 	return nil
 }
 
-// state reports whether the copy is complete, whether any message has arrived, and how long ago the last one did.
-func (r *receiver) state() (isComplete, hasBegun bool, silentFor time.Duration) {
+// copyState reports whether the copy is complete, whether any message has arrived, and how long ago the last one did.
+func (r *pageReceiver) copyState() (isComplete, hasBegun bool, silentFor time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.isComplete, r.lastSeq > 0, time.Since(r.lastMessageAt)
 }
 
-// closeIfPartial deletes a partial copy, and refuses all further messages with reason. If the copy is complete, it does nothing and
+// discardIfIncomplete deletes a partial copy, and refuses all further messages with reason. If the copy is complete, it does nothing and
 // returns false.
-func (r *receiver) closeIfPartial(reason error) bool {
+func (r *pageReceiver) discardIfIncomplete(reason error) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.isComplete {
@@ -127,7 +127,7 @@ func (r *receiver) closeIfPartial(reason error) bool {
 	return true
 }
 
-func (r *receiver) closeFile() {
+func (r *pageReceiver) closeFile() {
 	if r.pages == nil {
 		return
 	}

@@ -14,26 +14,26 @@ import (
 // nodes. The connection interleaves other calls with the message's frames.
 const batchBytes = 1 << 20
 
-// sender sends the numbered messages of one move from the source to the target.
-type sender struct {
+// pageSender sends the numbered messages of one move from the source to the target.
+type pageSender struct {
 	params   *Params
-	progress *progress
+	progress *moveProgress
 	target   string
 	// next collects the database pages for the next message to the target node.
 	next admin.MoveMessage
 }
 
-func newSender(p *Params, progress *progress) *sender {
+func newPageSender(p *Params, progress *moveProgress) *pageSender {
 	m := progress.snapshot()
-	return &sender{params: p, progress: progress, target: m.To, next: admin.MoveMessage{ID: m.ID, Module: m.Module, Seq: 1}}
+	return &pageSender{params: p, progress: progress, target: m.To, next: admin.MoveMessage{ID: m.ID, Module: m.Module, Seq: 1}}
 }
 
-func (s *sender) addPage(number uint32, page []byte) {
+func (s *pageSender) addPage(number uint32, page []byte) {
 	s.next.PageNumbers, s.next.Data = append(s.next.PageNumbers, number), append(s.next.Data, page...)
 }
 
 // readChanges fills the next message with changed pages. It returns last = true if the store is closed and no further pages remain.
-func (s *sender) readChanges(ctx context.Context, f *storage.Follower) (last bool, err error) {
+func (s *pageSender) readChanges(ctx context.Context, f *storage.Follower) (last bool, err error) {
 	err = storage.ReadChanges(ctx, []*storage.Follower{f}, batchBytes, func(all []storage.Changes) error {
 		c := all[0]
 		s.next.PageSize, s.next.PageCount, last = c.PageSize, c.Pages, c.Closed != ""
@@ -45,7 +45,7 @@ func (s *sender) readChanges(ctx context.Context, f *storage.Follower) (last boo
 
 // send sends the message in s.next to the target node. It retries for up to UnreachableTimeout if the target is unreachable. It also
 // retries while the target replies that it is starting the module. Retries are safe, because the target ignores duplicates.
-func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
+func (s *pageSender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 	s.next.Kind = kind
 	var unreachableSince time.Time
 	for {
@@ -61,7 +61,7 @@ func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 			unreachableSince = time.Time{}
 			continue
 		case err == nil:
-			s.markSent()
+			s.finishSentMessage()
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -74,13 +74,13 @@ func (s *sender) send(ctx context.Context, kind admin.MoveMessageKind) error {
 		if time.Since(unreachableSince) >= s.params.Timing.UnreachableTimeout {
 			return refusalError(hint, "node %s could not be reached for %s: %s", s.target, s.params.Timing.UnreachableTimeout, callFailureText(err))
 		}
-		s.progress.setWaiting(fmt.Sprintf("node %s cannot be reached: %s", s.target, callFailureText(err)), hint)
+		s.progress.reportBlocked(fmt.Sprintf("node %s cannot be reached: %s", s.target, callFailureText(err)), hint)
 		_ = wake.Sleep(ctx, s.params.Timing.PollInterval/10)
 	}
 }
 
-// markSent adds the acknowledged message to the move's progress, and resets the buffer for the next one.
-func (s *sender) markSent() {
+// finishSentMessage adds the acknowledged message to the move's progress, and resets the buffer for the next one.
+func (s *pageSender) finishSentMessage() {
 	n, first := int64(len(s.next.Data)), false
 	s.progress.update(func(m *admin.Move) {
 		first = m.CopiedBytes == 0 && n > 0
@@ -93,8 +93,8 @@ func (s *sender) markSent() {
 	s.next.PageNumbers, s.next.Data = s.next.PageNumbers[:0], s.next.Data[:0]
 }
 
-// sendStoppedFile sends all pages of a stopped module's SQLite file. It holds the module's file lock meanwhile.
-func (s *sender) sendStoppedFile(ctx context.Context, dataDir string) error {
+// sendStoppedModuleFile sends all pages of a stopped module's SQLite file. It holds the module's file lock meanwhile.
+func (s *pageSender) sendStoppedModuleFile(ctx context.Context, dataDir string) error {
 	return storage.CutStopped(ctx, dataDir, []string{s.next.Module}, func(_ []*storage.DB, cut *storage.Cut) error {
 		return cut.Snapshots[0].Read(ctx, func(ctx context.Context, db storage.DBTX) error {
 			m := &s.next

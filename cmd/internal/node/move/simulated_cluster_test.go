@@ -182,7 +182,7 @@ func (tc *testCluster) peers(from *testNode) admin.MovePeerClient {
 				return admin.MoveAck{}, noReply(ctx)
 			}
 			tc.write(1)
-			ack, err := n.target.Receive(ctx, peerOf(from.name), m)
+			ack, err := n.target.ReceiveMessage(ctx, peerOf(from.name), m)
 			if tc.reachableNode(from, to) != n || f == replyLost {
 				return admin.MoveAck{}, noReply(ctx)
 			}
@@ -196,7 +196,7 @@ func (tc *testCluster) peers(from *testNode) admin.MovePeerClient {
 			if time.Since(n.booted) < gossipDelay {
 				return admin.MoveOutcomeReply{}, status.New(status.NotFound, "no_such_node", "unknown node")
 			}
-			reply, err := n.source.Query(ctx, q)
+			reply, err := n.source.MoveOutcome(ctx, q)
 			return reply, asRemoteError(err)
 		},
 	}
@@ -211,7 +211,7 @@ func asRemoteError(err error) error {
 
 // expect gets the source's offer and the target's plan, as the node that receives holon move does.
 func (tc *testCluster) expect(from, to string, dryRun bool) (admin.MovePlan, error) {
-	offer, err := tc.node(from).source.Offer(tc.t.Context(), admin.MoveRequest{Module: module, To: to})
+	offer, err := tc.node(from).source.OfferModule(tc.t.Context(), admin.MoveRequest{Module: module, To: to})
 	if err != nil {
 		return admin.MovePlan{}, err
 	}
@@ -220,7 +220,7 @@ func (tc *testCluster) expect(from, to string, dryRun bool) (admin.MovePlan, err
 		tc.ids++
 		e.ID = fmt.Sprint("move-", tc.ids)
 	}
-	return tc.node(to).target.Expect(tc.t.Context(), e)
+	return tc.node(to).target.PrepareMove(tc.t.Context(), e)
 }
 
 // move begins a move, and returns its status on the source a minute later.
@@ -228,7 +228,7 @@ func (tc *testCluster) move(from, to string) admin.Move {
 	tc.t.Helper()
 	plan, err := tc.expect(from, to, false)
 	require.NoError(tc.t, err)
-	_, err = tc.node(from).source.Begin(tc.t.Context(), plan)
+	_, err = tc.node(from).source.BeginMove(tc.t.Context(), plan)
 	require.NoError(tc.t, err)
 	return tc.statusAfterTimeouts(from)
 }

@@ -103,11 +103,11 @@ func (n *testNode) CheckReady() error {
 	return nil
 }
 
-func (n *testNode) CanMove(string) error                        { return nil }
-func (n *testNode) LastHome(string) string                      { return "" }
-func (n *testNode) ModuleSettings(string) map[string]string     { return n.settings }
-func (n *testNode) ReleaseHome(context.Context, string, string) {}
-func (n *testNode) AnnounceRemoval(context.Context, string)     {}
+func (n *testNode) CanMove(string) error                             { return nil }
+func (n *testNode) LastSQLiteNode(string) string                     { return "" }
+func (n *testNode) ModuleSettings(string) map[string]string          { return n.settings }
+func (n *testNode) ReleaseOwnership(context.Context, string, string) {}
+func (n *testNode) AnnounceRemoval(context.Context, string)          {}
 
 func (n *testNode) State(string) (placed, running bool) {
 	n.withLock(func() { placed, running = n.placed, n.running })
@@ -184,7 +184,7 @@ func (n *testNode) checkHome() {
 	}
 }
 
-func (n *testNode) Hold(ctx context.Context, _ string) (since time.Time, err error) {
+func (n *testNode) PauseAndStop(ctx context.Context, _ string) (since time.Time, err error) {
 	n.withLock(func() {
 		if n.failingHolds--; n.failingHolds >= 0 {
 			err = status.New(status.Conflict, "module_busy", "calls have not ended")

@@ -11,13 +11,13 @@ import (
 
 // Source runs the moves of modules away from this node. It accepts moves between Start and Stop.
 type Source struct {
-	params  *Params
-	workers *workers[outgoingMove]
+	params *Params
+	runner *moveRunner[outgoingMove]
 }
 
 // NewSource returns a Source that is not started yet.
 func NewSource(p *Params) *Source {
-	return &Source{params: p, workers: newWorkers[outgoingMove](p.Node.Name)}
+	return &Source{params: p, runner: newMoveRunner[outgoingMove](p.Node.Name)}
 }
 
 // Start makes the Source accept moves. It also resumes each move that a restart interrupted after this node gave the module up, but
@@ -27,10 +27,10 @@ func (s *Source) Start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.workers.start(ctx)
+	s.runner.start(ctx)
 	for _, r := range records.Unfinished().InState(moves.StateHandedOver) {
 		plan := admin.MovePlan{ID: r.ID, Module: r.Module, From: r.From, To: r.To, Kind: admin.MoveKind(r.Kind)}
-		if err := s.launch(plan, r); err != nil {
+		if err := s.launchMove(plan, r); err != nil {
 			return err
 		}
 	}
@@ -39,12 +39,12 @@ func (s *Source) Start(ctx context.Context) error {
 
 // Stop aborts the moves in progress, and waits for them to end. A move that has already paused its module for the final copy is
 // allowed to hand the module over.
-func (s *Source) Stop() { s.workers.stop() }
+func (s *Source) Stop() { s.runner.stop() }
 
-// Offer checks whether a module can leave this node, and returns a description of the module for the target node to check. If the
+// OfferModule checks whether a module can leave this node, and returns a description of the module for the target node to check. If the
 // requested move is already running, the result holds only that move's plan.
-func (s *Source) Offer(ctx context.Context, req admin.MoveRequest) (admin.MoveOffer, error) {
-	if outgoing := s.workers.latest(req.Module); outgoing != nil && !outgoing.progress.snapshot().Step.Ended() {
+func (s *Source) OfferModule(ctx context.Context, req admin.MoveRequest) (admin.MoveOffer, error) {
+	if outgoing := s.runner.latestMove(req.Module); outgoing != nil && !outgoing.progress.snapshot().Step.Ended() {
 		if outgoing.plan.To != req.To {
 			return admin.MoveOffer{}, refusalError("watch or cancel that first: holon move "+req.Module+" --to "+outgoing.plan.To, "module %s is moving to node %s", req.Module, outgoing.plan.To)
 		}
@@ -56,22 +56,22 @@ func (s *Source) Offer(ctx context.Context, req admin.MoveRequest) (admin.MoveOf
 	if err != nil {
 		return admin.MoveOffer{}, err
 	}
-	offer, err := s.checkAndOffer(ctx, req.Module)
+	offer, err := s.checkAndDescribeModule(ctx, req.Module)
 	if release(); err != nil {
 		return offer, toStatusError(s.params.Node.Name, err)
 	}
 	for range 2 { // the first call may have to connect
-		if offer.CallMS, err = measureCallMS(ctx, s.params, req.To); err != nil {
+		if offer.CallMS, err = measureCallLatencyMS(ctx, s.params, req.To); err != nil {
 			return offer, err
 		}
 	}
-	offer.SyncMS = measureSyncMS(s.params.Node.DataDir)
+	offer.SyncMS = measureFsyncMS(s.params.Node.DataDir)
 	return offer, nil
 }
 
-// checkAndOffer checks that the module can leave this node, and describes the module for the target node. It leaves the disk and
+// checkAndDescribeModule checks that the module can leave this node, and describes the module for the target node. It leaves the disk and
 // network latencies in the description unset.
-func (s *Source) checkAndOffer(ctx context.Context, module string) (admin.MoveOffer, error) {
+func (s *Source) checkAndDescribeModule(ctx context.Context, module string) (admin.MoveOffer, error) {
 	p := s.params
 	if err := errors.Join(p.Modules.CanMove(module), p.Modules.CheckReady()); err != nil {
 		return admin.MoveOffer{}, err
@@ -80,7 +80,7 @@ func (s *Source) checkAndOffer(ctx context.Context, module string) (admin.MoveOf
 	if !placed {
 		return admin.MoveOffer{}, refusalError("holon members lists the nodes and their modules", "node %s does not run module %s", p.Node.Name, module)
 	}
-	offer, err := buildOffer(p, module)
+	offer, err := describeModule(p, module)
 	if err == nil && offer.Engine == engineSQLite {
 		err = addFileDetails(ctx, p, &offer)
 	}
@@ -88,11 +88,11 @@ func (s *Source) checkAndOffer(ctx context.Context, module string) (admin.MoveOf
 	return offer, err
 }
 
-// Begin starts moving a module away from this node, in the background. plan must be the result of [Target.Expect] on the receiving
+// BeginMove starts moving a module away from this node, in the background. plan must be the result of [Target.Expect] on the receiving
 // node.
-func (s *Source) Begin(ctx context.Context, plan admin.MovePlan) (admin.MovePlan, error) {
+func (s *Source) BeginMove(ctx context.Context, plan admin.MovePlan) (admin.MovePlan, error) {
 	r := moves.Record{ID: plan.ID, Module: plan.Module, From: s.params.Node.Name, To: plan.To, Kind: moves.Kind(plan.Kind)}
-	offer, err := s.checkAndOffer(ctx, plan.Module)
+	offer, err := s.checkAndDescribeModule(ctx, plan.Module)
 	if err != nil {
 		return plan, toStatusError(s.params.Node.Name, err)
 	}
@@ -100,25 +100,25 @@ func (s *Source) Begin(ctx context.Context, plan admin.MovePlan) (admin.MovePlan
 	if offer.Engine == engineSQLite {
 		r.StoreID, kindMatches = offer.StoreID, r.Kind == moves.KindCopy || r.Kind == moves.KindLock
 	}
-	if last := s.workers.latest(plan.Module); !kindMatches || plan.ID == "" || plan.To == r.From || last != nil && last.plan.ID == plan.ID {
+	if last := s.runner.latestMove(plan.Module); !kindMatches || plan.ID == "" || plan.To == r.From || last != nil && last.plan.ID == plan.ID {
 		return plan, status.New(status.Invalid, "", "this is not the plan of a new move of %s from node %s", plan.Module, r.From)
 	}
-	return plan, s.launch(plan, r)
+	return plan, s.launchMove(plan, r)
 }
 
-// launch runs a move in a new goroutine, and blocks restarts and other moves of the module meanwhile. It serves both new moves and
+// launchMove runs a move in a new goroutine, and blocks restarts and other moves of the module meanwhile. It serves both new moves and
 // moves that resume after a restart.
-func (s *Source) launch(plan admin.MovePlan, r moves.Record) error {
-	if err := s.workers.enter(); err != nil {
+func (s *Source) launchMove(plan admin.MovePlan, r moves.Record) error {
+	if err := s.runner.beginWork(); err != nil {
 		return err
 	}
 	release, err := s.params.ReserveModule(r.Module, "moving")
 	if err != nil {
-		s.workers.leave()
+		s.runner.endWork()
 		return err
 	}
-	outgoing := newOutgoingMove(s.workers.nodeCtx, s.params, plan, r, release)
-	s.workers.spawn(r.Module, outgoing, outgoing.run)
+	outgoing := newOutgoingMove(s.runner.nodeCtx, s.params, plan, r, release)
+	s.runner.spawnMove(r.Module, outgoing, outgoing.run)
 	return nil
 }
 
@@ -126,7 +126,7 @@ func (s *Source) launch(plan admin.MovePlan, r moves.Record) error {
 // and returns the move's status.
 func (s *Source) Cancel(ctx context.Context, req admin.MoveCancelRequest) (admin.Move, error) {
 	for _, m := range s.params.Tracker.All() {
-		outgoing := s.workers.latest(m.Module)
+		outgoing := s.runner.latestMove(m.Module)
 		if outgoing == nil || outgoing.plan.ID != req.ID {
 			continue
 		}
@@ -141,16 +141,16 @@ func (s *Source) Cancel(ctx context.Context, req admin.MoveCancelRequest) (admin
 	return admin.Move{}, status.New(status.NotFound, "no_such_move", "node %s is not the source of a move with the ID %q", s.params.Node.Name, req.ID)
 }
 
-// Query reports whether a move is still in progress, or has handed the module to the target. If neither, it reports whether this node
+// MoveOutcome reports whether a move is still in progress, or has handed the module to the target. If neither, it reports whether this node
 // has the module. It changes nothing, so any node may call it.
-func (s *Source) Query(_ context.Context, q admin.MoveOutcomeRequest) (admin.MoveOutcomeReply, error) {
-	if err := s.workers.enter(); err != nil { // before Start, the cluster has not yet accepted this node's stores
+func (s *Source) MoveOutcome(_ context.Context, q admin.MoveOutcomeRequest) (admin.MoveOutcomeReply, error) {
+	if err := s.runner.beginWork(); err != nil { // before Start, the cluster has not yet accepted this node's stores
 		return admin.MoveOutcomeReply{}, err
 	}
-	defer s.workers.leave()
+	defer s.runner.endWork()
 	// Check the move in memory first, and the journal second. A move writes its hand-over to the journal before it stops being
 	// pending. In the opposite order, a hand-over between the two checks would be missed.
-	if outgoing := s.workers.latest(q.Module); outgoing != nil && outgoing.plan.ID == q.ID && outgoing.isUndecided() {
+	if outgoing := s.runner.latestMove(q.Module); outgoing != nil && outgoing.plan.ID == q.ID && outgoing.isAbortable() {
 		return admin.MoveOutcomeReply{Pending: true}, nil
 	}
 	records, err := s.params.Journal.Records()

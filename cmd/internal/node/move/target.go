@@ -14,13 +14,13 @@ import (
 
 // Target runs the moves of modules to this node. It accepts moves between Start and Stop.
 type Target struct {
-	params  *Params
-	workers *workers[incomingMove]
+	params *Params
+	runner *moveRunner[incomingMove]
 }
 
 // NewTarget returns a Target that is not started yet.
 func NewTarget(p *Params) *Target {
-	return &Target{params: p, workers: newWorkers[incomingMove](p.Node.Name)}
+	return &Target{params: p, runner: newMoveRunner[incomingMove](p.Node.Name)}
 }
 
 // Start makes the Target accept moves. It resumes the moves whose copy was complete before a restart.
@@ -29,11 +29,11 @@ func (t *Target) Start(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	t.workers.start(ctx)
+	t.runner.start(ctx)
 	for _, r := range records.InState(moves.StateCopyComplete) {
 		release, err := t.params.ReserveModule(r.Module, "receiving")
 		if err == nil {
-			err = t.launch(r, 0, release)
+			err = t.launchMove(r, 0, release)
 		}
 		if err != nil {
 			return err
@@ -43,34 +43,34 @@ func (t *Target) Start(ctx context.Context) error {
 }
 
 // Stop deletes partial copies, and cancels any start of a module that is in progress. Complete copies stay for the node's next start.
-func (t *Target) Stop() { t.workers.stop() }
+func (t *Target) Stop() { t.runner.stop() }
 
-// Expect checks whether this node can receive a module, and returns the plan of the move. From then on the Target accepts that move's
+// PrepareMove checks whether this node can receive a module, and returns the plan of the move. From then on the Target accepts that move's
 // messages. If e.ID is empty, the request is a dry run and only returns the plan.
-func (t *Target) Expect(ctx context.Context, e admin.PrepareMoveRequest) (plan admin.MovePlan, err error) {
+func (t *Target) PrepareMove(ctx context.Context, e admin.PrepareMoveRequest) (plan admin.MovePlan, err error) {
 	p, offer := t.params, e.Offer
-	if err := t.workers.enter(); err != nil {
+	if err := t.runner.beginWork(); err != nil {
 		return plan, err
 	}
-	defer t.workers.leave()
-	if incoming := t.workers.latest(offer.Module); incoming != nil {
+	defer t.runner.endWork()
+	if incoming := t.runner.latestMove(offer.Module); incoming != nil {
 		if err := incoming.endIfAbandoned(ctx, e.ID == ""); err != nil {
 			return plan, err
 		}
 	}
-	release, err := reserveAndPrepare(ctx, p, offer.Module)
+	release, err := reserveAndPrepareModule(ctx, p, offer.Module)
 	if err != nil {
 		return plan, err
 	}
 	if plan, err = planMove(ctx, p, offer); err == nil {
-		_, err = measureCallMS(ctx, p, offer.From)
+		_, err = measureCallLatencyMS(ctx, p, offer.From)
 	}
 	if plan.ID = e.ID; err == nil && e.ID != "" {
 		r := moves.Record{ID: e.ID, Module: offer.Module, From: offer.From, To: p.Node.Name, Kind: moves.Kind(plan.Kind)}
 		if r.Kind != moves.KindNoFiles {
 			r.StoreID = offer.StoreID
 		}
-		if err = t.launch(r, offer.Bytes, release); err == nil {
+		if err = t.launchMove(r, offer.Bytes, release); err == nil {
 			return plan, nil
 		}
 	}
@@ -79,9 +79,9 @@ func (t *Target) Expect(ctx context.Context, e admin.PrepareMoveRequest) (plan a
 	return plan, toStatusError(p.Node.Name, err)
 }
 
-// reserveAndPrepare constructs a module that is about to move to this node. It also blocks restarts and other moves of the module,
+// reserveAndPrepareModule constructs a module that is about to move to this node. It also blocks restarts and other moves of the module,
 // until the caller calls release.
-func reserveAndPrepare(ctx context.Context, p *Params, module string) (release func(), err error) {
+func reserveAndPrepareModule(ctx context.Context, p *Params, module string) (release func(), err error) {
 	if err := errors.Join(p.Modules.CanMove(module), p.Modules.CheckReady()); err != nil {
 		return nil, toStatusError(p.Node.Name, err)
 	}
@@ -97,14 +97,14 @@ func reserveAndPrepare(ctx context.Context, p *Params, module string) (release f
 	return nil, toStatusError(p.Node.Name, err)
 }
 
-// launch runs an incoming move in a new goroutine. If launch returns nil, the move calls release at its end. Otherwise the caller must
+// launchMove runs an incoming move in a new goroutine. If launch returns nil, the move calls release at its end. Otherwise the caller must
 // call release.
-func (t *Target) launch(r moves.Record, bytes int64, release func()) error {
-	if err := t.workers.enter(); err != nil {
+func (t *Target) launchMove(r moves.Record, bytes int64, release func()) error {
+	if err := t.runner.beginWork(); err != nil {
 		return err
 	}
-	incoming := newIncomingMove(t.workers.nodeCtx, t.params, r, bytes, release)
-	t.workers.spawn(r.Module, incoming, func() {
+	incoming := newIncomingMove(t.runner.nodeCtx, t.params, r, bytes, release)
+	t.runner.spawnMove(r.Module, incoming, func() {
 		if incoming.run(); !incoming.tookOver || incoming.startError != "" {
 			return
 		}
@@ -117,13 +117,13 @@ func (t *Target) launch(r moves.Record, bytes int64, release func()) error {
 	return nil
 }
 
-// Receive handles a message from the source of a move. peer is the sender's authenticated identity.
-func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMessage) (admin.MoveAck, error) {
-	if err := t.workers.enter(); err != nil {
+// ReceiveMessage handles a message from the source of a move. peer is the sender's authenticated identity.
+func (t *Target) ReceiveMessage(ctx context.Context, peer *trust.Peer, m admin.MoveMessage) (admin.MoveAck, error) {
+	if err := t.runner.beginWork(); err != nil {
 		return admin.MoveAck{}, err
 	}
-	defer t.workers.leave()
-	incoming := t.workers.latest(m.Module)
+	defer t.runner.endWork()
+	incoming := t.runner.latestMove(m.Module)
 	if incoming == nil || incoming.record.ID != m.ID {
 		return t.replyFromJournal(m)
 	}
@@ -144,12 +144,12 @@ func (t *Target) Receive(ctx context.Context, peer *trust.Peer, m admin.MoveMess
 // receiveInBackground handles a message that starts the module, in a new goroutine. If the start is too slow for the remote call's
 // timeout, the reply has Starting set. The source node then repeats the message.
 func (t *Target) receiveInBackground(ctx context.Context, incoming *incomingMove, m admin.MoveMessage) (admin.MoveAck, error) {
-	if err := t.workers.enter(); err != nil {
+	if err := t.runner.beginWork(); err != nil {
 		return admin.MoveAck{}, err
 	}
 	result := make(chan error, 1)
 	go func() {
-		defer t.workers.leave()
+		defer t.runner.endWork()
 		_, err := incoming.handleMessage(ctx, m)
 		result <- err
 	}()

@@ -31,8 +31,8 @@ const Redirect = "http.redirect"
 // maxRedirectConns limits the open connections of the redirect port. Each carries one short request.
 const maxRedirectConns = 256
 
-// Server is the HTTP server of one of a node's secondary ports: admin, health, or the redirect to HTTPS.
-type Server struct {
+// SecondaryPort is the HTTP server of one of a node's secondary ports: admin, health, or the redirect to HTTPS.
+type SecondaryPort struct {
 	opener     *Opener
 	name, addr string
 	// web is nil if the port is not configured.
@@ -41,29 +41,29 @@ type Server struct {
 	recordAddr func(addr string) error
 }
 
-// Admin returns the server of the admin port, not yet started. Once the port is open, the server passes its address to recordAddr, so
+// NewAdminPort returns the server of the admin port, not yet started. Once the port is open, the server passes its address to recordAddr, so
 // that CLI commands can find the node.
-func (o *Opener) Admin(h http.Handler, recordAddr func(addr string) error) *Server {
-	return &Server{opener: o, name: "admin", addr: o.Settings.Config.Admin.Addr, web: web.NewServer(h, adminLimits(), o.Log), recordAddr: recordAddr}
+func (o *Opener) NewAdminPort(h http.Handler, recordAddr func(addr string) error) *SecondaryPort {
+	return &SecondaryPort{opener: o, name: "admin", addr: o.Settings.Config.Admin.Addr, web: web.NewServer(h, adminLimits(), o.Log), recordAddr: recordAddr}
 }
 
-// Health returns the health port. The port opens only if it has a configured address or an inherited socket.
-func (o *Opener) Health(h http.Handler) *Server {
-	s := &Server{opener: o, name: "health", addr: o.Settings.Config.Health.Addr}
+// NewHealthPort returns the health port. The port opens only if it has a configured address or an inherited socket.
+func (o *Opener) NewHealthPort(h http.Handler) *SecondaryPort {
+	s := &SecondaryPort{opener: o, name: "health", addr: o.Settings.Config.Health.Addr}
 	if s.addr != "" || len(o.Sockets[s.name]) > 0 {
 		s.web = web.NewServer(h, healthLimits(), o.Log)
 	}
 	return s
 }
 
-// Redirect returns the server that redirects plain HTTP to HTTPS. It uses a stricter version of the public port's limits. The server
+// NewRedirectPort returns the server that redirects plain HTTP to HTTPS. It uses a stricter version of the public port's limits. The server
 // does nothing if h is nil, or if the port has neither a configured address nor an inherited socket.
-func (o *Opener) Redirect(h http.Handler, l web.Limits) *Server {
-	s := &Server{opener: o, name: Redirect, addr: o.Settings.Config.HTTP.Redirect.Addr}
+func (o *Opener) NewRedirectPort(h http.Handler, limits web.Limits) *SecondaryPort {
+	s := &SecondaryPort{opener: o, name: Redirect, addr: o.Settings.Config.HTTP.Redirect.Addr}
 	if h != nil && o.redirectConfigured() {
-		l.MaxConns, l.HTTP2 = min(l.MaxConns, maxRedirectConns), web.HTTP2Never
-		l.IdleGrace /= 2 // a client that has just connected still gets its response within the step's stop timeout of one second
-		s.web = web.NewServer(h, l, o.Log)
+		limits.MaxConns, limits.HTTP2 = min(limits.MaxConns, maxRedirectConns), web.HTTP2Never
+		limits.IdleGrace /= 2 // a client that has just connected still gets its response within the step's stop timeout of one second
+		s.web = web.NewServer(h, limits, o.Log)
 	}
 	return s
 }
@@ -73,11 +73,11 @@ func (o *Opener) redirectConfigured() bool {
 }
 
 // Start opens the port and begins to serve. It does nothing if the port is not configured.
-func (s *Server) Start(ctx context.Context) error {
+func (s *SecondaryPort) Start(ctx context.Context) error {
 	if s.web == nil {
 		return nil
 	}
-	all, err := s.opener.listeners(ctx, s.name, s.addr)
+	all, err := s.opener.inheritOrListen(ctx, s.name, s.addr)
 	if err != nil {
 		return err
 	}
@@ -95,7 +95,7 @@ func (s *Server) Start(ctx context.Context) error {
 
 // Stop closes the port, and waits for running requests until ctx ends. A longer request, such as a CPU profile, is cut off without an
 // error.
-func (s *Server) Stop(ctx context.Context) error {
+func (s *SecondaryPort) Stop(ctx context.Context) error {
 	if s.web == nil {
 		return nil
 	}

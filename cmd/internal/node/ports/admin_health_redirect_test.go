@@ -26,7 +26,7 @@ func TestRedirectStops(t *testing.T) {
 	o.Settings.Config.HTTP.Redirect.Addr = "127.0.0.1:0"
 	limits := web.DefaultLimits()
 	limits.IdleGrace = time.Minute
-	s := o.Redirect(http.RedirectHandler("https://shop.example.com/", http.StatusPermanentRedirect), limits)
+	s := o.NewRedirectPort(http.RedirectHandler("https://shop.example.com/", http.StatusPermanentRedirect), limits)
 	require.NoError(t, s.Start(t.Context()))
 	dial := func() (net.Conn, error) {
 		return new(net.Dialer).DialContext(t.Context(), "tcp", o.Ports.All()[Redirect])

@@ -18,7 +18,7 @@ import (
 )
 
 // If a default port is in use, the node tries the port PortStride higher, and so on, up to maxPortTries ports. The gap keeps the
-// different ports of one node next to each other. NearbySeeds returns the first nearbyPortCount of these alternatives.
+// different ports of one node next to each other. AlternateLocalSeeds returns the first nearbyPortCount of these alternatives.
 const (
 	PortStride      = 10
 	maxPortTries    = 100
@@ -88,11 +88,11 @@ func seedsIncludeSelf(s *settings.Settings) bool {
 	})
 }
 
-// NearbySeeds returns further local addresses at which to search for peers, if --join lists this node's own address.
+// AlternateLocalSeeds returns further local addresses at which to search for peers, if --join lists this node's own address.
 //
 // That address may have been meant for a second node on this machine. If the second node starts later, it finds its port in use and
 // takes one of the returned addresses.
-func NearbySeeds(s *settings.Settings) (addrs []string) {
+func AlternateLocalSeeds(s *settings.Settings) (addrs []string) {
 	if !seedsIncludeSelf(s) || s.Config.Gossip.AdvertisePort != 0 {
 		return nil
 	}

@@ -13,24 +13,24 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// Sockets are the listening sockets that a service manager has passed to the process, by port name. A port may have several addresses,
+// InheritedSockets are the listening sockets that a service manager has passed to the process, by port name. A port may have several addresses,
 // with one socket each.
 //
 // The sockets outlive the process. Connections that arrive during a restart wait in them instead of being refused.
-type Sockets map[string][]net.Listener
+type InheritedSockets map[string][]net.Listener
 
 // socketNames lists the ports that can use a socket from the service manager. If none of the passed sockets has such a name, all of
 // them go to the "http" port.
 var socketNames = []string{"http", "admin", "health", Redirect}
 
 // InheritSockets returns the sockets that the variable LISTEN_FDS passes (sd_listen_fds(3)), named by LISTEN_FDNAMES.
-func InheritSockets() (Sockets, error) {
-	return takeSockets(activation.Files(true))
+func InheritSockets() (InheritedSockets, error) {
+	return socketsFromFiles(activation.Files(true))
 }
 
-// takeSockets converts the files to listeners and closes the files. It fails if a file is no listening socket or has an unknown name.
-func takeSockets(files []*os.File) (Sockets, error) {
-	taken := make(Sockets)
+// socketsFromFiles converts the files to listeners and closes the files. It fails if a file is no listening socket or has an unknown name.
+func socketsFromFiles(files []*os.File) (InheritedSockets, error) {
+	taken := make(InheritedSockets)
 	named := slices.ContainsFunc(files, func(f *os.File) bool { return slices.Contains(socketNames, f.Name()) })
 	for _, f := range files {
 		name := f.Name()
@@ -54,9 +54,9 @@ func takeSockets(files []*os.File) (Sockets, error) {
 	return taken, nil
 }
 
-// Copy duplicates all sockets. Closing the duplicates leaves the originals open.
-func (s Sockets) Copy() (Sockets, error) {
-	copies := make(Sockets, len(s))
+// Duplicate duplicates all sockets. Closing the duplicates leaves the originals open.
+func (s InheritedSockets) Duplicate() (InheritedSockets, error) {
+	copies := make(InheritedSockets, len(s))
 	for name, all := range s {
 		for _, ln := range all {
 			duplicate, err := duplicateListener(ln)
@@ -79,14 +79,14 @@ func duplicateListener(ln net.Listener) (net.Listener, error) {
 }
 
 // take removes a port's sockets from s and returns them.
-func (s Sockets) take(name string) []net.Listener {
+func (s InheritedSockets) take(name string) []net.Listener {
 	all := s[name]
 	delete(s, name)
 	return all
 }
 
-// checkAllTaken returns an error if a socket is left that no port has taken. Clients that connect to such a socket would wait forever.
-func (s Sockets) checkAllTaken() error {
+// checkNoneUnused returns an error if a socket is left that no port has taken. Clients that connect to such a socket would wait forever.
+func (s InheritedSockets) checkNoneUnused() error {
 	for name := range s {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the service manager passed a socket for the %s port (LISTEN_FDS), but this node has no such port", name),
 			Next: "remove the socket, or let the node open that port (run the gateway for http, with TLS for http.redirect; set --health-addr for health)"}
@@ -95,7 +95,7 @@ func (s Sockets) checkAllTaken() error {
 }
 
 // Close closes the sockets that no port has taken, and empties s.
-func (s Sockets) Close() error {
+func (s InheritedSockets) Close() error {
 	var errs []error
 	for _, all := range s {
 		for _, ln := range all {

@@ -35,7 +35,7 @@ func TestTakeSockets(t *testing.T) {
 		"no listener":  {[]*os.File{read}, "cannot listen"},
 	} {
 		t.Run(name, func(t *testing.T) {
-			_, err := takeSockets(c.files)
+			_, err := socketsFromFiles(c.files)
 			require.ErrorContains(t, err, c.want)
 			_, code := exit.Explain(err)
 			require.Equal(t, exit.Config, code)
@@ -45,15 +45,15 @@ func TestTakeSockets(t *testing.T) {
 		{file("holon.socket")}, {file("holon.socket"), file("holon.socket")}, // systemd's default name for a socket
 		{file("http"), file("http"), file("http")},
 	} {
-		all, err := takeSockets(files)
+		all, err := socketsFromFiles(files)
 		require.NoError(t, err)
-		copies, err := all.Copy()
+		copies, err := all.Duplicate()
 		require.NoError(t, err)
 		require.Len(t, copies["http"], len(files))
 		require.NoError(t, copies.Close())
 		http := all.take("http")
 		require.Len(t, http, len(files))
-		require.NoError(t, all.checkAllTaken())
-		require.NoError(t, Sockets{"http": http}.Close())
+		require.NoError(t, all.checkNoneUnused())
+		require.NoError(t, InheritedSockets{"http": http}.Close())
 	}
 }

@@ -19,12 +19,12 @@ const minPublicConns = 64
 // otherwise use up the file descriptors that the node needs. Further connections wait in the socket's queue.
 //
 // The node keeps reservedFiles descriptors for itself, plus otherFiles.
-func publicConnLimit(log *slog.Logger, configured, reserved int) (int, error) {
+func publicConnLimit(log *slog.Logger, configured, otherFiles int) (int, error) {
 	files, err := openFileLimit()
 	if err != nil {
 		return 0, err
 	}
-	return fitConnsToFileLimit(log, configured, files, uint64(reserved)+reservedFiles)
+	return fitConnsToFileLimit(log, configured, files, uint64(otherFiles)+reservedFiles)
 }
 
 // openFileLimit returns the process's limit of open files. The Go runtime has already raised it to the hard limit.
@@ -52,16 +52,16 @@ func GatewayConnLimit() (int, error) {
 
 // fitConnsToFileLimit lowers the configured number of connections, so that reserved of the process's fileLimit descriptors stay free.
 // It logs a warning if it lowers the number, and fails if it would have to go below minPublicConns.
-func fitConnsToFileLimit(log *slog.Logger, configured int, files, reserved uint64) (int, error) {
-	if files >= uint64(configured)+reserved {
+func fitConnsToFileLimit(log *slog.Logger, configured int, fileLimit, reserved uint64) (int, error) {
+	if fileLimit >= uint64(configured)+reserved {
 		return configured, nil
 	}
-	if files < reserved+minPublicConns {
+	if fileLimit < reserved+minPublicConns {
 		return 0, exit.Errorf("raise it: ulimit -n 65536   (LimitNOFILE= in a systemd unit)",
-			"the process may open %d files, but this node needs at least %d", files, reserved+minPublicConns)
+			"the process may open %d files, but this node needs at least %d", fileLimit, reserved+minPublicConns)
 	}
-	allowed := int(files - reserved)
+	allowed := int(fileLimit - reserved)
 	log.Warn("fewer connections than configured, because the process may not open more files", "connections", allowed,
-		"gateway.max_connections", configured, "open_files_limit", files, "hint", "ulimit -n, or LimitNOFILE= in a systemd unit")
+		"gateway.max_connections", configured, "open_files_limit", fileLimit, "hint", "ulimit -n, or LimitNOFILE= in a systemd unit")
 	return allowed, nil
 }

@@ -18,7 +18,7 @@ import (
 type Opener struct {
 	Settings *settings.Settings
 	// Sockets are the sockets from the service manager. They take precedence over the addresses in the settings.
-	Sockets Sockets
+	Sockets InheritedSockets
 	// Ports records the address of each port that has opened.
 	Ports *modules.Ports
 	// Fail stops the node with an error.
@@ -32,8 +32,8 @@ func (o *Opener) FailureHandler(name string) func(error) {
 	return func(err error) { o.Fail(fmt.Errorf("the %s port failed: %w", name, err)) }
 }
 
-// listeners returns the inherited sockets of the named port. If there are none, it opens addr.
-func (o *Opener) listeners(ctx context.Context, name, addr string) ([]net.Listener, error) {
+// inheritOrListen returns the inherited sockets of the named port. If there are none, it opens addr.
+func (o *Opener) inheritOrListen(ctx context.Context, name, addr string) ([]net.Listener, error) {
 	all := o.Sockets.take(name)
 	if len(all) == 0 {
 		ln, err := o.OpenPort(ctx, name, addr)

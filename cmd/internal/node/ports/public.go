@@ -11,8 +11,8 @@ import (
 	"holon/transport/web"
 )
 
-// Public is the port of the public API. On a node without a gateway it stays closed, and its methods do nothing.
-type Public struct {
+// PublicPort is the port of the public API. On a node without a gateway it stays closed, and its methods do nothing.
+type PublicPort struct {
 	opener    *Opener
 	server    *web.Server
 	limits    web.Limits
@@ -20,21 +20,21 @@ type Public struct {
 	listeners []net.Listener
 	// redirectFiles is the number of file descriptors reserved for the redirect port.
 	redirectFiles int
-	// warnedOfFiles is true once CheckOpenFiles has logged its warning.
+	// warnedOfFiles is true once WarnIfShortOfFiles has logged its warning.
 	warnedOfFiles bool
 }
 
-// Public creates the port of the public API, without opening it. api is nil on a node without a gateway. If necessary, the connection
+// NewPublicPort creates the port of the public API, without opening it. api is nil on a node without a gateway. If necessary, the connection
 // limit is lowered to leave moduleFiles file descriptors for the modules.
-func (o *Opener) Public(api *web.API, limits web.Limits, tlsConfig *tls.Config, reserved int) (_ *Public, err error) {
-	p := &Public{opener: o, hasTLS: tlsConfig != nil}
+func (o *Opener) NewPublicPort(api *web.API, limits web.Limits, tlsConfig *tls.Config, moduleFiles int) (_ *PublicPort, err error) {
+	p := &PublicPort{opener: o, hasTLS: tlsConfig != nil}
 	if api == nil {
 		return p, nil
 	}
 	if o.redirectConfigured() {
 		p.redirectFiles = maxRedirectConns
 	}
-	if limits.MaxConns, err = publicConnLimit(o.Log, limits.MaxConns, reserved+p.redirectFiles); err != nil {
+	if limits.MaxConns, err = publicConnLimit(o.Log, limits.MaxConns, moduleFiles+p.redirectFiles); err != nil {
 		return nil, err
 	}
 	p.server, p.limits = web.NewServer(api, limits, o.Log), limits
@@ -44,14 +44,14 @@ func (o *Opener) Public(api *web.API, limits web.Limits, tlsConfig *tls.Config, 
 	return p, nil
 }
 
-// CheckOpenFiles logs a warning if clients' connections could leave the modules with fewer than moduleFiles file descriptors. It warns
+// WarnIfShortOfFiles logs a warning if clients' connections could leave the modules with fewer than moduleFiles file descriptors. It warns
 // only once.
-func (p *Public) CheckOpenFiles(reserved int) {
+func (p *PublicPort) WarnIfShortOfFiles(moduleFiles int) {
 	if p.server == nil || p.warnedOfFiles {
 		return
 	}
 	// The error can be ignored: allowed is then 0, which causes the warning.
-	if allowed, _ := publicConnLimit(slog.New(slog.DiscardHandler), p.limits.MaxConns, reserved+p.redirectFiles); allowed < p.limits.MaxConns {
+	if allowed, _ := publicConnLimit(slog.New(slog.DiscardHandler), p.limits.MaxConns, moduleFiles+p.redirectFiles); allowed < p.limits.MaxConns {
 		p.warnedOfFiles = true
 		p.opener.Log.Warn("a module has moved here, and may run out of open files while the gateway has all its connections",
 			"connections", p.limits.MaxConns, "hint", "restart this node, best with a higher ulimit -n, or LimitNOFILE= in a systemd unit")
@@ -59,13 +59,13 @@ func (p *Public) CheckOpenFiles(reserved int) {
 }
 
 // Limits returns the limits that apply to the public API.
-func (p *Public) Limits() web.Limits { return p.limits }
+func (p *PublicPort) Limits() web.Limits { return p.limits }
 
 // Server returns the HTTP server, or nil if the node has no gateway.
-func (p *Public) Server() *web.Server { return p.server }
+func (p *PublicPort) Server() *web.Server { return p.server }
 
-// InFlight returns the number of running requests.
-func (p *Public) InFlight() int {
+// RequestsInFlight returns the number of running requests.
+func (p *PublicPort) RequestsInFlight() int {
 	if p.server == nil {
 		return 0
 	}
@@ -73,10 +73,10 @@ func (p *Public) InFlight() int {
 }
 
 // Addr returns the port's first address, or "" before Listen.
-func (p *Public) Addr() string { return p.opener.Ports.All()["http"] }
+func (p *PublicPort) Addr() string { return p.opener.Ports.All()["http"] }
 
 // Scheme returns "https" if the port has TLS, and otherwise "http".
-func (p *Public) Scheme() string {
+func (p *PublicPort) Scheme() string {
 	if p.hasTLS {
 		return "https"
 	}
@@ -87,15 +87,15 @@ func (p *Public) Scheme() string {
 // early if the port is in use.
 //
 // Listen also fails if a socket from the service manager is still unused. So start the admin, health and redirect ports first.
-func (p *Public) Listen(ctx context.Context) (err error) {
+func (p *PublicPort) Listen(ctx context.Context) (err error) {
 	if p.server != nil {
-		p.listeners, err = p.opener.listeners(ctx, "http", p.opener.Settings.Config.HTTP.Addr)
+		p.listeners, err = p.opener.inheritOrListen(ctx, "http", p.opener.Settings.Config.HTTP.Addr)
 	}
-	return errors.Join(err, p.opener.Sockets.checkAllTaken())
+	return errors.Join(err, p.opener.Sockets.checkNoneUnused())
 }
 
 // Close closes the listeners. That is only needed if the start failed before Serve, because the server closes its listeners itself.
-func (p *Public) Close(context.Context) error {
+func (p *PublicPort) Close(context.Context) error {
 	var errs []error
 	for _, ln := range p.listeners {
 		if err := ln.Close(); !errors.Is(err, net.ErrClosed) {
@@ -106,7 +106,7 @@ func (p *Public) Close(context.Context) error {
 }
 
 // Serve begins to accept connections, and returns immediately.
-func (p *Public) Serve(context.Context) error {
+func (p *PublicPort) Serve(context.Context) error {
 	for _, ln := range p.listeners {
 		p.server.Start(ln, p.opener.FailureHandler("http"))
 	}
@@ -114,7 +114,7 @@ func (p *Public) Serve(context.Context) error {
 }
 
 // DisableKeepAlive makes every further response close its connection, so that clients reconnect, possibly to another node.
-func (p *Public) DisableKeepAlive() {
+func (p *PublicPort) DisableKeepAlive() {
 	if p.server != nil {
 		p.server.StartDrain()
 	}
@@ -122,7 +122,7 @@ func (p *Public) DisableKeepAlive() {
 
 // Drain stops accepting connections, and waits up to drainTimeout for running requests. Requests that take longer are cut off. That is
 // logged but is no error, because a download may take an hour.
-func (p *Public) Drain(ctx context.Context) error {
+func (p *PublicPort) Drain(ctx context.Context) error {
 	if p.server == nil {
 		return nil
 	}

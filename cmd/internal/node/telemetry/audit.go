@@ -24,8 +24,8 @@ const (
 	maxRotatedAuditFiles = 5
 )
 
-// Audit is a node's audit log, a file of JSON lines in the node's folder. Entries before Open and after Close are dropped.
-type Audit struct {
+// AuditLog is a node's audit log, a file of JSON lines in the node's folder. Entries before Open and after Close are dropped.
+type AuditLog struct {
 	// log formats the entries and calls Write. It is nil while the audit log is closed.
 	log atomic.Pointer[slog.JSONHandler]
 
@@ -36,7 +36,7 @@ type Audit struct {
 }
 
 // Open opens the audit file in folder, and begins to record entries.
-func (a *Audit) Open(folder string) error {
+func (a *AuditLog) Open(folder string) error {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	a.path = filepath.Join(folder, AuditFile)
@@ -48,7 +48,7 @@ func (a *Audit) Open(folder string) error {
 }
 
 // reopen opens the file for appending, and creates it if necessary. The caller holds mu.
-func (a *Audit) reopen() error {
+func (a *AuditLog) reopen() error {
 	f, err := os.OpenFile(a.path, os.O_CREATE|os.O_APPEND|os.O_WRONLY, 0o600)
 	if err != nil {
 		return err
@@ -62,7 +62,7 @@ func (a *Audit) reopen() error {
 }
 
 // Close stops recording entries and closes the file.
-func (a *Audit) Close() error {
+func (a *AuditLog) Close() error {
 	a.log.Store(nil)
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -73,7 +73,7 @@ func (a *Audit) Close() error {
 }
 
 // Write appends one formatted entry. It first rotates the file if the entry would not fit.
-func (a *Audit) Write(record []byte) (int, error) {
+func (a *AuditLog) Write(record []byte) (int, error) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	if a.file == nil { // the last rotation could not open a new file
@@ -92,7 +92,7 @@ func (a *Audit) Write(record []byte) (int, error) {
 }
 
 // rotate renames the file to audit.jsonl.1, shifts the older files by one, and opens a new file. The caller holds mu.
-func (a *Audit) rotate() error {
+func (a *AuditLog) rotate() error {
 	err := a.file.Close()
 	a.file = nil
 	for n := maxRotatedAuditFiles; n > 0; n-- {
@@ -110,7 +110,7 @@ func (a *Audit) rotate() error {
 // AuditHandler is a slog.Handler that also writes entries with [AuditKey] to the audit log.
 type AuditHandler struct {
 	slog.Handler
-	Audit *Audit
+	Audit *AuditLog
 	// attrs are the attributes from WithAttrs, which a slog.Record does not contain.
 	attrs []slog.Attr
 }

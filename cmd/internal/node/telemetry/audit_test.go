@@ -14,7 +14,7 @@ import (
 func TestAuditLog(t *testing.T) {
 	t.Parallel()
 	var shown strings.Builder
-	audit, dir := new(Audit), t.TempDir()
+	audit, dir := new(AuditLog), t.TempDir()
 	log := slog.New(AuditHandler{Handler: slog.NewTextHandler(&shown, &slog.HandlerOptions{Level: slog.LevelError}), Audit: audit}).With("node", "n1")
 	log.Info("early", AuditKey, "join")
 	require.NoError(t, audit.Open(dir))

@@ -52,9 +52,9 @@ func (w stdLogWriter) Write(message []byte) (int, error) {
 // otelGlobalPackage is the import path of the package that implements OpenTelemetry's default tracer provider and propagator.
 const otelGlobalPackage = "go.opentelemetry.io/otel/internal/global"
 
-// SetGlobals connects otel.Tracer to the node's traces, and makes instrumented clients send the traceparent header. It does not
+// SetOtelGlobals connects otel.Tracer to the node's traces, and makes instrumented clients send the traceparent header. It does not
 // replace a provider or propagator that the program has set.
-func (t Traces) SetGlobals() {
+func (t TraceExporter) SetOtelGlobals() {
 	if hasLibraryType(otel.GetTextMapPropagator(), otelGlobalPackage, "") {
 		otel.SetTextMapPropagator(propagation.TraceContext{})
 	}
@@ -75,7 +75,7 @@ func (t Traces) SetGlobals() {
 type delegatingProvider struct {
 	embedded.TracerProvider
 
-	traces atomic.Pointer[Traces]
+	traces atomic.Pointer[TraceExporter]
 }
 
 var globalProvider delegatingProvider

@@ -49,15 +49,15 @@ func newTracerProvider(ctx context.Context, n modules.Node, endpointURL string, 
 }
 
 // throttledErrorHandler logs export errors at most once a minute, so that an unreachable collector does not flood the log.
-func (t Traces) throttledErrorHandler() otel.ErrorHandler {
+func (t TraceExporter) throttledErrorHandler() otel.ErrorHandler {
 	throttle := rate.Sometimes{First: 1, Interval: time.Minute}
 	return otel.ErrorHandlerFunc(func(err error) {
 		throttle.Do(func() { t.log.Warn("traces not delivered", "err", t.redactor.Replace(err.Error())) })
 	})
 }
 
-// Traces exports a node's spans to an OpenTelemetry collector. In the zero value, tracing is off.
-type Traces struct {
+// TraceExporter exports a node's spans to an OpenTelemetry collector. In the zero value, tracing is off.
+type TraceExporter struct {
 	provider *sdk.TracerProvider
 	log      *slog.Logger
 	// Endpoint is the collector's URL, without credentials.
@@ -66,8 +66,8 @@ type Traces struct {
 	redactor *strings.Replacer
 }
 
-// NewTraces enables tracing if the OTEL variables in env name a collector. An invalid variable causes a warning, never an error.
-func NewTraces(ctx context.Context, n modules.Node, env []string, log *slog.Logger) Traces {
+// NewTraceExporter enables tracing if the OTEL variables in env name a collector. An invalid variable causes a warning, never an error.
+func NewTraceExporter(ctx context.Context, n modules.Node, env []string, log *slog.Logger) TraceExporter {
 	v := &otelEnv{env: env}
 	defer func() {
 		for _, w := range v.warnings {
@@ -76,21 +76,21 @@ func NewTraces(ctx context.Context, n modules.Node, env []string, log *slog.Logg
 	}()
 	endpointURL := v.collectorURL()
 	if endpointURL == "" {
-		return Traces{}
+		return TraceExporter{}
 	}
 	provider, err := newTracerProvider(ctx, n, endpointURL, v)
 	if err != nil {
 		v.warn("%v: no traces are sent", err)
-		return Traces{}
+		return TraceExporter{}
 	}
-	t := Traces{provider: provider, log: log, Endpoint: endpointURL, redactor: newHeaderRedactor(env)}
+	t := TraceExporter{provider: provider, log: log, Endpoint: endpointURL, redactor: newHeaderRedactor(env)}
 	otel.SetLogger(logr.FromSlogHandler(log.Handler()))
 	otel.SetErrorHandler(t.throttledErrorHandler())
 	return t
 }
 
-// Option adds the tracer provider to the fx graph. If tracing is off it adds nothing, and no spans are created.
-func (t Traces) Option() fx.Option {
+// FxOption adds the tracer provider to the fx graph. If tracing is off it adds nothing, and no spans are created.
+func (t TraceExporter) FxOption() fx.Option {
 	if t.provider == nil {
 		return fx.Options()
 	}
@@ -98,7 +98,7 @@ func (t Traces) Option() fx.Option {
 }
 
 // Stop exports the remaining spans. It only logs a failure, because an unreachable collector must not make the node's stop fail.
-func (t Traces) Stop(ctx context.Context) error {
+func (t TraceExporter) Stop(ctx context.Context) error {
 	if t.provider == nil {
 		return nil
 	}

@@ -31,8 +31,8 @@ func (v *otelEnv) warn(format string, args ...any) {
 	v.warnings = append(v.warnings, fmt.Sprintf(format, args...))
 }
 
-// firstSet returns the name and value of the first of the variables that is not empty.
-func (v *otelEnv) firstSet(names ...string) (name, value string) {
+// firstNonEmpty returns the name and value of the first of the variables that is not empty.
+func (v *otelEnv) firstNonEmpty(names ...string) (name, value string) {
 	for _, name := range names {
 		if value := strings.TrimSpace(program.Getenv(v.env, name)); value != "" {
 			return name, value
@@ -47,10 +47,10 @@ func otlpVariables(setting string) []string {
 	return []string{"OTEL_EXPORTER_OTLP_TRACES_" + setting, "OTEL_EXPORTER_OTLP_" + setting}
 }
 
-// choice reads the first of the named variables that is set, and returns its value in lower case. If that value is not in allowed,
+// readChoice reads the first of the named variables that is set, and returns its value in lower case. If that value is not in allowed,
 // choice returns the default, allowed[0].
-func (v *otelEnv) choice(allowed []string, names ...string) string {
-	name, value := v.firstSet(names...)
+func (v *otelEnv) readChoice(allowed []string, names ...string) string {
+	name, value := v.firstNonEmpty(names...)
 	if lower := strings.ToLower(value); slices.Contains(allowed, lower) {
 		return lower
 	}
@@ -60,10 +60,10 @@ func (v *otelEnv) choice(allowed []string, names ...string) string {
 	return allowed[0]
 }
 
-// number returns the variable's value as an integer. It returns maximum if the value is larger, and fallback if the value is unset,
+// readInt returns the variable's value as an integer. It returns maximum if the value is larger, and fallback if the value is unset,
 // invalid or below minimum.
-func (v *otelEnv) number(fallback, minimum, maximum int, names ...string) int {
-	name, value := v.firstSet(names...)
+func (v *otelEnv) readInt(fallback, minimum, maximum int, names ...string) int {
+	name, value := v.firstNonEmpty(names...)
 	n, err := strconv.Atoi(value)
 	used := min(n, maximum)
 	if err != nil && !errors.Is(err, strconv.ErrRange) || n < minimum {
@@ -75,10 +75,10 @@ func (v *otelEnv) number(fallback, minimum, maximum int, names ...string) int {
 	return used
 }
 
-// millis reads a duration in milliseconds from the first of the named variables that is set. It returns at most one day, and fallback
+// readMilliseconds reads a duration in milliseconds from the first of the named variables that is set. It returns at most one day, and fallback
 // if the value is unset, invalid or below minimum.
-func (v *otelEnv) millis(fallback, minimum int, names ...string) time.Duration {
-	return time.Duration(v.number(fallback, minimum, 24*60*60*1000, names...)) * time.Millisecond
+func (v *otelEnv) readMilliseconds(fallback, minimum int, names ...string) time.Duration {
+	return time.Duration(v.readInt(fallback, minimum, 24*60*60*1000, names...)) * time.Millisecond
 }
 
 // Tracing is configured by OpenTelemetry's standard variables
@@ -96,13 +96,13 @@ const (
 
 // collectorURL returns the endpoint for traces, without credentials, or "" if tracing is off.
 func (v *otelEnv) collectorURL() (endpointURL string) {
-	_, exporter := v.firstSet(otelExporter)
+	_, exporter := v.firstNonEmpty(otelExporter)
 	named := splitList(exporter)
-	variable, endpoint := v.firstSet(otlpVariables("ENDPOINT")...)
+	variable, endpoint := v.firstNonEmpty(otlpVariables("ENDPOINT")...)
 	if endpoint == "" && slices.Contains(named, "otlp") {
 		endpoint = defaultOTLPEndpoint
 	}
-	if exporter == "" && endpoint == "" || strings.EqualFold(exporter, "none") || v.choice([]string{"false", "true"}, otelDisabled) == "true" {
+	if exporter == "" && endpoint == "" || strings.EqualFold(exporter, "none") || v.readChoice([]string{"false", "true"}, otelDisabled) == "true" {
 		return ""
 	}
 	if endpointURL = endpoint; variable != "" {
@@ -129,7 +129,7 @@ func (v *otelEnv) parseEndpoint(variable, endpoint string) string {
 		v.warn("%s has a user or a query, which is not sent: put credentials into OTEL_EXPORTER_OTLP_HEADERS, such as Authorization=Basic%%20BASE64", variable)
 	}
 	scheme := u.Scheme
-	switch name, insecure := v.firstSet(otlpVariables("INSECURE")...); strings.ToLower(insecure) {
+	switch name, insecure := v.firstNonEmpty(otlpVariables("INSECURE")...); strings.ToLower(insecure) {
 	case "":
 	case "true", "false":
 		if strings.EqualFold(insecure, "true") != (scheme == "http") {
@@ -144,7 +144,7 @@ func (v *otelEnv) parseEndpoint(variable, endpoint string) string {
 
 // checkPropagators warns if OTEL_PROPAGATORS names a propagator that holon does not support.
 func (v *otelEnv) checkPropagators() {
-	name, value := v.firstSet("OTEL_PROPAGATORS")
+	name, value := v.firstNonEmpty("OTEL_PROPAGATORS")
 	if slices.ContainsFunc(splitList(value), func(name string) bool { return name != "tracecontext" && name != "baggage" }) {
 		v.warn("%s is %.80q, but only tracecontext is supported: traces continue by the header traceparent", name, value)
 	}
@@ -154,9 +154,9 @@ func (v *otelEnv) checkPropagators() {
 var samplers = []string{"parentbased_always_on", "parentbased_always_off", "parentbased_traceidratio", "always_on", "always_off", "traceidratio"}
 
 func (v *otelEnv) sampler() sdk.Sampler {
-	kind, byParent := strings.CutPrefix(v.choice(samplers, "OTEL_TRACES_SAMPLER"), "parentbased_")
+	kind, byParent := strings.CutPrefix(v.readChoice(samplers, "OTEL_TRACES_SAMPLER"), "parentbased_")
 	sampler := sdk.AlwaysSample()
-	switch name, text := v.firstSet("OTEL_TRACES_SAMPLER_ARG"); {
+	switch name, text := v.firstNonEmpty("OTEL_TRACES_SAMPLER_ARG"); {
 	case kind == "always_off":
 		sampler = sdk.NeverSample()
 	case kind == "traceidratio" && text != "":
@@ -176,19 +176,19 @@ func (v *otelEnv) sampler() sdk.Sampler {
 const maxQueuedSpans = 1 << 20
 
 func (v *otelEnv) batchOptions() []sdk.BatchSpanProcessorOption {
-	queue := v.number(sdk.DefaultMaxQueueSize, 1, maxQueuedSpans, "OTEL_BSP_MAX_QUEUE_SIZE")
+	queue := v.readInt(sdk.DefaultMaxQueueSize, 1, maxQueuedSpans, "OTEL_BSP_MAX_QUEUE_SIZE")
 	return []sdk.BatchSpanProcessorOption{
 		sdk.WithMaxQueueSize(queue),
-		sdk.WithMaxExportBatchSize(v.number(min(sdk.DefaultMaxExportBatchSize, queue), 1, queue, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE")),
-		sdk.WithBatchTimeout(v.millis(sdk.DefaultScheduleDelay, 1, "OTEL_BSP_SCHEDULE_DELAY")),
-		sdk.WithExportTimeout(v.millis(sdk.DefaultExportTimeout, 0, "OTEL_BSP_EXPORT_TIMEOUT")),
+		sdk.WithMaxExportBatchSize(v.readInt(min(sdk.DefaultMaxExportBatchSize, queue), 1, queue, "OTEL_BSP_MAX_EXPORT_BATCH_SIZE")),
+		sdk.WithBatchTimeout(v.readMilliseconds(sdk.DefaultScheduleDelay, 1, "OTEL_BSP_SCHEDULE_DELAY")),
+		sdk.WithExportTimeout(v.readMilliseconds(sdk.DefaultExportTimeout, 0, "OTEL_BSP_EXPORT_TIMEOUT")),
 	}
 }
 
 // spanLimits returns the configured limits of a span. A negative number means no limit, as in the library.
 func (v *otelEnv) spanLimits() sdk.SpanLimits {
 	limit := func(fallback int, names ...string) int {
-		return v.number(fallback, math.MinInt32, math.MaxInt32, names...)
+		return v.readInt(fallback, math.MinInt32, math.MaxInt32, names...)
 	}
 	l := sdk.NewSpanLimits()
 	l.AttributeValueLengthLimit = limit(sdk.DefaultAttributeValueLengthLimit, "OTEL_SPAN_ATTRIBUTE_VALUE_LENGTH_LIMIT", "OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT")
@@ -209,7 +209,7 @@ func (v *otelEnv) resourceAttributes() (all []attribute.KeyValue, _ error) {
 		}
 		all = append(all, attribute.String(key, strings.ToValidUTF8(value, "\uFFFD")))
 	}
-	_, list := v.firstSet(otelAttributes)
+	_, list := v.firstNonEmpty(otelAttributes)
 	for i, entry := range strings.Split(list, ",") {
 		key, value, found := strings.Cut(entry, "=")
 		key, value = strings.TrimSpace(key), strings.TrimSpace(value)
@@ -226,7 +226,7 @@ func (v *otelEnv) resourceAttributes() (all []attribute.KeyValue, _ error) {
 			add(otelAttributes, key, value)
 		}
 	}
-	if variable, name := v.firstSet("OTEL_SERVICE_NAME"); name != "" {
+	if variable, name := v.firstNonEmpty("OTEL_SERVICE_NAME"); name != "" {
 		add(variable, "service.name", name)
 	}
 	return all, nil

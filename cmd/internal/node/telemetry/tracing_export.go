@@ -18,22 +18,22 @@ import (
 
 // exporterOptions returns the exporter's options for the URL from collectorURL.
 func (v *otelEnv) exporterOptions(endpointURL string) []otlptracehttp.Option {
-	if _, own := v.firstSet(otlpVariables("ENDPOINT")[0]); own == "" { // the endpoint for all signals is a base URL
+	if _, own := v.firstNonEmpty(otlpVariables("ENDPOINT")[0]); own == "" { // the endpoint for all signals is a base URL
 		endpointURL = strings.TrimRight(endpointURL, "/") + "/v1/traces"
 	}
 	compression := otlptracehttp.NoCompression
-	if v.choice([]string{"none", "gzip"}, otlpVariables("COMPRESSION")...) == "gzip" {
+	if v.readChoice([]string{"none", "gzip"}, otlpVariables("COMPRESSION")...) == "gzip" {
 		compression = otlptracehttp.GzipCompression
 	}
 	return []otlptracehttp.Option{
 		otlptracehttp.WithEndpointURL(endpointURL), otlptracehttp.WithCompression(compression), otlptracehttp.WithEncoding(v.encoding()),
 		otlptracehttp.WithHeaders(v.headers()), otlptracehttp.WithTLSClientConfig(v.tlsConfig(strings.HasPrefix(endpointURL, "https:"))),
-		otlptracehttp.WithTimeout(v.millis(10_000, 0, otlpVariables("TIMEOUT")...)),
+		otlptracehttp.WithTimeout(v.readMilliseconds(10_000, 0, otlpVariables("TIMEOUT")...)),
 	}
 }
 
 func (v *otelEnv) encoding() otlptracehttp.Encoding {
-	switch name, protocol := v.firstSet(otlpVariables("PROTOCOL")...); strings.ToLower(protocol) {
+	switch name, protocol := v.firstNonEmpty(otlpVariables("PROTOCOL")...); strings.ToLower(protocol) {
 	case "http/json":
 		return otlptracehttp.EncodingJSON
 	case "", "http/protobuf":
@@ -47,7 +47,7 @@ func (v *otelEnv) encoding() otlptracehttp.Encoding {
 // skipped with a warning. The warning does not quote the entry, which may contain credentials.
 func (v *otelEnv) headers() map[string]string {
 	headers := map[string]string{}
-	variable, list := v.firstSet(otlpVariables("HEADERS")...)
+	variable, list := v.firstNonEmpty(otlpVariables("HEADERS")...)
 	for i, entry := range strings.Split(list, ",") {
 		name, value, found := strings.Cut(entry, "=")
 		value, err := url.PathUnescape(value)
@@ -87,9 +87,9 @@ func newHeaderRedactor(env []string) *strings.Replacer {
 //
 // Its warnings never quote a variable's value, because users sometimes set the private key itself instead of a path.
 func (v *otelEnv) tlsConfig(secure bool) *tls.Config {
-	caName, caFile := v.firstSet(otlpVariables("CERTIFICATE")...)
-	certName, certFile := v.firstSet(otlpVariables("CLIENT_CERTIFICATE")...)
-	keyName, keyFile := v.firstSet(otlpVariables("CLIENT_KEY")...)
+	caName, caFile := v.firstNonEmpty(otlpVariables("CERTIFICATE")...)
+	certName, certFile := v.firstNonEmpty(otlpVariables("CLIENT_CERTIFICATE")...)
+	keyName, keyFile := v.firstNonEmpty(otlpVariables("CLIENT_KEY")...)
 	if !secure {
 		for _, name := range []string{caName, certName, keyName} {
 			if name != "" {
@@ -102,7 +102,7 @@ func (v *otelEnv) tlsConfig(secure bool) *tls.Config {
 	if caFile != "" {
 		var err error
 		if config.RootCAs, err = loadCertPool(caFile); err != nil {
-			v.warn("%s must name a PEM file (%v): the system's authorities are used", caName, withoutPath(err))
+			v.warn("%s must name a PEM file (%v): the system's authorities are used", caName, stripPathFromError(err))
 		}
 	}
 	switch {
@@ -110,7 +110,7 @@ func (v *otelEnv) tlsConfig(secure bool) *tls.Config {
 		if pair, err := tls.LoadX509KeyPair(certFile, keyFile); err == nil {
 			config.Certificates = []tls.Certificate{pair}
 		} else {
-			v.warn("%s and %s must name the PEM files of a certificate and its key (%v): no certificate is sent", certName, keyName, withoutPath(err))
+			v.warn("%s and %s must name the PEM files of a certificate and its key (%v): no certificate is sent", certName, keyName, stripPathFromError(err))
 		}
 	case certFile != "" || keyFile != "":
 		v.warn("%s is not used: a client certificate needs both _CLIENT_CERTIFICATE and _CLIENT_KEY", certName+keyName)
@@ -130,8 +130,8 @@ func loadCertPool(file string) (*x509.CertPool, error) {
 	return pool, nil
 }
 
-// withoutPath removes the file's path from an error.
-func withoutPath(err error) error {
+// stripPathFromError removes the file's path from an error.
+func stripPathFromError(err error) error {
 	if path, ok := errors.AsType[*fs.PathError](err); ok {
 		return path.Err
 	}

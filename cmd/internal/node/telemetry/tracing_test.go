@@ -84,7 +84,7 @@ func sendSpan(t *testing.T, env ...string) string {
 		t.Setenv(name, value)
 	}
 	var log bytes.Buffer
-	traces := NewTraces(t.Context(), modules.Node{Name: "n1"}, env, slog.New(slog.NewJSONHandler(&log, nil)))
+	traces := NewTraceExporter(t.Context(), modules.Node{Name: "n1"}, env, slog.New(slog.NewJSONHandler(&log, nil)))
 	if traces.provider != nil {
 		_, span := traces.provider.Tracer("test").Start(t.Context(), "span", trace.WithAttributes(attribute.String("a", "b")))
 		span.AddEvent("event")
