@@ -27,7 +27,7 @@ const (
 // configureGC tunes the garbage collector, except where the variables GOGC and GOMEMLIMIT are set.
 //
 // If the cgroup has a memory limit, configureGC sets a lower one for the heap. The collector then runs more often near the limit, so
-// that the system does not kill the process. hashes is the number of passwords that may be hashed at the same time.
+// that the system does not kill the process. passwordHashes is the number of passwords that may be hashed at the same time.
 func configureGC(log *slog.Logger, limit memlimit.Provider, passwordHashes int) {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(gcPercent)

@@ -4,5 +4,5 @@
 // this node (claims.go), and checks that all nodes of a module use the same database (compare_stores.go). [RestoredStores] keeps data from a
 // backup from replacing newer data (restored.go).
 //
-// refusals.go and replaced.go explain to the operator why the cluster refused this node's data, or replaced it while the node ran.
+// refusals.go and takeover.go explain to the operator why the cluster refused this node's data, or replaced it while the node ran.
 package homecheck

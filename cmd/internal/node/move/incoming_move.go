@@ -25,7 +25,7 @@ type incomingMove struct {
 	// how the move is to end, and becomes the context's cause.
 	nodeCtx, undecidedCtx context.Context
 	decide                context.CancelCauseFunc
-	// done is closed when run returns. Other goroutines may read tookOver and startFailedError only after that.
+	// done is closed when run returns. Other goroutines may read tookOver and startError only after that.
 	done       chan struct{}
 	tookOver   bool
 	startError string
@@ -246,7 +246,7 @@ func (in *incomingMove) takeOverModule() {
 	for {
 		var err error
 		if !placed {
-			err = p.Modules.Prepare(in.nodeCtx, r.Module) // needed if the node has restarted since Expect
+			err = p.Modules.Prepare(in.nodeCtx, r.Module) // needed if the node has restarted since PrepareMove
 		}
 		if err == nil {
 			err = p.Journal.TakeOver(r.ID)

@@ -213,7 +213,7 @@ func (out *outgoingMove) unconfirmedHint(err error) string {
 	}
 }
 
-// finish ends the move once another node, newNode, has taken over the module, and records that in the journal. startFailedError is the
+// finish ends the move once another node, newNode, has taken over the module, and records that in the journal. startError is the
 // reason why that node could not start the module, or "".
 func (out *outgoingMove) finish(newNode, startError string) {
 	r := out.record

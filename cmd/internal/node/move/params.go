@@ -52,7 +52,7 @@ type Modules interface {
 
 	// Prepare constructs a module that is about to move here, without starting it. Callers and other nodes cannot see the module yet.
 	Prepare(ctx context.Context, module string) error
-	// Start starts a module after Prepare or Hold, and announces it to all nodes. After an error the module belongs to this node, but
+	// Start starts a module after Prepare or PauseAndStop, and announces it to all nodes. After an error the module belongs to this node, but
 	// is stopped.
 	Start(ctx context.Context, module string) error
 	// PauseAndStop makes new calls to a module wait, stops the module and closes its database. The result is the time at which calls began to

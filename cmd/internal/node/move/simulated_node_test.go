@@ -38,7 +38,7 @@ type testNode struct {
 	db                        *storage.DB
 	migrations                int
 	settings                  map[string]string
-	// failingHolds is how many of the next calls of Hold fail. startErr is the error of each call of Start.
+	// failingHolds is how many of the next calls of PauseAndStop fail. startErr is the error of each call of Start.
 	failingHolds int
 	startErr     error
 }

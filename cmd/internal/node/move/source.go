@@ -88,7 +88,7 @@ func (s *Source) checkAndDescribeModule(ctx context.Context, module string) (adm
 	return offer, err
 }
 
-// BeginMove starts moving a module away from this node, in the background. plan must be the result of [Target.Expect] on the receiving
+// BeginMove starts moving a module away from this node, in the background. plan must be the result of [Target.PrepareMove] on the receiving
 // node.
 func (s *Source) BeginMove(ctx context.Context, plan admin.MovePlan) (admin.MovePlan, error) {
 	r := moves.Record{ID: plan.ID, Module: plan.Module, From: s.params.Node.Name, To: plan.To, Kind: moves.Kind(plan.Kind)}

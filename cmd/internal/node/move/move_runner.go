@@ -14,7 +14,7 @@ type moveRunner[M any] struct {
 	node string
 	// running counts the moves and requests in progress. It admits new work only between the calls of start and stop.
 	running wake.InFlight
-	// nodeCtx ends when the node stops. It is set before any work is admitted, so code may read it without a lock once enter has
+	// nodeCtx ends when the node stops. It is set before any work is admitted, so code may read it without a lock once beginWork has
 	// succeeded.
 	nodeCtx       context.Context
 	cancelNodeCtx context.CancelCauseFunc
@@ -42,7 +42,7 @@ func (w *moveRunner[M]) stop() {
 	<-w.running.Idle()
 }
 
-// beginWork registers a move or request as in progress, so that stop waits for it. The caller must call leave afterwards. enter fails
+// beginWork registers a move or request as in progress, so that stop waits for it. The caller must call endWork afterwards. beginWork fails
 // before start and after stop.
 func (w *moveRunner[M]) beginWork() error {
 	if !w.running.Begin() {
@@ -53,8 +53,8 @@ func (w *moveRunner[M]) beginWork() error {
 
 func (w *moveRunner[M]) endWork() { w.running.End() }
 
-// spawnMove calls run in a new goroutine, and remembers move as the module's latest move. The caller must have called enter. The goroutine
-// calls leave when run returns.
+// spawnMove calls run in a new goroutine, and remembers move as the module's latest move. The caller must have called beginWork. The goroutine
+// calls endWork when run returns.
 func (w *moveRunner[M]) spawnMove(module string, move *M, run func()) {
 	w.mu.Lock()
 	w.moves[module] = move
