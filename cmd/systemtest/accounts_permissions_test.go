@@ -22,18 +22,18 @@ const (
 	forAll audience = iota
 	// forUsers is for every user, about what is theirs.
 	forUsers
-	// forOwners is for the owner of what the path names, and for admins; forOwnersAlone is that, and 404 for others.
+	// forOwners is for the owner of what the path names, and for admins; forOwnersHidden is that, and 404 for others.
 	forOwners
-	forOwnersAlone
+	forOwnersHidden
 	// forAdmins is for admins alone.
 	forAdmins
-	// forLessees is for admins, and for API keys with a scope for the service.
-	forLessees
-	// These refuse API keys: forSignedIn is for every user, forAccounts for the account that is named and for admins, and forAccountAlone for
+	// forLeaseHolders is for admins, and for API keys with a scope for the service.
+	forLeaseHolders
+	// These refuse API keys: forSignedIn is for every user, forAccounts for the account that is named and for admins, and forAccountOnly for
 	// that account only.
 	forSignedIn
 	forAccounts
-	forAccountAlone
+	forAccountOnly
 )
 
 // audiences has every operation of the document: a new one fails the test until it is here.
@@ -44,64 +44,64 @@ var audiences = map[string]audience{
 	"request-verification": forAll, "verify-email": forAll, "get-verification-page": forAll,
 	"place-order": forUsers, "list-orders": forUsers,
 	"get-user": forOwners, "update-user": forOwners, "delete-user": forOwners,
-	"get-order": forOwnersAlone, "cancel-order": forOwnersAlone,
+	"get-order": forOwnersHidden, "cancel-order": forOwnersHidden,
 	"refresh-session": forAll, "sign-out": forSignedIn, "list-sessions": forAccounts, "end-session": forAccounts, "end-sessions": forAccounts,
-	"change-password": forAccountAlone, "set-roles": forAdmins,
+	"change-password": forAccountOnly, "set-roles": forAdmins,
 	"list-users": forAdmins, "confirm-order": forAdmins,
-	"lease-instance": forLessees, "renew-lease": forLessees, "end-lease": forLessees,
+	"lease-instance": forLeaseHolders, "renew-lease": forLeaseHolders, "end-lease": forLeaseHolders,
 }
 
-// ending are the operations that end access tokens.
-var ending = map[string]bool{"sign-out": true, "end-sessions": true, "change-password": true}
+// revokesTokens are the operations that end access tokens.
+var revokesTokens = map[string]bool{"sign-out": true, "end-sessions": true, "change-password": true}
 
 // caller is somebody who asks, and what holds for them.
 type caller struct {
 	token string
 	// email is how to sign in again, for those who have signed in.
 	email string
-	// self is who owns what Ada does: she herself, and her API keys. admin has the role.
-	self, admin bool
+	// isOwner is who owns what Ada does: she herself, and her API keys. admin has the role.
+	isOwner, isAdmin bool
 	// modules are those that an API key is for, nil for everybody who needs none; leases says that it may lease the service shop.
-	modules []string
-	leases  bool
-	// bad is no good token.
-	bad bool
+	modules  []string
+	mayLease bool
+	// invalidToken is no good token.
+	invalidToken bool
 }
 
-// want is the answer's class: 200 for any that is no refusal of the caller.
-func (c caller) want(a audience, module string) int {
+// wantStatus is the answer's class: 200 for any that is no refusal of the caller.
+func (c caller) wantStatus(a audience, module string) int {
 	switch {
 	case a == forAll:
 		return 200
-	case c.bad:
+	case c.invalidToken:
 		return 401
-	case c.modules != nil && !strings.Contains(strings.Join(c.modules, " "), module) && (a != forLessees || !c.leases):
+	case c.modules != nil && !strings.Contains(strings.Join(c.modules, " "), module) && (a != forLeaseHolders || !c.mayLease):
 		return 403
 	case a >= forSignedIn:
-		if c.email != "" && (a == forSignedIn || c.self || c.admin && a == forAccounts) {
+		if c.email != "" && (a == forSignedIn || c.isOwner || c.isAdmin && a == forAccounts) {
 			return 200
 		}
 		return 403
-	case c.admin || a == forUsers || c.self && (a == forOwners || a == forOwnersAlone) || c.leases && a == forLessees:
+	case c.isAdmin || a == forUsers || c.isOwner && (a == forOwners || a == forOwnersHidden) || c.mayLease && a == forLeaseHolders:
 		return 200
-	case a == forOwnersAlone:
+	case a == forOwnersHidden:
 		return 404
 	default:
 		return 403
 	}
 }
 
-// TestWhoMayDoWhat asks for every operation of the OpenAPI document as every kind of caller, in one process and over the network.
-func TestWhoMayDoWhat(t *testing.T) {
+// TestOperationPermissions asks for every operation of the OpenAPI document as every kind of caller, in one process and over the network.
+func TestOperationPermissions(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	modulestest.Each(t, tested.Modules, func(t *testing.T, node *modulestest.Node) {
-		c := newCensus(t, operations(t, node.API.Document()))
-		c.h = node.API
+	modulestest.Each(t, testedProgram.Modules, func(t *testing.T, node *modulestest.Node) {
+		c := newAPIChecker(t, parseOperations(t, node.API.Document()))
+		c.handler = node.API
 		users := modulestest.Client[user.Service](node, "user", contract.Node)
-		adaID, ada := c.join("ada@example.com")
-		_, bob := c.join("bob@example.com")
-		c.join("root@example.com")
+		adaID, ada := c.signUp("ada@example.com")
+		_, bob := c.signUp("bob@example.com")
+		c.signUp("root@example.com")
 		_, err := users.Promote(t.Context(), user.PromoteRequest{Email: "root@example.com"})
 		require.NoError(t, err)
 		root := c.signIn("root@example.com")
@@ -110,34 +110,34 @@ func TestWhoMayDoWhat(t *testing.T) {
 			require.NoError(t, err)
 			return string(made.Text)
 		}
-		refresh := refreshBody(c.session("bob@example.com"))
+		refresh := refreshBody(c.newSession("bob@example.com"))
 		all := []string{"user", "order", "registry"}
 		callers := map[string]caller{
-			"nobody":                      {bad: true},
-			"a token that is none":        {token: "x.y.z", bad: true},
-			"an API key that is none":     {token: user.APIKeyPrefix + strings.Repeat("a", 57), bad: true},
-			"the owner":                   {token: ada, email: "ada@example.com", self: true},
+			"nobody":                      {invalidToken: true},
+			"a token that is none":        {token: "x.y.z", invalidToken: true},
+			"an API key that is none":     {token: user.APIKeyPrefix + strings.Repeat("a", 57), invalidToken: true},
+			"the owner":                   {token: ada, email: "ada@example.com", isOwner: true},
 			"somebody else":               {token: bob, email: "bob@example.com"},
-			"an admin":                    {token: root, email: "root@example.com", admin: true},
-			"the owner's key for all":     {token: key("ada@example.com", "*"), self: true, modules: all},
-			"the owner's key for order":   {token: key("ada@example.com", "module:order"), self: true, modules: []string{"order"}},
-			"the owner's key for user":    {token: key("ada@example.com", "module:user"), self: true, modules: []string{"user"}},
-			"the owner's key for a route": {token: key("ada@example.com", "route:get-nothing"), self: true, modules: []string{}},
+			"an admin":                    {token: root, email: "root@example.com", isAdmin: true},
+			"the owner's key for all":     {token: key("ada@example.com", "*"), isOwner: true, modules: all},
+			"the owner's key for order":   {token: key("ada@example.com", "module:order"), isOwner: true, modules: []string{"order"}},
+			"the owner's key for user":    {token: key("ada@example.com", "module:user"), isOwner: true, modules: []string{"user"}},
+			"the owner's key for a route": {token: key("ada@example.com", "route:get-nothing"), isOwner: true, modules: []string{}},
 			"somebody else's key for all": {token: key("bob@example.com", "*"), modules: all},
 			"an admin's key for all":      {token: key("root@example.com", "*"), modules: all},
-			"a key that leases shop":      {token: key("bob@example.com", "registry:shop"), modules: []string{}, leases: true},
+			"a key that leases shop":      {token: key("bob@example.com", "registry:shop"), modules: []string{}, mayLease: true},
 			"a key that leases another":   {token: key("bob@example.com", "registry:shop2"), modules: []string{}},
 		}
-		last := slices.DeleteFunc(slices.Clone(c.ops), func(op operation) bool { return !ending[op.id] })
-		for _, op := range append(slices.DeleteFunc(slices.Clone(c.ops), func(op operation) bool { return ending[op.id] }), last...) {
+		last := slices.DeleteFunc(slices.Clone(c.ops), func(op operation) bool { return !revokesTokens[op.id] })
+		for _, op := range append(slices.DeleteFunc(slices.Clone(c.ops), func(op operation) bool { return revokesTokens[op.id] }), last...) {
 			for who, caller := range callers {
 				a, known := audiences[op.id]
 				require.True(t, known, "who may use %s is not said here", op.id)
 				if op.id == "watch-services" {
 					continue // it has no end, and is for all as the others are
 				}
-				r := sampleOf(t, op)
-				if r.token = caller.token; caller.email != "" && ending[op.id] {
+				r := sampleRequest(t, op)
+				if r.token = caller.token; caller.email != "" && revokesTokens[op.id] {
 					r.token = c.signIn(caller.email)
 				}
 				name := strings.ReplaceAll(who, " ", "-")
@@ -151,21 +151,21 @@ func TestWhoMayDoWhat(t *testing.T) {
 				case strings.HasPrefix(op.path, "/users/{id}"):
 					id := adaID
 					if op.id == "delete-user" { // of an account that may go
-						if caller.self {
+						if caller.isOwner {
 							continue // it is not theirs
 						}
-						id, _ = c.join("gone-" + name + "@example.com")
+						id, _ = c.signUp("gone-" + name + "@example.com")
 					}
 					r.path = strings.Replace(r.path, "u1", id, 1)
 				case strings.HasPrefix(r.path, "/orders/"):
-					order := c.expect(201, request{method: http.MethodPost, path: "/orders", token: ada, body: strings.NewReader(oneBook)})
-					r.path = strings.Replace(r.path, "o1", c.body(order.Body)["id"].(string), 1)
+					order := c.expect(201, apiRequest{method: http.MethodPost, path: "/orders", token: ada, body: strings.NewReader(oneBookOrder)})
+					r.path = strings.Replace(r.path, "o1", c.decodeBody(order.Body)["id"].(string), 1)
 				}
 				module := map[string]string{"orders": "order", "users": "user", "sessions": "user", "registry": "registry"}[strings.Split(r.path, "/")[1]]
-				w := c.ask(r)
-				got, want := w.Code, caller.want(a, module)
+				w := c.send(r)
+				got, want := w.Code, caller.wantStatus(a, module)
 				if op.id == "refresh-session" && got == 200 {
-					refresh = refreshBody(c.body(w.Body))
+					refresh = refreshBody(c.decodeBody(w.Body))
 				}
 				if want == 200 {
 					require.NotContains(t, []int{401, 403}, got, "%s asks for %s", who, op.id)

@@ -19,26 +19,26 @@ import (
 	"holon/transport/web"
 )
 
-// TestRequests looks for a failed request and a slow one as somebody does who has a trace id from a problem or a log.
-func TestRequests(t *testing.T) {
+// TestRequestsCommand looks for a failed request and a slow one as somebody does who has a trace id from a problem or a log.
+func TestRequestsCommand(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := startWithEnv(t, []string{"HOLON_GATEWAY_SLOW_REQUEST=1us"}, dir)
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736"
-	ada.ask(201, "POST", "/orders", oneBook, "Traceparent", "00-"+trace+"-00f067aa0ba902b7-01")
+	ada.expect(201, "POST", "/orders", oneBookOrder, "Traceparent", "00-"+trace+"-00f067aa0ba902b7-01")
 
 	alone := start(t, dir, "-m", "gateway", "--name", "n2")
-	lost := (&person{t: t, url: alone.URL, token: ada.token}).ask(503, "GET", "/orders?secret=1", "")
+	lost := (&apiClient{t: t, url: alone.URL, token: ada.token}).expect(503, "GET", "/orders?secret=1", "")
 
 	verb := func(code int, args ...string) string {
 		t.Helper()
 		var out lockedBuffer
 		args = append([]string{"requests"}, append(args, "--config", "none", "--data-dir", dir)...)
-		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	out := verb(0, "--node", "n1", "--slow", "--route", "/orders")
@@ -54,25 +54,25 @@ func TestRequests(t *testing.T) {
 	require.Equal(t, lost.field(t, "trace_id"), l.Items[0].TraceID)
 	require.Equal(t, lost.field(t, "code"), l.Items[0].Code)
 	require.Contains(t, verb(exit.Failed, "--node", "n2", trace), "only failed (5xx")
-	(&person{t: t, url: node.URL, token: "bent"}).ask(401, "GET", "/orders", "", "Traceparent", "00-5"+trace[1:]+"-00f067aa0ba902b7-01")
+	(&apiClient{t: t, url: node.URL, token: "bent"}).expect(401, "GET", "/orders", "", "Traceparent", "00-5"+trace[1:]+"-00f067aa0ba902b7-01")
 	require.Contains(t, verb(0, "--node", "n1", "--refused"), "invalid_token")
 	require.Contains(t, verb(0, "--node", "n1", "5"+trace[1:]), "has a wrong signature: a segment is not a JSON object")
 	verb(exit.Usage, "--failed", "--slow")
 	verb(exit.Usage, "--limit", "0")
-	(&person{t: t, url: "http://" + node.Admin}).ask(422, "GET", "/requests?kind=odd", "")
+	(&apiClient{t: t, url: "http://" + node.Admin}).expect(422, "GET", "/requests?kind=odd", "")
 }
 
-// TestTry sends requests through the node's own public port, and shows where their time went.
-func TestTry(t *testing.T) {
+// TestTryEndpoint sends requests through the node's own public port, and shows where their time went.
+func TestTryEndpoint(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")
-	operator := &person{t: t, url: "http://" + node.Admin}
-	operator.ask(401, "POST", "/try", `{"method":"GET","path":"/health"}`)
+	operator := &apiClient{t: t, url: "http://" + node.Admin}
+	operator.expect(401, "POST", "/try", `{"method":"GET","path":"/health"}`)
 	token, err := os.ReadFile(filepath.Join(dir, admin.NodesDir, "n1", admin.TokenFile))
 	require.NoError(t, err)
 	operator.token = string(token)
@@ -80,11 +80,11 @@ func TestTry(t *testing.T) {
 		t.Helper()
 		order, err := json.Marshal(r)
 		require.NoError(t, err)
-		require.NoError(t, json.Unmarshal(operator.ask(200, "POST", "/try", string(order)).raw, &out))
+		require.NoError(t, json.Unmarshal(operator.expect(200, "POST", "/try", string(order)).body, &out))
 		return out
 	}
 
-	placed := try(admin.TrialHTTPRequest{Method: "POST", Path: "/orders", Body: oneBook,
+	placed := try(admin.TrialHTTPRequest{Method: "POST", Path: "/orders", Body: oneBookOrder,
 		Headers: map[string]string{"Authorization": "Bearer " + ada.token, "Content-Type": "application/json"}})
 	require.Equal(t, 201, placed.Status, placed.Body)
 	require.Contains(t, placed.Body, "book-1")
@@ -99,13 +99,13 @@ func TestTry(t *testing.T) {
 	for _, path := range []string{"orders", "http://example.com/", ""} {
 		order, err := json.Marshal(admin.TrialHTTPRequest{Method: "GET", Path: path})
 		require.NoError(t, err)
-		operator.ask(422, "POST", "/try", string(order))
+		operator.expect(422, "POST", "/try", string(order))
 	}
 	node.AwaitOutput(`order="POST /orders"`)
 	node.RequireNoOutput(ada.token, "limit=7")
 }
 
-func TestLogLevelVerb(t *testing.T) {
+func TestLogLevelCommand(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
@@ -114,24 +114,24 @@ func TestLogLevelVerb(t *testing.T) {
 		t.Helper()
 		var out lockedBuffer
 		args = append([]string{"log-level"}, append(args, "--config", "none", "--data-dir", dir)...)
-		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	require.Equal(t, "node n1 logs at warn\n", verb(0))
 	require.Regexp(t, `^node n1 logs at debug until \d\d:\d\d:\d\d, then at warn\n$`, verb(0, "debug", "--for", "10m"))
-	(&person{t: t, url: node.URL}).ask(200, "GET", "/health", "")
+	(&apiClient{t: t, url: node.URL}).expect(200, "GET", "/health", "")
 	node.AwaitOutput("request answered")
 	require.Equal(t, "node n1 logs at error\n", verb(0, "error"))
 	require.Contains(t, verb(exit.Usage, "loud"), `unknown log level "loud"`)
 	require.Contains(t, verb(exit.Usage, "--for", "1m"), "--for needs a LEVEL")
 	require.Contains(t, verb(exit.Failed, "debug", "--for", "48h"), "up to 24h")
-	admin := &person{t: t, url: "http://" + node.Admin}
-	admin.ask(401, "POST", "/log-level", `{"level":"debug"}`)
-	admin.ask(200, "GET", "/log-level", "")
+	admin := &apiClient{t: t, url: "http://" + node.Admin}
+	admin.expect(401, "POST", "/log-level", `{"level":"debug"}`)
+	admin.expect(200, "GET", "/log-level", "")
 }
 
-// TestNodeThatStandsStill is neither taken for a node that answers nor for one that has ended.
-func TestNodeThatStandsStill(t *testing.T) {
+// TestFrozenNodeIsReported is neither taken for a node that answers nor for one that has ended.
+func TestFrozenNodeIsReported(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
@@ -140,25 +140,25 @@ func TestNodeThatStandsStill(t *testing.T) {
 	defer func() { node.Signal(syscall.SIGCONT) }()
 	for _, verb := range []string{"describe", "health"} {
 		var out lockedBuffer
-		require.Equal(t, exit.Failed, cli.Run(t.Context(), []string{verb, "--config", "none", "--data-dir", dir}, program.Environment{Program: tested, Out: &out, Err: &out}))
+		require.Equal(t, exit.Failed, cli.Run(t.Context(), []string{verb, "--config", "none", "--data-dir", dir}, program.Environment{Program: testedProgram, Out: &out, Err: &out}))
 		require.Contains(t, out.String(), "node n1 does not answer")
 		require.Contains(t, out.String(), "is still there")
 	}
 }
 
-func TestCompactVerb(t *testing.T) {
+func TestCompactCommand(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	id := ada.register("ada@example.com")
 	try := func(code int, args ...string) string {
 		t.Helper()
 		var out lockedBuffer
 		args = append([]string{"compact", "--data-dir", dir, "--config", "none"}, args...)
-		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	require.Contains(t, try(exit.InUse), "stop node n1")
@@ -175,5 +175,5 @@ func TestCompactVerb(t *testing.T) {
 
 	node = start(t, dir)
 	ada.url = node.URL
-	ada.ask(200, "GET", "/users/"+id, "")
+	ada.expect(200, "GET", "/users/"+id, "")
 }

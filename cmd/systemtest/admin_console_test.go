@@ -18,8 +18,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// atConsole runs holon console as a process, with this in its environment.
-func atConsole(t *testing.T, dir string, env []string, args ...string) string {
+// runConsoleCommand runs holon console as a process, with this in its environment.
+func runConsoleCommand(t *testing.T, dir string, env []string, args ...string) string {
 	t.Helper()
 	c := exec.Command(binary, append([]string{"console", "--config", "none", "--data-dir", dir}, args...)...)
 	c.Env = append(append(nodetest.CleanEnv(), "DISPLAY=", "WAYLAND_DISPLAY=", "SSH_CONNECTION="), env...)
@@ -28,8 +28,8 @@ func atConsole(t *testing.T, dir string, env []string, args ...string) string {
 	return string(out)
 }
 
-// addressOf reads the address that holon console prints.
-func addressOf(t testing.TB, text string) *url.URL {
+// parseConsoleURL reads the address that holon console prints.
+func parseConsoleURL(t testing.TB, text string) *url.URL {
 	t.Helper()
 	at := strings.Index(text, "http://")
 	require.GreaterOrEqual(t, at, 0, text)
@@ -45,49 +45,49 @@ func TestConsoleKey(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
-	out := atConsole(t, dir, []string{"SSH_CONNECTION=there"})
+	out := runConsoleCommand(t, dir, []string{"SSH_CONNECTION=there"})
 	require.Contains(t, out, "good once, for one minute")
 	require.Contains(t, out, "ssh -L ")
-	address := addressOf(t, out)
+	address := parseConsoleURL(t, out)
 	require.Equal(t, node.Admin, address.Host)
 	require.Equal(t, admin.ConsolePath, address.Path)
 	in, err := url.ParseQuery(address.Fragment)
 	require.NoError(t, err)
 
-	page := &person{t: t, url: "http://" + node.Admin}
+	page := &apiClient{t: t, url: "http://" + node.Admin}
 	sameSite := []string{"Sec-Fetch-Site", "same-origin"}
 	const level = `{"level":"debug","seconds":60}`
-	refused := page.ask(401, "POST", "/log-level", level, sameSite...)
+	refused := page.expect(401, "POST", "/log-level", level, sameSite...)
 	require.Equal(t, "console_key", refused.field(t, "code"))
 	require.Equal(t, "in a terminal on this machine: holon console", refused.field(t, "hint"))
 
 	ask, err := json.Marshal(admin.ConsoleKeyRequest{Code: in.Get("code")})
 	require.NoError(t, err)
 	var key admin.ConsoleKey
-	require.NoError(t, json.Unmarshal(page.ask(200, "POST", "/console/key", string(ask), sameSite...).raw, &key))
-	require.Equal(t, "holon console", page.ask(401, "POST", "/console/key", string(ask), sameSite...).field(t, "hint")[len("in a terminal on this machine: "):], "a code is good once")
-	page.ask(400, "POST", "/console/key", "{")
-	require.Equal(t, "foreign_site", page.ask(403, "POST", "/console/key", string(ask), "Sec-Fetch-Site", "cross-site").field(t, "code"))
+	require.NoError(t, json.Unmarshal(page.expect(200, "POST", "/console/key", string(ask), sameSite...).body, &key))
+	require.Equal(t, "holon console", page.expect(401, "POST", "/console/key", string(ask), sameSite...).field(t, "hint")[len("in a terminal on this machine: "):], "a code is good once")
+	page.expect(400, "POST", "/console/key", "{")
+	require.Equal(t, "foreign_site", page.expect(403, "POST", "/console/key", string(ask), "Sec-Fetch-Site", "cross-site").field(t, "code"))
 
 	// The key is for every built-in command, and for payloads.
-	client := &person{t: t, url: node.URL}
+	client := &apiClient{t: t, url: node.URL}
 	client.register("ada@example.com")
 	var list admin.EventPage
-	require.NoError(t, json.Unmarshal(page.ask(200, "GET", "/events", "").raw, &list))
+	require.NoError(t, json.Unmarshal(page.expect(200, "GET", "/events", "").body, &list))
 	require.NotEmpty(t, list.Items)
 	event := "/events/" + list.Items[0].ID
-	require.Contains(t, string(page.ask(200, "GET", event, "").raw), "data_withheld")
+	require.Contains(t, string(page.expect(200, "GET", event, "").body), "data_withheld")
 	page.token = key.Key
-	require.NotContains(t, string(page.ask(200, "GET", event, "").raw), "data_withheld")
-	page.ask(200, "POST", "/log-level", level, sameSite...)
+	require.NotContains(t, string(page.expect(200, "GET", event, "").body), "data_withheld")
+	page.expect(200, "POST", "/log-level", level, sameSite...)
 	node.AwaitOutput(`by="console of ` + admin.UserName())
 
 	// It calls no method, opens no other console, and ends with the process.
-	page.ask(403, "POST", "/call", `{"method":"user.rotate_keys","request":"oA=="}`, sameSite...)
-	page.ask(401, "POST", "/console/code", `{"user":"eve"}`, sameSite...)
+	page.expect(403, "POST", "/call", `{"method":"user.rotate_keys","request":"oA=="}`, sameSite...)
+	page.expect(401, "POST", "/console/code", `{"user":"eve"}`, sameSite...)
 	node.Stop()
 	page.url = "http://" + start(t, dir).Admin
-	require.Contains(t, page.ask(401, "POST", "/log-level", level, sameSite...).field(t, "detail"), "the node has started again")
+	require.Contains(t, page.expect(401, "POST", "/log-level", level, sameSite...).field(t, "detail"), "the node has started again")
 }
 
 // TestConsoleOpensTheBrowser holds that the command ends while the browser is still open.
@@ -102,7 +102,7 @@ func TestConsoleOpensTheBrowser(t *testing.T) {
 		require.NoError(t, os.WriteFile(filepath.Join(tools, name), []byte(browser), 0o700))
 	}
 	env := []string{"DISPLAY=:99", "PATH=" + tools + ":" + os.Getenv("PATH")}
-	require.Contains(t, atConsole(t, dir, env, "--look"), "opens in the browser")
+	require.Contains(t, runConsoleCommand(t, dir, env, "--look"), "opens in the browser")
 	require.Eventually(t, func() bool { info, err := os.Stat(opened); return err == nil && info.Size() > 0 }, 10*time.Second, 10*time.Millisecond)
 	address, err := os.ReadFile(opened)
 	require.NoError(t, err)
@@ -114,26 +114,26 @@ func TestConsoleOpensTheBrowser(t *testing.T) {
 func TestConsoleFiles(t *testing.T) {
 	t.Parallel()
 	node := start(t, t.TempDir())
-	addr := &person{t: t, url: "http://" + node.Admin}
-	page := addr.ask(200, "GET", "/console/", "")
+	addr := &apiClient{t: t, url: "http://" + node.Admin}
+	page := addr.expect(200, "GET", "/console/", "")
 	require.Equal(t, "text/html; charset=utf-8", page.header.Get("Content-Type"))
 	for _, name := range []string{"/console/", "/console/app.js", "/console/icon.svg", "/console/nothing.js"} {
-		h := addr.ask(map[bool]int{true: 404, false: 200}[name == "/console/nothing.js"], "GET", name, "").header
+		h := addr.expect(map[bool]int{true: 404, false: 200}[name == "/console/nothing.js"], "GET", name, "").header
 		require.Contains(t, h.Get("Content-Security-Policy"), "default-src 'none'; script-src 'self';", name)
 		require.Equal(t, []string{"nosniff", "no-referrer", "same-origin", "no-cache"},
 			[]string{h.Get("X-Content-Type-Options"), h.Get("Referrer-Policy"), h.Get("Cross-Origin-Resource-Policy"), h.Get("Cache-Control")}, name)
 	}
-	addr.ask(304, "GET", "/console/", "", "If-None-Match", page.header.Get("ETag"))
-	addr.ask(404, "GET", "/console/vendor/", "")
+	addr.expect(304, "GET", "/console/", "", "If-None-Match", page.header.Get("ETag"))
+	addr.expect(404, "GET", "/console/vendor/", "")
 
 	// A program that asks for / gets a list of paths, and a person the page.
-	require.Contains(t, string(addr.ask(200, "GET", "/", "").raw), `"/console/"`)
-	require.Equal(t, page.raw, addr.ask(200, "GET", "/", "", "Accept", "text/html,application/xhtml+xml").raw)
+	require.Contains(t, string(addr.expect(200, "GET", "/", "").body), `"/console/"`)
+	require.Equal(t, page.body, addr.expect(200, "GET", "/", "", "Accept", "text/html,application/xhtml+xml").body)
 
 	// A link on another page may open the console, and another page may do nothing else with it.
 	link := []string{"Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "navigate", "Sec-Fetch-Dest", "document"}
-	addr.ask(200, "GET", "/console/", "", link...)
-	addr.ask(403, "GET", "/status", "", link...)
-	addr.ask(403, "GET", "/console/", "", "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "navigate", "Sec-Fetch-Dest", "iframe")
-	addr.ask(403, "GET", "/console/app.js", "", "Sec-Fetch-Site", "same-site", "Sec-Fetch-Mode", "no-cors", "Sec-Fetch-Dest", "script")
+	addr.expect(200, "GET", "/console/", "", link...)
+	addr.expect(403, "GET", "/status", "", link...)
+	addr.expect(403, "GET", "/console/", "", "Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "navigate", "Sec-Fetch-Dest", "iframe")
+	addr.expect(403, "GET", "/console/app.js", "", "Sec-Fetch-Site", "same-site", "Sec-Fetch-Mode", "no-cors", "Sec-Fetch-Dest", "script")
 }

@@ -14,16 +14,16 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// agent is a coding agent that has started holon mcp.
-type agent struct {
+// mcpClient is a coding agent that has started holon mcp.
+type mcpClient struct {
 	t       *testing.T
 	session *mcp.ClientSession
 	command *exec.Cmd
 }
 
-func newAgent(t *testing.T, args ...string) *agent {
+func newMCPClient(t *testing.T, args ...string) *mcpClient {
 	t.Helper()
-	a := &agent{t: t, command: exec.CommandContext(t.Context(), binary, append([]string{"mcp", "--config", "none"}, args...)...)}
+	a := &mcpClient{t: t, command: exec.CommandContext(t.Context(), binary, append([]string{"mcp", "--config", "none"}, args...)...)}
 	a.command.Env, a.command.Dir = nodetest.CleanEnv(), t.TempDir()
 	client := mcp.NewClient(&mcp.Implementation{Name: "test", Version: "1"}, nil)
 	var err error
@@ -32,15 +32,15 @@ func newAgent(t *testing.T, args ...string) *agent {
 	return a
 }
 
-// leave ends the session as agents do, by closing the standard input.
-func (a *agent) leave() {
+// close ends the session as agents do, by closing the standard input.
+func (a *mcpClient) close() {
 	a.t.Helper()
 	require.NoError(a.t, a.session.Close())
 	require.True(a.t, a.command.ProcessState.Success())
 }
 
 // call returns what a tool says, and whether it failed.
-func (a *agent) call(tool string, arguments map[string]any) (string, bool) {
+func (a *mcpClient) call(tool string, arguments map[string]any) (string, bool) {
 	a.t.Helper()
 	r, err := a.session.CallTool(a.t.Context(), &mcp.CallToolParams{Name: tool, Arguments: arguments})
 	require.NoError(a.t, err)
@@ -48,28 +48,28 @@ func (a *agent) call(tool string, arguments map[string]any) (string, bool) {
 	return r.Content[0].(*mcp.TextContent).Text, r.IsError
 }
 
-func (a *agent) told(tool string, arguments map[string]any) string {
+func (a *mcpClient) mustCall(tool string, arguments map[string]any) string {
 	a.t.Helper()
 	out, failed := a.call(tool, arguments)
 	require.False(a.t, failed, out)
 	return out
 }
 
-// TestAgentLooks holds that an agent finds its way from the map to one event and one request, and changes nothing.
-func TestAgentLooks(t *testing.T) {
+// TestMCPReadOnlyTools holds that an agent finds its way from the map to one event and one request, and changes nothing.
+func TestMCPReadOnlyTools(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
-	client := &person{t: t, url: node.URL}
+	client := &apiClient{t: t, url: node.URL}
 	client.register("ada@example.com")
-	client.ask(201, "POST", "/orders", oneBook)
-	stranger := &person{t: t, url: node.URL, token: "wrong"}
-	stranger.ask(401, "GET", "/orders", "")
+	client.expect(201, "POST", "/orders", oneBookOrder)
+	stranger := &apiClient{t: t, url: node.URL, token: "wrong"}
+	stranger.expect(401, "GET", "/orders", "")
 	node.AwaitDelivered()
 
-	a := newAgent(t, "--data-dir", dir)
-	defer a.leave()
+	a := newMCPClient(t, "--data-dir", dir)
+	defer a.close()
 	require.Contains(t, a.session.InitializeResult().Instructions, "begin with map")
 	tools, err := a.session.ListTools(t.Context(), nil)
 	require.NoError(t, err)
@@ -79,24 +79,24 @@ func TestAgentLooks(t *testing.T) {
 	_, err = a.session.CallTool(t.Context(), &mcp.CallToolParams{Name: "drain", Arguments: map[string]any{"node": "n1"}})
 	require.ErrorContains(t, err, "unknown tool")
 
-	require.Contains(t, a.told("map", nil), "requests/s")
-	require.Contains(t, a.told("health", nil), "node n1")
-	require.Contains(t, a.told("modules", nil), "POST /orders")
-	require.Contains(t, a.told("explain", map[string]any{"method": "POST", "path": "/orders"}), "taken by POST /orders of module order")
-	require.Contains(t, a.told("why_not_ready", map[string]any{"name": "order"}), "order is ready")
+	require.Contains(t, a.mustCall("map", nil), "requests/s")
+	require.Contains(t, a.mustCall("health", nil), "node n1")
+	require.Contains(t, a.mustCall("modules", nil), "POST /orders")
+	require.Contains(t, a.mustCall("explain", map[string]any{"method": "POST", "path": "/orders"}), "taken by POST /orders of module order")
+	require.Contains(t, a.mustCall("why_not_ready", map[string]any{"name": "order"}), "order is ready")
 
-	require.Contains(t, a.told("meter", map[string]any{"apart": []string{"order", "user"}, "rtt": "5ms"}), "| order | user, with a round trip of 5ms")
-	refused := a.told("requests", map[string]any{"refused": true, "limit": 5, "route": ""})
+	require.Contains(t, a.mustCall("meter", map[string]any{"apart": []string{"order", "user"}, "rtt": "5ms"}), "| order | user, with a round trip of 5ms")
+	refused := a.mustCall("requests", map[string]any{"refused": true, "limit": 5, "route": ""})
 	require.Contains(t, refused, "/orders")
 	fields := strings.Fields(refused)
-	require.Contains(t, a.told("requests", map[string]any{"trace": fields[len(fields)-1]}), "GET /orders")
+	require.Contains(t, a.mustCall("requests", map[string]any{"trace": fields[len(fields)-1]}), "GET /orders")
 
-	require.Contains(t, a.told("events", nil), "backlog")
-	listed := a.told("events", map[string]any{"topic": "order.created", "limit": 1.0})
+	require.Contains(t, a.mustCall("events", nil), "backlog")
+	listed := a.mustCall("events", map[string]any{"topic": "order.created", "limit": 1.0})
 	var page admin.EventPage
-	require.NoError(t, json.Unmarshal((&person{t: t, url: "http://" + node.Admin}).ask(200, "GET", "/events?topic=order.created", "").raw, &page))
+	require.NoError(t, json.Unmarshal((&apiClient{t: t, url: "http://" + node.Admin}).expect(200, "GET", "/events?topic=order.created", "").body, &page))
 	require.Contains(t, listed, page.Items[0].ID)
-	event := a.told("event", map[string]any{"id": page.Items[0].ID})
+	event := a.mustCall("event", map[string]any{"id": page.Items[0].ID})
 	require.Contains(t, event, "delivered")
 	require.Contains(t, event, "no payload: payloads are not shown to agents")
 	require.NotContains(t, event, "book-1")
@@ -124,25 +124,25 @@ func TestAgentLooks(t *testing.T) {
 	require.Contains(t, out, "→ start one with: holon run", "the session outlives the node")
 }
 
-// TestAgentActs holds that an agent changes something only where it was allowed to.
-func TestAgentActs(t *testing.T) {
+// TestMCPActionTools holds that an agent changes something only where it was allowed to.
+func TestMCPActionTools(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	start(t, dir)
-	a := newAgent(t, "--data-dir", dir, "--act")
-	defer a.leave()
+	a := newMCPClient(t, "--data-dir", dir, "--act")
+	defer a.close()
 	tools, err := a.session.ListTools(t.Context(), nil)
 	require.NoError(t, err)
 	require.Len(t, tools.Tools, 16)
-	require.Contains(t, a.told("drain", map[string]any{"node": "n1", "dry-run": true}), "would still serve")
-	require.Contains(t, a.told("drain", map[string]any{"node": "n1"}), "is draining")
-	require.Contains(t, a.told("undrain", map[string]any{"node": "n1"}), "back in service")
-	require.Contains(t, a.told("log_level", map[string]any{"level": "debug", "for": "1m"}), "logs at debug until")
-	require.Contains(t, a.told("retry_events", map[string]any{"state": "parked"}), "nothing to retry")
-	require.Contains(t, a.told("replay_events", map[string]any{"subscriber": "user.orders", "all": true}), "nothing to replay")
-	a.told("reload_routes", nil)
+	require.Contains(t, a.mustCall("drain", map[string]any{"node": "n1", "dry-run": true}), "would still serve")
+	require.Contains(t, a.mustCall("drain", map[string]any{"node": "n1"}), "is draining")
+	require.Contains(t, a.mustCall("undrain", map[string]any{"node": "n1"}), "back in service")
+	require.Contains(t, a.mustCall("log_level", map[string]any{"level": "debug", "for": "1m"}), "logs at debug until")
+	require.Contains(t, a.mustCall("retry_events", map[string]any{"state": "parked"}), "nothing to retry")
+	require.Contains(t, a.mustCall("replay_events", map[string]any{"subscriber": "user.orders", "all": true}), "nothing to replay")
+	a.mustCall("reload_routes", nil)
 	out, failed := a.call("log_level", map[string]any{"level": "debug"})
 	require.True(t, failed)
 	require.Contains(t, out, "log_level needs level and for", "an agent forgets to change it back")
@@ -150,8 +150,8 @@ func TestAgentActs(t *testing.T) {
 	require.True(t, failed)
 	require.Contains(t, out, "needs an ID, a filter such as --subscriber")
 
-	bound := newAgent(t, "--data-dir", dir, "--node", "n1", "--act")
-	defer bound.leave()
+	bound := newMCPClient(t, "--data-dir", dir, "--node", "n1", "--act")
+	defer bound.close()
 	out, failed = bound.call("reload_routes", map[string]any{"node": "other"})
 	require.True(t, failed)
 	require.Contains(t, out, `reload_routes takes no "node"`)

@@ -24,8 +24,8 @@ func shapesBinary(t *testing.T) string {
 	return path
 }
 
-// meterOf runs the command against the node with this admin port.
-func meterOf(t *testing.T, path, node string, args ...string) (m admin.RouteCallReport) {
+// runMeter runs the command against the node with this admin port.
+func runMeter(t *testing.T, path, node string, args ...string) (m admin.RouteCallReport) {
 	t.Helper()
 	out := runBinary(t, path, append([]string{"meter", "--config", "none", "--admin", node, "-o", "json"}, args...)...)
 	require.NoError(t, json.Unmarshal(out, &m))
@@ -59,10 +59,10 @@ func TestMeter(t *testing.T) {
 
 	for _, gateway := range []*process{first, second} {
 		for name := range shapes.Routes {
-			(&person{t: t, url: gateway.URL}).ask(200, "GET", "/"+name, "")
+			(&apiClient{t: t, url: gateway.URL}).expect(200, "GET", "/"+name, "")
 		}
 	}
-	m := meterOf(t, path, asked.Admin, "--apart", "none")
+	m := runMeter(t, path, asked.Admin, "--apart", "none")
 	require.Equal(t, []string{"n1", "n3"}, m.Gateways)
 	got := make(map[string][3]int)
 	for _, r := range m.Routes {
@@ -98,18 +98,18 @@ func TestForecast(t *testing.T) {
 		name, path string
 		routes     int
 		// prepare returns what requests each route once.
-		prepare func(*person) (round func())
-	}{{"shapes", shapesBinary(t), 5, useShapes}, {"holon", binary, 3, useHolon}, {"conduit", conduit, 5, useConduit}} {
+		prepare func(*apiClient) (round func())
+	}{{"shapes", shapesBinary(t), 5, prepareShapesRequests}, {"holon", binary, 3, prepareHolonRequests}, {"conduit", conduit, 5, prepareConduitRequests}} {
 		for _, rtt := range []time.Duration{time.Millisecond, 5 * time.Millisecond} {
 			t.Run(p.name+"/"+rtt.String(), func(t *testing.T) {
 				whole := startBinary(t, p.path, t.TempDir())
-				url, node := splitWithDelay(t, p.path, rtt)
-				useWhole, useSplit := p.prepare(&person{t: t, url: whole.URL}), p.prepare(&person{t: t, url: url})
+				url, node := startSplitWithDelay(t, p.path, rtt)
+				useWhole, useSplit := p.prepare(&apiClient{t: t, url: whole.URL}), p.prepare(&apiClient{t: t, url: url})
 				for range forecastRounds { // by turns, because the speed of the disk drifts
 					useWhole()
 					useSplit()
 				}
-				require.Equal(t, p.routes, compareForecast(t, meterOf(t, p.path, whole.Admin, "--rtt", rtt.String()), meterOf(t, p.path, node)))
+				require.Equal(t, p.routes, compareForecast(t, runMeter(t, p.path, whole.Admin, "--rtt", rtt.String()), runMeter(t, p.path, node)))
 			})
 		}
 	}
@@ -140,8 +140,8 @@ func compareForecast(t *testing.T, before, after admin.RouteCallReport) int {
 	return len(routes)
 }
 
-// splitWithDelay runs a program with a node for each module until the test ends, and returns its URL and an admin port.
-func splitWithDelay(t *testing.T, path string, rtt time.Duration) (url, node string) {
+// startSplitWithDelay runs a program with a node for each module until the test ends, and returns its URL and an admin port.
+func startSplitWithDelay(t *testing.T, path string, rtt time.Duration) (url, node string) {
 	t.Helper()
 	chaos := spawn(t, nodetest.Program{Path: path}.Command("chaos", "--faults", "none", "--rtt", rtt.String(), "--",
 		"sh", "-c", `echo "split at $CHAOS_URL in $HOLON_DATA_DIR"; exec sleep 600`))
@@ -150,40 +150,40 @@ func splitWithDelay(t *testing.T, path string, rtt time.Duration) (url, node str
 		chaos.Wait()
 	})
 	found := chaos.AwaitMatch(`split at (http\S+) in (.+)\n`)
-	nodes, err := admin.LocalNodeClients(tested, found[2])
+	nodes, err := admin.LocalNodeClients(testedProgram, found[2])
 	require.NoError(t, err)
 	return found[1], nodes[0].AdminAddr
 }
 
-func useShapes(p *person) func() {
+func prepareShapesRequests(p *apiClient) func() {
 	return func() {
 		for name := range shapes.Routes {
 			if name != "long" { // a second for each request
-				p.ask(200, "GET", "/"+name, "")
+				p.expect(200, "GET", "/"+name, "")
 			}
 		}
 	}
 }
 
-func useHolon(p *person) func() {
+func prepareHolonRequests(p *apiClient) func() {
 	p.register("ada@example.com")
 	return func() {
-		order := p.ask(201, "POST", "/orders", oneBook).field(p.t, "id")
-		p.ask(200, "GET", "/orders/"+order, "")
-		p.ask(200, "GET", "/orders", "")
+		order := p.expect(201, "POST", "/orders", oneBookOrder).field(p.t, "id")
+		p.expect(200, "GET", "/orders/"+order, "")
+		p.expect(200, "GET", "/orders", "")
 	}
 }
 
-func useConduit(p *person) func() {
+func prepareConduitRequests(p *apiClient) func() {
 	var answer struct {
 		User    struct{ Token string }
 		Article struct{ Slug string }
 	}
 	read := func(code int, method, path, body string) {
-		require.NoError(p.t, json.Unmarshal(p.ask(code, method, "/api"+path, body, "Authorization", "Token "+answer.User.Token).raw, &answer))
+		require.NoError(p.t, json.Unmarshal(p.expect(code, method, "/api"+path, body, "Authorization", "Token "+answer.User.Token).body, &answer))
 	}
 	signUp := `{"user":{"username":"ada","email":"ada@example.com","password":"correct horse"}}`
-	require.NoError(p.t, json.Unmarshal(p.ask(201, "POST", "/api/users", signUp).raw, &answer))
+	require.NoError(p.t, json.Unmarshal(p.expect(201, "POST", "/api/users", signUp).body, &answer))
 	return func() {
 		read(201, "POST", "/articles", `{"article":{"title":"t","description":"d","body":"b","tagList":["go"]}}`)
 		read(200, "GET", "/articles/"+answer.Article.Slug, "")

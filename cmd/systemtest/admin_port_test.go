@@ -20,13 +20,13 @@ func TestAdminPort(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
-	(&person{t: t, url: node.URL}).register("ada@example.com")
-	addr := &person{t: t, url: "http://" + node.Admin}
-	addr.ask(200, "GET", "/", "")
-	addr.ask(200, "GET", "/livez", "")
-	addr.ask(200, "GET", "/debug/pprof/", "")
-	require.Equal(t, "foreign_site", addr.ask(403, "GET", "/status", "", "Sec-Fetch-Site", "cross-site").field(t, "code"))
-	require.Equal(t, "by_gateway", addr.ask(403, "GET", "/status", "", "Via", "1.1 nginx, 1.1 shop.holon-0a1b2c3d").field(t, "code"))
+	(&apiClient{t: t, url: node.URL}).register("ada@example.com")
+	addr := &apiClient{t: t, url: "http://" + node.Admin}
+	addr.expect(200, "GET", "/", "")
+	addr.expect(200, "GET", "/livez", "")
+	addr.expect(200, "GET", "/debug/pprof/", "")
+	require.Equal(t, "foreign_site", addr.expect(403, "GET", "/status", "", "Sec-Fetch-Site", "cross-site").field(t, "code"))
+	require.Equal(t, "by_gateway", addr.expect(403, "GET", "/status", "", "Via", "1.1 nginx, 1.1 shop.holon-0a1b2c3d").field(t, "code"))
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, addr.url+"/status", nil)
 	require.NoError(t, err)
 	r.Host = "evil.com"
@@ -36,10 +36,10 @@ func TestAdminPort(t *testing.T) {
 	require.Equal(t, http.StatusForbidden, resp.StatusCode)
 
 	const promote = `{"email":"ada@example.com"}`
-	addr.ask(401, "POST", "/user/promote", promote)
+	addr.expect(401, "POST", "/user/promote", promote)
 	addr.token = "wrong"
-	addr.ask(401, "POST", "/user/promote", promote)
-	addr.ask(401, "POST", "/user/rotate-keys", "")
+	addr.expect(401, "POST", "/user/promote", promote)
+	addr.expect(401, "POST", "/user/rotate-keys", "")
 	path := filepath.Join(dir, admin.NodesDir, "n1", admin.TokenFile)
 	token, err := os.ReadFile(path)
 	require.NoError(t, err)
@@ -47,13 +47,13 @@ func TestAdminPort(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, os.FileMode(0o600), info.Mode().Perm())
 	addr.token = string(token)
-	addr.ask(200, "POST", "/user/promote", promote)
-	addr.ask(404, "POST", "/user/promote", `{"email":"nobody@example.com"}`)
+	addr.expect(200, "POST", "/user/promote", promote)
+	addr.expect(404, "POST", "/user/promote", `{"email":"nobody@example.com"}`)
 	for range 2 {
-		require.NotContains(t, string(addr.ask(200, "POST", "/user/demote", promote).raw), "roles")
+		require.NotContains(t, string(addr.expect(200, "POST", "/user/demote", promote).body), "roles")
 	}
-	addr.ask(404, "POST", "/user/demote", `{"email":"nobody@example.com"}`)
-	addr.ask(400, "POST", "/user/promote", `{`)
+	addr.expect(404, "POST", "/user/demote", `{"email":"nobody@example.com"}`)
+	addr.expect(400, "POST", "/user/promote", `{`)
 
 	// A token that others could read, and the record of a node that was killed, do not outlive a start.
 	node.Kill()
@@ -73,18 +73,18 @@ func TestHealthPort(t *testing.T) {
 	node := start(t, t.TempDir(), "--health-addr", "127.0.0.1:0")
 	var s admin.NodeStatus
 	require.NoError(t, admin.Client{Name: "n1", AdminAddr: node.Admin}.Get(t.Context(), "/status", &s))
-	probe := &person{t: t, url: "http://" + s.Addresses["health"]}
+	probe := &apiClient{t: t, url: "http://" + s.Addresses["health"]}
 	for _, path := range []string{"/livez", "/readyz", "/metrics"} {
-		probe.ask(200, "GET", path, "")
+		probe.expect(200, "GET", path, "")
 	}
 	for _, path := range []string{"/status", "/debug/pprof/", "/"} {
-		probe.ask(404, "GET", path, "")
+		probe.expect(404, "GET", path, "")
 	}
 }
 
-// TestTargeting holds how verbs find their node: a flag before the environment, one that lives before one that does
+// TestCommandsSelectTheirNode holds how verbs find their node: a flag before the environment, one that lives before one that does
 // not, and no guess among several for a verb that changes something.
-func TestTargeting(t *testing.T) {
+func TestCommandsSelectTheirNode(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := filepath.Join(t.TempDir(), "da[ta]")
@@ -94,7 +94,7 @@ func TestTargeting(t *testing.T) {
 		t.Helper()
 		var out, errs lockedBuffer
 		args = append(args, "--config", "none", "--data-dir", dir)
-		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &errs, Env: env}), "%v: %s%s", args, &out, &errs)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &errs, Env: env}), "%v: %s%s", args, &out, &errs)
 		return out.String() + errs.String()
 	}
 	require.Contains(t, verb(1, nil, "log-level", "debug"), "several nodes run")

@@ -12,21 +12,21 @@ import (
 	"holon/modules/modulestest"
 )
 
-// TestDocumentHasNoFindings holds the OpenAPI document to what linters of such documents ask for.
-func TestDocumentHasNoFindings(t *testing.T) {
+// TestOpenAPIPassesLint holds the OpenAPI document to what linters of such documents ask for.
+func TestOpenAPIPassesLint(t *testing.T) {
 	t.Parallel()
-	node := modulestest.Start(t, modulestest.Modes()[0], tested.Modules)
-	require.Empty(t, findings(t, node.API.Document()))
+	node := modulestest.Start(t, modulestest.Modes()[0], testedProgram.Modules)
+	require.Empty(t, lintOpenAPI(t, node.API.Document()))
 }
 
-// TestFindings plants each fault in a small document.
-func TestFindings(t *testing.T) {
+// TestOpenAPILinter plants each fault in a small document.
+func TestOpenAPILinter(t *testing.T) {
 	t.Parallel()
 	const good = `{"info": {"license": {"name": "MIT"}}, "servers": [{"url": "/"}], "paths": {"/a": {"get": {
 		"operationId": "a", "summary": "A", "tags": ["a"], "security": [],
 		"responses": {"200": {"content": {"text/plain": {"schema": {"$ref": "#/components/schemas/A"}}}}, "422": {"content": {"text/plain": {}}}}
 	}}}, "components": {"schemas": {"A": {"type": "string"}}}}`
-	require.Empty(t, findings(t, []byte(good)))
+	require.Empty(t, lintOpenAPI(t, []byte(good)))
 	for _, row := range [][3]string{
 		{`"servers": [{"url": "/"}]`, `"servers": []`, "no servers"},
 		{`{"name": "MIT"}`, `{}`, "no license"},
@@ -40,23 +40,23 @@ func TestFindings(t *testing.T) {
 		{`"type": "string"`, `"properties": {"x": {"items": {"min": 1}}}`, "#/components/schemas/A.x[]: OpenAPI knows no min"},
 	} {
 		require.Contains(t, good, row[0])
-		require.Contains(t, strings.Join(findings(t, []byte(strings.Replace(good, row[0], row[1], 1))), "\n"), row[2])
+		require.Contains(t, strings.Join(lintOpenAPI(t, []byte(strings.Replace(good, row[0], row[1], 1))), "\n"), row[2])
 	}
 }
 
-// finder collects what is wrong with a document.
-type finder struct {
-	found []string
-	refs  map[string]bool
+// openAPILinter collects what is wrong with a document.
+type openAPILinter struct {
+	problems []string
+	refs     map[string]bool
 }
 
-func (f *finder) expect(ok bool, format string, args ...any) {
+func (f *openAPILinter) expect(ok bool, format string, args ...any) {
 	if !ok {
-		f.found = append(f.found, fmt.Sprintf(format, args...))
+		f.problems = append(f.problems, fmt.Sprintf(format, args...))
 	}
 }
 
-func findings(t *testing.T, document []byte) []string {
+func lintOpenAPI(t *testing.T, document []byte) []string {
 	t.Helper()
 	var doc struct {
 		Info struct {
@@ -72,7 +72,7 @@ func findings(t *testing.T, document []byte) []string {
 		Components map[string]map[string]any
 	}
 	require.NoError(t, json.Unmarshal(document, &doc))
-	f := &finder{refs: make(map[string]bool)}
+	f := &openAPILinter{refs: make(map[string]bool)}
 	f.expect(len(doc.Servers) > 0, "no servers")
 	f.expect(doc.Info.License.Name != "", "no license")
 	ids := make(map[string]bool)
@@ -93,7 +93,7 @@ func findings(t *testing.T, document []byte) []string {
 	}
 	var all any
 	require.NoError(t, json.Unmarshal(document, &all))
-	f.refer(all)
+	f.collectRefs(all)
 	there := make(map[string]bool)
 	for kind, components := range doc.Components {
 		for name, c := range components {
@@ -101,52 +101,52 @@ func findings(t *testing.T, document []byte) []string {
 			there[pointer] = true
 			if kind == "schemas" {
 				f.expect(f.refs[pointer], "nothing refers to %s", pointer)
-				f.schema(pointer, c)
+				f.checkSchema(pointer, c)
 			}
 		}
 	}
 	for ref := range f.refs {
 		f.expect(there[ref], "%s is not there", ref)
 	}
-	return f.found
+	return f.problems
 }
 
-// refer notes all references.
-func (f *finder) refer(v any) {
+// collectRefs notes all references.
+func (f *openAPILinter) collectRefs(v any) {
 	switch v := v.(type) {
 	case map[string]any:
 		if ref, ok := v["$ref"].(string); ok {
 			f.refs[ref] = true
 		}
 		for _, inner := range v {
-			f.refer(inner)
+			f.collectRefs(inner)
 		}
 	case []any:
 		for _, inner := range v {
-			f.refer(inner)
+			f.collectRefs(inner)
 		}
 	}
 }
 
-// keywords are those of JSON Schema and OpenAPI that the document uses.
-var keywords = []string{
+// schemaKeywords are those of JSON Schema and OpenAPI that the document uses.
+var schemaKeywords = []string{
 	"$ref", "type", "format", "description", "examples", "default", "enum", "properties", "required", "additionalProperties", "items", "readOnly", "deprecated",
 	"minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf", "minLength", "maxLength", "pattern", "minItems", "maxItems", "uniqueItems", "contentEncoding",
 }
 
-// schema looks for keywords that nobody knows, which tools ignore or refuse.
-func (f *finder) schema(at string, v any) {
+// checkSchema looks for keywords that nobody knows, which tools ignore or refuse.
+func (f *openAPILinter) checkSchema(at string, v any) {
 	s, ok := v.(map[string]any)
 	if !ok {
 		return // true and false are schemas too
 	}
 	for name := range s {
-		f.expect(slices.Contains(keywords, name), "%s: OpenAPI knows no %s", at, name)
+		f.expect(slices.Contains(schemaKeywords, name), "%s: OpenAPI knows no %s", at, name)
 	}
 	properties, _ := s["properties"].(map[string]any)
 	for name, p := range properties {
-		f.schema(at+"."+name, p)
+		f.checkSchema(at+"."+name, p)
 	}
-	f.schema(at+"[]", s["items"])
-	f.schema(at+"{}", s["additionalProperties"])
+	f.checkSchema(at+"[]", s["items"])
+	f.checkSchema(at+"{}", s["additionalProperties"])
 }

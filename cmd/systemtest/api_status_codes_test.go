@@ -33,8 +33,8 @@ import (
 	"holon/transport/status"
 )
 
-// sample is a good request of each operation, but for who asks.
-var sample = map[string]request{
+// sampleRequests is a good request of each operation, but for who asks.
+var sampleRequests = map[string]apiRequest{
 	"register":      {method: "POST", path: "/users"},
 	"sign-in":       {method: "POST", path: "/sessions"},
 	"get-keys":      {method: "GET", path: "/.well-known/jwks.json"},
@@ -75,23 +75,23 @@ var sample = map[string]request{
 	"verify-email":          {method: "POST", path: "/users/verify-email"},
 }
 
-// elsewhere are answers that others see: a stream has no end that could be waited for (TestRegistryWatchers, package watch), and API keys
-// that are for something else are those of TestWhoMayDoWhat. Who is wrong too often is in the tests of the user module, a node that is not
+// codesTestedElsewhere are answers that others see: a stream has no end that could be waited for (TestRegistryWatchers, package watch), and API keys
+// that are for something else are those of TestOperationPermissions. Who is wrong too often is in the tests of the user module, a node that is not
 // ready in TestDrain. A deleted account gets 404 only until the gateway has heard of it: the modules test that. Only gateways of earlier
 // releases answer get-keys with 422, and sign-out with 404.
-var elsewhere = map[string][]int{
+var codesTestedElsewhere = map[string][]int{
 	"get-health": {503}, "list-targets": {200}, "register": {429}, "sign-in": {403, 429}, "update-user": {429}, "watch-services": {200, 429},
 	"sign-out": {403, 404}, "change-password": {404, 429}, "place-order": {403, 404}, "get-order": {403}, "cancel-order": {403},
 	"get-keys": {422},
 }
 
-var sampleBody = map[string]string{
+var sampleBodies = map[string]string{
 	"register":    `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`,
 	"sign-in":     `{"email":"ada@example.com","password":"correct horse"}`,
 	"update-user": `{"name":"Ada"}`,
-	"place-order": oneBook,
+	"place-order": oneBookOrder,
 
-	"lease-instance": oneLease,
+	"lease-instance": sampleLease,
 
 	"refresh-session": `{"refresh_token":"none"}`,
 	"change-password": `{"current_password":"correct horse","password":"correct horse"}`,
@@ -103,13 +103,13 @@ var sampleBody = map[string]string{
 	"verify-email":         `{"token":"none"}`,
 }
 
-const oneLease = `{"address":"10.0.0.1:80"}`
+const sampleLease = `{"address":"10.0.0.1:80"}`
 
-func sampleOf(t *testing.T, op operation) request {
+func sampleRequest(t *testing.T, op operation) apiRequest {
 	t.Helper()
-	r, ok := sample[op.id]
+	r, ok := sampleRequests[op.id]
 	require.True(t, ok, "operation %s has no sample here", op.id)
-	if body := sampleBody[op.id]; body != "" {
+	if body := sampleBodies[op.id]; body != "" {
 		r.body = strings.NewReader(body)
 	}
 	return r
@@ -119,66 +119,66 @@ func sampleOf(t *testing.T, op operation) request {
 func TestEveryDocumentedCode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	node := modulestest.Start(t, modulestest.Modes()[0], tested.Modules)
-	c := newCensus(t, operations(t, node.API.Document()))
-	c.h = node.API
-	people := c.outcomes(func(email string) {
+	node := modulestest.Start(t, modulestest.Modes()[0], testedProgram.Modules)
+	c := newAPIChecker(t, parseOperations(t, node.API.Document()))
+	c.handler = node.API
+	people := c.checkModuleResponses(func(email string) {
 		_, err := modulestest.Client[user.Service](node, "user", contract.Node).Promote(t.Context(), user.PromoteRequest{Email: email})
 		require.NoError(t, err)
 	})
-	c.badRequests(people)
-	c.links(node.Dir)
-	c.away(node, people)
-	c.lateAndFull()
-	c.complete()
+	c.checkBadRequests(people)
+	c.checkMailLinks(node.Dir)
+	c.checkUnavailable(node, people)
+	c.checkTimeoutsAndFullDisk()
+	c.requireAllCodesSeen()
 }
 
-// people are an admin and two who are not.
-type people struct{ admin, ada, bob, adaID, bobID string }
+// testAccounts are an admin and two who are not.
+type testAccounts struct{ admin, ada, bob, adaID, bobID string }
 
-func (c *census) body(w interface{ Bytes() []byte }) map[string]any {
+func (c *apiChecker) decodeBody(w interface{ Bytes() []byte }) map[string]any {
 	var m map[string]any
 	require.NoError(c.t, json.Unmarshal(w.Bytes(), &m))
 	return m
 }
 
-func (c *census) join(email string) (id, token string) {
+func (c *apiChecker) signUp(email string) (id, token string) {
 	c.t.Helper()
-	w := c.expect(201, request{method: "POST", path: "/users",
+	w := c.expect(201, apiRequest{method: "POST", path: "/users",
 		body: strings.NewReader(`{"name":"N","email":"` + email + `","password":"correct horse"}`)})
-	return c.body(w.Body)["id"].(string), c.signIn(email)
+	return c.decodeBody(w.Body)["id"].(string), c.signIn(email)
 }
 
-func (c *census) signIn(email string) string {
+func (c *apiChecker) signIn(email string) string {
 	c.t.Helper()
-	return c.session(email)["access_token"].(string)
+	return c.newSession(email)["access_token"].(string)
 }
 
 func refreshBody(session map[string]any) string {
 	return `{"refresh_token":"` + session["refresh_token"].(string) + `"}`
 }
 
-func (c *census) session(email string) map[string]any {
+func (c *apiChecker) newSession(email string) map[string]any {
 	c.t.Helper()
-	w := c.expect(201, request{method: "POST", path: "/sessions",
+	w := c.expect(201, apiRequest{method: "POST", path: "/sessions",
 		body: strings.NewReader(`{"email":"` + email + `","password":"correct horse"}`)})
-	return c.body(w.Body)
+	return c.decodeBody(w.Body)
 }
 
-// outcomes goes through what the modules answer.
-func (c *census) outcomes(promote func(email string)) people {
+// checkModuleResponses goes through what the modules answer.
+func (c *apiChecker) checkModuleResponses(promote func(email string)) testAccounts {
 	c.t.Helper()
-	c.expect(503, request{method: "GET", path: "/registry/prometheus"}) // first: it is so for half a minute
-	var p people
-	p.adaID, p.ada = c.join("ada@example.com")
-	p.bobID, p.bob = c.join("bob@example.com")
-	c.join("root@example.com")
+	c.expect(503, apiRequest{method: "GET", path: "/registry/prometheus"}) // first: it is so for half a minute
+	var p testAccounts
+	p.adaID, p.ada = c.signUp("ada@example.com")
+	p.bobID, p.bob = c.signUp("bob@example.com")
+	c.signUp("root@example.com")
 	promote("root@example.com")
 	p.admin = c.signIn("root@example.com")
 
 	send := func(code int, method, path, token, body string, headers ...string) map[string]any {
 		c.t.Helper()
-		r := request{method: method, path: path, token: token, headers: headers}
+		r := apiRequest{method: method, path: path, token: token, headers: headers}
 		if body != "" {
 			r.body = strings.NewReader(body)
 		}
@@ -186,9 +186,9 @@ func (c *census) outcomes(promote func(email string)) people {
 		if w.Body.Len() == 0 {
 			return nil
 		}
-		return c.body(w.Body)
+		return c.decodeBody(w.Body)
 	}
-	send(409, "POST", "/users", "", sampleBody["register"])
+	send(409, "POST", "/users", "", sampleBodies["register"])
 	send(401, "POST", "/sessions", "", `{"email":"ada@example.com","password":"wrong"}`)
 	send(200, "GET", "/.well-known/jwks.json", "", "")
 	send(200, "GET", "/health", "", "")
@@ -198,9 +198,9 @@ func (c *census) outcomes(promote func(email string)) people {
 	send(200, "GET", "/registry/nodes", "", "")
 	send(200, "GET", "/registry/graph", "", "")
 	const shop = "/registry/services/shop/instances/1"
-	send(200, "PUT", shop, p.admin, oneLease)
-	send(403, "PUT", shop, p.ada, oneLease)
-	send(409, "PUT", "/registry/services/user/instances/1", p.admin, oneLease)
+	send(200, "PUT", shop, p.admin, sampleLease)
+	send(403, "PUT", shop, p.ada, sampleLease)
+	send(409, "PUT", "/registry/services/user/instances/1", p.admin, sampleLease)
 	send(200, "POST", shop+"/heartbeat", p.admin, "")
 	send(403, "POST", shop+"/heartbeat", p.ada, "")
 	send(403, "DELETE", shop, p.ada, "")
@@ -224,8 +224,8 @@ func (c *census) outcomes(promote func(email string)) people {
 
 	send(403, "GET", "/orders?user_id="+p.adaID, p.bob, "")
 	send(200, "GET", "/orders", p.ada, "")
-	first := "/orders/" + send(201, "POST", "/orders", p.ada, oneBook)["id"].(string)
-	second := "/orders/" + send(201, "POST", "/orders", p.ada, oneBook)["id"].(string)
+	first := "/orders/" + send(201, "POST", "/orders", p.ada, oneBookOrder)["id"].(string)
+	second := "/orders/" + send(201, "POST", "/orders", p.ada, oneBookOrder)["id"].(string)
 	send(200, "GET", first, p.ada, "")
 	send(404, "GET", first, p.bob, "")
 	send(403, "POST", first+"/confirm", p.ada, "")
@@ -237,16 +237,16 @@ func (c *census) outcomes(promote func(email string)) people {
 	send(409, "POST", second+"/cancel", p.ada, "")
 
 	// No token is used again after it has ended: the gateway hears of that at any moment.
-	gone, token := c.join("gone@example.com")
+	gone, token := c.signUp("gone@example.com")
 	account, theirs := "/users/"+gone, "?user_id="+gone
 	send(200, "PUT", account+"/roles", p.admin, `{"roles":[]}`)
 	send(403, "PUT", account+"/roles", token, `{"roles":[]}`)
 	send(404, "PUT", "/users/nobody/roles", p.admin, `{"roles":[]}`)
-	send(403, "PUT", account+"/password", p.admin, sampleBody["change-password"])
-	session := send(200, "PUT", account+"/password", token, sampleBody["change-password"])
+	send(403, "PUT", account+"/password", p.admin, sampleBodies["change-password"])
+	session := send(200, "PUT", account+"/password", token, sampleBodies["change-password"])
 	session = send(200, "POST", "/sessions/refresh", "", refreshBody(session))
 	send(200, "GET", "/sessions"+theirs, p.admin, "")
-	for _, r := range []request{sample["list-sessions"], sample["end-session"], sample["end-sessions"]} {
+	for _, r := range []apiRequest{sampleRequests["list-sessions"], sampleRequests["end-session"], sampleRequests["end-sessions"]} {
 		send(403, r.method, r.path+theirs, p.ada, "")
 		send(404, r.method, r.path+"?user_id=nobody", p.admin, "")
 	}
@@ -258,14 +258,14 @@ func (c *census) outcomes(promote func(email string)) people {
 	return p
 }
 
-// badRequests sends every operation what the edge refuses.
-func (c *census) badRequests(p people) {
+// checkBadRequests sends every operation what the edge refuses.
+func (c *apiChecker) checkBadRequests(p testAccounts) {
 	c.t.Helper()
 	large := `{"x":"` + strings.Repeat("x", 1<<20) + `"}`
-	c.expect(422, request{method: "GET", path: "/health?ready=maybe"})
+	c.expect(422, apiRequest{method: "GET", path: "/health?ready=maybe"})
 	for _, op := range c.ops {
-		with := func(change func(*request)) request {
-			r := sampleOf(c.t, op)
+		with := func(change func(*apiRequest)) apiRequest {
+			r := sampleRequest(c.t, op)
 			r.token = p.ada
 			if op.id == "list-users" {
 				r.token = p.admin
@@ -277,37 +277,37 @@ func (c *census) badRequests(p people) {
 		if op.id == "get-health" || op.id == "get-keys" {
 			unknown = 200 // monitors and JWT libraries add cache breakers
 		}
-		c.expect(unknown, with(func(r *request) { r.path += "?no=such" }))
+		c.expect(unknown, with(func(r *apiRequest) { r.path += "?no=such" }))
 		if op.secured {
-			c.expect(401, with(func(r *request) { r.token = "" }))
+			c.expect(401, with(func(r *apiRequest) { r.token = "" }))
 		}
-		if op.body {
-			c.expect(400, with(func(r *request) { r.body = strings.NewReader(`{"name"`) }))
-			c.expect(413, with(func(r *request) { r.body = strings.NewReader(large) }))
-			c.expect(415, with(func(r *request) { r.headers = []string{"Content-Type", "text/plain"} }))
+		if op.hasBody {
+			c.expect(400, with(func(r *apiRequest) { r.body = strings.NewReader(`{"name"`) }))
+			c.expect(413, with(func(r *apiRequest) { r.body = strings.NewReader(large) }))
+			c.expect(415, with(func(r *apiRequest) { r.headers = []string{"Content-Type", "text/plain"} }))
 		}
-		if slices.Contains(op.codes, 413) && !op.body { // one is read all the same: it may carry a key
+		if slices.Contains(op.codes, 413) && !op.hasBody { // one is read all the same: it may carry a key
 			var key []string
-			if op.keyed {
+			if op.hasIdempotencyKey {
 				key = []string{"Idempotency-Key", "k"}
 			}
-			c.expect(400, with(func(r *request) { r.headers, r.body = key, brokenBody{} }))
-			c.expect(413, with(func(r *request) { r.headers, r.body = key, strings.NewReader(large) }))
+			c.expect(400, with(func(r *apiRequest) { r.headers, r.body = key, brokenBody{} }))
+			c.expect(413, with(func(r *apiRequest) { r.headers, r.body = key, strings.NewReader(large) }))
 		}
 	}
 }
 
-// away asks for modules that no node serves.
-func (c *census) away(node *modulestest.Node, p people) {
+// checkUnavailable asks for modules that no node serves.
+func (c *apiChecker) checkUnavailable(node *modulestest.Node, p testAccounts) {
 	c.t.Helper()
-	for _, module := range tested.ModuleNames() {
+	for _, module := range testedProgram.ModuleNames() {
 		if module != "gateway" {
 			node.Withdraw(module)
 		}
 	}
 	for _, op := range c.ops {
 		if op.id != "get-health" && slices.Contains(op.codes, 503) {
-			r := sampleOf(c.t, op)
+			r := sampleRequest(c.t, op)
 			r.token = p.admin
 			w := c.expect(503, r)
 			require.NotEmpty(c.t, w.Header().Get("Retry-After"))
@@ -315,9 +315,9 @@ func (c *census) away(node *modulestest.Node, p people) {
 	}
 }
 
-// lateAndFull asks modules that are late and modules whose disk is full. They are fakes behind the real contract: the
+// checkTimeoutsAndFullDisk asks modules that are late and modules whose disk is full. They are fakes behind the real contract: the
 // storage's own tests fill a real disk.
-func (c *census) lateAndFull() {
+func (c *apiChecker) checkTimeoutsAndFullDisk() {
 	c.t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
 	require.NoError(c.t, err)
@@ -339,30 +339,30 @@ func (c *census) lateAndFull() {
 				}
 				return user.KeySet{Keys: []user.Key{{ID: "k", Public: public}}}, nil
 			}),
-			failing(user.Register, fail), failing(user.Login, fail), failing(user.Get, fail), failing(user.Update, fail),
-			failing(user.RequestReset, fail), failing(user.ResetPassword, fail), failing(user.RequestVerification, fail), failing(user.VerifyEmail, fail),
-			failing(user.Refresh, fail), failing(user.ListSessions, fail), failing(user.EndSessions, fail), failing(user.ChangePassword, fail),
-			failing(user.SetRoles, fail), failing(user.Delete, fail), failing(user.List, fail)),
-		modulestest.Fake(orderfx.Module(), failing(order.Place, fail), failing(order.Get, fail), failing(order.List, fail),
-			failing(order.Confirm, fail), failing(order.Cancel, fail)),
-		modulestest.Fake(registryfx.Module(), failing(registry.List, fail), failing(registry.Get, fail),
-			failing(registry.Nodes, fail), failing(registry.Graph, fail), failing(registry.Put, fail), failing(registry.Beat, fail), failing(registry.Drop, fail)),
+			failingHandler(user.Register, fail), failingHandler(user.Login, fail), failingHandler(user.Get, fail), failingHandler(user.Update, fail),
+			failingHandler(user.RequestReset, fail), failingHandler(user.ResetPassword, fail), failingHandler(user.RequestVerification, fail), failingHandler(user.VerifyEmail, fail),
+			failingHandler(user.Refresh, fail), failingHandler(user.ListSessions, fail), failingHandler(user.EndSessions, fail), failingHandler(user.ChangePassword, fail),
+			failingHandler(user.SetRoles, fail), failingHandler(user.Delete, fail), failingHandler(user.List, fail)),
+		modulestest.Fake(orderfx.Module(), failingHandler(order.Place, fail), failingHandler(order.Get, fail), failingHandler(order.List, fail),
+			failingHandler(order.Confirm, fail), failingHandler(order.Cancel, fail)),
+		modulestest.Fake(registryfx.Module(), failingHandler(registry.List, fail), failingHandler(registry.Get, fail),
+			failingHandler(registry.Nodes, fail), failingHandler(registry.Graph, fail), failingHandler(registry.Put, fail), failingHandler(registry.Beat, fail), failingHandler(registry.Drop, fail)),
 	}, modulestest.Settings("gateway", func(s *gatewayfx.Settings) { s.RequestTimeout = 20 * time.Millisecond }))
-	c.h = node.API
+	c.handler = node.API
 	now := time.Now()
 	token := jwt.NewWithClaims(jwt.SigningMethodEdDSA, jwt.MapClaims{
 		"iss": user.Issuer, "aud": user.Audience, "sub": "u1", "iat": now.Unix(), "exp": now.Add(time.Hour).Unix()})
 	token.Header["kid"] = "k"
 	signed, err := token.SignedString(private)
 	require.NoError(c.t, err)
-	c.ask(request{method: "GET", path: "/orders/o1", token: signed}) // from now on the gateway knows the token
+	c.send(apiRequest{method: "GET", path: "/orders/o1", token: signed}) // from now on the gateway knows the token
 	keysFail.Store(true)
 	for _, code := range []int{408, 504, 507} {
 		full.Store(code == 507)
 		for _, op := range c.ops {
 			for _, documented := range op.codes {
 				if documented == code {
-					r := sampleOf(c.t, op)
+					r := sampleRequest(c.t, op)
 					r.token = signed
 					if code == 408 {
 						r.body = iotest.ErrReader(os.ErrDeadlineExceeded)
@@ -374,7 +374,7 @@ func (c *census) lateAndFull() {
 	}
 }
 
-func failing[Req, Resp any](m contract.Method[Req, Resp], fail func(context.Context) error) rpc.Handler {
+func failingHandler[Req, Resp any](m contract.Method[Req, Resp], fail func(context.Context) error) rpc.Handler {
 	return rpc.Handle(m, func(ctx context.Context, _ Req) (resp Resp, err error) { return resp, fail(ctx) })
 }
 
@@ -391,18 +391,18 @@ func mailedToken(t *testing.T, dir, kind string) string {
 	return string(regexp.MustCompile(`#token=(\w+)`).FindSubmatch(text)[1])
 }
 
-// links asks for a link of each kind, opens it and uses it, and then asks too often. It ends the sessions of bob.
-func (c *census) links(dir string) {
+// checkMailLinks asks for a link of each kind, opens it and uses it, and then asks too often. It ends the sessions of bob.
+func (c *apiChecker) checkMailLinks(dir string) {
 	c.t.Helper()
 	for _, l := range []struct{ kind, page, more string }{
 		{"verification", "/users/verify-email", ""}, {"reset", "/users/reset-password", `,"password":"another horse"`},
 	} {
 		ask := func(code int) {
-			c.expect(code, request{method: "POST", path: "/users/" + l.kind + "-link", body: strings.NewReader(`{"email":"bob@example.com"}`)})
+			c.expect(code, apiRequest{method: "POST", path: "/users/" + l.kind + "-link", body: strings.NewReader(`{"email":"bob@example.com"}`)})
 		}
 		ask(202)
-		c.expect(200, request{method: "GET", path: l.page})
-		c.expect(204, request{method: "POST", path: l.page, body: strings.NewReader(`{"token":"` + mailedToken(c.t, dir, l.kind) + `"` + l.more + `}`)})
+		c.expect(200, apiRequest{method: "GET", path: l.page})
+		c.expect(204, apiRequest{method: "POST", path: l.page, body: strings.NewReader(`{"token":"` + mailedToken(c.t, dir, l.kind) + `"` + l.more + `}`)})
 		ask(202)
 		ask(202)
 		ask(429)

@@ -26,51 +26,51 @@ func TestBackupUnderLoad(t *testing.T) {
 	const clients, backups = 16, 3
 	dir := t.TempDir()
 	node := start(t, dir)
-	load := startLoad(t, loadOptions{perSecond: flatOut, maxClients: clients, signUps: 3}, node.URL)
-	var lost loss
+	load := startLoad(t, loadOptions{perSecond: saturatingRate, maxClients: clients, signUps: 3}, node.URL)
+	var lost restoreLoss
 	var to string
 	var taken admin.BackupReply
 	for n := range backups {
 		load.awaitOrders(clients)
 		to = filepath.Join(t.TempDir(), fmt.Sprint("backup", n))
-		lost.backup = during(func() {
-			require.NoError(t, json.Unmarshal([]byte(holon(t, "backup", "--to", to, "--data-dir", dir, "-o", "json")), &taken))
+		lost.backup = timed(func() {
+			require.NoError(t, json.Unmarshal([]byte(runHolon(t, "backup", "--to", to, "--data-dir", dir, "-o", "json")), &taken))
 		})
 		require.Equal(t, []string{"order", "user"}, taken.Modules())
 	}
 	load.awaitOrders(2 * clients) // some of these began after the backup
-	lost.stop = during(load.stop)
+	lost.stop = timed(load.stop)
 
 	elsewhere := t.TempDir()
-	out := holon(t, "restore", "--from", to, "--data-dir", elsewhere, "-o", "json")
+	out := runHolon(t, "restore", "--from", to, "--data-dir", elsewhere, "-o", "json")
 	var restored backup.RestoreResult
 	require.NoError(t, json.Unmarshal([]byte(out), &restored))
 	other := start(t, elsewhere)
 	load.setGateway(other.URL) // the tokens are good there too: the keys came along
 	load.requireExactAfter(lost, other)
 	first := load.purchases[0]
-	again := load.customer().ask(201, "POST", "/orders", first.body, "Idempotency-Key", first.key)
+	again := load.customer().expect(201, "POST", "/orders", first.body, "Idempotency-Key", first.key)
 	require.Equal(t, first.id, again.field(t, "id"))
 	require.Equal(t, "true", again.header.Get("Idempotent-Replayed"))
 	t.Logf("%d events waited in the backup for user; writers stood still for %d µs", restored.Stores[0].Prepared["open"], taken.HeldMicros)
 }
 
-// TestRestoreVerb goes the way of an operator whose file is damaged: the node says what to type, and it helps.
-func TestRestoreVerb(t *testing.T) {
+// TestRestoreCommand goes the way of an operator whose file is damaged: the node says what to type, and it helps.
+func TestRestoreCommand(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	id := ada.register("ada@example.com")
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	node.AwaitDelivered()
 	to := filepath.Join(t.TempDir(), "back up")
 	try := func(code int, args ...string) string {
 		t.Helper()
 		var out lockedBuffer
-		require.Equal(t, code, cli.Run(t.Context(), append(args, "--config", "none"), program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), append(args, "--config", "none"), program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	require.Contains(t, try(exit.Usage, "backup", "--data-dir", dir), "needs --to DIR")
@@ -80,7 +80,7 @@ func TestRestoreVerb(t *testing.T) {
 	node.Stop() // which moves the journal into the file
 	node = start(t, dir)
 	ada.url = node.URL
-	ada.ask(201, "POST", "/orders", oneBook) // after the backup
+	ada.expect(201, "POST", "/orders", oneBookOrder) // after the backup
 	node.AwaitDelivered()
 	node.Kill()
 
@@ -106,9 +106,9 @@ func TestRestoreVerb(t *testing.T) {
 	require.Contains(t, out, "correct it: order.customers, user.orders")
 	node = start(t, dir)
 	ada.url = node.URL
-	ada.agrees(id)
+	ada.awaitCounted(id)
 	node.AwaitDelivered()
-	require.Len(t, ada.exact(id), 2)
+	require.Len(t, ada.requireCounted(id), 2)
 	node.Kill()
 
 	copy(damaged, "no manifest of a backup")

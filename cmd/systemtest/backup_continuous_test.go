@@ -26,15 +26,15 @@ func TestDiskLost(t *testing.T) {
 	if testenv.Proving() {
 		losses = 5
 	}
-	for name, env := range map[string][]string{"folder": {"HOLON_BACKUP_TO=" + t.TempDir()}, "s3": toBucket(bucket)} {
+	for name, env := range map[string][]string{"folder": {"HOLON_BACKUP_TO=" + t.TempDir()}, "s3": bucketEnv(bucket)} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			s := openBackedShop(t, env)
+			s := startBackupFixture(t, env)
 			for range losses {
 				s.load.start()
 				s.awaitCatchUp()
-				<-time.After(rand.N(window(500*time.Millisecond, 3*time.Second))) // anywhere in a round
-				s.loseDisk()
+				<-time.After(rand.N(testDuration(500*time.Millisecond, 3*time.Second))) // anywhere in a round
+				s.loseDiskAndRestore()
 			}
 		})
 	}
@@ -48,15 +48,15 @@ func TestBackupTargetFails(t *testing.T) {
 	t.Parallel()
 	t.Run("s3", func(t *testing.T) {
 		t.Parallel()
-		s := openBackedShop(t, append(toBucket(bucket), "HOLON_BACKUP_EVERY=100ms"))
+		s := startBackupFixture(t, append(bucketEnv(bucket), "HOLON_BACKUP_EVERY=100ms"))
 		s.load.start()
 		s.awaitCatchUp() // a module without a first copy has no lag
-		s.survive(bucket.Disconnect, bucket.Reconnect, "no S3 response from 127.0.0.1")
+		s.checkTargetOutage(bucket.Disconnect, bucket.Reconnect, "no S3 response from 127.0.0.1")
 		if testenv.Proving() {
-			s.survive(bucket.Hang, bucket.Reconnect, "i/o timeout") // after a minute
+			s.checkTargetOutage(bucket.Hang, bucket.Reconnect, "i/o timeout") // after a minute
 		}
-		s.survive(bucket.Hang, bucket.Reconnect, "")
-		s.loseDisk()
+		s.checkTargetOutage(bucket.Hang, bucket.Reconnect, "")
+		s.loseDiskAndRestore()
 
 		bucket.Hang()
 		s.node.Kill()
@@ -65,19 +65,19 @@ func TestBackupTargetFails(t *testing.T) {
 		s.load.awaitOrders(20)
 		bucket.Reconnect()
 		s.awaitCatchUp()
-		s.loseDisk()
+		s.loseDiskAndRestore()
 	})
 	t.Run("folder", func(t *testing.T) {
 		t.Parallel()
-		disk := filler{t, smallDisk(t)}
+		disk := diskFiller{t, smallDisk(t)}
 		to := disk.dir + "/holon"
 		require.NoError(t, os.Mkdir(to, 0o700))
-		s := openBackedShop(t, []string{"HOLON_BACKUP_TO=" + to, "HOLON_BACKUP_EVERY=100ms"})
+		s := startBackupFixture(t, []string{"HOLON_BACKUP_TO=" + to, "HOLON_BACKUP_EVERY=100ms"})
 		s.load.start()
 		s.awaitCatchUp()
-		s.survive(func() { disk.leave(0) }, disk.remove, "the disk is full")
-		s.survive(func() { require.NoError(t, os.Rename(to, to+"-away")) }, func() { require.NoError(t, os.Rename(to+"-away", to)) }, "mount its disk")
-		s.loseDisk()
+		s.checkTargetOutage(func() { disk.fillUntil(0) }, disk.remove, "the disk is full")
+		s.checkTargetOutage(func() { require.NoError(t, os.Rename(to, to+"-away")) }, func() { require.NoError(t, os.Rename(to+"-away", to)) }, "mount its disk")
+		s.loseDiskAndRestore()
 	})
 }
 
@@ -85,31 +85,31 @@ func TestBackupServerCrashes(t *testing.T) {
 	testenv.LongProof(t)
 	t.Parallel()
 	server := targettest.StartServer(t)
-	s := openBackedShop(t, toBucket(server.Bucket(t)))
+	s := startBackupFixture(t, bucketEnv(server.Bucket(t)))
 	s.load.start()
 	s.awaitCatchUp()
-	s.survive(server.Kill, func() { server.Restart(t) }, "no S3 response from 127.0.0.1")
-	s.loseDisk()
+	s.checkTargetOutage(server.Kill, func() { server.Restart(t) }, "no S3 response from 127.0.0.1")
+	s.loseDiskAndRestore()
 }
 
-// survive breaks the target until the node has reported the fault, if one is named, and a lag, and has taken more orders.
-func (s *backedShop) survive(fail, mend func(), fault string) {
+// checkTargetOutage breaks the target until the node has reported the fault, if one is named, and a lag, and has taken more orders.
+func (s *backupFixture) checkTargetOutage(fail, mend func(), fault string) {
 	s.t.Helper()
 	fail()
 	s.awaitBackup("the outage is not reported", func(b *admin.ContinuousBackup) bool { return b.LagSeconds > 0.4 && (fault == "" || b.Fault != "") })
 	if fault != "" {
-		require.Contains(s.t, typed(s.t, exit.OK, s.dir, "describe"), fault)
+		require.Contains(s.t, runCLI(s.t, exit.OK, s.dir, "describe"), fault)
 		s.node.AwaitOutput(fault)
 	}
 	s.load.awaitOrders(20)
-	lag := s.node.backup().Lag()
+	lag := s.node.backupStatus().Lag()
 	mend()
 	s.awaitCatchUp()
 	s.t.Logf("orders went on with a lag of %s (%q), and the backup has caught up", lag, fault)
 }
 
-// backedShop is a node with a continuous backup, and its customers.
-type backedShop struct {
+// backupFixture is a node with a continuous backup, and its customers.
+type backupFixture struct {
 	t    *testing.T
 	dir  string
 	env  []string
@@ -117,9 +117,9 @@ type backedShop struct {
 	load *orderLoad
 }
 
-func openBackedShop(t *testing.T, env []string) *backedShop {
+func startBackupFixture(t *testing.T, env []string) *backupFixture {
 	t.Helper()
-	s := &backedShop{t: t, dir: t.TempDir() + "/data", env: env}
+	s := &backupFixture{t: t, dir: t.TempDir() + "/data", env: env}
 	s.node = startWithEnv(t, env, s.dir)
 	options := loadOptions{mix: []customerVisit{orderWithoutKey}, perSecond: 100, signUps: 2}
 	if testenv.Proving() {
@@ -130,19 +130,19 @@ func openBackedShop(t *testing.T, env []string) *backedShop {
 }
 
 // start runs the node again.
-func (s *backedShop) start() {
+func (s *backupFixture) start() {
 	s.t.Helper()
 	s.node = startWithEnv(s.t, s.env, s.dir)
 	s.load.setGateway(s.node.URL)
 }
 
-func (s *backedShop) awaitBackup(otherwise string, right func(*admin.ContinuousBackup) bool) {
+func (s *backupFixture) awaitBackup(otherwise string, right func(*admin.ContinuousBackup) bool) {
 	s.t.Helper()
-	require.Eventually(s.t, func() bool { return right(s.node.backup()) }, 2*time.Minute, 20*time.Millisecond, "%s: %s", otherwise, s.node)
+	require.Eventually(s.t, func() bool { return right(s.node.backupStatus()) }, 2*time.Minute, 20*time.Millisecond, "%s: %s", otherwise, s.node)
 }
 
 // awaitCatchUp returns when the node claims that the backup has some orders that are placed from now on.
-func (s *backedShop) awaitCatchUp() {
+func (s *backupFixture) awaitCatchUp() {
 	s.t.Helper()
 	s.load.awaitOrders(10)
 	since := time.Now()
@@ -151,22 +151,22 @@ func (s *backedShop) awaitCatchUp() {
 	})
 }
 
-// loseDisk reads the lag, kills the node, destroys its data dir, restores it and starts the node again. The restore must have each
+// loseDiskAndRestore reads the lag, kills the node, destroys its data dir, restores it and starts the node again. The restore must have each
 // order that was answered before the lag began, and all modules at one instant.
-func (s *backedShop) loseDisk() {
+func (s *backupFixture) loseDiskAndRestore() {
 	t := s.t
 	t.Helper()
 	asked := time.Now()
-	shown := s.node.backup()
-	killing := during(s.node.Kill)
+	shown := s.node.backupStatus()
+	killing := timed(s.node.Kill)
 	s.load.stop()
 	s.load.requireNone("failures before the kill", func(r loadResponse) bool { return r.failed() && r.ended.Before(killing.began) })
 	require.Empty(t, shown.UnsavedModules)
 	require.NoError(t, os.RemoveAll(s.dir))
 
-	said := runWithEnv(t, s.env, "restore", "-o", "json", "--config", "none", "--data-dir", s.dir)
-	require.NotContains(t, said, "subscribers_ahead", "user has handled an event that order does not have")
+	output := runWithEnv(t, s.env, "restore", "-o", "json", "--config", "none", "--data-dir", s.dir)
+	require.NotContains(t, output, "subscribers_ahead", "user has handled an event that order does not have")
 	s.start()
 	t.Logf("lag shown %s, killed %s later", shown.Lag(), killing.ended.Sub(asked).Round(time.Millisecond))
-	s.load.requireExactAfter(loss{backup: period{asked.Add(-shown.Lag()), killing.ended}, stop: killing}, s.node)
+	s.load.requireExactAfter(restoreLoss{backup: period{asked.Add(-shown.Lag()), killing.ended}, stop: killing}, s.node)
 }

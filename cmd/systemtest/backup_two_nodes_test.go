@@ -24,12 +24,12 @@ func TestBackupsOfTwoNodes(t *testing.T) {
 	}
 	for i := range times {
 		for _, first := range []string{"order", "user"} {
-			t.Run(fmt.Sprint(first, " first ", i), func(t *testing.T) { backUpApart(t, first) })
+			t.Run(fmt.Sprint(first, " first ", i), func(t *testing.T) { checkSeparateBackups(t, first) })
 		}
 	}
 }
 
-func backUpApart(t *testing.T, first string) {
+func checkSeparateBackups(t *testing.T, first string) {
 	s := startSplit(t, t.TempDir())
 	load := startLoad(t, loadOptions{perSecond: 200, signUps: 2}, s.gateway.URL)
 	second := map[string]string{"order": "user", "user": "order"}[first]
@@ -37,13 +37,15 @@ func backUpApart(t *testing.T, first string) {
 	taken := make(map[string]period)
 	for _, node := range []string{first, second} {
 		load.awaitOrders(50)
-		taken[node] = during(func() { holon(t, "backup", "--to", filepath.Join(backups, node), "--node", node, "--data-dir", s.dir) })
+		taken[node] = timed(func() {
+			runHolon(t, "backup", "--to", filepath.Join(backups, node), "--node", node, "--data-dir", s.dir)
+		})
 	}
 	load.awaitOrders(50)
-	lost := loss{taken["order"], during(load.stop)}
+	lost := restoreLoss{taken["order"], timed(load.stop)}
 	s.stop()
 	for _, node := range []string{first, second} {
-		out := holon(t, "restore", "--from", filepath.Join(backups, node), "--replace", "--data-dir", s.dir)
+		out := runHolon(t, "restore", "--from", filepath.Join(backups, node), "--replace", "--data-dir", s.dir)
 		require.Contains(t, out, "they compare", out)
 	}
 

@@ -26,9 +26,9 @@ import (
 
 const (
 	// The turns of one node add up to more than the 60 rounds after which it compacts.
-	backupTurns = 7
-	backupTurn  = 5 * time.Second
-	backupUsers = 2000
+	backupTurns      = 7
+	backupTurnLength = 5 * time.Second
+	backupUsers      = 2000
 )
 
 // BenchmarkBackup reports the CPU time that a node takes for an order and its events: with the continuous backup off, to a folder and to
@@ -39,7 +39,7 @@ func BenchmarkBackup(b *testing.B) {
 	server := targettest.StartServer(b)
 	seed := b.TempDir()
 	first := binary
-	earlier := os.Getenv(earlierVariable)
+	earlier := os.Getenv(earlierBinaryVariable)
 	if earlier != "" {
 		first = earlier // an earlier release may not open what this one has written
 	}
@@ -50,13 +50,13 @@ func BenchmarkBackup(b *testing.B) {
 			pace time.Duration
 		}{{"200-a-second", time.Second / 200}, {"full", 0}} {
 			b.Run(fmt.Sprintf("users=%d/load=%s", users, load.name), func(b *testing.B) {
-				sides := []*backupSide{
-					newBackupSide(b, "off", binary, seed),
-					newBackupSide(b, "folder", binary, seed, "HOLON_BACKUP_TO="+b.TempDir()),
-					newBackupSide(b, "s3", binary, seed, toBucket(server.Bucket(b))...),
+				sides := []*backupBenchNode{
+					newBackupBenchNode(b, "off", binary, seed),
+					newBackupBenchNode(b, "folder", binary, seed, "HOLON_BACKUP_TO="+b.TempDir()),
+					newBackupBenchNode(b, "s3", binary, seed, bucketEnv(server.Bucket(b))...),
 				}
 				if earlier != "" {
-					sides = append(sides, newBackupSide(b, "earlier", earlier, seed))
+					sides = append(sides, newBackupBenchNode(b, "earlier", earlier, seed))
 				}
 				compareBackups(b, sides, tokens[:users], load.pace)
 			})
@@ -65,41 +65,41 @@ func BenchmarkBackup(b *testing.B) {
 }
 
 // compareBackups holds each side against the first.
-func compareBackups(b *testing.B, sides []*backupSide, tokens []string, pace time.Duration) {
+func compareBackups(b *testing.B, sides []*backupBenchNode, tokens []string, pace time.Duration) {
 	for _, s := range sides {
-		s.warm(b, tokens)
+		s.warmUp(b, tokens)
 	}
-	measured := figures{}
+	measured := measurements{}
 	for turn := range backupTurns {
 		cost := map[string]float64{}
 		for i := range sides {
 			s := sides[(turn+i)%len(sides)]
 			before := s.cpu(b)
-			orders := s.load(b, tokens, pace, backupTurn)
+			orders := s.placeOrders(b, tokens, pace, backupTurnLength)
 			cost[s.name] = float64((s.cpu(b) - before).Microseconds()) / float64(orders)
 			measured.add(s.name+"-cpu-µs/order", cost[s.name])
-			measured.add(s.name+"-orders/s", float64(orders)/backupTurn.Seconds())
+			measured.add(s.name+"-orders/s", float64(orders)/backupTurnLength.Seconds())
 		}
 		for _, s := range sides[1:] {
 			measured.add(s.name+"/off", cost[s.name]/cost["off"])
 		}
 	}
 	for _, s := range sides[1:] {
-		measured.add(s.name+"/off-in-all", s.costInAll(b)/sides[0].costInAll(b))
+		measured.add(s.name+"/off-in-all", s.cpuPerOrder(b)/sides[0].cpuPerOrder(b))
 	}
 	measured.report(b)
 }
 
-// backupSide is one of the nodes that are compared.
-type backupSide struct {
+// backupBenchNode is one of the nodes that are compared.
+type backupBenchNode struct {
 	name string
 	node *process
-	// began is its CPU time when it was warm, and orders are those since.
-	began  time.Duration
-	orders int
+	// cpuAtStart is its CPU time when it was warm, and orders are those since.
+	cpuAtStart time.Duration
+	orders     int
 }
 
-func newBackupSide(b *testing.B, name, path, seed string, env ...string) *backupSide {
+func newBackupBenchNode(b *testing.B, name, path, seed string, env ...string) *backupBenchNode {
 	dir := b.TempDir()
 	files, err := filepath.Glob(filepath.Join(seed, "*.db"))
 	require.NoError(b, err)
@@ -108,26 +108,26 @@ func newBackupSide(b *testing.B, name, path, seed string, env ...string) *backup
 		require.NoError(b, err)
 		require.NoError(b, os.WriteFile(filepath.Join(dir, filepath.Base(file)), content, 0o600))
 	}
-	return &backupSide{name: name, node: startProgram(b, nodetest.Program{Path: path, Env: env}, dir)}
+	return &backupBenchNode{name: name, node: startProgram(b, nodetest.Program{Path: path, Env: env}, dir)}
 }
 
-func (s *backupSide) cpu(b *testing.B) time.Duration { return cpuOf(b, s.node.PID()) }
+func (s *backupBenchNode) cpu(b *testing.B) time.Duration { return mustCPUTime(b, s.node.PID()) }
 
-// warm has the node check nearly every token once.
-func (s *backupSide) warm(b *testing.B, tokens []string) {
+// warmUp has the node check nearly every token once.
+func (s *backupBenchNode) warmUp(b *testing.B, tokens []string) {
 	for s.orders < 3*len(tokens) {
-		s.load(b, tokens, 0, time.Second)
+		s.placeOrders(b, tokens, 0, time.Second)
 	}
-	s.began, s.orders = s.cpu(b), 0
+	s.cpuAtStart, s.orders = s.cpu(b), 0
 }
 
-func (s *backupSide) costInAll(b *testing.B) float64 {
-	return float64(s.cpu(b)-s.began) / float64(s.orders)
+func (s *backupBenchNode) cpuPerOrder(b *testing.B) float64 {
+	return float64(s.cpu(b)-s.cpuAtStart) / float64(s.orders)
 }
 
-// load places orders of random users over 64 connections, one at each pace, or without pause if pace is 0. It returns their number when
+// placeOrders places orders of random users over 64 connections, one at each pace, or without pause if pace is 0. It returns their number when
 // every event has had its effect and the backup has everything.
-func (s *backupSide) load(b *testing.B, tokens []string, pace, length time.Duration) int {
+func (s *backupBenchNode) placeOrders(b *testing.B, tokens []string, pace, length time.Duration) int {
 	const connections = 64
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
 	defer client.CloseIdleConnections()
@@ -142,7 +142,7 @@ func (s *backupSide) load(b *testing.B, tokens []string, pace, length time.Durat
 					return
 				}
 				<-time.After(due - time.Since(began))
-				r := newRequest(b, "POST", s.node.URL+"/orders", tokens[rand.N(len(tokens))], oneBook)
+				r := newRequest(b, "POST", s.node.URL+"/orders", tokens[rand.N(len(tokens))], oneBookOrder)
 				r.Header.Set("Idempotency-Key", uuid.NewString())
 				resp, err := client.Do(r)
 				if err != nil {
@@ -166,7 +166,7 @@ func (s *backupSide) load(b *testing.B, tokens []string, pace, length time.Durat
 	s.node.AwaitDelivered()
 	for done := false; !done; { // all nodes wait and are asked alike, since asking costs CPU too
 		<-time.After(time.Second)
-		state := s.node.backup()
+		state := s.node.backupStatus()
 		done = state == nil || state.LagSeconds == 0 && len(state.UnsavedModules) == 0
 		require.True(b, state == nil || state.Fault == "", "%+v", state)
 	}

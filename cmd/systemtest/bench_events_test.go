@@ -42,31 +42,31 @@ func BenchmarkEventsAcross(b *testing.B) {
 
 // measureBacklog places orders over the API of front and then lets their events go.
 func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
-	ada := &person{t: b, url: front.URL}
+	ada := &apiClient{t: b, url: front.URL}
 	id := ada.register("ada@example.com")
-	steer := steering(b, order)
+	steer := adminClientWithToken(b, order)
 	var reply struct{}
 	require.NoError(b, steer.Post(b.Context(), "/drain", admin.DrainRequest{}, &reply))
 	script, err := filepath.Abs(filepath.Join("testdata", "wrk", "orders.lua"))
 	require.NoError(b, err)
 	wrk := exec.CommandContext(b.Context(), "wrk", "-t1", "-c64", fmt.Sprintf("-d%ds", backlogSeconds), "-s", script, front.URL)
-	wrk.Env = append(os.Environ(), "TOKEN="+ada.token, "ORDER="+oneBook, "RUN=backlog")
+	wrk.Env = append(os.Environ(), "TOKEN="+ada.token, "ORDER="+oneBookOrder, "RUN=backlog")
 	out, err := wrk.CombinedOutput()
 	require.NoError(b, err, "%s", out)
-	require.NotRegexp(b, wrkRefused, string(out))
+	require.NotRegexp(b, wrkErrors, string(out))
 
 	var events int
 	require.Eventually(b, func() bool { // requests that wrk left unanswered may still be at work
 		before := events
-		events = openOf(b, steer)
+		events = countOpenEvents(b, steer)
 		return events == before
 	}, 10*time.Second, 200*time.Millisecond)
 
-	before, began := cpuOfAll(b, nodes), time.Now()
+	before, began := totalCPUTime(b, nodes), time.Now()
 	require.NoError(b, steer.Post(b.Context(), "/undrain", admin.UndrainRequest{}, &reply))
 	// To ask for the backlog would be to count it, again and again, which takes longer than to hand it over.
-	require.Eventually(b, func() bool { return ada.orders(id) == events }, time.Minute, 10*time.Millisecond)
-	took, cpu := time.Since(began), cpuOfAll(b, nodes)-before
+	require.Eventually(b, func() bool { return ada.orderCount(id) == events }, time.Minute, 10*time.Millisecond)
+	took, cpu := time.Since(began), totalCPUTime(b, nodes)-before
 	order.AwaitDelivered()
 	b.ReportMetric(float64(events)/took.Seconds(), "events/s")
 	b.ReportMetric(float64(events), "events")
@@ -74,10 +74,10 @@ func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// steering is a node with the token that lets it be steered.
-func steering(b *testing.B, p *process) admin.Client {
+// adminClientWithToken is a node with the token that lets it be steered.
+func adminClientWithToken(b *testing.B, p *process) admin.Client {
 	b.Helper()
-	recorded, err := admin.LocalNodeClients(tested, p.Dir)
+	recorded, err := admin.LocalNodeClients(testedProgram, p.Dir)
 	require.NoError(b, err)
 	for _, n := range recorded {
 		if n.Name == p.Name {
@@ -88,18 +88,18 @@ func steering(b *testing.B, p *process) admin.Client {
 	return admin.Client{}
 }
 
-// orders is how many orders user knows of somebody.
-func (p *person) orders(id string) int {
+// orderCount is how many orders user knows of somebody.
+func (p *apiClient) orderCount(id string) int {
 	p.t.Helper()
 	var account struct {
 		Orders int `json:"order_count"`
 	}
-	require.NoError(p.t, json.Unmarshal(p.ask(200, "GET", "/users/"+id, "").raw, &account))
+	require.NoError(p.t, json.Unmarshal(p.expect(200, "GET", "/users/"+id, "").body, &account))
 	return account.Orders
 }
 
-// openOf is how many events a node has yet to hand over.
-func openOf(b *testing.B, n admin.Client) (open int) {
+// countOpenEvents is how many events a node has yet to hand over.
+func countOpenEvents(b *testing.B, n admin.Client) (open int) {
 	b.Helper()
 	var backlog admin.BacklogList
 	require.NoError(b, n.Get(b.Context(), "/events/backlog", &backlog))

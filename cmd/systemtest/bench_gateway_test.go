@@ -30,16 +30,16 @@ func BenchmarkProxy(b *testing.B) {
 // benchmarkHTTP1 has wrk ask a net/http service without TLS. The others are Caddy, a bare proxy, and nginx if it is installed.
 func benchmarkHTTP1(b *testing.B) {
 	skipWithout(b, "wrk", "wrk")
-	up := startPeer(b)
+	up := startBenchServer(b)
 	text := "gateway:\n  rate_limits: [{name: default, for: ['service:guarded'], requests: 1000000, per: 1s}]\n  routes:\n" +
-		routeTo("plain", "/plain/{id}", "http://"+up.addr) + strings.Replace(routeTo("guarded", "/guarded/{id}", "http://"+up.addr), "auth: none, ", "", 1)
-	all := []contender{startGateway(b, "holon", binary, text)}
-	if earlier := os.Getenv(earlierVariable); earlier != "" {
+		routeYAML("plain", "/plain/{id}", "http://"+up.addr) + strings.Replace(routeYAML("guarded", "/guarded/{id}", "http://"+up.addr), "auth: none, ", "", 1)
+	all := []benchProxy{startGateway(b, "holon", binary, text)}
+	if earlier := os.Getenv(earlierBinaryVariable); earlier != "" {
 		all = append(all, startGateway(b, "earlier", earlier, text))
 	}
 	tokens := make(map[string]string)
 	for _, gateway := range all {
-		ada := &person{t: b, url: "http://" + gateway.addr}
+		ada := &apiClient{t: b, url: "http://" + gateway.addr}
 		ada.register("ada@example.com")
 		tokens[gateway.name] = ada.token
 	}
@@ -49,19 +49,19 @@ func benchmarkHTTP1(b *testing.B) {
 	if caddy, ok := startCaddy(b, "http", caddyProxy(up.addr)); ok {
 		all = append(all, caddy)
 	}
-	bare := startPeer(b, up.addr)
+	bare := startBenchServer(b, up.addr)
 	b.Run("get", func(b *testing.B) {
-		compare(b, up, append(slices.Clip(all), contender{"bare", bare.addr, bare.pid}), func(c contender) float64 {
+		compareProxies(b, up, append(slices.Clip(all), benchProxy{"bare", bare.addr, bare.pid}), func(c benchProxy) float64 {
 			return wrkGet(b, "http://"+c.addr+"/plain/u1", "", 1)
 		})
 	})
 	b.Run("post", func(b *testing.B) {
-		compare(b, up, all, func(c contender) float64 {
+		compareProxies(b, up, all, func(c benchProxy) float64 {
 			return wrkGet(b, "http://"+c.addr+"/plain/u1", "", 1, "-s", filepath.Join("testdata", "wrk", "upload.lua"))
 		})
 	})
 	b.Run("get-with-token", func(b *testing.B) {
-		compare(b, up, all, func(c contender) float64 {
+		compareProxies(b, up, all, func(c benchProxy) float64 {
 			return wrkGet(b, "http://"+c.addr+"/guarded/u1", cmp.Or(tokens[c.name], tokens["holon"]), 1)
 		})
 	})
@@ -71,11 +71,11 @@ func benchmarkHTTP1(b *testing.B) {
 func benchmarkHTTP2(b *testing.B) {
 	skipWithout(b, "h2load", "nghttp2-client")
 	const method = "/grpc.health.v1.Health/Check"
-	web, grpc, dir := startPeer(b), startPeer(b, grpcPeer), b.TempDir()
-	certify(b, dir, benchHost)
+	web, grpc, dir := startBenchServer(b), startBenchServer(b, grpcServerArg), b.TempDir()
+	writeCertificate(b, dir, benchHost)
 	cert, key := filepath.Join(dir, "tls.crt"), filepath.Join(dir, "tls.key")
-	all := []contender{startGateway(b, "holon", binary, fmt.Sprintf("gateway:\n  tls: {cert_file: %q, key_file: %q}\n  routes:\n", cert, key)+
-		routeTo("plain", "/plain/{id}", "http://"+web.addr)+strings.Replace(routeTo("grpc", method, "http://"+grpc.addr), "auth:", "grpc: true, auth:", 1))}
+	all := []benchProxy{startGateway(b, "holon", binary, fmt.Sprintf("gateway:\n  tls: {cert_file: %q, key_file: %q}\n  routes:\n", cert, key)+
+		routeYAML("plain", "/plain/{id}", "http://"+web.addr)+strings.Replace(routeYAML("grpc", method, "http://"+grpc.addr), "auth:", "grpc: true, auth:", 1))}
 	if caddy, ok := startCaddy(b, "https", fmt.Sprintf("tls %q %q\nreverse_proxy %s h2c://%s\n%s", cert, key, method, grpc.addr, caddyProxy(web.addr))); ok {
 		all = append(all, caddy)
 	}
@@ -83,13 +83,13 @@ func benchmarkHTTP2(b *testing.B) {
 	require.NoError(b, os.WriteFile(upload, make([]byte, 1000), 0o600))
 	require.NoError(b, os.WriteFile(message, make([]byte, 5), 0o600)) // an empty message behind its prefix
 	b.Run("get", func(b *testing.B) {
-		compare(b, web, all, func(c contender) float64 { return h2load(b, "https://"+c.addr+"/plain/u1", 100) })
+		compareProxies(b, web, all, func(c benchProxy) float64 { return h2load(b, "https://"+c.addr+"/plain/u1", 100) })
 	})
 	b.Run("post", func(b *testing.B) {
-		compare(b, web, all, func(c contender) float64 { return h2load(b, "https://"+c.addr+"/plain/u1", 0, "-d", upload) })
+		compareProxies(b, web, all, func(c benchProxy) float64 { return h2load(b, "https://"+c.addr+"/plain/u1", 0, "-d", upload) })
 	})
 	b.Run("grpc", func(b *testing.B) {
-		compare(b, grpc, all, func(c contender) float64 {
+		compareProxies(b, grpc, all, func(c benchProxy) float64 {
 			return h2load(b, "https://"+c.addr+method, 7, "-d", message, "-H", "content-type: application/grpc", "-H", "te: trailers")
 		})
 	})
@@ -118,25 +118,25 @@ func h2load(b *testing.B, url string, size int, args ...string) float64 {
 	return float64(responses)
 }
 
-// contender is what may stand between clients and a service.
-type contender struct {
+// benchProxy is what may stand between clients and a service.
+type benchProxy struct {
 	name, addr string
 	pid        int
 }
 
-// compare reports how the first does beside each of the others. Load asks one for a second, and returns the number of responses.
-func compare(b *testing.B, up peer, all []contender, load func(contender) float64) {
+// compareProxies reports how the first does beside each of the others. Load asks one for a second, and returns the number of responses.
+func compareProxies(b *testing.B, up benchServer, all []benchProxy, load func(benchProxy) float64) {
 	const rounds = 7
-	ratios := make(figures)
+	ratios := make(measurements)
 	for range b.N {
 		for round := range rounds + 1 {
 			var rate, cpu, behind []float64
 			for _, c := range all {
-				began, beganBehind := cpuOfFamily(b, c.pid), cpuOf(b, up.pid)
+				began, beganBehind := cpuWithChildren(b, c.pid), mustCPUTime(b, up.pid)
 				r := load(c)
 				rate = append(rate, r)
-				cpu = append(cpu, float64((cpuOfFamily(b, c.pid)-began).Microseconds())/r)
-				behind = append(behind, float64((cpuOf(b, up.pid)-beganBehind).Microseconds())/r)
+				cpu = append(cpu, float64((cpuWithChildren(b, c.pid)-began).Microseconds())/r)
+				behind = append(behind, float64((mustCPUTime(b, up.pid)-beganBehind).Microseconds())/r)
 			}
 			if round == 0 {
 				continue // connections were opened, and buffers became as large as they will be
@@ -152,27 +152,27 @@ func compare(b *testing.B, up peer, all []contender, load func(contender) float6
 	ratios.report(b)
 }
 
-// cpuOfFamily is the CPU time of a process and its children.
-func cpuOfFamily(b *testing.B, pid int) time.Duration {
-	sum := cpuOf(b, pid)
+// cpuWithChildren is the CPU time of a process and its children.
+func cpuWithChildren(b *testing.B, pid int) time.Duration {
+	sum := mustCPUTime(b, pid)
 	children, _ := os.ReadFile(fmt.Sprintf("/proc/%[1]d/task/%[1]d/children", pid)) // a system without it has no workers to count
 	for child := range strings.FieldsSeq(string(children)) {
 		pid, err := strconv.Atoi(child)
 		require.NoError(b, err)
-		sum += cpuOf(b, pid)
+		sum += mustCPUTime(b, pid)
 	}
 	return sum
 }
 
 // startGateway runs a binary of holon with the text of a configuration.
-func startGateway(b *testing.B, name, path, text string) contender {
+func startGateway(b *testing.B, name, path, text string) benchProxy {
 	dir := b.TempDir()
-	node := startBinary(b, path, dir, "--config", configFile(b, dir, text))
-	return contender{name, strings.TrimPrefix(node.URL, "http://"), node.PID()}
+	node := startBinary(b, path, dir, "--config", writeConfig(b, dir, text))
+	return benchProxy{name, strings.TrimPrefix(node.URL, "http://"), node.PID()}
 }
 
 // startNginx puts an nginx with kept connections and no logs in front of an address.
-func startNginx(b *testing.B, to string) contender {
+func startNginx(b *testing.B, to string) benchProxy {
 	dir, at := b.TempDir(), nodetest.ReserveAddr(b)
 	conf := fmt.Sprintf(`daemon off; worker_processes auto; pid %[1]s/pid; error_log /dev/null;
 events { worker_connections 1024; }
@@ -205,11 +205,11 @@ func findCaddy(b *testing.B) (string, error) {
 }
 
 // startCaddy runs a Caddy without logs that has one site with these directives.
-func startCaddy(b *testing.B, scheme, directives string) (contender, bool) {
+func startCaddy(b *testing.B, scheme, directives string) (benchProxy, bool) {
 	caddy, err := findCaddy(b)
 	if err != nil {
 		b.Logf("without Caddy, which could not be built: %v", err)
-		return contender{}, false
+		return benchProxy{}, false
 	}
 	dir, at := b.TempDir(), nodetest.ReserveAddr(b)
 	conf := fmt.Sprintf(`{
@@ -238,7 +238,7 @@ func startCaddy(b *testing.B, scheme, directives string) (contender, bool) {
 }
 
 // startProxy returns when a proxy takes connections. It ends by a signal, not with a context: nginx has to end its workers.
-func startProxy(b *testing.B, name, at string, cmd *exec.Cmd) contender {
+func startProxy(b *testing.B, name, at string, cmd *exec.Cmd) benchProxy {
 	require.NoError(b, cmd.Start())
 	b.Cleanup(func() {
 		_ = cmd.Process.Signal(os.Interrupt)
@@ -251,5 +251,5 @@ func startProxy(b *testing.B, name, at string, cmd *exec.Cmd) contender {
 		}
 		return err == nil
 	}, 10*time.Second, 10*time.Millisecond)
-	return contender{name, at, cmd.Process.Pid}
+	return benchProxy{name, at, cmd.Process.Pid}
 }

@@ -18,19 +18,19 @@ import (
 // for a request, beside a bare net/http handler. The two take turns, and each figure is the median of the rounds.
 func BenchmarkHTTP(b *testing.B) {
 	const rounds, requests = 7, 20_000
-	bare, node := startPeer(b), start(b, b.TempDir())
-	ada := &person{t: b, url: node.URL}
+	bare, node := startBenchServer(b), start(b, b.TempDir())
+	ada := &apiClient{t: b, url: node.URL}
 	id := ada.register("ada@example.com")
 	beside := func(b *testing.B, want int, request func() *http.Request) {
-		all := make(figures)
+		all := make(measurements)
 		for range b.N * rounds {
 			least, _ := sendAll(b, requests, bare.pid, func() *http.Request {
 				return newRequest(b, http.MethodGet, "http://"+bare.addr+"/users/u1", "", "")
 			}, http.StatusOK)
-			before := cpuOf(b, node.PID())
+			before := mustCPUTime(b, node.PID())
 			_, rate := sendAll(b, requests, node.PID(), request, want)
 			node.AwaitDelivered() // its events are a part of an order
-			cpu := float64((cpuOf(b, node.PID()) - before).Microseconds()) / requests
+			cpu := float64((mustCPUTime(b, node.PID()) - before).Microseconds()) / requests
 			all.add("bare-cpu-µs/op", least)
 			all.add("cpu-µs/op", cpu)
 			all.add("x-bare-cpu", cpu/least)
@@ -44,7 +44,7 @@ func BenchmarkHTTP(b *testing.B) {
 	var keys atomic.Int64
 	b.Run("place-order", func(b *testing.B) {
 		beside(b, http.StatusCreated, func() *http.Request {
-			r := newRequest(b, http.MethodPost, node.URL+"/orders", ada.token, oneBook)
+			r := newRequest(b, http.MethodPost, node.URL+"/orders", ada.token, oneBookOrder)
 			r.Header.Set("Idempotency-Key", strconv.FormatInt(keys.Add(1), 10))
 			return r
 		})
@@ -55,8 +55,8 @@ func BenchmarkHTTP(b *testing.B) {
 const wrkSeconds = 6
 
 var (
-	wrkRate    = regexp.MustCompile(`Requests/sec:\s+([0-9.]+)`)
-	wrkRefused = regexp.MustCompile(`Non-2xx or 3xx responses: \d+|Socket errors: .*`)
+	wrkRate   = regexp.MustCompile(`Requests/sec:\s+([0-9.]+)`)
+	wrkErrors = regexp.MustCompile(`Non-2xx or 3xx responses: \d+|Socket errors: .*`)
 )
 
 // BenchmarkOrders has wrk place orders with keys, durable before they are answered and with their events delivered
@@ -70,24 +70,24 @@ func BenchmarkOrders(b *testing.B) {
 	script, err := filepath.Abs(filepath.Join("testdata", "wrk", "orders.lua"))
 	require.NoError(b, err)
 	node := start(b, b.TempDir())
-	ada := &person{t: b, url: node.URL}
+	ada := &apiClient{t: b, url: node.URL}
 	ada.register("ada@example.com")
 	for _, clients := range []int{1, 16, 64, 128} {
 		b.Run(strconv.Itoa(clients), func(b *testing.B) {
 			cmd := exec.CommandContext(b.Context(), wrk, "-t1", fmt.Sprint("-c", clients), fmt.Sprintf("-d%ds", wrkSeconds),
 				"-s", script, node.URL)
-			cmd.Env = append(os.Environ(), "TOKEN="+ada.token, "ORDER="+oneBook, fmt.Sprintf("RUN=%d-%d", clients, b.N))
-			before := cpuOf(b, node.PID())
+			cmd.Env = append(os.Environ(), "TOKEN="+ada.token, "ORDER="+oneBookOrder, fmt.Sprintf("RUN=%d-%d", clients, b.N))
+			before := mustCPUTime(b, node.PID())
 			out, err := cmd.CombinedOutput()
 			require.NoError(b, err, "%s", out)
-			require.NotRegexp(b, wrkRefused, string(out))
+			require.NotRegexp(b, wrkErrors, string(out))
 			node.AwaitDelivered()
 			found := wrkRate.FindStringSubmatch(string(out))
 			require.Len(b, found, 2, "%s", out)
 			rate, err := strconv.ParseFloat(found[1], 64)
 			require.NoError(b, err)
 			b.ReportMetric(rate, "orders/s")
-			b.ReportMetric(float64((cpuOf(b, node.PID())-before).Microseconds())/(rate*wrkSeconds), "cpu-µs/op")
+			b.ReportMetric(float64((mustCPUTime(b, node.PID())-before).Microseconds())/(rate*wrkSeconds), "cpu-µs/op")
 			b.ReportMetric(0, "ns/op")
 		})
 	}
@@ -112,22 +112,22 @@ func BenchmarkSplit(b *testing.B) {
 	dir := b.TempDir()
 	front := start(b, dir, "--name", "front", "-m", "gateway,registry")
 	back := start(b, dir, "--name", "back", "-m", "user,order", "--join", front.GossipAddr())
-	sides := []*side{{name: "one", nodes: []*process{whole}}, {name: "two", nodes: []*process{front, back}}}
+	sides := []*benchPlacement{{name: "one", nodes: []*process{whole}}, {name: "two", nodes: []*process{front, back}}}
 	for _, s := range sides {
-		s.person = &person{t: b, url: s.nodes[0].URL}
-		s.id = s.person.register("ada@example.com")
+		s.client = &apiClient{t: b, url: s.nodes[0].URL}
+		s.id = s.client.register("ada@example.com")
 	}
 	run := 0
 	for _, c := range []struct {
 		name string
-		ask  func(b *testing.B, s *side, seconds int) float64
+		ask  func(b *testing.B, s *benchPlacement, seconds int) float64
 	}{
-		{"get-user", func(b *testing.B, s *side, seconds int) float64 {
-			return wrkGet(b, s.person.url+"/users/"+s.id, s.person.token, seconds)
+		{"get-user", func(b *testing.B, s *benchPlacement, seconds int) float64 {
+			return wrkGet(b, s.client.url+"/users/"+s.id, s.client.token, seconds)
 		}},
-		{"place-order", func(b *testing.B, s *side, seconds int) float64 {
+		{"place-order", func(b *testing.B, s *benchPlacement, seconds int) float64 {
 			run++
-			rate := wrk(b, seconds, []string{"TOKEN=" + s.person.token, "ORDER=" + oneBook, fmt.Sprint("RUN=", run)}, "-s", script, s.person.url)
+			rate := wrk(b, seconds, []string{"TOKEN=" + s.client.token, "ORDER=" + oneBookOrder, fmt.Sprint("RUN=", run)}, "-s", script, s.client.url)
 			for _, p := range s.nodes {
 				p.AwaitDelivered()
 			}
@@ -138,14 +138,14 @@ func BenchmarkSplit(b *testing.B) {
 			for _, s := range sides {
 				c.ask(b, s, 1) // connections are opened, and buffers as large as they will be
 			}
-			all := make(figures)
+			all := make(measurements)
 			for range splitRounds {
 				var rates [2]float64
 				for i, s := range sides {
-					before := cpuOfAll(b, s.nodes)
+					before := totalCPUTime(b, s.nodes)
 					rates[i] = c.ask(b, s, splitSeconds)
 					all.add(s.name+"-req/s", rates[i])
-					all.add(s.name+"-cpu-µs/op", float64((cpuOfAll(b, s.nodes)-before).Microseconds())/(rates[i]*splitSeconds))
+					all.add(s.name+"-cpu-µs/op", float64((totalCPUTime(b, s.nodes)-before).Microseconds())/(rates[i]*splitSeconds))
 				}
 				all.add("two/one", rates[1]/rates[0])
 			}
@@ -154,10 +154,10 @@ func BenchmarkSplit(b *testing.B) {
 	}
 }
 
-// side is one of those that are compared: its nodes, the gateway's first.
-type side struct {
+// benchPlacement is one of those that are compared: its nodes, the gateway's first.
+type benchPlacement struct {
 	name   string
 	nodes  []*process
-	person *person
+	client *apiClient
 	id     string
 }

@@ -26,17 +26,17 @@ func BenchmarkNode(b *testing.B) {
 
 	dir := b.TempDir()
 	node := start(b, dir)
-	ada := &person{t: b, url: node.URL}
+	ada := &apiClient{t: b, url: node.URL}
 	ada.register("ada@example.com")
 	for n := range 2000 {
-		ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", fmt.Sprint("bench-", n))
+		ada.expect(201, "POST", "/orders", oneBookOrder, "Idempotency-Key", fmt.Sprint("bench-", n))
 	}
 	node.AwaitDelivered()
 	node.Stop()
 
-	m := startManager(b)
+	m := startServiceManager(b)
 	hear := func(c *exec.Cmd) {
-		m.hear(c)
+		m.attach(c)
 		c.Path = released
 	}
 	var took time.Duration
@@ -44,12 +44,12 @@ func BenchmarkNode(b *testing.B) {
 	for range b.N {
 		began := time.Now()
 		p := launchWith(b, dir, hear)
-		require.Equal(b, "READY=1", m.next(b))
+		require.Equal(b, "READY=1", m.nextMessage(b))
 		took += time.Since(began)
 		<-time.After(idleAfter)
-		memory += residentOf(b, p.PID())
+		memory += residentMemory(b, p.PID())
 		p.Stop()
-		require.Equal(b, "STOPPING=1", m.next(b))
+		require.Equal(b, "STOPPING=1", m.nextMessage(b))
 	}
 	b.ReportMetric(took.Seconds()*1000/float64(b.N), "ms-to-ready")
 	b.ReportMetric(float64(memory)/float64(b.N)/1e6, "idle-MB")
@@ -60,8 +60,8 @@ func BenchmarkNode(b *testing.B) {
 // idleAfter is how long after its start a node counts as idle.
 const idleAfter = 3 * time.Second
 
-// residentOf is the memory that a process holds, in bytes.
-func residentOf(b testing.TB, pid int) int64 {
+// residentMemory is the memory that a process holds, in bytes.
+func residentMemory(b testing.TB, pid int) int64 {
 	b.Helper()
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))
 	require.NoError(b, err)

@@ -24,15 +24,15 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// cable joins two machines: a at 10.9.0.1 and b at 10.9.0.2, each on its eth0 and without a default route. They have one hosts file, and no
+// machinePair joins two machines: a at 10.9.0.1 and b at 10.9.0.2, each on its eth0 and without a default route. They have one hosts file, and no
 // DNS server answers. The test's thread is on one of them at a time.
-type cable struct {
+type machinePair struct {
 	*machine
 	networks map[string]*os.File
 	hosts    string
 }
 
-func onTwoMachines(t *testing.T, test func(*cable)) {
+func onTwoMachines(t *testing.T, test func(*machinePair)) {
 	t.Helper()
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -42,7 +42,7 @@ func onTwoMachines(t *testing.T, test func(*cable)) {
 	}
 	dir := t.TempDir()
 	onMachine(t, func(m *machine) {
-		c := &cable{machine: m, networks: make(map[string]*os.File), hosts: filepath.Join(dir, "hosts")}
+		c := &machinePair{machine: m, networks: make(map[string]*os.File), hosts: filepath.Join(dir, "hosts")}
 		c.must(unix.Unshare(unix.CLONE_NEWNS))
 		c.must(unix.Mount("", "/", "", unix.MS_REC|unix.MS_PRIVATE, ""))
 		for name, text := range map[string]string{"hosts": "127.0.0.1 localhost\n", "resolv.conf": "nameserver 127.0.0.1\n"} {
@@ -58,25 +58,25 @@ func onTwoMachines(t *testing.T, test func(*cable)) {
 		}
 		c.ip(fmt.Sprintf("link add eth0 type veth peer name eth0 netns /proc/%d/fd/%d", os.Getpid(), c.networks["a"].Fd()))
 		for i, name := range []string{"a", "b"} {
-			c.on(name).ip("link set lo up", fmt.Sprintf("address add 10.9.0.%d/24 dev eth0", i+1), "link set eth0 up")
+			c.switchTo(name).ip("link set lo up", fmt.Sprintf("address add 10.9.0.%d/24 dev eth0", i+1), "link set eth0 up")
 		}
 		test(c)
 	})
 }
 
-func (c *cable) must(err error) {
+func (c *machinePair) must(err error) {
 	if err != nil {
 		c.fail("%v", err)
 	}
 }
 
-// on moves the test to a machine.
-func (c *cable) on(name string) *cable {
+// switchTo moves the test to a machine.
+func (c *machinePair) switchTo(name string) *machinePair {
 	c.must(unix.Setns(int(c.networks[name].Fd()), unix.CLONE_NEWNET))
 	return c
 }
 
-func (c *cable) ip(commands ...string) {
+func (c *machinePair) ip(commands ...string) {
 	for _, command := range commands {
 		if out, err := exec.Command("ip", strings.Fields(command)...).CombinedOutput(); err != nil {
 			c.fail("ip %s: %v: %s", command, err, out)
@@ -84,26 +84,26 @@ func (c *cable) ip(commands ...string) {
 	}
 }
 
-// publish gives names their addresses, as lines of a hosts file.
-func (c *cable) publish(lines ...string) {
+// writeHosts gives names their addresses, as lines of a hosts file.
+func (c *machinePair) writeHosts(lines ...string) {
 	c.must(os.WriteFile(c.hosts, []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 }
 
-// bundles makes certificates for nodes such as a=gateway,user, and returns their folder.
-func (c *cable) bundles(nodes ...string) string {
+// createBundles makes certificates for nodes such as a=gateway,user, and returns their folder.
+func (c *machinePair) createBundles(nodes ...string) string {
 	dir := c.t.TempDir()
 	for _, args := range [][]string{{"cluster", "init"}, append([]string{"cluster", "bundle", "--to", dir}, nodes...)} {
-		if out, code := c.verb(dir, args...); code != 0 {
+		if out, code := c.runCommand(dir, args...); code != 0 {
 			c.fail("%s: %s", args, out)
 		}
 	}
 	return dir
 }
 
-// probed waits until a path answers with a code and a text.
-func (m *machine) probed(at, path string, want int, text string) {
+// awaitResponse waits until a path answers with a code and a text.
+func (m *machine) awaitResponse(at, path string, want int, text string) {
 	for over := time.Now().Add(30 * time.Second); ; <-time.After(20 * time.Millisecond) {
-		code, raw, err := onThisThread(at, "GET", path, "", "")
+		code, raw, err := requestOnThisThread(at, "GET", path, "", "")
 		if code == want && strings.Contains(string(raw), text) {
 			return
 		}
@@ -113,40 +113,40 @@ func (m *machine) probed(at, path string, want int, text string) {
 	}
 }
 
-// flagsShown are those of the holon run under a heading of the page on clusters, with one host replaced.
-func flagsShown(t *testing.T, heading, shown, here string) []string {
-	return strings.Fields(strings.ReplaceAll(procedure(t, "cluster.md", heading)[0][0], shown, here))[2:]
+// documentedFlags are those of the holon run under a heading of the page on clusters, with one host replaced.
+func documentedFlags(t *testing.T, heading, shown, here string) []string {
+	return strings.Fields(strings.ReplaceAll(documentedCommands(t, "cluster.md", heading)[0][0], shown, here))[2:]
 }
 
-const usualAPI, usualAdmin = "127.0.0.1:8080", "127.0.0.1:7948"
+const defaultAPIAddr, defaultAdminAddr = "127.0.0.1:8080", "127.0.0.1:7948"
 
 // TestNodesFindTheirAddresses starts nodes that are told no IP address, before DNS has any of their names.
 func TestNodesFindTheirAddresses(t *testing.T) {
-	onTwoMachines(t, func(c *cable) {
-		certs, a, b := c.bundles("a=gateway,registry", "b=user,order"), c.t.TempDir(), c.t.TempDir()
-		c.on("a").run("a", a, "-m", "gateway,registry", "--bundle", certs+"/a.pem", "--join", "peers.test")
+	onTwoMachines(t, func(c *machinePair) {
+		certs, a, b := c.createBundles("a=gateway,registry", "b=user,order"), c.t.TempDir(), c.t.TempDir()
+		c.switchTo("a").run("a", a, "-m", "gateway,registry", "--bundle", certs+"/a.pem", "--join", "peers.test")
 		c.running["a"].AwaitOutput("10.9.0.1   (eth0 is the only interface to other machines)")
-		c.probed(usualAdmin, "/readyz", 503, "waits for a node with order or user: it has not joined peers.test: look up seed")
-		c.probed(usualAPI, "/health?ready=true", 503, "waits for a node with order or user")
+		c.awaitResponse(defaultAdminAddr, "/readyz", 503, "waits for a node with order or user: it has not joined peers.test: look up seed")
+		c.awaitResponse(defaultAPIAddr, "/health?ready=true", 503, "waits for a node with order or user")
 
-		c.on("b").ip("link add eth1 type veth peer name far1", "address add 10.8.0.2/24 dev eth1", "link set eth1 up")
-		doubt, _ := c.verb(b, "run", "--listen", "auto", "--join", "peers.test")
-		c.want(doubt, "10.9.0.2 on eth0, 10.8.0.2 on eth1")
-		c.want(doubt, "--listen eth0")
-		shown, _ := c.verb(b, "config", "show", "--listen", "auto", "--join", "10.9.0.1")
-		c.want(shown, "10.9.0.2 (the route to seed 10.9.0.1 is on eth0)")
-		c.want(shown, "10.9.0.2:7946")
+		c.switchTo("b").ip("link add eth1 type veth peer name far1", "address add 10.8.0.2/24 dev eth1", "link set eth1 up")
+		doubt, _ := c.runCommand(b, "run", "--listen", "auto", "--join", "peers.test")
+		c.requireContains(doubt, "10.9.0.2 on eth0, 10.8.0.2 on eth1")
+		c.requireContains(doubt, "--listen eth0")
+		shown, _ := c.runCommand(b, "config", "show", "--listen", "auto", "--join", "10.9.0.1")
+		c.requireContains(shown, "10.9.0.2 (the route to seed 10.9.0.1 is on eth0)")
+		c.requireContains(shown, "10.9.0.2:7946")
 		c.run("b", b, "-m", "user,order", "--bundle", certs+"/b.pem", "--join", "peers.test", "--listen", "0.0.0.0", "--advertise", "b.peers.test")
 		c.running["b"].AwaitOutput("waiting for DNS to have the name that this node advertises")
 
-		c.publish("10.9.0.1 peers.test", "10.9.0.2 peers.test b.peers.test")
-		c.on("a").probed(usualAdmin, "/readyz", 200, "ready")
-		_, ada := c.signUp(usualAPI)
-		c.ask(usualAPI, 201, "POST", "/orders", ada, oneBook)
+		c.writeHosts("10.9.0.1 peers.test", "10.9.0.2 peers.test b.peers.test")
+		c.switchTo("a").awaitResponse(defaultAdminAddr, "/readyz", 200, "ready")
+		_, ada := c.signUp(defaultAPIAddr)
+		c.expect(defaultAPIAddr, 201, "POST", "/orders", ada, oneBookOrder)
 
 		c.stop("b", syscall.SIGTERM)
-		c.sees(a, "a", "a")
-		if code, raw, err := onThisThread(usualAdmin, "GET", "/readyz", "", ""); code != 200 {
+		c.awaitMembers(a, "a", "a")
+		if code, raw, err := requestOnThisThread(defaultAdminAddr, "GET", "/readyz", "", ""); code != 200 {
 			c.fail("the loss of its peer has made the gateway unready: %s %v", raw, err)
 		}
 	})
@@ -154,59 +154,59 @@ func TestNodesFindTheirAddresses(t *testing.T) {
 
 // TestLoopbackStaysOnItsMachine holds that no node tells another machine to call it on loopback, and none opens an unprotected port unasked.
 func TestLoopbackStaysOnItsMachine(t *testing.T) {
-	onTwoMachines(t, func(c *cable) {
+	onTwoMachines(t, func(c *machinePair) {
 		a, b := c.t.TempDir(), c.t.TempDir()
-		c.on("a").run("a", a, "-m", "gateway", "--listen", "10.9.0.1", "--insecure-network")
+		c.switchTo("a").run("a", a, "-m", "gateway", "--listen", "10.9.0.1", "--insecure-network")
 		c.run("near", a, "-m", "registry", "--join", "10.9.0.1", "--insecure-network")
-		c.sees(a, "a", "a", "near")
+		c.awaitMembers(a, "a", "a", "near")
 		c.running["near"].AwaitOutput("calls on 127.0.0.1:")
 
-		c.on("b")
+		c.switchTo("b")
 		for _, flag := range []string{"--insecure-network", "--listen=127.0.0.1", "--node-addr=127.0.0.1:0"} {
-			out, code := c.verb(b, "run", "-m", "order", "--join", "10.9.0.1", flag)
-			c.want(out, "seed 10.9.0.1 is on another machine")
-			c.want(out, "--listen auto")
+			out, code := c.runCommand(b, "run", "-m", "order", "--join", "10.9.0.1", flag)
+			c.requireContains(out, "seed 10.9.0.1 is on another machine")
+			c.requireContains(out, "--listen auto")
 			if code != exit.Config {
 				c.fail("exit code %d: %s", code, out)
 			}
 		}
 		c.run("late", b, "-m", "order", "--join", "peers.test", "--insecure-network")
 		c.running["late"].AwaitOutput("--start-alone")
-		c.publish("10.9.0.1 peers.test")
+		c.writeHosts("10.9.0.1 peers.test")
 		c.running["late"].AwaitOutput("10.9.0.1:7946 is on another machine, which cannot reach this node on loopback")
-		c.on("a").sees(a, "a", "a", "near")
+		c.switchTo("a").awaitMembers(a, "a", "a", "near")
 	})
 }
 
 // TestOneListOfSeeds gives every node the same --join, with its own address in it.
 func TestOneListOfSeeds(t *testing.T) {
-	onTwoMachines(t, func(c *cable) {
-		certs, a, b := c.bundles("a=gateway", "b=registry"), c.t.TempDir(), c.t.TempDir()
-		c.on("a").run("a", a, "-m", "gateway", "--bundle", certs+"/a.pem", "--join", "10.9.0.1,10.9.0.2", "--listen", "10.9.0.1")
-		c.on("b").run("b", b, "-m", "registry", "--bundle", certs+"/b.pem", "--join", "10.9.0.1,10.9.0.2", "--listen", "10.9.0.2")
-		c.sees(b, "b", "a", "b")
+	onTwoMachines(t, func(c *machinePair) {
+		certs, a, b := c.createBundles("a=gateway", "b=registry"), c.t.TempDir(), c.t.TempDir()
+		c.switchTo("a").run("a", a, "-m", "gateway", "--bundle", certs+"/a.pem", "--join", "10.9.0.1,10.9.0.2", "--listen", "10.9.0.1")
+		c.switchTo("b").run("b", b, "-m", "registry", "--bundle", certs+"/b.pem", "--join", "10.9.0.1,10.9.0.2", "--listen", "10.9.0.2")
+		c.awaitMembers(b, "b", "a", "b")
 		c.running["b"].AwaitOutput("gossip on 10.9.0.2:7946")
 	})
 }
 
 // TestSeedOnTheSameAddressStartsLater has a node name its own address for another node of its machine.
 func TestSeedOnTheSameAddressStartsLater(t *testing.T) {
-	onTwoMachines(t, func(c *cable) {
+	onTwoMachines(t, func(c *machinePair) {
 		dir := c.t.TempDir()
-		c.verb(dir, "cluster", "init")
-		c.on("a").run("second", dir, "-m", "registry", "--listen", "10.9.0.1", "--join", "10.9.0.1")
+		c.runCommand(dir, "cluster", "init")
+		c.switchTo("a").run("second", dir, "-m", "registry", "--listen", "10.9.0.1", "--join", "10.9.0.1")
 		c.running["second"].AwaitOutput("node ready")
 		c.run("first", dir, "-m", "gateway", "--listen", "10.9.0.1")
-		c.sees(dir, "first", "first", "second")
+		c.awaitMembers(dir, "first", "first", "second")
 	})
 }
 
 // TestBehindNAT has a node listen on an address that the other machine has no route to. Proxies forward other ports to it.
 func TestBehindNAT(t *testing.T) {
-	flags := flagsShown(t, "Behind NAT", "10.0.0.6", "10.9.0.2")
-	onTwoMachines(t, func(c *cable) {
-		certs, a, b := c.bundles("a=gateway,registry", "b=user,order"), c.t.TempDir(), c.t.TempDir()
-		c.on("b").ip("address add 192.168.7.2/32 dev lo")
+	flags := documentedFlags(t, "Behind NAT", "10.0.0.6", "10.9.0.2")
+	onTwoMachines(t, func(c *machinePair) {
+		certs, a, b := c.createBundles("a=gateway,registry", "b=user,order"), c.t.TempDir(), c.t.TempDir()
+		c.switchTo("b").ip("address add 192.168.7.2/32 dev lo")
 		ctx, cancel := context.WithCancel(c.t.Context())
 		var proxies sync.WaitGroup
 		defer proxies.Wait()
@@ -215,10 +215,10 @@ func TestBehindNAT(t *testing.T) {
 		c.forwardTCP(ctx, &proxies, "10.9.0.2:30947", "192.168.7.2:7947")
 		packets := c.forwardUDP(ctx, &proxies, "10.9.0.2:30946", "192.168.7.2:7946")
 		c.run("b", b, append(flags, "--bundle", certs+"/b.pem")...)
-		c.on("a").run("a", a, "-m", "gateway,registry", "--bundle", certs+"/a.pem", "--join", "10.9.0.2:30946")
-		c.probed(usualAdmin, "/readyz", 200, "ready")
-		_, ada := c.signUp(usualAPI)
-		c.ask(usualAPI, 201, "POST", "/orders", ada, oneBook)
+		c.switchTo("a").run("a", a, "-m", "gateway,registry", "--bundle", certs+"/a.pem", "--join", "10.9.0.2:30946")
+		c.awaitResponse(defaultAdminAddr, "/readyz", 200, "ready")
+		_, ada := c.signUp(defaultAPIAddr)
+		c.expect(defaultAPIAddr, 201, "POST", "/orders", ada, oneBookOrder)
 		for over := time.Now().Add(30 * time.Second); packets.Load() == 0; <-time.After(20 * time.Millisecond) {
 			if time.Now().After(over) {
 				c.fail("no gossip came through the forwarded port")
@@ -228,7 +228,7 @@ func TestBehindNAT(t *testing.T) {
 }
 
 // forwardTCP passes connections on within machine b, until ctx ends.
-func (c *cable) forwardTCP(ctx context.Context, proxies *sync.WaitGroup, from, to string) {
+func (c *machinePair) forwardTCP(ctx context.Context, proxies *sync.WaitGroup, from, to string) {
 	ln, err := net.Listen("tcp", from)
 	c.must(err)
 	context.AfterFunc(ctx, func() { _ = ln.Close() })
@@ -256,7 +256,7 @@ func (c *cable) forwardTCP(ctx context.Context, proxies *sync.WaitGroup, from, t
 }
 
 // forwardUDP passes packets on, and counts them.
-func (c *cable) forwardUDP(ctx context.Context, proxies *sync.WaitGroup, from, to string) *atomic.Int64 {
+func (c *machinePair) forwardUDP(ctx context.Context, proxies *sync.WaitGroup, from, to string) *atomic.Int64 {
 	in, err := net.ListenPacket("udp", from)
 	c.must(err)
 	target, err := net.ResolveUDPAddr("udp", to)
@@ -276,8 +276,8 @@ func (c *cable) forwardUDP(ctx context.Context, proxies *sync.WaitGroup, from, t
 
 // TestWrongSecretIsNotReady starts new gateways with another secret than the cluster has. They meet only each other.
 func TestWrongSecretIsNotReady(t *testing.T) {
-	first := flagsShown(t, "Start from one node", "peers.example", "peers.test")
-	onTwoMachines(t, func(c *cable) {
+	first := documentedFlags(t, "Start from one node", "peers.example", "peers.test")
+	onTwoMachines(t, func(c *machinePair) {
 		secret := func() string {
 			out, err := exec.Command(binary, "cluster", "secret").Output()
 			c.must(err)
@@ -287,20 +287,20 @@ func TestWrongSecretIsNotReady(t *testing.T) {
 		}
 		right, wrong, dir := secret(), secret(), c.t.TempDir()
 		c.ip("address add 10.9.0.3/24 dev eth0")
-		c.publish("10.9.0.1 peers.test", "10.9.0.2 peers.test", "10.9.0.3 peers.test")
-		c.on("a").run("old", c.t.TempDir(), append(first, right)...)
-		c.probed(usualAdmin, "/readyz", 200, "ready")
-		c.on("b").run("new-1", dir, wrong, "-m", "gateway,registry", "--join", "peers.test", "--listen", "10.9.0.2")
-		c.probed(usualAdmin, "/readyz", 503, "it has not joined peers.test")
+		c.writeHosts("10.9.0.1 peers.test", "10.9.0.2 peers.test", "10.9.0.3 peers.test")
+		c.switchTo("a").run("old", c.t.TempDir(), append(first, right)...)
+		c.awaitResponse(defaultAdminAddr, "/readyz", 200, "ready")
+		c.switchTo("b").run("new-1", dir, wrong, "-m", "gateway,registry", "--join", "peers.test", "--listen", "10.9.0.2")
+		c.awaitResponse(defaultAdminAddr, "/readyz", 503, "it has not joined peers.test")
 		c.run("new-2", dir, wrong, "-m", "gateway,registry", "--join", "peers.test", "--listen", "10.9.0.3")
-		c.sees(dir, "new-1", "new-1", "new-2")
-		c.probed(usualAdmin, "/readyz", 503, "waits for a node with order or user: it has joined 1 of the nodes")
+		c.awaitMembers(dir, "new-1", "new-1", "new-2")
+		c.awaitResponse(defaultAdminAddr, "/readyz", 503, "waits for a node with order or user: it has joined 1 of the nodes")
 	})
 }
 
 // TestLongHostNames starts two pods whose names differ only in their last byte.
 func TestLongHostNames(t *testing.T) {
-	onTwoMachines(t, func(c *cable) {
+	onTwoMachines(t, func(c *machinePair) {
 		c.must(unix.Unshare(unix.CLONE_NEWUTS))
 		for _, end := range []string{"x2x7a", "x2x7b"} {
 			c.must(unix.Sethostname([]byte(strings.Repeat("a", 57) + "-" + end)))

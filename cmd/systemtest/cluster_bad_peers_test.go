@@ -31,9 +31,9 @@ import (
 type badPeer struct {
 	kind string
 	from [4]byte
-	// told is what it hears, logged what the node's operator reads.
-	told, logged string
-	knock        func(context.Context, trust.DialFunc) error
+	// wantError is what it hears, logged what the node's operator reads.
+	wantError, wantLog string
+	connect            func(context.Context, trust.DialFunc) error
 }
 
 // TestBadPeers has a thousand of each kind knock at the port between nodes. They are refused in words, counted, and leave nothing behind, and
@@ -48,20 +48,20 @@ func TestBadPeers(t *testing.T) {
 	}
 	onMachine(t, func(m *machine) {
 		for i := range byte(9) {
-			if err := loopbackAddress(i+1, [4]byte{10, 9, 0, i + 1}, true); err != nil {
+			if err := setLoopbackAddress(i+1, [4]byte{10, 9, 0, i + 1}, true); err != nil {
 				m.fail("address: %v", err)
 			}
 		}
 		first, second := m.t.TempDir(), m.t.TempDir()
 		m.run("a", first, "-m", "gateway,user", "--listen", "10.9.0.1")
-		m.sees(first, "a", "a")
-		printed, _ := m.verb(first, "token", "create", "-m", "order")
+		m.awaitMembers(first, "a", "a")
+		printed, _ := m.runCommand(first, "token", "create", "-m", "order")
 		_, line, _ := strings.Cut(strings.ReplaceAll(printed, "--listen auto", "--listen 10.9.0.2"), "holon run ")
 		m.run("b", second, strings.Fields(line)...)
-		m.sees(second, "b", "a", "b")
+		m.awaitMembers(second, "b", "a", "b")
 		const web, admin = "127.0.0.1:8080", "127.0.0.1:7948"
 		_, ada := m.signUp(web)
-		order := func() { m.ask(web, 201, "POST", "/orders", ada, oneBook) }
+		order := func() { m.expect(web, 201, "POST", "/orders", ada, oneBookOrder) }
 		order()
 		_, after, _ := strings.Cut(line, "--token ")
 		used, err := trust.ParseToken(strings.Fields(after)[0])
@@ -73,16 +73,16 @@ func TestBadPeers(t *testing.T) {
 			m.fail("%v", err)
 		}
 		for _, p := range badPeers(m, authority, used) {
-			before := m.health(admin)
-			m.crowd(p, "10.9.0.1:7947", each, order)
-			now := m.health(admin)
+			before := m.readStats(admin)
+			m.connectBadPeers(p, "10.9.0.1:7947", each, order)
+			now := m.readStats(admin)
 			if n := now.refused - before.refused; n != float64(each) {
 				m.fail("%s: %v of %d were counted", p.kind, n, each)
 			}
 			peer := "peer=" + net.IP(p.from[:]).String() + " "
 			line := m.running["a"].AwaitMatch(".*" + regexp.QuoteMeta(peer) + ".*")[0]
-			if lines := m.running["a"].CountSoFar(peer); lines > each/20 || !strings.Contains(line, p.logged) {
-				m.fail("%s: %d lines, and the first should have %q: %s", p.kind, lines, p.logged, line)
+			if lines := m.running["a"].CountSoFar(peer); lines > each/20 || !strings.Contains(line, p.wantLog) {
+				m.fail("%s: %d lines, and the first should have %q: %s", p.kind, lines, p.wantLog, line)
 			}
 			if now.heap > before.heap+1<<20 || now.goroutines > before.goroutines+10 {
 				m.fail("%s: something is left of them: %+v, before %+v", p.kind, now, before)
@@ -112,11 +112,11 @@ func badPeers(m *machine, authority *trust.Authority, used trust.Token) []badPee
 	}
 	// A node looks at the other's certificate too. Who has made a certificate does not.
 	node := func(b *trust.Bundle) func(context.Context, trust.DialFunc) error {
-		door, err := trust.NewPeerAuth(fixed{b}, false)
+		auth, err := trust.NewPeerAuth(staticBundle{b}, false)
 		if err != nil {
 			m.fail("%v", err)
 		}
-		return func(ctx context.Context, dial trust.DialFunc) error { return greet(ctx, door.Dial(dial)) }
+		return func(ctx context.Context, dial trust.DialFunc) error { return handshake(ctx, auth.Dial(dial)) }
 	}
 	careless := func(b *trust.Bundle, newest uint16) func(context.Context, trust.DialFunc) error {
 		text, err := b.Encode()
@@ -128,7 +128,7 @@ func badPeers(m *machine, authority *trust.Authority, used trust.Token) []badPee
 			m.fail("%v", err)
 		}
 		return func(ctx context.Context, dial trust.DialFunc) error {
-			return greet(ctx, func(ctx context.Context, network, addr string) (net.Conn, error) {
+			return handshake(ctx, func(ctx context.Context, network, addr string) (net.Conn, error) {
 				c, err := dial(ctx, network, addr)
 				if err != nil {
 					return nil, err
@@ -144,7 +144,7 @@ func badPeers(m *machine, authority *trust.Authority, used trust.Token) []badPee
 		{"ended", [4]byte{10, 9, 0, 5}, "its certificate ended at", "its certificate ended at", node(bundle(authority, -2*trust.Lifetime))},
 		{"not yet", [4]byte{10, 9, 0, 6}, "is a clock wrong?", "is a clock wrong?", node(bundle(authority, trust.Lifetime))},
 		{"TLS 1.2", [4]byte{10, 9, 0, 7}, "protocol version", "unsupported versions", careless(bundle(authority, 0), tls.VersionTLS12)},
-		{"plain", [4]byte{10, 9, 0, 8}, "holon token create", "needs a certificate of this cluster", greet},
+		{"plain", [4]byte{10, 9, 0, 8}, "holon token create", "needs a certificate of this cluster", handshake},
 		{"a used token", [4]byte{10, 9, 0, 9}, "the token was used by b", "the token was used by b", func(ctx context.Context, dial trust.DialFunc) error {
 			key, err := trust.NewKey()
 			if err != nil {
@@ -156,13 +156,13 @@ func badPeers(m *machine, authority *trust.Authority, used trust.Token) []badPee
 	}
 }
 
-// fixed is a bundle that nobody renews.
-type fixed struct{ b *trust.Bundle }
+// staticBundle is a bundle that nobody renews.
+type staticBundle struct{ b *trust.Bundle }
 
-func (f fixed) Bundle() (*trust.Bundle, error) { return f.b, nil }
+func (f staticBundle) Bundle() (*trust.Bundle, error) { return f.b, nil }
 
-// greet does what a node does that wants to call another.
-func greet(ctx context.Context, dial trust.DialFunc) error {
+// handshake does what a node does that wants to call another.
+func handshake(ctx context.Context, dial trust.DialFunc) error {
 	metrics, err := wire.NewMetrics(prometheus.NewRegistry())
 	if err != nil {
 		return err
@@ -177,8 +177,8 @@ func greet(ctx context.Context, dial trust.DialFunc) error {
 	return err
 }
 
-// crowd has peers of a kind knock, 32 at a time, and somebody order a book now and then.
-func (m *machine) crowd(p badPeer, addr string, each int, order func()) {
+// connectBadPeers has peers of a kind knock, 32 at a time, and somebody order a book now and then.
+func (m *machine) connectBadPeers(p badPeer, addr string, each int, order func()) {
 	var knocking sync.WaitGroup
 	defer knocking.Wait()
 	places, wrong := make(chan struct{}, 32), make(chan error, each)
@@ -192,7 +192,7 @@ func (m *machine) crowd(p badPeer, addr string, each int, order func()) {
 		knocking.Go(func() {
 			ctx, done := context.WithTimeout(context.Background(), 10*time.Second)
 			defer done()
-			if err := p.knock(ctx, func(context.Context, string, string) (net.Conn, error) { return c, nil }); err == nil || !strings.Contains(err.Error(), p.told) {
+			if err := p.connect(ctx, func(context.Context, string, string) (net.Conn, error) { return c, nil }); err == nil || !strings.Contains(err.Error(), p.wantError) {
 				wrong <- err
 			}
 			_ = c.Close()
@@ -204,16 +204,16 @@ func (m *machine) crowd(p badPeer, addr string, each int, order func()) {
 	}
 	knocking.Wait()
 	if len(wrong) > 0 {
-		m.fail("%s: %d were not told %q, but: %v", p.kind, len(wrong), p.told, <-wrong)
+		m.fail("%s: %d were not told %q, but: %v", p.kind, len(wrong), p.wantError, <-wrong)
 	}
 }
 
-// vitals are what strangers could change of a node.
-type vitals struct{ refused, heap, goroutines, cpu float64 }
+// nodeStats are what strangers could change of a node.
+type nodeStats struct{ refused, heap, goroutines, cpu float64 }
 
-func (m *machine) health(addr string) (v vitals) {
-	m.ask(addr, 200, "GET", "/debug/pprof/heap?gc=1", "", "")
-	text := string(m.ask(addr, 200, "GET", "/metrics", "", ""))
+func (m *machine) readStats(addr string) (v nodeStats) {
+	m.expect(addr, 200, "GET", "/debug/pprof/heap?gc=1", "", "")
+	text := string(m.expect(addr, 200, "GET", "/metrics", "", ""))
 	for name, to := range map[string]*float64{
 		`holon_wire_refused_total\{reason="unproved"\}`: &v.refused, "go_memstats_heap_alloc_bytes": &v.heap,
 		"go_goroutines": &v.goroutines, "process_cpu_seconds_total": &v.cpu,
@@ -230,12 +230,12 @@ func (m *machine) health(addr string) (v vitals) {
 	return v
 }
 
-// greeting opens a connection as a node of any release does, by bash, which every user of the machine has.
-const greeting = `exec 3<>/dev/tcp/$0/$1 && printf 'HOLON/1\n\0\0\0\3\1\0\0\0\0\0\0\0\0\1\1\1' >&3 && head -c 200 <&3 | tr -c '[:print:]' ' '`
+// handshakeScript opens a connection as a node of any release does, by bash, which every user of the machine has.
+const handshakeScript = `exec 3<>/dev/tcp/$0/$1 && printf 'HOLON/1\n\0\0\0\3\1\0\0\0\0\0\0\0\0\1\1\1' >&3 && head -c 200 <&3 | tr -c '[:print:]' ' '`
 
-// TestStrangersOnTheMachine: the port between nodes takes calls in anybody's name from processes of the node's user, who could read
+// TestOtherLocalUsersAreRefused: the port between nodes takes calls in anybody's name from processes of the node's user, who could read
 // its token anyway, and none from other users.
-func TestStrangersOnTheMachine(t *testing.T) {
+func TestOtherLocalUsersAreRefused(t *testing.T) {
 	t.Parallel()
 	if os.Getuid() != 0 {
 		t.Skip("only root can run a program as another user")
@@ -251,8 +251,8 @@ func TestStrangersOnTheMachine(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}
-	require.Contains(t, say(0, greeting), "order.cancel")
-	refused := say(65534, greeting)
+	require.Contains(t, say(0, handshakeScript), "order.cancel")
+	refused := say(65534, handshakeScript)
 	require.NotContains(t, refused, "order.cancel")
 	require.Contains(t, refused, "belongs to user 65534 and this node to user 0")
 	web := say(65534, `exec 3<>/dev/tcp/$0/$1 && printf 'GET / HTTP/1.1\r\nHost: a\r\n\r\n' >&3 && cat <&3`)

@@ -25,36 +25,36 @@ import (
 	"holon/transport/wire"
 )
 
-// asker is a process that calls a node, with what its certificate says.
-type asker struct {
+// callingPeer is a process that calls a node, with what its certificate says.
+type callingPeer struct {
 	from string
 	trust.Subject
-	// believed has no certificate, and is of the node's user.
-	believed bool
-	dial     trust.DialFunc
+	// trustedAsLocal has no certificate, and is of the node's user.
+	trustedAsLocal bool
+	dial           trust.DialFunc
 }
 
-// may is the rule: the method's owner names the caller, and the process can prove to be the caller.
-func (a asker) may(m contract.Info, c contract.Caller) bool {
+// mayCall is the rule: the method's owner names the caller, and the process can prove to be the caller.
+func (a callingPeer) mayCall(m contract.Info, c contract.Caller) bool {
 	speaks := slices.Contains(a.Modules, string(c)) || c == contract.Node && (a.Operator || m.Looks)
-	return m.Allows(c) && (a.believed || speaks)
+	return m.Allows(c) && (a.trustedAsLocal || speaks)
 }
 
-// TestTheSameIsAllowedEverywhere asks for every method that nodes answer in the name of every module, of an operator and of nobody: inside
+// TestCallPermissionsInAllPlacements asks for every method that nodes answer in the name of every module, of an operator and of nobody: inside
 // a process, from another process of its data dir, from one of another data dir, and from other machines. The requests cannot be read,
 // which whoever may ask is told.
-func TestTheSameIsAllowedEverywhere(t *testing.T) {
+func TestCallPermissionsInAllPlacements(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	callers := []contract.Caller{contract.Node, "", "stranger"}
 	var methods []contract.Info
-	for _, c := range admin.AllContracts(tested) {
+	for _, c := range admin.AllContracts(testedProgram) {
 		callers = append(callers, contract.Caller(c.Module))
 		methods = append(methods, c.Infos()...)
 	}
 	for _, c := range callers {
-		asked := askInside(t, c)
+		asked := callInProcess(t, c)
 		for _, m := range methods {
 			refused, has := asked[m.Name]
 			if !has { // what only nodes with the same module ask each other is on nobody's client
@@ -67,13 +67,13 @@ func TestTheSameIsAllowedEverywhere(t *testing.T) {
 
 	dir := t.TempDir()
 	node := start(t, dir)
-	for _, a := range askers(t, dir) {
+	for _, a := range callingPeers(t, dir) {
 		conn := a.connect(t, node.NodeAddr())
 		for _, c := range callers {
 			for _, m := range methods {
 				err := conn.Call(t.Context(), &wire.Request{Method: m.Name, Caller: string(c), Body: []byte{0xff}}, func([]byte) error { return nil })
 				want := status.PermissionDenied
-				if a.may(m, c) {
+				if a.mayCall(m, c) {
 					want = status.Malformed
 				}
 				require.Equal(t, want.String(), status.CodeOf(err).String(), "%q asks for %s from %s: %v", c, m.Name, a.from, err)
@@ -84,20 +84,20 @@ func TestTheSameIsAllowedEverywhere(t *testing.T) {
 	node.Stop()
 }
 
-// askInside calls all that clients have in the name of a caller, and reports which methods refuse it. Nothing is done: who may ask
+// callInProcess calls all that clients have in the name of a caller, and reports which methods refuse it. Nothing is done: who may ask
 // has left already.
-func askInside(t *testing.T, c contract.Caller) (refused map[string]bool) {
+func callInProcess(t *testing.T, c contract.Caller) (refused map[string]bool) {
 	t.Helper()
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	require.NoError(t, err)
-	link, left := d.For(c), leftContext(t)
+	link, left := d.For(c), cancelledContext(t)
 	refused = make(map[string]bool)
 	note := func(journal *contract.Journal) {
 		calls, _ := journal.Calls()
 		require.Len(t, calls, 1)
 		refused[calls[0].Method] = calls[0].Code == "caller_not_allowed"
 	}
-	for _, m := range tested.Modules {
+	for _, m := range testedProgram.Modules {
 		if m.Client == nil {
 			continue
 		}
@@ -128,36 +128,36 @@ func askInside(t *testing.T, c contract.Caller) (refused map[string]bool) {
 	return refused
 }
 
-func leftContext(t *testing.T) context.Context {
+func cancelledContext(t *testing.T) context.Context {
 	t.Helper()
 	ctx, leave := context.WithCancel(t.Context())
 	leave()
 	return ctx
 }
 
-// askers are a process for each module and place from where nodes are called.
-func askers(t *testing.T, dataDir string) []asker {
+// callingPeers are a process for each module and place from where nodes are called.
+func callingPeers(t *testing.T, dataDir string) []callingPeer {
 	t.Helper()
 	authority, err := credentials.ReadAuthority(dataDir)
 	require.NoError(t, err)
 	var here, elsewhere net.Dialer
-	var out []asker
+	var out []callingPeer
 	if runtime.GOOS == "linux" { // others tell nobody whose a process is, and have one loopback address alone
-		out = []asker{{from: "a process without a certificate", believed: true, dial: here.DialContext}}
+		out = []callingPeer{{from: "a process without a certificate", trustedAsLocal: true, dial: here.DialContext}}
 		elsewhere.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}
 	}
 	add := func(from string, s trust.Source, d *net.Dialer) {
 		b, err := s.Bundle()
 		require.NoError(t, err)
-		door, err := trust.NewPeerAuth(s, false)
+		auth, err := trust.NewPeerAuth(s, false)
 		require.NoError(t, err)
-		out = append(out, asker{from: from + " with " + b.Modules[0], Subject: b.Subject, dial: door.Dial(d.DialContext)})
+		out = append(out, callingPeer{from: from + " with " + b.Modules[0], Subject: b.Subject, dial: auth.Dial(d.DialContext)})
 	}
-	for _, name := range tested.ModuleNames() {
+	for _, name := range testedProgram.ModuleNames() {
 		add("a process of the data dir", trust.Issued(authority, trust.Subject{Node: name, Modules: []string{name}, Operator: true}), &here)
 		for from, flag := range map[string]string{"another machine": "--operator=false", "another machine that commands": "--operator"} {
 			bundles := t.TempDir()
-			verbIn(t, dataDir, exit.OK, "cluster", "bundle", name+"="+name, "--to", bundles, flag)
+			runCLIInDir(t, dataDir, exit.OK, "cluster", "bundle", name+"="+name, "--to", bundles, flag)
 			source, err := trust.File(filepath.Join(bundles, name+".pem"), slog.New(slog.DiscardHandler))
 			require.NoError(t, err)
 			add(from, source, &elsewhere)
@@ -166,7 +166,7 @@ func askers(t *testing.T, dataDir string) []asker {
 	return out
 }
 
-func (a asker) connect(t *testing.T, addr string) *wire.Conn {
+func (a callingPeer) connect(t *testing.T, addr string) *wire.Conn {
 	t.Helper()
 	metrics, err := wire.NewMetrics(prometheus.NewRegistry())
 	require.NoError(t, err)

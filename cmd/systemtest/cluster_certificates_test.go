@@ -28,10 +28,10 @@ func TestBundles(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	ca, to := filepath.Join(t.TempDir(), "ca"), t.TempDir()
-	require.Contains(t, holon(t, "cluster", "init", "--data-dir", ca), "its authority is "+credentials.AuthorityPath(ca))
-	made := holon(t, "cluster", "bundle", "n7=order,user", "gw=all", "--data-dir", ca, "--to", to)
+	require.Contains(t, runHolon(t, "cluster", "init", "--data-dir", ca), "its authority is "+credentials.AuthorityPath(ca))
+	made := runHolon(t, "cluster", "bundle", "n7=order,user", "gw=all", "--data-dir", ca, "--to", to)
 	require.Contains(t, made, filepath.Join(to, "n7.pem")+"  for order, user until ")
-	seen := holon(t, "cluster", "inspect", filepath.Join(to, "n7.pem"), credentials.AuthorityPath(ca))
+	seen := runHolon(t, "cluster", "inspect", filepath.Join(to, "n7.pem"), credentials.AuthorityPath(ca))
 	require.Contains(t, seen, "n7")
 	require.Contains(t, seen, "order, user")
 	require.Contains(t, seen, "(authority)")
@@ -40,13 +40,13 @@ func TestBundles(t *testing.T) {
 	n := start(t, dir, "--name", "n7", "-m", "order,user", "--bundle", filepath.Join(to, "n7.pem"))
 	require.NoFileExists(t, credentials.AuthorityPath(dir), "the key is elsewhere")
 	n.Stop()
-	for says, args := range map[string][]string{
+	for wantText, args := range map[string][]string{
 		"the certificate is for node n7, and this one is n8": {"--name", "n8", "-m", "order"},
 		"is for order, user, and not for the module gateway": {"--name", "n7", "-m", "gateway,user"},
 	} {
 		n := launch(t, t.TempDir(), append(args, "--bundle", filepath.Join(to, "n7.pem"))...)
 		require.Equal(t, exit.Config, n.Wait())
-		n.AwaitOutput(says)
+		n.AwaitOutput(wantText)
 	}
 	broken := filepath.Join(to, "broken.pem")
 	require.NoError(t, os.WriteFile(broken, []byte("nothing"), 0o600))
@@ -61,10 +61,10 @@ func TestOldCertificates(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	ca := filepath.Join(t.TempDir(), "ca")
-	holon(t, "cluster", "init", "--data-dir", ca)
+	runHolon(t, "cluster", "init", "--data-dir", ca)
 	alone := func(name, module, lasts string) (n *process, until func() time.Duration) {
 		dir := t.TempDir()
-		holon(t, "cluster", "bundle", name+"="+module, "--ttl", lasts, "--data-dir", ca, "--to", dir)
+		runHolon(t, "cluster", "bundle", name+"="+module, "--ttl", lasts, "--data-dir", ca, "--to", dir)
 		path := filepath.Join(dir, admin.NodesDir, name, credentials.BundleFile)
 		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
 		require.NoError(t, os.Rename(filepath.Join(dir, name+".pem"), path))
@@ -98,7 +98,7 @@ func TestTokenOfANodeThatDied(t *testing.T) {
 	t.Parallel()
 	first := start(t, t.TempDir(), "-m", "user")
 	var made operate.CreatedToken
-	require.NoError(t, json.Unmarshal([]byte(holon(t, "token", "create", "-m", "order", "-o", "json", "--data-dir", first.Dir)), &made))
+	require.NoError(t, json.Unmarshal([]byte(runHolon(t, "token", "create", "-m", "order", "-o", "json", "--data-dir", first.Dir)), &made))
 	token, err := trust.ParseToken(made.Token)
 	require.NoError(t, err)
 	key, err := trust.NewKey()
@@ -133,21 +133,21 @@ func TestRemovedGatewayLosesHandlers(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	nodes := startGroups(t, withMarket(t), []string{"gateway,order,registry,user", "market"})
-	ada, to := &person{t: t, url: nodes[0].URL}, t.TempDir()
+	nodes := startGroups(t, marketBinary(t), []string{"gateway,order,registry,user", "market"})
+	ada, to := &apiClient{t: t, url: nodes[0].URL}, t.TempDir()
 	ada.register("ada@example.com")
 	cluster := func(args ...string) {
-		code, out := marketVerb(t, append([]string{"cluster", "--data-dir", nodes[0].Dir}, args...)...)
+		code, out := runMarketCommand(t, append([]string{"cluster", "--data-dir", nodes[0].Dir}, args...)...)
 		require.Zero(t, code, out)
 	}
 	cluster("bundle", "--group", "edge=gateway", "--to", to)
 	source, err := trust.File(filepath.Join(to, "edge.group.pem"), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
-	door, err := trust.NewPeerAuth(source, false)
+	auth, err := trust.NewPeerAuth(source, false)
 	require.NoError(t, err)
 	var market admin.NodeStatus
 	require.NoError(t, admin.Client{AdminAddr: nodes[1].Admin}.Get(t.Context(), "/status", &market))
-	c, err := adapter.Dial(door.Dial(new(net.Dialer).DialContext), time.Minute)(t.Context(), "tcp", market.Addresses["node"])
+	c, err := adapter.Dial(auth.Dial(new(net.Dialer).DialContext), time.Minute)(t.Context(), "tcp", market.Addresses["node"])
 	require.NoError(t, err)
 	defer func() { _ = c.Close() }() // the node has closed it
 	answered := func() bool {
@@ -166,9 +166,9 @@ func TestRemovedGatewayLosesHandlers(t *testing.T) {
 
 	cluster("remove", "--group", "edge", "--ttl", "40s")
 	for over, after := time.Now().Add(90*time.Second), 0; after < 120; <-time.After(50 * time.Millisecond) { // until the next review is over too
-		a, err := ada.try("PUT", "/market/items/pen", `{"stock":1}`)
+		a, err := ada.send("PUT", "/market/items/pen", `{"stock":1}`)
 		require.NoError(t, err)
-		require.Less(t, a.code, 300, "%s", a.raw)
+		require.Less(t, a.code, 300, "%s", a.body)
 		if !answered() {
 			after++
 		}

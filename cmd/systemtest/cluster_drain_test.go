@@ -27,8 +27,8 @@ func TestDrain(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	verb := func(code int, args ...string) string { t.Helper(); return verbIn(t, s.dir, code, args...) }
-	ada := &person{t: t, url: s.gateway.URL}
+	verb := func(code int, args ...string) string { t.Helper(); return runCLIInDir(t, s.dir, code, args...) }
+	ada := &apiClient{t: t, url: s.gateway.URL}
 	id := ada.register("ada@example.com")
 
 	require.Contains(t, verb(exit.Failed, "drain"), "several nodes run")
@@ -42,7 +42,7 @@ func TestDrain(t *testing.T) {
 	var watched lockedBuffer
 	watch := make(chan int, 1)
 	go func() {
-		watch <- cli.Run(ctx, []string{"members", "-w", "--node", "g", "--config", "none", "--data-dir", s.dir}, program.Environment{Program: tested, Out: &watched, Err: &watched})
+		watch <- cli.Run(ctx, []string{"members", "-w", "--node", "g", "--config", "none", "--data-dir", s.dir}, program.Environment{Program: testedProgram, Out: &watched, Err: &watched})
 	}()
 	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "HOME OF") }, 10*time.Second, time.Millisecond)
 
@@ -53,10 +53,10 @@ func TestDrain(t *testing.T) {
 	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "order  draining (was ready)") }, 10*time.Second, time.Millisecond)
 	require.Regexp(t, `order +remote +\S+ +draining +0 +- +last +it is draining`, verb(exit.OK, "explain", "POST", "/orders"))
 	require.Regexp(t, `order +1 +order +remote +\S+ +draining`, verb(exit.OK, "services", "--node", "g"))
-	require.Equal(t, "draining", stateIn(ada, "order"))
-	require.Equal(t, "ready", stateIn(ada, "user"))
+	require.Equal(t, "draining", instanceState(ada, "order"))
+	require.Equal(t, "ready", instanceState(ada, "user"))
 
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	require.Eventually(t, func() bool {
 		var now admin.NodeStatus
 		require.NoError(t, admin.Client{Name: "order", AdminAddr: s.order.Admin}.Get(t.Context(), "/status", &now))
@@ -66,15 +66,15 @@ func TestDrain(t *testing.T) {
 	require.Contains(t, verb(exit.OK, "undrain", "order"), "is back in service")
 	require.Contains(t, verb(exit.OK, "undrain", "order"), "was not draining")
 	s.order.AwaitDelivered()
-	require.Len(t, ada.exact(id), 1)
+	require.Len(t, ada.requireCounted(id), 1)
 	verb(exit.OK, "health", "--node", "order")
 
-	ada.ask(200, "GET", "/health?ready=true", "")
+	ada.expect(200, "GET", "/health?ready=true", "")
 	verb(exit.OK, "drain", "g")
-	require.Equal(t, "not_ready", ada.ask(503, "GET", "/health?ready=true", "").field(t, "code"))
-	ada.ask(200, "GET", "/health", "")
+	require.Equal(t, "not_ready", ada.expect(503, "GET", "/health?ready=true", "").field(t, "code"))
+	ada.expect(200, "GET", "/health", "")
 	verb(exit.OK, "undrain", "g")
-	ada.ask(200, "GET", "/health?ready=true", "")
+	ada.expect(200, "GET", "/health?ready=true", "")
 
 	stopped := verb(exit.OK, "drain", "order", "--exit")
 	require.Contains(t, stopped, "node order has stopped")
@@ -88,40 +88,40 @@ func TestDrain(t *testing.T) {
 	require.Equal(t, exit.OK, <-watch)
 }
 
-// stateIn is the state of a service's only instance as the public API tells it.
-func stateIn(p *person, service string) string {
+// instanceState is the state of a service's only instance as the public API tells it.
+func instanceState(p *apiClient, service string) string {
 	p.t.Helper()
 	var l registry.Listing
-	require.NoError(p.t, json.Unmarshal(p.ask(200, "GET", "/registry/services/"+service, "").raw, &l))
+	require.NoError(p.t, json.Unmarshal(p.expect(200, "GET", "/registry/services/"+service, "").body, &l))
 	require.Len(p.t, l.Instances, 1)
 	return l.Instances[0].State
 }
 
-// TestNodesOfOtherFolders are reached through one of this folder, which has the token.
-func TestNodesOfOtherFolders(t *testing.T) {
+// TestCommandsReachOtherDataDirs are reached through one of this folder, which has the token.
+func TestCommandsReachOtherDataDirs(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	far := start(t, t.TempDir(), "--name", "far", "-m", "registry", "--join", s.gossip())
+	far := start(t, t.TempDir(), "--name", "far", "-m", "registry", "--join", s.gossipAddr())
 	seen := func() bool {
-		return strings.Contains(verbIn(t, s.dir, exit.OK, "describe", "--cluster"), "node far (holon "+tested.Version+") is ready")
+		return strings.Contains(runCLIInDir(t, s.dir, exit.OK, "describe", "--cluster"), "node far (holon "+testedProgram.Version+") is ready")
 	}
 	require.Eventually(t, seen, 10*time.Second, 10*time.Millisecond)
-	require.Contains(t, verbIn(t, s.dir, exit.OK, "drain", "far"), "registry   goes on with g")
-	require.Contains(t, verbIn(t, far.Dir, exit.Failed, "health"), "draining")
-	require.Contains(t, verbIn(t, s.dir, exit.OK, "describe", "--cluster"), "node far (holon "+tested.Version+") is DRAINING")
-	require.Contains(t, verbIn(t, s.dir, exit.OK, "undrain", "far"), "node far is back in service")
-	verbIn(t, far.Dir, exit.OK, "health")
-	require.Contains(t, verbIn(t, t.TempDir(), exit.Failed, "drain", "far", "--admin", s.gateway.Admin), "need the token")
+	require.Contains(t, runCLIInDir(t, s.dir, exit.OK, "drain", "far"), "registry   goes on with g")
+	require.Contains(t, runCLIInDir(t, far.Dir, exit.Failed, "health"), "draining")
+	require.Contains(t, runCLIInDir(t, s.dir, exit.OK, "describe", "--cluster"), "node far (holon "+testedProgram.Version+") is DRAINING")
+	require.Contains(t, runCLIInDir(t, s.dir, exit.OK, "undrain", "far"), "node far is back in service")
+	runCLIInDir(t, far.Dir, exit.OK, "health")
+	require.Contains(t, runCLIInDir(t, t.TempDir(), exit.Failed, "drain", "far", "--admin", s.gateway.Admin), "need the token")
 
 	require.NoError(t, far.Freeze())
-	whole := verbIn(t, s.dir, exit.OK, "describe", "--cluster")
+	whole := runCLIInDir(t, s.dir, exit.OK, "describe", "--cluster")
 	far.Signal(syscall.SIGCONT)
 	require.Regexp(t, `node far on 127.0.0.1:\d+ is ready and did not report its status\n  !! no answer on 127.0.0.1:\d+ within 3s`, whole)
 	require.Regexp(t, `node user .* is ready, up .*\n  user +ready since`, whole)
 
 	require.Eventually(t, seen, 30*time.Second, 10*time.Millisecond, "it may have been taken for dead")
-	require.Contains(t, verbIn(t, s.dir, exit.OK, "drain", "far", "--exit"), "node far has stopped")
+	require.Contains(t, runCLIInDir(t, s.dir, exit.OK, "drain", "far", "--exit"), "node far has stopped")
 	require.Equal(t, exit.OK, far.Wait())
 }

@@ -22,47 +22,47 @@ func TestTwoMachines(t *testing.T) {
 	t.Parallel()
 	onMachine(t, func(m *machine) {
 		for i := range byte(2) {
-			if err := loopbackAddress(i+1, [4]byte{10, 9, 0, i + 1}, true); err != nil {
+			if err := setLoopbackAddress(i+1, [4]byte{10, 9, 0, i + 1}, true); err != nil {
 				m.fail("address: %v", err)
 			}
 		}
 		first, second := m.t.TempDir(), m.t.TempDir()
 		m.run("a", first, "-m", "gateway,registry,user", "--listen", "10.9.0.1")
-		m.sees(first, "a", "a")
+		m.awaitMembers(first, "a", "a")
 
-		refused, code := m.verb(second, "run", "-m", "order", "--name", "b", "--listen", "10.9.0.2", "--join", "10.9.0.1")
-		m.want(refused, "the nodes of 10.9.0.1 require proof that it belongs to their cluster")
-		m.want(refused, "the first node of a cluster starts without --join")
-		m.want(refused, "holon token create -m order")
+		refused, code := m.runCommand(second, "run", "-m", "order", "--name", "b", "--listen", "10.9.0.2", "--join", "10.9.0.1")
+		m.requireContains(refused, "the nodes of 10.9.0.1 require proof that it belongs to their cluster")
+		m.requireContains(refused, "the first node of a cluster starts without --join")
+		m.requireContains(refused, "holon token create -m order")
 		if code != exit.Config {
 			m.fail("exit code %d: %s", code, refused)
 		}
-		printed, _ := m.verb(first, "token", "create", "-m", "order")
-		m.want(printed, "holon run -m order --listen auto --join 10.9.0.1 --token hln1.")
+		printed, _ := m.runCommand(first, "token", "create", "-m", "order")
+		m.requireContains(printed, "holon run -m order --listen auto --join 10.9.0.1 --token hln1.")
 		_, line, _ := strings.Cut(strings.ReplaceAll(printed, "--listen auto", "--listen 10.9.0.2"), "holon run ")
 		m.run("b", second, strings.Fields(line)...)
-		m.sees(first, "a", "a", "b")
-		m.sees(second, "b", "a", "b")
+		m.awaitMembers(first, "a", "a", "b")
+		m.awaitMembers(second, "b", "a", "b")
 
 		const web = "127.0.0.1:8080"
 		_, ada := m.signUp(web)
-		m.ask(web, 201, "POST", "/orders", ada, oneBook)
+		m.expect(web, 201, "POST", "/orders", ada, oneBookOrder)
 
 		// The node has its certificate now: neither token nor seed are needed, and nobody else may use them.
 		m.stop("b", syscall.SIGTERM)
 		m.run("b", second, "-m", "order", "--listen", "10.9.0.2")
-		m.sees(first, "a", "a", "b")
-		m.ask(web, 201, "POST", "/orders", ada, oneBook)
-		again, _ := m.verb(m.t.TempDir(), append([]string{"run", "--name", "c"}, strings.Fields(line)...)...)
-		m.want(again, "the token was used by b")
-		another, _ := m.verb(second, "run", "-m", "user", "--name", "d", "--listen", "10.9.0.2")
-		m.want(another, "holon token create -m user")
+		m.awaitMembers(first, "a", "a", "b")
+		m.expect(web, 201, "POST", "/orders", ada, oneBookOrder)
+		again, _ := m.runCommand(m.t.TempDir(), append([]string{"run", "--name", "c"}, strings.Fields(line)...)...)
+		m.requireContains(again, "the token was used by b")
+		another, _ := m.runCommand(second, "run", "-m", "user", "--name", "d", "--listen", "10.9.0.2")
+		m.requireContains(another, "holon token create -m user")
 
 		// It looks at others, and does not command them.
-		seen, _ := m.verb(second, "describe", "--cluster")
-		m.want(seen, "node a (holon")
-		commanded, _ := m.verb(second, "user", "promote", "ada@example.com")
-		m.want(commanded, "the certificate of node b does not allow it to control other nodes")
+		seen, _ := m.runCommand(second, "describe", "--cluster")
+		m.requireContains(seen, "node a (holon")
+		commanded, _ := m.runCommand(second, "user", "promote", "ada@example.com")
+		m.requireContains(commanded, "the certificate of node b does not allow it to control other nodes")
 		if _, err := os.Stat(filepath.Join(second, "holon-data", datadir.AuthorityDir, datadir.AuthorityFile)); err != nil {
 			m.fail("the second machine does not know its cluster: %v", err)
 		}
@@ -89,7 +89,7 @@ func TestEveryOrderOfStart(t *testing.T) {
 					m.run(name, folder, args[name]...)
 				}
 				for _, name := range []string{"a", "b", "c"} {
-					m.sees(folder, name, "a", "b", "c")
+					m.awaitMembers(folder, name, "a", "b", "c")
 				}
 			})
 		})
@@ -107,16 +107,16 @@ func TestSeedThatRestarts(t *testing.T) {
 			onMachine(t, func(m *machine) {
 				folder := t.TempDir()
 				m.run("a", folder, "-m", "gateway,registry")
-				m.sees(folder, "a", "a")
+				m.awaitMembers(folder, "a", "a")
 				m.run("b", folder, "-m", "user", "--join", "127.0.0.1:7946")
-				m.sees(folder, "b", "a", "b")
+				m.awaitMembers(folder, "b", "a", "b")
 				m.stop("a", sig)
 				m.run("a", folder, "-m", "gateway,registry")
-				m.sees(folder, "a", "a", "b")
-				m.sees(folder, "b", "a", "b")
+				m.awaitMembers(folder, "a", "a", "b")
+				m.awaitMembers(folder, "b", "a", "b")
 				m.run("c", folder, "-m", "order", "--join", "127.0.0.1:7946")
 				for _, name := range []string{"a", "b", "c"} {
-					m.sees(folder, name, "a", "b", "c")
+					m.awaitMembers(folder, name, "a", "b", "c")
 				}
 			})
 		})
@@ -131,16 +131,16 @@ func TestTwoProjectsOnOneMachine(t *testing.T) {
 	onMachine(t, func(m *machine) {
 		one, two := t.TempDir(), t.TempDir()
 		m.run("a1", one)
-		m.sees(one, "a1", "a1")
+		m.awaitMembers(one, "a1", "a1")
 		m.run("a2", two)
-		m.sees(two, "a2", "a2")
+		m.awaitMembers(two, "a2", "a2")
 		m.run("b1", one, "-m", "gateway", "--join", "127.0.0.1:7946")
-		m.sees(one, "b1", "a1", "b1")
+		m.awaitMembers(one, "b1", "a1", "b1")
 		m.run("b2", two, "-m", "gateway", "--join", "127.0.0.1:7956")
-		m.sees(two, "b2", "a2", "b2")
+		m.awaitMembers(two, "b2", "a2", "b2")
 		// A node of one project that is told to join the other.
 		m.run("c2", two, "-m", "registry", "--join", "127.0.0.1:7946,127.0.0.1:7956")
-		m.sees(two, "c2", "a2", "b2", "c2")
-		m.sees(one, "a1", "a1", "b1")
+		m.awaitMembers(two, "c2", "a2", "b2", "c2")
+		m.awaitMembers(one, "a1", "a1", "b1")
 	})
 }

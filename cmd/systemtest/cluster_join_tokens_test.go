@@ -21,15 +21,15 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestLifeOfTokens follows tokens through a rotation, their last use, a revocation and a removal.
-func TestLifeOfTokens(t *testing.T) {
+// TestJoinTokenLifecycle follows tokens through a rotation, their last use, a revocation and a removal.
+func TestJoinTokenLifecycle(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	ca := t.TempDir()
 	first := start(t, ca, "--name", "first", "-m", "registry")
 	create := func(uses string) (made operate.CreatedToken) {
-		printed := verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "--uses", uses, "--ttl", "365d", "-o", "json")
+		printed := runCLIInDir(t, ca, exit.OK, "token", "create", "-m", "registry", "--uses", uses, "--ttl", "365d", "-o", "json")
 		require.NoError(t, json.Unmarshal([]byte(printed), &made))
 		return made
 	}
@@ -47,25 +47,25 @@ func TestLifeOfTokens(t *testing.T) {
 	}
 	two, revoked, last := create("2"), create("9"), create("9")
 
-	require.NotContains(t, verbIn(t, ca, exit.OK, "cluster", "rotate"), "tokens")
+	require.NotContains(t, runCLIInDir(t, ca, exit.OK, "cluster", "rotate"), "tokens")
 	join("b", two.Token).AwaitStarted()
 	warning := "token " + two.ID + " has 1 of 2 uses left"
 	first.AwaitOutput(warning)
-	require.Contains(t, verbIn(t, ca, exit.OK, "describe"), "!! "+warning)
-	require.Contains(t, string((&person{t: t, url: "http://" + first.Admin}).ask(200, "GET", "/metrics", "").raw), "\nholon_join_tokens_ending 1\n")
+	require.Contains(t, runCLIInDir(t, ca, exit.OK, "describe"), "!! "+warning)
+	require.Contains(t, string((&apiClient{t: t, url: "http://" + first.Admin}).expect(200, "GET", "/metrics", "").body), "\nholon_join_tokens_ending 1\n")
 	join("c", two.Token).AwaitStarted()
 	refused(two.Token, "the token was used by b, c, and is used up")
 
 	cut := revoked.Token[:30]
-	require.NotContains(t, verbIn(t, ca, exit.Failed, "token", "revoke", last.ID, cut), cut[5:])
-	require.Equal(t, "token "+revoked.ID+" is revoked\n", verbIn(t, ca, exit.OK, "token", "revoke", revoked.Token))
+	require.NotContains(t, runCLIInDir(t, ca, exit.Failed, "token", "revoke", last.ID, cut), cut[5:])
+	require.Equal(t, "token "+revoked.ID+" is revoked\n", runCLIInDir(t, ca, exit.OK, "token", "revoke", revoked.Token))
 	refused(revoked.Token, "it was revoked")
 	require.Regexp(t, "These tokens have ended.*\n  "+last.ID+" for registry, which had 9 of 9 uses left until .*\nReplace",
-		verbIn(t, ca, exit.OK, "cluster", "remove", "c"))
+		runCLIInDir(t, ca, exit.OK, "cluster", "remove", "c"))
 	refused(last.Token, "holon cluster remove ends all tokens")
-	require.Contains(t, verbIn(t, ca, exit.OK, "token", "revoke", two.ID), "2 nodes have joined with it")
+	require.Contains(t, runCLIInDir(t, ca, exit.OK, "token", "revoke", two.ID), "2 nodes have joined with it")
 
-	table, asJSON := verbIn(t, ca, exit.OK, "token", "ls"), verbIn(t, ca, exit.OK, "token", "ls", "-o", "json")
+	table, asJSON := runCLIInDir(t, ca, exit.OK, "token", "ls"), runCLIInDir(t, ca, exit.OK, "token", "ls", "-o", "json")
 	require.Regexp(t, fmt.Sprintf(`%s +revoked +registry +no +2 of 2 .*\n%s +revoked .*\n%s +ended by removal .*\n$`, two.ID, revoked.ID, last.ID), table)
 	var list operate.TokenList
 	require.NoError(t, json.Unmarshal([]byte(asJSON), &list))
@@ -84,28 +84,28 @@ func TestTokenAndANameWithManyAddresses(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
-		m.withAddresses(6)
-		m.withHosts("10.9.0.1 peers.test\n10.9.0.2 peers.test\n10.9.0.3 peers.test\n10.9.0.4 peers.test\n")
+		m.addAddresses(6)
+		m.setHosts("10.9.0.1 peers.test\n10.9.0.2 peers.test\n10.9.0.3 peers.test\n10.9.0.4 peers.test\n")
 		foreign, frozen, first, newest := m.t.TempDir(), m.t.TempDir(), m.t.TempDir(), m.t.TempDir()
 		m.run("foreign", foreign, "-m", "registry", "--listen", "10.9.0.1")
 		m.run("frozen", frozen, "-m", "registry", "--listen", "10.9.0.2")
 		m.run("a", first, "-m", "registry", "--listen", "10.9.0.4")
-		m.sees(foreign, "foreign", "foreign")
-		m.sees(frozen, "frozen", "frozen")
-		m.sees(first, "a", "a")
+		m.awaitMembers(foreign, "foreign", "foreign")
+		m.awaitMembers(frozen, "frozen", "frozen")
+		m.awaitMembers(first, "a", "a")
 		m.run("b", m.t.TempDir(), "-m", "registry", "--listen", "10.9.0.3", "--gossip-addr", "10.9.0.3:7946", "--join", "10.9.0.4",
-			"--token", m.invite(first, "registry").Token)
-		m.sees(first, "a", "a", "b")
+			"--token", m.createToken(first, "registry").Token)
+		m.awaitMembers(first, "a", "a", "b")
 		if err := m.running["frozen"].Freeze(); err != nil {
 			m.fail("freeze: %v", err)
 		}
-		token := m.invite(first, "registry").Token
+		token := m.createToken(first, "registry").Token
 		m.run("c", newest, "-m", "registry", "--listen", "10.9.0.5", "--join", "peers.test", "--token", token)
-		m.sees(first, "a", "a", "b", "c")
+		m.awaitMembers(first, "a", "a", "b", "c")
 
 		// The reason of the node that knows the token is the only one, and the frozen node does not delay it for a minute.
-		out, code := m.verb(m.t.TempDir(), "run", "--name", "d", "-m", "registry", "--listen", "10.9.0.6", "--join", "peers.test", "--token", token)
-		m.want(out, "10.9.0.4:7946: the token was used by c")
+		out, code := m.runCommand(m.t.TempDir(), "run", "--name", "d", "-m", "registry", "--listen", "10.9.0.6", "--join", "peers.test", "--token", token)
+		m.requireContains(out, "10.9.0.4:7946: the token was used by c")
 		if code != exit.Config || strings.Contains(out, "another cluster") {
 			m.fail("exit code %d: %s", code, out)
 		}
@@ -122,20 +122,20 @@ func TestSameVolumeUnderANewHostName(t *testing.T) {
 		if err := syscall.Unshare(syscall.CLONE_NEWUTS); err != nil {
 			m.fail("host name of its own: %v", err)
 		}
-		m.withAddresses(2)
+		m.addAddresses(2)
 		first, volume := m.t.TempDir(), m.t.TempDir()
 		m.run("a", first, "-m", "registry", "--listen", "10.9.0.1")
-		m.sees(first, "a", "a")
-		token := m.invite(first, "registry").Token
+		m.awaitMembers(first, "a", "a")
+		token := m.createToken(first, "registry").Token
 		for _, c := range []struct{ host, token, name string }{
 			{"one", token, "one-registry"}, {"two", token, "one-registry"}, {"three", "", "one-registry"},
-			{"copy", m.invite(first, "registry").Token, "copy-registry"},
+			{"copy", m.createToken(first, "registry").Token, "copy-registry"},
 		} {
 			if err := syscall.Sethostname([]byte(c.host)); err != nil {
 				m.fail("host name: %v", err)
 			}
 			m.run("b", volume, "--name", "", "-m", "registry", "--listen", "10.9.0.2", "--join", "10.9.0.1", "--token", c.token)
-			m.sees(volume, c.name, "a", c.name)
+			m.awaitMembers(volume, c.name, "a", c.name)
 			m.stop("b", syscall.SIGTERM)
 		}
 	})
@@ -147,39 +147,39 @@ func TestFirstNodeLosesItsDisk(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
-		m.withAddresses(3)
+		m.addAddresses(3)
 		first, second, safe := m.t.TempDir(), m.t.TempDir(), m.t.TempDir()
 		sh := func(marker string) {
-			c := exec.Command("sh", "-ec", strings.ReplaceAll(shellOf(m, marker), "/backups", safe))
+			c := exec.Command("sh", "-ec", strings.ReplaceAll(documentedScript(m, marker), "/backups", safe))
 			if c.Dir = first; c.Run() != nil {
 				m.fail("the commands for %s fail", marker)
 			}
 		}
 		m.run("a", first, "-m", "gateway", "--listen", "10.9.0.1")
-		m.sees(first, "a", "a")
+		m.awaitMembers(first, "a", "a")
 		m.run("b", second, "-m", "user", "--listen", "10.9.0.2", "--gossip-addr", "10.9.0.2:7946", "--join", "10.9.0.1",
-			"--token", m.invite(first, "user").Token)
+			"--token", m.createToken(first, "user").Token)
 		m.signUp("127.0.0.1:8080")
-		token := m.invite(first, "registry").Token
+		token := m.createToken(first, "registry").Token
 		sh("keep-authority")
 
 		m.stop("a", syscall.SIGKILL)
 		first = m.t.TempDir()
 		m.run("a", first, "-m", "gateway", "--listen", "10.9.0.1")
-		m.sees(first, "a", "a")
+		m.awaitMembers(first, "a", "a")
 		m.stop("a", syscall.SIGTERM)
 
 		sh("restore-authority")
 		m.run("a", first, "-m", "gateway", "--listen", "10.9.0.1", "--gossip-addr", "10.9.0.1:7946", "--join", "10.9.0.2")
-		m.sees(first, "a", "a", "b")
-		m.ask("127.0.0.1:8080", 201, "POST", "/sessions", "", `{"email":"ada@example.com","password":"correct horse"}`)
+		m.awaitMembers(first, "a", "a", "b")
+		m.expect("127.0.0.1:8080", 201, "POST", "/sessions", "", `{"email":"ada@example.com","password":"correct horse"}`)
 		m.run("c", m.t.TempDir(), "-m", "registry", "--listen", "10.9.0.3", "--join", "10.9.0.1", "--token", token)
-		m.sees(second, "b", "a", "b", "c")
+		m.awaitMembers(second, "b", "a", "b", "c")
 	})
 }
 
-// shellOf returns the commands below a marker in docs/cluster.md.
-func shellOf(m *machine, marker string) string {
+// documentedScript returns the commands below a marker in docs/cluster.md.
+func documentedScript(m *machine, marker string) string {
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "cluster.md"))
 	_, rest, found := strings.Cut(string(page), "<!-- "+marker+" -->\n```sh\n")
 	if !found {
@@ -195,9 +195,9 @@ func TestSignalWhileWaitingForACertificate(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	ca := t.TempDir()
-	verbIn(t, ca, exit.OK, "cluster", "init")
+	runCLIInDir(t, ca, exit.OK, "cluster", "init")
 	var made operate.CreatedToken
-	require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "-o", "json")), &made))
+	require.NoError(t, json.Unmarshal([]byte(runCLIInDir(t, ca, exit.OK, "token", "create", "-m", "registry", "-o", "json")), &made))
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer silent.Close()
@@ -206,14 +206,14 @@ func TestSignalWhileWaitingForACertificate(t *testing.T) {
 	p.Stop()
 }
 
-// TestKeyPutBackIntoAnotherCluster is the restore that does not work, and the node says so.
-func TestKeyPutBackIntoAnotherCluster(t *testing.T) {
+// TestAuthorityOfAnotherCluster is the restore that does not work, and the node says so.
+func TestAuthorityOfAnotherCluster(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	const warning = "the authority and the data dir belong to different clusters"
 	lost, dir := t.TempDir(), t.TempDir()
-	verbIn(t, lost, exit.OK, "cluster", "init")
+	runCLIInDir(t, lost, exit.OK, "cluster", "init")
 	p := start(t, dir, "-m", "registry")
 	p.Stop()
 	p.RequireNoOutput(warning)

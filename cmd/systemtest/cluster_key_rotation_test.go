@@ -16,31 +16,31 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestNewKeysUnderLoad: certificates end, all keys of a cluster are replaced, and a node is removed, while clients ask. None of them notices,
+// TestKeyRotationUnderLoad: certificates end, all keys of a cluster are replaced, and a node is removed, while clients ask. None of them notices,
 // and the others lose no node of sight.
-func TestNewKeysUnderLoad(t *testing.T) {
+func TestKeyRotationUnderLoad(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	const shortest = 40 * time.Second
 	onMachine(t, func(m *machine) {
-		f := newFive(m)
+		f := newFiveNodeCluster(m)
 		f.start("a")
-		f.sees(f.folders["a"], "a", "a")
+		f.awaitMembers(f.folders["a"], "a", "a")
 		lasts := "2160h"
 		if testenv.Proving() {
 			lasts = shortest.String()
 		}
-		for _, name := range theFive[1:] {
+		for _, name := range fiveNodeNames[1:] {
 			dir := filepath.Join(f.folders[name], "holon-data", admin.NodesDir, name)
-			out, code := f.verb(f.folders["a"], "cluster", "bundle", name+"="+theyRun[name], "--ttl", lasts, "--to", dir)
+			out, code := f.runCommand(f.folders["a"], "cluster", "bundle", name+"="+fiveNodeModules[name], "--ttl", lasts, "--to", dir)
 			if err := os.Rename(filepath.Join(dir, name+".pem"), filepath.Join(dir, credentials.BundleFile)); err != nil || code != 0 {
 				f.fail("%s: %s %v", name, out, err)
 			}
 			f.start(name)
 		}
-		f.see()
-		f.id, f.token = f.signUp(f.web("c"))
+		f.awaitFullMembership()
+		f.id, f.token = f.signUp(f.httpAddr("c"))
 		renewals := 0
 		renewed := func(names ...string) {
 			renewals++
@@ -51,34 +51,34 @@ func TestNewKeysUnderLoad(t *testing.T) {
 				<-time.After(shortest + 15*time.Second)
 			}
 		}
-		f.under("c", func() {
+		f.underLoad("c", func() {
 			if testenv.Proving() {
 				renewed("b", "c", "d", "e")
-				f.verb(f.folders["a"], "cluster", "rotate", "--ttl", shortest.String())
+				f.runCommand(f.folders["a"], "cluster", "rotate", "--ttl", shortest.String())
 				renewed("b", "c", "d", "e")
 			}
-			f.stopped["e"]++
-			f.verb(f.folders["a"], "cluster", "remove", "e", "--ttl", shortest.String())
+			f.stopCounts["e"]++
+			f.runCommand(f.folders["a"], "cluster", "remove", "e", "--ttl", shortest.String())
 			f.running["e"].AwaitOutput("node e was removed at")
 			renewed("b", "c", "d")
 		})
 		if testenv.Proving() {
-			f.sees(f.folders["a"], "a", "a", "b", "c", "d")
+			f.awaitMembers(f.folders["a"], "a", "a", "b", "c", "d")
 		}
 		for _, name := range []string{"a", "b", "c", "d"} {
-			f.keptSight(f.running[name])
+			f.requireNoUnexpectedLoss(f.running[name])
 		}
 	})
 }
 
-// TestFromPlainToSealed gives certificates to nodes that had believed everybody, as the manual says, and then has them believe nobody
+// TestEnableCertificatesUnderLoad gives certificates to nodes that had believed everybody, as the manual says, and then has them believe nobody
 // without, while clients ask. It begins with the last release that had no certificates.
-func TestFromPlainToSealed(t *testing.T) {
+func TestEnableCertificatesUnderLoad(t *testing.T) {
 	testenv.LongProof(t)
 	release := buildRelease(t, "0.1")
 	t.Parallel()
 	onMachine(t, func(m *machine) {
-		f := newFive(m)
+		f := newFiveNodeCluster(m)
 		now := maps.Clone(f.args)
 		if m.release = release; release != "" {
 			for name, args := range now { // there was no --listen
@@ -86,40 +86,40 @@ func TestFromPlainToSealed(t *testing.T) {
 				f.args[name] = append([]string{"--gossip-addr", ip + ":7946", "--node-addr", ip + ":7947"}, slices.Concat(args[:2], args[4:])...)
 			}
 		}
-		for _, name := range theFive {
+		for _, name := range fiveNodeNames {
 			f.start(name, "--insecure-network")
 		}
-		f.see()
-		f.id, f.token = f.signUp(f.web("c"))
+		f.awaitFullMembership()
+		f.id, f.token = f.signUp(f.httpAddr("c"))
 		m.release, f.args = "", now
 		restart := func(name string, more ...string) {
-			f.keptSight(f.running[name])
+			f.requireNoUnexpectedLoss(f.running[name])
 			f.stop(name, syscall.SIGTERM)
-			f.stopped[name]++
+			f.stopCounts[name]++
 			f.start(name, more...)
-			f.sees(f.folders[name], name, theFive...)
+			f.awaitMembers(f.folders[name], name, fiveNodeNames...)
 		}
 		if release != "" { // tokens are made where a node of this one runs
-			f.under("c", func() { restart("a", "--insecure-network") })
+			f.underLoad("c", func() { restart("a", "--insecure-network") })
 		}
 		admit := func(name string) {
-			restart(name, "--token", f.invite(f.folders["a"], theyRun[name]).Token, "--insecure-network")
+			restart(name, "--token", f.createToken(f.folders["a"], fiveNodeModules[name]).Token, "--insecure-network")
 		}
-		f.under("c", func() {
+		f.underLoad("c", func() {
 			for _, name := range []string{"b", "d", "e"} {
 				admit(name)
 			}
 		})
-		f.under("a", func() { admit("c") })
-		f.under("c", func() {
+		f.underLoad("a", func() { admit("c") })
+		f.underLoad("c", func() {
 			for _, name := range []string{"a", "b", "d", "e"} {
 				restart(name)
 			}
 		})
-		f.under("a", func() { restart("c") })
-		f.see()
+		f.underLoad("a", func() { restart("c") })
+		f.awaitFullMembership()
 		for _, p := range f.running {
-			f.keptSight(p)
+			f.requireNoUnexpectedLoss(p)
 		}
 	})
 }

@@ -27,7 +27,7 @@ import (
 	"holon/transport/trust"
 )
 
-const overlay = "../../configs/examples/certificates"
+const certManagerOverlay = "../../configs/examples/certificates"
 
 // certificateSpec has all fields that the overlay's Certificates use: issue has to know what each does.
 type certificateSpec struct {
@@ -51,7 +51,7 @@ type certificateSpec struct {
 func certificateSpecs(t *testing.T) map[string]certificateSpec {
 	specs := make(map[string]certificateSpec)
 	for _, file := range []string{"authority.yaml", "certificates.yaml"} {
-		text, err := os.ReadFile(filepath.Join(overlay, file))
+		text, err := os.ReadFile(filepath.Join(certManagerOverlay, file))
 		require.NoError(t, err)
 		for document := range strings.SplitSeq(string(text), "\n---\n") {
 			if _, spec, _ := strings.Cut(document, "\nspec:\n"); strings.Contains(document, "\nkind: Certificate\n") {
@@ -65,17 +65,17 @@ func certificateSpecs(t *testing.T) map[string]certificateSpec {
 	return specs
 }
 
-// issued is what cert-manager makes of a Certificate.
-type issued struct {
+// issuedCertificate is what cert-manager makes of a Certificate.
+type issuedCertificate struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
 	// files are those of its Secret.
 	files map[string]string
 }
 
-// issue does what cert-manager's CA issuer does, and its self-signed one where by is nil: the certificate is not backdated, has no subject
+// issueCertificate does what cert-manager's CA issuer does, and its self-signed one where by is nil: the certificate is not backdated, has no subject
 // unless one is asked for, and its key is in the form of SEC 1.
-func (m *machine) issue(s certificateSpec, by *issued) *issued {
+func (m *machine) issueCertificate(s certificateSpec, by *issuedCertificate) *issuedCertificate {
 	must := func(err error) {
 		if err != nil {
 			m.fail("issue %s: %v", s.SecretName, err)
@@ -99,7 +99,7 @@ func (m *machine) issue(s certificateSpec, by *issued) *issued {
 			c.ExtKeyUsage = append(c.ExtKeyUsage, usage)
 		}
 	}
-	out := &issued{cert: c, key: key}
+	out := &issuedCertificate{cert: c, key: key}
 	if by == nil {
 		c.KeyUsage |= x509.KeyUsageKeyEncipherment | x509.KeyUsageCertSign
 		by = out
@@ -117,13 +117,13 @@ func (m *machine) issue(s certificateSpec, by *issued) *issued {
 	return out
 }
 
-// replica is a node of a group, with a host name and a machine of its own.
-type replica struct{ group, modules, host string }
+// groupReplica is a node of a group, with a host name and a machine of its own.
+type groupReplica struct{ group, modules, host string }
 
-func (r replica) name() string { return r.group + "+" + r.host }
+func (r groupReplica) name() string { return r.group + "+" + r.host }
 
-// theReplicas are sorted by name. Their host names are such as compose and Kubernetes give.
-var theReplicas = []replica{
+// groupReplicas are sorted by name. Their host names are such as compose and Kubernetes give.
+var groupReplicas = []groupReplica{
 	{"gateway", "gateway,registry", "3f9c2a71d4be"},
 	{"gateway", "gateway,registry", "holon-gateway-6b7c9d8f5-tq2zx"},
 	{"order", "order", "holon-order-of-a-shop-with-a-long-name-7d9f8b6c5d-x2k4p"},
@@ -131,30 +131,30 @@ var theReplicas = []replica{
 }
 
 // startReplicas starts all at once and without names. prepare fills the folder of each, and returns its variables.
-func startReplicas(m *machine, prepare func(r replica, folder string) []string) *five {
-	f := newFive(m)
+func startReplicas(m *machine, prepare func(r groupReplica, folder string) []string) *fiveNodeCluster {
+	f := newFiveNodeCluster(m)
 	var names []string
-	for i, r := range theReplicas {
+	for i, r := range groupReplicas {
 		if err := syscall.Unshare(syscall.CLONE_NEWUTS); err != nil || syscall.Sethostname([]byte(r.host)) != nil {
 			m.fail("host name %s: %v", r.host, err)
 		}
 		f.folders[r.name()] = m.t.TempDir()
 		m.env = prepare(r, f.folders[r.name()])
 		ip := fmt.Sprintf("10.9.0.%d", i+1)
-		m.run(r.name(), f.folders[r.name()], "--name", "", "-m", r.modules, "--listen", ip, "--gossip-addr", ip+":7946", "--http-addr", f.web(theFive[i]),
+		m.run(r.name(), f.folders[r.name()], "--name", "", "-m", r.modules, "--listen", ip, "--gossip-addr", ip+":7946", "--http-addr", f.httpAddr(fiveNodeNames[i]),
 			"--join", "10.9.0.1,10.9.0.2,10.9.0.3,10.9.0.4")
 		names = append(names, r.name())
 	}
-	f.ready(names...)
+	f.awaitReady(names...)
 	for _, name := range names {
-		m.sees(f.folders[name], name, names...)
+		m.awaitMembers(f.folders[name], name, names...)
 	}
-	f.id, f.token = f.signUp(f.web("a"))
+	f.id, f.token = f.signUp(f.httpAddr("a"))
 	return f
 }
 
-// calm fails where a replica has lost or refused another.
-func (f *five) calm() {
+// requireNoPeerLost fails where a replica has lost or refused another.
+func (f *fiveNodeCluster) requireNoPeerLost() {
 	for _, p := range f.running {
 		p.RequireNoOutput("node is gone", "refused a node")
 	}
@@ -168,47 +168,47 @@ func TestCertManagerUnderLoad(t *testing.T) {
 	t.Parallel()
 	specs, old, next := certificateSpecs(t), trust.NewSecret(), trust.NewSecret()
 	patches := make(map[string]string)
-	for _, r := range theReplicas {
-		text, err := os.ReadFile(filepath.Join(overlay, "deployment-"+r.group+".yaml"))
+	for _, r := range groupReplicas {
+		text, err := os.ReadFile(filepath.Join(certManagerOverlay, "deployment-"+r.group+".yaml"))
 		require.NoError(t, err)
 		patches[r.group] = string(text)
 	}
 	onMachine(t, func(m *machine) {
-		authority := m.issue(specs["holon-authority"], nil)
-		renew := func() map[string]*issued {
-			all := make(map[string]*issued)
+		authority := m.issueCertificate(specs["holon-authority"], nil)
+		renew := func() map[string]*issuedCertificate {
+			all := make(map[string]*issuedCertificate)
 			for group, patch := range patches {
 				secret := "holon-" + group + "-certificate"
-				m.want(patch, "{name: certificate, secret: {secretName: "+secret+"}}")
-				all[group] = m.issue(specs[secret], authority)
+				m.requireContains(patch, "{name: certificate, secret: {secretName: "+secret+"}}")
+				all[group] = m.issueCertificate(specs[secret], authority)
 			}
 			return all
 		}
 		certificates := renew()
-		f := startReplicas(m, func(r replica, folder string) []string {
-			m.want(patches[r.group], "{name: HOLON_BUNDLE, value: /secrets/certificate}")
-			m.want(patches[r.group], "{name: HOLON_GOSSIP_KEY_FILE, value: /secrets/gossip-key/value}")
+		f := startReplicas(m, func(r groupReplica, folder string) []string {
+			m.requireContains(patches[r.group], "{name: HOLON_BUNDLE, value: /secrets/certificate}")
+			m.requireContains(patches[r.group], "{name: HOLON_GOSSIP_KEY_FILE, value: /secrets/gossip-key/value}")
 			m.mount(filepath.Join(folder, "certificate"), certificates[r.group].files)
 			m.mount(filepath.Join(folder, "gossip-key"), map[string]string{"value": old + "\n"})
 			return []string{"HOLON_BUNDLE=certificate", "HOLON_GOSSIP_KEY_FILE=gossip-key/value"}
 		})
 		certificates = renew()
-		f.under("a", func() {
+		f.underLoad("a", func() {
 			for step, keys := range []string{old + "\n" + next, next} {
-				for _, r := range theReplicas {
+				for _, r := range groupReplicas {
 					m.mount(filepath.Join(f.folders[r.name()], "certificate"), certificates[r.group].files)
 					m.mount(filepath.Join(f.folders[r.name()], "gossip-key"), map[string]string{"value": keys})
 					f.running[r.name()].AwaitOutput("using the new bundle")
 					f.running[r.name()].AwaitCount("using the new secrets setting=gossip.key_file", step+1)
-					apart()
+					pauseBetweenNodes()
 				}
 			}
 		})
-		f.calm()
-		user := theReplicas[3].name()
-		members, _ := m.verb(f.folders[user], "members")
-		m.want(members, "cluster shop as node "+user)
-		if out, code := m.verb(f.folders[user], "user", "promote", "ada@example.com"); code != 0 {
+		f.requireNoPeerLost()
+		user := groupReplicas[3].name()
+		members, _ := m.runCommand(f.folders[user], "members")
+		m.requireContains(members, "cluster shop as node "+user)
+		if out, code := m.runCommand(f.folders[user], "user", "promote", "ada@example.com"); code != 0 {
 			m.fail("a pod with the module user cannot make an admin: %s", out)
 		}
 	})
@@ -221,15 +221,15 @@ func TestGroupsUnderLoad(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
-		office := m.t.TempDir()
-		expect := func(code int, says string, args ...string) {
-			out, got := m.verb(office, args...)
-			if m.want(out, says); got != code {
+		authorityDir := m.t.TempDir()
+		expect := func(code int, wantText string, args ...string) {
+			out, got := m.runCommand(authorityDir, args...)
+			if m.requireContains(out, wantText); got != code {
 				m.fail("%v: exit code %d: %s", args, got, out)
 			}
 		}
-		give := func(r replica, folder string) []string {
-			text, err := os.ReadFile(filepath.Join(office, r.group+".group.pem"))
+		give := func(r groupReplica, folder string) []string {
+			text, err := os.ReadFile(filepath.Join(authorityDir, r.group+".group.pem"))
 			if err != nil {
 				m.fail("%v", err)
 			}
@@ -244,33 +244,33 @@ func TestGroupsUnderLoad(t *testing.T) {
 		expect(0, "order+* (group)", "cluster", "inspect", "order.group.pem")
 		expect(exit.Config, "the certificate of group order is for order, and not for the module user",
 			"run", "--bundle", "order.group.pem", "-m", "order,user", "--data-dir", "other")
-		expect(exit.Failed, "holon cluster remove --group order", "cluster", "remove", theReplicas[2].name())
+		expect(exit.Failed, "holon cluster remove --group order", "cluster", "remove", groupReplicas[2].name())
 		expect(exit.Failed, "order is a group", "cluster", "remove", "order")
 
 		f := startReplicas(m, give)
-		f.under("a", func() {
+		f.underLoad("a", func() {
 			expect(0, "gateway+*, order+*, user+*", "cluster", "rotate")
 			expect(0, "until", bundle...)
-			for _, r := range theReplicas {
+			for _, r := range groupReplicas {
 				give(r, f.folders[r.name()])
 				f.running[r.name()].AwaitOutput("using the new bundle")
-				apart()
+				pauseBetweenNodes()
 			}
 		})
-		f.calm()
+		f.requireNoPeerLost()
 		expect(0, "Locked out from then on: gateway+*", "cluster", "remove", "--group", "gateway", "--ttl", "40s")
 		if !testenv.Proving() {
 			return
 		}
 		expect(0, "until", bundle...)
-		stay := slices.Delete(slices.Clone(theReplicas), 1, 2) // the second gateway keeps the file that was stolen
-		f.under("a", func() {
+		stay := slices.Delete(slices.Clone(groupReplicas), 1, 2) // the second gateway keeps the file that was stolen
+		f.underLoad("a", func() {
 			for _, r := range stay {
 				give(r, f.folders[r.name()])
 			}
 			f.running[stay[0].name()].AwaitOutput("node is gone")
 			for _, r := range stay {
-				f.sees(f.folders[r.name()], r.name(), stay[0].name(), stay[1].name(), stay[2].name())
+				f.awaitMembers(f.folders[r.name()], r.name(), stay[0].name(), stay[1].name(), stay[2].name())
 			}
 		})
 	})

@@ -26,12 +26,12 @@ import (
 	"holon/transport/trust"
 )
 
-// withBundles returns a data dir that has an authority, which has signed bundles.
-func withBundles(t *testing.T, bundles ...string) string {
+// newAuthorityDir returns a data dir that has an authority, which has signed bundles.
+func newAuthorityDir(t *testing.T, bundles ...string) string {
 	t.Helper()
 	ca := t.TempDir()
-	verbIn(t, ca, exit.OK, "cluster", "init")
-	verbIn(t, ca, exit.OK, append([]string{"cluster", "bundle", "--to", t.TempDir()}, bundles...)...)
+	runCLIInDir(t, ca, exit.OK, "cluster", "init")
+	runCLIInDir(t, ca, exit.OK, append([]string{"cluster", "bundle", "--to", t.TempDir()}, bundles...)...)
 	return ca
 }
 
@@ -44,28 +44,28 @@ func authorityText(t *testing.T, dir string) string {
 
 func TestRemoveChecksNames(t *testing.T) {
 	t.Parallel()
-	ca := withBundles(t, "c-gateway=gateway", "c-order=order", "billing=order")
+	ca := newAuthorityDir(t, "c-gateway=gateway", "c-order=order", "billing=order")
 	before := authorityText(t, ca)
-	for name, says := range map[string]string{
+	for name, wantText := range map[string]string{
 		"c":             "did you mean c-gateway or c-order?",
 		"c.example.com": "did you mean c-gateway or c-order?",
 		"biling":        "did you mean billing?",
 		"z":             "it knows billing, c-gateway, c-order",
 	} {
-		said := verbIn(t, ca, exit.Failed, "cluster", "remove", "billing", name)
-		require.Contains(t, said, fmt.Sprintf("nothing was removed: %s has no record of a node %q; %s", ca, name, says))
+		output := runCLIInDir(t, ca, exit.Failed, "cluster", "remove", "billing", name)
+		require.Contains(t, output, fmt.Sprintf("nothing was removed: %s has no record of a node %q; %s", ca, name, wantText))
 	}
 	// A replica would renew its certificate as its group.
-	require.Contains(t, verbIn(t, ca, exit.Failed, "cluster", "remove", "order+1", "--force"), "holon cluster remove --group order")
+	require.Contains(t, runCLIInDir(t, ca, exit.Failed, "cluster", "remove", "order+1", "--force"), "holon cluster remove --group order")
 	require.Equal(t, before, authorityText(t, ca))
 
-	said := verbIn(t, ca, exit.OK, "cluster", "remove", "c-order", "c-gateway", "c-order")
-	require.Contains(t, said, "Locked out from then on: c-gateway, c-order\n")
-	require.Contains(t, said, "need a new file from holon cluster bundle before then, or sooner if an earlier rotation or removal said so: billing\n")
-	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "c-order"), "Locked out from then on: c-order\nRemoved earlier: c-gateway\n")
+	output := runCLIInDir(t, ca, exit.OK, "cluster", "remove", "c-order", "c-gateway", "c-order")
+	require.Contains(t, output, "Locked out from then on: c-gateway, c-order\n")
+	require.Contains(t, output, "need a new file from holon cluster bundle before then, or sooner if an earlier rotation or removal said so: billing\n")
+	require.Contains(t, runCLIInDir(t, ca, exit.OK, "cluster", "remove", "c-order"), "Locked out from then on: c-order\nRemoved earlier: c-gateway\n")
 
-	verbIn(t, ca, exit.OK, "cluster", "bundle", "c-gateway=gateway", "--to", t.TempDir())
-	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "rotate"), "said so: billing, c-gateway\n")
+	runCLIInDir(t, ca, exit.OK, "cluster", "bundle", "c-gateway=gateway", "--to", t.TempDir())
+	require.Contains(t, runCLIInDir(t, ca, exit.OK, "cluster", "rotate"), "said so: billing, c-gateway\n")
 }
 
 // TestRemoveWithoutARecord is in a cluster of an earlier release, which wrote none.
@@ -75,9 +75,9 @@ func TestRemoveWithoutARecord(t *testing.T) {
 	ca, to := t.TempDir(), t.TempDir()
 	first := start(t, ca, "--name", "first", "-m", "registry", "--insecure-network")
 	seed := first.GossipAddr()
-	verbIn(t, ca, exit.OK, "cluster", "bundle", "runs=registry", "down=registry", "--to", to)
+	runCLIInDir(t, ca, exit.OK, "cluster", "bundle", "runs=registry", "down=registry", "--to", to)
 	var made operate.CreatedToken
-	require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "-o", "json")), &made))
+	require.NoError(t, json.Unmarshal([]byte(runCLIInDir(t, ca, exit.OK, "token", "create", "-m", "registry", "-o", "json")), &made))
 	start(t, t.TempDir(), "--name", "joined", "-m", "registry", "--join", seed, "--token", made.Token).Stop()
 	start(t, t.TempDir(), "--name", "runs", "-m", "registry", "--join", seed, "--bundle", filepath.Join(to, "runs.pem"))
 	issued, err := os.ReadFile(filepath.Join(ca, datadir.AuthorityDir, credentials.IssuedFile))
@@ -85,15 +85,15 @@ func TestRemoveWithoutARecord(t *testing.T) {
 	require.Contains(t, string(issued), `"node":"joined"`)
 	require.NoError(t, os.Remove(filepath.Join(ca, datadir.AuthorityDir, credentials.IssuedFile)))
 
-	require.Contains(t, verbIn(t, ca, exit.Failed, "cluster", "remove", "first"), "node first cannot be locked out")
-	said := verbIn(t, ca, exit.OK, "cluster", "remove", "joined", "runs")
-	require.Contains(t, said, "Locked out from then on: joined, runs\n")
-	require.Contains(t, said, "!! node first runs with --insecure-network")
-	require.Contains(t, said, "!! node runs runs on this machine")
-	require.Contains(t, verbIn(t, ca, exit.Failed, "cluster", "remove", "down"), "add --force")
-	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "down", "--force"), "Locked out from then on: down\n")
-	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "first", "--force"), "!! node first is not locked out while it runs in")
-	require.Contains(t, verbIn(t, ca, exit.Usage, "cluster", "remove", "", "--force"), "a name is empty")
+	require.Contains(t, runCLIInDir(t, ca, exit.Failed, "cluster", "remove", "first"), "node first cannot be locked out")
+	output := runCLIInDir(t, ca, exit.OK, "cluster", "remove", "joined", "runs")
+	require.Contains(t, output, "Locked out from then on: joined, runs\n")
+	require.Contains(t, output, "!! node first runs with --insecure-network")
+	require.Contains(t, output, "!! node runs runs on this machine")
+	require.Contains(t, runCLIInDir(t, ca, exit.Failed, "cluster", "remove", "down"), "add --force")
+	require.Contains(t, runCLIInDir(t, ca, exit.OK, "cluster", "remove", "down", "--force"), "Locked out from then on: down\n")
+	require.Contains(t, runCLIInDir(t, ca, exit.OK, "cluster", "remove", "first", "--force"), "!! node first is not locked out while it runs in")
+	require.Contains(t, runCLIInDir(t, ca, exit.Usage, "cluster", "remove", "", "--force"), "a name is empty")
 
 	down, err := trust.File(filepath.Join(to, "down.pem"), slog.New(slog.DiscardHandler))
 	require.NoError(t, err)
@@ -107,30 +107,30 @@ func TestRemoveWithoutARecord(t *testing.T) {
 func TestRecordOfCertificates(t *testing.T) {
 	t.Parallel()
 	ca := t.TempDir()
-	verbIn(t, ca, exit.OK, "cluster", "init")
+	runCLIInDir(t, ca, exit.OK, "cluster", "init")
 	require.NoError(t, os.WriteFile(filepath.Join(ca, "cluster", "issued.jsonl"), []byte(`
 {"node":"b","how":"request","at":"2026-12-25T18:00:00Z"}
 {"node":"c","how":"bundle","at":"2026-12-25T18:00:00Z","until":"2126-12-25T18:00:00Z"}
 {"node":"d","how":"removed","at":"2026-12-25T18:00:00Z"}
 {"node":"e","ho`), 0o600))
-	verbIn(t, ca, exit.OK, "cluster", "bundle", "f=order", "--to", t.TempDir())
-	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "b"),
+	runCLIInDir(t, ca, exit.OK, "cluster", "bundle", "f=order", "--to", t.TempDir())
+	require.Contains(t, runCLIInDir(t, ca, exit.OK, "cluster", "remove", "b"),
 		"on: b\nRemoved earlier: d\n"+
 			"These nodes need a new file from holon cluster bundle before then, or sooner if an earlier rotation or removal said so: c, f\n")
 }
 
-// TestRemovalsAtOnce all count, as with xargs -P.
-func TestRemovalsAtOnce(t *testing.T) {
+// TestConcurrentRemovals all count, as with xargs -P.
+func TestConcurrentRemovals(t *testing.T) {
 	t.Parallel()
 	names := []string{"p", "q", "r", "s", "t", "u"}
 	var bundles []string
 	for _, name := range names {
 		bundles = append(bundles, name+"=order")
 	}
-	ca := withBundles(t, bundles...)
+	ca := newAuthorityDir(t, bundles...)
 	var all sync.WaitGroup
 	for _, name := range names {
-		all.Go(func() { verbIn(t, ca, exit.OK, "cluster", "remove", name) })
+		all.Go(func() { runCLIInDir(t, ca, exit.OK, "cluster", "remove", name) })
 	}
 	all.Wait()
 	require.Equal(t, len(names), strings.Count(authorityText(t, ca), "BEGIN HOLON REMOVED NODE"))
@@ -144,14 +144,14 @@ func TestRemoveAsRoot(t *testing.T) {
 	}
 	const nobody = 65534
 	ca := t.TempDir()
-	verbIn(t, ca, exit.OK, "cluster", "init")
+	runCLIInDir(t, ca, exit.OK, "cluster", "init")
 	for _, path := range []string{ca, filepath.Join(ca, datadir.AuthorityDir), credentials.AuthorityPath(ca)} {
 		require.NoError(t, os.Chown(path, nobody, nobody))
 	}
 	for _, args := range [][]string{
 		{"cluster", "bundle", "b=order", "--to", t.TempDir()}, {"cluster", "remove", "b"}, {"cluster", "rotate"}, {"token", "create", "-m", "order"},
 	} {
-		verbIn(t, ca, exit.OK, args...)
+		runCLIInDir(t, ca, exit.OK, args...)
 		require.NoError(t, filepath.WalkDir(filepath.Join(ca, datadir.AuthorityDir), func(path string, _ fs.DirEntry, err error) error {
 			var s syscall.Stat_t
 			require.NoError(t, syscall.Stat(path, &s))
@@ -169,17 +169,17 @@ func TestRotateAndRemoveWithoutAPause(t *testing.T) {
 	t.Parallel()
 	const ttl = 40 * time.Second
 	onMachine(t, func(m *machine) {
-		f := newFive(m)
+		f := newFiveNodeCluster(m)
 		f.start("a")
-		f.sees(f.folders["a"], "a", "a")
+		f.awaitMembers(f.folders["a"], "a", "a")
 		for _, name := range []string{"b", "c", "d"} {
-			f.start(name, "--token", f.invite(f.folders["a"], theyRun[name]).Token)
+			f.start(name, "--token", f.createToken(f.folders["a"], fiveNodeModules[name]).Token)
 		}
-		f.sees(f.folders["a"], "a", "a", "b", "c", "d")
-		_, ada := f.signUp(f.web("a"))
+		f.awaitMembers(f.folders["a"], "a", "a", "b", "c", "d")
+		_, ada := f.signUp(f.httpAddr("a"))
 		f.stop("c", syscall.SIGTERM)
 		change := func(args ...string) {
-			if out, code := f.verb(f.folders["a"], append([]string{"cluster"}, args...)...); code != 0 {
+			if out, code := f.runCommand(f.folders["a"], append([]string{"cluster"}, args...)...); code != 0 {
 				f.fail("%v: %s", args, out)
 			}
 		}
@@ -188,20 +188,20 @@ func TestRotateAndRemoveWithoutAPause(t *testing.T) {
 		change("remove", "d", "--ttl", ttl.String())
 		f.running["b"].AwaitOutput("certificate renewed")
 		f.running["d"].AwaitOutput("node d was removed at")
-		f.ask(f.web("a"), 201, "POST", "/orders", ada, oneBook)
+		f.expect(f.httpAddr("a"), 201, "POST", "/orders", ada, oneBookOrder)
 		if !testenv.Proving() {
 			return
 		}
 		change("remove", "d", "--ttl", ttl.String())
 		<-time.After(ttl + 15*time.Second)
-		f.sees(f.folders["a"], "a", "a", "b")
-		f.run("c", f.folders["c"], "-m", theyRun["c"], "--listen", "10.9.0.3", "--http-addr", f.web("c"))
+		f.awaitMembers(f.folders["a"], "a", "a", "b")
+		f.run("c", f.folders["c"], "-m", fiveNodeModules["c"], "--listen", "10.9.0.3", "--http-addr", f.httpAddr("c"))
 		f.running["c"].AwaitOutput("node c was removed at") // it asks a, although it has no seed and sees only d
-		f.ask(f.web("c"), 503, "POST", "/orders", ada, oneBook)
-		f.ask(f.web("a"), 201, "POST", "/orders", ada, oneBook)
-		f.sees(f.folders["b"], "b", "a", "b")
-		f.stopped["c"], f.stopped["d"] = 1, 1
-		f.keptSight(f.running["a"])
+		f.expect(f.httpAddr("c"), 503, "POST", "/orders", ada, oneBookOrder)
+		f.expect(f.httpAddr("a"), 201, "POST", "/orders", ada, oneBookOrder)
+		f.awaitMembers(f.folders["b"], "b", "a", "b")
+		f.stopCounts["c"], f.stopCounts["d"] = 1, 1
+		f.requireNoUnexpectedLoss(f.running["a"])
 	})
 }
 
@@ -215,12 +215,12 @@ func TestRemovalEndsTokens(t *testing.T) {
 	seed := start(t, ca, "--name", "first", "-m", "registry").GossipAddr()
 	create := func() string {
 		var made operate.CreatedToken
-		require.NoError(t, json.Unmarshal([]byte(verbIn(t, ca, exit.OK, "token", "create", "-m", "registry", "--uses", "5", "-o", "json")), &made))
+		require.NoError(t, json.Unmarshal([]byte(runCLIInDir(t, ca, exit.OK, "token", "create", "-m", "registry", "--uses", "5", "-o", "json")), &made))
 		return made.Token
 	}
 	old := create()
 	start(t, t.TempDir(), "--name", "lost", "-m", "registry", "--join", seed, "--token", old).Stop()
-	require.Contains(t, verbIn(t, ca, exit.OK, "cluster", "remove", "lost"), "These tokens have ended")
+	require.Contains(t, runCLIInDir(t, ca, exit.OK, "cluster", "remove", "lost"), "These tokens have ended")
 	fresh := create()
 	start(t, t.TempDir(), "--name", "new", "-m", "registry", "--join", seed, "--token", fresh)
 

@@ -20,35 +20,35 @@ import (
 // TestPlacements goes one journey in each of the 15 ways to group the four modules on nodes, and in each it is the same.
 func TestPlacements(t *testing.T) {
 	testenv.SkipIfShort(t)
-	all := groupings(tested.ModuleNames())
+	all := groupings(testedProgram.ModuleNames())
 	require.Len(t, all, 15)
 	if testenv.Race { // the others are no other code
 		all = [][][]string{all[0], all[len(all)-1]}
 	}
 	var mu sync.Mutex
-	stories := make(map[string]story)
+	results := make(map[string]scenarioResult)
 	began := time.Now()
-	room := make(chan struct{}, atOnce)
+	slots := make(chan struct{}, maxConcurrentPlacements)
 	var wg sync.WaitGroup
 	for _, groups := range all {
 		wg.Go(func() {
-			room <- struct{}{}
-			defer func() { <-room }()
-			t.Run(nameOf(groups), func(t *testing.T) {
-				s := travel(t, groups)
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			t.Run(placementName(groups), func(t *testing.T) {
+				s := runScenario(t, groups)
 				mu.Lock()
 				defer mu.Unlock()
-				stories[nameOf(groups)] = s
+				results[placementName(groups)] = s
 			})
 		})
 	}
 	wg.Wait()
 	t.Logf("%d placements in %s", len(all), time.Since(began).Round(time.Millisecond))
-	requireSame(t, stories)
+	requireSameResults(t, results)
 }
 
-// many are modules whose names and versions a node's metadata has no room for.
-func many() (all []modules.Module) {
+// manyModules are modules whose names and versions a node's metadata has no room for.
+func manyModules() (all []modules.Module) {
 	for i := range 100 {
 		name := fmt.Sprintf("one-module-of-many-with-a-long-name-%03d", i)
 		all = append(all, modules.FromHTTP(modules.HTTP{
@@ -67,12 +67,12 @@ func TestManyModules(t *testing.T) {
 	t.Parallel()
 	path, err := exec.LookPath("holon-of-many")
 	require.NoError(t, err)
-	nodes := startGroups(t, path, []string{"gateway,order,registry,user", strings.Join(modules.Names(many()), ",")})
-	client := &person{t: t, url: nodes[0].URL}
-	for _, name := range modules.Names(many()) {
+	nodes := startGroups(t, path, []string{"gateway,order,registry,user", strings.Join(modules.Names(manyModules()), ",")})
+	client := &apiClient{t: t, url: nodes[0].URL}
+	for _, name := range modules.Names(manyModules()) {
 		require.Eventually(t, func() bool {
-			a, err := client.try("GET", "/"+name+"/", "")
-			return err == nil && a.code == http.StatusOK && string(a.raw) == name
+			a, err := client.send("GET", "/"+name+"/", "")
+			return err == nil && a.code == http.StatusOK && string(a.body) == name
 		}, 20*time.Second, 20*time.Millisecond, name)
 	}
 }

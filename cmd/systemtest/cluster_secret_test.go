@@ -18,45 +18,45 @@ import (
 	"holon/transport/trust"
 )
 
-// giveSecrets replaces the file of a node, whether it runs or not.
-func (f *five) giveSecrets(name string, list ...string) {
+// writeSecrets replaces the file of a node, whether it runs or not.
+func (f *fiveNodeCluster) writeSecrets(name string, list ...string) {
 	f.mount(filepath.Join(f.folders[name], "secret"), map[string]string{"value": strings.Join(list, "\n") + "\n"})
 }
 
-// TestNewSecretUnderLoad replaces the secret in the files of running nodes, one after the other, while clients ask. The node that keeps the
+// TestSecretRotationUnderLoad replaces the secret in the files of running nodes, one after the other, while clients ask. The node that keeps the
 // old one is out afterwards, and one that has only the new one joins and learns where the data is.
-func TestNewSecretUnderLoad(t *testing.T) {
+func TestSecretRotationUnderLoad(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
 	old, next := trust.NewSecret(), trust.NewSecret()
 	onMachine(t, func(m *machine) {
-		f := newFive(m)
+		f := newFiveNodeCluster(m)
 		m.env = []string{"HOLON_CLUSTER_SECRET_FILE=secret/value"}
 		for _, name := range []string{"e", "d", "c", "b", "a"} { // the one that all join comes last
-			f.giveSecrets(name, old)
+			f.writeSecrets(name, old)
 			f.start(name)
 		}
-		f.ready(theFive...)
-		f.see()
-		f.id, f.token = f.signUp(f.web("c"))
-		f.ask(f.web("e"), 201, "POST", "/orders", f.token, oneBook) // so it has open connections
-		f.stopped["e"]++
-		f.under("c", func() {
-			f.giveSecrets("b", "hunter2")
+		f.awaitReady(fiveNodeNames...)
+		f.awaitFullMembership()
+		f.id, f.token = f.signUp(f.httpAddr("c"))
+		f.expect(f.httpAddr("e"), 201, "POST", "/orders", f.token, oneBookOrder) // so it has open connections
+		f.stopCounts["e"]++
+		f.underLoad("c", func() {
+			f.writeSecrets("b", "hunter2")
 			f.running["b"].AwaitOutput("cannot use the new secrets")
 			for step, lists := range [][][]string{{{old, next}, {next, old}}, {{next}}} {
-				for i, name := range theFive[:4] {
-					f.giveSecrets(name, lists[i%len(lists)]...)
+				for i, name := range fiveNodeNames[:4] {
+					f.writeSecrets(name, lists[i%len(lists)]...)
 					f.running[name].AwaitCount("using the new secrets", step+1)
-					apart()
+					pauseBetweenNodes()
 				}
 			}
-			for _, name := range theFive[:4] {
+			for _, name := range fiveNodeNames[:4] {
 				f.running[name].AwaitOutput("node is gone node=e")
 			}
 		})
 		for over := time.Now().Add(time.Minute); ; <-time.After(100 * time.Millisecond) {
-			code, raw, err := onThisThread(f.web("e"), "POST", "/orders", f.token, oneBook)
+			code, raw, err := requestOnThisThread(f.httpAddr("e"), "POST", "/orders", f.token, oneBookOrder)
 			if code == 503 {
 				break
 			}
@@ -64,35 +64,35 @@ func TestNewSecretUnderLoad(t *testing.T) {
 				f.fail("the node with the old secret still reaches others: %d %s %v", code, raw, err)
 			}
 		}
-		for _, name := range theFive[:4] {
-			f.keptSight(f.running[name])
+		for _, name := range fiveNodeNames[:4] {
+			f.requireNoUnexpectedLoss(f.running[name])
 		}
 		f.stop("e", syscall.SIGKILL)
 		f.folders["e"] = m.t.TempDir()
-		f.giveSecrets("e", next)
+		f.writeSecrets("e", next)
 		f.start("e")
-		f.ready("e")
-		f.sees(f.folders["e"], "e", theFive...)
-		f.ask(f.web("e"), 201, "POST", "/orders", f.token, oneBook)
-		if members, _ := f.verb(f.folders["e"], "members"); !regexp.MustCompile(`(?m)^order +\S+ +b\nuser +\S+ +a$`).MatchString(members) {
+		f.awaitReady("e")
+		f.awaitMembers(f.folders["e"], "e", fiveNodeNames...)
+		f.expect(f.httpAddr("e"), 201, "POST", "/orders", f.token, oneBookOrder)
+		if members, _ := f.runCommand(f.folders["e"], "members"); !regexp.MustCompile(`(?m)^order +\S+ +b\nuser +\S+ +a$`).MatchString(members) {
 			f.fail("the new node does not know the homes that were signed under the old secret: %s", members)
 		}
 
-		shown, _ := f.verb(f.folders["a"], "describe", "--cluster", "-o", "json")
-		f.want(shown, `"secret": true`)
-		if out, code := f.verb(f.folders["a"], "backup", "--to", "backup"); code != 0 {
+		shown, _ := f.runCommand(f.folders["a"], "describe", "--cluster", "-o", "json")
+		f.requireContains(shown, `"secret": true`)
+		if out, code := f.runCommand(f.folders["a"], "backup", "--to", "backup"); code != 0 {
 			f.fail("backup: %s", out)
 		}
-		f.keepsSecret(filepath.Join(f.folders["a"], "backup"), shown, old, next)
+		f.requireNoSecrets(filepath.Join(f.folders["a"], "backup"), shown, old, next)
 		for name, p := range f.running {
 			p.Kill()
-			f.keepsSecret(filepath.Join(f.folders[name], "holon-data"), p.FinalOutput(), old, next)
+			f.requireNoSecrets(filepath.Join(f.folders[name], "holon-data"), p.FinalOutput(), old, next)
 		}
 	})
 }
 
-// keepsSecret fails where a text or a file of a folder has a secret, or a key for certificates.
-func (m *machine) keepsSecret(dir, text string, secrets ...string) {
+// requireNoSecrets fails where a text or a file of a folder has a secret, or a key for certificates.
+func (m *machine) requireNoSecrets(dir, text string, secrets ...string) {
 	all := []byte(text)
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
 		if err == nil && d.Type().IsRegular() {
@@ -108,43 +108,43 @@ func (m *machine) keepsSecret(dir, text string, secrets ...string) {
 	}
 }
 
-// TestSecretByRestarts gives a secret to nodes that had believed everybody, and then rotates it, by rolling restarts under load. It
+// TestSecretRotationByRestarts gives a secret to nodes that had believed everybody, and then rotates it, by rolling restarts under load. It
 // begins with the last release that had no such setting.
-func TestSecretByRestarts(t *testing.T) {
+func TestSecretRotationByRestarts(t *testing.T) {
 	testenv.LongProof(t)
 	old, next, release := trust.NewSecret(), trust.NewSecret(), buildRelease(t, "0.2")
 	t.Parallel()
 	onMachine(t, func(m *machine) {
-		f, three := newFive(m), theFive[:3]
+		f, three := newFiveNodeCluster(m), fiveNodeNames[:3]
 		f.args["a"] = append(f.args["a"], "--join", "10.9.0.2,10.9.0.3")
 		m.release = release
-		f.run("a", f.folders["a"], "-m", theyRun["a"], "--listen", "10.9.0.1", "--http-addr", f.web("a"), "--insecure-network")
+		f.run("a", f.folders["a"], "-m", fiveNodeModules["a"], "--listen", "10.9.0.1", "--http-addr", f.httpAddr("a"), "--insecure-network")
 		f.start("b", "--insecure-network")
 		f.start("c", "--insecure-network")
 		m.release = ""
-		f.ready(three...)
-		f.sees(f.folders["c"], "c", three...)
-		f.id, f.token = f.signUp(f.web("c"))
+		f.awaitReady(three...)
+		f.awaitMembers(f.folders["c"], "c", three...)
+		f.id, f.token = f.signUp(f.httpAddr("c"))
 		restart := func(name string, more []string) {
-			f.keptSight(f.running[name])
+			f.requireNoUnexpectedLoss(f.running[name])
 			f.stop(name, syscall.SIGTERM)
-			f.stopped[name]++
+			f.stopCounts[name]++
 			f.start(name, more...)
-			f.ready(name)
-			f.sees(f.folders[name], name, three...)
+			f.awaitReady(name)
+			f.awaitMembers(f.folders[name], name, three...)
 		}
 		for _, step := range []struct {
 			secrets string
 			flags   []string
 		}{{old, []string{"--insecure-network"}}, {old, nil}, {next + "," + old, nil}, {next, nil}} {
 			m.env = []string{"HOLON_CLUSTER_SECRET=" + step.secrets}
-			f.under("c", func() {
+			f.underLoad("c", func() {
 				for _, name := range []string{"b", "a"} {
 					restart(name, step.flags)
-					f.ask(f.web("c"), 201, "POST", "/orders", f.token, oneBook)
+					f.expect(f.httpAddr("c"), 201, "POST", "/orders", f.token, oneBookOrder)
 				}
 			})
-			f.under("a", func() { restart("c", step.flags) })
+			f.underLoad("a", func() { restart("c", step.flags) })
 		}
 	})
 }
@@ -157,39 +157,39 @@ func TestSecretOnOneMachine(t *testing.T) {
 	t.Parallel()
 	const web = "127.0.0.1:8080"
 	onMachine(t, func(m *machine) {
-		f, home := &five{machine: m}, m.t.TempDir()
+		f, home := &fiveNodeCluster{machine: m}, m.t.TempDir()
 		m.run("a", home)
 		_, ada := m.signUp(web)
-		before, _ := m.verb(home, "members")
+		before, _ := m.runCommand(home, "members")
 		m.stop("a", syscall.SIGTERM)
 
-		weak, code := m.verb(home, "run", "--cluster-secret", strings.Repeat("0123456789abcdef", 4))
-		if m.want(weak, "holon cluster secret"); code != exit.Config {
+		weak, code := m.runCommand(home, "run", "--cluster-secret", strings.Repeat("0123456789abcdef", 4))
+		if m.requireContains(weak, "holon cluster secret"); code != exit.Config {
 			m.fail("exit code %d: %s", code, weak)
 		}
 		m.env = []string{"HOLON_CLUSTER_SECRET=" + trust.NewSecret()}
 		m.run("a", home)
-		m.ask(web, 201, "POST", "/orders", ada, oneBook)
+		m.expect(web, 201, "POST", "/orders", ada, oneBookOrder)
 		join := []string{"-m", "gateway", "--join", "127.0.0.1:7946"}
 		m.run("same", m.t.TempDir(), join...)
-		m.sees(home, "a", "a", "same")
+		m.awaitMembers(home, "a", "a", "same")
 		m.env = []string{"HOLON_CLUSTER_SECRET=" + trust.NewSecret()}
 		m.run("other", m.t.TempDir(), join...)
 		f.running["other"].AwaitOutput("it has another cluster_secret than this node")
 		m.env = nil
 		m.run("none", m.t.TempDir(), join...)
 		f.running["none"].AwaitOutput("it has a cluster_secret, and this node has none")
-		m.sees(home, "a", "a", "same")
-		token, _ := m.verb(home, "token", "create", "-m", "order") // the data dir has an authority, and this shell no secret
-		m.want(token, "node a runs with cluster_secret")
+		m.awaitMembers(home, "a", "a", "same")
+		token, _ := m.runCommand(home, "token", "create", "-m", "order") // the data dir has an authority, and this shell no secret
+		m.requireContains(token, "node a runs with cluster_secret")
 
 		for _, name := range []string{"same", "other", "none", "a"} {
 			m.stop(name, syscall.SIGTERM)
 		}
 		m.run("a", home)
-		m.ask(web, 201, "POST", "/orders", ada, oneBook)
-		after, _ := m.verb(home, "members")
+		m.expect(web, 201, "POST", "/orders", ada, oneBookOrder)
+		after, _ := m.runCommand(home, "members")
 		heading, _, _ := strings.Cut(before, "\n")
-		m.want(after, heading)
+		m.requireContains(after, heading)
 	})
 }

@@ -16,65 +16,65 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestSplitOut stops a monolith and starts three nodes in its folder: they find its data.
-func TestSplitOut(t *testing.T) {
+// TestSplitKeepsData stops a monolith and starts three nodes in its folder: they find its data.
+func TestSplitKeepsData(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	whole := start(t, dir)
-	ada := &person{t: t, url: whole.URL}
+	ada := &apiClient{t: t, url: whole.URL}
 	id := ada.register("ada@example.com")
-	ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", "k")
+	ada.expect(201, "POST", "/orders", oneBookOrder, "Idempotency-Key", "k")
 	whole.AwaitDelivered()
 	whole.Stop()
 
 	s := startSplit(t, dir)
 	ada.url = s.gateway.URL
 	ada.signIn("ada@example.com")
-	again := ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", "k")
+	again := ada.expect(201, "POST", "/orders", oneBookOrder, "Idempotency-Key", "k")
 	require.Equal(t, "true", again.header.Get("Idempotent-Replayed"))
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	s.order.AwaitDelivered()
-	require.Len(t, ada.exact(id), 2)
+	require.Len(t, ada.requireCounted(id), 2)
 	s.stop()
 
 	whole = start(t, dir) // and back
 	ada.url = whole.URL
-	require.Len(t, ada.exact(id), 2)
+	require.Len(t, ada.requireCounted(id), 2)
 }
 
-// TestVerbsSpeakForTheCluster asks any node of three for events and for what keeps a module from working, also while one is away.
-func TestVerbsSpeakForTheCluster(t *testing.T) {
+// TestCommandsCoverTheCluster asks any node of three for events and for what keeps a module from working, also while one is away.
+func TestCommandsCoverTheCluster(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	ada := &person{t: t, url: s.gateway.URL}
+	ada := &apiClient{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	s.order.AwaitDelivered()
 
-	list := verbIn(t, s.dir, 0, "events", "ls")
+	list := runCLIInDir(t, s.dir, 0, "events", "ls")
 	require.Contains(t, list, "backlog of the nodes g, order, user\n  FROM   NODE   SUBSCRIBER")
 	require.Regexp(t, `(?s)\S+Z  order  \S+  order\.created .*\S+Z  user   \S+  user\.created `, list, "newest first")
 	require.NotContains(t, list, "missing")
-	first := verbIn(t, s.dir, 0, "events", "ls", "--limit", "1")
+	first := runCLIInDir(t, s.dir, 0, "events", "ls", "--limit", "1")
 	require.Contains(t, first, "order.created")
 	next := regexp.MustCompile(`--before (\S+)`).FindStringSubmatch(first)
 	require.Len(t, next, 2, first)
-	require.Contains(t, verbIn(t, s.dir, 0, "events", "ls", "--before", next[1]), "user.created", "on the next page")
-	require.Contains(t, verbIn(t, s.dir, 0, "events", "show", next[1]), "order.created", "from the node that has it")
-	require.NotContains(t, verbIn(t, s.dir, 0, "events", "ls", "--node", "user"), "order.created")
-	require.Contains(t, verbIn(t, s.dir, 1, "events", "ls", "--topic", "order.made"), `publishes topic "order.made"`)
+	require.Contains(t, runCLIInDir(t, s.dir, 0, "events", "ls", "--before", next[1]), "user.created", "on the next page")
+	require.Contains(t, runCLIInDir(t, s.dir, 0, "events", "show", next[1]), "order.created", "from the node that has it")
+	require.NotContains(t, runCLIInDir(t, s.dir, 0, "events", "ls", "--node", "user"), "order.created")
+	require.Contains(t, runCLIInDir(t, s.dir, 1, "events", "ls", "--topic", "order.made"), `publishes topic "order.made"`)
 
 	s.order.Stop()
-	list = verbIn(t, s.dir, 0, "events", "ls", "--topic", "order.created")
+	list = runCLIInDir(t, s.dir, 0, "events", "ls", "--topic", "order.created")
 	require.Contains(t, list, "some events are missing from this list\n  !! module order: its data is on node order, which does not run now\n")
-	why := verbIn(t, s.dir, 1, "why-not-ready", "order")
+	why := runCLIInDir(t, s.dir, 1, "why-not-ready", "order")
 	require.Contains(t, why, "order is NOT READY: 0 of 0 instances work\n")
 	require.Contains(t, why, "→ start node order again, which has its data: ")
-	require.Contains(t, why, " run -m order --name order --join "+s.gossip()+" --data-dir "+s.dir)
-	require.Contains(t, verbIn(t, s.dir, 0, "why-not-ready", "user"), "user is ready: 1 of 1 instance works\n")
+	require.Contains(t, why, " run -m order --name order --join "+s.gossipAddr()+" --data-dir "+s.dir)
+	require.Contains(t, runCLIInDir(t, s.dir, 0, "why-not-ready", "user"), "user is ready: 1 of 1 instance works\n")
 }
 
 // TestKilledNodes kills the order node and the user node under load and starts them again on other ports. Meanwhile the
@@ -98,26 +98,26 @@ func TestKilledNodes(t *testing.T) {
 		(*victim.process).Kill()
 		load.setRate(50) // leaves the CPU to the node that starts
 		began := time.Now()
-		a, err := c.try("GET", victim.gone, "")
+		a, err := c.send("GET", victim.gone, "")
 		if err == nil && a.code == http.StatusGatewayTimeout { // sent before the gateway had read the end of the connection
-			require.Contains(t, string(a.raw), "outcome_unknown")
+			require.Contains(t, string(a.body), "outcome_unknown")
 			began = time.Now()
-			a, err = c.try("GET", victim.gone, "")
+			a, err = c.send("GET", victim.gone, "")
 		}
 		require.NoError(t, err)
-		require.Equal(t, http.StatusServiceUnavailable, a.code, "%s", a.raw)
+		require.Equal(t, http.StatusServiceUnavailable, a.code, "%s", a.body)
 		require.Equal(t, "application/problem+json", a.header.Get("Content-Type"))
 		retry, err := strconv.Atoi(a.header.Get("Retry-After"))
 		require.NoError(t, err)
 		require.Positive(t, retry)
 		require.Less(t, time.Since(began), 10*time.Second, "inside its deadline")
-		c.ask(200, "GET", victim.works, "")
+		c.expect(200, "GET", victim.works, "")
 
 		*victim.process = s.launch(victim.name)
 		(*victim.process).AwaitStarted()
 		ready := time.Now()
 		require.Eventually(t, func() bool {
-			a, err := c.try("GET", victim.gone, "")
+			a, err := c.send("GET", victim.gone, "")
 			return err == nil && a.code == 200
 		}, 5*time.Second, time.Millisecond, "the node is not routed before the next full sync of gossip")
 		load.setRate(200)
@@ -145,16 +145,16 @@ func TestRestartOfTheOnlyNode(t *testing.T) {
 	load.requireNoFailures()
 }
 
-// TestTakenNameEndsAStart holds that a second node of a name goes, and says how it may stay.
-func TestTakenNameEndsAStart(t *testing.T) {
+// TestDuplicateNodeNameIsRefused holds that a second node of a name goes, and says how it may stay.
+func TestDuplicateNodeNameIsRefused(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	p := launch(t, t.TempDir(), "--name", "user", "-m", "registry", "--join", s.gossip())
+	p := launch(t, t.TempDir(), "--name", "user", "-m", "registry", "--join", s.gossipAddr())
 	require.Equal(t, exit.InUse, p.Wait(), "%s", p)
 	p.AwaitOutput(`a node named "user" already runs at 127.0.0.1:`, "run the same command with --name user-2")
-	ada := &person{t: t, url: s.gateway.URL}
+	ada := &apiClient{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
 }
 
@@ -164,12 +164,12 @@ func TestOtherDataIsRefused(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	ada := &person{t: t, url: s.gateway.URL}
+	ada := &apiClient{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	s.order.Stop()
 	elsewhere := filepath.Join(t.TempDir(), "empty")
-	args := []string{"--name", "order2", "-m", "order", "--join", s.gossip()}
+	args := []string{"--name", "order2", "-m", "order", "--join", s.gossipAddr()}
 	p := launch(t, elsewhere, args...)
 	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
 	p.AwaitOutput("on node order at ", "the same command with --new-store order")

@@ -20,42 +20,42 @@ import (
 	"holon/transport/trust"
 )
 
-// canary stands in every secret of these tests.
-const canary = "canary"
+// secretMarker stands in every secret of these tests.
+const secretMarker = "canary"
 
 // TestMistypedSecrets are not repeated by the error that refuses them, or by the list of settings.
 func TestMistypedSecrets(t *testing.T) {
 	t.Parallel()
-	token := "hln1." + strings.Repeat(canary, 4) + "aa." + strings.Repeat("a", 52)
-	key := "holon_abcdefghijklmnop_" + strings.Repeat(canary, 6) + "aaaa"
-	said := func(args ...string) string {
+	token := "hln1." + strings.Repeat(secretMarker, 4) + "aa." + strings.Repeat("a", 52)
+	key := "holon_abcdefghijklmnop_" + strings.Repeat(secretMarker, 6) + "aaaa"
+	output := func(args ...string) string {
 		var out lockedBuffer
 		args = append(args, "--data-dir", t.TempDir())
-		cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out})
-		require.NotContains(t, out.String(), canary, args)
+		cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out})
+		require.NotContains(t, out.String(), secretMarker, args)
 		return out.String()
 	}
 	for _, args := range [][]string{
 		{"run", token}, {"run", "-token=" + token}, {"run", "--join", "--token", token}, {"run", "--listen", "--token=" + token},
-		{"run", "--bundle", token}, {"run", "--bundle", "-----BEGIN PRIVATE KEY-----\n" + canary + "\n-----END PRIVATE KEY-----"},
-		{"apikey", "ls", key}, {"members", "--admin", "http://ada:" + canary + "@127.0.0.1:1"},
+		{"run", "--bundle", token}, {"run", "--bundle", "-----BEGIN PRIVATE KEY-----\n" + secretMarker + "\n-----END PRIVATE KEY-----"},
+		{"apikey", "ls", key}, {"members", "--admin", "http://ada:" + secretMarker + "@127.0.0.1:1"},
 	} {
-		require.Contains(t, said(append(args, "--config", "none")...), "***", args)
+		require.Contains(t, output(append(args, "--config", "none")...), "***", args)
 	}
 	const route = "gateway:\n  routes:\n    - name: a\n      path: /a\n      upstreams:\n        - url: "
 	for _, text := range []string{
 		"token: " + token,
-		route + "http://ada:" + canary + "@127.0.0.1:1",
-		route + "http://ada:" + strings.Repeat(canary, 30) + "@127.0.0.1:1",
-		route + "http://127.0.0.1:1?api_key=" + canary,
-		"gateway:\n  issuers:\n    - {name: a, issuer: b, audience: c, jwks: 'https://ada:" + canary + "@127.0.0.1:1/keys'}",
-		"gateway:\n  acme:\n    hosts: [a.test]\n    accept_terms: true\n    directory: http://" + canary + "@127.0.0.1:1",
-		"gateway:\n  trusted_proxies: ['http://ada:a/" + canary + "@127.0.0.1:1']",
+		route + "http://ada:" + secretMarker + "@127.0.0.1:1",
+		route + "http://ada:" + strings.Repeat(secretMarker, 30) + "@127.0.0.1:1",
+		route + "http://127.0.0.1:1?api_key=" + secretMarker,
+		"gateway:\n  issuers:\n    - {name: a, issuer: b, audience: c, jwks: 'https://ada:" + secretMarker + "@127.0.0.1:1/keys'}",
+		"gateway:\n  acme:\n    hosts: [a.test]\n    accept_terms: true\n    directory: http://" + secretMarker + "@127.0.0.1:1",
+		"gateway:\n  trusted_proxies: ['http://ada:a/" + secretMarker + "@127.0.0.1:1']",
 	} {
 		file := filepath.Join(t.TempDir(), "holon.yaml")
 		require.NoError(t, os.WriteFile(file, []byte(text), 0o600))
 		for _, args := range [][]string{{"config", "validate"}, {"config", "show"}, {"config", "show", "-o", "json"}} {
-			require.Contains(t, said(append(args, "--config", file)...), "***", text)
+			require.Contains(t, output(append(args, "--config", file)...), "***", text)
 		}
 	}
 }
@@ -78,11 +78,11 @@ func TestMistypedTracingVariables(t *testing.T) {
 	for name, c := range map[string]struct{ env, says []string }{
 		"secrets": {
 			[]string{
-				"OTEL_EXPORTER_OTLP_ENDPOINT=http://ada:" + canary + "%zz@127.0.0.1:1",
-				"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=" + strings.Replace(collector.URL, "//", "//ada:"+canary+"@", 1) + "/v1/traces?k=" + canary,
-				"OTEL_EXPORTER_OTLP_HEADERS=Authorization: Bearer " + canary,
-				"OTEL_EXPORTER_OTLP_TRACES_HEADERS=Authorization: Basic " + canary + "==,X-Key=" + canary + "-key,X-Other=" + canary + "%",
-				"OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE=" + authority, "OTEL_EXPORTER_OTLP_CLIENT_KEY=" + canary,
+				"OTEL_EXPORTER_OTLP_ENDPOINT=http://ada:" + secretMarker + "%zz@127.0.0.1:1",
+				"OTEL_EXPORTER_OTLP_TRACES_ENDPOINT=" + strings.Replace(collector.URL, "//", "//ada:"+secretMarker+"@", 1) + "/v1/traces?k=" + secretMarker,
+				"OTEL_EXPORTER_OTLP_HEADERS=Authorization: Bearer " + secretMarker,
+				"OTEL_EXPORTER_OTLP_TRACES_HEADERS=Authorization: Basic " + secretMarker + "==,X-Key=" + secretMarker + "-key,X-Other=" + secretMarker + "%",
+				"OTEL_EXPORTER_OTLP_CLIENT_CERTIFICATE=" + authority, "OTEL_EXPORTER_OTLP_CLIENT_KEY=" + secretMarker,
 			},
 			[]string{"entry 1 of OTEL_EXPORTER_OTLP_TRACES_HEADERS", "entry 3 of OTEL_EXPORTER_OTLP_TRACES_HEADERS", "Authorization=Bearer%20TOKEN",
 				"which is not sent", "CLIENT_KEY is not used", "unknown key ***"},
@@ -95,16 +95,16 @@ func TestMistypedTracingVariables(t *testing.T) {
 			t.Parallel()
 			n := startWithEnv(t, c.env, t.TempDir(),
 				"-m", "gateway,registry", "--log-format", "json", "--log-level", "debug")
-			(&person{t: t, url: n.URL}).ask(401, "GET", "/orders", "")
-			require.NotContains(t, verbIn(t, n.Dir, exit.OK, "describe", "-o", "json"), canary)
+			(&apiClient{t: t, url: n.URL}).expect(401, "GET", "/orders", "")
+			require.NotContains(t, runCLIInDir(t, n.Dir, exit.OK, "describe", "-o", "json"), secretMarker)
 			n.Stop()
 			log := n.FinalOutput()
-			require.NotContains(t, log, canary)
+			require.NotContains(t, log, secretMarker)
 			for line := range strings.Lines(log) {
 				require.True(t, json.Valid([]byte(line)), line)
 			}
-			for _, says := range c.says {
-				require.Contains(t, log, says)
+			for _, wantText := range c.says {
+				require.Contains(t, log, wantText)
 			}
 		})
 	}
@@ -114,9 +114,9 @@ func TestMistypedTracingVariables(t *testing.T) {
 func TestValidateSeesTheToken(t *testing.T) {
 	t.Parallel()
 	var out lockedBuffer
-	env := []string{"HOLON_CLUSTER_SECRET=" + trust.NewSecret(), "HOLON_TOKEN=" + canary}
+	env := []string{"HOLON_CLUSTER_SECRET=" + trust.NewSecret(), "HOLON_TOKEN=" + secretMarker}
 	code := cli.Run(t.Context(), []string{"config", "validate", "--config", "none", "--data-dir", t.TempDir()},
-		program.Environment{Program: tested, Out: &out, Err: &out, Env: env})
+		program.Environment{Program: testedProgram, Out: &out, Err: &out, Env: env})
 	require.Equal(t, exit.Config, code, out.String())
 	require.Contains(t, out.String(), "are both set")
 }

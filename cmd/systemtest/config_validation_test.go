@@ -66,13 +66,13 @@ func TestBackupSettingsAreChecked(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	for _, verb := range [][]string{{"config", "validate"}, {"run", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"}} {
-		said := typed(t, exit.Config, dir, append(verb, "--backup-to", "s3://ada:hunter2@bucket/holon")...)
-		require.Contains(t, said, "backup.to from flag --backup-to")
-		require.Contains(t, said, "set backup.s3.access_key")
-		require.NotContains(t, said, "hunter2")
+		output := runCLI(t, exit.Config, dir, append(verb, "--backup-to", "s3://ada:hunter2@bucket/holon")...)
+		require.Contains(t, output, "backup.to from flag --backup-to")
+		require.Contains(t, output, "set backup.s3.access_key")
+		require.NotContains(t, output, "hunter2")
 	}
 	validate := func(to string) string {
-		return typed(t, exit.OK, filepath.Join(dir, "not", "yet"), "config", "validate", "--backup-to", to)
+		return runCLI(t, exit.OK, filepath.Join(dir, "not", "yet"), "config", "validate", "--backup-to", to)
 	}
 	require.Contains(t, validate(t.TempDir()), "is on the same disk as the data dir")
 	require.Contains(t, validate(filepath.Join(dir, "unmounted")), "does not exist: mount its disk")

@@ -19,13 +19,13 @@ import (
 // TestSharedDataOutlivesNodes kills nodes at random and then restarts one after the other while clients order; make prove freezes some,
 // too. Clients that retry are all served, nothing that was answered is lost, and each event has its effect once.
 func TestSharedDataOutlivesNodes(t *testing.T) {
-	inDeployments(t, []deployment{{pooled: true, mixed: true}, {}, {pooled: true}, {mixed: true}}, func(t *testing.T, d deployment) {
+	forEachDatabaseSetup(t, []databaseSetup{{pooled: true, mixed: true}, {}, {pooled: true}, {mixed: true}}, func(t *testing.T, d databaseSetup) {
 		kills, restarts := 3, 3
 		if testenv.Proving() {
 			kills, restarts = 8, 5
 		}
 		database := directDatabase(t)
-		s := startSharing(t, d, fiveNodes, d.through(t, database), database)
+		s := startDatabaseCluster(t, d, fiveNodes, d.connectAddress(t, database), database)
 		for range kills {
 			s.load.awaitOrders(10 + rand.IntN(60))
 			i := rand.IntN(len(s.nodes))
@@ -51,14 +51,14 @@ func TestSharedDataOutlivesNodes(t *testing.T) {
 
 // TestDatabaseServerIsKilled ends the server hard, again and again, while clients order. Until it is back they are told when to come again.
 func TestDatabaseServerIsKilled(t *testing.T) {
-	inDeployments(t, []deployment{{}, {pooled: true}, {mixed: true}}, func(t *testing.T, d deployment) {
+	forEachDatabaseSetup(t, []databaseSetup{{}, {pooled: true}, {mixed: true}}, func(t *testing.T, d databaseSetup) {
 		kills := 2
 		if testenv.Proving() {
 			kills = 3
 		}
 		server := postgrestest.Start(t)
 		database := server.Database(t)
-		s := startSharing(t, d, fiveNodes, d.through(t, database), database)
+		s := startDatabaseCluster(t, d, fiveNodes, d.connectAddress(t, database), database)
 		for range kills {
 			s.load.awaitOrders(50 + rand.IntN(16))
 			require.NoError(t, server.Kill())
@@ -73,17 +73,17 @@ func TestDatabaseServerIsKilled(t *testing.T) {
 	})
 }
 
-// TestResponsesOfTheServerAreLost breaks connections before the response to a write arrives, mostly after the commit.
-func TestResponsesOfTheServerAreLost(t *testing.T) {
-	inDeployments(t, []deployment{{pooled: true}, {}, {mixed: true}}, func(t *testing.T, d deployment) {
+// TestLostDatabaseResponses breaks connections before the response to a write arrives, mostly after the commit.
+func TestLostDatabaseResponses(t *testing.T) {
+	forEachDatabaseSetup(t, []databaseSetup{{pooled: true}, {}, {mixed: true}}, func(t *testing.T, d databaseSetup) {
 		losses := int64(30)
 		if testenv.Proving() {
 			losses = 100
 		}
 		database := directDatabase(t)
 		far := postgrestest.StartLink(t, database, 2*time.Millisecond)
-		near := postgrestest.StartLink(t, d.through(t, far.Address), 0) // a pooler is between the two
-		s := startSharing(t, d, twoNodes, near.Address, far.Address)
+		near := postgrestest.StartLink(t, d.connectAddress(t, far.Address), 0) // a pooler is between the two
+		s := startDatabaseCluster(t, d, twoNodes, near.Address, far.Address)
 		s.load.setRate(160) // the test needs a number of commits, however long they take
 		var lost atomic.Int64
 		for _, link := range []*postgrestest.Link{near, far} {
@@ -112,40 +112,40 @@ func TestBatchesGoToOneInstance(t *testing.T) {
 	a := start(t, dir, "--name", "a", "-m", "gateway,registry,user", "--database", database)
 	b := start(t, dir, "--name", "b", "-m", "gateway,user", "--database", database, "--join", a.GossipAddr())
 	publisher := start(t, dir, "--name", "c", "-m", "gateway,order", "--database", database, "--join", a.GossipAddr()+","+b.GossipAddr())
-	ada := &person{t: t, url: publisher.URL}
+	ada := &apiClient{t: t, url: publisher.URL}
 	id := ada.register("ada@example.com")
 	handled := func(p *process) (n int) {
-		metrics := string((&person{t: t, url: "http://" + p.Admin}).ask(200, "GET", "/metrics", "").raw)
+		metrics := string((&apiClient{t: t, url: "http://" + p.Admin}).expect(200, "GET", "/metrics", "").body)
 		_, count, _ := strings.Cut(metrics, `holon_event_handling_seconds_count{subscriber="user.orders"} `)
 		_, _ = fmt.Sscan(count, &n) // a node that has handled none may not have the metric
 		return n
 	}
 	const orders = 16
 	for range orders { // each in a batch of its own
-		ada.ask(201, "POST", "/orders", oneBook)
+		ada.expect(201, "POST", "/orders", oneBookOrder)
 		publisher.AwaitDelivered()
 	}
-	ada.exact(id)
+	ada.requireCounted(id)
 	require.GreaterOrEqual(t, max(handled(a), handled(b)), orders-2, "the first may go out before the publisher has reached both")
 }
 
-// TestDrainedNodeLeavesItsShare drains one of two nodes that share a database. The other one delivers all events, and the first delivers
+// TestDrainedNodeStopsDelivering drains one of two nodes that share a database. The other one delivers all events, and the first delivers
 // again when it is the only one left.
-func TestDrainedNodeLeavesItsShare(t *testing.T) {
+func TestDrainedNodeStopsDelivering(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir, database := t.TempDir(), newDatabase(t)
 	a := start(t, dir, "--name", "a", "--database", database)
 	b := start(t, dir, "--name", "b", "--database", database, "--join", a.GossipAddr())
-	ada := &person{t: t, url: b.URL}
+	ada := &apiClient{t: t, url: b.URL}
 	id := ada.register("ada@example.com")
 	order := func() {
 		for range 30 {
-			ada.ask(201, "POST", "/orders", oneBook)
+			ada.expect(201, "POST", "/orders", oneBookOrder)
 		}
 		b.AwaitDelivered()
-		ada.exact(id)
+		ada.requireCounted(id)
 	}
 	a.Run("drain")
 	order()

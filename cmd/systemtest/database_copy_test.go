@@ -27,7 +27,7 @@ func TestDatabaseCopy(t *testing.T) {
 		t.Helper()
 		var out lockedBuffer
 		args := append([]string{"db", "copy", "--from", from, "--to", to, "--config", "none"}, flags...)
-		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	node := start(t, dir)
@@ -72,10 +72,10 @@ func killCopy(t *testing.T, from, to string) {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), binary, "db", "copy", "--from", from, "--to", to, "--config", "none")
 	c.Env = nodetest.CleanEnv()
-	told, err := c.StderrPipe()
+	stderr, err := c.StderrPipe()
 	require.NoError(t, err)
 	require.NoError(t, c.Start())
-	lines := bufio.NewScanner(told)
+	lines := bufio.NewScanner(stderr)
 	for lines.Scan() && !strings.HasPrefix(lines.Text(), "copying ") {
 	}
 	require.NoError(t, c.Process.Kill())

@@ -13,8 +13,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestConnectionsOfAVanishedNodeEnd loses a node's machine, which closes nothing. Within a minute the server has room for its replacement.
-func TestConnectionsOfAVanishedNodeEnd(t *testing.T) {
+// TestDeadConnectionsAreClosed loses a node's machine, which closes nothing. Within a minute the server has room for its replacement.
+func TestDeadConnectionsAreClosed(t *testing.T) {
 	testenv.LongProof(t)
 	t.Parallel()
 	t.Run("behind a proxy that acknowledges keepalives", func(t *testing.T) {
@@ -26,7 +26,7 @@ func TestConnectionsOfAVanishedNodeEnd(t *testing.T) {
 		startLoad(t, burstLoad(), node.URL).awaitOrders(150)
 		link.Silence()
 		node.Kill()
-		requireEnd(t, sessionsOf(t, database))
+		requireSessionsEnd(t, sessionPIDs(t, database))
 	})
 	t.Run("with packets dropped", func(t *testing.T) {
 		t.Parallel()
@@ -34,25 +34,25 @@ func TestConnectionsOfAVanishedNodeEnd(t *testing.T) {
 			database, folder := postgrestest.Start(t).Database(t), t.TempDir()
 			runBinary(t, binary, "db", "init", database)
 			m.run("a", folder, "--database", database)
-			m.sees(folder, "a", "a")
+			m.awaitMembers(folder, "a", "a")
 			const web = "127.0.0.1:8080"
 			_, ada := m.signUp(web)
-			m.ask(web, 201, "POST", "/orders", ada, oneBook)
+			m.expect(web, 201, "POST", "/orders", ada, oneBookOrder)
 			require.NoError(t, m.running["a"].Freeze())
-			sessions := sessionsOf(t, database)
+			sessions := sessionPIDs(t, database)
 
 			fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_DGRAM, 0)
 			require.NoError(t, err)
 			defer syscall.Close(fd)
-			require.NoError(t, interfaceFlags(fd, "lo", 0)) // of the machine's own network
+			require.NoError(t, setInterfaceFlags(fd, "lo", 0)) // of the machine's own network
 			m.stop("a", syscall.SIGKILL)
-			requireEnd(t, sessions)
+			requireSessionsEnd(t, sessions)
 		})
 	})
 }
 
-// sessionsOf returns the server's processes for the other clients of a database.
-func sessionsOf(t *testing.T, database string) (pids []int) {
+// sessionPIDs returns the server's processes for the other clients of a database.
+func sessionPIDs(t *testing.T, database string) (pids []int) {
 	t.Helper()
 	db := openDatabase(t, database)
 	db.SetMaxIdleConns(0)
@@ -70,7 +70,7 @@ func sessionsOf(t *testing.T, database string) (pids []int) {
 	return pids
 }
 
-func requireEnd(t *testing.T, pids []int) {
+func requireSessionsEnd(t *testing.T, pids []int) {
 	t.Helper()
 	began := time.Now()
 	for _, pid := range pids {

@@ -20,8 +20,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// hostedLimit is how many connections the provider allows.
-const hostedLimit = 20
+// hostedConnectionLimit is how many connections the provider allows.
+const hostedConnectionLimit = 20
 
 // hostedDatabase returns the address of a database as a provider makes it: text is not ordered by bytes, and the owner can do nothing outside it.
 func hostedDatabase(t *testing.T) string {
@@ -29,15 +29,15 @@ func hostedDatabase(t *testing.T) string {
 	admin := postgrestest.Start(t).Database(t)
 	u, err := url.Parse(admin)
 	require.NoError(t, err)
-	runSQL(t, admin, fmt.Sprint("CREATE ROLE customer LOGIN CONNECTION LIMIT ", hostedLimit),
+	runSQL(t, admin, fmt.Sprint("CREATE ROLE customer LOGIN CONNECTION LIMIT ", hostedConnectionLimit),
 		"CREATE DATABASE shop OWNER customer TEMPLATE template0 LOCALE_PROVIDER icu ICU_LOCALE 'en-US'",
 		"REVOKE CONNECT ON DATABASE postgres, template1, "+u.Path[1:]+" FROM PUBLIC")
 	u.User, u.Path = url.User("customer"), "/shop"
 	return u.String()
 }
 
-// startAtOnce starts three nodes with all modules and default settings.
-func startAtOnce(t *testing.T, database string) (nodes []*process) {
+// startThreeNodes starts three nodes with all modules and default settings.
+func startThreeNodes(t *testing.T, database string) (nodes []*process) {
 	t.Helper()
 	dir, seed := t.TempDir(), nodetest.ReserveAddr(t)
 	for i, flag := range []string{"--gossip-addr", "--join", "--join"} {
@@ -49,8 +49,8 @@ func startAtOnce(t *testing.T, database string) (nodes []*process) {
 	return nodes
 }
 
-// serveAll has 16 clients at each node order and read without a pause. Every request succeeds, and all is counted once.
-func serveAll(t *testing.T, email string, nodes ...*process) {
+// checkUnderLoad has 16 clients at each node order and read without a pause. Every request succeeds, and all is counted once.
+func checkUnderLoad(t *testing.T, email string, nodes ...*process) {
 	t.Helper()
 	const clients = 16
 	each := 10
@@ -58,21 +58,21 @@ func serveAll(t *testing.T, email string, nodes ...*process) {
 		each = 100
 	}
 	var running sync.WaitGroup
-	people, ids := make([]*person, len(nodes)), make([]string, len(nodes))
+	people, ids := make([]*apiClient, len(nodes)), make([]string, len(nodes))
 	for i, n := range nodes {
-		people[i] = &person{t: t, url: n.URL}
+		people[i] = &apiClient{t: t, url: n.URL}
 		ids[i] = people[i].register(fmt.Sprint(i, email))
 	}
 	for _, p := range people {
 		for client := range clients {
 			running.Go(func() {
 				for i := 0; i < each && !t.Failed(); i++ {
-					a, err := p.try("POST", "/orders", bodyOf(i), "Idempotency-Key", fmt.Sprint(client, "-", i))
+					a, err := p.send("POST", "/orders", orderBody(i), "Idempotency-Key", fmt.Sprint(client, "-", i))
 					if a.code == 201 {
-						a, err = p.try("GET", a.header.Get("Location"), "")
+						a, err = p.send("GET", a.header.Get("Location"), "")
 					}
 					if a.code != 200 {
-						t.Errorf("%d %s %v", a.code, a.raw, err)
+						t.Errorf("%d %s %v", a.code, a.body, err)
 					}
 				}
 			})
@@ -82,18 +82,18 @@ func serveAll(t *testing.T, email string, nodes ...*process) {
 	require.False(t, t.Failed())
 	for i, p := range people {
 		nodes[i].AwaitDelivered()
-		require.Len(t, p.exact(ids[i]), clients*each)
+		require.Len(t, p.requireCounted(ids[i]), clients*each)
 	}
 }
 
-// TestHandedOverDatabase runs three nodes on a provider's database, without db init. Then other clients take all connections.
-func TestHandedOverDatabase(t *testing.T) {
+// TestHostedDatabase runs three nodes on a provider's database, without db init. Then other clients take all connections.
+func TestHostedDatabase(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	database := hostedDatabase(t)
-	nodes := startAtOnce(t, database)
-	serveAll(t, "ada@example.com", nodes...)
+	nodes := startThreeNodes(t, database)
+	checkUnderLoad(t, "ada@example.com", nodes...)
 	for _, n := range nodes {
 		n.Kill()
 	}
@@ -106,7 +106,7 @@ func TestHandedOverDatabase(t *testing.T) {
 			taken = append(taken, conn)
 			t.Cleanup(func() { _ = conn.Close() }) // some are closed before
 		}
-		return len(taken) == hostedLimit
+		return len(taken) == hostedConnectionLimit
 	}, 20*time.Second, time.Millisecond)
 	node := launch(t, t.TempDir(), "--database", database)
 	node.AwaitOutput("waiting for it")
@@ -114,7 +114,7 @@ func TestHandedOverDatabase(t *testing.T) {
 		require.NoError(t, conn.Close())
 	}
 	node.AwaitStarted()
-	serveAll(t, "bob@example.com", node)
+	checkUnderLoad(t, "bob@example.com", node)
 }
 
 // TestBehindPgBouncer runs three nodes on a provider's database behind PgBouncer with its default settings. They leave nothing in the
@@ -135,12 +135,12 @@ func TestBehindPgBouncer(t *testing.T) {
 			other.SetMaxIdleConns(0)
 			before := queryValue[string](t, other, state)
 
-			nodes := startAtOnce(t, database)
-			serveAll(t, "ada@example.com", nodes...)
+			nodes := startThreeNodes(t, database)
+			checkUnderLoad(t, "ada@example.com", nodes...)
 			for _, n := range nodes {
 				n.Kill() // so that none can tidy up
 			}
-			for range hostedLimit { // each open transaction keeps one of the pool's sessions
+			for range hostedConnectionLimit { // each open transaction keeps one of the pool's sessions
 				tx, err := other.BeginTx(t.Context(), nil)
 				require.NoError(t, err)
 				var after string
@@ -151,9 +151,9 @@ func TestBehindPgBouncer(t *testing.T) {
 	}
 }
 
-// TestDatabaseThatSortsByALanguage moves a shop to a database that sorts "aa" after "z" and digits by their value, and back. Its address
+// TestDatabaseWithLocaleCollation moves a shop to a database that sorts "aa" after "z" and digits by their value, and back. Its address
 // has the form key=value, and its schemas have a prefix.
-func TestDatabaseThatSortsByALanguage(t *testing.T) {
+func TestDatabaseWithLocaleCollation(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -167,26 +167,26 @@ func TestDatabaseThatSortsByALanguage(t *testing.T) {
 	require.NoError(t, err)
 	address := fmt.Sprintf("host=%s port=%s user=holon dbname=danish", server.Hostname(), server.Port())
 
-	out := printedBy(t, nil, "db", "init", address+" password=hunter2", "--database-prefix", "shop_")
+	out := commandOutput(t, nil, "db", "init", address+" password=hunter2", "--database-prefix", "shop_")
 	require.Contains(t, out, "made schema shop_order\n")
 	require.Contains(t, out, "can read the password in the list of processes")
 	require.Contains(t, out, "next: holon run --database '"+address+"' --database-prefix shop_\n")
 
 	dir := t.TempDir()
 	node := start(t, dir)
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	user := ada.register("ada@example.com")
 	var placed []string
 	place := func() {
 		for range 20 {
-			placed = append(placed, ada.ask(201, "POST", "/orders", oneBook).field(t, "id"))
+			placed = append(placed, ada.expect(201, "POST", "/orders", oneBookOrder).field(t, "id"))
 		}
 		var listed []string
 		for _, o := range slices.Backward(ada.allOrders()) {
 			listed = append(listed, o.ID)
 		}
 		require.Equal(t, placed, listed)
-		ada.agrees(user)
+		ada.awaitCounted(user)
 	}
 	place()
 	node.Stop()
@@ -195,14 +195,14 @@ func TestDatabaseThatSortsByALanguage(t *testing.T) {
 	node = start(t, dir, "--database", address, "--database-prefix", "shop_")
 	ada.url = node.URL
 	place()
-	require.Contains(t, holon(t, "events", "ls", "--data-dir", dir), placed[len(placed)-1])
+	require.Contains(t, runHolon(t, "events", "ls", "--data-dir", dir), placed[len(placed)-1])
 	node.Stop()
 	node.RequireNoOutput("bytewise.txt")
 	runBinary(t, binary, "db", "copy", "--from", address, "--to", dir, "--database-prefix", "shop_")
 }
 
-// TestDatabaseOfAPlatform has a user on the server by the file's address, finds the same one by DATABASE_URL on request, and none without.
-func TestDatabaseOfAPlatform(t *testing.T) {
+// TestPlatformDatabaseURL has a user on the server by the file's address, finds the same one by DATABASE_URL on request, and none without.
+func TestPlatformDatabaseURL(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -215,9 +215,9 @@ func TestDatabaseOfAPlatform(t *testing.T) {
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}
-	run := func(env ...string) (*process, *person) {
+	run := func(env ...string) (*process, *apiClient) {
 		p := startWithEnv(t, env, t.TempDir(), "-m", "gateway,user")
-		return p, &person{t: t, url: p.URL}
+		return p, &apiClient{t: t, url: p.URL}
 	}
 	const signIn = `{"email":"ada@example.com","password":"correct horse"}`
 	require.Contains(t, verb("db", "init"), "next: holon run\n")
@@ -227,11 +227,11 @@ func TestDatabaseOfAPlatform(t *testing.T) {
 	p.Stop()
 
 	p, ada = run("DATABASE_URL="+database, "HOLON_PLATFORM_VARIABLES=true")
-	ada.ask(201, "POST", "/sessions", signIn)
+	ada.expect(201, "POST", "/sessions", signIn)
 	p.Stop()
 
 	p, ada = run("DATABASE_URL=" + database)
-	ada.ask(401, "POST", "/sessions", signIn)
+	ada.expect(401, "POST", "/sessions", signIn)
 	require.FileExists(t, filepath.Join(p.Dir, storage.FileOf("user")))
 	p.AwaitOutput("the variable DATABASE_URL is ignored")
 	p.RequireNoOutput(database)

@@ -41,7 +41,7 @@ func TestIdleStatements(t *testing.T) {
 
 	dir := t.TempDir()
 	first, nodes := start(t, dir, "--name", "n0", "--database", database), 1
-	(&person{t: t, url: first.URL}).register("ada@example.com")
+	(&apiClient{t: t, url: first.URL}).register("ada@example.com")
 	for _, size := range sizes {
 		for ; nodes < size; nodes++ {
 			start(t, dir, "--name", fmt.Sprint("n", nodes), "--database", database, "--join", first.GossipAddr())

@@ -12,9 +12,9 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestFileBesideADatabase has order run on two nodes with its data on a server, and user on one with a file, which is put back from a backup.
+// TestSQLiteBesidePostgreSQL has order run on two nodes with its data on a server, and user on one with a file, which is put back from a backup.
 // Order then forgets whom it has heard of since: user does not know them any more.
-func TestFileBesideADatabase(t *testing.T) {
+func TestSQLiteBesidePostgreSQL(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -37,30 +37,30 @@ func TestFileBesideADatabase(t *testing.T) {
 		}
 	}
 	url := run()
-	ada, bob := &person{t: t, url: url}, &person{t: t, url: url}
+	ada, bob := &apiClient{t: t, url: url}, &apiClient{t: t, url: url}
 	adaID := ada.register("ada@example.com")
 	settled()
 	to := filepath.Join(t.TempDir(), "backup")
-	holon(t, "backup", "--to", to, "--node", "user", "--data-dir", dir)
+	runHolon(t, "backup", "--to", to, "--node", "user", "--data-dir", dir)
 	bob.register("bob@example.com")
 	settled()
 	for range 4 { // at either node
-		ada.ask(201, "POST", "/orders", oneBook)
-		bob.ask(201, "POST", "/orders", oneBook)
+		ada.expect(201, "POST", "/orders", oneBookOrder)
+		bob.expect(201, "POST", "/orders", oneBookOrder)
 	}
 	settled()
 	for _, p := range nodes {
 		p.Stop()
 	}
-	holon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
+	runHolon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
 
 	ada.url = run()
 	bob.url = ada.url
 	require.Eventually(t, func() bool {
-		a, err := bob.try("POST", "/orders", oneBook)
+		a, err := bob.send("POST", "/orders", oneBookOrder)
 		return err == nil && a.code == 404 && a.field(t, "code") == "user_not_found"
 	}, 20*time.Second, 50*time.Millisecond, "order goes by what it had heard of an account that is not there")
-	ada.ask(201, "POST", "/orders", oneBook)
-	ada.agrees(adaID)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
+	ada.awaitCounted(adaID)
 	settled()
 }

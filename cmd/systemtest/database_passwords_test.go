@@ -39,7 +39,7 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 			{"db", "copy", "--from", address, "--to", database},
 			{"db", "init", strings.Replace(address, "_missing", "_made", 1)},
 		} {
-			require.NotContains(t, printedBy(t, nil, args...), "hunter2", "%v", args)
+			require.NotContains(t, commandOutput(t, nil, args...), "hunter2", "%v", args)
 		}
 	}
 	mistyped := launch(t, t.TempDir(), "--database", database+"?password=hunter2&pool_max_conns=4")
@@ -52,7 +52,7 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 	node := start(t, dir, "--database", address, "--database-modules", "order")
 	node.AwaitOutput("can read the database password in the process list")
 	for _, args := range [][]string{{"config"}, {"describe"}, {"status"}, {"backup", filepath.Join(t.TempDir(), "backup")}} {
-		require.NotContains(t, printedBy(t, []string{"HOLON_DATA_DIR=" + dir, "HOLON_DATABASE=" + address}, args...), "hunter2", "%v", args)
+		require.NotContains(t, commandOutput(t, []string{"HOLON_DATA_DIR=" + dir, "HOLON_DATABASE=" + address}, args...), "hunter2", "%v", args)
 	}
 	node.Stop()
 	node.RequireNoOutput("hunter2")
@@ -83,7 +83,7 @@ func TestDatabasePasswords(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "pgpass")
 	variables := []string{"PGPASSWORD=of the boss", "PGPASSFILE=" + file}
 
-	out := printedBy(t, variables, "db", "init", as("nobody"), "--admin", as("boss"))
+	out := commandOutput(t, variables, "db", "init", as("nobody"), "--admin", as("boss"))
 	var hasPassword bool
 	require.NoError(t, db.QueryRowContext(t.Context(), "SELECT rolpassword IS NOT NULL FROM pg_authid WHERE rolname = 'nobody'").Scan(&hasPassword), out)
 	require.False(t, hasPassword, "the only password is the admin's")
@@ -91,13 +91,13 @@ func TestDatabasePasswords(t *testing.T) {
 	do("DROP DATABASE shop WITH (FORCE)")
 
 	require.NoError(t, os.WriteFile(file, []byte("*:*:*:shop:first\n"), 0o600))
-	require.Contains(t, printedBy(t, variables, "db", "init", as("shop"), "--admin", as("boss")), "made role shop\n")
+	require.Contains(t, commandOutput(t, variables, "db", "init", as("shop"), "--admin", as("boss")), "made role shop\n")
 	node := startWithEnv(t, []string{"PGPASSFILE=" + file}, t.TempDir(), "--database", as("shop"))
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")
 	do("ALTER ROLE shop PASSWORD 'second'")
 	do("SELECT pg_terminate_backend(pid, 10000) FROM pg_stat_activity WHERE usename = 'shop'")
-	ada.ask(503, "POST", "/orders", oneBook)
+	ada.expect(503, "POST", "/orders", oneBookOrder)
 	require.NoError(t, os.WriteFile(file, []byte("*:*:*:shop:second\n"), 0o600))
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 }

@@ -30,27 +30,27 @@ func TestPlacementsOnADatabase(t *testing.T) {
 	if testenv.Proving() {
 		all = append(all, placement{groups: [][]string{whole, whole, whole}})
 		all = append(all, placement{groups: [][]string{{"gateway", "registry"}, {"user"}, {"user"}, {"order"}}, some: "user"})
-		for _, groups := range groupings(tested.ModuleNames()) {
+		for _, groups := range groupings(testedProgram.ModuleNames()) {
 			all = append(all, placement{groups: groups})
 		}
 	}
-	stories := map[string]story{"files": {}}
+	results := map[string]scenarioResult{"files": {}}
 	var mu sync.Mutex
 	travelOn := func(t *testing.T, name string, groups [][]string, args ...string) {
-		s := travel(t, groups, args...)
+		s := runScenario(t, groups, args...)
 		mu.Lock()
 		defer mu.Unlock()
-		stories[name] = s
+		results[name] = s
 	}
 	began := time.Now()
-	room := make(chan struct{}, atOnce)
+	slots := make(chan struct{}, maxConcurrentPlacements)
 	var wg sync.WaitGroup
 	wg.Go(func() { t.Run("files", func(t *testing.T) { travelOn(t, "files", [][]string{whole}) }) })
 	for _, p := range all {
 		wg.Go(func() {
-			room <- struct{}{}
-			defer func() { <-room }()
-			name := "server of " + cmp.Or(p.some, "all") + ": " + nameOf(p.groups)
+			slots <- struct{}{}
+			defer func() { <-slots }()
+			name := "server of " + cmp.Or(p.some, "all") + ": " + placementName(p.groups)
 			if p.pooler != "" {
 				name += " behind PgBouncer in " + p.pooler + " mode"
 			}
@@ -69,5 +69,5 @@ func TestPlacementsOnADatabase(t *testing.T) {
 	}
 	wg.Wait()
 	t.Logf("%d placements in %s", len(all), time.Since(began).Round(time.Millisecond))
-	requireSame(t, stories)
+	requireSameResults(t, results)
 }

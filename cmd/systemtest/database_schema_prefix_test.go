@@ -49,14 +49,14 @@ func TestProgramsShareADatabase(t *testing.T) {
 	first.Stop()
 
 	node := start(t, dir, "--database", database, "--database-prefix", "shop_", "--database-connections", "2")
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	id := ada.register("ada@example.com")
-	require.Contains(t, verbIn(t, dir, exit.OK, "describe"), "in schema shop_user")
-	require.Contains(t, verbIn(t, dir, exit.Failed, "backup", "--to", t.TempDir()+"/b"), `-n '"shop_order"' -n '"shop_user"'`)
+	require.Contains(t, runCLIInDir(t, dir, exit.OK, "describe"), "in schema shop_user")
+	require.Contains(t, runCLIInDir(t, dir, exit.Failed, "backup", "--to", t.TempDir()+"/b"), `-n '"shop_order"' -n '"shop_user"'`)
 	node.Stop()
-	holon(t, "db", "copy", "--from", database, "--to", dir, "--database-prefix", "shop_")
+	runHolon(t, "db", "copy", "--from", database, "--to", dir, "--database-prefix", "shop_")
 	require.Contains(t, refused(t.TempDir(), "--database-prefix", "shop_"), "was moved")
 	require.Equal(t, "shop_order_replaced shop_user_replaced user", ask(schemas))
-	require.Contains(t, holon(t, "db", "copy", "--from", dir, "--to", database, "--database-prefix", "new_"), "--database-prefix new_")
+	require.Contains(t, runHolon(t, "db", "copy", "--from", dir, "--to", database, "--database-prefix", "new_"), "--database-prefix new_")
 	require.Equal(t, id, ask(`SELECT id FROM new_user.accounts`))
 }

@@ -21,8 +21,8 @@ import (
 	"holon/modules/user/userfx"
 )
 
-// sourceOfHolon makes a folder with as much of this repository as holon new deploy reads.
-func sourceOfHolon(t *testing.T) string {
+// minimalSourceTree makes a folder with as much of this repository as holon new deploy reads.
+func minimalSourceTree(t *testing.T) string {
 	t.Helper()
 	root := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(root, "cmd", "holon"), 0o755))
@@ -34,8 +34,8 @@ func sourceOfHolon(t *testing.T) string {
 	return root
 }
 
-// textsBelow returns the files below a folder, by their paths.
-func textsBelow(t *testing.T, dir string) map[string]string {
+// readTree returns the files below a folder, by their paths.
+func readTree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	texts := make(map[string]string)
 	require.NoError(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, d fs.DirEntry, err error) error {
@@ -60,8 +60,8 @@ func (s *mailSettings) Validate() error {
 	return nil
 }
 
-// programOfSecrets has no registry, and a module that cannot do without its secret.
-func programOfSecrets() program.Program {
+// programWithSecret has no registry, and a module that cannot do without its secret.
+func programWithSecret() program.Program {
 	return program.Program{Name: "My_Shop", Version: "1.0.0", Modules: []modules.Module{
 		gatewayfx.Module(), userfx.Module(), {Name: "mail_out", Settings: func() any { return new(mailSettings) }, Offer: fx.Options()},
 	}}
@@ -73,8 +73,8 @@ type container struct {
 	env           map[string]string
 }
 
-// containersIn returns the program's containers in a generated file.
-func containersIn(t *testing.T, text string) (all []container) {
+// parseContainers returns the program's containers in a generated file.
+func parseContainers(t *testing.T, text string) (all []container) {
 	t.Helper()
 	var file struct {
 		Services map[string]struct {
@@ -125,24 +125,24 @@ func TestDeployedSettingsAreValid(t *testing.T) {
 	for name, containers := range map[string]int{"holon": 8, "shop": 6, "shop-alone": 4, "holon-of-secrets": 8} {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
-			root := sourceOfHolon(t)
-			out, code := typeIn(t, root, nil, name, "new", "deploy")
+			root := minimalSourceTree(t)
+			out, code := execInDir(t, root, nil, name, "new", "deploy")
 			require.Zero(t, code, out)
 			require.Contains(t, out, "docker compose -f deploy/compose.yaml up")
-			out, code = typeIn(t, root, nil, name, "new", "deploy")
+			out, code = execInDir(t, root, nil, name, "new", "deploy")
 			require.Equal(t, 1, code)
 			require.Contains(t, out, "--force")
 
-			files := textsBelow(t, filepath.Join(root, "deploy"))
+			files := readTree(t, filepath.Join(root, "deploy"))
 			script := regexp.MustCompile(`(?s)    mkdir .*?\n\n`).FindString(files["README.md"])
 			script = strings.NewReplacer("go run ./cmd/holon", name, "    cat >", "echo pasted >").Replace(script)
-			out, code = typeIn(t, root, nil, "sh", "-ec", "umask 077\n"+script)
+			out, code = execInDir(t, root, nil, "sh", "-ec", "umask 077\n"+script)
 			require.Zero(t, code, out)
 
 			var all []container
 			for file, text := range files {
 				if strings.HasSuffix(file, ".yaml") {
-					all = append(all, containersIn(t, text)...)
+					all = append(all, parseContainers(t, text)...)
 				}
 			}
 			require.Len(t, all, containers)
@@ -160,7 +160,7 @@ func TestDeployedSettingsAreValid(t *testing.T) {
 					}
 					env = append(env, variable+"="+value)
 				}
-				out, code := typeIn(t, root, env, append([]string{name, "config", "validate"}, c.args[1:]...)...)
+				out, code := execInDir(t, root, env, append([]string{name, "config", "validate"}, c.args[1:]...)...)
 				require.Zero(t, code, "%v: %s", c, out)
 				require.Regexp(t, `^[^\n]* valid\n$`, out, "%v", c)
 			}
@@ -168,8 +168,8 @@ func TestDeployedSettingsAreValid(t *testing.T) {
 	}
 }
 
-// buildsAsItsDockerfileSays runs the commands of a program's Dockerfile that read its source, with neither a proxy nor a module cache.
-func buildsAsItsDockerfileSays(t *testing.T, root string, withNetwork func(command string)) {
+// requireDockerfileBuilds runs the commands of a program's Dockerfile that read its source, with neither a proxy nor a module cache.
+func requireDockerfileBuilds(t *testing.T, root string, withNetwork func(command string)) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, "deploy", "Dockerfile"))
 	require.NoError(t, err)
@@ -178,16 +178,16 @@ func buildsAsItsDockerfileSays(t *testing.T, root string, withNetwork func(comma
 	out := t.TempDir()
 	script := strings.ReplaceAll(runs[0][1]+"\n"+runs[1][1], " /out/", " "+out+"/")
 	env := []string{"GOFLAGS=", "GOPROXY=off", "GOMODCACHE=" + t.TempDir(), "VERSION=4.5.6"}
-	said, code := typeIn(t, root, env, "sh", "-ec", script)
+	output, code := execInDir(t, root, env, "sh", "-ec", script)
 	require.NotZero(t, code)
-	_, advice, _ := strings.Cut(said, "type: ")
+	_, advice, _ := strings.Cut(output, "type: ")
 	require.Equal(t, "go mod vendor -o deploy/vendor\n", advice)
 	withNetwork(advice)
-	said, code = typeIn(t, root, env, "sh", "-ec", script)
-	require.Zero(t, code, said)
-	said, _ = typeIn(t, root, nil, filepath.Join(out, "shop"), "version")
-	require.Contains(t, said, "shop 4.5.6 ")
-	files := textsBelow(t, filepath.Join(root, "deploy"))
+	output, code = execInDir(t, root, env, "sh", "-ec", script)
+	require.Zero(t, code, output)
+	output, _ = execInDir(t, root, nil, filepath.Join(out, "shop"), "version")
+	require.Contains(t, output, "shop 4.5.6 ")
+	files := readTree(t, filepath.Join(root, "deploy"))
 	for _, module := range []string{"note", "gift-card", "time-window"} {
 		require.Contains(t, files["kubernetes/split/deployment-"+module+".yaml"], "HOLON_DATABASE_FILE")
 	}

@@ -59,12 +59,12 @@ func scaleUnderLoad(t *testing.T, pl *platform, peak int) {
 		orders = 300
 	}
 	pl.scale(3)
-	visitor := &person{t: t, url: platformURL}
+	visitor := &apiClient{t: t, url: platformURL}
 	require.Eventually(t, func() bool { // HAProxy probes by itself
-		a, _ := visitor.try("GET", "/health?ready=true", "")
+		a, _ := visitor.send("GET", "/health?ready=true", "")
 		return a.code == 200
 	}, time.Minute, 50*time.Millisecond)
-	visitor.ask(401, "GET", "/registry/nodes", "")
+	visitor.expect(401, "GET", "/registry/nodes", "")
 	load := startLoad(t, burstLoad(), platformURL)
 	step := func(name string, change func()) {
 		began := time.Now()
@@ -90,19 +90,19 @@ func scaleUnderLoad(t *testing.T, pl *platform, peak int) {
 // requireOneCluster waits until each pod sees just the pods that run.
 func (pl *platform) requireOneCluster() {
 	pl.t.Helper()
-	pods := pl.where(func(*pod) bool { return true })
+	pods := pl.findPods(func(*pod) bool { return true })
 	for _, p := range pods {
-		require.Eventually(pl.t, func() bool { return p.members(pl.t) == len(pods) }, time.Minute, 100*time.Millisecond, "%s does not see %d nodes", p.host, len(pods))
+		require.Eventually(pl.t, func() bool { return p.countMembers(pl.t) == len(pods) }, time.Minute, 100*time.Millisecond, "%s does not see %d nodes", p.host, len(pods))
 	}
 }
 
 var membersMetric = regexp.MustCompile(`(?m)^holon_cluster_members(?:\{.*\})? (\d+)$`)
 
-// members counts the nodes that a pod sees.
-func (p *pod) members(t *testing.T) (n int) {
+// countMembers counts the nodes that a pod sees.
+func (p *pod) countMembers(t *testing.T) (n int) {
 	port, _, _ := strings.Cut(p.readyAt, "/")
-	metrics, _ := (&person{t: t, url: "http://" + p.ip + port}).try("GET", "/metrics", "") // what is missing is not counted
-	for _, found := range membersMetric.FindAllSubmatch(metrics.raw, -1) {
+	metrics, _ := (&apiClient{t: t, url: "http://" + p.ip + port}).send("GET", "/metrics", "") // what is missing is not counted
+	for _, found := range membersMetric.FindAllSubmatch(metrics.body, -1) {
 		more, _ := strconv.Atoi(string(found[1])) // digits
 		n += more
 	}
@@ -121,18 +121,18 @@ func TestReplicasShareSlowJobs(t *testing.T) {
 				pl := deployWithExport(t, layout)
 				service := startSlowService(t)
 				pl.scale(1)
-				ada := &person{t: t, url: platformURL}
+				ada := &apiClient{t: t, url: platformURL}
 				ada.register("ada@example.com")
 				workOff := func(replicas int) time.Duration {
 					service.hold()
 					for range jobs {
-						ada.ask(201, "POST", "/orders", oneBook)
+						ada.expect(201, "POST", "/orders", oneBookOrder)
 					}
 					pl.scale(replicas, deployment)
 					return service.release(replicas, jobs)
 				}
 				one, three := workOff(1), workOff(3)
-				t.Logf("%d jobs of %s: %s on one replica, %s on three, %.2f times as fast", jobs, slowJob, one, three, one.Seconds()/three.Seconds())
+				t.Logf("%d jobs of %s: %s on one replica, %s on three, %.2f times as fast", jobs, slowJobDuration, one, three, one.Seconds()/three.Seconds())
 				require.Greater(t, one.Seconds()/three.Seconds(), 2.7)
 			})
 		})
@@ -143,8 +143,8 @@ func deployWithExport(t *testing.T, layout string) *platform {
 	t.Helper()
 	image, err := exec.LookPath("shop-with-export")
 	require.NoError(t, err)
-	root := sourceOfHolon(t)
-	out, code := typeIn(t, root, nil, image, "new", "deploy")
+	root := minimalSourceTree(t)
+	out, code := execInDir(t, root, nil, image, "new", "deploy")
 	require.Zero(t, code, out)
 	pl := deploy(t, image, filepath.Join(root, "deploy", "kubernetes", layout))
 	for i := range pl.templates {
@@ -155,10 +155,10 @@ func deployWithExport(t *testing.T, layout string) *platform {
 
 const (
 	slowServiceAddr = platformIP + ":9000"
-	slowJob         = 500 * time.Millisecond
+	slowJobDuration = 500 * time.Millisecond
 )
 
-// slowService takes slowJob for each request, from when it is released.
+// slowService takes slowJobDuration for each request, from when it is released.
 type slowService struct {
 	t *testing.T
 
@@ -171,11 +171,11 @@ type slowService struct {
 func startSlowService(t *testing.T) *slowService {
 	t.Helper()
 	s := &slowService{t: t}
-	door, err := net.Listen("tcp", slowServiceAddr)
+	listener, err := net.Listen("tcp", slowServiceAddr)
 	require.NoError(t, err)
 	server := &http.Server{Handler: s}
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Serve(door) }) // until it is closed
+	serving.Go(func() { _ = server.Serve(listener) }) // until it is closed
 	t.Cleanup(func() { require.NoError(t, server.Close()); serving.Wait() })
 	return s
 }
@@ -190,7 +190,7 @@ func (s *slowService) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	s.mu.Unlock()
 	select {
 	case <-released:
-		<-time.After(slowJob)
+		<-time.After(slowJobDuration)
 	case <-r.Context().Done():
 	}
 	s.mu.Lock()

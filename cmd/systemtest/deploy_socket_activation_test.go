@@ -20,13 +20,13 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// socket is what a service manager does with one: it listens, and hands the socket to every process it starts.
-type socket struct {
+// activationSocket is what a service manager does with one: it listens, and hands the socket to every process it starts.
+type activationSocket struct {
 	file *os.File
 	URL  string
 }
 
-func openSocket(t *testing.T) *socket {
+func openSocket(t *testing.T) *activationSocket {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -34,15 +34,15 @@ func openSocket(t *testing.T) *socket {
 	require.NoError(t, err)
 	require.NoError(t, ln.Close())
 	t.Cleanup(func() { require.NoError(t, file.Close()) })
-	return &socket{file, "http://" + ln.Addr().String()}
+	return &activationSocket{file, "http://" + ln.Addr().String()}
 }
 
-// handOver gives the socket to a command under a name.
-func (s *socket) handOver(name string) func(*exec.Cmd) { return handOver(name, s.file) }
+// passAs gives the socket to a command under a name.
+func (s *activationSocket) passAs(name string) func(*exec.Cmd) { return passSockets(name, s.file) }
 
-// handOver gives sockets to a command under their names, with colons between. LISTEN_PID must be the process's own, which
+// passAs gives sockets to a command under their names, with colons between. LISTEN_PID must be the process's own, which
 // a shell finds out.
-func handOver(names string, files ...*os.File) func(*exec.Cmd) {
+func passSockets(names string, files ...*os.File) func(*exec.Cmd) {
 	return func(c *exec.Cmd) {
 		for name := range strings.SplitSeq(names, ":") {
 			nodetest.RemoveFlags(c, "--"+name+"-addr")
@@ -54,15 +54,15 @@ func handOver(names string, files ...*os.File) func(*exec.Cmd) {
 	}
 }
 
-// TestRestarts restarts a node 16 times while clients send 200 requests a second through a socket that stays open, half of
+// TestRestartsWithSocketActivation restarts a node 16 times while clients send 200 requests a second through a socket that stays open, half of
 // them orders without a key that nobody may repeat. Not one fails, and every order is there once.
-func TestRestarts(t *testing.T) {
+func TestRestartsWithSocketActivation(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t) // 200 requests a second are more than a node answers then
 	const restarts = 16
 	dir, s := t.TempDir(), openSocket(t)
 	begin := func() *process {
-		p := launchWith(t, dir, s.handOver("http"))
+		p := launchWith(t, dir, s.passAs("http"))
 		p.AwaitStarted()
 		return p
 	}
@@ -82,7 +82,7 @@ func TestRestarts(t *testing.T) {
 	t.Logf("the slowest of %d restarts took %s", restarts, slowest.Round(time.Millisecond))
 }
 
-func TestSocketsThatDoNotFit(t *testing.T) {
+func TestSocketsMustMatchPorts(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -93,10 +93,10 @@ func TestSocketsThatDoNotFit(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			s := openSocket(t)
-			p := launchWith(t, t.TempDir(), s.handOver(c.socket), "-m", c.modules)
+			p := launchWith(t, t.TempDir(), s.passAs(c.socket), "-m", c.modules)
 			if c.want == "" {
 				p.AwaitStarted()
-				(&person{t: t, url: s.URL}).ask(200, "GET", "/readyz", "")
+				(&apiClient{t: t, url: s.URL}).expect(200, "GET", "/readyz", "")
 				return
 			}
 			require.Equal(t, exit.Config, p.Wait())
@@ -126,8 +126,8 @@ func TestSeveralSockets(t *testing.T) {
 	dir, one, two := t.TempDir(), openSocket(t), openSocket(t)
 	path, api := unixSocket(t, dir, "api.sock")
 	_, admin := unixSocket(t, dir, "admin.sock")
-	configFile(t, dir, "gateway:\n  trusted_proxies: [unix]\n  rate_limits: [{name: few, requests: 2, per: 1h}]\n")
-	p := launchWith(t, dir, handOver("http:http:http:admin", one.file, api, two.file, admin), "--config", filepath.Join(dir, "holon.yaml"))
+	writeConfig(t, dir, "gateway:\n  trusted_proxies: [unix]\n  rate_limits: [{name: few, requests: 2, per: 1h}]\n")
+	p := launchWith(t, dir, passSockets("http:http:http:admin", one.file, api, two.file, admin), "--config", filepath.Join(dir, "holon.yaml"))
 	p.AwaitStarted()
 
 	proxy := &http.Client{Transport: &http.Transport{DialContext: func(ctx context.Context, _, _ string) (net.Conn, error) {
@@ -144,8 +144,8 @@ func TestSeveralSockets(t *testing.T) {
 		return resp.StatusCode
 	}
 	require.Equal(t, []int{200, 200, 429, 200}, []int{through("203.0.113.1"), through("203.0.113.1"), through("203.0.113.1"), through("203.0.113.2")})
-	(&person{t: t, url: one.URL}).ask(200, "GET", "/health", "")
-	(&person{t: t, url: two.URL}).ask(200, "GET", "/health", "")
+	(&apiClient{t: t, url: one.URL}).expect(200, "GET", "/health", "")
+	(&apiClient{t: t, url: two.URL}).expect(200, "GET", "/health", "")
 	for _, at := range []string{strings.TrimPrefix(one.URL, "http://"), strings.TrimPrefix(two.URL, "http://"), path} {
 		p.AwaitOutput(at) // it says where it is
 	}
@@ -155,11 +155,11 @@ func TestSeveralSockets(t *testing.T) {
 // TestServiceManager hears what the node says to whoever started it.
 func TestServiceManager(t *testing.T) {
 	t.Parallel()
-	m := startManager(t)
-	p := launchWith(t, t.TempDir(), m.hear)
-	require.Equal(t, "READY=1", m.next(t))
+	m := startServiceManager(t)
+	p := launchWith(t, t.TempDir(), m.attach)
+	require.Equal(t, "READY=1", m.nextMessage(t))
 	p.AwaitStarted()
 	p.Signal(syscall.SIGTERM)
-	require.Equal(t, "STOPPING=1", m.next(t))
+	require.Equal(t, "STOPPING=1", m.nextMessage(t))
 	require.Equal(t, exit.OK, p.Wait())
 }

@@ -24,22 +24,22 @@ import (
 
 // startChaos runs holon chaos on two nodes, in the folder dir, until the file done is there. Its command leaves a temporary file, and a child
 // that ignores SIGTERM. It returns the standard output, and the gateway as the command was told it.
-func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demonstration, *lockedBuffer, *person) {
+func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demoProcess, *lockedBuffer, *apiClient) {
 	t.Helper()
 	const command = `(trap '' TERM; exec sleep 600) & touch "$TMPDIR/left"; echo "at $CHAOS_URL with $$ $!"
 		echo "$CHAOS_SEED" > "$CHAOS_DIR/seed"; until [ -e done ]; do sleep 0.2; done`
 	tmp, stdout := t.TempDir(), &lockedBuffer{}
-	c := nodetest.Program{Path: "holon-as-listed", Env: append(env, "TMPDIR="+tmp)}.
+	c := nodetest.Program{Path: "holon-with-brokers", Env: append(env, "TMPDIR="+tmp)}.
 		Command(slices.Concat([]string{"chaos", "--apart", "order,user"}, flags, []string{"--", "sh", "-c", command})...)
 	c.Dir, c.Stdout = dir, stdout
-	d := &demonstration{process: spawn(t, c), tmp: tmp, pids: make(map[int]bool)}
-	said := d.AwaitMatch(`at (http://\S+) with (\d+) (\d+)\n`)
-	for _, word := range said[2:] {
+	d := &demoProcess{process: spawn(t, c), tmp: tmp, pids: make(map[int]bool)}
+	output := d.AwaitMatch(`at (http://\S+) with (\d+) (\d+)\n`)
+	for _, word := range output[2:] {
 		pid, err := strconv.Atoi(word)
 		require.NoError(t, err)
 		d.pids[pid] = true
 	}
-	return d, stdout, &person{t: t, url: said[1]}
+	return d, stdout, &apiClient{t: t, url: output[1]}
 }
 
 // TestChaos runs beside a configuration that names a database, a broker and a backup, and finds the route that a kill fails.
@@ -61,7 +61,7 @@ func TestChaos(t *testing.T) {
 	d, stdout, ada := startChaos(t, dir, env, "--seed", "7", "--faults", "kill,repeat", "--config", "holon.yaml", "--check", check, "--narrow=false", "-o", "json")
 	for _, code := range []int{201, 503} {
 		require.Eventually(t, func() bool {
-			a, err := ada.try("POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`, "Idempotency-Key", "once")
+			a, err := ada.send("POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`, "Idempotency-Key", "once")
 			return err == nil && a.code == code
 		}, time.Minute, 300*time.Millisecond, "no %d in:\n%s", code, d)
 	}
@@ -76,7 +76,7 @@ func TestChaos(t *testing.T) {
 			return f.Route == "POST /users" && f.Status == 503 && f.Call == "user.register"
 		})
 	}), "%s", stdout)
-	require.True(t, strings.HasPrefix(report.RepeatCommand, "holon-as-listed chaos --seed 7 --apart order,user --faults kill,repeat --config holon.yaml --check "), report.RepeatCommand)
+	require.True(t, strings.HasPrefix(report.RepeatCommand, "holon-with-brokers chaos --seed 7 --apart order,user --faults kill,repeat --config holon.yaml --check "), report.RepeatCommand)
 
 	require.Regexp(t, "do not get these settings: .*database", d.FinalOutput())
 	require.NoError(t, server.SetDeadline(time.Now().Add(50*time.Millisecond)))
@@ -85,8 +85,8 @@ func TestChaos(t *testing.T) {
 	left, err := os.ReadDir(backups)
 	require.NoError(t, err)
 	require.Empty(t, left)
-	d.noNodes()
-	d.nothingLeft()
+	d.awaitNodesGone()
+	d.requireCleanedUp()
 }
 
 func TestChaosWithARequestOnlyDuringTheCheck(t *testing.T) {
@@ -96,7 +96,7 @@ func TestChaosWithARequestOnlyDuringTheCheck(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "done"), nil, 0o600))
 	d, _, ada := startChaos(t, dir, nil, "--faults", "none", "--check", "echo check has begun; until [ -e asked ]; do sleep 0.05; done")
 	d.AwaitOutput("check has begun")
-	_, err := ada.try("GET", "/users/1", "")
+	_, err := ada.send("GET", "/users/1", "")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "asked"), nil, 0o600))
 	require.Equal(t, exit.Unavailable, d.Wait(), "%s", d)
@@ -112,7 +112,7 @@ func TestChaosInterruptedDuringAFreeze(t *testing.T) {
 	folders, err := filepath.Glob(filepath.Join(d.tmp, "holon-chaos-*"))
 	require.NoError(t, err)
 	require.Len(t, folders, 1)
-	nodes, err := admin.LocalNodeClients(tested, folders[0])
+	nodes, err := admin.LocalNodeClients(testedProgram, folders[0])
 	require.NoError(t, err)
 	require.Len(t, nodes, 2)
 	d.AwaitOutput("freeze:order")
@@ -125,9 +125,9 @@ func TestChaosInterruptedDuringAFreeze(t *testing.T) {
 	d.Signal(os.Interrupt)
 	require.Equal(t, exit.Interrupted, d.Wait(), "%s", d)
 	require.Empty(t, stdout.String())
-	d.noNodes() // the command's child is an orphan, which the system reaps in its own time
+	d.awaitNodesGone() // the command's child is an orphan, which the system reaps in its own time
 	d.pids[nodes[0].PID], d.pids[nodes[1].PID] = true, true
-	d.nothingLeft()
+	d.requireCleanedUp()
 }
 
 // TestChaosFindsNothing runs the demo's customers under four seeds. A minute is long enough for every kind of fault.

@@ -19,32 +19,32 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// onTerminal is a demo at a terminal of its own.
-func onTerminal(t *testing.T) *demonstration {
+// startDemoOnTerminal is a demo at a terminal of its own.
+func startDemoOnTerminal(t *testing.T) *demoProcess {
 	t.Helper()
 	// Under nohup the demo would inherit that SIGHUP is ignored, unless this process has a handler. signal.Ignored cannot tell: it is
 	// false once a node has run in this process.
 	hangUps := make(chan os.Signal, 1)
 	signal.Notify(hangUps, syscall.SIGHUP)
 	defer signal.Stop(hangUps)
-	person, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
+	master, err := os.OpenFile("/dev/ptmx", os.O_RDWR|syscall.O_NOCTTY, 0)
 	require.NoError(t, err)
-	require.NoError(t, unix.IoctlSetPointerInt(int(person.Fd()), unix.TIOCSPTLCK, 0))
-	n, err := unix.IoctlGetInt(int(person.Fd()), unix.TIOCGPTN)
+	require.NoError(t, unix.IoctlSetPointerInt(int(master.Fd()), unix.TIOCSPTLCK, 0))
+	n, err := unix.IoctlGetInt(int(master.Fd()), unix.TIOCGPTN)
 	require.NoError(t, err)
 	terminal, err := os.OpenFile("/dev/pts/"+strconv.Itoa(n), os.O_RDWR|syscall.O_NOCTTY, 0)
 	require.NoError(t, err)
 	var seen sync.WaitGroup
 	t.Cleanup(func() {
-		_ = person.Close() // the test may have closed it
+		_ = master.Close() // the test may have closed it
 		seen.Wait()
 	})
-	d := newDemonstration(t, func(c *exec.Cmd) (*process, io.WriteCloser) {
+	d := startDemo(t, func(c *exec.Cmd) (*process, io.WriteCloser) {
 		c.Stdin, c.Stdout, c.Stderr = terminal, terminal, terminal
 		c.SysProcAttr = &syscall.SysProcAttr{Setsid: true, Setctty: true}
 		p := spawn(t, c)
-		seen.Go(func() { _, _ = io.Copy(p.OutputWriter(), person) }) // it ends with the terminal
-		return p, person
+		seen.Go(func() { _, _ = io.Copy(p.OutputWriter(), master) }) // it ends with the terminal
+		return p, master
 	})
 	require.NoError(t, terminal.Close())
 	return d
@@ -55,7 +55,7 @@ func TestDemoOnATerminal(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	d := onTerminal(t)
+	d := startDemoOnTerminal(t)
 	require.Len(t, d.nodes(), 3)
 	d.press("k")
 	d.AwaitOutput("node order has ended (signal: killed)")
@@ -64,15 +64,15 @@ func TestDemoOnATerminal(t *testing.T) {
 	d.press("\x03") // Ctrl-C
 	require.Equal(t, exit.OK, d.Wait(), "%s", d)
 	d.AwaitOutput("none lost, none doubled")
-	d.nothingLeft()
+	d.requireCleanedUp()
 }
 
 // TestDemoWhoseTerminalEnds closes the window.
 func TestDemoWhoseTerminalEnds(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	d := onTerminal(t)
+	d := startDemoOnTerminal(t)
 	require.Len(t, d.nodes(), 3)
 	require.NoError(t, d.keys.Close())
-	d.nothingLeft()
+	d.requireCleanedUp()
 }

@@ -18,7 +18,7 @@ func TestDemo(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	d := piped(t)
+	d := startPipedDemo(t)
 	first := d.nodes()
 	require.Len(t, first, 3)
 	d.Signal(syscall.SIGPIPE) // as from a write to a killed node: the demo goes on
@@ -29,7 +29,7 @@ func TestDemo(t *testing.T) {
 	require.NotEqual(t, first["order"], d.nodes()["order"])
 
 	page := d.console()
-	page.ask(200, "POST", "/drain", `{"node":"user"}`, "Sec-Fetch-Site", "same-origin")
+	page.expect(200, "POST", "/drain", `{"node":"user"}`, "Sec-Fetch-Site", "same-origin")
 	d.AwaitOutput("node user has ended (exit status 0)")
 	d.AwaitOutput("node user is back") // by itself
 
@@ -37,7 +37,7 @@ func TestDemo(t *testing.T) {
 	d.Signal(os.Interrupt)
 	require.Equal(t, exit.OK, d.Wait(), "%s", d)
 	d.AwaitOutput("; 0 failed", "none lost, none doubled")
-	d.nothingLeft()
+	d.requireCleanedUp()
 }
 
 // TestDemoThatIsKilled holds that neither its nodes, of which one is frozen, nor its files outlive it.
@@ -45,11 +45,11 @@ func TestDemoThatIsKilled(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	d := piped(t)
+	d := startPipedDemo(t)
 	require.Len(t, d.nodes(), 3)
 	require.NoError(t, syscall.Kill(d.nodes()["order"], syscall.SIGSTOP))
 	d.Kill()
-	d.noNodes()
+	d.awaitNodesGone()
 	require.Eventually(t, func() bool {
 		left, err := os.ReadDir(d.tmp)
 		return err == nil && len(left) == 0
@@ -60,7 +60,7 @@ func TestDemoThatIsKilled(t *testing.T) {
 func TestDemoThatSplits(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	d := piped(t, "--split")
+	d := startPipedDemo(t, "--split")
 	require.Len(t, d.nodes(), 1)
 	d.press("s")
 	d.AwaitOutput("three processes serve now")
@@ -78,5 +78,5 @@ func TestDemoThatSplits(t *testing.T) {
 	d.Signal(os.Interrupt)
 	require.Equal(t, exit.OK, d.Wait(), "%s", d)
 	require.Regexp(t, `; 0 failed\n.*none lost, none doubled\nthe longest wait for an answer was [\d.]+m?s`, d.FinalOutput())
-	d.nothingLeft()
+	d.requireCleanedUp()
 }

@@ -36,10 +36,10 @@ func startNodeFleet(t *testing.T, o nodefleet.Options, from nodefleet.Sources, a
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	var err error
-	o.Program, o.Env = tested, append(nodetest.CleanEnv(), o.Env...)
-	o.Placement, err = tested.GroupModules(apart)
+	o.Program, o.Env = testedProgram, append(nodetest.CleanEnv(), o.Env...)
+	o.Placement, err = testedProgram.GroupModules(apart)
 	require.NoError(t, err)
-	o.Settings, err = nodefleet.LoadSettings(tested, from)
+	o.Settings, err = nodefleet.LoadSettings(testedProgram, from)
 	require.NoError(t, err)
 	f, err = nodefleet.New(o)
 	require.NoError(t, err)
@@ -49,7 +49,7 @@ func startNodeFleet(t *testing.T, o nodefleet.Options, from nodefleet.Sources, a
 	return f, end
 }
 
-func pidOf(t *testing.T, n *nodefleet.Node) int {
+func nodePID(t *testing.T, n *nodefleet.Node) int {
 	t.Helper()
 	target, ready := n.AdminClient()
 	require.True(t, ready, "node %s", n.Name)
@@ -74,11 +74,11 @@ func TestFleetFaults(t *testing.T) {
 		require.Eventually(t, holds, time.Minute, 50*time.Millisecond, what)
 	}
 	// signIn makes one call from the gateway to user, which refuses it. It returns how long that took.
-	client := &person{t: t, url: f.URL()}
+	client := &apiClient{t: t, url: f.URL()}
 	signIn := func() time.Duration {
 		began := time.Now()
 		email := strconv.FormatInt(began.UnixNano(), 10) + "@example.com" // one account has only three guesses
-		client.ask(401, "POST", "/sessions", `{"email":"`+email+`","password":"not the password"}`)
+		client.expect(401, "POST", "/sessions", `{"email":"`+email+`","password":"not the password"}`)
 		return time.Since(began)
 	}
 	signIn()
@@ -101,12 +101,12 @@ func TestFleetFaults(t *testing.T) {
 	signIn()
 	require.Empty(t, f.Crashes())
 
-	require.NoError(t, syscall.Kill(pidOf(t, other), syscall.SIGKILL))
+	require.NoError(t, syscall.Kill(nodePID(t, other), syscall.SIGKILL))
 	require.Equal(t, "signal: killed", other.Process().Wait().String())
 	require.Len(t, f.Crashes(), 1)
 	require.Equal(t, other.Name, f.Crashes()[0].Node)
 
-	pid := pidOf(t, edge)
+	pid := nodePID(t, edge)
 	require.NoError(t, edge.Process().Freeze())
 	require.NoError(t, end())
 	require.False(t, admin.ProcessExists(pid))
@@ -133,7 +133,7 @@ func TestFleetOnADatabase(t *testing.T) {
 	require.Equal(t, "shop_user", schemas())
 }
 
-func TestApart(t *testing.T) {
+func TestGroupModules(t *testing.T) {
 	t.Parallel()
 	for flags, want := range map[string]string{
 		"":                    "[[gateway registry] [order] [user]]",
@@ -143,7 +143,7 @@ func TestApart(t *testing.T) {
 		"gateway":             "not the gateway",
 		"order,":              `unknown module ""`,
 	} {
-		require.Contains(t, fmt.Sprint(tested.GroupModules(strings.Fields(flags))), want, flags)
+		require.Contains(t, fmt.Sprint(testedProgram.GroupModules(strings.Fields(flags))), want, flags)
 	}
 }
 
@@ -156,7 +156,7 @@ func settingsFile(t *testing.T, text string) string {
 
 func TestFleetSettings(t *testing.T) {
 	t.Parallel()
-	p := program.Program{Name: "holon", Modules: four(), Brokers: brokers()}
+	p := program.Program{Name: "holon", Modules: standardModules(), Brokers: brokers()}
 	const production = `
 backup: {to: /nowhere, every: &often 2s}
 "database": postgres://shop@db.invalid/shop
@@ -238,10 +238,10 @@ func echoLink(t testing.TB, seen io.Writer) (c net.Conn, links *nodefleet.Links,
 	}
 }
 
-// arrivals gets the time of a write, unless it is full.
-type arrivals chan time.Time
+// writeTimes gets the time of a write, unless it is full.
+type writeTimes chan time.Time
 
-func (a arrivals) Write(b []byte) (int, error) {
+func (a writeTimes) Write(b []byte) (int, error) {
 	select {
 	case a <- time.Now():
 	default:
@@ -251,7 +251,7 @@ func (a arrivals) Write(b []byte) (int, error) {
 
 func TestFleetLinks(t *testing.T) {
 	t.Parallel()
-	arrived := make(arrivals, 1)
+	arrived := make(writeTimes, 1)
 	c, links, set := echoLink(t, arrived)
 	sent, got := make([]byte, 256<<10), make([]byte, 256<<10)
 	_, _ = rand.Read(sent)

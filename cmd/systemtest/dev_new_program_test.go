@@ -16,9 +16,9 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestProgramOfItsOwn writes a program outside of the checkout, which has holon from a git repository, adds modules of both kinds,
+// TestNewProgram writes a program outside of the checkout, which has holon from a git repository, adds modules of both kinds,
 // and runs its tests and then the program.
-func TestProgramOfItsOwn(t *testing.T) {
+func TestNewProgram(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	home := t.TempDir()
@@ -36,7 +36,7 @@ func TestProgramOfItsOwn(t *testing.T) {
 		return string(out)
 	}
 	cache := strings.TrimSpace(in(home, "go", "env", "GOMODCACHE"))
-	t.Cleanup(func() { forgetSource(t, cache, host) })
+	t.Cleanup(func() { cleanModuleCache(t, cache, host) })
 
 	copySource(t, filepath.Join("..", ".."), source)
 	in(source, "git", "init", "-q", "-b", "main")
@@ -51,16 +51,16 @@ func TestProgramOfItsOwn(t *testing.T) {
 	in(shop, binary, "new", "module", "gift-card")
 	in(shop, binary, "new", "module", "time_window", "--plain")
 	for _, migrations := range []string{"modules/gift-card/internal/store/migrations", "modules/time_window/migrations"} {
-		addServerFolder(t, filepath.Join(shop, migrations))
+		addPostgresMigrations(t, filepath.Join(shop, migrations))
 	}
 	in(shop, "go", "test", "-vet=off", "./...") // vet would analyse all dependencies; make lint vets the patterns
 	in(shop, "go", "build", "-ldflags", "-s -w", "-o", "shop", ".")
 
 	node := startBinary(t, filepath.Join(shop, "shop"), t.TempDir())
-	client := &person{t: t, url: node.URL}
+	client := &apiClient{t: t, url: node.URL}
 	for _, path := range []string{"/notes/", "/gift-cards", "/time_windows/"} {
-		client.ask(201, "POST", path, `{"name":"first"}`)
-		require.Contains(t, string(client.ask(200, "GET", path, "").raw), `"name":"first"`)
+		client.expect(201, "POST", path, `{"name":"first"}`)
+		require.Contains(t, string(client.expect(200, "GET", path, "").body), `"name":"first"`)
 	}
 	node.Stop()
 
@@ -68,17 +68,17 @@ func TestProgramOfItsOwn(t *testing.T) {
 	in(shop, "./shop", "db", "init", database)
 	client.url = startBinary(t, filepath.Join(shop, "shop"), t.TempDir(), "--database", database).URL
 	for _, path := range []string{"/notes/", "/gift-cards", "/time_windows/"} {
-		client.ask(201, "POST", path, `{"name":"first"}`)
-		client.ask(422, "POST", path, `{"name":"a\u0000b"}`)
+		client.expect(201, "POST", path, `{"name":"first"}`)
+		client.expect(422, "POST", path, `{"name":"a\u0000b"}`)
 	}
-	client.ask(401, "POST", "/sessions", `{"email":"a\u0000b@example.com","password":"correct horse"}`)
+	client.expect(401, "POST", "/sessions", `{"email":"a\u0000b@example.com","password":"correct horse"}`)
 
 	in(shop, "./shop", "new", "deploy")
-	buildsAsItsDockerfileSays(t, shop, func(command string) { in(shop, strings.Fields(command)...) })
+	requireDockerfileBuilds(t, shop, func(command string) { in(shop, strings.Fields(command)...) })
 }
 
-// addServerFolder adds a migration that only SQLite can run, and the folder postgres with all migrations for a server.
-func addServerFolder(t *testing.T, migrations string) {
+// addPostgresMigrations adds a migration that only SQLite can run, and the folder postgres with all migrations for a server.
+func addPostgresMigrations(t *testing.T, migrations string) {
 	t.Helper()
 	require.NoError(t, os.CopyFS(filepath.Join(migrations, "..", "postgres"), os.DirFS(migrations)))
 	require.NoError(t, os.Rename(filepath.Join(migrations, "..", "postgres"), filepath.Join(migrations, "postgres")))
@@ -120,8 +120,8 @@ func firstError(a, b error) error {
 	return b
 }
 
-// forgetSource takes out of Go's cache what the test has put there: the next source has the same version.
-func forgetSource(t *testing.T, cache, host string) {
+// cleanModuleCache takes out of Go's cache what the test has put there: the next source has the same version.
+func cleanModuleCache(t *testing.T, cache, host string) {
 	t.Helper()
 	infos, err := filepath.Glob(filepath.Join(cache, "cache", "vcs", "*.info"))
 	require.NoError(t, err)

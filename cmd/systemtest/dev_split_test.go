@@ -29,12 +29,12 @@ func TestDevSplit(t *testing.T) {
 	dev := spawn(t, c)
 	starts := func() int { return dev.CountSoFar("dev: ready") }
 	require.Eventually(t, func() bool { return starts() == 1 || dev.Exited() }, 10*time.Minute, 50*time.Millisecond, "%s", dev)
-	ada := &person{t: t, url: dev.AwaitMatch(`gateway +\| +API +(\S+)\s`)[1]}
+	ada := &apiClient{t: t, url: dev.AwaitMatch(`gateway +\| +API +(\S+)\s`)[1]}
 	ada.register("ada@example.com")
 
 	require.NoError(t, os.WriteFile(config, []byte("user: {token_ttl: 2h}"), 0o600))
 	for tick, after := time.Tick(20*time.Millisecond), 0; after < 10; <-tick {
-		ada.ask(201, "POST", "/orders", oneBook)
+		ada.expect(201, "POST", "/orders", oneBookOrder)
 		dev.RequireNoOutput("keeps serving")
 		after += starts() - 1
 	}

@@ -28,8 +28,8 @@ func TestCertificatesPage(t *testing.T) {
 	for _, block := range commandBlock.FindAllStringSubmatch(string(raw), -1) {
 		script += block[2]
 	}
-	for _, typed := range regexp.MustCompile("`(holon cluster [^`]*--data-dir ca)`").FindAllStringSubmatch(string(raw), -1) {
-		script += typed[1] + "\n"
+	for _, command := range regexp.MustCompile("`(holon cluster [^`]*--data-dir ca)`").FindAllStringSubmatch(string(raw), -1) {
+		script += command[1] + "\n"
 	}
 	require.Greater(t, strings.Count(script, "holon cluster"), 7)
 	onMachine(t, func(m *machine) {

@@ -32,8 +32,8 @@ import (
 	"holon/transport/web"
 )
 
-// TestOutletsAndInletsOfTheManual loads each example, in a program that has the topic and the kind that they name.
-func TestOutletsAndInletsOfTheManual(t *testing.T) {
+// TestBrokerExamplesLoad loads each example, in a program that has the topic and the kind that they name.
+func TestBrokerExamplesLoad(t *testing.T) {
 	t.Parallel()
 	topics := []contract.AnyTopic{contract.Topic[struct{}]{Name: "payment.settled", Schema: 1}}
 	payment := modules.Module{
@@ -49,7 +49,7 @@ func TestOutletsAndInletsOfTheManual(t *testing.T) {
 			return nil, errors.ErrUnsupported
 		},
 	}
-	p := program.Program{Modules: append(four(), payment), Brokers: append(brokers(), nats.Kind())}
+	p := program.Program{Modules: append(standardModules(), payment), Brokers: append(brokers(), nats.Kind())}
 	pages, err := filepath.Glob("../../docs/brokers/*.md")
 	require.NoError(t, err)
 	require.NotEmpty(t, pages)
@@ -74,7 +74,7 @@ func TestEveryBuiltInKindHasItsHint(t *testing.T) {
 	for i, kind := range brokers() {
 		others := slices.Delete(brokers(), i, i+1)
 		sources := configs.Sources{File: "none", Env: []string{"HOLON_OUTLETS_A_" + strings.ToUpper(kind.Name) + "_URL=x"}}
-		_, err := settings.LoadFrom(program.Program{Modules: four(), Brokers: others}, sources)
+		_, err := settings.LoadFrom(program.Program{Modules: standardModules(), Brokers: others}, sources)
 		require.ErrorContains(t, err, "holon/modules/broker/"+kind.Name)
 	}
 }
@@ -90,7 +90,7 @@ func TestDatabasePage(t *testing.T) {
 	require.NoError(t, err)
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "database.md"))
 	require.NoError(t, err)
-	blocks := blocksOf(t, databaseBlock, string(page))
+	blocks := parseConsoleBlocks(t, databaseBlock, string(page))
 	require.Len(t, blocks, 2)
 	dir := t.TempDir()
 	here := func(line string) string {
@@ -98,11 +98,11 @@ func TestDatabasePage(t *testing.T) {
 		return strings.ReplaceAll(line, "127.0.0.1:5432", server.Host)
 	}
 
-	sh := openShell(t, checkout(t))
+	sh := openShell(t, fakeCheckout(t))
 	for _, c := range blocks[0].commands {
 		// The account of the test's server is the one that the page makes.
 		want := strings.ReplaceAll(c.output, "made role holon\n", "")
-		require.Equal(t, steady(want), steady(sh.run(here(c.line))), "%s", c.line)
+		require.Equal(t, maskOutput(want), maskOutput(sh.run(here(c.line))), "%s", c.line)
 	}
 	var gossip, addr string
 	for i, c := range blocks[1].commands {
@@ -120,10 +120,10 @@ func TestDatabasePage(t *testing.T) {
 			gossip, addr = node.GossipAddr(), strings.TrimPrefix(node.URL, "http://")
 		}
 	}
-	for _, c := range readmeJourney(t)[0].commands {
-		require.Equal(t, steady(c.output), steady(sh.run(strings.ReplaceAll(strings.TrimSpace(c.line), "127.0.0.1:8080", addr))), "%s", c.line)
+	for _, c := range tutorialBlocks(t)[0].commands {
+		require.Equal(t, maskOutput(c.output), maskOutput(sh.run(strings.ReplaceAll(strings.TrimSpace(c.line), "127.0.0.1:8080", addr))), "%s", c.line)
 	}
-	sh.end()
+	sh.close()
 }
 
 var paymentsBlock = regexp.MustCompile("(?s)<!-- payments -->\n```console\n(.*?)```")
@@ -137,7 +137,7 @@ func TestPaymentsPage(t *testing.T) {
 	raw, err := os.ReadFile(filepath.Join(source, "docs", "payments.md"))
 	require.NoError(t, err)
 	page := string(raw)
-	blocks := blocksOf(t, paymentsBlock, page)
+	blocks := parseConsoleBlocks(t, paymentsBlock, page)
 	require.Len(t, blocks, 5)
 	_, code, found := strings.Cut(page, "```go\n")
 	require.True(t, found)
@@ -157,8 +157,8 @@ func TestPaymentsPage(t *testing.T) {
 	}
 	sh := openShell(t, in, "GOFLAGS=-mod=mod "+os.Getenv("GOFLAGS"))
 	for _, c := range blocks[0].commands { // Go and holon tell what they do
-		said := sh.run(here(c.line) + " && echo it is done")
-		require.Contains(t, said, "it is done", "%s", c.line)
+		output := sh.run(here(c.line) + " && echo it is done")
+		require.Contains(t, output, "it is done", "%s", c.line)
 	}
 
 	t.Parallel()
@@ -171,8 +171,8 @@ func TestPaymentsPage(t *testing.T) {
 			data, "--http-addr", addr)
 	}
 	node := shop(blocks[1].commands[1].line)
-	for _, c := range slices.Concat(readmeJourney(t)[0].commands[:2], blocks[2].commands) {
-		require.Equal(t, steady(c.output), steady(sh.run(here(c.line))), "%s", c.line)
+	for _, c := range slices.Concat(tutorialBlocks(t)[0].commands[:2], blocks[2].commands) {
+		require.Equal(t, maskOutput(c.output), maskOutput(sh.run(here(c.line))), "%s", c.line)
 	}
 	knows := func(what string) {
 		t.Helper()
@@ -184,15 +184,15 @@ func TestPaymentsPage(t *testing.T) {
 	node = shop(blocks[3].commands[1].line)
 	knows(`"captured":true`)
 	for _, c := range blocks[4].commands {
-		require.Equal(t, steady(c.output), steady(sh.run(here(c.line))), "%s", c.line)
+		require.Equal(t, maskOutput(c.output), maskOutput(sh.run(here(c.line))), "%s", c.line)
 	}
-	sh.end()
+	sh.close()
 	node.Stop()
 }
 
-// TestLimitsOfTheReadme holds that the table in docs/limits.md is what a node with default settings says of itself, and that
+// TestLimitsPage holds that the table in docs/limits.md is what a node with default settings says of itself, and that
 // every metric it names is there.
-func TestLimitsOfTheReadme(t *testing.T) {
+func TestLimitsPage(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -201,7 +201,7 @@ func TestLimitsOfTheReadme(t *testing.T) {
 	_, table, found := strings.Cut(string(raw), "<!-- limits -->\n")
 	require.True(t, found)
 	table, _, _ = strings.Cut(table, "\n\n")
-	s, err := settings.LoadFrom(tested, configs.Sources{File: "none"})
+	s, err := settings.LoadFrom(testedProgram, configs.Sources{File: "none"})
 	require.NoError(t, err)
 	rows := []string{"| limit | default | beyond it | counted by |", "|---|---|---|---|"}
 	limits := node.ListLimits(web.DefaultLimits(), s)
@@ -220,8 +220,8 @@ func TestLimitsOfTheReadme(t *testing.T) {
 	require.Equal(t, strings.Join(rows, "\n"), table, "copy the rows into docs/limits.md")
 
 	node := start(t, t.TempDir())
-	(&person{t: t, url: node.URL}).register("ada@example.com")
-	metrics := string((&person{t: t, url: "http://" + node.Admin}).ask(200, "GET", "/metrics", "").raw)
+	(&apiClient{t: t, url: node.URL}).register("ada@example.com")
+	metrics := string((&apiClient{t: t, url: "http://" + node.Admin}).expect(200, "GET", "/metrics", "").body)
 	for _, l := range limits {
 		name, label, _ := strings.Cut(l.Metric, "{")
 		require.Contains(t, metrics, "\n"+name+"{", l.Name)

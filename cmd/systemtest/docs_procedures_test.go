@@ -19,8 +19,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// manual begins a test that follows a procedure of the manual.
-func manual(t *testing.T) {
+// beginProcedureTest begins a test that follows a procedure of the manual.
+func beginProcedureTest(t *testing.T) {
 	t.Helper()
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -29,74 +29,74 @@ func manual(t *testing.T) {
 
 // TestMoveAsWritten loses nothing, also when the old node is started with its old flags at any point after the backup.
 func TestMoveAsWritten(t *testing.T) {
-	manual(t)
+	beginProcedureTest(t)
 	o := newOperator(t)
-	o.means("NEW", filepath.Join(o.home, "new"))
-	const old = "--name old -m user,order" + joined
-	o.run("--name gateway -m gateway,registry")
-	o.run(old)
-	o.open()
-	require.Contains(t, o.enter(exit.InUse, "holon backup --move --to /backups/early"), "holon drain old --exit")
+	o.substitute("NEW", filepath.Join(o.home, "new"))
+	const old = "--name old -m user,order" + joinFlags
+	o.startNode("--name gateway -m gateway,registry")
+	o.startNode(old)
+	o.startOrders()
+	require.Contains(t, o.runCommand(exit.InUse, "holon backup --move --to /backups/early"), "holon drain old --exit")
 
-	for _, line := range procedure(t, "cluster.md", "Move it by a backup")[0] {
-		out := o.follow([]string{line})
+	for _, line := range documentedCommands(t, "cluster.md", "Move it by a backup")[0] {
+		out := o.runCommands([]string{line})
 		switch {
 		case strings.HasPrefix(line, "holon backup"):
-			refused := o.enter(exit.Corrupt, "holon run "+old)
+			refused := o.runCommand(exit.Corrupt, "holon run "+old)
 			require.Contains(t, refused, "the data of module order was moved away")
 			require.Contains(t, refused, "the same command with -m user\n")
 		case strings.HasPrefix(line, "holon restore"):
 			require.Contains(t, out, "The backup is of a stopped node")
 		}
 	}
-	o.enter(exit.Corrupt, "holon run --name late -m order"+joined)
-	o.check()
+	o.runCommand(exit.Corrupt, "holon run --name late -m order"+joinFlags)
+	o.stopAndVerify()
 	require.NoFileExists(t, filepath.Join(o.dir, "order.db"))
 }
 
 // TestMoveUndone puts the files back that a backup for a move has set aside.
 func TestMoveUndone(t *testing.T) {
-	manual(t)
+	beginProcedureTest(t)
 	o := newOperator(t)
-	o.run("--name shop")
-	o.open()
-	o.serve()
+	o.startNode("--name shop")
+	o.startOrders()
+	o.awaitTraffic()
 	o.nodes["shop"].Kill()
-	o.enter(exit.OK, "holon backup --move --to /backups/all")
-	require.Contains(t, o.enter(exit.Corrupt, "holon run --name shop"), "the same command with -m gateway,registry\n")
-	o.enter(exit.OK, "mv holon-data/replaced-*/*.db* holon-data")
-	o.run("--name shop")
-	o.check()
+	o.runCommand(exit.OK, "holon backup --move --to /backups/all")
+	require.Contains(t, o.runCommand(exit.Corrupt, "holon run --name shop"), "the same command with -m gateway,registry\n")
+	o.runCommand(exit.OK, "mv holon-data/replaced-*/*.db* holon-data")
+	o.startNode("--name shop")
+	o.stopAndVerify()
 }
 
 // TestBackUpStoppedAsWritten restores the backup of a killed node on a new disk: it has every answer.
 func TestBackUpStoppedAsWritten(t *testing.T) {
-	manual(t)
+	beginProcedureTest(t)
 	o := newOperator(t)
-	o.run("--name shop")
-	o.open()
-	o.serve()
+	o.startNode("--name shop")
+	o.startOrders()
+	o.awaitTraffic()
 	o.nodes["shop"].Kill()
-	require.Contains(t, o.enter(exit.Failed, "holon backup --to /backups/monday"), "holon backup --stopped --to ")
-	o.follow(procedure(t, "backups.md", "Back up a stopped node")[0])
+	require.Contains(t, o.runCommand(exit.Failed, "holon backup --to /backups/monday"), "holon backup --stopped --to ")
+	o.runCommands(documentedCommands(t, "backups.md", "Back up a stopped node")[0])
 
 	require.NoError(t, os.Remove(filepath.Join(o.dir, "user.db")))
-	require.Contains(t, o.enter(exit.Corrupt, "holon run --name shop"), "backups/monday --replace", "the node knows its last backup")
-	require.Contains(t, o.enter(exit.OK, "holon backup --stopped --to /backups/half"), "not in the backup: user")
+	require.Contains(t, o.runCommand(exit.Corrupt, "holon run --name shop"), "backups/monday --replace", "the node knows its last backup")
+	require.Contains(t, o.runCommand(exit.OK, "holon backup --stopped --to /backups/half"), "not in the backup: user")
 	require.NoError(t, os.RemoveAll(o.dir))
-	o.follow(procedure(t, "backups.md", "Restore")[0])
-	o.run("--name shop")
-	o.check()
+	o.runCommands(documentedCommands(t, "backups.md", "Restore")[0])
+	o.startNode("--name shop")
+	o.stopAndVerify()
 
 	o.nodes["shop"].Stop()
-	o.enter(exit.OK, "holon backup --stopped --to /backups/tuesday")
-	o.run("--name shop")
-	require.Regexp(t, `backup .* ago, in .*backups/tuesday`, o.enter(exit.OK, "holon describe"))
+	o.runCommand(exit.OK, "holon backup --stopped --to /backups/tuesday")
+	o.startNode("--name shop")
+	require.Regexp(t, `backup .* ago, in .*backups/tuesday`, o.runCommand(exit.OK, "holon describe"))
 }
 
 // TestRestoreAsWritten loses what came between the backup and the stop, and nothing else.
 func TestRestoreAsWritten(t *testing.T) {
-	manual(t)
+	beginProcedureTest(t)
 	for _, c := range []struct {
 		name, heading, only string
 		says                string
@@ -108,58 +108,58 @@ func TestRestoreAsWritten(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			t.Parallel()
 			o := newOperator(t)
-			o.means("--only order", "--only "+c.only)
-			o.run("--name shop")
-			o.open()
-			backup := o.timed(procedure(t, "backups.md", "Back up")[0])
-			stop := during(o.nodes["shop"].Stop)
+			o.substitute("--only order", "--only "+c.only)
+			o.startNode("--name shop")
+			o.startOrders()
+			backup := o.runTimed(documentedCommands(t, "backups.md", "Back up")[0])
+			stop := timed(o.nodes["shop"].Stop)
 			if c.only != "user" {
-				o.loss = loss{backup, stop}
+				o.loss = restoreLoss{backup, stop}
 			}
-			require.Contains(t, o.follow(procedure(t, "backups.md", c.heading)[0]), c.says)
-			o.run("--name shop")
-			o.check()
+			require.Contains(t, o.runCommands(documentedCommands(t, "backups.md", c.heading)[0]), c.says)
+			o.startNode("--name shop")
+			o.stopAndVerify()
 		})
 	}
 }
 
 // TestRestoreBesideOtherNodes restores order while user's node goes on, and has user's file open.
 func TestRestoreBesideOtherNodes(t *testing.T) {
-	manual(t)
+	beginProcedureTest(t)
 	o := newOperator(t)
-	o.means("holon backup", "holon backup --node order")
-	o.run("--name front -m gateway,registry,user")
-	o.run("--name order -m order" + joined)
-	o.open()
-	o.loss = loss{o.timed(procedure(t, "backups.md", "Back up")[0]), during(o.nodes["order"].Stop)}
-	require.Regexp(t, `user.orders has handled \d+ events of order`, o.follow(procedure(t, "backups.md", "Restore one module")[0]))
-	o.run("--name order -m order" + joined)
-	o.check()
+	o.substitute("holon backup", "holon backup --node order")
+	o.startNode("--name front -m gateway,registry,user")
+	o.startNode("--name order -m order" + joinFlags)
+	o.startOrders()
+	o.loss = restoreLoss{o.runTimed(documentedCommands(t, "backups.md", "Back up")[0]), timed(o.nodes["order"].Stop)}
+	require.Regexp(t, `user.orders has handled \d+ events of order`, o.runCommands(documentedCommands(t, "backups.md", "Restore one module")[0]))
+	o.startNode("--name order -m order" + joinFlags)
+	o.stopAndVerify()
 }
 
 func TestCompactAsWritten(t *testing.T) {
-	manual(t)
+	beginProcedureTest(t)
 	o := newOperator(t)
-	o.run("--name shop")
-	o.open()
-	o.serve()
+	o.startNode("--name shop")
+	o.startOrders()
+	o.awaitTraffic()
 	o.nodes["shop"].Stop()
-	o.follow(procedure(t, "operations.md", "Data")[0])
-	o.run("--name shop")
-	o.check()
+	o.runCommands(documentedCommands(t, "operations.md", "Data")[0])
+	o.startNode("--name shop")
+	o.stopAndVerify()
 }
 
 // TestDrainAsWritten drains the only node of a module with a file, and starts it again.
 func TestDrainAsWritten(t *testing.T) {
-	manual(t)
+	beginProcedureTest(t)
 	o := newOperator(t)
-	o.means("NODE", "a")
-	o.run("--name gateway -m gateway,registry")
-	o.run("--name a -m user,order" + joined)
-	o.open()
-	o.follow(procedure(t, "cluster.md", "Drain a node")[0])
-	o.run("--name a -m user,order" + joined)
-	o.check()
+	o.substitute("NODE", "a")
+	o.startNode("--name gateway -m gateway,registry")
+	o.startNode("--name a -m user,order" + joinFlags)
+	o.startOrders()
+	o.runCommands(documentedCommands(t, "cluster.md", "Drain a node")[0])
+	o.startNode("--name a -m user,order" + joinFlags)
+	o.stopAndVerify()
 }
 
 // TestMovePageOnOneMachine follows docs/move.md there and back while customers order.
@@ -167,39 +167,39 @@ func TestMovePageOnOneMachine(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := newOperator(t)
-	o.run("--name a")
-	o.open()
-	out := o.follow(procedure(t, "move.md", "On one machine")[0])
+	o.startNode("--name a")
+	o.startOrders()
+	out := o.runCommands(documentedCommands(t, "move.md", "On one machine")[0])
 	require.Regexp(t, `gateway → order +calls +[\d.]+/s +crosses the network`, out)
 	require.Regexp(t, `(?s)order runs on node b.*back: holon move order --to a.*order runs on node a`, out)
 
-	require.Contains(t, o.enter(exit.OK, "holon move order --to a"), "order runs on node a already")
-	require.Contains(t, o.enter(exit.Usage, "holon move ordre --to b"), "did you mean order?")
-	require.Contains(t, o.enter(exit.Failed, "holon move order --to c"), "holon run --name c -m none --join 127.0.0.1:")
-	require.Regexp(t, `^b\n:4\n`, o.enter(exit.OK, "holon __complete move order --to ''"))
-	o.check()
+	require.Contains(t, o.runCommand(exit.OK, "holon move order --to a"), "order runs on node a already")
+	require.Contains(t, o.runCommand(exit.Usage, "holon move ordre --to b"), "did you mean order?")
+	require.Contains(t, o.runCommand(exit.Failed, "holon move order --to c"), "holon run --name c -m none --join 127.0.0.1:")
+	require.Regexp(t, `^b\n:4\n`, o.runCommand(exit.OK, "holon __complete move order --to ''"))
+	o.stopAndVerify()
 }
 
 // TestMovePageToAnotherMachine gives the target a data dir of its own, loses that, and goes back to the copy that the source has kept.
 func TestMovePageToAnotherMachine(t *testing.T) {
-	manual(t)
+	beginProcedureTest(t)
 	o := newOperator(t)
-	o.run("--name a")
-	o.open()
-	commands := procedure(t, "move.md", "To another machine")[0]
-	token := regexp.MustCompile(`hln1\.\S+`).FindString(o.follow(commands[:1]))
-	o.means("--listen auto --join 10.0.0.5 --token TOKEN", "--data-dir "+filepath.Join(o.home, "b")+joined+" --token "+token)
+	o.startNode("--name a")
+	o.startOrders()
+	commands := documentedCommands(t, "move.md", "To another machine")[0]
+	token := regexp.MustCompile(`hln1\.\S+`).FindString(o.runCommands(commands[:1]))
+	o.substitute("--listen auto --join 10.0.0.5 --token TOKEN", "--data-dir "+filepath.Join(o.home, "b")+joinFlags+" --token "+token)
 	var out string
-	o.loss.backup = during(func() { out = o.follow(commands[1:]) })
+	o.loss.backup = timed(func() { out = o.runCommands(commands[1:]) })
 	require.Regexp(t, `order runs on node b: .* moved in .*, and calls waited .* at most\n  node a keeps the old copy in .*moved/order`, out)
-	require.Contains(t, o.enter(exit.OK, "holon describe"), "order was moved to node b")
+	require.Contains(t, o.runCommand(exit.OK, "holon describe"), "order was moved to node b")
 
-	force := procedure(t, "move.md", "A machine is gone for good")[0]
-	o.enter(exit.Failed, force[0])
-	o.serve() // these orders must be lost
-	o.loss.stop = during(func() { o.nodes["b"].Stop() })
-	require.Contains(t, o.enter(exit.OK, force[0]), "order runs on node a now")
-	o.check()
+	force := documentedCommands(t, "move.md", "A machine is gone for good")[0]
+	o.runCommand(exit.Failed, force[0])
+	o.awaitTraffic() // these orders must be lost
+	o.loss.stop = timed(func() { o.nodes["b"].Stop() })
+	require.Contains(t, o.runCommand(exit.OK, force[0]), "order runs on node a now")
+	o.stopAndVerify()
 }
 
 // TestSplitPage follows docs/split.md from the meter over chaos, with the page's two scripts, to the move.
@@ -207,30 +207,30 @@ func TestSplitPage(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	needs(t, "curl", "jq")
+	requireTools(t, "curl", "jq")
 	o := newOperator(t)
 	if !testenv.Proving() {
-		o.means("--for 2m", "--for 2s --faults restart")
+		o.substitute("--for 2m", "--for 2s --faults restart")
 	}
 	// The customers come later, so that they do not order all through the run of chaos.
-	blocks := procedure(t, "split.md", "2. Make it fail")
+	blocks := documentedCommands(t, "split.md", "2. Make it fail")
 	for i, name := range []string{"load.sh", "check.sh"} {
 		require.NoError(t, os.WriteFile(filepath.Join(o.home, name), []byte(strings.Join(blocks[i+1], "\n")+"\n"), 0o700))
 	}
-	require.Regexp(t, `(?s)[1-9]\d* orders confirmed.*restart:order.*no findings`, o.enter(exit.OK, blocks[0][0]))
+	require.Regexp(t, `(?s)[1-9]\d* orders confirmed.*restart:order.*no findings`, o.runCommand(exit.OK, blocks[0][0]))
 
-	o.run("--name a")
-	o.open()
-	require.Regexp(t, `(?m)^POST /orders .* order\b`, o.follow(procedure(t, "split.md", "1. Measure the calls")[0]))
-	require.Contains(t, o.follow(procedure(t, "split.md", "3. Move the module")[0]), "order runs on node b")
-	o.check()
+	o.startNode("--name a")
+	o.startOrders()
+	require.Regexp(t, `(?m)^POST /orders .* order\b`, o.runCommands(documentedCommands(t, "split.md", "1. Measure the calls")[0]))
+	require.Contains(t, o.runCommands(documentedCommands(t, "split.md", "3. Move the module")[0]), "order runs on node b")
+	o.stopAndVerify()
 }
 
 // serviceUser runs what must not run as root.
 const serviceUser = 65534
 
-// sharedFolder is a temporary folder that other users may enter, unlike the test's own.
-func sharedFolder(t *testing.T) string {
+// worldReadableDir is a temporary folder that other users may enter, unlike the test's own.
+func worldReadableDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "holon-manual")
 	require.NoError(t, err)
@@ -241,50 +241,50 @@ func sharedFolder(t *testing.T) string {
 
 // TestSystemdAsWritten has root type the commands, for a node that runs as the user of the service. The test stands in for systemctl.
 func TestSystemdAsWritten(t *testing.T) {
-	manual(t)
+	beginProcedureTest(t)
 	if os.Getuid() != 0 {
 		t.Skip("only root can run a program as another user")
 	}
-	o := newOperatorIn(t, sharedFolder(t))
-	o.means("/var/lib/holon-backups", o.dir+"-backups", "/var/lib/holon", o.dir)
-	o.enter(exit.OK, "install "+binary+" /usr/local/bin/holon")
-	o.enter(exit.OK, "install -d -m 700 -o 65534 -g 65534 /var/lib/holon /var/lib/holon-backups")
+	o := newOperatorIn(t, worldReadableDir(t))
+	o.substitute("/var/lib/holon-backups", o.dir+"-backups", "/var/lib/holon", o.dir)
+	o.runCommand(exit.OK, "install "+binary+" /usr/local/bin/holon")
+	o.runCommand(exit.OK, "install -d -m 700 -o 65534 -g 65534 /var/lib/holon /var/lib/holon-backups")
 	o.prepare = func(c *exec.Cmd) {
 		c.Dir, c.SysProcAttr = "/", &syscall.SysProcAttr{Credential: &syscall.Credential{Uid: serviceUser, Gid: serviceUser}}
 	}
-	var lost loss
+	var lost restoreLoss
 	follow := func(commands []string) {
 		for _, line := range commands {
-			o.serve()
+			o.awaitTraffic()
 			verb, systemctl := strings.CutPrefix(line, "sudo systemctl ")
 			verb, _, _ = strings.Cut(verb, " ")
 			if !systemctl {
-				if when := during(func() { o.enter(exit.OK, line) }); strings.Contains(line, "holon backup") {
+				if when := timed(func() { o.runCommand(exit.OK, line) }); strings.Contains(line, "holon backup") {
 					lost.backup = when
 				}
 				continue
 			}
 			require.Contains(t, []string{"enable", "start", "restart", "stop", "reset-failed"}, verb)
 			if verb == "stop" || verb == "restart" {
-				lost.stop = during(o.nodes["shop"].Stop)
+				lost.stop = timed(o.nodes["shop"].Stop)
 			}
 			if slices.Contains([]string{"enable", "start", "restart"}, verb) {
-				o.run("--name shop")
+				o.startNode("--name shop")
 			}
 			if o.load == nil {
-				o.open()
+				o.startOrders()
 			}
 		}
 	}
-	follow(procedure(t, "operations.md", "systemd")[0])
-	follow(procedure(t, "backups.md", "Restore under systemd")[0])
+	follow(documentedCommands(t, "operations.md", "systemd")[0])
+	follow(documentedCommands(t, "backups.md", "Restore under systemd")[0])
 	o.loss = lost
 
-	o.serve()
+	o.awaitTraffic()
 	o.nodes["shop"].Kill()
-	o.enter(exit.OK, "holon restore --from /var/lib/holon-backups/first --only order --dry-run")
-	o.enter(exit.OK, "holon backup --stopped --to /var/lib/holon-backups/stopped")
-	o.enter(exit.OK, "holon backup --move --to /var/lib/holon-backups/moved")
+	o.runCommand(exit.OK, "holon restore --from /var/lib/holon-backups/first --only order --dry-run")
+	o.runCommand(exit.OK, "holon backup --stopped --to /var/lib/holon-backups/stopped")
+	o.runCommand(exit.OK, "holon backup --move --to /var/lib/holon-backups/moved")
 	for _, folder := range []string{o.dir, o.dir + "-backups"} {
 		require.NoError(t, filepath.Walk(folder, func(path string, info fs.FileInfo, err error) error {
 			require.NoError(t, err)
@@ -292,7 +292,7 @@ func TestSystemdAsWritten(t *testing.T) {
 			return nil
 		}))
 	}
-	o.enter(exit.OK, "holon restore --from /var/lib/holon-backups/moved")
-	o.run("--name shop")
-	o.check()
+	o.runCommand(exit.OK, "holon restore --from /var/lib/holon-backups/moved")
+	o.startNode("--name shop")
+	o.stopAndVerify()
 }

@@ -15,15 +15,15 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-var journeyBlock = regexp.MustCompile("(?s)<!-- journey -->\n```console\n(.*?)```")
+var tutorialBlock = regexp.MustCompile("(?s)<!-- journey -->\n```console\n(.*?)```")
 
-func readmeJourney(t *testing.T) []console {
+func tutorialBlocks(t *testing.T) []consoleBlock {
 	t.Helper()
 	readme, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
 	require.NoError(t, err)
 	tutorial, err := os.ReadFile(filepath.Join("..", "..", "docs", "tutorial.md"))
 	require.NoError(t, err)
-	return blocksOf(t, journeyBlock, string(readme)+string(tutorial))
+	return parseConsoleBlocks(t, tutorialBlock, string(readme)+string(tutorial))
 }
 
 // TestReadme types the commands of the README and of the tutorial and compares what they print.
@@ -37,39 +37,39 @@ func TestReadme(t *testing.T) {
 			t.Skipf("the README's commands need %s", tool)
 		}
 	}
-	blocks := readmeJourney(t)
+	blocks := tutorialBlocks(t)
 	dir := t.TempDir()
 	addr := nodetest.ReserveAddr(t)
 	node := start(t, dir, "--name", "laptop", "--http-addr", addr)
-	require.Contains(t, steady(strings.ReplaceAll(node.AwaitOutput("node ready"), dir, "./holon-data")), steady(readmeBanner(t)))
+	require.Contains(t, maskOutput(strings.ReplaceAll(node.AwaitOutput("node ready"), dir, "./holon-data")), maskOutput(readmeBanner(t)))
 
-	sh := openShell(t, checkout(t), "HOLON_DATA_DIR="+dir)
+	sh := openShell(t, fakeCheckout(t), "HOLON_DATA_DIR="+dir)
 	killed, split := false, false
 	for _, block := range blocks {
 		switch first := block.commands[0].line; {
 		case strings.HasPrefix(first, "kill -9 "):
 			killed = true
-			require.Empty(t, steady(sh.run(strings.ReplaceAll(strings.TrimSpace(first), "holon-data", dir))))
+			require.Empty(t, maskOutput(sh.run(strings.ReplaceAll(strings.TrimSpace(first), "holon-data", dir))))
 			node.Wait()
 			node = start(t, dir, "--name", "laptop", "--http-addr", addr)
 			continue
 		case strings.HasPrefix(first, "./bin/holon run "):
 			split = true
 			node.Stop()
-			splitAsShown(t, dir, addr, block.commands)
+			startTutorialNodes(t, dir, addr, block.commands)
 			continue
 		}
 		for _, c := range block.commands {
 			got := sh.run(strings.ReplaceAll(strings.TrimSpace(c.line), "127.0.0.1:8080", addr))
-			require.Equal(t, steady(c.output), steady(got), "%s", c.line)
+			require.Equal(t, maskOutput(c.output), maskOutput(got), "%s", c.line)
 		}
 	}
-	sh.end()
+	sh.close()
 	require.True(t, killed && split, "the tutorial kills the node and splits it")
 }
 
-// splitAsShown runs the tutorial's nodes on free ports, the first with the public one.
-func splitAsShown(t *testing.T, dir, addr string, commands []shownCommand) {
+// startTutorialNodes runs the tutorial's nodes on free ports, the first with the public one.
+func startTutorialNodes(t *testing.T, dir, addr string, commands []documentedCommand) {
 	t.Helper()
 	var gossip string
 	for i, c := range commands {

@@ -24,19 +24,19 @@ import (
 func TestParkedEvents(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	o := openOffice(t)
+	o := startClerkNode(t)
 	o.clerk.refuses.Store(true)
-	o.order(3)
-	o.parked(3)
-	o.settled() // the other subscribers have theirs
+	o.placeOrders(3)
+	o.awaitParked(3)
+	o.awaitDelivered() // the other subscribers have theirs
 
-	list := o.verb(0, "events", "ls")
+	list := o.runCommand(0, "events", "ls")
 	require.Contains(t, list, "backlog of node n1\n  FROM   SUBSCRIBER       OPEN  OLDEST  PARKED\n")
 	require.Contains(t, list, "  order  clerk.books      0     -       3\n")
 	require.Contains(t, list, "conflict: the books are closed until somebody opens them, w…\n", "on one line, and short")
-	require.NotContains(t, o.verb(0, "events", "ls", "--topic", "user.created"), "backlog", "a filter asks for less")
+	require.NotContains(t, o.runCommand(0, "events", "ls", "--topic", "user.created"), "backlog", "a filter asks for less")
 
-	parked := o.verb(0, "events", "ls", "--subscriber", "clerk.books", "--state", "parked")
+	parked := o.runCommand(0, "events", "ls", "--subscriber", "clerk.books", "--state", "parked")
 	lines := strings.Split(strings.TrimSpace(parked), "\n")
 	require.Len(t, lines, 4)
 	require.Equal(t, []string{"TIME", "EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "REFUSED", "NEXT", "REASON"}, strings.Fields(lines[0]))
@@ -44,7 +44,7 @@ func TestParkedEvents(t *testing.T) {
 	require.Equal(t, []string{"order.created", "clerk.books", "parked", "2", "-"}, []string{fields[2], fields[4], fields[5], fields[6], fields[7]})
 	first := fields[1]
 
-	shown := o.verb(0, "events", "show", first)
+	shown := o.runCommand(0, "events", "show", first)
 	require.Contains(t, shown, "event     "+first+"\ntopic     order.created  (schema 1)\nkey       "+fields[3]+"  (version 1)\n")
 	require.Regexp(t, `clerk\.books +parked +2 +- +- +conflict: the books are closed until`, shown)
 	require.Regexp(t, `user\.orders +delivered +0 +- +-\n`, shown)
@@ -52,47 +52,47 @@ func TestParkedEvents(t *testing.T) {
 	require.Contains(t, shown, "\n  \"currency\": \"EUR\",\n", "the payload, for the token lies here")
 
 	o.clerk.refuses.Store(false)
-	require.Equal(t, "1 delivery is due at once\n", o.verb(0, "events", "retry", first))
-	o.settled()
-	require.EqualValues(t, 1, o.clerk.heard.Load())
-	require.NotContains(t, o.verb(0, "events", "ls", "--state", "parked"), first)
-	require.Equal(t, "nothing to retry: no matching delivery is retrying or parked\n", o.verb(0, "events", "retry", "--id", first))
+	require.Equal(t, "1 delivery is due at once\n", o.runCommand(0, "events", "retry", first))
+	o.awaitDelivered()
+	require.EqualValues(t, 1, o.clerk.handled.Load())
+	require.NotContains(t, o.runCommand(0, "events", "ls", "--state", "parked"), first)
+	require.Equal(t, "nothing to retry: no matching delivery is retrying or parked\n", o.runCommand(0, "events", "retry", "--id", first))
 
-	require.Equal(t, "2 deliveries are dropped\n", o.verb(0, "events", "drop", "--subscriber", "clerk.books", "--state", "parked"))
-	require.Equal(t, "no such events in the logs of node n1\n", o.verb(0, "events", "ls", "--state", "parked"))
-	require.JSONEq(t, `{"count":0}`, o.verb(0, "events", "retry", "--all", "-o", "json"))
-	o.settled()
-	require.EqualValues(t, 1, o.clerk.heard.Load(), "what was dropped is not delivered")
+	require.Equal(t, "2 deliveries are dropped\n", o.runCommand(0, "events", "drop", "--subscriber", "clerk.books", "--state", "parked"))
+	require.Equal(t, "no such events in the logs of node n1\n", o.runCommand(0, "events", "ls", "--state", "parked"))
+	require.JSONEq(t, `{"count":0}`, o.runCommand(0, "events", "retry", "--all", "-o", "json"))
+	o.awaitDelivered()
+	require.EqualValues(t, 1, o.clerk.handled.Load(), "what was dropped is not delivered")
 }
 
 // TestReplayedEvents holds that a replay reaches a subscriber that allows it, once, and changes nothing that was right.
 func TestReplayedEvents(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	o := openOffice(t)
-	id := o.order(3)
-	o.settled()
-	require.EqualValues(t, 3, o.clerk.heard.Load())
-	before := o.ask(200, "GET", "/users/"+id, "").raw
+	o := startClerkNode(t)
+	id := o.placeOrders(3)
+	o.awaitDelivered()
+	require.EqualValues(t, 3, o.clerk.handled.Load())
+	before := o.expect(200, "GET", "/users/"+id, "").body
 	require.Contains(t, string(before), `"order_count":3`)
 
-	out := o.verb(0, "events", "replay", "--subscriber", "user.orders", "--all")
+	out := o.runCommand(0, "events", "replay", "--subscriber", "user.orders", "--all")
 	require.Regexp(t, `^3 events go to user\.orders again, as replay [0-9a-f-]{36}\n$`, out)
-	o.settled()
-	require.Equal(t, string(before), string(o.ask(200, "GET", "/users/"+id, "").raw))
+	o.awaitDelivered()
+	require.Equal(t, string(before), string(o.expect(200, "GET", "/users/"+id, "").body))
 
 	var r admin.EventChangeReply
-	require.NoError(t, json.Unmarshal([]byte(o.verb(0, "events", "replay", "--subscriber", "clerk.books", "--since", "1h", "-o", "json")), &r))
+	require.NoError(t, json.Unmarshal([]byte(o.runCommand(0, "events", "replay", "--subscriber", "clerk.books", "--since", "1h", "-o", "json")), &r))
 	require.Equal(t, 3, r.Count)
 	require.Len(t, r.Replay, 36)
-	o.settled()
-	require.EqualValues(t, 6, o.clerk.heard.Load(), "the clerk books what he is told")
+	o.awaitDelivered()
+	require.EqualValues(t, 6, o.clerk.handled.Load(), "the clerk books what he is told")
 	require.Equal(t, "nothing to replay: the log has no matching event for clerk.books\n",
-		o.verb(0, "events", "replay", "--subscriber", "clerk.books", "--until", "1h"))
+		o.runCommand(0, "events", "replay", "--subscriber", "clerk.books", "--until", "1h"))
 
-	require.Contains(t, o.verb(1, "events", "replay", "--subscriber", "clerk.mails", "--all"),
+	require.Contains(t, o.runCommand(1, "events", "replay", "--subscriber", "clerk.mails", "--all"),
 		"holon: node n1: subscriber clerk.mails forbids replays: its effects would happen again")
-	require.Contains(t, o.verb(1, "events", "replay", "--subscriber", "user.order", "--all"),
+	require.Contains(t, o.runCommand(1, "events", "replay", "--subscriber", "user.order", "--all"),
 		`unknown subscriber "user.order"; the subscribers are clerk.books, clerk.mails, order.customers, user.orders`)
 }
 
@@ -100,13 +100,13 @@ func TestReplayedEvents(t *testing.T) {
 func TestEventPages(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	o := openOffice(t)
-	o.order(3)
-	o.settled()
+	o := startClerkNode(t)
+	o.placeOrders(3)
+	o.awaitDelivered()
 	var seen []string
 	for path := "/events?limit=2"; ; {
 		var page admin.EventPage
-		o.get(200, "", path, &page)
+		o.adminGet(200, "", path, &page)
 		for _, i := range page.Items {
 			seen = append(seen, i.Topic+" "+i.Subscriber)
 		}
@@ -117,34 +117,34 @@ func TestEventPages(t *testing.T) {
 	require.Len(t, seen, 3*3+1, "three of each order, one of the account: %v", seen)
 	require.Equal(t, "user.created order.customers", seen[9])
 
-	out := o.verb(0, "events", "ls", "--limit", "1", "--topic", "order.created")
+	out := o.runCommand(0, "events", "ls", "--limit", "1", "--topic", "order.created")
 	_, next, found := strings.Cut(out, "there are more\n  → holon ")
 	require.True(t, found, out)
 	require.NotContains(t, next, "'")
-	older := typed(t, 0, o.dir, strings.Fields(next)...)
+	older := runCLI(t, 0, o.dir, strings.Fields(next)...)
 	require.NotContains(t, older, strings.Fields(out)[10], "the next page begins with an older event")
-	require.NotContains(t, o.verb(0, "events", "ls", "--limit", "1", "--topic", "user.created"), "more", "the last page says so by silence")
+	require.NotContains(t, o.runCommand(0, "events", "ls", "--limit", "1", "--topic", "user.created"), "more", "the last page says so by silence")
 }
 
 // TestEventToken holds that payloads and changes need the token and nothing else does.
 func TestEventToken(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	o := openOffice(t)
-	o.order(1)
-	o.settled()
+	o := startClerkNode(t)
+	o.placeOrders(1)
+	o.awaitDelivered()
 	var page admin.EventPage
-	o.get(200, "", "/events?topic=order.created", &page)
+	o.adminGet(200, "", "/events?topic=order.created", &page)
 	require.Len(t, page.Items, 3)
 	id := page.Items[0].ID
-	for token, sees := range map[string]bool{"": false, "wrong": false, o.key: true} {
+	for token, sees := range map[string]bool{"": false, "wrong": false, o.adminToken: true} {
 		var d admin.EventDetails
-		o.get(200, token, "/events/"+id, &d)
+		o.adminGet(200, token, "/events/"+id, &d)
 		require.Equal(t, sees, len(d.Data) > 0)
 		require.Equal(t, sees, d.DataWithheld == "")
 		require.NotEmpty(t, d.Deliveries)
 		var tail admin.EventTail
-		o.get(200, token, "/events/tail?last=1", &tail)
+		o.adminGet(200, token, "/events/tail?last=1", &tail)
 		require.Len(t, tail.Items, 1)
 		require.Equal(t, sees, len(tail.Items[0].Data) > 0)
 		require.Equal(t, sees, tail.DataWithheld == "")
@@ -152,25 +152,25 @@ func TestEventToken(t *testing.T) {
 		if !sees {
 			code = http.StatusUnauthorized
 		}
-		admin := &person{t: t, url: "http://" + o.admin, token: token}
+		admin := &apiClient{t: t, url: "http://" + o.admin, token: token}
 		for _, verb := range []string{"retry", "drop"} {
-			admin.ask(code, "POST", "/events/"+verb, `{"all":true}`)
+			admin.expect(code, "POST", "/events/"+verb, `{"all":true}`)
 		}
-		admin.ask(code, "POST", "/events/replay", `{"subscriber":"user.orders","all":true}`)
+		admin.expect(code, "POST", "/events/replay", `{"subscriber":"user.orders","all":true}`)
 	}
-	away := typed(t, 0, t.TempDir(), "events", "show", id, "--admin", o.admin)
+	away := runCLI(t, 0, t.TempDir(), "events", "show", id, "--admin", o.admin)
 	require.Contains(t, away, "no payload: payloads are shown only to users who can read the token in ")
-	require.Contains(t, typed(t, 1, t.TempDir(), "events", "drop", id, "--admin", o.admin), "commands that change something need the token")
+	require.Contains(t, runCLI(t, 1, t.TempDir(), "events", "drop", id, "--admin", o.admin), "commands that change something need the token")
 }
 
-// TestEventRefusals holds what the admin port says of requests that mean nothing, above all that a filter which is
+// TestInvalidEventRequests holds what the admin port says of requests that mean nothing, above all that a filter which is
 // misspelt is not taken for none.
-func TestEventRefusals(t *testing.T) {
+func TestInvalidEventRequests(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	o := openOffice(t)
-	admin := &person{t: t, url: "http://" + o.admin, token: o.key}
-	for path, says := range map[string]string{
+	o := startClerkNode(t)
+	admin := &apiClient{t: t, url: "http://" + o.admin, token: o.adminToken}
+	for path, wantText := range map[string]string{
 		"/events?sate=parked":                         `unknown parameter "sate": use before, id, key, limit, since, state, subscriber, topic, until`,
 		"/events?state=parked&state=waiting":          `"state" is given 2 times`,
 		"/events?state=stuck":                         "waiting, retrying, parked or delivered",
@@ -188,80 +188,80 @@ func TestEventRefusals(t *testing.T) {
 		"/events/tail?cursor=order=0&wait=-1s":        "wait must be",
 		"/events?" + url.Values{"a b": {""}}.Encode(): `unknown parameter "a b"`,
 	} {
-		require.Contains(t, admin.ask(422, "GET", path, "").field(t, "detail"), says, path)
+		require.Contains(t, admin.expect(422, "GET", path, "").field(t, "detail"), wantText, path)
 	}
-	require.Equal(t, "event_not_found", admin.ask(404, "GET", "/events/nonsense", "").field(t, "code"))
+	require.Equal(t, "event_not_found", admin.expect(404, "GET", "/events/nonsense", "").field(t, "code"))
 	for _, verb := range []string{"retry", "drop", "replay"} {
 		path := "/events/" + verb
 		for _, body := range []string{"", "{", "[]", `{"sate":"parked"}`, `{"before":"x"}`, `{"all":true} {}`, `{"all":1}`} {
-			require.Equal(t, "malformed", admin.ask(400, "POST", path, body).field(t, "code"), body)
+			require.Equal(t, "malformed", admin.expect(400, "POST", path, body).field(t, "code"), body)
 		}
-		admin.ask(422, "POST", path, `{"since":"x"}`)
-		admin.ask(422, "POST", path, "{}")
-		admin.ask(422, "POST", path, "null")
+		admin.expect(422, "POST", path, `{"since":"x"}`)
+		admin.expect(422, "POST", path, "{}")
+		admin.expect(422, "POST", path, "null")
 	}
 	const nobody = `{"id":"01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e"}`
-	require.Equal(t, "event_not_found", admin.ask(404, "POST", "/events/retry", nobody).field(t, "code"))
-	require.Equal(t, "event_not_found", admin.ask(404, "POST", "/events/drop", nobody).field(t, "code"))
-	require.Equal(t, "filter_missing", admin.ask(422, "POST", "/events/replay", `{"subscriber":"user.orders"}`).field(t, "code"))
-	require.Contains(t, admin.ask(422, "POST", "/events/replay", `{"subscriber":"user.orders","state":"parked"}`).field(t, "detail"), "no filter for the state")
+	require.Equal(t, "event_not_found", admin.expect(404, "POST", "/events/retry", nobody).field(t, "code"))
+	require.Equal(t, "event_not_found", admin.expect(404, "POST", "/events/drop", nobody).field(t, "code"))
+	require.Equal(t, "filter_missing", admin.expect(422, "POST", "/events/replay", `{"subscriber":"user.orders"}`).field(t, "code"))
+	require.Contains(t, admin.expect(422, "POST", "/events/replay", `{"subscriber":"user.orders","state":"parked"}`).field(t, "detail"), "no filter for the state")
 
-	require.Contains(t, o.verb(1, "events", "retry", "01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e"), "no log of this node has event")
+	require.Contains(t, o.runCommand(1, "events", "retry", "01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e"), "no log of this node has event")
 }
 
 // TestEventsDue has one event that is to come announced at once, and another never.
 func TestEventsDue(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	o := openOffice(t)
-	require.Equal(t, "node n1 has no events to publish later\n", o.verb(0, "events", "due"))
-	o.order(3)
-	o.settled()
+	o := startClerkNode(t)
+	require.Equal(t, "node n1 has no events to publish later\n", o.runCommand(0, "events", "due"))
+	o.placeOrders(3)
+	o.awaitDelivered()
 	var due []admin.Timer
-	require.NoError(t, json.Unmarshal([]byte(o.verb(0, "events", "due", "-o", "json")), &due))
+	require.NoError(t, json.Unmarshal([]byte(o.runCommand(0, "events", "due", "-o", "json")), &due))
 	require.Len(t, due, 3)
-	require.Regexp(t, `\n  later +3 events +next `+due[0].Due.Format(time.RFC3339)+`\n`, o.verb(0, "describe"))
+	require.Regexp(t, `\n  later +3 events +next `+due[0].Due.Format(time.RFC3339)+`\n`, o.runCommand(0, "describe"))
 	require.WithinDuration(t, time.Now().Add(time.Hour), due[0].Due, time.Minute)
-	require.Equal(t, "clerk.reminded of "+due[1].Key+" is published now\n", o.verb(0, "events", "due", "clerk.reminded", due[1].Key, "--now"))
-	require.Equal(t, "clerk.reminded of "+due[2].Key+" is cancelled\n", o.verb(0, "events", "due", "clerk.reminded", due[2].Key, "--cancel"))
+	require.Equal(t, "clerk.reminded of "+due[1].Key+" is published now\n", o.runCommand(0, "events", "due", "clerk.reminded", due[1].Key, "--now"))
+	require.Equal(t, "clerk.reminded of "+due[2].Key+" is cancelled\n", o.runCommand(0, "events", "due", "clerk.reminded", due[2].Key, "--cancel"))
 	require.Eventually(t, func() bool {
-		return strings.Contains(o.verb(0, "events", "ls", "--topic", "clerk.reminded"), due[1].Key)
+		return strings.Contains(o.runCommand(0, "events", "ls", "--topic", "clerk.reminded"), due[1].Key)
 	}, 10*time.Second, 5*time.Millisecond)
-	left := o.verb(0, "events", "due", "clerk.reminded")
+	left := o.runCommand(0, "events", "due", "clerk.reminded")
 	require.Regexp(t, `^DUE +IN +TOPIC +KEY\n\S+Z +(1h0m0s|59m\d+s) +clerk\.reminded +`+due[0].Key+`\n$`, left)
-	require.Contains(t, o.verb(1, "events", "due", "clerk.reminded", due[2].Key, "--now"), "no event of topic")
-	require.Contains(t, o.verb(64, "events", "due", "clerk.reminded", "--now"), "give its TOPIC and KEY")
+	require.Contains(t, o.runCommand(1, "events", "due", "clerk.reminded", due[2].Key, "--now"), "no event of topic")
+	require.Contains(t, o.runCommand(64, "events", "due", "clerk.reminded", "--now"), "give its TOPIC and KEY")
 }
 
 // TestSchedules starts scheduled work by hand, and sees what came of it.
 func TestSchedules(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	o := openOffice(t)
-	require.Regexp(t, `clerk\.accounts +30 2 \* \* \* +Europe/Berlin +\S+Z +- +-\n$`, o.verb(0, "schedules", "ls"))
+	o := startClerkNode(t)
+	require.Regexp(t, `clerk\.accounts +30 2 \* \* \* +Europe/Berlin +\S+Z +- +-\n$`, o.runCommand(0, "schedules", "ls"))
 	for refuses, outcome := range map[bool]string{true: "failed: the books are closed", false: "done in "} {
 		o.clerk.refuses.Store(refuses)
-		require.Contains(t, o.verb(0, "schedules", "run", "clerk.accounts"), "clerk.accounts has started")
-		require.Eventually(t, func() bool { return strings.Contains(o.verb(0, "schedules", "ls"), outcome) }, 10*time.Second, 5*time.Millisecond)
+		require.Contains(t, o.runCommand(0, "schedules", "run", "clerk.accounts"), "clerk.accounts has started")
+		require.Eventually(t, func() bool { return strings.Contains(o.runCommand(0, "schedules", "ls"), outcome) }, 10*time.Second, 5*time.Millisecond)
 	}
-	require.Regexp(t, `\n  schedule +clerk\.accounts +30 2 \* \* \* Europe/Berlin +next \S+Z, last \S+Z: `, o.verb(0, "describe"))
-	require.Regexp(t, `(?s)"schedules": \[\s+\{\s+"name": "clerk.accounts".*"next": ".*"ended": "`, o.verb(0, "describe", "-o", "json"))
-	require.Contains(t, o.verb(1, "schedules", "run", "clerk.nothing"), `no module of this node has a schedule "clerk.nothing"`)
+	require.Regexp(t, `\n  schedule +clerk\.accounts +30 2 \* \* \* Europe/Berlin +next \S+Z, last \S+Z: `, o.runCommand(0, "describe"))
+	require.Regexp(t, `(?s)"schedules": \[\s+\{\s+"name": "clerk.accounts".*"next": ".*"ended": "`, o.runCommand(0, "describe", "-o", "json"))
+	require.Contains(t, o.runCommand(1, "schedules", "run", "clerk.nothing"), `no module of this node has a schedule "clerk.nothing"`)
 }
 
-// TestFollowedEvents holds that tail prints the past, then each event as it comes, and ends when it is told to.
-func TestFollowedEvents(t *testing.T) {
+// TestEventsTail holds that tail prints the past, then each event as it comes, and ends when it is told to.
+func TestEventsTail(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	o := openOffice(t)
-	o.order(2)
+	o := startClerkNode(t)
+	o.placeOrders(2)
 	follow := func(args ...string) (out *lockedBuffer, stop func() int) {
 		out = &lockedBuffer{}
 		ctx, cancel := context.WithCancel(t.Context())
 		code := make(chan int, 1)
 		args = append(args, "--config", "none", "--data-dir", o.dir)
 		go func() {
-			code <- cli.Run(ctx, append([]string{"events", "tail"}, args...), program.Environment{Program: tested, Out: out, Err: out})
+			code <- cli.Run(ctx, append([]string{"events", "tail"}, args...), program.Environment{Program: testedProgram, Out: out, Err: out})
 		}()
 		return out, func() int { cancel(); return <-code }
 	}
@@ -279,7 +279,7 @@ func TestFollowedEvents(t *testing.T) {
 	lines(objects, 1)
 
 	key := strings.Fields(past[2])[3]
-	o.ask(http.StatusOK, "POST", "/orders/"+key+"/cancel", "")
+	o.expect(http.StatusOK, "POST", "/orders/"+key+"/cancel", "")
 	require.Regexp(t, `^\S+Z  [0-9a-f-]{36}  order\.cancelled   `+key+`  v2$`, lines(everything, 4)[3])
 	require.Equal(t, lines(everything, 4)[3], lines(confirmed, 1)[0])
 	var a struct {
@@ -307,9 +307,9 @@ func TestWaitingEvents(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	alone := start(t, dir, "-m", "user,gateway")
-	ada := &person{t: t, url: alone.URL}
+	ada := &apiClient{t: t, url: alone.URL}
 	id := ada.register("ada@example.com")
-	ada.ask(200, "PATCH", "/users/"+id, `{"name":"Ada"}`)
+	ada.expect(200, "PATCH", "/users/"+id, `{"name":"Ada"}`)
 	var s admin.NodeStatus
 	require.NoError(t, admin.Client{Name: "n1", AdminAddr: alone.Admin}.Get(t.Context(), "/status", &s))
 	require.Len(t, s.Events, 1)
@@ -318,7 +318,7 @@ func TestWaitingEvents(t *testing.T) {
 	require.Equal(t, admin.BacklogStatus{Module: "user", Subscriber: "order.customers", Open: 2}, s.Events[0])
 
 	var l admin.EventList
-	require.NoError(t, json.Unmarshal([]byte(holon(t, "events", "ls", "-o", "json", "--data-dir", dir)), &l))
+	require.NoError(t, json.Unmarshal([]byte(runHolon(t, "events", "ls", "-o", "json", "--data-dir", dir)), &l))
 	require.Len(t, l.Backlog, 1)
 	require.Len(t, l.Items, 2)
 	for _, i := range l.Items {
@@ -326,8 +326,8 @@ func TestWaitingEvents(t *testing.T) {
 		require.Equal(t, id, i.Key)
 	}
 	require.Empty(t, l.Next)
-	require.Equal(t, "nothing to retry: no matching delivery is retrying or parked\n", holon(t, "events", "retry", "--all", "--data-dir", dir))
-	require.Equal(t, "1 delivery is dropped\n", holon(t, "events", "drop", l.Items[0].ID, "--data-dir", dir))
+	require.Equal(t, "nothing to retry: no matching delivery is retrying or parked\n", runHolon(t, "events", "retry", "--all", "--data-dir", dir))
+	require.Equal(t, "1 delivery is dropped\n", runHolon(t, "events", "drop", l.Items[0].ID, "--data-dir", dir))
 	alone.Stop()
 
 	whole := start(t, dir)
@@ -341,5 +341,5 @@ func TestWaitingEvents(t *testing.T) {
 		}
 		return true
 	}, 10*time.Second, 10*time.Millisecond)
-	require.Contains(t, holon(t, "events", "ls", "--state", "delivered", "--topic", "user.created", "--data-dir", dir), l.Items[1].ID)
+	require.Contains(t, runHolon(t, "events", "ls", "--state", "delivered", "--topic", "user.created", "--data-dir", dir), l.Items[1].ID)
 }

@@ -22,8 +22,8 @@ import (
 	"holon/transport/web"
 )
 
-// withLive is the tested program with a module that streams the ids of new orders: /live/ from its own nodes, and /ticker from the gateways.
-func withLive() program.Program {
+// programWithStreams is the tested program with a module that streams the ids of new orders: /live/ from its own nodes, and /ticker from the gateways.
+func programWithStreams() program.Program {
 	id := func(o order.Order) (any, bool) { return o.ID, true }
 	m := modules.FromHTTP(modules.HTTP{
 		Name: "live", About: "streams of new orders", Version: "1.0.0", Prefix: "/live/", Access: web.Public, Streams: true,
@@ -48,8 +48,8 @@ func withLive() program.Program {
 			})
 		}}, feed.Watch(order.WasCreated)
 	}
-	p := tested
-	p.Modules = append(four(), m, ticker)
+	p := testedProgram
+	p.Modules = append(standardModules(), m, ticker)
 	at := slices.IndexFunc(p.Modules, func(m modules.Module) bool { return m.Name == "order" })
 	p.Modules[at] = p.Modules[at].Allow(order.Get, "live").Grant(order.Get, "ticker") // for describe to show
 	return p
@@ -65,10 +65,10 @@ func TestStreamsOfAllReplicasGetEveryEvent(t *testing.T) {
 	require.NoError(t, err)
 	nodes := startGroups(t, path, []string{"all", "all"}, "--database", newDatabase(t))
 	start(t, nodes[0].Dir, "--name", "old", "-m", "gateway", "--join", nodes[0].GossipAddr())
-	ada := &person{t: t, url: nodes[0].URL}
+	ada := &apiClient{t: t, url: nodes[0].URL}
 	ada.register("ada@example.com")
 	place := func(on *process) string {
-		return (&person{t: t, url: on.URL, token: ada.token}).ask(201, "POST", "/orders", oneBook).field(t, "id")
+		return (&apiClient{t: t, url: on.URL, token: ada.token}).expect(201, "POST", "/orders", oneBookOrder).field(t, "id")
 	}
 	require.Eventually(t, func() bool { // until the first node has seen the second one
 		place(nodes[0])
@@ -80,7 +80,7 @@ func TestStreamsOfAllReplicasGetEveryEvent(t *testing.T) {
 		t.Helper()
 		var streams []*bufio.Scanner
 		for _, node := range open {
-			streams = append(streams, openEvents(t, node.URL+"/live/"), openEvents(t, node.URL+"/ticker"))
+			streams = append(streams, openEventStream(t, node.URL+"/live/"), openEventStream(t, node.URL+"/ticker"))
 		}
 		var ids []string
 		for i := range n {
@@ -113,8 +113,8 @@ func TestStreamsOfAllReplicasGetEveryEvent(t *testing.T) {
 	nodes[0].Stop() // with open streams
 }
 
-// openEvents returns the lines of a stream of server-sent events that has begun.
-func openEvents(t *testing.T, url string) *bufio.Scanner {
+// openEventStream returns the lines of a stream of server-sent events that has begun.
+func openEventStream(t *testing.T, url string) *bufio.Scanner {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
 	t.Cleanup(cancel)

@@ -30,7 +30,7 @@ func TestPulledVersionIsExplainedAndRetried(t *testing.T) {
 	}))
 	t.Cleanup(bad.Close)
 	dir := t.TempDir()
-	file := configFile(t, dir, fmt.Sprintf(`guarded_modules: [order]
+	file := writeConfig(t, dir, fmt.Sprintf(`guarded_modules: [order]
 gateway:
   routes:
     - name: shop
@@ -56,23 +56,23 @@ gateway:
 		require.Zero(t, reaching(gateway, 50))
 	}
 
-	typed := func(code int, args ...string) string { // with --node, the other node is reached through this one
-		return typedWith(t, code, append(args, "--config", "none", "--data-dir", dir, "--node", "a")...)
+	command := func(code int, args ...string) string { // with --node, the other node is reached through this one
+		return runCLIArgs(t, code, append(args, "--config", "none", "--data-dir", dir, "--node", "a")...)
 	}
 	const why = `version 1\.1\.0 of route shop.* \d+ of .*\s.*holon canary retry shop 1\.1\.0`
 	for _, view := range [][]string{{"canary", "ls"}, {"routes", "ls"}, {"explain", "GET", "/shop/x"}, {"describe"}, {"describe", "--cluster"}, {"top", "--once"}} {
-		require.Regexp(t, why, typed(exit.OK, view...), view)
+		require.Regexp(t, why, command(exit.OK, view...), view)
 	}
-	require.Regexp(t, `shop +route +b +1\.1\.0 .* PULLED`, typed(exit.OK, "canary", "ls"))
-	require.Contains(t, typed(exit.OK, "explain", "GET", "/shop/x"), "its version is pulled")
+	require.Regexp(t, `shop +route +b +1\.1\.0 .* PULLED`, command(exit.OK, "canary", "ls"))
+	require.Contains(t, command(exit.OK, "explain", "GET", "/shop/x"), "its version is pulled")
 
-	require.Contains(t, typed(exit.Failed, "canary", "retry", "shops"), `no node guards a route or module named "shops"`)
-	require.Contains(t, typed(exit.Failed, "canary", "retry", "shop", "2.0.0"), "its versions: 1.0.0, 1.1.0")
+	require.Contains(t, command(exit.Failed, "canary", "retry", "shops"), `no node guards a route or module named "shops"`)
+	require.Contains(t, command(exit.Failed, "canary", "retry", "shop", "2.0.0"), "its versions: 1.0.0, 1.1.0")
 	fixed.Store(true)
 	require.Equal(t, "node a sends requests to version 1.1.0 of route shop again\nnode b sends requests to version 1.1.0 of route shop again\n",
-		typed(exit.OK, "canary", "retry", "shop", "v1.1"))
-	require.Contains(t, typed(exit.OK, "canary", "retry", "shop"), "nothing has changed")
-	require.NotContains(t, typed(exit.OK, "canary", "ls", "-o", "json"), "pulled")
+		command(exit.OK, "canary", "retry", "shop", "v1.1"))
+	require.Contains(t, command(exit.OK, "canary", "retry", "shop"), "nothing has changed")
+	require.NotContains(t, command(exit.OK, "canary", "ls", "-o", "json"), "pulled")
 	for name, gateway := range map[string]*process{"a": a, "b": b} {
 		require.Positive(t, reaching(gateway, 50))
 		audit, err := os.ReadFile(filepath.Join(dir, "nodes", name, "audit.jsonl"))

@@ -27,33 +27,33 @@ import (
 // path and {a} for the header line with the token, where the route wants one.
 type corpusCase struct {
 	name, raw string
-	// answers are the statuses that come back. Every 200 is of a request that the upstream has got.
-	answers []int
-	// sent are the targets that the upstream gets, below its route's.
-	sent []string
+	// statuses are the statuses that come back. Every 200 is of a request that the upstream has got.
+	statuses []int
+	// forwarded are the targets that the upstream gets, below its route's.
+	forwarded []string
 	// body is that of the first request that the upstream gets, where it matters.
 	body string
-	// auth, if there, are the answers on the route that wants a token, of which the upstream gets authSent.
-	auth     []int
-	authSent []string
-	// half says that the client ends its side after the bytes, which are the beginning of something.
-	half bool
-	head bool // the request is a HEAD
+	// authStatuses, if there, are the answers on the route that wants a token, of which the upstream gets authForwarded.
+	authStatuses  []int
+	authForwarded []string
+	// halfClose says that the client ends its side after the bytes, which are the beginning of something.
+	halfClose bool
+	isHead    bool // the request is a HEAD
 }
 
 // corpusRoute is a route of the gateway under test. All their paths are of one length.
 type corpusRoute struct {
 	name, settings string
 	// base is put before what is sent, prefix what is cut off.
-	base   string
-	prefix []string
-	token  bool
-	up     *rawUpstream
-	person *person
-	// who is how the gateway introduces the person.
-	who map[string][]string
-	// broken are requests that began and did not end. They may be seen late.
-	broken int
+	base       string
+	prefix     []string
+	needsToken bool
+	upstream   *rawUpstream
+	client     *apiClient
+	// identity is how the gateway introduces the person.
+	identity map[string][]string
+	// incomplete are requests that began and did not end. They may be seen late.
+	incomplete int
 }
 
 // forged marks what clients say of themselves. No upstream may see it in a head.
@@ -71,16 +71,16 @@ func TestCorpusOfRequests(t *testing.T) {
 	all := []*corpusRoute{
 		{name: "plain", settings: "path: '/flat/{rest...}', strip: /flat, auth: none", prefix: []string{"/flat"}},
 		{name: "streaming", settings: "path: '/flow/{rest...}', auth: none, streams: true", base: "/flow"},
-		{name: "with a token", settings: "path: '/mine/{rest...}', rewrite: '/v2/{rest...}', auth: any", base: "/v2", token: true},
+		{name: "with a token", settings: "path: '/mine/{rest...}', rewrite: '/v2/{rest...}', auth: any", base: "/v2", needsToken: true},
 	}
 	text := "gateway:\n  routes:\n"
 	for i, r := range all {
-		r.up = newRawUpstream(t)
-		text += "    - {name: r" + string(rune('0'+i)) + ", " + r.settings + ", upstreams: [{url: 'http://" + r.up.Addr().String() + "'}]}\n"
+		r.upstream = newRawUpstream(t)
+		text += "    - {name: r" + string(rune('0'+i)) + ", " + r.settings + ", upstreams: [{url: 'http://" + r.upstream.Addr().String() + "'}]}\n"
 	}
 	dir := t.TempDir()
-	node := start(t, dir, "--config", configFile(t, dir, text))
-	ada := &person{t: t, url: node.URL}
+	node := start(t, dir, "--config", writeConfig(t, dir, text))
+	ada := &apiClient{t: t, url: node.URL}
 	id := ada.register("ada@example.com")
 	names := make(map[string]bool)
 	for _, c := range corpus() {
@@ -89,52 +89,52 @@ func TestCorpusOfRequests(t *testing.T) {
 	}
 	for _, r := range all {
 		t.Run(r.name, func(t *testing.T) {
-			r.person = ada
-			r.meet(t, id)
+			r.client = ada
+			r.recordIdentity(t, id)
 			mayBreak := 0
 			for _, c := range corpus() {
-				t.Run(c.name, func(t *testing.T) { r.try(t, c) })
-				if slices.ContainsFunc(c.answers, func(code int) bool { return code == 400 || code == 499 }) {
+				t.Run(c.name, func(t *testing.T) { r.runCase(t, c) })
+				if slices.ContainsFunc(c.statuses, func(code int) bool { return code == 400 || code == 499 }) {
 					mayBreak++
 				}
 			}
-			require.Empty(t, r.gather(t), "what came late")
-			require.LessOrEqual(t, r.broken, mayBreak)
+			require.Empty(t, r.takeRequests(t), "what came late")
+			require.LessOrEqual(t, r.incomplete, mayBreak)
 		})
 	}
 	node.RequireNoOutput("panic")
 	t.Logf("%d cases on %d routes", len(names), len(all))
 }
 
-// meet learns how the gateway introduces the person by a request that says nothing.
-func (r *corpusRoute) meet(t *testing.T, id string) {
+// recordIdentity learns how the gateway introduces the person by a request that says nothing.
+func (r *corpusRoute) recordIdentity(t *testing.T, id string) {
 	t.Helper()
 	c := r.dial(t)
-	require.Equal(t, http.StatusOK, c.ask(t, r.expand("GET {p}/hello HTTP/1.1\r\nHost: gw\r\n{a}\r\n"), "GET").StatusCode)
-	got, junk := r.up.empty()
+	require.Equal(t, http.StatusOK, c.roundTrip(t, r.expand("GET {p}/hello HTTP/1.1\r\nHost: gw\r\n{a}\r\n"), "GET").StatusCode)
+	got, junk := r.upstream.take()
 	require.Empty(t, junk)
 	require.Len(t, got, 1)
-	r.who = introduced(got[0])
-	if !r.token {
-		require.Empty(t, r.who)
+	r.identity = identityHeaders(got[0])
+	if !r.needsToken {
+		require.Empty(t, r.identity)
 		return
 	}
-	require.Equal(t, []string{id}, r.who["xholonsubject"])
+	require.Equal(t, []string{id}, r.identity["xholonsubject"])
 }
 
 var notAlphanumeric = regexp.MustCompile(`[^a-z0-9]`)
 
-// plainName is a header's name as the least careful server reads it.
-func plainName(name string) string {
+// normalizeHeaderName is a header's name as the least careful server reads it.
+func normalizeHeaderName(name string) string {
 	return notAlphanumeric.ReplaceAllString(strings.ToLower(name), "")
 }
 
-// introduced are the lines that say who asks, however they are spelled.
-func introduced(k arrived) map[string][]string {
+// identityHeaders are the lines that say who asks, however they are spelled.
+func identityHeaders(k upstreamRequest) map[string][]string {
 	who := make(map[string][]string)
-	for _, line := range k.lines() {
+	for _, line := range k.headerLines() {
 		name, value, _ := strings.Cut(line, ":")
-		if plain := plainName(name); strings.HasPrefix(plain, "xholon") {
+		if plain := normalizeHeaderName(name); strings.HasPrefix(plain, "xholon") {
 			who[plain] = append(who[plain], strings.TrimSpace(value))
 		}
 	}
@@ -146,8 +146,8 @@ func (r *corpusRoute) expand(text string) string {
 	path, _, _ := strings.Cut(r.settings, "/{")
 	_, path, _ = strings.Cut(path, "'")
 	line := ""
-	if r.token {
-		line = "Authorization: Bearer " + r.person.token + "\r\n"
+	if r.needsToken {
+		line = "Authorization: Bearer " + r.client.token + "\r\n"
 	}
 	return strings.NewReplacer("{p}", path, "{a}", line).Replace(text)
 }
@@ -160,7 +160,7 @@ type corpusConn struct {
 
 func (r *corpusRoute) dial(t *testing.T) corpusConn {
 	t.Helper()
-	c, err := net.Dial("tcp", strings.TrimPrefix(r.person.url, "http://"))
+	c, err := net.Dial("tcp", strings.TrimPrefix(r.client.url, "http://"))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = c.Close() })
 	require.NoError(t, c.SetDeadline(time.Now().Add(10*time.Second)))
@@ -185,7 +185,7 @@ func (c corpusConn) read(t *testing.T, method string) *http.Response {
 	}
 }
 
-func (c corpusConn) ask(t *testing.T, raw, method string) *http.Response {
+func (c corpusConn) roundTrip(t *testing.T, raw, method string) *http.Response {
 	t.Helper()
 	_, err := io.WriteString(c, raw)
 	require.NoError(t, err)
@@ -194,18 +194,18 @@ func (c corpusConn) ask(t *testing.T, raw, method string) *http.Response {
 	return resp
 }
 
-func (r *corpusRoute) try(t *testing.T, c corpusCase) {
-	want, sent := c.answers, c.sent
-	if r.token && c.auth != nil {
-		want, sent = c.auth, c.authSent
+func (r *corpusRoute) runCase(t *testing.T, c corpusCase) {
+	want, sent := c.statuses, c.forwarded
+	if r.needsToken && c.authStatuses != nil {
+		want, sent = c.authStatuses, c.authForwarded
 	}
-	require.Empty(t, r.gather(t), "what came late")
+	require.Empty(t, r.takeRequests(t), "what came late")
 	client := r.dial(t)
-	method := map[bool]string{true: "HEAD", false: "GET"}[c.head]
+	method := map[bool]string{true: "HEAD", false: "GET"}[c.isHead]
 	require.NoError(t, client.SetDeadline(time.Now().Add(5*time.Second)))
 	_, err := io.WriteString(client, r.expand(c.raw))
 	require.NoError(t, err)
-	if c.half {
+	if c.halfClose {
 		require.NoError(t, client.Conn.(*net.TCPConn).CloseWrite())
 	}
 	var got []int
@@ -221,37 +221,37 @@ func (r *corpusRoute) try(t *testing.T, c corpusCase) {
 		}
 	}
 	require.Equal(t, want, got, "statuses")
-	r.follow(t, client)
+	r.checkNextRequest(t, client)
 
 	// What the upstream reads as another request has come before this one has, on its only connection.
-	require.Equal(t, http.StatusOK, r.dial(t).ask(t, r.expand("GET {p}/last HTTP/1.1\r\nHost: gw\r\n{a}\r\n"), "GET").StatusCode)
-	all := slices.DeleteFunc(r.gather(t), func(k arrived) bool { return k.RequestURI == r.base+"/after" || k.RequestURI == r.base+"/last" })
+	require.Equal(t, http.StatusOK, r.dial(t).roundTrip(t, r.expand("GET {p}/last HTTP/1.1\r\nHost: gw\r\n{a}\r\n"), "GET").StatusCode)
+	all := slices.DeleteFunc(r.takeRequests(t), func(k upstreamRequest) bool { return k.RequestURI == r.base+"/after" || k.RequestURI == r.base+"/last" })
 	require.Len(t, all, len(sent), "there are other requests behind the gateway than before it: %v", all)
 	for i, k := range all {
 		require.Equal(t, r.base+sent[i], k.RequestURI)
-		require.Equal(t, ids[i:i+1], k.named("X-Request-Id"))
+		require.Equal(t, ids[i:i+1], k.headerValues("X-Request-Id"))
 	}
 	if c.body != "" {
 		require.Equal(t, r.expand(c.body), all[0].body)
 	}
 }
 
-// gather returns the requests that the upstream has got since, whole ones, and looks at all.
-func (r *corpusRoute) gather(t *testing.T) []arrived {
+// takeRequests returns the requests that the upstream has got since, whole ones, and looks at all.
+func (r *corpusRoute) takeRequests(t *testing.T) []upstreamRequest {
 	t.Helper()
-	all, junk := r.up.empty()
+	all, junk := r.upstream.take()
 	require.Empty(t, junk, "the upstream got what is no request")
-	return slices.DeleteFunc(all, func(k arrived) bool {
-		r.hold(t, k)
-		if k.broken != nil {
-			r.broken++
+	return slices.DeleteFunc(all, func(k upstreamRequest) bool {
+		r.checkForwarded(t, k)
+		if k.readErr != nil {
+			r.incomplete++
 		}
-		return k.broken != nil
+		return k.readErr != nil
 	})
 }
 
-// follow asks once more on a connection, which is closed or answers just that.
-func (r *corpusRoute) follow(t *testing.T, c corpusConn) {
+// checkNextRequest asks once more on a connection, which is closed or answers just that.
+func (r *corpusRoute) checkNextRequest(t *testing.T, c corpusConn) {
 	t.Helper()
 	_, _ = io.WriteString(c, r.expand("GET {p}/after HTTP/1.1\r\nHost: gw\r\n{a}\r\n")) // it may be closed
 	resp := c.read(t, "GET")
@@ -264,68 +264,68 @@ func (r *corpusRoute) follow(t *testing.T, c corpusConn) {
 	require.Equal(t, r.base+"/after", string(body))
 }
 
-// notForUpstreams are headers of which no upstream may get a client's.
-var notForUpstreams = []string{
+// strippedHeaders are headers of which no upstream may get a client's.
+var strippedHeaders = []string{
 	"Forwarded", "X-Real-IP", "X-Client-IP", "X-Cluster-Client-IP", "True-Client-IP", "CF-Connecting-IP", "X-Original-URL", "X-Rewrite-URL", "X-Original-Host",
 	"X-HTTP-Method-Override", "X-HTTP-Method", "X-Method-Override", "X-Forwarded-Port", "X-Forwarded-Server", "X-Forwarded-Scheme", "X-Forwarded-Ssl",
 	"X-Forwarded-User", "X-Remote-User", "X-User", "Proxy", "Proxy-Authorization", "Connection", "Proxy-Connection", "Keep-Alive",
 	"Upgrade", "HTTP2-Settings", "Trailer", "X-Custom-Hop",
 }
 
-// hold checks what is so of every request that reaches an upstream.
-func (r *corpusRoute) hold(t *testing.T, k arrived) {
+// checkForwarded checks what is so of every request that reaches an upstream.
+func (r *corpusRoute) checkForwarded(t *testing.T, k upstreamRequest) {
 	t.Helper()
-	require.Len(t, k.named("Host"), 1, "%q", k.head)
-	require.Equal(t, r.up.Addr().String(), k.Host)
-	require.LessOrEqual(t, len(k.named("Content-Length"))+len(k.named("Transfer-Encoding")), 1, "the body has two ends: %q", k.head)
-	for _, encoding := range k.named("Transfer-Encoding") {
+	require.Len(t, k.headerValues("Host"), 1, "%q", k.head)
+	require.Equal(t, r.upstream.Addr().String(), k.Host)
+	require.LessOrEqual(t, len(k.headerValues("Content-Length"))+len(k.headerValues("Transfer-Encoding")), 1, "the body has two ends: %q", k.head)
+	for _, encoding := range k.headerValues("Transfer-Encoding") {
 		require.Equal(t, "chunked", encoding)
 	}
-	require.True(t, maps.EqualFunc(r.who, introduced(k), slices.Equal), "somebody else is introduced: %q", k.head)
-	require.Equal(t, []string{"127.0.0.1"}, k.named("X-Forwarded-For"))
-	require.Equal(t, []string{"http"}, k.named("X-Forwarded-Proto"))
-	require.Len(t, k.named("X-Forwarded-Host"), 1)
-	require.Len(t, k.named("X-Request-Id"), 1)
-	require.Subset(t, []string{corpusTrace}, k.named("Traceparent"), "this node keeps no traces of its own")
-	require.Equal(t, r.prefix, k.named("X-Forwarded-Prefix"))
-	for _, line := range k.lines() {
+	require.True(t, maps.EqualFunc(r.identity, identityHeaders(k), slices.Equal), "somebody else is introduced: %q", k.head)
+	require.Equal(t, []string{"127.0.0.1"}, k.headerValues("X-Forwarded-For"))
+	require.Equal(t, []string{"http"}, k.headerValues("X-Forwarded-Proto"))
+	require.Len(t, k.headerValues("X-Forwarded-Host"), 1)
+	require.Len(t, k.headerValues("X-Request-Id"), 1)
+	require.Subset(t, []string{corpusTrace}, k.headerValues("Traceparent"), "this node keeps no traces of its own")
+	require.Equal(t, r.prefix, k.headerValues("X-Forwarded-Prefix"))
+	for _, line := range k.headerLines() {
 		name, _, _ := strings.Cut(line, ":")
 		name = strings.ReplaceAll(name, "_", "-") // as CGI reads it
-		require.False(t, slices.ContainsFunc(notForUpstreams, func(n string) bool { return strings.EqualFold(n, name) }), "%q", line)
+		require.False(t, slices.ContainsFunc(strippedHeaders, func(n string) bool { return strings.EqualFold(n, name) }), "%q", line)
 	}
-	if r.token {
-		require.Empty(t, k.named("Authorization"), "it is the gateway's")
+	if r.needsToken {
+		require.Empty(t, k.headerValues("Authorization"), "it is the gateway's")
 	}
 	require.NotContains(t, k.head, forged)
 	require.NotContains(t, k.head, forgedIP)
 	require.Empty(t, k.Trailer)
 	require.NotContains(t, strings.ReplaceAll(k.head, "\r\n", ""), "\n", "a line ends otherwise than all others")
-	if k.broken != nil {
-		require.True(t, errors.Is(k.broken, io.ErrUnexpectedEOF) || errors.Is(k.broken, io.EOF), "%v", k.broken)
+	if k.readErr != nil {
+		require.True(t, errors.Is(k.readErr, io.ErrUnexpectedEOF) || errors.Is(k.readErr, io.EOF), "%v", k.readErr)
 	}
 	path, err := url.PathUnescape(k.URL.EscapedPath())
 	require.NoError(t, err)
 	require.NotContains(t, strings.Split(path, "/"), "..")
 }
 
-// arrived is a request as an upstream read it from its connection.
-type arrived struct {
+// upstreamRequest is a request as an upstream read it from its connection.
+type upstreamRequest struct {
 	*http.Request
 	// head is its bytes up to the body, and body what came then.
 	head, body string
-	// broken says why it did not come as a whole.
-	broken error
+	// readErr says why it did not come as a whole.
+	readErr error
 }
 
-// lines are the header lines of a request as they were sent.
-func (k arrived) lines() []string {
+// headerLines are the header lines of a request as they were sent.
+func (k upstreamRequest) headerLines() []string {
 	head, _, _ := strings.Cut(k.head, "\r\n\r\n")
 	return strings.Split(head, "\r\n")[1:]
 }
 
-// named returns the values of all lines with a name, in any case.
-func (k arrived) named(name string) (values []string) {
-	for _, line := range k.lines() {
+// headerValues returns the values of all lines with a name, in any case.
+func (k upstreamRequest) headerValues(name string) (values []string) {
+	for _, line := range k.headerLines() {
 		if n, value, _ := strings.Cut(line, ":"); strings.EqualFold(n, name) {
 			values = append(values, strings.TrimSpace(value))
 		}
@@ -338,9 +338,9 @@ type rawUpstream struct {
 	net.Listener
 	open sync.WaitGroup
 
-	mu    sync.Mutex
-	conns []net.Conn
-	all   []arrived
+	mu       sync.Mutex
+	conns    []net.Conn
+	requests []upstreamRequest
 	// junk is what was no request.
 	junk []string
 }
@@ -384,17 +384,17 @@ func (u *rawUpstream) serve(c net.Conn) {
 		r, err := http.ReadRequest(in)
 		if err != nil {
 			if text := raw.Bytes()[began:]; len(text) > 0 {
-				u.keep(nil, string(text))
+				u.record(nil, string(text))
 			}
 			return
 		}
-		k := arrived{Request: r, head: string(raw.Bytes()[began:at()])}
+		k := upstreamRequest{Request: r, head: string(raw.Bytes()[began:at()])}
 		if r.Header.Get("Expect") != "" {
 			_, _ = io.WriteString(c, "HTTP/1.1 100 Continue\r\n\r\n")
 		}
 		body, err := io.ReadAll(r.Body)
-		k.body, k.broken = string(body), err
-		u.keep(&k, "")
+		k.body, k.readErr = string(body), err
+		u.record(&k, "")
 		if err != nil {
 			return
 		}
@@ -408,21 +408,21 @@ func (u *rawUpstream) serve(c net.Conn) {
 	}
 }
 
-func (u *rawUpstream) keep(k *arrived, junk string) {
+func (u *rawUpstream) record(k *upstreamRequest, junk string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
 	if k == nil {
 		u.junk = append(u.junk, junk)
 		return
 	}
-	u.all = append(u.all, *k)
+	u.requests = append(u.requests, *k)
 }
 
-// empty returns what came since it was asked last.
-func (u *rawUpstream) empty() (all []arrived, junk []string) {
+// take returns what came since it was asked last.
+func (u *rawUpstream) take() (all []upstreamRequest, junk []string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()
-	all, junk = u.all, u.junk
-	u.all, u.junk = nil, nil
+	all, junk = u.requests, u.junk
+	u.requests, u.junk = nil, nil
 	return all, junk
 }

@@ -18,17 +18,17 @@ func TestKeyIsRevoked(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	ada := &person{t: t, url: s.gateway.URL}
+	ada := &apiClient{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
-	out := holon(t, "apikey", "create", "--owner", "ada@example.com", "--name", "ci", "--scope", "route:list-orders", "--data-dir", s.dir)
+	out := runHolon(t, "apikey", "create", "--owner", "ada@example.com", "--name", "ci", "--scope", "route:list-orders", "--data-dir", s.dir)
 	key := regexp.MustCompile(`holon_[a-z0-9]+_[a-z0-9]+`).FindString(out)
-	robot := &person{t: t, url: s.gateway.URL, token: key}
-	robot.ask(200, "GET", "/orders", "")
-	robot.ask(403, "POST", "/orders", oneBook)
-	holon(t, "apikey", "revoke", key, "--data-dir", s.dir)
+	robot := &apiClient{t: t, url: s.gateway.URL, token: key}
+	robot.expect(200, "GET", "/orders", "")
+	robot.expect(403, "POST", "/orders", oneBookOrder)
+	runHolon(t, "apikey", "revoke", key, "--data-dir", s.dir)
 	revoked := time.Now()
 	require.Eventually(t, func() bool {
-		a, err := robot.try("GET", "/orders", "")
+		a, err := robot.send("GET", "/orders", "")
 		return err == nil && a.code == 401
 	}, 5*time.Second, 10*time.Millisecond)
 	t.Logf("refused %s after it was revoked", time.Since(revoked).Round(time.Millisecond))

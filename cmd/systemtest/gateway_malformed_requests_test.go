@@ -27,10 +27,10 @@ func TestMalformedRequests(t *testing.T) {
 	t.Parallel()
 	const clients, warm, all = 4, 2000, 10_000
 	node := start(t, t.TempDir())
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")
 	n := admin.Client{Name: node.Name, AdminAddr: node.Admin}
-	addr := &person{t: t, url: "http://" + node.Admin}
+	addr := &apiClient{t: t, url: "http://" + node.Admin}
 	routes := []string{"GET /users", "GET /users/1", "POST /users", "PATCH /users/1", "POST /sessions", "POST /orders", "GET /orders", "POST /orders/1/cancel",
 		"GET /registry/services", "GET /openapi.json", "GET /docs", "GET /nowhere"}
 	var mu sync.Mutex
@@ -41,7 +41,7 @@ func TestMalformedRequests(t *testing.T) {
 			wg.Go(func() {
 				for i := from + c; i < to; i += clients {
 					raw := webtest.Malformed(rand.New(rand.NewPCG(4, uint64(i))), routes...)
-					for _, code := range statusesOf(node.URL, raw) {
+					for _, code := range sendRaw(node.URL, raw) {
 						if code >= 500 {
 							t.Errorf("request %d, %q, is answered %d", i, raw, code)
 						}
@@ -59,9 +59,9 @@ func TestMalformedRequests(t *testing.T) {
 		}, 30*time.Second, 20*time.Millisecond, "connections stay open")
 	}
 	alive := func() (bytes, goroutines float64) {
-		addr.ask(200, "GET", "/debug/pprof/heap?gc=1", "")
-		metrics := string(addr.ask(200, "GET", "/metrics", "").raw)
-		return metric(t, metrics, "go_memstats_heap_alloc_bytes"), metric(t, metrics, "go_goroutines")
+		addr.expect(200, "GET", "/debug/pprof/heap?gc=1", "")
+		metrics := string(addr.expect(200, "GET", "/metrics", "").body)
+		return parseMetric(t, metrics, "go_memstats_heap_alloc_bytes"), parseMetric(t, metrics, "go_goroutines")
 	}
 	send(0, warm) // what is made once is made by now
 	heap, goroutines := alive()
@@ -70,12 +70,12 @@ func TestMalformedRequests(t *testing.T) {
 	require.Less(t, heapAfter, heap+1<<20, "%v", statuses)
 	require.LessOrEqual(t, goroutinesAfter, goroutines+10)
 	node.RequireNoOutput("panic", " ERR ")
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	t.Logf("answers by status: %v; alive before %.1f MB, after %.1f MB", statuses, heap/1e6, heapAfter/1e6)
 }
 
-// statusesOf sends bytes on a connection of its own, ends it, and returns the statuses of what comes back.
-func statusesOf(url string, raw []byte) (codes []int) {
+// sendRaw sends bytes on a connection of its own, ends it, and returns the statuses of what comes back.
+func sendRaw(url string, raw []byte) (codes []int) {
 	conn, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
 	if err != nil {
 		return nil

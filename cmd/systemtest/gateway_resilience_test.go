@@ -15,56 +15,56 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestOneOfTwoFails: of two instances one answers only 500, to 10 clients. At most 10 errors reach them, and the instance is
+// TestOneOfTwoUpstreamsFails: of two instances one answers only 500, to 10 clients. At most 10 errors reach them, and the instance is
 // back within 35 s of its healing.
-func TestOneOfTwoFails(t *testing.T) {
+func TestOneOfTwoUpstreamsFails(t *testing.T) {
 	t.Parallel()
-	good, bad := newService(t, fine), newService(t, broken)
-	node := gatewayTo(t, "", good, bad)
-	var seen tally
-	stop := clients(t, 10, 5*time.Millisecond, node.URL+"/x", &seen)
-	<-time.After(window(5*time.Second, 60*time.Second))
+	good, bad := newFakeUpstream(t, respondOK), newFakeUpstream(t, respond500)
+	node := startGatewayTo(t, "", good, bad)
+	var seen statusCounts
+	stop := startClients(t, 10, 5*time.Millisecond, node.URL+"/x", &seen)
+	<-time.After(testDuration(5*time.Second, 60*time.Second))
 	during := seen.take()
-	t.Logf("while one of two fails: %v; it was asked %d times", during, bad.asked.Load())
+	t.Logf("while one of two fails: %v; it was asked %d times", during, bad.requests.Load())
 	require.LessOrEqual(t, during[500], 10)
 	require.Zero(t, during[0]+during[502]+during[503]+during[504])
-	healed, before := time.Now(), bad.asked.Load()
-	works := http.HandlerFunc(fine)
-	bad.serve.Store(&works)
-	require.Eventually(t, func() bool { return bad.asked.Load() > before+50 }, 35*time.Second, 10*time.Millisecond)
+	healed, before := time.Now(), bad.requests.Load()
+	works := http.HandlerFunc(respondOK)
+	bad.handler.Store(&works)
+	require.Eventually(t, func() bool { return bad.requests.Load() > before+50 }, 35*time.Second, 10*time.Millisecond)
 	t.Logf("back %s after it was healed", time.Since(healed).Round(time.Millisecond))
 	stop()
 	require.Zero(t, seen.take()[500])
 }
 
-// TestBothFailAThird: two instances that answer 500 to 30 in 100. Attempts stay within the retry budget, and requests go on.
-func TestBothFailAThird(t *testing.T) {
+// TestRetryBudget: two instances that answer 500 to 30 in 100. Attempts stay within the retry budget, and requests go on.
+func TestRetryBudget(t *testing.T) {
 	t.Parallel()
 	var n atomic.Int64
 	third := func(w http.ResponseWriter, r *http.Request) {
 		if n.Add(1)%10 < 3 {
-			broken(w, r)
+			respond500(w, r)
 			return
 		}
-		fine(w, r)
+		respondOK(w, r)
 	}
-	a, b := newService(t, third), newService(t, third)
-	node := gatewayTo(t, "", a, b)
-	var seen tally
+	a, b := newFakeUpstream(t, third), newFakeUpstream(t, third)
+	node := startGatewayTo(t, "", a, b)
+	var seen statusCounts
 	began := time.Now()
-	stop := clients(t, 10, 20*time.Millisecond, node.URL+"/x", &seen)
-	<-time.After(window(10*time.Second, 60*time.Second))
+	stop := startClients(t, 10, 20*time.Millisecond, node.URL+"/x", &seen)
+	<-time.After(testDuration(10*time.Second, 60*time.Second))
 	stop()
 	offered, codes := 0, seen.take()
 	for _, n := range codes {
 		offered += n
 	}
-	attempts := a.asked.Load() + b.asked.Load()
-	t.Logf("%d offered, %d attempts (%.3f), answers %v, %d and %d by instance", offered, attempts, float64(attempts)/float64(offered), codes, a.asked.Load(), b.asked.Load())
+	attempts := a.requests.Load() + b.requests.Load()
+	t.Logf("%d offered, %d attempts (%.3f), answers %v, %d and %d by instance", offered, attempts, float64(attempts)/float64(offered), codes, a.requests.Load(), b.requests.Load())
 	// The budget begins with 3 retries. It gains one for 10 requests, or 3 a second while the clients stall.
 	require.LessOrEqual(t, float64(attempts), 1.1*float64(offered)+3+3*time.Since(began).Seconds())
-	require.Positive(t, a.asked.Load())
-	require.Positive(t, b.asked.Load())
+	require.Positive(t, a.requests.Load())
+	require.Positive(t, b.requests.Load())
 	require.Zero(t, codes[503]+codes[502]+codes[0])
 }
 
@@ -73,22 +73,22 @@ func TestBothFailAThird(t *testing.T) {
 func TestOverloadedService(t *testing.T) {
 	testenv.LongProof(t)                           // not parallel: it needs the machine for itself
 	const slots, each = 50, 100 * time.Millisecond // 500 requests a second
-	room := make(chan struct{}, slots)
-	up := newService(t, func(w http.ResponseWriter, r *http.Request) {
+	busy := make(chan struct{}, slots)
+	up := newFakeUpstream(t, func(w http.ResponseWriter, r *http.Request) {
 		select {
-		case room <- struct{}{}:
+		case busy <- struct{}{}:
 		case <-r.Context().Done():
 			return
 		}
-		defer func() { <-room }()
+		defer func() { <-busy }()
 		<-time.After(each)
-		fine(w, r)
+		respondOK(w, r)
 	})
-	node := gatewayTo(t, "", up)
+	node := startGatewayTo(t, "", up)
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 2000}}
 	defer client.CloseIdleConnections()
 	offer := func(rate int, lasts time.Duration) map[int]int {
-		var seen tally
+		var seen statusCounts
 		var under sync.WaitGroup
 		tick := time.NewTicker(time.Second / time.Duration(rate))
 		defer tick.Stop()
@@ -117,8 +117,8 @@ func TestOverloadedService(t *testing.T) {
 // every slow one is cut.
 func TestSlowConnections(t *testing.T) {
 	testenv.LongProof(t)
-	up := newService(t, fine)
-	node := gatewayTo(t, "", up)
+	up := newFakeUpstream(t, respondOK)
+	node := startGatewayTo(t, "", up)
 	addr := node.URL[len("http://"):]
 	var cut atomic.Int64
 	var slow sync.WaitGroup
@@ -146,40 +146,40 @@ func TestSlowConnections(t *testing.T) {
 			}
 		})
 	}
-	var seen tally
-	stop := clients(t, 20, 100*time.Millisecond, node.URL+"/x", &seen)
+	var seen statusCounts
+	stop := startClients(t, 20, 100*time.Millisecond, node.URL+"/x", &seen)
 	slow.Wait()
 	lasted := time.Since(began)
 	stop()
 	codes := seen.take()
 	t.Logf("%d of 2000 slow connections cut within %s, beside them %v", cut.Load(), lasted.Round(time.Second), codes)
 	// The machine runs other tests too, so the node may be overloaded for a moment and say so.
-	refused := (&person{t: t, url: "http://" + node.Admin}).ask(200, "GET", "/requests?kind=failed&limit=5", "")
-	require.LessOrEqual(t, codes[503], codes[200]/100, "%s", refused.raw)
+	refused := (&apiClient{t: t, url: "http://" + node.Admin}).expect(200, "GET", "/requests?kind=failed&limit=5", "")
+	require.LessOrEqual(t, codes[503], codes[200]/100, "%s", refused.body)
 	delete(codes, 503)
-	require.Len(t, codes, 1, "%s", refused.raw)
+	require.Len(t, codes, 1, "%s", refused.body)
 	require.Positive(t, codes[200])
 	require.Equal(t, int64(2000), cut.Load())
 }
 
-// TestGreedyClient asks fifty times as much as it may. Nine others, who keep within it, see no 429.
-func TestGreedyClient(t *testing.T) {
+// TestRateLimitIsPerClient asks fifty times as much as it may. Nine others, who keep within it, see no 429.
+func TestRateLimitIsPerClient(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	dir := t.TempDir()
-	file := configFile(t, dir, "gateway: {rate_limits: [{name: orders, requests: 10, per: 1s, for: ['module:order']}]}")
+	file := writeConfig(t, dir, "gateway: {rate_limits: [{name: orders, requests: 10, per: 1s, for: ['module:order']}]}")
 	node := start(t, dir, "--config", file)
-	people := make([]*person, 10)
+	people := make([]*apiClient, 10)
 	for i := range people {
-		people[i] = &person{t: t, url: node.URL}
+		people[i] = &apiClient{t: t, url: node.URL}
 		people[i].register(fmt.Sprintf("p%d@example.com", i))
 	}
-	var greedy, modest tally
+	var greedy, modest statusCounts
 	var running sync.WaitGroup
 	over := time.After(5 * time.Second)
 	stop := make(chan struct{})
-	ask := func(p *person, every time.Duration, into *tally) {
+	ask := func(p *apiClient, every time.Duration, into *statusCounts) {
 		running.Go(func() {
 			tick := time.NewTicker(every)
 			defer tick.Stop()
@@ -188,7 +188,7 @@ func TestGreedyClient(t *testing.T) {
 				case <-stop:
 					return
 				case <-tick.C:
-					if a, err := p.try("GET", "/orders", ""); err == nil {
+					if a, err := p.send("GET", "/orders", ""); err == nil {
 						into.add(a.code)
 					}
 				}

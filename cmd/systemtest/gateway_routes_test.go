@@ -33,7 +33,7 @@ import (
 // TestExampleOfServices is the file that docs/gateway.md points to.
 func TestExampleOfServices(t *testing.T) {
 	t.Parallel()
-	s, err := settings.LoadFrom(tested, configs.Sources{File: "../../configs/examples/services.yaml"})
+	s, err := settings.LoadFrom(testedProgram, configs.Sources{File: "../../configs/examples/services.yaml"})
 	require.NoError(t, err)
 	own, err := node.InspectGateway(s.WithAllModules())
 	require.NoError(t, err)
@@ -42,12 +42,12 @@ func TestExampleOfServices(t *testing.T) {
 	require.Len(t, listed, len(s.Sections["gateway"].(*gatewayfx.Settings).Routes))
 }
 
-// TestRateLimitsForWhatIsNotThere are refused.
-func TestRateLimitsForWhatIsNotThere(t *testing.T) {
+// TestRateLimitForUnknownRoute are refused.
+func TestRateLimitForUnknownRoute(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "holon.yaml")
 	require.NoError(t, os.WriteFile(path, []byte("gateway: {rate_limits: [{name: x, requests: 1, for: ['route:sing-in']}]}"), 0o600))
-	s, err := settings.LoadFrom(tested, configs.Sources{File: path})
+	s, err := settings.LoadFrom(testedProgram, configs.Sources{File: path})
 	require.NoError(t, err)
 	_, err = node.InspectGateway(s.WithAllModules())
 	require.ErrorContains(t, err, `gateway.rate_limits[0].for, route must be one of`)
@@ -61,8 +61,8 @@ func TestReloadUnderLoad(t *testing.T) {
 	up := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "here") }))
 	t.Cleanup(up.Close)
 	dir := t.TempDir()
-	head := "gateway:\n  routes:\n" + routeTo("kept", "/kept", up.URL)
-	file := configFile(t, dir, head)
+	head := "gateway:\n  routes:\n" + routeYAML("kept", "/kept", up.URL)
+	file := writeConfig(t, dir, head)
 	node := start(t, dir, "--config", file)
 	ctx, stop := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
@@ -91,26 +91,26 @@ func TestReloadUnderLoad(t *testing.T) {
 	for i := range 100 {
 		text := head
 		if i%2 == 0 {
-			text += routeTo("other", "/other", up.URL)
+			text += routeYAML("other", "/other", up.URL)
 		}
-		configFile(t, dir, text)
+		writeConfig(t, dir, text)
 		if i%10 == 9 {
 			node.Signal(syscall.SIGHUP)
 			continue
 		}
-		require.Contains(t, typedWith(t, exit.OK, "routes", "reload", "--config", file, "--data-dir", dir), " unchanged")
+		require.Contains(t, runCLIArgs(t, exit.OK, "routes", "reload", "--config", file, "--data-dir", dir), " unchanged")
 	}
 	stop()
 	clients.Wait()
 	require.Len(t, answers, 1, "%v", answers)
 	t.Logf("%d requests while routes were reloaded 100 times", answers["ok"])
 
-	configFile(t, dir, head+"    - {name: kept, path: /again, upstreams: [{url: '"+up.URL+"'}]}\n")
-	require.Contains(t, typedWith(t, exit.Config, "routes", "reload", "--config", file, "--data-dir", dir), `is "kept", as is that of`)
+	writeConfig(t, dir, head+"    - {name: kept, path: /again, upstreams: [{url: '"+up.URL+"'}]}\n")
+	require.Contains(t, runCLIArgs(t, exit.Config, "routes", "reload", "--config", file, "--data-dir", dir), `is "kept", as is that of`)
 	node.Signal(syscall.SIGHUP)
 	node.AwaitOutput("routes not reloaded")
 	require.NoError(t, os.Truncate(file, 0))
-	require.Contains(t, typedWith(t, exit.Failed, "routes", "reload", "--config", "none", "--data-dir", dir), "is missing or empty")
+	require.Contains(t, runCLIArgs(t, exit.Failed, "routes", "reload", "--config", "none", "--data-dir", dir), "is missing or empty")
 	resp, err := client.Get(node.URL + "/kept")
 	require.NoError(t, err)
 	require.NoError(t, resp.Body.Close())
@@ -118,8 +118,8 @@ func TestReloadUnderLoad(t *testing.T) {
 	client.CloseIdleConnections()
 }
 
-// TestExplainOutside shows the route, its instances and which of them are left alone.
-func TestExplainOutside(t *testing.T) {
+// TestExplainExternalRoute shows the route, its instances and which of them are left alone.
+func TestExplainExternalRoute(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -130,20 +130,20 @@ func TestExplainOutside(t *testing.T) {
 	gone := httptest.NewServer(nil)
 	gone.Close()
 	dir := t.TempDir()
-	file := configFile(t, dir, "gateway:\n  routes:\n    - {name: shop, path: '/shop/{rest...}', auth: none, upstreams: [{url: '"+
+	file := writeConfig(t, dir, "gateway:\n  routes:\n    - {name: shop, path: '/shop/{rest...}', auth: none, upstreams: [{url: '"+
 		good.URL+"'}, {url: '"+bad.URL+"'}, {url: '"+gone.URL+"'}]}\n")
 	node := start(t, dir, "--config", file)
 	require.Eventually(t, func() bool {
 		getOnce(http.DefaultClient, node.URL+"/shop/x")
-		out := typedWith(t, exit.OK, "explain", "GET", "/shop/x", "--config", file, "--data-dir", dir)
+		out := runCLIArgs(t, exit.OK, "explain", "GET", "/shop/x", "--config", file, "--data-dir", dir)
 		return strings.Contains(out, "is taken by route shop (gateway.routes)") && strings.Contains(out, "last: it has failed too often") &&
 			strings.Contains(out, "last: it cannot be reached") && strings.Contains(out, good.URL)
 	}, 20*time.Second, 10*time.Millisecond)
-	require.Contains(t, typedWith(t, exit.OK, "routes", "ls", "--config", file, "--data-dir", dir), "open", "or half-open by now")
-	require.Contains(t, typedWith(t, exit.OK, "explain", "GET", "/health", "--config", file, "--data-dir", dir), "of module gateway")
-	require.Contains(t, typedWith(t, exit.OK, "explain", "GET", "/shop/x", "--config", "none", "--data-dir", dir),
+	require.Contains(t, runCLIArgs(t, exit.OK, "routes", "ls", "--config", file, "--data-dir", dir), "open", "or half-open by now")
+	require.Contains(t, runCLIArgs(t, exit.OK, "explain", "GET", "/health", "--config", file, "--data-dir", dir), "of module gateway")
+	require.Contains(t, runCLIArgs(t, exit.OK, "explain", "GET", "/shop/x", "--config", "none", "--data-dir", dir),
 		"is taken by route shop (gateway.routes)", "the running gateway knows its routes")
-	require.Contains(t, typedWith(t, exit.OK, "explain", "GET", "/other", "--config", "none", "--data-dir", dir), "404 no_route\n  → all routes")
+	require.Contains(t, runCLIArgs(t, exit.OK, "explain", "GET", "/other", "--config", "none", "--data-dir", dir), "404 no_route\n  → all routes")
 }
 
 // TestTLS serves the public port with a certificate, and with the next one once its files are there.
@@ -151,8 +151,8 @@ func TestTLS(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
-	first := certify(t, dir, "first.example")
-	file := configFile(t, dir, "gateway: {tls: {cert_file: '"+filepath.Join(dir, "tls.crt")+"', key_file: '"+filepath.Join(dir, "tls.key")+"'}}")
+	first := writeCertificate(t, dir, "first.example")
+	file := writeConfig(t, dir, "gateway: {tls: {cert_file: '"+filepath.Join(dir, "tls.crt")+"', key_file: '"+filepath.Join(dir, "tls.key")+"'}}")
 	node := start(t, dir, "--config", file)
 	addr := strings.TrimPrefix(node.URL, "http://")
 	ask := func(pool *x509.CertPool, name string) error {
@@ -164,7 +164,7 @@ func TestTLS(t *testing.T) {
 		return resp.Body.Close()
 	}
 	require.NoError(t, ask(first, "first.example"))
-	second := certify(t, dir, "second.example")
+	second := writeCertificate(t, dir, "second.example")
 	require.Eventually(t, func() bool { return ask(second, "second.example") == nil }, 10*time.Second, 50*time.Millisecond)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "tls.crt"), []byte("garbage"), 0o600))
 	require.Eventually(t, func() bool {
@@ -172,53 +172,53 @@ func TestTLS(t *testing.T) {
 	}, 10*time.Second, 50*time.Millisecond)
 }
 
-// TestOwnPortsAreNoService holds that nobody gets to a node's own ports through a lease or a route, and that another node's public
+// TestOwnPortsCannotBeUpstreams holds that nobody gets to a node's own ports through a lease or a route, and that another node's public
 // port is a service like any other.
-func TestOwnPortsAreNoService(t *testing.T) {
+func TestOwnPortsCannotBeUpstreams(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
-	file := configFile(t, dir, "gateway: {}")
+	file := writeConfig(t, dir, "gateway: {}")
 	node := start(t, dir, "--config", file, "--http-addr", nodetest.ReserveAddr(t), "--health-addr", "127.0.0.1:0")
 	var now admin.NodeStatus
 	node.Get("/status", &now)
 	require.Len(t, now.Addresses, 5)
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")
-	lessee := &person{t: t, url: node.URL, token: leaseKey(t, dir)}
+	lessee := &apiClient{t: t, url: node.URL, token: createLeaseKey(t, dir)}
 	const at = "/registry/services/shop/instances/1"
 	for what, addr := range now.Addresses {
 		_, port, err := net.SplitHostPort(addr)
 		require.NoError(t, err)
 		for _, address := range []string{addr, "localhost:" + port} {
-			a := lessee.ask(422, "PUT", at, `{"address":"`+address+`","check":{"tcp":true}}`)
+			a := lessee.expect(422, "PUT", at, `{"address":"`+address+`","check":{"tcp":true}}`)
 			require.Equal(t, "own_port", a.field(t, "code"))
 			require.Contains(t, a.field(t, "detail"), fmt.Sprintf("%s is the %s port of this holon node itself", address, what))
 			require.Contains(t, a.field(t, "hint"), "where the service itself takes requests")
 
-			require.NotContains(t, string(ada.ask(403, "PUT", at, `{"address":"`+address+`"}`).raw), "port of", "who may not register learns nothing")
+			require.NotContains(t, string(ada.expect(403, "PUT", at, `{"address":"`+address+`"}`).body), "port of", "who may not register learns nothing")
 
-			configFile(t, dir, "gateway:\n  routes:\n"+routeTo("inside", "/inside/{rest...}", "http://"+address))
-			out := typedWith(t, exit.Failed, "routes", "reload", "--config", file, "--data-dir", dir)
+			writeConfig(t, dir, "gateway:\n  routes:\n"+routeYAML("inside", "/inside/{rest...}", "http://"+address))
+			out := runCLIArgs(t, exit.Failed, "routes", "reload", "--config", file, "--data-dir", dir)
 			require.Contains(t, out, fmt.Sprintf("gateway.routes[0].upstreams must not go there: %s is the %s port of this holon node itself", address, what))
 		}
 	}
-	lessee.ask(404, "GET", "/registry/services/shop", "")
+	lessee.expect(404, "GET", "/registry/services/shop", "")
 
 	// What a node would open is known before it starts.
-	configFile(t, dir, "gateway:\n  routes:\n"+routeTo("inside", "/inside/{rest...}", "http://"+now.Addresses["gossip"]))
-	typedWith(t, exit.OK, "routes", "validate", "--config", file, "--data-dir", dir)
+	writeConfig(t, dir, "gateway:\n  routes:\n"+routeYAML("inside", "/inside/{rest...}", "http://"+now.Addresses["gossip"]))
+	runCLIArgs(t, exit.OK, "routes", "validate", "--config", file, "--data-dir", dir)
 	for _, verb := range []string{"routes", "config"} {
-		out := typedWith(t, exit.Config, verb, "validate", "--config", file, "--data-dir", dir, "--gossip-addr", now.Addresses["gossip"])
+		out := runCLIArgs(t, exit.Config, verb, "validate", "--config", file, "--data-dir", dir, "--gossip-addr", now.Addresses["gossip"])
 		require.Contains(t, out, "gossip port of this holon node itself")
 	}
 
 	// Another node may have it as a service, and the node itself does not start like that.
-	configFile(t, dir, "gateway:\n  routes:\n"+routeTo("first", "/first/{rest...}", node.URL))
+	writeConfig(t, dir, "gateway:\n  routes:\n"+routeYAML("first", "/first/{rest...}", node.URL))
 	other := start(t, t.TempDir(), "--config", file)
-	(&person{t: t, url: other.URL}).ask(404, "GET", "/first/nothing", "")
-	require.Contains(t, string((&person{t: t, url: other.URL}).ask(404, "GET", "/first/nothing", "").raw), "no route for /first/nothing")
+	(&apiClient{t: t, url: other.URL}).expect(404, "GET", "/first/nothing", "")
+	require.Contains(t, string((&apiClient{t: t, url: other.URL}).expect(404, "GET", "/first/nothing", "").body), "no route for /first/nothing")
 	node.Stop()
 	again := launch(t, dir, "--config", file, "--http-addr", now.Addresses["http"])
 	require.Equal(t, exit.Config, again.Wait())
@@ -235,11 +235,11 @@ func TestRevokedKeysEndTheirStreams(t *testing.T) {
 	}))
 	t.Cleanup(up.Close)
 	dir := t.TempDir()
-	file := configFile(t, dir, "gateway:\n  routes:\n    - {name: tail, path: /tail, streams: true, upstreams: [{url: '"+up.URL+"'}]}\n")
+	file := writeConfig(t, dir, "gateway:\n  routes:\n    - {name: tail, path: /tail, streams: true, upstreams: [{url: '"+up.URL+"'}]}\n")
 	node := start(t, dir, "--config", file)
-	(&person{t: t, url: node.URL}).register("ada@example.com")
-	made := holon(t, "apikey", "create", "--owner", "ada@example.com", "--name", "streams", "--scope", "registry:shop", "--scope", "service:tail", "--data-dir", dir)
-	key := apiKeys.FindString(made)
+	(&apiClient{t: t, url: node.URL}).register("ada@example.com")
+	made := runHolon(t, "apikey", "create", "--owner", "ada@example.com", "--name", "streams", "--scope", "registry:shop", "--scope", "service:tail", "--data-dir", dir)
+	key := apiKeyPattern.FindString(made)
 	client := &http.Client{Transport: &http.Transport{}}
 	t.Cleanup(client.CloseIdleConnections)
 	open := func(path, token string) io.Reader {
@@ -261,7 +261,7 @@ func TestRevokedKeysEndTheirStreams(t *testing.T) {
 			ended <- name
 		}()
 	}
-	holon(t, "apikey", "revoke", strings.Split(key, "_")[1], "--data-dir", dir)
+	runHolon(t, "apikey", "revoke", strings.Split(key, "_")[1], "--data-dir", dir)
 	require.ElementsMatch(t, []string{"watch", "tail"}, []string{<-ended, <-ended})
 	require.Empty(t, ended)
 	node.Signal(syscall.SIGTERM)

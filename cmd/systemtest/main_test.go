@@ -20,20 +20,20 @@ import (
 	"holon/modules/gateway/gatewayfx"
 )
 
-// tested is the program that the tests run.
-var tested = program.Program{Name: "holon", Version: "0.1.0-dev", Modules: four()}
+// testedProgram is the program that the tests run.
+var testedProgram = program.Program{Name: "holon", Version: "0.1.0-dev", Modules: standardModules()}
 
 // binary is the tested program for those who start and kill it: this test binary, under another name, or
 // the installed one that HOLON_TEST_BINARY names.
 var binary string
 
-// built is the folder of the binaries that tests build. It lasts as long as all tests, so that they can share them.
-var built string
+// buildDir is the folder of the binaries that tests build. It lasts as long as all tests, so that they can share them.
+var buildDir string
 
 // goBuild builds the program in a folder, and returns its binary. With -trimpath the build cache serves copies of the source too.
 // Tests build before they call t.Parallel: a compiler takes all cores, and the nodes of other tests would miss their deadlines.
 func goBuild(dir, name string, flags ...string) (string, error) {
-	file := filepath.Join(built, name)
+	file := filepath.Join(buildDir, name)
 	build := exec.Command("go", append([]string{"build", "-C", dir, "-trimpath", "-ldflags", "-s -w", "-o", file}, flags...)...)
 	if out, err := build.CombinedOutput(); err != nil {
 		return "", fmt.Errorf("build %s: %w\n%s", name, err, out)
@@ -54,31 +54,31 @@ func takeCore(t *testing.T) {
 }
 
 func TestMain(m *testing.M) {
-	if os.Getenv(peerVariable) != "" {
-		if err := servePeer(); err != nil {
-			os.Exit(complain(err))
+	if os.Getenv(benchServerVariable) != "" {
+		if err := runBenchServer(); err != nil {
+			os.Exit(reportError(err))
 		}
 		return
 	}
-	if os.Getenv(volleyVariable) != "" {
-		if err := fireVolley(); err != nil {
-			os.Exit(complain(err))
+	if os.Getenv(loadProcessVariable) != "" {
+		if err := runLoadProcess(); err != nil {
+			os.Exit(reportError(err))
 		}
 		return
 	}
 	if len(os.Args) > 1 && os.Args[1] == nodefleet.NodeCommand && filepath.Ext(os.Args[0]) == ".test" { // a test has started a fleet
-		runAs(tested)()
+		runAs(testedProgram)()
 	}
 	// Under the name holon this test binary is the program, for scripts and for the tests that start processes.
-	crowded := tested
-	crowded.Modules = append(four(), many()...)
-	testscript.Main(leakless{m}, map[string]func(){"holon": runAs(tested), "holon-of-many": runAs(crowded),
-		"holon-gallery": runAs(withGallery()), "holon-reminder": runAs(withReminder()), "holon-live": runAs(withLive()), "holon-calc": func() { os.Exit(calc.Main()) },
-		"holon-as-listed": runAs(program.Program{Name: "holon", Modules: four(), Brokers: brokers()}), "holon-of-secrets": runAs(programOfSecrets()),
+	withManyModules := testedProgram
+	withManyModules.Modules = append(standardModules(), manyModules()...)
+	testscript.Main(leakCheckedMain{m}, map[string]func(){"holon": runAs(testedProgram), "holon-of-many": runAs(withManyModules),
+		"holon-gallery": runAs(programWithGallery()), "holon-reminder": runAs(programWithReminder()), "holon-live": runAs(programWithStreams()), "holon-calc": func() { os.Exit(calc.Main()) },
+		"holon-with-brokers": runAs(program.Program{Name: "holon", Modules: standardModules(), Brokers: brokers()}), "holon-of-secrets": runAs(programWithSecret()),
 		"holon-stepping":  runStepping,
 		"shapes":          func() { os.Exit(shapes.Main()) },
-		"blog":            func() { os.Exit(blog().Main()) },
-		"shop-with-hooks": runAs(withHooks()), "shop-with-export": runAs(withExport()), "shop": runAs(programOfPages(gatewayfx.Module())), "shop-alone": runAs(programOfPages())})
+		"blog":            func() { os.Exit(blogProgram().Main()) },
+		"shop-with-hooks": runAs(programWithHooks()), "shop-with-export": runAs(programWithExport()), "shop": runAs(pagesProgram(gatewayfx.Module())), "shop-alone": runAs(pagesProgram())})
 }
 
 func runAs(p program.Program) func() {
@@ -87,28 +87,28 @@ func runAs(p program.Program) func() {
 	}
 }
 
-// leakless runs the tests and looks for goroutines they left behind.
-type leakless struct{ m *testing.M }
+// leakCheckedMain runs the tests and looks for goroutines they left behind.
+type leakCheckedMain struct{ m *testing.M }
 
-func (l leakless) Run() int {
+func (l leakCheckedMain) Run() int {
 	var err error
 	if binary, err = exec.LookPath("holon"); err != nil {
-		return complain(err)
+		return reportError(err)
 	}
-	built = filepath.Dir(binary)
+	buildDir = filepath.Dir(binary)
 	if installed := os.Getenv("HOLON_TEST_BINARY"); installed != "" {
 		binary = installed
 	}
 	code := l.m.Run()
 	if code == 0 {
 		if err := clustertest.Leaks(); err != nil {
-			return complain(err)
+			return reportError(err)
 		}
 	}
 	return code
 }
 
-func complain(err error) int {
+func reportError(err error) int {
 	fmt.Fprintln(os.Stderr, err)
 	return 1
 }

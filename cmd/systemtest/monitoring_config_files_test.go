@@ -38,12 +38,12 @@ func shippedAlerts(t *testing.T) []alertRule {
 	return file.Groups[0].Rules
 }
 
-// TestAlertsFireAndRest gives each alert a bad hour and a half, and one that looks nearly the same and is fine. Series have a value
+// TestAlertRules gives each alert a bad hour and a half, and one that looks nearly the same and is fine. Series have a value
 // for each minute, and time() counts from 0.
-func TestAlertsFireAndRest(t *testing.T) {
+func TestAlertRules(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	needs(t, "promtool")
+	requireTools(t, "promtool")
 	t.Parallel()
 	type series = map[string]string
 	const (
@@ -147,7 +147,7 @@ func TestAlertsFireAndRest(t *testing.T) {
 // TestScrapeConfigurationFitsCompose has promtool check the file as it is shipped. It must name the replicas and the port of the compose files.
 func TestScrapeConfigurationFitsCompose(t *testing.T) {
 	testenv.SkipIfRace(t)
-	needs(t, "promtool")
+	requireTools(t, "promtool")
 	t.Parallel()
 	promtool(t, "check", "config", "--lint-fatal", examplePath(t, "monitoring/prometheus.yaml"))
 	found := regexp.MustCompile(`(?s)names: \[(\S+)].*port: (\d+)`).FindStringSubmatch(exampleText(t, "monitoring/prometheus.yaml"))

@@ -37,10 +37,10 @@ func TestIdleNodeHasFewSeries(t *testing.T) {
 	for range rounds {
 		for _, nodes := range placements {
 			for _, n := range nodes {
-				(&person{t: t, url: "http://" + n.Admin}).ask(200, "GET", "/readyz", "")
+				(&apiClient{t: t, url: "http://" + n.Admin}).expect(200, "GET", "/readyz", "")
 				n.metrics()
 			}
-			(&person{t: t, url: nodes[0].URL}).ask(200, "GET", "/health?ready=true", "")
+			(&apiClient{t: t, url: nodes[0].URL}).expect(200, "GET", "/health?ready=true", "")
 		}
 		<-time.After(time.Second) // nodes call each other by the clock
 	}
@@ -57,9 +57,9 @@ func TestIdleNodeHasFewSeries(t *testing.T) {
 
 var bucketLabel = regexp.MustCompile(`,?\ble="([^"]*)"`)
 
-// shapeOf returns holon's own metrics without their values: a line for each type, and for each series with its labels. The buckets
+// metricSignatures returns holon's own metrics without their values: a line for each type, and for each series with its labels. The buckets
 // of a histogram share a line.
-func shapeOf(metrics string) (lines []string) {
+func metricSignatures(metrics string) (lines []string) {
 	bounds := make(map[string]string)
 	for line := range strings.Lines(metrics) {
 		series := line[:strings.LastIndexByte(line, ' ')]
@@ -86,12 +86,12 @@ func TestMetricsKeepTheirNames(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	nodes := startGroups(t, binary, []string{"gateway,registry,user", "order"})
-	ada := &person{t: t, url: nodes[0].URL}
+	ada := &apiClient{t: t, url: nodes[0].URL}
 	id := ada.register("ada@example.com")
-	placed := ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", "k").field(t, "id")
-	ada.ask(200, "GET", "/orders/"+placed, "")
-	ada.ask(404, "GET", "/orders/"+id, "")
-	ada.ask(404, "GET", "/nothing", "")
+	placed := ada.expect(201, "POST", "/orders", oneBookOrder, "Idempotency-Key", "k").field(t, "id")
+	ada.expect(200, "GET", "/orders/"+placed, "")
+	ada.expect(404, "GET", "/orders/"+id, "")
+	ada.expect(404, "GET", "/nothing", "")
 	for _, n := range nodes {
 		n.AwaitDelivered()
 	}
@@ -99,7 +99,7 @@ func TestMetricsKeepTheirNames(t *testing.T) {
 	require.NoError(t, err)
 	var missing []string
 	for began := time.Now(); time.Since(began) < 30*time.Second; <-time.After(50 * time.Millisecond) { // the last effect is counted a moment later
-		today := shapeOf(nodes[0].metrics() + nodes[1].metrics())
+		today := metricSignatures(nodes[0].metrics() + nodes[1].metrics())
 		missing = slices.DeleteFunc(strings.Split(strings.TrimSpace(string(kept)), "\n"), func(line string) bool { return slices.Contains(today, line) })
 		if len(missing) == 0 {
 			break
@@ -107,7 +107,7 @@ func TestMetricsKeepTheirNames(t *testing.T) {
 	}
 	require.Empty(t, missing)
 
-	needs(t, "promtool")
+	requireTools(t, "promtool")
 	for _, n := range nodes {
 		check := exec.CommandContext(t.Context(), "promtool", "check", "metrics")
 		check.Stdin = strings.NewReader(n.metrics())
@@ -125,7 +125,7 @@ func TestMetricsOfTheNode(t *testing.T) {
 	require.NoError(t, err)
 	bundle := filepath.Join(dir, "n1.pem")
 	issue := func(lasts time.Duration) *trust.Bundle {
-		b, err := authority.Issue(trust.Subject{Node: "n1", Modules: tested.ModuleNames()}, time.Now(), lasts)
+		b, err := authority.Issue(trust.Subject{Node: "n1", Modules: testedProgram.ModuleNames()}, time.Now(), lasts)
 		require.NoError(t, err)
 		text, err := b.Encode()
 		require.NoError(t, err)
@@ -136,7 +136,7 @@ func TestMetricsOfTheNode(t *testing.T) {
 	first := issue(time.Hour)
 	n := startWithEnv(t, []string{"HOLON_USER_HASHES=3", "HOLON_GATEWAY_MAX_CONNECTIONS=70", "HOLON_GATEWAY_SHED=all"}, dir,
 		"--bundle", bundle, "--delivery-max-backlog", "2000")
-	(&person{t: t, url: n.URL}).register("ada@example.com")
+	(&apiClient{t: t, url: n.URL}).register("ada@example.com")
 
 	got := n.series()
 	for series, want := range map[string]int64{
@@ -169,7 +169,7 @@ func TestCapacityInUse(t *testing.T) {
 	t.Parallel()
 	database := newDatabase(t)
 	nodes := startGroups(t, binary, []string{"gateway,registry,user", "order"}, "--database", database)
-	ada := &person{t: t, url: nodes[0].URL}
+	ada := &apiClient{t: t, url: nodes[0].URL}
 	ada.register("ada@example.com")
 	// during repeats a request until the node shows the limits in use.
 	during := func(request func(), n *process, limits ...string) {
@@ -188,14 +188,14 @@ func TestCapacityInUse(t *testing.T) {
 			limits = slices.DeleteFunc(limits, func(labels string) bool { return got["holon_capacity_used{"+labels+"}"] > 0 })
 		}
 	}
-	during(func() { _, _ = ada.try("POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`) },
+	during(func() { _, _ = ada.send("POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`) },
 		nodes[0], `name="",resource="password_hashes"`)
 
 	lock, err := openDatabase(t, database).BeginTx(t.Context(), nil)
 	require.NoError(t, err)
 	_, err = lock.ExecContext(t.Context(), `LOCK TABLE "order".orders`)
 	require.NoError(t, err)
-	during(func() { _, _ = ada.try("POST", "/orders", oneBook) }, nodes[1], `name="",resource="node_connections"`, `name="",resource="calls"`,
+	during(func() { _, _ = ada.send("POST", "/orders", oneBookOrder) }, nodes[1], `name="",resource="node_connections"`, `name="",resource="calls"`,
 		`name="",resource="call_bytes"`, `name="order",resource="writes"`, `name="",resource="database_connections"`)
 	require.NoError(t, lock.Rollback())
 }

@@ -32,8 +32,8 @@ import (
 	"holon/transport/events"
 )
 
-// monitored is the program of the backlog example on PostgreSQL, with a Prometheus that has the shipped configuration.
-type monitored struct {
+// monitoredCluster is the program of the backlog example on PostgreSQL, with a Prometheus that has the shipped configuration.
+type monitoredCluster struct {
 	t          *testing.T
 	program    string
 	dir        string
@@ -47,19 +47,19 @@ type monitored struct {
 func TestShippedQueries(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	needs(t, "prometheus", "promtool")
+	requireTools(t, "prometheus", "promtool")
 	t.Parallel()
 	program, err := goBuild("../../docs/examples/invoices", "holon-with-invoice")
 	require.NoError(t, err)
-	m := &monitored{t: t, program: program, dir: t.TempDir(), database: postgrestest.Database(t)}
+	m := &monitoredCluster{t: t, program: program, dir: t.TempDir(), database: postgrestest.Database(t)}
 	runBinary(t, program, "db", "init", m.database)
-	ada := &person{t: t, url: m.start("gateway-1", "gateway,registry", "HOLON_GUARDED_MODULES=order").URL}
-	ada.ask(503, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`) // user runs nowhere yet
+	ada := &apiClient{t: t, url: m.start("gateway-1", "gateway,registry", "HOLON_GUARDED_MODULES=order").URL}
+	ada.expect(503, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`) // user runs nowhere yet
 	for _, name := range []string{"user-1", "order-1", "order-2", "invoice-1", "invoice-2"} {
 		m.start(name, name[:len(name)-2])
 	}
 	m.start("gateway-2", "gateway", append(publicCertificate(t), "HOLON_BACKUP_TO="+t.TempDir())...)
-	m.scrape(bankMetrics(t))
+	m.startScraping(startBankNode(t))
 	ada.register("ada@example.com")
 
 	orders, backlog := adapterQuery(t, "order-1", "order-2"), scaledObjectQuery(t)
@@ -69,15 +69,15 @@ func TestShippedQueries(t *testing.T) {
 		for i := range times {
 			body := fmt.Sprintf(`{"currency":%q,"items":[{"sku":"pen","quantity":%d,"unit_price":1}]}`, currency, quantity)
 			key := fmt.Sprint(currency, quantity, "-", i)
-			ada.ask(201, "POST", "/orders", body, "Idempotency-Key", key)
-			ada.ask(201, "POST", "/orders", body, "Idempotency-Key", key)
-			ada.ask(422, "POST", "/orders", oneBook, "Idempotency-Key", key)
+			ada.expect(201, "POST", "/orders", body, "Idempotency-Key", key)
+			ada.expect(201, "POST", "/orders", body, "Idempotency-Key", key)
+			ada.expect(422, "POST", "/orders", oneBookOrder, "Idempotency-Key", key)
 		}
 	}
 	const parked, done, slow = 3, 2, 25
 	place("USD", 1, parked)
 	place("EUR", 1, done)
-	ada.ask(414, "GET", "/"+strings.Repeat("x", 9000), "")
+	ada.expect(414, "GET", "/"+strings.Repeat("x", 9000), "")
 	m.await(`sum(invoice_written_total)`, fmt.Sprint(done))
 	place("EUR", 250, slow)
 
@@ -94,14 +94,14 @@ func TestShippedQueries(t *testing.T) {
 
 	runBinary(t, program, "move", "registry", "--to", "user-1", "--data-dir", m.dir) // for the metrics of moves
 	drained := m.nodes[len(m.nodes)-1]
-	probe := &person{t: t, url: "http://" + drained.Admin}
-	probe.ask(200, "GET", "/readyz", "")
+	probe := &apiClient{t: t, url: "http://" + drained.Admin}
+	probe.expect(200, "GET", "/readyz", "")
 	runBinary(t, program, "drain", drained.Name, "--data-dir", m.dir)
-	probe.ask(503, "GET", "/readyz", "")
+	probe.expect(503, "GET", "/readyz", "")
 	m.await(`count by (instance) (ALERTS{alertname="HolonNodeNotReady",instance="gateway-2"})`, "instance=gateway-2 1")
 
-	require.Equal(t, backlog, queryOfPage(t, "scaling.md"))
-	m.until(queryOfPage(t, "monitoring.md"), func(all []string) bool { return len(all) == 1 })
+	require.Equal(t, backlog, documentedQuery(t, "scaling.md"))
+	m.queryUntil(documentedQuery(t, "monitoring.md"), func(all []string) bool { return len(all) == 1 })
 
 	m.requireSeries(orders)
 	m.requireSeries(backlog)
@@ -110,13 +110,13 @@ func TestShippedQueries(t *testing.T) {
 	}
 	for query, labels := range dashboardQueries(t) {
 		m.requireSeries(query)
-		m.until(query, func(all []string) bool {
+		m.queryUntil(query, func(all []string) bool {
 			return len(all) > 0 && !slices.ContainsFunc(labels, func(label string) bool { return !hasLabel(all, label) })
 		})
 	}
 }
 
-func (m *monitored) start(name, modules string, env ...string) *process {
+func (m *monitoredCluster) start(name, modules string, env ...string) *process {
 	m.t.Helper()
 	args := []string{"--name", name, "-m", modules, "--database", m.database, "--database-connections", "4", "--delivery-retry", "1s"}
 	if len(m.nodes) > 0 {
@@ -141,15 +141,15 @@ func publicCertificate(t *testing.T) []string {
 	return []string{"HOLON_GATEWAY_TLS_CERT_FILE=" + file, "HOLON_GATEWAY_TLS_KEY_FILE=" + file}
 }
 
-// bankMetrics returns the address of the metrics of a module with an outlet and an inlet, which the example lacks. Nothing is sent.
-func bankMetrics(t *testing.T) string {
+// startBankNode returns the address of the metrics of a module with an outlet and an inlet, which the example lacks. Nothing is sent.
+func startBankNode(t *testing.T) string {
 	t.Helper()
 	topic := func(name string) contract.Topic[string] {
 		return contract.Topic[string]{Name: name, Schema: 1, Key: func(s string) string { return s }}
 	}
 	paid, told := topic("bank.paid"), topic("bank.told")
 	listener := contract.Subscriber{Name: "bank.listener", Topics: []contract.AnyTopic{told}}
-	p := tested
+	p := testedProgram
 	p.Brokers = brokers()
 	p.Modules = []modules.Module{{
 		Name: "bank", About: "payments", Contract: contract.Contract{Module: "bank", Major: 1, Topics: []contract.AnyTopic{paid, told}},
@@ -163,15 +163,15 @@ func bankMetrics(t *testing.T) string {
 			})),
 	}}
 	secret := "whsec_" + strings.Repeat("A", 32)
-	o := &office{program: p}
-	o.open(t, `outlets: {partner: {topics: [bank.paid], webhook: {url: "http://127.0.0.1:1", secret: `+secret+"}}}\n"+
+	o := &inProcessNode{program: p}
+	o.start(t, `outlets: {partner: {topics: [bank.paid], webhook: {url: "http://127.0.0.1:1", secret: `+secret+"}}}\n"+
 		"inlets: {payments: {topic: bank.told, webhook: {secret: "+secret+"}}}")
 	return o.admin
 }
 
-// scrape starts Prometheus with the shipped configuration. In place of DNS, it gets the nodes with the labels that Kubernetes and the
+// startScraping starts Prometheus with the shipped configuration. In place of DNS, it gets the nodes with the labels that Kubernetes and the
 // Prometheus Operator would give them, and the relabelings of the PodMonitor.
-func (m *monitored) scrape(bank string) {
+func (m *monitoredCluster) startScraping(bank string) {
 	m.t.Helper()
 	var targets []any
 	add := func(name, admin string) {
@@ -199,8 +199,8 @@ func (m *monitored) scrape(bank string) {
 		"component=bank 1", "component=gateway 2", "component=invoice 2", "component=order 2", "component=user 1")
 }
 
-// until repeats a query until its result is right, and returns that.
-func (m *monitored) until(query string, right func([]string) bool) []string {
+// queryUntil repeats a query until its result is right, and returns that.
+func (m *monitoredCluster) queryUntil(query string, right func([]string) bool) []string {
 	m.t.Helper()
 	for began := time.Now(); ; <-time.After(200 * time.Millisecond) {
 		all, err := m.prometheus.query(m.t, query)
@@ -212,14 +212,14 @@ func (m *monitored) until(query string, right func([]string) bool) []string {
 	}
 }
 
-func (m *monitored) await(query string, want ...string) {
+func (m *monitoredCluster) await(query string, want ...string) {
 	m.t.Helper()
-	m.until(query, func(all []string) bool { return slices.Equal(all, want) })
+	m.queryUntil(query, func(all []string) bool { return slices.Equal(all, want) })
 }
 
-func (m *monitored) value(query string) float64 {
+func (m *monitoredCluster) value(query string) float64 {
 	m.t.Helper()
-	value, err := strconv.ParseFloat(m.until(query, func(all []string) bool { return len(all) == 1 })[0], 64)
+	value, err := strconv.ParseFloat(m.queryUntil(query, func(all []string) bool { return len(all) == 1 })[0], 64)
 	require.NoError(m.t, err)
 	return value
 }
@@ -229,7 +229,7 @@ var queryParts = regexp.MustCompile(`(?:\w+ )?by \(([^)]*)\)|\w+\(|\[\w+]|\b(?:a
 
 // requireSeries requires that Prometheus accepts a query, that each of its selectors matches, and that the series have the labels that
 // it groups by. A query with a misspelt name is valid, and stays empty for ever.
-func (m *monitored) requireSeries(query string) {
+func (m *monitoredCluster) requireSeries(query string) {
 	m.t.Helper()
 	_, err := m.prometheus.query(m.t, query)
 	require.NoError(m.t, err, query)
@@ -239,7 +239,7 @@ func (m *monitored) requireSeries(query string) {
 			labels = append(labels, strings.Split(part[1], ", ")...)
 		}
 		if part[2] != "" {
-			series = append(series, m.until(part[2], func(all []string) bool { return len(all) > 0 })...)
+			series = append(series, m.queryUntil(part[2], func(all []string) bool { return len(all) > 0 })...)
 		}
 	}
 	require.NotEmpty(m.t, series, query)
@@ -289,8 +289,8 @@ func scaledObjectQuery(t *testing.T) string {
 	return file.Spec.Triggers[0].Metadata["query"]
 }
 
-// queryOfPage returns the one query that a page of the docs shows.
-func queryOfPage(t *testing.T, name string) string {
+// documentedQuery returns the one query that a page of the docs shows.
+func documentedQuery(t *testing.T, name string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("..", "..", "docs", name))
 	require.NoError(t, err)

@@ -71,10 +71,10 @@ func TestTraces(t *testing.T) {
 	t.Parallel()
 	c := startCollector(t)
 	node := startWithEnv(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + c.URL, "OTEL_SERVICE_NAME=shop"}, t.TempDir())
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")
 	const trace, parent = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
-	ada.ask(201, "POST", "/orders", oneBook, "Traceparent", "00-"+trace+"-"+parent+"-01")
+	ada.expect(201, "POST", "/orders", oneBookOrder, "Traceparent", "00-"+trace+"-"+parent+"-01")
 	node.AwaitDelivered()
 	node.Stop() // which sends out what is left
 

@@ -40,41 +40,41 @@ const (
 	cutTarget   moveFault = "cut off the target"
 )
 
-// outage is how long a node stays away: longer than the source waits for the answer to the last pages.
-const outage = 2 * time.Second
+// outageDuration is how long a node stays away: longer than the source waits for the answer to the last pages.
+const outageDuration = 2 * time.Second
 
-// ordeal is three machines: g has the clients' gateway, and order moves between a and b.
-type ordeal struct {
-	*sites
-	a, b *site
+// moveFaultFixture is three machines: g has the clients' gateway, and order moves between a and b.
+type moveFaultFixture struct {
+	*moveCluster
+	a, b *moveNode
 	load *orderLoad
-	// locals order at the gateways of a and b. If both nodes answered for order, some of their orders would be lost.
-	locals *orderLoad
+	// localLoad order at the gateways of a and b. If both nodes answered for order, some of their orders would be lost.
+	localLoad *orderLoad
 }
 
-func newOrdeal(t *testing.T) *ordeal {
+func newMoveFaultFixture(t *testing.T) *moveFaultFixture {
 	t.Helper()
-	o := &ordeal{sites: newSites(t)}
+	o := &moveFaultFixture{moveCluster: newMoveCluster(t)}
 	o.lan = newLAN(t)
 	g := o.add("g", "gateway,registry,user")
 	o.a, o.b = o.add("a", "gateway,order"), o.add("b", "gateway")
-	o.agreed("order")
+	o.awaitHome("order")
 	o.load = newMoveLoad(t, moveRate(), g)
-	o.locals = newMoveLoad(t, moveRate()/10, o.a, o.b)
+	o.localLoad = newMoveLoad(t, moveRate()/10, o.a, o.b)
 	return o
 }
 
-// pair waits until order has one home, and returns it and the other node.
-func (o *ordeal) pair() (source, target *site) {
+// sourceAndTarget waits until order has one home, and returns it and the other node.
+func (o *moveFaultFixture) sourceAndTarget() (source, target *moveNode) {
 	o.t.Helper()
-	if o.agreed("order") == o.a {
+	if o.awaitHome("order") == o.a {
 		return o.a, o.b
 	}
 	return o.b, o.a
 }
 
-// strike starts a move, and lets a fault happen while a node waits at a step. It returns the command.
-func (o *ordeal) strike(fault moveFault, step string, source, target *site) (typed *process) {
+// moveWithFault starts a move, and lets a fault happen while a node waits at a step. It returns the command.
+func (o *moveFaultFixture) moveWithFault(fault moveFault, step string, source, target *moveNode) (command *process) {
 	o.t.Helper()
 	started, struck := make(chan struct{}), make(chan error, 1)
 	happen := sync.OnceFunc(func() {
@@ -86,7 +86,7 @@ func (o *ordeal) strike(fault moveFault, step string, source, target *site) (typ
 		case killTarget:
 			target.Kill()
 		case killCommand:
-			typed.Kill()
+			command.Kill()
 		case cutSource:
 			err = o.lan.cut(source.Name)
 		case cutTarget:
@@ -99,58 +99,58 @@ func (o *ordeal) strike(fault moveFault, step string, source, target *site) (typ
 			happen()
 		}
 	})
-	typed = o.typeAt(o.all[0], "move", "order", "--to", target.Name)
+	command = o.startCommand(o.nodes[0], "move", "order", "--to", target.Name)
 	close(started)
 	select {
 	case err := <-struck:
 		require.NoError(o.t, err)
 	case <-time.After(30 * time.Second):
-		require.FailNow(o.t, "the move has not reached step "+step, "%s", typed)
+		require.FailNow(o.t, "the move has not reached step "+step, "%s", command)
 	}
-	return typed
+	return command
 }
 
-// survive has a fault happen to a move under load, and repairs it. The move has to end by itself, with one home and all data.
-func (o *ordeal) survive(fault moveFault, step string) {
+// checkRecovery has a fault happen to a move under load, and repairs it. The move has to end by itself, with one home and all data.
+func (o *moveFaultFixture) checkRecovery(fault moveFault, step string) {
 	t := o.t
 	t.Helper()
 	t.Logf("%s at %s", fault, step)
-	source, target := o.pair()
+	source, target := o.sourceAndTarget()
 	o.load.start()
-	o.locals.start()
+	o.localLoad.start()
 	o.load.awaitOrders(moveRate() / 10)
-	typed := o.strike(fault, step, source, target)
+	command := o.moveWithFault(fault, step, source, target)
 
 	away, other := source, target
 	if fault == killTarget || fault == cutTarget {
 		away, other = target, source
 	}
 	if fault != killCommand {
-		<-time.After(outage)
-		o.requireWayOn(away, other)
+		<-time.After(outageDuration)
+		o.requireRecoveryHint(away, other)
 	}
 	switch fault {
 	case killSource, killTarget:
 		o.start(away)
 	case cutSource, cutTarget:
-		require.NoError(t, o.lan.mend(away.Name))
+		require.NoError(t, o.lan.reconnect(away.Name))
 	case killCommand:
 	}
-	code := typed.Wait()
-	home := o.agreed("order")
+	code := command.Wait()
+	home := o.awaitHome("order")
 	o.load.awaitOrders(moveRate() / 10)
 	o.load.stop()
-	o.locals.stop()
-	t.Logf("%s at %s: order is on the %s; the command exits %d; %s", fault, step, map[*site]string{source: "source", target: "target"}[home], code, o.load)
+	o.localLoad.stop()
+	t.Logf("%s at %s: order is on the %s; the command exits %d; %s", fault, step, map[*moveNode]string{source: "source", target: "target"}[home], code, o.load)
 
 	switch {
 	case fault == killCommand && step != "expect":
 		require.Same(t, target, home, "the move goes on without the command")
 	case fault == killCommand:
 	case code == 0:
-		require.Same(t, target, home, "%s", typed)
+		require.Same(t, target, home, "%s", command)
 	default:
-		typed.AwaitOutput("→ ") // the command says how to go on
+		command.AwaitOutput("→ ") // the command says how to go on
 	}
 	if !stepBefore(step, "given") {
 		require.Same(t, target, home, "after the hand-over")
@@ -159,18 +159,18 @@ func (o *ordeal) survive(fault moveFault, step string) {
 		o.load.requireNoFailures()
 	}
 	o.load.requireExact(o.processes()...)
-	o.locals.requireExact()
+	o.localLoad.requireExact()
 }
 
-// requireWayOn is called while a node is away. At most one node runs order. If the other waits in the hand-over, describe says how to go on.
-func (o *ordeal) requireWayOn(away, other *site) {
+// requireRecoveryHint is called while a node is away. At most one node runs order. If the other waits in the hand-over, describe says how to go on.
+func (o *moveFaultFixture) requireRecoveryHint(away, other *moveNode) {
 	o.t.Helper()
-	running := o.running("order")
+	running := o.nodesRunning("order")
 	require.Less(o.t, len(running), 2, "order runs on %v", running)
 	for _, m := range other.status().Moves {
 		if len(running) == 0 && (m.Step == "whole" || m.Step == "given") {
 			require.Eventually(o.t, func() bool {
-				out, _ := o.said(other, "describe")
+				out, _ := o.runCommand(other, "describe")
 				return strings.Contains(out, "holon move order --to "+other.Name+" --force")
 			}, 20*time.Second, 200*time.Millisecond, "describe at %s does not say what to do if %s is gone", other.Name, away.Name)
 		}
@@ -183,18 +183,18 @@ func TestMoveSurvivesFaults(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	if !testenv.Proving() {
-		o := newOrdeal(t)
+		o := newMoveFaultFixture(t)
 		o.requireSteps()
-		o.survive(killCommand, "held")
-		o.survive(cutTarget, "whole")
-		o.survive(killSource, "given")
+		o.checkRecovery(killCommand, "held")
+		o.checkRecovery(cutTarget, "whole")
+		o.checkRecovery(killSource, "given")
 		return
 	}
 	steps := strings.Split(cmp.Or(os.Getenv("HOLON_TEST_STEPS"), strings.Join(moveSteps, ",")), ",")
 	twoAtATime(t, []moveFault{cutSource, cutTarget, killSource, killTarget, killCommand}, func(t *testing.T, fault moveFault) {
-		o := newOrdeal(t)
+		o := newMoveFaultFixture(t)
 		for _, step := range steps {
-			o.survive(fault, step)
+			o.checkRecovery(fault, step)
 		}
 	})
 }
@@ -214,12 +214,12 @@ func twoAtATime[Row any](t *testing.T, rows []Row, test func(*testing.T, Row)) {
 }
 
 // requireSteps requires that moveSteps has all steps of a move, so that none is left without faults.
-func (o *ordeal) requireSteps() {
+func (o *moveFaultFixture) requireSteps() {
 	o.t.Helper()
 	var logged lockedBuffer
 	o.onStep(func(_, step string) { fmt.Fprintln(&logged, step) })
 	o.move("order", o.b)
-	o.agreed("order")
+	o.awaitHome("order")
 	require.ElementsMatch(o.t, moveSteps, strings.Fields(logged.String()))
 }
 
@@ -233,8 +233,8 @@ func TestMoveWithAMachineGoneForGood(t *testing.T) {
 	}
 	rows := []loss{{killTarget, "taken"}, {killTarget, "given"}, {killSource, "sent"}, {killSource, "given"}}
 	twoAtATime(t, rows, func(t *testing.T, row loss) {
-		o := newOrdeal(t)
-		out, code := o.said(o.all[0], "move", "order", "--to", "b", "--force")
+		o := newMoveFaultFixture(t)
+		out, code := o.runCommand(o.nodes[0], "move", "order", "--to", "b", "--force")
 		require.NotZero(t, code, "--force while a node serves the module: %s", out)
 
 		gone, left := o.a, o.b
@@ -243,32 +243,32 @@ func TestMoveWithAMachineGoneForGood(t *testing.T) {
 		}
 		o.load.start()
 		o.load.awaitOrders(moveRate() / 4)
-		typed := o.strike(row.fault, row.step, o.a, o.b)
+		command := o.moveWithFault(row.fault, row.step, o.a, o.b)
 		force := "move order --to " + left.Name + " --force"
-		require.Equal(t, 1, typed.Wait(), "%s", typed)
-		typed.AwaitOutput(force)
+		require.Equal(t, 1, command.Wait(), "%s", command)
+		command.AwaitOutput(force)
 		left.AwaitOutput(force)
-		o.requireWayOn(gone, left)
+		o.requireRecoveryHint(gone, left)
 
-		require.Contains(t, o.must(strings.Fields(force)...), "is lost")
-		require.Equal(t, []string{left.Name}, o.running("order"))
+		require.Contains(t, o.mustRun(strings.Fields(force)...), "is lost")
+		require.Equal(t, []string{left.Name}, o.nodesRunning("order"))
 		o.load.awaitOrders(200)
-		o.load.requireExact(o.all[0].process, left.process)
+		o.load.requireExact(o.nodes[0].process, left.process)
 
 		o.load.start()
-		o.locals.start()
-		o.comeBack(gone)
-		require.Same(t, left, o.agreed("order"))
-		o.locals.awaitOrders(10)
-		o.locals.stop()
+		o.localLoad.start()
+		o.restartLostNode(gone)
+		require.Same(t, left, o.awaitHome("order"))
+		o.localLoad.awaitOrders(10)
+		o.localLoad.stop()
 		o.load.requireExact(o.processes()...)
 		o.load.requireNoFailures()
-		o.locals.requireExact()
+		o.localLoad.requireExact()
 	})
 }
 
-// comeBack starts a node that was taken for gone. It has a whole copy of order too: it runs without that, or exits and says how to.
-func (o *ordeal) comeBack(n *site) {
+// restartLostNode starts a node that was taken for gone. It has a whole copy of order too: it runs without that, or exits and says how to.
+func (o *moveFaultFixture) restartLostNode(n *moveNode) {
 	o.t.Helper()
 	o.launch(n)
 	require.Eventually(o.t, func() bool { return n.Exited() || n.CountSoFar("node ready") > 0 }, 30*time.Second, 20*time.Millisecond)

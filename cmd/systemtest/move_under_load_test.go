@@ -23,21 +23,21 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// trips is how often a module moves there and back.
-func trips(long int) int {
+// roundTrips is how often a module moves there and back.
+func roundTrips(long int) int {
 	if testenv.Proving() {
 		return long
 	}
 	return 1
 }
 
-// shuttle moves a module from a to b and back under load. No request may fail, and nothing may be lost or doubled.
-func (s *sites) shuttle(load *orderLoad, module string, a, b *site, times int) {
+// moveBackAndForth moves a module from a to b and back under load. No request may fail, and nothing may be lost or doubled.
+func (s *moveCluster) moveBackAndForth(load *orderLoad, module string, a, b *moveNode, times int) {
 	s.t.Helper()
-	s.agreed(module)
+	s.awaitHome(module)
 	load.start()
 	for range times {
-		for _, to := range []*site{b, a} {
+		for _, to := range []*moveNode{b, a} {
 			load.awaitOrders(moveRate() / 4)
 			s.move(module, to)
 		}
@@ -49,7 +49,7 @@ func (s *sites) shuttle(load *orderLoad, module string, a, b *site, times int) {
 }
 
 // restart stops these nodes, and starts them in that order with their old flags.
-func (s *sites) restart(nodes ...*site) {
+func (s *moveCluster) restart(nodes ...*moveNode) {
 	s.t.Helper()
 	for _, n := range nodes {
 		n.Stop()
@@ -63,16 +63,16 @@ func (s *sites) restart(nodes ...*site) {
 func TestMoveOutOfOneProcess(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
-	s := newSites(t)
+	s := newMoveCluster(t)
 	s.lan = newLAN(t)
 	a, b := s.add("a", "all"), s.add("b", "none")
 	load := newMoveLoad(t, moveRate(), a)
-	s.shuttle(load, "order", a, b, trips(20))
+	s.moveBackAndForth(load, "order", a, b, roundTrips(20))
 
-	for _, home := range []*site{b, a}[:trips(2)] {
+	for _, home := range []*moveNode{b, a}[:roundTrips(2)] {
 		s.move("order", home)
 		s.restart(a, b)
-		require.Same(t, home, s.agreed("order"), "after both nodes have started with their old flags")
+		require.Same(t, home, s.awaitHome("order"), "after both nodes have started with their old flags")
 		load.start()
 		load.awaitOrders(moveRate() / 10)
 		load.requireExact(a.process, b.process)
@@ -84,37 +84,37 @@ func TestMoveBehindAGateway(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	s := newSites(t)
+	s := newMoveCluster(t)
 	g, a, b := s.add("g", "gateway"), s.add("a", "order,registry,reminder,user"), s.add("b", "none")
-	s.agreed("order")
+	s.awaitHome("order")
 	load := newMoveLoad(t, moveRate(), g)
-	s.shuttle(load, "order", a, b, trips(20))
-	s.shuttle(load, "user", a, b, trips(5))
+	s.moveBackAndForth(load, "order", a, b, roundTrips(20))
+	s.moveBackAndForth(load, "user", a, b, roundTrips(5))
 
-	service := &person{t: t, url: g.URL, token: leaseKeyOf(t, a.Dir, load.accounts[0].email, "leases")}
-	service.ask(200, "PUT", instancePath("load", "one"), leaseOf("one", 600))
-	for _, to := range []*site{b, a} {
+	service := &apiClient{t: t, url: g.URL, token: createLeaseKeyFor(t, a.Dir, load.accounts[0].email, "leases")}
+	service.expect(200, "PUT", instancePath("load", "one"), leaseBody("one", 600))
+	for _, to := range []*moveNode{b, a} {
 		s.move("registry", to)
-		require.Contains(t, string(service.ask(200, "GET", "/registry/services/load", "").raw), `"rack":"one"`, "the lease has moved to %s", to.Name)
+		require.Contains(t, string(service.expect(200, "GET", "/registry/services/load", "").body), `"rack":"one"`, "the lease has moved to %s", to.Name)
 	}
-	s.moveTimers(&person{t: t, url: g.URL}, a, b)
+	s.moveTimers(&apiClient{t: t, url: g.URL}, a, b)
 
 	for _, module := range []string{"order", "registry", "reminder", "user"} {
 		s.move(module, b)
 	}
 	s.restart(b, a)
 	for _, module := range []string{"order", "registry", "reminder", "user"} {
-		require.Same(t, b, s.agreed(module), "%s, after both nodes have started with their old flags", module)
+		require.Same(t, b, s.awaitHome(module), "%s, after both nodes have started with their old flags", module)
 	}
 	load.requireExact(a.process, b.process)
 }
 
 // moveTimers moves reminder while its timers come due, 50 a second. Each fires once, and its schedule goes on at each node.
-func (s *sites) moveTimers(client *person, a, b *site) {
+func (s *moveCluster) moveTimers(client *apiClient, a, b *moveNode) {
 	t := s.t
 	t.Helper()
 	notes := func() (timers []string, sweeps int) {
-		all := strings.Fields(string(client.ask(200, "GET", "/reminders/", "").raw))
+		all := strings.Fields(string(client.expect(200, "GET", "/reminders/", "").body))
 		timers = slices.DeleteFunc(slices.Clone(all), func(note string) bool { return note == reminder.Sweep })
 		return timers, len(all) - len(timers)
 	}
@@ -135,15 +135,15 @@ func (s *sites) moveTimers(client *person, a, b *site) {
 			}
 			set = append(set, fmt.Sprint("timer-", len(set)))
 			body, _ := json.Marshal(reminder.Reminder{Text: set[len(set)-1], At: time.Now().Add(300 * time.Millisecond)}) // it has only text and a time
-			if got, err := client.try("POST", "/reminders/", string(body)); err != nil || got.code != 200 {
-				t.Errorf("set a timer: %v %d %s", err, got.code, got.raw)
+			if got, err := client.send("POST", "/reminders/", string(body)); err != nil || got.code != 200 {
+				t.Errorf("set a timer: %v %d %s", err, got.code, got.body)
 			}
 		}
 	})
 	require.Eventually(t, func() bool { fired, _ := notes(); return len(fired) > 0 }, 30*time.Second, 20*time.Millisecond)
-	moves := 2 * trips(5)
+	moves := 2 * roundTrips(5)
 	for i := range moves {
-		s.move("reminder", []*site{b, a}[i%2])
+		s.move("reminder", []*moveNode{b, a}[i%2])
 		_, was := notes()
 		require.Eventually(t, func() bool { _, sweeps := notes(); return sweeps > was }, 30*time.Second, 20*time.Millisecond, "the schedule has stopped")
 	}
@@ -161,25 +161,25 @@ func TestMoveWithoutACopy(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	prove := func(s *sites, flags ...string) {
+	prove := func(s *moveCluster, flags ...string) {
 		g, a, b := s.add("g", "gateway,registry,user", flags...), s.add("a", "order", flags...), s.add("b", "none", flags...)
-		s.agreed("order")
+		s.awaitHome("order")
 		load := newMoveLoad(s.t, moveRate(), g)
-		s.shuttle(load, "order", a, b, trips(5))
+		s.moveBackAndForth(load, "order", a, b, roundTrips(5))
 		s.move("order", b)
 		s.restart(a, b)
-		require.Same(s.t, b, s.agreed("order"), "after both nodes have started with their old flags")
+		require.Same(s.t, b, s.awaitHome("order"), "after both nodes have started with their old flags")
 		load.requireExact(b.process)
 	}
 	t.Run("one data dir", func(t *testing.T) {
 		t.Parallel()
-		s := newSites(t)
+		s := newMoveCluster(t)
 		s.dataDir = t.TempDir()
 		prove(s)
 	})
 	t.Run("PostgreSQL", func(t *testing.T) {
 		t.Parallel()
-		prove(newSites(t), "--database", newDatabase(t))
+		prove(newMoveCluster(t), "--database", newDatabase(t))
 	})
 }
 
@@ -187,36 +187,36 @@ func TestMoveWithoutACopy(t *testing.T) {
 func TestMoveAmongOlderNodes(t *testing.T) {
 	testenv.LongProof(t)
 	old := buildRelease(t, "0.2")
-	s := newSites(t)
+	s := newMoveCluster(t)
 	s.dataDir = t.TempDir()
 	a := s.add("a", "order")
-	g := s.addOf(old, "g", "gateway,registry,user")
+	g := s.addBinary(old, "g", "gateway,registry,user")
 	s.dataDir, s.noTokens = "", true
 	b := s.add("b", "none")
-	s.agreed("order")
-	s.shuttle(newMoveLoad(t, moveRate(), g), "order", a, b, 5)
+	s.awaitHome("order")
+	s.moveBackAndForth(newMoveLoad(t, moveRate(), g), "order", a, b, 5)
 
 	for _, args := range [][]string{{"move", "order", "--to", "g"}, {"move", "user", "--to", "b"}} {
-		out, code := s.said(a, append(args, "--node", "a")...)
+		out, code := s.runCommand(a, append(args, "--node", "a")...)
 		require.NotZero(t, code, out)
 		require.Regexp(t, `(?s)node g .*upgrade`, out)
 	}
-	require.Same(t, a, s.agreed("order"))
-	require.Same(t, g, s.agreed("user"))
+	require.Same(t, a, s.awaitHome("order"))
+	require.Same(t, g, s.awaitHome("user"))
 }
 
 // TestMoveOfAGigabyte moves a store of 1 GB to another machine and back under load, and compares all rows.
 func TestMoveOfAGigabyte(t *testing.T) {
 	testenv.LongProof(t)
 	const rows, rowSize, memoryLimit = 1 << 20, 1000, 256 << 20
-	s := newSites(t)
+	s := newMoveCluster(t)
 	s.lan = newLAN(t)
 	g, a, b := s.add("g", "gateway,registry,user"), s.add("a", "order"), s.add("b", "none")
-	s.agreed("order")
+	s.awaitHome("order")
 	load := newMoveLoad(t, moveRate(), g)
 
 	var want string
-	s.inStore(a, func(db *sql.DB) {
+	s.withOrderDB(a, func(db *sql.DB) {
 		_, err := db.ExecContext(t.Context(), `CREATE TABLE filler (id bigint PRIMARY KEY, pad bytea NOT NULL)`)
 		require.NoError(t, err)
 		const batch = 1 << 15 // keeps the journal small
@@ -227,11 +227,11 @@ func TestMoveOfAGigabyte(t *testing.T) {
 		}
 		want = hashOfFiller(t, db)
 	})
-	for _, nodes := range [][2]*site{{a, b}, {b, a}} {
+	for _, nodes := range [][2]*moveNode{{a, b}, {b, a}} {
 		from, to := nodes[0], nodes[1]
 		file, err := os.Stat(filepath.Join(from.Dir, "order.db"))
 		require.NoError(t, err)
-		s.agreed("order")
+		s.awaitHome("order")
 		load.start()
 		load.awaitOrders(moveRate())
 		began := time.Now()
@@ -245,15 +245,15 @@ func TestMoveOfAGigabyte(t *testing.T) {
 		require.Less(t, max(source, target), memoryLimit)
 		load.requireNoFailures()
 		load.requireExact(s.processes()...)
-		s.inStore(to, func(db *sql.DB) {
+		s.withOrderDB(to, func(db *sql.DB) {
 			require.Equal(t, "ok", queryValue[string](t, db, "PRAGMA integrity_check"))
 			require.Equal(t, want, hashOfFiller(t, db))
 		})
 	}
 }
 
-// inStore stops a node while do has the file of order open.
-func (s *sites) inStore(n *site, do func(*sql.DB)) {
+// withOrderDB stops a node while do has the file of order open.
+func (s *moveCluster) withOrderDB(n *moveNode, do func(*sql.DB)) {
 	s.t.Helper()
 	n.Stop()
 	db, err := sql.Open("sqlite", filepath.Join(n.Dir, "order.db"))

@@ -20,28 +20,28 @@ import (
 func TestNothingIsShedBelowCapacity(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
-	slow := newService(t, func(w http.ResponseWriter, r *http.Request) {
+	slow := newFakeUpstream(t, func(w http.ResponseWriter, r *http.Request) {
 		<-time.After(200 * time.Millisecond)
-		fine(w, r)
+		respondOK(w, r)
 	})
 	dir := t.TempDir()
-	file := configFile(t, dir, "gateway: {routes: [{name: slow, path: /slow, auth: none, upstreams: [{url: '"+slow.URL+"'}]}]}")
+	file := writeConfig(t, dir, "gateway: {routes: [{name: slow, path: /slow, auth: none, upstreams: [{url: '"+slow.URL+"'}]}]}")
 	node := startWithEnv(t, []string{"GOMAXPROCS=1"}, dir, "--config", file)
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")
 	closing, keeping := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}, &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 1000}}
 	defer keeping.CloseIdleConnections()
 
-	var closed, kept tally
+	var closed, kept statusCounts
 	var running sync.WaitGroup
 	running.Go(func() {
 		for range 4 {
-			_, _ = ada.try("POST", "/sessions", `{"email":"ada@example.com","password":"a wrong guess"}`) // it costs a hash
+			_, _ = ada.send("POST", "/sessions", `{"email":"ada@example.com","password":"a wrong guess"}`) // it costs a hash
 		}
 	})
 	tick := time.NewTicker(10 * time.Millisecond)
 	defer tick.Stop()
-	for range window(4*time.Second, 30*time.Second) / (10 * time.Millisecond) {
+	for range testDuration(4*time.Second, 30*time.Second) / (10 * time.Millisecond) {
 		<-tick.C
 		for range 3 {
 			running.Go(func() { closed.add(getOnce(closing, node.URL+"/orders")) })
@@ -69,29 +69,29 @@ func TestFewDescriptors(t *testing.T) {
 	node := launchWith(t, t.TempDir(), limited)
 	node.AwaitStarted()
 	node.AwaitOutput("fewer connections than configured")
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")
 
-	var crowd []net.Conn
+	var idleConns []net.Conn
 	leave := func() {
-		for _, c := range crowd {
+		for _, c := range idleConns {
 			_ = c.Close()
 		}
-		crowd = nil
+		idleConns = nil
 	}
 	t.Cleanup(leave)
 	for range 400 {
 		c, err := net.Dial("tcp", strings.TrimPrefix(node.URL, "http://"))
 		require.NoError(t, err)
-		crowd = append(crowd, c)
+		idleConns = append(idleConns, c)
 	}
-	admin := &person{t: t, url: "http://" + node.Admin}
-	admin.ask(200, "GET", "/readyz", "")
-	admin.ask(200, "GET", "/status", "")
+	admin := &apiClient{t: t, url: "http://" + node.Admin}
+	admin.expect(200, "GET", "/readyz", "")
+	admin.expect(200, "GET", "/status", "")
 	// Whoever has nothing to say makes room for somebody who has.
 	fresh := &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
-	require.True(t, ada.once(fresh, "GET", "/orders", "", 200))
+	require.True(t, ada.sendOnce(fresh, "GET", "/orders", "", 200))
 	leave()
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	node.RequireNoOutput("too many open files")
 }

@@ -27,20 +27,20 @@ func TestFullDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	t.Run("low", lowDisk)
-	t.Run("full", fullDisk)
-	t.Run("of the subscriber", subscribersDisk)
-	t.Run("at the start", startOnFullDisk)
+	t.Run("low", checkLowDisk)
+	t.Run("full", checkFullDisk)
+	t.Run("of the subscriber", checkSubscriberDiskFull)
+	t.Run("at the start", checkStartOnFullDisk)
 }
 
-// startOnFullDisk has a node wait for the room it needs to start.
-func startOnFullDisk(t *testing.T) {
+// checkStartOnFullDisk has a node wait for the room it needs to start.
+func checkStartOnFullDisk(t *testing.T) {
 	t.Parallel()
 	dir, s := smallDisk(t), openSocket(t)
-	fill := filler{t, dir}
-	fill.leave(0)
+	fill := diskFiller{t, dir}
+	fill.fillUntil(0)
 	waiting := func() *process {
-		p := launchWith(t, dir, s.handOver("http"), "--data-min-free", "0")
+		p := launchWith(t, dir, s.passAs("http"), "--data-min-free", "0")
 		p.AwaitOutput("the disk is full, so the node cannot start")
 		return p
 	}
@@ -67,16 +67,16 @@ func smallDisk(t *testing.T) string {
 	return dir
 }
 
-// filler is a file that takes room, beside the node's own.
-type filler struct {
+// diskFiller is a file that takes room, beside the node's own.
+type diskFiller struct {
 	t   *testing.T
 	dir string
 }
 
-func (f filler) path() string { return filepath.Join(f.dir, "filler") }
+func (f diskFiller) path() string { return filepath.Join(f.dir, "filler") }
 
-// leave takes all room but so many bytes, 0 for the very last page.
-func (f filler) leave(left int64) {
+// fillUntil takes all room but so many bytes, 0 for the very last page.
+func (f diskFiller) fillUntil(left int64) {
 	f.t.Helper()
 	file, err := os.OpenFile(f.path(), os.O_CREATE|os.O_WRONLY, 0o600)
 	require.NoError(f.t, err)
@@ -101,7 +101,7 @@ func (f filler) leave(left int64) {
 	}
 }
 
-func (f filler) remove() {
+func (f diskFiller) remove() {
 	f.t.Helper()
 	require.NoError(f.t, os.Remove(f.path()))
 }
@@ -113,34 +113,34 @@ func requireReads(t *testing.T, load *orderLoad) {
 	t.Helper()
 	account := load.accounts[0]
 	for _, path := range []string{"/orders", account.lastOrderPath(), "/users/" + account.id} {
-		load.customer().ask(200, "GET", path, "")
+		load.customer().expect(200, "GET", path, "")
 	}
 	load.customer().signIn(account.email)
 }
 
-func lowDisk(t *testing.T) {
+func checkLowDisk(t *testing.T) {
 	t.Parallel()
 	dir := smallDisk(t)
 	node := start(t, dir, "--data-min-free", "16MiB")
 	load := startLoad(t, diskLoad, node.URL)
 	load.awaitOrders(50)
 
-	fill := filler{t, dir}
-	fill.leave(12 << 20)
+	fill := diskFiller{t, dir}
+	fill.fillUntil(12 << 20)
 	load.awaitStatus(507, 50)
-	refusal := load.customer().ask(507, "POST", "/orders", oneBook)
+	refusal := load.customer().expect(507, "POST", "/orders", oneBookOrder)
 	require.NotEmpty(t, refusal.header.Get("Retry-After"))
-	require.Contains(t, string(refusal.raw), `"storage_full"`)
-	require.Contains(t, string(refusal.raw), "data.min_free")
+	require.Contains(t, string(refusal.body), `"storage_full"`)
+	require.Contains(t, string(refusal.body), "data.min_free")
 	requireReads(t, load)
-	health := load.customer().ask(200, "GET", "/health", "")
-	require.Contains(t, string(health.raw), `"degraded"`)
-	require.Contains(t, string(health.raw), `"unwell"`)
+	health := load.customer().expect(200, "GET", "/health", "")
+	require.Contains(t, string(health.body), `"degraded"`)
+	require.Contains(t, string(health.body), `"unwell"`)
 	node.AwaitDelivered() // what was confirmed before is finished on what is left
 	node.AwaitOutput("the disk is low")
-	admin := &person{t: t, url: "http://" + node.Admin}
-	admin.ask(200, "GET", "/readyz", "")
-	require.Contains(t, string(admin.ask(200, "GET", "/metrics", "").raw), `holon_disk_low{module="order"} 1`)
+	admin := &apiClient{t: t, url: "http://" + node.Admin}
+	admin.expect(200, "GET", "/readyz", "")
+	require.Contains(t, string(admin.expect(200, "GET", "/metrics", "").body), `holon_disk_low{module="order"} 1`)
 
 	fill.remove()
 	load.awaitOrders(50)
@@ -152,16 +152,16 @@ func lowDisk(t *testing.T) {
 	load.requireNoFailures(0, 503, 507)
 }
 
-func fullDisk(t *testing.T) {
+func checkFullDisk(t *testing.T) {
 	t.Parallel()
 	dir := smallDisk(t)
 	addr := nodetest.ReserveAddr(t)
 	node := start(t, dir, "--data-min-free", "0", "--http-addr", addr)
 	load := startLoad(t, diskLoad, node.URL)
-	fill := filler{t, dir}
+	fill := diskFiller{t, dir}
 	for range 2 {
 		load.awaitOrders(50)
-		fill.leave(0)
+		fill.fillUntil(0)
 		load.awaitStatus(507, 100)
 		requireReads(t, load)
 		fill.remove()
@@ -169,7 +169,7 @@ func fullDisk(t *testing.T) {
 	load.awaitOrders(50)
 	require.Less(t, node.CountSoFar("\n"), 100, "an operator can read it: %s", node)
 
-	fill.leave(0)
+	fill.fillUntil(0)
 	load.awaitStatus(507, 100)
 	node.Kill() // and started again while the disk is full, which may work, if all its files are there
 	node = launch(t, dir, "--data-min-free", "0", "--http-addr", addr)
@@ -180,16 +180,16 @@ func fullDisk(t *testing.T) {
 	load.requireNoFailures(0, 503, 507)
 }
 
-// subscribersDisk fills the disk of user alone, so that orders are placed and what user must learn of them waits.
-func subscribersDisk(t *testing.T) {
+// checkSubscriberDiskFull fills the disk of user alone, so that orders are placed and what user must learn of them waits.
+func checkSubscriberDiskFull(t *testing.T) {
 	t.Parallel()
 	dir, own := smallDisk(t), smallDisk(t)
 	require.NoError(t, os.Symlink(filepath.Join(own, "user.db"), filepath.Join(dir, "user.db")))
 	node := start(t, dir, "--data-min-free", "0")
 	load := startLoad(t, diskLoad, node.URL)
 	load.awaitOrders(50)
-	fill := filler{t, own}
-	fill.leave(0)
+	fill := diskFiller{t, own}
+	fill.fillUntil(0)
 	node.awaitMetric(`holon_event_line_resting{module="order",subscriber="user.orders"} 1`)
 	load.awaitOrders(50)
 	load.stop()
@@ -207,14 +207,14 @@ func subscribersDisk(t *testing.T) {
 // awaitMetric waits until /metrics has a line.
 func (p *process) awaitMetric(line string) {
 	p.t.Helper()
-	admin := &person{t: p.t, url: "http://" + p.Admin}
+	admin := &apiClient{t: p.t, url: "http://" + p.Admin}
 	require.Eventually(p.t, func() bool {
-		return strings.Contains(string(admin.ask(200, "GET", "/metrics", "").raw), line)
+		return strings.Contains(string(admin.expect(200, "GET", "/metrics", "").body), line)
 	}, 60*time.Second, 10*time.Millisecond, "never %s", line)
 }
 
-// TestFolderOfSomebodyElse starts a node as the user of the image, on a folder that root has made.
-func TestFolderOfSomebodyElse(t *testing.T) {
+// TestDataDirOfAnotherUser starts a node as the user of the image, on a folder that root has made.
+func TestDataDirOfAnotherUser(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()

@@ -20,16 +20,16 @@ import (
 	"holon/modules/storage"
 )
 
-// TestOutsideTheHeap has a node with many cores read a large store with all of them, and holds what it takes beside what Go
+// TestNonHeapMemory has a node with many cores read a large store with all of them, and holds what it takes beside what Go
 // counts to what easeMemory leaves for that, and its files to what is kept back for them.
-func TestOutsideTheHeap(t *testing.T) {
+func TestNonHeapMemory(t *testing.T) {
 	testenv.LongProof(t)
 	const rows = 30_000
 	dir := t.TempDir()
 	one := start(t, dir)
-	ada := &person{t: t, url: one.URL}
+	ada := &apiClient{t: t, url: one.URL}
 	ada.register("ada@example.com")
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	one.Stop()
 	db, err := sql.Open("sqlite", filepath.Join(dir, "order.db"))
 	require.NoError(t, err)
@@ -46,18 +46,18 @@ func TestOutsideTheHeap(t *testing.T) {
 	for r := range 128 {
 		readers.Go(func() {
 			for i := r + 1; i <= rows; i += 128 {
-				ada.once(client, "GET", fmt.Sprintf("/orders/01a20000-%04x-7%03x-8000-%012x", i>>4, i&15, i), "", 200)
+				ada.sendOnce(client, "GET", fmt.Sprintf("/orders/01a20000-%04x-7%03x-8000-%012x", i>>4, i&15, i), "", 200)
 			}
 		})
 	}
 	readers.Wait()
-	t.Logf("%d MiB outside of the heap and %d files", one.outsideHeap()>>20, one.files())
-	require.Less(t, one.outsideHeap(), int64(node.NonHeapMemory))
-	require.LessOrEqual(t, one.files(), 2*storage.MaxOpenFiles)
+	t.Logf("%d MiB outside of the heap and %d files", one.nonHeapMemory()>>20, one.openFiles())
+	require.Less(t, one.nonHeapMemory(), int64(node.NonHeapMemory))
+	require.LessOrEqual(t, one.openFiles(), 2*storage.MaxOpenFiles)
 }
 
 // OutsideHeap is what is in memory of the process, less what Go counts to its own limit, in bytes.
-func (p *process) outsideHeap() int64 {
+func (p *process) nonHeapMemory() int64 {
 	p.t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
 	require.NoError(p.t, err)
@@ -68,8 +68,8 @@ func (p *process) outsideHeap() int64 {
 	return kib<<10 - p.metric("go_memstats_sys_bytes") + p.metric("go_memstats_heap_released_bytes")
 }
 
-// files is how many files the process has open, its sockets aside.
-func (p *process) files() int {
+// openFiles is how many files the process has open, its sockets aside.
+func (p *process) openFiles() int {
 	p.t.Helper()
 	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.PID()))
 	require.NoError(p.t, err)
@@ -86,8 +86,8 @@ func (p *process) files() int {
 // metric is one without labels.
 func (p *process) metric(name string) int64 {
 	p.t.Helper()
-	admin := &person{t: p.t, url: "http://" + p.Admin}
-	_, after, found := strings.Cut(string(admin.ask(200, "GET", "/metrics", "").raw), "\n"+name+" ")
+	admin := &apiClient{t: p.t, url: "http://" + p.Admin}
+	_, after, found := strings.Cut(string(admin.expect(200, "GET", "/metrics", "").body), "\n"+name+" ")
 	require.True(p.t, found, name)
 	text, _, _ := strings.Cut(after, "\n")
 	value, err := strconv.ParseFloat(text, 64)

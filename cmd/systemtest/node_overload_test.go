@@ -29,22 +29,22 @@ func onCore(core int) func(*exec.Cmd) {
 	}
 }
 
-// worth is how many requests a node answered in a second of its CPU time: other programs on the machine change it little.
-func (t toll) worth() float64 { return float64(t.Answered) / t.CPU.Seconds() }
+// responsesPerCPUSecond is how many requests a node answered in a second of its CPU time: other programs on the machine change it little.
+func (t loadResult) responsesPerCPUSecond() float64 { return float64(t.Succeeded) / t.CPU.Seconds() }
 
-// fire has clients in a process of their own ask a node. What it returns waits for what became of it.
-func (p *process) fire(t testing.TB, v volley, how func(*exec.Cmd)) func() toll {
+// startLoadProcess has clients in a process of their own ask a node. What it returns waits for what became of it.
+func (p *process) startLoadProcess(t testing.TB, v loadSpec, how func(*exec.Cmd)) func() loadResult {
 	t.Helper()
-	v.Node, v.Address = p.PID(), strings.TrimPrefix(p.URL, "http://")
+	v.NodePID, v.Address = p.PID(), strings.TrimPrefix(p.URL, "http://")
 	in, err := json.Marshal(v)
 	require.NoError(t, err)
 	clients := exec.CommandContext(t.Context(), os.Args[0])
-	clients.Env = append(os.Environ(), volleyVariable+"=1")
+	clients.Env = append(os.Environ(), loadProcessVariable+"=1")
 	var out bytes.Buffer
 	clients.Stdin, clients.Stdout = bytes.NewReader(in), &out
 	how(clients)
 	require.NoError(t, clients.Start())
-	return func() (sum toll) {
+	return func() (sum loadResult) {
 		t.Helper()
 		require.NoError(t, clients.Wait())
 		require.NoError(t, json.Unmarshal(out.Bytes(), &sum))
@@ -62,25 +62,25 @@ func TestOverload(t *testing.T) {
 	dir := t.TempDir()
 	node := launchWith(t, dir, onCore(0))
 	node.AwaitStarted()
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	id := ada.register("ada@example.com")
 	for _, kind := range []struct {
 		name   string
 		orders int
 	}{{"reads", 0}, {"mixed", 2}, {"orders", 10}} {
 		t.Run(kind.name, func(t *testing.T) {
-			ask := func(clients int, rate float64, lasts time.Duration) toll {
-				return node.fire(t, volley{Token: ada.token, User: id, Orders: kind.orders, Clients: clients, Rate: rate, For: lasts}, onCore(1))()
+			ask := func(clients int, rate float64, lasts time.Duration) loadResult {
+				return node.startLoadProcess(t, loadSpec{Token: ada.token, User: id, Orders: kind.orders, Clients: clients, Rate: rate, Duration: lasts}, onCore(1))()
 			}
 			ask(32, 0, time.Second)
 			full := ask(32, 0, 5*time.Second)
-			rate := float64(full.Answered) / 5
-			for name, over := range map[string]toll{"closed": ask(1000, 0, 10*time.Second), "open": ask(1000, 3*rate, 10*time.Second)} {
-				t.Logf("%s: %.2f of what it can do, in %s instead of %s, %d turns instead of %d, %d refused a second", name, over.worth()/full.worth(),
-					over.Median.Round(time.Microsecond), full.Median.Round(time.Microsecond), over.Turns, full.Turns, over.Refused/10)
+			rate := float64(full.Succeeded) / 5
+			for name, over := range map[string]loadResult{"closed": ask(1000, 0, 10*time.Second), "open": ask(1000, 3*rate, 10*time.Second)} {
+				t.Logf("%s: %.2f of what it can do, in %s instead of %s, %d turns instead of %d, %d refused a second", name, over.responsesPerCPUSecond()/full.responsesPerCPUSecond(),
+					over.Median.Round(time.Microsecond), full.Median.Round(time.Microsecond), over.MedianTurns, full.MedianTurns, over.Refused/10)
 				require.Zero(t, over.Failed)
-				require.GreaterOrEqual(t, over.worth(), leastWorth*full.worth())
-				require.LessOrEqual(t, over.Turns, mostTurns*full.Turns)
+				require.GreaterOrEqual(t, over.responsesPerCPUSecond(), minThroughputRatio*full.responsesPerCPUSecond())
+				require.LessOrEqual(t, over.MedianTurns, maxLatencyRatio*full.MedianTurns)
 			}
 			ask(32, rate/4, 2*time.Second)
 			require.Zero(t, ask(32, rate/4, 2*time.Second).Refused)
@@ -90,8 +90,8 @@ func TestOverload(t *testing.T) {
 
 // What TestOverload asks of a node, beside what it does for 32 clients: these are bounds, and no figures.
 const (
-	leastWorth = 0.7
-	mostTurns  = 10
+	minThroughputRatio = 0.7
+	maxLatencyRatio    = 10
 )
 
 // TestRestartUnderOverload restarts the only node of a module while its gateway has more to do than it can: not one request fails.
@@ -99,16 +99,16 @@ func TestRestartUnderOverload(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	s := startSplit(t, t.TempDir())
-	ada := &person{t: t, url: s.gateway.URL}
+	ada := &apiClient{t: t, url: s.gateway.URL}
 	id := ada.register("ada@example.com")
-	over := s.gateway.fire(t, volley{Token: ada.token, User: id, Orders: 5, Clients: 200, For: 5 * time.Second}, func(*exec.Cmd) {})
+	over := s.gateway.startLoadProcess(t, loadSpec{Token: ada.token, User: id, Orders: 5, Clients: 200, Duration: 5 * time.Second}, func(*exec.Cmd) {})
 	for range 3 {
 		s.order.Stop()
 		s.order = s.launch("order")
 		s.order.AwaitStarted()
 	}
 	all := over()
-	t.Logf("%d answered, %d refused, median %s", all.Answered, all.Refused, all.Median)
+	t.Logf("%d answered, %d refused, median %s", all.Succeeded, all.Refused, all.Median)
 	require.Zero(t, all.Failed)
 	require.Zero(t, all.Refused)
 }

@@ -29,7 +29,7 @@ func TestCrashes(t *testing.T) {
 	dir := t.TempDir()
 	addr := nodetest.ReserveAddr(t) // for all runs of the node, so that clients find it again
 	node := start(t, dir, "--http-addr", addr)
-	load := startLoad(t, loadOptions{perSecond: flatOut, maxClients: 32, signUps: 4}, node.URL)
+	load := startLoad(t, loadOptions{perSecond: saturatingRate, maxClients: 32, signUps: 4}, node.URL)
 	for range kills {
 		load.awaitOrders(10 + rand.IntN(100))
 		node.Kill()
@@ -89,8 +89,8 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 	defer stop()
 	scraper.Go(func() {
 		for tick := time.Tick(50 * time.Millisecond); scraping.Err() == nil; <-tick {
-			if a, err := (&person{t: t, url: "http://" + node.Admin}).try("GET", "/metrics", ""); err != nil || a.code != 200 {
-				t.Errorf("/metrics during a restart: %v %d %.300s", err, a.code, a.raw)
+			if a, err := (&apiClient{t: t, url: "http://" + node.Admin}).send("GET", "/metrics", ""); err != nil || a.code != 200 {
+				t.Errorf("/metrics during a restart: %v %d %.300s", err, a.code, a.body)
 			}
 		}
 	})
@@ -138,7 +138,7 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 // goroutines counts those of the node, without HTTP connections and the pool of workers for calls: both grow with waiting clients.
 func (p *process) goroutines() (n int) {
 	p.t.Helper()
-	dump := (&person{t: p.t, url: "http://" + p.Admin}).ask(200, "GET", "/debug/pprof/goroutine?debug=2", "").raw
+	dump := (&apiClient{t: p.t, url: "http://" + p.Admin}).expect(200, "GET", "/debug/pprof/goroutine?debug=2", "").body
 	const worker = "wire.(*callExecutor).runWorker"
 	require.Contains(p.t, string(dump), worker, "no goroutine runs %s; if that function was renamed, update this test", worker)
 	for stack := range strings.SplitSeq(string(dump), "\n\n") {

@@ -26,38 +26,38 @@ import (
 	"holon/modules/user"
 )
 
-// TestJourney is the tutorial's, on the real binary: everything is there after a kill -9.
-func TestJourney(t *testing.T) {
+// TestDataSurvivesKill is the tutorial's, on the real binary: everything is there after a kill -9.
+func TestDataSurvivesKill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	id := ada.register("ada@example.com")
-	placed := ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", "first")
+	placed := ada.expect(201, "POST", "/orders", oneBookOrder, "Idempotency-Key", "first")
 	path := placed.header.Get("Location")
 	require.Equal(t, "/orders/"+placed.field(t, "id"), path)
 	require.Equal(t, id, placed.field(t, "user_id"))
-	before := ada.ask(200, "GET", path, "")
+	before := ada.expect(200, "GET", path, "")
 	node.AwaitDelivered()
-	profile := ada.ask(200, "GET", "/users/"+id, "")
+	profile := ada.expect(200, "GET", "/users/"+id, "")
 
 	node.Kill()
 	node = start(t, dir)
 	ada.url = node.URL
-	require.Equal(t, string(before.raw), string(ada.ask(200, "GET", path, "").raw), "the token and the order outlive the process")
-	require.Equal(t, string(profile.raw), string(ada.ask(200, "GET", "/users/"+id, "").raw))
-	again := ada.ask(201, "POST", "/orders", oneBook, "Idempotency-Key", "first")
+	require.Equal(t, string(before.body), string(ada.expect(200, "GET", path, "").body), "the token and the order outlive the process")
+	require.Equal(t, string(profile.body), string(ada.expect(200, "GET", "/users/"+id, "").body))
+	again := ada.expect(201, "POST", "/orders", oneBookOrder, "Idempotency-Key", "first")
 	require.Equal(t, "true", again.header.Get("Idempotent-Replayed"))
-	require.Equal(t, string(placed.raw), string(again.raw))
+	require.Equal(t, string(placed.body), string(again.body))
 
-	require.Contains(t, holon(t, "user", "promote", "ada@example.com", "--data-dir", dir), "is an admin from the next sign-in on")
-	ada.ask(403, "GET", "/users", "")
+	require.Contains(t, runHolon(t, "user", "promote", "ada@example.com", "--data-dir", dir), "is an admin from the next sign-in on")
+	ada.expect(403, "GET", "/users", "")
 	ada.signIn("ada@example.com")
-	ada.ask(200, "GET", "/users", "")
-	require.Equal(t, "confirmed", ada.ask(200, "POST", path+"/confirm", "").field(t, "status"))
-	require.Contains(t, ada.ask(409, "POST", path+"/cancel", "").field(t, "detail"), "the order is confirmed")
+	ada.expect(200, "GET", "/users", "")
+	require.Equal(t, "confirmed", ada.expect(200, "POST", path+"/confirm", "").field(t, "status"))
+	require.Contains(t, ada.expect(409, "POST", path+"/cancel", "").field(t, "detail"), "the order is confirmed")
 
-	require.Contains(t, holon(t, "health", "--data-dir", dir), "node n1 is ready")
+	require.Contains(t, runHolon(t, "health", "--data-dir", dir), "node n1 is ready")
 	node.Stop()
 }
 
@@ -72,9 +72,9 @@ func TestSecondSignal(t *testing.T) {
 	// A request whose body never arrives keeps the stop waiting.
 	_, err = conn.Write([]byte("POST /users HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 10\r\n\r\n{"))
 	require.NoError(t, err)
-	ada := &person{t: t, url: "http://" + one.Admin}
+	ada := &apiClient{t: t, url: "http://" + one.Admin}
 	require.Eventually(t, func() bool {
-		return strings.Contains(string(ada.ask(200, "GET", "/metrics", "").raw), `holon_http_requests_in_flight{method="POST",route="/users"} 1`)
+		return strings.Contains(string(ada.expect(200, "GET", "/metrics", "").body), `holon_http_requests_in_flight{method="POST",route="/users"} 1`)
 	}, 5*time.Second, 5*time.Millisecond)
 	one.Signal(syscall.SIGTERM)
 	one.AwaitOutput("a second signal stops at once")
@@ -108,8 +108,8 @@ func TestSignalWhileStarting(t *testing.T) {
 	node.AwaitOutput("start cancelled")
 }
 
-// TestSecondOpener holds that no two processes have one module's data, and that the second is told by whom.
-func TestSecondOpener(t *testing.T) {
+// TestDataDirInUse holds that no two processes have one module's data, and that the second is told by whom.
+func TestDataDirInUse(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
@@ -133,12 +133,12 @@ func TestPorts(t *testing.T) {
 	asked.AwaitOutput(taken + " is in use (http.addr from flag --http-addr)")
 	defaultPort := nodetest.Program{Path: binary, Prepare: func(c *exec.Cmd) { nodetest.RemoveFlags(c, "--http-addr") }}
 	first, second := defaultPort.Start(t, t.TempDir()), defaultPort.Start(t, t.TempDir())
-	a, b := portOf(t, first.URL), portOf(t, second.URL)
+	a, b := urlPort(t, first.URL), urlPort(t, second.URL)
 	require.NotEqual(t, a, b)
 	require.Zero(t, (a-b)%ports.PortStride, "ports step in strides: %d, %d", a, b)
 }
 
-func portOf(t *testing.T, url string) int {
+func urlPort(t *testing.T, url string) int {
 	t.Helper()
 	_, text, err := net.SplitHostPort(strings.TrimPrefix(url, "http://"))
 	require.NoError(t, err)
@@ -147,29 +147,29 @@ func portOf(t *testing.T, url string) int {
 	return port
 }
 
-// TestKeysOnDisk holds that a gateway without the user module says that it cannot tell, and recognises tokens by the
+// TestGatewayUsesStoredKeys holds that a gateway without the user module says that it cannot tell, and recognises tokens by the
 // keys of an earlier run.
-func TestKeysOnDisk(t *testing.T) {
+func TestGatewayUsesStoredKeys(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
 	alone := start(t, dir, "-m", "gateway")
-	nobody := &person{t: t, url: alone.URL, token: "eyJhbGciOiJFZERTQSIsImtpZCI6IngifQ." +
+	nobody := &apiClient{t: t, url: alone.URL, token: "eyJhbGciOiJFZERTQSIsImtpZCI6IngifQ." +
 		base64.RawURLEncoding.EncodeToString([]byte(`{"iss":"`+user.Issuer+`"}`)) + ".AAAA"}
-	require.Equal(t, "no_keys", nobody.ask(503, "GET", "/orders", "").field(t, "code"))
+	require.Equal(t, "no_keys", nobody.expect(503, "GET", "/orders", "").field(t, "code"))
 	alone.Kill()
 
 	whole := start(t, dir)
-	ada := &person{t: t, url: whole.URL}
+	ada := &apiClient{t: t, url: whole.URL}
 	id := ada.register("ada@example.com")
-	ada.ask(200, "GET", "/users/"+id, "")
+	ada.expect(200, "GET", "/users/"+id, "")
 	whole.Kill()
 	alone = start(t, dir, "-m", "gateway")
 	ada.url = alone.URL
-	require.Equal(t, "module_unavailable", ada.ask(503, "GET", "/users/"+id, "").field(t, "code"))
+	require.Equal(t, "module_unavailable", ada.expect(503, "GET", "/users/"+id, "").field(t, "code"))
 	nobody.url = alone.URL
-	nobody.ask(401, "GET", "/users/"+id, "")
+	nobody.expect(401, "GET", "/users/"+id, "")
 }
 
 // TestStopCountsDown holds that a stop finishes a request that is still arriving, says meanwhile what it waits for and
@@ -180,37 +180,37 @@ func TestStopCountsDown(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir, "--lb-grace", "2s")
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")
-	admin := &person{t: t, url: "http://" + node.Admin}
+	admin := &apiClient{t: t, url: "http://" + node.Admin}
 
 	conn, err := net.Dial("tcp", strings.TrimPrefix(node.URL, "http://"))
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = conn.Close() })
 	_, err = fmt.Fprintf(conn, "POST /orders HTTP/1.1\r\nHost: x\r\nAuthorization: Bearer %s\r\nContent-Type: application/json\r\nContent-Length: %d\r\n\r\n",
-		ada.token, len(oneBook))
+		ada.token, len(oneBookOrder))
 	require.NoError(t, err)
 	inFlight := func() bool {
-		return strings.Contains(string(admin.ask(200, "GET", "/metrics", "").raw), `holon_http_requests_in_flight{method="POST",route="/orders"} 1`)
+		return strings.Contains(string(admin.expect(200, "GET", "/metrics", "").body), `holon_http_requests_in_flight{method="POST",route="/orders"} 1`)
 	}
 	require.Eventually(t, inFlight, 5*time.Second, 5*time.Millisecond)
 
 	node.Signal(syscall.SIGTERM)
 	notReady := func() bool {
-		a, err := admin.try("GET", "/readyz", "")
+		a, err := admin.send("GET", "/readyz", "")
 		return err == nil && a.code == http.StatusServiceUnavailable
 	}
 	require.Eventually(t, notReady, 5*time.Second, 5*time.Millisecond)
-	require.Equal(t, "not_ready", ada.ask(503, "GET", "/health?ready=true", "").field(t, "code"), "for who sees this port only")
-	ada.ask(200, "GET", "/orders", "") // on a connection that is there, and
+	require.Equal(t, "not_ready", ada.expect(503, "GET", "/health?ready=true", "").field(t, "code"), "for who sees this port only")
+	ada.expect(200, "GET", "/orders", "") // on a connection that is there, and
 	fresh := &http.Client{Transport: &http.Transport{}}
 	t.Cleanup(fresh.CloseIdleConnections)
-	require.True(t, ada.once(fresh, "GET", "/orders", "", 200), "on a new one")
+	require.True(t, ada.sendOnce(fresh, "GET", "/orders", "", 200), "on a new one")
 
-	for _, says := range []string{"stopping: waiting for=readiness left=", `stopping: waiting for=requests left=1`, "requests=1"} {
-		node.AwaitOutput(says)
+	for _, wantText := range []string{"stopping: waiting for=readiness left=", `stopping: waiting for=requests left=1`, "requests=1"} {
+		node.AwaitOutput(wantText)
 	}
-	_, err = conn.Write([]byte(oneBook))
+	_, err = conn.Write([]byte(oneBookOrder))
 	require.NoError(t, err)
 	answer := make([]byte, 12)
 	_, err = conn.Read(answer)
@@ -227,22 +227,22 @@ func TestStopCountsDown(t *testing.T) {
 func TestStoppedNodesLeaveNoGoroutines(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	front, back := &office{person: person{t: t}, program: tested}, &office{person: person{t: t}, program: tested}
-	front.open(t, "modules: [gateway, registry, user]")
-	back.open(t, "modules: [order]", "--name", "n2", "--join", front.gossip, "--database", newDatabase(t))
+	front, back := &inProcessNode{apiClient: apiClient{t: t}, program: testedProgram}, &inProcessNode{apiClient: apiClient{t: t}, program: testedProgram}
+	front.start(t, "modules: [gateway, registry, user]")
+	back.start(t, "modules: [order]", "--name", "n2", "--join", front.gossip, "--database", newDatabase(t))
 	id := front.register("ada@example.com")
 	require.Eventually(t, func() bool { // on a busy machine, gossip can take longer than a call waits for an instance
-		a, err := front.try("GET", "/orders", "")
+		a, err := front.send("GET", "/orders", "")
 		return err == nil && a.code == http.StatusOK
 	}, 30*time.Second, 10*time.Millisecond, "the gateway does not reach order")
-	front.ask(http.StatusCreated, "POST", "/orders", oneBook)
-	back.settled()
-	require.Len(t, front.exact(id), 1)
+	front.expect(http.StatusCreated, "POST", "/orders", oneBookOrder)
+	back.awaitDelivered()
+	require.Len(t, front.requireCounted(id), 1)
 }
 
-// TestLongOpening starts a node on a store whose references take minutes to check, as after the migration of many rows: the
+// TestSlowStorageOpen starts a node on a store whose references take minutes to check, as after the migration of many rows: the
 // process is alive and says what it does, and a signal ends it at once.
-func TestLongOpening(t *testing.T) {
+func TestSlowStorageOpen(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -267,7 +267,7 @@ func TestLongOpening(t *testing.T) {
 
 	node := launch(t, dir)
 	node.AwaitOutput("storage of order, checking references")
-	recorded, err := admin.LocalNodeClients(tested, dir)
+	recorded, err := admin.LocalNodeClients(testedProgram, dir)
 	require.NoError(t, err)
 	require.Len(t, recorded, 1)
 	require.Len(t, admin.RespondingNodes(t.Context(), recorded), 1, "/livez answers")
@@ -276,9 +276,9 @@ func TestLongOpening(t *testing.T) {
 	require.Equal(t, "not ready", r.Status)
 	require.Contains(t, r.Faults["order"], "not open yet: checking references")
 	require.Contains(t, r.Faults["node"], "starting: storage of order, checking references")
-	require.Contains(t, verbIn(t, dir, exit.Failed, "health"), "checking references")
-	require.Contains(t, verbIn(t, dir, exit.Failed, "why-not-ready", "order"), "checking references")
-	require.Contains(t, verbIn(t, dir, exit.OK, "describe"), "checking references")
+	require.Contains(t, runCLIInDir(t, dir, exit.Failed, "health"), "checking references")
+	require.Contains(t, runCLIInDir(t, dir, exit.Failed, "why-not-ready", "order"), "checking references")
+	require.Contains(t, runCLIInDir(t, dir, exit.OK, "describe"), "checking references")
 	node.Stop()
 
 	db, err = sql.Open("sqlite", path)

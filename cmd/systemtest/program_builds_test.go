@@ -28,7 +28,7 @@ func TestShippedBinary(t *testing.T) {
 	require.NoError(t, err, "%s", out)
 	require.Contains(t, string(out), "holon 9.8.7 ")
 	node := startBinary(t, shipped, t.TempDir())
-	(&person{t: t, url: node.URL}).register("ada@example.com")
+	(&apiClient{t: t, url: node.URL}).register("ada@example.com")
 	node.Stop()
 	stored, err := os.ReadFile(filepath.Join(node.Dir, "user.db"))
 	require.NoError(t, err)
@@ -45,15 +45,15 @@ func TestVersionOfTheBuild(t *testing.T) {
 	}
 }
 
-// TestOneModuleMore adds a module to modules.go and runs the tests that can see it: whoever does that finds them green. Only
+// TestAddedModulePassesTests adds a module to modules.go and runs the tests that can see it: whoever does that finds them green. Only
 // configs/examples/holon.yaml is written anew then, by make generate.
-func TestOneModuleMore(t *testing.T) {
+func TestAddedModulePassesTests(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
 	t.Setenv("HOLON_TEST_LONG", "") // the inner run is a short one
-	withMarket(t)
+	marketBinary(t)
 	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-v", "-run", testsOfAllModules(t), "-skip", "TestReferenceFile",
-		"-overlay", filepath.Join(built, "overlay.json"), ".").CombinedOutput()
+		"-overlay", filepath.Join(buildDir, "overlay.json"), ".").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Contains(t, string(out), "--- PASS: TestEveryModuleFits")
 }

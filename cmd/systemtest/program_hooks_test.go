@@ -27,9 +27,9 @@ import (
 	"holon/transport/web"
 )
 
-// withHooks is a program of two modules that each provide an *http.Client. gift-card notes its hooks and its runner in its database.
+// programWithHooks is a program of two modules that each provide an *http.Client. gift-card notes its hooks and its runner in its database.
 // Files in the data dir make it fail to start ("broken"), take 3 s to stop ("slow"), and keep the other from stopping ("stuck").
-func withHooks() program.Program {
+func programWithHooks() program.Program {
 	type rows = *storage.Queries[storage.DBTX]
 	note := func(ctx context.Context, q rows, text string) error {
 		return q.Write(ctx, func(ctx context.Context, on storage.DBTX) error {
@@ -95,7 +95,7 @@ type onStop func()
 func (onStop) Start(context.Context) error { return nil }
 func (f onStop) Stop()                     { f() }
 
-func TestLifetimeOfAProgramsModules(t *testing.T) {
+func TestModuleLifecycleHooks(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -112,8 +112,8 @@ func TestLifetimeOfAProgramsModules(t *testing.T) {
 		return string(out)
 	}
 	node := startBinary(t, path, dir)
-	notes := func() string { return string((&person{t: t, url: node.URL}).ask(200, "GET", "/cards/", "").raw) }
-	probe := &person{t: t, url: "http://" + node.Admin}
+	notes := func() string { return string((&apiClient{t: t, url: node.URL}).expect(200, "GET", "/cards/", "").body) }
+	probe := &apiClient{t: t, url: "http://" + node.Admin}
 	require.Equal(t, "start", notes())
 
 	require.Contains(t, restart(exit.OK, "gift-card"), "module gift-card restarted on node n1 in ")
@@ -123,11 +123,11 @@ func TestLifetimeOfAProgramsModules(t *testing.T) {
 
 	touch("broken")
 	require.Contains(t, restart(exit.Failed, "gift-card"), "the file broken is there\n  → mend the cause, then: shop restart gift-card n1")
-	require.Contains(t, string(probe.ask(503, "GET", "/readyz", "").raw), "the module is stopped")
-	require.NotContains(t, string(probe.ask(200, "GET", "/status", "").raw), `"free_bytes": 0,`, "the stopped module has not looked at the disk")
+	require.Contains(t, string(probe.expect(503, "GET", "/readyz", "").body), "the module is stopped")
+	require.NotContains(t, string(probe.expect(200, "GET", "/status", "").body), `"free_bytes": 0,`, "the stopped module has not looked at the disk")
 	remove("broken")
 	restart(exit.OK, "gift-card")
-	probe.ask(200, "GET", "/readyz", "")
+	probe.expect(200, "GET", "/readyz", "")
 
 	touch("slow")
 	touch("stuck")
@@ -139,7 +139,7 @@ func TestLifetimeOfAProgramsModules(t *testing.T) {
 
 	node = startBinary(t, path, dir)
 	require.Equal(t, "start stop start stop start slow stop start", notes())
-	(&person{t: t, url: node.URL}).ask(200, "POST", "/other/", "")
+	(&apiClient{t: t, url: node.URL}).expect(200, "POST", "/other/", "")
 	require.Equal(t, 7, node.Wait())
 	node.AwaitOutput("module other stopped the node with exit code 7")
 }

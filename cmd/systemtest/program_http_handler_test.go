@@ -23,8 +23,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// shownFile returns a file that docs/modules.md shows.
-func shownFile(path string) (string, error) {
+// documentedFile returns a file that docs/modules.md shows.
+func documentedFile(path string) (string, error) {
 	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "modules.md"))
 	if err != nil {
 		return "", err
@@ -37,17 +37,17 @@ func shownFile(path string) (string, error) {
 	return text, nil
 }
 
-// market builds the binary once more, with the application in testdata/market as a module beside the others, by the lines
+// buildMarket builds the binary once more, with the application in testdata/market as a module beside the others, by the lines
 // in docs/modules.md: its own source is not touched. There everyone may use it; here one has to sign in, so that it learns who asks.
-var market = sync.OnceValues(func() (string, error) {
-	module, err := shownFile("modules/market/marketfx/module.go")
+var buildMarket = sync.OnceValues(func() (string, error) {
+	module, err := documentedFile("modules/market/marketfx/module.go")
 	if err != nil {
 		return "", err
 	}
 	if module = strings.Replace(module, "web.Public", "web.SignedIn", 1); !strings.Contains(module, "web.SignedIn") {
 		return "", fmt.Errorf("docs/modules.md does not begin with an application for everyone")
 	}
-	test, err := shownFile("modules/market/market_test.go")
+	test, err := documentedFile("modules/market/market_test.go")
 	if err != nil {
 		return "", err
 	}
@@ -66,7 +66,7 @@ var market = sync.OnceValues(func() (string, error) {
 		filepath.Join("modules", "market", "marketfx", "module.go"): module, filepath.Join("modules", "market", "market_test.go"): test,
 		filepath.Join("cmd", "holon", "modules.go"): with,
 	} {
-		put := filepath.Join(built, strings.ReplaceAll(path, string(filepath.Separator), "_"))
+		put := filepath.Join(buildDir, strings.ReplaceAll(path, string(filepath.Separator), "_"))
 		if err := os.WriteFile(put, []byte(text), 0o600); err != nil {
 			return "", err
 		}
@@ -76,20 +76,20 @@ var market = sync.OnceValues(func() (string, error) {
 	if err != nil {
 		return "", err
 	}
-	put := filepath.Join(built, "overlay.json")
+	put := filepath.Join(buildDir, "overlay.json")
 	if err := os.WriteFile(put, overlay, 0o600); err != nil {
 		return "", err
 	}
 	return goBuild("../holon", "holon-market", "-overlay", put)
 })
 
-// withMarket returns the binary with the market.
-func withMarket(t *testing.T) string {
+// marketBinary returns the binary with the market.
+func marketBinary(t *testing.T) string {
 	t.Helper()
 	if _, err := os.Stat(filepath.Join("..", "..", "modules", "market")); err == nil {
 		t.Skip("there is a module of that name")
 	}
-	path, err := market()
+	path, err := buildMarket()
 	require.NoError(t, err)
 	return path
 }
@@ -98,19 +98,19 @@ func withMarket(t *testing.T) string {
 func TestModuleTestAsShown(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	withMarket(t)
+	marketBinary(t)
 	run := filepath.Join(t.TempDir(), "market.test")
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", filepath.Join(built, "overlay.json"), "-o", run, "holon/modules/market").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "test", "-c", "-vet=off", "-overlay", filepath.Join(buildDir, "overlay.json"), "-o", run, "holon/modules/market").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	out, err = exec.CommandContext(t.Context(), run, "-test.v").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Contains(t, string(out), "--- PASS: TestItems")
 }
 
-// marketVerb runs a verb of the binary with the market and returns its exit status.
-func marketVerb(t *testing.T, args ...string) (int, string) {
+// runMarketCommand runs a verb of the binary with the market and returns its exit status.
+func runMarketCommand(t *testing.T, args ...string) (int, string) {
 	t.Helper()
-	path, err := market()
+	path, err := buildMarket()
 	require.NoError(t, err)
 	c := exec.Command(path, args...)
 	c.Env = nodetest.CleanEnv()
@@ -118,15 +118,15 @@ func marketVerb(t *testing.T, args ...string) (int, string) {
 	return c.ProcessState.ExitCode(), string(out)
 }
 
-// TestAdaptedPlacements asks an unmodified application in three ways to group holon's modules, or in all for make prove, beside the gateway
+// TestHandlerModulePlacements asks an unmodified application in three ways to group holon's modules, or in all for make prove, beside the gateway
 // and on a node of its own: its answers are the same.
-func TestAdaptedPlacements(t *testing.T) {
+func TestHandlerModulePlacements(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
-	program := withMarket(t)
+	program := marketBinary(t)
 	var mu sync.Mutex
-	stories := make(map[string][]string)
-	room := make(chan struct{}, 3)
+	results := make(map[string][]string)
+	slots := make(chan struct{}, 3)
 	var wg sync.WaitGroup
 	all := groupings([]string{"gateway", "order", "registry", "user"})
 	if !testenv.Proving() { // all together, all apart, and a gateway that joins last
@@ -146,36 +146,36 @@ func TestAdaptedPlacements(t *testing.T) {
 			}
 			name := strings.Join(with, " ")
 			wg.Go(func() {
-				room <- struct{}{}
-				defer func() { <-room }()
+				slots <- struct{}{}
+				defer func() { <-slots }()
 				t.Run(name, func(t *testing.T) {
 					nodes := startGroups(t, program, with)
-					s := shop(t, nodes[gateway].URL)
+					s := recordMarketResponses(t, nodes[gateway].URL)
 					for _, node := range nodes {
 						node.Kill()
 					}
 					mu.Lock()
 					defer mu.Unlock()
-					stories[name] = s
+					results[name] = s
 				})
 			})
 		}
 	}
 	wg.Wait()
-	require.Len(t, stories, 2*len(all))
-	want := stories["gateway,order,registry,user,market"]
+	require.Len(t, results, 2*len(all))
+	want := results["gateway,order,registry,user,market"]
 	require.NotEmpty(t, want)
-	for name, s := range stories {
+	for name, s := range results {
 		require.Equal(t, want, s, name)
 	}
 }
 
 var traceIDs = regexp.MustCompile(`"(trace_id|instance)":"[^"]*"`)
 
-// shop asks the market for all that it does.
-func shop(t *testing.T, base string) (story []string) {
+// recordMarketResponses asks the market for all that it does.
+func recordMarketResponses(t *testing.T, base string) (responses []string) {
 	t.Helper()
-	ada := &person{t: t, url: base}
+	ada := &apiClient{t: t, url: base}
 	id := ada.register("ada@example.com")
 	for _, ask := range []struct {
 		method, path, body string
@@ -216,20 +216,20 @@ func shop(t *testing.T, base string) (story []string) {
 		}
 		text := traceIDs.ReplaceAllString(strings.ReplaceAll(string(raw), id, "ada"), "…")
 		text = strings.ReplaceAll(text, strings.TrimPrefix(base, "http://"), "HOST")
-		story = append(story, fmt.Sprint(ask.method, " ", ask.path, " ", resp.StatusCode, " ", resp.Header, " ", text))
+		responses = append(responses, fmt.Sprint(ask.method, " ", ask.path, " ", resp.StatusCode, " ", resp.Header, " ", text))
 	}
-	return story
+	return responses
 }
 
-// TestAdaptedRollingStop sends requests without a pause while the nodes of the application are drained and replaced one by one,
+// TestHandlerModuleRollingStop sends requests without a pause while the nodes of the application are drained and replaced one by one,
 // and while the only one is started again: none fails.
-func TestAdaptedRollingStop(t *testing.T) {
+func TestHandlerModuleRollingStop(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	program := withMarket(t)
+	program := marketBinary(t)
 	nodes := startGroups(t, program, []string{"gateway,order,registry,user", "market", "market"})
-	ada := &person{t: t, url: nodes[0].URL}
+	ada := &apiClient{t: t, url: nodes[0].URL}
 	ada.register("ada@example.com")
 	var asked, failed atomic.Int64
 	var first atomic.Value
@@ -248,24 +248,24 @@ func TestAdaptedRollingStop(t *testing.T) {
 					method, body = "PUT", fmt.Sprintf(`{"stock":%d}`, n)
 				}
 				path := fmt.Sprintf("/market/items/i%d", i)
-				a, err := ada.try(method, path, body)
+				a, err := ada.send(method, path, body)
 				if asked.Add(1); err != nil || a.code >= 500 {
 					failed.Add(1)
-					first.CompareAndSwap(nil, fmt.Sprint(method, " ", path, ": ", err, " ", a.code, " ", string(a.raw)))
+					first.CompareAndSwap(nil, fmt.Sprint(method, " ", path, ": ", err, " ", a.code, " ", string(a.body)))
 				}
 			}
 		})
 	}
 	gossip := nodes[0].GossipAddr()
 	for i := 1; i <= 2; i++ {
-		code, out := marketVerb(t, "drain", nodes[i].Name, "--exit", "--data-dir", nodes[i].Dir)
+		code, out := runMarketCommand(t, "drain", nodes[i].Name, "--exit", "--data-dir", nodes[i].Dir)
 		require.Zero(t, code, out)
 		nodes[i] = startBinary(t, program, nodes[i].Dir, "--name", nodes[i].Name, "-m", "market", "--join", gossip)
 	}
-	code, out := marketVerb(t, "drain", nodes[1].Name, "--exit", "--data-dir", nodes[1].Dir)
+	code, out := runMarketCommand(t, "drain", nodes[1].Name, "--exit", "--data-dir", nodes[1].Dir)
 	require.Zero(t, code, out)
 	// Now the only one goes and comes back.
-	code, out = marketVerb(t, "drain", nodes[2].Name, "--exit", "--data-dir", nodes[2].Dir)
+	code, out = runMarketCommand(t, "drain", nodes[2].Name, "--exit", "--data-dir", nodes[2].Dir)
 	require.Zero(t, code, out)
 	startBinary(t, program, nodes[2].Dir, "--name", nodes[2].Name, "-m", "market", "--join", gossip)
 	before := asked.Load()
@@ -276,54 +276,54 @@ func TestAdaptedRollingStop(t *testing.T) {
 	require.Zero(t, failed.Load(), "%v", first.Load())
 }
 
-// TestAdaptedIll has the application beside the gateway say that it is ill: requests go to another node, whoever looks is told,
+// TestHandlerModuleUnhealthy has the application beside the gateway say that it is ill: requests go to another node, whoever looks is told,
 // and all of it ends when it is well.
-func TestAdaptedIll(t *testing.T) {
+func TestHandlerModuleUnhealthy(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	nodes := startGroups(t, withMarket(t), []string{"gateway,market,registry,user,order", "market"})
-	ada := &person{t: t, url: nodes[0].URL}
+	nodes := startGroups(t, marketBinary(t), []string{"gateway,market,registry,user,order", "market"})
+	ada := &apiClient{t: t, url: nodes[0].URL}
 	ada.register("ada@example.com")
 	put := func(stock int) {
-		a, err := ada.try("PUT", "/market/items/nail", fmt.Sprintf(`{"stock":%d}`, stock))
+		a, err := ada.send("PUT", "/market/items/nail", fmt.Sprintf(`{"stock":%d}`, stock))
 		require.NoError(t, err)
 		require.Equal(t, http.StatusCreated, a.code)
 	}
 	get := func() int {
-		a, err := ada.try("GET", "/market/items/nail", "")
+		a, err := ada.send("GET", "/market/items/nail", "")
 		require.NoError(t, err)
 		return a.code
 	}
 	dir, one := nodes[0].Dir, nodes[0].Name
 	put(1)
-	a, err := ada.try("POST", "/market/ill?is=true", "")
+	a, err := ada.send("POST", "/market/ill?is=true", "")
 	require.NoError(t, err)
 	require.Equal(t, http.StatusOK, a.code)
 	require.Eventually(t, func() bool { return get() == http.StatusNotFound }, 10*time.Second, 20*time.Millisecond, "the other node has no nails")
-	code, out := marketVerb(t, "health", "--node", one, "--data-dir", dir)
+	code, out := runMarketCommand(t, "health", "--node", one, "--data-dir", dir)
 	require.Equal(t, exit.Failed, code)
 	require.Contains(t, out, "market: GET /healthz returned status 503")
-	_, out = marketVerb(t, "routes", "ls", "--node", one, "--data-dir", dir)
+	_, out = runMarketCommand(t, "routes", "ls", "--node", one, "--data-dir", dir)
 	require.Regexp(t, `market +all +all +/market/\{rest\.\.\.\} +any +this node 1\.4\.2 +closed, fails its checks or drains`, out)
 	require.Eventually(t, func() bool {
-		a, err := ada.try("GET", "/registry/services/market", "")
-		return err == nil && strings.Contains(string(a.raw), `"version":"1.4.2"`) && strings.Contains(string(a.raw), `"health":{"status":"failing","since"`)
+		a, err := ada.send("GET", "/registry/services/market", "")
+		return err == nil && strings.Contains(string(a.body), `"version":"1.4.2"`) && strings.Contains(string(a.body), `"health":{"status":"failing","since"`)
 	}, 10*time.Second, 20*time.Millisecond)
-	_, out = marketVerb(t, "services", "--node", one, "--data-dir", dir)
+	_, out = runMarketCommand(t, "services", "--node", one, "--data-dir", dir)
 	require.Regexp(t, `market +1 +n1 +local +\S+ +failing`, out)
-	_, out = marketVerb(t, "explain", "GET", "/market/items", "--node", one, "--data-dir", dir)
+	_, out = runMarketCommand(t, "explain", "GET", "/market/items", "--node", one, "--data-dir", dir)
 	require.Contains(t, out, "is taken by module market, which is a handler, /market/{rest...}")
 	require.Contains(t, out, "last: it fails its checks or drains")
 
 	nodes[1].Kill() // one that may work is better than none
 	require.Eventually(t, func() bool {
-		a, err := ada.try("POST", "/market/ill?is=false", "")
+		a, err := ada.send("POST", "/market/ill?is=false", "")
 		return err == nil && a.code == http.StatusOK && get() == http.StatusOK
 	}, 20*time.Second, 20*time.Millisecond)
 	require.Eventually(t, func() bool { return get() == http.StatusOK }, 10*time.Second, 20*time.Millisecond, "it is well again, and has its nail")
 	require.Eventually(t, func() bool {
-		code, _ := marketVerb(t, "health", "--node", one, "--data-dir", dir)
+		code, _ := runMarketCommand(t, "health", "--node", one, "--data-dir", dir)
 		return code == exit.OK
 	}, 10*time.Second, 100*time.Millisecond)
 }

@@ -47,24 +47,24 @@ func TestMiddleware(t *testing.T) {
 				gateway = startBinary(t, path, dir, "-m", "gateway,user")
 				owner = startBinary(t, path, dir, "--name", "n2", "-m", "calc,pages", "--join", gateway.GossipAddr())
 			}
-			ada := &person{t: t, url: gateway.URL}
+			ada := &apiClient{t: t, url: gateway.URL}
 			require.Eventually(t, func() bool {
-				got, err := ada.try("POST", "/pages/", "", "Origin", gateway.URL)
-				return err == nil && string(got.raw) == "page"
+				got, err := ada.send("POST", "/pages/", "", "Origin", gateway.URL)
+				return err == nil && string(got.body) == "page"
 			}, time.Minute, 20*time.Millisecond)
 
-			ada.ask(403, "POST", "/pages/", "", "Origin", "http://other.example")
-			ada.ask(403, "POST", "/sums", `{"a":1,"b":2}`, "Origin", "http://other.example")
-			ada.ask(413, "POST", "/sums", `{"a":1,"b":2}`+strings.Repeat(" ", 100))
-			require.Equal(t, "two_zeroes", ada.ask(422, "POST", "/sums", `{"a":0,"b":0}`).field(t, "code"))
+			ada.expect(403, "POST", "/pages/", "", "Origin", "http://other.example")
+			ada.expect(403, "POST", "/sums", `{"a":1,"b":2}`, "Origin", "http://other.example")
+			ada.expect(413, "POST", "/sums", `{"a":1,"b":2}`+strings.Repeat(" ", 100))
+			require.Equal(t, "two_zeroes", ada.expect(422, "POST", "/sums", `{"a":0,"b":0}`).field(t, "code"))
 			for range 2 {
-				require.JSONEq(t, `{"sum":3}`, string(ada.ask(200, "POST", "/sums", `{"a":1,"b":2}`).raw))
+				require.JSONEq(t, `{"sum":3}`, string(ada.expect(200, "POST", "/sums", `{"a":1,"b":2}`).body))
 			}
-			limited := ada.ask(429, "POST", "/sums", `{"a":1,"b":2}`)
+			limited := ada.expect(429, "POST", "/sums", `{"a":1,"b":2}`)
 			require.Equal(t, "rate_limited", limited.field(t, "code"))
 			require.Equal(t, "1", limited.header.Get("Retry-After"))
 
-			ada.ask(201, "POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`)
+			ada.expect(201, "POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`)
 			require.NotContains(t, owner.AwaitOutput("welcomed"), "not yet", "Retry has kept the failure from the relay")
 			require.Equal(t, 4, owner.AwaitCount("method=calc.add caller=gateway", 4), "%s", owner)
 			owner.RequireNoOutput("ERR")

@@ -15,8 +15,8 @@ import (
 	"holon/transport/web"
 )
 
-// programOfPages is a program without the modules that come with holon, but for the gateway where it has one.
-func programOfPages(others ...modules.Module) program.Program {
+// pagesProgram is a program without the modules that come with holon, but for the gateway where it has one.
+func pagesProgram(others ...modules.Module) program.Program {
 	return program.Program{Name: "shop", Version: "2.0", Modules: append(others, modules.FromHTTP(modules.HTTP{
 		Name: "pages", About: "the shop", Version: "2.0.1", Prefix: "/", Access: web.Public,
 		Handler: func() http.Handler {
@@ -39,7 +39,7 @@ func TestProgramOfOneModule(t *testing.T) {
 			dir := t.TempDir()
 			node := startBinary(t, path, dir)
 			if gateway {
-				require.Equal(t, "page /about", string((&person{t: t, url: node.URL}).ask(200, "GET", "/about", "").raw))
+				require.Equal(t, "page /about", string((&apiClient{t: t, url: node.URL}).expect(200, "GET", "/about", "").body))
 			}
 			type line struct {
 				code int

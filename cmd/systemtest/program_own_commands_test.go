@@ -43,15 +43,15 @@ var (
 	whisper = contract.Method[phrase, phrase]{Name: "voice.whisper", Callers: []contract.Caller{contract.Gateway}}
 )
 
-type voice struct {
+type voiceClient struct {
 	shout, whisper func(context.Context, phrase) (phrase, error)
 }
 
 // earlyTracer is made before any provider is set, as libraries do it.
 var earlyTracer = otel.Tracer("blog")
 
-// blog is a team's program that uses Go's globals and has commands of its own.
-func blog() cmd.Program {
+// blogProgram is a team's program that uses Go's globals and has commands of its own.
+func blogProgram() cmd.Program {
 	if os.Getenv("BLOG_OWN_GLOBALS") != "" {
 		slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, nil)))
 		otel.SetTextMapPropagator(propagation.Baggage{})
@@ -59,7 +59,7 @@ func blog() cmd.Program {
 	pages := modules.FromHTTP(modules.HTTP{Name: "pages", About: "pages", Version: "1.0.0", Prefix: "/pages/", Access: web.Public, Handler: newBlogPages})
 	voices := modules.Module{
 		Name: "voice", Contract: contract.Contract{Module: "voice", Major: 1, Methods: []contract.Described{shout, whisper}},
-		Client: func(l rpc.Link) voice { return voice{rpc.Bind(l, shout), rpc.Bind(l, whisper)} },
+		Client: func(l rpc.Link) voiceClient { return voiceClient{rpc.Bind(l, shout), rpc.Bind(l, whisper)} },
 		Offer: fx.Options(fx.Invoke(func(trace.TracerProvider) {}), modules.Methods(func() []rpc.Handler {
 			louder := func(_ context.Context, p phrase) (phrase, error) {
 				if p.Text == "" {
@@ -73,19 +73,19 @@ func blog() cmd.Program {
 	var name string
 	var quiet bool
 	say := func(ctx context.Context, in *cmd.Invocation) error {
-		v, err := cmd.Client[voice](in)
+		v, err := cmd.Client[voiceClient](in)
 		if err != nil {
 			return err
 		}
 		if quiet {
 			v.shout = v.whisper
 		}
-		said, err := v.shout(ctx, phrase{in.Args[0]})
+		output, err := v.shout(ctx, phrase{in.Args[0]})
 		if errors.Is(err, status.New(status.Invalid, "no_text", "")) {
 			err = fmt.Errorf("say it: %w", err)
 		}
 		if err == nil {
-			_, err = fmt.Fprintf(in.Stdout, "%s%s\r\n", name, said.Text)
+			_, err = fmt.Fprintf(in.Stdout, "%s%s\r\n", name, output.Text)
 		}
 		return err
 	}
@@ -139,7 +139,7 @@ func TestGlobals(t *testing.T) {
 	t.Parallel()
 	const traceID = "4bf92f3577b34da6a3ce929d0e0e4736"
 	view := func(t *testing.T, node *process) (passedOn string) {
-		return (&person{t: t, url: node.URL}).ask(200, "GET", "/pages/", "", "Traceparent", "00-"+traceID+"-00f067aa0ba902b7-01").header.Get("Traceparent")
+		return (&apiClient{t: t, url: node.URL}).expect(200, "GET", "/pages/", "", "Traceparent", "00-"+traceID+"-00f067aa0ba902b7-01").header.Get("Traceparent")
 	}
 	t.Run("connected", func(t *testing.T) {
 		t.Parallel()
@@ -148,7 +148,7 @@ func TestGlobals(t *testing.T) {
 		view(t, node)
 		node.Run("restart", "pages")
 		require.Contains(t, view(t, node), traceID)
-		metrics := string((&person{t: t, url: "http://" + node.Admin}).ask(200, "GET", "/metrics", "").raw)
+		metrics := string((&apiClient{t: t, url: "http://" + node.Admin}).expect(200, "GET", "/metrics", "").body)
 		require.Contains(t, metrics, "\nblog_views_total 1\n", "it is the counter of the second run")
 		require.Contains(t, metrics, "\nholon_build_info{")
 		require.Equal(t, 1, strings.Count(metrics, "\ngo_goroutines "))
@@ -168,7 +168,7 @@ func TestGlobals(t *testing.T) {
 		t.Parallel()
 		node := startBlog(t, nil, "--log-level", "warn")
 		require.Contains(t, view(t, node), traceID)
-		_, err := (&person{t: t, url: node.URL}).try("GET", "/pages/?fatal", "")
+		_, err := (&apiClient{t: t, url: node.URL}).send("GET", "/pages/?fatal", "")
 		require.Error(t, err)
 		require.Equal(t, 1, node.Wait())
 		node.AwaitOutput(`"level":"ERROR","msg":"last words"`)

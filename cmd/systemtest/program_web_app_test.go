@@ -21,10 +21,10 @@ import (
 	"holon/transport/web"
 )
 
-// withGallery is the tested program with a web application beside its modules, which takes all paths that they leave.
-func withGallery() program.Program {
-	p := tested
-	p.Modules = append(four(), modules.FromHTTP(modules.HTTP{
+// programWithGallery is the tested program with a web application beside its modules, which takes all paths that they leave.
+func programWithGallery() program.Program {
+	p := testedProgram
+	p.Modules = append(standardModules(), modules.FromHTTP(modules.HTTP{
 		Name: "gallery", About: "pictures of everybody", Version: "1.0.0", Prefix: "/", Access: web.Public, Handler: gallery.New,
 	}), modules.FromHTTP(modules.HTTP{
 		Name: "office", About: "for those who have signed in to holon", Version: "1.0.0", Prefix: "/office/", Strip: true, Handler: gallery.New,
@@ -72,7 +72,7 @@ func (b *browser) get(path string, headers ...string) *http.Response {
 	return b.do(http.MethodGet, path, "", nil, headers...)
 }
 
-func (b *browser) send(path string, fields url.Values) *http.Response {
+func (b *browser) postForm(path string, fields url.Values) *http.Response {
 	b.t.Helper()
 	return b.do(http.MethodPost, path, "application/x-www-form-urlencoded", bytes.NewBufferString(fields.Encode()))
 }
@@ -99,19 +99,19 @@ func TestGallery(t *testing.T) {
 	for _, groups := range []string{"gateway,order,registry,user,gallery,office", "gateway,order,registry,user gallery,office"} {
 		t.Run(groups, func(t *testing.T) {
 			t.Parallel()
-			visit(t, newBrowser(t, startGroups(t, path, strings.Fields(groups))[0].URL))
+			checkGallery(t, newBrowser(t, startGroups(t, path, strings.Fields(groups))[0].URL))
 		})
 	}
 }
 
-func visit(t *testing.T, b *browser) {
+func checkGallery(t *testing.T, b *browser) {
 	require.Equal(t, 200, b.get("/").StatusCode)
 	require.Contains(t, b.page, "Sign in</a> to add a picture")
 
 	require.Equal(t, "/login", b.upload("early.png", []byte("x")).Request.URL.Path, "who has not signed in is led there")
-	require.Equal(t, 401, b.send("/login", url.Values{"name": {"Ada"}, "password": {"guess"}}).StatusCode)
+	require.Equal(t, 401, b.postForm("/login", url.Values{"name": {"Ada"}, "password": {"guess"}}).StatusCode)
 	require.Contains(t, b.page, "not the password")
-	resp := b.send("/login", url.Values{"name": {"Ada"}, "password": {"open sesame"}})
+	resp := b.postForm("/login", url.Values{"name": {"Ada"}, "password": {"open sesame"}})
 	require.Equal(t, "/", resp.Request.URL.Path)
 	require.Contains(t, b.page, "Hello, Ada.")
 
@@ -146,13 +146,13 @@ func visit(t *testing.T, b *browser) {
 	require.Contains(t, b.page, "404 page not found", "the application's own")
 
 	require.Equal(t, 403, b.do(http.MethodPost, "/logout", "", nil, "Origin", "http://elsewhere.example").StatusCode, "the application sees its own host")
-	require.Equal(t, "/login", b.send("/logout", nil).Request.URL.Path)
+	require.Equal(t, "/login", b.postForm("/logout", nil).Request.URL.Path)
 	b.get("/")
 	require.Contains(t, b.page, "Sign in</a>")
 
-	ada := &person{t: t, url: b.base}
+	ada := &apiClient{t: t, url: b.base}
 	ada.register("ada@example.com") // the routes of holon's modules are beside it
-	ada.ask(200, "GET", "/office/", "")
+	ada.expect(200, "GET", "/office/", "")
 	require.Equal(t, 401, b.get("/office/").StatusCode)
 	require.Contains(t, b.page, "Access: web.Public")
 	require.Equal(t, 400, b.get("/", "Connection", "Upgrade", "Upgrade", "websocket").StatusCode)

@@ -37,13 +37,13 @@ func TestClosedRegistry(t *testing.T) {
 			start(t, dir, "--name", "n2", "-m", "registry", "--config", c.registry, "--join", gateway.GossipAddr())
 			gateway.AwaitReady()
 			url := gateway.URL
-			user, admin := &person{t: t, url: url}, &person{t: t, url: url}
+			user, admin := &apiClient{t: t, url: url}, &apiClient{t: t, url: url}
 			user.register("eve@example.com")
 			admin.register("ada@example.com")
-			holon(t, "user", "promote", "ada@example.com", "--data-dir", dir)
-			admin.token = admin.ask(201, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`).field(t, "access_token")
+			runHolon(t, "user", "promote", "ada@example.com", "--data-dir", dir)
+			admin.token = admin.expect(201, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`).field(t, "access_token")
 			key := func(scope string) string {
-				return apiKeys.FindString(holon(t, "apikey", "create", "--owner", "eve@example.com", "--name", scope, "--scope", scope, "--data-dir", dir))
+				return apiKeyPattern.FindString(runHolon(t, "apikey", "create", "--owner", "eve@example.com", "--name", scope, "--scope", scope, "--data-dir", dir))
 			}
 			refused := map[string]int{"": c.anonymous, user.token: 403, key("*"): 403, key("module:order"): 403}
 			chosen := []string{admin.token, key("module:registry"), key("registry:shop")}
@@ -54,7 +54,7 @@ func TestClosedRegistry(t *testing.T) {
 					Get *struct{ Security []map[string]any }
 				}
 			}
-			require.NoError(t, json.Unmarshal(user.ask(200, "GET", "/openapi.json", "").raw, &document))
+			require.NoError(t, json.Unmarshal(user.expect(200, "GET", "/openapi.json", "").body, &document))
 			routes := 0
 			for path, item := range document.Paths {
 				if !strings.HasPrefix(path, "/registry/") || item.Get == nil {
@@ -78,8 +78,8 @@ func TestClosedRegistry(t *testing.T) {
 				require.Equal(t, path == "/registry/nodes", statusOfGet(t, url+path, one) != 403, path)
 			}
 			require.Equal(t, 6, routes)
-			require.Contains(t, holon(t, "services", "--data-dir", dir), "registry", "operators still see it")
-			holon(t, "registry", "ls", "--data-dir", dir)
+			require.Contains(t, runHolon(t, "services", "--data-dir", dir), "registry", "operators still see it")
+			runHolon(t, "registry", "ls", "--data-dir", dir)
 		})
 	}
 }
@@ -106,9 +106,9 @@ func TestRegistryRevoked(t *testing.T) {
 	t.Parallel()
 	r := startRegistries(t, 2)
 	good := r.key
-	eve := &person{t: t, url: r.url(1)}
+	eve := &apiClient{t: t, url: r.url(1)}
 	id := eve.register("eve@example.com")
-	revoked, hers := leaseKeyOf(t, r.dir, "ada@example.com", "another"), leaseKeyOf(t, r.dir, "eve@example.com", "hers")
+	revoked, hers := createLeaseKeyFor(t, r.dir, "ada@example.com", "another"), createLeaseKeyFor(t, r.dir, "eve@example.com", "hers")
 	for id, key := range map[string]string{"good": good, "revoked": revoked, "hers": hers} {
 		r.key = key
 		r.lease(0, "shop", id, 3600)
@@ -126,10 +126,10 @@ func TestRegistryRevoked(t *testing.T) {
 	}
 	only(time.Now(), "shop/good", "shop/hers", "shop/revoked")
 	r.key = hers
-	require.Equal(t, 403, r.send(http.MethodPut, r.url(1)+instancePath("shop", "good"), leaseOf("good", 3600), nil))
+	require.Equal(t, 403, r.send(http.MethodPut, r.url(1)+instancePath("shop", "good"), leaseBody("good", 3600), nil))
 	r.key = good
-	holon(t, "apikey", "revoke", revoked, "--data-dir", r.dir)
+	runHolon(t, "apikey", "revoke", revoked, "--data-dir", r.dir)
 	only(time.Now(), "shop/good", "shop/hers")
-	eve.ask(204, "DELETE", "/users/"+id, "")
+	eve.expect(204, "DELETE", "/users/"+id, "")
 	only(time.Now(), "shop/good")
 }

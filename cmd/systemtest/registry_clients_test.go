@@ -29,7 +29,7 @@ import (
 func TestRegistryPrometheus(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
-	needs(t, "prometheus", "promtool")
+	requireTools(t, "prometheus", "promtool")
 	t.Parallel()
 	shipped := filepath.Join("..", "..", "configs", "examples", "prometheus.yaml")
 	out, err := exec.Command("promtool", "check", "config", shipped).CombinedOutput()
@@ -39,7 +39,7 @@ func TestRegistryPrometheus(t *testing.T) {
 	closed, key := filepath.Join(t.TempDir(), "holon.yaml"), filepath.Join(t.TempDir(), "holon.key")
 	require.NoError(t, os.WriteFile(closed, []byte("registry: {anonymous_read: false}"), 0o600))
 	node := start(t, dir, "--config", closed)
-	(&person{t: t, url: node.URL}).register("ada@example.com")
+	(&apiClient{t: t, url: node.URL}).register("ada@example.com")
 	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/own/metrics" {
 			w.WriteHeader(http.StatusNotFound)
@@ -48,9 +48,9 @@ func TestRegistryPrometheus(t *testing.T) {
 		_, _ = io.WriteString(w, "shop_sales 42\n")
 	}))
 	t.Cleanup(shop.Close)
-	api := &person{t: t, url: node.URL, token: leaseKey(t, dir)}
+	api := &apiClient{t: t, url: node.URL, token: createLeaseKey(t, dir)}
 	path := instancePath("shop", "till-1")
-	api.ask(200, "PUT", path, fmt.Sprintf(`{"address":%q,"version":"2.1.0","ttl_seconds":300,"metadata":{"metrics_path":"/own/metrics"}}`,
+	api.expect(200, "PUT", path, fmt.Sprintf(`{"address":%q,"version":"2.1.0","ttl_seconds":300,"metadata":{"metrics_path":"/own/metrics"}}`,
 		strings.TrimPrefix(shop.URL, "http://")))
 
 	made, err := exec.Command(binary, "apikey", "create", "--owner", "ada@example.com", "--name", "prometheus", "--scope", "route:list-targets",
@@ -70,7 +70,7 @@ func TestRegistryPrometheus(t *testing.T) {
 	asked(`shop_sales`, `instance=till-1 job=shop version=2.1.0 42`)
 	asked(`up{job="shop"}`, `instance=till-1 job=shop version=2.1.0 1`)
 	asked(`up{job="holon"}`, "instance="+node.Admin+" job=holon 1")
-	api.ask(204, "DELETE", path, "")
+	api.expect(204, "DELETE", path, "")
 	asked(`shop_sales`)
 }
 
@@ -82,8 +82,8 @@ func TestRegistrySnippets(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
-	(&person{t: t, url: node.URL}).register("ada@example.com")
-	r := &registries{t: t, dir: dir, key: leaseKey(t, dir), client: keepAlive(t)}
+	(&apiClient{t: t, url: node.URL}).register("ada@example.com")
+	r := &registryCluster{t: t, dir: dir, key: createLeaseKey(t, dir), client: keepAliveClient(t)}
 	shop := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path != "/health" {
 			w.WriteHeader(http.StatusNotFound)
@@ -93,8 +93,8 @@ func TestRegistrySnippets(t *testing.T) {
 	for tool, file := range map[string]string{"curl": "lease.sh", "python3": "lease.py"} {
 		t.Run(file, func(t *testing.T) {
 			t.Parallel()
-			needs(t, tool)
-			front := countedFront(t, node.URL)
+			requireTools(t, tool)
+			front := startCountingProxy(t, node.URL)
 			path, err := filepath.Abs(filepath.Join("..", "..", "configs", "examples", file))
 			require.NoError(t, err)
 			c := exec.Command(path, tool, "one", shop.Listener.Addr().String())
@@ -109,9 +109,9 @@ func TestRegistrySnippets(t *testing.T) {
 				return all[tool+"/one"].Health.Status
 			}
 			require.Eventually(t, func() bool { return health() == registry.Passing }, 15*time.Second, 20*time.Millisecond)
-			front.broken(1)
+			front.failNext(1)
 			require.Eventually(t, func() bool { return front.count(http.MethodPut) >= 3 && front.idle() }, 15*time.Second, 20*time.Millisecond)
-			require.GreaterOrEqual(t, front.pause(), 1500*time.Millisecond, "nobody is asked all the time")
+			require.GreaterOrEqual(t, front.shortestPutInterval(), 1500*time.Millisecond, "nobody is asked all the time")
 			script.Stop()
 			require.Equal(t, 1, front.count(http.MethodDelete))
 			require.Empty(t, health(), "it is no longer there")
@@ -120,26 +120,26 @@ func TestRegistrySnippets(t *testing.T) {
 	}
 }
 
-// front stands before a gateway and counts what it is asked.
-type front struct {
+// countingProxy stands before a gateway and counts what it is asked.
+type countingProxy struct {
 	*httptest.Server
-	mu      sync.Mutex
-	asked   map[string][]time.Time
-	failing int
-	// busy is how many requests are under way: who is ended in the middle of one may say goodbye before it arrives.
-	busy int
+	mu           sync.Mutex
+	requestTimes map[string][]time.Time
+	failing      int
+	// inFlight is how many requests are under way: who is ended in the middle of one may say goodbye before it arrives.
+	inFlight int
 }
 
-func countedFront(t *testing.T, to string) *front {
+func startCountingProxy(t *testing.T, to string) *countingProxy {
 	t.Helper()
 	target, err := url.Parse(to)
 	require.NoError(t, err)
-	f := &front{asked: make(map[string][]time.Time)}
+	f := &countingProxy{requestTimes: make(map[string][]time.Time)}
 	proxy := httputil.NewSingleHostReverseProxy(target)
 	f.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		f.mu.Lock()
-		f.asked[r.Method] = append(f.asked[r.Method], time.Now())
-		f.busy++
+		f.requestTimes[r.Method] = append(f.requestTimes[r.Method], time.Now())
+		f.inFlight++
 		fail := f.failing > 0
 		if fail {
 			f.failing--
@@ -148,7 +148,7 @@ func countedFront(t *testing.T, to string) *front {
 		defer func() {
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			f.busy--
+			f.inFlight--
 		}()
 		if fail {
 			w.WriteHeader(http.StatusServiceUnavailable)
@@ -160,30 +160,30 @@ func countedFront(t *testing.T, to string) *front {
 	return f
 }
 
-// broken has the next n requests fail.
-func (f *front) broken(n int) {
+// failNext has the next n requests fail.
+func (f *countingProxy) failNext(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.failing = n
 }
 
-func (f *front) count(method string) int {
+func (f *countingProxy) count(method string) int {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return len(f.asked[method])
+	return len(f.requestTimes[method])
 }
 
-func (f *front) idle() bool {
+func (f *countingProxy) idle() bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.busy == 0
+	return f.inFlight == 0
 }
 
-// pause is the shortest between two PUTs.
-func (f *front) pause() time.Duration {
+// shortestPutInterval is the shortest between two PUTs.
+func (f *countingProxy) shortestPutInterval() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	shortest, puts := time.Hour, f.asked[http.MethodPut]
+	shortest, puts := time.Hour, f.requestTimes[http.MethodPut]
 	for i := 1; i < len(puts); i++ {
 		shortest = min(shortest, puts[i].Sub(puts[i-1]))
 	}

@@ -33,48 +33,48 @@ func TestRegistryFleet(t *testing.T) {
 		services, ttl, beat, lasts = 1000, 30, 10*time.Second, time.Minute
 	}
 	r := startRegistries(t, 3)
-	h := startLessees(t, r, services, ttl, beat)
-	o := startObserver(t, h, window(200*time.Millisecond, time.Second))
+	h := startLeaseHolders(t, r, services, ttl, beat)
+	o := startObserver(t, h, testDuration(200*time.Millisecond, time.Second))
 	registered := func(i int) bool {
 		all, err := r.leases(r.url(i))
 		return err == nil && len(all) == len(h.all)
 	}
 	require.Eventually(t, func() bool { return registered(0) && registered(1) && registered(2) }, 3*beat, 50*time.Millisecond)
 
-	before := make([]spent, 3)
+	before := make([]resourceUsage, 3)
 	began := time.Now()
-	h.quit(false, h.all[:len(h.all)/10]...)
-	h.quit(true, h.all[len(h.all)-len(h.all)/20:]...)
+	h.stopSome(false, h.all[:len(h.all)/10]...)
+	h.stopSome(true, h.all[len(h.all)-len(h.all)/20:]...)
 	kills := 0
 	for time.Since(began) < lasts {
 		victims := rand.Perm(3)[:1+rand.IntN(2)] // one always knows all
 		for _, i := range victims {
-			before[i] = spentBy(r.nodes[i]).add(before[i])
+			before[i] = readUsage(r.nodes[i]).add(before[i])
 			r.kill(i)
 			kills++
 		}
-		<-time.After(time.Duration(rand.Int64N(int64(window(time.Second, 4*time.Second)))))
+		<-time.After(time.Duration(rand.Int64N(int64(testDuration(time.Second, 4*time.Second)))))
 		for _, i := range victims {
 			r.start(i)
 		}
-		<-time.After(time.Duration(rand.Int64N(int64(window(2*time.Second, 6*time.Second)))))
+		<-time.After(time.Duration(rand.Int64N(int64(testDuration(2*time.Second, 6*time.Second)))))
 	}
 	t.Logf("%d kills within %s", kills, time.Since(began).Round(time.Second))
-	t.Logf("all list the same after %s of quiet", o.alike(beat).Round(time.Millisecond))
-	o.end()
-	h.end()
+	t.Logf("all list the same after %s of quiet", o.awaitAgreement(beat).Round(time.Millisecond))
+	o.stop()
+	h.stopAll()
 	var late time.Duration
 	for _, l := range h.all {
-		late = max(late, l.late)
+		late = max(late, l.longestGap)
 	}
 	for i, p := range r.nodes {
-		t.Logf("r%d: %s", i+1, spentBy(p).add(before[i]))
+		t.Logf("r%d: %s", i+1, readUsage(p).add(before[i]))
 	}
-	t.Logf("%d looks; missing for %s at the most (%s), dead and listed for %s (%s), %s between two beats", o.looks,
-		o.missing, o.missingWho, o.lingering, o.lingersWho, late.Round(time.Millisecond))
-	require.Empty(t, o.refused, "nodes that are ready answer")
-	require.LessOrEqual(t, o.missing, beat, o.missingWho)
-	require.LessOrEqual(t, o.lingering, time.Duration(ttl)*time.Second+5*time.Second, o.lingersWho)
+	t.Logf("%d looks; missing for %s at the most (%s), dead and listed for %s (%s), %s between two beats", o.polls,
+		o.missing, o.missingLease, o.lingering, o.lingeringLease, late.Round(time.Millisecond))
+	require.Empty(t, o.pollErrors, "nodes that are ready answer")
+	require.LessOrEqual(t, o.missing, beat, o.missingLease)
+	require.LessOrEqual(t, o.lingering, time.Duration(ttl)*time.Second+5*time.Second, o.lingeringLease)
 }
 
 // TestRegistryGuard has all clients fall silent, which is more likely to be a cut than the death of them all: nothing is gone,
@@ -85,7 +85,7 @@ func TestRegistryGuard(t *testing.T) {
 	t.Parallel()
 	const ttl, size = 10, 15
 	r := startRegistries(t, 2)
-	h := startLessees(t, r, size/3, ttl, 2*time.Second)
+	h := startLeaseHolders(t, r, size/3, ttl, 2*time.Second)
 	states := func(i int) map[string]int {
 		n := make(map[string]int)
 		for _, l := range r.mustLeases(i) {
@@ -93,25 +93,25 @@ func TestRegistryGuard(t *testing.T) {
 		}
 		return n
 	}
-	on := func(patience time.Duration, want map[string]int, why string) {
+	on := func(timeout time.Duration, want map[string]int, why string) {
 		t.Helper()
 		for i := range r.nodes {
-			require.Eventually(t, func() bool { return maps.Equal(want, states(i)) }, patience, 50*time.Millisecond, "r%d: %s %v", i+1, why, states(i))
+			require.Eventually(t, func() bool { return maps.Equal(want, states(i)) }, timeout, 50*time.Millisecond, "r%d: %s %v", i+1, why, states(i))
 		}
 	}
 	on(10*time.Second, map[string]int{"ready": size}, "all are registered")
 
-	h.end()
+	h.stopAll()
 	silent := time.Now()
 	on(ttl*time.Second+5*time.Second, map[string]int{"overdue": size}, "all are kept, and shown to be late")
 	t.Logf("overdue %s after the last heartbeat", time.Since(silent).Round(100*time.Millisecond))
-	<-time.After(window(0, time.Until(silent.Add(ttl*time.Second+5*time.Second))))
+	<-time.After(testDuration(0, time.Until(silent.Add(ttl*time.Second+5*time.Second))))
 	for i, p := range r.nodes {
 		require.Equal(t, map[string]int{"overdue": size}, states(i))
 		p.AwaitOutput("REGISTRY GUARD HOLDS", `ERR`)
 	}
 
-	h = startLessees(t, r, size/3, ttl, 2*time.Second)
+	h = startLeaseHolders(t, r, size/3, ttl, 2*time.Second)
 	on(5*time.Second, map[string]int{"ready": size}, "who comes again is late no more")
 	if !testenv.Proving() {
 		return
@@ -119,7 +119,7 @@ func TestRegistryGuard(t *testing.T) {
 	for _, p := range r.nodes {
 		p.AwaitOutput("registry guard has ended")
 	}
-	h.quit(false, h.all[:size/3]...)
+	h.stopSome(false, h.all[:size/3]...)
 	stopped := time.Now()
 	on(ttl*time.Second+5*time.Second, map[string]int{"ready": size - size/3}, "a third that stops is dead")
 	require.LessOrEqual(t, time.Since(stopped), ttl*time.Second+5*time.Second)
@@ -155,25 +155,25 @@ func TestRegistryPartition(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	onMachine(t, func(m *machine) {
-		c := startCut(m)
+		c := startPartitionCluster(m)
 		for i := range 3 {
-			c.put(i, fmt.Sprintf("before-%d", i), "1.0.0")
-			c.put(i, fmt.Sprintf("stays-%d", i), "1.0.0")
+			c.putLease(i, fmt.Sprintf("before-%d", i), "1.0.0")
+			c.putLease(i, fmt.Sprintf("stays-%d", i), "1.0.0")
 		}
-		c.all("before the cut", "before-0", "before-1", "before-2", "stays-0", "stays-1", "stays-2")
+		c.awaitInstances("before the cut", "before-0", "before-1", "before-2", "stays-0", "stays-1", "stays-2")
 
-		c.lines(false)
+		c.setConnected(false)
 		began := time.Now()
 		for i := range 3 {
-			c.put(i, fmt.Sprintf("during-%d", i), "1.0.0")
-			c.put(i, "both", fmt.Sprintf("1.0.%d", i))
-			c.ask(i, 204, "DELETE", instancePath("shop", fmt.Sprintf("before-%d", i)), "")
+			c.putLease(i, fmt.Sprintf("during-%d", i), "1.0.0")
+			c.putLease(i, "both", fmt.Sprintf("1.0.%d", i))
+			c.expect(i, 204, "DELETE", instancePath("shop", fmt.Sprintf("before-%d", i)), "")
 		}
 		if testenv.Proving() { // else it is over before anybody has given up the others
-			c.alone(30 * time.Second)
+			c.awaitIsolated(30 * time.Second)
 			t.Logf("each has given up the others %s after the cut", time.Since(began).Round(100*time.Millisecond))
 		}
-		<-time.After(time.Until(began.Add(window(2*time.Second, 40*time.Second))))
+		<-time.After(time.Until(began.Add(testDuration(2*time.Second, 40*time.Second))))
 		for i := range 3 {
 			want := []string{"both", fmt.Sprintf("during-%d", i), "stays-0", "stays-1", "stays-2"}
 			for j := range 3 {
@@ -182,76 +182,76 @@ func TestRegistryPartition(t *testing.T) {
 				}
 			}
 			slices.Sort(want)
-			if got := slices.Sorted(maps.Keys(c.shop(i))); !slices.Equal(got, want) {
+			if got := slices.Sorted(maps.Keys(c.shopInstances(i))); !slices.Equal(got, want) {
 				m.fail("r%d cannot know more than %v, but says %v", i, want, got)
 			}
 		}
 
-		c.lines(true)
+		c.setConnected(true)
 		healed := time.Now()
-		c.all("after the cut", "both", "during-0", "during-1", "during-2", "stays-0", "stays-1", "stays-2")
+		c.awaitInstances("after the cut", "both", "during-0", "during-1", "during-2", "stays-0", "stays-1", "stays-2")
 		t.Logf("all know the same %s after it was healed", time.Since(healed).Round(100*time.Millisecond))
 	})
 }
 
-// cut are three registry nodes with an address each, which can be taken away.
-type cut struct {
+// partitionCluster are three registry nodes with an address each, which can be taken away.
+type partitionCluster struct {
 	*machine
 	folder, token string
 }
 
-func startCut(m *machine) *cut {
-	c := &cut{machine: m, folder: m.t.TempDir()}
-	c.lines(true)
+func startPartitionCluster(m *machine) *partitionCluster {
+	c := &partitionCluster{machine: m, folder: m.t.TempDir()}
+	c.setConnected(true)
 	for i, modules := range []string{"gateway,registry,user", "gateway,registry", "gateway,registry"} {
 		ip := fmt.Sprintf("10.9.0.%d:", i+1)
 		c.run(fmt.Sprintf("r%d", i), c.folder, "-m", modules, "--insecure-network", "--gossip-addr", ip+"7946", "--node-addr", ip+"7947",
-			"--http-addr", c.at(i), "--admin-addr", fmt.Sprintf("127.0.0.1:%d", 9000+i), "--join", "10.9.0.1")
+			"--http-addr", c.httpAddr(i), "--admin-addr", fmt.Sprintf("127.0.0.1:%d", 9000+i), "--join", "10.9.0.1")
 	}
 	for i := range 3 {
-		c.sees(c.folder, fmt.Sprintf("r%d", i), "r0", "r1", "r2")
+		c.awaitMembers(c.folder, fmt.Sprintf("r%d", i), "r0", "r1", "r2")
 	}
 	account := `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`
-	c.ask(0, 201, "POST", "/users", account)
-	holon(m.t, "user", "promote", "ada@example.com", "--data-dir", c.running["r0"].Dir, "--node", "r0")
+	c.expect(0, 201, "POST", "/users", account)
+	runHolon(m.t, "user", "promote", "ada@example.com", "--data-dir", c.running["r0"].Dir, "--node", "r0")
 	var session struct {
 		Token string `json:"access_token"`
 	}
-	c.read(c.ask(0, 201, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`), &session)
+	c.decode(c.expect(0, 201, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`), &session)
 	c.token = session.Token
 	return c
 }
 
-func (c *cut) at(i int) string { return fmt.Sprintf("127.0.0.1:%d", 8000+i) }
+func (c *partitionCluster) httpAddr(i int) string { return fmt.Sprintf("127.0.0.1:%d", 8000+i) }
 
-// lines takes the addresses of the nodes away, or gives them back.
-func (c *cut) lines(up bool) {
+// setConnected takes the addresses of the nodes away, or gives them back.
+func (c *partitionCluster) setConnected(up bool) {
 	for i := range byte(3) {
-		if err := loopbackAddress(i+1, [4]byte{10, 9, 0, i + 1}, up); err != nil {
+		if err := setLoopbackAddress(i+1, [4]byte{10, 9, 0, i + 1}, up); err != nil {
 			c.fail("address 10.9.0.%d: %v", i+1, err)
 		}
 	}
 }
 
-func (c *cut) put(i int, id, version string) {
-	c.ask(i, 200, "PUT", instancePath("shop", id), fmt.Sprintf(`{"address":"127.0.0.1:9","version":%q,"ttl_seconds":300}`, version))
+func (c *partitionCluster) putLease(i int, id, version string) {
+	c.expect(i, 200, "PUT", instancePath("shop", id), fmt.Sprintf(`{"address":"127.0.0.1:9","version":%q,"ttl_seconds":300}`, version))
 }
 
-// ask asks a node, again for a while if it cannot, and expects a code.
-func (c *cut) ask(i, code int, method, path, body string) []byte {
-	return c.machine.ask(c.at(i), code, method, path, c.token, body)
+// expect asks a node, again for a while if it cannot, and expects a code.
+func (c *partitionCluster) expect(i, code int, method, path, body string) []byte {
+	return c.machine.expect(c.httpAddr(i), code, method, path, c.token, body)
 }
 
-func (c *cut) read(raw []byte, into any) {
+func (c *partitionCluster) decode(raw []byte, into any) {
 	if err := json.Unmarshal(raw, into); err != nil {
 		c.fail("%v: %s", err, raw)
 	}
 }
 
-// shop are the instances that a node lists, by id.
-func (c *cut) shop(i int) map[string]registry.Instance {
+// shopInstances are the instances that a node lists, by id.
+func (c *partitionCluster) shopInstances(i int) map[string]registry.Instance {
 	var l registry.Listing
-	c.read(c.ask(i, 200, "GET", "/registry/services/shop", ""), &l)
+	c.decode(c.expect(i, 200, "GET", "/registry/services/shop", ""), &l)
 	out := make(map[string]registry.Instance)
 	for _, i := range l.Instances {
 		out[i.ID] = i
@@ -259,14 +259,14 @@ func (c *cut) shop(i int) map[string]registry.Instance {
 	return out
 }
 
-// all waits until every node lists just these, and of each the same.
-func (c *cut) all(when string, want ...string) {
+// awaitInstances waits until every node lists just these, and of each the same.
+func (c *partitionCluster) awaitInstances(when string, want ...string) {
 	c.await(time.Minute, when, func() (bool, string) {
-		first := c.shop(0)
+		first := c.shopInstances(0)
 		text := fmt.Sprint(first)
 		same := slices.Equal(slices.Sorted(maps.Keys(first)), want)
 		for i := 1; i < 3; i++ {
-			other := fmt.Sprint(c.shop(i))
+			other := fmt.Sprint(c.shopInstances(i))
 			same = same && other == fmt.Sprint(first)
 			text += "\n" + other
 		}
@@ -274,13 +274,13 @@ func (c *cut) all(when string, want ...string) {
 	})
 }
 
-// alone waits until every node believes itself to be so.
-func (c *cut) alone(patience time.Duration) {
-	c.await(patience, "alone", func() (bool, string) {
+// awaitIsolated waits until every node believes itself to be so.
+func (c *partitionCluster) awaitIsolated(timeout time.Duration) {
+	c.await(timeout, "alone", func() (bool, string) {
 		var text strings.Builder
 		for i := range 3 {
 			var r registry.NodesReply
-			c.read(c.ask(i, 200, "GET", "/registry/nodes", ""), &r)
+			c.decode(c.expect(i, 200, "GET", "/registry/nodes", ""), &r)
 			for _, n := range r.Nodes {
 				if n.Name != fmt.Sprintf("r%d", i) && n.State == "ready" {
 					fmt.Fprintf(&text, "r%d sees %s; ", i, n.Name)
@@ -291,9 +291,9 @@ func (c *cut) alone(patience time.Duration) {
 	})
 }
 
-func (c *cut) await(patience time.Duration, what string, reached func() (bool, string)) {
+func (c *partitionCluster) await(timeout time.Duration, what string, reached func() (bool, string)) {
 	is, text := reached()
-	for over := time.Now().Add(patience); !is && time.Now().Before(over); is, text = reached() {
+	for over := time.Now().Add(timeout); !is && time.Now().Before(over); is, text = reached() {
 		<-time.After(20 * time.Millisecond)
 	}
 	if !is {
@@ -327,7 +327,7 @@ func TestRegistryClockSkew(t *testing.T) {
 	for i := range shifts { // a goodbye is right after what another clock has written, where that is known
 		key, at := "clock/"+string('a'+rune(i)), (i+1)%3
 		require.Eventually(t, func() bool { _, is := r.mustLeases(at)[key]; return is }, 5*time.Second, 20*time.Millisecond, "%s at r%d", key, at+1)
-		r.goodbye(at, "clock", string('a'+rune(i)))
+		r.deregister(at, "clock", string('a'+rune(i)))
 	}
 	for round := range 6 { // what was written last is right
 		at := round % 3
@@ -337,26 +337,26 @@ func TestRegistryClockSkew(t *testing.T) {
 				"r%d after r%d has written", i+1, at+1)
 		}
 	}
-	r.goodbye(0, "row", "one")
+	r.deregister(0, "row", "one")
 
-	h := startLessees(t, r, 10, ttl, beat)
+	h := startLeaseHolders(t, r, 10, ttl, beat)
 	o := startObserver(t, h, 200*time.Millisecond)
-	o.alike(3 * beat)
-	h.quit(false, h.all[:6]...)
-	h.quit(true, h.all[6:9]...)
+	o.awaitAgreement(3 * beat)
+	h.stopSome(false, h.all[:6]...)
+	h.stopSome(true, h.all[6:9]...)
 	stopped := time.Now()
 	for i := range shifts { // each learns from those with other clocks
 		r.kill(i)
 		r.start(i)
 	}
 	<-time.After(time.Minute)
-	o.alike(ttl*time.Second + 5*time.Second)
+	o.awaitAgreement(ttl*time.Second + 5*time.Second)
 	t.Logf("all list the same, those that live, %s after others were stopped", time.Since(stopped).Round(10*time.Millisecond))
-	o.end()
-	t.Logf("%d looks; missing for %s at the most (%s), dead and listed for %s (%s)", o.looks, o.missing, o.missingWho, o.lingering, o.lingersWho)
-	require.Empty(t, o.refused, "nodes that are ready answer")
-	require.LessOrEqual(t, o.missing, beat, o.missingWho)
-	require.LessOrEqual(t, o.lingering, ttl*time.Second+5*time.Second, o.lingersWho)
+	o.stop()
+	t.Logf("%d looks; missing for %s at the most (%s), dead and listed for %s (%s)", o.polls, o.missing, o.missingLease, o.lingering, o.lingeringLease)
+	require.Empty(t, o.pollErrors, "nodes that are ready answer")
+	require.LessOrEqual(t, o.missing, beat, o.missingLease)
+	require.LessOrEqual(t, o.lingering, ttl*time.Second+5*time.Second, o.lingeringLease)
 }
 
 // buildSkewed builds the program so that CLOCK_SHIFT sets its clock off.

@@ -29,27 +29,27 @@ func TestRegistryWatchers(t *testing.T) {
 		size, writes = 2000, 20
 	}
 	r := startRegistries(t, 2)
-	before := spentBy(r.nodes[0])
-	watchers := make([]*watcher, size)
+	before := readUsage(r.nodes[0])
+	watchers := make([]*registryWatcher, size)
 	var started sync.WaitGroup
-	room := make(chan struct{}, 32)
+	slots := make(chan struct{}, 32)
 	for i := range watchers {
 		started.Go(func() {
-			room <- struct{}{}
-			defer func() { <-room }()
+			slots <- struct{}{}
+			defer func() { <-slots }()
 			watchers[i] = startWatcher(r.url(0))
 		})
 	}
 	started.Wait()
 	t.Cleanup(func() {
 		for _, w := range watchers {
-			w.leave()
+			w.close()
 		}
 	})
 	for i, w := range watchers {
 		require.NoError(t, w.err, "watcher %d", i)
 	}
-	watched := spentBy(r.nodes[0])
+	watched := readUsage(r.nodes[0])
 
 	var took []time.Duration
 	for n := range writes {
@@ -57,36 +57,36 @@ func TestRegistryWatchers(t *testing.T) {
 		began := time.Now()
 		r.lease(1, "watched", id, 60)
 		for i, w := range watchers {
-			at, err := w.sees(id)
+			at, err := w.awaitInstance(id)
 			require.NoError(t, err, "watcher %d and %s", i, id)
 			took = append(took, at.Sub(began))
 		}
 	}
 	slices.Sort(took)
-	after := spentBy(r.nodes[0])
+	after := readUsage(r.nodes[0])
 	t.Logf("%d watchers, %d changes: seen after %s (p50), %s (p99), %s (at most); one has %d KiB while idle, %d KiB at the most", size, writes,
-		at(took, 50), at(took, 99), at(took, 100), (watched.rss-before.rss)/size, (after.peak-before.rss)/size)
+		percentile(took, 50), percentile(took, 99), percentile(took, 100), (watched.rss-before.rss)/size, (after.peak-before.rss)/size)
 	t.Logf("before: %s; behind: %s", before, after)
 }
 
-func at(sorted []time.Duration, percent int) time.Duration {
+func percentile(sorted []time.Duration, percent int) time.Duration {
 	return sorted[min(len(sorted)*percent/100, len(sorted)-1)].Round(100 * time.Microsecond)
 }
 
-// watcher is a connection that GETs /registry/watch and notes when it was told of an instance.
-type watcher struct {
+// registryWatcher is a connection that GETs /registry/watch and notes when it was told of an instance.
+type registryWatcher struct {
 	conn net.Conn
 	err  error
 	done chan struct{}
 	mu   sync.Mutex
-	// turned is closed at the next line; told says when.
-	turned chan struct{}
-	told   map[string]time.Time
+	// changed is closed at the next line; told says when.
+	changed chan struct{}
+	seenAt  map[string]time.Time
 }
 
 // startWatcher returns when the snapshot has come.
-func startWatcher(url string) *watcher {
-	w := &watcher{done: make(chan struct{}), turned: make(chan struct{}), told: make(map[string]time.Time)}
+func startWatcher(url string) *registryWatcher {
+	w := &registryWatcher{done: make(chan struct{}), changed: make(chan struct{}), seenAt: make(map[string]time.Time)}
 	if w.conn, w.err = net.Dial("tcp", strings.TrimPrefix(url, "http://")); w.err != nil {
 		close(w.done)
 		return w
@@ -106,7 +106,7 @@ func startWatcher(url string) *watcher {
 	return w
 }
 
-func (w *watcher) read(lines *bufio.Reader) {
+func (w *registryWatcher) read(lines *bufio.Reader) {
 	defer close(w.done)
 	for {
 		line, err := lines.ReadString('\n')
@@ -122,22 +122,22 @@ func (w *watcher) read(lines *bufio.Reader) {
 			id, behind, _ := strings.Cut(after, `"`)
 			rest = behind
 			w.mu.Lock()
-			if _, known := w.told[id]; !known {
-				w.told[id] = now
+			if _, known := w.seenAt[id]; !known {
+				w.seenAt[id] = now
 			}
-			close(w.turned)
-			w.turned = make(chan struct{})
+			close(w.changed)
+			w.changed = make(chan struct{})
 			w.mu.Unlock()
 		}
 	}
 }
 
-// sees waits until the watcher has been told of an instance.
-func (w *watcher) sees(id string) (time.Time, error) {
+// awaitInstance waits until the watcher has been told of an instance.
+func (w *registryWatcher) awaitInstance(id string) (time.Time, error) {
 	for late := time.After(30 * time.Second); ; {
 		w.mu.Lock()
-		at, known := w.told[id]
-		turned := w.turned
+		at, known := w.seenAt[id]
+		turned := w.changed
 		w.mu.Unlock()
 		if known {
 			return at, nil
@@ -152,7 +152,7 @@ func (w *watcher) sees(id string) (time.Time, error) {
 	}
 }
 
-func (w *watcher) leave() {
+func (w *registryWatcher) close() {
 	if w.conn != nil {
 		_ = w.conn.Close()
 		<-w.done

@@ -23,23 +23,23 @@ func TestRollingUpgrade(t *testing.T) {
 	testenv.SkipIfRace(t)
 	last := buildRelease(t, latestRelease)
 	t.Parallel()
-	rollOnBothEngines(t, last)
+	checkUpgradeOnBothEngines(t, last)
 	t.Run("back by a restore", func(t *testing.T) {
 		t.Parallel()
-		upgrade, back := procedure(t, "releases.md", "Upgrade"), procedure(t, "releases.md", "Go back")
+		upgrade, back := documentedCommands(t, "releases.md", "Upgrade"), documentedCommands(t, "releases.md", "Go back")
 		o := newOperator(t)
-		o.means("OLD-BINARY", wrapped(t, last), "NEW-BINARY", wrapped(t, reminderBinary(t)), "NODE", "shop", "FLAGS", "")
-		o.follow(back[0])
-		o.run("--name shop")
-		o.open()
-		backup := o.timed(upgrade[0])
-		o.follow(slices.Concat(upgrade[1], upgrade[2]))
-		o.loss = loss{backup, during(o.nodes["shop"].Stop)}
-		o.follow(back[0])
-		o.means(" /backups/monday", " backups/before-shop")
-		o.follow(procedure(t, "backups.md", "Restore")[0])
-		o.run("--name shop")
-		o.check()
+		o.substitute("OLD-BINARY", wrapperScript(t, last), "NEW-BINARY", wrapperScript(t, reminderBinary(t)), "NODE", "shop", "FLAGS", "")
+		o.runCommands(back[0])
+		o.startNode("--name shop")
+		o.startOrders()
+		backup := o.runTimed(upgrade[0])
+		o.runCommands(slices.Concat(upgrade[1], upgrade[2]))
+		o.loss = restoreLoss{backup, timed(o.nodes["shop"].Stop)}
+		o.runCommands(back[0])
+		o.substitute(" /backups/monday", " backups/before-shop")
+		o.runCommands(documentedCommands(t, "backups.md", "Restore")[0])
+		o.startNode("--name shop")
+		o.stopAndVerify()
 	})
 }
 
@@ -48,61 +48,61 @@ func TestRollingUpgradeFromOlderReleases(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
 	t.Run("0.1", func(t *testing.T) { // it had no timers and no PostgreSQL
-		roll(t, buildRelease(t, "0.1"), binary, []string{"gateway,registry", "user", "order"}, "")
+		checkRollingUpgrade(t, buildRelease(t, "0.1"), binary, []string{"gateway,registry", "user", "order"}, "")
 	})
-	t.Run("0.2", func(t *testing.T) { rollOnBothEngines(t, buildRelease(t, "0.2")) })
+	t.Run("0.2", func(t *testing.T) { checkUpgradeOnBothEngines(t, buildRelease(t, "0.2")) })
 }
 
-func rollOnBothEngines(t *testing.T, old string) {
+func checkUpgradeOnBothEngines(t *testing.T, old string) {
 	t.Run("SQLite", func(t *testing.T) {
 		t.Parallel()
-		roll(t, old, reminderBinary(t), []string{"gateway,registry", "user", "order,reminder"}, "")
+		checkRollingUpgrade(t, old, reminderBinary(t), []string{"gateway,registry", "user", "order,reminder"}, "")
 	})
 	t.Run("PostgreSQL", func(t *testing.T) { // both releases work on the same schemas at once
 		t.Parallel()
 		database := directDatabase(t)
 		runBinary(t, old, "db", "init", database)
-		roll(t, old, reminderBinary(t), []string{"gateway,registry", "user,order,reminder", "user,order,reminder"}, database)
+		checkRollingUpgrade(t, old, reminderBinary(t), []string{"gateway,registry", "user,order,reminder", "user,order,reminder"}, database)
 	})
 }
 
-// roll takes three nodes with these groups of modules from one binary to another, and back, by the commands of the manual. The first
+// checkRollingUpgrade takes three nodes with these groups of modules from one binary to another, and back, by the commands of the manual. The first
 // is the gateway. If the last runs reminder, timers are set along the way.
-func roll(t *testing.T, old, today string, groups []string, database string) {
+func checkRollingUpgrade(t *testing.T, old, today string, groups []string, database string) {
 	takeCore(t)
-	upgrade, back := procedure(t, "releases.md", "Upgrade"), procedure(t, "releases.md", "Go back")
+	upgrade, back := documentedCommands(t, "releases.md", "Upgrade"), documentedCommands(t, "releases.md", "Go back")
 	backUp, install, restart := upgrade[0], upgrade[1], upgrade[2]
 	o := newOperator(t)
-	o.means("OLD-BINARY", wrapped(t, old), "NEW-BINARY", wrapped(t, today))
-	o.follow(back[0])
+	o.substitute("OLD-BINARY", wrapperScript(t, old), "NEW-BINARY", wrapperScript(t, today))
+	o.runCommands(back[0])
 	choose := func(i int) { // the node that the next commands are about
 		flags := "-m " + groups[i]
 		if database != "" {
 			flags += " --database " + database
 		}
 		if len(o.nodes) > 0 {
-			flags += joined
+			flags += joinFlags
 		}
-		o.means("NODE", fmt.Sprint("n", i+1), "FLAGS", flags)
+		o.substitute("NODE", fmt.Sprint("n", i+1), "FLAGS", flags)
 	}
 	for i := range groups {
 		choose(i)
-		o.follow(restart[1:])
+		o.runCommands(restart[1:])
 	}
-	o.open()
+	o.startOrders()
 	id, asked := o.load.accounts[0].id, o.load.customer
 	reminds := strings.Contains(groups[2], "reminder")
-	var before planned
+	var before scheduledWork
 	var timers []string
 	if reminds {
-		before = plan(t, asked(), o.nodes["n3"])
+		before = createScheduledWork(t, asked(), o.nodes["n3"])
 	}
 	counted := func() (n int) { // which user knows by events alone
-		a, err := asked().try("GET", "/users/"+id, "")
+		a, err := asked().send("GET", "/users/"+id, "")
 		var account struct {
 			Count int `json:"order_count"`
 		}
-		if err == nil && json.Unmarshal(a.raw, &account) == nil {
+		if err == nil && json.Unmarshal(a.body, &account) == nil {
 			n = account.Count
 		}
 		return n
@@ -114,14 +114,14 @@ func roll(t *testing.T, old, today string, groups []string, database string) {
 	}
 	for i := 1; i < len(groups) && database == ""; i++ {
 		choose(i)
-		o.follow(backUp)
+		o.runCommands(backUp)
 	}
 	for _, step := range []struct {
 		install []string
 		release string
 		order   []int
 	}{{install, today, []int{1, 2, 0}}, {back[0], old, []int{1, 0, 2}}} {
-		o.follow(step.install)
+		o.runCommands(step.install)
 		for _, i := range step.order {
 			atWork()
 			if reminds {
@@ -130,20 +130,20 @@ func roll(t *testing.T, old, today string, groups []string, database string) {
 				timers = append(timers, text)
 			}
 			choose(i)
-			o.follow(restart)
+			o.runCommands(restart)
 			o.nodes[fmt.Sprint("n", i+1)].requireRelease(step.release)
 		}
 		atWork()
 	}
-	o.check()
+	o.stopAndVerify()
 	if reminds {
-		before.requireKept(t, asked(), o.nodes["n3"], timers...)
+		before.requirePreserved(t, asked(), o.nodes["n3"], timers...)
 	}
 }
 
-// wrapped returns a file that runs a binary under the binary's own name, wherever it is installed: by that name the test binary knows
+// wrapperScript returns a file that runs a binary under the binary's own name, wherever it is installed: by that name the test binary knows
 // which program it is.
-func wrapped(t *testing.T, binary string) string {
+func wrapperScript(t *testing.T, binary string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "holon")
 	require.NoError(t, os.WriteFile(file, []byte("#!/bin/sh\nexec '"+binary+"' \"$@\"\n"), 0o600))

@@ -25,8 +25,8 @@ import (
 	"holon/transport/trust"
 )
 
-// unpack returns a folder with what a release has left behind, and what it had answered.
-func unpack(t *testing.T, release string) (dir string, k kept) {
+// unpackRelease returns a folder with what a release has left behind, and what it had answered.
+func unpackRelease(t *testing.T, release string) (dir string, k releaseRecord) {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join(releaseFolder(release), "answers.json"))
 	require.NoError(t, err)
@@ -61,11 +61,11 @@ func TestKeptReleases(t *testing.T) {
 		require.NoError(t, err)
 		t.Run(release+"/data of a killed node", func(t *testing.T) {
 			t.Parallel()
-			dir, k := unpack(t, release)
+			dir, k := unpackRelease(t, release)
 			node := startBinary(t, k.binary(t), filepath.Join(dir, "data"), "--config", settings)
-			k.requireWhole(t, node)
-			if k.Planned != nil {
-				k.requireTrusted(t, node, filepath.Join(dir, "edge.pem"))
+			k.requireData(t, node)
+			if k.Scheduled != nil {
+				k.requireCertificateAccepted(t, node, filepath.Join(dir, "edge.pem"))
 			}
 		})
 		backups := []string{"backup"}
@@ -73,23 +73,23 @@ func TestKeptReleases(t *testing.T) {
 			backups = append(backups, "continuous")
 			t.Run(release+"/moved module", func(t *testing.T) {
 				t.Parallel()
-				dir, k := unpack(t, release)
-				source, target := startMovers(t, k.binary(t), dir)
+				dir, k := unpackRelease(t, release)
+				source, target := startMoveNodes(t, k.binary(t), dir)
 				target.AwaitDelivered()
-				k.requireWhole(t, source)
+				k.requireData(t, source)
 				require.NoFileExists(t, filepath.Join(source.Dir, "order.db"), "the record of the move overrules the source's flags")
 				source.Run("move", "order", "--to", source.Name)
 				target.Stop()
-				(&person{t: t, url: source.URL, token: k.Key}).ask(200, "GET", "/orders/"+k.Orders[len(k.Orders)-1]["id"].(string), "") // the key owner's order
+				(&apiClient{t: t, url: source.URL, token: k.Key}).expect(200, "GET", "/orders/"+k.Orders[len(k.Orders)-1]["id"].(string), "") // the key owner's order
 			})
 		}
 		for _, backup := range backups {
 			t.Run(release+"/"+backup, func(t *testing.T) {
 				t.Parallel()
-				dir, k := unpack(t, release)
+				dir, k := unpackRelease(t, release)
 				restored := filepath.Join(dir, "restored")
 				runBinary(t, k.binary(t), "restore", "--config", "none", "--from", filepath.Join(dir, backup), "--data-dir", restored)
-				k.requireWholeWithSessions(t, "sqlite", filepath.Join(restored, "user.db"), "sessions", restored)
+				k.requireDataAndSessions(t, "sqlite", filepath.Join(restored, "user.db"), "sessions", restored)
 			})
 		}
 		dump, err := os.ReadFile(filepath.Join(releaseFolder(release), "database.sql"))
@@ -99,7 +99,7 @@ func TestKeptReleases(t *testing.T) {
 		require.NoError(t, err)
 		t.Run(release+"/database", func(t *testing.T) {
 			t.Parallel()
-			var k kept
+			var k releaseRecord
 			raw, err := os.ReadFile(filepath.Join(releaseFolder(release), "database.json"))
 			require.NoError(t, err)
 			require.NoError(t, json.Unmarshal(raw, &k))
@@ -108,26 +108,26 @@ func TestKeptReleases(t *testing.T) {
 			require.NoError(t, err)
 			_, err = db.ExecContext(t.Context(), string(dump))
 			require.NoError(t, errors.Join(err, db.Close()))
-			k.requireWholeWithSessions(t, "pgx", database, `"user".sessions`, t.TempDir(), "--database", database)
+			k.requireDataAndSessions(t, "pgx", database, `"user".sessions`, t.TempDir(), "--database", database)
 		})
 	}
 }
 
 // binary is today's program with the modules that the release had.
-func (k *kept) binary(t *testing.T) string {
+func (k *releaseRecord) binary(t *testing.T) string {
 	t.Helper()
-	if k.Planned == nil {
+	if k.Scheduled == nil {
 		return binary
 	}
 	return reminderBinary(t)
 }
 
-// requireTrusted joins a gateway with a certificate that the release has issued. On loopback a node also accepts strangers,
+// requireCertificateAccepted joins a gateway with a certificate that the release has issued. On loopback a node also accepts strangers,
 // so the proof is that it renews the certificate.
-func (k *kept) requireTrusted(t *testing.T, node *process, bundle string) {
+func (k *releaseRecord) requireCertificateAccepted(t *testing.T, node *process, bundle string) {
 	t.Helper()
 	edge := startBinary(t, k.binary(t), t.TempDir(), "--name", "edge", "-m", "gateway", "--bundle", bundle, "--join", node.GossipAddr())
-	(&person{t: t, url: edge.URL, token: k.Key}).ask(200, "GET", "/orders", "")
+	(&apiClient{t: t, url: edge.URL, token: k.Key}).expect(200, "GET", "/orders", "")
 	text, err := os.ReadFile(bundle)
 	require.NoError(t, err)
 	old, err := trust.ParseBundle(text)
@@ -137,9 +137,9 @@ func (k *kept) requireTrusted(t *testing.T, node *process, bundle string) {
 	require.Equal(t, old.Subject, renewed.Subject)
 }
 
-// requireWholeWithSessions starts a node on the data, and checks its sessions before it calls requireWhole. No session lasts for more
+// requireDataAndSessions starts a node on the data, and checks its sessions before it calls requireData. No session lasts for more
 // than a year, so it first shifts the times in the table of sessions, as if the release had written them just now.
-func (k *kept) requireWholeWithSessions(t *testing.T, driver, database, table, dir string, args ...string) {
+func (k *releaseRecord) requireDataAndSessions(t *testing.T, driver, database, table, dir string, args ...string) {
 	t.Helper()
 	if k.OpenSession != "" {
 		db, err := sql.Open(driver, database)
@@ -149,27 +149,27 @@ func (k *kept) requireWholeWithSessions(t *testing.T, driver, database, table, d
 		require.NoError(t, errors.Join(err, db.Close()))
 	}
 	node := startBinary(t, k.binary(t), dir, args...)
-	if bob := (&person{t: t, url: node.URL}); k.OpenSession != "" {
+	if bob := (&apiClient{t: t, url: node.URL}); k.OpenSession != "" {
 		bob.token = bob.refresh(200, k.OpenSession).field(t, "access_token")
-		bob.ask(200, "GET", "/orders", "")
+		bob.expect(200, "GET", "/orders", "")
 		require.Equal(t, "invalid_refresh_token", bob.refresh(401, k.EndedSession).field(t, "code"))
 	}
-	k.requireWhole(t, node)
+	k.requireData(t, node)
 }
 
-func (p *person) refresh(code int, token string) answer {
+func (p *apiClient) refresh(code int, token string) apiResponse {
 	p.t.Helper()
-	return p.ask(code, "POST", "/sessions/refresh", `{"refresh_token":"`+token+`"}`)
+	return p.expect(code, "POST", "/sessions/refresh", `{"refresh_token":"`+token+`"}`)
 }
 
-// requireWhole holds a node to all that was answered, and to what follows from it once the events have had their effect.
-func (k *kept) requireWhole(t *testing.T, node *process) {
+// requireData holds a node to all that was answered, and to what follows from it once the events have had their effect.
+func (k *releaseRecord) requireData(t *testing.T, node *process) {
 	t.Helper()
 	node.AwaitDelivered()
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	ada.signIn("ada@example.com")
 	list := func(path string) (items []map[string]any) {
-		require.NoError(t, json.Unmarshal(ada.ask(200, "GET", path, "").raw, &struct {
+		require.NoError(t, json.Unmarshal(ada.expect(200, "GET", path, "").body, &struct {
 			Items *[]map[string]any `json:"items"`
 		}{&items}))
 		return items
@@ -192,25 +192,25 @@ func (k *kept) requireWhole(t *testing.T, node *process) {
 		}
 		require.InDelta(t, count[was["id"]], users[i]["order_count"], 0, "%v", users[i])
 	}
-	if k.Planned != nil {
-		k.Planned.requireKept(t, ada, node, "overdue")
+	if k.Scheduled != nil {
+		k.Scheduled.requirePreserved(t, ada, node, "overdue")
 	}
-	changed := ada.ask(200, "PUT", "/users/"+users[0]["id"].(string)+"/password", `{"current_password":"correct horse","password":"correct horse"}`)
+	changed := ada.expect(200, "PUT", "/users/"+users[0]["id"].(string)+"/password", `{"current_password":"correct horse","password":"correct horse"}`)
 	ada.refresh(200, changed.field(t, "refresh_token"))
-	(&person{t: t, url: node.URL, token: k.Key}).ask(200, "GET", "/orders", "") // a new password ends no API key
+	(&apiClient{t: t, url: node.URL, token: k.Key}).expect(200, "GET", "/orders", "") // a new password ends no API key
 }
 
-var keepAs = flag.String("keep-release", "", "the release of which TestKeepRelease makes testdata/releases/RELEASE")
+var keepReleaseFlag = flag.String("keep-release", "", "the release of which TestKeepRelease makes testdata/releases/RELEASE")
 
-// kept is what a release answered, for later ones to answer too.
-type kept struct {
+// releaseRecord is what a release answered, for later ones to answer too.
+type releaseRecord struct {
 	Password string `json:"password"`
 	// Key is an API key of the first user.
 	Key    string           `json:"key"`
 	Users  []map[string]any `json:"users"`
 	Orders []map[string]any `json:"orders"`
-	// Planned is nil for release 0.1, which was kept without the module reminder.
-	Planned *planned `json:"planned"`
+	// Scheduled is nil for release 0.1, which was kept without the module reminder.
+	Scheduled *scheduledWork `json:"planned"`
 	// OpenSession and EndedSession are refresh tokens. They are empty for the releases before 0.3, which had no sessions.
 	OpenSession  string `json:"open_session"`
 	EndedSession string `json:"ended_session"`
@@ -218,31 +218,31 @@ type kept struct {
 
 func releaseFolder(release string) string { return filepath.Join("testdata", "releases", release) }
 
-// setting is a line of the reference that would set something.
-var setting = regexp.MustCompile(`(?m)^( *)#([a-z_]+:)`)
+// commentedSetting is a line of the reference that would set something.
+var commentedSetting = regexp.MustCompile(`(?m)^( *)#([a-z_]+:)`)
 
 // TestKeepRelease makes what a release leaves behind, with its own binary: the data dir of a node that was killed while events
 // and timers waited, a backup, a continuous backup, two nodes after a move, a certificate, a PostgreSQL dump, a configuration with
 // every setting, and what it had answered. It runs on demand; docs/releases.md has the command.
 func TestKeepRelease(t *testing.T) {
-	if *keepAs == "" {
+	if *keepReleaseFlag == "" {
 		t.Skip("on demand: -keep-release RELEASE")
 	}
-	old := buildRelease(t, *keepAs)
+	old := buildRelease(t, *keepReleaseFlag)
 	release := func(args ...string) []byte { return runBinary(t, old, args...) }
-	root, folder := t.TempDir(), releaseFolder(*keepAs)
+	root, folder := t.TempDir(), releaseFolder(*keepReleaseFlag)
 	dir, saved := filepath.Join(root, "data"), filepath.Join(root, "backup")
 	continuous := filepath.Join(root, "continuous")
 	require.NoError(t, os.Mkdir(continuous, 0o700))
-	k, node := leaveBehind(t, old, dir, "--backup-to", continuous)
-	node.backedUp()
+	k, node := populateRelease(t, old, dir, "--backup-to", continuous)
+	node.awaitBackedUp()
 	release("backup", "--to", saved, "--data-dir", dir, "--config", "none")
-	require.Len(t, node.planned().Timers.Items, 2, "the overdue timer has fired too early")
+	require.Len(t, node.readScheduledWork().Timers.Items, 2, "the overdue timer has fired too early")
 	node.Kill()
 	release("cluster", "bundle", "edge=gateway", "--ttl", "876000h", "--to", root, "--data-dir", dir, "--config", "none")
 
 	release("restore", "--from", saved, "--data-dir", filepath.Join(root, "source"), "--config", "none")
-	source, target := startMovers(t, old, root)
+	source, target := startMoveNodes(t, old, root)
 	source.Run("move", "order", "--to", target.Name)
 	for _, n := range []*process{source, target} {
 		n.Kill()
@@ -251,14 +251,14 @@ func TestKeepRelease(t *testing.T) {
 	}
 
 	require.NoError(t, os.MkdirAll(folder, 0o755))
-	settings := setting.ReplaceAll(release("config", "reference"), []byte("$1$2"))
+	settings := commentedSetting.ReplaceAll(release("config", "reference"), []byte("$1$2"))
 	require.NoError(t, os.WriteFile(filepath.Join(folder, "holon.yaml"), settings, 0o644))
 	k.write(t, filepath.Join(folder, "answers.json"))
-	pack(t, root, filepath.Join(folder, "files.tar.gz"))
+	writeArchive(t, root, filepath.Join(folder, "files.tar.gz"))
 	database := postgrestest.Database(t)
 	release("db", "init", database)
-	k, node = leaveBehind(t, old, t.TempDir(), "--database", database)
-	require.Len(t, node.planned().Timers.Items, 2, "the overdue timer has fired too early")
+	k, node = populateRelease(t, old, t.TempDir(), "--database", database)
+	require.Len(t, node.readScheduledWork().Timers.Items, 2, "the overdue timer has fired too early")
 	node.Kill()
 	dump, err := exec.CommandContext(t.Context(), "pg_dump", "--no-owner", "--inserts", database).Output()
 	require.NoError(t, err)
@@ -267,60 +267,60 @@ func TestKeepRelease(t *testing.T) {
 	k.write(t, filepath.Join(folder, "database.json"))
 }
 
-// startMovers starts the source and the target of a move, with the flags that they had before it.
-func startMovers(t *testing.T, path, root string) (source, target *process) {
+// startMoveNodes starts the source and the target of a move, with the flags that they had before it.
+func startMoveNodes(t *testing.T, path, root string) (source, target *process) {
 	t.Helper()
 	source = startBinary(t, path, filepath.Join(root, "source"))
 	return source, startBinary(t, path, filepath.Join(root, "target"), "--name", "target", "-m", "none", "--join", source.GossipAddr())
 }
 
-// leaveBehind has a node of a release do all that leaves something, and returns what it answered. Events wait when it returns.
-func leaveBehind(t *testing.T, old, dir string, args ...string) (kept, *process) {
+// populateRelease has a node of a release do all that leaves something, and returns what it answered. Events wait when it returns.
+func populateRelease(t *testing.T, old, dir string, args ...string) (releaseRecord, *process) {
 	t.Helper()
 	release := func(args ...string) []byte { return runBinary(t, old, args...) }
 	node := startBinary(t, old, dir, args...)
 
-	k := kept{Password: "correct horse"}
-	ada, bob := &person{t: t, url: node.URL}, &person{t: t, url: node.URL}
+	k := releaseRecord{Password: "correct horse"}
+	ada, bob := &apiClient{t: t, url: node.URL}, &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")
 	bob.register("bob@example.com")
 	release("user", "promote", "ada@example.com", "--data-dir", dir, "--config", "none")
 	ada.signIn("ada@example.com")
 	out := release("apikey", "create", "--owner", "ada@example.com", "--name", "kept", "--scope", "module:order", "--data-dir", dir, "--config", "none")
 	k.Key = string(regexp.MustCompile(`holon_[a-z0-9]+_[a-z0-9]+`).Find(out))
-	first := ada.ask(201, "POST", "/orders", oneBook)
-	ada.ask(200, "POST", "/orders/"+first.field(t, "id")+"/confirm", "")
-	second := bob.ask(201, "POST", "/orders", oneBook)
-	bob.ask(200, "POST", "/orders/"+second.field(t, "id")+"/cancel", "")
+	first := ada.expect(201, "POST", "/orders", oneBookOrder)
+	ada.expect(200, "POST", "/orders/"+first.field(t, "id")+"/confirm", "")
+	second := bob.expect(201, "POST", "/orders", oneBookOrder)
+	bob.expect(200, "POST", "/orders/"+second.field(t, "id")+"/cancel", "")
 	const signIn = `{"email":"bob@example.com","password":"correct horse"}`
-	k.OpenSession = bob.refresh(200, bob.ask(201, "POST", "/sessions", signIn).field(t, "refresh_token")).field(t, "refresh_token")
-	ended := bob.ask(201, "POST", "/sessions", signIn)
+	k.OpenSession = bob.refresh(200, bob.expect(201, "POST", "/sessions", signIn).field(t, "refresh_token")).field(t, "refresh_token")
+	ended := bob.expect(201, "POST", "/sessions", signIn)
 	k.EndedSession = ended.field(t, "refresh_token")
-	bob.ask(204, "DELETE", "/sessions/"+ended.field(t, "session_id"), "")
-	k.Planned = new(plan(t, ada, node))
+	bob.expect(204, "DELETE", "/sessions/"+ended.field(t, "session_id"), "")
+	k.Scheduled = new(createScheduledWork(t, ada, node))
 	node.AwaitDelivered()
 	release("drain", node.Name, "--data-dir", dir, "--config", "none") // from here on events wait
-	bob.ask(201, "POST", "/orders", oneBook)
-	bob.ask(201, "POST", "/orders", oneBook)
-	require.NoError(t, json.Unmarshal(ada.ask(200, "GET", "/users", "").raw, &struct {
+	bob.expect(201, "POST", "/orders", oneBookOrder)
+	bob.expect(201, "POST", "/orders", oneBookOrder)
+	require.NoError(t, json.Unmarshal(ada.expect(200, "GET", "/users", "").body, &struct {
 		Items *[]map[string]any `json:"items"`
 	}{&k.Users}))
-	require.NoError(t, json.Unmarshal(ada.ask(200, "GET", "/orders", "").raw, &struct {
+	require.NoError(t, json.Unmarshal(ada.expect(200, "GET", "/orders", "").body, &struct {
 		Items *[]map[string]any `json:"items"`
 	}{&k.Orders}))
 	ada.remind("overdue", time.Now().Add(10*time.Second)) // its time comes when the node is dead
 	return k, node
 }
 
-func (k *kept) write(t *testing.T, path string) {
+func (k *releaseRecord) write(t *testing.T, path string) {
 	t.Helper()
 	answers, err := json.MarshalIndent(k, "", "  ")
 	require.NoError(t, err)
 	require.NoError(t, os.WriteFile(path, append(answers, '\n'), 0o644))
 }
 
-// pack writes a folder into an archive.
-func pack(t *testing.T, root, to string) {
+// writeArchive writes a folder into an archive.
+func writeArchive(t *testing.T, root, to string) {
 	t.Helper()
 	var b bytes.Buffer
 	z, err := gzip.NewWriterLevel(&b, gzip.BestCompression)

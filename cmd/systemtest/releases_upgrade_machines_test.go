@@ -29,42 +29,42 @@ func TestMachinesAreUpgraded(t *testing.T) {
 			m.run(p.name, p.folder, append([]string{"-m", p.modules, "--listen", p.ip, "--http-addr", web}, more...)...)
 		}
 		for i, p := range places {
-			if err := loopbackAddress(byte(i+1), [4]byte{10, 9, 0, byte(i + 1)}, true); err != nil {
+			if err := setLoopbackAddress(byte(i+1), [4]byte{10, 9, 0, byte(i + 1)}, true); err != nil {
 				m.fail("address: %v", err)
 			}
 			var more []string
 			if i > 0 {
-				made := m.invite(places[0].folder, p.modules)
+				made := m.createToken(places[0].folder, p.modules)
 				more = []string{"--join", made.Join, "--token", made.Token}
 			}
 			start(before, p, more...)
-			m.sees(places[0].folder, "a", []string{"a", "b", "c"}[:i+1]...)
+			m.awaitMembers(places[0].folder, "a", []string{"a", "b", "c"}[:i+1]...)
 		}
 		people := 0
 		order := func() {
 			tell := func(verb string) {
-				if said, code := m.verb(places[0].folder, verb, "b"); code != 0 {
-					m.fail("%s: %s", verb, said)
+				if output, code := m.runCommand(places[0].folder, verb, "b"); code != 0 {
+					m.fail("%s: %s", verb, output)
 				}
 			}
 			tell("drain") // order hears of nobody by events then
 			people++
 			_, token := m.signUpAs(web, fmt.Sprintf("user%d@example.com", people))
-			m.ask(web, 201, "POST", "/orders", token, oneBook)
+			m.expect(web, 201, "POST", "/orders", token, oneBookOrder)
 			tell("undrain")
 		}
 		proofs := func(signed int) {
-			said := string(m.ask(admin, 200, "GET", "/metrics", "", ""))
+			output := string(m.expect(admin, 200, "GET", "/metrics", "", ""))
 			for proof, n := range map[string]int{"signed": signed, "unsigned": 0, "refused": 0} {
-				if line := fmt.Sprintf(`holon_call_principals_total{proof="%s"} %d`, proof, n); !strings.Contains(said, line+"\n") {
-					m.fail("not %s, but %s", line, said)
+				if line := fmt.Sprintf(`holon_call_principals_total{proof="%s"} %d`, proof, n); !strings.Contains(output, line+"\n") {
+					m.fail("not %s, but %s", line, output)
 				}
 			}
 		}
 		for step, at := range []int{1, 2, 0} { // the gateway, which signs, comes last
 			m.stop(places[at].name, syscall.SIGTERM)
 			start(binary, places[at], "--admin-addr", fmt.Sprintf("127.0.0.1:%d", 8100+at))
-			m.sees(places[0].folder, "a", "a", "b", "c")
+			m.awaitMembers(places[0].folder, "a", "a", "b", "c")
 			order()
 			proofs(step + 1)
 		}

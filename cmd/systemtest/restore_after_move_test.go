@@ -18,7 +18,7 @@ import (
 // movePair is the two nodes of a random sequence, for fixed sequences that also read what the commands print.
 type movePair struct {
 	*sequenceNodes
-	ada  *person
+	ada  *apiClient
 	user string
 }
 
@@ -30,25 +30,25 @@ func startFirstNode(t *testing.T, continuous bool) *movePair {
 	t.Parallel()
 	n := &movePair{sequenceNodes: newSequenceNodes(t, continuous)}
 	n.start("a")
-	n.ada = &person{t: t, url: n.running["a"].URL}
+	n.ada = &apiClient{t: t, url: n.running["a"].URL}
 	n.user = n.ada.register("ada@example.com")
-	n.order()
+	n.placeOrder()
 	return n
 }
 
-func (n *movePair) order() { n.ada.ask(201, "POST", "/orders", oneBook) }
+func (n *movePair) placeOrder() { n.ada.expect(201, "POST", "/orders", oneBookOrder) }
 
-// refused is try for a command that has to fail.
-func (n *movePair) refused(node string, args ...string) string {
+// mustFail is try for a command that has to fail.
+func (n *movePair) mustFail(node string, args ...string) string {
 	n.t.Helper()
-	out, err := n.try(node, args...)
+	out, err := n.runCommand(node, args...)
 	require.Error(n.t, err, out)
 	return out
 }
 
 func (n *movePair) backUp(node string) (folder, printed string) {
 	folder = filepath.Join(n.t.TempDir(), "backup")
-	return folder, n.must(node, "backup", "--to", folder)
+	return folder, n.mustRun(node, "backup", "--to", folder)
 }
 
 // requireOrders waits until order is available, and requires so many orders, and counts that agree with them.
@@ -56,11 +56,11 @@ func (n *movePair) requireOrders(count int) {
 	n.t.Helper()
 	n.ada.url = n.running["a"].URL
 	require.Eventually(n.t, func() bool {
-		a, err := n.ada.try("GET", "/orders", "")
+		a, err := n.ada.send("GET", "/orders", "")
 		return err == nil && a.code == 200
 	}, 30*time.Second, 20*time.Millisecond)
 	require.Len(n.t, n.ada.allOrders(), count)
-	n.ada.agrees(n.user)
+	n.ada.awaitCounted(n.user)
 	n.requireRunning()
 }
 
@@ -69,21 +69,21 @@ func TestRestoreFromBeforeAMove(t *testing.T) {
 	n := startFirstNode(t, false)
 	monday, _ := n.backUp("a")
 	n.start("b")
-	moved := n.must("a", "move", "order", "--to", "b")
-	n.order()
+	moved := n.mustRun("a", "move", "order", "--to", "b")
+	n.placeOrder()
 
 	n.loseDisk("a")
-	n.must("a", "restore", "--from", monday)
+	n.mustRun("a", "restore", "--from", monday)
 	n.start("a")
 	n.requireOrders(2)
 	n.running["a"].AwaitOutput("another node runs a restored module")
 	require.Contains(t, moved, "holon backup of node a will no longer include order")
 
 	n.stop("a", false)
-	require.Contains(t, n.must("a", "restore", "--from", monday, "--replace"), "after this backup, and is left out")
+	require.Contains(t, n.mustRun("a", "restore", "--from", monday, "--replace"), "after this backup, and is left out")
 	n.start("a")
 	n.requireOrders(2)
-	n.must("a", "move", "order", "--to", "a")
+	n.mustRun("a", "move", "order", "--to", "a")
 	n.requireOrders(2)
 }
 
@@ -91,43 +91,43 @@ func TestRestoreFromBeforeAMove(t *testing.T) {
 func TestRestoreFromAfterAMove(t *testing.T) {
 	n := startFirstNode(t, false)
 	n.start("b")
-	n.must("a", "move", "order", "--to", "b")
-	n.order()
+	n.mustRun("a", "move", "order", "--to", "b")
+	n.placeOrder()
 	ofA, printed := n.backUp("a")
 	ofB, _ := n.backUp("b")
 
 	n.loseDisk("a")
-	printed += n.must("a", "restore", "--from", ofA)
+	printed += n.mustRun("a", "restore", "--from", ofA)
 	n.start("a")
 	require.NoFileExists(t, filepath.Join(n.dir("a"), "order.db"))
 	n.requireOrders(2)
 	require.Equal(t, 2, strings.Count(printed, "not in the backup: order, which has moved to node b"), printed)
 
 	n.loseDisk("b")
-	n.must("b", "restore", "--from", ofB)
+	n.mustRun("b", "restore", "--from", ofB)
 	n.start("b")
 	n.requireOrders(2)
 }
 
-// TestRestoreWithAModuleAtRest backs up a node that has the file of a module which it does not run.
-func TestRestoreWithAModuleAtRest(t *testing.T) {
+// TestRestoreWithUnusedStore backs up a node that has the file of a module which it does not run.
+func TestRestoreWithUnusedStore(t *testing.T) {
 	n := startFirstNode(t, true)
-	n.running["a"].backedUp()
+	n.running["a"].awaitBackedUp()
 	n.stop("a", false)
 	n.start("a", "-m", "gateway,user,registry")
-	n.running["a"].backedUp()
+	n.running["a"].awaitBackedUp()
 	folder, _ := n.backUp("a")
 	n.stop("a", false)
 
 	for _, from := range []string{folder, n.backupTo} {
 		require.NoError(t, os.RemoveAll(n.dir("a")))
-		printed := n.must("a", "restore", "--from", from)
+		printed := n.mustRun("a", "restore", "--from", from)
 		refused := n.program.Launch(t, n.dir("a"), n.flags["a"]...)
 		require.Equal(t, exit.Corrupt, refused.Wait(), "%s", refused)
 		refused.AwaitOutput("--new-store order")
 		require.Contains(t, printed, "not in the backup: order.")
 	}
-	n.must("a", "restore", "--from", n.backupTo, "--only", "order")
+	n.mustRun("a", "restore", "--from", n.backupTo, "--only", "order")
 	n.start("a")
 	n.requireOrders(1)
 }
@@ -136,37 +136,37 @@ func TestRestoreWithAModuleAtRest(t *testing.T) {
 func TestAdviceAroundAMove(t *testing.T) {
 	n := startFirstNode(t, true)
 	n.start("b", "--backup-to", "")
-	n.running["a"].backedUp()
+	n.running["a"].awaitBackedUp()
 	beforeMove := time.Now()
-	require.Contains(t, n.must("a", "move", "order", "--to", "b", "--dry-run"), "order will have NO continuous backup")
-	n.must("a", "move", "order", "--to", "b")
-	require.Contains(t, n.must("a", "describe", "--cluster"), "order has no continuous backup: node b has no backup.to")
+	require.Contains(t, n.mustRun("a", "move", "order", "--to", "b", "--dry-run"), "order will have NO continuous backup")
+	n.mustRun("a", "move", "order", "--to", "b")
+	require.Contains(t, n.mustRun("a", "describe", "--cluster"), "order has no continuous backup: node b has no backup.to")
 
 	n.stop("b", false)
 	n.start("b")
 	n.requireOrders(1)
-	n.order()
-	n.running["b"].backedUp()
+	n.placeOrder()
+	n.running["b"].awaitBackedUp()
 	onB := time.Now()
 	n.stop("b", false)
 	require.NoError(t, os.RemoveAll(n.dir("b")))
-	require.Eventually(t, func() bool { return n.disagreement(nil) == nil }, 30*time.Second, 20*time.Millisecond)
+	require.Eventually(t, func() bool { return n.checkAgreement(nil) == nil }, 30*time.Second, 20*time.Millisecond)
 	restore := "holon restore --from " + filepath.Join(n.backupTo, "b")
-	require.Regexp(t, `start node b.*last change is from .* ago.*`+restore+`.*--force`, n.refused("a", "move", "order", "--to", "a"))
-	require.Regexp(t, restore+`.*\n.*is lost`, n.must("a", "move", "order", "--to", "a", "--force", "--dry-run"))
-	require.Contains(t, n.must("a", "describe", "--cluster"), "restore that node's backup into DIR")
+	require.Regexp(t, `start node b.*last change is from .* ago.*`+restore+`.*--force`, n.mustFail("a", "move", "order", "--to", "a"))
+	require.Regexp(t, restore+`.*\n.*is lost`, n.mustRun("a", "move", "order", "--to", "a", "--force", "--dry-run"))
+	require.Contains(t, n.mustRun("a", "describe", "--cluster"), "restore that node's backup into DIR")
 
-	n.must("b", "restore", "--from", filepath.Join(n.backupTo, "b"))
+	n.mustRun("b", "restore", "--from", filepath.Join(n.backupTo, "b"))
 	n.start("b")
 	n.requireOrders(2)
-	n.must("a", "move", "order", "--to", "a")
-	n.running["a"].backedUp()
+	n.mustRun("a", "move", "order", "--to", "a")
+	n.running["a"].awaitBackedUp()
 	dryRun := []string{"restore", "--from", filepath.Join(n.backupTo, "a"), "--only", "order", "--dry-run", "--at"}
-	require.Contains(t, n.refused("a", append(dryRun, onB.Format(time.RFC3339Nano))...), restore)
-	n.must("a", append(dryRun, beforeMove.Format(time.RFC3339Nano))...)
+	require.Contains(t, n.mustFail("a", append(dryRun, onB.Format(time.RFC3339Nano))...), restore)
+	n.mustRun("a", append(dryRun, beforeMove.Format(time.RFC3339Nano))...)
 
-	n.must("a", "move", "order", "--to", "b")
+	n.mustRun("a", "move", "order", "--to", "b")
 	n.stop("b", false)
-	require.Eventually(t, func() bool { return n.disagreement(nil) == nil }, 30*time.Second, 20*time.Millisecond)
-	require.NotContains(t, n.must("a", "move", "order", "--to", "a", "--force"), "start node b", "it is too late for that")
+	require.Eventually(t, func() bool { return n.checkAgreement(nil) == nil }, 30*time.Second, 20*time.Millisecond)
+	require.NotContains(t, n.mustRun("a", "move", "order", "--to", "a", "--force"), "start node b", "it is too late for that")
 }

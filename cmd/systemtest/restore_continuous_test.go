@@ -31,37 +31,37 @@ import (
 
 // TestLostFirstNodeAsWritten destroys the disk with the cluster's key while customers order.
 func TestLostFirstNodeAsWritten(t *testing.T) {
-	manual(t)
+	beginProcedureTest(t)
 	o := newOperator(t)
-	steps := procedure(t, "cluster.md", "Restore the first node")
+	steps := documentedCommands(t, "cluster.md", "Restore the first node")
 	require.Len(t, steps, 5)
 	o.prepare = func(c *exec.Cmd) { c.Env = append(c.Env, "HOLON_BACKUP_EVERY=100ms") }
 	const first = "--name a -m gateway,user --backup-to /backups/holon"
-	o.enter(exit.OK, "mkdir /backups/holon")
-	o.run(first)
+	o.runCommand(exit.OK, "mkdir /backups/holon")
+	o.startNode(first)
 	var made operate.CreatedToken
-	require.NoError(t, json.Unmarshal([]byte(verbIn(t, o.dir, exit.OK, "token", "create", "-o", "json", "-m", "order")), &made))
-	o.run(fmt.Sprintf("--name b -m order --data-dir %s --join %s --token %s", t.TempDir(), o.nodes["a"].GossipAddr(), made.Token))
-	o.follow(steps[0])
-	o.open()
-	o.serve()
+	require.NoError(t, json.Unmarshal([]byte(runCLIInDir(t, o.dir, exit.OK, "token", "create", "-o", "json", "-m", "order")), &made))
+	o.startNode(fmt.Sprintf("--name b -m order --data-dir %s --join %s --token %s", t.TempDir(), o.nodes["a"].GossipAddr(), made.Token))
+	o.runCommands(steps[0])
+	o.startOrders()
+	o.awaitTraffic()
 
 	address := " --gossip-addr " + o.nodes["a"].GossipAddr()
-	o.pause(func() {
-		o.nodes["a"].backedUp()
+	o.withLoadPaused(func() {
+		o.nodes["a"].awaitBackedUp()
 		o.nodes["a"].Kill()
 	})
 	require.NoError(t, os.RemoveAll(o.dir))
 
-	o.means(" --listen auto --join 10.0.0.6", address+" --join "+o.nodes["b"].GossipAddr())
-	o.follow(steps[1])
-	require.NotContains(t, o.follow(steps[2]), "was in cluster", "the key is in place")
-	o.follow(steps[3])
-	o.nodes["a"].backedUp()
-	checked := o.follow(steps[4])
+	o.substitute(" --listen auto --join 10.0.0.6", address+" --join "+o.nodes["b"].GossipAddr())
+	o.runCommands(steps[1])
+	require.NotContains(t, o.runCommands(steps[2]), "was in cluster", "the key is in place")
+	o.runCommands(steps[3])
+	o.nodes["a"].awaitBackedUp()
+	checked := o.runCommands(steps[4])
 	require.Regexp(t, `(?m)^b +ready`, checked)
 	require.Equal(t, 1, strings.Count(checked, " is good"), checked)
-	o.check()
+	o.stopAndVerify()
 }
 
 // TestGoBackAsWritten takes both modules back to one instant amid the orders.
@@ -70,38 +70,38 @@ func TestGoBackAsWritten(t *testing.T) {
 	t.Parallel()
 	o := newOperator(t)
 	const shop = "--name shop --backup-to /backups/holon --backup-every 100ms"
-	o.enter(exit.OK, "mkdir /backups/holon")
-	o.run(shop)
-	o.open()
-	o.serve()
-	o.nodes["shop"].backedUp()
+	o.runCommand(exit.OK, "mkdir /backups/holon")
+	o.startNode(shop)
+	o.startOrders()
+	o.awaitTraffic()
+	o.nodes["shop"].awaitBackedUp()
 	const margin = 100 * time.Millisecond
 	asked := time.Now()
 	for time.Since(asked) < margin {
-		o.serve()
+		o.awaitTraffic()
 	}
-	o.serve() // these orders must be lost
-	stop := during(o.nodes["shop"].Stop)
+	o.awaitTraffic() // these orders must be lost
+	stop := timed(o.nodes["shop"].Stop)
 
 	replicas, err := filepath.Glob(filepath.Join(o.home, "backups", "holon", "shop", "*", "order"))
 	require.NoError(t, err)
 	require.Len(t, replicas, 1)
 	copied := filepath.Join(t.TempDir(), "order.db")
 	require.NoError(t, litestream.NewReplicaWithClient(nil, ltxfile.NewReplicaClient(replicas[0])).Restore(t.Context(), litestream.RestoreOptions{OutputPath: copied}))
-	require.Equal(t, ordersIn(t, func(read readRows) error { return storage.Peek(t.Context(), o.dir, "order", read) }),
-		ordersIn(t, func(read readRows) error { return storage.View(t.Context(), copied, "order", read) }), "Litestream's own client reads all up to the stop")
+	require.Equal(t, readOrders(t, func(read readRows) error { return storage.Peek(t.Context(), o.dir, "order", read) }),
+		readOrders(t, func(read readRows) error { return storage.View(t.Context(), copied, "order", read) }), "Litestream's own client reads all up to the stop")
 
-	o.follow(procedure(t, "continuous-backup.md", "Prove the backup")[0])
-	o.follow(procedure(t, "continuous-backup.md", "Restore")[0])
-	o.means("--at 10m", "--at "+asked.Format(time.RFC3339Nano))
-	printed := o.follow(procedure(t, "continuous-backup.md", "Go back to an earlier time")[0])
+	o.runCommands(documentedCommands(t, "continuous-backup.md", "Prove the backup")[0])
+	o.runCommands(documentedCommands(t, "continuous-backup.md", "Restore")[0])
+	o.substitute("--at 10m", "--at "+asked.Format(time.RFC3339Nano))
+	printed := o.runCommands(documentedCommands(t, "continuous-backup.md", "Go back to an earlier time")[0])
 	_, instant, _ := strings.Cut(printed, "the instant is ")
 	at, err := time.Parse(time.RFC3339, strings.Split(instant, ",")[0])
 	require.NoError(t, err, printed)
 	require.False(t, at.After(asked))
-	o.loss = loss{period{at.Add(-margin), at.Add(margin)}, stop}
-	o.run(shop)
-	o.check()
+	o.loss = restoreLoss{period{at.Add(-margin), at.Add(margin)}, stop}
+	o.startNode(shop)
+	o.stopAndVerify()
 }
 
 // TestLitestreamRestores has Litestream's own command read what a node wrote: the single rounds, and then the merged files alone.
@@ -120,22 +120,22 @@ func TestLitestreamRestores(t *testing.T) {
 			}
 			dir := t.TempDir()
 			node := startWithEnv(t, env, dir, "--backup-to", root.String(), "--backup-every", "100ms")
-			ada := &person{t: t, url: node.URL}
+			ada := &apiClient{t: t, url: node.URL}
 			ada.register("ada@example.com")
-			node.backedUp()
+			node.awaitBackedUp()
 			all, err := archive.List(t.Context(), root)
 			require.NoError(t, err)
 			require.Len(t, all, 1)
 			replica := all[0].Replica("order")
 			placed := 0
-			place := func() { ada.ask(201, "POST", "/orders", bodyOf(placed)); placed++ }
+			place := func() { ada.expect(201, "POST", "/orders", orderBody(placed)); placed++ }
 			requireSame := func() {
-				node.backedUp()
+				node.awaitBackedUp()
 				file := filepath.Join(t.TempDir(), "order.db")
 				targettest.Litestream(t, "restore", "-o", file, replica.ReplicaURL())
-				want := ordersIn(t, func(read readRows) error { return storage.Peek(t.Context(), dir, "order", read) })
+				want := readOrders(t, func(read readRows) error { return storage.Peek(t.Context(), dir, "order", read) })
 				require.Len(t, want, placed)
-				require.Equal(t, want, ordersIn(t, func(read readRows) error { return storage.View(t.Context(), file, "order", read) }))
+				require.Equal(t, want, readOrders(t, func(read readRows) error { return storage.View(t.Context(), file, "order", read) }))
 			}
 
 			place()
@@ -144,9 +144,9 @@ func TestLitestreamRestores(t *testing.T) {
 			for pace := time.Tick(50 * time.Millisecond); len(merged) == 0; <-pace {
 				place()
 				require.Less(t, placed, 2000, "the node does not compact: %s", node)
-				merged = filesAt(t, replica, 1, func(*ltx.FileInfo) bool { return true })
+				merged = findLTXFiles(t, replica, 1, func(*ltx.FileInfo) bool { return true })
 			}
-			old := filesAt(t, replica, 0, func(f *ltx.FileInfo) bool { return f.MaxTXID <= merged[0].MaxTXID })
+			old := findLTXFiles(t, replica, 0, func(f *ltx.FileInfo) bool { return f.MaxTXID <= merged[0].MaxTXID })
 			require.NoError(t, replica.Client().DeleteLTXFiles(t.Context(), old)) // the node does this much later
 			requireSame()
 
@@ -155,12 +155,12 @@ func TestLitestreamRestores(t *testing.T) {
 			restore.Env = append(nodetest.CleanEnv(), env...)
 			out, err := restore.CombinedOutput()
 			require.NoError(t, err, "%s", out)
-			require.Len(t, ordersIn(t, func(read readRows) error { return storage.Peek(t.Context(), restored, "order", read) }), placed)
+			require.Len(t, readOrders(t, func(read readRows) error { return storage.Peek(t.Context(), restored, "order", read) }), placed)
 		})
 	}
 }
 
-func filesAt(t *testing.T, replica *target.Target, level int, wanted func(*ltx.FileInfo) bool) []*ltx.FileInfo {
+func findLTXFiles(t *testing.T, replica *target.Target, level int, wanted func(*ltx.FileInfo) bool) []*ltx.FileInfo {
 	t.Helper()
 	files, err := litestream.FindLTXFiles(t.Context(), replica.Client(), level, false, func(f *ltx.FileInfo) (bool, error) { return wanted(f), nil })
 	require.NoError(t, err)
@@ -169,8 +169,8 @@ func filesAt(t *testing.T, replica *target.Target, level int, wanted func(*ltx.F
 
 type readRows = func(context.Context, storage.DBTX) error
 
-// ordersIn returns every column of every order in the database that open reads.
-func ordersIn(t *testing.T, open func(readRows) error) (orders []string) {
+// readOrders returns every column of every order in the database that open reads.
+func readOrders(t *testing.T, open func(readRows) error) (orders []string) {
 	t.Helper()
 	require.NoError(t, open(func(ctx context.Context, db storage.DBTX) error {
 		rows, err := db.QueryContext(ctx, "SELECT * FROM orders ORDER BY id")

@@ -25,10 +25,10 @@ func TestLostStore(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir)
-	ada := &person{t: t, url: node.URL}
+	ada := &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")
 	to := filepath.Join(t.TempDir(), "backup")
-	holon(t, "backup", "--to", to, "--data-dir", dir)
+	runHolon(t, "backup", "--to", to, "--data-dir", dir)
 	node.Stop()
 	file := filepath.Join(dir, storage.FileOf("user"))
 	require.NoError(t, os.Remove(file))
@@ -47,16 +47,16 @@ func TestLostStore(t *testing.T) {
 	refused("holon run --new-store user")
 
 	node = start(t, dir, "--new-store", "user")
-	bob := &person{t: t, url: node.URL}
+	bob := &apiClient{t: t, url: node.URL}
 	bob.register("ada@example.com") // nobody has that address now
 	node.Stop()
 	node = start(t, dir) // it is remembered
 	node.Stop()
 
-	holon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
+	runHolon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
 	node = start(t, dir)
 	ada.url = node.URL
-	ada.ask(201, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`)
+	ada.expect(201, "POST", "/sessions", `{"email":"ada@example.com","password":"correct horse"}`)
 	node.Stop()
 
 	p := launch(t, dir, "-m", "order", "--new-store", "user")
@@ -64,15 +64,15 @@ func TestLostStore(t *testing.T) {
 	p.AwaitOutput("this node runs order")
 }
 
-// TestReplacedHomeTellsWhatIsOnlyHere: after a partition in which both sides had a home, the one that yields lists what it answered.
-func TestReplacedHomeTellsWhatIsOnlyHere(t *testing.T) {
+// TestReplacedHomeListsItsEvents: after a partition in which both sides had a home, the one that yields lists what it answered.
+func TestReplacedHomeListsItsEvents(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	dir := t.TempDir()
 	one := start(t, dir)
-	ada := &person{t: t, url: one.URL}
+	ada := &apiClient{t: t, url: one.URL}
 	ada.register("ada@example.com")
-	id := ada.ask(201, "POST", "/orders", oneBook).field(t, "id")
+	id := ada.expect(201, "POST", "/orders", oneBookOrder).field(t, "id")
 	one.AwaitDelivered()
 	one.Stop()
 
@@ -84,11 +84,11 @@ func TestReplacedHomeTellsWhatIsOnlyHere(t *testing.T) {
 	err := homecheck.ExplainTakeover(t.Context(), taken, []*cluster.TakenError{taken}, dir)
 	text, code := exit.Explain(err)
 	require.Equal(t, exit.InUse, code)
-	for _, says := range []string{
+	for _, wantText := range []string{
 		"node second at 10.0.0.2:7947 now runs module order, in place of this node", "store s2, which replaced the one here at ", "keeps its own data, in ",
 		"Its 1 events that may be missing there", "leave this node stopped", "--new-store order",
 	} {
-		require.Contains(t, text, says)
+		require.Contains(t, text, wantText)
 	}
 	_, path, _ := strings.Cut(text, "listed in ")
 	path, _, _ = strings.Cut(path, "\n")

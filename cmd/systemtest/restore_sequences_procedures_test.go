@@ -48,7 +48,7 @@ func backUpStoppedNode(s *sequence) bool {
 
 func backUpToFolder(s *sequence, node string, flags ...string) {
 	folder := filepath.Join(s.nodes.root, fmt.Sprint("backup-", len(s.model.backups)))
-	s.nodes.must(node, append([]string{"backup", "--to", folder}, flags...)...)
+	s.nodes.mustRun(node, append([]string{"backup", "--to", folder}, flags...)...)
 	s.model.backUp(modelBackup{node: node, folder: folder})
 }
 
@@ -56,8 +56,8 @@ func backUpToFolder(s *sequence, node string, flags ...string) {
 func awaitContinuousBackups(s *sequence) {
 	for _, name := range []string{"a", "b"} {
 		if node := s.nodes.running[name]; s.nodes.backupTo != "" && len(s.model.modulesOn(name)) > 0 {
-			node.backedUp()
-			s.model.backUp(modelBackup{node: name, generation: node.backup().Generation, at: time.Now()})
+			node.awaitBackedUp()
+			s.model.backUp(modelBackup{node: name, generation: node.backupStatus().Generation, at: time.Now()})
 		}
 	}
 }
@@ -72,7 +72,7 @@ func moveModule(s *sequence) bool {
 	to := map[string]string{"a": "b", "b": "a"}[s.model.home[module]]
 	// A source that was killed at the end of its last move completes that move after its restart, and refuses another one until then.
 	s.await(func() error {
-		out, err := s.nodes.try("a", "move", module, "--to", to)
+		out, err := s.nodes.runCommand("a", "move", module, "--to", to)
 		if err != nil && strings.Contains(out, "try again when that has ended") {
 			return errors.New(out)
 		}
@@ -151,22 +151,22 @@ func restoreBackup(s *sequence, node string, backup modelBackup, data shopData, 
 		return slices.Concat([]string{"restore", "--from", from}, flags, more)
 	}
 	if backup.folder != "" {
-		return before, s.nodes.must(node, command(backup.folder)...)
+		return before, s.nodes.mustRun(node, command(backup.folder)...)
 	}
 	if !backup.at.IsZero() {
 		flags = append(flags, "--at", backup.at.UTC().Format(time.RFC3339Nano))
 	}
 	generation := filepath.Join(s.nodes.backupTo, backup.generation)
-	printed, err := s.nodes.try(node, command(filepath.Dir(generation))...)
+	printed, err := s.nodes.runCommand(node, command(filepath.Dir(generation))...)
 	switch {
 	case strings.Contains(printed, "does not choose between them"):
-		printed, err = s.nodes.try(node, command(generation)...)
+		printed, err = s.nodes.runCommand(node, command(generation)...)
 	case strings.Contains(printed, "the backup has nothing for"): // the time is of an earlier stay of the modules on that node
 		var only []string
 		if len(before) > 0 && !slices.Contains(flags, "--only") {
 			only = []string{"--only", strings.Join(before.modules(), ",")}
 		}
-		printed, err = s.nodes.try(node, command(generation, only...)...)
+		printed, err = s.nodes.runCommand(node, command(generation, only...)...)
 	}
 	if nothingToRestore := len(before) == 0 && !backup.at.IsZero(); !nothingToRestore || !strings.Contains(printed, "all modules have left") {
 		require.NoError(s.t, err, printed)
@@ -197,7 +197,7 @@ func undoRestore(s *sequence) bool {
 		return false
 	}
 	s.nodes.stop(node, false)
-	s.nodes.note("%s$ mv %s/* %s", node, replaced.folder, s.nodes.dir(node))
+	s.nodes.record("%s$ mv %s/* %s", node, replaced.folder, s.nodes.dir(node))
 	files, err := os.ReadDir(replaced.folder)
 	require.NoError(s.t, err)
 	for _, file := range files {
@@ -217,9 +217,9 @@ func loseNodeForGood(s *sequence) bool {
 	}
 	s.nodes.loseDisk("b")
 	s.model.loseDisk("b")
-	s.await(func() error { return s.nodes.disagreement(nil) })
+	s.await(func() error { return s.nodes.checkAgreement(nil) })
 	for _, module := range modules {
-		s.nodes.must("a", "move", module, "--to", "a", "--force")
+		s.nodes.mustRun("a", "move", module, "--to", "a", "--force")
 		s.model.force(module)
 	}
 	if backups := s.model.backupsWith("b", modules[0]); len(backups) > 0 && s.oneIn(2) {

@@ -72,7 +72,7 @@ type sequence struct {
 	nodes  *sequenceNodes
 	model  *shopModel
 
-	customer *person
+	customer *apiClient
 	account  string
 	// writes counts the customer's writes. currencies has that of each order, also of those that a restore has taken back.
 	writes     int
@@ -81,7 +81,7 @@ type sequence struct {
 
 func newSequence(t *testing.T, seed uint64) *sequence {
 	t.Helper()
-	s := &sequence{t: t, random: rand.New(rand.NewPCG(seed, 0)), model: newShopModel(), customer: &person{t: t}, currencies: map[string]string{}}
+	s := &sequence{t: t, random: rand.New(rand.NewPCG(seed, 0)), model: newShopModel(), customer: &apiClient{t: t}, currencies: map[string]string{}}
 	s.nodes = newSequenceNodes(t, s.oneIn(2))
 	t.Cleanup(func() { // it runs after the nodes have logged their output
 		if t.Failed() || testing.Verbose() {
@@ -133,15 +133,15 @@ func (s *sequence) writeAndCheck() {
 func (s *sequence) write() {
 	s.t.Helper()
 	orders, placed := s.model.data["order"], 1+s.random.IntN(3)
-	s.nodes.note("  the customer places %d order(s)", placed)
+	s.nodes.record("  the customer places %d order(s)", placed)
 	for range placed {
 		s.writes++
-		order := s.request(201, "POST", "/orders", bodyOf(s.writes), "Idempotency-Key", fmt.Sprint("order-", s.writes))
+		order := s.request(201, "POST", "/orders", orderBody(s.writes), "Idempotency-Key", fmt.Sprint("order-", s.writes))
 		id := order.field(s.t, "id")
 		orders[id], s.currencies[id] = "created", order.field(s.t, "currency")
 	}
 	if id := pickOne(s, slices.Sorted(maps.Keys(orders))); orders[id] == "created" && s.oneIn(2) {
-		s.nodes.note("  the customer cancels %s", id)
+		s.nodes.record("  the customer cancels %s", id)
 		s.request(200, "POST", "/orders/"+id+"/cancel", "")
 		orders[id] = "cancelled"
 	}
@@ -151,16 +151,16 @@ func (s *sequence) write() {
 }
 
 // request repeats a request while its module is away, and requires a status code.
-func (s *sequence) request(code int, method, path, body string, headers ...string) (a answer) {
+func (s *sequence) request(code int, method, path, body string, headers ...string) (a apiResponse) {
 	s.t.Helper()
 	s.customer.url = s.nodes.running["a"].URL
 	s.await(func() (err error) {
-		if a, err = s.customer.try(method, path, body, headers...); err == nil && a.code == http.StatusServiceUnavailable {
-			err = fmt.Errorf("%s %s: %s", method, path, a.raw)
+		if a, err = s.customer.send(method, path, body, headers...); err == nil && a.code == http.StatusServiceUnavailable {
+			err = fmt.Errorf("%s %s: %s", method, path, a.body)
 		}
 		return err
 	})
-	require.Equal(s.t, code, a.code, "%s %s: %s", method, path, a.raw)
+	require.Equal(s.t, code, a.code, "%s %s: %s", method, path, a.body)
 	return a
 }
 
@@ -168,7 +168,7 @@ func (s *sequence) request(code int, method, path, body string, headers ...strin
 func (s *sequence) check() {
 	s.t.Helper()
 	var listed struct{ Items []storedOrder }
-	require.NoError(s.t, json.Unmarshal(s.request(200, "GET", "/orders?limit=200", "").raw, &listed))
+	require.NoError(s.t, json.Unmarshal(s.request(200, "GET", "/orders?limit=200", "").body, &listed))
 	orders := map[string]string{}
 	for _, order := range listed.Items {
 		orders[order.ID] = order.Status
@@ -178,7 +178,7 @@ func (s *sequence) check() {
 	require.Equal(s.t, s.model.data["user"]["name"], s.request(200, "GET", account, "").field(s.t, "name"), "the account differs from the model")
 	s.awaitHomes()
 
-	const price = 4997 // of oneBook
+	const price = 4997 // of oneBookOrder
 	want := orderSums{Totals: map[string]int64{}}
 	for id, status := range orders {
 		if status != "cancelled" {
@@ -188,7 +188,7 @@ func (s *sequence) check() {
 	}
 	s.await(func() error {
 		var counted orderSums
-		require.NoError(s.t, json.Unmarshal(s.request(200, "GET", account, "").raw, &counted))
+		require.NoError(s.t, json.Unmarshal(s.request(200, "GET", account, "").body, &counted))
 		if counted.Count != want.Count || !maps.Equal(counted.Totals, want.Totals) {
 			return fmt.Errorf("the counts are %v, and the orders add up to %v", counted, want)
 		}
@@ -198,7 +198,7 @@ func (s *sequence) check() {
 
 func (s *sequence) awaitHomes() {
 	s.t.Helper()
-	s.await(func() error { return s.nodes.disagreement(s.model.home) })
+	s.await(func() error { return s.nodes.checkAgreement(s.model.home) })
 }
 
 // await polls until check returns nil. It fails the test with the last error after 40 s, or as soon as a node has exited.

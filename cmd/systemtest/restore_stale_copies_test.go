@@ -26,24 +26,24 @@ func TestCopiesOfAStore(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	ada := &person{t: t, url: s.gateway.URL}
+	ada := &apiClient{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	to, restored := filepath.Join(t.TempDir(), "backup"), t.TempDir()
-	holon(t, "backup", "--to", to, "--node", "order", "--data-dir", s.dir)
+	runHolon(t, "backup", "--to", to, "--node", "order", "--data-dir", s.dir)
 	s.order.Stop()
 
 	second := func(dir string) *process {
 		t.Helper()
-		return launch(t, dir, "--name", "second", "-m", "order", "--join", s.gossip())
+		return launch(t, dir, "--name", "second", "-m", "order", "--join", s.gossipAddr())
 	}
 	write := func(p *process) {
 		t.Helper()
 		p.AwaitStarted()
-		ada.ask(201, "POST", "/orders", oneBook)
+		ada.expect(201, "POST", "/orders", oneBookOrder)
 		p.Stop()
 	}
-	holon(t, "restore", "--from", to, "--data-dir", restored)
+	runHolon(t, "restore", "--from", to, "--data-dir", restored)
 	write(second(restored))
 	write(second(restored))
 	p := s.launch("order")
@@ -67,17 +67,17 @@ func TestRestoreIsKnownToAllGroupings(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s := startSplit(t, dir)
-	ada := &person{t: t, url: s.gateway.URL}
+	ada := &apiClient{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	s.order.AwaitDelivered()
 	s.stop()
 
 	to := filepath.Join(t.TempDir(), "backup")
 	whole := start(t, dir)
-	holon(t, "backup", "--to", to, "--data-dir", dir)
+	runHolon(t, "backup", "--to", to, "--data-dir", dir)
 	whole.Stop()
-	holon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
+	runHolon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
 	start(t, dir).Stop()
 
 	s = startSplit(t, dir)
@@ -94,14 +94,14 @@ func TestCopyOfARunningNode(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	ada := &person{t: t, url: s.gateway.URL}
+	ada := &apiClient{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	copied := filepath.Join(t.TempDir(), "copied")
 	require.NoError(t, os.CopyFS(copied, os.DirFS(s.dir)))
-	ada.ask(201, "POST", "/orders", oneBook)
+	ada.expect(201, "POST", "/orders", oneBookOrder)
 	s.order.Stop()
-	p := launch(t, copied, "--name", "second", "-m", "order", "--join", s.gossip())
+	p := launch(t, copied, "--name", "second", "-m", "order", "--join", s.gossipAddr())
 	require.Equal(t, exit.Corrupt, p.Wait(), "%s", p)
 	p.AwaitOutput("and what was written there is missing here")
 	s.launch("order").AwaitStarted()
@@ -121,24 +121,26 @@ func TestFrozenNodeComesBack(t *testing.T) {
 	var runs sync.WaitGroup // not t.Parallel, which would keep other tests from running while these only wait
 	for i, pause := range pauses {
 		module := [...]string{"order", "user"}[i%2]
-		runs.Go(func() { t.Run(fmt.Sprint(module, " for ", pause), func(t *testing.T) { freeze(t, module, pause) }) })
+		runs.Go(func() {
+			t.Run(fmt.Sprint(module, " for ", pause), func(t *testing.T) { checkFrozenNode(t, module, pause) })
+		})
 	}
 	runs.Wait()
 }
 
-func freeze(t *testing.T, module string, frozen time.Duration) {
-	busy := window(time.Second, 4*time.Second) // of ordering before the node wakes
+func checkFrozenNode(t *testing.T, module string, frozen time.Duration) {
+	busy := testDuration(time.Second, 4*time.Second) // of ordering before the node wakes
 	s := startSplit(t, t.TempDir())
 	old := map[string]*process{"order": s.order, "user": s.user}[module]
 	load := newLoad(t, loadOptions{perSecond: 200}, s.gateway.URL)
 	old.AwaitDelivered()
 	to, restored := filepath.Join(t.TempDir(), "backup"), t.TempDir()
-	holon(t, "backup", "--to", to, "--node", module, "--data-dir", s.dir)
+	runHolon(t, "backup", "--to", to, "--node", module, "--data-dir", s.dir)
 
 	require.NoError(t, old.Freeze())
 	woken := time.Now().Add(frozen)
-	holon(t, "restore", "--from", to, "--data-dir", restored)
-	second := start(t, restored, "--name", "second", "-m", module, "--join", s.gossip())
+	runHolon(t, "restore", "--from", to, "--data-dir", restored)
+	second := start(t, restored, "--name", "second", "-m", module, "--join", s.gossipAddr())
 	require.Eventually(t, func() bool { // or an order goes to the frozen node, and nobody knows what became of it
 		var seen admin.MemberList
 		require.NoError(t, admin.Client{Name: "g", AdminAddr: s.gateway.Admin}.Get(t.Context(), "/members", &seen))
@@ -168,24 +170,24 @@ func TestFrozenNodeMeetsItsCopy(t *testing.T) {
 		times = 5
 	}
 	for i := range times {
-		t.Run(fmt.Sprint(i), meetCopy)
+		t.Run(fmt.Sprint(i), checkFrozenNodeWithCopy)
 	}
 }
 
-func meetCopy(t *testing.T) {
-	s := &split{t: t, dir: t.TempDir()}
+func checkFrozenNodeWithCopy(t *testing.T) {
+	s := &splitCluster{t: t, dir: t.TempDir()}
 	s.gateway = start(t, s.dir, "--name", "g", "-m", "gateway,registry")
 	s.user = s.launch("user")
 	s.user.AwaitStarted()
 	run := func(dir string) *process {
-		p := launch(t, dir, "--name", "order", "-m", "order", "--join", s.gossip())
+		p := launch(t, dir, "--name", "order", "-m", "order", "--join", s.gossipAddr())
 		p.URL = s.gateway.URL
 		return p
 	}
 	first, second := t.TempDir(), filepath.Join(t.TempDir(), "copy")
 	old := run(first)
 	old.AwaitStarted()
-	load := startLoad(t, loadOptions{perSecond: flatOut}, s.gateway.URL)
+	load := startLoad(t, loadOptions{perSecond: saturatingRate}, s.gateway.URL)
 	load.awaitOrders(50)
 
 	require.NoError(t, old.Freeze())

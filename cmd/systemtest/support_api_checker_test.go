@@ -21,14 +21,14 @@ import (
 
 // operation is a route as the OpenAPI document tells it.
 type operation struct {
-	id, method, path string
-	codes            []int
-	secured, body    bool
-	keyed            bool
+	id, method, path  string
+	codes             []int
+	secured, hasBody  bool
+	hasIdempotencyKey bool
 }
 
-// operations reads the document.
-func operations(t *testing.T, document []byte) []operation {
+// parseOperations reads the document.
+func parseOperations(t *testing.T, document []byte) []operation {
 	t.Helper()
 	var doc struct {
 		Paths map[string]map[string]struct {
@@ -43,11 +43,11 @@ func operations(t *testing.T, document []byte) []operation {
 	var out []operation
 	for path, methods := range doc.Paths {
 		for method, o := range methods {
-			op := operation{id: o.OperationID, method: strings.ToUpper(method), path: path, body: o.RequestBody != nil}
+			op := operation{id: o.OperationID, method: strings.ToUpper(method), path: path, hasBody: o.RequestBody != nil}
 			// An empty requirement among them is one that everybody meets: a token is welcome and not needed.
 			op.secured = len(o.Security) > 0 && !slices.ContainsFunc(o.Security, func(r map[string][]string) bool { return len(r) == 0 })
 			for _, p := range o.Parameters {
-				op.keyed = op.keyed || p.Name == "Idempotency-Key"
+				op.hasIdempotencyKey = op.hasIdempotencyKey || p.Name == "Idempotency-Key"
 			}
 			for text := range o.Responses {
 				code, err := strconv.Atoi(text)
@@ -62,35 +62,35 @@ func operations(t *testing.T, document []byte) []operation {
 	return out
 }
 
-// census asks a handler and keeps which operation answered what.
-type census struct {
-	t    *testing.T
-	h    http.Handler
-	ops  []operation
-	seen map[string]map[int]bool
-	// told is given every answer; it may be nil.
-	told func(request, *httptest.ResponseRecorder)
+// apiChecker asks a handler and keeps which operation answered what.
+type apiChecker struct {
+	t       *testing.T
+	handler http.Handler
+	ops     []operation
+	seen    map[string]map[int]bool
+	// onResponse is given every answer; it may be nil.
+	onResponse func(apiRequest, *httptest.ResponseRecorder)
 }
 
-var template = regexp.MustCompile(`\{[^}]+\}`)
+var pathParameter = regexp.MustCompile(`\{[^}]+\}`)
 
-func newCensus(t *testing.T, ops []operation) *census {
-	c := &census{t: t, ops: ops, seen: make(map[string]map[int]bool)}
+func newAPIChecker(t *testing.T, ops []operation) *apiChecker {
+	c := &apiChecker{t: t, ops: ops, seen: make(map[string]map[int]bool)}
 	for _, op := range ops {
 		c.seen[op.id] = make(map[int]bool)
 	}
 	return c
 }
 
-// request is what is asked; the zero body is none.
-type request struct {
+// apiRequest is what is asked; the zero body is none.
+type apiRequest struct {
 	method, path, token string
 	body                io.Reader
 	headers             []string
 }
 
-// ask sends a request, writes down the answer under its operation and returns it.
-func (c *census) ask(r request) *httptest.ResponseRecorder {
+// send sends a request, writes down the answer under its operation and returns it.
+func (c *apiChecker) send(r apiRequest) *httptest.ResponseRecorder {
 	c.t.Helper()
 	hr := httptest.NewRequestWithContext(c.t.Context(), r.method, r.path, r.body)
 	if r.body != nil {
@@ -103,30 +103,30 @@ func (c *census) ask(r request) *httptest.ResponseRecorder {
 		hr.Header.Set(r.headers[i], r.headers[i+1])
 	}
 	w := httptest.NewRecorder()
-	c.h.ServeHTTP(w, hr)
-	op := c.operation(r.method, hr.URL.Path)
+	c.handler.ServeHTTP(w, hr)
+	op := c.findOperation(r.method, hr.URL.Path)
 	c.seen[op.id][w.Code] = true
 	require.Contains(c.t, op.codes, w.Code, "%s answers what its document does not say: %s", op.id, w.Body)
-	if c.told != nil {
-		c.told(r, w)
+	if c.onResponse != nil {
+		c.onResponse(r, w)
 	}
 	return w
 }
 
 // expect is ask with a code.
-func (c *census) expect(code int, r request) *httptest.ResponseRecorder {
+func (c *apiChecker) expect(code int, r apiRequest) *httptest.ResponseRecorder {
 	c.t.Helper()
-	w := c.ask(r)
+	w := c.send(r)
 	require.Equal(c.t, code, w.Code, "%s %s: %s", r.method, r.path, w.Body)
 	return w
 }
 
-func (c *census) operation(method, path string) operation {
+func (c *apiChecker) findOperation(method, path string) operation {
 	c.t.Helper()
 	// A literal segment wins over a parameter, as it does in the mux.
 	best := -1
 	for i, op := range c.ops {
-		pattern := "^" + template.ReplaceAllString(strings.ReplaceAll(op.path, ".", `\.`), "[^/]+") + "$"
+		pattern := "^" + pathParameter.ReplaceAllString(strings.ReplaceAll(op.path, ".", `\.`), "[^/]+") + "$"
 		if op.method == method && regexp.MustCompile(pattern).MatchString(path) && (best < 0 || !strings.Contains(op.path, "{")) {
 			best = i
 		}
@@ -135,15 +135,15 @@ func (c *census) operation(method, path string) operation {
 	return c.ops[best]
 }
 
-// complete fails for every documented code that was not seen.
-func (c *census) complete() { c.completeBut() }
+// requireAllCodesSeen fails for every documented code that was not seen.
+func (c *apiChecker) requireAllCodesSeen() { c.requireCodesSeenExcept() }
 
-// completeBut leaves some codes out.
-func (c *census) completeBut(codes ...int) {
+// requireCodesSeenExcept leaves some codes out.
+func (c *apiChecker) requireCodesSeenExcept(codes ...int) {
 	c.t.Helper()
 	for _, op := range c.ops {
 		for _, code := range op.codes {
-			if slices.Contains(codes, code) || slices.Contains(elsewhere[op.id], code) {
+			if slices.Contains(codes, code) || slices.Contains(codesTestedElsewhere[op.id], code) {
 				continue
 			}
 			require.True(c.t, c.seen[op.id][code], "%s documents %d and no test produces it", op.id, code)
@@ -156,16 +156,16 @@ type brokenBody struct{}
 
 func (brokenBody) Read([]byte) (int, error) { return 0, errors.New("connection reset") }
 
-// forward is a handler that asks a public API over the network.
-type forward struct {
+// forwardingHandler is a handler that asks a public API over the network.
+type forwardingHandler struct {
 	base   string
 	client *http.Client
 }
 
-func (f forward) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+func (f forwardingHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	raw, err := io.ReadAll(r.Body)
 	if err != nil {
-		f.broken(w, r)
+		f.sendBrokenBody(w, r)
 		return
 	}
 	out, err := http.NewRequestWithContext(r.Context(), r.Method, f.base+r.URL.RequestURI(), bytes.NewReader(raw))
@@ -179,10 +179,10 @@ func (f forward) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_, _ = fmt.Fprint(w, err) // to a recorder
 		return
 	}
-	pass(w, resp)
+	copyResponse(w, resp)
 }
 
-func pass(w http.ResponseWriter, resp *http.Response) {
+func copyResponse(w http.ResponseWriter, resp *http.Response) {
 	defer resp.Body.Close()
 	for name, values := range resp.Header {
 		w.Header()[name] = values
@@ -191,8 +191,8 @@ func pass(w http.ResponseWriter, resp *http.Response) {
 	_, _ = io.Copy(w, resp.Body) // to a recorder
 }
 
-// broken sends a request whose body is nonsense in the middle.
-func (f forward) broken(w http.ResponseWriter, r *http.Request) {
+// sendBrokenBody sends a request whose body is nonsense in the middle.
+func (f forwardingHandler) sendBrokenBody(w http.ResponseWriter, r *http.Request) {
 	conn, err := net.Dial("tcp", strings.TrimPrefix(f.base, "http://"))
 	if err != nil {
 		panic(err)
@@ -205,5 +205,5 @@ func (f forward) broken(w http.ResponseWriter, r *http.Request) {
 	if err != nil {
 		panic(err)
 	}
-	pass(w, resp)
+	copyResponse(w, resp)
 }

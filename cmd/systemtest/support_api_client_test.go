@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// person uses the public API of a process.
-type person struct {
+// apiClient uses the public API of a process.
+type apiClient struct {
 	t     testing.TB
 	url   string
 	token string
@@ -24,27 +24,27 @@ type person struct {
 	client *http.Client
 }
 
-// answer is what came back.
-type answer struct {
+// apiResponse is what came back.
+type apiResponse struct {
 	code   int
 	header http.Header
-	raw    []byte
+	body   []byte
 }
 
 // field returns a string field of a JSON answer.
-func (a answer) field(t testing.TB, name string) string {
+func (a apiResponse) field(t testing.TB, name string) string {
 	t.Helper()
 	var m map[string]any
-	require.NoError(t, json.Unmarshal(a.raw, &m), "%s", a.raw)
+	require.NoError(t, json.Unmarshal(a.body, &m), "%s", a.body)
 	s, _ := m[name].(string)
 	return s
 }
 
-// try asks and returns an error where the connection breaks. headers are name and value by turns.
-func (p *person) try(method, path, body string, headers ...string) (answer, error) {
+// send asks and returns an error where the connection breaks. headers are name and value by turns.
+func (p *apiClient) send(method, path, body string, headers ...string) (apiResponse, error) {
 	r, err := http.NewRequestWithContext(p.t.Context(), method, p.url+path, bytes.NewBufferString(body))
 	if err != nil {
-		return answer{}, err
+		return apiResponse{}, err
 	}
 	if body != "" {
 		r.Header.Set("Content-Type", "application/json")
@@ -57,44 +57,44 @@ func (p *person) try(method, path, body string, headers ...string) (answer, erro
 	}
 	resp, err := cmp.Or(p.client, http.DefaultClient).Do(r)
 	if err != nil {
-		return answer{}, err
+		return apiResponse{}, err
 	}
 	raw, err := io.ReadAll(resp.Body)
 	if err != nil {
-		return answer{}, err
+		return apiResponse{}, err
 	}
-	return answer{resp.StatusCode, resp.Header, raw}, resp.Body.Close()
+	return apiResponse{resp.StatusCode, resp.Header, raw}, resp.Body.Close()
 }
 
-// ask asks, expects a code and returns the answer.
-func (p *person) ask(code int, method, path, body string, headers ...string) answer {
+// expect asks, expects a code and returns the answer.
+func (p *apiClient) expect(code int, method, path, body string, headers ...string) apiResponse {
 	p.t.Helper()
-	a, err := p.try(method, path, body, headers...)
+	a, err := p.send(method, path, body, headers...)
 	require.NoError(p.t, err)
-	require.Equal(p.t, code, a.code, "%s %s: %s", method, path, a.raw)
+	require.Equal(p.t, code, a.code, "%s %s: %s", method, path, a.body)
 	return a
 }
 
 // register makes an account and signs in; it returns the account's id.
-func (p *person) register(email string) string {
+func (p *apiClient) register(email string) string {
 	p.t.Helper()
-	a := p.ask(201, "POST", "/users", `{"name":"Ada Lovelace","email":"`+email+`","password":"correct horse"}`)
+	a := p.expect(201, "POST", "/users", `{"name":"Ada Lovelace","email":"`+email+`","password":"correct horse"}`)
 	p.signIn(email)
 	return a.field(p.t, "id")
 }
 
-func (p *person) signIn(email string) {
+func (p *apiClient) signIn(email string) {
 	p.t.Helper()
-	a := p.ask(201, "POST", "/sessions", `{"email":"`+email+`","password":"correct horse"}`)
+	a := p.expect(201, "POST", "/sessions", `{"email":"`+email+`","password":"correct horse"}`)
 	p.token = a.field(p.t, "access_token")
 }
 
-// bodyOf is the body of a client's nth order.
-func bodyOf(n int) string {
+// orderBody is the body of a client's nth order.
+func orderBody(n int) string {
 	if n%2 == 0 {
-		return oneBook
+		return oneBookOrder
 	}
-	return strings.Replace(oneBook, "EUR", "JPY", 1)
+	return strings.Replace(oneBookOrder, "EUR", "JPY", 1)
 }
 
 type storedOrder struct {
@@ -105,16 +105,16 @@ type storedOrder struct {
 }
 
 // allOrders walks the pages of the person's orders.
-func (p *person) allOrders() []storedOrder {
+func (p *apiClient) allOrders() []storedOrder {
 	p.t.Helper()
 	var out []storedOrder
 	for cursor := ""; ; {
-		a := p.ask(200, "GET", "/orders?limit=200&cursor="+cursor, "")
+		a := p.expect(200, "GET", "/orders?limit=200&cursor="+cursor, "")
 		var page struct {
 			Items      []storedOrder `json:"items"`
 			NextCursor string        `json:"next_cursor"`
 		}
-		require.NoError(p.t, json.Unmarshal(a.raw, &page))
+		require.NoError(p.t, json.Unmarshal(a.body, &page))
 		out = append(out, page.Items...)
 		if cursor = page.NextCursor; cursor == "" {
 			return out
@@ -128,8 +128,8 @@ type orderSums struct {
 	Totals map[string]int64 `json:"order_totals"`
 }
 
-// sums returns the person's orders by id, their sums, and the sums that module user has counted from events.
-func (p *person) sums(user string) (orders map[string]storedOrder, stored, counted orderSums) {
+// readSums returns the person's orders by id, their sums, and the sums that module user has counted from events.
+func (p *apiClient) readSums(user string) (orders map[string]storedOrder, stored, counted orderSums) {
 	p.t.Helper()
 	orders, stored.Totals = make(map[string]storedOrder), make(map[string]int64)
 	for _, o := range p.allOrders() {
@@ -140,46 +140,46 @@ func (p *person) sums(user string) (orders map[string]storedOrder, stored, count
 			stored.Totals[o.Currency] += o.Total
 		}
 	}
-	require.NoError(p.t, json.Unmarshal(p.ask(200, "GET", "/users/"+user, "").raw, &counted))
+	require.NoError(p.t, json.Unmarshal(p.expect(200, "GET", "/users/"+user, "").body, &counted))
 	return orders, stored, counted
 }
 
-// exact returns the person's orders by id. It fails the test unless module user has counted exactly these.
-func (p *person) exact(user string) map[string]storedOrder {
+// requireCounted returns the person's orders by id. It fails the test unless module user has counted exactly these.
+func (p *apiClient) requireCounted(user string) map[string]storedOrder {
 	p.t.Helper()
-	orders, stored, counted := p.sums(user)
+	orders, stored, counted := p.readSums(user)
 	require.Equal(p.t, stored, counted, "module user's sums differ from the orders")
 	return orders
 }
 
-// agrees waits until module user has counted exactly the person's orders.
-func (p *person) agrees(user string) {
+// awaitCounted waits until module user has counted exactly the person's orders.
+func (p *apiClient) awaitCounted(user string) {
 	p.t.Helper()
 	require.Eventually(p.t, func() bool {
-		_, stored, counted := p.sums(user)
+		_, stored, counted := p.readSums(user)
 		return stored.Count == counted.Count && maps.Equal(stored.Totals, counted.Totals)
 	}, 30*time.Second, 50*time.Millisecond, "module user's sums never match the orders")
 }
 
-// leaseKey is a key of ada's for leases of all names.
-func leaseKey(t *testing.T, dir string) string {
+// createLeaseKey is a key of ada's for leases of all names.
+func createLeaseKey(t *testing.T, dir string) string {
 	t.Helper()
-	return leaseKeyOf(t, dir, "ada@example.com", "leases")
+	return createLeaseKeyFor(t, dir, "ada@example.com", "leases")
 }
 
-func leaseKeyOf(t *testing.T, dir, owner, name string) string {
+func createLeaseKeyFor(t *testing.T, dir, owner, name string) string {
 	t.Helper()
-	out := holon(t, "apikey", "create", "--owner", owner, "--name", name, "--scope", "registry:*", "--data-dir", dir)
-	return apiKeys.FindString(out)
+	out := runHolon(t, "apikey", "create", "--owner", owner, "--name", name, "--scope", "registry:*", "--data-dir", dir)
+	return apiKeyPattern.FindString(out)
 }
 
-// apiKeys finds one in what a command has printed.
-var apiKeys = regexp.MustCompile(`holon_[a-z0-9]+_[a-z0-9]+`)
+// apiKeyPattern finds one in what a command has printed.
+var apiKeyPattern = regexp.MustCompile(`holon_[a-z0-9]+_[a-z0-9]+`)
 
-const oneBook = `{"currency":"EUR","items":[{"sku":"book-1","quantity":1,"unit_price":4997}]}`
+const oneBookOrder = `{"currency":"EUR","items":[{"sku":"book-1","quantity":1,"unit_price":4997}]}`
 
-// once sends a request that the client library does not repeat by itself: its body cannot be had again.
-func (p *person) once(client *http.Client, method, path, body string, code int) bool {
+// sendOnce sends a request that the client library does not repeat by itself: its body cannot be had again.
+func (p *apiClient) sendOnce(client *http.Client, method, path, body string, code int) bool {
 	r, err := http.NewRequestWithContext(p.t.Context(), method, p.url+path, io.NopCloser(strings.NewReader(body)))
 	if err != nil {
 		p.t.Error(err)

@@ -13,8 +13,8 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// toBucket returns the variables of a node that backs up to a bucket. They overrule any keys and endpoint of this machine.
-func toBucket(b *targettest.Bucket) []string {
+// bucketEnv returns the variables of a node that backs up to a bucket. They overrule any keys and endpoint of this machine.
+func bucketEnv(b *targettest.Bucket) []string {
 	return slices.Concat(b.Env, []string{"AWS_SESSION_TOKEN=", "HOLON_BACKUP_TO=" + b.Address, "HOLON_BACKUP_S3_ENDPOINT=" + b.Settings.S3.Endpoint})
 }
 
@@ -28,16 +28,16 @@ func runWithEnv(t testing.TB, env []string, args ...string) string {
 	return string(out)
 }
 
-// backup returns the state of the continuous backup, nil where it is off.
-func (p *process) backup() *admin.ContinuousBackup {
+// backupStatus returns the state of the continuous backup, nil where it is off.
+func (p *process) backupStatus() *admin.ContinuousBackup {
 	p.t.Helper()
 	var s admin.NodeStatus
 	p.Get("/status", &s)
 	return s.ContinuousBackup
 }
 
-// backedUp waits until the continuous backup has all that the node has committed so far. Under load its lag may never be zero.
-func (p *process) backedUp() {
+// awaitBackedUp waits until the continuous backup has all that the node has committed so far. Under load its lag may never be zero.
+func (p *process) awaitBackedUp() {
 	p.t.Helper()
 	began := time.Now()
 	require.Eventually(p.t, func() bool {

@@ -21,26 +21,26 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 )
 
-// peerVariable makes the test binary be the peer of the benchmark: what a Go program at the least pays for an answer.
-const peerVariable = "HOLON_BENCH_PEER"
+// benchServerVariable makes the test binary be the peer of the benchmark: what a Go program at the least pays for an answer.
+const benchServerVariable = "HOLON_BENCH_PEER"
 
-// grpcPeer, as the argument of the peer, makes it grpc-go's health service.
-const grpcPeer = "grpc"
+// grpcServerArg, as the argument of the peer, makes it grpc-go's health service.
+const grpcServerArg = "grpc"
 
-// peerAnswer has the shape of an account.
-type peerAnswer struct {
+// benchAccount has the shape of an account.
+type benchAccount struct {
 	ID, Name, Email      string
 	CreatedAt, UpdatedAt time.Time
 	OrderCount           int64
 	OrderTotals          map[string]int64
 }
 
-// servePeer answers with net/http and encoding/json alone. It prints its address and ends with its standard input.
-func servePeer() error {
+// runBenchServer answers with net/http and encoding/json alone. It prints its address and ends with its standard input.
+func runBenchServer() error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{kind}/{id}", func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(peerAnswer{ID: r.PathValue("id"), Name: "Ada Lovelace", Email: "ada@example.com",
+		_ = json.NewEncoder(w).Encode(benchAccount{ID: r.PathValue("id"), Name: "Ada Lovelace", Email: "ada@example.com",
 			CreatedAt: time.Now(), UpdatedAt: time.Now(), OrderTotals: map[string]int64{}})
 	})
 	mux.HandleFunc("POST /{kind}/{id}", func(w http.ResponseWriter, r *http.Request) {
@@ -60,7 +60,7 @@ func servePeer() error {
 	switch {
 	case len(os.Args) == 1:
 		_ = (&http.Server{Handler: mux, ReadHeaderTimeout: time.Second}).Serve(ln)
-	case os.Args[1] == grpcPeer:
+	case os.Args[1] == grpcServerArg:
 		server := grpc.NewServer()
 		grpc_health_v1.RegisterHealthServer(server, health.NewServer())
 		_ = server.Serve(ln)
@@ -111,17 +111,17 @@ func bareProxy(to string) http.HandlerFunc {
 	}
 }
 
-// peer is a process of servePeer.
-type peer struct {
+// benchServer is a process of runBenchServer.
+type benchServer struct {
 	addr string
 	pid  int
 }
 
-// startPeer starts the service or, given the address of one, a bare proxy in front of it.
-func startPeer(b *testing.B, to ...string) peer {
+// startBenchServer starts the service or, given the address of one, a bare proxy in front of it.
+func startBenchServer(b *testing.B, to ...string) benchServer {
 	b.Helper()
 	cmd := exec.CommandContext(b.Context(), os.Args[0], to...)
-	cmd.Env = append(os.Environ(), peerVariable+"=1")
+	cmd.Env = append(os.Environ(), benchServerVariable+"=1")
 	in, err := cmd.StdinPipe()
 	require.NoError(b, err)
 	out, err := cmd.StdoutPipe()
@@ -134,5 +134,5 @@ func startPeer(b *testing.B, to ...string) peer {
 	line := make([]byte, 64)
 	n, err := out.Read(line)
 	require.NoError(b, err)
-	return peer{strings.TrimSpace(string(line[:n])), cmd.Process.Pid}
+	return benchServer{strings.TrimSpace(string(line[:n])), cmd.Process.Pid}
 }

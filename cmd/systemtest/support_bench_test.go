@@ -18,16 +18,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// earlierVariable names an earlier binary of holon, which then takes turns by HTTP/1.1 too.
-const earlierVariable = "HOLON_BENCH_EARLIER"
+// earlierBinaryVariable names an earlier binary of holon, which then takes turns by HTTP/1.1 too.
+const earlierBinaryVariable = "HOLON_BENCH_EARLIER"
 
-// figures are what the rounds of a benchmark have measured, by unit.
-type figures map[string][]float64
+// measurements are what the rounds of a benchmark have measured, by unit.
+type measurements map[string][]float64
 
-func (f figures) add(unit string, value float64) { f[unit] = append(f[unit], value) }
+func (f measurements) add(unit string, value float64) { f[unit] = append(f[unit], value) }
 
 // report reports the medians.
-func (f figures) report(b *testing.B) {
+func (f measurements) report(b *testing.B) {
 	for unit, values := range f {
 		b.ReportMetric(slices.Sorted(slices.Values(values))[len(values)/2], unit)
 	}
@@ -52,7 +52,7 @@ func sendAll(b *testing.B, n, pid int, request func() *http.Request, want int) (
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
 	defer client.CloseIdleConnections()
 	var next atomic.Int64
-	before, began := cpuOf(b, pid), time.Now()
+	before, began := mustCPUTime(b, pid), time.Now()
 	var wg sync.WaitGroup
 	for range connections {
 		wg.Go(func() {
@@ -75,11 +75,11 @@ func sendAll(b *testing.B, n, pid int, request func() *http.Request, want int) (
 		})
 	}
 	wg.Wait()
-	return float64((cpuOf(b, pid) - before).Microseconds()) / float64(n), float64(n) / time.Since(began).Seconds()
+	return float64((mustCPUTime(b, pid) - before).Microseconds()) / float64(n), float64(n) / time.Since(began).Seconds()
 }
 
-// cpuOf is the CPU time that a process has taken, user and system.
-func cpuOf(b testing.TB, pid int) time.Duration {
+// mustCPUTime is the CPU time that a process has taken, user and system.
+func mustCPUTime(b testing.TB, pid int) time.Duration {
 	took, err := cpuTime(pid)
 	if err != nil {
 		b.Skipf("the CPU time of a process is read from /proc: %v", err)
@@ -106,10 +106,10 @@ func cpuTime(pid int) (time.Duration, error) {
 	return time.Duration(ticks) * time.Second / perSecond, nil
 }
 
-// cpuOfAll is the CPU time that nodes have taken together.
-func cpuOfAll(b *testing.B, nodes []*process) (sum time.Duration) {
+// totalCPUTime is the CPU time that nodes have taken together.
+func totalCPUTime(b *testing.B, nodes []*process) (sum time.Duration) {
 	for _, p := range nodes {
-		sum += cpuOf(b, p.PID())
+		sum += mustCPUTime(b, p.PID())
 	}
 	return sum
 }
@@ -131,7 +131,7 @@ func wrk(b *testing.B, seconds int, env []string, args ...string) float64 {
 	cmd.Env = append(cmd.Environ(), env...)
 	out, err := cmd.CombinedOutput()
 	require.NoError(b, err, "%s", out)
-	require.NotRegexp(b, wrkRefused, string(out))
+	require.NotRegexp(b, wrkErrors, string(out))
 	found := wrkRate.FindStringSubmatch(string(out))
 	require.Len(b, found, 2, "%s", out)
 	rate, err := strconv.ParseFloat(found[1], 64)

@@ -14,8 +14,8 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// holon runs a verb of the real binary and returns what it printed.
-func holon(t *testing.T, args ...string) string {
+// runHolon runs a verb of the real binary and returns what it printed.
+func runHolon(t *testing.T, args ...string) string {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), binary, append(args, "--config", "none")...)
 	c.Env = nodetest.CleanEnv()
@@ -24,23 +24,23 @@ func holon(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// verbIn runs a command line on a data dir and returns what it printed.
-func verbIn(t *testing.T, dir string, code int, args ...string) string {
+// runCLIInDir runs a command line on a data dir and returns what it printed.
+func runCLIInDir(t *testing.T, dir string, code int, args ...string) string {
 	t.Helper()
 	var out lockedBuffer
 	args = append(args, "--config", "none", "--data-dir", dir)
-	require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%s: %s", strings.Join(args, " "), &out)
+	require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s: %s", strings.Join(args, " "), &out)
 	return out.String()
 }
 
-// typed runs a command line on a data dir, in this process, and returns what it prints.
-func typed(t testing.TB, code int, dir string, args ...string) string {
+// runCLI runs a command line on a data dir, in this process, and returns what it prints.
+func runCLI(t testing.TB, code int, dir string, args ...string) string {
 	t.Helper()
-	return typedIn(t, tested, code, dir, args...)
+	return runProgramCLI(t, testedProgram, code, dir, args...)
 }
 
-// typedIn is typed for another program.
-func typedIn(t testing.TB, p program.Program, code int, dir string, args ...string) string {
+// runProgramCLI is typed for another program.
+func runProgramCLI(t testing.TB, p program.Program, code int, dir string, args ...string) string {
 	t.Helper()
 	var out lockedBuffer
 	args = append(args, "--config", "none", "--data-dir", dir)
@@ -48,16 +48,16 @@ func typedIn(t testing.TB, p program.Program, code int, dir string, args ...stri
 	return out.String()
 }
 
-// typedWith is typed without flags of its own.
-func typedWith(t *testing.T, code int, args ...string) string {
+// runCLIArgs is typed without flags of its own.
+func runCLIArgs(t *testing.T, code int, args ...string) string {
 	t.Helper()
 	var out lockedBuffer
-	require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: tested, Out: &out, Err: &out}), "%v: %s", args, &out)
+	require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%v: %s", args, &out)
 	return out.String()
 }
 
-// typeIn runs a command in a folder, and returns all that it printed, and its exit code.
-func typeIn(t *testing.T, dir string, env []string, args ...string) (string, int) {
+// execInDir runs a command in a folder, and returns all that it printed, and its exit code.
+func execInDir(t *testing.T, dir string, env []string, args ...string) (string, int) {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), args[0], args[1:]...)
 	c.Dir, c.Env = dir, append(nodetest.CleanEnv(), env...)
@@ -66,8 +66,8 @@ func typeIn(t *testing.T, dir string, env []string, args ...string) (string, int
 	return string(out), c.ProcessState.ExitCode()
 }
 
-// printedBy runs the binary in a folder of its own, with some variables, and returns all that it prints, whether it succeeds or not.
-func printedBy(t *testing.T, variables []string, args ...string) string {
+// commandOutput runs the binary in a folder of its own, with some variables, and returns all that it prints, whether it succeeds or not.
+func commandOutput(t *testing.T, variables []string, args ...string) string {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), binary, args...)
 	c.Dir, c.Env = t.TempDir(), append(nodetest.CleanEnv(), append(variables, "HOLON_CONFIG=none")...)
@@ -77,7 +77,7 @@ func printedBy(t *testing.T, variables []string, args ...string) string {
 }
 
 // config writes a node's file and returns the flag that names it.
-func configFile(t testing.TB, dir, text string) string {
+func writeConfig(t testing.TB, dir, text string) string {
 	t.Helper()
 	path := filepath.Join(dir, "holon.yaml")
 	require.NoError(t, os.WriteFile(path+".new", []byte(text), 0o600))

@@ -11,8 +11,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// deployment is how the nodes of a cluster come to their database.
-type deployment struct {
+// databaseSetup is how the nodes of a cluster come to their database.
+type databaseSetup struct {
 	// pooled has the nodes of this release go through PgBouncer in transaction mode.
 	pooled bool
 	// mixed has one node run an earlier release, which connects directly.
@@ -27,7 +27,7 @@ func mixedRelease() string {
 	return latestRelease
 }
 
-func (d deployment) String() string {
+func (d databaseSetup) String() string {
 	name := "direct"
 	if d.pooled {
 		name = "PgBouncer"
@@ -38,8 +38,8 @@ func (d deployment) String() string {
 	return name
 }
 
-// through returns the address by which the nodes of this release reach a server.
-func (d deployment) through(t *testing.T, address string) string {
+// connectAddress returns the address by which the nodes of this release reach a server.
+func (d databaseSetup) connectAddress(t *testing.T, address string) string {
 	t.Helper()
 	if !d.pooled {
 		return address
@@ -48,14 +48,14 @@ func (d deployment) through(t *testing.T, address string) string {
 	return postgrestest.Pooler(t, address, "transaction", "server_login_retry=1")
 }
 
-// inDeployments runs a test in the first deployment, and for make prove in the others too.
-func inDeployments(t *testing.T, all []deployment, test func(*testing.T, deployment)) {
+// forEachDatabaseSetup runs a test in the first deployment, and for make prove in the others too.
+func forEachDatabaseSetup(t *testing.T, all []databaseSetup, test func(*testing.T, databaseSetup)) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	if !testenv.Proving() {
 		all = all[:1]
 	}
-	if slices.ContainsFunc(all, func(d deployment) bool { return d.mixed }) {
+	if slices.ContainsFunc(all, func(d databaseSetup) bool { return d.mixed }) {
 		buildRelease(t, mixedRelease()) // before other tests run beside this one
 	}
 	t.Parallel()
@@ -68,10 +68,10 @@ func inDeployments(t *testing.T, all []deployment, test func(*testing.T, deploym
 	}
 }
 
-// sharing are the nodes of a cluster whose modules share a database, and their clients.
-type sharing struct {
+// databaseCluster are the nodes of a cluster whose modules share a database, and their clients.
+type databaseCluster struct {
 	t *testing.T
-	deployment
+	databaseSetup
 	dir   string
 	nodes []*process
 	// commands are what each node is started with, so that it is found where it was.
@@ -85,11 +85,11 @@ var (
 	twoNodes  = []string{"gateway,registry,user,order", "gateway,user,order"}
 )
 
-// startSharing starts nodes on an empty database. Those of this release reach it by address. In a mixed deployment, the first node with
+// startDatabaseCluster starts nodes on an empty database. Those of this release reach it by address. In a mixed deployment, the first node with
 // order is the old one, and has the address direct.
-func startSharing(t *testing.T, d deployment, groups []string, address, direct string) *sharing {
+func startDatabaseCluster(t *testing.T, d databaseSetup, groups []string, address, direct string) *databaseCluster {
 	t.Helper()
-	s := &sharing{t: t, deployment: d, dir: t.TempDir(), nodes: make([]*process, len(groups))}
+	s := &databaseCluster{t: t, databaseSetup: d, dir: t.TempDir(), nodes: make([]*process, len(groups))}
 	old := slices.IndexFunc(groups, func(modules string) bool { return strings.Contains(modules, "order") })
 	if d.mixed {
 		runBinary(t, buildRelease(t, mixedRelease()), "db", "init", direct)
@@ -119,13 +119,13 @@ func startSharing(t *testing.T, d deployment, groups []string, address, direct s
 	return s
 }
 
-func (s *sharing) start(i int) {
+func (s *databaseCluster) start(i int) {
 	s.t.Helper()
 	s.nodes[i] = startBinary(s.t, s.commands[i][0], s.dir, s.commands[i][1:]...)
 }
 
 // finish has more requests succeed, and then requires exact data and responses that say what to do.
-func (s *sharing) finish() {
+func (s *databaseCluster) finish() {
 	s.t.Helper()
 	s.load.awaitOrders(50)
 	s.load.requireExact(s.nodes...)

@@ -66,7 +66,7 @@ func inOwnNetwork(t *testing.T, test func()) {
 		test()
 		return
 	}
-	needs(t, "ip")
+	requireTools(t, "ip")
 	if info, ok := debug.ReadBuildInfo(); ok && slices.Contains(info.Settings, debug.BuildSetting{Key: "CGO_ENABLED", Value: "1"}) {
 		skipUnlessCI(t, "pods have no C library: set CGO_ENABLED=0")
 	}
@@ -91,7 +91,7 @@ func inOwnNetwork(t *testing.T, test func()) {
 // newPlatform runs no pod yet.
 func newPlatform(t *testing.T, image string, templates []podTemplate) *platform {
 	t.Helper()
-	require.NoError(t, ip("link set lo up", "link add bridge0 address 02:00:00:00:00:01 up type bridge", "address add "+platformIP+"/16 dev bridge0"))
+	require.NoError(t, runIP("link set lo up", "link add bridge0 address 02:00:00:00:00:01 up type bridge", "address add "+platformIP+"/16 dev bridge0"))
 	rules, err := os.CreateTemp("", "holon-hba-") // the server's user cannot look into a test's folder
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.Remove(rules.Name())) })
@@ -102,7 +102,7 @@ func newPlatform(t *testing.T, image string, templates []podTemplate) *platform 
 		"cluster-secret": string(runBinary(t, image, "cluster", "secret")),
 		"database":       strings.Replace(database, "127.0.0.1", platformIP, 1) + "?sslmode=disable\n",
 	}}
-	t.Cleanup(pl.end)
+	t.Cleanup(pl.shutdown)
 	dns, err := net.ListenPacket("udp", platformIP+":53")
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, dns.Close()) })
@@ -110,7 +110,7 @@ func newPlatform(t *testing.T, image string, templates []podTemplate) *platform 
 	return pl
 }
 
-func (pl *platform) end() {
+func (pl *platform) shutdown() {
 	pl.ending.Store(true)
 	for _, p := range pl.pods {
 		_ = p.cmd.Process.Kill() // it may have ended already
@@ -123,8 +123,8 @@ func (pl *platform) end() {
 	}
 }
 
-// where returns the pods that have not ended, and of which is holds.
-func (pl *platform) where(is func(*pod) bool) (found []*pod) {
+// findPods returns the pods that have not ended, and of which is holds.
+func (pl *platform) findPods(is func(*pod) bool) (found []*pod) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
 	for _, p := range pl.pods {
@@ -139,9 +139,9 @@ func (pl *platform) where(is func(*pod) bool) (found []*pod) {
 	return found
 }
 
-// of returns the pods of a template that are not stopping.
-func (pl *platform) of(name string) []*pod {
-	return pl.where(func(p *pod) bool { return p.name == name && !p.stopping.Load() })
+// activePods returns the pods of a template that are not stopping.
+func (pl *platform) activePods(name string) []*pod {
+	return pl.findPods(func(p *pod) bool { return p.name == name && !p.stopping.Load() })
 }
 
 // scale starts or stops pods of some templates, or else of all, until each has n. It waits until those are ready, and the others gone.
@@ -152,10 +152,10 @@ func (pl *platform) scale(n int, only ...string) {
 		if len(only) > 0 && !slices.Contains(only, from.name) {
 			continue
 		}
-		for range n - len(pl.of(from.name)) {
+		for range n - len(pl.activePods(from.name)) {
 			pl.add(from)
 		}
-		pods := pl.of(from.name)
+		pods := pl.activePods(from.name)
 		for _, p := range pods[:len(pods)-n] { // the oldest, so that none of the first stays
 			pl.stop(p)
 		}
@@ -168,13 +168,13 @@ func (pl *platform) update() {
 	pl.t.Helper()
 	old := make([][]*pod, len(pl.templates))
 	for i, from := range pl.templates {
-		old[i] = pl.of(from.name)
+		old[i] = pl.activePods(from.name)
 	}
 	for turn := range old[0] {
 		for i := range pl.templates {
 			pl.add(&pl.templates[i])
 		}
-		pl.await("new pods are not ready", func(p *pod) bool { return !p.stopping.Load() && !pl.getsRequests(p) })
+		pl.awaitNoPod("new pods are not ready", func(p *pod) bool { return !p.stopping.Load() && !pl.getsRequests(p) })
 		for i := range pl.templates {
 			pl.stop(old[i][turn])
 		}
@@ -210,7 +210,7 @@ func (pl *platform) stop(p *pod) {
 
 func (pl *platform) awaitRollout() {
 	pl.t.Helper()
-	pl.await("pods are not ready, or do not stop", func(p *pod) bool { return p.stopping.Load() || !pl.getsRequests(p) })
+	pl.awaitNoPod("pods are not ready, or do not stop", func(p *pod) bool { return p.stopping.Load() || !pl.getsRequests(p) })
 }
 
 // getsRequests reports whether a pod is ready, and the load balancer has seen that. HAProxy needs seconds for DNS and its own check.
@@ -221,14 +221,14 @@ func (pl *platform) getsRequests(p *pod) bool {
 	if !pl.hasHAProxy || !slices.Contains(p.names, "holon") {
 		return true
 	}
-	stats, _ := (&person{t: pl.t, url: "http://" + haproxyStatsAddr}).try("GET", "/;csv", "") // a proxy that is still starting lists no pod
+	stats, _ := (&apiClient{t: pl.t, url: "http://" + haproxyStatsAddr}).try("GET", "/;csv", "") // a proxy that is still starting lists no pod
 	return regexp.MustCompile(`,UP,.*L7OK,.*,` + regexp.QuoteMeta(p.ip) + `:8080,`).Match(stats.raw)
 }
 
-// await waits until there is no such pod.
-func (pl *platform) await(what string, is func(*pod) bool) {
+// awaitNoPod waits until there is no such pod.
+func (pl *platform) awaitNoPod(what string, is func(*pod) bool) {
 	pl.t.Helper()
-	require.Eventually(pl.t, func() bool { return len(pl.where(is)) == 0 || pl.t.Failed() }, 2*time.Minute, 10*time.Millisecond, what)
+	require.Eventually(pl.t, func() bool { return len(pl.findPods(is)) == 0 || pl.t.Failed() }, 2*time.Minute, 10*time.Millisecond, what)
 	require.False(pl.t, pl.t.Failed())
 }
 
@@ -245,7 +245,7 @@ func (pl *platform) serveDNS(socket net.PacketConn) {
 			continue
 		}
 		q := m.Questions[0]
-		pods := pl.where(func(p *pod) bool { return slices.Contains(p.names, strings.TrimSuffix(q.Name.String(), ".")) })
+		pods := pl.findPods(func(p *pod) bool { return slices.Contains(p.names, strings.TrimSuffix(q.Name.String(), ".")) })
 		m.Response, m.Authoritative, m.Additionals = true, true, nil
 		if len(pods) == 0 {
 			m.RCode = dnsmessage.RCodeNameError
@@ -266,12 +266,12 @@ func (pl *platform) serveDNS(socket net.PacketConn) {
 // balanceAsService gives each connection to one ready pod, as a Service of Kubernetes does: it reads no HTTP, and never tries again.
 func (pl *platform) balanceAsService() {
 	pl.t.Helper()
-	door, err := net.Listen("tcp", platformIP+":8080")
+	listener, err := net.Listen("tcp", platformIP+":8080")
 	require.NoError(pl.t, err)
-	pl.t.Cleanup(func() { require.NoError(pl.t, door.Close()) })
+	pl.t.Cleanup(func() { require.NoError(pl.t, listener.Close()) })
 	pl.running.Go(func() {
 		for {
-			client, err := door.Accept()
+			client, err := listener.Accept()
 			if err != nil {
 				return
 			}
@@ -302,7 +302,7 @@ func (pl *platform) connect(client net.Conn) {
 // balanceWithHAProxy runs the proxy of the compose files, with this platform's DNS server.
 func (pl *platform) balanceWithHAProxy() {
 	pl.t.Helper()
-	needs(pl.t, "haproxy")
+	requireTools(pl.t, "haproxy")
 	shipped, err := os.ReadFile(filepath.Join(shippedDeploy, "haproxy.cfg"))
 	require.NoError(pl.t, err)
 	require.Contains(pl.t, string(shipped), "parse-resolv-conf")

@@ -40,7 +40,7 @@ func (pl *platform) startPod(from *podTemplate) *pod {
 	pl.t.Helper()
 	pl.started++
 	p := &pod{podTemplate: from, host: from.name + "-" + strings.ToLower(rand.Text()[:15]), ip: fmt.Sprintf("10.77.1.%d", pl.started), done: make(chan struct{})}
-	root, link := pl.rootFor(p), fmt.Sprint("veth", pl.started)
+	root, link := pl.createRoot(p), fmt.Sprint("veth", pl.started)
 	p.cmd = &exec.Cmd{Path: "/" + filepath.Base(pl.image), Args: append([]string{filepath.Base(pl.image)}, p.args...), Env: p.env, Dir: "/",
 		Stdout: &p.output, Stderr: &p.output, SysProcAttr: &syscall.SysProcAttr{
 			Chroot: root, Credential: &syscall.Credential{Uid: containerUser, Gid: containerUser}, Pdeathsig: syscall.SIGKILL,
@@ -56,17 +56,17 @@ func (pl *platform) startPod(from *podTemplate) *pod {
 		}
 		if started <- err; err == nil {
 			_ = p.cmd.Wait() // its exit code is looked at
-			_ = ip("link del eth0")
+			_ = runIP("link del eth0")
 		}
 	})
-	linked <- ip(fmt.Sprintf("link add %s up master bridge0 type veth peer name eth0 netns %d", link, <-thread))
+	linked <- runIP(fmt.Sprintf("link add %s up master bridge0 type veth peer name eth0 netns %d", link, <-thread))
 	require.NoError(pl.t, <-started)
 	pl.running.Go(func() { pl.probe(p) })
 	return p
 }
 
-// rootFor makes the files that a container would see.
-func (pl *platform) rootFor(p *pod) string {
+// createRoot makes the files that a container would see.
+func (pl *platform) createRoot(p *pod) string {
 	pl.t.Helper()
 	root := filepath.Join(pl.roots, p.host)
 	files := map[string]string{"/etc/resolv.conf": "nameserver " + platformIP + "\n", filepath.Base(pl.image): "", "/proc/mounted": ""}
@@ -94,15 +94,15 @@ func (p *pod) enter(root, image string) error {
 		syscall.Mount(image, filepath.Join(root, filepath.Base(image)), "", syscall.MS_BIND, ""),
 		syscall.Mount("proc", filepath.Join(root, "proc"), "proc", 0, ""),
 		syscall.Sethostname([]byte(p.host)),
-		ip("link set lo up", "address add "+p.ip+"/16 dev eth0", "link set eth0 up", "route add default via "+platformIP),
+		runIP("link set lo up", "address add "+p.ip+"/16 dev eth0", "link set eth0 up", "route add default via "+platformIP),
 	); err != nil {
 		return err
 	}
 	return p.cmd.Start()
 }
 
-// ip runs commands of iproute2 in the network of this thread.
-func ip(commands ...string) error {
+// runIP runs commands of iproute2 in the network of this thread.
+func runIP(commands ...string) error {
 	c := exec.Command("ip", "-batch", "-")
 	c.Stdin = strings.NewReader(strings.Join(commands, "\n") + "\n")
 	if out, err := c.CombinedOutput(); err != nil {

@@ -93,7 +93,7 @@ func kubernetesTemplates(t *testing.T, dir string) (all []podTemplate) {
 	}
 	for _, d := range byKind["Deployment"] {
 		require.Equal(t, map[string]int{"maxUnavailable": 0, "maxSurge": 1}, d.Spec.Strategy.RollingUpdate, "the platform of these tests updates so")
-		p := templateOf(d)
+		p := deploymentTemplate(d)
 		for _, s := range byKind["Service"] {
 			selects := true
 			for label, value := range s.Spec.Selector {
@@ -110,7 +110,7 @@ func kubernetesTemplates(t *testing.T, dir string) (all []podTemplate) {
 	return all
 }
 
-func templateOf(d kubernetesObject) podTemplate {
+func deploymentTemplate(d kubernetesObject) podTemplate {
 	pod := d.Spec.Template.Spec
 	c := pod.Containers[0]
 	p := podTemplate{name: d.Metadata.Name, args: c.Args, secrets: make(map[string]string), threshold: c.Readiness.Threshold,

@@ -24,31 +24,33 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// upstreamOf is a service whose behaviour a test may change.
-type upstreamOf struct {
+// fakeUpstream is a service whose behaviour a test may change.
+type fakeUpstream struct {
 	*httptest.Server
-	asked atomic.Int64
-	serve atomic.Pointer[http.HandlerFunc]
+	requests atomic.Int64
+	handler  atomic.Pointer[http.HandlerFunc]
 }
 
-func newService(t *testing.T, h http.HandlerFunc) *upstreamOf {
+func newFakeUpstream(t *testing.T, h http.HandlerFunc) *fakeUpstream {
 	t.Helper()
-	s := &upstreamOf{}
-	s.serve.Store(&h)
+	s := &fakeUpstream{}
+	s.handler.Store(&h)
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		s.asked.Add(1)
-		(*s.serve.Load())(w, r)
+		s.requests.Add(1)
+		(*s.handler.Load())(w, r)
 	}))
 	t.Cleanup(s.Close)
 	return s
 }
 
-func fine(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "fine") }
+func respondOK(w http.ResponseWriter, _ *http.Request) { _, _ = io.WriteString(w, "fine") }
 
-func broken(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }
+func respond500(w http.ResponseWriter, _ *http.Request) {
+	w.WriteHeader(http.StatusInternalServerError)
+}
 
-// gatewayTo starts a gateway with one route, /x, for everybody to the services.
-func gatewayTo(t *testing.T, more string, services ...*upstreamOf) *process {
+// startGatewayTo starts a gateway with one route, /x, for everybody to the services.
+func startGatewayTo(t *testing.T, more string, services ...*fakeUpstream) *process {
 	t.Helper()
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -57,17 +59,17 @@ func gatewayTo(t *testing.T, more string, services ...*upstreamOf) *process {
 		text += "        - {url: '" + s.URL + "'}\n"
 	}
 	dir := t.TempDir()
-	node := start(t, dir, "--config", configFile(t, dir, text))
+	node := start(t, dir, "--config", writeConfig(t, dir, text))
 	return node
 }
 
-// tally counts answers by status, 0 for none.
-type tally struct {
+// statusCounts counts answers by status, 0 for none.
+type statusCounts struct {
 	mu    sync.Mutex
 	codes map[int]int
 }
 
-func (c *tally) add(code int) {
+func (c *statusCounts) add(code int) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.codes == nil {
@@ -76,7 +78,7 @@ func (c *tally) add(code int) {
 	c.codes[code]++
 }
 
-func (c *tally) take() map[int]int {
+func (c *statusCounts) take() map[int]int {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	was := c.codes
@@ -101,8 +103,8 @@ func getOnce(client *http.Client, url string) int {
 	return resp.StatusCode
 }
 
-// clients ask one request after the other until stop is called, with a pause between two.
-func clients(t *testing.T, n int, pause time.Duration, url string, into *tally) (stop func()) {
+// startClients ask one request after the other until stop is called, with a pause between two.
+func startClients(t *testing.T, n int, pause time.Duration, url string, into *statusCounts) (stop func()) {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: n}}
 	over := make(chan struct{})
@@ -126,12 +128,12 @@ func clients(t *testing.T, n int, pause time.Duration, url string, into *tally) 
 	}
 }
 
-func routeTo(name, path, url string) string {
+func routeYAML(name, path, url string) string {
 	return "    - {name: " + name + ", path: '" + path + "', auth: none, upstreams: [{url: '" + url + "'}]}\n"
 }
 
-// certify writes a certificate for a name and returns who believes in it.
-func certify(t testing.TB, dir, name string) *x509.CertPool {
+// writeCertificate writes a certificate for a name and returns who believes in it.
+func writeCertificate(t testing.TB, dir, name string) *x509.CertPool {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	require.NoError(t, err)

@@ -17,13 +17,13 @@ import (
 	"time"
 )
 
-// volleyVariable makes the test binary be the clients of a node: a volley is its standard input, a toll its output. They are a
+// loadProcessVariable makes the test binary be the clients of a node: a volley is its standard input, a toll its output. They are a
 // process of their own, so that they can have a core of their own, and speak HTTP by hand, so that one core of clients can ask
 // more than one core of a node can answer.
-const volleyVariable = "HOLON_TEST_VOLLEY"
+const loadProcessVariable = "HOLON_TEST_VOLLEY"
 
-// volley is what clients ask.
-type volley struct {
+// loadSpec is what clients ask.
+type loadSpec struct {
 	Address, Token, User string
 	// Orders is how many of ten requests place an order; the others read an account.
 	Orders int
@@ -31,65 +31,65 @@ type volley struct {
 	// come in a second, as far as there are connections that are not in use.
 	Clients int
 	Rate    float64
-	// For is how long it lasts, 0 until the standard input ends.
-	For time.Duration
-	// Node is the process that they ask.
-	Node int
+	// Duration is how long it lasts, 0 until the standard input ends.
+	Duration time.Duration
+	// NodePID is the process that they ask.
+	NodePID int
 }
 
-// toll is what became of it.
-type toll struct {
-	Answered, Refused, Failed int
-	// Trouble is how the first of the others ended.
-	Trouble string
+// loadResult is what became of it.
+type loadResult struct {
+	Succeeded, Refused, Failed int
+	// FirstFailure is how the first of the others ended.
+	FirstFailure string
 	// Median is how long the answered ones took, Turns how many others were answered meanwhile: that is the same when another
 	// program has the machine for a while.
-	Median time.Duration
-	Turns  int64
+	Median      time.Duration
+	MedianTurns int64
 	// CPU is the time that the node took, without that for opening connections.
 	CPU time.Duration
 }
 
-// fireVolley is the process of the clients.
-func fireVolley() error {
-	var v volley
+// runLoadProcess is the process of the clients.
+func runLoadProcess() error {
+	var v loadSpec
 	if err := json.NewDecoder(os.Stdin).Decode(&v); err != nil {
 		return err
 	}
-	t, err := v.fire()
+	t, err := v.run()
 	if err != nil {
 		return err
 	}
 	return json.NewEncoder(os.Stdout).Encode(t)
 }
 
-// shooter is one client.
-type shooter struct {
-	*volley
-	conn  net.Conn
-	in    *bufio.Reader
-	toll  toll
-	took  []time.Duration
-	turns []int64
+// loadClient is one client.
+type loadClient struct {
+	*loadSpec
+	conn   net.Conn
+	in     *bufio.Reader
+	result loadResult
+	took   []time.Duration
+	turns  []int64
 }
 
-var shots, answers atomic.Int64
+var ordersSent, responsesReceived atomic.Int64
 
-func (v *volley) fire() (sum toll, err error) {
+func (v *loadSpec) run() (sum loadResult, err error) {
 	begin, over, come := make(chan struct{}), make(chan struct{}), make(chan struct{})
 	if v.Rate == 0 {
 		close(come)
 	}
-	all := make([]*shooter, v.Clients)
+	all := make([]*loadClient, v.Clients)
 	var running, ready sync.WaitGroup
 	ready.Add(v.Clients)
 	for i := range all {
-		s := &shooter{volley: v}
+		s := &loadClient{loadSpec: v}
 		all[i] = s
 		running.Go(func() {
-			defer s.hangUp()
-			s.shoot(false)
-			s.toll, s.took, s.turns = toll{}, nil, nil
+			defer s.close()
+			s.sendAndCount(false)
+			s.result, s.took, s.turns = loadResult{}, nil, nil
 			ready.Done()
 			<-begin
 			for n := 7 * i; ; n++ {
@@ -102,38 +102,38 @@ func (v *volley) fire() (sum toll, err error) {
 				case <-over:
 					return
 				default:
-					s.shoot(n%10 < v.Orders)
+					s.sendAndCount(n%10 < v.Orders)
 				}
 			}
 		})
 	}
 	ready.Wait()
-	before, err := cpuTime(v.Node)
+	before, err := cpuTime(v.NodePID)
 	close(begin)
-	v.keepTime(come)
-	after, late := cpuTime(v.Node)
+	v.pace(come)
+	after, late := cpuTime(v.NodePID)
 	close(over)
 	running.Wait()
 	sum.CPU = after - before
 	var took []time.Duration
 	var turns []int64
 	for _, s := range all {
-		sum.Answered, sum.Refused, sum.Failed = sum.Answered+s.toll.Answered, sum.Refused+s.toll.Refused, sum.Failed+s.toll.Failed
-		sum.Trouble = cmp.Or(sum.Trouble, s.toll.Trouble)
+		sum.Succeeded, sum.Refused, sum.Failed = sum.Succeeded+s.result.Succeeded, sum.Refused+s.result.Refused, sum.Failed+s.result.Failed
+		sum.FirstFailure = cmp.Or(sum.FirstFailure, s.result.FirstFailure)
 		took, turns = append(took, s.took...), append(turns, s.turns...)
 	}
 	if slices.Sort(took); len(took) > 0 {
 		slices.Sort(turns)
-		sum.Median, sum.Turns = took[len(took)/2], turns[len(turns)/2]
+		sum.Median, sum.MedianTurns = took[len(took)/2], turns[len(turns)/2]
 	}
 	return sum, errors.Join(err, late)
 }
 
-// keepTime returns when the volley is over, and has requests come at their rate until then.
-func (v *volley) keepTime(come chan<- struct{}) {
+// pace returns when the volley is over, and has requests come at their rate until then.
+func (v *loadSpec) pace(come chan<- struct{}) {
 	over := make(chan struct{})
-	if v.For > 0 {
-		time.AfterFunc(v.For, func() { close(over) })
+	if v.Duration > 0 {
+		time.AfterFunc(v.Duration, func() { close(over) })
 	} else {
 		go func() {
 			_, _ = io.Copy(io.Discard, os.Stdin)
@@ -163,28 +163,28 @@ func (v *volley) keepTime(come chan<- struct{}) {
 	}
 }
 
-// shoot sends a request and counts what comes back.
-func (s *shooter) shoot(order bool) {
-	began, turn := time.Now(), answers.Load()
-	code, err := s.ask(order)
+// sendAndCount sends a request and counts what comes back.
+func (s *loadClient) sendAndCount(order bool) {
+	began, turn := time.Now(), responsesReceived.Load()
+	code, err := s.roundTrip(order)
 	if err != nil || code > 201 {
-		s.toll.Trouble = cmp.Or(s.toll.Trouble, fmt.Sprintf("order %t at %s after %s: %d %v", order, began.Format(time.TimeOnly), time.Since(began), code, err))
+		s.result.FirstFailure = cmp.Or(s.result.FirstFailure, fmt.Sprintf("order %t at %s after %s: %d %v", order, began.Format(time.TimeOnly), time.Since(began), code, err))
 	}
 	switch {
 	case err != nil:
-		s.hangUp()
-		s.toll.Failed++
+		s.close()
+		s.result.Failed++
 	case code == 200 || code == 201:
-		s.toll.Answered++
-		s.took, s.turns = append(s.took, time.Since(began)), append(s.turns, answers.Add(1)-turn)
+		s.result.Succeeded++
+		s.took, s.turns = append(s.took, time.Since(began)), append(s.turns, responsesReceived.Add(1)-turn)
 	case code == 503:
-		s.toll.Refused++
+		s.result.Refused++
 	default:
-		s.toll.Failed++
+		s.result.Failed++
 	}
 }
 
-func (s *shooter) ask(order bool) (code int, err error) {
+func (s *loadClient) roundTrip(order bool) (code int, err error) {
 	if s.conn == nil {
 		if s.conn, err = net.Dial("tcp", s.Address); err != nil {
 			s.conn = nil
@@ -194,11 +194,11 @@ func (s *shooter) ask(order bool) (code int, err error) {
 	}
 	line, body := "GET /users/"+s.User, ""
 	if order {
-		line, body = "POST /orders", oneBook
+		line, body = "POST /orders", oneBookOrder
 	}
 	request := line + " HTTP/1.1\r\nHost: " + s.Address + "\r\nAuthorization: Bearer " + s.Token + "\r\n"
 	if order {
-		request += fmt.Sprintf("Content-Type: application/json\r\nIdempotency-Key: %d-%d\r\nContent-Length: %d\r\n", os.Getpid(), shots.Add(1), len(body))
+		request += fmt.Sprintf("Content-Type: application/json\r\nIdempotency-Key: %d-%d\r\nContent-Length: %d\r\n", os.Getpid(), ordersSent.Add(1), len(body))
 	}
 	if _, err := io.WriteString(s.conn, request+"\r\n"+body); err != nil {
 		return 0, err
@@ -224,7 +224,7 @@ func (s *shooter) ask(order bool) (code int, err error) {
 	}
 }
 
-func (s *shooter) hangUp() {
+func (s *loadClient) close() {
 	if s.conn != nil {
 		_ = s.conn.Close()
 		s.conn = nil

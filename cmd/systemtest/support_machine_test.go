@@ -111,8 +111,8 @@ func (m *machine) fail(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// sees waits until holon members shows just these nodes in a node's view, all ready.
-func (m *machine) sees(folder, node string, want ...string) {
+// awaitMembers waits until holon members shows just these nodes in a node's view, all ready.
+func (m *machine) awaitMembers(folder, node string, want ...string) {
 	var last string
 	right := func(out []byte, err error) bool {
 		var list admin.MemberList
@@ -131,36 +131,36 @@ func (m *machine) sees(folder, node string, want ...string) {
 	for deadline := time.Now().Add(30 * time.Second); time.Now().Before(deadline); <-time.After(20 * time.Millisecond) {
 		c := exec.Command(binary, "members", "-o", "json", "--config", "none", "--node", node)
 		c.Dir, c.Env = folder, nodetest.CleanEnv()
-		if right(membersOf(folder, node)) && right(c.Output()) { // a process for every try would take most of a core
+		if right(fetchMembers(folder, node)) && right(c.Output()) { // a process for every try would take most of a core
 			return
 		}
 	}
 	m.fail("%s never saw %s, but %s", node, strings.Join(want, ", "), last)
 }
 
-// membersOf asks the admin port of a node that runs in a folder, in the network of this thread.
-func membersOf(folder, node string) (raw []byte, err error) {
+// fetchMembers asks the admin port of a node that runs in a folder, in the network of this thread.
+func fetchMembers(folder, node string) (raw []byte, err error) {
 	var r admin.NodeRecord
 	if raw, err = os.ReadFile(filepath.Join(folder, "holon-data", admin.NodesDir, node, admin.RecordFile)); err == nil {
 		err = json.Unmarshal(raw, &r)
 	}
 	if err == nil {
-		_, raw, err = onThisThread(r.AdminAddr, "GET", "/members", "", "")
+		_, raw, err = requestOnThisThread(r.AdminAddr, "GET", "/members", "", "")
 	}
 	return raw, err
 }
 
-// invite makes a token for a node of these modules in the cluster of a folder.
-func (m *machine) invite(folder, modules string) (made operate.CreatedToken) {
-	printed, _ := m.verb(folder, "token", "create", "-m", modules, "-o", "json")
+// createToken makes a token for a node of these modules in the cluster of a folder.
+func (m *machine) createToken(folder, modules string) (made operate.CreatedToken) {
+	printed, _ := m.runCommand(folder, "token", "create", "-m", modules, "-o", "json")
 	if err := json.Unmarshal([]byte(printed), &made); err != nil {
 		m.fail("%v: %s", err, printed)
 	}
 	return made
 }
 
-// verb runs a command in a folder until it ends by itself.
-func (m *machine) verb(folder string, args ...string) (output string, code int) {
+// runCommand runs a command in a folder until it ends by itself.
+func (m *machine) runCommand(folder string, args ...string) (output string, code int) {
 	c := exec.Command(binary, append(args, "--config", "none")...)
 	c.Dir, c.Env = folder, nodetest.CleanEnv()
 	stop := time.AfterFunc(30*time.Second, func() { _ = c.Process.Kill() })
@@ -169,18 +169,18 @@ func (m *machine) verb(folder string, args ...string) (output string, code int) 
 	return string(out), c.ProcessState.ExitCode()
 }
 
-func (m *machine) want(text, part string) {
+func (m *machine) requireContains(text, part string) {
 	if !strings.Contains(text, part) {
 		m.fail("%q is not in %s", part, text)
 	}
 }
 
-// ask makes a request on this machine and expects a code, again for a while where a module is not there yet.
-func (m *machine) ask(at string, code int, method, path, token, body string) (raw []byte) {
+// expect makes a request on this machine and expects a code, again for a while where a module is not there yet.
+func (m *machine) expect(at string, code int, method, path, token, body string) (raw []byte) {
 	last := 0
 	for over := time.Now().Add(10 * time.Second); time.Now().Before(over); {
 		var err error
-		if last, raw, err = onThisThread(at, method, path, token, body); err == nil && last == code {
+		if last, raw, err = requestOnThisThread(at, method, path, token, body); err == nil && last == code {
 			return raw
 		}
 		if last != 0 && last != 503 {
@@ -197,13 +197,13 @@ func (m *machine) signUp(at string) (id, token string) { return m.signUpAs(at, "
 
 func (m *machine) signUpAs(at, email string) (id, token string) {
 	var account struct{ ID string }
-	if err := json.Unmarshal(m.ask(at, 201, "POST", "/users", "", `{"name":"Ada","email":"`+email+`","password":"correct horse"}`), &account); err != nil {
+	if err := json.Unmarshal(m.expect(at, 201, "POST", "/users", "", `{"name":"Ada","email":"`+email+`","password":"correct horse"}`), &account); err != nil {
 		m.fail("account: %v", err)
 	}
 	var session struct {
 		Token string `json:"access_token"`
 	}
-	if err := json.Unmarshal(m.ask(at, 201, "POST", "/sessions", "", `{"email":"`+email+`","password":"correct horse"}`), &session); err != nil {
+	if err := json.Unmarshal(m.expect(at, 201, "POST", "/sessions", "", `{"email":"`+email+`","password":"correct horse"}`), &session); err != nil {
 		m.fail("session: %v", err)
 	}
 	return account.ID, session.Token
@@ -227,17 +227,17 @@ func (m *machine) mount(dir string, files map[string]string) {
 	must(os.Rename(filepath.Join(dir, "..next"), filepath.Join(dir, "..data")))
 }
 
-// withAddresses gives the machine 10.9.0.1 and the next ones.
-func (m *machine) withAddresses(n byte) {
+// addAddresses gives the machine 10.9.0.1 and the next ones.
+func (m *machine) addAddresses(n byte) {
 	for i := range n {
-		if err := loopbackAddress(i+1, [4]byte{10, 9, 0, i + 1}, true); err != nil {
+		if err := setLoopbackAddress(i+1, [4]byte{10, 9, 0, i + 1}, true); err != nil {
 			m.fail("address: %v", err)
 		}
 	}
 }
 
-// withHosts gives the machine a hosts file of its own.
-func (m *machine) withHosts(text string) {
+// setHosts gives the machine a hosts file of its own.
+func (m *machine) setHosts(text string) {
 	file := filepath.Join(m.t.TempDir(), "hosts")
 	err := os.WriteFile(file, []byte(text), 0o600)
 	if err == nil {

@@ -56,12 +56,12 @@ func startPrometheus(t *testing.T, shipped string, change *strings.Replacer) *pr
 
 // query returns the series of a query, each as its labels by name and its value.
 func (p *prometheusProcess) query(t *testing.T, q string) (all []string, err error) {
-	got, err := (&person{t: t, url: "http://" + p.addr}).try("GET", "/api/v1/query?query="+url.QueryEscape(q), "")
+	got, err := (&apiClient{t: t, url: "http://" + p.addr}).send("GET", "/api/v1/query?query="+url.QueryEscape(q), "")
 	if err != nil {
 		return nil, err
 	}
 	if got.code != http.StatusOK {
-		return nil, fmt.Errorf("status %d: %s", got.code, got.raw)
+		return nil, fmt.Errorf("status %d: %s", got.code, got.body)
 	}
 	var reply struct {
 		Data struct {
@@ -71,7 +71,7 @@ func (p *prometheusProcess) query(t *testing.T, q string) (all []string, err err
 			} `json:"result"`
 		} `json:"data"`
 	}
-	if err := json.Unmarshal(got.raw, &reply); err != nil {
+	if err := json.Unmarshal(got.body, &reply); err != nil {
 		return nil, err
 	}
 	for _, r := range reply.Data.Result {

@@ -22,18 +22,18 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// site is a node over all of its runs.
-type site struct {
+// moveNode is a node over all of its runs.
+type moveNode struct {
 	*process
 	binary string
 	flags  []string
 	net    *netns
 }
 
-// sites is a cluster in which modules move. Commands are typed at its first node, which is the only operator.
-type sites struct {
-	t   *testing.T
-	all []*site
+// moveCluster is a cluster in which modules move. Commands are typed at its first node, which is the only operator.
+type moveCluster struct {
+	t     *testing.T
+	nodes []*moveNode
 	// lan gives each node a machine of its own. Without it the nodes are on loopback.
 	lan *lan
 	// dataDir is shared by all nodes. Without it each has its own, and joins with a token.
@@ -46,20 +46,20 @@ type sites struct {
 	atStep func(node, step string)
 }
 
-func newSites(t *testing.T) *sites {
-	return &sites{t: t, atStep: func(string, string) {}}
+func newMoveCluster(t *testing.T) *moveCluster {
+	return &moveCluster{t: t, atStep: func(string, string) {}}
 }
 
 // add starts a node of this release.
-func (s *sites) add(name, runs string, flags ...string) *site {
+func (s *moveCluster) add(name, runs string, flags ...string) *moveNode {
 	s.t.Helper()
-	return s.addOf(steppingBinary(s.t), name, runs, flags...)
+	return s.addBinary(steppingBinary(s.t), name, runs, flags...)
 }
 
-// addOf starts a node of a binary.
-func (s *sites) addOf(path, name, runs string, flags ...string) *site {
+// addBinary starts a node of a binary.
+func (s *moveCluster) addBinary(path, name, runs string, flags ...string) *moveNode {
 	s.t.Helper()
-	n := &site{process: &process{Node: &nodetest.Node{Name: name, Dir: s.dataDir}}, binary: path, flags: append([]string{"--name", name, "-m", runs}, flags...)}
+	n := &moveNode{process: &process{Node: &nodetest.Node{Name: name, Dir: s.dataDir}}, binary: path, flags: append([]string{"--name", name, "-m", runs}, flags...)}
 	if n.Dir == "" {
 		n.Dir = s.t.TempDir()
 	}
@@ -68,31 +68,31 @@ func (s *sites) addOf(path, name, runs string, flags ...string) *site {
 		n.net, ip = s.lan.add(name)
 		n.flags = append(n.flags, "--http-addr", n.net.forward(s.t), "--admin-addr", n.net.forward(s.t), "--gossip-addr", ip+":7946", "--node-addr", ip+":7947")
 	}
-	if len(s.all) > 0 {
-		n.flags = append(n.flags, "--join", s.all[0].GossipAddr())
+	if len(s.nodes) > 0 {
+		n.flags = append(n.flags, "--join", s.nodes[0].GossipAddr())
 	}
-	if len(s.all) > 0 && s.dataDir == "" && !s.noTokens {
+	if len(s.nodes) > 0 && s.dataDir == "" && !s.noTokens {
 		var made operate.CreatedToken
 		allowed := "order,registry,reminder,user"
 		if strings.Contains(runs, "gateway") {
 			allowed += ",gateway"
 		}
-		require.NoError(s.t, json.Unmarshal([]byte(s.must("token", "create", "-m", allowed, "-o", "json")), &made))
+		require.NoError(s.t, json.Unmarshal([]byte(s.mustRun("token", "create", "-m", allowed, "-o", "json")), &made))
 		n.flags = append(n.flags, "--token", made.Token)
 	}
-	s.all = append(s.all, n)
+	s.nodes = append(s.nodes, n)
 	s.start(n)
 	return n
 }
 
 // start runs a node with the flags that it had at first, and waits until it has started.
-func (s *sites) start(n *site) {
+func (s *moveCluster) start(n *moveNode) {
 	s.t.Helper()
 	s.launch(n)
 	n.AwaitStarted()
 }
 
-func (s *sites) launch(n *site) {
+func (s *moveCluster) launch(n *moveNode) {
 	s.t.Helper()
 	name := n.Name
 	atStep := func(step string) {
@@ -104,31 +104,31 @@ func (s *sites) launch(n *site) {
 	require.NoError(s.t, n.net.within(func() error { n.process = launchStepping(s.t, n.binary, n.Dir, atStep, n.flags...); return nil }))
 }
 
-func (s *sites) onStep(call func(node, step string)) {
+func (s *moveCluster) onStep(call func(node, step string)) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.atStep = call
 }
 
-func (s *sites) processes() (all []*process) {
-	for _, n := range s.all {
+func (s *moveCluster) processes() (all []*process) {
+	for _, n := range s.nodes {
 		all = append(all, n.process)
 	}
 	return all
 }
 
-// typeAt starts a command on the machine of a node, and does not wait for it.
-func (s *sites) typeAt(n *site, args ...string) (p *process) {
+// startCommand starts a command on the machine of a node, and does not wait for it.
+func (s *moveCluster) startCommand(n *moveNode, args ...string) (p *process) {
 	s.t.Helper()
 	c := nodetest.Program{Path: steppingBinary(s.t)}.Command(append(args, "--config", "none", "--data-dir", n.Dir)...)
 	require.NoError(s.t, n.net.within(func() error { p = spawn(s.t, c); return nil }))
 	return p
 }
 
-// said runs a command at a node, and returns what it prints and its exit code.
-func (s *sites) said(n *site, args ...string) (string, int) {
+// runCommand runs a command at a node, and returns what it prints and its exit code.
+func (s *moveCluster) runCommand(n *moveNode, args ...string) (string, int) {
 	s.t.Helper()
-	p := s.typeAt(n, args...)
+	p := s.startCommand(n, args...)
 	select {
 	case <-p.Done():
 	case <-time.After(5 * time.Minute):
@@ -137,30 +137,30 @@ func (s *sites) said(n *site, args ...string) (string, int) {
 	return p.FinalOutput(), p.Wait()
 }
 
-// must runs a command at the first node that has to succeed.
-func (s *sites) must(args ...string) string {
+// mustRun runs a command at the first node that has to succeed.
+func (s *moveCluster) mustRun(args ...string) string {
 	s.t.Helper()
-	out, code := s.said(s.all[0], args...)
+	out, code := s.runCommand(s.nodes[0], args...)
 	require.Zero(s.t, code, "%v: %s", args, out)
 	return out
 }
 
 // move moves a module, and requires that it runs only there when the command has ended.
-func (s *sites) move(module string, to *site) {
+func (s *moveCluster) move(module string, to *moveNode) {
 	s.t.Helper()
-	s.must("move", module, "--to", to.Name)
-	require.Equal(s.t, []string{to.Name}, s.running(module))
+	s.mustRun("move", module, "--to", to.Name)
+	require.Equal(s.t, []string{to.Name}, s.nodesRunning(module))
 }
 
 // status is empty for a node that is down.
-func (n *site) status() (now admin.NodeStatus) {
+func (n *moveNode) status() (now admin.NodeStatus) {
 	_ = admin.Client{AdminAddr: n.Admin}.Get(n.t.Context(), "/status", &now) // an error leaves it empty
 	return now
 }
 
-// running names the nodes where a module is ready.
-func (s *sites) running(module string) (names []string) {
-	for _, n := range s.all {
+// nodesRunning names the nodes where a module is ready.
+func (s *moveCluster) nodesRunning(module string) (names []string) {
+	for _, n := range s.nodes {
 		if slices.ContainsFunc(n.status().Modules, func(m admin.ModuleStatus) bool { return m.Name == module && m.State == modules.Ready }) {
 			names = append(names, n.Name)
 		}
@@ -168,27 +168,27 @@ func (s *sites) running(module string) (names []string) {
 	return names
 }
 
-// agreed waits until all moves have ended, one node runs a module, and all nodes know that. It returns this node.
-func (s *sites) agreed(module string) *site {
+// awaitHome waits until all moves have ended, one node runs a module, and all nodes know that. It returns this node.
+func (s *moveCluster) awaitHome(module string) *moveNode {
 	s.t.Helper()
 	var running []string
 	var why lockedBuffer
 	require.Eventually(s.t, func() bool {
-		running = s.running(module)
-		err := s.disagreement(module, running)
+		running = s.nodesRunning(module)
+		err := s.checkAgreement(module, running)
 		if err != nil && !strings.HasSuffix(why.String(), err.Error()+"\n") {
 			fmt.Fprintln(&why, err)
 		}
 		return err == nil
 	}, time.Minute, 50*time.Millisecond, "%s", &why)
-	return s.all[slices.IndexFunc(s.all, func(n *site) bool { return n.Name == running[0] })]
+	return s.nodes[slices.IndexFunc(s.nodes, func(n *moveNode) bool { return n.Name == running[0] })]
 }
 
-func (s *sites) disagreement(module string, running []string) error {
+func (s *moveCluster) checkAgreement(module string, running []string) error {
 	if len(running) != 1 {
 		return fmt.Errorf("%s runs on %v", module, running)
 	}
-	for _, n := range s.all {
+	for _, n := range s.nodes {
 		if moves := n.status().Moves; len(moves) > 0 {
 			return fmt.Errorf("%s is at step %s: %s", n.Name, moves[0].Step, moves[0].Error)
 		}
@@ -196,7 +196,7 @@ func (s *sites) disagreement(module string, running []string) error {
 		if err := (admin.Client{AdminAddr: n.Admin}).Get(s.t.Context(), "/members", &seen); err != nil {
 			return err
 		}
-		if len(seen.Nodes) != len(s.all) {
+		if len(seen.Nodes) != len(s.nodes) {
 			return fmt.Errorf("%s sees %d nodes", n.Name, len(seen.Nodes))
 		}
 		for _, other := range seen.Nodes {
@@ -221,7 +221,7 @@ func moveRate() int {
 }
 
 // newMoveLoad returns a load that keeps its rate while requests wait, and never retries. Its clients are on the machine of their gateway.
-func newMoveLoad(t *testing.T, perSecond int, gateways ...*site) *orderLoad {
+func newMoveLoad(t *testing.T, perSecond int, gateways ...*moveNode) *orderLoad {
 	t.Helper()
 	var urls []string
 	for _, g := range gateways {

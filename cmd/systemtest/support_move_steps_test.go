@@ -21,8 +21,8 @@ import (
 // runStepping runs the tested program, with a module that has timers and a schedule for each second. After it has logged a step of a move,
 // the node waits until the test lets it go on. So a test can kill a process or cut the network exactly there, without a hook in the product.
 func runStepping() {
-	p := tested
-	p.Modules = append(four(), reminder.WithCron("@every 1s"))
+	p := testedProgram
+	p.Modules = append(standardModules(), reminder.WithCron("@every 1s"))
 	log := stepWriter{report: os.NewFile(3, "report"), resume: os.NewFile(4, "resume")}
 	os.Exit(cli.Run(context.Background(), os.Args[1:], program.Environment{Program: p, In: os.Stdin, Out: os.Stdout, Err: log, Env: os.Environ()})) //nolint:forbidigo // it is the main of a node
 }

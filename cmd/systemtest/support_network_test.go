@@ -166,10 +166,10 @@ func (l *lan) add(name string) (*netns, string) {
 // cut has all packets from and to a machine dropped. Its own link stays up, so nobody gets an error.
 func (l *lan) cut(name string) error { return l.bridge.ip("link set to-" + name + " nomaster") }
 
-func (l *lan) mend(name string) error { return l.bridge.ip("link set to-" + name + " master br0") }
+func (l *lan) reconnect(name string) error { return l.bridge.ip("link set to-" + name + " master br0") }
 
-// onThisThread makes a request over a connection of its own. An http.Client dials on a thread that may be in another network.
-func onThisThread(addr, method, path, token, body string) (code int, raw []byte, err error) {
+// requestOnThisThread makes a request over a connection of its own. An http.Client dials on a thread that may be in another network.
+func requestOnThisThread(addr, method, path, token, body string) (code int, raw []byte, err error) {
 	conn, err := net.DialTimeout("tcp", addr, 5*time.Second)
 	if err != nil {
 		return 0, nil, err
@@ -199,9 +199,9 @@ func onThisThread(addr, method, path, token, body string) (code int, raw []byte,
 	return resp.StatusCode, raw, err
 }
 
-// loopbackAddress is "ip address add IP/32 dev lo", or del. With its address a node loses all that it says to others and hears
+// setLoopbackAddress is "ip address add IP/32 dev lo", or del. With its address a node loses all that it says to others and hears
 // of them, also on connections that are open.
-func loopbackAddress(alias byte, ip [4]byte, up bool) error {
+func setLoopbackAddress(alias byte, ip [4]byte, up bool) error {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_DGRAM, 0)
 	if err != nil {
 		return err
@@ -209,7 +209,7 @@ func loopbackAddress(alias byte, ip [4]byte, up bool) error {
 	defer syscall.Close(fd)
 	name := "lo:" + string('0'+rune(alias))
 	if !up {
-		return interfaceFlags(fd, name, 0)
+		return setInterfaceFlags(fd, name, 0)
 	}
 	for _, set := range []struct {
 		request uintptr
@@ -229,7 +229,7 @@ func loopbackAddress(alias byte, ip [4]byte, up bool) error {
 	return nil
 }
 
-func interfaceFlags(fd int, name string, flags uint16) error {
+func setInterfaceFlags(fd int, name string, flags uint16) error {
 	var r struct { // struct ifreq with ifr_flags
 		name  [syscall.IFNAMSIZ]byte
 		flags uint16

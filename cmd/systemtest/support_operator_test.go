@@ -18,8 +18,8 @@ import (
 
 var commandBlock = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
 
-// procedure returns the commands under a heading of a page in docs, block by block, without prompts, comments and output.
-func procedure(t *testing.T, page, heading string) (blocks [][]string) {
+// documentedCommands returns the commands under a heading of a page in docs, block by block, without prompts, comments and output.
+func documentedCommands(t *testing.T, page, heading string) (blocks [][]string) {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", page))
 	require.NoError(t, err)
@@ -46,9 +46,9 @@ type operator struct {
 	t         *testing.T
 	home, dir string
 	sh        *shell
-	// words are what the pages write and what is typed for it, by turns. Later pairs win.
-	words []string
-	nodes map[string]*process
+	// replacements are what the pages write and what is typed for it, by turns. Later pairs win.
+	replacements []string
+	nodes        map[string]*process
 	// prepare changes the command of each node before it runs; it may be nil.
 	prepare func(*exec.Cmd)
 	// gateway is the URL of the gateway that started last.
@@ -56,7 +56,7 @@ type operator struct {
 	// load is nil until open.
 	load *orderLoad
 	// loss is what the test's restore must undo. It is zero while nothing may be lost.
-	loss loss
+	loss restoreLoss
 }
 
 func newOperator(t *testing.T) *operator {
@@ -71,64 +71,64 @@ func newOperatorIn(t *testing.T, home string) *operator {
 	require.NoError(t, os.Mkdir(bin, 0o755))
 	require.NoError(t, os.Mkdir(backups, 0o755))
 	require.NoError(t, os.Symlink(binary, filepath.Join(bin, "holon")))
-	o.means("sudo ", "", " /backups/", " "+backups+"/", "/usr/local/bin", bin)
+	o.substitute("sudo ", "", " /backups/", " "+backups+"/", "/usr/local/bin", bin)
 	o.sh = openShell(t, home, "PATH="+bin+":"+os.Getenv("PATH"), "GORACE=atexit_sleep_ms=0")
 	t.Cleanup(func() { _ = o.sh.cmd.Wait() }) // the test's context has ended it
 	return o
 }
 
-// means sets what is typed for words of the pages, by turns.
-func (o *operator) means(words ...string) { o.words = slices.Concat(words, o.words) }
+// substitute sets what is typed for words of the pages, by turns.
+func (o *operator) substitute(words ...string) { o.replacements = slices.Concat(words, o.replacements) }
 
-// follow types the commands of a block, each of which must succeed, and returns what they print. While the shop is open, orders are
+// runCommands types the commands of a block, each of which must succeed, and returns what they print. While the shop is open, orders are
 // answered before each command and after the last.
-func (o *operator) follow(commands []string) (printed string) {
+func (o *operator) runCommands(commands []string) (printed string) {
 	o.t.Helper()
 	for _, line := range commands {
-		o.serve()
-		printed += o.enter(exit.OK, line)
+		o.awaitTraffic()
+		printed += o.runCommand(exit.OK, line)
 	}
-	o.serve()
+	o.awaitTraffic()
 	return printed
 }
 
-// timed follows a block of one command, and says when that ran.
-func (o *operator) timed(commands []string) period {
+// runTimed follows a block of one command, and says when that ran.
+func (o *operator) runTimed(commands []string) period {
 	o.t.Helper()
 	require.Len(o.t, commands, 1)
-	o.serve()
-	defer o.serve()
-	return during(func() { o.enter(exit.OK, commands[0]) })
+	o.awaitTraffic()
+	defer o.awaitTraffic()
+	return timed(func() { o.runCommand(exit.OK, commands[0]) })
 }
 
-// enter types a command and expects an exit code. holon run gets a terminal of its own.
-func (o *operator) enter(code int, line string) string {
+// runCommand types a command and expects an exit code. holon run gets a terminal of its own.
+func (o *operator) runCommand(code int, line string) string {
 	o.t.Helper()
-	line = strings.NewReplacer(o.words...).Replace(line)
+	line = strings.NewReplacer(o.replacements...).Replace(line)
 	if flags, ok := strings.CutPrefix(line, "holon run "); ok {
 		p := o.launch(strings.Fields(flags)...)
 		if code == exit.OK {
-			o.await(p)
+			o.awaitNode(p)
 			return p.AwaitOutput("node ready")
 		}
 		require.Equal(o.t, code, p.Wait(), "%s: %s", line, p)
 		return p.FinalOutput()
 	}
-	defer o.hurry()()
-	out := o.sh.must(code, line)
+	defer o.speedUpOrders()()
+	out := o.sh.expect(code, line)
 	if words := strings.Fields(line); slices.Contains(words, "drain") && slices.Contains(words, "--exit") {
 		require.Equal(o.t, exit.OK, o.nodes[words[2]].Wait())
 	}
 	return out
 }
 
-// joined are the flags of a node that joins those which run.
-const joined = " --join 127.0.0.1:7946"
+// joinFlags are the flags of a node that joins those which run.
+const joinFlags = " --join 127.0.0.1:7946"
 
-// run starts a node with these flags.
-func (o *operator) run(flags string) {
+// startNode starts a node with these flags.
+func (o *operator) startNode(flags string) {
 	o.t.Helper()
-	o.enter(exit.OK, "holon run "+flags)
+	o.runCommand(exit.OK, "holon run "+flags)
 }
 
 // launch starts the installed binary on free ports. The default gossip address stands for that of a node which runs.
@@ -145,8 +145,8 @@ func (o *operator) launch(flags ...string) *process {
 	return &process{installed.Launch(o.t, dir, append(flags, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")...), o.t}
 }
 
-// await waits for a node, and sends the customers to it if it is the gateway.
-func (o *operator) await(p *process) {
+// awaitNode waits for a node, and sends the customers to it if it is the gateway.
+func (o *operator) awaitNode(p *process) {
 	o.t.Helper()
 	p.AwaitStarted()
 	o.nodes[p.Name] = p
@@ -177,14 +177,14 @@ func (o *operator) running() (nodes []*process) {
 // The customers are fast during commands and while a test waits for orders. Otherwise they leave the CPU to nodes that start.
 const slowOrderRate, fastOrderRate = 15, 150
 
-// open starts the customers.
-func (o *operator) open() {
+// startOrders starts the customers.
+func (o *operator) startOrders() {
 	o.t.Helper()
 	o.load = startLoad(o.t, loadOptions{perSecond: slowOrderRate, maxClients: 4, allowMissingOrders: true}, o.gateway)
 }
 
-// hurry speeds the customers up, if there are any, until done is called.
-func (o *operator) hurry() (done func()) {
+// speedUpOrders speeds the customers up, if there are any, until done is called.
+func (o *operator) speedUpOrders() (done func()) {
 	if o.load == nil {
 		return func() {}
 	}
@@ -196,20 +196,20 @@ func (o *operator) hurry() (done func()) {
 func (o *operator) awaitOrders(n int) {
 	o.t.Helper()
 	if o.load != nil {
-		defer o.hurry()()
+		defer o.speedUpOrders()()
 		o.load.awaitOrders(n)
 	}
 }
 
-// pause calls do while no request is in progress.
-func (o *operator) pause(do func()) {
+// withLoadPaused calls do while no request is in progress.
+func (o *operator) withLoadPaused(do func()) {
 	o.load.stop()
 	do()
 	o.load.start()
 }
 
-// serve waits for more orders to be answered, unless a module is away.
-func (o *operator) serve() {
+// awaitTraffic waits for more orders to be answered, unless a module is away.
+func (o *operator) awaitTraffic() {
 	o.t.Helper()
 	for _, module := range []string{"gateway", "user", "order"} {
 		if !slices.ContainsFunc(o.running(), func(p *process) bool { return p.runs(module) }) {
@@ -219,10 +219,10 @@ func (o *operator) serve() {
 	o.awaitOrders(8)
 }
 
-// check sends the customers home, and fails unless all they were answered is there and counted, except for what had to be lost.
-func (o *operator) check() {
+// stopAndVerify sends the customers home, and fails unless all they were answered is there and counted, except for what had to be lost.
+func (o *operator) stopAndVerify() {
 	o.t.Helper()
-	o.serve()
+	o.awaitTraffic()
 	o.load.stop()
 	o.requireSettled()
 }

@@ -61,8 +61,8 @@ type loadOptions struct {
 }
 
 const (
-	// flatOut is a rate that keeps writes in progress at all times. It starves other tests, so use it for a number of orders only.
-	flatOut = 1000
+	// saturatingRate is a rate that keeps writes in progress at all times. It starves other tests, so use it for a number of orders only.
+	saturatingRate = 1000
 	// unlimitedClients keeps the rate up however many requests wait.
 	unlimitedClients = 1 << 20
 )
@@ -99,7 +99,7 @@ type purchase struct {
 
 // loadResponse is the result of one request. Its code is 0 if the connection broke.
 type loadResponse struct {
-	answer
+	apiResponse
 	period
 	method, path string
 }
@@ -107,28 +107,28 @@ type loadResponse struct {
 func (r loadResponse) failed() bool { return r.code != 200 && r.code != 201 }
 
 func (r loadResponse) String() string {
-	return fmt.Sprintf("%s %s at %s, after %s: %d %s", r.method, r.path, r.began.Format("15:04:05.000"), r.ended.Sub(r.began).Round(time.Millisecond), r.code, r.raw)
+	return fmt.Sprintf("%s %s at %s, after %s: %d %s", r.method, r.path, r.began.Format("15:04:05.000"), r.ended.Sub(r.began).Round(time.Millisecond), r.code, r.body)
 }
 
 // period is the time in which something happened.
 type period struct{ began, ended time.Time }
 
-// during calls do and returns when it ran.
-func during(do func()) period {
+// timed calls do and returns when it ran.
+func timed(do func()) period {
 	began := time.Now()
 	do()
 	return period{began, time.Now()}
 }
 
-// loss is what a restore undoes: all that was committed between the backup and the stop of the node.
-type loss struct{ backup, stop period }
+// restoreLoss is what a restore undoes: all that was committed between the backup and the stop of the node.
+type restoreLoss struct{ backup, stop period }
 
 // possible and certain report whether the restore may, or must, undo a request that was acknowledged.
-func (l loss) possible(request period) bool {
+func (l restoreLoss) possible(request period) bool {
 	return request.ended.After(l.backup.began) && request.began.Before(l.stop.ended)
 }
 
-func (l loss) certain(request period) bool {
+func (l restoreLoss) certain(request period) bool {
 	return request.began.After(l.backup.ended) && request.ended.Before(l.stop.began)
 }
 
@@ -145,11 +145,11 @@ func newLoad(t testing.TB, o loadOptions, gateways ...string) *orderLoad {
 	pool := &http.Transport{DialContext: o.dial, MaxIdleConnsPerHost: 1000, IdleConnTimeout: time.Second}
 	l := &orderLoad{loadOptions: o, t: t, client: &http.Client{Transport: pool}, stop: func() {}, gateways: gateways, statuses: map[int]int{}}
 	if o.noResend {
-		l.client.Transport = unrepeatable{pool}
+		l.client.Transport = noResendTransport{pool}
 	}
 	t.Cleanup(func() { l.stop(); pool.CloseIdleConnections() })
 	for range cmp.Or(o.signUps, 1) {
-		p, a := &person{t: t, url: gateways[0], client: l.client}, &loadAccount{email: fmt.Sprintf("customer%d@example.com", accountsMade.Add(1))}
+		p, a := &apiClient{t: t, url: gateways[0], client: l.client}, &loadAccount{email: fmt.Sprintf("customer%d@example.com", accountsMade.Add(1))}
 		a.id = p.register(a.email)
 		a.token = p.token
 		l.accounts = append(l.accounts, a)
@@ -158,10 +158,10 @@ func newLoad(t testing.TB, o loadOptions, gateways ...string) *orderLoad {
 	return l
 }
 
-// unrepeatable sends each request with a body that cannot be read a second time.
-type unrepeatable struct{ http.RoundTripper }
+// noResendTransport sends each request with a body that cannot be read a second time.
+type noResendTransport struct{ http.RoundTripper }
 
-func (u unrepeatable) RoundTrip(r *http.Request) (*http.Response, error) {
+func (u noResendTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	once := *r
 	once.GetBody = nil
 	return u.RoundTripper.RoundTrip(&once)
@@ -219,14 +219,14 @@ func (l *orderLoad) setGateway(url string) {
 }
 
 // clientOf returns a client of the first gateway for an account. The load does not record the requests that a test makes with it.
-func (l *orderLoad) clientOf(a *loadAccount) *person {
+func (l *orderLoad) clientOf(a *loadAccount) *apiClient {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return &person{t: l.t, url: l.gateways[0], token: a.token, client: l.client}
+	return &apiClient{t: l.t, url: l.gateways[0], token: a.token, client: l.client}
 }
 
 // customer returns the client of the first account.
-func (l *orderLoad) customer() *person { return l.clientOf(l.accounts[0]) }
+func (l *orderLoad) customer() *apiClient { return l.clientOf(l.accounts[0]) }
 
 // customerVisit is one thing that a customer does.
 type customerVisit func(*orderLoad, *loadAccount)
@@ -337,10 +337,10 @@ func (l *orderLoad) send(a *loadAccount, want int, method, path, body, key strin
 		headers = []string{"Idempotency-Key", key}
 	}
 	r := loadResponse{method: method, path: path}
-	r.period = during(func() {
+	r.period = timed(func() {
 		var err error
-		if r.answer, err = p.try(method, path, body, headers...); err != nil {
-			r.raw = []byte(err.Error())
+		if r.apiResponse, err = p.send(method, path, body, headers...); err != nil {
+			r.body = []byte(err.Error())
 		}
 	})
 	missingOrder := l.allowMissingOrders && want == 200 && r.code == 404
@@ -431,7 +431,7 @@ func (l *orderLoad) requireNoFailures(except ...int) {
 func (l *orderLoad) awaitCounts() {
 	l.t.Helper()
 	for _, a := range l.accounts {
-		l.clientOf(a).agrees(a.id)
+		l.clientOf(a).awaitCounted(a.id)
 	}
 }
 
@@ -441,12 +441,12 @@ func (l *orderLoad) awaitCounts() {
 //   - Each event took effect exactly once: the counts and totals of module user, which come from events alone, match the orders.
 func (l *orderLoad) requireExact(nodes ...*process) {
 	l.t.Helper()
-	l.requireExactAfter(loss{}, nodes...)
+	l.requireExactAfter(restoreLoss{}, nodes...)
 }
 
 // requireExactAfter is requireExact after a restore, which must have undone the loss and nothing else. Later checks require that
 // the lost orders stay lost.
-func (l *orderLoad) requireExactAfter(lost loss, nodes ...*process) {
+func (l *orderLoad) requireExactAfter(lost restoreLoss, nodes ...*process) {
 	t := l.t
 	t.Helper()
 	l.stop()
@@ -455,7 +455,7 @@ func (l *orderLoad) requireExactAfter(lost loss, nodes ...*process) {
 	}
 	byPrice := make(map[int]storedOrder)
 	for _, a := range l.accounts {
-		for _, o := range l.clientOf(a).exact(a.id) {
+		for _, o := range l.clientOf(a).requireCounted(a.id) {
 			require.Zero(t, byPrice[int(o.Total)], "order %s is a duplicate", o.ID)
 			byPrice[int(o.Total)] = o
 		}

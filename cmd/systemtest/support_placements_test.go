@@ -39,7 +39,7 @@ func groupings(names []string) [][][]string {
 	return out
 }
 
-func nameOf(groups [][]string) string {
+func placementName(groups [][]string) string {
 	var parts []string
 	for _, g := range groups {
 		parts = append(parts, strings.Join(g, "+"))
@@ -48,12 +48,12 @@ func nameOf(groups [][]string) string {
 	return strings.Join(parts, " ")
 }
 
-// atOnce is how many placements are under way at a time: mostly they wait, for gossip and for events.
-const atOnce = 5
+// maxConcurrentPlacements is how many placements are under way at a time: mostly they wait, for gossip and for events.
+const maxConcurrentPlacements = 5
 
-// monolith is the name of the placement with one node.
-func monolith(stories map[string]story) string {
-	for name := range stories {
+// monolithName is the name of the placement with one node.
+func monolithName(results map[string]scenarioResult) string {
+	for name := range results {
 		if !strings.Contains(name, " ") {
 			return name
 		}
@@ -61,29 +61,29 @@ func monolith(stories map[string]story) string {
 	return ""
 }
 
-// requireSame requires all stories to be that of the monolith.
-func requireSame(t *testing.T, stories map[string]story) {
+// requireSameResults requires all stories to be that of the monolith.
+func requireSameResults(t *testing.T, results map[string]scenarioResult) {
 	t.Helper()
-	want := stories[monolith(stories)]
-	require.NotEmpty(t, want.answers)
-	for name, s := range stories {
+	want := results[monolithName(results)]
+	require.NotEmpty(t, want.responses)
+	for name, s := range results {
 		require.Equal(t, want.events, s.events, "events of %s", name)
-		require.Len(t, s.answers, len(want.answers), name)
-		for i := range want.answers {
-			require.Equal(t, want.answers[i], s.answers[i], "%s, answer %d", name, i)
+		require.Len(t, s.responses, len(want.responses), name)
+		for i := range want.responses {
+			require.Equal(t, want.responses[i], s.responses[i], "%s, answer %d", name, i)
 		}
 	}
 }
 
-// story is what a journey was told, but for what is another each time.
-type story struct {
-	answers []string
-	events  map[string]int
+// scenarioResult is what a journey was told, but for what is another each time.
+type scenarioResult struct {
+	responses []string
+	events    map[string]int
 }
 
-// announced counts the events in the logs of all nodes, by topic and state of a delivery. Nodes that share a log list the same events,
+// countEvents counts the events in the logs of all nodes, by topic and state of a delivery. Nodes that share a log list the same events,
 // so each module's are counted on one node only.
-func announced(t *testing.T, nodes []*nodetest.Node) map[string]int {
+func countEvents(t *testing.T, nodes []*nodetest.Node) map[string]int {
 	t.Helper()
 	counts, countedOn := make(map[string]int), make(map[string]*nodetest.Node)
 	for _, n := range nodes {
@@ -100,9 +100,9 @@ func announced(t *testing.T, nodes []*nodetest.Node) map[string]int {
 	return counts
 }
 
-// travel starts a node for each group of modules. It registers, signs in, orders, cancels, pages, deletes, and errs in every way that
+// runScenario starts a node for each group of modules. It registers, signs in, orders, cancels, pages, deletes, and errs in every way that
 // the document knows. Then it stops all nodes at once.
-func travel(t *testing.T, groups [][]string, args ...string) story {
+func runScenario(t *testing.T, groups [][]string, args ...string) scenarioResult {
 	t.Helper()
 	var lists []string
 	for _, g := range groups {
@@ -113,25 +113,25 @@ func travel(t *testing.T, groups [][]string, args ...string) story {
 	base := nodes[slices.IndexFunc(groups, func(g []string) bool { return slices.Contains(g, "gateway") })].URL
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 4}}
 	t.Cleanup(client.CloseIdleConnections)
-	c := newCensus(t, operations(t, get(t, client, base+"/openapi.json")))
-	c.h = forward{base, client}
-	m := &mask{ids: make(map[string]string)}
-	var s story
-	c.told = func(r request, w *httptest.ResponseRecorder) {
+	c := newAPIChecker(t, parseOperations(t, getBody(t, client, base+"/openapi.json")))
+	c.handler = forwardingHandler{base, client}
+	m := &responseMask{ids: make(map[string]string)}
+	var s scenarioResult
+	c.onResponse = func(r apiRequest, w *httptest.ResponseRecorder) {
 		if r.method != "GET" && w.Code < 300 {
 			for _, n := range nodes {
 				n.AwaitDelivered()
 			}
 		}
-		s.answers = append(s.answers, fmt.Sprintf("%s %s %d %s", r.method, m.text(r.path), w.Code, m.body(w.Body.Bytes())))
+		s.responses = append(s.responses, fmt.Sprintf("%s %s %d %s", r.method, m.text(r.path), w.Code, m.body(w.Body.Bytes())))
 	}
-	p := c.outcomes(func(email string) { typed(t, exit.OK, dir, "user", "promote", email, "--node", "n1") })
-	c.repeats(p)
-	c.pages(p)
-	c.badRequests(p)
-	c.links(dir)
-	c.completeBut(408, 429, 500, 503, 504, 507, 499)
-	s.events = announced(t, nodes)
+	p := c.checkModuleResponses(func(email string) { runCLI(t, exit.OK, dir, "user", "promote", email, "--node", "n1") })
+	c.checkIdempotency(p)
+	c.checkPagination(p)
+	c.checkBadRequests(p)
+	c.checkMailLinks(dir)
+	c.requireCodesSeenExcept(408, 429, 500, 503, 504, 507, 499)
+	s.events = countEvents(t, nodes)
 	for _, n := range nodes {
 		n.Signal(syscall.SIGTERM)
 	}
@@ -141,7 +141,7 @@ func travel(t *testing.T, groups [][]string, args ...string) story {
 	return s
 }
 
-func get(t *testing.T, client *http.Client, url string) []byte {
+func getBody(t *testing.T, client *http.Client, url string) []byte {
 	t.Helper()
 	resp, err := client.Get(url)
 	require.NoError(t, err)
@@ -151,25 +151,25 @@ func get(t *testing.T, client *http.Client, url string) []byte {
 	return raw
 }
 
-// repeats asks twice under one key.
-func (c *census) repeats(p people) {
+// checkIdempotency asks twice under one key.
+func (c *apiChecker) checkIdempotency(p testAccounts) {
 	c.t.Helper()
 	ask := func(code int, key, body string) map[string]any {
-		w := c.expect(code, request{method: "POST", path: "/orders", token: p.ada, body: strings.NewReader(body), headers: []string{"Idempotency-Key", key}})
-		return c.body(w.Body)
+		w := c.expect(code, apiRequest{method: "POST", path: "/orders", token: p.ada, body: strings.NewReader(body), headers: []string{"Idempotency-Key", key}})
+		return c.decodeBody(w.Body)
 	}
-	first := ask(201, "one", oneBook)
-	require.Equal(c.t, first, ask(201, "one", oneBook))
-	ask(422, "one", strings.Replace(oneBook, `"quantity":1`, `"quantity":2`, 1))
-	w := c.expect(200, request{method: "POST", path: "/orders/" + first["id"].(string) + "/cancel", token: p.ada})
-	require.Equal(c.t, "cancelled", c.body(w.Body)["status"])
+	first := ask(201, "one", oneBookOrder)
+	require.Equal(c.t, first, ask(201, "one", oneBookOrder))
+	ask(422, "one", strings.Replace(oneBookOrder, `"quantity":1`, `"quantity":2`, 1))
+	w := c.expect(200, apiRequest{method: "POST", path: "/orders/" + first["id"].(string) + "/cancel", token: p.ada})
+	require.Equal(c.t, "cancelled", c.decodeBody(w.Body)["status"])
 }
 
-// pages walks through lists.
-func (c *census) pages(p people) {
+// checkPagination walks through lists.
+func (c *apiChecker) checkPagination(p testAccounts) {
 	c.t.Helper()
 	for range 5 {
-		c.expect(201, request{method: "POST", path: "/orders", token: p.bob, body: strings.NewReader(oneBook)})
+		c.expect(201, apiRequest{method: "POST", path: "/orders", token: p.bob, body: strings.NewReader(oneBookOrder)})
 	}
 	for _, walk := range []struct{ path, token string }{{"/orders", p.bob}, {"/users", p.admin}, {"/orders?user_id=" + p.adaID, p.admin}} {
 		sep := "?"
@@ -177,28 +177,28 @@ func (c *census) pages(p people) {
 			sep = "&"
 		}
 		for cursor := ""; ; {
-			w := c.expect(200, request{method: "GET", path: walk.path + sep + "limit=2" + cursor, token: walk.token})
-			next, _ := c.body(w.Body)["next_cursor"].(string)
+			w := c.expect(200, apiRequest{method: "GET", path: walk.path + sep + "limit=2" + cursor, token: walk.token})
+			next, _ := c.decodeBody(w.Body)["next_cursor"].(string)
 			if next == "" {
 				break
 			}
 			cursor = "&cursor=" + next
 		}
 	}
-	c.expect(200, request{method: "GET", path: "/users/" + p.bobID, token: p.bob})
+	c.expect(200, apiRequest{method: "GET", path: "/users/" + p.bobID, token: p.bob})
 }
 
-// mask takes out what is another in every run: ids by the order in which they come, times, tokens, names of nodes.
-type mask struct{ ids map[string]string }
+// responseMask takes out what is another in every run: ids by the order in which they come, times, tokens, names of nodes.
+type responseMask struct{ ids map[string]string }
 
 var (
-	uuids   = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)
-	cursors = regexp.MustCompile(`cursor=[^&]+`)
-	stamps  = regexp.MustCompile(`^\d{4}-\d\d-\d\dT[0-9:.]+Z$`)
+	uuidPattern      = regexp.MustCompile(`[0-9a-f]{8}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{4}-[0-9a-f]{12}`)
+	cursorPattern    = regexp.MustCompile(`cursor=[^&]+`)
+	timestampPattern = regexp.MustCompile(`^\d{4}-\d\d-\d\dT[0-9:.]+Z$`)
 )
 
-func (m *mask) text(s string) string {
-	return cursors.ReplaceAllString(uuids.ReplaceAllStringFunc(s, func(id string) string {
+func (m *responseMask) text(s string) string {
+	return cursorPattern.ReplaceAllString(uuidPattern.ReplaceAllStringFunc(s, func(id string) string {
 		if m.ids[id] == "" {
 			m.ids[id] = fmt.Sprintf("id%d", len(m.ids)+1)
 		}
@@ -206,7 +206,7 @@ func (m *mask) text(s string) string {
 	}), "cursor=…")
 }
 
-func (m *mask) body(raw []byte) string {
+func (m *responseMask) body(raw []byte) string {
 	var v any
 	if json.Unmarshal(raw, &v) != nil {
 		return string(raw)
@@ -218,13 +218,13 @@ func (m *mask) body(raw []byte) string {
 	return string(out)
 }
 
-func (m *mask) value(v any) any {
+func (m *responseMask) value(v any) any {
 	switch v := v.(type) {
 	case string:
-		if stamps.MatchString(v) {
+		if timestampPattern.MatchString(v) {
 			return "time"
 		}
-		if _, id, ok := strings.Cut(v, "~"); ok && uuids.MatchString(id) {
+		if _, id, ok := strings.Cut(v, "~"); ok && uuidPattern.MatchString(id) {
 			return "instance"
 		}
 		return m.text(v)
@@ -234,7 +234,7 @@ func (m *mask) value(v any) any {
 		}
 	case map[string]any:
 		for name := range v {
-			if slices.Contains(hidden, name) && v[name] != "" {
+			if slices.Contains(maskedFields, name) && v[name] != "" {
 				v[name] = "…"
 			}
 		}
@@ -258,5 +258,5 @@ func (m *mask) value(v any) any {
 	return v
 }
 
-// hidden are fields of an answer that tell of a run, and modules, which in /health are those of a single node.
-var hidden = []string{"access_token", "refresh_token", "client", "next_cursor", "trace_id", "kid", "x", "node", "modules", "address", "nodes"}
+// maskedFields are fields of an answer that tell of a run, and modules, which in /health are those of a single node.
+var maskedFields = []string{"access_token", "refresh_token", "client", "next_cursor", "trace_id", "kid", "x", "node", "modules", "address", "nodes"}

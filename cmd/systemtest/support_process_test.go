@@ -98,7 +98,7 @@ func (b *lockedBuffer) String() string {
 // metrics returns the text of /metrics.
 func (p *process) metrics() string {
 	p.t.Helper()
-	return string((&person{t: p.t, url: "http://" + p.Admin}).ask(200, "GET", "/metrics", "").raw)
+	return string((&apiClient{t: p.t, url: "http://" + p.Admin}).expect(200, "GET", "/metrics", "").body)
 }
 
 // series returns the values of /metrics, by name and labels as they are written there.
@@ -115,8 +115,8 @@ func (p *process) series() map[string]float64 {
 	return all
 }
 
-// metric returns the value of a metric without labels.
-func metric(t *testing.T, metrics, name string) float64 {
+// parseMetric returns the value of a metric without labels.
+func parseMetric(t *testing.T, metrics, name string) float64 {
 	t.Helper()
 	found := regexp.MustCompile(`(?m)^` + name + ` (\S+)$`).FindStringSubmatch(metrics)
 	require.Len(t, found, 2, name)

@@ -25,9 +25,9 @@ import (
 	"holon/transport/events"
 )
 
-// four returns the modules that the tests run. The list repeats that of cmd/holon, so that a fork can add a module there without
+// standardModules returns the modules that the tests run. The list repeats that of cmd/holon, so that a fork can add a module there without
 // changing these tests.
-func four() []modules.Module {
+func standardModules() []modules.Module {
 	return []modules.Module{
 		gatewayfx.With(apiInfo),
 		orderfx.Module(),
@@ -54,8 +54,8 @@ const exportURLVariable = "EXPORT_URL"
 
 var exportJobs = contract.Subscriber{Name: "export.orders", Topics: []contract.AnyTopic{order.WasCreated}, Concurrency: 2}
 
-// withExport is a team's program, with a module that sends each order to a slow service.
-func withExport() program.Program {
+// programWithExport is a team's program, with a module that sends each order to a slow service.
+func programWithExport() program.Program {
 	send := func(ctx context.Context, o order.Order) error {
 		host, err := os.Hostname()
 		if err != nil {
@@ -71,7 +71,7 @@ func withExport() program.Program {
 		}
 		return response.Body.Close()
 	}
-	return program.Program{Name: "shop", Modules: append(four(), modules.Module{
+	return program.Program{Name: "shop", Modules: append(standardModules(), modules.Module{
 		Name: "export", About: "sends orders elsewhere", Subscribers: []contract.Subscriber{exportJobs},
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fstest.MapFS{}, nil }),

@@ -18,80 +18,80 @@ import (
 	"holon/modules/registry"
 )
 
-// lessees are instances of services outside, each beating through any gateway that takes it.
-type lessees struct {
-	*registries
-	beat time.Duration
-	ttl  int
-	all  []*lessee
-	// room bounds how many ask at once.
-	room chan struct{}
-	over chan struct{}
-	done sync.WaitGroup
+// leaseHolders are instances of services outside, each beating through any gateway that takes it.
+type leaseHolders struct {
+	*registryCluster
+	interval time.Duration
+	ttl      int
+	all      []*leaseHolder
+	// slots bounds how many ask at once.
+	slots   chan struct{}
+	stopped chan struct{}
+	done    sync.WaitGroup
 }
 
-// lessee is one of them.
-type lessee struct {
+// leaseHolder is one of them.
+type leaseHolder struct {
 	service, id string
-	// puts says that it repeats its PUT; others send heartbeats as long as they are known.
-	puts bool
-	stop chan struct{}
-	done chan struct{}
+	// alwaysPuts says that it repeats its PUT; others send heartbeats as long as they are known.
+	alwaysPuts bool
+	stop       chan struct{}
+	done       chan struct{}
 
 	mu sync.Mutex
-	// taken is when it was registered, left when it sent its last; zero before.
-	taken, left time.Time
-	// late is the longest between two beats that were taken, the last at last.
-	late time.Duration
-	last time.Time
+	// registeredAt is when it was registered, left when it sent its last; zero before.
+	registeredAt, stoppedAt time.Time
+	// longestGap is the longest between two beats that were taken, the last at last.
+	longestGap  time.Duration
+	lastRenewal time.Time
 }
 
-func (l *lessee) key() string { return l.service + "/" + l.id }
+func (l *leaseHolder) key() string { return l.service + "/" + l.id }
 
-// live returns since when it is to be seen, and since when it is not.
-func (l *lessee) live() (taken, left time.Time) {
+// lifetime returns since when it is to be seen, and since when it is not.
+func (l *leaseHolder) lifetime() (taken, left time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	return l.taken, l.left
+	return l.registeredAt, l.stoppedAt
 }
 
-// startLessees has so many services of three instances beat, spread over the time between two beats.
-func startLessees(t *testing.T, r *registries, services, ttl int, beat time.Duration) *lessees {
+// startLeaseHolders has so many services of three instances beat, spread over the time between two beats.
+func startLeaseHolders(t *testing.T, r *registryCluster, services, ttl int, beat time.Duration) *leaseHolders {
 	t.Helper()
-	h := &lessees{registries: r, beat: beat, ttl: ttl, room: make(chan struct{}, 48), over: make(chan struct{})}
+	h := &leaseHolders{registryCluster: r, interval: beat, ttl: ttl, slots: make(chan struct{}, 48), stopped: make(chan struct{})}
 	for i := range services * 3 {
-		l := &lessee{service: fmt.Sprintf("svc-%04d", i/3), id: fmt.Sprint(i % 3), puts: i%2 == 0, stop: make(chan struct{}), done: make(chan struct{})}
+		l := &leaseHolder{service: fmt.Sprintf("svc-%04d", i/3), id: fmt.Sprint(i % 3), alwaysPuts: i%2 == 0, stop: make(chan struct{}), done: make(chan struct{})}
 		h.all = append(h.all, l)
 	}
 	for i, l := range h.all {
 		phase := beat * time.Duration(i) / time.Duration(len(h.all))
-		h.done.Go(func() { h.live(l, phase) })
+		h.done.Go(func() { h.run(l, phase) })
 	}
-	t.Cleanup(h.end)
+	t.Cleanup(h.stopAll)
 	return h
 }
 
-// end has all of them stop, without a goodbye.
-func (h *lessees) end() {
+// stopAll has all of them stop, without a goodbye.
+func (h *leaseHolders) stopAll() {
 	select {
-	case <-h.over:
+	case <-h.stopped:
 	default:
-		close(h.over)
+		close(h.stopped)
 	}
 	h.done.Wait()
 }
 
-func (h *lessees) live(l *lessee, phase time.Duration) {
+func (h *leaseHolders) run(l *leaseHolder, phase time.Duration) {
 	defer close(l.done)
-	if !h.rest(l, phase) {
+	if !h.sleep(l, phase) {
 		return
 	}
-	tick := time.NewTicker(h.beat)
+	tick := time.NewTicker(h.interval)
 	defer tick.Stop()
 	revision := ""
 	for {
-		for !h.say(l, &revision) {
-			if !h.rest(l, 50*time.Millisecond) {
+		for !h.renew(l, &revision) {
+			if !h.sleep(l, 50*time.Millisecond) {
 				return
 			}
 		}
@@ -99,77 +99,77 @@ func (h *lessees) live(l *lessee, phase time.Duration) {
 		case <-tick.C:
 		case <-l.stop:
 			return
-		case <-h.over:
+		case <-h.stopped:
 			return
 		}
 	}
 }
 
-// rest waits, as a client would before it tries again, and reports whether to go on.
-func (h *lessees) rest(l *lessee, d time.Duration) bool {
+// sleep waits, as a client would before it tries again, and reports whether to go on.
+func (h *leaseHolders) sleep(l *leaseHolder, d time.Duration) bool {
 	select {
 	case <-time.After(d):
 		return true
 	case <-l.stop:
-	case <-h.over:
+	case <-h.stopped:
 	}
 	return false
 }
 
-// say beats once, at any gateway, and reports whether one has taken it.
-func (h *lessees) say(l *lessee, revision *string) bool {
-	h.room <- struct{}{}
-	defer func() { <-h.room }()
-	for _, i := range rand.Perm(len(h.at)) {
+// renew beats once, at any gateway, and reports whether one has taken it.
+func (h *leaseHolders) renew(l *leaseHolder, revision *string) bool {
+	h.slots <- struct{}{}
+	defer func() { <-h.slots }()
+	for _, i := range rand.Perm(len(h.urls)) {
 		at := h.url(i)
 		if at == "" {
 			continue
 		}
 		code := 404
-		if path := at + instancePath(l.service, l.id); !l.puts && *revision != "" {
+		if path := at + instancePath(l.service, l.id); !l.alwaysPuts && *revision != "" {
 			code = h.send(http.MethodPost, path+"/heartbeat?revision="+*revision, "", nil)
 		}
 		if code == 404 { // it is unknown there, so it says all
-			var told registry.Lease
-			code = h.send(http.MethodPut, at+instancePath(l.service, l.id), leaseOf(l.id, h.ttl), &told)
-			*revision = told.Revision
+			var lease registry.Lease
+			code = h.send(http.MethodPut, at+instancePath(l.service, l.id), leaseBody(l.id, h.ttl), &lease)
+			*revision = lease.Revision
 		}
 		if code == 200 {
-			l.beaten()
+			l.recordRenewal()
 			return true
 		}
 	}
 	return false
 }
 
-func (l *lessee) beaten() {
+func (l *leaseHolder) recordRenewal() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	now := time.Now()
-	if l.taken.IsZero() {
-		l.taken, l.last = now, now
+	if l.registeredAt.IsZero() {
+		l.registeredAt, l.lastRenewal = now, now
 	}
-	l.late, l.last = max(l.late, now.Sub(l.last)), now
+	l.longestGap, l.lastRenewal = max(l.longestGap, now.Sub(l.lastRenewal)), now
 }
 
-// quit ends some of them, with a goodbye or without.
-func (h *lessees) quit(goodbye bool, some ...*lessee) {
+// stopSome ends some of them, with a goodbye or without.
+func (h *leaseHolders) stopSome(goodbye bool, some ...*leaseHolder) {
 	for _, l := range some {
 		close(l.stop)
 	}
 	for _, l := range some {
 		<-l.done
-		for goodbye && !h.farewell(l) {
+		for goodbye && !h.deregister(l) {
 			<-time.After(50 * time.Millisecond) // as a client would
 		}
 		l.mu.Lock()
-		l.left = time.Now()
+		l.stoppedAt = time.Now()
 		l.mu.Unlock()
 	}
 }
 
-func (h *lessees) farewell(l *lessee) bool {
-	for _, i := range rand.Perm(len(h.at)) {
+func (h *leaseHolders) deregister(l *leaseHolder) bool {
+	for _, i := range rand.Perm(len(h.urls)) {
 		if at := h.url(i); at != "" && h.send(http.MethodDelete, at+instancePath(l.service, l.id), "", nil) == 204 {
 			return true
 		}
@@ -177,41 +177,41 @@ func (h *lessees) farewell(l *lessee) bool {
 	return false
 }
 
-// observer looks at each registry node again and again, and compares with who lives.
-type observer struct {
-	*lessees
-	every time.Duration
-	over  chan struct{}
-	done  sync.WaitGroup
+// leaseObserver looks at each registry node again and again, and compares with who lives.
+type leaseObserver struct {
+	*leaseHolders
+	every   time.Duration
+	stopped chan struct{}
+	done    sync.WaitGroup
 
 	mu sync.Mutex
 	// missing is the longest that a node did not list who lives, lingering the longest that it listed who does not.
-	missing, lingering     time.Duration
-	missingWho, lingersWho string
-	looks                  int
-	refused                []string
+	missing, lingering           time.Duration
+	missingLease, lingeringLease string
+	polls                        int
+	pollErrors                   []string
 }
 
-func startObserver(t *testing.T, h *lessees, every time.Duration) *observer {
+func startObserver(t *testing.T, h *leaseHolders, every time.Duration) *leaseObserver {
 	t.Helper()
-	o := &observer{lessees: h, every: every, over: make(chan struct{})}
-	for i := range h.at {
+	o := &leaseObserver{leaseHolders: h, every: every, stopped: make(chan struct{})}
+	for i := range h.urls {
 		o.done.Go(func() { o.watch(i) })
 	}
-	t.Cleanup(o.end)
+	t.Cleanup(o.stop)
 	return o
 }
 
-func (o *observer) end() {
+func (o *leaseObserver) stop() {
 	select {
-	case <-o.over:
+	case <-o.stopped:
 	default:
-		close(o.over)
+		close(o.stopped)
 	}
 	o.done.Wait()
 }
 
-func (o *observer) watch(node int) {
+func (o *leaseObserver) watch(node int) {
 	tick := time.NewTicker(o.every)
 	defer tick.Stop()
 	misses, last := make(map[string]time.Time), ""
@@ -221,22 +221,22 @@ func (o *observer) watch(node int) {
 			misses, last = make(map[string]time.Time), at
 		}
 		if at != "" {
-			o.look(node, at, misses)
+			o.poll(node, at, misses)
 		}
 		select {
 		case <-tick.C:
-		case <-o.over:
+		case <-o.stopped:
 			return
 		}
 	}
 }
 
-func (o *observer) look(node int, at string, misses map[string]time.Time) {
+func (o *leaseObserver) poll(node int, at string, misses map[string]time.Time) {
 	began := time.Now()
 	left := make(map[string]time.Time)
-	var living []*lessee
+	var living []*leaseHolder
 	for _, l := range o.all {
-		if since, until := l.live(); !until.IsZero() {
+		if since, until := l.lifetime(); !until.IsZero() {
 			left[l.key()] = until
 		} else if !since.IsZero() {
 			living = append(living, l)
@@ -247,19 +247,19 @@ func (o *observer) look(node int, at string, misses map[string]time.Time) {
 	defer o.mu.Unlock()
 	if err != nil {
 		if o.url(node) == at { // else it was killed meanwhile
-			o.refused = append(o.refused, err.Error())
+			o.pollErrors = append(o.pollErrors, err.Error())
 		}
 		return
 	}
-	o.looks++
+	o.polls++
 	for key, until := range left {
 		if _, is := there[key]; is && began.Sub(until) > o.lingering {
-			o.lingering, o.lingersWho = began.Sub(until), fmt.Sprintf("%s on r%d", key, node+1)
+			o.lingering, o.lingeringLease = began.Sub(until), fmt.Sprintf("%s on r%d", key, node+1)
 		}
 	}
 	for _, l := range living {
 		_, is := there[l.key()]
-		if _, until := l.live(); is || !until.IsZero() {
+		if _, until := l.lifetime(); is || !until.IsZero() {
 			delete(misses, l.key())
 			continue
 		}
@@ -267,31 +267,31 @@ func (o *observer) look(node int, at string, misses map[string]time.Time) {
 			misses[l.key()] = began
 		}
 		if d := began.Sub(misses[l.key()]); d > o.missing {
-			o.missing, o.missingWho = d, fmt.Sprintf("%s on r%d", l.key(), node+1)
+			o.missing, o.missingLease = d, fmt.Sprintf("%s on r%d", l.key(), node+1)
 		}
 	}
 }
 
-// alike waits until all nodes list the same, those that live, and returns how long that took.
-func (o *observer) alike(patience time.Duration) time.Duration {
+// awaitAgreement waits until all nodes list the same, those that live, and returns how long that took.
+func (o *leaseObserver) awaitAgreement(timeout time.Duration) time.Duration {
 	o.t.Helper()
 	var living []string
 	for _, l := range o.all {
-		if _, until := l.live(); until.IsZero() {
+		if _, until := l.lifetime(); until.IsZero() {
 			living = append(living, l.key())
 		}
 	}
 	slices.Sort(living)
 	began := time.Now()
-	for why := o.differ(living); why != ""; why = o.differ(living) {
-		require.Less(o.t, time.Since(began), patience, why)
+	for why := o.describeDifference(living); why != ""; why = o.describeDifference(living) {
+		require.Less(o.t, time.Since(began), timeout, why)
 		<-time.After(20 * time.Millisecond)
 	}
 	return time.Since(began)
 }
 
-// differ says how the nodes do not list the same, those that live; "" where they do.
-func (o *observer) differ(living []string) string {
+// describeDifference says how the nodes do not list the same, those that live; "" where they do.
+func (o *leaseObserver) describeDifference(living []string) string {
 	first, err := o.leases(o.url(0))
 	if err != nil {
 		return err.Error()
@@ -302,7 +302,7 @@ func (o *observer) differ(living []string) string {
 			return is && slices.Contains(living, key)
 		}))
 	}
-	for i := 1; i < len(o.at); i++ {
+	for i := 1; i < len(o.urls); i++ {
 		other, err := o.leases(o.url(i))
 		if err != nil {
 			return err.Error()

@@ -23,71 +23,71 @@ import (
 	"holon/modules/registry"
 )
 
-// registries are nodes that each run the gateway and the registry, and one that knows users, all in one data dir.
-type registries struct {
+// registryCluster are nodes that each run the gateway and the registry, and one that knows users, all in one data dir.
+type registryCluster struct {
 	t    *testing.T
 	dir  string
 	user *process
 	// nodes are the processes, for who starts and kills them. at is where they take requests, "" while they do not, for all.
 	nodes  []*process
-	at     []atomic.Pointer[string]
+	urls   []atomic.Pointer[string]
 	key    string
 	client *http.Client
-	// change is made to the command of a node before it runs.
-	change func(i int, c *exec.Cmd)
+	// prepare is made to the command of a node before it runs.
+	prepare func(i int, c *exec.Cmd)
 }
 
 // startRegistries starts so many of them, and makes an API key that may lease any name.
-func startRegistries(t *testing.T, n int) *registries {
+func startRegistries(t *testing.T, n int) *registryCluster {
 	t.Helper()
 	return startRegistriesWith(t, n, func(int, *exec.Cmd) {})
 }
 
-func startRegistriesWith(t *testing.T, n int, change func(i int, c *exec.Cmd)) *registries {
+func startRegistriesWith(t *testing.T, n int, change func(i int, c *exec.Cmd)) *registryCluster {
 	t.Helper()
-	r := &registries{t: t, dir: t.TempDir(), nodes: make([]*process, n), at: make([]atomic.Pointer[string], n), client: keepAlive(t), change: change}
+	r := &registryCluster{t: t, dir: t.TempDir(), nodes: make([]*process, n), urls: make([]atomic.Pointer[string], n), client: keepAliveClient(t), prepare: change}
 	r.user = start(t, r.dir, "--name", "user", "-m", "user")
 	for i := range n {
 		r.start(i)
 	}
-	ada := &person{t: t, url: r.url(0)}
+	ada := &apiClient{t: t, url: r.url(0)}
 	ada.register("ada@example.com")
-	r.key = leaseKey(t, r.dir)
+	r.key = createLeaseKey(t, r.dir)
 	return r
 }
 
-// keepAlive is a client for many requests at once, for one test.
-func keepAlive(t *testing.T) *http.Client {
+// keepAliveClient is a client for many requests at once, for one test.
+func keepAliveClient(t *testing.T) *http.Client {
 	c := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}}
 	t.Cleanup(c.CloseIdleConnections)
 	return c
 }
 
 // start starts a node, on ports that nobody knows before, and returns when it is ready.
-func (r *registries) start(i int) {
+func (r *registryCluster) start(i int) {
 	r.t.Helper()
-	r.nodes[i] = launchWith(r.t, r.dir, func(c *exec.Cmd) { r.change(i, c) }, "--name", fmt.Sprintf("r%d", i+1), "-m", "gateway,registry",
+	r.nodes[i] = launchWith(r.t, r.dir, func(c *exec.Cmd) { r.prepare(i, c) }, "--name", fmt.Sprintf("r%d", i+1), "-m", "gateway,registry",
 		"--join", r.user.GossipAddr())
 	r.nodes[i].AwaitStarted()
-	r.at[i].Store(&r.nodes[i].URL)
+	r.urls[i].Store(&r.nodes[i].URL)
 }
 
 // kill is kill -9.
-func (r *registries) kill(i int) {
-	r.at[i].Store(new(string))
+func (r *registryCluster) kill(i int) {
+	r.urls[i].Store(new(string))
 	r.nodes[i].Kill()
 }
 
 // url is where a node takes requests, "" while it does not.
-func (r *registries) url(i int) string {
-	if at := r.at[i].Load(); at != nil {
+func (r *registryCluster) url(i int) string {
+	if at := r.urls[i].Load(); at != nil {
 		return *at
 	}
 	return ""
 }
 
 // send asks one gateway, and returns the status of its answer, 0 for none.
-func (r *registries) send(method, url, body string, into any) int {
+func (r *registryCluster) send(method, url, body string, into any) int {
 	q, err := http.NewRequestWithContext(r.t.Context(), method, url, strings.NewReader(body))
 	if err != nil {
 		return 0
@@ -109,13 +109,13 @@ func (r *registries) send(method, url, body string, into any) int {
 }
 
 // lease puts a lease through a node, and expects it to be taken.
-func (r *registries) lease(i int, service, id string, ttl int) {
+func (r *registryCluster) lease(i int, service, id string, ttl int) {
 	r.t.Helper()
-	require.Equal(r.t, 200, r.send(http.MethodPut, r.url(i)+instancePath(service, id), leaseOf(id, ttl), nil), "%s/%s", service, id)
+	require.Equal(r.t, 200, r.send(http.MethodPut, r.url(i)+instancePath(service, id), leaseBody(id, ttl), nil), "%s/%s", service, id)
 }
 
-// goodbye ends one through a node.
-func (r *registries) goodbye(i int, service, id string) {
+// deregister ends one through a node.
+func (r *registryCluster) deregister(i int, service, id string) {
 	r.t.Helper()
 	require.Equal(r.t, 204, r.send(http.MethodDelete, r.url(i)+instancePath(service, id), "", nil), "%s/%s", service, id)
 }
@@ -124,13 +124,13 @@ func instancePath(service, id string) string {
 	return "/registry/services/" + service + "/instances/" + id
 }
 
-// leaseOf is what an instance says of itself; nothing listens there.
-func leaseOf(id string, ttl int) string {
+// leaseBody is what an instance says of itself; nothing listens there.
+func leaseBody(id string, ttl int) string {
 	return fmt.Sprintf(`{"address":"127.0.0.1:9","version":"1.2.0","ttl_seconds":%d,"metadata":{"rack":%q}}`, ttl, id)
 }
 
 // leases are all that a node lists, page by page, by service and id.
-func (r *registries) leases(at string) (map[string]registry.Instance, error) {
+func (r *registryCluster) leases(at string) (map[string]registry.Instance, error) {
 	out := make(map[string]registry.Instance)
 	for cursor, more := "", true; more; more = cursor != "" {
 		var page struct {
@@ -153,32 +153,32 @@ func (r *registries) leases(at string) (map[string]registry.Instance, error) {
 }
 
 // mustLeases are those of a node that is there.
-func (r *registries) mustLeases(i int) map[string]registry.Instance {
+func (r *registryCluster) mustLeases(i int) map[string]registry.Instance {
 	r.t.Helper()
 	all, err := r.leases(r.url(i))
 	require.NoError(r.t, err)
 	return all
 }
 
-// spent is what a process has used.
-type spent struct {
+// resourceUsage is what a process has used.
+type resourceUsage struct {
 	cpu time.Duration
 	// rss and peak are in KiB. wire is what calls of other nodes have sent and received, in bytes; gossip is not in it.
 	rss, peak int
 	wire      float64
 }
 
-func (u spent) String() string {
+func (u resourceUsage) String() string {
 	return fmt.Sprintf("CPU %s, RSS %d MiB (at most %d MiB), %.1f MiB on the wire", u.cpu.Round(10*time.Millisecond), u.rss>>10, u.peak>>10, u.wire/(1<<20))
 }
 
 // add counts a life that has ended before this one.
-func (u spent) add(before spent) spent {
-	return spent{u.cpu + before.cpu, u.rss, max(u.peak, before.peak), u.wire + before.wire}
+func (u resourceUsage) add(before resourceUsage) resourceUsage {
+	return resourceUsage{u.cpu + before.cpu, u.rss, max(u.peak, before.peak), u.wire + before.wire}
 }
 
-// spentBy looks at a process that runs. What cannot be seen is 0.
-func spentBy(p *process) (u spent) {
+// readUsage looks at a process that runs. What cannot be seen is 0.
+func readUsage(p *process) (u resourceUsage) {
 	proc := fmt.Sprintf("/proc/%d/", p.PID())
 	raw, _ := os.ReadFile(proc + "stat")
 	_, behind, _ := strings.Cut(string(raw), ") ")

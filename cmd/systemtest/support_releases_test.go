@@ -46,10 +46,10 @@ func buildRelease(t *testing.T, release string) string {
 
 // buildCommit builds a release, with the module reminder if the release has schedules.
 func buildCommit(release, commit string) (string, error) {
-	source, archive := filepath.Join(built, commit), filepath.Join(built, commit+".tar")
+	source, archive := filepath.Join(buildDir, commit), filepath.Join(buildDir, commit+".tar")
 	for _, args := range [][]string{
 		{"git", "-C", filepath.Join("..", ".."), "archive", "--prefix", commit + "/", "-o", archive, commit},
-		{"tar", "-xf", archive, "-C", built},
+		{"tar", "-xf", archive, "-C", buildDir},
 	} {
 		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
 			return "", fmt.Errorf("%v: %w: %s", args, err, out)
@@ -82,14 +82,14 @@ var version string
 func main() { os.Exit(cmd.Program{Name: "holon", Version: version, Modules: append(all(), reminder.Module())}.Main()) }
 `
 
-// withReminder is the tested program with a module that has timers and a schedule.
-func withReminder() program.Program {
-	p := tested
-	p.Modules = append(four(), reminder.Module())
+// programWithReminder is the tested program with a module that has timers and a schedule.
+func programWithReminder() program.Program {
+	p := testedProgram
+	p.Modules = append(standardModules(), reminder.Module())
 	return p
 }
 
-// reminderBinary is the binary of withReminder.
+// reminderBinary is the binary of programWithReminder.
 func reminderBinary(t *testing.T) string {
 	t.Helper()
 	path, err := exec.LookPath("holon-reminder")
@@ -98,31 +98,31 @@ func reminderBinary(t *testing.T) string {
 }
 
 // remind sets a timer.
-func (p *person) remind(text string, at time.Time) {
+func (p *apiClient) remind(text string, at time.Time) {
 	p.t.Helper()
 	body, err := json.Marshal(reminder.Reminder{Text: text, At: at})
 	require.NoError(p.t, err)
-	p.ask(200, "POST", "/reminders/", string(body))
+	p.expect(200, "POST", "/reminders/", string(body))
 }
 
 // requireReminded waits until these timers and runs of the schedule have taken effect, and no others.
-func (p *person) requireReminded(want ...string) {
+func (p *apiClient) requireReminded(want ...string) {
 	p.t.Helper()
 	var texts []string
 	require.Eventually(p.t, func() bool {
-		texts = strings.Fields(string(p.ask(200, "GET", "/reminders/", "").raw))
+		texts = strings.Fields(string(p.expect(200, "GET", "/reminders/", "").body))
 		return len(texts) >= len(want)
 	}, 30*time.Second, 20*time.Millisecond, "want %v, got %v", want, &texts)
 	require.ElementsMatch(p.t, want, texts)
 }
 
-// planned is what a node says of its timers and schedules.
-type planned struct {
+// scheduledWork is what a node says of its timers and schedules.
+type scheduledWork struct {
 	Timers    admin.TimerList    `json:"timers"`
 	Schedules admin.ScheduleList `json:"schedules"`
 }
 
-func (p *process) planned() (now planned) {
+func (p *process) readScheduledWork() (now scheduledWork) {
 	p.t.Helper()
 	node := admin.Client{AdminAddr: p.Admin}
 	require.NoError(p.t, node.Get(p.t.Context(), "/events/due", &now.Timers))
@@ -137,23 +137,23 @@ func (p *process) planned() (now planned) {
 	return now
 }
 
-// plan leaves a timer that has fired, one that waits for a century, and a schedule that has run once.
-func plan(t *testing.T, client *person, node *process) planned {
+// createScheduledWork leaves a timer that has fired, one that waits for a century, and a schedule that has run once.
+func createScheduledWork(t *testing.T, client *apiClient, node *process) scheduledWork {
 	t.Helper()
 	client.remind("fired", time.Now())
 	client.remind("waiting", time.Now().AddDate(100, 0, 0))
 	node.Run("schedules", "run", reminder.Sweep)
 	client.requireReminded("fired", reminder.Sweep)
-	require.Eventually(t, func() bool { return !node.planned().Schedules.Items[0].Ended.IsZero() }, 10*time.Second, 10*time.Millisecond)
-	return node.planned()
+	require.Eventually(t, func() bool { return !node.readScheduledWork().Schedules.Items[0].Ended.IsZero() }, 10*time.Second, 10*time.Millisecond)
+	return node.readScheduledWork()
 }
 
-// requireKept requires that a node has what plan left, and can go on with it. Due are the timers that were set after plan.
-func (was planned) requireKept(t *testing.T, client *person, node *process, due ...string) {
+// requirePreserved requires that a node has what plan left, and can go on with it. Due are the timers that were set after plan.
+func (was scheduledWork) requirePreserved(t *testing.T, client *apiClient, node *process, due ...string) {
 	t.Helper()
 	due = append(due, "fired", reminder.Sweep)
 	client.requireReminded(due...)
-	require.Equal(t, was, node.planned())
+	require.Equal(t, was, node.readScheduledWork())
 	node.Run("events", "due", reminder.IsDue.Name, "waiting", "--now")
 	node.Run("schedules", "run", reminder.Sweep)
 	client.requireReminded(append(due, "waiting", reminder.Sweep)...)

@@ -114,7 +114,7 @@ func (m *shopModel) restore(node string, data shopData) (replaced shopData) {
 	return replaced
 }
 
-// loseDisk forgets what a node has besides its modules.
+// loseDiskAndRestore forgets what a node has besides its modules.
 func (m *shopModel) loseDisk(node string) {
 	delete(m.replaced, node)
 	if node == "a" {
@@ -164,8 +164,8 @@ func newSequenceNodes(t *testing.T, continuous bool) *sequenceNodes {
 
 func (n *sequenceNodes) dir(node string) string { return filepath.Join(n.root, node) }
 
-// note adds a line to the transcript.
-func (n *sequenceNodes) note(format string, args ...any) {
+// record adds a line to the transcript.
+func (n *sequenceNodes) record(format string, args ...any) {
 	n.transcript = append(n.transcript, strings.ReplaceAll(fmt.Sprintf(format, args...), n.root+"/", ""))
 }
 
@@ -176,7 +176,7 @@ func (n *sequenceNodes) start(node string, more ...string) {
 	if len(n.running) == 0 {
 		flags = append(flags, "--start-alone") // or a restored node would wait for others
 	}
-	n.note("%s$ holon run %s", node, strings.Join(flags, " "))
+	n.record("%s$ holon run %s", node, strings.Join(flags, " "))
 	n.running[node] = &process{n.program.Launch(n.t, n.dir(node), flags...), n.t}
 	n.running[node].AwaitReady()
 }
@@ -186,34 +186,34 @@ func (n *sequenceNodes) stop(node string, kill bool) {
 	n.t.Helper()
 	n.requireRunning()
 	if kill {
-		n.note("%s$ kill -KILL holon", node)
+		n.record("%s$ kill -KILL holon", node)
 		n.running[node].Kill()
 	} else {
-		n.note("%s$ kill -TERM holon", node)
+		n.record("%s$ kill -TERM holon", node)
 		n.running[node].Stop()
 	}
 	delete(n.running, node)
 }
 
-// loseDisk kills a node and deletes its data dir.
+// loseDiskAndRestore kills a node and deletes its data dir.
 func (n *sequenceNodes) loseDisk(node string) {
 	n.t.Helper()
 	n.stop(node, true)
-	n.note("%s$ rm -r DATA-DIR", node)
+	n.record("%s$ rm -r DATA-DIR", node)
 	require.NoError(n.t, os.RemoveAll(n.dir(node)))
 }
 
-// try types a command in the data dir of a node, and returns all that it prints.
-func (n *sequenceNodes) try(node string, args ...string) (string, error) {
-	n.note("%s$ holon %s", node, strings.Join(args, " "))
+// runCommand types a command in the data dir of a node, and returns all that it prints.
+func (n *sequenceNodes) runCommand(node string, args ...string) (string, error) {
+	n.record("%s$ holon %s", node, strings.Join(args, " "))
 	out, err := n.program.Command(append(args, "--config", "none", "--data-dir", n.dir(node))...).CombinedOutput()
 	return string(out), err
 }
 
-// must is try for a command that has to succeed.
-func (n *sequenceNodes) must(node string, args ...string) string {
+// mustRun is try for a command that has to succeed.
+func (n *sequenceNodes) mustRun(node string, args ...string) string {
 	n.t.Helper()
-	out, err := n.try(node, args...)
+	out, err := n.runCommand(node, args...)
 	require.NoError(n.t, err, out)
 	return out
 }
@@ -228,8 +228,8 @@ func (n *sequenceNodes) requireRunning() {
 	}
 }
 
-// disagreement returns nil if each node sees exactly the nodes that run, and sees the modules on their homes and only there.
-func (n *sequenceNodes) disagreement(homes map[string]string) error {
+// checkAgreement returns nil if each node sees exactly the nodes that run, and sees the modules on their homes and only there.
+func (n *sequenceNodes) checkAgreement(homes map[string]string) error {
 	for name, node := range n.running {
 		var members admin.MemberList
 		if err := (admin.Client{AdminAddr: node.Admin}).Get(n.t.Context(), "/members", &members); err != nil {

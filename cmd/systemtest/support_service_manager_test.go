@@ -11,16 +11,16 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// manager hears what processes say to whoever started them, as systemd does.
-type manager struct {
-	at   string
-	said chan string
+// serviceManager hears what processes say to whoever started them, as systemd does.
+type serviceManager struct {
+	socketPath string
+	messages   chan string
 }
 
-func startManager(t testing.TB) *manager {
+func startServiceManager(t testing.TB) *serviceManager {
 	t.Helper()
-	m := &manager{at: filepath.Join(t.TempDir(), "notify"), said: make(chan string, 16)}
-	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: m.at, Net: "unixgram"})
+	m := &serviceManager{socketPath: filepath.Join(t.TempDir(), "notify"), messages: make(chan string, 16)}
+	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: m.socketPath, Net: "unixgram"})
 	require.NoError(t, err)
 	ended := make(chan struct{})
 	go func() {
@@ -31,7 +31,7 @@ func startManager(t testing.TB) *manager {
 			if err != nil {
 				return
 			}
-			m.said <- string(buf[:n])
+			m.messages <- string(buf[:n])
 		}
 	}()
 	t.Cleanup(func() {
@@ -41,16 +41,16 @@ func startManager(t testing.TB) *manager {
 	return m
 }
 
-// hear tells a command where to say it.
-func (m *manager) hear(c *exec.Cmd) { c.Env = append(c.Env, "NOTIFY_SOCKET="+m.at) }
+// attach tells a command where to say it.
+func (m *serviceManager) attach(c *exec.Cmd) { c.Env = append(c.Env, "NOTIFY_SOCKET="+m.socketPath) }
 
-// next is what was said next, but for how far a start is, which a slow one tells.
-func (m *manager) next(t testing.TB) string {
+// nextMessage is what was said next, but for how far a start is, which a slow one tells.
+func (m *serviceManager) nextMessage(t testing.TB) string {
 	t.Helper()
 	late := time.After(30 * time.Second)
 	for {
 		select {
-		case s := <-m.said:
+		case s := <-m.messages:
 			if !strings.HasPrefix(s, "STATUS=") {
 				return s
 			}

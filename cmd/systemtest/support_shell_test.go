@@ -16,20 +16,20 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// console is a block of README.md or the tutorial that shows commands and what they print.
-type console struct{ commands []shownCommand }
+// consoleBlock is a block of README.md or the tutorial that shows commands and what they print.
+type consoleBlock struct{ commands []documentedCommand }
 
-type shownCommand struct{ line, output string }
+type documentedCommand struct{ line, output string }
 
-// blocksOf returns the commands of a text that stand in certain blocks.
-func blocksOf(t *testing.T, kind *regexp.Regexp, text string) []console {
+// parseConsoleBlocks returns the commands of a text that stand in certain blocks.
+func parseConsoleBlocks(t *testing.T, kind *regexp.Regexp, text string) []consoleBlock {
 	t.Helper()
-	var out []console
+	var out []consoleBlock
 	for _, block := range kind.FindAllStringSubmatch(text, -1) {
-		var c console
+		var c consoleBlock
 		for line := range strings.Lines(block[1]) {
 			if command, ok := strings.CutPrefix(line, "$ "); ok {
-				c.commands = append(c.commands, shownCommand{line: command})
+				c.commands = append(c.commands, documentedCommand{line: command})
 				continue
 			}
 			require.NotEmpty(t, c.commands)
@@ -41,7 +41,7 @@ func blocksOf(t *testing.T, kind *regexp.Regexp, text string) []console {
 }
 
 // What differs from run to run.
-var varying = []struct {
+var outputMasks = []struct {
 	is *regexp.Regexp
 	as string
 }{
@@ -53,8 +53,8 @@ var varying = []struct {
 	{regexp.MustCompile(`[0-9a-z]{8}, alone`), "CLUSTER, alone"},
 }
 
-func steady(text string) string {
-	for _, v := range varying {
+func maskOutput(text string) string {
+	for _, v := range outputMasks {
 		text = v.is.ReplaceAllString(text, v.as)
 	}
 	return strings.TrimSpace(strings.ReplaceAll(text, "\r", ""))
@@ -87,15 +87,15 @@ func startShell(t *testing.T, bash *exec.Cmd) *shell {
 	return &shell{t: t, cmd: bash, in: in, out: bufio.NewReader(out)}
 }
 
-// end has it exit, which it does well.
-func (s *shell) end() {
+// close has it exit, which it does well.
+func (s *shell) close() {
 	s.t.Helper()
 	require.NoError(s.t, s.in.Close())
 	require.NoError(s.t, s.cmd.Wait())
 }
 
-// checkout is a folder where ./bin/holon is the binary, as after make build.
-func checkout(t *testing.T) string {
+// fakeCheckout is a folder where ./bin/holon is the binary, as after make build.
+func fakeCheckout(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, "bin"), 0o755))
@@ -120,8 +120,8 @@ func (s *shell) run(line string) string {
 	}
 }
 
-// must types a command and expects an exit code.
-func (s *shell) must(code int, line string) string {
+// expect types a command and expects an exit code.
+func (s *shell) expect(code int, line string) string {
 	s.t.Helper()
 	out, got, _ := strings.Cut(s.run("{ "+line+"; } </dev/null; echo \"exit code $?\""), "exit code ")
 	require.Equal(s.t, strconv.Itoa(code), strings.TrimSpace(got), "%s: %s", line, out)

@@ -11,8 +11,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// needs skips a test that a tool is missing for.
-func needs(t *testing.T, tools ...string) {
+// requireTools skips a test that a tool is missing for.
+func requireTools(t *testing.T, tools ...string) {
 	t.Helper()
 	for _, tool := range tools {
 		if _, err := exec.LookPath(tool); err != nil {
@@ -28,8 +28,8 @@ func skipUnlessCI(t *testing.T, why string) {
 	t.Skip(why)
 }
 
-// window is how long a test looks: in a proof for as long as the promise that it holds.
-func window(short, long time.Duration) time.Duration {
+// testDuration is how long a test looks: in a proof for as long as the promise that it holds.
+func testDuration(short, long time.Duration) time.Duration {
 	if testenv.Proving() {
 		return long
 	}
