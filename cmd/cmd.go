@@ -32,9 +32,10 @@ type Program struct {
 	Modules []modules.Module
 	// Middleware wraps the calls, events and routes of all modules except the gateway and the registry.
 	Middleware modules.Middleware
-	// Commands are added to the built-in ones.
+	// Commands are custom commands, in addition to built-in commands such as run and backup.
 	Commands []Command
-	// Brokers are the kinds of brokers that the settings outlets and inlets may use, such as kafka.Kind().
+	// Brokers are the kinds of message brokers that the program can be configured to exchange events with, such as kafka.Kind(). The
+	// settings outlets (sending) and inlets (receiving) choose among them.
 	Brokers []broker.Kind
 }
 

@@ -42,8 +42,8 @@ func (in *Invocation) UsageError(message string) error { return in.session.Usage
 //
 //	articles, err := cmd.Client[article.Service](in)
 //
-// The module may run on any node of the cluster. The calls have the caller "node", so a method accepts them only if it lists that
-// caller. The user must be able to read the token in the node's data dir. The node writes each call to its audit log.
+// The module may run on any node of the cluster. A method accepts these calls only if its contract lists "node" among the allowed
+// callers. The user must be able to read the admin token in the node's data dir. The node writes each call to its audit log.
 func Client[S any](in *Invocation) (client S, err error) {
 	err = in.session.Connect(&client)
 	return client, err

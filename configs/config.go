@@ -5,8 +5,8 @@ import "time"
 // All is the value of Config.Modules that selects every module of the program.
 const All = "all"
 
-// None is the value of Config.Modules that selects no module, unless the program has a module of that name. A node without modules
-// waits for holon move.
+// None is the value of Config.Modules for a node that starts without modules. The command holon move can give it modules later. If the
+// program has a module named "none", the value selects that module.
 const None = "none"
 
 // MaxName is the maximum length of a node name, in bytes. The name is used as a folder name in the data dir, and is sent in gossip
@@ -21,13 +21,13 @@ type Config struct {
 	Name string `yaml:"name" help:"name of this node in the cluster; empty derives a name from the host and the modules"`
 	// Join lists the gossip addresses of other nodes, as host or host:port. If it is empty, the node starts a new cluster.
 	Join []string `yaml:"join" help:"other nodes through which to join the cluster; a comma or YAML list of their gossip addresses, as host or host:port; empty starts a new cluster"`
-	// StartAlone lets the node start without waiting for other nodes. Otherwise a node with new data files waits until a node in Join
-	// responds, and a node that was restored from a backup waits up to 15 s for its peers.
+	// StartAlone lets the node start without waiting for other nodes. By default, a node with new data files waits until a node in
+	// Join responds. A node that was restored from a backup waits up to 15 s for its peers.
 	StartAlone bool `yaml:"start_alone" help:"start without waiting for other nodes; otherwise a node with new data files waits until a node in join responds, and a restored node waits up to 15 s for its peers; use it for the first node if all nodes have the same join"`
 	// Cluster is the display name of the cluster.
 	Cluster string `yaml:"cluster" help:"display name of the cluster; the start-up output shows it instead of the cluster's ID"`
-	// Listen is the address at which other machines reach this node, or a rule for finding that address. It supplies the hosts of
-	// Gossip.Addr and Node.Addr, and Advertise, unless the user has set them.
+	// Listen is the address at which other machines reach this node. It may also be a rule for finding the address, such as "auto" or
+	// "eth0". The address is the default for Advertise, and for the hosts of Gossip.Addr and Node.Addr.
 	Listen string `yaml:"listen" help:"address at which nodes on other machines reach this node; auto, an IP address, an interface, a network such as 10.0.0.0/8, or a host name; empty means auto if join names another machine, and loopback otherwise"`
 	// Bundle is the file or folder with the node's certificate. Empty means the credentials in the data dir.
 	Bundle string `yaml:"bundle" help:"this node's certificate bundle; a file with its certificate, its key and the cluster's authority, or a folder with tls.crt, tls.key, ca.crt and gossip.key; empty means the credentials in the data dir"`
@@ -38,16 +38,18 @@ type Config struct {
 	Advertise string `yaml:"advertise" help:"host or IP address that other nodes use to reach this node; empty means the hosts of gossip.addr and node.addr"`
 	// InsecureNetwork makes the node also accept peers without a certificate, over unencrypted connections.
 	InsecureNetwork bool `yaml:"insecure_network" help:"also accept nodes without a certificate, over unencrypted connections; use it only if you trust every machine in the network"`
-	// Strict encodes calls within the process as if they crossed the network, and runs each write function twice.
+	// Strict exposes code that would fail on several nodes or on PostgreSQL. Calls within the process are encoded as if they crossed
+	// the network. The function of each write transaction runs twice, as after a retry.
 	Strict bool `yaml:"strict" help:"find code that would fail on several nodes or on PostgreSQL; it encodes calls within this process too, and runs each write function twice"`
 	// CAFile is a PEM file with certificate authorities to trust in addition to the system's.
 	CAFile string `yaml:"ca_file" help:"PEM file with your own certificate authorities; used for HTTPS to services, health checks and token issuers; the system's authorities are trusted too"`
 	// LBGrace is how long a stopping node keeps serving after /readyz begins to fail, so that a load balancer can notice.
 	LBGrace time.Duration `yaml:"lb_grace" help:"how long a stopping node keeps serving, so that a load balancer can notice; /readyz returns 503 meanwhile; up to 10m"`
-	// GuardedModules names the modules whose versions this node compares by failure rate. The node stops calling a version that fails
-	// clearly more often than another.
+	// GuardedModules protects this node from a bad release of the named modules. If two versions of such a module are running, the
+	// node compares how often its calls to each version fail. It stops calling a version that fails clearly more often.
 	GuardedModules []string `yaml:"guarded_modules" help:"modules with a canary guard; this node stops calling a version of them that fails clearly more often than another; a comma or YAML list; see holon canary ls"`
-	// PlatformVariables makes the variables PORT and DATABASE_URL supply HTTP.Addr and Database, unless the user has set those.
+	// PlatformVariables enables two environment variables that hosting platforms set. PORT becomes the default for HTTP.Addr, and
+	// DATABASE_URL the default for Database.
 	PlatformVariables bool `yaml:"platform_variables" help:"use a hosting platform's variables PORT and DATABASE_URL; they apply if http.addr and database are not set; an explicit false also silences the warning that they are ignored"`
 
 	HTTP   HTTP   `yaml:"http"`
@@ -91,7 +93,8 @@ type Redirect struct {
 type Gossip struct {
 	// Addr is the listen address for TCP and UDP, as ip:port.
 	Addr string `yaml:"addr" help:"gossip address, at which other nodes find this node; TCP and UDP; the other nodes name this port in --join"`
-	// KeyFile is a file with gossip encryption keys. They are used in addition to the keys of the bundle.
+	// KeyFile is a file with keys that encrypt gossip. The node uses them in addition to any gossip keys that come with its
+	// certificate.
 	KeyFile string `yaml:"key_file" help:"file with the key that encrypts gossip; needed if the bundle has none; holon cluster secret prints one; during a rotation, put one key on each line"`
 	// AdvertisePort is the port that other nodes connect to. Zero means the port of Addr.
 	AdvertisePort int `yaml:"advertise_port" help:"gossip port that other nodes use if this node is behind NAT; TCP and UDP; 0 means the port of gossip.addr"`
@@ -121,7 +124,8 @@ type Health struct {
 type Data struct {
 	// Dir is the data dir, which the nodes of one machine share. A relative path starts at the working directory.
 	Dir string `yaml:"dir" help:"folder for the data; the nodes of one machine share it"`
-	// MinFree is the free disk space below which business writes are refused. Zero disables the check.
+	// MinFree is the free disk space below which the modules refuse writes for new work. Work that was already accepted can thus
+	// finish. Zero disables the check.
 	MinFree Bytes `yaml:"min_free" help:"minimum free space on the data dir's disk; below it business writes are refused, so that accepted work can still finish; 0 means off"`
 }
 

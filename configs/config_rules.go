@@ -14,7 +14,8 @@ import (
 
 var nodeNamePattern = regexp.MustCompile(`^[A-Za-z0-9][A-Za-z0-9._-]*$`)
 
-// Validate returns one [Invalid] error for each invalid setting, joined. It does not check that the modules exist: [Load] does that.
+// Validate checks the node's settings, and returns a joined error with one [Invalid] error for each bad value. It does not check that
+// the modules exist: [Load] does that.
 func (c *Config) Validate() error {
 	errs := []error{
 		Address("http.addr", c.HTTP.Addr),
@@ -47,7 +48,7 @@ func (c *Config) Validate() error {
 // maxClusterNameLen limits the cluster's name, in bytes, because every gossip message carries the name.
 const maxClusterNameLen = 32
 
-// validateCluster checks the settings for joining a cluster: addresses, seeds and the cluster's name.
+// validateCluster checks the settings for joining a cluster: this node's addresses, the nodes to join, and the cluster's name.
 func (c *Config) validateCluster() []error {
 	errs := []error{Address("node.addr", c.Node.Addr), Address("gossip.addr", c.Gossip.Addr)}
 	if host, _, err := net.SplitHostPort(c.Gossip.Addr); err == nil {
@@ -93,7 +94,7 @@ func isValidListen(text string) bool {
 	return err == nil || isValidHost(text) || interfaceNamePattern.MatchString(text)
 }
 
-// validateSeed checks that an item of the setting join is host or host:port.
+// validateSeed checks that an address in the setting "join" has the form host or host:port.
 func validateSeed(seed string) error {
 	addr := seed
 	if _, _, err := net.SplitHostPort(seed); err != nil {
@@ -106,8 +107,8 @@ func validateSeed(seed string) error {
 	return nil
 }
 
-// databasePrefixPattern keeps the prefix short, because PostgreSQL limits the length of a schema name. The module's name must still
-// fit, also in the longer name that a schema gets when its data is moved to SQLite.
+// databasePrefixPattern matches a valid prefix for PostgreSQL schema names. PostgreSQL limits the length of such a name, so the prefix
+// must be short. It must leave space for the module's name, and for the text that is added when the module's data moves to SQLite.
 var databasePrefixPattern = regexp.MustCompile(`^([a-z][a-z0-9_]{0,23})?$`)
 
 func (c *Config) validateDatabase() (errs []error) {

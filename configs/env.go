@@ -10,11 +10,12 @@ import (
 	"strings"
 )
 
-// applyEnv applies the HOLON_* variables in the order of their names, and returns warnings.
+// applyEnv applies the HOLON_* environment variables to the settings, in alphabetical order, and returns warnings.
 //
-// An unknown variable is an error if it is a likely typo, because the intended setting would silently not apply. It is also an error
-// if it has the prefix of a named section, which no other program uses. Service links are ignored silently. Any other unknown variable
-// causes a warning.
+// An unknown variable usually causes a warning. The exceptions are:
+//   - A likely typo is an error, because the intended setting would silently not apply.
+//   - A variable with the prefix of a [Named] section, such as HOLON_OUTLETS_, is an error, because no other program uses that prefix.
+//   - A variable that Kubernetes or Docker has generated for a service is ignored.
 func (ld *loader) applyEnv() (warnings []string) {
 	sch, s := ld.schema, ld.sources
 	links := findServiceLinks(s.Env)
@@ -73,7 +74,8 @@ func (ld *loader) applyEnv() (warnings []string) {
 	return warnings
 }
 
-// addGroupsForVariables adds each named group that a variable refers to, so that applyEnv finds the group's settings in the schema.
+// addGroupsForVariables adds to the schema the user-named groups of settings that occur in environment variables. For example,
+// HOLON_OUTLETS_SHOP_TOPICS adds the group outlets.shop. applyEnv can then find the group's settings.
 func (ld *loader) addGroupsForVariables(links serviceLinks) {
 	for _, kv := range slices.Sorted(slices.Values(ld.sources.Env)) {
 		variable, _, _ := strings.Cut(kv, "=")
@@ -84,7 +86,8 @@ func (ld *loader) addGroupsForVariables(links serviceLinks) {
 	}
 }
 
-// absentGroupHint returns the hint in Sources.Absent for the group that a variable belongs to, or "".
+// absentGroupHint returns a hint if a variable sets a feature that this program lacks, such as a Kafka broker. The hints come from
+// Sources.Absent. For any other variable it returns "".
 func (ld *loader) absentGroupHint(variable string) string {
 	for _, general := range slices.Sorted(maps.Keys(ld.sources.Absent)) {
 		if slices.ContainsFunc(ld.schema.expandGenericKey(general), func(key string) bool { return strings.HasPrefix(variable, envName(key)+"_") }) {
@@ -94,8 +97,8 @@ func (ld *loader) absentGroupHint(variable string) string {
 	return ""
 }
 
-// isUnrelatedSuffix reports whether name is not a typo of nearest, although it is close. This applies only if nearest is a secret's
-// _FILE variable. Two edits turn that short suffix into another word: HOLON_DATABASE_ROLE is not a mistyped HOLON_DATABASE_FILE.
+// isUnrelatedSuffix reports whether an unknown variable only looks like a typo of a secret's _FILE variable. For example,
+// HOLON_DATABASE_ROLE is not a mistyped HOLON_DATABASE_FILE: two edits turn the short suffix into another word.
 func isUnrelatedSuffix(name, nearest string, known []string) bool {
 	secret, forFile := strings.CutSuffix(nearest, fileSuffix)
 	return forFile && slices.Contains(known, secret) && strings.HasPrefix(name, secret+"_") && editDistance([]rune(name), []rune(nearest)) > 1
@@ -141,8 +144,9 @@ func (s Sources) lookupEnv(name string) (string, bool) {
 	return "", false
 }
 
-// applyPlatformVariables applies PORT and DATABASE_URL, which hosting platforms set, or warns that they are ignored. The user must opt
-// in with platform_variables. Otherwise a program that has DATABASE_URL for another purpose would switch databases.
+// applyPlatformVariables applies the variables PORT and DATABASE_URL, which hosting platforms set. Unless the user opts in with the
+// setting platform_variables, it only warns that they are ignored. Otherwise a program that has DATABASE_URL for another purpose would
+// switch databases.
 func (l *Loaded) applyPlatformVariables(s Sources) {
 	c := &l.Config
 	if !c.PlatformVariables && l.Origin("platform_variables").Layer != FromDefault {
@@ -161,8 +165,9 @@ func (l *Loaded) applyPlatformVariables(s Sources) {
 	}
 }
 
-// applyPlatformVariable sets key to text if the setting is unset and the user has opted in. Otherwise it adds a warning, unless the
-// setting already has the same value.
+// applyPlatformVariable copies a hosting platform's variable, such as PORT, into the setting key. This requires that the user has
+// enabled platform_variables, and has not set the key. If the variable is ignored and differs from the setting, the user gets a
+// warning.
 func (l *Loaded) applyPlatformVariable(variable, key, text string, unset, same bool) {
 	field := l.schema.byKey[key]
 	switch {
@@ -179,6 +184,6 @@ func (l *Loaded) applyPlatformVariable(variable, key, text string, unset, same b
 	}
 }
 
-// isImageDefaultAddr reports whether addr is the http.addr that container images set in their environment. PORT may override that
-// address.
+// isImageDefaultAddr reports whether addr is the default HTTP address of holon's container images. The variable PORT may override this
+// default, although the image sets it explicitly.
 func isImageDefaultAddr(addr string) bool { return addr == ":8080" || addr == "0.0.0.0:8080" }

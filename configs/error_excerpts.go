@@ -15,8 +15,8 @@ type excerptPrinter struct {
 	schema *schema
 }
 
-// excerpt returns the line of o with a caret below its column. The line of the enclosing key comes first, to show which group the
-// setting is in.
+// excerpt formats the line of the configuration file at the position o, with a caret below the column. The line of the parent key is
+// shown above it, for context.
 func (p *excerptPrinter) excerpt(o Origin) string {
 	if o.Line < 1 || o.Line > len(p.lines) {
 		return ""
@@ -39,8 +39,8 @@ func (p *excerptPrinter) excerpt(o Origin) string {
 // maxExcerptWidth is the maximum length of a line in an excerpt, in characters.
 const maxExcerptWidth = 100
 
-// displayLine returns a line that is safe to print: it is shortened, and has no control characters or secrets. The second result is
-// the number of leading characters that are still in their original columns.
+// displayLine returns a line of the file, shortened and without control characters or secrets. The second result is how many
+// characters at the start are unchanged, so that a caret can point at them.
 func (p *excerptPrinter) displayLine(line int) (string, int) {
 	text, masked := p.maskLine(line - 1)
 	out := []rune(strings.Map(printableRune, strings.ToValidUTF8(text, "\uFFFD")))
@@ -67,17 +67,18 @@ func printableRune(r rune) rune {
 // keyPattern matches a possible key and its colon in a line of YAML.
 var keyPattern = regexp.MustCompile(`["']?([\pL\pN_.-]+)["']?[ \t]*:`)
 
-// secretKeyPattern matches common names of secrets. It covers settings that the program lacks, such as those of a broker that is not
-// linked.
+// secretKeyPattern matches YAML keys that commonly hold secrets, such as "password". It also protects secrets for which this program
+// has no setting, such as those of a broker that it does not include.
 var secretKeyPattern = regexp.MustCompile(`(?i)(^|[_-])(secrets?|password|authorization|secret_access_key|session_token|api[_-]?key)$`)
 
-// anchorPattern matches an anchor, unless a group in braces follows it. The anchored value may be a secret, because an alias can
-// assign it to one.
+// anchorPattern matches a YAML anchor (&name), unless a mapping in braces follows. Error messages hide the anchored value, because an
+// alias may use it for a secret setting.
 var anchorPattern = regexp.MustCompile(`(?:^|[\s\[{,])(&[^\s\[\]{},]+)(?:\s*$|\s+[^\s{])`)
 
-// maskLine returns the line with the given index, cut off before any secret. It uses only the text, because the file may be invalid
-// YAML, and it cuts when in doubt. It hides the text after a secret's key, the lines indented below that key, and following lines that
-// have no key.
+// maskLine returns a line of the configuration file, cut off before any secret. The argument line counts from 0.
+//
+// The file may be invalid YAML, so maskLine works on the plain text, and cuts when in doubt. It hides the text after a secret's key,
+// the lines indented below that key, and following lines that have no key.
 func (p *excerptPrinter) maskLine(line int) (text string, masked bool) {
 	text = p.lines[line]
 	section := p.sectionOf(line)
@@ -113,7 +114,7 @@ func (p *excerptPrinter) maskLine(line int) (text string, masked bool) {
 	return text, masked
 }
 
-// sectionOf returns the top-level key that a line belongs to, or "" if that is unclear.
+// sectionOf returns the top-level YAML key under which a line of the file stands, or "" if the key is missing or unknown.
 func (p *excerptPrinter) sectionOf(line int) string {
 	for _, text := range slices.Backward(p.lines[:line+1]) {
 		if text == "" || indentWidth(text) > 0 || text[0] == '#' {
@@ -150,7 +151,7 @@ func indentWidth(text string) int { return len(text) - len(strings.TrimLeft(text
 // unquotedStarPattern matches a line in which an unquoted * is a whole value.
 var unquotedStarPattern = regexp.MustCompile(`^[^"'#*]*(?:: |- |\[|,) *\* *(?:[\],}#]|$)`)
 
-// unquotedBracePattern matches an unquoted path with a { inside a one-line group.
+// unquotedBracePattern matches an unquoted path that contains { inside an inline YAML mapping, such as {path: /shop/{id}}.
 var unquotedBracePattern = regexp.MustCompile(`^[^#]*[{,] *\w+: /[^\s"',{}]*\{`)
 
 // syntaxHint returns a hint about a misleading character in a line, such as a non-breaking space, or "" if there is none. Most of

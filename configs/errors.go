@@ -19,7 +19,7 @@ type Error struct {
 	Hint string
 	// Excerpt shows the affected lines of the file, with the position marked and secrets masked. It is empty for a variable or a flag.
 	Excerpt string
-	// Next is a command that helps the user to continue.
+	// Next is the command that the error message suggests running next, such as "holon config show --source".
 	Next string
 }
 
@@ -50,7 +50,7 @@ type problemList struct {
 	dropped int
 }
 
-// add records e, and gives it a default Next. It ignores nil.
+// add appends e to the list, unless e is nil. If e suggests no command to run next, add fills in a default command.
 func (p *problemList) add(e *Error) {
 	if e == nil {
 		return
@@ -101,7 +101,8 @@ func firstLine(s string) string {
 	return line
 }
 
-// suggestionHint returns the hint for text that is not among the candidates. It names the nearest candidate, or lists all of them.
+// suggestionHint returns a hint for a user who typed an invalid value. The hint names the most similar valid value, or else lists all
+// valid values.
 func suggestionHint(text string, candidates []string, listTitle string) string {
 	if best := Nearest(text, candidates); best != "" {
 		return didYouMean(best)
@@ -111,8 +112,8 @@ func suggestionHint(text string, candidates []string, listTitle string) string {
 
 func didYouMean(name string) string { return `did you mean "` + name + `"?` }
 
-// Nearest returns the candidate of which word is most likely a typo, or "" if none is close. It ignores case. Of equally close
-// candidates it returns the first.
+// Nearest returns the candidate that the user most likely meant by a mistyped word, or "" if no candidate is similar. It ignores case.
+// In a tie, the first candidate wins.
 func Nearest(word string, candidates []string) string {
 	best, least := "", maxTypos+1
 	for _, c := range candidates {
@@ -131,8 +132,8 @@ func Nearest(word string, candidates []string) string {
 // maxTypos is the maximum edit distance at which Nearest suggests a candidate.
 const maxTypos = 2
 
-// editDistance counts the insertions, deletions, replacements and swaps of neighbours that turn a into b (optimal string alignment).
-// It keeps only the last three rows of the table; swaps need the oldest.
+// editDistance counts the edits that turn a into b. An edit inserts, deletes or replaces a character, or swaps two adjacent
+// characters. The algorithm is optimal string alignment, which needs only the last three rows of its table.
 func editDistance(a, b []rune) int {
 	older, old, row := make([]int, len(b)+1), make([]int, len(b)+1), make([]int, len(b)+1)
 	for j := range old {

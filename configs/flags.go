@@ -26,8 +26,8 @@ func AddFlags(fs *pflag.FlagSet) {
 		"configuration file; none reads no file (%s, default ./%[2]s, then ~/.config/holon/%[2]s, then /etc/holon/%[2]s)", configVariable, defaultFileName))
 }
 
-// Typed returns the flags of [AddFlags] that the user typed, for Sources.Flags and Sources.File. The result file is empty without
-// --config.
+// Typed returns the setting flags that the user gave on the command line, and the value of --config. The flags must have been defined
+// by [AddFlags]. Pass the results to [Load] as Sources.Flags and Sources.File.
 func Typed(fs *pflag.FlagSet) (flags map[string]string, file string) {
 	flags = map[string]string{}
 	for _, field := range coreSchema().settings {
@@ -41,7 +41,8 @@ func Typed(fs *pflag.FlagSet) (flags map[string]string, file string) {
 	return flags, file
 }
 
-// coreSchema returns the settings that have flags, with their defaults. It is computed once, because most commands add these flags.
+// coreSchema returns the index of the node's own settings, which are the only settings with flags. It is computed once, because most
+// commands add these flags.
 var coreSchema = sync.OnceValue(func() *schema {
 	core := Default()
 	sch, err := newSchema(&core, nil)

@@ -25,8 +25,8 @@ func HideSecrets(text string) string {
 	return text
 }
 
-// secretPatterns match secrets by their form. In each pattern the secret lies between the two capture groups. A pattern runs only if
-// the text contains its marker, which saves most searches.
+// secretPatterns recognise secrets in text, such as tokens and private keys. In each pattern the secret lies between the two capture
+// groups. To save time, a pattern runs only if the text contains the fixed string in marker.
 var secretPatterns = []struct {
 	marker string
 	form   *regexp.Regexp
@@ -57,11 +57,11 @@ var (
 	hostWithoutUserPattern = regexp.MustCompile(`^(?:\[[^\]@]*\]|[^:@/?#\s]*)(?::\d*)?(?:[/?#\s]|…?$)`)
 	// secretParameterPattern matches a query parameter that holds a secret.
 	secretParameterPattern = parameterPattern("key|token|secret|password|auth|credential|signature|sig", "&#")
-	// databaseParameterPattern replaces secretParameterPattern for PostgreSQL. There sslkey and require_auth are not secrets, and a
-	// URL has no fragment.
+	// databaseParameterPattern matches a secret query parameter in a PostgreSQL URL. Unlike secretParameterPattern, it spares sslkey
+	// and require_auth, and does not treat # as the start of a fragment.
 	databaseParameterPattern = parameterPattern(`secret|password|scram_\w+_key`, "&")
-	// databaseUserPattern matches a database URL whose @ ends the credentials. That is so if the @ precedes the query, or if a host
-	// with a port or a database follows it.
+	// databaseUserPattern matches a database URL that contains credentials, as opposed to an @ in a query parameter. It accepts an @
+	// before the query, and an @ that is followed by host:port or host/database.
 	databaseUserPattern = regexp.MustCompile(`^[^?]*@|^[^/]*@[^&]*[:/]`)
 )
 

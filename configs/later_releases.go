@@ -8,11 +8,11 @@ import (
 	"strings"
 )
 
-// Known returns the sorted keys of all settings and groups of this release. The caller can store them, so that an earlier release can
-// fill Sources.Later after a rollback.
+// Known returns the sorted keys of all settings that this release has, including parent keys such as http. The caller can store them
+// on disk. After a rollback, an earlier release can then tell newer settings from typos; see Sources.Later.
 //
-// The settings of list items have keys such as gateway.routes[].name, and those of a [Named] section keys such as outlets[].topics. A
-// secret's _FILE variable is listed as a key too, such as database_file.
+// In a key, [] stands for any list index or user-chosen name: gateway.routes[].name, outlets[].topics. A secret's _FILE variable is
+// listed as a key too, such as database_file.
 func (l *Loaded) Known() []string {
 	known := map[string]bool{}
 	add := func(key string) { known[l.schema.genericKey(key)] = true }
@@ -23,7 +23,7 @@ func (l *Loaded) Known() []string {
 	return slices.Sorted(maps.Keys(known))
 }
 
-// forEachKey calls add with the key of every group and setting, including the settings of list items.
+// forEachKey calls add with every valid key: those of settings, of their parents such as http, and of the settings in list items.
 func (s *schema) forEachKey(add func(key string)) {
 	for group := range s.children {
 		if group != "" {
@@ -48,7 +48,8 @@ func (s *schema) forEachKey(add func(key string)) {
 // listIndexPattern matches the index of a list item in a key.
 var listIndexPattern = regexp.MustCompile(`\[\d+\]`)
 
-// genericKey converts a key to the form that Known returns. It replaces each list index, and the name of a named group, with [].
+// genericKey replaces each list index and user-chosen name in a key with []. For example, outlets.shop.topics becomes
+// outlets[].topics.
 func (s *schema) genericKey(key string) string {
 	if n := s.namedSectionForKey(key); n != nil && n.key != key {
 		_, below, _ := strings.Cut(key[len(n.key)+1:], ".")
@@ -57,8 +58,8 @@ func (s *schema) genericKey(key string) string {
 	return listIndexPattern.ReplaceAllString(key, "[]")
 }
 
-// expandGenericKey reverses genericKey for a key in a named section: it returns that key for each existing group. It returns any other
-// key unchanged.
+// expandGenericKey replaces the [] in a key with each name that the user has configured. For example, outlets[].topics becomes
+// outlets.shop.topics and outlets.bank.topics. A key outside a [Named] section is returned unchanged.
 func (s *schema) expandGenericKey(key string) []string {
 	section, below, ok := strings.Cut(key, "[].")
 	n := s.namedSectionForKey(section)
@@ -72,7 +73,8 @@ func (s *schema) expandGenericKey(key string) []string {
 	return keys
 }
 
-// skipIfFromLaterRelease reports whether key is a setting of a later release. If so, it adds a warning that the setting is ignored.
+// skipIfFromLaterRelease reports whether key is a setting that only a newer release has, as happens after a rollback. If so, it adds a
+// warning that the setting is ignored.
 func (ld *loader) skipIfFromLaterRelease(key string, from Origin) bool {
 	release, later := ld.sources.Later[ld.schema.genericKey(key)]
 	if later {
@@ -83,7 +85,8 @@ func (ld *loader) skipIfFromLaterRelease(key string, from Origin) bool {
 	return later
 }
 
-// laterReleaseVariables maps the variable of each setting that only later releases have to the setting's key.
+// laterReleaseVariables returns the environment variables of settings that only newer releases have. The map gives the setting's key
+// for each variable.
 func (ld *loader) laterReleaseVariables() map[string]string {
 	out := map[string]string{}
 	for general := range ld.sources.Later {

@@ -20,11 +20,12 @@ type Sources struct {
 	File string
 	// Dir is the base of relative paths to configuration and secret files. Empty means the working directory.
 	Dir string
-	// Later maps the settings that only later releases have to the release. Its keys have the form that [Loaded.Known] returns. Load
-	// ignores such a setting with a warning, instead of rejecting it as unknown.
+	// Later lists the settings that only newer releases have, so that a rollback needs no change to the configuration. Load ignores
+	// such a setting with a warning, instead of rejecting it as unknown. The map gives the release for each key, and the keys have the
+	// form that [Loaded.Known] returns.
 	Later map[string]string
-	// Absent maps the groups of settings that only other programs have to a hint for a user who sets them. Its keys have the form that
-	// [Loaded.Known] returns.
+	// Absent holds hints for features that this program lacks, such as a Kafka broker. A user who configures such a feature gets its
+	// hint. The map's keys have the form that [Loaded.Known] returns, such as outlets[].kafka.
 	Absent map[string]string
 	// Etc is the folder of the system's configuration. Empty means /etc.
 	Etc string
@@ -41,11 +42,11 @@ type Loaded struct {
 	schema *schema
 }
 
-// Load reads and validates the settings of a node and of the given sections. It applies the file, the variables and the flags, in this
-// order. The values of each section are written to its Into. The argument modules lists the valid module names.
+// Load reads and validates the settings of a node and of its modules. It applies the file, the environment variables and the flags, in
+// this order. Each module's values are written to the struct in its [Section]. The argument modules lists the valid module names.
 //
-// If the user made mistakes, the error joins one *[Error] for each. Loaded is then not nil, and holds the values that could be read:
-// show it, but do not run a node with it. Any other error is a bug in the calling program, and Loaded is nil.
+// If the user made mistakes, the error joins one *[Error] for each mistake. The result then still holds the values that could be read.
+// Show these values, but do not run a node with them. Any other error is a bug in the calling program, and comes with a nil result.
 //
 // Validation runs only if all input could be parsed. After a mistyped key, it would report values that the user never intended.
 func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
@@ -70,7 +71,8 @@ func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
 	for _, n := range sch.namedSections {
 		n.removeUnsetGroups(sch)
 	}
-	// Load uses neither the network interfaces nor DNS, so the node resolves the other forms of listen.
+	// If listen is an IP address, apply it now. The node resolves other values at its start, because Load uses neither the network
+	// interfaces nor DNS.
 	if ip, err := netip.ParseAddr(l.Config.Listen); err == nil {
 		l.ListenOn(ip, ip)
 	}
@@ -90,18 +92,19 @@ func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
 	return l, ld.problems.join()
 }
 
-// loader holds the state of one call of Load. It applies variables and flags, and collects the problems of all layers.
+// loader holds the state of one call of Load. It applies environment variables and flags, and collects the mistakes in them and in the
+// file.
 type loader struct {
 	schema   *schema
 	sources  Sources
 	problems problemList
 	warnings []string
-	// skippedKeys are the settings that the user has set but only a later release has.
+	// skippedKeys are the keys that the user has set, but that are ignored because only a newer release has them.
 	skippedKeys []string
 }
 
-// Origin returns where the value of key came from. For a group, it returns where the user first set the group. An unknown key has the
-// zero Origin, which means the default.
+// Origin returns the file position, variable or flag that set a key. For a parent key such as http, it returns where the user first
+// set that parent. For an unknown key it returns the zero Origin, which stands for the default.
 func (l *Loaded) Origin(key string) Origin {
 	if s := l.schema.byKey[key]; s != nil {
 		return s.origin
@@ -109,8 +112,9 @@ func (l *Loaded) Origin(key string) Origin {
 	return l.schema.groupOrigins[key]
 }
 
-// ListenOn applies the address that was found for Config.Listen. The host of gossip.addr and node.addr becomes bind. The setting
-// advertise becomes public, unless public is a wildcard address. Settings that the user has set keep their values.
+// ListenOn sets the node's cluster addresses, once the caller has resolved Config.Listen to IP addresses. The gossip port and the node
+// port listen on bind. The address public is advertised to other nodes, unless it is a wildcard. Settings that the user has set keep
+// their values.
 func (l *Loaded) ListenOn(bind, public netip.Addr) {
 	c, from := &l.Config, l.Origin("listen")
 	for key, addr := range map[string]*string{"gossip.addr": &c.Gossip.Addr, "node.addr": &c.Node.Addr} {
@@ -132,7 +136,7 @@ type Entry struct {
 	Value string
 	// Source is where the value came from: "default", "file holon.yaml:3:9", "env HOLON_X" or "flag --x".
 	Source string
-	// Env is the setting's variable, and Flag its flag with the dashes. The settings of a section have no flag.
+	// Env is the setting's environment variable. Flag is its flag, with the dashes. A module's settings have no flags.
 	Env, Flag string
 	// Help is the text of the help tag.
 	Help   string
@@ -141,7 +145,8 @@ type Entry struct {
 	Optional bool
 }
 
-// Entries returns every setting in the order of declaration: first those of Config, then those of each section.
+// Entries returns every setting with its value, in the order of declaration. The node's settings come first, then the modules'
+// settings.
 func (l *Loaded) Entries() []Entry {
 	entries := make([]Entry, 0, len(l.schema.settings))
 	for _, s := range l.schema.settings {
@@ -160,10 +165,10 @@ func (l *Loaded) Entries() []Entry {
 	return entries
 }
 
-// Layer is a kind of source for a value. A greater Layer overrides a lesser one.
+// Layer says what supplied a setting's value: the default, the file, a variable or a flag. A greater Layer overrides a lesser one.
 type Layer uint8
 
-// The layers, from the lowest precedence to the highest.
+// The possible sources of a setting's value, from the lowest precedence to the highest.
 const (
 	FromDefault Layer = iota
 	FromFile
@@ -176,9 +181,10 @@ type Origin struct {
 	Layer Layer
 	// Name is the path of the file as the user would type it, the name of the variable, or the flag with its dashes.
 	Name string
-	// Line and Column count from 1, and Column counts characters. Both are 0 outside files, and for a file as a whole.
+	// Line and Column are the position in the configuration file. They count from 1, and Column counts characters. Both are 0 for a
+	// variable, a flag, or the file as a whole.
 	Line, Column int
-	// File is the path in a variable such as HOLON_DATABASE_FILE. It is empty for any other origin. See [ReadSecretFile].
+	// File is the file from which a secret was read, if a variable such as HOLON_DATABASE_FILE named that file. Otherwise it is empty.
 	File string
 
 	parentLine int // the line of the enclosing key, or 0 at the top level

@@ -8,49 +8,54 @@ import (
 	"strings"
 )
 
-// Named describes a section that holds groups with names of the user's choice, such as outlets.warehouse. Use a *Named as the Into of
-// a [Section].
+// Named describes a part of the configuration whose keys the user chooses, such as "warehouse" in outlets.warehouse. Each such key
+// holds a group of settings. Use a *Named as the Into of a [Section].
 //
-// Each group has the common settings, and the settings of exactly one kind, such as outlets.warehouse.kafka.topic. The user may set a
-// group in the file, with variables, or both.
+// Each group has the common settings, and the settings of exactly one kind. In outlets.warehouse.kafka.topic, the kind is kafka. The
+// user may set a group in the file, with environment variables, or both.
 //
 // A name has only lower-case letters and digits. That makes it clear where the name ends in HOLON_OUTLETS_WAREHOUSE_KAFKA_TOPIC.
 type Named struct {
-	// Help describes the purpose of the groups, for [Reference].
+	// Help describes these settings in the documented configuration file that [Reference] generates.
 	Help string
-	// Common and each function in Kinds return a pointer to a new struct with defaults, like Section.Into.
+	// Common returns the settings that every user-named group has. Kinds holds the further settings of each kind of group, such as
+	// "kafka". Each function returns a pointer to a new struct with defaults.
 	Common func() any
 	Kinds  map[string]func() any
-	// Add is called for each valid group, in the order of their names. kind.Key is the kind's name in Kinds.
+	// Add receives the loaded settings of each valid user-named group, in alphabetical order. kind.Key is the kind that the user
+	// chose, such as "kafka".
 	Add func(name string, common any, kind Section)
 }
 
 const (
 	maxNamedGroups = 100 // per section
 	groupNameRule  = "a name is up to 40 lower-case letters and digits, and begins with a letter"
-	// placeholderName takes the place of a group's name in the reference.
+	// placeholderName stands for a user-chosen name in generated documentation and hints, as in outlets.NAME.
 	placeholderName = "NAME"
 )
 
 var groupNamePattern = regexp.MustCompile(`^[a-z][a-z0-9]{0,39}$`)
 
-// namedSection is a Named together with the groups that the file and the variables refer to.
+// namedSection holds the groups of settings that the user has named under one top-level key, such as outlets.shop and outlets.bank.
 type namedSection struct {
 	*Named
 	key    string
 	groups map[string]*namedGroup
-	// sample holds the settings of one group named placeholderName, for the reference and for Known.
+	// sample holds the settings of one made-up group. It is used to document and list the possible keys, even if the user has set no
+	// group.
 	sample *schema
 }
 
-// namedGroup is one group of a named section. It has the settings of every kind until removeUnsetGroups removes the unset kinds.
+// namedGroup holds the settings under one user-chosen name, such as outlets.shop. At first it has the settings of every kind, such as
+// kafka and webhook. removeUnsetGroups later removes the kinds that the user has not set.
 type namedGroup struct {
 	key    string
 	common any
 	kinds  []Section
 }
 
-// newNamedSection checks the structs of named, so that a bad struct fails even if the user sets no group.
+// newNamedSection returns a namedSection without groups. It checks the settings structs at once, so that a bad struct fails even if
+// the user configures nothing.
 func newNamedSection(key string, named *Named) (*namedSection, error) {
 	n := &namedSection{Named: named, key: key, groups: map[string]*namedGroup{}, sample: emptySchema()}
 	if _, err := n.addGroup(n.sample, placeholderName); err != nil {
@@ -61,7 +66,7 @@ func newNamedSection(key string, named *Named) (*namedSection, error) {
 
 func (n *namedSection) kindNames() []string { return slices.Sorted(maps.Keys(n.Kinds)) }
 
-// addGroup adds the settings of a new group to sch.
+// addGroup adds to sch all settings under a user-chosen name, such as outlets.shop.
 func (n *namedSection) addGroup(sch *schema, name string) (*namedGroup, error) {
 	g := &namedGroup{key: joinKey(n.key, name), common: n.Common()}
 	if err := sch.addStructPointer(g.key, g.common); err != nil {
@@ -83,7 +88,8 @@ func (n *namedSection) addGroup(sch *schema, name string) (*namedGroup, error) {
 	return g, nil
 }
 
-// ensureGroup adds the group to sch unless it exists already. It returns an error for a bad name or too many groups.
+// ensureGroup adds to sch the settings under a user-chosen name, unless they exist already. It returns an error if the name is
+// invalid, or if there are too many names.
 func (n *namedSection) ensureGroup(sch *schema, name string, from Origin) *Error {
 	e := &Error{Origin: from, Key: n.key}
 	switch {
@@ -107,14 +113,16 @@ func (n *namedSection) ensureGroup(sch *schema, name string, from Origin) *Error
 	return e
 }
 
-// groupNameInVariable returns the group name that a variable contains. It reports false for a variable of another section.
+// groupNameInVariable returns the user-chosen name in an environment variable, such as "shop" for HOLON_OUTLETS_SHOP_TOPICS. It
+// reports false if the variable lacks this section's prefix.
 func (n *namedSection) groupNameInVariable(variable string) (string, bool) {
 	suffix, ok := strings.CutPrefix(variable, envName(n.key)+"_")
 	name, _, _ := strings.Cut(suffix, "_")
 	return strings.ToLower(name), ok
 }
 
-// removeUnsetGroups removes the groups and kinds that were added in advance, but that the user did not set.
+// removeUnsetGroups removes the groups of settings for which the user gave no value. Loading adds every possible group in advance,
+// such as both outlets.shop.kafka and outlets.shop.webhook.
 func (n *namedSection) removeUnsetGroups(sch *schema) {
 	maps.DeleteFunc(n.groups, func(_ string, g *namedGroup) bool {
 		g.kinds = slices.DeleteFunc(g.kinds, func(kind Section) bool { return !sch.keepGroupIfSet(joinKey(g.key, kind.Key)) })

@@ -9,8 +9,8 @@ const referenceHeader = `# Every setting of a node, with its default. This file 
 # A flag overrides a HOLON_* variable, which overrides the file, which overrides the default.
 `
 
-// Reference returns a configuration file that documents every setting with its default. The settings of [Config] come first. Each
-// section's Into must hold its defaults. An error is a bug in the calling program.
+// Reference returns a configuration file that documents every setting with its default. The settings of [Config] come first. The
+// struct in each [Section] must hold its defaults. An error is a bug in the calling program.
 //
 // The settings are commented out, because setting an address is not the same as leaving the default. A node picks another port if a
 // default port is in use, but not if the user has set that port.
@@ -35,8 +35,8 @@ func Reference(sections ...Section) (string, error) {
 	return b.String(), nil
 }
 
-// writeReference writes each setting with its help and default. For a named section, open holds the section's key, and the group keys
-// are commented out too.
+// writeReference writes each setting as commented-out YAML, with its help text and default. The argument open is nil, or holds the key
+// of a [Named] section that the caller has already written. In that case the parent keys are commented out too.
 func (s *schema) writeReference(b *strings.Builder, open []string) error {
 	commentPrefix := strings.Repeat("#", len(open))
 	for _, field := range s.settings {
@@ -70,7 +70,7 @@ func (s *schema) writeReference(b *strings.Builder, open []string) error {
 	return nil
 }
 
-// writeItemReference writes the settings of one item of a list of groups, with their defaults.
+// writeItemReference documents a setting that is a list of structs. It writes each field of an item with its help text and default.
 func (s *setting) writeItemReference(b *strings.Builder, margin string) error {
 	sch := emptySchema()
 	if err := sch.addStruct("", newListItem(s.value.Type())); err != nil {
@@ -87,7 +87,7 @@ func (s *setting) writeItemReference(b *strings.Builder, margin string) error {
 	return nil
 }
 
-// flagAndVariables returns the setting's flag and variables, for the reference.
+// flagAndVariables lists the setting's flag and environment variables, such as "--http-addr, HOLON_HTTP_ADDR".
 func (s *setting) flagAndVariables() string {
 	if s.flag == "" {
 		return s.variables()

@@ -18,23 +18,24 @@ import (
 type Section struct {
 	// Key is the section's top-level key in the file. It is the module's name.
 	Key string
-	// Into points to a struct that holds the defaults. Load overwrites the fields that the user has set. If the struct has a method
-	// Validate() error, Load calls it after all layers are applied; see [Invalid]. Into may also be a *[Named].
+	// Into points to the module's settings struct, which holds the defaults. Load overwrites the fields that the user has set. If the
+	// struct has a method Validate() error, Load calls it last; see [Invalid]. Into may also be a *[Named].
 	Into any
 }
 
-// schema is the index of all settings, built by reflection over their structs. A group is a key with other keys below it, such as
-// http.
+// schema is the index of all settings, built by reflection over their structs. A key with other keys below it, such as http, is called
+// a group.
 //
-// The file, variables, flags, listing and reference all use this one index, so they cannot disagree about which settings exist. For
-// the same reason no library reads the environment: it would have its own names, types and messages.
+// The code for the file, the variables, the flags and the documentation all uses this index, so it agrees on which settings exist. For
+// the same reason, no third-party library reads the variables: a library would bring its own names, types and messages.
 type schema struct {
 	settings     []*setting
 	byKey        map[string]*setting
 	children     map[string][]string // the sorted names directly below each group; "" is the top level
 	groupOrigins map[string]Origin   // where the user first set each group
 	foreignNames map[string]string   // maps a key from a like tag to the setting's real name
-	// secretNames are the last parts of the keys of secret settings. They include the secrets of list items that are not decoded yet.
+	// secretNames are the names of the secret settings without their parent keys, such as "secret_key". They include the secret fields
+	// of list items, even before a list is decoded.
 	secretNames   []string
 	namedSections []*namedSection
 	replacedGroup string // the group of Config that a section of the same name replaces
@@ -44,10 +45,12 @@ func emptySchema() *schema {
 	return &schema{byKey: map[string]*setting{}, children: map[string][]string{}, groupOrigins: map[string]Origin{}, foreignNames: map[string]string{}}
 }
 
-// backupKey is the group of Config that a module's section may replace. A program with such a module has no continuous backup.
+// backupKey is the key of the node's backup settings. A module named "backup" may take this key for its own settings. The program then
+// has no continuous backup.
 const backupKey = "backup"
 
-// newSchema indexes the settings of core and of the sections. An error is a bug in the program, not a mistake of the user.
+// newSchema indexes the node's settings in core, and the modules' settings in sections. An error is a bug in the program, not a
+// mistake of the user.
 func newSchema(core *Config, sections []Section) (*schema, error) {
 	sch := emptySchema()
 	if slices.ContainsFunc(sections, func(section Section) bool { return section.Key == backupKey }) {
@@ -103,7 +106,7 @@ func (s *schema) addStructPointer(group string, into any) error {
 
 var settingNamePattern = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
 
-// addStruct adds the fields of the struct v, recursively, as the settings of group.
+// addStruct adds each field of the struct v as a setting, recursively. The argument group is the parent key, such as "http".
 func (s *schema) addStruct(group string, v reflect.Value) error {
 	s.children[group] = nil // a group without fields exists too
 	for i := range v.NumField() {
@@ -152,8 +155,8 @@ func (s *schema) addStruct(group string, v reflect.Value) error {
 	return nil
 }
 
-// checkItemType checks the item type of a list of groups, so that a bad type fails even if the list is empty. It also records the
-// item's secrets.
+// checkItemType checks that the structs in a list setting have valid fields and tags. A bad type thus fails even if the list is empty.
+// It also records which of the fields are secrets.
 func (s *schema) checkItemType(key string, list reflect.Type) error {
 	trial := emptySchema()
 	err := trial.addStruct(key, newListItem(list))
@@ -172,7 +175,8 @@ func (s *schema) addSetting(field *setting) {
 	s.byKey[field.key] = field
 }
 
-// assignFileVariables gives each secret a variable with the suffix _FILE, unless another setting has that variable.
+// assignFileVariables lets each secret be read from a file, by giving it a second environment variable with the suffix _FILE. It skips
+// a secret if another setting already has that variable.
 func (s *schema) assignFileVariables() {
 	taken := map[string]bool{}
 	for _, field := range s.settings {
@@ -203,7 +207,8 @@ func (s *schema) checkVariableClashes() error {
 
 func (s *schema) isGroup(key string) bool { _, ok := s.children[key]; return ok }
 
-// namedSectionForKey returns the named section that key is or lies in, or nil.
+// namedSectionForKey returns the [Named] section that contains a key, such as outlets for outlets.shop.topics or for outlets itself.
+// It returns nil for any other key.
 func (s *schema) namedSectionForKey(key string) *namedSection {
 	section, _, _ := strings.Cut(key, ".")
 	for _, n := range s.namedSections {
@@ -214,7 +219,8 @@ func (s *schema) namedSectionForKey(key string) *namedSection {
 	return nil
 }
 
-// namedSectionForVariable returns the named section whose prefix the variable has, or nil.
+// namedSectionForVariable returns the [Named] section that an environment variable belongs to, such as outlets for
+// HOLON_OUTLETS_SHOP_TOPICS. It returns nil for any other variable.
 func (s *schema) namedSectionForVariable(variable string) *namedSection {
 	for _, n := range s.namedSections {
 		if _, ok := n.groupNameInVariable(variable); ok {
@@ -224,8 +230,8 @@ func (s *schema) namedSectionForVariable(variable string) *namedSection {
 	return nil
 }
 
-// isSecret reports whether a key in the file names a secret, or is a likely typo of one. The secrets of named sections do not apply in
-// other sections: a webhook's url is a secret, but a route's url is not.
+// isSecret reports whether a key in the file names a secret, or is a likely typo of a secret's name. The result depends on the
+// top-level key, section: a webhook's url under outlets is a secret, but a route's url under gateway is not.
 func (s *schema) isSecret(name, section string) bool {
 	secrets := slices.Clone(s.secretNames)
 	if section == "" || s.namedSectionForKey(section) != nil {
@@ -236,8 +242,8 @@ func (s *schema) isSecret(name, section string) bool {
 	return Nearest(lastName(name), secrets) != ""
 }
 
-// originOf returns where a setting, a group or a list item was set. For an unset key in a list item or a named group, it returns where
-// that item or group was set.
+// originOf returns the file position, variable or flag to blame for an error in a key. If the user has not set the key, it falls back
+// to the enclosing list item or user-named group.
 func (s *schema) originOf(key string) Origin {
 	from := s.groupOrigins[key]
 	if field := s.byKey[key]; field != nil {
@@ -255,9 +261,10 @@ func (s *schema) originOf(key string) Origin {
 	return s.originOf(key[:end])
 }
 
-// keepGroupIfSet removes the settings of a group that the user has not set, and reports whether the group remains. A group is set if
-// the file has it, or if a variable gives one of its settings a value. Empty variables do not count, because templates often produce
-// them.
+// keepGroupIfSet removes all settings below the key group, unless the user has set that group. It reports whether the settings remain.
+//
+// A group is set if the file has its key, or if a variable gives one of its settings a value. Empty variables do not count, because
+// templates often produce them.
 func (s *schema) keepGroupIfSet(group string) bool {
 	inside := func(field *setting) bool { return strings.HasPrefix(field.key, group+".") }
 	for _, field := range s.settings {
@@ -276,7 +283,7 @@ func (s *schema) keepGroupIfSet(group string) bool {
 var (
 	// pathSettingPattern matches the names of settings whose value is a path.
 	pathSettingPattern = regexp.MustCompile(`(^|_)(dir|file|bundle)$`)
-	// shellPathPattern matches a path that a shell would have expanded.
+	// shellPathPattern matches a path that starts with ~ or contains a $VARIABLE. A shell would expand these, but holon does not.
 	shellPathPattern = regexp.MustCompile(`^~|\$[{(A-Za-z_]`)
 )
 
@@ -369,5 +376,5 @@ func joinKey(group, name string) string {
 	return group + "." + name
 }
 
-// isInListItem reports whether key lies in an item of a list of groups, such as routes[0].path.
+// isInListItem reports whether key is a field of a list item, such as routes[0].path.
 func isInListItem(key string) bool { return strings.ContainsRune(key, '[') }

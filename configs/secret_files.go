@@ -10,8 +10,8 @@ import (
 	"unicode/utf8"
 )
 
-// fileSuffix turns a secret's variable into the variable that names a file with the secret. Platforms provide secrets as files, and
-// Docker images use this convention.
+// fileSuffix ends the name of a variable that holds the path of a secret's file, as in HOLON_DATABASE_FILE. Platforms provide secrets
+// as files, and Docker images use this convention.
 const fileSuffix = "_FILE"
 
 // Secret returns a secret that is not a setting. It reads the variable, or the file named by the same variable with the suffix _FILE.
@@ -25,8 +25,8 @@ func (s Sources) Secret(variable string) (string, error) {
 	return trimNewlines(text), nil
 }
 
-// lookupSecret reads a variable, or the file that its _FILE variable names. Both may be set if one is empty, because templates often
-// set both.
+// lookupSecret reads a secret from the variable NAME, or from the file whose path is in NAME_FILE. It is an error if both variables
+// have a value. An empty variable beside the other is allowed, because templates often set both.
 func (s Sources) lookupSecret(variable string) (string, Origin, *Error) {
 	text, _ := s.lookupEnv(variable)
 	path, named := s.lookupEnv(variable + fileSuffix)
@@ -72,8 +72,8 @@ func (s Sources) readSecretFile(path string) (string, error) {
 	return text, nil
 }
 
-// hasExistingPrefix reports whether the first element of path exists. If it does not, the "path" may be the secret itself, and an
-// error must not repeat it.
+// hasExistingPrefix reports whether the first element of path exists on disk. If not, the user may have given a secret in place of a
+// path, and error messages must not show it.
 func hasExistingPrefix(path string) bool {
 	if _, below, ok := strings.Cut(strings.TrimLeft(path, "/"), "/"); ok {
 		path = strings.TrimSuffix(path, below)

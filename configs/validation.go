@@ -53,7 +53,7 @@ func OneOf(key, v string, allowed ...string) error {
 }
 
 // Address returns nil if v has the form host:port, and an [Invalid] error otherwise. The port must be from 0 to 65535. The host may be
-// empty, an IP address or a host name. Address does not resolve the name, because DNS may get it later.
+// empty, an IP address or a host name. A host name is not resolved, because its DNS record may be created later.
 func Address(key, v string) error {
 	host, port, err := net.SplitHostPort(v)
 	if err != nil {
@@ -85,27 +85,28 @@ func isValidHost(host string) bool {
 	return err != nil && len(host) <= 253
 }
 
-// invalidError is the error that Invalid returns. Load turns it into an Error by adding the value's origin.
+// invalidError is the error that Invalid returns. Load converts it to an Error, and adds where the bad value was set.
 type invalidError struct {
 	key     string
 	message string
 	hint    string
-	// corrected is the allowed value that differs from given only in case. Both are empty if there is none.
+	// given is a value that was rejected only for its upper or lower case, and corrected is its allowed spelling. Both are empty for
+	// any other error.
 	given, corrected string
 }
 
-// Error returns the message without an origin. A test that calls Validate directly sees this text.
+// Error returns the message, without the place where the value was set. A test that calls Validate directly sees this text.
 func (e *invalidError) Error() string { return e.key + " " + e.message }
 
 // validator calls the Validate methods of all settings, and adds to each error where the value was set.
 type validator struct {
 	schema *schema
-	// skippedKeys is a copy of loader.skippedKeys.
+	// skippedKeys are the keys that the user has set, but that are ignored because only a newer release has them.
 	skippedKeys []string
 	problems    *problemList
 }
 
-// validate checks the node's own settings and every section.
+// validate checks the node's own settings, and the settings of every module.
 func (v *validator) validate(core *Config, modules []string, sections []Section) {
 	v.validateModules(core.Modules, modules)
 	for i, m := range core.GuardedModules {
@@ -122,8 +123,8 @@ func (v *validator) validate(core *Config, modules []string, sections []Section)
 	}
 }
 
-// validateModules checks the setting modules against the valid names. Config.Validate cannot do this, because only the caller of Load
-// has the names.
+// validateModules checks that the setting "modules" names only modules of the program. Config.Validate cannot do this, because only
+// the caller of Load has the valid names.
 func (v *validator) validateModules(modules, valid []string) {
 	if len(modules) == 0 {
 		v.addItemError("modules", 0, "must name at least one module", "for a node without modules, use none")
@@ -145,12 +146,12 @@ func (v *validator) validateModules(modules, valid []string) {
 	}
 }
 
-// addItemError records a problem with one item of the list setting key.
+// addItemError records an error about one item of a list setting. The argument item is the item's index.
 func (v *validator) addItemError(key string, item int, message, hint string) {
 	v.problems.add(&Error{Origin: v.schema.byKey[key].itemOrigin(item), Key: key, Message: key + " " + message, Hint: hint})
 }
 
-// validateNamedSection checks each group of a named section, and passes the valid groups to Named.Add.
+// validateNamedSection validates each user-named group of settings, such as outlets.shop. It passes the valid groups to Named.Add.
 func (v *validator) validateNamedSection(n *namedSection) {
 	sch := v.schema
 	names := slices.Sorted(maps.Keys(n.groups))
@@ -187,7 +188,8 @@ func (v *validator) validateNamedSection(n *namedSection) {
 	}
 }
 
-// validateGroup calls the Validate method of a group's struct, if it has one, and records its errors.
+// validateGroup calls the Validate method of the settings struct into, if there is such a method, and records the errors. The argument
+// group is the struct's key.
 func (v *validator) validateGroup(group string, into any) {
 	target, ok := into.(interface{ Validate() error })
 	if !ok {
@@ -207,11 +209,12 @@ func (v *validator) validateGroup(group string, into any) {
 	}
 }
 
-// maxCaseCorrections limits how often a group is validated again after correctCase. Once is not enough, because one setting may decide
-// whether another is checked.
+// maxCaseCorrections limits how often settings are validated again after a value's case was corrected, as from "JSON" to "json". One
+// repetition is not enough, because a corrected value may enable the check of another setting.
 const maxCaseCorrections = 3
 
-// correctCase corrects the settings that OneOf rejected only for their case. It reports whether it changed any.
+// correctCase fixes values that OneOf rejected only for their upper or lower case, such as "JSON" for "json". It reports whether it
+// changed any value.
 func (v *validator) correctCase(group string, errs []error) (changed bool) {
 	for _, err := range errs {
 		invalid, ok := errors.AsType[*invalidError](err)

@@ -86,7 +86,7 @@ func splitList(text string) ([]string, error) {
 	return items, nil
 }
 
-// formatYAML formats a setting's value as one line of YAML that parses back to the same value. For a list of groups it returns only
+// formatYAML formats a setting's value as one line of YAML that parses back to the same value. For a list of structs it returns only
 // the number of items.
 func formatYAML(v reflect.Value) string {
 	switch t := v.Type(); {
@@ -177,13 +177,14 @@ func isTextType(t reflect.Type) bool {
 		p.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
-// isGroupList reports whether t is a list of groups: a slice of structs whose fields are settings. Only the file can set such a list.
-// Its settings have keys such as routes[0].path.
+// isGroupList reports whether t is a slice of structs whose fields are settings, such as routes[0].path. Only the configuration file
+// can set such a list.
 func isGroupList(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct && !isTextType(t) && !isTextType(t.Elem())
 }
 
-// newListItem returns a new item for a list of groups. It calls the item's method Defaults, if there is one.
+// newListItem returns a new item for a setting that is a slice of structs. It calls the item's method Defaults, if the type has that
+// method.
 func newListItem(list reflect.Type) reflect.Value {
 	item := reflect.New(list.Elem())
 	if d, ok := item.Interface().(interface{ Defaults() }); ok {

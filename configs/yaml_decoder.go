@@ -26,8 +26,8 @@ func decodeFile(ld *loader, file *configFile) {
 	}
 }
 
-// decodeGroup applies the mapping of a group. The argument line is the line of the group's key; the whole file is the group "" on line
-// 0. An empty group is valid, because all its keys may be commented out.
+// decodeGroup applies a YAML mapping to the settings below the key group, which stands on the given line. For the whole file, group is
+// "" and line is 0. An empty mapping is valid, because all its keys may be commented out.
 func (d *fileDecoder) decodeGroup(node ast.Node, group string, line int) {
 	mapping, ok := node.(ast.MapNode)
 	switch {
@@ -51,7 +51,8 @@ func (d *fileDecoder) decodeGroup(node ast.Node, group string, line int) {
 // anchorKeyPrefix marks top-level keys that only hold anchors, as in Docker Compose.
 const anchorKeyPrefix = "x-"
 
-// decodePair applies one key of a group. The map seen holds the positions of the group's earlier keys.
+// decodePair applies one key and value of a YAML mapping to the settings. The map seen holds the positions of the mapping's earlier
+// keys, to detect duplicates.
 func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, line int, seen map[string]Origin) *Error {
 	name, at := k.GetToken().Value, d.file.tokenOrigin(k.GetToken(), line)
 	key := joinKey(group, name)
@@ -102,7 +103,7 @@ func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, lin
 	return e
 }
 
-// inGroupSuffix returns " in GROUP" for a message, or "" at the top level.
+// inGroupSuffix returns text such as " in http", which names the parent key in an error message. For a top-level key it returns "".
 func inGroupSuffix(group string) string {
 	if group == "" {
 		return ""
@@ -156,7 +157,8 @@ func (d *fileDecoder) decodeList(field *setting, seq *ast.SequenceNode, from Ori
 	return nil
 }
 
-// decodeGroupList applies a list of groups, and adds the settings of each item to the schema.
+// decodeGroupList applies a YAML list of mappings to a setting that is a slice of structs. It adds each item's fields to the schema as
+// settings.
 func (d *fileDecoder) decodeGroupList(field *setting, v ast.Node, key Origin) *Error {
 	if v.Type() == ast.NullType {
 		return &Error{Origin: key, Key: field.key, Message: field.key + " has no value", Hint: "leave the key out for an empty list"}
@@ -217,13 +219,13 @@ func itemText(v ast.Node) (string, *token.Token, bool) {
 	return before.Value + ":" + after.Value, before, true
 }
 
-// isUnsupportedNode reports whether v has a tag, or is an anchor or alias. Anchors and aliases remain only on keys, because parse has
-// resolved those on values.
+// isUnsupportedNode reports whether v is a YAML tag, anchor or alias. Anchors and aliases can occur here only on keys, because the
+// parser has already resolved them on values.
 func isUnsupportedNode(v ast.Node) bool {
 	return v.Type() == ast.AnchorType || v.Type() == ast.AliasType || v.Type() == ast.TagType
 }
 
-// describeNode returns the kind of a node, for an error message.
+// describeNode names the type of a YAML node for an error message, such as "a list".
 func describeNode(v ast.Node) string {
 	switch v.(type) {
 	case ast.MapNode:

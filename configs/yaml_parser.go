@@ -117,7 +117,7 @@ func safeParse(text string) (file *ast.File, err error) {
 	if err := checkComplexity(tokens); err != nil {
 		return nil, err
 	}
-	// The decoder rejects duplicate keys, because it can report both positions.
+	// Allow duplicate keys here. fileDecoder rejects them later, with an error that shows both positions.
 	return parser.Parse(tokens, 0, parser.AllowDuplicateMapKey())
 }
 
@@ -126,7 +126,7 @@ func (f *configFile) originAt(line, column int) Origin {
 	return Origin{Layer: FromFile, Name: f.path, Line: line, Column: column}
 }
 
-// tokenOrigin returns the Origin of a token. The argument group is the line of the enclosing key, or 0.
+// tokenOrigin returns the position of a YAML token in the file. The argument group is the line of the parent key, or 0.
 func (f *configFile) tokenOrigin(tk *token.Token, group int) Origin {
 	o := f.originAt(0, 0)
 	if tk != nil && tk.Position != nil {
@@ -150,7 +150,8 @@ const (
 	maxDepth       = 100
 )
 
-// nestingLevel is an open collection in checkComplexity. Its keys begin at column, or are in brackets if flow is true.
+// nestingLevel is a YAML mapping or list that checkComplexity has entered and not yet left. flow is true if it is written in brackets
+// or braces. Otherwise column is the indentation of its keys.
 type nestingLevel struct {
 	column, keys int
 	flow         bool
@@ -207,12 +208,13 @@ func checkComplexity(tokens token.Tokens) error {
 	return nil
 }
 
-// aliasResolver replaces the anchors, aliases and merge keys of a file with their values. An alias shares the nodes of its anchor, so
-// the time is linear in the file's size. An error in a shared value points to where that value is written.
+// aliasResolver replaces the YAML anchors, aliases and merge keys of a file with their values. It does not copy an anchored value for
+// each alias, so its time is linear in the file's size. An error in an anchored mapping or list therefore points to the anchor, not to
+// the alias.
 type aliasResolver struct {
 	file    *configFile
 	anchors map[string]anchorValue
-	// nodeCount is the number of keys and values so far, with all aliases expanded. repeatedCount is the part of it that comes from
+	// nodeCount is the number of keys and values so far, with all aliases expanded. repeatedCount is how many of them came from
 	// aliases.
 	nodeCount, repeatedCount int
 	err                      *Error
@@ -273,8 +275,9 @@ func (a *aliasResolver) resolveAlias(alias *ast.AliasNode) ast.Node {
 	return alias
 }
 
-// resolveMapping replaces the merge key << with the pairs of the merged groups. The mapping's own keys take precedence, and then those
-// of the earlier group. A duplicate key within one group is kept, so that the decoder rejects it.
+// resolveMapping replaces the YAML merge key << with the keys and values of the mappings that it refers to. If a key occurs in several
+// mappings, m wins, and then the earliest merged mapping. A duplicate key within one mapping is kept, so that the decoder can reject
+// it.
 func (a *aliasResolver) resolveMapping(m *ast.MappingNode) {
 	var merge *ast.MappingValueNode
 	var own []*ast.MappingValueNode
@@ -304,7 +307,7 @@ func (a *aliasResolver) resolveMapping(m *ast.MappingNode) {
 	}
 }
 
-// mergedGroups returns the pairs of each group that a merge key << refers to.
+// mergedGroups returns the keys and values of each mapping that the YAML merge key << refers to.
 func (a *aliasResolver) mergedGroups(merge *ast.MappingValueNode) (all [][]*ast.MappingValueNode) {
 	groups := []ast.Node{merge.Value}
 	if list, ok := merge.Value.(*ast.SequenceNode); ok {

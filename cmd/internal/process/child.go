@@ -15,7 +15,8 @@ import (
 	"holon/transport/wake"
 )
 
-// Await polls often at first, so that tests are quick. It slows down during a long wait, within these limits.
+// minPollInterval and maxPollInterval limit the pause between the polls of Child.Await. The pause starts short, so that tests are
+// quick, and grows during a long wait.
 const minPollInterval, maxPollInterval = 5 * time.Millisecond, 250 * time.Millisecond
 
 // ErrStopTimeout is the error of Stop if the process had to be killed because it took too long to exit.
@@ -30,8 +31,8 @@ type Child struct {
 	ending atomic.Bool
 }
 
-// Start starts a command. When the process has exited and its output is complete, onExit runs, and then Done is closed. The
-// argument of onExit is true if neither Stop nor Kill caused the exit.
+// Start starts a command as a child process. It calls onExit once the process has exited and its output is complete. The channel Done
+// is closed after onExit returns. unexpected is true if neither Stop nor Kill caused the exit.
 func Start(cmd *exec.Cmd, onExit func(unexpected bool)) (*Child, error) {
 	if err := cmd.Start(); err != nil {
 		return nil, err
@@ -48,13 +49,13 @@ func Start(cmd *exec.Cmd, onExit func(unexpected bool)) (*Child, error) {
 // PID returns the process ID.
 func (c *Child) PID() int { return c.Cmd.Process.Pid }
 
-// Running reports whether the process has not exited, and neither Stop nor Kill has signaled it. A frozen process counts as running.
+// Running reports whether the process is alive, and is not being ended by Stop or Kill. A process paused by SIGSTOP counts as running.
 func (c *Child) Running() bool { return !c.ending.Load() }
 
 // Done returns a channel that is closed when the process has exited and its output is complete.
 func (c *Child) Done() <-chan struct{} { return c.done }
 
-// Exited reports whether Done is closed.
+// Exited reports whether the process has exited and its output is complete.
 func (c *Child) Exited() bool {
 	select {
 	case <-c.done:
@@ -64,7 +65,7 @@ func (c *Child) Exited() bool {
 	}
 }
 
-// Wait waits until Done is closed, and returns the exit status.
+// Wait waits until the process has exited and its output is complete, and returns the exit status.
 func (c *Child) Wait() *os.ProcessState {
 	<-c.done
 	return c.Cmd.ProcessState

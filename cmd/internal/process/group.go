@@ -12,11 +12,11 @@ import (
 	"time"
 )
 
-// guardScript is the shell script that cleans up a group when this process dies. The script waits for the end of its standard input,
-// which also comes after kill -9. It then ends its process group, and removes the folder $0.
+// guardScript is a shell script that kills a process group and removes its folder, $0, when this process dies. The script detects the
+// death by the end of its standard input, which works even after kill -9.
 //
-// Linux has a signal for the death of a parent, but macOS does not, and that signal would not reach grandchildren such as a compiler.
-// The script ignores SIGHUP, because the kernel sends that signal to an orphaned group with a frozen process.
+// Linux has a signal for the death of a parent, but macOS does not. That signal would also miss grandchildren, such as a compiler. The
+// script ignores SIGHUP, which the kernel sends to an orphaned group that has a paused process.
 const guardScript = `trap '' TERM HUP; read -r _; kill -TERM 0; rm -rf "$0" || rm -rf "$0"; kill -KILL 0`
 
 // Group is a process group that does not outlive this process, not even after kill -9. A Ctrl-C in the terminal does not reach the
@@ -27,7 +27,8 @@ type Group struct {
 	guard *exec.Cmd
 }
 
-// NewGroup starts an empty group. It creates Dir as os.MkdirTemp(parent, pattern) does. The caller must call Close.
+// NewGroup starts an empty process group with a temporary folder. The arguments name the folder, as for os.MkdirTemp. The caller must
+// call Close.
 func NewGroup(parent, pattern string) (*Group, error) {
 	dir, err := os.MkdirTemp(parent, pattern)
 	if err != nil {

@@ -16,24 +16,24 @@ const adminTimeout = 30 * time.Second
 
 // NodeStatus is the part of the admin port's /status that shows whether a node has started, and at which addresses.
 type NodeStatus struct {
-	// Admin is the address of the admin port, from the node's record in the data dir.
+	// Admin is the address of the node's admin port. It is read from the file node.json, which the node writes to the data dir.
 	Admin string `json:"-"`
-	// Ready is true if the node has no Faults.
+	// Ready is true if the node and all of its modules can serve. Faults is then empty.
 	Ready bool
 	// Faults are the reasons why the node is not ready, by module. The key "node" means that the node is starting, draining,
 	// stopping, or waiting for other nodes.
 	Faults map[string]string
-	// WaitsFor is what a started node still needs from other nodes.
+	// WaitsFor describes what the node needs from other nodes before it becomes ready. It is empty if the node is not waiting.
 	WaitsFor string `json:"waits_for"`
-	// Addresses are those of the node's ports, by names such as "http" and "gossip".
+	// Addresses maps the name of each of the node's ports, such as "http" or "gossip", to its address.
 	Addresses map[string]string
 }
 
 // Started reports whether the node is ready, or needs only other nodes to become ready.
 func (s NodeStatus) Started() bool { return s.Ready || s.WaitsFor != "" && len(s.Faults) == 1 }
 
-// AwaitNode waits until the child, a node in dataDir, has a status that wanted accepts. It returns that status, or an error as Await
-// does.
+// AwaitNode polls the status of the node in the child process, until wanted returns true for it. dataDir is the node's data dir. It
+// returns an error if the process exits or ctx ends first.
 func (c *Child) AwaitNode(ctx context.Context, dataDir string, wanted func(NodeStatus) bool) (status NodeStatus, err error) {
 	err = c.Await(ctx, func() (err error) {
 		if status, err = c.nodeStatus(ctx, dataDir); err == nil && !wanted(status) {
@@ -44,7 +44,8 @@ func (c *Child) AwaitNode(ctx context.Context, dataDir string, wanted func(NodeS
 	return status, err
 }
 
-// nodeStatus finds the child's admin port by the process ID in the records of dataDir, and requests the status from that port.
+// nodeStatus requests the status from the node in the child process. It finds the node's admin port in the node.json file in dataDir
+// that has the child's process ID.
 func (c *Child) nodeStatus(ctx context.Context, dataDir string) (NodeStatus, error) {
 	err := fmt.Errorf("the node has not recorded its admin port in %s", dataDir)
 	folders, _ := os.ReadDir(filepath.Join(dataDir, "nodes")) // the folder may not exist yet
@@ -57,7 +58,7 @@ func (c *Child) nodeStatus(ctx context.Context, dataDir string) (NodeStatus, err
 		if json.Unmarshal(raw, &record) != nil || record.PID != c.PID() {
 			continue
 		}
-		// A failed request does not end the search: a killed node may have left a record with the same process ID.
+		// If the request fails, try the other folders: a killed node may have left a node.json with the same process ID.
 		status := NodeStatus{Admin: record.Admin}
 		if err = GetAdmin(ctx, record.Admin, "/status", &status); err == nil {
 			return status, nil
@@ -66,7 +67,8 @@ func (c *Child) nodeStatus(ctx context.Context, dataDir string) (NodeStatus, err
 	return NodeStatus{}, err
 }
 
-// GetAdmin decodes a JSON page of an admin port into out. The address is a host and port, or the path of a Unix socket.
+// GetAdmin sends a GET request to a node's admin port, and decodes the JSON response into out. addr is host:port, or the path of a
+// Unix socket.
 func GetAdmin(ctx context.Context, addr, path string, out any) error {
 	network, host := "tcp", addr
 	if filepath.IsAbs(addr) {

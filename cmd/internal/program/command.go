@@ -6,7 +6,8 @@ import (
 	"io"
 )
 
-// Command is a command that a program adds to the built-in ones. See cmd.Command for the fields.
+// Command is a custom command that a program adds to holon's own commands. It is the internal form of cmd.Command, which documents the
+// fields.
 type Command struct {
 	Name, Args, Help string
 	Flags            func(*flag.FlagSet)

@@ -14,7 +14,8 @@ type Environment struct {
 	In       io.Reader
 	Out, Err io.Writer
 	Env      []string
-	// HidePayloads makes commands run without the node's admin token, so that they show no payloads.
+	// HidePayloads keeps commands from showing the payloads of events. The commands then run without the node's admin token, which
+	// access to payloads requires.
 	HidePayloads bool
 	// OwnsProcess reports that the program is alone in its process. A node may then set the globals of slog, log and otel, and export
 	// the default metrics. It is false in tests, which run several nodes in one process.

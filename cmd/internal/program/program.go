@@ -15,12 +15,12 @@ import (
 // own modules.
 type Program struct {
 	Name string
-	// Version is the release's version. If it is empty, package cli uses BuiltVersion.
+	// Version is the program's version. If it is empty, the version recorded in the binary is used.
 	Version string
 	Modules []modules.Module
 	// Commands are added to the built-in commands.
 	Commands []Command
-	// Brokers are the kinds of brokers that outlets and inlets may use.
+	// Brokers are the kinds of message brokers, such as Kafka, that the program can be configured to exchange events with.
 	Brokers []broker.Kind
 }
 
@@ -34,9 +34,11 @@ func (p Program) HasModule(module string) bool { return slices.Contains(p.Module
 const ApartFlagHelp = "modules to run on a separate node, such as order or user,payment; repeat the flag for more nodes; other modules stay " +
 	"with the gateway; none runs all on one node (default: a node for each module)"
 
-// GroupModules returns the sorted modules of each node, for the values of the flag --apart. The first node runs the gateway and all
-// modules that no flag names. Without flags each module gets its own node, except that the registry stays with the gateway. The value
-// none puts all modules on one node.
+// GroupModules distributes the program's modules over nodes, and returns the sorted modules of each node.
+//
+// Each value of the flag --apart lists the modules of one node. All other modules run on the first node, with the gateway. Without
+// values, each module gets its own node, except that the registry stays with the gateway. The value "none" puts all modules on one
+// node.
 func (p Program) GroupModules(flags []string) (nodes [][]string, err error) {
 	remaining := p.ModuleNames()
 	switch {
@@ -69,14 +71,15 @@ func (p Program) GroupModules(flags []string) (nodes [][]string, err error) {
 	return slices.Insert(nodes, 0, remaining), nil
 }
 
-// version is set at link time by the Dockerfile that holon new deploy writes. That build has no repository from which Go could take a
-// version.
+// version is the program's version, if it was set at link time. The Dockerfile that holon new deploy writes sets it, because a Docker
+// build has no Git repository from which Go could take a version.
 var version string
 
 // Release is the latest release of holon that this source includes. The Makefile reads this line.
 const Release = "0.3"
 
-// BuiltVersion returns the version that was set at link time, or else the one that Go stamped into the binary, or else "devel".
+// BuiltVersion returns the version recorded in the binary, or "devel" if there is none. A version set at link time overrides the
+// version from Go's build information.
 func BuiltVersion() string {
 	if version != "" {
 		return version

@@ -10,9 +10,9 @@ import (
 	"holon/configs"
 )
 
-// OpenBackupTarget opens the target of a continuous backup with the configured keys and certificate authorities. An empty address
-// means backup.to; if that is empty too, the target is nil. An unreachable target is not an error here. The caller must close the
-// target.
+// OpenBackupTarget opens the folder or S3 bucket of a continuous backup, with the configured keys and certificate authorities. An
+// empty address means the setting backup.to. If that setting is empty too, the result is nil. An unreachable target is not an error
+// here. The caller must close the target.
 func OpenBackupTarget(s *Settings, address string) (*target.Target, error) {
 	origin := ""
 	if address == "" {

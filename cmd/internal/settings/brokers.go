@@ -13,23 +13,24 @@ import (
 	"holon/modules/broker"
 )
 
-// These are the top-level keys of the settings of a program with brokers.
+// These top-level keys configure message brokers. An outlet sends events to a broker, and an inlet receives events from a broker.
 const (
 	outletsKey = "outlets"
 	inletsKey  = "inlets"
 )
 
-// builtInKinds are the kinds of brokers that come with holon. A user who sets one that the program lacks gets a hint.
+// builtInKinds are the kinds of message brokers that come with holon. If the user configures a kind that the program does not include,
+// the error explains how to add it.
 var builtInKinds = []string{"eventbridge", "kafka", "rabbitmq", "webhook"}
 
-// Brokers holds the valid outlets and inlets of a configuration, sorted by name.
+// Brokers holds the configured connections to message brokers, sorted by name. Outlets send events, and Inlets receive them.
 type Brokers struct {
 	Outlets []broker.Outlet
 	Inlets  []broker.Inlet
 }
 
-// sections returns the sections outlets and inlets, which fill b when they are loaded. It also returns the hints for
-// configs.Sources.Absent.
+// sections declares the broker settings "outlets" and "inlets" for configs.Load, which then fills b. The result absent holds a hint
+// for each kind of broker that the program lacks.
 func (b *Brokers) sections(p program.Program) (sections []configs.Section, absent map[string]string, err error) {
 	if err := validateKinds(p); err != nil {
 		return nil, nil, err
@@ -46,7 +47,7 @@ func (b *Brokers) sections(p program.Program) (sections []configs.Section, absen
 		Common: func() any { return &inletSettings{modules: p.Modules} },
 		Add: func(name string, common any, kind configs.Section) {
 			in := common.(*inletSettings).inlet(name, kind.Key)
-			// Exactly one of the assertions holds: the Open methods of the two interfaces differ.
+			// The kind is either a Hook (a webhook) or a Source (a broker). No type can be both, because their Open methods differ.
 			in.Hook, _ = kind.Into.(broker.Hook)
 			in.Source, _ = kind.Into.(broker.Source)
 			b.Inlets = append(b.Inlets, in)
@@ -84,8 +85,8 @@ func (b *Brokers) sections(p program.Program) (sections []configs.Section, absen
 	return sections, absent, nil
 }
 
-// warnings reports webhook inlets in a program without a gateway. This is not an error, because another program in the cluster may
-// have the gateway.
+// warnings returns a warning for each configured incoming webhook, if the program has no gateway to receive it. This is not an error,
+// because another program in the cluster may have the gateway.
 func (b *Brokers) warnings(p program.Program) (warnings []string) {
 	for _, in := range b.Inlets {
 		if in.Hook != nil && !p.HasModule("gateway") {
@@ -97,7 +98,8 @@ func (b *Brokers) warnings(p program.Program) (warnings []string) {
 
 var kindNamePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,39}$`)
 
-// validateKinds checks Program.Brokers. An error is a bug in the program.
+// validateKinds checks that the kinds of message brokers in p.Brokers are well formed and have unique names. An error is a bug in the
+// program.
 func validateKinds(p program.Program) error {
 	var errs []error
 	for i, k := range p.Brokers {
@@ -120,8 +122,7 @@ func validateKinds(p program.Program) error {
 	return errors.Join(errs...)
 }
 
-// CheckBrokers opens the outlets and inlets of this node's modules, to check their secrets and certificates. It does not use the
-// network.
+// CheckBrokers checks the secrets and certificates for the message brokers that this node's modules use. It does not use the network.
 func CheckBrokers(s *Settings) error {
 	if len(s.Outlets)+len(s.Inlets) == 0 {
 		return nil
@@ -158,7 +159,8 @@ func CheckBrokers(s *Settings) error {
 	return errors.Join(errs...)
 }
 
-// openError adds a position to an error from a broker's Open. It uses the setting whose name begins the error text, or else the group.
+// openError converts an error from opening a message broker into a configuration error, which shows where the cause was set. If the
+// error's text begins with a setting's name, the result points to that setting. Otherwise it points to the broker's key, group.
 func (s *Settings) openError(group string, err error) error {
 	if err == nil {
 		return nil

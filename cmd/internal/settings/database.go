@@ -49,7 +49,8 @@ func DatabaseLookup(s *Settings) (func(module string) *storage.Server, error) {
 	}, nil
 }
 
-// DatabasePrefixFlag returns " --database-prefix PREFIX" for a command in a hint, or "" if there is no prefix.
+// DatabasePrefixFlag returns " --database-prefix PREFIX", to append to a command that an error message suggests. It returns "" if no
+// prefix is configured.
 func DatabasePrefixFlag(s *Settings) string {
 	if s.Config.DatabasePrefix == "" {
 		return ""
@@ -72,7 +73,7 @@ func LogDatabaseWarnings(s *Settings, log *slog.Logger) {
 	}
 }
 
-// ExplainDatabaseError adds an exit code and a next step to a known database error. It returns other errors unchanged.
+// ExplainDatabaseError adds an exit code and advice for the user to a known database error. It returns other errors unchanged.
 func ExplainDatabaseError(err error, s *Settings) error {
 	address := terminal.ShellQuote(postgres.Redact(s.Config.Database)) + DatabasePrefixFlag(s)
 	if _, ok := errors.AsType[*storage.InFileError](err); ok {

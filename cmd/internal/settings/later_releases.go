@@ -11,7 +11,7 @@ import (
 	"holon/transport/formats"
 )
 
-// knownSettingsRecord is the content of KnownSettingsFile. It lists the settings of the releases that have run on this data.
+// knownSettingsRecord is the content of KnownSettingsFile. It lists the setting keys of every release that has used this data dir.
 type knownSettingsRecord struct {
 	formats.Mark
 	// Settings maps the key of each setting to the last release that had it.
@@ -19,7 +19,7 @@ type knownSettingsRecord struct {
 }
 
 const (
-	// KnownSettingsFile is the name of the record in the node's folder.
+	// KnownSettingsFile is the file in a node's folder that lists the setting keys of the releases that have run there.
 	KnownSettingsFile   = "settings.json"
 	knownSettingsFormat = 1
 )
@@ -39,14 +39,15 @@ func RecordKnownSettings(f *datadir.NodeDir, dataDir string, known []string, rel
 	return f.WriteFile(KnownSettingsFile, raw)
 }
 
-// HasStartedBefore reports whether an earlier start in the folder got as far as RecordKnownSettings.
+// HasStartedBefore reports whether a node has started in this folder before. It checks for the file that RecordKnownSettings writes
+// during a start.
 func HasStartedBefore(f *datadir.NodeDir) bool {
 	_, err := os.Stat(filepath.Join(f.Path, KnownSettingsFile))
 	return err == nil
 }
 
-// laterReleaseSettings returns the recorded settings in a data dir that are not in known, each with its release. It skips unreadable
-// records, so their settings are rejected like any unknown key.
+// laterReleaseSettings returns the settings that another release has recorded in dataDir, but that are not in known. The map gives the
+// release for each key. Unreadable files are skipped, so their settings are later rejected as unknown.
 func laterReleaseSettings(dataDir string, known []string) map[string]string {
 	later := map[string]string{}
 	paths, _ := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", KnownSettingsFile)) // Glob fails only for a bad pattern

@@ -18,7 +18,7 @@ import (
 	"holon/configs"
 )
 
-// ListenHint is the next step for a user whose node cannot choose its address.
+// ListenHint is the advice that the user gets if a node cannot choose its own network address.
 const ListenHint = "name the interface, network or address that the other nodes reach: --listen eth0, --listen 10.0.0.0/8 or --listen 10.0.0.5"
 
 // FindAddress sets gossip.addr, node.addr and advertise if they depend on the machine's network. It may query DNS, so only commands
@@ -51,14 +51,15 @@ func (s *Settings) FindAddress(ctx context.Context) error {
 	return f.checkReachableBySeeds()
 }
 
-// addressFinder chooses the address of a node from its settings, the machine's interfaces and the resolved seeds.
+// addressFinder chooses the address at which other nodes reach this node. It uses the settings, the machine's interfaces, and the
+// addresses of the seeds, which are the nodes in --join.
 type addressFinder struct {
 	settings *Settings
 	machine  advertise.Machine
 	seeds    []advertise.Seed
 }
 
-// resolveListen chooses the address for a --listen that is not one specific IP address.
+// resolveListen chooses an IP address if --listen is auto, a wildcard, an interface, a network or a host name.
 func (f *addressFinder) resolveListen(ctx context.Context) (err error) {
 	s, listen := f.settings, f.settings.Config.Listen
 	wildcard, notIP := netip.ParseAddr(listen)
@@ -75,8 +76,9 @@ func (f *addressFinder) resolveListen(ctx context.Context) (err error) {
 	return nil
 }
 
-// chooseForRemoteSeeds applies --listen auto to a node without --listen if a seed may be on another machine. It does nothing with
-// insecure_network, which would expose an unauthenticated port. It never changes an address that the user has set.
+// chooseForRemoteSeeds moves a node without --listen off loopback, if a node in --join may be on another machine. It chooses the
+// address as --listen auto would, and never changes an address that the user has set. With insecure_network it does nothing, because
+// the node would expose an unauthenticated port.
 func (f *addressFinder) chooseForRemoteSeeds(ctx context.Context) error {
 	s, m, seeds := f.settings, f.machine, f.seeds
 	hasRemoteSeed := slices.ContainsFunc(seeds, func(seed advertise.Seed) bool {
@@ -97,15 +99,15 @@ func (f *addressFinder) chooseForRemoteSeeds(ctx context.Context) error {
 		s.ChosenAddress = found
 		s.ListenOn(found.Addr, found.Addr)
 	case errors.Is(err, advertise.ErrIsolated) && !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return len(seed.Addrs) > 0 }):
-		// The seeds may still resolve to loopback, the only address that can work on this machine.
+		// No host in --join resolves yet. They may still resolve to loopback, the only address that can work on this machine.
 	case !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return slices.ContainsFunc(seed.Addrs, m.Has) }):
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("this node needs an address that seed %s can reach, but %v", seeds[0].Host, err), Next: ListenHint}
 	}
 	return nil
 }
 
-// checkReachableBySeeds returns an error if the node advertises loopback although all seeds are on other machines. If any seed is on
-// this machine or does not resolve yet, the node may start. The cluster then skips the remote seeds.
+// checkReachableBySeeds returns an error if this node advertises loopback, but all nodes in --join are on other machines. A host that
+// is on this machine, or does not resolve yet, is enough to allow the start. The cluster then skips the remote hosts.
 func (f *addressFinder) checkReachableBySeeds() error {
 	s, m, seeds := f.settings, f.machine, f.seeds
 	maybeHere := func(seed advertise.Seed) bool { return len(seed.Addrs) == 0 || slices.ContainsFunc(seed.Addrs, m.Has) }
@@ -130,7 +132,7 @@ func (s *Settings) advertisesLoopback() bool {
 	return terminal.IsLoopback(s.Config.Gossip.Addr) || terminal.IsLoopback(s.Config.Node.Addr)
 }
 
-// explicitLoopbackKey returns the key of an address that the user has set to loopback, or "" if there is none.
+// explicitLoopbackKey returns the first of the settings gossip.addr, node.addr and advertise that the user has set to loopback, or "".
 func (f *addressFinder) explicitLoopbackKey() string {
 	s, c := f.settings, f.settings.Config
 	for _, set := range [][2]string{{"gossip.addr", c.Gossip.Addr}, {"node.addr", c.Node.Addr}, {"advertise", net.JoinHostPort(c.Advertise, "0")}} {
@@ -141,7 +143,8 @@ func (f *addressFinder) explicitLoopbackKey() string {
 	return ""
 }
 
-// AdvertisedGossip returns the gossip address to advertise, in the form of cluster.Params.Advertise.
+// AdvertisedGossip returns the address that other nodes should use for gossip with this node. It is host:port if gossip.advertise_port
+// is set. Otherwise it is the setting advertise, a host that may be empty.
 func (s *Settings) AdvertisedGossip() string {
 	c := s.Config
 	if c.Gossip.AdvertisePort == 0 {

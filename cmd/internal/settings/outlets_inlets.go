@@ -15,7 +15,8 @@ import (
 	"holon/transport/contract"
 )
 
-// outletSettings holds the settings that all kinds of outlets share.
+// outletSettings configures an outlet, which sends events to a message broker or webhook. These settings apply to every kind of
+// broker.
 type outletSettings struct {
 	Topics     []string `yaml:"topics" like:"topic,events" help:"public topics to send; a comma or YAML list; \"*\" means all, and order.* means all of the module order"`
 	Source     string   `yaml:"source" help:"prefix of each event's CloudEvents source, as a URI reference; the module's name is appended, as in holon/order"`
@@ -26,7 +27,7 @@ type outletSettings struct {
 
 const minBacklog = 1000
 
-// Validate is called by configs.Load.
+// Validate checks the topics to send, the CloudEvents source and the backlog limit. configs.Load calls it.
 func (o *outletSettings) Validate() error {
 	errs := []error{validateSource(o.Source)}
 	if slices.Contains(modules.Names(o.modules), "outlet") {
@@ -44,7 +45,7 @@ func (o *outletSettings) Validate() error {
 	return errors.Join(errs...)
 }
 
-// validatePattern checks that an item of the setting topics matches at least one public topic.
+// validatePattern checks that a pattern such as "order.*" matches at least one topic that a module has declared public.
 func (o *outletSettings) validatePattern(key, pattern string) error {
 	module, ofModule := strings.CutSuffix(pattern, ".*")
 	switch {
@@ -60,14 +61,15 @@ func (o *outletSettings) validatePattern(key, pattern string) error {
 	return configs.Invalid(key, `must be a topic, "*" for all public topics, or MODULE.* for those of one module, not %s`, quote(pattern))
 }
 
-// matchingTopics returns the public topics that an item of the setting topics matches.
+// matchingTopics returns the public topics that match a pattern: a topic's name, MODULE.* or *.
 func (o *outletSettings) matchingTopics(pattern string) []string {
 	return slices.DeleteFunc(publicTopics.names(o.modules), func(topic string) bool {
 		return pattern != topic && pattern != "*" && pattern != moduleOfTopic(topic)+".*"
 	})
 }
 
-// sourcePattern allows the characters of RFC 3986 except ? and #, because the module's name is appended as a path.
+// sourcePattern matches a valid prefix for the CloudEvents attribute "source". It allows the characters of RFC 3986 except ? and #,
+// because the module's name is appended as a path.
 var sourcePattern = regexp.MustCompile(`^([A-Za-z0-9._~:/@!$&'()*+,;=\[\]-]|%[0-9A-Fa-f]{2}){1,200}$`)
 
 func validateSource(source string) error {
@@ -78,7 +80,7 @@ func validateSource(source string) error {
 		"such as shop or https://shop.example.com, not %s", quote(source))
 }
 
-// outlet builds the outlet from validated settings.
+// outlet converts the validated settings to a broker.Outlet, which describes the events to send to one broker.
 func (o *outletSettings) outlet(name string, kind configs.Section) broker.Outlet {
 	var topics []string
 	for _, pattern := range o.Topics {
@@ -91,7 +93,8 @@ func (o *outletSettings) outlet(name string, kind configs.Section) broker.Outlet
 	}
 }
 
-// inletSettings holds the settings that all kinds of inlets share.
+// inletSettings configures an inlet, which publishes the messages of a broker or webhook as events. These settings apply to every kind
+// of broker.
 type inletSettings struct {
 	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic for messages whose type is not listed in types; empty parks those messages"`
 	Types []string `yaml:"types" help:"inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it"`
@@ -99,7 +102,7 @@ type inletSettings struct {
 	modules []modules.Module
 }
 
-// ignoreTopic is the target in TYPE=ignore, which drops the messages of that type.
+// ignoreTopic takes the place of a topic in the setting "types": TYPE=ignore drops incoming messages of that type.
 const ignoreTopic = "ignore"
 
 // splitTypeMapping splits TYPE=TOPIC at the last equals sign, because a type may contain one and a topic cannot.
@@ -112,7 +115,8 @@ func splitTypeMapping(item string) (eventType, topic string, ok bool) {
 	return eventType, topic, eventType != "" && topic != ""
 }
 
-// Validate is called by configs.Load.
+// Validate checks the topics on which incoming messages are published. Each must be declared inbound and have a subscriber, and all
+// must belong to one module. configs.Load calls it.
 func (in *inletSettings) Validate() error {
 	var errs []error
 	var first string // the first valid topic decides the module
@@ -164,7 +168,8 @@ func (in *inletSettings) hasSubscriber(topic string) bool {
 	return false
 }
 
-// inlet builds the inlet from validated settings. The caller sets its Source or Hook.
+// inlet converts the validated settings to a broker.Inlet, which describes the messages to receive from one broker. The caller sets
+// the field Source or Hook.
 func (in *inletSettings) inlet(name, kind string) broker.Inlet {
 	out := broker.Inlet{Name: name, Module: moduleOfTopic(in.Topic), Topic: in.Topic, Types: map[string]string{}, Kind: kind}
 	for _, item := range in.Types {
@@ -177,9 +182,10 @@ func (in *inletSettings) inlet(name, kind string) broker.Inlet {
 	return out
 }
 
-// topicList gives access to one of the lists of topics in modules.Module, such as Public.
+// topicList selects one category of the modules' topics, such as the public topics, and validates topic names against it.
 type topicList struct {
-	// field is the list's name in modules.Module, and adjective describes its topics. Both appear in messages.
+	// field is the field of modules.Module that lists the topics, such as "Public". adjective describes them, such as "public". Both
+	// appear in error messages.
 	field, adjective string
 	topics           func(modules.Module) []contract.AnyTopic
 }
@@ -190,7 +196,7 @@ var (
 	inboundTopics  = topicList{"Inbound", "inbound", func(m modules.Module) []contract.AnyTopic { return m.Inbound }}
 )
 
-// names returns the sorted names of the topics in this list, over all modules.
+// names returns the sorted names of the topics of this category, from all modules.
 func (l topicList) names(all []modules.Module) []string {
 	var names []string
 	for _, m := range all {
@@ -202,7 +208,7 @@ func (l topicList) names(all []modules.Module) []string {
 	return slices.Compact(names)
 }
 
-// validateTopic returns an error for the setting key unless the topic is in the list.
+// validateTopic returns an error unless a module declares the topic in this category, such as public. The error names the setting key.
 func (l topicList) validateTopic(all []modules.Module, key, topic string) error {
 	names := l.names(all)
 	switch {
@@ -217,7 +223,7 @@ func (l topicList) validateTopic(all []modules.Module, key, topic string) error 
 	return configs.Invalid(key, "names an unknown topic %s  (%s)", quote(topic), l.choicesHint(all))
 }
 
-// declareHint returns the hint to add a topic to this list of a module.
+// declareHint returns advice to declare a topic in a module, such as "add it to the field Public of module order's modules.Module".
 func (l topicList) declareHint(what, module string) string {
 	return fmt.Sprintf("add %s to the field %s of module %s's modules.Module", what, l.field, module)
 }

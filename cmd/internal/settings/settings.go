@@ -16,13 +16,15 @@ import (
 	"holon/transport/events"
 )
 
-// AdminVariable is the variable with the admin address of the node that commands connect to. It is not a setting.
+// AdminVariable is the environment variable that selects the node to which commands connect, by the address of its admin port. It is
+// not a setting.
 const AdminVariable = "HOLON_ADMIN"
 
-// TokenVariable is the variable with a join token. Unlike a flag, it is not visible in the process list.
+// TokenVariable is the environment variable with the token that lets a new node join a cluster. Unlike a flag, it is not visible in
+// the process list.
 const TokenVariable = "HOLON_TOKEN"
 
-// Settings is the loaded configuration of a program, together with the options of one start.
+// Settings is everything that a node needs to start: the loaded configuration, and options that apply to this start only.
 type Settings struct {
 	*configs.Loaded
 	Program program.Program
@@ -32,27 +34,28 @@ type Settings struct {
 	Brokers
 	// Sources are the inputs that the settings were loaded from.
 	Sources configs.Sources
-	// NewStores are the modules given with --new-store. In this start, their store may differ from the one recorded in the data dir.
+	// NewStores are the modules given with --new-store. A node normally refuses a module's database if the data dir has recorded a
+	// different database. For these modules, this start accepts it.
 	NewStores []string
 	// JoinToken lets the node join a cluster at its first start.
 	JoinToken string
 	// DevConsoleDir is a folder to serve the console's files from, during work on the console. Empty means the embedded files.
 	DevConsoleDir string
-	// Links is a copy of program.Environment.Links.
+	// Links injects network faults between nodes. It is nil except in a node that holon chaos runs.
 	Links program.Links
 	// ChosenAddress is the address that FindAddress chose. It is zero if the settings specify the address.
 	ChosenAddress advertise.Choice
 }
 
-// Load loads the settings from a command's flags, the environment and the file. After a mistake of the user it returns both the error
-// and the values that could be read, so that they can be shown.
+// Load loads the settings from a command's flags, the environment and the file. If a setting is invalid, Load returns the error
+// together with the values that it could read, for display.
 func Load(c *cobra.Command, e program.Environment) (*Settings, error) {
 	flags, file := configs.Typed(c.Flags())
 	return LoadFrom(e.Program, configs.Sources{Flags: flags, Env: e.Env, KnownEnv: []string{AdminVariable, TokenVariable, TokenVariable + "_FILE"}, File: file})
 }
 
-// LoadFrom is like Load, with explicit sources. It ignores the settings of later releases that have run on this data, so that a
-// rollback needs no change to the configuration.
+// LoadFrom loads the settings from the given sources. It ignores settings that only a newer release has, if that release has used the
+// data dir. A rollback thus needs no change to the configuration.
 func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
 	out, err := loadOnce(p, s)
 	if out == nil || err == nil {
@@ -64,7 +67,8 @@ func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
 	return loadOnce(p, s)
 }
 
-// loadOnce loads the settings with the given sources, without the retry of LoadFrom.
+// loadOnce loads the settings from the given sources. Unlike LoadFrom, it does not try again with the settings of newer releases
+// ignored.
 func loadOnce(p program.Program, s configs.Sources) (*Settings, error) {
 	out := &Settings{Program: p, Sections: make(map[string]any), Sources: s}
 	sections, absent, err := out.sections()
@@ -92,7 +96,8 @@ func loadOnce(p program.Program, s configs.Sources) (*Settings, error) {
 	return out, err
 }
 
-// sections returns the program's sections, which fill s when they are loaded. It also returns the hints for configs.Sources.Absent.
+// sections declares the settings of the program's modules and brokers for configs.Load, which then fills s. The map holds a hint for
+// each kind of broker that the program lacks.
 func (s *Settings) sections() ([]configs.Section, map[string]string, error) {
 	var sections []configs.Section
 	for _, m := range s.Program.Modules {
@@ -107,8 +112,9 @@ func (s *Settings) sections() ([]configs.Section, map[string]string, error) {
 	return append(sections, named...), absent, err
 }
 
-// guardWarnings returns a warning for each guarded module whose guard can have no effect on this node. A node that runs the module
-// without calling it gets no warning, because all nodes may share one file.
+// guardWarnings warns about each module for which the setting guarded_modules has no effect. That setting stops calls to a failing
+// version of a module, so it needs calls that cross the network. A node that runs the module without calling it gets no warning,
+// because all nodes may share one configuration file.
 func (s *Settings) guardWarnings() (all []string) {
 	for _, m := range s.Program.Modules {
 		calls := func(c modules.Module) bool {
@@ -143,7 +149,7 @@ func (s *Settings) HasFileSettings() bool {
 	return slices.ContainsFunc(s.Entries(), func(e configs.Entry) bool { return strings.HasPrefix(e.Source, "file ") })
 }
 
-// Runs reports whether the module is one of this node's.
+// Runs reports whether this node is configured to run the module.
 func (s *Settings) Runs(module string) bool { return slices.Contains(s.Placed, module) }
 
 // Placement returns the modules to run and their settings, in the form that package modules takes.
@@ -158,7 +164,7 @@ func (s *Settings) Placement() modules.Placement {
 	}
 }
 
-// MoveIdentity returns how the records of moves identify the node with this name and these settings.
+// MoveIdentity describes this node for package moves, which records the modules that have moved between nodes.
 func (s *Settings) MoveIdentity(name string) moves.Node {
 	host, _ := os.Hostname() // without a host name, the node's name alone identifies it
 	return moves.Node{Name: name, Host: host, FlagModules: s.Placed}
@@ -174,7 +180,7 @@ func (s *Settings) WithModules(placed []string) *Settings {
 	return &out
 }
 
-// ModulesFlag returns the value of -m that selects the given modules.
+// ModulesFlag formats module names as a value for the flag --modules (-m). An empty list becomes "none".
 func ModulesFlag(placed []string) string {
 	if len(placed) == 0 {
 		return configs.None

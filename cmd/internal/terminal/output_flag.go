@@ -16,7 +16,7 @@ func (f *OutputFormat) AddFlag(c *cobra.Command) {
 	c.Flags().VarP(f, "output", "o", "output format: table or json")
 }
 
-// Set implements pflag.Value.
+// Set parses the value of the flag -o, and rejects anything but "table" and "json".
 func (f *OutputFormat) Set(text string) error {
 	if text != "table" && text != "json" {
 		return fmt.Errorf("unknown format %q: use table or json", text)

@@ -15,13 +15,13 @@ const quotedTextPattern = `"(?:[^"\\\n]|\\.)*"`
 
 var (
 	jsonStringPattern = regexp.MustCompile(quotedTextPattern)
-	// commandPattern matches "holon COMMAND". It also matches quoted text and numbered lines of a file, so that replaceInText can skip
-	// this user data.
+	// commandPattern matches a suggested command, such as "holon run". It also matches quoted text and the numbered lines of a file
+	// excerpt. These are user data, and replaceInText leaves them unchanged.
 	commandPattern = regexp.MustCompile(quotedTextPattern + `|(?m:^[ >]*\d+ \| .*)|(^|[\s(\x60])holon( (?:` + strings.Join(BuiltInCommands, "|") + `)(?:[^\w@/=-]|$))`)
 )
 
-// ReplaceProgramName replaces "holon" with the program's name in the commands that text suggests. Any other "holon" stays, because it
-// may name a role, a node or a folder. In a JSON document, each string is treated as a separate text.
+// ReplaceProgramName puts the program's name into the commands that a message suggests: "holon run" becomes "shop run". Any other
+// "holon" stays, because it may name a role, a node or a folder. In a JSON document, each string is treated as a separate text.
 func ReplaceProgramName(text, program string) string {
 	switch {
 	case program == "" || program == "holon" || !strings.Contains(text, "holon "):

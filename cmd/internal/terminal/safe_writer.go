@@ -14,9 +14,11 @@ import (
 // \u009b, which keeps JSON valid and equivalent. Newlines and tabs pass unchanged.
 type SafeWriter struct {
 	To io.Writer
-	// Colours lets ESC pass. Set it only if ESC has already been removed from the untrusted parts of the text.
+	// Colours allows ANSI colour sequences, by leaving the character ESC unescaped. Set it only if ESC has already been removed from
+	// the untrusted parts of the text.
 	Colours bool
-	// Program is the name for ReplaceProgramName. Leave it empty if the output is user data, which must not be changed.
+	// Program replaces "holon" in the commands that the output suggests. Leave it empty if the output is user data, which must not be
+	// changed.
 	Program string
 	// partialRune holds an incomplete UTF-8 sequence until the next Write.
 	partialRune []byte
@@ -63,8 +65,9 @@ func Printable(text string) string {
 	}, text)
 }
 
-// isInvisible reports whether r is a control character, a line or paragraph separator, a direction mark, or has no glyph. Joiners and
-// the basic variation selectors count as visible, because scripts and emoji need them.
+// isInvisible reports whether r is a character that a terminal would interpret or not show. This covers control characters, line and
+// paragraph separators, direction marks, and characters without a glyph. Joiners and the basic variation selectors count as visible,
+// because scripts and emoji need them.
 func isInvisible(r rune) bool {
 	switch {
 	case r < utf8.RuneSelf:

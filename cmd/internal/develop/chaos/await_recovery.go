@@ -18,10 +18,11 @@ const (
 	// recoveryTimeout limits the wait for nodes to find each other again, or for a backlog of events to shrink. It is generous, for a
 	// busy machine.
 	recoveryTimeout = time.Minute
-	// parkedBacklogTimeout replaces recoveryTimeout if every subscriber with a backlog has parked events, which may block that
-	// backlog.
+	// parkedBacklogTimeout is a shorter wait for undelivered events, used if every affected subscriber has parked (given up on) an
+	// event. A parked event may block later events, so a long wait would not help.
 	parkedBacklogTimeout = 3 * time.Second
-	// deliveryRetryDelays is the nodes' setting delivery.retry. It parks an event that keeps failing within two seconds.
+	// deliveryRetryDelays are the pauses between attempts to deliver an event during a chaos test. They are short, so a node gives up
+	// on (parks) a failing event within two seconds.
 	deliveryRetryDelays = "50ms,100ms,200ms,400ms,800ms"
 )
 
@@ -61,21 +62,22 @@ func checkAllReady(ctx context.Context, nodes []admin.Client) error {
 	return nil
 }
 
-// nodeError reports that a node has exited by itself, or has not recovered from a fault. It becomes a finding.
+// nodeError reports that a node has crashed, or has not recovered from an injected fault. The report lists it as a defect of the
+// program.
 type nodeError struct{ node, problem string }
 
 func (e *nodeError) Error() string { return "node " + e.node + " " + e.problem }
 
-// awaitEventsAndReport waits until all events are delivered, and adds a finding for each subscriber with undelivered events. The first
-// of nodes must be the gateway's.
+// awaitEventsAndReport waits until all events are delivered. It adds a defect to the report for each subscriber whose events stay
+// undelivered. nodes[0] must be the gateway's node.
 func awaitEventsAndReport(ctx context.Context, nodes []admin.Client, r *Report) error {
 	backlog, err := awaitBacklog(ctx, nodes[0])
 	if err != nil || len(backlog) == 0 {
 		return err
 	}
 	if slices.ContainsFunc(backlog, func(b admin.NodeBacklog) bool { return b.Parked > 0 }) {
-		// The short retry delays park events during an outage that the default delays would outlast. So only an event that fails again
-		// is a finding.
+		// Retry the events that the nodes have given up on (parked). With the short retry delays of this test, a brief outage is
+		// enough to park an event. Only an event that fails again shows a defect.
 		for _, n := range nodes {
 			if err := n.Post(ctx, "/events/retry", admin.EventChangeRequest{All: true}, &admin.EventChangeReply{}); err != nil {
 				return fmt.Errorf("retry the parked events of node %s: %w", n.Name, err)
@@ -108,8 +110,8 @@ func awaitEventsAndReport(ctx context.Context, nodes []admin.Client, r *Report) 
 	return nil
 }
 
-// awaitBacklog waits until no event awaits delivery, or until the backlog stops shrinking. It returns the backlogs that still have
-// open or parked events.
+// awaitBacklog waits until all events are delivered, or until the number of undelivered events stops falling. It returns the counts
+// for each subscriber that still has waiting or permanently failed (parked) events.
 func awaitBacklog(ctx context.Context, gateway admin.Client) ([]admin.NodeBacklog, error) {
 	fewestOpen, lastShrink, emptyPolls := math.MaxInt, time.Now(), 0
 	for {
@@ -135,7 +137,8 @@ func awaitBacklog(ctx context.Context, gateway admin.Client) ([]admin.NodeBacklo
 		default:
 			emptyPolls = 0
 		}
-		// The nodes respond at different moments, so a single poll can miss an event whose handler publishes the next event.
+		// Require three empty polls in a row. The nodes respond at different moments, so one poll can miss an event that a handler has
+		// just published.
 		if emptyPolls == 3 || emptyPolls == 0 && time.Since(lastShrink) > limit {
 			return backlog, err
 		}

@@ -18,7 +18,7 @@ import (
 	"holon/configs"
 )
 
-// defaultCustomersDuration is the length of a run that has neither a command nor --for.
+// defaultCustomersDuration is how long the simulated customers send requests, if the user gives neither a load command nor --for.
 const defaultCustomersDuration = time.Minute
 
 // Options are the flags and arguments of holon chaos.
@@ -39,8 +39,9 @@ type Options struct {
 	Narrow                  bool
 }
 
-// Run runs the program under faults. If that run fails, further runs search for the cause. A run that proves nothing returns both a
-// report and an error. When Run returns, all of its processes and files are gone.
+// Run tests the program under load while it injects faults. If the test fails, Run repeats it with fewer faults to find the cause. If
+// no traffic was exposed to a fault, Run returns both a report and an error. When Run returns, all of its processes and files are
+// gone.
 func Run(ctx context.Context, o Options) (*Report, error) {
 	first, err := prepareFirstRun(o)
 	if err != nil {
@@ -80,7 +81,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	return &report, nil
 }
 
-// prepareFirstRun validates the options, and returns the first run, which has not started.
+// prepareFirstRun validates the options, and prepares the test with all selected faults. It starts nothing.
 func prepareFirstRun(o Options) (r *run, err error) {
 	usageError := func(err error) error {
 		return &exit.Error{Code: exit.Usage, Text: err.Error(), Next: "holon chaos --help"}
@@ -121,13 +122,15 @@ func prepareFirstRun(o Options) (r *run, err error) {
 	return r, nil
 }
 
-// needsCommandError reports that the default load does not work with this program.
+// needsCommandError returns the error for a program that the simulated customers cannot use. The error advises the user to give a
+// command that sends requests.
 func needsCommandError(reason string) error {
 	return &exit.Error{Code: exit.Usage, Text: "the demo's customers cannot use this program: " + reason,
 		Next: "name a command that sends requests to $CHAOS_URL: holon chaos -- COMMAND"}
 }
 
-// runError gives an error an exit code that differs from the exit code for findings.
+// runError marks an error that kept the test from running. It ensures that the exit code differs from 1, which means that the test
+// found defects.
 func runError(err error) error {
 	if known, ok := errors.AsType[*exit.Error](err); ok && known.Code != exit.Failed {
 		return err

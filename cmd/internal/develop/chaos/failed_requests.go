@@ -18,18 +18,18 @@ import (
 // gatewayRequestCapacity is how many failed requests the gateway remembers.
 const gatewayRequestCapacity = 200
 
-// failureCollector collects the failed requests of a run from the gateway.
+// failureCollector polls the gateway for the requests that fail during a chaos test.
 type failureCollector struct {
 	gateway admin.Client
 	// seenIDs holds the request IDs of the previous poll.
 	seenIDs  map[string]bool
 	requests []failedRequest
-	// mayHaveMissed is true if the gateway may have dropped requests between two polls.
+	// mayHaveMissed is true if so many requests failed between two polls that the gateway may have forgotten some.
 	mayHaveMissed bool
 }
 
-// failedRequest is one request that failed. failedCalls is the chain of calls that made it fail, the innermost first.
-// otherUnreachableCalls are the request's other calls that got no reply.
+// failedRequest is an HTTP request that failed during the test. failedCalls are the nested module calls that made it fail, the
+// innermost first. otherUnreachableCalls are the request's other calls that got no reply.
 type failedRequest struct {
 	Failure
 	began, ended                       time.Time
@@ -56,8 +56,8 @@ func (f *failureCollector) poll(ctx context.Context) error {
 // newFailedRequest finds the calls that made a request fail, from the gateway's record of the request.
 func newFailedRequest(q web.Request) failedRequest {
 	f := failedRequest{Failure: Failure{Route: q.Method + " " + q.Route, Status: q.Status, Code: q.Code}, began: q.Time, ended: q.Time.Add(q.Took), reason: q.Why}
-	// The calls are sorted by their end. A failed call counts as the cause if it was its caller's last call, not counting canceled
-	// calls.
+	// Follow the failure from the gateway down through the nested calls, which are sorted by their end time. At each level, the cause
+	// is the caller's last call, if that call failed. Canceled calls are skipped.
 	caller := contract.Gateway
 	for _, c := range slices.Backward(q.Calls) {
 		if c.Caller != caller || c.Code == "canceled" {
@@ -86,18 +86,19 @@ func moduleOf(method string) string {
 var unreachableCodes = []string{"module_unavailable", "service_unavailable", "peer_unavailable", "reply_lost", "outcome_unknown", "deadline_exceeded",
 	"node_unreachable", "circuit_open"}
 
-// failureAnalyzer assigns failed requests to outages. It also derives findings from those requests and from the meter.
+// failureAnalyzer determines which injected fault was active when each request failed. It also finds defects in these requests, and in
+// the gateway's statistics of calls between modules (the meter).
 type failureAnalyzer struct {
 	modules   []modules.Module
 	placement placement
-	// optionalModules are the values of --optional. A route of another module must not fail without them.
+	// optionalModules are the modules given with --optional. While one of them is down, the routes of other modules must keep working.
 	optionalModules []string
 	meter           admin.RouteCallReport
-	// began is the time from which Outage.StartedAfter counts.
+	// began is when the load started. The start times of the outages are relative to it.
 	began time.Time
 }
 
-// addToReport counts each failed request under its outage, and adds the findings.
+// addToReport counts each failed request under the outage during which it failed, and adds the defects that it finds to the report.
 func (a failureAnalyzer) addToReport(r *Report, all []failedRequest) {
 	slices.SortFunc(all, func(a, b failedRequest) int {
 		return cmp.Or(strings.Compare(a.Route, b.Route), a.began.Compare(b.began))
@@ -140,7 +141,7 @@ func (a failureAnalyzer) addToReport(r *Report, all []failedRequest) {
 	}
 }
 
-// detail returns the known reason for a 500, as the end of a message. It may be empty.
+// detail returns the cause of the request's failure as ": cause", to append to a message. It returns "" if the cause is unknown.
 func (f failedRequest) detail() string {
 	switch {
 	case f.reason != "":
@@ -152,15 +153,15 @@ func (f failedRequest) detail() string {
 	}
 }
 
-// findNeedlessDependency checks whether a request failed only because the active fault made an optional module unreachable. If so, it
-// returns the call to that module, and the reason why the module is optional. Otherwise reason is empty.
+// findNeedlessDependency checks whether a request failed only because an optional module was unreachable during the injected fault. If
+// so, it returns the call to that module, and the reason why the module is optional. Otherwise reason is empty.
 func (a failureAnalyzer) findNeedlessDependency(f failedRequest, activeFault string) (_ contract.Call, reason string) {
 	at := slices.IndexFunc(a.meter.Routes, func(r admin.RouteCallSummary) bool { return r.Route == f.Route })
 	if at < 0 || f.Status < http.StatusInternalServerError || len(f.failedCalls) == 0 || !slices.Contains(unreachableCodes, f.failedCalls[0].Code) {
 		return contract.Call{}, ""
 	}
-	// Two cases are no finding. A call to a node without the fault may only have timed out. And if a required module was unreachable
-	// too, the request had to fail anyway.
+	// Two cases are not defects. If the called module's node had no fault, the call may just have timed out. If a required module was
+	// unreachable too, the request had to fail anyway.
 	owner := a.meter.Routes[at].Module
 	if kind, target, _ := strings.Cut(activeFault, ":"); !a.placement.matches(fault{kind, target}, moduleOf(f.failedCalls[0].Method)) ||
 		slices.ContainsFunc(f.otherUnreachableCalls, func(c contract.Call) bool { return a.optionalReason(c, owner) == "" }) {
@@ -174,11 +175,12 @@ func (a failureAnalyzer) findNeedlessDependency(f failedRequest, activeFault str
 	return contract.Call{}, ""
 }
 
-// optionalReason explains why a route of the module owner should work without this call. It returns "" if the route may depend on the
-// call.
+// optionalReason explains why an HTTP route should keep working when the call c fails. owner is the module that serves the route. The
+// result is "" if the route may depend on the call.
 func (a failureAnalyzer) optionalReason(c contract.Call, owner string) string {
 	caller, called := string(c.Caller), moduleOf(c.Method)
-	// a call from a module's HTTP handlers (its Surface) has the gateway as its caller
+	// A call from a module's HTTP handler is recorded with the gateway as its caller. Attribute it to the module that serves the
+	// route.
 	if c.Caller == contract.Gateway && !slices.Contains(a.module(caller).Needs, called) {
 		caller = owner
 	}

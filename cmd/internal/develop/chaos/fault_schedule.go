@@ -9,20 +9,20 @@ import (
 )
 
 const (
-	// The pause before an outage lasts from minPause to twice that. An outage lasts up to maxExtraDuration longer than the minimum for
-	// its kind.
+	// The pause between two injected outages is random, from minPause to twice that. Each outage is extended by a random time of up to
+	// maxExtraDuration.
 	minPause         = 500 * time.Millisecond
 	maxExtraDuration = time.Second
 	// A delay fault adds a round-trip time from minDelay to maxDelay.
 	minDelay, maxDelay = 20 * time.Millisecond, 200 * time.Millisecond
 )
 
-// minDurationByKind is the shortest duration of each kind of outage. A call waits 4 s for a node that is gone, and 10 s for the reply
-// of a silent node. Only a longer outage shows which routes fail. A restarted node starts again at once, so that no request has to
-// fail.
+// minDurationByKind is the shortest duration of each kind of injected outage. An outage must outlast the timeouts of calls to show
+// which routes fail: 4 s for a node that is gone, and 10 s for a silent node. A restart is the exception: the node starts again at
+// once, and no request should fail.
 var minDurationByKind = map[string]time.Duration{restartFault: time.Second, killFault: 5 * time.Second, freezeFault: 11 * time.Second, cutFault: 11 * time.Second, delayFault: 2 * time.Second}
 
-// scheduledFault is an outage with its timing.
+// scheduledFault is a temporary fault to inject, with its duration and the pause before it.
 type scheduledFault struct {
 	fault
 	pauseBefore, duration time.Duration
@@ -30,10 +30,10 @@ type scheduledFault struct {
 	rtt time.Duration
 }
 
-// schedule returns the outages for a run of the length total. If total is 0, the sequence is endless.
+// schedule returns the temporary faults to inject, in order, for a test that lasts total. If total is 0, the sequence is endless.
 //
-// The time that nodes take to recover does not count, so the schedule is the same on a slow machine. The run ends with a pause, in
-// which the load can reveal damage from the last outage.
+// The time that nodes take to recover does not count, so the schedule is the same on a slow machine. The test ends with a pause, in
+// which the load can reveal damage from the last fault.
 func schedule(seed uint64, outages []fault, total time.Duration) iter.Seq[scheduledFault] {
 	return func(yield func(scheduledFault) bool) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -61,11 +61,11 @@ func schedule(seed uint64, outages []fault, total time.Duration) iter.Seq[schedu
 	}
 }
 
-// finalPause returns how long a run of the length total continues after its last outage, at least.
+// finalPause returns the minimum time between the last injected outage and the end of a test that lasts total.
 func finalPause(total time.Duration) time.Duration { return min(2*minPause, total/4) }
 
-// shuffleFaults returns the outages in a random order. The kill of each node and one outage of each other kind come first, because
-// they reveal the most in a short run.
+// shuffleFaults returns the outages in a random order, but with the most revealing first, in case the test is short. These are all
+// kills of nodes, and one outage of each other kind.
 func shuffleFaults(random *rand.Rand, outages []fault) []fault {
 	shuffled := slices.SortedFunc(slices.Values(outages), func(a, b fault) int { return cmp.Compare(a.String(), b.String()) })
 	random.Shuffle(len(shuffled), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })
@@ -79,7 +79,7 @@ func shuffleFaults(random *rand.Rand, outages []fault) []fault {
 	return shuffled
 }
 
-// durationForAll returns a run length that is enough for each of these faults to happen once.
+// durationForAll returns how long a test must last to inject each of these faults once.
 func durationForAll(faults []fault) time.Duration {
 	total := 2 * minPause
 	for _, f := range faults {

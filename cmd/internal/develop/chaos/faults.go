@@ -9,8 +9,8 @@ import (
 	"holon/modules"
 )
 
-// The kinds of outages. Package inject defines the kinds of in-node faults. noFaults is the value of --faults for a run without
-// faults.
+// The kinds of outages, which are faults that disturb a node or the network for some seconds. Package inject defines the other kinds
+// of faults. noFaults is the value of --faults that injects nothing.
 const (
 	restartFault = "restart"
 	killFault    = "kill"
@@ -20,17 +20,18 @@ const (
 	noFaults     = "none"
 )
 
-// faultKinds lists all kinds in the order in which the search for a cause tries them. A kind that points to a more specific cause
-// comes earlier.
+// faultKinds lists all kinds of faults, in the order in which they are tried to find a failure's cause. A kind that points to a more
+// specific cause comes earlier.
 var faultKinds = []string{inject.Repeat, inject.Reorder, restartFault, killFault, freezeFault, cutFault, delayFault}
 
-// fault is a kind of fault and its target. The target is a node, a link between two nodes (a/b), a subscriber or a method. A node is
-// named as by placement.nodeName.
+// fault is a failure to inject, such as kill:order. Its target is a node, the network between two nodes (a/b), a subscriber or a
+// method. A node is called "gateway" if it runs the gateway, and otherwise after its first module.
 type fault struct{ kind, target string }
 
 func (f fault) String() string { return f.kind + ":" + f.target }
 
-// isInNode reports whether the fault acts inside the nodes for the whole run. Any other fault is an outage.
+// isInNode reports whether the fault is middleware that repeats or reorders work during the whole test. Any other fault is a temporary
+// outage of a node or the network.
 func (f fault) isInNode() bool { return f.kind == inject.Repeat || f.kind == inject.Reorder }
 
 func faultNames(faults []fault) []string {
@@ -67,8 +68,8 @@ func (p placement) nodeName(module string) string {
 	}
 }
 
-// faultsOfKind returns a fault for each possible target of a kind. No fault stops the gateway's node: without that node every request
-// would fail, and no failure would be recorded.
+// faultsOfKind returns all possible faults of one kind, such as a kill for each node. No fault stops the gateway's node: without that
+// node every request would fail, and no failure would be recorded.
 func (p placement) faultsOfKind(all []modules.Module, kind string) (out []fault) {
 	if (fault{kind: kind}).isInNode() {
 		for _, target := range inject.Targets(all, kind) {

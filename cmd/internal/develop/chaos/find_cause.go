@@ -11,11 +11,12 @@ import (
 	"holon/cmd/internal/develop/chaos/inject"
 )
 
-// A trial is a further run that tries to reproduce a failure with fewer faults. Its minimum duration gives the load time to hit a
-// fault that has no immediate effect. The long duration is for the second search.
+// These are the minimum durations of a trial, a repetition of a failed test with fewer faults. The minimum gives the load time to hit
+// a fault that has no immediate effect. Long trials are used if the short trials find no clear cause.
 const shortTrialDuration, longTrialDuration = 6 * time.Second, 20 * time.Second
 
-// likelyCauseByKind is the likely defect if a program fails with one kind of fault, but with no earlier kind in faultKinds.
+// likelyCauseByKind names the likely defect of a program that fails under one kind of fault. Each text assumes that the program passed
+// under the kinds that are earlier in faultKinds.
 var likelyCauseByKind = map[string]string{
 	inject.Repeat:  "a side effect that is not safe to repeat",
 	inject.Reorder: "a handler needs events of different keys in order",
@@ -29,15 +30,16 @@ var likelyCauseByKind = map[string]string{
 // causeSearch searches for the smallest set of faults that reproduces a failure.
 type causeSearch struct {
 	Options
-	// runTrial carries out one run on fresh nodes.
+	// runTrial repeats the chaos test on fresh nodes, with the given faults and duration.
 	runTrial func(ctx context.Context, faults []fault, total time.Duration) (Report, error)
-	// firstReport is the report of the original run, which has failed.
+	// firstReport is the report of the failed test whose cause is being searched for.
 	firstReport Report
-	// minTrialDuration is shortTrialDuration or longTrialDuration.
+	// minTrialDuration is the minimum length of each repeated test. It is raised if short tests find no clear cause.
 	minTrialDuration time.Duration
 }
 
-// failedTrial is a trial that reproduced the failure. confirmed is true if a second trial with the same faults failed too.
+// failedTrial is a repetition of the test with fewer faults, in which the failure occurred again. confirmed is true if a second
+// repetition with the same faults failed too.
 type failedTrial struct {
 	faults   []fault
 	duration time.Duration
@@ -45,12 +47,14 @@ type failedTrial struct {
 	confirmed bool
 }
 
-// isConclusive reports whether the trial failed without any fault, or failed twice with a single fault.
+// isConclusive reports whether this repeated test has identified the cause. That is the case if it failed without any fault, or failed
+// twice with a single fault.
 func (t *failedTrial) isConclusive() bool {
 	return t != nil && (len(t.faults) == 0 || len(t.faults) == 1 && t.confirmed)
 }
 
-// symptoms returns the kind and subject of each finding whose text does not name its cause. Only these findings need a search.
+// symptoms lists the failures in a report whose cause is unknown: a failed command, a failed check, or events that keep failing. Each
+// string identifies one failure, so that two reports can be compared.
 func symptoms(r Report) (out []string) {
 	for _, f := range r.Findings {
 		if f.Kind == commandFailed || f.Kind == checkFailed || f.Kind == eventsParked {
@@ -60,8 +64,8 @@ func symptoms(r Report) (out []string) {
 	return out
 }
 
-// findCause searches with short trials, and then with longer ones if the result is not conclusive. selected are the faults that were
-// enabled in the first run.
+// findCause repeats a failed test with fewer faults, to find the fault that causes the failure. It tries short tests first, and longer
+// tests if the result is not clear. selected are the faults that were enabled in the failed test.
 func (s causeSearch) findCause(ctx context.Context, selected []fault) (*Cause, error) {
 	suspects := s.suspects(selected)
 	if len(suspects) == 0 {
@@ -82,8 +86,9 @@ func (s causeSearch) findCause(ctx context.Context, selected []fault) (*Cause, e
 	return s.describeCause(found), err
 }
 
-// narrow carries out one search. It tries a run without faults, then each kind alone, and then halves of the kind that fails. At last
-// it repeats the result to confirm it. It returns nil if no trial fails.
+// narrow searches for the smallest subset of suspects that reproduces the failure. It first tests without faults, and then with each
+// kind of fault alone. It bisects the faults of the kind that fails, and repeats the last test to confirm it. It returns nil if no
+// test fails.
 func (s causeSearch) narrow(ctx context.Context, suspects []fault) (*failedTrial, error) {
 	found, err := s.reproduce(ctx, nil, s.trialDuration(nil))
 	for _, kind := range faultKinds {
@@ -107,8 +112,8 @@ func (s causeSearch) narrow(ctx context.Context, suspects []fault) (*failedTrial
 	return found, err
 }
 
-// suspects returns the faults that happened in the first run. For each kill it adds a restart, which also loses the node's memory but
-// fails no request.
+// suspects returns the faults that may have caused the failure: those that were injected in the failed test. For each kill of a node
+// it adds a graceful restart. A restart also loses the node's memory, but fails no request, so it separates these two causes.
 func (s causeSearch) suspects(selected []fault) (out []fault) {
 	for _, f := range selected {
 		if slices.Contains(s.firstReport.UntriedFaults, f.String()) {
@@ -123,7 +128,7 @@ func (s causeSearch) suspects(selected []fault) (out []fault) {
 	return out
 }
 
-// halve keeps halving the faults of a trial, as long as one half alone reproduces the failure.
+// halve bisects the faults of a failed test, as long as one half alone reproduces the failure.
 func (s causeSearch) halve(ctx context.Context, found *failedTrial) (*failedTrial, error) {
 	if len(found.faults) < 2 {
 		return found, nil
@@ -140,8 +145,8 @@ func (s causeSearch) halve(ctx context.Context, found *failedTrial) (*failedTria
 	return found, nil
 }
 
-// trialDuration returns the length of a trial with these faults. It is 0 if the first run ran its command only once, so that the trial
-// does the same.
+// trialDuration returns how long a repeated test with these faults should last. The result 0 means that the load command runs once, as
+// it did in the original test.
 func (s causeSearch) trialDuration(faults []fault) time.Duration {
 	if s.Duration == 0 {
 		return 0
@@ -149,7 +154,7 @@ func (s causeSearch) trialDuration(faults []fault) time.Duration {
 	return max(min(s.Duration, s.minTrialDuration), durationForAll(faults))
 }
 
-// reproduce runs a trial with these faults. It returns nil if the trial has no symptom of the first run.
+// reproduce repeats the test with the given faults. It returns nil if none of the original failures occurs again.
 func (s causeSearch) reproduce(ctx context.Context, faults []fault, total time.Duration) (*failedTrial, error) {
 	r, err := s.runTrial(ctx, faults, total)
 	if err != nil {
@@ -163,7 +168,7 @@ func (s causeSearch) reproduce(ctx context.Context, faults []fault, total time.D
 	return &failedTrial{faults: faults, duration: total, Report: r}, nil
 }
 
-// describeCause turns the result of the search into a Cause for the report.
+// describeCause explains for the report which faults reproduced the failure, and which defect is likely.
 func (s causeSearch) describeCause(t *failedTrial) *Cause {
 	c := &Cause{Faults: faultsFlagValue(t.faults)}
 	s.Faults, s.Duration = []string{c.Faults}, t.duration

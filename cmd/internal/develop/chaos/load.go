@@ -15,8 +15,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// load sends the requests of a run, and checks the result. Its methods add defects of the program to the report as findings. They
-// return only other errors.
+// load generates the traffic of a chaos test, and checks the program's data afterwards. Its methods add any defect of the program to
+// the report. They return an error only if the test itself cannot continue.
 type load interface {
 	// send sends requests until loadCtx ends, and finishes the requests that are in progress.
 	send(ctx, loadCtx context.Context, r *Report) error
@@ -24,7 +24,8 @@ type load interface {
 	check(ctx context.Context, r *Report) error
 }
 
-// commandLoad runs the user's own command and check. Either may be missing.
+// commandLoad generates traffic with the user's own command, and verifies the result with the command in --check. Either command may
+// be missing.
 type commandLoad struct {
 	Options
 	fleet *fleet.Fleet
@@ -73,8 +74,8 @@ func (c *commandLoad) check(ctx context.Context, r *Report) error {
 	return err
 }
 
-// run runs one of the user's commands. It returns an ExitError if the command ran and failed, and an error if the command could not
-// run or ctx has ended.
+// run runs the user's load command or check command. The first result is set if the command ran and failed. The second is set if the
+// command could not run, or ctx has ended.
 func (c *commandLoad) run(ctx context.Context, argv []string, round int) (*exec.ExitError, error) {
 	err := c.fleet.RunCommand(ctx, argv, append(slices.Clip(c.env), fmt.Sprint("CHAOS_ROUND=", round)), c.Log, c.Log)
 	if ctx.Err() != nil {
@@ -86,11 +87,11 @@ func (c *commandLoad) run(ctx context.Context, argv []string, round int) (*exec.
 	return nil, err
 }
 
-// customerRequestsPerSecond is the request rate of the default load.
+// customerRequestsPerSecond is the total request rate of the simulated customers.
 const customerRequestsPerSecond = 40
 
-// customerLoad is the default load: the customers of the demo. They retry as a good client does, so every request must succeed in the
-// end.
+// customerLoad generates traffic with the demo's simulated customers, if the user gives no load command. They retry as a good client
+// does, so every request must succeed in the end.
 type customerLoad struct{ *demo.Customers }
 
 func newCustomerLoad(ctx context.Context, f *fleet.Fleet) (customerLoad, error) {

@@ -12,27 +12,27 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// Report is the result of a run. `holon chaos -o json` prints it.
+// Report is the result of a chaos test. `holon chaos -o json` prints it.
 type Report struct {
 	Seed uint64 `json:"seed"`
 	// Nodes lists the modules of each node, the gateway's node first.
 	Nodes [][]string `json:"nodes"`
-	// Rounds is how often the command ran.
+	// Rounds is how many times the user's load command ran.
 	Rounds int `json:"rounds"`
-	// InNodeFaults are the faults that acted inside the nodes for the whole run.
+	// InNodeFaults are the faults that repeated or reordered work during the whole test, such as repeat:order.Place.
 	InNodeFaults []string `json:"inside"`
-	// Outages are the other faults, in the order in which they happened. FailedBetweenOutages counts the failed requests that
-	// overlapped no outage.
+	// Outages are the temporary faults of nodes and the network, in the order in which they happened. FailedBetweenOutages counts the
+	// requests that failed while no outage was active.
 	Outages              []Outage  `json:"faults"`
 	FailedBetweenOutages []Failure `json:"calm"`
-	// Incomplete is true if requests failed faster than chaos could collect them.
+	// Incomplete is true if some failed requests may be missing, because the gateway forgot them before they were collected.
 	Incomplete bool `json:"incomplete"`
-	// Unproved is true if there are no findings, but also no request or event during any fault.
+	// Unproved is true if the test proves nothing: it found no defect, but no request or event was exposed to a fault.
 	Unproved bool `json:"unproved"`
-	// UntriedFaults are the selected outages that did not happen, because the run ended first.
+	// UntriedFaults are the selected faults that were never injected, because the test ended first.
 	UntriedFaults []string  `json:"untried"`
 	Findings      []Finding `json:"findings"`
-	// Cause is set if chaos has searched for the cause of a failure.
+	// Cause names the faults that trigger the failure. It is nil unless the test failed and was repeated to find them.
 	Cause *Cause `json:"cause,omitempty"`
 	// RepeatCommand is the command line that repeats the run.
 	RepeatCommand string `json:"repeat"`
@@ -40,7 +40,7 @@ type Report struct {
 
 // Outage is one temporary fault, with the requests that failed during it.
 type Outage struct {
-	// Fault has the form of a value of --faults, such as kill:order.
+	// Fault is the kind and target of the fault, such as kill:order, in the syntax of --faults.
 	Fault string `json:"fault"`
 	// StartedAfter is measured from the start of the load. Duration includes the time that the nodes took to recover.
 	StartedAfter time.Duration `json:"at_ns"`
@@ -62,15 +62,15 @@ type Failure struct {
 	Count  int    `json:"count"`
 }
 
-// Finding is a defect of the program. Any finding fails the run.
+// Finding is a defect that the chaos test has found in the program. Any finding fails the test.
 type Finding struct {
-	// Kind is one of the constants below. Subject is the affected subscriber, node, route, method or module.
+	// Kind classifies the defect, such as "check" or "node". Subject is the affected subscriber, node, route, method or module.
 	Kind    string `json:"kind"`
 	Subject string `json:"subject,omitempty"`
 	Text    string `json:"text"`
 }
 
-// The kinds of findings.
+// The kinds of defects that a chaos test reports, as values of Finding.Kind.
 const (
 	commandFailed      = "command"
 	checkFailed        = "check"
@@ -89,12 +89,12 @@ type Cause struct {
 	// failure.
 	Faults string `json:"faults"`
 	Text   string `json:"text"`
-	// RepeatCommand is the command line of the shorter run with only these faults.
+	// RepeatCommand is a command line that reproduces the failure with only these faults.
 	RepeatCommand string `json:"repeat,omitempty"`
 }
 
-// addFinding adds a finding, unless the report has one of the same kind and subject. Parked events are the exception: a subscriber
-// gets one finding for each publishing module.
+// addFinding adds a defect to the report, unless the report already has that kind and subject. Defects about permanently failed
+// (parked) events are always added, because a subscriber has one for each publishing module.
 func (r *Report) addFinding(kind, subject, format string, args ...any) {
 	if kind == eventsParked || !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Kind == kind && f.Subject == subject }) {
 		r.Findings = append(r.Findings, Finding{Kind: kind, Subject: subject, Text: fmt.Sprintf(format, args...)})
@@ -145,7 +145,8 @@ func (r Report) Print(w io.Writer) error {
 	return err
 }
 
-// addFailureRows adds a row for each failure, or one row if there is none. head fills the first columns of the first row.
+// addFailureRows adds a table row for each group of failed requests, or a row of dashes if no request failed. head fills the first
+// columns of the first row.
 func addFailureRows(table *terminal.Table, head []string, failed []Failure) {
 	if len(failed) == 0 {
 		table.Row(append(head, "0", terminal.Dash, terminal.Dash, terminal.Dash)...)
@@ -162,7 +163,7 @@ func addFailureRows(table *terminal.Table, head []string, failed []Failure) {
 
 func formatSeconds(d time.Duration) string { return fmt.Sprintf("%.1fs", d.Seconds()) }
 
-// summarizeFaults joins the names of faults for a message. For a kind with more than three faults it gives only their number.
+// summarizeFaults lists faults for a message. More than three faults of one kind are abbreviated, as in "kill (4 targets)".
 func summarizeFaults(faults []string) string {
 	var parts []string
 	for _, kind := range faultKinds {

@@ -16,19 +16,21 @@ import (
 	"holon/transport/wake"
 )
 
-// run is one run of the load under faults, on fresh nodes. Options.Log receives its progress and the output of the commands.
+// run is one chaos test: it starts fresh nodes, sends load, and injects faults. Options.Log receives its progress and the output of
+// the user's commands.
 type run struct {
 	Options
 	placement placement
 	settings  *fleet.Settings
 	faults    []fault
-	// warnings receives the errors of the cleanup. It is the Log of the first run, because a trial's own Log is discarded.
+	// warnings receives the errors of the cleanup. It is separate from Log, which is discarded when a test is repeated to find a
+	// cause.
 	warnings io.Writer
 
 	fleet *fleet.Fleet
 	began time.Time
-	// hadTraffic is true if there was a request or an event during an outage. In a run without outages, any traffic during the load
-	// counts.
+	// hadTraffic is true if a request or an event occurred during an injected outage. In a test without outages, any traffic during
+	// the load counts.
 	hadTraffic bool
 }
 
@@ -75,7 +77,7 @@ func (r *run) execute(ctx context.Context) (report Report, err error) {
 	return report, nil
 }
 
-// outages returns the run's faults that happen one at a time.
+// outages returns the test's temporary faults of nodes and the network, which are injected one at a time.
 func (r *run) outages() []fault { return slices.DeleteFunc(slices.Clone(r.faults), fault.isInNode) }
 
 // trafficSnapshot shows how much traffic the program has had so far. Two snapshots differ if a request or an event came between them.
@@ -135,7 +137,8 @@ func (r *run) monitor(ctx context.Context, collector *failureCollector, work fun
 	return err
 }
 
-// runLoadAndChecks runs the load under the faults, waits for events, and runs the checks.
+// runLoadAndChecks sends the load while it injects the faults. It then waits until all events are delivered, and checks the program's
+// data.
 func (r *run) runLoadAndChecks(ctx context.Context, report *Report) error {
 	userCommands, err := newCommandLoad(r.Options, r.fleet)
 	if err != nil {
@@ -178,8 +181,8 @@ func (r *run) runLoadAndChecks(ctx context.Context, report *Report) error {
 	return errors.Join(err, userCommands.check(ctx, report))
 }
 
-// injectOutages applies the scheduled outages, until the run's time is over or loadCtx ends. After each outage it waits until all
-// nodes are ready.
+// injectOutages injects the scheduled faults one at a time, until the test's time is over or loadCtx ends. After each fault it waits
+// until all nodes are ready.
 func (r *run) injectOutages(ctx, loadCtx context.Context, outages *[]Outage) error {
 	remaining := r.Duration
 	for s := range schedule(r.Seed, r.outages(), r.Duration) {

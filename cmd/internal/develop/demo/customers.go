@@ -68,7 +68,8 @@ type RequestStats struct {
 type customer struct {
 	id, email string
 	token     atomic.Pointer[string]
-	// unreadOrder is the ID of the order that the customer reads next, or empty. Only the goroutine that buys uses it.
+	// unreadOrder is the ID of the order that the customer has just placed and reads next, or empty. Only the goroutine that places
+	// the customer's orders uses it.
 	unreadOrder string
 }
 
@@ -120,11 +121,11 @@ func (c *Customers) signIn(ctx context.Context, buyer *customer) error {
 	return nil
 }
 
-// StartBuying starts to send perSecond requests a second in the background, until ctx ends. A request that is in progress then
-// continues until requestCtx ends.
+// StartBuying starts the customers' traffic in the background, at perSecond requests a second. When ctx ends, no new request starts. A
+// request in progress continues until requestCtx ends.
 //
-// Each customer has two loops: one for orders, and one that reads the account. So some requests still succeed while the order module
-// is down.
+// Each customer has two loops: one places and reads orders, and the other reads the account. So some requests still succeed while the
+// order module is down.
 func (c *Customers) StartBuying(ctx, requestCtx context.Context, perSecond int) {
 	interval := time.Second * 2 * customerCount / time.Duration(perSecond)
 	for i, buyer := range c.accounts {
@@ -146,8 +147,8 @@ func (c *Customers) Wait() {
 	c.client.CloseIdleConnections()
 }
 
-// repeatRequest waits for offset, and then calls do once per interval until ctx ends. It records each result. Calls that were missed
-// during a slow request are not made up for.
+// repeatRequest calls do once per interval until ctx ends, and counts each result in the stats. The first wait is longer by offset. If
+// a call is slow, the missed intervals are skipped.
 func (c *Customers) repeatRequest(ctx context.Context, offset, interval time.Duration, do func() error) {
 	_ = wake.Sleep(ctx, offset) // if ctx has ended, Every returns at once
 	wake.Every(ctx, interval, func(context.Context) {
@@ -165,7 +166,7 @@ func (c *Customers) repeatRequest(ctx context.Context, offset, interval time.Dur
 	})
 }
 
-// placeOrReadOrder places an order, or reads the order that the previous call has placed.
+// placeOrReadOrder alternates between placing an order and reading that order back.
 func (c *Customers) placeOrReadOrder(ctx context.Context, buyer *customer) error {
 	if id := buyer.unreadOrder; id != "" {
 		buyer.unreadOrder = ""

@@ -17,24 +17,24 @@ import (
 // RestartDelay is how long an exited node stays down. It gives the user time to see how the cluster works without that node.
 const RestartDelay = 10 * time.Second
 
-// Fleet is a fleet whose nodes restart automatically.
+// Fleet is the demo's temporary cluster. It restarts each node that exits.
 type Fleet struct {
 	*fleet.Fleet
-	// InitialNodes are the nodes that Start starts.
+	// InitialNodes are the nodes that run from the beginning of the demo. Other nodes start when a module moves to them.
 	InitialNodes []*fleet.Node
 
 	report func(string)
 	// startNode starts a node, and keeps restarting it until Close. Start sets this field.
 	startNode func(*fleet.Node) error
-	// restartNow has a channel for each node, which ends the node's RestartDelay early.
+	// restartNow has a channel for each node. A send restarts the exited node at once, without waiting for RestartDelay.
 	restartNow map[*fleet.Node]chan struct{}
 	// supervisors are the goroutines that keep the nodes running.
 	supervisors sync.WaitGroup
 	cancel      context.CancelFunc
 }
 
-// NewFleet creates a fleet of three nodes that share one data dir, but starts no node. report receives a message whenever a node exits
-// or restarts.
+// NewFleet creates a temporary cluster of three nodes that share one data dir, but starts no node. report receives a message whenever
+// a node exits or restarts.
 func NewFleet(e program.Environment, report func(string)) (*Fleet, error) {
 	placement := [][]string{gatewayNodeModules(e.Program), {"order"}, {"user"}}
 	nodes, err := fleet.New(fleet.Options{Program: e.Program, CommandName: "demo", Env: e.Env, Placement: placement})
@@ -44,8 +44,9 @@ func NewFleet(e program.Environment, report func(string)) (*Fleet, error) {
 	return newFleet(nodes, len(placement), report), nil
 }
 
-// NewMonolith is like NewFleet, for a demo that begins with all modules on one node. It adds two empty nodes for a Splitter to start.
-// Each node has its own data dir, as on separate machines, so the nodes need a shared cluster secret.
+// NewMonolith creates a temporary cluster that begins with all modules on one node, and starts no node. Two more nodes have no
+// modules, so that modules can move to them later. Each node has its own data dir, as on separate machines, so the nodes need a shared
+// cluster secret.
 func NewMonolith(e program.Environment, report func(string)) (*Fleet, error) {
 	s, err := fleet.LoadSettings(e.Program, fleet.Sources{Defaults: map[string]string{"cluster_secret": trust.NewSecret()}})
 	if err != nil {
@@ -95,7 +96,7 @@ func (f *Fleet) Start(ctx context.Context) error {
 	return nil
 }
 
-// Close kills all nodes, and removes the fleet's folder.
+// Close kills all nodes, and removes the cluster's temporary folder.
 func (f *Fleet) Close() error {
 	f.cancel()
 	f.supervisors.Wait()
@@ -122,7 +123,7 @@ func (f *Fleet) supervise(ctx context.Context, n *fleet.Node) {
 	}
 }
 
-// launch starts a node. It then discards a pending restartNow, because this start has fulfilled that request.
+// launch starts a node, and discards any pending request to restart that node.
 func (f *Fleet) launch(ctx context.Context, n *fleet.Node) error {
 	err := n.Start(ctx)
 	select {
@@ -132,8 +133,8 @@ func (f *Fleet) launch(ctx context.Context, n *fleet.Node) error {
 	return err
 }
 
-// awaitExit waits until the node's process exits or ctx ends. If an operator drains the node, for example in the console, awaitExit
-// makes the node stop. In production, a stop follows a drain too.
+// awaitExit waits until the node's process exits or ctx ends. If an operator drains the node meanwhile, awaitExit also stops the node,
+// as would happen after a drain in production.
 func (f *Fleet) awaitExit(ctx context.Context, n *fleet.Node) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -157,8 +158,8 @@ func (f *Fleet) awaitExit(ctx context.Context, n *fleet.Node) {
 	}
 }
 
-// KillDataNode kills the first running node other than the gateway's: order first, then user. It reports whether such a node was
-// running.
+// KillDataNode kills the node of the order module, or the node of the user module if the first is down. It reports whether it has
+// killed a node.
 func (f *Fleet) KillDataNode() bool { return slices.ContainsFunc(f.Nodes[1:], (*fleet.Node).Kill) }
 
 // RestartDownNodes makes each exited node restart at once. It also kills and restarts each node that does not respond.

@@ -14,31 +14,32 @@ import (
 )
 
 const (
-	// AutoSplitDelay is how long demo --split runs as one process, unless the user presses a key first.
+	// AutoSplitDelay is how long demo --split waits before it moves the modules to separate nodes. The user can act earlier with a
+	// key.
 	AutoSplitDelay = 8 * time.Second
-	// pauseBetweenMoves gives the user time to see each move.
+	// pauseBetweenMoves gives the user time to watch each module move to another node.
 	pauseBetweenMoves = time.Second
 )
 
-// movedModules are the modules that a Splitter moves, in that order.
+// movedModules are the modules that demo --split moves between nodes, in this order.
 var movedModules = []string{"order", "user"}
 
-// Splitter moves the modules order and user to nodes of their own, and back. It runs the same command that an operator would type.
+// Splitter moves the modules order and user to nodes of their own, and back. It runs "holon move", as an operator would.
 type Splitter struct {
 	fleet *Fleet
-	// requests holds the latest request that Run has not begun yet: true to split, false to merge.
+	// requests holds the user's pending request: true to move the modules to separate nodes, false to move them back to one node.
 	requests chan bool
-	// started records the initially empty nodes that Run has started.
+	// started is the set of additional nodes that have been started to receive a module.
 	started map[*fleet.Node]bool
 }
 
-// NewSplitter returns a Splitter for a fleet from NewMonolith.
+// NewSplitter returns a Splitter, which moves modules between the nodes of f. f must come from NewMonolith.
 func NewSplitter(f *Fleet) *Splitter {
 	return &Splitter{fleet: f, requests: make(chan bool, 1), started: make(map[*fleet.Node]bool)}
 }
 
-// Request makes Run split or merge, after the moves that are in progress. It replaces an earlier request that is still waiting. Only
-// one goroutine may call it.
+// Request schedules moving the modules to separate nodes if split is true, and back to one node otherwise. Run does this after any
+// moves in progress. A new request replaces a request that is still waiting. Only one goroutine may call Request.
 func (s *Splitter) Request(split bool) {
 	select {
 	case <-s.requests:
@@ -47,7 +48,8 @@ func (s *Splitter) Request(split bool) {
 	s.requests <- split
 }
 
-// Run carries out each Request until ctx ends. If no request comes within AutoSplitDelay, it splits.
+// Run moves the modules as Request demands, until ctx ends. If no request comes within AutoSplitDelay, it moves them to separate
+// nodes.
 func (s *Splitter) Run(ctx context.Context) {
 	autoSplit := time.After(AutoSplitDelay)
 	for {
@@ -102,8 +104,8 @@ func (s *Splitter) moveModules(ctx context.Context, split bool) error {
 	return nil
 }
 
-// KillDataNode kills the node with the data of order, or if that node is down, the node with the data of user. It reports whether it
-// has killed a node.
+// KillDataNode kills the node that holds the order module's data. If that node is down, it kills the node with the user module's data.
+// It reports whether it has killed a node.
 func (s *Splitter) KillDataNode(ctx context.Context) bool {
 	return slices.ContainsFunc(movedModules, func(module string) bool {
 		n := s.nodeWithData(ctx, module)
@@ -128,7 +130,7 @@ func (s *Splitter) nodeWithData(ctx context.Context, module string) *fleet.Node 
 	return nil
 }
 
-// move runs the command move, and reports its output.
+// move runs "holon move" to move a module to another node, and shows the command's output to the user.
 func (s *Splitter) move(ctx context.Context, module string, to *fleet.Node) error {
 	s.fleet.report(fmt.Sprintf("\n$ holon move %s --to %s", module, to.Name))
 	binary, err := os.Executable()

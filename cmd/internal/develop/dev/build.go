@@ -19,11 +19,12 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// generatorPackage is the only code generator that dev runs. Other generators may be slow or missing, or write different output each
-// time.
+// generatorPackage is holon's contract generator, the only code generator that holon dev runs. Other generators may be slow or
+// missing, or write different output each time.
 const generatorPackage = "holon/cmd/generate"
 
-// builder runs the go command to generate and build the program. It also runs each new binary to read its Plan.
+// builder runs the go command to generate and build the program. It also runs each new binary once, to read which modules and
+// addresses the binary would use.
 type builder struct {
 	dir string
 	env []string
@@ -32,7 +33,8 @@ type builder struct {
 	// pkg is the import path of the program's main package. flags are the flags for go build.
 	pkg   string
 	flags []string
-	// binary is the path of the built program. It is the same in each session, so that go does not link an unchanged program again.
+	// binary is the path of the built program. Every run of holon dev uses the same path, so that go does not link an unchanged
+	// program again.
 	binary string
 	// binaryDir is the folder of binary. It is empty until the main package is known.
 	binaryDir string
@@ -85,8 +87,8 @@ func recordedBuildFlags(info *debug.BuildInfo) (flags []string) {
 	return flags
 }
 
-// findPackage sets b.pkg to the requested main package. If none is requested, it prefers the package of the running binary, and then
-// the package in the working directory. The package must belong to a main module.
+// findPackage finds the main package to build, and stores its import path in b.pkg. If requested is empty, it tries the package of the
+// running binary, and then the working directory. The package must be in the user's own Go module or workspace, not in a dependency.
 func (b *builder) findPackage(ctx context.Context, requested, ownPackage string) error {
 	candidates := []string{ownPackage, "."}
 	if requested != "" {
@@ -125,7 +127,8 @@ func (b *builder) build(ctx context.Context) (os.FileInfo, error) {
 	return os.Stat(b.binary)
 }
 
-// readPlan runs the new binary to get its Plan. It fails if the binary rejects the configuration.
+// readPlan runs the new binary with dev --plan, to read which modules and addresses it would use. It fails if the binary rejects the
+// configuration.
 func (b *builder) readPlan(ctx context.Context, flags Flags) (p Plan, err error) {
 	out, err := b.run(ctx, b.binary, flags.commandArgs("dev", "--plan")...)
 	if err != nil {
@@ -157,8 +160,8 @@ func (f *commandError) Error() string { return f.output }
 
 // run runs a command, and returns its standard output. When ctx ends, the command and its children are killed.
 func (b *builder) run(ctx context.Context, name string, args ...string) ([]byte, error) {
-	// The temporary files of go are beside the binary, so go can replace the binary atomically. A canceled build thus cannot leave a
-	// partial binary.
+	// Put the go command's temporary files next to the binary, so that go can replace the binary atomically. A canceled build then
+	// cannot leave a partial binary.
 	g, err := process.NewGroup(b.binaryDir, "holon-dev-")
 	if err != nil {
 		return nil, err

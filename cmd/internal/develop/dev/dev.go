@@ -17,11 +17,11 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// Options configure a dev session.
+// Options configure one run of the command holon dev.
 type Options struct {
-	// Name is the name of the program that runs dev.
+	// Name is the name of the program whose dev command is running, such as "holon".
 	Name string
-	// Dir is the working directory, as an absolute path. Package is the main package to build. If Package is empty, dev finds it.
+	// Dir is the working directory, as an absolute path. Package is the main package to build, or empty to detect it.
 	Dir, Package string
 	// CacheDir is the folder for the built binaries.
 	CacheDir string
@@ -31,15 +31,15 @@ type Options struct {
 	Flags    Flags
 	Env      []string
 	Out, Err io.Writer
-	// InitialPlan applies until the first binary is built. It may be zero.
+	// InitialPlan supplies the HTTP address, data dir and configuration file until the first build has finished. It may be zero.
 	InitialPlan Plan
-	// ConfigFiles are watched as possible configuration files, in addition to the file that the Plan names.
+	// ConfigFiles are paths at which a configuration file may appear. They are watched in addition to the file in use.
 	ConfigFiles []string
 	// Listen opens the TCP port for a value of http.addr.
 	Listen func(addr string) (net.Listener, error)
 }
 
-// session is the state of one run of dev.
+// session is the state of one run of the command holon dev.
 type session struct {
 	Options
 	output  *output
@@ -48,9 +48,9 @@ type session struct {
 	socket  apiSocket
 	nodes   nodeSet
 
-	// plan is the Plan of the binary that was started last.
+	// plan holds the modules and addresses of the binary that was started last.
 	plan Plan
-	// generatedDigests holds each contract's digest at the time when its code was last generated, by folder.
+	// generatedDigests maps each contract's folder to the hash that its source had when its code was last generated.
 	generatedDigests map[string][sha256.Size]byte
 	// runningBinary and runningConfig are the binary and the configuration files with which the nodes started. runningBinary is nil
 	// unless all nodes are running.
@@ -83,7 +83,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	return unlessCanceled(ctx, err)
 }
 
-// unlessCanceled returns nil if ctx has ended, because that is the normal end of dev. Otherwise it returns err.
+// unlessCanceled returns err, or nil if ctx has ended. Cancellation is the normal way to stop holon dev.
 func unlessCanceled(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
@@ -121,8 +121,8 @@ func (s *session) updateAndWatch(ctx context.Context) error {
 	return nil
 }
 
-// generateContracts runs the generator for each changed contract, and returns the current sources. The sources include the generated
-// files, so those files trigger no further build. A failure of the generator does not end dev, so it is returned separately as
+// generateContracts generates the code of each changed contract, and returns a snapshot of the source files. The snapshot includes the
+// generated files, so they trigger no further build. A failure of the generator is not fatal, so it is returned separately as
 // generateErr.
 func (s *session) generateContracts(ctx context.Context) (current sources, generateErr, err error) {
 	s.watcher.dataDir, s.watcher.configFiles = absolutePath(s.Dir, s.plan.DataDir), nil
@@ -146,8 +146,8 @@ func (s *session) generateContracts(ctx context.Context) (current sources, gener
 	}
 }
 
-// buildAndRestart builds the program, and replaces its nodes unless nothing has changed. With an error it also returns a summary that
-// names the failed step.
+// buildAndRestart builds the program, and restarts its nodes if the binary or the configuration has changed. After an error, summary
+// names the step that failed.
 func (s *session) buildAndRestart(ctx context.Context, config map[string]fileStamp, began time.Time) (summary string, err error) {
 	binary, err := s.builder.build(ctx)
 	if err != nil {
@@ -194,7 +194,8 @@ func (s *session) reportExits(ctx context.Context) {
 	}
 }
 
-// reportFailure prints an error, and what happens to requests now.
+// reportFailure prints the error of a failed build or start. If an earlier build is still running, it keeps serving. Otherwise API
+// requests get 503.
 func (s *session) reportFailure(summary string, err error) {
 	if explained, ok := errors.AsType[*exit.Error](err); ok && explained.Next != "" {
 		err = fmt.Errorf("%w\n  → %s", err, explained.Next)
@@ -207,7 +208,7 @@ func (s *session) reportFailure(summary string, err error) {
 	}
 }
 
-// refuseRequests makes the API port respond with 503, and reports that with the reason.
+// refuseRequests makes the API port respond with 503, and prints the reason to the terminal.
 func (s *session) refuseRequests(reason string) {
 	switch err := s.socket.startRefusing(reason); {
 	case err != nil:
@@ -227,7 +228,7 @@ func absolutePath(base, path string) string {
 	return filepath.Join(base, path)
 }
 
-// summarizePaths returns the first path and the number of the others, for a message.
+// summarizePaths abbreviates a list of paths for a message, such as "main.go and 2 more".
 func (s *session) summarizePaths(paths []string) string {
 	first := paths[0]
 	if short, err := filepath.Rel(s.Dir, first); err == nil && filepath.IsLocal(short) {

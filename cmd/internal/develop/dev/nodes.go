@@ -21,8 +21,8 @@ var FlagsSetBySplit = Flags{
 
 const anyPort = "127.0.0.1:0"
 
-// stopTimeout is how long a node may finish its requests before it is killed. Without this limit, an open stream would delay each
-// restart for much longer.
+// stopTimeout is how long a node may finish its requests before it is killed. Without this limit, a streaming response would delay
+// each restart for much longer.
 const stopTimeout = 5 * time.Second
 
 // nodeSet starts and stops the nodes of one build.
@@ -31,9 +31,8 @@ type nodeSet struct {
 	binary string
 	output *output
 
-	// waves are the groups of nodes that start together. They start one after the other, and stop in reverse order. The first wave is
-	// the node that founds the cluster. The last wave is the node with the API socket, which thus gets no request while another module
-	// is missing.
+	// waves holds the nodes in batches, which start one after the other and stop in reverse order. The first batch is the node that
+	// creates the cluster. The last batch is the node that serves the API, so that no request arrives while a module is missing.
 	waves [][]*node
 	// exits receives each node that has exited.
 	exits chan *node
@@ -44,7 +43,7 @@ type node struct {
 	*process.Child
 	// displayName names the node in messages.
 	displayName string
-	// servesAPI is true if the node has inherited the API socket.
+	// servesAPI is true if the node has inherited the listening socket of the public API.
 	servesAPI bool
 }
 
@@ -84,11 +83,11 @@ func (ns *nodeSet) start(ctx context.Context, p Plan, dataDir string, s *apiSock
 	return nil
 }
 
-// startFinished reports whether a node has run all steps of its start. Unlike Started, it ignores a module whose health check fails:
-// the developer may be working on that module, and the other modules should serve meanwhile.
+// startFinished reports whether a node has completed its start-up, even if a module's health check fails. The developer may be working
+// on that module, and the other modules should serve meanwhile.
 func startFinished(s process.NodeStatus) bool { return s.Faults["node"] == "" || s.WaitsFor != "" }
 
-// flagsByWave returns the flags of each node, by wave.
+// flagsByWave returns the command-line flags of each node, grouped into the batches in which the nodes start.
 func (ns *nodeSet) flagsByWave(p Plan) (waves [][]Flags) {
 	common := ns.Flags.with(Flags{"lb-grace": "0s"}) // no load balancer has to notice a stop
 	if !ns.Split {

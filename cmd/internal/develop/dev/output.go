@@ -8,10 +8,10 @@ import (
 	"holon/cmd/internal/process"
 )
 
-// output writes whole lines under a lock, so that the lines of dev and of several nodes do not mix.
+// output prints whole lines under a lock, so that the output of holon dev and of its nodes does not mix within a line.
 type output struct {
 	mu sync.Mutex
-	// messages receives dev's own messages.
+	// messages receives the status messages of holon dev itself, as opposed to the nodes' output.
 	messages io.Writer
 }
 
@@ -21,7 +21,7 @@ func (o *output) printLine(to io.Writer, format string, args ...any) {
 	fmt.Fprintf(to, format+"\n", args...)
 }
 
-// report prints one of dev's own messages.
+// report prints a status message with the prefix "dev: ".
 func (o *output) report(format string, args ...any) { o.printLine(o.messages, "dev: "+format, args...) }
 
 // prefixed returns a writer that writes whole lines, each after a prefix.

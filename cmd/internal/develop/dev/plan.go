@@ -13,9 +13,9 @@ import (
 
 const gatewayModule = string(contract.Gateway)
 
-// Plan describes what a binary would run with the given flags. Dev reads the plan from each new binary, because the source may have
-// gained modules and settings since dev itself was built. An older dev must be able to read a newer plan, so Plan may gain fields but
-// must not lose any.
+// Plan lists the modules, addresses and files that a newly built binary would use. The command holon dev reads it from each build,
+// because the source may have gained modules and settings since the command itself was built. An older command must be able to read a
+// newer Plan, so fields may be added but not removed.
 type Plan struct {
 	// Modules are the modules to run. A module with fewer dependencies comes earlier, and the gateway comes last.
 	Modules []string `json:"modules"`
@@ -26,7 +26,7 @@ type Plan struct {
 	LogFormat string `json:"log_format"`
 }
 
-// NewPlan returns the plan of this binary.
+// NewPlan returns the modules, addresses and files that this binary would use with the settings s.
 func NewPlan(s *settings.Settings) Plan {
 	p := Plan{Modules: slices.Clone(s.Placed), DataDir: s.Config.Data.Dir, Config: s.File, LogFormat: s.Config.Log.Format}
 	rank := make(map[string]int)
@@ -41,10 +41,10 @@ func NewPlan(s *settings.Settings) Plan {
 	return p
 }
 
-// planPrefix marks the plan in the binary's output, because a program's main function may print other text too.
+// planPrefix precedes the JSON that dev --plan prints. It lets the reader skip any other text that the program's main function prints.
 const planPrefix = "holon dev plan: "
 
-// Print writes the plan for dev to read.
+// Print writes the plan as JSON, for the holon dev process that has built this binary.
 func (p Plan) Print(w io.Writer) error {
 	if _, err := io.WriteString(w, planPrefix); err != nil {
 		return err
@@ -52,10 +52,10 @@ func (p Plan) Print(w io.Writer) error {
 	return json.NewEncoder(w).Encode(p)
 }
 
-// Flags are flags of the command run, as values by name.
+// Flags are the command-line flags for "holon run". The map gives the value for each flag's name.
 type Flags map[string]string
 
-// with returns a copy of the flags in which others are added or overridden.
+// with returns a copy of f merged with others. For a flag that is in both, others wins.
 func (f Flags) with(others Flags) Flags {
 	all := maps.Collect(maps.All(f)) // unlike maps.Clone, it is never nil
 	maps.Copy(all, others)

@@ -13,8 +13,8 @@ import (
 	"holon/transport/web"
 )
 
-// apiSocket is the listening socket of the public API. Dev keeps it open across restarts, so connections queue up while no node
-// accepts them. The zero value is a closed socket, as for a program without a gateway.
+// apiSocket is the listening socket of the public API. The command holon dev keeps it open across restarts, so connections queue up
+// while no node accepts them. The zero value is a closed socket, as for a program without a gateway.
 type apiSocket struct {
 	// setting is the value of http.addr, and addr is the address that was actually opened.
 	setting, addr string
@@ -23,8 +23,8 @@ type apiSocket struct {
 	fallbackServer *web.Server
 }
 
-// open moves the socket to the address of an http.addr value. An empty value closes the socket. After an error, the old socket stays
-// open.
+// open listens on the address in setting, a value of http.addr, and closes the previous socket. An empty value only closes the socket.
+// After an error, the previous socket stays open.
 func (s *apiSocket) open(setting string, listen func(addr string) (net.Listener, error)) error {
 	if setting == s.setting || setting == s.addr {
 		return nil

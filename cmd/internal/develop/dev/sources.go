@@ -21,9 +21,10 @@ type fileStamp struct{ size, modified int64 }
 // sources is a snapshot of the files that the program's build and start depend on.
 type sources struct {
 	files map[string]fileStamp
-	// dirs are the folders to watch, because such files may appear in them.
+	// dirs are the folders to watch for new and changed source files.
 	dirs []string
-	// contractDigests holds a digest of the hand-written files of each package that uses the contract generator, by folder.
+	// contractDigests maps the folder of each contract package to a hash of its hand-written files. A changed hash means that the
+	// contract's code must be generated again.
 	contractDigests map[string][sha256.Size]byte
 }
 
@@ -56,7 +57,7 @@ func (s sources) changedSince(old sources) (changed []string) {
 	return changed
 }
 
-// stampsOf returns the stamps of the given files. A missing file has the zero stamp.
+// stampsOf returns the size and modification time of each given file. Both are zero for a missing file.
 func (s sources) stampsOf(paths []string) map[string]fileStamp {
 	stamps := make(map[string]fileStamp)
 	for _, path := range paths {
@@ -65,7 +66,8 @@ func (s sources) stampsOf(paths []string) map[string]fileStamp {
 	return stamps
 }
 
-// sourceScanner finds the sources of the main Go modules, and of the modules that a replace directive points to a folder.
+// sourceScanner finds the source files of the user's Go module or workspace. It also follows replace directives that point to local
+// folders.
 type sourceScanner struct {
 	goMod, goWork string
 	// packages caches the packages by folder. A package is read again only when its files have changed.
@@ -98,7 +100,8 @@ func (t *sourceScanner) scan(dataDir string, configs []string) sources {
 	return s
 }
 
-// moduleRoots returns the folders of the Go modules to scan. The value is true for a main module.
+// moduleRoots returns the folders of the Go modules to scan. The value is true for the user's own module or workspace, and false for
+// the target of a replace directive.
 func (t *sourceScanner) moduleRoots() map[string]bool {
 	roots := make(map[string]bool)
 	addReplaced := func(from string, all []*modfile.Replace) {
@@ -128,7 +131,7 @@ func (t *sourceScanner) moduleRoots() map[string]bool {
 	return roots
 }
 
-// walk adds the package in a folder, and all packages below that folder.
+// walk adds to s the source files of the package in dir, and of all packages below dir.
 func (t *sourceScanner) walk(s *sources, dir, dataDir string, isMain bool) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -174,7 +177,7 @@ var (
 	generatedHeader   = regexp.MustCompile(`(?m)^// Code generated .* DO NOT EDIT\.\r?$`)
 )
 
-// readPackage reads the Go files of a folder for their digest and their directives.
+// readPackage hashes the Go files of a folder, and finds their go:embed and go:generate directives.
 func readPackage(dir string, files map[string]fileStamp) goPackage {
 	p, digest, hasEmbeds := goPackage{files: files}, sha256.New(), false
 	for _, path := range slices.Sorted(maps.Keys(files)) {

@@ -16,12 +16,13 @@ const (
 	// debounceDelay is how long the files must stay unchanged before a build begins. An editor saves in several steps, and git changes
 	// many files at once.
 	debounceDelay = 100 * time.Millisecond
-	// maxDebounceDelay limits that wait, for a folder that changes all the time.
+	// maxDebounceDelay is the longest time that a build waits for files to stop changing. It matters for a folder that changes all the
+	// time.
 	maxDebounceDelay = 2 * time.Second
 )
 
-// watcher detects changes of the sources. A file system event only triggers a comparison with the previous snapshot. So it does not
-// matter how an editor saves, or whether events are lost. A watcher is not safe for concurrent use.
+// watcher detects changes in the program's source files. After a file system event, it compares all files with the previous snapshot.
+// So it does not matter how an editor saves, or whether events are lost. A watcher is not safe for concurrent use.
 type watcher struct {
 	events  *fsnotify.Watcher
 	scanner sourceScanner
@@ -38,7 +39,8 @@ func newWatcher(goMod, goWork string) (*watcher, error) {
 	return &watcher{events: events, scanner: sourceScanner{goMod: goMod, goWork: goWork, packages: make(map[string]goPackage)}}, nil
 }
 
-// watchError adds a hint to a failed watch, whose usual cause is a limit of the system.
+// watchError returns the error for a failure to watch files. It advises raising the system's limit on watches, which is the usual
+// cause.
 func watchError(subject string, err error) error {
 	return exit.Errorf("raise the system's limit: sysctl fs.inotify.max_user_watches and max_user_instances on Linux, ulimit -n on macOS",
 		"cannot watch %s for changes: %v", subject, err)
@@ -46,7 +48,7 @@ func watchError(subject string, err error) error {
 
 // scan returns the current sources, and starts to watch their folders.
 func (w *watcher) scan() (sources, error) {
-	// Each scan adds each folder again, because another folder may have been moved to the same path.
+	// Watch every folder anew in each scan, because a different folder may have been moved to the same path.
 	for tried := make(map[string]bool); ; {
 		s, added := w.scanner.scan(w.dataDir, w.configFiles), false
 		for _, dir := range s.dirs {

@@ -18,12 +18,13 @@ import (
 // ignoredKeyPrefix hides a top-level key of the configuration file: a node ignores keys that begin with "x-".
 const ignoredKeyPrefix = "x-left-out-"
 
-// harmlessKeys are the top-level keys of the node's own settings that a fleet takes from a file. All others are omitted, so a setting
-// that holon gains later is omitted by default.
+// harmlessKeys are the node settings that a temporary cluster may take from the user's configuration file. They cannot reach an
+// external system. This is an allowlist, so a setting that holon gains later is omitted by default.
 var harmlessKeys = []string{"strict", "ca_file", "guarded_modules", "delivery", "log"}
 
-// readConfigFile makes the nodes' copy of a configuration file. It hides the top-level keys that could reach external systems, except
-// for usedKeys. The keys are renamed and not removed, so the copy keeps the file's anchors, line numbers and spelling of values.
+// readConfigFile copies the user's configuration file for the temporary cluster, without the settings that could reach external
+// systems. The keys in usedKeys are kept even so. A key is disabled by renaming it, so the copy keeps the file's anchors, line numbers
+// and spelling of values.
 func (s *Settings) readConfigFile(p program.Program, path string, usedKeys []string) error {
 	original, err := settings.LoadFrom(p, configs.Sources{File: path, Flags: map[string]string{"data.dir": os.DevNull}})
 	if configErr, ok := errors.AsType[*configs.Error](err); original == nil || ok && configErr.Key == "" {
@@ -53,7 +54,8 @@ func (s *Settings) readConfigFile(p program.Program, path string, usedKeys []str
 	return nil
 }
 
-// renameTopLevelKeys puts ignoredKeyPrefix before the given top-level keys of a YAML text. It also returns the keys that it found.
+// renameTopLevelKeys disables the given top-level keys of a YAML text, by adding a prefix that nodes ignore. It also returns the keys
+// that it found.
 func renameTopLevelKeys(text string, keys []string) (renamed []byte, found []string) {
 	file, err := parser.ParseBytes([]byte(text), 0, parser.AllowDuplicateMapKey())
 	if err != nil {

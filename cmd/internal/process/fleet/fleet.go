@@ -31,13 +31,14 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// NodeCommand is the hidden command that runs a node of a fleet.
+// NodeCommand is the hidden command that runs one node of a temporary cluster.
 const NodeCommand = "fleet-node"
 
-// Options configure a fleet.
+// Options configure a [Fleet], a temporary cluster on this machine.
 type Options struct {
 	Program program.Program
-	// CommandName is the command that runs the fleet, and becomes part of the folder's name. The default is "chaos".
+	// CommandName is the command that uses the cluster, such as "demo". It appears in the name of the temporary folder. The default is
+	// "chaos".
 	CommandName string
 	// Env is the caller's environment. The nodes inherit it, except for the variables that holon reads.
 	Env []string
@@ -45,10 +46,11 @@ type Options struct {
 	Settings *Settings
 	// Placement lists the modules of each node, the gateway's node first.
 	Placement [][]string
-	// LinkFaults enables Delay, Cut and RTT. RTT is the round-trip time of a link without a fault.
+	// LinkFaults lets the caller delay and cut the network between nodes. RTT is the simulated round-trip time while no such fault is
+	// active, and requires LinkFaults.
 	LinkFaults bool
 	RTT        time.Duration
-	// NodeArgs are additional flags for NodeCommand.
+	// NodeArgs are additional flags for the process of each node.
 	NodeArgs []string
 }
 
@@ -56,7 +58,7 @@ type Options struct {
 type Fleet struct {
 	// Dir is the temporary folder with the nodes' data and logs.
 	Dir string
-	// Nodes are all nodes of the fleet, running or not. The first one runs the gateway.
+	// Nodes are all nodes of the cluster, running or not. The first node runs the gateway.
 	Nodes []*Node
 
 	options Options
@@ -70,13 +72,13 @@ type Fleet struct {
 	crashes    []Crash
 }
 
-// Crash describes the exit of a started node that the fleet had neither killed nor stopped.
+// Crash describes a node that exited unexpectedly after a successful start.
 type Crash struct {
 	// ExitStatus is the exit code or the signal, as text. LogTail is the end of the node's log.
 	Node, ExitStatus, LogTail string
 }
 
-// New creates a fleet and its folder, but starts no node. The caller must call Close.
+// New creates a temporary cluster and its folder, but starts no node. The caller must call Close.
 func New(o Options) (f *Fleet, err error) {
 	if o.Settings == nil {
 		if o.Settings, err = LoadSettings(o.Program, Sources{}); err != nil {
@@ -112,7 +114,8 @@ func New(o Options) (f *Fleet, err error) {
 	return f, nil
 }
 
-// maxNodeNameLength limits a node name that is joined from module names. A node with a longer list is named by its number.
+// maxNodeNameLength limits a node's generated name, which lists its modules, as in "order-user". If the name would be longer, the node
+// gets a name such as "node-3".
 const maxNodeNameLength = 32
 
 // Add adds a node, and does not start it. dataDir is relative to Dir.
@@ -135,7 +138,7 @@ func (f *Fleet) Start(ctx context.Context) error {
 	return others.Wait()
 }
 
-// Close kills every process, frozen or not, and removes the folder and the fleet's schemas.
+// Close kills all processes of the cluster, even paused ones. It removes the cluster's folder and PostgreSQL schemas.
 func (f *Fleet) Close() error {
 	for _, n := range f.Nodes {
 		n.Kill()
@@ -152,15 +155,15 @@ func (f *Fleet) GatewayClient() admin.Client {
 	return n
 }
 
-// Crashes returns the crashes so far.
+// Crashes returns the unexpected exits of nodes so far.
 func (f *Fleet) Crashes() []Crash {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return slices.Clone(f.crashes)
 }
 
-// RunCommand runs a command in the caller's working directory, with the additional variables env. Any holon command that it runs gets
-// the fleet's settings, and finds only the fleet's nodes.
+// RunCommand runs a command against the temporary cluster, with the additional variables env. The command runs in the caller's working
+// directory. If it invokes holon, holon uses the cluster's settings, and finds only the cluster's nodes.
 //
 // When ctx ends, the command and its children get SIGTERM, and a second later SIGKILL. No child outlives RunCommand, unless that child
 // has left the process group.
@@ -179,7 +182,7 @@ func (f *Fleet) RunCommand(ctx context.Context, argv, env []string, stdout, stde
 	return nil
 }
 
-// environment returns the variables that give a process the fleet's settings and a node's data dir.
+// environment returns the environment variables that point a process to the cluster's settings and to the data dir of n.
 func (f *Fleet) environment(n *Node) []string {
 	return append(f.options.Settings.environment(f.schemas.prefix),
 		"HOLON_CONFIG="+filepath.Join(f.Dir, configFile), "HOLON_DATA_DIR="+n.dataDir, "TMPDIR="+f.tempDir())

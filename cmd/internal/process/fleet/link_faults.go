@@ -11,19 +11,19 @@ type linkState struct {
 	Cut bool
 }
 
-// linkTable describes all links of one node. The fleet sends it as JSON to the node's standard input. Links has two entries for each
-// peer with a fault: one for the peer's node address, and one for its gossip address.
+// linkTable holds the simulated network faults between one node and its peers. The parent process sends it as JSON to the node's
+// standard input. The map Links has two entries for each affected peer: its address for calls, and its gossip address.
 type linkTable struct {
 	Links map[string]linkState
-	// Others is the state of the links to all other addresses, such as that of a node that is starting.
+	// Others is the network state for every address that is not in Links, such as the address of a node that is still starting.
 	Others linkState
 }
 
-// Delay sets the round-trip time of the connections between two nodes, until Heal. Gossip packets are not delayed.
+// Delay slows down the connections between two nodes to the round-trip time rtt, until Heal is called. Gossip packets are not delayed.
 func (f *Fleet) Delay(a, b *Node, rtt time.Duration) { f.setLink(a, b, linkState{RTT: rtt}) }
 
-// Cut blocks all traffic between two nodes, until Heal. Neither node gets an error. Gossip packets are lost. The bytes of a connection
-// arrive after Heal, as if TCP had sent them again.
+// Cut simulates a network partition between two nodes, until Heal is called. Neither node gets an error. Gossip packets are lost. The
+// bytes of a connection arrive after Heal, as if TCP had sent them again.
 func (f *Fleet) Cut(a, b *Node) { f.setLink(a, b, linkState{Cut: true}) }
 
 // setLink sets the state of the link between two nodes, in both directions.
@@ -34,7 +34,7 @@ func (f *Fleet) setLink(a, b *Node, l linkState) {
 	f.sendLinkTables()
 }
 
-// Heal ends every Delay and Cut.
+// Heal removes all simulated network delays and partitions.
 func (f *Fleet) Heal() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -42,7 +42,7 @@ func (f *Fleet) Heal() {
 	f.sendLinkTables()
 }
 
-// sendLinkTables sends each node its current linkTable. The caller holds mu.
+// sendLinkTables sends each node the simulated network faults that currently apply to it. The caller holds mu.
 func (f *Fleet) sendLinkTables() {
 	for _, n := range f.Nodes {
 		if !f.options.LinkFaults || n.child == nil {

@@ -16,30 +16,31 @@ import (
 )
 
 const (
-	// dialTimeout is how long a dial over a cut link waits for the link to heal.
+	// dialTimeout is how long a dial waits for a simulated network partition to end.
 	dialTimeout = 3 * time.Second
-	// maxBufferedChunks limits the chunks that a relay buffers in one direction. maxChunkBytes limits the size of one chunk.
+	// maxBufferedChunks limits how many reads a delayed connection buffers in one direction. maxChunkBytes limits the size of one
+	// read.
 	maxBufferedChunks = 1024
 	maxChunkBytes     = 32 << 10
-	// minOutboundDelay is the shortest delay that a relay applies to outbound data. A shorter round trip is delayed only on the
-	// return, because a second timer would mostly add its own error.
+	// minOutboundDelay is the shortest simulated delay for outgoing data. If half the round-trip time is shorter, the whole delay is
+	// applied to the incoming data. At such short times, a second timer would mostly add inaccuracy.
 	minOutboundDelay = 5 * time.Millisecond
 )
 
-// Links applies the faults of Fleet.Delay and Fleet.Cut inside a node. It implements program.Links. The node that dials a connection
-// delays or blocks both directions of that connection.
+// Links simulates network delays and partitions inside a node. The node that dials a connection delays or blocks both of its
+// directions. Links implements program.Links.
 type Links struct {
 	table atomic.Pointer[linkTable]
-	// tableChanged is sent after each change of table.
+	// tableChanged wakes the waiting connections whenever the simulated faults in table change.
 	tableChanged wake.Signal
-	// ctx ends with Close. mu keeps a late Connect from starting a relay after that.
+	// ctx is canceled by Close. mu keeps Connect from starting a goroutine during or after Close.
 	ctx    context.Context
 	cancel context.CancelFunc
 	mu     sync.Mutex
 	relays sync.WaitGroup
 }
 
-// NewLinks returns links without faults.
+// NewLinks returns a network simulator that has no active faults yet.
 func NewLinks() *Links {
 	l := new(Links)
 	l.ctx, l.cancel = context.WithCancel(context.Background())
@@ -47,7 +48,8 @@ func NewLinks() *Links {
 	return l
 }
 
-// ReadTables applies each linkTable that the fleet writes to in. It returns when in ends.
+// ReadTables reads updates of the simulated network faults from in, and applies each update. The parent process writes them as JSON.
+// ReadTables returns at the end of the input.
 func (l *Links) ReadTables(in io.Reader) {
 	for tables := json.NewDecoder(in); ; {
 		next := new(linkTable)
@@ -67,7 +69,7 @@ func (l *Links) Close() {
 	l.relays.Wait()
 }
 
-// linkTo returns the state of the link to an address.
+// linkTo returns the simulated delay or partition between this node and an address.
 func (t linkTable) linkTo(addr string) linkState {
 	if found, ok := t.Links[addr]; ok {
 		return found
@@ -75,10 +77,11 @@ func (t linkTable) linkTo(addr string) linkState {
 	return t.Others
 }
 
-// Drops reports whether the link to a gossip address is cut.
+// Drops reports whether gossip packets from an address must be dropped, because of a simulated partition.
 func (l *Links) Drops(from net.Addr) bool { return l.table.Load().linkTo(from.String()).Cut }
 
-// awaitUncut waits while the link to addr is cut, and returns the link's round-trip time. ok is false if ctx ends first.
+// awaitUncut waits until no simulated partition blocks addr, and returns the simulated round-trip time to addr. ok is false if ctx
+// ends first.
 func (l *Links) awaitUncut(ctx context.Context, addr string) (rtt time.Duration, ok bool) {
 	for {
 		changed := l.tableChanged.Next()
@@ -93,8 +96,8 @@ func (l *Links) awaitUncut(ctx context.Context, addr string) (rtt time.Duration,
 	}
 }
 
-// Connect opens a connection to addr that is subject to the link's faults. It returns one end of a pipe, and relays between the other
-// end and the socket that dial opens.
+// Connect opens a connection to addr that suffers the simulated delays and partitions. It returns one end of a pipe, and copies data
+// between the other end and the socket that dial opens.
 func (l *Links) Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
@@ -136,11 +139,11 @@ func outboundDelay(rtt time.Duration) time.Duration {
 	return rtt / 2
 }
 
-// returnDelay returns the rest of the round-trip time.
+// returnDelay returns the part of a round-trip time that applies to data toward the dialing node.
 func returnDelay(rtt time.Duration) time.Duration { return rtt - outboundDelay(rtt) }
 
-// relay copies data in both directions between the pipe and the socket, with the link's faults. It ends when one side has closed and
-// that side's last bytes are delivered.
+// relay copies data in both directions between the pipe inner and the socket, and applies the simulated delays and partitions. It
+// returns when one side has closed and that side's last bytes are delivered.
 func (l *Links) relay(addr string, inner, socket net.Conn, outTimer, backTimer preciseTimer) {
 	ctx, cancel := context.WithCancel(l.ctx)
 	var running sync.WaitGroup
@@ -169,7 +172,7 @@ func (l *Links) relay(addr string, inner, socket net.Conn, outTimer, backTimer p
 	running.Wait()
 }
 
-// readAhead reads chunks until a read fails or ctx ends, and then closes the channel.
+// readAhead reads from a connection, and sends the data of each read to chunks. It closes chunks when a read fails or ctx ends.
 func readAhead(ctx context.Context, from io.Reader, chunks chan<- chunk) {
 	defer close(chunks)
 	for buffer := make([]byte, maxChunkBytes); ; {
@@ -185,7 +188,8 @@ func readAhead(ctx context.Context, from io.Reader, chunks chan<- chunk) {
 	}
 }
 
-// pipeConn is a pipe with the addresses and the errors of a socket.
+// pipeConn is an in-memory pipe that poses as a socket. It returns the addresses of the real socket, and the errors that a socket
+// would return.
 type pipeConn struct {
 	net.Conn
 	socket net.Conn

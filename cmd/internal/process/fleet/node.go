@@ -20,13 +20,13 @@ import (
 const (
 	// startStopTimeout limits the start and the stop of a node. It is generous, for a busy machine.
 	startStopTimeout = time.Minute
-	// maxStartAttempts limits how often a node is started while other processes take its ports.
+	// maxStartAttempts limits the attempts to start a node. A start is retried if another process has taken one of the node's ports.
 	maxStartAttempts = 3
 	// logTailBytes limits how much of a node's log an error or a Crash shows.
 	logTailBytes = 2 << 10
 )
 
-// Node is one node of a fleet. It keeps its name and its data from one start to the next. It also keeps its ports, unless another
+// Node is one node of a temporary cluster. It keeps its name and its data across restarts. It also keeps its ports, unless another
 // process has taken them.
 type Node struct {
 	Name    string
@@ -38,7 +38,7 @@ type Node struct {
 	// child is the node's latest process, and nil before the first start. stdin is its standard input.
 	child *process.Child
 	stdin io.Writer
-	// started is true once child has finished its start.
+	// started is true once the node in the current process has completed its start-up.
 	started bool
 	// addresses are the node's addresses at its latest start, by port name. The map is replaced, never changed.
 	addresses map[string]string
@@ -116,7 +116,7 @@ func (n *Node) args() []string {
 	for _, port := range []string{"admin", "node", "gossip"} {
 		args = append(args, "--"+port+"-addr="+cmp.Or(n.addresses[port], anyPort))
 	}
-	// A node without the gateway needs the gateway's address for links in mails.
+	// Every node gets the gateway's HTTP address, because modules put that address into the links in emails.
 	args = append(args, "--http-addr="+cmp.Or(n.fleet.Nodes[0].addresses["http"], o.Settings.httpAddr))
 	for _, other := range n.fleet.Nodes {
 		if seed := other.addresses["gossip"]; other != n && seed != "" {
@@ -155,7 +155,8 @@ func (n *Node) readLogTail() string {
 	return strings.TrimSpace(string(raw[max(0, len(raw)-logTailBytes):]))
 }
 
-// AdminClient returns a client for the node's admin port. ready is true if the node has started and is still running, or frozen.
+// AdminClient returns a client for the node's admin port. ready is true if the node has started and its process is still alive, even
+// if paused.
 func (n *Node) AdminClient() (client admin.Client, ready bool) {
 	n.fleet.mu.Lock()
 	defer n.fleet.mu.Unlock()

@@ -14,21 +14,23 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// statementTimeout limits each statement about a fleet's schemas, including the time to connect.
+// statementTimeout limits each SQL statement that checks or drops the temporary schemas, including the time to connect.
 const statementTimeout = 30 * time.Second
 
-// schemas manages the PostgreSQL schemas of one fleet. Their names have a random prefix, so the fleet touches no existing schema.
+// schemas manages the PostgreSQL schemas of one temporary cluster. Their names have a random prefix, so the cluster touches no
+// existing schema.
 type schemas struct {
 	program program.Program
 	// database is nil if the modules use SQLite.
 	database *postgres.Config
 	prefix   string
-	// mayCreate is true once checkPermission has passed. Only then can the nodes have created schemas.
+	// mayCreate is true if checkPermission has found that the database role may create schemas. Otherwise there are no schemas to
+	// drop.
 	mayCreate bool
 }
 
-// checkPermission returns an error unless the database role may create schemas. Without this check, a node would wait for an
-// unreachable server, or advise the user to create the schemas by hand.
+// checkPermission returns an error unless the database is reachable and its role may create schemas. The nodes would handle both cases
+// badly: they would keep waiting for the server, or advise the user to create the temporary schemas by hand.
 func (s *schemas) checkPermission(ctx context.Context) error {
 	if s.database == nil {
 		return nil
@@ -47,7 +49,8 @@ func (s *schemas) checkPermission(ctx context.Context) error {
 	return nil
 }
 
-// drop removes the fleet's schemas. All nodes must have exited. It takes no context, because it must also run after Ctrl-C.
+// drop removes the cluster's temporary PostgreSQL schemas. All nodes must have exited. It takes no context, because it must also run
+// after Ctrl-C.
 func (s *schemas) drop() error {
 	if !s.mayCreate {
 		return nil

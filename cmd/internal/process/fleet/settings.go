@@ -15,7 +15,7 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// The help texts of the flags that fill Sources.
+// The help texts of the flags --config, --set and --use, which configure the nodes of a temporary cluster.
 const (
 	ConfigFlagHelp = "configuration file for the nodes; its addresses, data dir, cluster, database, brokers, backup, TLS and mail server are ignored (default: none)"
 	SetFlagHelp    = "a setting of all nodes, as key=value; it may name a database, a broker or a backup"
@@ -23,49 +23,51 @@ const (
 )
 
 const (
-	// configFile is the name of the nodes' copy of Sources.File, in the fleet's folder.
+	// configFile is the name of the nodes' configuration file in the cluster's temporary folder.
 	configFile = "holon.yaml"
 	anyPort    = "127.0.0.1:0"
 )
 
 var (
-	// externalSettings are the settings of holon's modules that name an external server or a certificate. The fleet empties them,
-	// whether a file or the program's code has set them.
+	// externalSettings are the module settings that name an external server or a certificate. A temporary cluster clears them, even if
+	// the program's code has set them as defaults.
 	externalSettings = []string{
 		"gateway.tls.cert_file", "gateway.tls.key_file", "gateway.acme.hosts", "gateway.acme.eab_key_id", "gateway.acme.eab_hmac_key",
 		"gateway.acme.eab_hmac_key_file", "user.mail.smtp", "user.mail.username", "user.mail.password",
 	}
-	// keysByUsePart maps each value of --use to the keys that the nodes then get from the file.
+	// keysByUsePart maps each value of the flag --use to the settings that it enables. Without the flag, a temporary cluster ignores
+	// these settings, because they reach external systems.
 	keysByUsePart = map[string][]string{
 		"database": {"database", "database_modules", "database_connections", "database_timeout"},
 		"outlets":  {"outlets"}, "inlets": {"inlets"}, "backup": {"backup"}, "mail": {"user.mail.smtp", "user.mail.username", "user.mail.password"},
 	}
-	// fleetOwnedSettings keep the fleet apart from any other cluster, so --set refuses them.
+	// fleetOwnedSettings are the settings that the user may not change with --set. The temporary cluster chooses them itself, to stay
+	// isolated from any other cluster.
 	fleetOwnedSettings = []string{"name", "modules", "join", "listen", "advertise", "data.dir", "admin.addr", "health.addr", "node.addr", "node.advertise_port",
 		"gossip.addr", "gossip.advertise_port", "database_prefix", "platform_variables"}
-	// nodeVariablePrefixes match the variables that a node reads: holon's own, and those of OpenTelemetry, hosting platforms and
-	// systemd. The fleet's nodes do not inherit them.
+	// nodeVariablePrefixes match the environment variables that the nodes of a temporary cluster must not inherit. They belong to
+	// holon, OpenTelemetry, hosting platforms and systemd, and would change how a node behaves.
 	nodeVariablePrefixes = []string{"HOLON_", "OTEL_", "DATABASE_URL=", "PORT=", "NOTIFY_SOCKET=", "LISTEN_FDS=", "LISTEN_FDNAMES=", "LISTEN_PID=",
 		"WATCHDOG_USEC=", "WATCHDOG_PID=", "JOURNAL_STREAM=", "STATE_DIRECTORY=", "CREDENTIALS_DIRECTORY="}
 )
 
-// Sources are the inputs of a fleet's settings. A later field overrides an earlier one.
+// Sources are the inputs for the settings of a temporary cluster. Set overrides Defaults, which overrides File.
 type Sources struct {
-	// File is the path of a configuration file, or "" or "none" for no file. Use names parts of the file that the nodes get although
-	// those parts reach external systems, such as "database".
+	// File is the path of a configuration file, or "" or "none" for no file. Its settings for external systems are ignored, except for
+	// the systems that Use names, such as "database".
 	File string
 	Use  []string
-	// Defaults are the calling command's own values, by the key of the setting.
+	// Defaults are setting values that the calling command chooses, by key. The user can override them only with Set.
 	Defaults map[string]string
 	// Set holds the values of --set, each of the form key=value.
 	Set []string
 }
 
-// Settings are the validated settings of all nodes of a fleet. Several fleets may share them.
+// Settings are the validated settings for all nodes of a temporary cluster. Several clusters may share them.
 type Settings struct {
-	// OmittedKeys are the keys that the file or the program's code sets, but that the nodes do not get.
+	// OmittedKeys are the configured settings that are withheld from the nodes, because they could reach external systems.
 	OmittedKeys []string
-	// RedactedSet is Sources.Set with *** for the value of each secret.
+	// RedactedSet holds the key=value arguments of --set, with *** for the value of each secret.
 	RedactedSet []string
 
 	configYAML []byte
@@ -77,7 +79,7 @@ type Settings struct {
 	database *postgres.Config
 }
 
-// LoadSettings reads and validates the settings for a fleet's nodes.
+// LoadSettings reads and validates the settings for the nodes of a temporary cluster.
 func LoadSettings(p program.Program, sources Sources) (*Settings, error) {
 	var usedKeys []string
 	for _, part := range sources.Use {
@@ -110,7 +112,7 @@ func LoadSettings(p program.Program, sources Sources) (*Settings, error) {
 	return s, s.applySetFlags(p, sources)
 }
 
-// applySetFlags applies sources.Set, and validates the resulting settings.
+// applySetFlags applies the key=value arguments of --set, and validates the resulting settings.
 func (s *Settings) applySetFlags(p program.Program, sources Sources) error {
 	var keys, knownKeys []string
 	for _, text := range sources.Set {
@@ -160,8 +162,8 @@ func (s *Settings) applySetFlags(p program.Program, sources Sources) error {
 	return nil
 }
 
-// load loads the settings as a node of the fleet would. As with settings.LoadFrom, an error can come with a result. Errors name the
-// original file, which has the same line numbers as the nodes' copy.
+// load loads a copy of the settings as a node would, to validate them. If a setting is invalid, it returns both a result and an error.
+// Errors name the user's file, originalPath, which has the same line numbers as the nodes' copy.
 func (s *Settings) load(p program.Program, originalPath string) (*settings.Settings, error) {
 	dir, err := os.MkdirTemp("", p.Name+"-settings-")
 	if err != nil {
@@ -179,7 +181,7 @@ func (s *Settings) load(p program.Program, originalPath string) (*settings.Setti
 	return loaded, err
 }
 
-// OmissionNotice returns a message that lists OmittedKeys, or "" if there are none.
+// OmissionNotice returns a message that lists the configured settings that are withheld from the nodes, or "" if there are none.
 func (s *Settings) OmissionNotice() string {
 	if len(s.OmittedKeys) == 0 {
 		return ""
@@ -187,7 +189,7 @@ func (s *Settings) OmissionNotice() string {
 	return "the nodes do not get these settings: " + strings.Join(s.OmittedKeys, ", ") + " (see --use and --set)"
 }
 
-// environment returns the settings as environment variables. prefix is that of the fleet's PostgreSQL schemas.
+// environment returns the settings as environment variables. prefix is the prefix of the cluster's PostgreSQL schemas.
 func (s *Settings) environment(prefix string) (env []string) {
 	if s.database != nil {
 		env = append(env, "HOLON_DATABASE_PREFIX="+prefix)

@@ -7,8 +7,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// preciseTimer sleeps on a timer of the kernel. On Linux, Go's own timers wake an idle process up to a millisecond late. Package
-// postgrestest has a copy of this type, because the two packages share no internal package.
+// preciseTimer sleeps with a Linux timerfd, because Go's own timers wake an idle process up to a millisecond late. Package
+// postgrestest has a copy of this type, since no internal package is visible to both.
 type preciseTimer struct{ file *os.File }
 
 func newPreciseTimer() (preciseTimer, error) {
@@ -35,5 +35,5 @@ func (t preciseTimer) sleep(d time.Duration) error {
 	return err
 }
 
-// close may also be called on the result of a failed newPreciseTimer.
+// close releases the timer. It is safe to call even if newPreciseTimer has failed.
 func (t preciseTimer) close() { _ = t.file.Close() } // nothing was written

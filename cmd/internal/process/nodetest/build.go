@@ -12,7 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Holon returns the binary that HOLON_TEST_BINARY names. Without that variable, it builds cmd/holon.
+// Holon returns the holon binary for a test. It uses the path in HOLON_TEST_BINARY if that is set, and otherwise builds cmd/holon.
 func Holon(t testing.TB) Program {
 	t.Helper()
 	configured := os.Getenv("HOLON_TEST_BINARY")
@@ -27,8 +27,8 @@ func Holon(t testing.TB) Program {
 // buildsByName caches the result of each build, as a func() (string, error) that returns the binary's path.
 var buildsByName sync.Map
 
-// Build builds the main package in dir, a path from the root of the repository, with further variables for the go command. It builds
-// each program once. The binary stays in bin/test, so the next run links it again only after a change.
+// Build builds the main package in dir, once per test process. dir is relative to the root of the repository, and env holds additional
+// variables for the go command. The binary stays in bin/test, so later test runs link it again only after a change.
 func Build(t testing.TB, dir string, env ...string) Program {
 	t.Helper()
 	name := filepath.Join(append(env, filepath.Base(dir))...)

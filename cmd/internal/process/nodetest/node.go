@@ -18,8 +18,8 @@ import (
 // waitTimeout limits every wait. On a busy machine, the migrations of a new node can take most of a minute.
 const waitTimeout = time.Minute
 
-// Node is a child process of a test. Its methods fail that test after an error, except for those of the embedded Child. To show the
-// process's output in a failure message, format the Node with %s.
+// Node is a child process that a test has started. After an error its methods fail the test, but the methods of the embedded Child do
+// not. To show the process's output in a failure message, format the Node with %s.
 type Node struct {
 	*process.Child
 	// Name is the node's name, and Dir its data directory.
@@ -32,8 +32,8 @@ type Node struct {
 	output  outputBuffer
 }
 
-// Spawn starts any command, and captures those of its output streams that are not set. Only the methods for signals and output work
-// on the result. If the test fails, the end of the output is logged.
+// Spawn starts a command that need not be a node. It captures stdout and stderr, unless cmd already sets them. On the result, use only
+// the methods for signals and output. If the test fails, the end of the output is logged.
 func Spawn(t testing.TB, cmd *exec.Cmd) *Node {
 	t.Helper()
 	n := &Node{t: t}
@@ -76,7 +76,7 @@ func (n *Node) AwaitReady() {
 	n.awaitStatus(func(s process.NodeStatus) bool { return s.Ready })
 }
 
-// awaitStatus waits until the node has a status that wanted accepts, and then sets Admin and URL.
+// awaitStatus polls the node's status until wanted returns true, and then sets the fields Admin and URL.
 func (n *Node) awaitStatus(wanted func(process.NodeStatus) bool) {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
@@ -88,8 +88,8 @@ func (n *Node) awaitStatus(wanted func(process.NodeStatus) bool) {
 	}
 }
 
-// awaitReadyMembers waits until the node sees count ready nodes, itself included. Gossip reports a peer as ready only some time after
-// the peer's own status does.
+// awaitReadyMembers waits until the node's member list shows count ready nodes, itself included. The list lags behind the peers' own
+// status, because it is updated by gossip.
 func (n *Node) awaitReadyMembers(count int) {
 	n.t.Helper()
 	type member struct{ Node, State string }
@@ -103,7 +103,7 @@ func (n *Node) awaitReadyMembers(count int) {
 	})
 }
 
-// AwaitDelivered waits until the node has delivered all of its events. A parked event fails the test.
+// AwaitDelivered waits until the node has delivered all of its events. The test fails if the node has given up on (parked) an event.
 func (n *Node) AwaitDelivered() {
 	n.t.Helper()
 	n.await(func() (err error) {
@@ -124,7 +124,7 @@ func (n *Node) AwaitDelivered() {
 	})
 }
 
-// Get decodes a JSON page of the admin port into out.
+// Get sends a GET request to the node's admin port, and decodes the JSON response into out.
 func (n *Node) Get(path string, out any) {
 	n.t.Helper()
 	require.NoError(n.t, process.GetAdmin(context.Background(), n.Admin, path, out))
@@ -138,13 +138,13 @@ func (n *Node) Addr(port string) string {
 	return s.Addresses[port]
 }
 
-// HTTPAddr returns the host and port of URL.
+// HTTPAddr returns the address of the node's public API, as host:port.
 func (n *Node) HTTPAddr() string { return strings.TrimPrefix(n.URL, "http://") }
 
-// GossipAddr returns the address at which other nodes join this one.
+// GossipAddr returns the node's gossip address, which other nodes pass to --join.
 func (n *Node) GossipAddr() string { return n.Addr("gossip") }
 
-// NodeAddr returns the address at which other nodes call this one.
+// NodeAddr returns the address at which this node receives calls from other nodes.
 func (n *Node) NodeAddr() string { return n.Addr("node") }
 
 // Run runs a command of the node's program against the node, and returns its standard output. The command must succeed.

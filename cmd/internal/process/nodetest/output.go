@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// The output of a running process lags behind what the process does: a node may log after it has responded, and a goroutine copies
-// the pipe. So the methods that read the output wait, either for a text or for the exit.
+// The captured output lags behind the running process: a node may log after it has responded, and a goroutine copies the pipe. So most
+// methods below wait, either for a text or for the exit.
 
 // AwaitOutput waits until the output contains all the texts, and returns the output so far.
 func (n *Node) AwaitOutput(text string, more ...string) string {
@@ -63,15 +63,15 @@ func (n *Node) RequireNoOutput(texts ...string) {
 	}
 }
 
-// CountSoFar returns how often the output contains a text, without waiting. Use it for an upper limit or in a polling loop. For a
-// lower limit, use AwaitCount.
+// CountSoFar returns how often the output contains a text, without waiting. The output may lag, so use it to assert "at most" or in a
+// polling loop. To assert "at least", use AwaitCount.
 func (n *Node) CountSoFar(text string) int { return strings.Count(n.output.String(), text) }
 
-// Format writes the output so far, for failure messages.
+// Format implements fmt.Formatter, so that %s in a failure message prints the process's output so far.
 func (n *Node) Format(f fmt.State, _ rune) { fmt.Fprint(f, n.output.String()) }
 
-// OutputWriter returns a writer that adds to the output. It serves a process whose streams Spawn could not capture, such as one on a
-// terminal.
+// OutputWriter returns a writer that appends to the captured output. Use it if Spawn could not capture the process's streams, as for a
+// process on a terminal.
 func (n *Node) OutputWriter() io.Writer { return &n.output }
 
 // outputBuffer collects the output of a process. It can be read while the process writes.

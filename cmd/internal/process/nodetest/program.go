@@ -27,17 +27,17 @@ import (
 // Program is a binary, with the environment in which a test runs it.
 type Program struct {
 	Path string
-	// Env is added to CleanEnv for every node and command.
+	// Env holds additional environment variables for every node and command.
 	Env []string
 	// Prepare, if set, changes the command of each node just before it starts.
 	Prepare func(*exec.Cmd)
 }
 
-// CleanEnv returns the environment without the settings that developers have for their own nodes. It also drops GOGC, which make sets
-// for the compiler: a node collects garbage as it does in production.
+// CleanEnv returns the process's environment without HOLON_* and OTEL_*, which a developer may have set for other nodes. It also drops
+// GOGC, which the Makefile sets for the compiler, so that test nodes collect garbage as in production.
 func CleanEnv() []string { return process.EnvWithout(os.Environ(), "HOLON_", "OTEL_", "GOGC=") }
 
-// Command returns a command of the program that has not started.
+// Command returns an exec.Cmd that runs the program with args. The caller starts it.
 func (p Program) Command(args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(context.Background(), p.Path, args...) // Spawn kills the process, after the cleanups that still need it
 	cmd.Env = slices.Concat(CleanEnv(), []string{"GORACE=halt_on_error=1 atexit_sleep_ms=0"}, p.Env)
@@ -55,7 +55,8 @@ func (p Program) Run(t testing.TB, args ...string) []byte {
 	return out
 }
 
-// Start is Launch followed by AwaitStarted.
+// Start runs a node in the data directory dir, with the defaults of Launch. It waits until the node is ready, or needs only other
+// nodes to become ready.
 func (p Program) Start(t testing.TB, dir string, args ...string) *Node {
 	t.Helper()
 	n := p.Launch(t, dir, args...)
@@ -103,8 +104,8 @@ func (p Program) StartCluster(t testing.TB, dir string, groups []string, args ..
 	return nodes
 }
 
-// RemoveFlags removes flags and their values from a command. Call it in Prepare when a node must get a setting from somewhere else
-// than Launch: from its configuration file, an inherited socket or its own default.
+// RemoveFlags removes flags and their values from a command. Call it in Program.Prepare to drop flags that Launch adds by default. The
+// node then takes the setting from its configuration file, an inherited socket or its own default.
 func RemoveFlags(cmd *exec.Cmd, flags ...string) {
 	for _, flag := range flags {
 		if i := slices.Index(cmd.Args, flag); i >= 0 {

@@ -9,13 +9,13 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// ReserveAddr returns a loopback address that stays free until the test ends. Use it for a server that must keep its address over a
-// restart, or whose address is needed before it starts. A port that the system has chosen is not safe for this: as soon as it is
-// closed, the system may give it to another listener or connection.
+// ReserveAddr returns a loopback address that no other test takes until this test ends. Use it for a server that must keep its address
+// over a restart, or whose address is needed before it starts. Port 0 does not work for this: once the server closes such a port, the
+// system may give it to another socket.
 func ReserveAddr(t testing.TB) string {
 	t.Helper()
-	// All these ports are below the range that the system chooses from. A listener on port+count locks port against other tests, in
-	// this process and in others.
+	// These ports are below the system's range of ephemeral ports. To reserve a port, a test listens on port+count. That lock also
+	// works against tests in other processes.
 	const first, count = 10000, 5000
 	listen := func(port int) (net.Listener, error) {
 		return new(net.ListenConfig).Listen(t.Context(), "tcp", fmt.Sprint("127.0.0.1:", port))

@@ -12,7 +12,7 @@ import (
 // Auto is the value of --listen that chooses the address from the routing table.
 const Auto = "auto"
 
-// Choice is a chosen address, with the reason for the choice.
+// Choice is the IP address chosen for a node, with the reason for the choice.
 type Choice struct {
 	Addr   netip.Addr
 	Reason string
@@ -20,7 +20,7 @@ type Choice struct {
 	Alternatives []InterfaceAddr
 }
 
-// ErrNameNotResolved reports that a host name does not resolve. The caller may retry, because DNS may get the name later.
+// ErrNameNotResolved reports that a host name does not resolve. The caller may retry, because the DNS record may be created later.
 var ErrNameNotResolved = errors.New("DNS does not have the name")
 
 // ErrIsolated reports that this machine has no address that other machines can reach.
@@ -44,7 +44,7 @@ func (m Machine) Choose(ctx context.Context, listen string, seeds []Seed) (Choic
 	return m.chooseByHostName(ctx, listen, seeds)
 }
 
-// chooseByHostName chooses among the addresses of a host name that belong to this machine.
+// chooseByHostName resolves a host name, and chooses one of its addresses that this machine has.
 func (m Machine) chooseByHostName(ctx context.Context, name string, seeds []Seed) (Choice, error) {
 	addrs, err := m.resolve(ctx, name)
 	switch {
@@ -63,11 +63,14 @@ func (m Machine) chooseByHostName(ctx context.Context, name string, seeds []Seed
 	return m.chooseAmong(own, seeds, "the address of "+name), nil
 }
 
-// defaultRouteProbes are used to find the default route. They are reserved for documentation, so no other route leads to them.
+// defaultRouteProbes are destinations whose route reveals the machine's default route. These addresses are reserved for documentation,
+// so no other route leads to them.
 var defaultRouteProbes = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.MustParseAddr("2001:db8::1")}
 
-// chooseAutomatically implements --listen auto. It prefers the source address of the route to a seed, then that of the default route.
-// Without either, it takes the address of the only usable interface.
+// chooseAutomatically chooses the node's address for --listen auto. It takes the first of these that exists:
+//   - the source address of the route to a node in --join
+//   - the source address of the default route
+//   - the address of the only usable interface
 func (m Machine) chooseAutomatically(seeds []Seed) (Choice, error) {
 	usable := m.usableAddrs()
 	if c, ok := m.chooseByRouteToSeed(seeds, usable); ok {
@@ -91,7 +94,8 @@ func (m Machine) chooseAutomatically(seeds []Seed) (Choice, error) {
 	return Choice{Addr: usable[0].Addr, Reason: usable[0].Interface + " is the only interface to other machines"}, nil
 }
 
-// chooseByRouteToSeed returns the candidate that is a seed's own address, or else the source address of the route to a seed.
+// chooseByRouteToSeed chooses the local address that best reaches the seeds, which are the hosts in --join. If a seed is one of the
+// candidates, that address wins. Otherwise it takes the candidate that the route to a seed uses as its source.
 func (m Machine) chooseByRouteToSeed(seeds []Seed, candidates []InterfaceAddr) (c Choice, ok bool) {
 	for _, s := range seeds {
 		for _, to := range s.Addrs {
@@ -108,7 +112,8 @@ func (m Machine) chooseByRouteToSeed(seeds []Seed, candidates []InterfaceAddr) (
 	return c, ok
 }
 
-// chooseAmong chooses one of the candidates that match the user's --listen.
+// chooseAmong chooses one of several local addresses that match --listen. It prefers an address with a route to a node in --join, and
+// otherwise takes the first.
 func (m Machine) chooseAmong(candidates []InterfaceAddr, seeds []Seed, reason string) Choice {
 	if c, ok := m.chooseByRouteToSeed(seeds, candidates); ok {
 		return Choice{Addr: c.Addr, Reason: reason}

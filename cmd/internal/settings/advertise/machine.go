@@ -54,7 +54,8 @@ func ThisMachine() (Machine, error) {
 	return m, nil
 }
 
-// routeSource implements Machine.Route. Connecting a UDP socket makes the kernel choose a source address, and sends nothing.
+// routeSource returns the local address from which the kernel would send packets to an address. It finds that address by connecting a
+// UDP socket, which sends nothing.
 func routeSource(to netip.Addr) (netip.Addr, bool) {
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, 9)))
 	if err != nil {
@@ -85,7 +86,7 @@ type Seed struct {
 // lookupTimeout limits the time to resolve one name.
 const lookupTimeout = 2 * time.Second
 
-// Resolve resolves all hosts concurrently.
+// Resolve looks up the IP addresses of the hosts in --join, concurrently.
 func (m Machine) Resolve(ctx context.Context, hosts []string) []Seed {
 	seeds := make([]Seed, len(hosts))
 	var group sync.WaitGroup

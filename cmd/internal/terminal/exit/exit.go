@@ -21,12 +21,13 @@ const (
 	Corrupt = 65
 	InUse   = 75
 	Config  = 78
-	// Only holon chaos uses Unavailable and Interrupted, because its Failed means that it found problems.
+	// Only holon chaos uses Unavailable and Interrupted. It needs them because it reserves the code Failed for defects that it has
+	// found.
 	Unavailable = 69
 	Interrupted = 130
 )
 
-// Error is an error with an exit code. Text describes the failure, and Next is the user's next step, which may be empty.
+// Error is an error with an exit code. Text describes the failure. Next advises the user what to do, and may be empty.
 type Error struct {
 	Code       int
 	Text, Next string
@@ -34,7 +35,7 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Text }
 
-// Errorf returns an Error with the code Failed and the next step next.
+// Errorf returns an Error with the exit code 1. The argument next advises the user what to do, and may be empty.
 func Errorf(next, format string, args ...any) error {
 	return &Error{Code: Failed, Text: fmt.Sprintf(format, args...), Next: next}
 }

@@ -26,28 +26,29 @@ import (
 )
 
 const (
-	// Repeat runs an event's preparation and handler twice, with one commit. It also calls an idempotent method twice.
+	// Repeat is the fault that does work twice. An event's handler and its preparation step run twice, but only one transaction
+	// commits. An idempotent method is called twice.
 	Repeat = "repeat"
-	// Reorder delays some events, so that events with other keys overtake them.
+	// Reorder is the fault that delays some events, so that events with other ordering keys overtake them.
 	Reorder = "reorder"
-	// FlagName is the flag of the command fleet-node that carries the faults.
+	// FlagName is the flag that passes the faults to a node's process.
 	FlagName = "inside"
 )
 
 const (
-	// Events are delayed only during the first delayWindow of each delayCycle. In the remaining time, a busy key or a subscriber with
-	// one job at a time can catch up.
+	// Events are delayed only during the first delayWindow of each delayCycle. In the remaining time, subscribers that process events
+	// one at a time can catch up.
 	delayCycle, delayWindow = 3 * time.Second, time.Second
 	minDelay, delayRange    = 200 * time.Millisecond, 400 * time.Millisecond
-	// firstEventExtraDelay is added to the delay of each topic's first event. So even a short run on a slow machine reorders rare
-	// events.
+	// firstEventExtraDelay is added to the delay of each topic's first event. This ensures that rare events are reordered even in a
+	// short test on a slow machine.
 	firstEventExtraDelay = 1500 * time.Millisecond
-	// maxRepeatedCallDuration is the duration of the slowest call that is still repeated. A repeated long poll would time out.
+	// maxRepeatedCallDuration excludes slow calls from being repeated. Repeating a long poll would make the caller time out.
 	maxRepeatedCallDuration = 250 * time.Millisecond
 )
 
-// Targets returns the sorted names of the subscribers that a kind of fault can act on. For Repeat, the idempotent methods that modules
-// call follow.
+// Targets lists what a kind of fault can be injected into. It returns the sorted names of the subscribers. For Repeat, it appends the
+// idempotent methods that modules may call.
 func Targets(all []modules.Module, kind string) []string {
 	var subscribers, methods []string
 	for _, m := range all {
@@ -74,7 +75,7 @@ func FormatFlag(seed uint64, faults []string) string {
 	return "--" + FlagName + "=" + strings.Join(append([]string{strconv.FormatUint(seed, 10)}, faults...), ",")
 }
 
-// Wrap returns the modules with middleware that injects faults. value is the value of the flag from FormatFlag.
+// Wrap returns the modules with middleware that injects faults. value lists the random seed and the faults, such as "1,repeat:order".
 func Wrap(all []modules.Module, value string) ([]modules.Module, error) {
 	faults := strings.Split(value, ",")
 	seed, err := strconv.ParseUint(faults[0], 10, 64)
@@ -107,8 +108,8 @@ func forSubscribers(subscribers []string, middleware message.HandlerMiddleware) 
 	}
 }
 
-// delayEvents delays a random selection of events. The order within a key stays, because the relay sends a key's next event only after
-// the current one.
+// delayEvents returns middleware that delays a random selection of events. Events with the same ordering key stay in order, because
+// the relay delivers them one at a time.
 func delayEvents(seed uint64) message.HandlerMiddleware {
 	return func(next message.HandlerFunc) message.HandlerFunc {
 		var mu sync.Mutex
@@ -132,8 +133,8 @@ func delayEvents(seed uint64) message.HandlerMiddleware {
 	}
 }
 
-// repeatCalls calls the given methods a second time after they have succeeded, as if the reply had been lost. The caller gets the
-// second reply, unless that is an error in harmlessCodes.
+// repeatCalls returns middleware that calls the given methods again after they have succeeded, as if the reply had been lost. The
+// caller gets the second reply. If that reply is an error in harmlessCodes, the caller gets the first reply.
 func repeatCalls(methods []string) endpoint.Middleware {
 	return func(next endpoint.Endpoint) endpoint.Endpoint {
 		return func(ctx context.Context, request any) (any, error) {
@@ -152,6 +153,6 @@ func repeatCalls(methods []string) endpoint.Middleware {
 	}
 }
 
-// harmlessCodes are errors of a second call that do not show a defect. Either the first call has deleted the object, or another fault
-// or a limit has failed the second call.
+// harmlessCodes are the errors that a repeated call may return without showing a defect. For example, the first call has deleted the
+// object, or another injected fault or a limit has failed the second call.
 var harmlessCodes = []status.Code{status.NotFound, status.Unavailable, status.DeadlineExceeded, status.Canceled, status.Exhausted}
