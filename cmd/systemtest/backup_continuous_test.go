@@ -20,7 +20,7 @@ import (
 func TestDiskLost(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
-	bucket := targettest.S3(t)
+	bucket := targettest.NewS3Bucket(t)
 	t.Parallel()
 	losses := 2
 	if testenv.Proving() {
@@ -44,7 +44,7 @@ func TestDiskLost(t *testing.T) {
 func TestBackupTargetFails(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
-	bucket := targettest.S3(t)
+	bucket := targettest.NewS3Bucket(t)
 	t.Parallel()
 	t.Run("s3", func(t *testing.T) {
 		t.Parallel()
@@ -85,7 +85,7 @@ func TestBackupServerCrashes(t *testing.T) {
 	testenv.LongProof(t)
 	t.Parallel()
 	server := targettest.StartServer(t)
-	s := startBackupFixture(t, bucketEnv(server.Bucket(t)))
+	s := startBackupFixture(t, bucketEnv(server.NewBucket(t)))
 	s.load.start()
 	s.awaitCatchUp()
 	s.checkTargetOutage(server.Kill, func() { server.Restart(t) }, "no S3 response from 127.0.0.1")

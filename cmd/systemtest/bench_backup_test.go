@@ -53,7 +53,7 @@ func BenchmarkBackup(b *testing.B) {
 				sides := []*backupBenchNode{
 					newBackupBenchNode(b, "off", binary, seed),
 					newBackupBenchNode(b, "folder", binary, seed, "HOLON_BACKUP_TO="+b.TempDir()),
-					newBackupBenchNode(b, "s3", binary, seed, bucketEnv(server.Bucket(b))...),
+					newBackupBenchNode(b, "s3", binary, seed, bucketEnv(server.NewBucket(b))...),
 				}
 				if earlier != "" {
 					sides = append(sides, newBackupBenchNode(b, "earlier", earlier, seed))

@@ -112,10 +112,10 @@ func TestLitestreamRestores(t *testing.T) {
 	for _, kind := range []string{"folder", "s3"} {
 		t.Run(kind, func(t *testing.T) {
 			t.Parallel()
-			targettest.Litestream(t, "version")
-			root, env := targettest.Folder(t), []string(nil)
+			targettest.RunLitestream(t, "version")
+			root, env := targettest.NewFolderTarget(t), []string(nil)
 			if kind == "s3" {
-				bucket := targettest.S3(t)
+				bucket := targettest.NewS3Bucket(t)
 				root, env = bucket.Open(t), bucket.Env
 			}
 			dir := t.TempDir()
@@ -123,16 +123,16 @@ func TestLitestreamRestores(t *testing.T) {
 			ada := &apiClient{t: t, url: node.URL}
 			ada.register("ada@example.com")
 			node.awaitBackedUp()
-			all, err := archive.List(t.Context(), root)
+			all, err := archive.ListGenerations(t.Context(), root)
 			require.NoError(t, err)
 			require.Len(t, all, 1)
-			replica := all[0].Replica("order")
+			replica := all[0].ModuleFolder("order")
 			placed := 0
 			place := func() { ada.expect(201, "POST", "/orders", orderBody(placed)); placed++ }
 			requireSame := func() {
 				node.awaitBackedUp()
 				file := filepath.Join(t.TempDir(), "order.db")
-				targettest.Litestream(t, "restore", "-o", file, replica.ReplicaURL())
+				targettest.RunLitestream(t, "restore", "-o", file, replica.LitestreamURL())
 				want := readOrders(t, func(read readRows) error { return storage.Peek(t.Context(), dir, "order", read) })
 				require.Len(t, want, placed)
 				require.Equal(t, want, readOrders(t, func(read readRows) error { return storage.View(t.Context(), file, "order", read) }))
@@ -147,7 +147,7 @@ func TestLitestreamRestores(t *testing.T) {
 				merged = findLTXFiles(t, replica, 1, func(*ltx.FileInfo) bool { return true })
 			}
 			old := findLTXFiles(t, replica, 0, func(f *ltx.FileInfo) bool { return f.MaxTXID <= merged[0].MaxTXID })
-			require.NoError(t, replica.Client().DeleteLTXFiles(t.Context(), old)) // the node does this much later
+			require.NoError(t, replica.LitestreamClient().DeleteLTXFiles(t.Context(), old)) // the node does this much later
 			requireSame()
 
 			restored := t.TempDir()
@@ -162,7 +162,7 @@ func TestLitestreamRestores(t *testing.T) {
 
 func findLTXFiles(t *testing.T, replica *target.Target, level int, wanted func(*ltx.FileInfo) bool) []*ltx.FileInfo {
 	t.Helper()
-	files, err := litestream.FindLTXFiles(t.Context(), replica.Client(), level, false, func(f *ltx.FileInfo) (bool, error) { return wanted(f), nil })
+	files, err := litestream.FindLTXFiles(t.Context(), replica.LitestreamClient(), level, false, func(f *ltx.FileInfo) (bool, error) { return wanted(f), nil })
 	require.NoError(t, err)
 	return files
 }

@@ -59,8 +59,8 @@ func WriteSynced(path string, content []byte) error {
 	return errors.Join(err, f.Close())
 }
 
-// ReplaceForOwner replaces a file atomically and durably. If root writes the file, it gives the file to the owner of the folder.
-func ReplaceForOwner(path string, content []byte) error {
+// ReplaceFileAsDirOwner replaces a file atomically and durably. If root writes the file, it gives the file to the owner of the folder.
+func ReplaceFileAsDirOwner(path string, content []byte) error {
 	owner, err := storage.FileOwnerOf(filepath.Dir(path))
 	if err == nil {
 		err = formats.Replace(path, content)

@@ -34,11 +34,11 @@ const (
 //
 // prefix is put before the name. It is set if several replicas share one certificate. A default name normally lists the node's
 // modules, but omits them after a prefix, which already identifies the modules.
-func LockNodeDir(dataDir, prefix, name string, placed []string, runsAllModules bool) (*NodeDir, error) {
+func LockNodeDir(dataDir, prefix, name string, nodeModules []string, runsAllModules bool) (*NodeDir, error) {
 	if name != "" {
 		return LockNamedNodeDir(dataDir, prefix+name)
 	}
-	base, err := DefaultNodeName(dataDir, placed, runsAllModules || prefix != "")
+	base, err := DefaultNodeName(dataDir, nodeModules, runsAllModules || prefix != "")
 	if err != nil {
 		return nil, err
 	}

@@ -30,18 +30,18 @@ var (
 
 // DefaultNodeName generates a node name from the host name and the modules that the node runs. It is used if the operator gives no
 // name.
-func DefaultNodeName(dataDir string, placed []string, runsAllModules bool) (string, error) {
+func DefaultNodeName(dataDir string, nodeModules []string, runsAllModules bool) (string, error) {
 	host, err := os.Hostname()
 	if err != nil {
 		return "", fmt.Errorf("cannot read the host name to name the node: %w (give a name with --name)", err)
 	}
 	switch {
 	case runsAllModules:
-		placed = nil
-	case len(placed) == 0:
-		placed = []string{configs.None}
+		nodeModules = nil
+	case len(nodeModules) == 0:
+		nodeModules = []string{configs.None}
 	}
-	return defaultNameForHost(dataDir, host, placed), nil
+	return defaultNameForHost(dataDir, host, nodeModules), nil
 }
 
 // defaultNameForHost returns <host> if modules is empty, and otherwise <host>-<modules>. A name that is too long or has invalid
@@ -74,4 +74,4 @@ func defaultNameForHost(dataDir, host string, modules []string) string {
 	return strings.TrimLeft(strings.Join(parts, "-"), "-") + suffix
 }
 
-func truncate(s string, n int) string { return s[:min(len(s), n)] }
+func truncate(s string, maxLen int) string { return s[:min(len(s), maxLen)] }

@@ -18,7 +18,7 @@ import (
 // addStorageAdvice extends a database error of a failed start with the command that the operator should run next. It returns other
 // errors unchanged.
 func addStorageAdvice(err error, s *settings.Settings, stores []*storage.DB) error {
-	return ondemand.AdviseRestore(ondemand.AdviseMoved(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, storeModuleNames(stores))
+	return ondemand.AddRestoreAdvice(ondemand.ExplainMovedStoreError(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, storeModuleNames(stores))
 }
 
 // withDataDirAdvice wraps a step that opens files in the data dir, and explains two kinds of error. If a file is locked, the error

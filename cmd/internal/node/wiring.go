@@ -157,7 +157,7 @@ func (p *components) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeH
 	nodes.MissingModules = monitor.MissingModules
 	return &adminapi.API{
 		Node: name, Peers: peers, Auth: auth,
-		Status: p.status, Counters: counter.Collect, Backup: p.backups.Take, LiveMap: monitor,
+		Status: p.status, Counters: counter.Collect, Backup: p.backups.TakeBackup, LiveMap: monitor,
 		Probes:  probes,
 		Console: &adminapi.ConsoleHandler{Program: s.Program.Name, DevDir: s.DevConsoleDir, View: net.cluster.View},
 		Calls:   &adminapi.CallHandler{Modules: s.Program.Modules, Link: g.Calls.For(contract.Node), Auth: auth},
@@ -177,7 +177,7 @@ func (p *components) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeH
 		LogLevel:     &adminapi.LogLevelHandler{Level: p.setup.process.logLevel},
 		Moves:        p.moves,
 		Registry:     services,
-		Restart:      &adminapi.RestartHandler{Node: name, Host: g.Host, Control: p.moduleControl, Ready: p.state.Ready, HoldBackups: p.backups.PauseBackups, Log: p.log},
+		Restart:      &adminapi.RestartHandler{Node: name, Host: g.Host, Control: p.moduleControl, Ready: p.state.Ready, HoldBackups: p.backups.TryPauseBackups, Log: p.log},
 		Schedules:    &adminapi.ScheduleHandler{Host: g.Host},
 		Users:        &adminapi.UserHandler{Users: g.AdminClients.users, Accounts: g.AdminClients.accounts, Mail: g.AdminClients.mail},
 	}
@@ -188,7 +188,7 @@ func (p *components) newMoveHandler() (*adminapi.MoveHandler, error) {
 	s, g, members := p.settings, p.graph, p.graph.Network.cluster
 	params := &move.Params{
 		Node: p.identity, MinFreeBytes: int64(s.Config.Data.MinFree), Journal: p.setup.moveJournal, Tracker: move.NewTracker(p.log),
-		Peers: admin.NewMovePeerClient(g.Calls.For(contract.Node)), ReserveModule: p.moduleControl.Reserve, HoldBackups: p.backups.PauseBackups, Timing: move.DefaultTiming,
+		Peers: admin.NewMovePeerClient(g.Calls.For(contract.Node)), ReserveModule: p.moduleControl.Reserve, HoldBackups: p.backups.TryPauseBackups, Timing: move.DefaultTiming,
 		NewestBackup: p.continuousBackup.NewestBackup, NodeSettings: map[string]string{},
 		HasOnDemandBackup: func() bool { last, _ := p.backups.LastBackup(); return last != nil },
 		Modules: &move.LocalModules{
@@ -228,7 +228,7 @@ func (p *components) newContinuousBackup() (*continuous.Writer, error) {
 			return len(cluster.LostHomes()) > 0
 		},
 		ClockJumped: func() bool { return host.Events().ClockJump().By != 0 },
-		Moves:       func() continuous.Moves { return movesForBackup(p.setup.moveJournal) },
+		Moves:       func() continuous.ModuleMoves { return movesForBackup(p.setup.moveJournal) },
 		Topology:    p.describeClusterForBackup,
 		Log:         p.log,
 	}, p.graph.Metrics)
@@ -247,14 +247,14 @@ func (p *components) describeClusterForBackup() json.RawMessage {
 			peers = append(peers, peer.Gossip)
 		}
 	}
-	return topology.Capture(p.identity.DataDir, p.log, peers...)
+	return topology.CaptureRecord(p.identity.DataDir, p.log, peers...)
 }
 
 // movesForBackup reads which modules have moved to or from this node, so that the continuous backup can save that too.
 //
 // If the journal cannot be read, the result is empty. The error can be dropped: the backup calls this function again later, and the
 // next move reports the error.
-func movesForBackup(journal *moves.Journal) (out continuous.Moves) {
+func movesForBackup(journal *moves.Journal) (out continuous.ModuleMoves) {
 	records, err := journal.Records()
 	if err != nil || len(records) == 0 {
 		return out

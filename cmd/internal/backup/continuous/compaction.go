@@ -31,9 +31,9 @@ type compactionLevel struct {
 	keepSourceRounds ltx.TXID
 }
 
-// lastFullFileEnd rounds a transaction ID down to the end of a merged file of this level. With 60 transactions in a file, files end at
+// roundDownToFileEnd rounds a transaction ID down to the end of a merged file of this level. With 60 transactions in a file, files end at
 // 61, 121 and so on, because transaction 1 is the full copy and is never merged.
-func (l compactionLevel) lastFullFileEnd(id ltx.TXID) ltx.TXID {
+func (l compactionLevel) roundDownToFileEnd(id ltx.TXID) ltx.TXID {
 	return (id-1)/l.roundsPerFile*l.roundsPerFile + 1
 }
 
@@ -43,10 +43,10 @@ func (l compactionLevel) lastFullFileEnd(id ltx.TXID) ltx.TXID {
 // The range of transactions in a file depends only on its level. So all modules have the same ranges, even after a crash. Source files
 // are deleted only when every module has the merged files that replace them.
 type compactor struct {
-	shared       *sharedState
+	shared       *writerDependencies
 	generation   *archive.Generation
 	rounds       *roundWriter
-	cancelStream context.CancelCauseFunc
+	cancelWriter context.CancelCauseFunc
 
 	// mergedUpTo holds, for each compaction level, the last transaction that is merged for all modules. It starts at zero in each
 	// process.
@@ -58,7 +58,7 @@ type compactor struct {
 //
 // If files are damaged, or another node writes to the same folder, run cancels the generationWriter.
 func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
-	defer c.shared.failures.report(taskCompaction, nil)
+	defer c.shared.failures.recordResult(taskCompaction, nil)
 	limits, checkedTXID := c.shared.limits, ltx.TXID(0)
 	for pause := limits.pollInterval; wake.Sleep(ctx, pause) == nil; {
 		replicas, last := c.rounds.snapshot()
@@ -77,20 +77,20 @@ func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 		case ctx.Err() != nil:
 			return
 		case errors.Is(err, errGenerationDamaged), errors.Is(err, errConflictingWriter):
-			c.cancelStream(err)
+			c.cancelWriter(err)
 			return
 		case err != nil:
 			pause = limits.checkInterval
 		default:
 			pause = limits.pollInterval
 		}
-		c.shared.failures.report(taskCompaction, err)
+		c.shared.failures.recordResult(taskCompaction, err)
 	}
 }
 
 // checkGenerationExists fails if generation.json or a module's full copy is missing. A person or a lifecycle rule of the bucket may
 // have deleted them, and uploads would still succeed.
-func (c *compactor) checkGenerationExists(ctx context.Context, replicas []*moduleReplica) error {
+func (c *compactor) checkGenerationExists(ctx context.Context, replicas []*moduleBackup) error {
 	entries, err := c.shared.Target.List(ctx, string(c.generation.ID))
 	if err != nil || !archive.HasGenerationFile(entries) {
 		return cmp.Or[error](err, permanentError{errGenerationDamaged})
@@ -104,9 +104,9 @@ func (c *compactor) checkGenerationExists(ctx context.Context, replicas []*modul
 }
 
 // compact merges the backup files up to transaction last, at every level. It then deletes the merged source files that are old enough.
-func (c *compactor) compact(ctx context.Context, replicas []*moduleReplica, last ltx.TXID) error {
+func (c *compactor) compact(ctx context.Context, replicas []*moduleBackup, last ltx.TXID) error {
 	for i, l := range c.shared.limits.compactionLevels {
-		if last = l.lastFullFileEnd(last); last <= max(c.mergedUpTo[i], 1) {
+		if last = l.roundDownToFileEnd(last); last <= max(c.mergedUpTo[i], 1) {
 			continue
 		}
 		for _, m := range replicas {
@@ -118,7 +118,7 @@ func (c *compactor) compact(ctx context.Context, replicas []*moduleReplica, last
 			if last <= l.keepSourceRounds {
 				break
 			}
-			old, err := listLTXFiles(ctx, m.client, i, 0, l.lastFullFileEnd(last-l.keepSourceRounds))
+			old, err := listLTXFiles(ctx, m.client, i, 0, l.roundDownToFileEnd(last-l.keepSourceRounds))
 			if err == nil && len(old) > 0 {
 				err = m.client.DeleteLTXFiles(ctx, old)
 			}
@@ -132,7 +132,7 @@ func (c *compactor) compact(ctx context.Context, replicas []*moduleReplica, last
 }
 
 // writeLevel writes a module's missing merged files at one compaction level, up to the transaction upTo.
-func (c *compactor) writeLevel(ctx context.Context, m *moduleReplica, level int, upTo ltx.TXID) error {
+func (c *compactor) writeLevel(ctx context.Context, m *moduleBackup, level int, upTo ltx.TXID) error {
 	done := max(c.mergedUpTo[level-1], 1)
 	existing, err := listLTXFiles(ctx, m.client, level, done+1, upTo)
 	if err != nil {
@@ -209,9 +209,9 @@ func (c *mergeClient) OpenLTXFile(ctx context.Context, level int, first, last lt
 	if err != nil {
 		return nil, err
 	}
-	return archive.WatchReads(r, func(error) { c.readFailed.Store(true) }), nil
+	return archive.WithReadErrorCallback(r, func(error) { c.readFailed.Store(true) }), nil
 }
 
 func (c *mergeClient) WriteLTXFile(ctx context.Context, level int, first, last ltx.TXID, r io.Reader) (*ltx.FileInfo, error) {
-	return c.ReplicaClient.WriteLTXFile(ctx, level, first, last, archive.WatchReads(io.NopCloser(r), func(error) { c.mergeFailed.Store(true) }))
+	return c.ReplicaClient.WriteLTXFile(ctx, level, first, last, archive.WithReadErrorCallback(io.NopCloser(r), func(error) { c.mergeFailed.Store(true) }))
 }

@@ -5,7 +5,7 @@
 // all modules, with one file for each module in Litestream's LTX format. A generation is published when its full copy is complete, and
 // only then can it be restored.
 //
-// A [Writer] has at most two generationWriters: one for the published generation, and one for the full copy of the next. Each reads a
+// A [Writer] has at most two writers of generations: one for the published generation, and one for the full copy of the next. Each reads a
 // round into local buffers, and retries the upload until it succeeds. Meanwhile a storage.Follower records only the numbers of changed
 // pages, so no database write waits for an upload.
 //

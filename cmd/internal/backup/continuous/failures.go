@@ -13,12 +13,12 @@ import (
 	"holon/transport/wake"
 )
 
-// task identifies an activity of the continuous backup that can fail independently, such as compaction. If several tasks fail, the
+// backupTask identifies an activity of the continuous backup that can fail independently, such as compaction. If several tasks fail, the
 // status shows the error of the task with the lowest value.
-type task int
+type backupTask int
 
 const (
-	taskRounds task = iota
+	taskRounds backupTask = iota
 	taskFullCopy
 	taskMoves
 	taskCompaction
@@ -42,8 +42,8 @@ type failureTracker struct {
 	failingSince, lastFailureAt, lastLoggedAt time.Time
 }
 
-// report records the result of one attempt at a task. A nil err clears the task's error.
-func (f *failureTracker) report(t task, err error) {
+// recordResult records the result of one attempt at a task. A nil err clears the task's error.
+func (f *failureTracker) recordResult(t backupTask, err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	wasFailing := f.firstError() != nil
@@ -88,7 +88,7 @@ func (e permanentError) Unwrap() error { return e.error }
 
 // retry calls do until it succeeds or returns a permanentError, or until ctx ends. Each temporary failure is recorded as the task's
 // error. A success does not clear that error, because do may be only one step of the task.
-func (f *failureTracker) retry(ctx context.Context, t task, do func(context.Context) error) error {
+func (f *failureTracker) retry(ctx context.Context, t backupTask, do func(context.Context) error) error {
 	backoff := wake.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
 	for attempt := 0; ctx.Err() == nil; attempt++ {
 		err := do(ctx)
@@ -96,7 +96,7 @@ func (f *failureTracker) retry(ctx context.Context, t task, do func(context.Cont
 			return err
 		}
 		if ctx.Err() == nil {
-			f.report(t, err)
+			f.recordResult(t, err)
 			_ = wake.Sleep(ctx, backoff.Delay(attempt))
 		}
 	}

@@ -29,9 +29,9 @@ func TestCrashDuringFirstCopy(t *testing.T) {
 	n.configure = func(w *Writer) {
 		w.shared.Retention = -time.Hour // every generation has expired
 		w.shared.ClusterID = func() string {
-			w.coverage.mu.Lock()
-			defer w.coverage.mu.Unlock()
-			dir := filepath.Join(n.to, string(w.coverage.next.generation.ID))
+			w.lag.mu.Lock()
+			defer w.lag.mu.Unlock()
+			dir := filepath.Join(n.to, string(w.lag.next.generation.ID))
 			require.NoError(t, os.MkdirAll(dir, 0o700))
 			require.NoError(t, os.WriteFile(filepath.Join(dir, "user"), nil, 0o600))
 			return "c"
@@ -86,8 +86,8 @@ func TestModulesComeAndGo(t *testing.T) {
 	n.kill() // before the writer is notified that both modules have moved
 	records := json.RawMessage(`[{"id":"1"}]`)
 	n.configure = func(w *Writer) {
-		w.shared.Moves = func() Moves {
-			return Moves{Records: records, Destinations: map[string]string{"order": "b", "user": "c"}}
+		w.shared.Moves = func() ModuleMoves {
+			return ModuleMoves{Records: records, Destinations: map[string]string{"order": "b", "user": "c"}}
 		}
 	}
 	n.start()
@@ -125,7 +125,7 @@ func TestCopiedDataDir(t *testing.T) {
 			n.start("order", "user")
 			if when == "during the run" {
 				n.waitUntilCaughtUp()
-				require.NoError(t, n.generation(shared).Replica("order").Create(t.Context(), "ltx/0/0000000000000002-0000000000000002.ltx", strings.NewReader("theirs")))
+				require.NoError(t, n.generation(shared).ModuleFolder("order").Create(t.Context(), "ltx/0/0000000000000002-0000000000000002.ltx", strings.NewReader("theirs")))
 			}
 			n.write()
 			own := n.waitUntilCaughtUp()
@@ -180,7 +180,7 @@ func TestNewGeneration(t *testing.T) {
 		"disk replaced while only retention looked at it": func(n *testNode, id archive.ID) {
 			withoutPeriodicChecks(n)
 			require.NoError(n.t, os.Rename(filepath.Join(n.to, string(id)), n.to+".old"))
-			n.w.shared.failures.report(taskRetention, errors.New("the disk is away")) // retention would try again in an hour
+			n.w.shared.failures.recordResult(taskRetention, errors.New("the disk is away")) // retention would try again in an hour
 		},
 		"disk replaced by an empty one": func(n *testNode, _ archive.ID) {
 			withoutPeriodicChecks(n)
@@ -213,10 +213,10 @@ func TestNewGeneration(t *testing.T) {
 			require.Equal(t, []archive.ID{old}, n.generation(id).Follows)
 			root := n.target()
 			n.eventually("a restore takes the new one, and does not ask", func() bool {
-				catalog, err := archive.Open(t.Context(), root, nil)
+				catalog, err := archive.OpenCatalog(t.Context(), root, nil)
 				require.NoError(t, err)
 				found, err := catalog.Histories(t.Context(), nil)
-				return err == nil && len(found) == 1 && found[0].Head().ID == id
+				return err == nil && len(found) == 1 && found[0].NewestGeneration().ID == id
 			})
 		})
 	}

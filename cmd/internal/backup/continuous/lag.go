@@ -13,10 +13,10 @@ import (
 	"holon/modules/storage"
 )
 
-// coverage tracks how far each of the node's modules is backed up, and computes the lag. The lag is the age of the oldest commit that
+// lagTracker tracks how far each of the node's modules is backed up, and computes the lag. The lag is the age of the oldest commit that
 // a restore would lack.
-type coverage struct {
-	shared *sharedState
+type lagTracker struct {
+	shared *writerDependencies
 	// createdAt is when the Writer was created, which is before any store was opened.
 	createdAt time.Time
 
@@ -24,7 +24,7 @@ type coverage struct {
 	stores map[string]*storage.DB
 	// current uploads changes to the backup that can already be restored. next writes a new full copy, which will replace that backup.
 	// Each may be nil.
-	current, next *stream
+	current, next *generationWriter
 	// backedUpUntil holds a time for modules that the current writer does not back up. An earlier backup has all of the module's
 	// commits before that time. A zero time means that the earlier backup has every commit.
 	backedUpUntil map[string]time.Time
@@ -34,7 +34,7 @@ type coverage struct {
 }
 
 // fillStatus copies the lag and the state of the backup into the status out.
-func (c *coverage) fillStatus(out *admin.ContinuousBackup) {
+func (c *lagTracker) fillStatus(out *admin.ContinuousBackup) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	out.Modules, out.Copying, out.ConflictingGeneration = slices.Sorted(maps.Keys(c.stores)), c.next != nil, string(c.conflictingGeneration)
@@ -46,7 +46,7 @@ func (c *coverage) fillStatus(out *admin.ContinuousBackup) {
 		missingSince = earliestNonZero(missingSince, c.next.rounds.oldestMissingCommit())
 	}
 	for _, module := range out.Modules {
-		if c.current != nil && c.current.rounds.findReplica(module) != nil {
+		if c.current != nil && c.current.rounds.findModule(module) != nil {
 			continue
 		}
 		if at, backedUp := c.backedUpUntil[module]; backedUp {
@@ -61,14 +61,14 @@ func (c *coverage) fillStatus(out *admin.ContinuousBackup) {
 }
 
 // snapshot returns a copy of the map of stores, and the current and the next writer.
-func (c *coverage) snapshot() (stores map[string]*storage.DB, current, next *stream) {
+func (c *lagTracker) snapshot() (stores map[string]*storage.DB, current, next *generationWriter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	return maps.Clone(c.stores), c.current, c.next
 }
 
 // addStore records a store that was opened. sameStore is true if the module has only restarted, and has the same store ID as before.
-func (c *coverage) addStore(db *storage.DB) (current, next *stream, sameStore bool) {
+func (c *lagTracker) addStore(db *storage.DB) (current, next *generationWriter, sameStore bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	previous := c.stores[db.Module()]
@@ -82,25 +82,25 @@ func (c *coverage) addStore(db *storage.DB) (current, next *stream, sameStore bo
 
 // removeStore stops backing up a module that has moved to another node. It calls queueDeparture for each generation (a full copy plus
 // later changes) that has the module. That call comes before any upload that lacks the module.
-func (c *coverage) removeStore(module string, queueDeparture func(archive.ID)) {
+func (c *lagTracker) removeStore(module string, queueDeparture func(archive.ID)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	delete(c.stores, module)
 	delete(c.backedUpUntil, module)
-	for _, s := range []*stream{c.current, c.next} {
-		if s != nil && s.rounds.findReplica(module) != nil {
+	for _, s := range []*generationWriter{c.current, c.next} {
+		if s != nil && s.rounds.findModule(module) != nil {
 			queueDeparture(s.generation.ID)
 			if s == c.next {
 				s.cancel(errOutdated)
 			}
-			s.rounds.setMovedAway(module)
+			s.rounds.markModuleMovedAway(module)
 		}
 	}
 }
 
-// addStream registers a writer: as current if it continues an existing backup, and as next if it begins a full copy. stores are the
+// addWriter registers a writer: as current if it continues an existing backup, and as next if it begins a full copy. stores are the
 // stores that the writer was created for.
-func (c *coverage) addStream(s *stream, stores map[string]*storage.DB) {
+func (c *lagTracker) addWriter(s *generationWriter, stores map[string]*storage.DB) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if s.mayBePublished.Load() {
@@ -113,8 +113,8 @@ func (c *coverage) addStream(s *stream, stores map[string]*storage.DB) {
 	}
 }
 
-// promote makes s the current writer after its full copy is complete, and cancels the previous writer.
-func (c *coverage) promote(s *stream) {
+// setCurrentWriter makes s the current writer after its full copy is complete, and cancels the previous writer.
+func (c *lagTracker) setCurrentWriter(s *generationWriter) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.current != nil {
@@ -123,8 +123,8 @@ func (c *coverage) promote(s *stream) {
 	c.current, c.next = s, nil
 }
 
-// cancelOptionalCopy cancels a running full copy if the existing backup already has all modules.
-func (c *coverage) cancelOptionalCopy() {
+// cancelUnneededFullCopy cancels a running full copy if the existing backup already has all modules.
+func (c *lagTracker) cancelUnneededFullCopy() {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.current != nil && c.next != nil && c.current.hasAllModules(c.stores) {
@@ -132,9 +132,9 @@ func (c *coverage) cancelOptionalCopy() {
 	}
 }
 
-// retire removes a writer that has ended with err, and records how far its modules are backed up. wasCopying is true if the writer had
+// removeWriter removes a writer that has ended with err, and records how far its modules are backed up. wasCopying is true if the writer had
 // not finished its full copy.
-func (c *coverage) retire(s *stream, err error) (wasCopying bool) {
+func (c *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bool) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	replicas, _ := s.rounds.snapshot()
@@ -165,7 +165,7 @@ func (c *coverage) retire(s *stream, err error) (wasCopying bool) {
 			c.backedUpUntil[module] = earliestNonZero(at, missingSince)
 		}
 		if c.current != nil {
-			c.current.abandon(missingSince)
+			c.current.cancelAndCountAsLag(missingSince)
 		}
 		return true
 	}
@@ -174,13 +174,13 @@ func (c *coverage) retire(s *stream, err error) (wasCopying bool) {
 
 // loadEarlierBackups reads how far each module was backed up before this process started, and stores the times in backedUpUntil. The
 // lag is computed from these times until a new full copy is complete.
-func (c *coverage) loadEarlierBackups(ctx context.Context) error {
+func (c *lagTracker) loadEarlierBackups(ctx context.Context) error {
 	backedUp, states := map[string]time.Time{}, c.shared.states.snapshot()
-	for _, id := range c.shared.states.publishedIDs() {
+	for _, id := range c.shared.states.publishedGenerationIDs() {
 		g, err := readUsableGeneration(ctx, c.shared.Target, id)
-		var span archive.Span
+		var span archive.RestorableRange
 		if g != nil {
-			span, err = g.Span(ctx)
+			span, err = g.RestorableRange(ctx)
 		}
 		if err != nil {
 			return err

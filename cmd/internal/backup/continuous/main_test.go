@@ -33,7 +33,7 @@ import (
 
 func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }
 
-var testLimits = limits{
+var testLimits = writerLimits{
 	maxGenerationAge: time.Hour, maxGenerationRounds: 1000, maxClockSetback: time.Minute, compactionLevels: [2]compactionLevel{{roundsPerFile: 2, keepSourceRounds: 4}, {roundsPerFile: 6, keepSourceRounds: 6}},
 	pollInterval: 5 * time.Millisecond, checkInterval: 20 * time.Millisecond, idleCheckInterval: time.Hour, retentionInterval: time.Hour,
 }
@@ -89,7 +89,7 @@ func (n *testNode) start(modules ...string) {
 	n.metrics = prometheus.NewRegistry()
 	n.w, err = New(Params{
 		Node: "a", DataDir: n.dir, Target: n.target(), Interval: 5 * time.Millisecond, Retention: time.Hour, Log: slog.New(slog.NewTextHandler(&n.log, nil)),
-		ClusterID: func() string { return "c" }, Replaced: n.replaced.Load, ClockJumped: func() bool { return false }, Moves: func() Moves { return Moves{} },
+		ClusterID: func() string { return "c" }, Replaced: n.replaced.Load, ClockJumped: func() bool { return false }, Moves: func() ModuleMoves { return ModuleMoves{} },
 		Topology: func() json.RawMessage { return nil },
 	}, n.metrics)
 	require.NoError(n.t, err)
@@ -134,7 +134,7 @@ func (n *testNode) stop() {
 func (n *testNode) kill() {
 	n.w.planner.cancelAll(nil)
 	n.w.workers.Wait()
-	n.w.planner.streams.Wait()
+	n.w.planner.writers.Wait()
 	n.w.shared.Target.Close()
 	n.close(n.modules()...)
 	n.w = nil
@@ -220,7 +220,7 @@ func (n *testNode) restore(g *archive.Generation, module string, id ltx.TXID) (s
 	n.t.Helper()
 	ctx, options := n.t.Context(), litestream.NewRestoreOptions()
 	options.OutputPath, options.TXID = filepath.Join(n.t.TempDir(), "db"), id
-	require.NoError(n.t, litestream.NewReplicaWithClient(nil, g.Replica(module).Client()).Restore(ctx, options))
+	require.NoError(n.t, litestream.NewReplicaWithClient(nil, g.ModuleFolder(module).LitestreamClient()).Restore(ctx, options))
 	_, err := storage.Examine(ctx, options.OutputPath, module)
 	require.NoError(n.t, err)
 	got := rows{}
@@ -245,7 +245,7 @@ func (n *testNode) requireAllWrites(id archive.ID, modules ...string) {
 	n.t.Helper()
 	g := n.generation(id)
 	require.Equal(n.t, modules, g.RemainingModules())
-	span, err := g.Span(n.t.Context())
+	span, err := g.RestorableRange(n.t.Context())
 	require.NoError(n.t, err)
 	for _, module := range modules {
 		require.Equal(n.t, len(n.rowHistory[module])-1, n.restore(g, module, span.Last.TXID), module)

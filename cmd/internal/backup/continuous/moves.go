@@ -12,15 +12,15 @@ import (
 
 // moveRecorder records in the backup which modules have moved to other nodes, so that a restore can leave those modules out.
 type moveRecorder struct {
-	shared *sharedState
+	shared *writerDependencies
 
 	mu sync.Mutex
 	// pending holds the moves to other nodes that are not recorded in the backup yet.
-	pending []departure
+	pending []moduleDeparture
 }
 
-// departure describes a module's move to another node, and names the backup folder in which to record that move.
-type departure struct {
+// moduleDeparture describes a module's move to another node, and names the backup folder in which to record that move.
+type moduleDeparture struct {
 	generation archive.ID
 	module, to string
 	at         time.Time
@@ -40,7 +40,7 @@ func (r *moveRecorder) run(ctx context.Context) {
 				return err
 			}
 			records := r.shared.Moves().Records
-			for _, id := range r.shared.states.publishedIDs() {
+			for _, id := range r.shared.states.publishedGenerationIDs() {
 				if id.Node() != r.shared.Node || len(records) == 0 || bytes.Equal(written[id], records) {
 					continue
 				}
@@ -54,7 +54,7 @@ func (r *moveRecorder) run(ctx context.Context) {
 		if err != nil {
 			return
 		}
-		if r.shared.failures.report(taskMoves, nil); !r.shared.waitForChange(ctx, changed) {
+		if r.shared.failures.recordResult(taskMoves, nil); !r.shared.waitForChange(ctx, changed) {
 			return
 		}
 	}
@@ -62,7 +62,7 @@ func (r *moveRecorder) run(ctx context.Context) {
 
 // queueDeparture queues a module's move to be recorded in the backup. It ignores a duplicate, and a move whose generation field is
 // empty.
-func (r *moveRecorder) queueDeparture(d departure) {
+func (r *moveRecorder) queueDeparture(d moduleDeparture) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if d.generation != "" && !slices.Contains(r.pending, d) {
@@ -85,7 +85,7 @@ func (r *moveRecorder) writeDepartures(ctx context.Context) error {
 			return err
 		}
 		r.mu.Lock()
-		r.pending = slices.DeleteFunc(r.pending, func(other departure) bool { return other == d })
+		r.pending = slices.DeleteFunc(r.pending, func(other moduleDeparture) bool { return other == d })
 		r.mu.Unlock()
 	}
 	return nil

@@ -16,17 +16,17 @@ import (
 	"holon/transport/status"
 )
 
-// planner decides when to begin a new generation (a full copy plus later changes). It starts a writer for each generation, and cleans
+// generationPlanner decides when to begin a new generation (a full copy plus later changes). It starts a writer for each generation, and cleans
 // up when that writer ends. It never waits for the backup storage.
-type planner struct {
-	shared    *sharedState
-	coverage  *coverage
+type generationPlanner struct {
+	shared    *writerDependencies
+	lag       *lagTracker
 	moves     *moveRecorder
-	retention *retention
-	streams   sync.WaitGroup
+	retention *retentionWorker
+	writers   sync.WaitGroup
 
 	// mu guards the fields below. It is also held while a storage.Follower is created, continued or closed. Lock it before
-	// coverage.mu.
+	// lagTracker.mu.
 	mu sync.Mutex
 	// cancelAll ends all goroutines of the Writer. It is nil before start.
 	cancelAll context.CancelCauseFunc
@@ -40,11 +40,11 @@ type planner struct {
 
 // addStore adds a newly opened store to the backup. If the module has only restarted, its backup continues without a new full copy. A
 // full copy that is in progress has to begin again.
-func (p *planner) addStore(ctx context.Context, db *storage.DB) {
+func (p *generationPlanner) addStore(ctx context.Context, db *storage.DB) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer p.shared.changed.Send()
-	current, next, sameStore := p.coverage.addStore(db)
+	current, next, sameStore := p.lag.addStore(db)
 	if next != nil {
 		next.cancel(errOutdated)
 	}
@@ -56,14 +56,14 @@ func (p *planner) addStore(ctx context.Context, db *storage.DB) {
 	if current == nil {
 		return
 	}
-	if m := current.rounds.findReplica(db.Module()); m != nil && (!sameStore || m.follower.Continue(ctx, db) != nil) {
-		current.abandon(time.Now())
+	if m := current.rounds.findModule(db.Module()); m != nil && (!sameStore || m.follower.Continue(ctx, db) != nil) {
+		current.cancelAndCountAsLag(time.Now())
 	}
 }
 
 // keepFollowerIfUnchanged prepares to continue a store's backup without a new full copy. If the store's file is unchanged since the
 // last clean stop, it adds a reader of the store's changes to resumableFollowers.
-func (p *planner) keepFollowerIfUnchanged(ctx context.Context, db *storage.DB, closedState string) {
+func (p *generationPlanner) keepFollowerIfUnchanged(ctx context.Context, db *storage.DB, closedState string) {
 	f, err := db.Follow(ctx, closedState)
 	if err != nil {
 		return // the next full copy tries again, and reports the error
@@ -77,14 +77,14 @@ func (p *planner) keepFollowerIfUnchanged(ctx context.Context, db *storage.DB, c
 
 // start returns the context for all goroutines of the Writer, and tries to continue the existing backup without a new full copy. That
 // requires that no store has changed since the last clean stop, and that the backups of all stores end at the same point.
-func (p *planner) start(ctx context.Context) (_ context.Context, resumed bool) {
+func (p *generationPlanner) start(ctx context.Context) (_ context.Context, resumed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer closeFollowers(p.resumableFollowers)
 	ctx, p.cancelAll = context.WithCancelCause(context.WithoutCancel(ctx))
 	var last archive.ModuleState
 	states := p.shared.states.snapshot()
-	stores, _, _ := p.coverage.snapshot()
+	stores, _, _ := p.lag.snapshot()
 	for module := range stores {
 		state := states[module]
 		if p.resumableFollowers[module] == nil || last.TXID != 0 && (state.Generation != last.Generation || state.TXID != last.TXID) {
@@ -95,22 +95,22 @@ func (p *planner) start(ctx context.Context) (_ context.Context, resumed bool) {
 	if last.TXID == 0 {
 		return ctx, false
 	}
-	s := p.newStream(last.Generation, stores, p.resumableFollowers)
+	s := p.newGenerationWriter(last.Generation, stores, p.resumableFollowers)
 	clear(p.resumableFollowers)
-	s.rounds.lastRound, s.rounds.oldestSpooledCommit, s.rounds.mayConflict = archive.Instant{TXID: last.TXID, At: last.At}, p.coverage.createdAt, true
+	s.rounds.lastRound, s.rounds.oldestBufferedCommit, s.rounds.mayConflict = archive.Instant{TXID: last.TXID, At: last.At}, p.lag.createdAt, true
 	s.mayBePublished.Store(true)
-	p.startStream(ctx, s, stores)
+	p.startGenerationWriter(ctx, s, stores)
 	return ctx, true
 }
 
 // stop makes the writers upload their final changes, and prevents new full copies. It reports whether start was called.
-func (p *planner) stop() (started bool) {
+func (p *generationPlanner) stop() (started bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	p.stopped = true
 	close(p.shared.stopping)
 	closeFollowers(p.resumableFollowers)
-	p.coverage.cancelOptionalCopy()
+	p.lag.cancelUnneededFullCopy()
 	return p.cancelAll != nil
 }
 
@@ -122,7 +122,7 @@ func closeFollowers(followers map[string]*storage.Follower) {
 }
 
 // run starts a new full copy whenever one is due, until ctx ends.
-func (p *planner) run(ctx context.Context) {
+func (p *generationPlanner) run(ctx context.Context) {
 	for {
 		changed := p.shared.changed.Next()
 		p.startGenerationIfDue(ctx)
@@ -133,10 +133,10 @@ func (p *planner) run(ctx context.Context) {
 }
 
 // startGenerationIfDue starts a new full copy if the running backup lacks a module, or has reached a limit such as its maximum age.
-func (p *planner) startGenerationIfDue(ctx context.Context) {
+func (p *generationPlanner) startGenerationIfDue(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	stores, current, next := p.coverage.snapshot()
+	stores, current, next := p.lag.snapshot()
 	if p.stopped || next != nil || time.Now().Before(p.nextCopyAt) || ctx.Err() != nil {
 		return
 	}
@@ -148,29 +148,29 @@ func (p *planner) startGenerationIfDue(ctx context.Context) {
 	case !current.hasAllModules(stores):
 		reason = "a module was added to the node"
 	default:
-		reason, required = current.rotationReason(), false
+		reason, required = current.reasonForNewFullCopy(), false
 	}
 	if reason == "" {
-		p.shared.failures.report(taskFullCopy, nil)
+		p.shared.failures.recordResult(taskFullCopy, nil)
 		if current == nil {
-			p.shared.failures.report(taskRounds, nil)
+			p.shared.failures.recordResult(taskRounds, nil)
 		}
 		return
 	}
-	followers, err := followAll(ctx, stores)
+	followers, err := openFollowers(ctx, stores)
 	if err != nil {
 		if required {
-			p.shared.failures.report(taskFullCopy, err)
+			p.shared.failures.recordResult(taskFullCopy, err)
 		}
 		return
 	}
-	s := p.newStream(archive.NewID(p.shared.Node, time.Now()), stores, followers)
+	s := p.newGenerationWriter(archive.NewID(p.shared.Node, time.Now()), stores, followers)
 	p.shared.Log.Info("the continuous backup begins a generation with a full copy", "at", s.generation.Address(), "why", reason)
-	p.startStream(ctx, s, stores)
+	p.startGenerationWriter(ctx, s, stores)
 }
 
-// followAll creates a storage.Follower, which reads changed database pages, for each store. The first read returns all pages.
-func followAll(ctx context.Context, stores map[string]*storage.DB) (map[string]*storage.Follower, error) {
+// openFollowers creates a storage.Follower, which reads changed database pages, for each store. The first read returns all pages.
+func openFollowers(ctx context.Context, stores map[string]*storage.DB) (map[string]*storage.Follower, error) {
 	followers := map[string]*storage.Follower{}
 	for module, db := range stores {
 		f, err := db.Follow(ctx, "")
@@ -186,60 +186,60 @@ func followAll(ctx context.Context, stores map[string]*storage.DB) (map[string]*
 	return followers, nil
 }
 
-func (p *planner) newStream(id archive.ID, stores map[string]*storage.DB, followers map[string]*storage.Follower) *stream {
-	g := archive.New(p.shared.Target, archive.Generation{Mark: formats.Mark{Release: p.shared.Release}, ID: id, Stores: map[string]string{}})
-	s := &stream{shared: p.shared, moves: p.moves, retention: p.retention, onPublished: p.handlePublished, generation: g}
+func (p *generationPlanner) newGenerationWriter(id archive.ID, stores map[string]*storage.DB, followers map[string]*storage.Follower) *generationWriter {
+	g := archive.NewGeneration(p.shared.Target, archive.Generation{Mark: formats.Mark{Release: p.shared.Release}, ID: id, Stores: map[string]string{}})
+	s := &generationWriter{shared: p.shared, moves: p.moves, retention: p.retention, onPublished: p.handleFullCopyPublished, generation: g}
 	s.rounds = &roundWriter{writerID: rand.Uint64(), writtenBytes: p.shared.writtenBytes}
 	for _, module := range slices.Sorted(maps.Keys(stores)) {
 		g.Stores[module] = stores[module].StoreID()
-		s.rounds.replicas = append(s.rounds.replicas, &moduleReplica{
-			module: module, follower: followers[module], client: g.Replica(module).Client(), spool: spool{dataDir: p.shared.DataDir, minFree: p.shared.MinFree},
+		s.rounds.modules = append(s.rounds.modules, &moduleBackup{
+			module: module, follower: followers[module], client: g.ModuleFolder(module).LitestreamClient(), buffer: uploadBuffer{dataDir: p.shared.DataDir, minFree: p.shared.MinFree},
 		})
 	}
 	return s
 }
 
-// startStream registers the writer s and runs it in a new goroutine. stores are the stores that s was created for.
-func (p *planner) startStream(ctx context.Context, s *stream, stores map[string]*storage.DB) {
+// startGenerationWriter registers the writer s and runs it in a new goroutine. stores are the stores that s was created for.
+func (p *generationPlanner) startGenerationWriter(ctx context.Context, s *generationWriter, stores map[string]*storage.DB) {
 	ctx, s.cancel = context.WithCancelCause(ctx)
-	p.coverage.addStream(s, stores)
-	p.streams.Go(func() {
+	p.lag.addWriter(s, stores)
+	p.writers.Go(func() {
 		defer s.cancel(nil)
 		began := time.Now()
 		err := s.run(ctx)
-		p.handleStreamEnd(s, err, time.Since(began))
+		p.handleWriterExit(s, err, time.Since(began))
 	})
 }
 
-// handlePublished is called when the full copy of s is complete and can be restored. It records that in the data dir, and makes s the
+// handleFullCopyPublished is called when the full copy of s is complete and can be restored. It records that in the data dir, and makes s the
 // current writer.
-func (p *planner) handlePublished(s *stream) {
+func (p *generationPlanner) handleFullCopyPublished(s *generationWriter) {
 	// A failure is harmless. The MODULE.backup files still list this copy as unfinished, so the next full copy is linked to it anyway.
-	if err := p.shared.states.recordPublished(s.generation); err != nil {
+	if err := p.shared.states.recordPublishedGeneration(s.generation); err != nil {
 		p.shared.Log.Warn("the generation of the continuous backup is valid, but could not be recorded in the data dir", "err", err)
 	}
-	p.coverage.promote(s)
+	p.lag.setCurrentWriter(s)
 	p.shared.Log.Info("the continuous backup has a full copy, and follows the changes", "at", s.generation.Address(),
 		"took", time.Since(s.generation.Began).Round(time.Millisecond).String())
-	p.shared.failures.report(taskFullCopy, nil)
+	p.shared.failures.recordResult(taskFullCopy, nil)
 	p.shared.changed.Send()
 }
 
 // maxCopyBackoff limits the pause after a failed full copy. Below this limit, the pause is ten times the duration of the failed copy.
 const maxCopyBackoff = 10 * time.Minute
 
-// handleStreamEnd releases the resources of a writer that has ended. It reports err, unless err is expected, such as a cancellation.
-func (p *planner) handleStreamEnd(s *stream, err error, took time.Duration) {
+// handleWriterExit releases the resources of a writer that has ended. It reports err, unless err is expected, such as a cancellation.
+func (p *generationPlanner) handleWriterExit(s *generationWriter, err error, took time.Duration) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	defer p.shared.changed.Send()
-	wasCopying := p.coverage.retire(s, err)
+	wasCopying := p.lag.removeWriter(s, err)
 	failed := err != nil && !errors.Is(err, context.Canceled) && !errors.Is(err, errOutdated) &&
 		(!wasCopying || !errors.Is(err, storage.ErrChangesLost)) // expected when a module restarts or moves during the copy
 	if wasCopying && failed {
 		p.nextCopyAt = time.Now().Add(min(max(10*took, p.shared.limits.pollInterval), maxCopyBackoff))
 	}
-	for _, m := range s.rounds.replicas {
+	for _, m := range s.rounds.modules {
 		m.close()
 	}
 	if errors.Is(err, errConflictingWriter) {
@@ -249,6 +249,6 @@ func (p *planner) handleStreamEnd(s *stream, err error, took time.Duration) {
 		p.cancelAll(err)
 		p.shared.Log.Warn("the continuous backup has ended", "why", err)
 	} else if failed {
-		p.shared.failures.report(taskFullCopy, fmt.Errorf("generation %s has ended, and a new one will be started: %w", s.generation.Address(), err))
+		p.shared.failures.recordResult(taskFullCopy, fmt.Errorf("generation %s has ended, and a new one will be started: %w", s.generation.Address(), err))
 	}
 }

@@ -10,27 +10,27 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 )
 
-// retention deletes expired backups and unfinished full copies from the backup storage.
-type retention struct{ shared *sharedState }
+// retentionWorker deletes expired backups and unfinished full copies from the backup storage.
+type retentionWorker struct{ shared *writerDependencies }
 
 // run deletes backups that are older than the setting backup.keep. It does so periodically, and after each new full copy.
-func (r *retention) run(ctx context.Context) {
+func (r *retentionWorker) run(ctx context.Context) {
 	var lastPublished []archive.ID
 	for due := time.Now(); ; {
-		changed, published := r.shared.changed.Next(), r.shared.states.publishedIDs()
+		changed, published := r.shared.changed.Next(), r.shared.states.publishedGenerationIDs()
 		if slices.Sort(published); (!slices.Equal(lastPublished, published) || time.Now().After(due)) && !r.shared.Replaced() {
 			cutoff := time.Now().Add(-r.shared.Retention)
 			if r.shared.ClockJumped() {
 				cutoff = time.Time{}
 			}
-			err := r.deleteExpired(ctx, cutoff)
+			err := r.deleteExpiredGenerations(ctx, cutoff)
 			if ctx.Err() != nil {
 				return
 			}
 			if lastPublished, due = published, time.Now().Add(r.shared.limits.retentionInterval); err != nil {
 				due = time.Now().Add(r.shared.limits.checkInterval)
 			}
-			r.shared.failures.report(taskRetention, err)
+			r.shared.failures.recordResult(taskRetention, err)
 		}
 		if !r.shared.waitForChange(ctx, changed) {
 			return
@@ -38,14 +38,14 @@ func (r *retention) run(ctx context.Context) {
 	}
 }
 
-// deleteExpired deletes the old backups that no restore to a time after cutoff needs. It also marks the backups that were written
+// deleteExpiredGenerations deletes the old backups that no restore to a time after cutoff needs. It also marks the backups that were written
 // while the clock was ahead.
-func (r *retention) deleteExpired(ctx context.Context, cutoff time.Time) error {
-	published := r.shared.states.publishedIDs()
+func (r *retentionWorker) deleteExpiredGenerations(ctx context.Context, cutoff time.Time) error {
+	published := r.shared.states.publishedGenerationIDs()
 	if len(published) == 0 {
 		return nil
 	}
-	listing, err := archive.Scan(ctx, r.shared.Target)
+	listing, err := archive.ScanGenerations(ctx, r.shared.Target)
 	if err != nil {
 		return err
 	}
@@ -63,7 +63,7 @@ func (r *retention) deleteExpired(ctx context.Context, cutoff time.Time) error {
 				}
 			}
 		}
-		expired, err := archive.Expired(ctx, listing.Generations, g, cutoff)
+		expired, err := archive.ExpiredGenerations(ctx, listing.Generations, g, cutoff)
 		if err != nil {
 			return err
 		}
@@ -78,7 +78,7 @@ func (r *retention) deleteExpired(ctx context.Context, cutoff time.Time) error {
 
 // deleteGeneration deletes one full copy and its later changes. It deletes generation.json first, so that no restore chooses a partly
 // deleted backup.
-func (r *retention) deleteGeneration(ctx context.Context, id archive.ID) error {
+func (r *retentionWorker) deleteGeneration(ctx context.Context, id archive.ID) error {
 	dir := r.shared.Target.Sub(string(id))
 	if err := dir.Delete(ctx, archive.GenerationFile); err != nil {
 		return err
@@ -90,9 +90,9 @@ func (r *retention) deleteGeneration(ctx context.Context, id archive.ID) error {
 	return nil
 }
 
-// deleteUnfinished deletes the full copies that were begun but never finished, and returns their IDs. A failed deletion is reported
+// deleteUnfinishedCopies deletes the full copies that were begun but never finished, and returns their IDs. A failed deletion is reported
 // but not returned, so that it does not block the next full copy.
-func (r *retention) deleteUnfinished(ctx context.Context) (deleted []archive.ID, _ error) {
+func (r *retentionWorker) deleteUnfinishedCopies(ctx context.Context) (deleted []archive.ID, _ error) {
 	var ids []archive.ID
 	for _, state := range r.shared.states.snapshot() {
 		ids = append(ids, state.Unfinished...)
@@ -100,7 +100,7 @@ func (r *retention) deleteUnfinished(ctx context.Context) (deleted []archive.ID,
 	slices.Sort(ids)
 	for _, id := range slices.Compact(ids) {
 		_, err := archive.Read(ctx, r.shared.Target, id)
-		if _, unreadable := errors.AsType[*archive.UnreadableError](err); unreadable || err == nil {
+		if _, unreadable := errors.AsType[*archive.UnreadableGenerationError](err); unreadable || err == nil {
 			continue
 		} else if !errors.Is(err, fs.ErrNotExist) {
 			return nil, err
@@ -108,7 +108,7 @@ func (r *retention) deleteUnfinished(ctx context.Context) (deleted []archive.ID,
 		if err := r.shared.Target.Sub(string(id)).DeleteAll(ctx); err == nil {
 			deleted = append(deleted, id)
 		} else if ctx.Err() == nil {
-			r.shared.failures.report(taskRetention, err)
+			r.shared.failures.recordResult(taskRetention, err)
 		}
 	}
 	return deleted, nil

@@ -20,17 +20,17 @@ import (
 // errConflictingWriter means that a second node has written to this node's backup folder.
 var errConflictingWriter = errors.New("another node with this name and a copy of this data dir has written to the generation: give that copy another backup.to, or none")
 
-// moduleReplica holds what is needed to back up one module: the reader of its changes, a buffer, and the client for its backup folder.
-type moduleReplica struct {
+// moduleBackup holds what is needed to back up one module: the reader of its changes, a buffer, and the client for its backup folder.
+type moduleBackup struct {
 	module   string
 	follower *storage.Follower
 	client   litestream.ReplicaClient
 
-	// spool holds the module's changes until they are uploaded, and uploaded is true afterwards. closedState is the fingerprint of the
+	// buffer holds the module's changes until they are uploaded, and uploaded is true afterwards. closedState is the fingerprint of the
 	// database file if the last read found the store closed.
 	//
 	// Only the generationWriter's goroutine, and the uploads that it waits for, use these three fields.
-	spool       spool
+	buffer      uploadBuffer
 	closedState string
 	uploaded    bool
 
@@ -44,53 +44,53 @@ type roundWriter struct {
 	// writerID is a random number in each file's header, so that the files of two nodes always differ.
 	writerID     uint64
 	writtenBytes prometheus.Counter
-	// spooledRound identifies the batch of changes that waits for its upload, or is zero.
+	// bufferedRound identifies the batch of changes that waits for its upload, or is zero.
 	//
 	// mayConflict is true from a restart that continues an existing backup until the first upload. A node with a copy of the data dir
 	// could be continuing the same backup.
-	spooledRound archive.Instant
-	mayConflict  bool
+	bufferedRound archive.Instant
+	mayConflict   bool
 
-	mu       sync.Mutex
-	replicas []*moduleReplica
+	mu      sync.Mutex
+	modules []*moduleBackup
 	// lastRound identifies the newest batch of changes that is completely uploaded.
 	lastRound archive.Instant
-	// oldestSpooledCommit is the time of the oldest commit that is buffered but not uploaded yet, or zero.
-	oldestSpooledCommit time.Time
+	// oldestBufferedCommit is the time of the oldest commit that is buffered but not uploaded yet, or zero.
+	oldestBufferedCommit time.Time
 	// abandonedSince is set when this writer is given up. Commits from that time on count as not backed up.
 	abandonedSince time.Time
 }
 
 // snapshot returns the modules that are still on this node, and the last batch of changes that is completely uploaded.
-func (r *roundWriter) snapshot() ([]*moduleReplica, archive.Instant) {
+func (r *roundWriter) snapshot() ([]*moduleBackup, archive.Instant) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	return slices.DeleteFunc(slices.Clone(r.replicas), func(m *moduleReplica) bool { return m.movedAway }), r.lastRound
+	return slices.DeleteFunc(slices.Clone(r.modules), func(m *moduleBackup) bool { return m.movedAway }), r.lastRound
 }
 
-// findReplica returns the backup state of a module. It returns nil if the module has moved away, or is not part of this backup.
-func (r *roundWriter) findReplica(module string) *moduleReplica {
+// findModule returns the backup state of a module. It returns nil if the module has moved away, or is not part of this backup.
+func (r *roundWriter) findModule(module string) *moduleBackup {
 	replicas, _ := r.snapshot()
-	if i := slices.IndexFunc(replicas, func(m *moduleReplica) bool { return m.module == module }); i >= 0 {
+	if i := slices.IndexFunc(replicas, func(m *moduleBackup) bool { return m.module == module }); i >= 0 {
 		return replicas[i]
 	}
 	return nil
 }
 
-func (r *roundWriter) setMovedAway(module string) {
+func (r *roundWriter) markModuleMovedAway(module string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	for _, m := range r.replicas {
+	for _, m := range r.modules {
 		m.movedAway = m.movedAway || m.module == module
 	}
 }
 
-// closeMovedReplicas releases the readers and buffers of modules that have moved to other nodes. Do not call it while a batch of
+// closeMovedModules releases the readers and buffers of modules that have moved to other nodes. Do not call it while a batch of
 // changes is being read or uploaded.
-func (r *roundWriter) closeMovedReplicas() {
+func (r *roundWriter) closeMovedModules() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.replicas = slices.DeleteFunc(r.replicas, func(m *moduleReplica) bool {
+	r.modules = slices.DeleteFunc(r.modules, func(m *moduleBackup) bool {
 		if m.movedAway {
 			m.close()
 		}
@@ -98,8 +98,8 @@ func (r *roundWriter) closeMovedReplicas() {
 	})
 }
 
-func (m *moduleReplica) close() {
-	m.spool.reset()
+func (m *moduleBackup) close() {
+	m.buffer.reset()
 	_ = m.follower.Close() // a follower only reads, so no data can be lost
 }
 
@@ -107,8 +107,8 @@ func (m *moduleReplica) close() {
 func (r *roundWriter) oldestMissingCommit() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	oldest := earliestNonZero(r.oldestSpooledCommit, r.abandonedSince)
-	for _, m := range r.replicas {
+	oldest := earliestNonZero(r.oldestBufferedCommit, r.abandonedSince)
+	for _, m := range r.modules {
 		if _, since := m.follower.Pending(); !m.movedAway {
 			oldest = earliestNonZero(oldest, since)
 		}
@@ -116,13 +116,13 @@ func (r *roundWriter) oldestMissingCommit() time.Time {
 	return oldest
 }
 
-func (r *roundWriter) recordSpooledCommit(since time.Time) {
+func (r *roundWriter) recordBufferedCommit(committedAt time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.oldestSpooledCommit = earliestNonZero(r.oldestSpooledCommit, since)
+	r.oldestBufferedCommit = earliestNonZero(r.oldestBufferedCommit, committedAt)
 }
 
-func (r *roundWriter) abandon(since time.Time) {
+func (r *roundWriter) markCommitsMissing(since time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.abandonedSince = earliestNonZero(r.abandonedSince, since)
@@ -136,8 +136,8 @@ func earliestNonZero(a, b time.Time) time.Time {
 	return a
 }
 
-// spoolChanges reads the changed pages of each module into that module's upload buffer. It buffers nothing if no page has changed.
-func (r *roundWriter) spoolChanges(ctx context.Context, replicas []*moduleReplica, last archive.Instant) error {
+// bufferChanges reads the changed pages of each module into that module's upload buffer. It buffers nothing if no page has changed.
+func (r *roundWriter) bufferChanges(ctx context.Context, replicas []*moduleBackup, last archive.Instant) error {
 	followers := make([]*storage.Follower, len(replicas))
 	for i, m := range replicas {
 		followers[i] = m.follower
@@ -154,25 +154,25 @@ func (r *roundWriter) spoolChanges(ctx context.Context, replicas []*moduleReplic
 		next := archive.Instant{TXID: last.TXID + 1, At: time.UnixMilli(max(changes[0].At.UnixMilli(), last.At.UnixMilli()) + 1).UTC()}
 		for i, c := range changes {
 			replicas[i].uploaded = false
-			if err := archive.EncodeRound(&replicas[i].spool, c, next, r.writerID); err != nil {
+			if err := archive.EncodeChanges(&replicas[i].buffer, c, next, r.writerID); err != nil {
 				return fmt.Errorf("read the changes of module %s: %w", replicas[i].module, err)
 			}
-			r.recordSpooledCommit(c.Since) // the follower stops reporting this commit after the read
+			r.recordBufferedCommit(c.Since) // the follower stops reporting this commit after the read
 		}
-		r.spooledRound = next
+		r.bufferedRound = next
 		return nil
 	})
 	if err != nil {
 		for _, m := range replicas {
-			m.spool.reset()
+			m.buffer.reset()
 		}
 	}
 	return err
 }
 
 // upload sends the buffered files of all modules in parallel. It skips the files that an earlier attempt has uploaded.
-func (r *roundWriter) upload(ctx context.Context, replicas []*moduleReplica) error {
-	if r.spooledRound.TXID != 0 {
+func (r *roundWriter) upload(ctx context.Context, replicas []*moduleBackup) error {
+	if r.bufferedRound.TXID != 0 {
 		if r.mayConflict { // upload one file first: only the node that wins it writes the rest of the round
 			if err := r.uploadFile(ctx, replicas[0]); err != nil {
 				return err
@@ -191,16 +191,16 @@ func (r *roundWriter) upload(ctx context.Context, replicas []*moduleReplica) err
 	}
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.lastRound = cmp.Or(r.spooledRound, r.lastRound)
-	r.spooledRound, r.oldestSpooledCommit = archive.Instant{}, time.Time{}
+	r.lastRound = cmp.Or(r.bufferedRound, r.lastRound)
+	r.bufferedRound, r.oldestBufferedCommit = archive.Instant{}, time.Time{}
 	return nil
 }
 
-func (r *roundWriter) uploadFile(ctx context.Context, m *moduleReplica) error {
+func (r *roundWriter) uploadFile(ctx context.Context, m *moduleBackup) error {
 	if m.uploaded {
 		return nil
 	}
-	file, err := archive.WriteRound(ctx, m.client, r.spooledRound.TXID, m.spool.reader())
+	file, err := archive.WriteChangesFile(ctx, m.client, r.bufferedRound.TXID, m.buffer.reader())
 	switch {
 	case errors.Is(err, target.ErrExists):
 		return permanentError{errConflictingWriter}
@@ -208,7 +208,7 @@ func (r *roundWriter) uploadFile(ctx context.Context, m *moduleReplica) error {
 		return err
 	}
 	r.writtenBytes.Add(float64(file.Size))
-	m.spool.reset()
+	m.buffer.reset()
 	m.uploaded = true
 	return nil
 }

@@ -58,11 +58,11 @@ func TestEveryInstantRestores(t *testing.T) {
 
 	g, seen := n.generation(id), map[ltx.TXID]bool{}
 	offered := func(module string, id ltx.TXID) bool { // the stop may have interrupted a deletion
-		_, err := litestream.CalcRestorePlan(t.Context(), g.Replica(module).Client(), id, time.Time{}, slog.New(slog.DiscardHandler))
+		_, err := litestream.CalcRestorePlan(t.Context(), g.ModuleFolder(module).LitestreamClient(), id, time.Time{}, slog.New(slog.DiscardHandler))
 		return err == nil
 	}
 	for _, level := range []int{litestream.SnapshotLevel, 2, 1, 0} {
-		files, err := listLTXFiles(t.Context(), g.Replica("user").Client(), level, 0, math.MaxInt64)
+		files, err := listLTXFiles(t.Context(), g.ModuleFolder("user").LitestreamClient(), level, 0, math.MaxInt64)
 		require.NoError(t, err)
 		for _, f := range files {
 			require.Equal(t, level == litestream.SnapshotLevel, f.MinTXID == 1, "no level repeats the full copy")
@@ -170,7 +170,7 @@ func TestLargeRoundIsSpooledOnDisk(t *testing.T) {
 	n := newTestNode(t)
 	n.start("order")
 	id := n.waitUntilCaughtUp()
-	noise := make([]byte, 2*maxSpoolMemory+1)
+	noise := make([]byte, 2*maxBufferMemory+1)
 	rand.Read(noise)
 	_, err := storage.SQL(n.stores["order"]).ExecContext(t.Context(), "CREATE TABLE large AS SELECT $1 AS noise", noise)
 	require.NoError(t, err)
@@ -184,8 +184,8 @@ func TestLargeRoundIsSpooledOnDisk(t *testing.T) {
 
 func TestSpoolKeepsMinFree(t *testing.T) {
 	t.Parallel()
-	s := spool{dataDir: t.TempDir(), minFree: math.MaxInt64 / 2}
-	_, err := s.Write(make([]byte, maxSpoolMemory))
+	s := uploadBuffer{dataDir: t.TempDir(), minFree: math.MaxInt64 / 2}
+	_, err := s.Write(make([]byte, maxBufferMemory))
 	require.NoError(t, err, "memory needs no disk space")
 	require.NoError(t, s.checkDiskUse())
 	_, err = io.WriteString(&s, "x")

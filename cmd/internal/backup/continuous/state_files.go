@@ -14,9 +14,9 @@ import (
 // refuses deletions.
 const maxUnfinishedGenerations = 100
 
-// stateFiles caches and updates the MODULE.backup files in the data dir. Each file is an [archive.ModuleState], which records where
+// moduleStateFiles caches and updates the MODULE.backup files in the data dir. Each file is an [archive.ModuleState], which records where
 // the module's backups are.
-type stateFiles struct {
+type moduleStateFiles struct {
 	dataDir, address, node string
 	log                    *slog.Logger
 
@@ -28,7 +28,7 @@ type stateFiles struct {
 }
 
 // load reads and caches the MODULE.backup file of a module that now runs on this node.
-func (f *stateFiles) load(module, storeID string) archive.ModuleState {
+func (f *moduleStateFiles) load(module, storeID string) archive.ModuleState {
 	state := f.read(module)
 	if state.StoreID != storeID { // the state is of another store, whose backup this data must never replace
 		state = archive.ModuleState{StoreID: storeID}
@@ -41,7 +41,7 @@ func (f *stateFiles) load(module, storeID string) archive.ModuleState {
 
 // read returns the content of a module's MODULE.backup file. If the file is unreadable, read logs a warning and returns the zero
 // value.
-func (f *stateFiles) read(module string) archive.ModuleState {
+func (f *moduleStateFiles) read(module string) archive.ModuleState {
 	state, err := archive.ReadModuleState(f.dataDir, module)
 	if err != nil {
 		f.log.Warn("cannot read a module's .backup file, so the node will not delete the module's earlier generations; delete them by hand", "err", err)
@@ -49,9 +49,9 @@ func (f *stateFiles) read(module string) archive.ModuleState {
 	return state
 }
 
-// setMovedAway stops the updates of a module's MODULE.backup file. It returns the ID of this node's latest restorable backup of the
+// markModuleMovedAway stops the updates of a module's MODULE.backup file. It returns the ID of this node's latest restorable backup of the
 // module, or "".
-func (f *stateFiles) setMovedAway(module string) archive.ID {
+func (f *moduleStateFiles) markModuleMovedAway(module string) archive.ID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	state, known := f.byModule[module]
@@ -66,13 +66,13 @@ func (f *stateFiles) setMovedAway(module string) archive.ID {
 }
 
 // isOwnGeneration reports whether the backup named in state was written by this node, at the address that is configured now.
-func (f *stateFiles) isOwnGeneration(state archive.ModuleState) bool {
+func (f *moduleStateFiles) isOwnGeneration(state archive.ModuleState) bool {
 	return state.To == f.address && state.Generation != "" && state.Generation.Node() == f.node
 }
 
 // update applies change to the MODULE.backup file of each given module, and writes the files durably. It skips modules that have moved
 // away.
-func (f *stateFiles) update(modules []string, change func(module string, state *archive.ModuleState)) (err error) {
+func (f *moduleStateFiles) update(modules []string, change func(module string, state *archive.ModuleState)) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	for _, module := range modules {
@@ -85,15 +85,15 @@ func (f *stateFiles) update(modules []string, change func(module string, state *
 	return err
 }
 
-func (f *stateFiles) snapshot() map[string]archive.ModuleState {
+func (f *moduleStateFiles) snapshot() map[string]archive.ModuleState {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	return maps.Clone(f.byModule)
 }
 
-// recordUnfinished records a new full copy before its first file is written, so that the copy can be deleted after a crash. It removes
+// recordUnfinishedGeneration records a new full copy before its first file is written, so that the copy can be deleted after a crash. It removes
 // the IDs in deleted from the list of unfinished copies. It returns the IDs of the earlier backups of the same data.
-func (f *stateFiles) recordUnfinished(modules []string, id archive.ID, deleted []archive.ID) ([]archive.ID, error) {
+func (f *moduleStateFiles) recordUnfinishedGeneration(modules []string, id archive.ID, deleted []archive.ID) ([]archive.ID, error) {
 	err := f.update(modules, func(_ string, state *archive.ModuleState) {
 		unfinished := withoutIDs(withoutIDs(state.Unfinished, deleted...), id)
 		state.Unfinished, state.Closed = slices.Concat(unfinished[max(0, len(unfinished)-maxUnfinishedGenerations):], []archive.ID{id}), ""
@@ -101,8 +101,8 @@ func (f *stateFiles) recordUnfinished(modules []string, id archive.ID, deleted [
 	return withoutIDs(archive.Predecessors(slices.Collect(maps.Values(f.snapshot()))...), id), err
 }
 
-// recordPublished records g as the latest restorable backup in the MODULE.backup file of each of its modules.
-func (f *stateFiles) recordPublished(g *archive.Generation) error {
+// recordPublishedGeneration records g as the latest restorable backup in the MODULE.backup file of each of its modules.
+func (f *moduleStateFiles) recordPublishedGeneration(g *archive.Generation) error {
 	return f.update(g.Modules(), func(_ string, state *archive.ModuleState) {
 		*state = archive.ModuleState{StoreID: state.StoreID, To: f.address, Generation: g.ID, Follows: g.Follows}
 	})
@@ -110,7 +110,7 @@ func (f *stateFiles) recordPublished(g *archive.Generation) error {
 
 // forgetGeneration removes a backup's ID from the MODULE.backup files, because another node writes to that backup. This node then
 // neither supersedes nor deletes that backup.
-func (f *stateFiles) forgetGeneration(id archive.ID) error {
+func (f *moduleStateFiles) forgetGeneration(id archive.ID) error {
 	return f.update(slices.Collect(maps.Keys(f.snapshot())), func(_ string, state *archive.ModuleState) {
 		if state.Generation == id {
 			*state = archive.ModuleState{StoreID: state.StoreID, Unfinished: state.Unfinished}
@@ -122,8 +122,8 @@ func withoutIDs(ids []archive.ID, drop ...archive.ID) []archive.ID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id archive.ID) bool { return slices.Contains(drop, id) })
 }
 
-// publishedIDs returns the ID of each module's latest restorable backup at the configured address, without duplicates.
-func (f *stateFiles) publishedIDs() (ids []archive.ID) {
+// publishedGenerationIDs returns the ID of each module's latest restorable backup at the configured address, without duplicates.
+func (f *moduleStateFiles) publishedGenerationIDs() (ids []archive.ID) {
 	for _, state := range f.snapshot() {
 		if state.To == f.address && state.Generation != "" && !slices.Contains(ids, state.Generation) {
 			ids = append(ids, state.Generation)

@@ -22,7 +22,7 @@ func (w *Writer) Status() *admin.ContinuousBackup {
 	if since, err := w.shared.failures.currentFailure(); err != nil {
 		out.Fault, out.FaultSince = err.Error(), since.UTC().Truncate(time.Second)
 	}
-	w.coverage.fillStatus(out)
+	w.lag.fillStatus(out)
 	return out
 }
 
@@ -32,12 +32,12 @@ func (w *Writer) NewestBackup(ctx context.Context, node, module string) (address
 	if w == nil {
 		return "", at
 	}
-	generations, _ := archive.List(ctx, w.shared.Target.Sub(node))
+	generations, _ := archive.ListGenerations(ctx, w.shared.Target.Sub(node))
 	for _, g := range slices.Backward(generations) {
 		if !slices.Contains(g.RemainingModules(), module) {
 			continue
 		}
-		if span, err := g.Span(ctx); err == nil && !span.Empty() {
+		if span, err := g.RestorableRange(ctx); err == nil && !span.Empty() {
 			return w.shared.Target.Sub(node).String(), span.Last.At
 		}
 	}

@@ -34,23 +34,23 @@ type Params struct {
 	Replaced func() bool
 	// ClockJumped reports whether the system clock has jumped. While it returns true, no old backup expires.
 	ClockJumped func() bool
-	Moves       func() Moves
+	Moves       func() ModuleMoves
 	// Topology returns a description of the cluster's nodes and stores, which is saved with the backup. It is a topology.Record as
 	// JSON.
 	Topology func() json.RawMessage
 	Log      *slog.Logger
 }
 
-// Moves describes which modules have moved to or from this node.
-type Moves struct {
+// ModuleMoves describes which modules have moved to or from this node.
+type ModuleMoves struct {
 	// Records lists the node's module moves as JSON. The list is stored in the backup, and a restore writes it back.
 	Records json.RawMessage
 	// Destinations maps each module that has moved away to the node that received it.
 	Destinations map[string]string
 }
 
-// limits holds the thresholds and intervals that are not configurable. Tests use smaller values.
-type limits struct {
+// writerLimits holds the thresholds and intervals that are not configurable. Tests use smaller values.
+type writerLimits struct {
 	// The backup begins again with a new full copy when it exceeds one of the next three limits.
 	maxGenerationAge    time.Duration
 	maxGenerationRounds ltx.TXID
@@ -64,18 +64,18 @@ type limits struct {
 	checkInterval, idleCheckInterval, retentionInterval time.Duration
 }
 
-var defaultLimits = limits{
+var defaultLimits = writerLimits{
 	maxGenerationAge: 24 * time.Hour, maxGenerationRounds: 200_000, maxClockSetback: time.Minute,
 	compactionLevels: [2]compactionLevel{{roundsPerFile: 60, keepSourceRounds: 1200}, {roundsPerFile: 1200, keepSourceRounds: 7200}},
 	pollInterval:     time.Second, checkInterval: 30 * time.Second, idleCheckInterval: 10 * time.Minute, retentionInterval: time.Hour,
 }
 
-// sharedState holds the settings, metrics and signals that all components of a Writer use, and their cache of the MODULE.backup files.
-type sharedState struct {
+// writerDependencies holds the settings, metrics and signals that all components of a Writer use, and their cache of the MODULE.backup files.
+type writerDependencies struct {
 	Params
 
-	limits       limits
-	states       *stateFiles
+	limits       writerLimits
+	states       *moduleStateFiles
 	failures     *failureTracker
 	writtenBytes prometheus.Counter
 	// targetOnDataDisk is true if the backup goes to a folder on the same disk as the data dir.
@@ -87,7 +87,7 @@ type sharedState struct {
 }
 
 // waitForChange waits until changed is closed, for at most pollInterval. It returns false if ctx has ended.
-func (s *sharedState) waitForChange(ctx context.Context, changed <-chan struct{}) bool {
+func (s *writerDependencies) waitForChange(ctx context.Context, changed <-chan struct{}) bool {
 	select {
 	case <-changed:
 	case <-time.After(s.limits.pollInterval):
@@ -98,24 +98,24 @@ func (s *sharedState) waitForChange(ctx context.Context, changed <-chan struct{}
 
 // Writer writes the continuous backup of one node. A nil Writer means that the continuous backup is off, and its methods do nothing.
 type Writer struct {
-	shared    *sharedState
-	coverage  *coverage
-	planner   *planner
+	shared    *writerDependencies
+	lag       *lagTracker
+	planner   *generationPlanner
 	moves     *moveRecorder
-	retention *retention
+	retention *retentionWorker
 	workers   sync.WaitGroup
 }
 
 // New creates a Writer and registers its metrics. It accesses no file.
 func New(p Params, r prometheus.Registerer) (*Writer, error) {
-	s := &sharedState{
+	s := &writerDependencies{
 		Params: p, limits: defaultLimits, stopping: make(chan struct{}), failures: &failureTracker{log: p.Log},
-		states: &stateFiles{dataDir: p.DataDir, address: p.Target.String(), node: p.Node, log: p.Log, byModule: map[string]archive.ModuleState{}, movedAway: map[string]bool{}},
+		states: &moduleStateFiles{dataDir: p.DataDir, address: p.Target.String(), node: p.Node, log: p.Log, byModule: map[string]archive.ModuleState{}, movedAway: map[string]bool{}},
 	}
 	s.limits.maxGenerationAge = min(s.limits.maxGenerationAge, p.Retention)
-	w := &Writer{shared: s, moves: &moveRecorder{shared: s}, retention: &retention{shared: s}}
-	w.coverage = &coverage{shared: s, createdAt: time.Now(), stores: map[string]*storage.DB{}, backedUpUntil: map[string]time.Time{}}
-	w.planner = &planner{shared: s, coverage: w.coverage, moves: w.moves, retention: w.retention, resumableFollowers: map[string]*storage.Follower{}}
+	w := &Writer{shared: s, moves: &moveRecorder{shared: s}, retention: &retentionWorker{shared: s}}
+	w.lag = &lagTracker{shared: s, createdAt: time.Now(), stores: map[string]*storage.DB{}, backedUpUntil: map[string]time.Time{}}
+	w.planner = &generationPlanner{shared: s, lag: w.lag, moves: w.moves, retention: w.retention, resumableFollowers: map[string]*storage.Follower{}}
 	return w, w.registerMetrics(r)
 }
 
@@ -128,15 +128,17 @@ func (w *Writer) AddStore(ctx context.Context, db *storage.DB) {
 }
 
 // RecordMove ends the backup of a module that has moved to another node. The move is recorded in the backup in the background.
-func (w *Writer) RecordMove(module, to string) {
+func (w *Writer) RecordMove(module, toNode string) {
 	if w == nil {
 		return
 	}
 	defer w.shared.changed.Send()
 	at := time.Now().UTC()
-	queueDeparture := func(id archive.ID) { w.moves.queueDeparture(departure{generation: id, module: module, to: to, at: at}) }
-	queueDeparture(w.shared.states.setMovedAway(module))
-	w.coverage.removeStore(module, queueDeparture)
+	queueDeparture := func(id archive.ID) {
+		w.moves.queueDeparture(moduleDeparture{generation: id, module: module, to: toNode, at: at})
+	}
+	queueDeparture(w.shared.states.markModuleMovedAway(module))
+	w.lag.removeStore(module, queueDeparture)
 }
 
 // Start starts the backup in the background. Call it after AddStore has been called for all stores that the node starts with.
@@ -145,7 +147,7 @@ func (w *Writer) Start(ctx context.Context) error {
 		return nil
 	}
 	for module, to := range w.shared.Moves().Destinations { // the node may have crashed before it wrote the departure
-		if stores, _, _ := w.coverage.snapshot(); stores[module] == nil {
+		if stores, _, _ := w.lag.snapshot(); stores[module] == nil {
 			w.RecordMove(module, to)
 		}
 	}
@@ -154,7 +156,7 @@ func (w *Writer) Start(ctx context.Context) error {
 	w.workers.Go(func() { w.planner.run(ctx) })
 	w.workers.Go(func() { w.moves.run(ctx) })
 	w.workers.Go(func() {
-		if resumed || w.shared.failures.retry(ctx, taskRetention, w.coverage.loadEarlierBackups) == nil {
+		if resumed || w.shared.failures.retry(ctx, taskRetention, w.lag.loadEarlierBackups) == nil {
 			w.retention.run(ctx)
 		}
 	})
@@ -174,7 +176,7 @@ func (w *Writer) Stop(ctx context.Context) {
 	ctx, cancel := context.WithTimeout(ctx, StopTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, func() { w.planner.cancelAll(nil) })()
-	w.planner.streams.Wait()
+	w.planner.writers.Wait()
 	if !w.shared.Replaced() {
 		_ = w.moves.writeDepartures(ctx) // after a failure, the next start writes them
 	}

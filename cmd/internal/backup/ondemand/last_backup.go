@@ -77,8 +77,10 @@ func newestBackup(dataDir string, modules []string) *admin.LastBackup {
 	return newest
 }
 
-// recordStoppedBackup records a backup of stopped modules in the data dir. The file gets the data dir's owner, so that the node can
+// recordOfflineBackup records a backup of stopped modules in the data dir. The file gets the data dir's owner, so that the node can
 // read it.
-func recordStoppedBackup(dataDir string, last *admin.LastBackup, log *slog.Logger) {
-	writeLastBackup(last, log, func(text []byte) error { return datadir.ReplaceForOwner(filepath.Join(dataDir, lastBackupFile), text) })
+func recordOfflineBackup(dataDir string, last *admin.LastBackup, log *slog.Logger) {
+	writeLastBackup(last, log, func(text []byte) error {
+		return datadir.ReplaceFileAsDirOwner(filepath.Join(dataDir, lastBackupFile), text)
+	})
 }

@@ -18,19 +18,19 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// AdviseRestore adds the suitable restore command to an error about damaged data. It returns other errors unchanged.
+// AddRestoreAdvice adds the suitable restore command to an error about damaged data. It returns other errors unchanged.
 //
 // The command restores only the given modules, because any other module in the backup belongs to another node.
-func AdviseRestore(err error, dir string, stores []string) error {
+func AddRestoreAdvice(err error, dir string, stores []string) error {
 	if unfinished, ok := errors.AsType[*storage.UnfinishedRestoreError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(),
-			Next: RestoreCommand(unfinished.From, dir, onlyFlagModules(unfinished.From, unfinished.Modules)) + "   (this finishes the restore)"}
+			Next: RestoreCommand(unfinished.From, dir, modulesForOnlyFlag(unfinished.From, unfinished.Modules)) + "   (this finishes the restore)"}
 	}
 	if !errors.Is(err, storage.ErrCorrupt) {
 		return err
 	}
 	if lost, ok := errors.AsType[*storage.LostStoreError](err); ok && lost.Server != "" {
-		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + databaseURL(lost.Server) + "   (with --database-prefix if you use one, and --database-modules if only some modules have their data there)" + newStoreAdvice(err)}
+		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + databaseURL(lost.Server) + "   (with --database-prefix if you use one, and --database-modules if only some modules have their data there)" + adviceForNewStoreFlag(err)}
 	}
 	const fileAdvice = "\n    The file is unchanged. restore moves it to a folder replaced-<time> in the data dir. --only MODULE restores only one module."
 	var commands []string
@@ -38,15 +38,15 @@ func AdviseRestore(err error, dir string, stores []string) error {
 		commands = append(commands, command+"   (the continuous backup; if it has the damage too, go back with --at TIME)")
 	}
 	if last := newestBackup(dir, stores); last != nil {
-		commands = append(commands, RestoreCommand(last.Dir, dir, onlyFlagModules(last.Dir, stores))+"   (the last backup, as of "+last.TakenAt.Format(time.RFC3339)+")")
+		commands = append(commands, RestoreCommand(last.Dir, dir, modulesForOnlyFlag(last.Dir, stores))+"   (the last backup, as of "+last.TakenAt.Format(time.RFC3339)+")")
 	}
 	next := cmp.Or(strings.Join(commands, "\n    or: "), RestoreCommand("BACKUP", dir, nil)+"   (BACKUP is the folder of a backup; no backup is recorded in this data dir)")
-	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + fileAdvice + newStoreAdvice(err)}
+	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + fileAdvice + adviceForNewStoreFlag(err)}
 }
 
-// AdviseMoved explains the error about a missing database, if "holon backup --move" has moved that database away. The new error states
+// ExplainMovedStoreError explains the error about a missing database, if "holon backup --move" has moved that database away. The new error states
 // how to continue. Other errors are returned unchanged.
-func AdviseMoved(err error, s *settings.Settings) error {
+func ExplainMovedStoreError(err error, s *settings.Settings) error {
 	lost, ok := errors.AsType[*storage.LostStoreError](err)
 	if !ok || lost.Server != "" {
 		return err
@@ -66,9 +66,9 @@ func AdviseMoved(err error, s *settings.Settings) error {
 	}
 }
 
-// onlyFlagModules returns the value of --only for restoring the modules from the backup in dir. It returns nil if the backup has
+// modulesForOnlyFlag returns the value of --only for restoring the modules from the backup in dir. It returns nil if the backup has
 // exactly these modules.
-func onlyFlagModules(dir string, modules []string) []string {
+func modulesForOnlyFlag(dir string, modules []string) []string {
 	m, err := backup.Read(dir)
 	if err == nil && slices.Equal(m.Modules(), slices.Sorted(slices.Values(modules))) {
 		return nil
@@ -76,9 +76,9 @@ func onlyFlagModules(dir string, modules []string) []string {
 	return modules
 }
 
-// newStoreAdvice returns advice on how to start a module with the flag --new-store. It returns "" unless err means that the module's
+// adviceForNewStoreFlag returns advice on how to start a module with the flag --new-store. It returns "" unless err means that the module's
 // database is missing, or was swapped for another database.
-func newStoreAdvice(err error) string {
+func adviceForNewStoreFlag(err error) string {
 	lost, isLost := errors.AsType[*storage.LostStoreError](err)
 	other, isOther := errors.AsType[*storage.OtherStoreError](err)
 	switch {
@@ -93,10 +93,10 @@ func newStoreAdvice(err error) string {
 }
 
 // RestoreCommand returns the command line that replaces the data in dir with the backup at from.
-func RestoreCommand(from, dir string, only []string) string {
+func RestoreCommand(from, dir string, onlyModules []string) string {
 	command := fmt.Sprintf("holon restore --from %s --replace --data-dir %s", terminal.ShellQuote(from), terminal.ShellQuote(dir))
-	if len(only) > 0 {
-		command += " --only " + strings.Join(only, ",")
+	if len(onlyModules) > 0 {
+		command += " --only " + strings.Join(onlyModules, ",")
 	}
 	return command
 }
@@ -106,12 +106,12 @@ var databaseAddressPattern = regexp.MustCompile(`^(.*?)(:\d+/)(.*)$`)
 
 // databaseURL converts host:port/database into a shell-quoted URL for the flag --database. The host is escaped, because it may be the
 // path of a socket.
-func databaseURL(where string) string {
-	if m := databaseAddressPattern.FindStringSubmatch(where); m != nil {
+func databaseURL(serverAddress string) string {
+	if m := databaseAddressPattern.FindStringSubmatch(serverAddress); m != nil {
 		encode := strings.NewReplacer("%", "%25", "/", "%2F", "@", "%40", "?", "%3F").Replace
-		where = encode(m[1]) + m[2] + encode(m[3])
+		serverAddress = encode(m[1]) + m[2] + encode(m[3])
 	}
-	return terminal.ShellQuote("postgres://USER@" + where)
+	return terminal.ShellQuote("postgres://USER@" + serverAddress)
 }
 
 // continuousRestoreCommand returns the command that restores the modules from their continuous backup. It returns "" unless all the
@@ -120,22 +120,22 @@ func continuousRestoreCommand(dataDir string, modules []string) string {
 	if len(modules) == 0 {
 		return ""
 	}
-	from := continuousAddress(dataDir, modules[0])
-	if from == "" || slices.ContainsFunc(modules, func(m string) bool { return continuousAddress(dataDir, m) != from }) {
+	from := continuousBackupAddress(dataDir, modules[0])
+	if from == "" || slices.ContainsFunc(modules, func(m string) bool { return continuousBackupAddress(dataDir, m) != from }) {
 		return ""
 	}
 	files, _ := os.ReadDir(dataDir) // files in this folder were just read, so an error is unlikely
 	for _, f := range files {
 		other, isStateFile := strings.CutSuffix(f.Name(), ".backup")
-		if isStateFile && storage.IsModule(other) && !slices.Contains(modules, other) && continuousAddress(dataDir, other) == from {
+		if isStateFile && storage.IsModule(other) && !slices.Contains(modules, other) && continuousBackupAddress(dataDir, other) == from {
 			return RestoreCommand(from, dataDir, modules)
 		}
 	}
 	return RestoreCommand(from, dataDir, nil)
 }
 
-// continuousAddress returns the address of the node's folder in a module's continuous backup, or "" if the module has no such backup.
-func continuousAddress(dataDir, module string) string {
+// continuousBackupAddress returns the address of the node's folder in a module's continuous backup, or "" if the module has no such backup.
+func continuousBackupAddress(dataDir, module string) string {
 	state, err := archive.ReadModuleState(dataDir, module)
 	if err != nil || state.To == "" || state.Generation == "" {
 		return ""

@@ -80,14 +80,14 @@ func (m *Manager) LastBackup() (*admin.LastBackup, *admin.BackupFault) {
 	return m.last.Load(), m.lastFailure.Load()
 }
 
-// PauseBackups makes new backups wait until release is called. If a backup is running, ok is false and release must not be called.
-func (m *Manager) PauseBackups() (release func(), ok bool) {
+// TryPauseBackups makes new backups wait until release is called. If a backup is running, ok is false and release must not be called.
+func (m *Manager) TryPauseBackups() (release func(), ok bool) {
 	return m.storesMu.Unlock, m.storesMu.TryLock()
 }
 
-// Take handles a backup request to the node's admin endpoint, and returns an admin.BackupReply. The backup is canceled when ctx ends
+// TakeBackup handles a backup request to the node's admin endpoint, and returns an admin.BackupReply. The backup is canceled when ctx ends
 // or the node stops.
-func (m *Manager) Take(ctx context.Context, req admin.BackupRequest) (any, error) {
+func (m *Manager) TakeBackup(ctx context.Context, req admin.BackupRequest) (any, error) {
 	m.storesMu.RLock()
 	defer m.storesMu.RUnlock()
 	stores := slices.DeleteFunc(slices.Clone(m.Stores()), (*storage.DB).Shared)

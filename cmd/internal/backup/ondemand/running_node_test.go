@@ -28,7 +28,7 @@ func TestBackupOfAStoppedModuleNamesTheRemedy(t *testing.T) {
 	require.NoError(t, err)
 	defer m.Stop()
 
-	_, err = m.Take(t.Context(), admin.BackupRequest{To: filepath.Join(t.TempDir(), "backup")})
+	_, err = m.TakeBackup(t.Context(), admin.BackupRequest{To: filepath.Join(t.TempDir(), "backup")})
 	require.ErrorContains(t, err, "the storage of module order is not open")
 	require.Contains(t, status.From(err).Details[status.DetailHint], "holon restart")
 }

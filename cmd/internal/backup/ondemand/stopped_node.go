@@ -18,24 +18,24 @@ import (
 // MoveAdvice is printed when the operator may be about to run a module on another node with outdated data.
 const MoveAdvice = "To move a module without loss, use holon move, or stop its node first and restore a backup taken with: holon backup --move"
 
-// BackUpStopped backs up modules that no node is running. It works in the calling process. Its errors tell the operator which command
+// BackUpStoppedModules backs up modules that no node is running. It works in the calling process. Its errors tell the operator which command
 // to run next.
-func BackUpStopped(ctx context.Context, s *settings.Settings, stopped backup.StoppedModules, to string, log *slog.Logger) (admin.BackupReply, error) {
+func BackUpStoppedModules(ctx context.Context, s *settings.Settings, stopped backup.StoppedModules, to string, log *slog.Logger) (admin.BackupReply, error) {
 	m, movedFilesDir, err := backup.TakeStopped(ctx, backup.Params{
 		To: to, Version: s.Program.Version, Reserve: int64(s.Config.Data.MinFree), Summary: eventlog.Summary, Log: log,
-		Topology: topology.Capture(stopped.DataDir, log),
+		Topology: topology.CaptureRecord(stopped.DataDir, log),
 	}, stopped)
 	if err != nil {
-		return admin.BackupReply{}, explainStoppedError(err, stopped)
+		return admin.BackupReply{}, explainOfflineBackupError(err, stopped)
 	}
 	if !stopped.Move {
-		recordStoppedBackup(stopped.DataDir, &admin.LastBackup{Dir: to, TakenAt: m.TakenAt, Modules: m.Modules()}, log)
+		recordOfflineBackup(stopped.DataDir, &admin.LastBackup{Dir: to, TakenAt: m.TakenAt, Modules: m.Modules()}, log)
 	}
 	return admin.BackupReply{Dir: to, SameDisk: sameDisk(to, stopped.DataDir), MovedFilesDir: movedFilesDir, Manifest: m}, nil
 }
 
-// explainStoppedError adds the next step for the operator to an error of BackUpStopped.
-func explainStoppedError(err error, stopped backup.StoppedModules) error {
+// explainOfflineBackupError adds the next step for the operator to an error of BackUpStoppedModules.
+func explainOfflineBackupError(err error, stopped backup.StoppedModules) error {
 	locked, isLocked := errors.AsType[*storage.LockedError](err)
 	switch hint := toStatusError(err).Details[status.DetailHint]; {
 	case isLocked && locked.Owner.Node != "":
@@ -44,5 +44,5 @@ func explainStoppedError(err error, stopped backup.StoppedModules) error {
 	case hint != "" && !errors.Is(err, storage.ErrCorrupt):
 		return exit.Errorf(hint, "%v", err)
 	}
-	return AdviseRestore(err, stopped.DataDir, stopped.Modules)
+	return AddRestoreAdvice(err, stopped.DataDir, stopped.Modules)
 }

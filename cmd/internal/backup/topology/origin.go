@@ -17,11 +17,11 @@ import (
 // originFormat is the version of MODULE.restored that this release writes. It is also the newest version that it reads.
 const originFormat = 1
 
-// Origin records which backup a module's database was restored from. The node reads it when it first starts the module after the
+// RestoreOrigin records which backup a module's database was restored from. The node reads it when it first starts the module after the
 // restore.
-type Origin struct {
+type RestoreOrigin struct {
 	formats.Mark
-	// StoreID is the ID that the restore gave the store. If the module has another store now, the Origin does not apply.
+	// StoreID is the ID that the restore gave the store. If the module has another store now, the RestoreOrigin does not apply.
 	StoreID string    `json:"store_id"`
 	TakenAt time.Time `json:"taken_at"`
 	// Nodes names the nodes that had used the backed-up data dir. Peers are the gossip addresses of the other nodes at that time.
@@ -31,22 +31,22 @@ type Origin struct {
 	NamedByOperator bool `json:"named,omitempty"`
 }
 
-// Replaces reports whether the restored database is meant to replace the module's data on the given node.
+// ReplacesDataOn reports whether the restored database is meant to replace the module's data on the given node.
 //
 // That is true for the nodes that the backup comes from, and for all nodes if the backup names none. Any other node can only have
 // received the module after the backup was taken.
-func (o Origin) Replaces(node string) bool {
+func (o RestoreOrigin) ReplacesDataOn(node string) bool {
 	return len(o.Nodes) == 0 || slices.Contains(o.Nodes, node)
 }
 
 func originPath(dataDir, module string) string { return filepath.Join(dataDir, module+".restored") }
 
 // Write durably stores o in the module's MODULE.restored file.
-func (o Origin) Write(dataDir, module string) error {
+func (o RestoreOrigin) Write(dataDir, module string) error {
 	o.Format = originFormat
 	text, err := json.Marshal(o)
 	if err == nil {
-		err = datadir.ReplaceForOwner(originPath(dataDir, module), text)
+		err = datadir.ReplaceFileAsDirOwner(originPath(dataDir, module), text)
 	}
 	return err
 }
@@ -54,11 +54,11 @@ func (o Origin) Write(dataDir, module string) error {
 // ReadOrigins returns, for each newly restored module, which backup its data comes from. It omits modules that have started since
 // their restore.
 //
-// The data dir's own nodes are added to a non-empty Origin.Nodes, because the restore has replaced their data too.
-func ReadOrigins(dataDir string, modules []string) (map[string]Origin, error) {
-	origins := map[string]Origin{}
+// The data dir's own nodes are added to a non-empty RestoreOrigin.Nodes, because the restore has replaced their data too.
+func ReadOrigins(dataDir string, modules []string) (map[string]RestoreOrigin, error) {
+	origins := map[string]RestoreOrigin{}
 	for _, module := range modules {
-		var o Origin
+		var o RestoreOrigin
 		path := originPath(dataDir, module)
 		text, err := os.ReadFile(path)
 		if errors.Is(err, fs.ErrNotExist) {

@@ -39,11 +39,11 @@ type Store struct {
 	Server string `json:"server,omitempty"`
 }
 
-// Capture describes the cluster of a data dir for a backup, and returns that Record as JSON. A running node passes its current peers,
+// CaptureRecord describes the cluster of a data dir for a backup, and returns that Record as JSON. A running node passes its current peers,
 // because it saves them to disk only after a delay.
 //
 // Unreadable files are skipped, because a backup with an incomplete description is better than no backup.
-func Capture(dataDir string, log *slog.Logger, peers ...string) json.RawMessage {
+func CaptureRecord(dataDir string, log *slog.Logger, peers ...string) json.RawMessage {
 	r := Record{Nodes: nodeNames(dataDir), Stores: map[string]Store{}}
 	r.Cluster, _ = datadir.ClusterIDFile{DataDir: dataDir}.Get() // the ID is only used for advice after a restore
 	for _, node := range r.Nodes {

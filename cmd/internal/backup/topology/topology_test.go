@@ -28,7 +28,7 @@ func TestRecordSurvivesARestore(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "cluster.id"), []byte(saved.Cluster), 0o600))
 	require.NoError(t, storage.RecordStore(dir, "user", "user-1"))
 	require.NoError(t, saved.Restore(dir, "", []string{"user"}))
-	require.JSONEq(t, string(text), string(Capture(dir, slog.New(slog.DiscardHandler), "10.0.0.6:7946")))
+	require.JSONEq(t, string(text), string(CaptureRecord(dir, slog.New(slog.DiscardHandler), "10.0.0.6:7946")))
 
 	require.NoError(t, storage.RecordStore(dir, "stock", "stock-2"))
 	require.NoError(t, saved.Restore(dir, "", []string{"user"}))
@@ -48,14 +48,14 @@ func TestReadOrigins(t *testing.T) {
 	dir := t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS("testdata/format-1")))
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, admin.NodesDir, "renamed"), 0o700))
-	require.NoError(t, Origin{StoreID: "order-2"}.Write(dir, "order"))
+	require.NoError(t, RestoreOrigin{StoreID: "order-2"}.Write(dir, "order"))
 	origins, err := ReadOrigins(dir, []string{"order", "stock", "user"})
 	require.NoError(t, err)
 	require.Len(t, origins, 2)
-	require.Equal(t, Origin{
+	require.Equal(t, RestoreOrigin{
 		Mark: formats.Mark{Format: 1}, StoreID: "user-2", TakenAt: time.Date(2026, 11, 23, 5, 6, 7, 0, time.UTC),
 		Nodes: []string{"a", "renamed"}, Peers: []string{"10.0.0.6:7946"}, NamedByOperator: true,
 	}, origins["user"])
-	require.False(t, origins["user"].Replaces("b"))
-	require.True(t, origins["order"].Replaces("b"), "a backup that names no node may be of any")
+	require.False(t, origins["user"].ReplacesDataOn("b"))
+	require.True(t, origins["order"].ReplacesDataOn("b"), "a backup that names no node may be of any")
 }

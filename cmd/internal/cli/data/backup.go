@@ -128,7 +128,7 @@ func (b *backupCommand) backUpStoppedNode(c *cobra.Command, e program.Environmen
 	if err != nil {
 		return err
 	}
-	taken, err := ondemand.BackUpStopped(c.Context(), s, backup.StoppedModules{DataDir: dir, Modules: modules, Move: b.move}, b.to, log)
+	taken, err := ondemand.BackUpStoppedModules(c.Context(), s, backup.StoppedModules{DataDir: dir, Modules: modules, Move: b.move}, b.to, log)
 	if err != nil {
 		return err
 	}

@@ -19,7 +19,7 @@ type listedGeneration struct {
 	Node    string     `json:"node"`
 	Address string     `json:"address"`
 	Release string     `json:"release,omitempty"`
-	archive.Span
+	archive.RestorableRange
 	// Current is true if no later generation supersedes this one.
 	Current bool `json:"current"`
 	// Replicas maps each module to its address for Litestream. Left maps each module that has moved away to its new node.
@@ -89,11 +89,11 @@ func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 	table := terminal.NewTable("NODE", "GENERATION", "FROM", "TO", "SIZE", "MODULES")
 	for _, g := range s.Generations {
 		row := listedGeneration{ID: g.ID, Node: g.ID.Node(), Address: g.Address(), Release: g.Release, Replicas: map[string]string{}, Left: moveDestinations(g.Departures)}
-		row.Current = slices.ContainsFunc(histories, func(h *archive.History) bool { return h.Head().ID == g.ID })
+		row.Current = slices.ContainsFunc(histories, func(h *archive.History) bool { return h.NewestGeneration().ID == g.ID })
 		for _, module := range g.Modules() {
-			row.Replicas[module] = g.Replica(module).ReplicaURL()
+			row.Replicas[module] = g.ModuleFolder(module).LitestreamURL()
 		}
-		if row.Span, err = g.Span(b.cmd.Context()); err != nil {
+		if row.RestorableRange, err = g.RestorableRange(b.cmd.Context()); err != nil {
 			row.Error = err.Error()
 		} else if row.Empty() {
 			row.Error = "files are missing"
@@ -116,8 +116,8 @@ func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 	}
 	for _, h := range histories {
 		fmt.Fprintf(w, "\n%s\n  holon restore --from %s\n", b.describeHistory(h), terminal.ShellQuote(historyAddress(h, histories)))
-		for _, module := range h.Head().RemainingModules() {
-			fmt.Fprintf(w, "  litestream restore -o %s.db %s\n", module, terminal.ShellQuote(h.Head().Replica(module).ReplicaURL()))
+		for _, module := range h.NewestGeneration().RemainingModules() {
+			fmt.Fprintf(w, "  litestream restore -o %s.db %s\n", module, terminal.ShellQuote(h.NewestGeneration().ModuleFolder(module).LitestreamURL()))
 		}
 	}
 	if slices.ContainsFunc(histories, func(h *archive.History) bool { return sharesNodeName(h, histories) }) {

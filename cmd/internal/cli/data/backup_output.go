@@ -82,8 +82,8 @@ func writeRestorePoint(w io.Writer, c *archive.RestorePoint, requested time.Time
 	default:
 		fmt.Fprintf(w, "the instant is %s, the last that the backup has up to %s\n", at, terminal.Timestamp(requested))
 	}
-	if c.IsNewest && c.UnfinishedCopy() != "" {
-		fmt.Fprintf(w, "the node has begun a later copy, which is not complete or has lost its %s: %s\n", archive.GenerationFile, c.UnfinishedCopy())
+	if c.IsNewest && c.UnfinishedCopyAddress() != "" {
+		fmt.Fprintf(w, "the node has begun a later copy, which is not complete or has lost its %s: %s\n", archive.GenerationFile, c.UnfinishedCopyAddress())
 	}
 	for _, module := range slices.Sorted(maps.Keys(c.Departures)) {
 		if slices.Contains(c.Modules, module) {

@@ -89,12 +89,12 @@ func (b *backupReader) isFolderBackup() bool {
 	if !b.lacksManifest() {
 		return true
 	}
-	if abs, err := filepath.Abs(b.from); err == nil && (archive.IsGeneration(abs) || abs == b.settings.Config.Backup.To) {
+	if abs, err := filepath.Abs(b.from); err == nil && (archive.IsGenerationAddress(abs) || abs == b.settings.Config.Backup.To) {
 		return false
 	}
 	for _, pattern := range []string{archive.GenerationFile, "*Z-*", "*/*Z-*"} {
 		found, _ := fs.Glob(os.DirFS(b.from), pattern) // fails only for an invalid pattern
-		if slices.ContainsFunc(found, func(name string) bool { return name == archive.GenerationFile || archive.IsGeneration(name) }) {
+		if slices.ContainsFunc(found, func(name string) bool { return name == archive.GenerationFile || archive.IsGenerationAddress(name) }) {
 			return false
 		}
 	}
@@ -135,7 +135,7 @@ func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	if err != nil {
 		return nil, err
 	}
-	c, err := archive.Open(b.cmd.Context(), t, b.openTarget)
+	c, err := archive.OpenCatalog(b.cmd.Context(), t, b.openTarget)
 	if err != nil {
 		return nil, exit.Errorf("check the address and the settings backup.s3.*: holon config show", "%v", err)
 	}
@@ -174,7 +174,7 @@ func (b *backupReader) findHistories() (*backupCatalog, []*archive.History, erro
 				s.skippedNodes = append(s.skippedNodes, node)
 			}
 		}
-		s.KeepNodes(nodes...)
+		s.FilterByNodes(nodes...)
 		ofNodes = " of node " + strings.Join(slices.Compact(nodes), " or ")
 	}
 	found, err := s.Histories(b.cmd.Context(), b.only)
@@ -270,7 +270,7 @@ func (b *backupReader) explainError(err error, point *archive.RestorePoint) erro
 	}
 	const moved = "   (it moves them to a folder in the data dir)"
 	damaged, isDamaged := errors.AsType[*archive.DamagedError](err)
-	unreadable, isUnreadable := errors.AsType[*archive.UnreadableError](err)
+	unreadable, isUnreadable := errors.AsType[*archive.UnreadableGenerationError](err)
 	switch {
 	case hasErrorType[*formats.NewerError](err), hasErrorType[*storage.NewerStoreError](err):
 		return err // exit.Explain has the advice for these errors
@@ -297,7 +297,7 @@ func (b *backupReader) explainError(err error, point *archive.RestorePoint) erro
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "repeat the command: it continues where it stopped"}
 	case hasErrorType[*backup.NoSpaceError](err), errors.Is(err, syscall.ENOSPC):
 		return exit.Errorf("free some space there, and repeat the command", "%v", err)
-	case hasErrorType[*archive.RangeError](err):
+	case hasErrorType[*archive.TimeOutOfRangeError](err):
 		return exit.Errorf("give a time in that range with --at, or leave it out for the newest instant; holon backup ls lists other generations", "%v", err)
 	case hasErrorType[*archive.AllModulesMovedError](err):
 		return exit.Errorf("restore the backups of those nodes; or take the older data of a module from this one with holon restore --only MODULE", "%v", err)
@@ -345,8 +345,8 @@ var repeatedHiddenFlags = []string{"backup-s3-endpoint", "backup-s3-region", "ba
 
 // describeHistory returns a history's node, modules, size and time range, so that the operator can choose between histories.
 func (b *backupReader) describeHistory(h *archive.History) string {
-	head := h.Head()
-	span, err := head.Span(b.cmd.Context())
+	head := h.NewestGeneration()
+	span, err := head.RestorableRange(b.cmd.Context())
 	var first time.Time
 	if err == nil {
 		first, _, err = h.TimeRange(b.cmd.Context())
@@ -367,14 +367,16 @@ const sameNodeNameAdvice = "A node that starts on an empty disk begins a backup 
 
 // sharesNodeName reports whether another history belongs to a node of the same name.
 func sharesNodeName(h *archive.History, all []*archive.History) bool {
-	return slices.ContainsFunc(all, func(other *archive.History) bool { return other != h && other.Head().ID.Node() == h.Head().ID.Node() })
+	return slices.ContainsFunc(all, func(other *archive.History) bool {
+		return other != h && other.NewestGeneration().ID.Node() == h.NewestGeneration().ID.Node()
+	})
 }
 
 // historyAddress returns a value for --from that selects only this history. That is the node's address if it is unambiguous, and
 // otherwise the address of the newest generation.
 func historyAddress(h *archive.History, all []*archive.History) string {
-	address := h.Head().Address()
-	if sharesNodeName(h, all) || !strings.HasSuffix(address, string(h.Head().ID)) {
+	address := h.NewestGeneration().Address()
+	if sharesNodeName(h, all) || !strings.HasSuffix(address, string(h.NewestGeneration().ID)) {
 		return address
 	}
 	return strings.TrimSuffix(address, "/"+path.Base(address))
@@ -417,7 +419,7 @@ func runInterruptible(ctx context.Context, work func(context.Context) error) err
 const minBytesForProgress = 32 << 20
 
 // newProgressPrinter returns a callback that prints one line for each tenth of a large download.
-func newProgressPrinter(w io.Writer) archive.Progress {
+func newProgressPrinter(w io.Writer) archive.ProgressFunc {
 	shown := int64(-1)
 	return func(done, total int64) {
 		if total < minBytesForProgress || done*10/total == shown {
@@ -440,7 +442,7 @@ func hasErrorType[E error](err error) bool {
 // matches --only. Finishing it does not read the backup, which may have changed or be unreachable.
 func (b *backupReader) interruptedRestore() (swap storage.Swap, ok bool) {
 	plan, err := os.ReadFile(storage.SwapFile(b.settings.Config.Data.Dir))
-	if err != nil || formats.Decode("", plan, storage.SwapFormat, &swap) != nil || !archive.IsGeneration(swap.From) {
+	if err != nil || formats.Decode("", plan, storage.SwapFormat, &swap) != nil || !archive.IsGenerationAddress(swap.From) {
 		return swap, false // backup.Restore reports an unreadable plan
 	}
 	t, err := b.openTarget(b.from)

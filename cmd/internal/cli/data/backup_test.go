@@ -50,18 +50,18 @@ func TestVerifyExitCodes(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	root, r := targettest.Folder(t), newRestorer(t)
+	root, r := targettest.NewFolderTarget(t), newRestorer(t)
 	verify := "backup verify --from " + root.String()
 	require.Contains(t, r.run(exit.Usage, "backup verify"), "backup.to is not set")
 	require.Contains(t, newRestorer(t, "HOLON_BACKUP_TO="+root.String()).run(exit.Failed, "backup verify"), "has no backup")
 	require.Contains(t, r.run(exit.Corrupt, verify), root.String()+" is not a backup")
 
-	w := archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
-	w.Rounds(2)
+	w := archivetest.BeginGeneration(t, root, "shop", anHourAgo, nil, shopStores(t)...)
+	w.WriteChangeBatches(2)
 	w.Compact("user")
 	require.Regexp(t, `(?s)is good: node shop as of .*, (59m|1h).* ago.*MODULE +SIZE +ROWS.*\norder .*\nuser `, r.run(exit.OK, verify+" --max-age 2h"))
 	require.Contains(t, r.run(exit.Failed, verify+" --max-age 30m"), "--max-age is 30m")
-	require.Contains(t, r.run(exit.OK, "backup ls --from "+root.String()), "litestream restore -o user.db "+w.Replica("user").ReplicaURL())
+	require.Contains(t, r.run(exit.OK, "backup ls --from "+root.String()), "litestream restore -o user.db "+w.ModuleFolder("user").LitestreamURL())
 
 	unfinished := filepath.Join(root.String(), string(archive.NewID("shop", time.Now())))
 	require.NoError(t, os.MkdirAll(filepath.Join(unfinished, "user"), 0o700))
@@ -74,8 +74,8 @@ func TestVerifyExitCodes(t *testing.T) {
 	require.NoError(t, os.Truncate(filepath.Join(folder, "user.db"), 4096))
 	r.run(exit.Corrupt, "backup verify --from "+folder)
 
-	require.NoError(t, os.Truncate(w.Path("user", 1, 2, 3), 150))
+	require.NoError(t, os.Truncate(w.FilePath("user", 1, 2, 3), 150))
 	require.Contains(t, r.run(exit.Corrupt, verify), "can be restored, but has 1 damaged file")
-	w.Delete("order", 2, 2)
+	w.DeleteFiles("order", 2, 2)
 	require.Contains(t, r.run(exit.Corrupt, verify+" -o json"), `"good": false`)
 }

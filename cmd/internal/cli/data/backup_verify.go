@@ -80,7 +80,7 @@ func (v *verifyCommand) run() error {
 	}
 	var outcomes []error
 	for _, h := range found {
-		err := v.verifyBackup(h.Head().Address(), h)
+		err := v.verifyBackup(h.NewestGeneration().Address(), h)
 		if errors.Is(err, errInterrupted) {
 			return err
 		}

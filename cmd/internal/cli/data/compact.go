@@ -40,7 +40,7 @@ func newCompact(e program.Environment) *cobra.Command {
 					return exit.Errorf("free some space there, and repeat the command", "%v", err)
 				}
 				if err != nil {
-					return ondemand.AdviseRestore(err, s.Config.Data.Dir, []string{module})
+					return ondemand.AddRestoreAdvice(err, s.Config.Data.Dir, []string{module})
 				}
 				done = append(done, result)
 			}

@@ -293,7 +293,7 @@ func (cp *copyCommand) skipMovedModules(c *cobra.Command, modules []string) ([]s
 	}
 	records, err := moves.Read(cp.dir)
 	return slices.DeleteFunc(slices.Clone(modules), func(module string) bool {
-		r, away := records.MovedOut(module)
+		r, away := records.FindMoveOut(module)
 		if away {
 			fmt.Fprintf(c.ErrOrStderr(), "%s: copy it from that node's data dir\n", r.DescribeMoveOut())
 		}
@@ -339,5 +339,5 @@ func (cp *copyCommand) explainError(err error, s *settings.Settings, module stri
 	case module == "" || hasErrorType[*storage.LockedError](err):
 		return err
 	}
-	return ondemand.AdviseRestore(err, cp.dir, []string{module})
+	return ondemand.AddRestoreAdvice(err, cp.dir, []string{module})
 }

@@ -289,7 +289,7 @@ func skipModulesMovedSince(c *cobra.Command, dir, from string) []string {
 	records, _ := moves.Read(dir)
 	var lines string
 	staying := slices.DeleteFunc(m.Modules(), func(module string) bool {
-		r, away := records.MovedOut(module)
+		r, away := records.FindMoveOut(module)
 		if away = away && r.RecordedAt.After(m.TakenAt); away {
 			lines += fmt.Sprintf("%s: %s, after this backup, and is left out. --only %s restores the older data\n", c.Root().Name(), r.DescribeMoveOut(), module)
 		}
@@ -307,7 +307,7 @@ func skipModulesMovedSince(c *cobra.Command, dir, from string) []string {
 func warnOfMovedModules(c *cobra.Command, dir string, restored []string) {
 	records, _ := moves.Read(dir) // the restore itself reports this error
 	for _, module := range restored {
-		if r, away := records.MovedOut(module); away {
+		if r, away := records.FindMoveOut(module); away {
 			fmt.Fprintf(c.ErrOrStderr(), "%s: warning: %s. To replace the data there with the restored %s, stop node %s before you start this one.\n"+
 				"  If %[3]s is to stay there, leave it out: with --only now, or with -m at the start\n", c.Root().Name(), r.DescribeMoveOut(), module, r.To)
 		}

@@ -50,7 +50,7 @@ func (r restorer) run(code int, line string) string {
 	return out.String()
 }
 
-func (r restorer) rows(module string) int { return archivetest.Rows(r.t, r.dir, module) }
+func (r restorer) rows(module string) int { return archivetest.CountRestoredRows(r.t, r.dir, module) }
 
 var restoreCommandPattern = regexp.MustCompile(`(?m)holon restore --from .*?(   \(|$)`)
 
@@ -73,15 +73,15 @@ func TestRestoreToAnInstant(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	root := targettest.Folder(t)
-	w := archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
-	w.Rounds(4)
+	root := targettest.NewFolderTarget(t)
+	w := archivetest.BeginGeneration(t, root, "shop", anHourAgo, nil, shopStores(t)...)
+	w.WriteChangeBatches(4)
 	r, from := newRestorer(t, "HOLON_BACKUP_TO="+root.String()), "restore --from "+root.String()
 
-	require.Contains(t, r.run(exit.OK, from+" --dry-run"), "the instant is "+terminal.Timestamp(w.At(5))+", the newest that all modules have")
+	require.Contains(t, r.run(exit.OK, from+" --dry-run"), "the instant is "+terminal.Timestamp(w.TransactionTime(5))+", the newest that all modules have")
 	require.NoDirExists(t, r.dir)
 	for _, outside := range []string{"2h", terminal.Timestamp(time.Now().Add(time.Hour))} {
-		require.Contains(t, r.run(exit.Failed, from+" --at "+outside), "it reaches from "+terminal.Timestamp(w.At(1))+" to "+terminal.Timestamp(w.At(5)))
+		require.Contains(t, r.run(exit.Failed, from+" --at "+outside), "it reaches from "+terminal.Timestamp(w.TransactionTime(1))+" to "+terminal.Timestamp(w.TransactionTime(5)))
 	}
 	require.Contains(t, r.run(exit.Usage, from+" --at yesterday"), "is not a time")
 	require.Contains(t, r.run(exit.Failed, from+" --only payment"), "has no backup with payment")
@@ -97,7 +97,7 @@ func TestRestoreToAnInstant(t *testing.T) {
 	require.Equal(t, archive.ModuleState{Mark: record.Mark, StoreID: known, Follows: []archive.ID{w.ID}}, record)
 	require.NotEqual(t, w.Stores["user"], known, "restored data is a new store")
 
-	refused := r.run(exit.Failed, from+" --only order --at "+terminal.Timestamp(w.At(3).Add(time.Millisecond)))
+	refused := r.run(exit.Failed, from+" --only order --at "+terminal.Timestamp(w.TransactionTime(3).Add(time.Millisecond)))
 	require.Contains(t, refused, "already holds data")
 	require.Contains(t, r.run(exit.OK, advisedCommands(refused)[0]), "The data of user is from another time")
 	require.Equal(t, []int{4, 2}, []int{r.rows("user"), r.rows("order")})
@@ -106,11 +106,11 @@ func TestRestoreToAnInstant(t *testing.T) {
 		Replaced   string
 		Continuous restorePointJSON
 	}
-	require.NoError(t, json.Unmarshal([]byte(r.run(exit.OK, "restore --replace -o json --at "+terminal.Timestamp(w.At(2)))), &done))
-	require.Equal(t, archive.Instant{TXID: 2, At: w.At(2).UTC()}, done.Continuous.Instant)
-	require.Equal(t, []int{1, 1, 4}, []int{r.rows("user"), r.rows("order"), archivetest.Rows(t, done.Replaced, "user")})
+	require.NoError(t, json.Unmarshal([]byte(r.run(exit.OK, "restore --replace -o json --at "+terminal.Timestamp(w.TransactionTime(2)))), &done))
+	require.Equal(t, archive.Instant{TXID: 2, At: w.TransactionTime(2).UTC()}, done.Continuous.Instant)
+	require.Equal(t, []int{1, 1, 4}, []int{r.rows("user"), r.rows("order"), archivetest.CountRestoredRows(t, done.Replaced, "user")})
 
-	require.NoError(t, os.Truncate(w.Path("order", 0, 4, 4), 150))
+	require.NoError(t, os.Truncate(w.FilePath("order", 0, 4, 4), 150))
 	refused = r.run(exit.Corrupt, from+" --replace")
 	require.Contains(t, refused, "of module order at level 0")
 	require.Equal(t, 1, r.rows("user"), "nothing has changed")
@@ -122,9 +122,9 @@ func TestRestoreRefusesAmbiguousBackups(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	root := targettest.Folder(t)
+	root := targettest.NewFolderTarget(t)
 	for i, node := range []string{"b", "shop", "shop"} {
-		archivetest.Begin(t, root, node, anHourAgo.Add(time.Duration(i)*time.Minute), nil, archivetest.NewStore(t, "user")).Rounds(3 - i)
+		archivetest.BeginGeneration(t, root, node, anHourAgo.Add(time.Duration(i)*time.Minute), nil, archivetest.NewStore(t, "user")).WriteChangeBatches(3 - i)
 	}
 	r := newRestorer(t)
 	refused := r.run(exit.Failed, "restore --replace --from "+root.String())
@@ -153,16 +153,16 @@ func TestRestoreKeepsMoveRecords(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	for _, kind := range []moves.Kind{moves.KindCopy, moves.KindLock, "unrecorded"} {
-		root := targettest.Folder(t)
-		w := archivetest.Begin(t, root, "a", anHourAgo, nil, shopStores(t)...)
+		root := targettest.NewFolderTarget(t)
+		w := archivetest.BeginGeneration(t, root, "a", anHourAgo, nil, shopStores(t)...)
 		self := moves.Node{Name: "a", FlagModules: []string{"order", "user"}}
-		records := moves.Records{{ID: "m1", Module: "registry", To: "a", Kind: moves.KindNoFiles, State: moves.StateTakenOver, Node: self, RecordedAt: w.At(1)}}
+		records := moves.Records{{ID: "m1", Module: "registry", To: "a", Kind: moves.KindNoFiles, State: moves.StateTakenOver, Node: self, RecordedAt: w.TransactionTime(1)}}
 		if kind != "unrecorded" {
-			records = append(records, moves.Record{ID: "m2", Module: "order", To: "b", StoreID: w.Stores["order"], Kind: kind, State: moves.StateHandedOver, Node: self, RecordedAt: w.At(1)})
+			records = append(records, moves.Record{ID: "m2", Module: "order", To: "b", StoreID: w.Stores["order"], Kind: kind, State: moves.StateHandedOver, Node: self, RecordedAt: w.TransactionTime(1)})
 		}
 		saved, err := json.Marshal(records)
 		require.NoError(t, err)
-		require.NoError(t, errors.Join(w.RecordDeparture(t.Context(), "order", "b", w.At(1)), w.RecordMoves(t.Context(), saved, nil, w.At(1))))
+		require.NoError(t, errors.Join(w.RecordDeparture(t.Context(), "order", "b", w.TransactionTime(1)), w.RecordMoves(t.Context(), saved, nil, w.TransactionTime(1))))
 		r := newRestorer(t)
 		placed := func() []string {
 			records, err := moves.Read(r.dir)
@@ -188,9 +188,9 @@ func TestRestoreKeepsMoveRecords(t *testing.T) {
 func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root := targettest.Folder(t)
-	w := archivetest.Begin(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
-	require.NoError(t, w.RecordDeparture(t.Context(), "order", "b", w.At(1)))
+	root := targettest.NewFolderTarget(t)
+	w := archivetest.BeginGeneration(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
+	require.NoError(t, w.RecordDeparture(t.Context(), "order", "b", w.TransactionTime(1)))
 	r := newRestorer(t)
 	require.Contains(t, r.run(exit.Failed, "backup verify --from "+root.String()), "all modules have left node a")
 	require.Contains(t, r.run(exit.OK, "restore --dry-run --from "+root.String()), "nothing has changed")
@@ -205,8 +205,8 @@ func TestRestoreOfANodeWhoseModulesHaveAllLeft(t *testing.T) {
 func TestRestoreOfAFolderNamesItsCluster(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root, to := targettest.Folder(t), filepath.Join(t.TempDir(), "backup")
-	archivetest.Begin(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
+	root, to := targettest.NewFolderTarget(t), filepath.Join(t.TempDir(), "backup")
+	archivetest.BeginGeneration(t, root, "a", anHourAgo, nil, archivetest.NewStore(t, "order"))
 	lost := newRestorer(t)
 	lost.run(exit.OK, "restore --from "+root.String())
 	require.NoError(t, os.WriteFile(filepath.Join(lost.dir, "cluster.id"), []byte("c0ffee\n"), 0o600))
@@ -219,9 +219,9 @@ func TestRestoreOfAFolderNamesItsCluster(t *testing.T) {
 func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root := targettest.Folder(t)
-	w := archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
-	w.Rounds(2)
+	root := targettest.NewFolderTarget(t)
+	w := archivetest.BeginGeneration(t, root, "shop", anHourAgo, nil, shopStores(t)...)
+	w.WriteChangeBatches(2)
 	r := newRestorer(t)
 	obstacle := filepath.Join(r.dir, "user.backup", "file")
 	require.NoError(t, os.MkdirAll(obstacle, 0o700))
@@ -267,8 +267,8 @@ func TestRestoreAdvisesOnAccess(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	root := targettest.Folder(t)
-	archivetest.Begin(t, root, "shop", anHourAgo, nil, shopStores(t)...)
+	root := targettest.NewFolderTarget(t)
+	archivetest.BeginGeneration(t, root, "shop", anHourAgo, nil, shopStores(t)...)
 	r, restore := newRestorer(t), "restore --replace --from "+root.String()
 	for _, flags := range []string{" --dry-run", " --dry-run -o json", "", " --only user -o json"} {
 		require.Contains(t, r.run(exit.OK, restore+flags), "holon user sign-out --everybody --data-dir "+r.dir, flags)
@@ -286,17 +286,17 @@ func TestRestoreAdvisesOnAccess(t *testing.T) {
 func TestRestoreOfAModuleThatWasAway(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root, stores := targettest.Folder(t), shopStores(t)
-	w := archivetest.Begin(t, root, "a", anHourAgo, nil, stores...)
-	require.NoError(t, w.RecordDeparture(t.Context(), "order", "b", w.At(2)))
+	root, stores := targettest.NewFolderTarget(t), shopStores(t)
+	w := archivetest.BeginGeneration(t, root, "a", anHourAgo, nil, stores...)
+	require.NoError(t, w.RecordDeparture(t.Context(), "order", "b", w.TransactionTime(2)))
 	w.Close()
 	command := "restore --dry-run --only order --at 50m --from " + root.Sub("a").String()
 	require.Contains(t, newRestorer(t).run(exit.OK, command), "stop node b before you start this one")
 
-	archivetest.Begin(t, root, "a", anHourAgo.Add(30*time.Minute), []archive.ID{w.ID}, stores...).Close() // order comes back
+	archivetest.BeginGeneration(t, root, "a", anHourAgo.Add(30*time.Minute), []archive.ID{w.ID}, stores...).Close() // order comes back
 	require.Contains(t, newRestorer(t).run(exit.OK, command), "EARLIER than the time")
 
-	archivetest.Begin(t, root, "b", w.At(2), nil, stores[1])
+	archivetest.BeginGeneration(t, root, "b", w.TransactionTime(2), nil, stores[1])
 	refused := newRestorer(t).run(exit.Failed, command)
 	require.Contains(t, refused, "order was on node b at that time")
 	require.Contains(t, advisedCommands(refused)[0], root.Sub("b").String())

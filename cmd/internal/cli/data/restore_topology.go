@@ -74,7 +74,7 @@ func newRecordUpdater(dataDir, release string) func(backup.RestoreResult, json.R
 		var restored []string
 		for _, s := range done.Stores {
 			restored = append(restored, s.Module)
-			origin := topology.Origin{StoreID: s.StoreID, TakenAt: done.Manifest.TakenAt, Nodes: metadata.Nodes, Peers: metadata.Peers, NamedByOperator: metadata.Named}
+			origin := topology.RestoreOrigin{StoreID: s.StoreID, TakenAt: done.Manifest.TakenAt, Nodes: metadata.Nodes, Peers: metadata.Peers, NamedByOperator: metadata.Named}
 			if err := origin.Write(dataDir, s.Module); err != nil {
 				return err
 			}

@@ -58,7 +58,7 @@ func refuseMovedModules(dir string, modules []string) error {
 	}
 	records, err := moves.Read(dir)
 	for _, module := range modules {
-		if r, away := records.MovedOut(module); away {
+		if r, away := records.FindMoveOut(module); away {
 			return exit.Errorf("run this command with the data dir of the node that has "+module+" now", "%s has no data of that module: %s", dir, r.DescribeMoveOut())
 		}
 	}

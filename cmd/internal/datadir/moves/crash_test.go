@@ -34,7 +34,7 @@ func afterEachCrash(t *testing.T, b *Journal, steps func(), check func(b *Journa
 func TestCrashDuringHandOver(t *testing.T) {
 	t.Parallel()
 	a, move := newSourceJournal(t)
-	require.NoError(t, os.WriteFile(a.dir.livePath("order")+"-wal", nil, 0o600))
+	require.NoError(t, os.WriteFile(a.dir.databasePath("order")+"-wal", nil, 0o600))
 	require.NoError(t, os.Remove(a.dir.path+"/"+storage.RecordFileOf("order")), "as after a full disk")
 	afterEachCrash(t, a, func() {
 		require.NoError(t, a.HandOver(move))
@@ -47,8 +47,8 @@ func TestCrashDuringHandOver(t *testing.T) {
 			return "stays"
 		}
 		require.Equal(t, []string{"user"}, p.Modules)
-		require.FileExists(t, a.dir.movedPath("order"))
-		require.FileExists(t, a.dir.movedPath("order")+"-wal")
+		require.FileExists(t, a.dir.movedCopyPath("order"))
+		require.FileExists(t, a.dir.movedCopyPath("order")+"-wal")
 		if r.Confirmed {
 			return "confirmed"
 		}
@@ -64,7 +64,7 @@ func TestEarlierReleaseCannotOpenAHandedOverStore(t *testing.T) {
 	a, move := newSourceJournal(t)
 	for _, crashed := range crashStates(t, a, func() { require.NoError(t, a.HandOver(move)) }) {
 		_, _, err := openStore(t, crashed.dir.path, false)
-		if _, given := ownRecords(t, crashed).MovedOut("order"); given {
+		if _, given := ownRecords(t, crashed).FindMoveOut("order"); given {
 			require.ErrorAs(t, err, new(*storage.LostStoreError))
 		} else {
 			require.NoError(t, err)
@@ -88,14 +88,14 @@ func TestCrashDuringTakeOver(t *testing.T) {
 		switch r.State {
 		case StateTakenOver:
 			require.Equal(t, programModules, p.Modules)
-			require.NoFileExists(t, a.dir.movedPath("order"))
+			require.NoFileExists(t, a.dir.movedCopyPath("order"))
 		case StateCopyComplete:
 			require.Equal(t, []string{"user"}, p.Modules)
 			require.NoError(t, a.TakeOver(move.ID))
 		default:
 			require.Equal(t, []string{"user"}, p.Modules)
-			require.NoFileExists(t, a.dir.incomingPath("order"))
-			require.FileExists(t, a.dir.movedPath("order"))
+			require.NoFileExists(t, a.dir.incomingCopyPath("order"))
+			require.FileExists(t, a.dir.movedCopyPath("order"))
 			return "partial"
 		}
 		requireOpens(t, a.dir.path, move.StoreID)
@@ -113,10 +113,10 @@ func TestCrashWhileAbandoning(t *testing.T) {
 		afterEachCrash(t, b, func() { require.NoError(t, abandon(b, move.ID)) }, func(b *Journal, p Placement) string {
 			require.Empty(t, p.Modules)
 			if len(p.Unfinished) > 0 {
-				require.FileExists(t, b.dir.incomingPath("order"))
+				require.FileExists(t, b.dir.incomingCopyPath("order"))
 				return "whole"
 			}
-			require.Equal(t, name == "keep", exists(b.dir.movedPath("order")))
+			require.Equal(t, name == "keep", exists(b.dir.movedCopyPath("order")))
 			require.NoError(t, b.CheckCanReceive("order"))
 			require.Error(t, b.TakeOver(move.ID))
 			return "gone"
@@ -150,7 +150,7 @@ func TestCrashWhileForcing(t *testing.T) {
 				r, _ := ownRecords(t, n).LastOfModule("order")
 				require.Equal(t, id, r.StoreID)
 				require.Empty(t, p.Unfinished)
-				require.Equal(t, side == "target", ownRecords(t, n).TookOver(move.ID), "a source that returns is answered")
+				require.Equal(t, side == "target", ownRecords(t, n).HasTakenOver(move.ID), "a source that returns is answered")
 				return "forced"
 			}, "waits", "forced")
 		})

@@ -34,14 +34,16 @@ type dataDir struct {
 	onChange func()
 }
 
-// livePath returns the path at which a module opens its SQLite file.
-func (d dataDir) livePath(module string) string { return filepath.Join(d.path, storage.FileOf(module)) }
+// databasePath returns the path at which a module opens its SQLite file.
+func (d dataDir) databasePath(module string) string {
+	return filepath.Join(d.path, storage.FileOf(module))
+}
 
-func (d dataDir) incomingPath(module string) string {
+func (d dataDir) incomingCopyPath(module string) string {
 	return filepath.Join(d.path, incomingDir, storage.FileOf(module))
 }
 
-func (d dataDir) movedPath(module string) string {
+func (d dataDir) movedCopyPath(module string) string {
 	return filepath.Join(d.path, MovedDir, storage.FileOf(module))
 }
 
@@ -60,33 +62,33 @@ func exists(path string) bool {
 func (d dataDir) reconcileWithFiles(stored Records) Records {
 	all := append(Records(nil), stored...)
 	for _, r := range stored {
-		if r.State == stateForcing && exists(d.livePath(r.Module)) { // handled first, because it replaces the module's other records
+		if r.State == stateForcing && exists(d.databasePath(r.Module)) { // handled first, because it replaces the module's other records
 			r.StoreID, _ = storage.RecordedStoreID(d.path, r.Module) // opening the store reports an unreadable ID file
-			all = all.withDecision(r, StateTakenOver)
+			all = all.withMoveOutcome(r, StateTakenOver)
 		}
 	}
 	for _, r := range slices.Clone(all) {
 		if r.Kind == KindNoFiles {
 			continue
 		}
-		hasFile := exists(d.livePath(r.Module))
+		hasFile := exists(d.databasePath(r.Module))
 		recordedID, _ := storage.RecordedStoreID(d.path, r.Module) // as above
 		hasOtherStore := hasFile && recordedID != "" && recordedID != r.StoreID
 		switch {
 		case r.State == StateTakenOver && !hasFile && d.wasMovedByBackup(recordedID):
 			all = all.withoutRecord(r)
 		case r.Kind != KindCopy:
-		case r.State == stateHandingOver && (hasFile || !exists(d.movedPath(r.Module))):
+		case r.State == stateHandingOver && (hasFile || !exists(d.movedCopyPath(r.Module))):
 			all = all.withoutRecord(r)
 		case r.State == stateHandingOver:
-			all = all.withDecision(r, StateHandedOver)
+			all = all.withMoveOutcome(r, StateHandedOver)
 		case r.State == StateHandedOver && hasOtherStore: // a restore or --new-store has put another store here
 			all = all.without(func(o Record) bool {
 				return o.Module == r.Module && o.State == StateHandedOver && o.Kind != KindNoFiles
 			})
-		case r.State != StateCopyComplete || exists(d.incomingPath(r.Module)):
+		case r.State != StateCopyComplete || exists(d.incomingCopyPath(r.Module)):
 		case hasFile && !hasOtherStore:
-			all = all.withDecision(r, StateTakenOver)
+			all = all.withMoveOutcome(r, StateTakenOver)
 		default:
 			all = all.withoutRecord(r)
 		}
@@ -100,8 +102,8 @@ func (d dataDir) wasMovedByBackup(storeID string) bool {
 	return aside != ""
 }
 
-// reportChange calls the test hook onChange if err is nil. It returns err.
-func (d dataDir) reportChange(err error) error {
+// callOnChangeIfOK calls the test hook onChange if err is nil. It returns err.
+func (d dataDir) callOnChangeIfOK(err error) error {
 	if d.onChange != nil && err == nil {
 		d.onChange()
 	}
@@ -119,7 +121,7 @@ func (d dataDir) mkdir(path string) error {
 	if err == nil {
 		err = owner.GiveDir(path)
 	}
-	return d.reportChange(err)
+	return d.callOnChangeIfOK(err)
 }
 
 // create creates an empty file, and replaces any existing one. It does not follow a symbolic link.
@@ -138,7 +140,7 @@ func (d dataDir) create(path string) (*os.File, error) {
 	if err := owner.Give(f); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return f, d.reportChange(nil)
+	return f, d.callOnChangeIfOK(nil)
 }
 
 // replaceFile replaces a file atomically and durably. The caller holds the lock that guards the file.
@@ -161,7 +163,7 @@ var errRenameNotSynced = errors.New("not synced")
 
 // rename renames a file, and syncs the folders involved.
 func (d dataDir) rename(from, to string) error {
-	if err := d.reportChange(os.Rename(from, to)); err != nil {
+	if err := d.callOnChangeIfOK(os.Rename(from, to)); err != nil {
 		return err
 	}
 	err := storage.SyncDir(filepath.Dir(to))
@@ -176,7 +178,7 @@ func (d dataDir) rename(from, to string) error {
 
 func (d dataDir) remove(path string) error {
 	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return d.reportChange(err)
+		return d.callOnChangeIfOK(err)
 	}
 	return nil
 }
@@ -207,7 +209,7 @@ func (d dataDir) moveStore(from, to string) error {
 // recordStoreID saves the ID of a module's database in the data dir. Unlike storage.RecordStore, it does not make the cluster prefer
 // this database to other databases of the module.
 func (d dataDir) recordStoreID(module, storeID string) error {
-	return d.reportChange(storage.RecordServerStore(d.path, module, storeID, ""))
+	return d.callOnChangeIfOK(storage.RecordServerStore(d.path, module, storeID, ""))
 }
 
 func (d dataDir) readRecords() (Records, error) {
@@ -247,16 +249,16 @@ func (d dataDir) previousNodeName(all Records, self Node) string {
 // is in place.
 func (d dataDir) removeOldCopy(all Records, module string) error {
 	r, cameBack := all.findLast(func(r Record) bool { return r.Module == module && r.State == StateTakenOver && r.Kind == KindCopy })
-	if !cameBack || !exists(d.livePath(module)) || d.hasCopyOfOtherStore(module, r.StoreID) {
+	if !cameBack || !exists(d.databasePath(module)) || d.hasCopyOfOtherStore(module, r.StoreID) {
 		return nil
 	}
-	return d.removeStore(d.movedPath(module))
+	return d.removeStore(d.movedCopyPath(module))
 }
 
-// clearMovedPath makes room for the copy that a module leaves behind when it moves away. An older copy with the same store ID is
+// clearMovedCopyPath makes room for the copy that a module leaves behind when it moves away. An older copy with the same store ID is
 // deleted. A copy with another ID is moved to a folder for replaced files.
-func (d dataDir) clearMovedPath(module, storeID string) error {
-	moved := d.movedPath(module)
+func (d dataDir) clearMovedCopyPath(module, storeID string) error {
+	moved := d.movedCopyPath(module)
 	if err := d.mkdir(filepath.Dir(moved)); err != nil {
 		return err
 	}
@@ -273,11 +275,11 @@ func (d dataDir) clearMovedPath(module, storeID string) error {
 // hasCopyOfOtherStore reports whether the copy that a module left behind in MovedDir is of another database than storeID. A copy whose
 // ID cannot be read counts as another database.
 func (d dataDir) hasCopyOfOtherStore(module, storeID string) bool {
-	if !exists(d.movedPath(module)) {
+	if !exists(d.movedCopyPath(module)) {
 		return false
 	}
 	var copyID string
-	err := storage.View(context.Background(), d.movedPath(module), module, func(ctx context.Context, db storage.DBTX) error {
+	err := storage.View(context.Background(), d.movedCopyPath(module), module, func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT store_id FROM holon_store").Scan(&copyID)
 	})
 	return err != nil || copyID != storeID

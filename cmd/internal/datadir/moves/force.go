@@ -34,11 +34,11 @@ func (j *Journal) FindSpareCopy(module string) (SpareCopy, error) {
 }
 
 func (j *Journal) findSpareCopy(all Records, module string) (SpareCopy, error) {
-	s := SpareCopy{Path: j.dir.incomingPath(module)}
+	s := SpareCopy{Path: j.dir.incomingCopyPath(module)}
 	var isComplete bool
-	if s.Move, isComplete = all.completeCopy(module); !isComplete {
-		s.Path = j.dir.movedPath(module)
-		s.Move, _ = all.MovedOut(module)
+	if s.Move, isComplete = all.findCompleteCopy(module); !isComplete {
+		s.Path = j.dir.movedCopyPath(module)
+		s.Move, _ = all.FindMoveOut(module)
 	}
 	info, err := os.Stat(s.Path)
 	if errors.Is(err, os.ErrNotExist) {
@@ -58,26 +58,26 @@ func (j *Journal) findSpareCopy(all Records, module string) (SpareCopy, error) {
 // store to the previous store. For the other kinds it changes only the records.
 func (j *Journal) ForceTakeOver(ctx context.Context, move Record) error {
 	move.Forced, move.To = true, j.self.Name
-	move = j.ownRecord(move, stateForcing)
+	move = j.recordForThisNode(move, stateForcing)
 	if err := (Records{move}).validate(); err != nil {
 		return err
 	}
 	return j.withLock(func(stored Records) error {
 		all := j.dir.reconcileWithFiles(stored).without(func(r Record) bool { return r.State == stateForcing && r.Module == move.Module })
 		if move.Kind != KindCopy {
-			return j.writeRecords(all.withDecision(move, StateTakenOver))
+			return j.writeRecords(all.withMoveOutcome(move, StateTakenOver))
 		}
 		if _, err := j.findSpareCopy(all, move.Module); err != nil {
 			return err
 		}
-		if err := j.checkNoData(move.Module); err != nil {
+		if err := j.checkNoDatabaseFiles(move.Module); err != nil {
 			return err
 		}
 		all = append(all, move)
 		if err := j.writeRecords(all); err != nil {
 			return err
 		}
-		_, err := j.finishForce(ctx, all, move)
+		_, err := j.finishForcedTakeOver(ctx, all, move)
 		return err
 	})
 }
@@ -86,20 +86,20 @@ func (j *Journal) ForceTakeOver(ctx context.Context, move Record) error {
 // unchanged.
 var errCopyUnusable = errors.New("cannot be used as a new store")
 
-// finishForce installs the leftover copy of a module's database, after the start of a forced move was recorded. It writes the
+// finishForcedTakeOver installs the leftover copy of a module's database, after the start of a forced move was recorded. It writes the
 // resulting records and returns them.
-func (j *Journal) finishForce(ctx context.Context, all Records, move Record) (Records, error) {
+func (j *Journal) finishForcedTakeOver(ctx context.Context, all Records, move Record) (Records, error) {
 	storeID, from, err := j.assignNewStoreID(ctx, all, move.Module)
 	if err != nil {
 		all = all.withoutRecord(move)
 		return all, errors.Join(fmt.Errorf("the copy of %s %w: %w", move.Module, errCopyUnusable, err), j.writeRecords(all))
 	}
-	recordStoreID := func() error { return j.dir.reportChange(storage.RecordStore(j.dir.path, move.Module, storeID)) }
+	recordStoreID := func() error { return j.dir.callOnChangeIfOK(storage.RecordStore(j.dir.path, move.Module, storeID)) }
 	if err := j.installFile(move.Module, from, recordStoreID); err != nil {
 		return nil, fmt.Errorf("%w; the node's next start tries again to start %s from the copy", err, move.Module)
 	}
 	move.StoreID = storeID
-	all = all.withDecision(move, StateTakenOver)
+	all = all.withMoveOutcome(move, StateTakenOver)
 	return all, j.writeRecords(all)
 }
 
@@ -116,5 +116,5 @@ func (j *Journal) assignNewStoreID(ctx context.Context, all Records, module stri
 		}
 		return err
 	})
-	return storeID, s.Path, j.dir.reportChange(err)
+	return storeID, s.Path, j.dir.callOnChangeIfOK(err)
 }

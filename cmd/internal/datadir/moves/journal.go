@@ -76,7 +76,7 @@ func (j *Journal) SharesDataDirWith(node string) bool {
 }
 
 // HasDatabaseFile reports whether a module's SQLite file is at the path where the module opens it.
-func (j *Journal) HasDatabaseFile(module string) bool { return exists(j.dir.livePath(module)) }
+func (j *Journal) HasDatabaseFile(module string) bool { return exists(j.dir.databasePath(module)) }
 
 // StartParams holds the arguments of Journal.Start.
 type StartParams struct {
@@ -147,7 +147,7 @@ func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *
 	d := j.dir
 	for _, r := range all.InState(stateForcing) {
 		// Ignore cancellation, or a signal would make a good copy count as unusable.
-		if all, err = j.finishForce(context.WithoutCancel(ctx), all, r); errors.Is(err, errCopyUnusable) {
+		if all, err = j.finishForcedTakeOver(context.WithoutCancel(ctx), all, r); errors.Is(err, errCopyUnusable) {
 			log.Warn("an interrupted holon move --force could not be finished, and was cancelled", "module", r.Module, "err", err)
 		} else if err != nil {
 			return nil, err
@@ -155,15 +155,15 @@ func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *
 	}
 	for _, r := range all.filter(func(r Record) bool { return r.Kind == KindCopy }) {
 		switch hasFile := j.HasDatabaseFile(r.Module); {
-		case r.State == StateHandedOver && !hasFile && exists(d.movedPath(r.Module)):
-			err = d.moveStore(d.livePath(r.Module), d.movedPath(r.Module)) // SQLite journals may have stayed behind
+		case r.State == StateHandedOver && !hasFile && exists(d.movedCopyPath(r.Module)):
+			err = d.moveStore(d.databasePath(r.Module), d.movedCopyPath(r.Module)) // SQLite journals may have stayed behind
 		case r.State == StateTakenOver:
 			err = d.removeOldCopy(all, r.Module)
 		case r.State == StateCopyComplete && hasFile: // a restore or --new-store has put another store here
 			var replacedDir string
 			if replacedDir, err = storage.MakeReplacedDir(d.path); err == nil {
 				to := filepath.Join(d.path, replacedDir, storage.FileOf(r.Module))
-				err = d.rename(d.incomingPath(r.Module), to)
+				err = d.rename(d.incomingCopyPath(r.Module), to)
 				log.Warn("the data dir has other data of a module that was moving here, so its copy was set aside", "module", r.Module, "copy", to)
 			}
 			all = all.withoutRecord(r)
@@ -183,7 +183,7 @@ func (j *Journal) removePartialCopies() error {
 		if !ok || !storage.IsModule(module) {
 			continue
 		}
-		lock, err := j.lockIncoming(module)
+		lock, err := j.lockIncomingCopy(module)
 		if _, arriving := errors.AsType[*storage.LockedError](err); arriving {
 			continue // another node of this data dir is receiving that copy
 		}
@@ -197,8 +197,8 @@ func (j *Journal) removePartialCopies() error {
 	return nil
 }
 
-// ownRecord returns r with the given state, this node as its owner, and the current time.
-func (j *Journal) ownRecord(r Record, state State) Record {
+// recordForThisNode returns r with the given state, this node as its owner, and the current time.
+func (j *Journal) recordForThisNode(r Record, state State) Record {
 	r.State, r.Node, r.RecordedAt = state, j.self, time.Now().UTC()
 	return r
 }

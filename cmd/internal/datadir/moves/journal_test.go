@@ -69,14 +69,14 @@ func TestRecordsOverrideOldFlags(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"order"}, preview.Modules)
 	require.Equal(t, []string{"order"}, startNode(t, anew).Modules, "the container was made anew")
-	require.True(t, ownRecords(t, anew).TookOver(move.ID))
+	require.True(t, ownRecords(t, anew).HasTakenOver(move.ID))
 	require.Empty(t, startNode(t, b).Modules)
 
 	move = reverseMove(move)
 	runMove(t, anew, a, move)
 	require.Equal(t, Placement{Modules: programModules}, startNode(t, a))
 	require.Empty(t, startNode(t, anew).Messages())
-	require.True(t, ownRecords(t, anew).TookOver("m1"), "for a source that asks late")
+	require.True(t, ownRecords(t, anew).HasTakenOver("m1"), "for a source that asks late")
 }
 
 func TestOneDataDir(t *testing.T) {
@@ -143,7 +143,7 @@ func TestRecordsAreOverridden(t *testing.T) {
 		aside, err := filepath.Glob(filepath.Join(a.dir.path, storage.ReplacedPrefix+"*", "order.db"))
 		require.NoError(t, err)
 		require.Len(t, aside, 1, "the whole copy is not thrown away")
-		require.FileExists(t, a.dir.movedPath("order"))
+		require.FileExists(t, a.dir.movedCopyPath("order"))
 		got, _, err := openStore(t, a.dir.path, false)
 		require.NoError(t, err)
 		require.Equal(t, id, got)
@@ -151,7 +151,7 @@ func TestRecordsAreOverridden(t *testing.T) {
 	t.Run("not by the old file", func(t *testing.T) {
 		t.Parallel()
 		a, _, _ := journalsAfterMove(t)
-		require.NoError(t, os.Rename(a.dir.movedPath("order"), a.dir.livePath("order")))
+		require.NoError(t, os.Rename(a.dir.movedCopyPath("order"), a.dir.databasePath("order")))
 		require.Equal(t, []string{"user"}, startNode(t, a).Modules)
 		require.NoError(t, Restore(a.dir.path, "test", nil, programModules))
 		require.Equal(t, programModules, startNode(t, a).Modules)
@@ -254,7 +254,7 @@ func TestFormat(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, []string{"gateway", "registry"}, all.Placement(Node{Name: "a", FlagModules: []string{"gateway", "order"}}, []string{"registry"}).Modules)
 	require.Len(t, all.Unfinished(), 1)
-	require.True(t, all.TookOver("m0"))
+	require.True(t, all.HasTakenOver("m0"))
 
 	dir := t.TempDir()
 	for text, want := range map[string]string{

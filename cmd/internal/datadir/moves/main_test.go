@@ -58,7 +58,7 @@ func newSourceJournal(t *testing.T) (*Journal, Record) {
 // receiveCopy copies the file of module order from one data dir to another, and records the copy as complete.
 func receiveCopy(t *testing.T, to, from *Journal, move Record) {
 	t.Helper()
-	pages, err := os.ReadFile(from.dir.livePath("order"))
+	pages, err := os.ReadFile(from.dir.databasePath("order"))
 	require.NoError(t, err)
 	in, err := to.CreateIncomingFile("order")
 	require.NoError(t, err)

@@ -12,7 +12,7 @@ import (
 type Placement struct {
 	// Modules lists the modules to run, sorted.
 	Modules []string
-	// MovedIn holds the moves of modules that run here although the -m flag does not name them. MovedOut holds the moves of modules
+	// MovedIn holds the moves of modules that run here although the -m flag does not name them. FindMoveOut holds the moves of modules
 	// that the flag names, but that have left.
 	MovedIn, MovedOut Records
 	// Refused holds the moves of modules that came here but do not run, because the cluster now uses another database for them.
@@ -30,7 +30,7 @@ func (rs Records) Placement(self Node, programModules []string) Placement {
 	own := rs.OfNode(self.Name)
 	p := Placement{Modules: []string{}, Unfinished: own.Unfinished()}
 	for _, module := range self.FlagModules {
-		r, movedOut := rs.MovedOut(module)
+		r, movedOut := rs.FindMoveOut(module)
 		if !movedOut {
 			r, movedOut = own.findLast(func(r Record) bool { return r.Module == module && r.State == StateHandedOver })
 		}

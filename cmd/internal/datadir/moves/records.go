@@ -84,8 +84,8 @@ func (r Record) IsUnfinished() bool {
 	return r.State == StateCopyComplete || r.State == StateHandedOver && !r.Confirmed
 }
 
-// isDecided reports whether the move has reached its final state on this node: the module has either arrived or left.
-func (r Record) isDecided() bool { return r.State == StateTakenOver || r.State == StateHandedOver }
+// hasFinalState reports whether the move has reached its final state on this node: the module has either arrived or left.
+func (r Record) hasFinalState() bool { return r.State == StateTakenOver || r.State == StateHandedOver }
 
 // Records lists module moves, oldest first. A backup stores the list as JSON, and [Restore] puts it back.
 type Records []Record
@@ -103,13 +103,13 @@ func (rs Records) LastOfModule(module string) (Record, bool) {
 // Unfinished returns the records of moves that still need a reply from the other node.
 func (rs Records) Unfinished() Records { return rs.filter(Record.IsUnfinished) }
 
-// TookOver reports whether the move with this ID brought its module here, even if the module has moved on since.
-func (rs Records) TookOver(id string) bool {
-	return slices.ContainsFunc(rs, func(r Record) bool { return slices.Contains(r.TakeOverIDs, id) })
+// HasTakenOver reports whether the move with this ID brought its module here, even if the module has moved on since.
+func (rs Records) HasTakenOver(moveID string) bool {
+	return slices.ContainsFunc(rs, func(r Record) bool { return slices.Contains(r.TakeOverIDs, moveID) })
 }
 
-// MovedOut returns the move by which the module's database file has left the data dir, if there is one.
-func (rs Records) MovedOut(module string) (Record, bool) {
+// FindMoveOut returns the move by which the module's database file has left the data dir, if there is one.
+func (rs Records) FindMoveOut(module string) (Record, bool) {
 	return rs.findLast(func(r Record) bool { return r.Module == module && r.State == StateHandedOver && r.Kind == KindCopy })
 }
 
@@ -157,11 +157,11 @@ func (rs Records) withoutRecord(unwanted Record) Records {
 	})
 }
 
-// withDecision returns a copy of the list with the outcome of a move added. The new record replaces the same node's earlier records of
+// withMoveOutcome returns a copy of the list with the outcome of a move added. The new record replaces the same node's earlier records of
 // the module.
 //
 // The records of other nodes in the data dir are adjusted, because only one of these nodes can have the module's file.
-func (rs Records) withDecision(move Record, state State) (out Records) {
+func (rs Records) withMoveOutcome(move Record, state State) (out Records) {
 	move.State, move.TakeOverIDs = state, nil
 	for _, r := range rs {
 		switch own := r.Node.Name == move.Node.Name; {
@@ -189,8 +189,8 @@ func (rs Records) withDecision(move Record, state State) (out Records) {
 	return append(out, move)
 }
 
-// completeCopy returns the move whose copy of the module's database is completely received but not yet in use, if there is one.
-func (rs Records) completeCopy(module string) (Record, bool) {
+// findCompleteCopy returns the move whose copy of the module's database is completely received but not yet in use, if there is one.
+func (rs Records) findCompleteCopy(module string) (Record, bool) {
 	return rs.findLast(func(r Record) bool { return r.Module == module && r.State == StateCopyComplete && r.Kind == KindCopy })
 }
 

@@ -11,14 +11,14 @@ import (
 // A saved record replaces an existing record for the same node and module only if the saved record is newer. A restored module no
 // longer counts as moved away, unless it has moved to another node of the same data dir.
 func Restore(dir, release string, saved Records, restored []string) error {
-	saved = saved.filter(Record.isDecided) // a backup does not include copies that were being received
+	saved = saved.filter(Record.hasFinalState) // a backup does not include copies that were being received
 	if err := saved.validate(); err != nil || len(saved) == 0 && !exists(filepath.Join(dir, FileName)) {
 		return err
 	}
 	journal := Open(dir, Node{}, release)
 	return journal.update(func(all Records) (Records, error) {
 		for _, r := range saved {
-			sameNodeAndModule := func(o Record) bool { return o.Module == r.Module && o.Node.Name == r.Node.Name && o.isDecided() }
+			sameNodeAndModule := func(o Record) bool { return o.Module == r.Module && o.Node.Name == r.Node.Name && o.hasFinalState() }
 			if existing, ok := all.findLast(sameNodeAndModule); ok && !existing.RecordedAt.Before(r.RecordedAt) {
 				continue
 			}

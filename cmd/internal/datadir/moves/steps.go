@@ -22,14 +22,14 @@ var ErrHandOverUncertain = errors.New("the disk failed during the hand-over, so 
 // The store must be closed, and the caller must not hold its lock. After any error other than ErrHandOverUncertain, the module still
 // belongs to this node.
 func (j *Journal) HandOver(move Record) error {
-	move = j.ownRecord(move, stateHandingOver)
+	move = j.recordForThisNode(move, stateHandingOver)
 	if err := (Records{move}).validate(); err != nil {
 		return err
 	}
 	return j.withLock(func(stored Records) error {
 		all := j.dir.reconcileWithFiles(stored)
 		if move.Kind != KindCopy {
-			return uncertainIfNotSynced(j.writeRecords(all.withDecision(move, StateHandedOver)))
+			return wrapUnsyncedRenameError(j.writeRecords(all.withMoveOutcome(move, StateHandedOver)))
 		}
 		lock, err := j.acquireLock(storage.LockFile(j.dir.path, move.Module), 0)
 		if err != nil {
@@ -42,34 +42,34 @@ func (j *Journal) HandOver(move Record) error {
 		if err := j.writeRecords(append(all, move)); err != nil {
 			return err
 		}
-		live, moved := j.dir.livePath(move.Module), j.dir.movedPath(move.Module)
+		live, moved := j.dir.databasePath(move.Module), j.dir.movedCopyPath(move.Module)
 		if err := j.dir.rename(live, moved); err != nil {
-			return uncertainIfNotSynced(fmt.Errorf("cannot set the data of %s aside: %w", move.Module, err))
+			return wrapUnsyncedRenameError(fmt.Errorf("cannot set the data of %s aside: %w", move.Module, err))
 		}
 		// With the rename, this node has given the module up. Readers infer that from the record written above and the file's new
 		// place. So errors are ignored from here on, and the next start repeats any step that fails.
 		if j.dir.moveStore(live, moved) == nil {
-			_ = j.writeRecords(all.withDecision(move, StateHandedOver))
+			_ = j.writeRecords(all.withMoveOutcome(move, StateHandedOver))
 		}
 		return nil
 	})
 }
 
-// HandOverRestored gives up a module like [Journal.HandOver], when its database was restored but never used. The copy that stays
+// HandOverRestoredStore gives up a module like [Journal.HandOver], when its database was restored but never used. The copy that stays
 // behind gets the backup's time as its modification time, so that FindSpareCopy reports the true age of the data.
-func (j *Journal) HandOverRestored(move Record, takenAt time.Time) error {
+func (j *Journal) HandOverRestoredStore(move Record, takenAt time.Time) error {
 	if err := j.HandOver(move); err != nil {
 		return err
 	}
-	return os.Chtimes(j.dir.movedPath(move.Module), takenAt, takenAt)
+	return os.Chtimes(j.dir.movedCopyPath(move.Module), takenAt, takenAt)
 }
 
 // prepareHandOver makes room for the copy that a module leaves behind on the source node. It also saves the database's ID in the data
 // dir, so that even older releases notice that the database is missing.
 func (j *Journal) prepareHandOver(move Record) error {
 	d := j.dir
-	if !exists(d.livePath(move.Module)) {
-		return fmt.Errorf("cannot hand over module %s: %s is missing", move.Module, d.livePath(move.Module))
+	if !exists(d.databasePath(move.Module)) {
+		return fmt.Errorf("cannot hand over module %s: %s is missing", move.Module, d.databasePath(move.Module))
 	}
 	recordedID, err := storage.RecordedStoreID(d.path, move.Module)
 	switch {
@@ -81,16 +81,16 @@ func (j *Journal) prepareHandOver(move Record) error {
 		err = fmt.Errorf("cannot hand over module %s: the data dir has store %s, and not %s", move.Module, recordedID, move.StoreID)
 	}
 	if err == nil {
-		err = d.makeLinkAbsolute(d.livePath(move.Module))
+		err = d.makeLinkAbsolute(d.databasePath(move.Module))
 	}
 	if err != nil {
 		return err
 	}
-	return d.clearMovedPath(move.Module, move.StoreID)
+	return d.clearMovedCopyPath(move.Module, move.StoreID)
 }
 
-// uncertainIfNotSynced wraps err in ErrHandOverUncertain if a file was renamed, but the rename could not be synced to disk.
-func uncertainIfNotSynced(err error) error {
+// wrapUnsyncedRenameError wraps err in ErrHandOverUncertain if a file was renamed, but the rename could not be synced to disk.
+func wrapUnsyncedRenameError(err error) error {
 	if errors.Is(err, errRenameNotSynced) {
 		return fmt.Errorf("%w: %w", ErrHandOverUncertain, err)
 	}
@@ -98,8 +98,8 @@ func uncertainIfNotSynced(err error) error {
 }
 
 // MarkConfirmed records on the source node that the receiving node now runs the module of the given move.
-func (j *Journal) MarkConfirmed(id string) error {
-	return j.updateOwnRecords(func(r *Record) { r.Confirmed = r.Confirmed || r.ID == id && r.State == StateHandedOver })
+func (j *Journal) MarkConfirmed(moveID string) error {
+	return j.updateOwnRecords(func(r *Record) { r.Confirmed = r.Confirmed || r.ID == moveID && r.State == StateHandedOver })
 }
 
 // IncomingFile is the file into which a node writes the database of a module that is moving to it. Until the file is closed, no other
@@ -118,23 +118,23 @@ func (j *Journal) CheckCanReceive(module string) error {
 	if err != nil {
 		return err
 	}
-	r, hasCopy := all.completeCopy(module)
+	r, hasCopy := all.findCompleteCopy(module)
 	if !hasCopy {
-		return j.checkNoData(module)
+		return j.checkNoDatabaseFiles(module)
 	}
 	// The copy belongs to a node that is not running, or that has another name by now.
 	return &exit.Error{
 		Code: exit.InUse, Text: fmt.Sprintf("the data dir of node %s has a complete copy of %s from an earlier move to node %s", j.self.Name, module, r.Node.Name),
-		Next: fmt.Sprintf("start or restart node %s, which then ends that move; if nobody needs the copy, delete %s", r.Node.Name, j.dir.incomingPath(module)),
+		Next: fmt.Sprintf("start or restart node %s, which then ends that move; if nobody needs the copy, delete %s", r.Node.Name, j.dir.incomingCopyPath(module)),
 	}
 }
 
-// checkNoData returns an *exit.Error if any file of the module's store exists in the data dir.
-func (j *Journal) checkNoData(module string) error {
+// checkNoDatabaseFiles returns an *exit.Error if any file of the module's store exists in the data dir.
+func (j *Journal) checkNoDatabaseFiles(module string) error {
 	for _, suffix := range storeSuffixes { // a leftover SQLite journal counts too, because SQLite would apply it to the new file
-		if path := j.dir.livePath(module) + suffix; exists(path) {
+		if path := j.dir.databasePath(module) + suffix; exists(path) {
 			return &exit.Error{Code: exit.InUse, Text: fmt.Sprintf("node %s has data of %s already, in %s", j.self.Name, module, path),
-				Next: fmt.Sprintf("if nobody needs that data, move %s* out of the data dir", j.dir.livePath(module))}
+				Next: fmt.Sprintf("if nobody needs that data, move %s* out of the data dir", j.dir.databasePath(module))}
 		}
 	}
 	return nil
@@ -146,7 +146,7 @@ func (j *Journal) CreateIncomingFile(module string) (*IncomingFile, error) {
 	if !storage.IsModule(module) {
 		return nil, fmt.Errorf("%q is not a module's name", module)
 	}
-	lock, err := j.lockIncoming(module)
+	lock, err := j.lockIncomingCopy(module)
 	if err != nil {
 		return nil, err
 	}
@@ -157,10 +157,10 @@ func (j *Journal) CreateIncomingFile(module string) (*IncomingFile, error) {
 		err = j.update(func(all Records) (Records, error) { return all, nil })
 	}
 	if err == nil {
-		err = j.dir.removeStore(j.dir.incomingPath(module))
+		err = j.dir.removeStore(j.dir.incomingCopyPath(module))
 	}
 	if err == nil {
-		in.File, err = j.dir.create(j.dir.incomingPath(module))
+		in.File, err = j.dir.create(j.dir.incomingCopyPath(module))
 	}
 	if err == nil {
 		err = storage.SyncDir(filepath.Dir(in.Name()))
@@ -171,8 +171,8 @@ func (j *Journal) CreateIncomingFile(module string) (*IncomingFile, error) {
 	return in, nil
 }
 
-func (j *Journal) lockIncoming(module string) (*storage.Lock, error) {
-	dir := filepath.Dir(j.dir.incomingPath(module))
+func (j *Journal) lockIncomingCopy(module string) (*storage.Lock, error) {
+	dir := filepath.Dir(j.dir.incomingCopyPath(module))
 	if err := j.dir.mkdir(dir); err != nil {
 		return nil, err
 	}
@@ -193,23 +193,23 @@ func (in *IncomingFile) Close() error {
 // using it. The caller holds the copy's lock.
 func (j *Journal) removePartialCopy(module string) error {
 	stored, err := j.dir.readRecords()
-	_, isComplete := stored.completeCopy(module)
+	_, isComplete := stored.findCompleteCopy(module)
 	if err != nil || isComplete || slices.ContainsFunc(stored, func(r Record) bool { return r.Module == module && r.State == stateForcing }) {
 		return err
 	}
-	return j.dir.removeStore(j.dir.incomingPath(module))
+	return j.dir.removeStore(j.dir.incomingCopyPath(module))
 }
 
 // MarkCopyComplete records on the receiving node that it has all data of a module. This record alone does not make the node run the
 // module at its next start. For KindCopy, sync the IncomingFile before this call, and close it afterwards.
 func (j *Journal) MarkCopyComplete(move Record) error {
-	move = j.ownRecord(move, StateCopyComplete)
+	move = j.recordForThisNode(move, StateCopyComplete)
 	if err := (Records{move}).validate(); err != nil {
 		return err
 	}
 	return j.update(func(all Records) (Records, error) {
-		if move.Kind == KindCopy && !exists(j.dir.incomingPath(move.Module)) {
-			return nil, fmt.Errorf("cannot record the copy of %s as complete: %s is missing", move.Module, j.dir.incomingPath(move.Module))
+		if move.Kind == KindCopy && !exists(j.dir.incomingCopyPath(move.Module)) {
+			return nil, fmt.Errorf("cannot record the copy of %s as complete: %s is missing", move.Module, j.dir.incomingCopyPath(move.Module))
 		}
 		return append(all.without(func(r Record) bool {
 			return r.Module == move.Module && r.State == StateCopyComplete && r.Node.Name == j.self.Name
@@ -219,22 +219,22 @@ func (j *Journal) MarkCopyComplete(move Record) error {
 
 // TakeOver records on the receiving node that it runs the module from now on. The move must be in StateCopyComplete. If the database
 // was copied, TakeOver also moves the file into place. It is idempotent, so it can be called again after an error.
-func (j *Journal) TakeOver(id string) error {
+func (j *Journal) TakeOver(moveID string) error {
 	return j.update(func(all Records) (Records, error) {
 		own := all.OfNode(j.self.Name)
-		move, ok := own.FindByID(id)
+		move, ok := own.FindByID(moveID)
 		switch {
-		case own.TookOver(id):
+		case own.HasTakenOver(moveID):
 			return all, nil
 		case !ok || move.State != StateCopyComplete:
-			return nil, fmt.Errorf("node %s has no complete copy from move %s", j.self.Name, id)
+			return nil, fmt.Errorf("node %s has no complete copy from move %s", j.self.Name, moveID)
 		case move.Kind == KindCopy:
 			recordStoreID := func() error { return j.dir.recordStoreID(move.Module, move.StoreID) }
-			if err := j.installFile(move.Module, j.dir.incomingPath(move.Module), recordStoreID); err != nil {
+			if err := j.installFile(move.Module, j.dir.incomingCopyPath(move.Module), recordStoreID); err != nil {
 				return nil, err
 			}
 		}
-		return all.withDecision(j.ownRecord(move, StateTakenOver), StateTakenOver), nil
+		return all.withMoveOutcome(j.recordForThisNode(move, StateTakenOver), StateTakenOver), nil
 	})
 }
 
@@ -246,13 +246,13 @@ func (j *Journal) installFile(module, from string, recordStoreID func() error) e
 		return err
 	}
 	defer func() { _ = lock.Release() }() // closing the file releases the lock even after an error
-	if err := j.checkNoData(module); err != nil {
+	if err := j.checkNoDatabaseFiles(module); err != nil {
 		return err
 	}
 	if err := recordStoreID(); err != nil {
 		return err
 	}
-	if err := j.dir.rename(from, j.dir.livePath(module)); err != nil {
+	if err := j.dir.rename(from, j.dir.databasePath(module)); err != nil {
 		return fmt.Errorf("cannot put the data of %s in place: %w", module, err)
 	}
 	return nil
@@ -260,26 +260,26 @@ func (j *Journal) installFile(module, from string, recordStoreID func() error) e
 
 // DiscardCopy cancels a move on the receiving node, when the source node still serves the module. It deletes the received copy and the
 // move's record. An earlier record of the module stays valid. It does nothing unless the move is in StateCopyComplete.
-func (j *Journal) DiscardCopy(id string) error {
-	return j.abandonMove(id, func(move Record) error { return j.dir.removeStore(j.dir.incomingPath(move.Module)) })
+func (j *Journal) DiscardCopy(moveID string) error {
+	return j.abandonMove(moveID, func(move Record) error { return j.dir.removeStore(j.dir.incomingCopyPath(move.Module)) })
 }
 
 // SetCopyAside cancels a move on the receiving node, but keeps the received copy in MovedDir. Use it instead of DiscardCopy if the
 // module has another database by now, because no other copy of the old database may exist.
-func (j *Journal) SetCopyAside(id string) error {
-	return j.abandonMove(id, func(move Record) error {
-		if err := j.dir.clearMovedPath(move.Module, move.StoreID); err != nil {
+func (j *Journal) SetCopyAside(moveID string) error {
+	return j.abandonMove(moveID, func(move Record) error {
+		if err := j.dir.clearMovedCopyPath(move.Module, move.StoreID); err != nil {
 			return err
 		}
-		return j.dir.rename(j.dir.incomingPath(move.Module), j.dir.movedPath(move.Module))
+		return j.dir.rename(j.dir.incomingCopyPath(move.Module), j.dir.movedCopyPath(move.Module))
 	})
 }
 
 // abandonMove forgets a move whose data was completely received but never used. If a database was copied, abandonMove first calls
 // dispose to get rid of the file.
-func (j *Journal) abandonMove(id string, dispose func(Record) error) error {
+func (j *Journal) abandonMove(moveID string, dispose func(Record) error) error {
 	return j.update(func(all Records) (Records, error) {
-		move, ok := all.OfNode(j.self.Name).FindByID(id)
+		move, ok := all.OfNode(j.self.Name).FindByID(moveID)
 		if !ok || move.State != StateCopyComplete {
 			return all, nil
 		}

@@ -23,7 +23,7 @@ const rejoinTimeout = 15 * time.Second
 type RestoredStores struct {
 	DataDir string
 	// Origins describes the backup that each restored store comes from, by module.
-	Origins map[string]topology.Origin
+	Origins map[string]topology.RestoreOrigin
 	// PeersMayRejoin is true if other nodes may be trying to reconnect to this node. That is the case if it belongs to a cluster, but
 	// was started without --join and without --start-alone.
 	PeersMayRejoin bool
@@ -83,7 +83,7 @@ func (r *RestoredStores) mayReplaceFunc(d *storage.DB) func(cluster.Home) bool {
 	if !ok || o.NamedByOperator || o.StoreID != d.StoreID() {
 		return nil
 	}
-	return func(h cluster.Home) bool { return o.Replaces(h.Node) }
+	return func(h cluster.Home) bool { return o.ReplacesDataOn(h.Node) }
 }
 
 // RecordMovesSinceBackup handles restored modules that have moved to another node since their backup. It records each such move in the journal,
@@ -93,12 +93,12 @@ func (r *RestoredStores) mayReplaceFunc(d *storage.DB) func(cluster.Home) bool {
 func (r *RestoredStores) RecordMovesSinceBackup(journal *moves.Journal, self string, nodeByModule map[string]string) (found bool, err error) {
 	for _, module := range slices.Sorted(maps.Keys(r.Origins)) {
 		o, to := r.Origins[module], nodeByModule[module]
-		if to == "" || o.NamedByOperator || o.Replaces(to) {
+		if to == "" || o.NamedByOperator || o.ReplacesDataOn(to) {
 			continue
 		}
 		found = true
 		move := moves.Record{ID: rand.Text(), Module: module, From: self, To: to, StoreID: o.StoreID, Kind: moves.KindCopy, Confirmed: true}
-		if err := journal.HandOverRestored(move, o.TakenAt); err != nil {
+		if err := journal.HandOverRestoredStore(move, o.TakenAt); err != nil {
 			return false, err
 		}
 		topology.RemoveOrigin(r.DataDir, module)

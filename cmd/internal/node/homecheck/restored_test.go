@@ -30,9 +30,9 @@ func TestOriginOfAStoreOnAServerIsDropped(t *testing.T) {
 	require.NoError(t, err)
 
 	stores := []*storage.DB{inFile, onServer}
-	r := RestoredStores{DataDir: dir, Origins: map[string]topology.Origin{}}
+	r := RestoredStores{DataDir: dir, Origins: map[string]topology.RestoreOrigin{}}
 	for _, d := range stores {
-		r.Origins[d.Module()] = topology.Origin{StoreID: d.StoreID()}
+		r.Origins[d.Module()] = topology.RestoreOrigin{StoreID: d.StoreID()}
 		require.NoError(t, r.Origins[d.Module()].Write(dir, d.Module()))
 	}
 	r.dropOutdatedRestoreRecords(stores)
@@ -42,6 +42,6 @@ func TestOriginOfAStoreOnAServerIsDropped(t *testing.T) {
 	require.Equal(t, []string{"order"}, slices.Collect(maps.Keys(r.Origins)))
 
 	require.NotNil(t, r.mayReplaceFunc(inFile))
-	r.Origins["order"] = topology.Origin{StoreID: "restored earlier"}
+	r.Origins["order"] = topology.RestoreOrigin{StoreID: "restored earlier"}
 	require.Nil(t, r.mayReplaceFunc(inFile), "holon move --force has brought another store")
 }

@@ -168,7 +168,7 @@ func (t *Target) replyFromJournal(m admin.MoveMessage) (ack admin.MoveAck, err e
 	if err != nil {
 		return ack, toStatusError(t.params.Node.Name, err)
 	}
-	if m.Kind != admin.MessageHandOver || !records.TookOver(m.ID) {
+	if m.Kind != admin.MessageHandOver || !records.HasTakenOver(m.ID) {
 		return ack, noSuchMoveError(t.params.Node.Name, m.Module)
 	}
 	if placed, running := t.params.Modules.State(m.Module); placed && !running {

@@ -36,8 +36,8 @@ func successorsByID(all []*Generation) map[ID][]*Generation {
 	return successors
 }
 
-// coveredBy reports whether the backups in later together have every module of g. Modules that have moved to another node are ignored.
-func coveredBy(g *Generation, later []*Generation) bool {
+// allModulesCoveredBy reports whether the backups in later together have every module of g. Modules that have moved to another node are ignored.
+func allModulesCoveredBy(g *Generation, later []*Generation) bool {
 	return !slices.ContainsFunc(g.RemainingModules(), func(module string) bool {
 		return !slices.ContainsFunc(later, func(l *Generation) bool { return l.Stores[module] != "" })
 	})

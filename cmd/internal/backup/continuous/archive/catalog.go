@@ -13,57 +13,59 @@ import (
 	"holon/modules/storage"
 )
 
-// UnreadableError means that a JSON metadata file of a backup is damaged, or was written in a newer format.
-type UnreadableError struct {
+// UnreadableGenerationError means that a JSON metadata file of a backup is damaged, or was written in a newer format.
+type UnreadableGenerationError struct {
 	// ID is derived from the path of the unreadable backup's folder. Address is the address of that folder.
 	ID      ID
 	Address string
 	Err     error
 }
 
-func (e *UnreadableError) Error() string {
+func (e *UnreadableGenerationError) Error() string {
 	return fmt.Sprintf("read generation %s: %v", e.Address, e.Err)
 }
 
-func (e *UnreadableError) Unwrap() error { return e.Err }
+func (e *UnreadableGenerationError) Unwrap() error { return e.Err }
 
-// Listing holds the generations that were found below an address. A generation is a folder with a full copy plus later changes.
-type Listing struct {
+// GenerationListing holds the generations that were found below an address. A generation is a folder with a full copy plus later changes.
+type GenerationListing struct {
 	// Generations holds the backups whose full copy is complete, oldest first.
 	Generations []*Generation
 	// Unfinished holds the addresses of incomplete full copies, whose folders have no generation.json.
 	Unfinished []string
-	Unreadable []*UnreadableError
+	Unreadable []*UnreadableGenerationError
 }
 
-// List returns the complete, readable backups below an address, oldest first.
-func List(ctx context.Context, root *target.Target) ([]*Generation, error) {
-	l, err := Scan(ctx, root)
+// ListGenerations returns the complete, readable backups below an address, oldest first.
+func ListGenerations(ctx context.Context, root *target.Target) ([]*Generation, error) {
+	l, err := ScanGenerations(ctx, root)
 	return l.Generations, err
 }
 
-// IsGeneration reports whether an address names the folder of a single full copy, such as .../20260102T150405.000Z-abcdefgh.
-func IsGeneration(address string) bool { return generationNamePattern.MatchString(path.Base(address)) }
+// IsGenerationAddress reports whether an address names the folder of a single full copy, such as .../20260102T150405.000Z-abcdefgh.
+func IsGenerationAddress(address string) bool {
+	return generationNamePattern.MatchString(path.Base(address))
+}
 
-// Scan finds all backups below an address, including unfinished and unreadable backups. The address may be the backup's root, a node's
+// ScanGenerations finds all backups below an address, including unfinished and unreadable backups. The address may be the backup's root, a node's
 // folder, or the folder of one full copy.
-func Scan(ctx context.Context, at *target.Target) (l Listing, err error) {
+func ScanGenerations(ctx context.Context, at *target.Target) (l GenerationListing, err error) {
 	if err := l.scan(ctx, at, 2); err != nil {
-		return Listing{}, err
+		return GenerationListing{}, err
 	}
 	slices.SortFunc(l.Generations, func(a, b *Generation) int { return compareByAge(a.ID, b.ID) })
 	return l, nil
 }
 
 // scan adds the backups that are at most depth folders below dir to the listing.
-func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error {
+func (l *GenerationListing) scan(ctx context.Context, dir *target.Target, depth int) error {
 	entries, err := dir.List(ctx, "")
 	if err != nil {
 		return err
 	}
 	if HasGenerationFile(entries) {
 		g, err := readGeneration(ctx, dir, entries)
-		if unreadable, ok := errors.AsType[*UnreadableError](err); ok {
+		if unreadable, ok := errors.AsType[*UnreadableGenerationError](err); ok {
 			l.Unreadable = append(l.Unreadable, unreadable)
 		} else if err == nil {
 			l.Generations = append(l.Generations, g)
@@ -72,14 +74,14 @@ func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error
 		}
 		return nil
 	}
-	if IsGeneration(dir.String()) {
-		if slices.ContainsFunc(entries, func(e target.Entry) bool { return e.Dir }) {
+	if IsGenerationAddress(dir.String()) {
+		if slices.ContainsFunc(entries, func(e target.DirEntry) bool { return e.Dir }) {
 			l.Unfinished = append(l.Unfinished, dir.String())
 		}
 		return nil
 	}
 	for _, e := range entries {
-		if e.Dir && (depth > 1 && e.Name != "lost+found" || depth > 0 && IsGeneration(e.Name)) {
+		if e.Dir && (depth > 1 && e.Name != "lost+found" || depth > 0 && IsGenerationAddress(e.Name)) {
 			if err := l.scan(ctx, dir.Sub(e.Name), depth-1); err != nil {
 				return err
 			}
@@ -89,7 +91,7 @@ func (l *Listing) scan(ctx context.Context, dir *target.Target, depth int) error
 }
 
 // Read returns the metadata of the backup with the given ID. The error is fs.ErrNotExist if the backup is missing or unfinished, and
-// an *UnreadableError if its metadata is damaged.
+// an *UnreadableGenerationError if its metadata is damaged.
 func Read(ctx context.Context, root *target.Target, id ID) (*Generation, error) {
 	dir := root.Sub(string(id))
 	entries, err := dir.List(ctx, "")
@@ -100,7 +102,7 @@ func Read(ctx context.Context, root *target.Target, id ID) (*Generation, error) 
 }
 
 // readGeneration reads the JSON metadata files in the backup folder dir.
-func readGeneration(ctx context.Context, dir *target.Target, entries []target.Entry) (*Generation, error) {
+func readGeneration(ctx context.Context, dir *target.Target, entries []target.DirEntry) (*Generation, error) {
 	g := &Generation{Departures: map[string]Departure{}, dir: dir}
 	if err := g.readFile(ctx, GenerationFile, g); err != nil {
 		return nil, err
@@ -139,36 +141,36 @@ func readGeneration(ctx context.Context, dir *target.Target, entries []target.En
 }
 
 // HasGenerationFile reports whether a folder's entries include generation.json, which marks a complete full copy.
-func HasGenerationFile(entries []target.Entry) bool {
-	return slices.ContainsFunc(entries, func(e target.Entry) bool { return !e.Dir && e.Name == GenerationFile })
+func HasGenerationFile(entries []target.DirEntry) bool {
+	return slices.ContainsFunc(entries, func(e target.DirEntry) bool { return !e.Dir && e.Name == GenerationFile })
 }
 
 // Catalog lists the backups below an address, from which a restore can choose. It also has the backups of the other nodes, to detect
 // modules that have moved and backups that were superseded.
 type Catalog struct {
-	Listing
+	GenerationListing
 	// allGenerations holds the backups of all nodes, even if the address selects only one node or one full copy.
 	allGenerations []*Generation
 }
 
-// Open lists the backups at an address for a restore. The address may be the backup's root, a node's folder, or the folder of one full
+// OpenCatalog lists the backups at an address for a restore. The address may be the backup's root, a node's folder, or the folder of one full
 // copy.
 //
 // In the last two cases, Open also opens the root, to list the backups of all nodes. That may fail, for example if the S3 keys allow
 // only one node's folder. The catalog then has only the backups below the given address.
-func Open(ctx context.Context, at *target.Target, open func(address string) (*target.Target, error)) (*Catalog, error) {
-	l, err := Scan(ctx, at)
+func OpenCatalog(ctx context.Context, at *target.Target, open func(address string) (*target.Target, error)) (*Catalog, error) {
+	l, err := ScanGenerations(ctx, at)
 	if err != nil {
 		return nil, err
 	}
-	c := &Catalog{Listing: l, allGenerations: l.Generations}
+	c := &Catalog{GenerationListing: l, allGenerations: l.Generations}
 	if len(l.Generations) == 0 {
 		return c, nil
 	}
 	first := l.Generations[0]
 	if address, ok := strings.CutSuffix(first.Address(), "/"+string(first.ID)); ok && address != at.String() {
 		if root, err := open(address); err == nil {
-			if all, err := List(ctx, root); err == nil && slices.ContainsFunc(all, first.sameAs) {
+			if all, err := ListGenerations(ctx, root); err == nil && slices.ContainsFunc(all, first.sameAs) {
 				c.allGenerations = all
 			}
 		}
@@ -176,9 +178,9 @@ func Open(ctx context.Context, at *target.Target, open func(address string) (*ta
 	return c, ctx.Err()
 }
 
-// KeepNodes restricts the listing to the backups of the given nodes.
-func (c *Catalog) KeepNodes(nodes ...string) {
+// FilterByNodes restricts the listing to the backups of the given nodes.
+func (c *Catalog) FilterByNodes(nodes ...string) {
 	c.Generations = slices.DeleteFunc(slices.Clone(c.Generations), func(g *Generation) bool { return !slices.Contains(nodes, g.ID.Node()) })
-	c.Unreadable = slices.DeleteFunc(c.Unreadable, func(u *UnreadableError) bool { return !slices.Contains(nodes, u.ID.Node()) })
+	c.Unreadable = slices.DeleteFunc(c.Unreadable, func(u *UnreadableGenerationError) bool { return !slices.Contains(nodes, u.ID.Node()) })
 	c.Unfinished = slices.DeleteFunc(c.Unfinished, func(address string) bool { return !slices.Contains(nodes, path.Base(path.Dir(address))) })
 }

@@ -25,10 +25,10 @@ type clockCorrection struct {
 const lateUploadMargin = time.Second
 
 // RecordClockCorrections marks the backups that were written while the clock was ahead. It adds a clockCorrectionFile to each backup
-// that precedes g and ends in the future. all is the result of [List].
+// that precedes g and ends in the future. all is the result of [ListGenerations].
 func RecordClockCorrections(ctx context.Context, all []*Generation, g *Generation) error {
 	for _, old := range ancestors(all, g) {
-		if last := lastRoundTime(ctx, old); old.clockCorrection.Until.IsZero() && time.Until(last) > lateUploadMargin {
+		if last := lastUploadTime(ctx, old); old.clockCorrection.Until.IsZero() && time.Until(last) > lateUploadMargin {
 			if err := old.createFile(ctx, clockCorrectionFile, clockCorrection{Mark: g.Mark, Until: last.Add(lateUploadMargin), Ended: g.Began}); err != nil {
 				return err
 			}
@@ -37,9 +37,9 @@ func RecordClockCorrections(ctx context.Context, all []*Generation, g *Generatio
 	return nil
 }
 
-// apply converts the time of a backup's last upload to the corrected clock. It returns last unchanged if last is after Until, or if
+// correctTime converts the time of a backup's last upload to the corrected clock. It returns last unchanged if last is after Until, or if
 // the correction is zero.
-func (c clockCorrection) apply(last time.Time) time.Time {
+func (c clockCorrection) correctTime(last time.Time) time.Time {
 	if last.After(c.Until) {
 		return last
 	}

@@ -35,12 +35,12 @@ func (p *RestorePoint) newDamagedError(ctx context.Context, reason string) error
 		x, err := p.index, error(nil)
 		if !g.sameAs(p.Generation) {
 			var earlier *RestorePoint
-			if earlier, err = p.history.newRestorePoint(ctx, g, p.limit); err == nil {
+			if earlier, err = p.history.newRestorePoint(ctx, g, p.notAfter); err == nil {
 				x = earlier.index
 			}
 		}
 		if err == nil {
-			e.LastIntact, err = x.newestIntactTime(ctx, p.limit)
+			e.LastIntact, err = x.newestIntactTime(ctx, p.notAfter)
 		}
 		if err != nil {
 			e.Reason += fmt.Sprintf(" (the search for an earlier instant failed: %v)", err)
@@ -61,9 +61,9 @@ func (p *RestorePoint) explainHeaderError(ctx context.Context, err error) error 
 	return p.newDamagedError(ctx, err.Error())
 }
 
-// newestIntactTime returns the newest time up to limit that can be restored from files with valid checksums. It returns zero if there
+// newestIntactTime returns the newest time up to notAfter that can be restored from files with valid checksums. It returns zero if there
 // is none.
-func (x *ltxIndex) newestIntactTime(ctx context.Context, limit time.Time) (time.Time, error) {
+func (x *ltxIndex) newestIntactTime(ctx context.Context, notAfter time.Time) (time.Time, error) {
 	intact := map[string]bool{}
 	for ids := x.commonTXIDs(); len(ids) > 0; {
 		id := ids[len(ids)-1]
@@ -73,8 +73,8 @@ func (x *ltxIndex) newestIntactTime(ctx context.Context, limit time.Time) (time.
 		}
 		if len(problems) == 0 {
 			i, err := x.readInstant(ctx, id)
-			if err == nil && !limit.IsZero() && i.At.After(limit) {
-				if i, err = x.findInstant(ctx, limit); err == nil && i.TXID < id {
+			if err == nil && !notAfter.IsZero() && i.At.After(notAfter) {
+				if i, err = x.findInstant(ctx, notAfter); err == nil && i.TXID < id {
 					ids = slices.DeleteFunc(ids, func(other ltx.TXID) bool { return other > i.TXID })
 					continue
 				}
@@ -124,25 +124,25 @@ func verifyFile(ctx context.Context, client litestream.ReplicaClient, f *ltx.Fil
 		return nil, err
 	}
 	defer func() { _ = r.Close() }() // the file is only read
-	d := ltx.NewDecoder(bufio.NewReader(WatchReads(r, func(failure error) { err = failure })))
+	d := ltx.NewDecoder(bufio.NewReader(WithReadErrorCallback(r, func(failure error) { err = failure })))
 	if damage = d.Verify(); damage == nil && (d.Header().MinTXID != f.MinTXID || d.Header().MaxTXID != f.MaxTXID) {
 		damage = fmt.Errorf("it has the transactions %s to %s", d.Header().MinTXID, d.Header().MaxTXID)
 	}
 	return damage, err
 }
 
-// WatchReads returns a reader that calls onFailure whenever a read from r fails. A caller uses it to distinguish a failing source from
+// WithReadErrorCallback returns a reader that calls onFailure whenever a read from r fails. A caller uses it to distinguish a failing source from
 // invalid content.
-func WatchReads(r io.ReadCloser, onFailure func(error)) io.ReadCloser {
-	return watchedReader{r, onFailure}
+func WithReadErrorCallback(r io.ReadCloser, onFailure func(error)) io.ReadCloser {
+	return errorCallbackReader{r, onFailure}
 }
 
-type watchedReader struct {
+type errorCallbackReader struct {
 	io.ReadCloser
 	onFailure func(error)
 }
 
-func (r watchedReader) Read(p []byte) (int, error) {
+func (r errorCallbackReader) Read(p []byte) (int, error) {
 	n, err := r.ReadCloser.Read(p)
 	if err != nil && err != io.EOF { // a wrapped EOF counts as a failure
 		r.onFailure(err)

@@ -22,10 +22,10 @@
 //
 // # Restoring
 //
-//  1. [Open] lists the generations below an address (catalog.go).
+//  1. [OpenCatalog] lists the generations below an address (catalog.go).
 //  2. [Catalog.Histories] groups them into one [History] for each node's data (history.go).
 //  3. [History.FindRestorePoint] chooses the generation and the instant for a time (point_in_time_restore.go).
 //  4. [RestorePoint.Fetch] downloads and checks the databases (download.go, damaged_files.go).
 //
-// [Expired] decides which generations the writer's retention may delete.
+// [ExpiredGenerations] decides which generations the writer's retention may delete.
 package archive

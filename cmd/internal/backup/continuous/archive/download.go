@@ -29,8 +29,8 @@ import (
 // Parallel downloads open the newest files sooner, before a running node merges and deletes them. An open file stays readable.
 const maxParallelDownloads = 4
 
-// Progress receives the number of bytes downloaded so far, and the total. It is never called concurrently.
-type Progress func(done, total int64)
+// ProgressFunc receives the number of bytes downloaded so far, and the total. It is never called concurrently.
+type ProgressFunc func(done, total int64)
 
 // Fetch downloads the databases into dir, and checks them completely. Only the current user can read the files. progress may be nil.
 //
@@ -39,7 +39,7 @@ type Progress func(done, total int64)
 //
 // The error is a *DamagedError, a *backup.NoSpaceError, an error of [History.FindRestorePoint], or a failure of the backup storage or
 // the file system.
-func (p *RestorePoint) Fetch(ctx context.Context, dir string, progress Progress) (backup.Manifest, error) {
+func (p *RestorePoint) Fetch(ctx context.Context, dir string, progress ProgressFunc) (backup.Manifest, error) {
 	for attempt := 1; ; {
 		err := p.download(ctx, dir, progress)
 		if err == nil {
@@ -52,7 +52,7 @@ func (p *RestorePoint) Fetch(ctx context.Context, dir string, progress Progress)
 			err = p.skipDamagedFiles(ctx, err)
 		}
 		if isDeletedError(err) && attempt < maxReadAttempts {
-			attempt, err = attempt+1, p.refresh(ctx)
+			attempt, err = attempt+1, p.relistFiles(ctx)
 		}
 		if err != nil {
 			return backup.Manifest{}, err
@@ -82,8 +82,8 @@ func (p *RestorePoint) skipDamagedFiles(ctx context.Context, failure error) erro
 	return nil
 }
 
-// refresh lists the backup files again. If the chosen point in time is no longer available, refresh chooses a new point.
-func (p *RestorePoint) refresh(ctx context.Context) error {
+// relistFiles lists the backup files again. If the chosen point in time is no longer available, refresh chooses a new point.
+func (p *RestorePoint) relistFiles(ctx context.Context) error {
 	if err := p.index.listAll(ctx); err != nil || slices.Contains(p.index.commonTXIDs(), p.Instant.TXID) {
 		return err
 	}
@@ -91,7 +91,7 @@ func (p *RestorePoint) refresh(ctx context.Context) error {
 }
 
 // download restores each module with Litestream.
-func (p *RestorePoint) download(ctx context.Context, dir string, progress Progress) error {
+func (p *RestorePoint) download(ctx context.Context, dir string, progress ProgressFunc) error {
 	for _, module := range p.Modules {
 		if err := os.Remove(filepath.Join(dir, storage.FileOf(module))); err != nil && !errors.Is(err, fs.ErrNotExist) {
 			return err
@@ -156,7 +156,7 @@ func (p *RestorePoint) buildManifest(ctx context.Context, dir string) (backup.Ma
 	g := p.Generation
 	m := backup.Manifest{Format: backup.Format, Holon: g.Release, Node: g.ID.Node(), TakenAt: p.Instant.At}
 	for _, module := range p.Modules {
-		s, err := describeStore(ctx, dir, module)
+		s, err := buildManifestEntry(ctx, dir, module)
 		if err == nil && s.StoreID != g.Stores[module] {
 			err = &backup.DamagedError{Dir: g.Address(), Err: fmt.Errorf("the database of module %s has store id %s, but %s lists %s", module, s.StoreID, GenerationFile, g.Stores[module])}
 		}
@@ -171,8 +171,8 @@ func (p *RestorePoint) buildManifest(ctx context.Context, dir string) (backup.Ma
 	return m, nil
 }
 
-// describeStore checks a module's database in dir, and returns its entry for the manifest.
-func describeStore(ctx context.Context, dir, module string) (backup.Store, error) {
+// buildManifestEntry checks a module's database in dir, and returns its entry for the manifest.
+func buildManifestEntry(ctx context.Context, dir, module string) (backup.Store, error) {
 	path := filepath.Join(dir, storage.FileOf(module))
 	contents, err := storage.Examine(ctx, path, module)
 	if err != nil {

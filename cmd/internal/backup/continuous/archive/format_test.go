@@ -32,9 +32,9 @@ func TestFormat1(t *testing.T) {
 	require.Equal(t, rowCountsOfBoth(2), fetchRowCounts(t, findRestorePoint(t, fixture, time.Time{}, "order", "user")))
 
 	dir := t.TempDir()
-	theirs := litestream.NewReplicaWithClient(nil, file.NewReplicaClient(c.Generation.Replica("user").String()))
+	theirs := litestream.NewReplicaWithClient(nil, file.NewReplicaClient(c.Generation.ModuleFolder("user").String()))
 	require.NoError(t, theirs.Restore(t.Context(), litestream.RestoreOptions{OutputPath: filepath.Join(dir, "user.db")}))
-	require.Equal(t, 3, archivetest.Rows(t, dir, "user"), "Litestream's own client finds all levels")
+	require.Equal(t, 3, archivetest.CountRestoredRows(t, dir, "user"), "Litestream's own client finds all levels")
 
 	state, err := archive.ReadModuleState(fixture, "user")
 	require.NoError(t, err)
@@ -57,9 +57,9 @@ func FuzzGeneration(f *testing.F) {
 		f.Add(text)
 	}
 	f.Fuzz(func(t *testing.T, text []byte) {
-		root := targettest.Folder(t)
+		root := targettest.NewFolderTarget(t)
 		require.NoError(t, os.WriteFile(filepath.Join(root.String(), archive.GenerationFile), text, 0o600))
-		l, err := archive.Scan(t.Context(), root)
+		l, err := archive.ScanGenerations(t.Context(), root)
 		require.NoError(t, err)
 		require.Equal(t, 1, len(l.Generations)+len(l.Unreadable))
 		for _, g := range l.Generations {

@@ -90,9 +90,9 @@ type movesFile struct {
 	Topology json.RawMessage `json:"topology,omitempty"`
 }
 
-// New returns a copy of g whose files will be stored below root. It writes nothing. g must have an ID. Set Began and Stores before you
+// NewGeneration returns a copy of g whose files will be stored below root. It writes nothing. g must have an ID. Set Began and Stores before you
 // call Publish.
-func New(root *target.Target, g Generation) *Generation {
+func NewGeneration(root *target.Target, g Generation) *Generation {
 	g.Format, g.dir = Format, root.Sub(string(g.ID))
 	return &g
 }
@@ -119,15 +119,15 @@ func (g *Generation) RemainingModules() []string {
 	return slices.DeleteFunc(g.Modules(), func(m string) bool { _, left := g.Departures[m]; return left })
 }
 
-// Replica returns the folder with a module's backup files. Litestream calls such a folder a replica.
-func (g *Generation) Replica(module string) *target.Target { return g.dir.Sub(module) }
+// ModuleFolder returns the folder with a module's backup files. Litestream calls such a folder a replica.
+func (g *Generation) ModuleFolder(module string) *target.Target { return g.dir.Sub(module) }
 
 // Address returns the address of this backup's folder, as "holon restore --from" accepts it.
 func (g *Generation) Address() string { return g.dir.String() }
 
 // RecordDeparture records in the backup that a module has moved to another node. It is safe to retry, and does not update g.
-func (g *Generation) RecordDeparture(ctx context.Context, module, to string, at time.Time) error {
-	return g.createFile(ctx, "left."+module+".json", Departure{Mark: g.Mark, To: to, At: at})
+func (g *Generation) RecordDeparture(ctx context.Context, module, toNode string, at time.Time) error {
+	return g.createFile(ctx, "left."+module+".json", Departure{Mark: g.Mark, To: toNode, At: at})
 }
 
 // RecordMoves stores a new version of the list of module moves in the backup, together with the description of the cluster. It does
@@ -163,7 +163,7 @@ func (g *Generation) readFile(ctx context.Context, name string, into any) error 
 
 func (g *Generation) newUnreadableError(file string, err error) error {
 	id := ID(path.Base(path.Dir(g.Address())) + "/" + path.Base(g.Address()))
-	return &UnreadableError{ID: id, Address: g.Address(), Err: fmt.Errorf("%s: %w", file, err)}
+	return &UnreadableGenerationError{ID: id, Address: g.Address(), Err: fmt.Errorf("%s: %w", file, err)}
 }
 
 func (g *Generation) validate() error {

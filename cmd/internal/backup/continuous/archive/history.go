@@ -22,38 +22,38 @@ type History struct {
 	unfinishedCopy string
 	// onlyModules holds the modules that the operator has selected. It is empty for all modules.
 	onlyModules []string
-	// lastRoundAt is the time of the newest changes that the node has backed up.
-	lastRoundAt time.Time
+	// lastUploadAt is the time of the newest changes that the node has backed up.
+	lastUploadAt time.Time
 }
 
-// Head returns the newest backup of the history.
-func (h *History) Head() *Generation { return h.Generations[0] }
+// NewestGeneration returns the newest backup of the history.
+func (h *History) NewestGeneration() *Generation { return h.Generations[0] }
 
 // Histories groups the backups into one sequence for each node's data, from which a restore can choose. The result is sorted by node.
-// If only is not empty, a backup must have all modules in that list.
+// If onlyModules is not empty, a backup must have all modules in that list.
 //
 // A history whose modules have all moved away is left out, with two exceptions:
 //
 //   - No history has modules left.
 //   - The same node has an older history that still seems to have modules. That older history was abandoned.
 //
-// The error is an *UnreadableError if an unreadable backup may be the newest of its node.
-func (c *Catalog) Histories(ctx context.Context, only []string) ([]*History, error) {
+// The error is an *UnreadableGenerationError if an unreadable backup may be the newest of its node.
+func (c *Catalog) Histories(ctx context.Context, onlyModules []string) ([]*History, error) {
 	for _, u := range c.Unreadable {
 		if !slices.ContainsFunc(c.allGenerations, func(g *Generation) bool { return slices.Contains(g.Follows, u.ID) }) {
 			return nil, u
 		}
 	}
 	successors := successorsByID(c.allGenerations)
-	candidates := slices.DeleteFunc(slices.Clone(c.Generations), func(g *Generation) bool { return !g.hasModules(only) })
+	candidates := slices.DeleteFunc(slices.Clone(c.Generations), func(g *Generation) bool { return !g.hasModules(onlyModules) })
 	var live, allMoved []*History
 	for _, g := range candidates {
 		later := slices.DeleteFunc(slices.Clone(successors[g.ID]), func(successor *Generation) bool { return !slices.ContainsFunc(candidates, successor.sameAs) })
-		if isSuperseded(ctx, g, later, only) {
+		if isSuperseded(ctx, g, later, onlyModules) {
 			continue
 		}
-		h := &History{allGenerations: c.allGenerations, onlyModules: only, Generations: []*Generation{g}}
-		if isSuperseded(ctx, g, slices.Clone(successors[g.ID]), only) {
+		h := &History{allGenerations: c.allGenerations, onlyModules: onlyModules, Generations: []*Generation{g}}
+		if isSuperseded(ctx, g, slices.Clone(successors[g.ID]), onlyModules) {
 			h.successors = successors[g.ID]
 		}
 		for _, address := range c.Unfinished {
@@ -62,11 +62,11 @@ func (c *Catalog) Histories(ctx context.Context, only []string) ([]*History, err
 			}
 		}
 		for _, earlier := range slices.Backward(ancestors(c.allGenerations, g)) {
-			if earlier.hasModules(only) {
+			if earlier.hasModules(onlyModules) {
 				h.Generations = append(h.Generations, earlier)
 			}
 		}
-		if h.lastRoundAt = lastRoundTime(ctx, h.withLaterGenerations()[0]); h.allModulesMoved() {
+		if h.lastUploadAt = lastUploadTime(ctx, h.withLaterGenerations()[0]); h.allModulesMoved() {
 			allMoved = append(allMoved, h)
 		} else {
 			live = append(live, h)
@@ -74,10 +74,12 @@ func (c *Catalog) Histories(ctx context.Context, only []string) ([]*History, err
 	}
 	live = append(live, slices.DeleteFunc(allMoved, func(h *History) bool {
 		return len(live) > 0 && !slices.ContainsFunc(live, func(other *History) bool {
-			return other.Head().ID.Node() == h.Head().ID.Node() && other.Head().Began.Before(h.Head().Began)
+			return other.NewestGeneration().ID.Node() == h.NewestGeneration().ID.Node() && other.NewestGeneration().Began.Before(h.NewestGeneration().Began)
 		})
 	})...)
-	slices.SortStableFunc(live, func(a, b *History) int { return strings.Compare(a.Head().ID.Node(), b.Head().ID.Node()) })
+	slices.SortStableFunc(live, func(a, b *History) int {
+		return strings.Compare(a.NewestGeneration().ID.Node(), b.NewestGeneration().ID.Node())
+	})
 	return live, ctx.Err()
 }
 
@@ -88,29 +90,29 @@ const maxOverlap = time.Minute
 //
 //   - The same node has written one of the newer backups.
 //   - The newer backups together have all modules of g.
-//   - The operator has selected modules, so only is not empty.
+//   - The operator has selected modules, so onlyModules is not empty.
 //
 // A newer backup is ignored if it belongs to a second copy of the data, as in a restore drill. That is assumed if g still received
 // changes long after the newer backup was complete. If the newer backup has restored data, any change to g after that backup began is
 // enough.
-func isSuperseded(ctx context.Context, g *Generation, later []*Generation, only []string) bool {
+func isSuperseded(ctx context.Context, g *Generation, later []*Generation, onlyModules []string) bool {
 	if len(later) == 0 {
 		return false
 	}
-	last := g.clockCorrection.apply(lastRoundTime(ctx, g))
+	last := g.clockCorrection.correctTime(lastUploadTime(ctx, g))
 	later = slices.DeleteFunc(later, func(successor *Generation) bool {
 		restored := slices.ContainsFunc(g.RemainingModules(), func(m string) bool { return successor.Stores[m] != "" && successor.Stores[m] != g.Stores[m] })
 		return restored && last.After(successor.Began) || !successor.Published.IsZero() && last.After(successor.Published.Add(maxOverlap))
 	})
 	sameNode := func(successor *Generation) bool { return successor.ID.Node() == g.ID.Node() }
-	return len(later) > 0 && (len(only) > 0 || slices.ContainsFunc(later, sameNode) || coveredBy(g, later))
+	return len(later) > 0 && (len(onlyModules) > 0 || slices.ContainsFunc(later, sameNode) || allModulesCoveredBy(g, later))
 }
 
-// lastRoundTime returns the time of the newest changes in the backup g, or zero if that time cannot be read. It returns no error,
+// lastUploadTime returns the time of the newest changes in the backup g, or zero if that time cannot be read. It returns no error,
 // because a damaged or deleted old backup must not prevent the restore of a newer backup.
-func lastRoundTime(ctx context.Context, g *Generation) time.Time {
+func lastUploadTime(ctx context.Context, g *Generation) time.Time {
 	modules := g.RemainingModules()
-	x, err := g.newIndex(ctx, modules[:min(1, len(modules))])
+	x, err := g.listFiles(ctx, modules[:min(1, len(modules))])
 	if err != nil {
 		return time.Time{}
 	}
@@ -120,9 +122,9 @@ func lastRoundTime(ctx context.Context, g *Generation) time.Time {
 
 // allModulesMoved reports whether all selected modules have moved to other nodes.
 func (h *History) allModulesMoved() bool {
-	wanted, left := h.onlyModules, h.Departures(h.Head())
+	wanted, left := h.onlyModules, h.Departures(h.NewestGeneration())
 	if len(wanted) == 0 {
-		wanted = h.Head().Modules()
+		wanted = h.NewestGeneration().Modules()
 	}
 	return !slices.ContainsFunc(wanted, func(m string) bool { _, gone := left[m]; return !gone })
 }
@@ -130,7 +132,7 @@ func (h *History) allModulesMoved() bool {
 // withLaterGenerations returns the history's backups, plus the same node's later backups of that data, newest first. Later backups
 // exist if the restore's address names an old full copy, or if a selected module has moved away.
 func (h *History) withLaterGenerations() []*Generation {
-	later := slices.DeleteFunc(successorsByID(h.allGenerations)[h.Head().ID], func(g *Generation) bool { return g.ID.Node() != h.Head().ID.Node() })
+	later := slices.DeleteFunc(successorsByID(h.allGenerations)[h.NewestGeneration().ID], func(g *Generation) bool { return g.ID.Node() != h.NewestGeneration().ID.Node() })
 	slices.Reverse(later)
 	return append(later, h.Generations...)
 }
@@ -142,7 +144,7 @@ func (h *History) Departures(g *Generation) map[string]Departure {
 		last := generations[slices.IndexFunc(generations, func(f *Generation) bool { return f.Stores[module] != "" })]
 		if departure, ok := last.Departures[module]; ok {
 			left[module] = departure
-		} else if last.ID.Node() != h.Head().ID.Node() { // this node took over only other modules from that node's generation
+		} else if last.ID.Node() != h.NewestGeneration().ID.Node() { // this node took over only other modules from that node's generation
 			left[module] = Departure{To: last.ID.Node(), At: last.Began}
 		}
 		// Check the backups of the other nodes too. This node may have crashed before it recorded the move, or the module may have
@@ -152,7 +154,7 @@ func (h *History) Departures(g *Generation) map[string]Departure {
 			tookOver := other.Stores[module] == last.Stores[module] && other.Began.After(last.Began) && slices.Contains(other.RemainingModules(), module) &&
 				other.ID.Node() != last.ID.Node() && other.ID.Node() != left[module].To && !slices.ContainsFunc(generations, other.sameAs)
 			// isCopy means that the other node has a copy of the store: this node recorded no move, and kept writing.
-			isCopy := !hasDeparture && last == generations[0] && h.lastRoundAt.After(other.Began.Add(maxOverlap))
+			isCopy := !hasDeparture && last == generations[0] && h.lastUploadAt.After(other.Began.Add(maxOverlap))
 			passedOn := slices.ContainsFunc(successors[other.ID], func(successor *Generation) bool {
 				// A node records a module's move only in its newest backup, so check the later backups of the other node.
 				_, gone := successor.Departures[module]
@@ -169,7 +171,7 @@ func (h *History) Departures(g *Generation) map[string]Departure {
 // TimeRange returns the times of the first and the last instant that can be restored. Both are zero if there is none.
 func (h *History) TimeRange(ctx context.Context) (first, last time.Time, err error) {
 	for _, g := range h.Generations {
-		span, spanErr := g.Span(ctx)
+		span, spanErr := g.RestorableRange(ctx)
 		if err = errors.Join(err, spanErr); spanErr == nil && !span.Empty() {
 			if first.IsZero() || span.First.At.Before(first) {
 				first = span.First.At

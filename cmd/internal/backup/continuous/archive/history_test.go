@@ -18,7 +18,7 @@ import (
 
 func heads(found []*archive.History) (ids []archive.ID) {
 	for _, h := range found {
-		ids = append(ids, h.Head().ID)
+		ids = append(ids, h.NewestGeneration().ID)
 	}
 	return ids
 }
@@ -33,10 +33,10 @@ func ids(writers ...*archivetest.Writer) (all []archive.ID) {
 func TestWhichGenerationSupersedesWhich(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root, stores, other := targettest.Folder(t), newShopStores(t), newShopStores(t)
+	root, stores, other := targettest.NewFolderTarget(t), newShopStores(t), newShopStores(t)
 	begin := func(node string, after time.Duration, stores []*archivetest.Store, follows ...*archivetest.Writer) *archivetest.Writer {
-		w := archivetest.Begin(t, root, node, monday.Add(after), ids(follows...), stores...)
-		w.Rounds(2)
+		w := archivetest.BeginGeneration(t, root, node, monday.Add(after), ids(follows...), stores...)
+		w.WriteChangeBatches(2)
 		w.Close()
 		return w
 	}
@@ -48,16 +48,16 @@ func TestWhichGenerationSupersedesWhich(t *testing.T) {
 	require.Empty(t, findRestorePoint(t, first.Address(), monday.Add(time.Minute)).ContinuedIn, "no other generation has that time")
 	third := begin("shop.renamed", 2*time.Hour, stores, second)
 	require.Equal(t, ids(third), heads(histories(t, root.String())))
-	require.Equal(t, first.At(3), findRestorePoint(t, root.String(), monday.Add(30*time.Minute)).Instant.At)
-	require.Equal(t, rowCountsOfBoth(3), fetchRowCounts(t, findRestorePoint(t, third.Address(), second.At(2))), "a generation names all that it follows")
+	require.Equal(t, first.TransactionTime(3), findRestorePoint(t, root.String(), monday.Add(30*time.Minute)).Instant.At)
+	require.Equal(t, rowCountsOfBoth(3), fetchRowCounts(t, findRestorePoint(t, third.Address(), second.TransactionTime(2))), "a generation names all that it follows")
 
 	empty := begin("shop.renamed", 3*time.Hour, other)
 	require.Equal(t, ids(third, empty), heads(histories(t, root.String())), "an empty node of the same name")
 
 	expired := func(g *archivetest.Writer, cutoff time.Duration) (found []archive.ID) {
-		all, err := archive.List(t.Context(), root)
+		all, err := archive.ListGenerations(t.Context(), root)
 		require.NoError(t, err)
-		old, err := archive.Expired(t.Context(), all, g.Generation, monday.Add(cutoff))
+		old, err := archive.ExpiredGenerations(t.Context(), all, g.Generation, monday.Add(cutoff))
 		require.NoError(t, err)
 		for _, o := range old {
 			found = append(found, o.ID)
@@ -87,12 +87,12 @@ func TestWhichGenerationSupersedesWhich(t *testing.T) {
 func TestModuleThatHasMoved(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root, order, user := targettest.Folder(t), archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")
-	a := archivetest.Begin(t, root, "a", monday, nil, user, order)
-	a.Rounds(2)
+	root, order, user := targettest.NewFolderTarget(t), archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")
+	a := archivetest.BeginGeneration(t, root, "a", monday, nil, user, order)
+	a.WriteChangeBatches(2)
 	a.Close()
-	b := archivetest.Begin(t, root, "b", monday.Add(time.Minute), nil, order)
-	b.Rounds(1)
+	b := archivetest.BeginGeneration(t, root, "b", monday.Add(time.Minute), nil, order)
+	b.WriteChangeBatches(1)
 	b.Close()
 	ofA := filepath.Join(root.String(), "a")
 
@@ -103,16 +103,16 @@ func TestModuleThatHasMoved(t *testing.T) {
 	require.Equal(t, ids(b), heads(histories(t, root.String(), "order")))
 
 	require.NoError(t, a.RecordDeparture(t.Context(), "order", "b", b.Began))
-	later := archivetest.Begin(t, root, "a", monday.Add(time.Hour), ids(a), user)
+	later := archivetest.BeginGeneration(t, root, "a", monday.Add(time.Hour), ids(a), user)
 	later.Close()
-	require.Equal(t, []string{"user"}, findRestorePoint(t, ofA, a.At(2)).Modules, "it was there then, but b has it now")
+	require.Equal(t, []string{"user"}, findRestorePoint(t, ofA, a.TransactionTime(2)).Modules, "it was there then, but b has it now")
 	require.Equal(t, a.ID, findRestorePoint(t, ofA, time.Time{}, "order").Generation.ID)
 
 	require.NoError(t, b.RecordDeparture(t.Context(), "order", "a", monday.Add(2*time.Hour)))
-	back := archivetest.Begin(t, root, "a", monday.Add(2*time.Hour), ids(later), user, order)
+	back := archivetest.BeginGeneration(t, root, "a", monday.Add(2*time.Hour), ids(later), user, order)
 	require.Equal(t, ids(back), heads(histories(t, root.String())), "b has no module any more")
-	require.Equal(t, []string{"order", "user"}, findRestorePoint(t, ofA, a.At(2)).Modules)
-	require.Equal(t, []string{"order"}, findRestorePoint(t, ofA, later.At(1)).ArrivedLater)
+	require.Equal(t, []string{"order", "user"}, findRestorePoint(t, ofA, a.TransactionTime(2)).Modules)
+	require.Equal(t, []string{"order"}, findRestorePoint(t, ofA, later.TransactionTime(1)).ArrivedLater)
 	_, err := onlyHistory(t, b.Address()).FindRestorePoint(t.Context(), time.Time{})
 	require.EqualError(t, err, "all modules have left node b: order is on node a")
 }
@@ -122,9 +122,9 @@ func TestModuleThatHasMoved(t *testing.T) {
 func TestAbandonedHistoryIsNotPreferred(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root := targettest.Folder(t)
-	abandoned := archivetest.Begin(t, root, "a", monday, nil, archivetest.NewStore(t, "order"))
-	last := archivetest.Begin(t, root, "a", monday.Add(time.Hour), nil, archivetest.NewStore(t, "order"))
+	root := targettest.NewFolderTarget(t)
+	abandoned := archivetest.BeginGeneration(t, root, "a", monday, nil, archivetest.NewStore(t, "order"))
+	last := archivetest.BeginGeneration(t, root, "a", monday.Add(time.Hour), nil, archivetest.NewStore(t, "order"))
 	require.NoError(t, last.RecordDeparture(t.Context(), "order", "b", monday.Add(2*time.Hour)))
 	require.Equal(t, ids(abandoned, last), heads(histories(t, root.String())))
 }
@@ -133,19 +133,19 @@ func TestAbandonedHistoryIsNotPreferred(t *testing.T) {
 func TestClockWasAhead(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root, order, now := targettest.Folder(t), archivetest.NewStore(t, "order"), time.Now().Truncate(time.Second)
-	early := archivetest.Begin(t, root, "b", now.Add(72*time.Hour), nil, order)
-	right := archivetest.Begin(t, root, "b", now.Add(-time.Hour), ids(early), order)
-	all, err := archive.List(t.Context(), root)
+	root, order, now := targettest.NewFolderTarget(t), archivetest.NewStore(t, "order"), time.Now().Truncate(time.Second)
+	early := archivetest.BeginGeneration(t, root, "b", now.Add(72*time.Hour), nil, order)
+	right := archivetest.BeginGeneration(t, root, "b", now.Add(-time.Hour), ids(early), order)
+	all, err := archive.ListGenerations(t.Context(), root)
 	require.NoError(t, err)
 	require.NoError(t, archive.RecordClockCorrections(t.Context(), all, right.Generation))
 	require.Equal(t, ids(right), heads(histories(t, root.String())))
 
 	require.NoError(t, right.RecordDeparture(t.Context(), "order", "a", now))
-	a := archivetest.Begin(t, root, "a", now, nil, order)
+	a := archivetest.BeginGeneration(t, root, "a", now, nil, order)
 	require.Empty(t, findRestorePoint(t, a.Address(), time.Time{}).Departures)
 
-	early.Rounds(2)
+	early.WriteChangeBatches(2)
 	require.Contains(t, heads(histories(t, root.Sub("b").String())), early.ID, "it is of a copy that goes on")
 }
 
@@ -154,33 +154,33 @@ func TestClockWasAhead(t *testing.T) {
 func TestTimeWhenAModuleWasAway(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root, order, user := targettest.Folder(t), archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")
-	a := archivetest.Begin(t, root, "a", monday, nil, user, order)
-	a.Rounds(1)
-	require.NoError(t, a.RecordDeparture(t.Context(), "order", "b", a.At(2)))
-	a.PartialRound(1)
-	a.PartialRound(1)
+	root, order, user := targettest.NewFolderTarget(t), archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")
+	a := archivetest.BeginGeneration(t, root, "a", monday, nil, user, order)
+	a.WriteChangeBatches(1)
+	require.NoError(t, a.RecordDeparture(t.Context(), "order", "b", a.TransactionTime(2)))
+	a.WritePartialBatch(1)
+	a.WritePartialBatch(1)
 	a.Close()
-	archivetest.Begin(t, root, "a", monday.Add(time.Hour), ids(a), user, order)
+	archivetest.BeginGeneration(t, root, "a", monday.Add(time.Hour), ids(a), user, order)
 
-	c := findRestorePoint(t, root.String(), a.At(4))
+	c := findRestorePoint(t, root.String(), a.TransactionTime(4))
 	require.Equal(t, map[string]int{"user": 3}, fetchRowCounts(t, c))
 	require.Equal(t, []string{"order"}, c.ArrivedLater)
-	c = findRestorePoint(t, root.String(), a.At(4), "order")
-	require.Equal(t, a.At(2), c.Instant.At)
+	c = findRestorePoint(t, root.String(), a.TransactionTime(4), "order")
+	require.Equal(t, a.TransactionTime(2), c.Instant.At)
 	require.Equal(t, []string{"order"}, c.ArrivedLater)
-	require.Equal(t, []string{"order", "user"}, findRestorePoint(t, root.String(), a.At(2)).Modules)
+	require.Equal(t, []string{"order", "user"}, findRestorePoint(t, root.String(), a.TransactionTime(2)).Modules)
 }
 
 // TestCopyOfADataDir lets two nodes continue with copies of one store. Neither history supersedes the other.
 func TestCopyOfADataDir(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root, user := targettest.Folder(t), archivetest.NewStore(t, "user")
-	original := archivetest.Begin(t, root, "shop", monday, nil, user)
-	original.Rounds(63)
+	root, user := targettest.NewFolderTarget(t), archivetest.NewStore(t, "user")
+	original := archivetest.BeginGeneration(t, root, "shop", monday, nil, user)
+	original.WriteChangeBatches(63)
 	original.Close()
-	copied := archivetest.Begin(t, root, "copy", monday.Add(time.Second), ids(original), user)
+	copied := archivetest.BeginGeneration(t, root, "copy", monday.Add(time.Second), ids(original), user)
 	require.Equal(t, ids(copied, original), heads(histories(t, root.String())))
 	require.Equal(t, []string{"user"}, findRestorePoint(t, original.Address(), time.Time{}).Modules)
 }

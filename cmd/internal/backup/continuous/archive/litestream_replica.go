@@ -11,25 +11,25 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// indexedReplica is a Litestream client that serves file listings from memory. So Litestream sends no further list request, and does
+// cachedListingClient is a Litestream client that serves file listings from memory. So Litestream sends no further list request, and does
 // not use files that are known to be damaged.
-type indexedReplica struct {
+type cachedListingClient struct {
 	litestream.ReplicaClient
 	files []*ltx.FileInfo
 	// onRead is called with the number of bytes of each read.
 	onRead func(n int)
 }
 
-func (x *ltxIndex) replicaClient(module string, onRead func(n int)) indexedReplica {
-	return indexedReplica{ReplicaClient: x.generation.Replica(module).Client(), files: x.files[module], onRead: onRead}
+func (x *ltxIndex) replicaClient(module string, onRead func(n int)) cachedListingClient {
+	return cachedListingClient{ReplicaClient: x.generation.ModuleFolder(module).LitestreamClient(), files: x.files[module], onRead: onRead}
 }
 
-func (r indexedReplica) LTXFiles(_ context.Context, level int, seek ltx.TXID, _ bool) (ltx.FileIterator, error) {
+func (r cachedListingClient) LTXFiles(_ context.Context, level int, seek ltx.TXID, _ bool) (ltx.FileIterator, error) {
 	files := slices.DeleteFunc(slices.Clone(r.files), func(f *ltx.FileInfo) bool { return f.Level != level || f.MinTXID < seek })
 	return ltx.NewFileInfoSliceIterator(files), nil // the iterator sorts the files
 }
 
-func (r indexedReplica) OpenLTXFile(ctx context.Context, level int, minTXID, maxTXID ltx.TXID, offset, size int64) (io.ReadCloser, error) {
+func (r cachedListingClient) OpenLTXFile(ctx context.Context, level int, minTXID, maxTXID ltx.TXID, offset, size int64) (io.ReadCloser, error) {
 	f, err := r.ReplicaClient.OpenLTXFile(ctx, level, minTXID, maxTXID, offset, size)
 	if err != nil || size != 0 {
 		return f, err

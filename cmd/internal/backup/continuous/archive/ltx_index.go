@@ -18,8 +18,8 @@ type Instant struct {
 	At   time.Time `json:"at"`
 }
 
-// Span describes the first and the last point in time that can be restored from one backup.
-type Span struct {
+// RestorableRange describes the first and the last point in time that can be restored from one backup.
+type RestorableRange struct {
 	First Instant `json:"first"`
 	Last  Instant `json:"last"`
 	// Bytes is the total size of the databases if they are restored to Last.
@@ -27,22 +27,22 @@ type Span struct {
 }
 
 // Empty reports whether nothing can be restored, because the full copy of some module is incomplete.
-func (s Span) Empty() bool { return s.Last.TXID == 0 }
+func (s RestorableRange) Empty() bool { return s.Last.TXID == 0 }
 
-// Span returns the first and the last point in time that can be restored from g. It ignores modules that have moved away, unless all
+// RestorableRange returns the first and the last point in time that can be restored from g. It ignores modules that have moved away, unless all
 // modules have.
-func (g *Generation) Span(ctx context.Context) (s Span, err error) {
+func (g *Generation) RestorableRange(ctx context.Context) (s RestorableRange, err error) {
 	modules := g.RemainingModules()
 	if len(modules) == 0 {
 		modules = g.Modules()
 	}
-	x, err := g.newIndex(ctx, modules)
+	x, err := g.listFiles(ctx, modules)
 	if err != nil {
-		return Span{}, err
+		return RestorableRange{}, err
 	}
 	ids := x.commonTXIDs()
 	if len(ids) == 0 {
-		return Span{}, nil
+		return RestorableRange{}, nil
 	}
 	if s.First, err = x.readInstant(ctx, ids[0]); err == nil {
 		s.Last, err = x.readInstant(ctx, ids[len(ids)-1])
@@ -63,7 +63,7 @@ type ltxIndex struct {
 	damagedFiles map[string]bool
 }
 
-func (g *Generation) newIndex(ctx context.Context, modules []string) (*ltxIndex, error) {
+func (g *Generation) listFiles(ctx context.Context, modules []string) (*ltxIndex, error) {
 	x := &ltxIndex{generation: g, modules: modules, files: map[string][]*ltx.FileInfo{}, damagedFiles: map[string]bool{}}
 	return x, x.listAll(ctx)
 }
@@ -81,7 +81,7 @@ func (x *ltxIndex) listAll(ctx context.Context) error {
 // this order leaves no gap while a node is compacting.
 func (x *ltxIndex) listModule(ctx context.Context, module string) error {
 	var files []*ltx.FileInfo
-	client := x.generation.Replica(module).Client()
+	client := x.generation.ModuleFolder(module).LitestreamClient()
 	for level := 0; level <= litestream.SnapshotLevel; level++ {
 		found, err := litestream.FindLTXFiles(ctx, client, level, false, func(f *ltx.FileInfo) (bool, error) { return !x.damagedFiles[describeFile(module, f)], nil })
 		if err != nil {
@@ -94,9 +94,9 @@ func (x *ltxIndex) listModule(ctx context.Context, module string) error {
 	return nil
 }
 
-// reachableFiles returns one file for each transaction that the module can be restored to, in ascending order. Each file ends with
+// restorableFiles returns one file for each transaction that the module can be restored to, in ascending order. Each file ends with
 // that transaction.
-func (x *ltxIndex) reachableFiles(module string) (ends []*ltx.FileInfo) {
+func (x *ltxIndex) restorableFiles(module string) (ends []*ltx.FileInfo) {
 	var last ltx.TXID
 	for _, f := range x.files[module] {
 		if f.MinTXID <= last+1 && f.MaxTXID > last {
@@ -110,7 +110,7 @@ func (x *ltxIndex) reachableFiles(module string) (ends []*ltx.FileInfo) {
 func (x *ltxIndex) commonTXIDs() (ids []ltx.TXID) {
 	moduleCount := map[ltx.TXID]int{}
 	for _, module := range x.modules {
-		for _, f := range x.reachableFiles(module) {
+		for _, f := range x.restorableFiles(module) {
 			if moduleCount[f.MaxTXID]++; moduleCount[f.MaxTXID] == len(x.modules) {
 				ids = append(ids, f.MaxTXID)
 			}
@@ -131,7 +131,7 @@ func (x *ltxIndex) readHeader(ctx context.Context, module string, id ltx.TXID) (
 		if f.MaxTXID != id {
 			continue
 		}
-		h, err = litestream.FetchLTXHeader(ctx, x.generation.Replica(module).Client(), f)
+		h, err = litestream.FetchLTXHeader(ctx, x.generation.ModuleFolder(module).LitestreamClient(), f)
 		if err == nil && (h.Validate() != nil || h.MaxTXID != id) {
 			err = ltx.ErrInvalidFile
 		}
@@ -166,16 +166,16 @@ func (x *ltxIndex) databaseBytes(ctx context.Context, id ltx.TXID) (bytes int64,
 	return bytes, nil
 }
 
-// findInstant returns the newest restorable point in time that is not after limit, or the zero Instant if there is none. A zero limit
+// findInstant returns the newest restorable point in time up to notAfter, or the zero Instant if there is none. A zero notAfter
 // means no limit. Times increase with the transaction ID, so a binary search reads only a few file headers.
-func (x *ltxIndex) findInstant(ctx context.Context, limit time.Time) (found Instant, err error) {
+func (x *ltxIndex) findInstant(ctx context.Context, notAfter time.Time) (found Instant, err error) {
 	ids := x.commonTXIDs()
 	for low, high, probe := 0, len(ids), len(ids)-1; low < high; probe = (low + high) / 2 {
 		i, err := x.readInstant(ctx, ids[probe])
 		switch {
 		case err != nil:
 			return Instant{}, err
-		case limit.IsZero() || !i.At.After(limit):
+		case notAfter.IsZero() || !i.At.After(notAfter):
 			found, low = i, probe+1
 		default:
 			high = probe
@@ -201,22 +201,22 @@ func (x *ltxIndex) findMissingTXID(ctx context.Context) (module string, id ltx.T
 		if _, left := x.generation.Departures[m]; !left {
 			want = max(want, newest-1)
 		}
-		if x.lastReachableTXID(m) >= want {
+		if x.lastRestorableTXID(m) >= want {
 			continue
 		}
 		if err := x.listModule(ctx, m); err != nil { // list again: a running node may have written more while the other modules were listed
 			return "", 0, err
 		}
-		if x.lastReachableTXID(m) < want {
-			return m, x.lastReachableTXID(m) + 1, nil
+		if x.lastRestorableTXID(m) < want {
+			return m, x.lastRestorableTXID(m) + 1, nil
 		}
 	}
 	return "", 0, nil
 }
 
-// lastReachableTXID returns the last transaction that a module can be restored to, or 0.
-func (x *ltxIndex) lastReachableTXID(module string) ltx.TXID {
-	if ends := x.reachableFiles(module); len(ends) > 0 {
+// lastRestorableTXID returns the last transaction that a module can be restored to, or 0.
+func (x *ltxIndex) lastRestorableTXID(module string) ltx.TXID {
+	if ends := x.restorableFiles(module); len(ends) > 0 {
 		return ends[len(ends)-1].MaxTXID
 	}
 	return 0

@@ -33,7 +33,7 @@ func catalog(t *testing.T, address string) *archive.Catalog {
 		return opened, nil
 	}
 	at, _ := open(address)
-	c, err := archive.Open(t.Context(), at, open)
+	c, err := archive.OpenCatalog(t.Context(), at, open)
 	require.NoError(t, err)
 	return c
 }
@@ -60,7 +60,7 @@ func fetchRowCounts(t *testing.T, c *archive.RestorePoint) map[string]int {
 	require.NoError(t, err)
 	require.Equal(t, c.Instant.At, m.TakenAt)
 	for _, s := range m.Stores {
-		rows[s.Module] = archivetest.Rows(t, dir, s.Module)
+		rows[s.Module] = archivetest.CountRestoredRows(t, dir, s.Module)
 		require.EqualValues(t, rows[s.Module], s.Rows["rows"])
 	}
 	return rows

@@ -35,15 +35,15 @@ type RestorePoint struct {
 	// SkippedFiles describes the damaged files that Fetch found, and replaced with other files.
 	SkippedFiles []string
 
-	history *History
-	limit   time.Time
-	index   *ltxIndex
+	history  *History
+	notAfter time.Time
+	index    *ltxIndex
 }
 
-// RangeError means that the requested time is outside the range that the backup can restore.
-type RangeError struct{ Requested, First, Last time.Time }
+// TimeOutOfRangeError means that the requested time is outside the range that the backup can restore.
+type TimeOutOfRangeError struct{ Requested, First, Last time.Time }
 
-func (e *RangeError) Error() string {
+func (e *TimeOutOfRangeError) Error() string {
 	return fmt.Sprintf("the backup has nothing for %s: it reaches from %s to %s", formatTime(e.Requested), formatTime(e.First), formatTime(e.Last))
 }
 
@@ -64,25 +64,25 @@ func formatTime(t time.Time) string { return t.UTC().Format("2006-01-02T15:04:05
 // maxReadAttempts limits the attempts of a read that fails because a running node has deleted the listed files.
 const maxReadAttempts = 4
 
-// FindRestorePoint returns the newest restorable point in time that is not after limit. A zero limit means no limit.
+// FindRestorePoint returns the newest restorable point in time up to notAfter. A zero notAfter means no limit.
 //
-// The error is a *DamagedError if files between that point and limit are missing. Otherwise it is a *RangeError, an
+// The error is a *DamagedError if files between that point and notAfter are missing. Otherwise it is a *TimeOutOfRangeError, an
 // *AllModulesMovedError, or a failure of the backup storage.
-func (h *History) FindRestorePoint(ctx context.Context, limit time.Time) (point *RestorePoint, err error) {
+func (h *History) FindRestorePoint(ctx context.Context, notAfter time.Time) (point *RestorePoint, err error) {
 	for range maxReadAttempts {
-		if point, err = h.findRestorePointOnce(ctx, limit); !errors.Is(err, fs.ErrNotExist) {
+		if point, err = h.findRestorePointOnce(ctx, notAfter); !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
 	}
 	return point, err
 }
 
-func (h *History) findRestorePointOnce(ctx context.Context, limit time.Time) (best *RestorePoint, err error) {
+func (h *History) findRestorePointOnce(ctx context.Context, notAfter time.Time) (best *RestorePoint, err error) {
 	for _, g := range h.Generations {
-		if !limit.IsZero() && g.Began.After(limit.Add(maxOverlap)) {
+		if !notAfter.IsZero() && g.Began.After(notAfter.Add(maxOverlap)) {
 			continue
 		}
-		point, err := h.newRestorePoint(ctx, g, limit)
+		point, err := h.newRestorePoint(ctx, g, notAfter)
 		if err == nil {
 			err = point.findInstant(ctx)
 		}
@@ -95,7 +95,7 @@ func (h *History) findRestorePointOnce(ctx context.Context, limit time.Time) (be
 		case err != nil:
 			return nil, err
 		case point.Instant.TXID != 0:
-			if best = point; limit.IsZero() || point.IsNewest || limit.After(g.Published) {
+			if best = point; notAfter.IsZero() || point.IsNewest || notAfter.After(g.Published) {
 				return best, nil
 			}
 		}
@@ -103,22 +103,22 @@ func (h *History) findRestorePointOnce(ctx context.Context, limit time.Time) (be
 	if best != nil {
 		return best, nil
 	}
-	return nil, h.OutOfRangeError(ctx, limit)
+	return nil, h.OutOfRangeError(ctx, notAfter)
 }
 
-// OutOfRangeError returns a *RangeError with the requested time and the range that can be restored. If that range cannot be read, it
+// OutOfRangeError returns a *TimeOutOfRangeError with the requested time and the range that can be restored. If that range cannot be read, it
 // returns the read error.
 func (h *History) OutOfRangeError(ctx context.Context, requested time.Time) error {
 	first, last, err := h.TimeRange(ctx)
 	if err != nil {
 		return err
 	}
-	return &RangeError{Requested: requested, First: first, Last: last}
+	return &TimeOutOfRangeError{Requested: requested, First: first, Last: last}
 }
 
 // newRestorePoint decides which modules are restored from the backup g, and lists their files.
-func (h *History) newRestorePoint(ctx context.Context, g *Generation, limit time.Time) (point *RestorePoint, err error) {
-	point = &RestorePoint{Generation: g, history: h, limit: limit, Departures: h.Departures(g), Modules: slices.Compact(slices.Sorted(slices.Values(h.onlyModules)))}
+func (h *History) newRestorePoint(ctx context.Context, g *Generation, notAfter time.Time) (point *RestorePoint, err error) {
+	point = &RestorePoint{Generation: g, history: h, notAfter: notAfter, Departures: h.Departures(g), Modules: slices.Compact(slices.Sorted(slices.Values(h.onlyModules)))}
 	if len(h.onlyModules) == 0 {
 		point.Modules = slices.DeleteFunc(g.Modules(), func(m string) bool { _, left := point.Departures[m]; return left })
 		point.ArrivedLater = slices.DeleteFunc(h.withLaterGenerations()[0].RemainingModules(), func(m string) bool { return g.Stores[m] != "" })
@@ -131,7 +131,7 @@ func (h *History) newRestorePoint(ctx context.Context, g *Generation, limit time
 	wasAway := func(m string) bool {
 		departure, hasDeparture := g.Departures[m]
 		_, left := point.Departures[m]
-		return hasDeparture && !left && (limit.IsZero() || limit.After(departure.At))
+		return hasDeparture && !left && (notAfter.IsZero() || notAfter.After(departure.At))
 	}
 	present := slices.DeleteFunc(slices.Clone(point.Modules), wasAway)
 	point.ArrivedLater = append(point.ArrivedLater, slices.DeleteFunc(slices.Clone(point.Modules), func(m string) bool { return !wasAway(m) })...)
@@ -139,11 +139,11 @@ func (h *History) newRestorePoint(ctx context.Context, g *Generation, limit time
 		point.Modules = present
 	}
 	for _, successor := range h.successors {
-		if successor.hasModules(point.Modules) && (limit.IsZero() || limit.After(successor.Began)) {
+		if successor.hasModules(point.Modules) && (notAfter.IsZero() || notAfter.After(successor.Began)) {
 			point.ContinuedIn = successor.ID
 		}
 	}
-	point.index, err = g.newIndex(ctx, point.Modules)
+	point.index, err = g.listFiles(ctx, point.Modules)
 	return point, err
 }
 
@@ -154,13 +154,13 @@ func (p *RestorePoint) findInstant(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	if p.Instant, err = p.index.findInstant(ctx, p.limit); err != nil {
+	if p.Instant, err = p.index.findInstant(ctx, p.notAfter); err != nil {
 		return p.explainHeaderError(ctx, err)
 	}
 	ids := p.index.commonTXIDs()
 	last := len(ids) == 0 || p.Instant.TXID == ids[len(ids)-1]
-	if module == "" || !last || !p.limit.IsZero() && (p.limit.Equal(p.Instant.At) || p.limit.Before(p.Generation.Began)) {
-		p.IsNewest = last && module == "" && p.Generation.sameAs(p.history.Head()) && p.ContinuedIn == ""
+	if module == "" || !last || !p.notAfter.IsZero() && (p.notAfter.Equal(p.Instant.At) || p.notAfter.Before(p.Generation.Began)) {
+		p.IsNewest = last && module == "" && p.Generation.sameAs(p.history.NewestGeneration()) && p.ContinuedIn == ""
 		return nil
 	}
 	return p.newDamagedError(ctx, fmt.Sprintf("module %s has no file with transaction %s", module, missingTXID))
@@ -204,9 +204,9 @@ func (p *RestorePoint) BackupAddress(node, module string) string {
 	return ""
 }
 
-// UnfinishedCopy returns the address of a newer full copy that this node began but did not finish, or "".
-func (p *RestorePoint) UnfinishedCopy() string { return p.history.unfinishedCopy }
+// UnfinishedCopyAddress returns the address of a newer full copy that this node began but did not finish, or "".
+func (p *RestorePoint) UnfinishedCopyAddress() string { return p.history.unfinishedCopy }
 
 // Node returns the name of the node that wrote the newest backup of this data. Older backups may have another name, if the node was
 // renamed.
-func (p *RestorePoint) Node() string { return p.history.Head().ID.Node() }
+func (p *RestorePoint) Node() string { return p.history.NewestGeneration().ID.Node() }

@@ -21,23 +21,23 @@ import (
 
 func TestAllModulesRestoreToOneInstant(t *testing.T) {
 	t.Parallel()
-	root := targettest.Folder(t)
-	w := archivetest.Begin(t, root, "shop", monday, nil, newShopStores(t)...)
-	w.Rounds(5)
-	w.PartialRound(1) // a crash during round 7
+	root := targettest.NewFolderTarget(t)
+	w := archivetest.BeginGeneration(t, root, "shop", monday, nil, newShopStores(t)...)
+	w.WriteChangeBatches(5)
+	w.WritePartialBatch(1) // a crash during round 7
 	w.Compact("order")
 
 	copied := filepath.Join(t.TempDir(), "copy") // the copies get new modification times
 	require.NoError(t, os.CopyFS(copied, os.DirFS(root.String())))
 	newest := findRestorePoint(t, copied, time.Time{})
-	require.Equal(t, archive.Instant{TXID: 6, At: w.At(6)}, newest.Instant)
+	require.Equal(t, archive.Instant{TXID: 6, At: w.TransactionTime(6)}, newest.Instant)
 	require.True(t, newest.IsNewest)
 	require.Equal(t, rowCountsOfBoth(5), fetchRowCounts(t, newest))
 	for id := ltx.TXID(1); id <= 6; id++ {
-		require.Equal(t, id, findRestorePoint(t, copied, w.At(id)).Instant.TXID)
-		require.Equal(t, id, findRestorePoint(t, copied, w.At(id+1).Add(-time.Millisecond)).Instant.TXID)
+		require.Equal(t, id, findRestorePoint(t, copied, w.TransactionTime(id)).Instant.TXID)
+		require.Equal(t, id, findRestorePoint(t, copied, w.TransactionTime(id+1).Add(-time.Millisecond)).Instant.TXID)
 	}
-	require.Equal(t, rowCountsOfBoth(2), fetchRowCounts(t, findRestorePoint(t, copied, w.At(3))))
+	require.Equal(t, rowCountsOfBoth(2), fetchRowCounts(t, findRestorePoint(t, copied, w.TransactionTime(3))))
 
 	_, err := onlyHistory(t, copied).FindRestorePoint(t.Context(), monday.Add(-time.Millisecond))
 	require.EqualError(t, err, "the backup has nothing for 2026-11-23T04:59:59.999Z: it reaches from 2026-11-23T05:00:00.000Z to 2026-11-23T05:00:05.000Z")
@@ -45,22 +45,22 @@ func TestAllModulesRestoreToOneInstant(t *testing.T) {
 
 func TestReadingWhileTheNodeCompacts(t *testing.T) {
 	t.Parallel()
-	root := targettest.Folder(t)
-	w := archivetest.Begin(t, root, "shop", monday, nil, newShopStores(t)...)
-	w.Rounds(3)
-	kept, lost := findRestorePoint(t, root.String(), time.Time{}), findRestorePoint(t, root.String(), w.At(3))
+	root := targettest.NewFolderTarget(t)
+	w := archivetest.BeginGeneration(t, root, "shop", monday, nil, newShopStores(t)...)
+	w.WriteChangeBatches(3)
+	kept, lost := findRestorePoint(t, root.String(), time.Time{}), findRestorePoint(t, root.String(), w.TransactionTime(3))
 	w.Compact("order")
 	w.Compact("user")
-	w.Delete("order", 2, 4) // user still has these rounds
-	w.Rounds(1)
+	w.DeleteFiles("order", 2, 4) // user still has these rounds
+	w.WriteChangeBatches(1)
 	require.Equal(t, rowCountsOfBoth(3), fetchRowCounts(t, kept), "the instant is in another file now")
 	require.Equal(t, rowCountsOfBoth(0), fetchRowCounts(t, lost), "only the first copy is left before that time")
-	require.Equal(t, w.At(1), lost.Instant.At)
+	require.Equal(t, w.TransactionTime(1), lost.Instant.At)
 
 	lost = findRestorePoint(t, root.String(), time.Time{})
-	w.Rounds(1)
+	w.WriteChangeBatches(1)
 	w.Compact("order")
-	w.Delete("order", 5, 6)
+	w.DeleteFiles("order", 5, 6)
 	require.Equal(t, rowCountsOfBoth(5), fetchRowCounts(t, lost), "the newest instant has moved on")
 }
 
@@ -83,13 +83,13 @@ func flipBit(t *testing.T, path string, at int) {
 func TestMissingAndDamagedFiles(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root, stores := targettest.Folder(t), newShopStores(t)
-	before := archivetest.Begin(t, root, "shop", monday.Add(-time.Hour), nil, stores...)
+	root, stores := targettest.NewFolderTarget(t), newShopStores(t)
+	before := archivetest.BeginGeneration(t, root, "shop", monday.Add(-time.Hour), nil, stores...)
 	before.Close()
-	w := archivetest.Begin(t, root, "shop", monday, []archive.ID{before.ID}, stores...)
-	w.Rounds(2)
+	w := archivetest.BeginGeneration(t, root, "shop", monday, []archive.ID{before.ID}, stores...)
+	w.WriteChangeBatches(2)
 	w.Compact("user")
-	w.Rounds(6)
+	w.WriteChangeBatches(6)
 	fetch := func(limit time.Time, only ...string) error {
 		c, err := onlyHistory(t, root.String(), only...).FindRestorePoint(t.Context(), limit)
 		if err == nil {
@@ -98,31 +98,31 @@ func TestMissingAndDamagedFiles(t *testing.T) {
 		return err
 	}
 
-	flipBit(t, w.Path("user", 1, 2, 3), -1)
+	flipBit(t, w.FilePath("user", 1, 2, 3), -1)
 	c := findRestorePoint(t, root.String(), time.Time{})
 	require.Equal(t, rowCountsOfBoth(8), fetchRowCounts(t, c), "the single rounds make up for the merged file")
 	require.Len(t, c.SkippedFiles, 1)
 
-	w.Delete("user", 8, 9)
-	requireDamaged(t, fetch(time.Time{}), "module user has no file with transaction 0000000000000008", w.At(7))
-	require.NoError(t, fetch(w.At(7)), "that is the advice")
+	w.DeleteFiles("user", 8, 9)
+	requireDamaged(t, fetch(time.Time{}), "module user has no file with transaction 0000000000000008", w.TransactionTime(7))
+	require.NoError(t, fetch(w.TransactionTime(7)), "that is the advice")
 	require.NoError(t, fetch(time.Time{}, "order"))
 
-	w.Delete("order", 6, 6)
-	requireDamaged(t, fetch(time.Time{}, "order"), "module order has no file with transaction 0000000000000006", w.At(5))
+	w.DeleteFiles("order", 6, 6)
+	requireDamaged(t, fetch(time.Time{}, "order"), "module order has no file with transaction 0000000000000006", w.TransactionTime(5))
 
-	flipBit(t, w.Path("order", 0, 4, 4), 200)
-	requireDamaged(t, fetch(w.At(5)), "0000000000000004.ltx of module order at level 0", w.At(3))
-	requireDamaged(t, fetch(time.Time{}), "has no file", w.At(3))
+	flipBit(t, w.FilePath("order", 0, 4, 4), 200)
+	requireDamaged(t, fetch(w.TransactionTime(5)), "0000000000000004.ltx of module order at level 0", w.TransactionTime(3))
+	requireDamaged(t, fetch(time.Time{}), "has no file", w.TransactionTime(3))
 
 	for _, module := range w.Modules() {
-		flipBit(t, w.Path(module, 0, 2, 2), 0)
+		flipBit(t, w.FilePath(module, 0, 2, 2), 0)
 	}
-	requireDamaged(t, fetch(w.At(2)), "invalid LTX file", w.At(1))
+	requireDamaged(t, fetch(w.TransactionTime(2)), "invalid LTX file", w.TransactionTime(1))
 
-	require.NoError(t, os.Remove(w.Path("user", 9, 1, 1)))
-	requireDamaged(t, fetch(time.Time{}, "user"), "module user has no file with transaction 0000000000000001", before.At(1))
-	require.NoError(t, os.Truncate(before.Path("user", 9, 1, 1), 50))
+	require.NoError(t, os.Remove(w.FilePath("user", 9, 1, 1)))
+	requireDamaged(t, fetch(time.Time{}, "user"), "module user has no file with transaction 0000000000000001", before.TransactionTime(1))
+	require.NoError(t, os.Truncate(before.FilePath("user", 9, 1, 1), 50))
 	requireDamaged(t, fetch(time.Time{}, "user"), "has no file", time.Time{})
 }
 
@@ -130,16 +130,16 @@ func TestMissingAndDamagedFiles(t *testing.T) {
 func TestFileCutOffNearItsEnd(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	root := targettest.Folder(t)
-	w := archivetest.Begin(t, root, "shop", monday, nil, archivetest.NewStore(t, "user"))
-	w.Rounds(1)
-	path := w.Path("user", 0, 2, 2)
+	root := targettest.NewFolderTarget(t)
+	w := archivetest.BeginGeneration(t, root, "shop", monday, nil, archivetest.NewStore(t, "user"))
+	w.WriteChangeBatches(1)
+	path := w.FilePath("user", 0, 2, 2)
 	info, err := os.Stat(path)
 	require.NoError(t, err)
 	for size := info.Size() - 1; size > info.Size()-60; size-- {
 		require.NoError(t, os.Truncate(path, size))
 		_, err := findRestorePoint(t, root.String(), time.Time{}).Fetch(t.Context(), t.TempDir(), nil)
-		requireDamaged(t, err, "of module user", w.At(1))
+		requireDamaged(t, err, "of module user", w.TransactionTime(1))
 	}
 }
 
@@ -161,14 +161,14 @@ func TestFetchIsPrivateAndReportsProgress(t *testing.T) {
 
 func TestFetchChecksFreeSpaceFirst(t *testing.T) {
 	t.Parallel()
-	root := targettest.Folder(t)
-	w := archivetest.Begin(t, root, "shop", monday, nil, archivetest.NewStore(t, "user"))
+	root := targettest.NewFolderTarget(t)
+	w := archivetest.BeginGeneration(t, root, "shop", monday, nil, archivetest.NewStore(t, "user"))
 	var grown bytes.Buffer // to 16 TiB
 	e, err := ltx.NewEncoder(&grown)
 	require.NoError(t, err)
 	require.NoError(t, e.EncodeHeader(ltx.Header{Version: ltx.Version, Flags: ltx.HeaderFlagNoChecksum, PageSize: 4096, Commit: math.MaxUint32, MinTXID: 2, MaxTXID: 2}))
 	require.NoError(t, e.Close())
-	_, err = w.Replica("user").Client().WriteLTXFile(t.Context(), 0, 2, 2, &grown)
+	_, err = w.ModuleFolder("user").LitestreamClient().WriteLTXFile(t.Context(), 0, 2, 2, &grown)
 	require.NoError(t, err)
 
 	_, err = findRestorePoint(t, root.String(), time.Time{}).Fetch(t.Context(), t.TempDir(), func(int64, int64) { t.Error("it has begun to read") })

@@ -6,21 +6,21 @@ import (
 	"time"
 )
 
-// Expired returns the backups that precede g and may be deleted, oldest first. Every moment since cutoff can still be restored without
-// them. all is the result of [List].
+// ExpiredGenerations returns the backups that precede g and may be deleted, oldest first. Every moment since cutoff can still be restored without
+// them. all is the result of [ListGenerations].
 //
 // A backup has expired if both conditions hold:
 //
 //   - It has no changes after cutoff.
 //   - Newer backups that began before cutoff have all its modules, apart from modules that have moved away.
-func Expired(ctx context.Context, all []*Generation, g *Generation, cutoff time.Time) (expired []*Generation, err error) {
+func ExpiredGenerations(ctx context.Context, all []*Generation, g *Generation, cutoff time.Time) (expired []*Generation, err error) {
 	successors := successorsByID(all)
 	for _, old := range ancestors(all, g) {
 		later := slices.DeleteFunc(successors[old.ID], func(successor *Generation) bool { return successor.Began.After(cutoff) })
-		if len(later) == 0 || !coveredBy(old, later) {
+		if len(later) == 0 || !allModulesCoveredBy(old, later) {
 			continue
 		}
-		span, err := old.Span(ctx)
+		span, err := old.RestorableRange(ctx)
 		if err != nil {
 			return nil, err
 		}

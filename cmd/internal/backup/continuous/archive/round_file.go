@@ -10,8 +10,8 @@ import (
 	"holon/modules/storage"
 )
 
-// EncodeRound writes one batch of a module's changed database pages to w, in Litestream's LTX format.
-func EncodeRound(w io.Writer, changes storage.Changes, round Instant, writerID uint64) error {
+// EncodeChanges writes one batch of a module's changed database pages to w, in Litestream's LTX format.
+func EncodeChanges(w io.Writer, changes storage.Changes, round Instant, writerID uint64) error {
 	e, err := ltx.NewEncoder(w)
 	if err != nil {
 		return err
@@ -29,9 +29,9 @@ func EncodeRound(w io.Writer, changes storage.Changes, round Instant, writerID u
 	return e.Close()
 }
 
-// WriteRound uploads the file with one batch of a module's changes. Transaction 1 is the full copy, and goes to Litestream's snapshot
+// WriteChangesFile uploads the file with one batch of a module's changes. Transaction 1 is the full copy, and goes to Litestream's snapshot
 // level.
-func WriteRound(ctx context.Context, replica litestream.ReplicaClient, id ltx.TXID, file io.Reader) (*ltx.FileInfo, error) {
+func WriteChangesFile(ctx context.Context, replica litestream.ReplicaClient, id ltx.TXID, file io.Reader) (*ltx.FileInfo, error) {
 	level := 0
 	if id == 1 {
 		level = litestream.SnapshotLevel

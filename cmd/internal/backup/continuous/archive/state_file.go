@@ -55,7 +55,7 @@ func WriteModuleState(dataDir, module string, state ModuleState) error {
 	path := stateFilePath(dataDir, module)
 	text, err := json.Marshal(state)
 	if err == nil {
-		err = datadir.ReplaceForOwner(path, text)
+		err = datadir.ReplaceFileAsDirOwner(path, text)
 	}
 	if err != nil {
 		return fmt.Errorf("write %s: %w", path, err)

@@ -23,8 +23,8 @@ import (
 // probably unmounted. Writes then fail, so that they do not fill the disk that holds the mount point.
 const markerFile = ".holon-backup"
 
-// folder is the backend for a folder on a disk or a network share.
-type folder struct {
+// folderBackend is the backend for a folder on a disk or a network share.
+type folderBackend struct {
 	root      string
 	abandoned wake.InFlight
 	// markerSeen is true once this process has found or created markerFile, the empty file that shows that the disk is mounted.
@@ -34,18 +34,20 @@ type folder struct {
 	link          func(oldname, newname string) error
 }
 
-func newFolder(root string) *folder { return &folder{root: root, link: os.Link} }
+func newFolderBackend(root string) *folderBackend { return &folderBackend{root: root, link: os.Link} }
 
-func (f *folder) address(name string) string { return filepath.Join(f.root, filepath.FromSlash(name)) }
-func (f *folder) levelDir(level int) string  { return litestream.LTXLevelDir("", level) }
+func (f *folderBackend) address(name string) string {
+	return filepath.Join(f.root, filepath.FromSlash(name))
+}
+func (f *folderBackend) levelDir(level int) string { return litestream.LTXLevelDir("", level) }
 
-func (f *folder) replicaURL(name string) string {
+func (f *folderBackend) litestreamURL(name string) string {
 	return (&url.URL{Scheme: "file", Path: f.address(name)}).String()
 }
 
 // checkMounted fails if the folder's disk seems to be unmounted: the folder is missing, or its marker file has disappeared. The error
 // is never fs.ErrNotExist, which callers take to mean that a single file is missing.
-func (f *folder) checkMounted() error {
+func (f *folderBackend) checkMounted() error {
 	markerSeen := f.markerSeen.Load() // load before the Stat, because a concurrent write may create the marker
 	_, err := os.Stat(f.address(markerFile))
 	switch {
@@ -67,7 +69,7 @@ func (f *folder) checkMounted() error {
 	return nil
 }
 
-func (f *folder) sharesDisk(ctx context.Context, dir string) (bool, error) {
+func (f *folderBackend) sharesDisk(ctx context.Context, dir string) (bool, error) {
 	var own, other syscall.Stat_t
 	err := f.runOperation(ctx, func() error {
 		if err := f.checkMounted(); err != nil {
@@ -81,8 +83,8 @@ func (f *folder) sharesDisk(ctx context.Context, dir string) (bool, error) {
 	return err == nil && own.Dev == other.Dev, explainDiskError(err)
 }
 
-func (f *folder) list(ctx context.Context, dir, after string) ([]Entry, error) {
-	var entries []Entry
+func (f *folderBackend) list(ctx context.Context, dir, after string) ([]DirEntry, error) {
+	var entries []DirEntry
 	err := f.runOperation(ctx, func() error {
 		found, err := os.ReadDir(f.address(dir))
 		if mountErr := f.checkMounted(); mountErr != nil {
@@ -100,9 +102,9 @@ func (f *folder) list(ctx context.Context, dir, after string) ([]Entry, error) {
 			case err != nil:
 				return err
 			case info.IsDir():
-				entries = append(entries, Entry{Name: e.Name(), Dir: true})
+				entries = append(entries, DirEntry{Name: e.Name(), Dir: true})
 			default:
-				entries = append(entries, Entry{Name: e.Name(), Size: info.Size(), Time: info.ModTime()})
+				entries = append(entries, DirEntry{Name: e.Name(), Size: info.Size(), Time: info.ModTime()})
 			}
 		}
 		return nil
@@ -116,7 +118,7 @@ func (f *folder) list(ctx context.Context, dir, after string) ([]Entry, error) {
 // readChunkSize limits the bytes that one system call reads. Compaction needs a buffer of this size for each source file.
 const readChunkSize = 64 << 10
 
-func (f *folder) read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
+func (f *folderBackend) read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
 	r := &fileReader{operation: f.beginOperation(ctx)}
 	err := r.operation.runStep(func() (err error) {
 		if r.file, err = os.Open(f.address(name)); err != nil {
@@ -141,7 +143,7 @@ func (f *folder) read(ctx context.Context, name string, offset, size int64) (io.
 // fileReader reads a file with timeouts. It reads into its own buffer, because an abandoned system call may still write to the buffer
 // later.
 type fileReader struct {
-	operation     *operation
+	operation     *diskOperation
 	file          *os.File
 	section       io.Reader
 	chunk, unread []byte
@@ -178,7 +180,7 @@ func (r *fileReader) Close() error {
 // removeBatchSize is the number of file removals that share one timeout.
 const removeBatchSize = 100
 
-func (f *folder) remove(ctx context.Context, names []string) error {
+func (f *folderBackend) remove(ctx context.Context, names []string) error {
 	for batch := range slices.Chunk(names, removeBatchSize) {
 		err := f.runOperation(ctx, func() error {
 			for _, name := range batch {
@@ -195,7 +197,7 @@ func (f *folder) remove(ctx context.Context, names []string) error {
 	return nil
 }
 
-func (f *folder) removeAll(ctx context.Context, dir string) error {
+func (f *folderBackend) removeAll(ctx context.Context, dir string) error {
 	return explainDiskError(f.runOperation(ctx, func() error {
 		if err := f.checkMounted(); err != nil {
 			return err

@@ -34,7 +34,7 @@ func modes(t *testing.T, dir string) map[string]fs.FileMode {
 
 func TestFolderIsPrivateAndRemovesLeftovers(t *testing.T) {
 	t.Parallel()
-	to := targettest.Folder(t)
+	to := targettest.NewFolderTarget(t)
 	for name, age := range map[string]time.Duration{".holon-draft-crashed": time.Hour, ".holon-draft-busy": time.Second, "theirs": time.Hour} {
 		path := filepath.Join(to.String(), name)
 		require.NoError(t, os.WriteFile(path, nil, 0o600))
@@ -78,7 +78,7 @@ func TestVanishedMountIsNotFilledIn(t *testing.T) {
 func TestHangingShare(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
-		to, back := targettest.Folder(t), make(chan struct{})
+		to, back := targettest.NewFolderTarget(t), make(chan struct{})
 		var hanging atomic.Int32
 		to.SetLink(func(a, b string) error {
 			hanging.Add(1)
@@ -105,7 +105,7 @@ func TestHangingShare(t *testing.T) {
 
 func TestFolderErrorsSayWhatToDo(t *testing.T) {
 	t.Parallel()
-	to := targettest.Folder(t)
+	to := targettest.NewFolderTarget(t)
 	for errno, want := range map[syscall.Errno]string{syscall.EDQUOT: "the disk is full", syscall.EACCES: "give user", syscall.EROFS: "mount it for writing"} {
 		to.SetLink(func(a, b string) error { return &os.LinkError{Op: "link", Old: a, New: b, Err: errno} })
 		err := create(t, to, "a", "x")

@@ -20,8 +20,8 @@ const (
 
 var errStalled = fmt.Errorf("the folder has not responded for %s: check its disk or its network share", stallTimeout)
 
-// operation runs a sequence of file system calls, called steps, each with a timeout. The caller must call end.
-type operation struct {
+// diskOperation runs a sequence of file system calls, called steps, each with a timeout. The caller must call end.
+type diskOperation struct {
 	abandoned *wake.InFlight
 	ctx       context.Context
 	// abandonedResult is set when a file system call timed out or was canceled, and later receives that call's result. err is the
@@ -30,15 +30,15 @@ type operation struct {
 	err             error
 }
 
-func (f *folder) beginOperation(ctx context.Context) *operation {
-	return &operation{abandoned: &f.abandoned, ctx: ctx}
+func (f *folderBackend) beginOperation(ctx context.Context) *diskOperation {
+	return &diskOperation{abandoned: &f.abandoned, ctx: ctx}
 }
 
 // runStep runs fn, and waits until fn returns, the context ends or stallTimeout passes.
 //
 // After an error, fn may still be running. The variables that fn uses are then safe to access only in the cleanup function passed to
-// [operation.end].
-func (op *operation) runStep(fn func() error) error {
+// [diskOperation.end].
+func (op *diskOperation) runStep(fn func() error) error {
 	switch {
 	case op.err != nil:
 		return op.err
@@ -63,7 +63,7 @@ func (op *operation) runStep(fn func() error) error {
 
 // end finishes the operation, and runs cleanup once no file system call is in progress. If the folder hangs or the context ends, end
 // returns early and cleanup runs in the background.
-func (op *operation) end(cleanup func()) {
+func (op *diskOperation) end(cleanup func()) {
 	ended := make(chan struct{})
 	go func() {
 		if op.abandonedResult != nil {
@@ -88,7 +88,7 @@ func (op *operation) end(cleanup func()) {
 }
 
 // close waits up to cleanupTimeout for file system calls that have timed out but are still running.
-func (f *folder) close() {
+func (f *folderBackend) close() {
 	select {
 	case <-f.abandoned.Idle():
 	case <-time.After(cleanupTimeout):
@@ -96,7 +96,7 @@ func (f *folder) close() {
 }
 
 // runOperation runs fn, which makes file system calls, with a timeout.
-func (f *folder) runOperation(ctx context.Context, fn func() error) error {
+func (f *folderBackend) runOperation(ctx context.Context, fn func() error) error {
 	j := f.beginOperation(ctx)
 	defer j.end(func() {})
 	return j.runStep(fn)

@@ -32,7 +32,7 @@ const (
 var writeChunkPool = sync.Pool{New: func() any { return new([writeChunkSize]byte) }}
 
 // create writes r to a temporary file, and then gives that file its final name. So the file appears complete or not at all.
-func (f *folder) create(ctx context.Context, name string, r io.Reader, at time.Time) error {
+func (f *folderBackend) create(ctx context.Context, name string, r io.Reader, at time.Time) error {
 	op, temp, chunk := f.beginOperation(ctx), &tempFile{folder: f}, writeChunkPool.Get().(*[writeChunkSize]byte)
 	defer op.end(func() {
 		temp.discard()
@@ -48,7 +48,7 @@ func (f *folder) create(ctx context.Context, name string, r io.Reader, at time.T
 			if err := temp.write(chunk[:n]); err != nil || !last {
 				return err
 			}
-			return temp.publish(f.address(name), at)
+			return temp.moveIntoPlace(f.address(name), at)
 		})
 		if err != nil || last {
 			return explainDiskError(err)
@@ -72,7 +72,7 @@ func readFull(r io.Reader, p []byte) (n int, err error) {
 
 // tempFile is a file that is being written, and does not have its final name yet.
 type tempFile struct {
-	folder        *folder
+	folder        *folderBackend
 	file          *os.File
 	unsyncedBytes int
 }
@@ -92,15 +92,15 @@ func (t *tempFile) open() (err error) {
 	}
 	if now := time.Now(); now.Sub(time.Unix(f.lastSweepUnix.Load(), 0)) > leftoverAge {
 		f.lastSweepUnix.Store(now.Unix())
-		removeLeftovers(f.root)
+		removeOldTempFiles(f.root)
 	}
 	t.file, err = os.OpenFile(f.address(tempFilePrefix+rand.Text()), os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	return err
 }
 
-// removeLeftovers removes old temporary files. It ignores errors, because the next sweep tries again. If it removes a file that is
+// removeOldTempFiles removes old temporary files. It ignores errors, because the next sweep tries again. If it removes a file that is
 // still in use, that write fails and is retried.
-func removeLeftovers(dir string) {
+func removeOldTempFiles(dir string) {
 	entries, _ := os.ReadDir(dir)
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), tempFilePrefix) {
@@ -134,18 +134,18 @@ func (t *tempFile) write(p []byte) error {
 func (t *tempFile) discard() {
 	if t.file != nil {
 		_ = t.file.Close()           // already closed, unless publish failed or was not called
-		_ = os.Remove(t.file.Name()) // after a failure, removeLeftovers removes the file
+		_ = os.Remove(t.file.Name()) // after a failure, removeOldTempFiles removes the file
 	}
 }
 
-// publish durably gives the temporary file its final path. If a file with other content is there already, the error is ErrExists.
-func (t *tempFile) publish(path string, at time.Time) error {
+// moveIntoPlace durably gives the temporary file its final path. If a file with other content is there already, the error is ErrExists.
+func (t *tempFile) moveIntoPlace(path string, modTime time.Time) error {
 	if err := errors.Join(t.file.Sync(), t.file.Close()); err != nil {
 		return err
 	}
 	// Set the time after the sync, because NFS overwrites it when it flushes. Some shares refuse this call, which is harmless: a
 	// restore reads the time from the file's header.
-	_ = os.Chtimes(t.file.Name(), at, at)
+	_ = os.Chtimes(t.file.Name(), modTime, modTime)
 	err := t.linkTo(path)
 	if errors.Is(err, fs.ErrNotExist) {
 		if err = t.makeDir(filepath.Dir(path)); err == nil {

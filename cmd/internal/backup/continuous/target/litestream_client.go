@@ -13,9 +13,9 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// Client returns a Litestream client that stores one database's LTX files in t. It uses Litestream's own layout for a folder or for
+// LitestreamClient returns a Litestream client that stores one database's LTX files in t. It uses Litestream's own layout for a folder or for
 // S3. Its WriteLTXFile has the same guarantees as [Target.Create].
-func (t *Target) Client() litestream.ReplicaClient { return replicaClient{t} }
+func (t *Target) LitestreamClient() litestream.ReplicaClient { return replicaClient{t} }
 
 // replicaClient lets Litestream's library read and write backup files through a Target. It implements litestream.ReplicaClient.
 type replicaClient struct{ target *Target }

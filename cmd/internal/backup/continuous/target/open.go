@@ -53,5 +53,5 @@ func openFolder(dir string) (backend, error) {
 		return nil, errors.New("holon does not expand ~ or variables: write the path out")
 	}
 	root, err := filepath.Abs(dir)
-	return newFolder(root), err
+	return newFolderBackend(root), err
 }

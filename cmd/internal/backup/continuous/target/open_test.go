@@ -30,7 +30,7 @@ func TestAddresses(t *testing.T) {
 	} {
 		opened, err := target.Open(address, configs.Backup{S3: s3("s3.invalid")}, nil, nil)
 		require.NoError(t, err, address)
-		require.Equal(t, want, [2]string{opened.Sub("a", "b").String(), opened.Sub("a", "b").ReplicaURL()})
+		require.Equal(t, want, [2]string{opened.Sub("a", "b").String(), opened.Sub("a", "b").LitestreamURL()})
 	}
 }
 

@@ -23,8 +23,8 @@ import (
 // maxRequestAttempts limits how often the client sends a request that fails with a temporary error.
 const maxRequestAttempts = 3
 
-// bucket is the backend for a bucket on an S3 server.
-type bucket struct {
+// s3Backend is the backend for a bucket on an S3 server.
+type s3Backend struct {
 	s3Config
 	client    *minio.Core
 	transport *http.Transport
@@ -33,7 +33,7 @@ type bucket struct {
 	partSize         int64
 }
 
-func newBucket(config s3Config) (*bucket, error) {
+func newS3Backend(config s3Config) (*s3Backend, error) {
 	transport := newTransport(config.roots, stallTimeout)
 	s3, err := minio.NewCore(config.endpoint.Host, &minio.Options{
 		Creds:  credentials.NewStaticV4(config.accessKey, config.secretKey, config.token), // static, so the client searches for no other credentials
@@ -43,15 +43,17 @@ func newBucket(config s3Config) (*bucket, error) {
 		return nil, fmt.Errorf("backup.s3.endpoint: %w", err)
 	}
 	s3.SetS3EnableDualstack(false) // VPC endpoints and firewall rules expect the regular host names
-	return &bucket{s3Config: config, client: s3, transport: transport, partSize: partSize}, nil
+	return &s3Backend{s3Config: config, client: s3, transport: transport, partSize: partSize}, nil
 }
 
-func (b *bucket) key(name string) string     { return path.Join(b.prefix, name) }
-func (b *bucket) address(name string) string { return "s3://" + path.Join(b.bucketName, b.key(name)) }
-func (b *bucket) levelDir(level int) string  { return fmt.Sprintf("%04x", level) }
-func (b *bucket) close()                     { b.transport.CloseIdleConnections() }
+func (b *s3Backend) key(name string) string { return path.Join(b.prefix, name) }
+func (b *s3Backend) address(name string) string {
+	return "s3://" + path.Join(b.bucketName, b.key(name))
+}
+func (b *s3Backend) levelDir(level int) string { return fmt.Sprintf("%04x", level) }
+func (b *s3Backend) close()                    { b.transport.CloseIdleConnections() }
 
-func (b *bucket) replicaURL(name string) string {
+func (b *s3Backend) litestreamURL(name string) string {
 	u := url.URL{Scheme: "s3", Host: b.bucketName, Path: "/" + b.key(name), RawQuery: "region=" + b.region}
 	if b.customEndpoint {
 		u.RawQuery = "endpoint=" + b.endpoint.String() + "&" + u.RawQuery
@@ -60,24 +62,24 @@ func (b *bucket) replicaURL(name string) string {
 }
 
 // dirPrefix returns the common prefix of the keys of all objects in dir.
-func (b *bucket) dirPrefix(dir string) string { return strings.TrimPrefix(b.key(dir)+"/", "/") }
+func (b *s3Backend) dirPrefix(dir string) string { return strings.TrimPrefix(b.key(dir)+"/", "/") }
 
-func (b *bucket) list(ctx context.Context, dir, after string) (entries []Entry, err error) {
+func (b *s3Backend) list(ctx context.Context, dir, after string) (entries []DirEntry, err error) {
 	options := minio.ListObjectsOptions{Prefix: b.dirPrefix(dir)}
 	if after != "" {
 		options.StartAfter = options.Prefix + after
 	}
 	for object := range b.client.ListObjectsIter(ctx, b.bucketName, options) {
 		if object.Err != nil {
-			return nil, b.explain(object.Err)
+			return nil, b.explainError(object.Err)
 		}
 		name, isDir := strings.CutSuffix(strings.TrimPrefix(object.Key, options.Prefix), "/")
-		entries = append(entries, Entry{Name: name, Dir: isDir, Size: object.Size, Time: object.LastModified})
+		entries = append(entries, DirEntry{Name: name, Dir: isDir, Size: object.Size, Time: object.LastModified})
 	}
 	return entries, ctx.Err() // a canceled listing ends without an error
 }
 
-func (b *bucket) read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
+func (b *s3Backend) read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error) {
 	var options minio.GetObjectOptions
 	switch {
 	case size > 0:
@@ -89,10 +91,10 @@ func (b *bucket) read(ctx context.Context, name string, offset, size int64) (io.
 	if httpStatus(err) == http.StatusRequestedRangeNotSatisfiable {
 		return http.NoBody, nil
 	}
-	return body, b.explain(err)
+	return body, b.explainError(err)
 }
 
-func (b *bucket) remove(ctx context.Context, names []string) error {
+func (b *s3Backend) remove(ctx context.Context, names []string) error {
 	objects := make([]minio.ObjectInfo, len(names))
 	for i, name := range names {
 		objects[i].Key = b.key(name)
@@ -100,24 +102,24 @@ func (b *bucket) remove(ctx context.Context, names []string) error {
 	return b.removeObjects(ctx, objects)
 }
 
-func (b *bucket) removeObjects(ctx context.Context, objects []minio.ObjectInfo) error {
+func (b *s3Backend) removeObjects(ctx context.Context, objects []minio.ObjectInfo) error {
 	results, err := b.client.RemoveObjectsWithIter(ctx, b.bucketName, slices.Values(objects), minio.RemoveObjectsOptions{})
 	if err != nil {
-		return b.explain(err)
+		return b.explainError(err)
 	}
 	for result := range results {
 		if err == nil && minio.ToErrorResponse(result.Err).Code != minio.NoSuchKey {
 			err = result.Err
 		}
 	}
-	return errors.Join(b.explain(err), ctx.Err())
+	return errors.Join(b.explainError(err), ctx.Err())
 }
 
-func (b *bucket) removeAll(ctx context.Context, dir string) error {
+func (b *s3Backend) removeAll(ctx context.Context, dir string) error {
 	var objects []minio.ObjectInfo
 	for object := range b.client.ListObjectsIter(ctx, b.bucketName, minio.ListObjectsOptions{Prefix: b.dirPrefix(dir), Recursive: true}) {
 		if object.Err != nil {
-			return b.explain(object.Err)
+			return b.explainError(object.Err)
 		}
 		objects = append(objects, minio.ObjectInfo{Key: object.Key})
 	}

@@ -35,7 +35,7 @@ func openS3(location string, settings configs.BackupS3, env []string, roots *x50
 	if err := errors.Join(config.setEndpoint(settings, env), config.setKeys(settings, env)); err != nil {
 		return nil, err
 	}
-	return newBucket(config)
+	return newS3Backend(config)
 }
 
 func (c *s3Config) setAddress(location string) error {

@@ -20,8 +20,8 @@ func errorResponse(err error) minio.ErrorResponse {
 
 func httpStatus(err error) int { return errorResponse(err).StatusCode }
 
-// explain rewrites an error of the S3 client, so that it tells the operator the cause and what to do.
-func (c *s3Config) explain(err error) error {
+// explainError rewrites an error of the S3 client, so that it tells the operator the cause and what to do.
+func (c *s3Config) explainError(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -52,7 +52,7 @@ func writeS3Error(w http.ResponseWriter, status int, code, more string) {
 }
 
 func TestServerThatHonorsConditionsGetsOneRequestPerFile(t *testing.T) {
-	b := targettest.S3(t)
+	b := targettest.NewS3Bucket(t)
 	t.Parallel()
 	var requests atomic.Int32
 	to := openBehindProxy(t, b, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
@@ -67,10 +67,10 @@ func TestServerThatHonorsConditionsGetsOneRequestPerFile(t *testing.T) {
 }
 
 func TestServersWithoutConditions(t *testing.T) {
-	targettest.S3(t)
+	targettest.NewS3Bucket(t)
 	t.Parallel()
 	for _, refuses := range []bool{false, true} {
-		b := targettest.S3(t)
+		b := targettest.NewS3Bucket(t)
 		direct := b.Open(t)
 		to := openBehindProxy(t, b, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
 			if r.Header.Get("If-None-Match") != "" {
@@ -95,7 +95,7 @@ func TestServersWithoutConditions(t *testing.T) {
 }
 
 func TestLostResponse(t *testing.T) {
-	b := targettest.S3(t)
+	b := targettest.NewS3Bucket(t)
 	t.Parallel()
 	var lose atomic.Bool
 	to := openBehindProxy(t, b, func(w http.ResponseWriter, r *http.Request, server http.Handler) {
@@ -115,7 +115,7 @@ func TestLostResponse(t *testing.T) {
 }
 
 func TestCanceledUploadIsAborted(t *testing.T) {
-	b := targettest.S3(t)
+	b := targettest.NewS3Bucket(t)
 	t.Parallel()
 	ctx, giveUp := context.WithCancel(t.Context())
 	aborted := make(chan struct{})
@@ -135,7 +135,7 @@ func TestCanceledUploadIsAborted(t *testing.T) {
 }
 
 func TestErrorsOfARealServer(t *testing.T) {
-	b := targettest.S3(t)
+	b := targettest.NewS3Bucket(t)
 	t.Parallel()
 	allFail := func(to *target.Target, want string) {
 		t.Helper()

@@ -35,7 +35,7 @@ const (
 
 // upload writes one file to a bucket, without overwriting an existing file.
 type upload struct {
-	bucket    *bucket
+	bucket    *s3Backend
 	name      string
 	timestamp time.Time
 	source    io.Reader
@@ -44,7 +44,7 @@ type upload struct {
 	partSums [][md5.Size]byte
 }
 
-func (b *bucket) create(ctx context.Context, name string, r io.Reader, at time.Time) error {
+func (b *s3Backend) create(ctx context.Context, name string, r io.Reader, at time.Time) error {
 	u := &upload{bucket: b, name: name, timestamp: at, source: r}
 	if err := u.readNextPart(); err != nil {
 		return err
@@ -67,7 +67,7 @@ func (u *upload) readNextPart() error {
 	return nil
 }
 
-func (u *upload) lastPartSum() string {
+func (u *upload) lastPartMD5() string {
 	return base64.StdEncoding.EncodeToString(u.partSums[len(u.partSums)-1][:])
 }
 
@@ -82,10 +82,10 @@ func (u *upload) options() minio.PutObjectOptions {
 // putWholeFile uploads a file that fits into one part.
 func (u *upload) putWholeFile(ctx context.Context) error {
 	put := func(o minio.PutObjectOptions) error {
-		_, err := u.bucket.client.PutObject(ctx, u.bucket.bucketName, u.bucket.key(u.name), bytes.NewReader(u.part.Bytes()), int64(u.part.Len()), u.lastPartSum(), "", o)
+		_, err := u.bucket.client.PutObject(ctx, u.bucket.bucketName, u.bucket.key(u.name), bytes.NewReader(u.part.Bytes()), int64(u.part.Len()), u.lastPartMD5(), "", o)
 		return err
 	}
-	if _, err := u.commit(ctx, u.bucket.conditionSupport.Load() == conditionsHonored, u.options(), put); err != nil {
+	if _, err := u.createIfAbsent(ctx, u.bucket.conditionSupport.Load() == conditionsHonored, u.options(), put); err != nil {
 		return err
 	}
 	if u.bucket.conditionSupport.Load() == conditionsUnknown { // probe the server: sending the same bytes again is harmless
@@ -109,7 +109,7 @@ func (u *upload) putInParts(ctx context.Context) error {
 	bucket, key := u.bucket.bucketName, u.bucket.key(u.name)
 	id, err := u.bucket.client.NewMultipartUpload(ctx, bucket, key, u.options())
 	if err != nil {
-		return u.bucket.explain(err)
+		return u.bucket.explainError(err)
 	}
 	sent := false
 	defer func() {
@@ -125,9 +125,9 @@ func (u *upload) putInParts(ctx context.Context) error {
 			return fmt.Errorf("the file is larger than %d GiB, the limit for an upload to S3: back up to a folder", u.bucket.partSize*maxParts>>30)
 		}
 		part, err := u.bucket.client.PutObjectPart(ctx, bucket, key, id, len(parts)+1, bytes.NewReader(u.part.Bytes()), int64(u.part.Len()),
-			minio.PutObjectPartOptions{Md5Base64: u.lastPartSum(), DisableContentSha256: true})
+			minio.PutObjectPartOptions{Md5Base64: u.lastPartMD5(), DisableContentSha256: true})
 		if err != nil {
-			return u.bucket.explain(err)
+			return u.bucket.explainError(err)
 		}
 		parts = append(parts, minio.CompletePart{PartNumber: len(parts) + 1, ETag: part.ETag})
 		if err := u.readNextPart(); err != nil {
@@ -135,16 +135,16 @@ func (u *upload) putInParts(ctx context.Context) error {
 		}
 	}
 	// Always check for an existing file, because some servers ignore If-None-Match on multipart uploads.
-	sent, err = u.commit(ctx, false, minio.PutObjectOptions{}, func(o minio.PutObjectOptions) error {
+	sent, err = u.createIfAbsent(ctx, false, minio.PutObjectOptions{}, func(o minio.PutObjectOptions) error {
 		_, err := u.bucket.client.CompleteMultipartUpload(ctx, bucket, key, id, parts, o)
 		return err
 	})
 	return err
 }
 
-// commit calls send to create the file on the server, unless the file already exists. If skipCheck is true, commit does not first look
+// createIfAbsent calls send to create the file on the server, unless the file already exists. If skipCheck is true, commit does not first look
 // for the file, and relies on the header If-None-Match. sent reports whether send succeeded.
-func (u *upload) commit(ctx context.Context, skipCheck bool, o minio.PutObjectOptions, send func(minio.PutObjectOptions) error) (sent bool, err error) {
+func (u *upload) createIfAbsent(ctx context.Context, skipCheck bool, o minio.PutObjectOptions, send func(minio.PutObjectOptions) error) (sent bool, err error) {
 	if !skipCheck {
 		if err := u.compareWithStored(ctx); !errors.Is(err, fs.ErrNotExist) {
 			return false, err
@@ -154,7 +154,7 @@ func (u *upload) commit(ctx context.Context, skipCheck bool, o minio.PutObjectOp
 		err = send(o)
 	} else if err = send(withIfNoneMatch(o)); isNotImplemented(err) {
 		u.bucket.conditionSupport.Store(conditionsIgnored)
-		return u.commit(ctx, false, o, send)
+		return u.createIfAbsent(ctx, false, o, send)
 	}
 	// The client retries a request whose response was lost, so the existing file may be from this upload.
 	if status := httpStatus(err); status == http.StatusPreconditionFailed || status == http.StatusConflict || errorResponse(err).Code == minio.NoSuchUpload {
@@ -162,7 +162,7 @@ func (u *upload) commit(ctx context.Context, skipCheck bool, o minio.PutObjectOp
 			return false, err
 		}
 	}
-	return err == nil, u.bucket.explain(err)
+	return err == nil, u.bucket.explainError(err)
 }
 
 func isNotImplemented(err error) bool {
@@ -180,14 +180,14 @@ func (u *upload) compareWithStored(ctx context.Context) error {
 	for _, want := range u.partSums {
 		sum := md5.New() //nolint:gosec // see the import
 		if _, err := io.Copy(sum, io.LimitReader(stored, u.bucket.partSize)); err != nil {
-			return u.bucket.explain(err)
+			return u.bucket.explainError(err)
 		}
 		if !bytes.Equal(sum.Sum(nil), want[:]) {
 			return ErrExists
 		}
 	}
 	if n, err := readFull(stored, make([]byte, 1)); n == 0 {
-		return u.bucket.explain(err)
+		return u.bucket.explainError(err)
 	}
 	return ErrExists
 }

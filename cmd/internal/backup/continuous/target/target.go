@@ -4,7 +4,7 @@
 // target makes no progress for 30 seconds. On S3, that limit applies to each of three attempts.
 //
 // [Open] returns a [Target], which delegates to one of two backends. The folder backend is in the files folder*.go, and the S3 backend
-// in s3*.go. [Target.Client] adapts a target for Litestream's library.
+// in s3*.go. [Target.LitestreamClient] adapts a target for Litestream's library.
 package target
 
 import (
@@ -25,8 +25,8 @@ const stallTimeout = 30 * time.Second
 // ErrExists is returned by Create if the file exists with different content.
 var ErrExists = errors.New("a file of this name with other content exists already")
 
-// Entry is a file or a folder in a listing.
-type Entry struct {
+// DirEntry is a file or a folder in a listing.
+type DirEntry struct {
 	// Name is the last element of the path.
 	Name string
 	Dir  bool
@@ -39,7 +39,7 @@ type Entry struct {
 // root. The name "" is the root itself.
 type backend interface {
 	// list returns the entries of dir whose names are greater than after. Their order is unspecified.
-	list(ctx context.Context, dir, after string) ([]Entry, error)
+	list(ctx context.Context, dir, after string) ([]DirEntry, error)
 	read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error)
 	// create writes a new file. A nonzero time is stored as the file's timestamp, in the place where Litestream expects it.
 	create(ctx context.Context, name string, r io.Reader, at time.Time) error
@@ -47,10 +47,10 @@ type backend interface {
 	removeAll(ctx context.Context, dir string) error
 	close()
 
-	// address returns a file's full address in the form that [Open] accepts. replicaURL returns the same address in the form that the
+	// address returns a file's full address in the form that [Open] accepts. litestreamURL returns the same address in the form that the
 	// litestream command accepts.
 	address(name string) string
-	replicaURL(name string) string
+	litestreamURL(name string) string
 	// levelDir returns the folder in which Litestream keeps the files of a compaction level.
 	levelDir(level int) string
 }
@@ -76,13 +76,13 @@ func (t *Target) fullPath(name string) string {
 // String returns the address in the form that Open accepts. It contains no credentials.
 func (t *Target) String() string { return t.backend.address(t.prefix) }
 
-// ReplicaURL returns the address in the form that "litestream restore" accepts. It contains no credentials, but may need quotes in a
+// LitestreamURL returns the address in the form that "litestream restore" accepts. It contains no credentials, but may need quotes in a
 // shell.
-func (t *Target) ReplicaURL() string { return t.backend.replicaURL(t.prefix) }
+func (t *Target) LitestreamURL() string { return t.backend.litestreamURL(t.prefix) }
 
 // SharesDisk reports whether t is a folder on the same file system as dir. If dir does not exist, its nearest existing parent is used.
 func (t *Target) SharesDisk(ctx context.Context, dir string) (bool, error) {
-	f, isFolder := t.backend.(*folder)
+	f, isFolder := t.backend.(*folderBackend)
 	if !isFolder {
 		return false, nil
 	}
@@ -94,17 +94,17 @@ func (t *Target) Close() { t.backend.close() }
 
 // List returns the direct entries of dir, sorted by name. An empty dir means t itself. Names that begin with a dot are left out. A
 // missing dir has no entries, but a missing bucket or root folder is an error.
-func (t *Target) List(ctx context.Context, dir string) ([]Entry, error) {
+func (t *Target) List(ctx context.Context, dir string) ([]DirEntry, error) {
 	return t.listAfter(ctx, dir, "")
 }
 
-func (t *Target) listAfter(ctx context.Context, dir, after string) ([]Entry, error) {
+func (t *Target) listAfter(ctx context.Context, dir, after string) ([]DirEntry, error) {
 	entries, err := t.backend.list(ctx, t.fullPath(dir), after)
 	if err != nil {
 		return nil, t.wrapError("list", dir, err)
 	}
-	entries = slices.DeleteFunc(entries, func(e Entry) bool { return e.Name == "" || e.Name[0] == '.' })
-	slices.SortFunc(entries, func(a, b Entry) int { return strings.Compare(a.Name, b.Name) })
+	entries = slices.DeleteFunc(entries, func(e DirEntry) bool { return e.Name == "" || e.Name[0] == '.' })
+	slices.SortFunc(entries, func(a, b DirEntry) int { return strings.Compare(a.Name, b.Name) })
 	return entries, nil
 }
 

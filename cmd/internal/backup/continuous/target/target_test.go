@@ -34,20 +34,20 @@ const minPartSize = 5 << 20
 func forEachBackend(t *testing.T, test func(*testing.T, *target.Target)) {
 	t.Helper()
 	kinds := map[string]func(*testing.T) *target.Target{
-		"folder": func(t *testing.T) *target.Target { return targettest.Folder(t) },
+		"folder": func(t *testing.T) *target.Target { return targettest.NewFolderTarget(t) },
 		"folder without links": func(t *testing.T) *target.Target {
-			to := targettest.Folder(t)
+			to := targettest.NewFolderTarget(t)
 			to.SetLink(func(a, b string) error { return &os.LinkError{Op: "link", Old: a, New: b, Err: syscall.EPERM} })
 			return to
 		},
 		"s3": func(t *testing.T) *target.Target {
-			to := targettest.S3(t).Open(t)
+			to := targettest.NewS3Bucket(t).Open(t)
 			to.SetPartSize(minPartSize)
 			return to
 		},
 	}
 	if !testing.Short() { //nolint:forbidigo // the subtest for S3 calls SkipIfShort
-		targettest.S3(t) // keeps the server until all tests run
+		targettest.NewS3Bucket(t) // keeps the server until all tests run
 	}
 	t.Parallel()
 	for name, open := range kinds {
@@ -198,7 +198,7 @@ func writeVersions(t *testing.T, client litestream.ReplicaClient) {
 
 func TestReplicaClient(t *testing.T) {
 	forEachBackend(t, func(t *testing.T, to *target.Target) {
-		client := to.Sub("order").Client()
+		client := to.Sub("order").LitestreamClient()
 		writeVersions(t, client)
 		files := func(level int, seek ltx.TXID) []*ltx.FileInfo {
 			all, err := client.LTXFiles(t.Context(), level, seek, false)
@@ -223,13 +223,13 @@ func TestLitestreamsCommandRestores(t *testing.T) {
 	testenv.LongProof(t) // the command takes minutes to build
 	forEachBackend(t, func(t *testing.T, to *target.Target) {
 		to = to.Sub("node", "order")
-		writeVersions(t, to.Client())
+		writeVersions(t, to.LitestreamClient())
 		// Litestream refuses a time that is outside of those in the listing, which on S3 are the times of the uploads.
-		listed, err := litestream.FindLTXFiles(t.Context(), to.Client(), 0, false, func(*ltx.FileInfo) (bool, error) { return true, nil })
+		listed, err := litestream.FindLTXFiles(t.Context(), to.LitestreamClient(), 0, false, func(*ltx.FileInfo) (bool, error) { return true, nil })
 		require.NoError(t, err)
 		for want, flags := range map[int][]string{3: nil, 2: {"-timestamp", listed[1].CreatedAt.Format(time.RFC3339Nano)}} {
 			path := filepath.Join(t.TempDir(), "restored.db")
-			targettest.Litestream(t, append(append([]string{"restore", "-o", path}, flags...), to.ReplicaURL())...)
+			targettest.RunLitestream(t, append(append([]string{"restore", "-o", path}, flags...), to.LitestreamURL())...)
 			require.Equal(t, want, versionOf(t, path))
 		}
 	})
@@ -237,8 +237,8 @@ func TestLitestreamsCommandRestores(t *testing.T) {
 
 func TestLitestreamsFolderClientRestores(t *testing.T) {
 	t.Parallel()
-	to := targettest.Folder(t)
-	writeVersions(t, to.Client())
+	to := targettest.NewFolderTarget(t)
+	writeVersions(t, to.LitestreamClient())
 	options := litestream.NewRestoreOptions()
 	options.OutputPath, options.Timestamp = filepath.Join(t.TempDir(), "restored.db"), time.Now()
 	require.NoError(t, litestream.NewReplicaWithClient(nil, file.NewReplicaClient(to.String())).Restore(t.Context(), options))

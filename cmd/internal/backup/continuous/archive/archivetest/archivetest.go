@@ -42,8 +42,8 @@ func NewStore(t testing.TB, module string) *Store {
 	return s
 }
 
-// Rows counts the rows in a module's database that was restored to dir.
-func Rows(t testing.TB, dir, module string) (n int) {
+// CountRestoredRows counts the rows in a module's database that was restored to dir.
+func CountRestoredRows(t testing.TB, dir, module string) (n int) {
 	t.Helper()
 	require.NoError(t, storage.View(t.Context(), filepath.Join(dir, storage.FileOf(module)), module, func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT count(*) FROM rows").Scan(&n)
@@ -60,9 +60,9 @@ type Writer struct {
 	lastTXID  ltx.TXID
 }
 
-// Begin writes a restorable full copy of the stores, and returns a Writer that adds changes. A store can be in only one Writer at a
+// BeginGeneration writes a restorable full copy of the stores, and returns a Writer that adds changes. A store can be in only one Writer at a
 // time, so call Close before you pass the store to another Writer.
-func Begin(t testing.TB, root *target.Target, node string, began time.Time, follows []archive.ID, stores ...*Store) *Writer {
+func BeginGeneration(t testing.TB, root *target.Target, node string, began time.Time, follows []archive.ID, stores ...*Store) *Writer {
 	t.Helper()
 	w := &Writer{t: t, stores: stores}
 	g := archive.Generation{Mark: formats.Mark{Release: "test"}, ID: archive.NewID(node, began), Began: began, Published: began, Follows: follows, Stores: map[string]string{}}
@@ -72,8 +72,8 @@ func Begin(t testing.TB, root *target.Target, node string, began time.Time, foll
 		w.followers, g.Stores[s.db.Module()] = append(w.followers, f), s.db.StoreID()
 	}
 	t.Cleanup(w.Close)
-	w.Generation = archive.New(root, g)
-	w.write(len(stores))
+	w.Generation = archive.NewGeneration(root, g)
+	w.uploadChanges(len(stores))
 	require.NoError(t, w.Publish(t.Context()))
 	return w
 }
@@ -86,20 +86,22 @@ func (w *Writer) Close() {
 	w.followers = nil
 }
 
-// At returns the time of a transaction.
-func (w *Writer) At(id ltx.TXID) time.Time { return w.Began.Add(time.Duration(id-1) * time.Second) }
+// TransactionTime returns the time of a transaction.
+func (w *Writer) TransactionTime(id ltx.TXID) time.Time {
+	return w.Began.Add(time.Duration(id-1) * time.Second)
+}
 
-// Rounds uploads the given number of batches of changes. Each batch adds one row to every store.
-func (w *Writer) Rounds(n int) {
+// WriteChangeBatches uploads the given number of batches of changes. Each batch adds one row to every store.
+func (w *Writer) WriteChangeBatches(count int) {
 	w.t.Helper()
-	for range n {
-		w.PartialRound(len(w.stores))
+	for range count {
+		w.WritePartialBatch(len(w.stores))
 	}
 }
 
-// PartialRound simulates a crash during an upload. It adds a row to every store, but uploads the changes of only the first storeCount
+// WritePartialBatch simulates a crash during an upload. It adds a row to every store, but uploads the changes of only the first storeCount
 // stores.
-func (w *Writer) PartialRound(n int) {
+func (w *Writer) WritePartialBatch(storeCount int) {
 	w.t.Helper()
 	for _, s := range w.stores {
 		require.NoError(w.t, s.sql.Write(w.t.Context(), func(ctx context.Context, db storage.DBTX) error {
@@ -107,21 +109,21 @@ func (w *Writer) PartialRound(n int) {
 			return err
 		}))
 	}
-	w.write(n)
+	w.uploadChanges(storeCount)
 }
 
-func (w *Writer) write(n int) {
+func (w *Writer) uploadChanges(storeCount int) {
 	w.t.Helper()
 	w.lastTXID++
-	files := make([]bytes.Buffer, n)
+	files := make([]bytes.Buffer, storeCount)
 	require.NoError(w.t, storage.ReadChanges(w.t.Context(), w.followers, 0, func(all []storage.Changes) error {
-		for i, c := range all[:n] {
-			require.NoError(w.t, archive.EncodeRound(&files[i], c, archive.Instant{TXID: w.lastTXID, At: w.At(w.lastTXID)}, 0))
+		for i, c := range all[:storeCount] {
+			require.NoError(w.t, archive.EncodeChanges(&files[i], c, archive.Instant{TXID: w.lastTXID, At: w.TransactionTime(w.lastTXID)}, 0))
 		}
 		return nil
 	}))
-	for i, s := range w.stores[:n] {
-		_, err := archive.WriteRound(w.t.Context(), w.Replica(s.db.Module()).Client(), w.lastTXID, &files[i])
+	for i, s := range w.stores[:storeCount] {
+		_, err := archive.WriteChangesFile(w.t.Context(), w.ModuleFolder(s.db.Module()).LitestreamClient(), w.lastTXID, &files[i])
 		require.NoError(w.t, err)
 	}
 }
@@ -129,19 +131,19 @@ func (w *Writer) write(n int) {
 // Compact merges the files that a module has uploaded since its last compaction into one file of level 1.
 func (w *Writer) Compact(module string) {
 	w.t.Helper()
-	_, err := litestream.NewCompactor(w.Replica(module).Client(), slog.New(slog.DiscardHandler)).Compact(w.t.Context(), 1)
+	_, err := litestream.NewCompactor(w.ModuleFolder(module).LitestreamClient(), slog.New(slog.DiscardHandler)).Compact(w.t.Context(), 1)
 	require.NoError(w.t, err)
 }
 
-// Delete removes a module's unmerged backup files for the transactions from first to last.
-func (w *Writer) Delete(module string, first, last ltx.TXID) {
+// DeleteFiles removes a module's unmerged backup files for the transactions from first to last.
+func (w *Writer) DeleteFiles(module string, first, last ltx.TXID) {
 	w.t.Helper()
 	for id := first; id <= last; id++ {
-		require.NoError(w.t, w.Replica(module).Client().DeleteLTXFiles(w.t.Context(), []*ltx.FileInfo{{MinTXID: id, MaxTXID: id}}))
+		require.NoError(w.t, w.ModuleFolder(module).LitestreamClient().DeleteLTXFiles(w.t.Context(), []*ltx.FileInfo{{MinTXID: id, MaxTXID: id}}))
 	}
 }
 
-// Path returns the local path of a backup file. The backup must be in a folder, not on S3.
-func (w *Writer) Path(module string, level int, first, last ltx.TXID) string {
-	return litestream.LTXFilePath(w.Replica(module).String(), level, first, last)
+// FilePath returns the local path of a backup file. The backup must be in a folder, not on S3.
+func (w *Writer) FilePath(module string, level int, first, last ltx.TXID) string {
+	return litestream.LTXFilePath(w.ModuleFolder(module).String(), level, first, last)
 }

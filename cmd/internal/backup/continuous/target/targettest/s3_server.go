@@ -19,8 +19,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// Server is a local S3 server for tests. It runs seaweedfs with one bucket.
-type Server struct {
+// S3Server is a local S3 server for tests. It runs seaweedfs with one bucket.
+type S3Server struct {
 	program, dir string
 	// addr is the address of the S3 API. All ports stay the same across a restart, because seaweedfs stores them.
 	addr      string
@@ -32,7 +32,7 @@ type Server struct {
 
 // StartServer starts an S3 server for this test alone, which the test may kill and restart. It skips the test under -short, except in
 // "make prove".
-func StartServer(t testing.TB) *Server {
+func StartServer(t testing.TB) *S3Server {
 	t.Helper()
 	testenv.Proof(t)
 	s := newServer(t)
@@ -40,9 +40,9 @@ func StartServer(t testing.TB) *Server {
 	return s
 }
 
-func newServer(t testing.TB) *Server {
+func newServer(t testing.TB) *S3Server {
 	t.Helper()
-	s := &Server{program: findProgram(t, "weed", installSeaweedfs)}
+	s := &S3Server{program: findProgram(t, "weed", installSeaweedfs)}
 	var err error
 	for range 3 { // another process may take a port before seaweedfs does
 		s.dir, err = os.MkdirTemp("", "holon-s3-") //nolint:usetesting // a shared server outlives the test that starts it
@@ -59,7 +59,7 @@ func newServer(t testing.TB) *Server {
 	return s
 }
 
-func (s *Server) choosePorts() error {
+func (s *S3Server) choosePorts() error {
 	s.portFlags, s.sockets = nil, nil
 	for _, part := range []string{"master", "volume", "filer", "s3"} {
 		var ports [2]int
@@ -81,7 +81,7 @@ func (s *Server) choosePorts() error {
 const identities = `{"identities": [{"name": "test", "actions": ["Admin", "Read", "Write", "List"],
 	"credentials": [{"accessKey": "` + accessKey + `", "secretKey": "` + secretKey + `"}]}]}`
 
-func (s *Server) start() error {
+func (s *S3Server) start() error {
 	if err := os.WriteFile(filepath.Join(s.dir, "s3.json"), []byte(identities), 0o600); err != nil {
 		return err
 	}
@@ -117,7 +117,7 @@ func (s *Server) start() error {
 }
 
 // waitUntilReady waits until the server accepts an upload.
-func (s *Server) waitUntilReady() error {
+func (s *S3Server) waitUntilReady() error {
 	transport, err := minio.DefaultTransport(false)
 	if err != nil {
 		return err
@@ -145,7 +145,7 @@ func (s *Server) waitUntilReady() error {
 }
 
 // Kill ends the server with SIGKILL, to simulate a crash.
-func (s *Server) Kill() {
+func (s *S3Server) Kill() {
 	if s.process != nil {
 		_ = s.process.Kill() // the process may have exited already
 		<-s.exited
@@ -157,12 +157,12 @@ func (s *Server) Kill() {
 }
 
 // Restart starts a killed server again, with its previous files and ports.
-func (s *Server) Restart(t testing.TB) {
+func (s *S3Server) Restart(t testing.TB) {
 	t.Helper()
 	require.NoError(t, s.start())
 }
 
-func (s *Server) remove() {
+func (s *S3Server) remove() {
 	s.Kill()
 	_ = os.RemoveAll(s.dir)
 }

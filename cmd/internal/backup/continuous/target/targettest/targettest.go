@@ -39,20 +39,20 @@ type Bucket struct {
 	Settings configs.Backup
 	// Env holds the endpoint, the region and the keys as AWS variables, for holon and for Litestream.
 	Env []string
-	*Relay
+	*FaultProxy
 }
 
-// sharedServer is the server that [S3] shares among the tests that run at the same time.
+// sharedServer is the server that [NewS3Bucket] shares among the tests that run at the same time.
 var sharedServer struct {
 	sync.Mutex
-	server *Server
+	server *S3Server
 	users  int
 }
 
-// S3 returns an empty key prefix on an S3 server that concurrent tests share. It skips the test under -short, except in "make prove".
+// NewS3Bucket returns an empty key prefix on an S3 server that concurrent tests share. It skips the test under -short, except in "make prove".
 //
-// The server takes 2.5 s to start, and stops after the last test that uses it. Tests that call S3 before t.Parallel share one start.
-func S3(t testing.TB) *Bucket {
+// The server takes 2.5 s to start, and stops after the last test that uses it. Tests that call NewS3Bucket before t.Parallel share one start.
+func NewS3Bucket(t testing.TB) *Bucket {
 	t.Helper()
 	testenv.Proof(t)
 	sharedServer.Lock()
@@ -68,13 +68,13 @@ func S3(t testing.TB) *Bucket {
 			sharedServer.server.remove()
 		}
 	})
-	return sharedServer.server.Bucket(t)
+	return sharedServer.server.NewBucket(t)
 }
 
-// Bucket returns a new, empty prefix on the server.
-func (s *Server) Bucket(t testing.TB) *Bucket {
+// NewBucket returns a new, empty prefix on the server.
+func (s *S3Server) NewBucket(t testing.TB) *Bucket {
 	t.Helper()
-	b := &Bucket{Address: "s3://" + bucketName + "/" + strings.ToLower(rand.Text()[:10]), Relay: newRelay(t, s.addr), Settings: configs.Default().Backup}
+	b := &Bucket{Address: "s3://" + bucketName + "/" + strings.ToLower(rand.Text()[:10]), FaultProxy: newFaultProxy(t, s.addr), Settings: configs.Default().Backup}
 	b.Settings.To = b.Address
 	b.Settings.S3 = configs.BackupS3{Endpoint: "http://" + b.listener.Addr().String(), Region: region, AccessKey: accessKey, SecretKey: secretKey}
 	b.Env = []string{"AWS_ENDPOINT_URL=" + b.Settings.S3.Endpoint, "AWS_REGION=" + region, "AWS_ACCESS_KEY_ID=" + accessKey,
@@ -88,8 +88,8 @@ func (b *Bucket) Open(t testing.TB) *target.Target {
 	return open(t, b.Address, b.Settings)
 }
 
-// Folder returns an empty folder as a target, which is closed when the test ends.
-func Folder(t testing.TB) *target.Target {
+// NewFolderTarget returns an empty folder as a target, which is closed when the test ends.
+func NewFolderTarget(t testing.TB) *target.Target {
 	t.Helper()
 	return open(t, t.TempDir(), configs.Backup{})
 }
@@ -102,9 +102,9 @@ func open(t testing.TB, address string, settings configs.Backup) *target.Target 
 	return opened
 }
 
-// Litestream runs the litestream command and returns its output. The command's environment has the credentials of the test servers,
-// and inherits nothing. An S3 address in args must come from ReplicaURL, so that it names the test server.
-func Litestream(t testing.TB, args ...string) string {
+// RunLitestream runs the litestream command and returns its output. The command's environment has the credentials of the test servers,
+// and inherits nothing. An S3 address in args must come from LitestreamURL, so that it names the test server.
+func RunLitestream(t testing.TB, args ...string) string {
 	t.Helper()
 	for _, arg := range args {
 		require.True(t, !strings.HasPrefix(arg, "s3:") || strings.Contains(arg, "endpoint=http://127.0.0.1:"), "%s would go to AWS", arg)
@@ -118,7 +118,7 @@ func Litestream(t testing.TB, args ...string) string {
 }
 
 // findProgram returns the path of a program. If the program is missing, the test is skipped, or fails in CI.
-func findProgram(t testing.TB, name, install string) string {
+func findProgram(t testing.TB, name, installCommand string) string {
 	t.Helper()
 	path, err := exec.LookPath(name)
 	if err != nil {
@@ -126,7 +126,7 @@ func findProgram(t testing.TB, name, install string) string {
 		if os.Getenv("CI") == "true" {
 			end = t.Fatalf
 		}
-		end("%s is not on PATH: %s", name, install)
+		end("%s is not on PATH: %s", name, installCommand)
 	}
 	return path
 }

@@ -13,17 +13,17 @@ import (
 )
 
 const (
-	// maxSpoolMemory limits how many bytes of a module's changes wait in memory for their upload. The rest goes to a temporary file.
-	maxSpoolMemory = 4 << 20
-	// spoolFreeSpaceMargin is the disk space that an upload buffer leaves free, in addition to the setting data.min_free. So buffering
+	// maxBufferMemory limits how many bytes of a module's changes wait in memory for their upload. The rest goes to a temporary file.
+	maxBufferMemory = 4 << 20
+	// bufferFreeSpaceMargin is the disk space that an upload buffer leaves free, in addition to the setting data.min_free. So buffering
 	// never causes a module to refuse writes.
-	spoolFreeSpaceMargin = 32 << 20
+	bufferFreeSpaceMargin = 32 << 20
 )
 
 var errNoSpace = errors.New("the data dir has too little free space for the pages that wait to be uploaded")
 
-// spool holds one backup file until it is uploaded, in memory and if necessary on disk. It is reused for the next file.
-type spool struct {
+// uploadBuffer holds one backup file until it is uploaded, in memory and if necessary on disk. It is reused for the next file.
+type uploadBuffer struct {
 	dataDir string
 	minFree int64
 
@@ -34,8 +34,8 @@ type spool struct {
 	fileSize int64
 }
 
-func (s *spool) Write(p []byte) (int, error) {
-	if len(s.buf)+len(p) > maxSpoolMemory {
+func (s *uploadBuffer) Write(p []byte) (int, error) {
+	if len(s.buf)+len(p) > maxBufferMemory {
 		if err := s.flush(); err != nil {
 			return 0, err
 		}
@@ -45,7 +45,7 @@ func (s *spool) Write(p []byte) (int, error) {
 }
 
 // flush moves the content of buf to the temporary file.
-func (s *spool) flush() (err error) {
+func (s *uploadBuffer) flush() (err error) {
 	if err := s.checkFreeSpace(int64(len(s.buf))); err != nil {
 		return err
 	}
@@ -64,9 +64,9 @@ func (s *spool) flush() (err error) {
 }
 
 // checkFreeSpace returns errNoSpace if writing extraBytes would leave too little free space in the data dir.
-func (s *spool) checkFreeSpace(extraBytes int64) error {
+func (s *uploadBuffer) checkFreeSpace(extraBytes int64) error {
 	free, err := storage.Free(s.dataDir)
-	if err == nil && free-extraBytes < s.minFree+spoolFreeSpaceMargin {
+	if err == nil && free-extraBytes < s.minFree+bufferFreeSpaceMargin {
 		return fmt.Errorf("%w (%s free, data.min_free is %s): a full copy needs up to the size of the data, so free space in %s",
 			errNoSpace, terminal.FormatBytes(free), terminal.FormatBytes(s.minFree), s.dataDir)
 	}
@@ -74,21 +74,21 @@ func (s *spool) checkFreeSpace(extraBytes int64) error {
 }
 
 // checkDiskUse returns errNoSpace if the buffer occupies disk space while the disk is nearly full.
-func (s *spool) checkDiskUse() error {
+func (s *uploadBuffer) checkDiskUse() error {
 	if s.file == nil {
 		return nil
 	}
 	return s.checkFreeSpace(0)
 }
 
-func (s *spool) reader() io.Reader {
+func (s *uploadBuffer) reader() io.Reader {
 	if s.file == nil {
 		return bytes.NewReader(s.buf)
 	}
 	return io.MultiReader(io.NewSectionReader(s.file, 0, s.fileSize), bytes.NewReader(s.buf))
 }
 
-func (s *spool) reset() {
+func (s *uploadBuffer) reset() {
 	if s.file != nil {
 		_ = s.file.Close() // the content is no longer needed
 	}

@@ -10,9 +10,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Relay is a TCP proxy between a client and the server, with which a test simulates network failures. Disconnect, Hang and Reconnect
+// FaultProxy is a TCP proxy between a client and the server, with which a test simulates network failures. Disconnect, Hang and Reconnect
 // each close the open connections.
-type Relay struct {
+type FaultProxy struct {
 	listener net.Listener
 	server   string
 	running  sync.WaitGroup
@@ -24,11 +24,11 @@ type Relay struct {
 	cancelState context.CancelFunc
 }
 
-func newRelay(t testing.TB, server string) *Relay {
+func newFaultProxy(t testing.TB, server string) *FaultProxy {
 	t.Helper()
 	listener, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	r := &Relay{listener: listener, server: server, cancelState: func() {}}
+	r := &FaultProxy{listener: listener, server: server, cancelState: func() {}}
 	r.Reconnect()
 	r.running.Go(r.accept)
 	t.Cleanup(func() {
@@ -39,16 +39,16 @@ func newRelay(t testing.TB, server string) *Relay {
 	return r
 }
 
-// Disconnect makes the relay close each new connection at once.
-func (r *Relay) Disconnect() { r.set(func(context.Context, net.Conn) {}) }
+// Disconnect makes the proxy close each new connection at once.
+func (r *FaultProxy) Disconnect() { r.setHandler(func(context.Context, net.Conn) {}) }
 
-// Hang makes the relay accept connections, but neither read nor respond.
-func (r *Relay) Hang() { r.set(func(ctx context.Context, _ net.Conn) { <-ctx.Done() }) }
+// Hang makes the proxy accept connections, but neither read nor respond.
+func (r *FaultProxy) Hang() { r.setHandler(func(ctx context.Context, _ net.Conn) { <-ctx.Done() }) }
 
-// Reconnect makes the relay forward connections to the server again.
-func (r *Relay) Reconnect() { r.set(r.forward) }
+// Reconnect makes the proxy forward connections to the server again.
+func (r *FaultProxy) Reconnect() { r.setHandler(r.forward) }
 
-func (r *Relay) set(handle func(context.Context, net.Conn)) {
+func (r *FaultProxy) setHandler(handle func(context.Context, net.Conn)) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.cancelState()
@@ -56,7 +56,7 @@ func (r *Relay) set(handle func(context.Context, net.Conn)) {
 	r.stateCtx, r.cancelState = context.WithCancel(context.Background())
 }
 
-func (r *Relay) accept() {
+func (r *FaultProxy) accept() {
 	for {
 		client, err := r.listener.Accept()
 		if err != nil {
@@ -72,7 +72,7 @@ func (r *Relay) accept() {
 	}
 }
 
-func (r *Relay) forward(ctx context.Context, client net.Conn) {
+func (r *FaultProxy) forward(ctx context.Context, client net.Conn) {
 	server, err := new(net.Dialer).DialContext(ctx, "tcp", r.server)
 	if err != nil {
 		return

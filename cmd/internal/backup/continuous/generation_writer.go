@@ -30,12 +30,12 @@ var (
 // Normally the catch-up ends with the first upload that takes less than the interval backup.every.
 const maxCatchUpRounds = 8
 
-// stream writes one generation of the backup: first a full copy of all modules, and then their changes at regular intervals.
-type stream struct {
-	shared      *sharedState
+// generationWriter writes one generation of the backup: first a full copy of all modules, and then their changes at regular intervals.
+type generationWriter struct {
+	shared      *writerDependencies
 	moves       *moveRecorder
-	retention   *retention
-	onPublished func(*stream)
+	retention   *retentionWorker
+	onPublished func(*generationWriter)
 
 	generation *archive.Generation
 	rounds     *roundWriter
@@ -51,10 +51,10 @@ type stream struct {
 
 // run writes the full copy, or continues an existing backup, and then uploads changes until it fails or is canceled. It returns nil
 // after the final upload of a clean stop, or when all modules have moved away.
-func (s *stream) run(ctx context.Context) error {
+func (s *generationWriter) run(ctx context.Context) error {
 	start, startedAt := s.writeFullCopy, time.Now()
 	if s.mayBePublished.Load() {
-		start = s.resume
+		start = s.resumeExistingGeneration
 	}
 	if err := start(ctx); err != nil {
 		return err
@@ -63,24 +63,24 @@ func (s *stream) run(ctx context.Context) error {
 	var compaction sync.WaitGroup
 	defer compaction.Wait()
 	defer cancel()
-	c := &compactor{shared: s.shared, generation: s.generation, rounds: s.rounds, cancelStream: s.cancel}
+	c := &compactor{shared: s.shared, generation: s.generation, rounds: s.rounds, cancelWriter: s.cancel}
 	compaction.Go(func() { c.run(ctx, startedAt) })
 	tick := time.NewTicker(s.shared.Interval)
 	defer tick.Stop()
 	for {
 		if !s.rounds.oldestMissingCommit().IsZero() {
-			if err := s.writeRound(ctx, taskRounds); err != nil {
+			if err := s.backUpChanges(ctx, taskRounds); err != nil {
 				return err
 			}
 		}
-		s.shared.failures.report(taskRounds, nil)
-		if s.rounds.closeMovedReplicas(); len(s.rounds.replicas) == 0 {
+		s.shared.failures.recordResult(taskRounds, nil)
+		if s.rounds.closeMovedModules(); len(s.rounds.modules) == 0 {
 			return nil
 		}
 		select {
 		case <-tick.C:
 		case <-s.shared.stopping:
-			return s.writeLastRound(ctx)
+			return s.backUpFinalChanges(ctx)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -88,13 +88,13 @@ func (s *stream) run(ctx context.Context) error {
 }
 
 // writeFullCopy uploads all database pages, and then the changes made meanwhile. Finally it makes the copy available to restores.
-func (s *stream) writeFullCopy(ctx context.Context) error {
+func (s *generationWriter) writeFullCopy(ctx context.Context) error {
 	if err := s.shared.failures.retry(ctx, taskFullCopy, s.prepareFullCopy); err != nil {
 		return err
 	}
 	for range maxCatchUpRounds {
 		began := time.Now()
-		if err := s.writeRound(ctx, taskFullCopy); err != nil {
+		if err := s.backUpChanges(ctx, taskFullCopy); err != nil {
 			return err
 		}
 		if time.Since(began) < s.shared.Interval {
@@ -102,7 +102,7 @@ func (s *stream) writeFullCopy(ctx context.Context) error {
 		}
 	}
 	err := s.shared.failures.retry(ctx, taskFullCopy, func(ctx context.Context) error {
-		if err := s.checkLastRound(ctx, s.generation); err != nil {
+		if err := s.checkBackupEndsAtLastUpload(ctx, s.generation); err != nil {
 			return err
 		}
 		if s.shared.Replaced() {
@@ -120,7 +120,7 @@ func (s *stream) writeFullCopy(ctx context.Context) error {
 
 // prepareFullCopy deletes unfinished copies, and records the new copy in the data dir. It fails while the backup storage is
 // unreachable, so that no buffered copy occupies the local disk during an outage.
-func (s *stream) prepareFullCopy(ctx context.Context) error {
+func (s *generationWriter) prepareFullCopy(ctx context.Context) error {
 	if s.shared.Replaced() {
 		return permanentError{errReplaced}
 	}
@@ -130,18 +130,18 @@ func (s *stream) prepareFullCopy(ctx context.Context) error {
 	if err := s.detectSharedDisk(ctx); err != nil {
 		return err
 	}
-	deleted, err := s.retention.deleteUnfinished(ctx)
+	deleted, err := s.retention.deleteUnfinishedCopies(ctx)
 	if err != nil {
 		return err
 	}
 	s.generation.Began, s.generation.Cluster, s.generation.Moves, s.generation.Topology = time.Now().UTC(), s.shared.ClusterID(), s.shared.Moves().Records, s.shared.Topology()
 	s.beganUnixMilli.Store(s.generation.Began.UnixMilli())
-	s.generation.Follows, err = s.shared.states.recordUnfinished(s.generation.Modules(), s.generation.ID, deleted)
+	s.generation.Follows, err = s.shared.states.recordUnfinishedGeneration(s.generation.Modules(), s.generation.ID, deleted)
 	return err
 }
 
-// resume prepares to continue an existing backup. It checks that the backup is unchanged since the node's last clean stop.
-func (s *stream) resume(ctx context.Context) error {
+// resumeExistingGeneration prepares to continue an existing backup. It checks that the backup is unchanged since the node's last clean stop.
+func (s *generationWriter) resumeExistingGeneration(ctx context.Context) error {
 	return s.shared.failures.retry(ctx, taskRounds, func(ctx context.Context) error {
 		g, err := readUsableGeneration(ctx, s.shared.Target, s.generation.ID)
 		if g == nil {
@@ -150,7 +150,7 @@ func (s *stream) resume(ctx context.Context) error {
 		if !slices.Equal(g.RemainingModules(), s.generation.Modules()) {
 			return permanentError{errOutdated}
 		}
-		if err := s.checkLastRound(ctx, g); err != nil {
+		if err := s.checkBackupEndsAtLastUpload(ctx, g); err != nil {
 			return err
 		}
 		if err := s.detectSharedDisk(ctx); err != nil {
@@ -162,15 +162,15 @@ func (s *stream) resume(ctx context.Context) error {
 }
 
 // detectSharedDisk records whether the backup goes to a folder on the same disk as the data dir.
-func (s *stream) detectSharedDisk(ctx context.Context) error {
+func (s *generationWriter) detectSharedDisk(ctx context.Context) error {
 	same, err := s.shared.Target.SharesDisk(ctx, s.shared.DataDir)
 	s.shared.targetOnDataDisk.Store(same)
 	return err
 }
 
-// checkLastRound checks that the backup g ends with the last batch of changes that this node has uploaded.
-func (s *stream) checkLastRound(ctx context.Context, g *archive.Generation) error {
-	span, err := g.Span(ctx)
+// checkBackupEndsAtLastUpload checks that the backup g ends with the last batch of changes that this node has uploaded.
+func (s *generationWriter) checkBackupEndsAtLastUpload(ctx context.Context, g *archive.Generation) error {
+	span, err := g.RestorableRange(ctx)
 	switch _, last := s.rounds.snapshot(); {
 	case err != nil:
 		return err
@@ -182,8 +182,8 @@ func (s *stream) checkLastRound(ctx context.Context, g *archive.Generation) erro
 	return nil
 }
 
-// writeRound reads the changed pages and uploads them. It retries each of the two steps until it succeeds or fails permanently.
-func (s *stream) writeRound(ctx context.Context, t task) error {
+// backUpChanges reads the changed pages and uploads them. It retries each of the two steps until it succeeds or fails permanently.
+func (s *generationWriter) backUpChanges(ctx context.Context, t backupTask) error {
 	replicas, last := s.rounds.snapshot()
 	if len(replicas) == 0 {
 		return nil
@@ -192,9 +192,9 @@ func (s *stream) writeRound(ctx context.Context, t task) error {
 	err := s.shared.failures.retry(ctx, t, func(ctx context.Context) error {
 		_ = wake.Sleep(ctx, backoff)
 		began := time.Now()
-		err := s.rounds.spoolChanges(ctx, replicas, last)
+		err := s.rounds.bufferChanges(ctx, replicas, last)
 		if err != nil && status.From(err).Code == status.Unavailable { // the read was interrupted because a store is closing or reopening
-			err = s.rounds.spoolChanges(ctx, replicas, last)
+			err = s.rounds.bufferChanges(ctx, replicas, last)
 		}
 		// the backoff keeps a large read that always fails from using a whole CPU
 		if backoff = 10 * time.Since(began); errors.Is(err, storage.ErrChangesLost) {
@@ -218,7 +218,7 @@ func (s *stream) writeRound(ctx context.Context, t task) error {
 			err = s.rounds.upload(ctx, replicas)
 		}
 		for _, m := range replicas {
-			if spaceErr := m.spool.checkDiskUse(); err != nil && errors.Is(spaceErr, errNoSpace) {
+			if spaceErr := m.buffer.checkDiskUse(); err != nil && errors.Is(spaceErr, errNoSpace) {
 				return permanentError{errors.Join(err, spaceErr)}
 			}
 		}
@@ -228,52 +228,52 @@ func (s *stream) writeRound(ctx context.Context, t task) error {
 
 // checkTargetSpace fails if the next upload would use disk space that the modules need. That can happen only if the backup folder is
 // on the same disk as the data dir.
-func (s *stream) checkTargetSpace(replicas []*moduleReplica) error {
+func (s *generationWriter) checkTargetSpace(replicas []*moduleBackup) error {
 	if !s.shared.targetOnDataDisk.Load() {
 		return nil
 	}
 	var size int64
 	for _, m := range replicas {
-		size += m.spool.fileSize + int64(len(m.spool.buf))
+		size += m.buffer.fileSize + int64(len(m.buffer.buf))
 	}
-	if errors.Is(replicas[0].spool.checkFreeSpace(size), errNoSpace) {
+	if errors.Is(replicas[0].buffer.checkFreeSpace(size), errNoSpace) {
 		return fmt.Errorf("%s is on the disk of the data dir, which is nearly full: free space, or set backup.to to another disk", s.shared.Target)
 	}
 	return nil
 }
 
-// writeLastRound uploads the final changes of the closed stores. It then records in the data dir where the backup ends, so that the
+// backUpFinalChanges uploads the final changes of the closed stores. It then records in the data dir where the backup ends, so that the
 // next start needs no new full copy.
-func (s *stream) writeLastRound(ctx context.Context) error {
-	if err := s.writeRound(ctx, taskRounds); err != nil {
+func (s *generationWriter) backUpFinalChanges(ctx context.Context) error {
+	if err := s.backUpChanges(ctx, taskRounds); err != nil {
 		return err
 	}
 	_, last := s.rounds.snapshot()
 	return s.shared.states.update(s.generation.Modules(), func(module string, state *archive.ModuleState) {
-		if m := s.rounds.findReplica(module); m != nil && state.Generation == s.generation.ID {
+		if m := s.rounds.findModule(module); m != nil && state.Generation == s.generation.ID {
 			state.TXID, state.At, state.Closed = last.TXID, last.At, m.closedState
 		}
 	})
 }
 
-// abandon cancels this writer. All commits from the time since onward count as not backed up.
-func (s *stream) abandon(since time.Time) {
-	s.rounds.abandon(since)
+// cancelAndCountAsLag cancels this writer. All commits from missingSince onward count as not backed up.
+func (s *generationWriter) cancelAndCountAsLag(missingSince time.Time) {
+	s.rounds.markCommitsMissing(missingSince)
 	s.cancel(errOutdated)
 }
 
 // hasAllModules reports whether this writer backs up the modules of all given stores.
-func (s *stream) hasAllModules(stores map[string]*storage.DB) bool {
+func (s *generationWriter) hasAllModules(stores map[string]*storage.DB) bool {
 	for module := range stores {
-		if s.rounds.findReplica(module) == nil {
+		if s.rounds.findModule(module) == nil {
 			return false
 		}
 	}
 	return true
 }
 
-// rotationReason returns why the backup should begin again with a new full copy, or "" if there is no reason.
-func (s *stream) rotationReason() string {
+// reasonForNewFullCopy returns why the backup should begin again with a new full copy, or "" if there is no reason.
+func (s *generationWriter) reasonForNewFullCopy() string {
 	_, last := s.rounds.snapshot()
 	now, began := time.Now(), s.beganUnixMilli.Load()
 	switch {
@@ -294,7 +294,7 @@ func (s *stream) rotationReason() string {
 // unfinished or unreadable.
 func readUsableGeneration(ctx context.Context, root *target.Target, id archive.ID) (*archive.Generation, error) {
 	g, err := archive.Read(ctx, root, id)
-	if _, unreadable := errors.AsType[*archive.UnreadableError](err); unreadable || errors.Is(err, fs.ErrNotExist) {
+	if _, unreadable := errors.AsType[*archive.UnreadableGenerationError](err); unreadable || errors.Is(err, fs.ErrNotExist) {
 		return nil, nil //nolint:nilnil // callers check for a nil generation
 	}
 	return g, err
