@@ -37,7 +37,7 @@ func (c *Config) Validate() error {
 	if c.Name != "" && (len(c.Name) > MaxName || !nodeNamePattern.MatchString(c.Name)) {
 		errs = append(errs, Invalid("name",
 			"must be 1 to %d letters, digits, dots, dashes or underscores, the first a letter or a digit, not %s",
-			MaxName, quote(c.Name)))
+			MaxName, quoteUserInput(c.Name)))
 	}
 	if c.Data.Dir == "" {
 		errs = append(errs, Invalid("data.dir", "must name a folder"))
@@ -53,34 +53,34 @@ func (c *Config) validateCluster() []error {
 	errs := []error{Address("node.addr", c.Node.Addr), Address("gossip.addr", c.Gossip.Addr)}
 	if host, _, err := net.SplitHostPort(c.Gossip.Addr); err == nil {
 		if _, err := netip.ParseAddr(host); err != nil {
-			errs = append(errs, Invalid("gossip.addr", "must begin with an IP address, not %s", quote(host)))
+			errs = append(errs, Invalid("gossip.addr", "must begin with an IP address, not %s", quoteUserInput(host)))
 		}
 	}
-	if !isValidListen(c.Listen) {
+	if !isValidListenSetting(c.Listen) {
 		errs = append(errs, Invalid("listen", "must be auto, or an IP address, interface, network or host name of this machine, without a port, not %s",
-			quote(c.Listen)))
+			quoteUserInput(c.Listen)))
 	}
 	errs = append(errs, Between("gossip.advertise_port", c.Gossip.AdvertisePort, 0, 65535), Between("node.advertise_port", c.Node.AdvertisePort, 0, 65535))
 	_, notIP := netip.ParseAddr(c.Listen)
 	resolvedAtStart := c.Listen != "" && notIP != nil // the node finds the address when it starts
 	if c.Advertise != "" && !isValidHost(c.Advertise) {
-		errs = append(errs, Invalid("advertise", "must be an IP address or a host name without a port, not %s", quote(c.Advertise)))
+		errs = append(errs, Invalid("advertise", "must be an IP address or a host name without a port, not %s", quoteUserInput(c.Advertise)))
 	}
 	if host, _, err := net.SplitHostPort(c.Gossip.Addr); err == nil && !resolvedAtStart && c.Advertise != "" && isLoopback(host) && !isLoopback(c.Advertise) {
-		errs = append(errs, &invalidError{key: "advertise", message: "is " + quote(c.Advertise) + ", but this node listens for other nodes only on " + host,
+		errs = append(errs, &invalidSettingError{key: "advertise", message: "is " + quoteUserInput(c.Advertise) + ", but this node listens for other nodes only on " + host,
 			hint: "to listen on that address too, add --listen auto"})
 	}
 	for key, addr := range map[string]string{"gossip.addr": c.Gossip.Addr, "node.addr": c.Node.Addr} {
 		if host, _, err := net.SplitHostPort(addr); err == nil && c.Advertise == "" && c.Listen == "" && isWildcardHost(host) {
-			errs = append(errs, &invalidError{key: key, message: "is " + quote(addr) + ", which other nodes cannot use to reach this node",
+			errs = append(errs, &invalidSettingError{key: key, message: "is " + quoteUserInput(addr) + ", which other nodes cannot use to reach this node",
 				hint: "set this node's address with --advertise, or let the node find it with --listen auto"})
 		}
 	}
 	if c.Cluster != "" && (len(c.Cluster) > maxClusterNameLen || !nodeNamePattern.MatchString(c.Cluster)) {
-		errs = append(errs, Invalid("cluster", "must be 1 to %d letters, digits, dots, dashes or underscores, not %s", maxClusterNameLen, quote(c.Cluster)))
+		errs = append(errs, Invalid("cluster", "must be 1 to %d letters, digits, dots, dashes or underscores, not %s", maxClusterNameLen, quoteUserInput(c.Cluster)))
 	}
 	for _, seed := range c.Join {
-		errs = append(errs, validateSeed(seed))
+		errs = append(errs, validateJoinAddress(seed))
 	}
 	return errs
 }
@@ -88,21 +88,21 @@ func (c *Config) validateCluster() []error {
 // interfaceNamePattern matches the interface names that Linux allows, except for characters that suggest a mistyped address.
 var interfaceNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.@-]{0,14}$`)
 
-// isValidListen reports whether text is auto, an IP address, a network, an interface name or a host name.
-func isValidListen(text string) bool {
+// isValidListenSetting reports whether text is auto, an IP address, a network, an interface name or a host name.
+func isValidListenSetting(text string) bool {
 	_, err := netip.ParsePrefix(text)
 	return err == nil || isValidHost(text) || interfaceNamePattern.MatchString(text)
 }
 
-// validateSeed checks that an address in the setting "join" has the form host or host:port.
-func validateSeed(seed string) error {
+// validateJoinAddress checks that an address in the setting "join" has the form host or host:port.
+func validateJoinAddress(seed string) error {
 	addr := seed
 	if _, _, err := net.SplitHostPort(seed); err != nil {
 		addr = net.JoinHostPort(strings.Trim(seed, "[]"), "7946")
 	}
 	host, _, _ := net.SplitHostPort(addr)
 	if host == "" || Address("join", addr) != nil {
-		return Invalid("join", "must be host or host:port of another node's gossip, not %s", quote(seed))
+		return Invalid("join", "must be host or host:port of another node's gossip, not %s", quoteUserInput(seed))
 	}
 	return nil
 }
@@ -118,7 +118,7 @@ func (c *Config) validateDatabase() (errs []error) {
 	errs = append(errs, Between("database_timeout", c.DatabaseTimeout, time.Second, time.Hour))
 	switch p := c.DatabasePrefix; {
 	case !databasePrefixPattern.MatchString(p):
-		errs = append(errs, Invalid("database_prefix", "must be up to 24 lower-case letters, digits or underscores, the first a letter, not %s", quote(p)))
+		errs = append(errs, Invalid("database_prefix", "must be up to 24 lower-case letters, digits or underscores, the first a letter, not %s", quoteUserInput(p)))
 	case strings.HasPrefix(p, "pg_"):
 		errs = append(errs, Invalid("database_prefix", "must not begin with pg_, which PostgreSQL reserves"))
 	}
@@ -159,9 +159,9 @@ func validateLoopbackAddress(key, addr string) error {
 	if host, _, _ := net.SplitHostPort(addr); isLoopback(host) {
 		return nil
 	}
-	return &invalidError{
+	return &invalidSettingError{
 		key:     key,
-		message: "must be a loopback address such as 127.0.0.1:7948, not " + quote(addr),
+		message: "must be a loopback address such as 127.0.0.1:7948, not " + quoteUserInput(addr),
 		hint:    "anyone who reaches this port controls the node; for probes from other hosts use --health-addr",
 	}
 }

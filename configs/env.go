@@ -18,8 +18,8 @@ import (
 //   - A variable that Kubernetes or Docker has generated for a service is ignored.
 func (ld *loader) applyEnv() (warnings []string) {
 	sch, s := ld.schema, ld.sources
-	links := findServiceLinks(s.Env)
-	ld.addGroupsForVariables(links)
+	links := findContainerVariables(s.Env)
+	ld.addNamedGroupsFromEnv(links)
 	known := append([]string{configVariable}, s.KnownEnv...)
 	byEnv := map[string]*setting{}
 	for _, field := range sch.settings {
@@ -38,7 +38,7 @@ func (ld *loader) applyEnv() (warnings []string) {
 	slices.Sort(unprefixed)
 	for _, kv := range slices.Sorted(slices.Values(s.Env)) {
 		name, value, ok := strings.Cut(kv, "=")
-		if !ok || !strings.HasPrefix(name, envPrefix) || links.isLink(kv) {
+		if !ok || !strings.HasPrefix(name, envPrefix) || links.isGenerated(kv) {
 			continue
 		}
 		from := Origin{Layer: FromEnv, Name: name}
@@ -53,14 +53,14 @@ func (ld *loader) applyEnv() (warnings []string) {
 		if slices.Contains(known, name) || later[name] != "" && ld.skipIfFromLaterRelease(later[name], from) {
 			continue
 		}
-		if best := Nearest(strings.TrimPrefix(name, envPrefix), unprefixed); best != "" && !isUnrelatedSuffix(name, envPrefix+best, known) {
+		if best := Nearest(strings.TrimPrefix(name, envPrefix), unprefixed); best != "" && !onlyResemblesFileVariable(name, envPrefix+best, known) {
 			ld.problems.add(&Error{Origin: from, Message: "unknown variable", Hint: didYouMean(envPrefix + best)})
 			continue
 		}
-		if links.mayBeLink(kv) {
+		if links.mayBeGenerated(kv) {
 			continue
 		}
-		switch n, hint := sch.namedSectionForVariable(name), ld.absentGroupHint(name); {
+		switch n, hint := sch.namedSectionForVariable(name), ld.missingFeatureHint(name); {
 		case n != nil:
 			form := envName(joinKey(n.key, placeholderName)) + "_SETTING"
 			ld.problems.add(&Error{Origin: from, Message: "unknown variable", Next: "holon config reference",
@@ -74,32 +74,32 @@ func (ld *loader) applyEnv() (warnings []string) {
 	return warnings
 }
 
-// addGroupsForVariables adds to the schema the user-named groups of settings that occur in environment variables. For example,
+// addNamedGroupsFromEnv adds to the schema the user-named groups of settings that occur in environment variables. For example,
 // HOLON_OUTLETS_SHOP_TOPICS adds the group outlets.shop. applyEnv can then find the group's settings.
-func (ld *loader) addGroupsForVariables(links serviceLinks) {
+func (ld *loader) addNamedGroupsFromEnv(links containerVariables) {
 	for _, kv := range slices.Sorted(slices.Values(ld.sources.Env)) {
 		variable, _, _ := strings.Cut(kv, "=")
-		if n := ld.schema.namedSectionForVariable(variable); n != nil && !links.mayBeLink(kv) {
+		if n := ld.schema.namedSectionForVariable(variable); n != nil && !links.mayBeGenerated(kv) {
 			name, _ := n.groupNameInVariable(variable)
 			_ = n.ensureGroup(ld.schema, name, Origin{}) // on an error the variable stays unknown, and applyEnv rejects it
 		}
 	}
 }
 
-// absentGroupHint returns a hint if a variable sets a feature that this program lacks, such as a Kafka broker. The hints come from
+// missingFeatureHint returns a hint if a variable sets a feature that this program lacks, such as a Kafka broker. The hints come from
 // Sources.Absent. For any other variable it returns "".
-func (ld *loader) absentGroupHint(variable string) string {
+func (ld *loader) missingFeatureHint(variable string) string {
 	for _, general := range slices.Sorted(maps.Keys(ld.sources.Absent)) {
-		if slices.ContainsFunc(ld.schema.expandGenericKey(general), func(key string) bool { return strings.HasPrefix(variable, envName(key)+"_") }) {
+		if slices.ContainsFunc(ld.schema.expandKeyPlaceholders(general), func(key string) bool { return strings.HasPrefix(variable, envName(key)+"_") }) {
 			return ld.sources.Absent[general]
 		}
 	}
 	return ""
 }
 
-// isUnrelatedSuffix reports whether an unknown variable only looks like a typo of a secret's _FILE variable. For example,
+// onlyResemblesFileVariable reports whether an unknown variable only looks like a typo of a secret's _FILE variable. For example,
 // HOLON_DATABASE_ROLE is not a mistyped HOLON_DATABASE_FILE: two edits turn the short suffix into another word.
-func isUnrelatedSuffix(name, nearest string, known []string) bool {
+func onlyResemblesFileVariable(name, nearest string, known []string) bool {
 	secret, forFile := strings.CutSuffix(nearest, fileSuffix)
 	return forFile && slices.Contains(known, secret) && strings.HasPrefix(name, secret+"_") && editDistance([]rune(name), []rune(nearest)) > 1
 }
@@ -114,7 +114,7 @@ func (ld *loader) applySecret(field *setting) *Error {
 	case from.File != "" && field.isList():
 		text = linesToCommaList(text)
 	case trimmed == text:
-	case field.flag != "" || field.value.Kind() != reflect.String && parseInto(reflect.New(field.value.Type()).Elem(), text) != nil:
+	case field.flag != "" || field.value.Kind() != reflect.String && parseSettingValue(reflect.New(field.value.Type()).Elem(), text) != nil:
 		text = trimmed
 	case !field.isList() && !strings.Contains(trimmed, "\n"): // keep the newline: a module may have encrypted data with it
 		ld.warnings = append(ld.warnings, field.env+" ends with a newline, which counts as part of "+field.key+
@@ -156,7 +156,7 @@ func (l *Loaded) applyPlatformVariables(s Sources) {
 	if port, _ := s.lookupEnv("PORT"); strings.TrimSpace(port) != "" {
 		port = strings.TrimSpace(port)
 		from := l.Origin("http.addr")
-		unset := from.Layer == FromDefault || from.Layer == FromEnv && isImageDefaultAddr(c.HTTP.Addr)
+		unset := from.Layer == FromDefault || from.Layer == FromEnv && isContainerDefaultAddr(c.HTTP.Addr)
 		l.applyPlatformVariable("PORT", "http.addr", ":"+port, unset, port == configuredPort)
 	}
 	if url, _ := s.lookupEnv("DATABASE_URL"); strings.TrimSpace(url) != "" {
@@ -168,14 +168,14 @@ func (l *Loaded) applyPlatformVariables(s Sources) {
 // applyPlatformVariable copies a hosting platform's variable, such as PORT, into the setting key. This requires that the user has
 // enabled platform_variables, and has not set the key. If the variable is ignored and differs from the setting, the user gets a
 // warning.
-func (l *Loaded) applyPlatformVariable(variable, key, text string, unset, same bool) {
+func (l *Loaded) applyPlatformVariable(variable, key, text string, isUnset, hasSameValue bool) {
 	field := l.schema.byKey[key]
 	switch {
-	case unset && l.Config.PlatformVariables:
+	case isUnset && l.Config.PlatformVariables:
 		field.value.SetString(text)
 		field.origin = Origin{Layer: FromEnv, Name: variable}
-	case same:
-	case unset:
+	case hasSameValue:
+	case isUnset:
 		l.Warnings = append(l.Warnings, fmt.Sprintf("the variable %s is ignored and does not set %s: "+
 			"set HOLON_PLATFORM_VARIABLES=true to use it, or false to silence this warning", variable, key))
 	default:
@@ -184,6 +184,6 @@ func (l *Loaded) applyPlatformVariable(variable, key, text string, unset, same b
 	}
 }
 
-// isImageDefaultAddr reports whether addr is the default HTTP address of holon's container images. The variable PORT may override this
+// isContainerDefaultAddr reports whether addr is the default HTTP address of holon's container images. The variable PORT may override this
 // default, although the image sets it explicitly.
-func isImageDefaultAddr(addr string) bool { return addr == ":8080" || addr == "0.0.0.0:8080" }
+func isContainerDefaultAddr(addr string) bool { return addr == ":8080" || addr == "0.0.0.0:8080" }

@@ -42,7 +42,7 @@ const maxExcerptWidth = 100
 // displayLine returns a line of the file, shortened and without control characters or secrets. The second result is how many
 // characters at the start are unchanged, so that a caret can point at them.
 func (p *excerptPrinter) displayLine(line int) (string, int) {
-	text, masked := p.maskLine(line - 1)
+	text, masked := p.lineWithoutSecrets(line - 1)
 	out := []rune(strings.Map(printableRune, strings.ToValidUTF8(text, "\uFFFD")))
 	if len(out) > maxExcerptWidth {
 		return string(out[:maxExcerptWidth]) + " …", maxExcerptWidth
@@ -75,27 +75,27 @@ var secretKeyPattern = regexp.MustCompile(`(?i)(^|[_-])(secrets?|password|author
 // alias may use it for a secret setting.
 var anchorPattern = regexp.MustCompile(`(?:^|[\s\[{,])(&[^\s\[\]{},]+)(?:\s*$|\s+[^\s{])`)
 
-// maskLine returns a line of the configuration file, cut off before any secret. The argument line counts from 0.
+// lineWithoutSecrets returns a line of the configuration file, cut off before any secret. The argument line counts from 0.
 //
-// The file may be invalid YAML, so maskLine works on the plain text, and cuts when in doubt. It hides the text after a secret's key,
+// The file may be invalid YAML, so lineWithoutSecrets works on the plain text, and cuts when in doubt. It hides the text after a secret's key,
 // the lines indented below that key, and following lines that have no key.
-func (p *excerptPrinter) maskLine(line int) (text string, masked bool) {
+func (p *excerptPrinter) lineWithoutSecrets(line int) (text string, masked bool) {
 	text = p.lines[line]
-	section := p.sectionOf(line)
+	section := p.topLevelKeyAt(line)
 	end := p.secretKeyEnd(text, section)
 	if m := anchorPattern.FindStringSubmatchIndex(text); m != nil && strings.TrimSpace(text[m[3]:]) != "" && (end == 0 || m[3] < end) {
 		text, masked = text[:m[3]]+" ", true
 	} else if end > 0 {
 		return text[:end] + " ", true
 	}
-	lacksKey, depth := !hasKey(text), indentWidth(text)
+	lacksKey, depth := !containsYAMLKey(text), indentWidth(text)
 	isBareValue := !strings.Contains(text+" ", ": ") // such as user:password, which only resembles a key
 	if strings.HasPrefix(text[depth:], "-") {
 		depth++ // a list's dashes may have the same indentation as its key
 	}
 	for i := line - 1; i >= 0 && (lacksKey || depth > 0); i-- {
 		above := p.lines[i]
-		if !lacksKey && indentWidth(above) >= depth || !hasKey(above) {
+		if !lacksKey && indentWidth(above) >= depth || !containsYAMLKey(above) {
 			continue
 		}
 		if p.secretKeyEnd(above, section) > 0 || (lacksKey || isBareValue) && anchorPattern.MatchString(above) {
@@ -114,8 +114,8 @@ func (p *excerptPrinter) maskLine(line int) (text string, masked bool) {
 	return text, masked
 }
 
-// sectionOf returns the top-level YAML key under which a line of the file stands, or "" if the key is missing or unknown.
-func (p *excerptPrinter) sectionOf(line int) string {
+// topLevelKeyAt returns the top-level YAML key under which a line of the file stands, or "" if the key is missing or unknown.
+func (p *excerptPrinter) topLevelKeyAt(line int) string {
 	for _, text := range slices.Backward(p.lines[:line+1]) {
 		if text == "" || indentWidth(text) > 0 || text[0] == '#' {
 			continue
@@ -141,7 +141,7 @@ func (p *excerptPrinter) secretKeyEnd(text, section string) int {
 	return 0
 }
 
-func hasKey(text string) bool {
+func containsYAMLKey(text string) bool {
 	text = text[:min(len(text), maxKeySearchBytes)]
 	return strings.Contains(text, ":") && keyPattern.MatchString(text)
 }

@@ -88,8 +88,8 @@ func (p *problemList) join() error {
 // maxQuotedBytes limits how much of the user's input a message repeats.
 const maxQuotedBytes = 60
 
-// quote formats the user's input for a message: quoted, shortened and without secrets.
-func quote(text string) string {
+// quoteUserInput formats the user's input for a message: quoted, shortened and without secrets.
+func quoteUserInput(text string) string {
 	if text = HideSecrets(text); len(text) > maxQuotedBytes {
 		return strconv.Quote(strings.ToValidUTF8(text[:maxQuotedBytes], "")) + "…"
 	}

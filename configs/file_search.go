@@ -40,7 +40,7 @@ func (s Sources) readConfigFile() (path, text string, _ *Error) {
 	}
 	text, err := s.readFile(namedPath)
 	if errors.Is(err, fs.ErrNotExist) {
-		e := &Error{Origin: from, Message: "there is no file " + quote(namedPath)}
+		e := &Error{Origin: from, Message: "there is no file " + quoteUserInput(namedPath)}
 		if shellPathPattern.MatchString(namedPath) {
 			e.Hint = noExpansionHint
 		}

@@ -17,7 +17,7 @@ func AddFlags(fs *pflag.FlagSet) {
 		if def == `""` {
 			def = "empty"
 		}
-		f := fs.VarPF(v, l.flag, l.shortFlag, fmt.Sprintf("%s (%s, default %s)", l.help, l.variables(), def))
+		f := fs.VarPF(v, l.flag, l.shortFlag, fmt.Sprintf("%s (%s, default %s)", l.help, l.envNamesText(), def))
 		if v.typeName == "bool" {
 			f.NoOptDefVal = "true"
 		}

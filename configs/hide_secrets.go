@@ -15,7 +15,7 @@ const secretMask = "***"
 // secrets, signed access tokens and private keys.
 func HideSecrets(text string) string {
 	if strings.Contains(text, "://") {
-		text = urlPattern.ReplaceAllStringFunc(text, hideInURL)
+		text = urlPattern.ReplaceAllStringFunc(text, hideSecretsInURL)
 	}
 	for _, s := range secretPatterns {
 		if strings.Contains(text, s.marker) {
@@ -38,15 +38,15 @@ var secretPatterns = []struct {
 	{".eyJ", regexp.MustCompile(`(eyJ[\w-]+\.eyJ[\w-]+\.)[\w-]+()`)},
 	{"-----BEGIN ", regexp.MustCompile(`(?s)(-----BEGIN [A-Z ]*(?:PRIVATE KEY|SECRET)-----).+?(-----END |"|$)`)},
 	// libpq's syntax: host=db password=x
-	{"password", keyValuePattern(`(?:ssl)?password`)},
-	{"oauth_client_secret", keyValuePattern(`oauth_client_secret`)},
-	{"scram_", keyValuePattern(`scram_\w+_key`)},
+	{"password", connectionStringPattern(`(?:ssl)?password`)},
+	{"oauth_client_secret", connectionStringPattern(`oauth_client_secret`)},
+	{"scram_", connectionStringPattern(`scram_\w+_key`)},
 	// user:password@host:port or user:password@host/database, without a scheme
 	{"@", regexp.MustCompile(`((?:^|[\s"'=])[\w.-]+:)[^\s"/][^\s"]*(@[\w.-]+(?::\d|/))`)},
 }
 
-// keyValuePattern returns a pattern for key=value in a libpq connection string.
-func keyValuePattern(key string) *regexp.Regexp {
+// connectionStringPattern returns a pattern for key=value in a libpq connection string.
+func connectionStringPattern(key string) *regexp.Regexp {
 	return regexp.MustCompile(`((?:^|[\s"'])` + key + `(?: += *|=))(?:'(?:[^'\\]|\\+.)*'|(?:\\+ |[^\s"])+)()`)
 }
 
@@ -56,23 +56,23 @@ var (
 	// hostWithoutUserPattern matches the text after the scheme of a URL that has no credentials.
 	hostWithoutUserPattern = regexp.MustCompile(`^(?:\[[^\]@]*\]|[^:@/?#\s]*)(?::\d*)?(?:[/?#\s]|…?$)`)
 	// secretParameterPattern matches a query parameter that holds a secret.
-	secretParameterPattern = parameterPattern("key|token|secret|password|auth|credential|signature|sig", "&#")
+	secretParameterPattern = queryParameterPattern("key|token|secret|password|auth|credential|signature|sig", "&#")
 	// databaseParameterPattern matches a secret query parameter in a PostgreSQL URL. Unlike secretParameterPattern, it spares sslkey
 	// and require_auth, and does not treat # as the start of a fragment.
-	databaseParameterPattern = parameterPattern(`secret|password|scram_\w+_key`, "&")
+	databaseParameterPattern = queryParameterPattern(`secret|password|scram_\w+_key`, "&")
 	// databaseUserPattern matches a database URL that contains credentials, as opposed to an @ in a query parameter. It accepts an @
 	// before the query, and an @ that is followed by host:port or host/database.
 	databaseUserPattern = regexp.MustCompile(`^[^?]*@|^[^/]*@[^&]*[:/]`)
 )
 
-// parameterPattern returns a pattern for a query parameter whose name ends in one of suffixes. The value ends at any of terminators.
-func parameterPattern(suffixes, terminators string) *regexp.Regexp {
+// queryParameterPattern returns a pattern for a query parameter whose name ends in one of suffixes. The value ends at any of terminators.
+func queryParameterPattern(suffixes, terminators string) *regexp.Regexp {
 	return regexp.MustCompile(`(?i)([?&][\w.-]*(?:` + suffixes + `)=)[^` + terminators + `\s']*[^` + terminators + `\s':,;)]`)
 }
 
-// hideInURL masks the credentials and secret parameters of a URL. It does not use net/url, because the URL may be malformed: a
+// hideSecretsInURL masks the credentials and secret parameters of a URL. It does not use net/url, because the URL may be malformed: a
 // password can contain any character, or be cut off.
-func hideInURL(url string) string {
+func hideSecretsInURL(url string) string {
 	scheme, afterScheme, _ := strings.Cut(url, "://")
 	database, parameter := strings.Contains(scheme, "postgres"), secretParameterPattern
 	if database {

@@ -15,7 +15,7 @@ import (
 // listed as a key too, such as database_file.
 func (l *Loaded) Known() []string {
 	known := map[string]bool{}
-	add := func(key string) { known[l.schema.genericKey(key)] = true }
+	add := func(key string) { known[l.schema.keyWithPlaceholders(key)] = true }
 	l.schema.forEachKey(add)
 	for _, n := range l.schema.namedSections {
 		n.sample.forEachKey(add)
@@ -35,7 +35,7 @@ func (s *schema) forEachKey(add func(key string)) {
 		if field.fileEnv != "" {
 			add(key + "_file")
 		}
-		if !isGroupList(field.value.Type()) {
+		if !isStructSlice(field.value.Type()) {
 			continue
 		}
 		item := emptySchema()
@@ -48,9 +48,9 @@ func (s *schema) forEachKey(add func(key string)) {
 // listIndexPattern matches the index of a list item in a key.
 var listIndexPattern = regexp.MustCompile(`\[\d+\]`)
 
-// genericKey replaces each list index and user-chosen name in a key with []. For example, outlets.shop.topics becomes
+// keyWithPlaceholders replaces each list index and user-chosen name in a key with []. For example, outlets.shop.topics becomes
 // outlets[].topics.
-func (s *schema) genericKey(key string) string {
+func (s *schema) keyWithPlaceholders(key string) string {
 	if n := s.namedSectionForKey(key); n != nil && n.key != key {
 		_, below, _ := strings.Cut(key[len(n.key)+1:], ".")
 		key = strings.TrimSuffix(n.key+"[]."+below, ".")
@@ -58,9 +58,9 @@ func (s *schema) genericKey(key string) string {
 	return listIndexPattern.ReplaceAllString(key, "[]")
 }
 
-// expandGenericKey replaces the [] in a key with each name that the user has configured. For example, outlets[].topics becomes
+// expandKeyPlaceholders replaces the [] in a key with each name that the user has configured. For example, outlets[].topics becomes
 // outlets.shop.topics and outlets.bank.topics. A key outside a [Named] section is returned unchanged.
-func (s *schema) expandGenericKey(key string) []string {
+func (s *schema) expandKeyPlaceholders(key string) []string {
 	section, below, ok := strings.Cut(key, "[].")
 	n := s.namedSectionForKey(section)
 	if !ok || n == nil {
@@ -76,7 +76,7 @@ func (s *schema) expandGenericKey(key string) []string {
 // skipIfFromLaterRelease reports whether key is a setting that only a newer release has, as happens after a rollback. If so, it adds a
 // warning that the setting is ignored.
 func (ld *loader) skipIfFromLaterRelease(key string, from Origin) bool {
-	release, later := ld.sources.Later[ld.schema.genericKey(key)]
+	release, later := ld.sources.Later[ld.schema.keyWithPlaceholders(key)]
 	if later {
 		ld.skippedKeys = append(ld.skippedKeys, key)
 		ld.warnings = append(ld.warnings, key+" ("+from.String()+") is a setting of release "+release+
@@ -90,7 +90,7 @@ func (ld *loader) skipIfFromLaterRelease(key string, from Origin) bool {
 func (ld *loader) laterReleaseVariables() map[string]string {
 	out := map[string]string{}
 	for general := range ld.sources.Later {
-		for _, key := range ld.schema.expandGenericKey(general) {
+		for _, key := range ld.schema.expandKeyPlaceholders(general) {
 			if ld.schema.byKey[key] == nil && !isInListItem(key) {
 				out[envName(key)] = key
 			}

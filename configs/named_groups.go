@@ -36,39 +36,39 @@ const (
 
 var groupNamePattern = regexp.MustCompile(`^[a-z][a-z0-9]{0,39}$`)
 
-// namedSection holds the groups of settings that the user has named under one top-level key, such as outlets.shop and outlets.bank.
-type namedSection struct {
+// userNamedSection holds the groups of settings that the user has named under one top-level key, such as outlets.shop and outlets.bank.
+type userNamedSection struct {
 	*Named
 	key    string
-	groups map[string]*namedGroup
+	groups map[string]*userNamedGroup
 	// sample holds the settings of one made-up group. It is used to document and list the possible keys, even if the user has set no
 	// group.
 	sample *schema
 }
 
-// namedGroup holds the settings under one user-chosen name, such as outlets.shop. At first it has the settings of every kind, such as
+// userNamedGroup holds the settings under one user-chosen name, such as outlets.shop. At first it has the settings of every kind, such as
 // kafka and webhook. removeUnsetGroups later removes the kinds that the user has not set.
-type namedGroup struct {
+type userNamedGroup struct {
 	key    string
 	common any
 	kinds  []Section
 }
 
-// newNamedSection returns a namedSection without groups. It checks the settings structs at once, so that a bad struct fails even if
+// newUserNamedSection returns a userNamedSection without groups. It checks the settings structs at once, so that a bad struct fails even if
 // the user configures nothing.
-func newNamedSection(key string, named *Named) (*namedSection, error) {
-	n := &namedSection{Named: named, key: key, groups: map[string]*namedGroup{}, sample: emptySchema()}
+func newUserNamedSection(key string, named *Named) (*userNamedSection, error) {
+	n := &userNamedSection{Named: named, key: key, groups: map[string]*userNamedGroup{}, sample: emptySchema()}
 	if _, err := n.addGroup(n.sample, placeholderName); err != nil {
 		return nil, err
 	}
-	return n, n.sample.checkVariableClashes()
+	return n, n.sample.checkUniqueEnvNames()
 }
 
-func (n *namedSection) kindNames() []string { return slices.Sorted(maps.Keys(n.Kinds)) }
+func (n *userNamedSection) kindNames() []string { return slices.Sorted(maps.Keys(n.Kinds)) }
 
 // addGroup adds to sch all settings under a user-chosen name, such as outlets.shop.
-func (n *namedSection) addGroup(sch *schema, name string) (*namedGroup, error) {
-	g := &namedGroup{key: joinKey(n.key, name), common: n.Common()}
+func (n *userNamedSection) addGroup(sch *schema, name string) (*userNamedGroup, error) {
+	g := &userNamedGroup{key: joinKey(n.key, name), common: n.Common()}
 	if err := sch.addStructPointer(g.key, g.common); err != nil {
 		return nil, err
 	}
@@ -84,19 +84,19 @@ func (n *namedSection) addGroup(sch *schema, name string) (*namedGroup, error) {
 		sch.children[g.key], g.kinds = append(sch.children[g.key], kind), append(g.kinds, s)
 	}
 	slices.Sort(sch.children[g.key])
-	sch.assignFileVariables()
+	sch.assignSecretFileVariables()
 	return g, nil
 }
 
 // ensureGroup adds to sch the settings under a user-chosen name, unless they exist already. It returns an error if the name is
 // invalid, or if there are too many names.
-func (n *namedSection) ensureGroup(sch *schema, name string, from Origin) *Error {
+func (n *userNamedSection) ensureGroup(sch *schema, name string, from Origin) *Error {
 	e := &Error{Origin: from, Key: n.key}
 	switch {
 	case n.groups[name] != nil:
 		return nil
 	case !groupNamePattern.MatchString(name):
-		e.Message, e.Hint = quote(name)+" cannot be a name in "+n.key, groupNameRule
+		e.Message, e.Hint = quoteUserInput(name)+" cannot be a name in "+n.key, groupNameRule
 		if suggestion := strings.ToLower(strings.NewReplacer("-", "", "_", "", ".", "").Replace(name)); groupNamePattern.MatchString(suggestion) {
 			e.Hint += ": try " + suggestion
 		}
@@ -104,7 +104,7 @@ func (n *namedSection) ensureGroup(sch *schema, name string, from Origin) *Error
 		e.Message = fmt.Sprintf("%s has more than %d names", n.key, maxNamedGroups)
 	default:
 		g, err := n.addGroup(sch, name)
-		if err == nil { // expected: newNamedSection has checked the structs
+		if err == nil { // expected: newUserNamedSection has checked the structs
 			n.groups[name] = g
 			return nil
 		}
@@ -115,7 +115,7 @@ func (n *namedSection) ensureGroup(sch *schema, name string, from Origin) *Error
 
 // groupNameInVariable returns the user-chosen name in an environment variable, such as "shop" for HOLON_OUTLETS_SHOP_TOPICS. It
 // reports false if the variable lacks this section's prefix.
-func (n *namedSection) groupNameInVariable(variable string) (string, bool) {
+func (n *userNamedSection) groupNameInVariable(variable string) (string, bool) {
 	suffix, ok := strings.CutPrefix(variable, envName(n.key)+"_")
 	name, _, _ := strings.Cut(suffix, "_")
 	return strings.ToLower(name), ok
@@ -123,9 +123,9 @@ func (n *namedSection) groupNameInVariable(variable string) (string, bool) {
 
 // removeUnsetGroups removes the groups of settings for which the user gave no value. Loading adds every possible group in advance,
 // such as both outlets.shop.kafka and outlets.shop.webhook.
-func (n *namedSection) removeUnsetGroups(sch *schema) {
-	maps.DeleteFunc(n.groups, func(_ string, g *namedGroup) bool {
-		g.kinds = slices.DeleteFunc(g.kinds, func(kind Section) bool { return !sch.keepGroupIfSet(joinKey(g.key, kind.Key)) })
-		return !sch.keepGroupIfSet(g.key)
+func (n *userNamedSection) removeUnsetGroups(sch *schema) {
+	maps.DeleteFunc(n.groups, func(_ string, g *userNamedGroup) bool {
+		g.kinds = slices.DeleteFunc(g.kinds, func(kind Section) bool { return !sch.removeGroupUnlessSet(joinKey(g.key, kind.Key)) })
+		return !sch.removeGroupUnlessSet(g.key)
 	})
 }

@@ -22,23 +22,23 @@ func Reference(sections ...Section) (string, error) {
 	}
 	var b strings.Builder
 	b.WriteString(referenceHeader)
-	if err := sch.writeReference(&b, nil); err != nil {
+	if err := sch.writeDocumentedYAML(&b, nil); err != nil {
 		return "", err
 	}
 	for _, n := range sch.namedSections {
 		fmt.Fprintf(&b, "\n# %s\n# replace %s: %s\n# each %s needs exactly one of the groups %s\n#%s:",
 			n.Help, placeholderName, groupNameRule, placeholderName, strings.Join(n.kindNames(), ", "), n.key)
-		if err := n.sample.writeReference(&b, []string{n.key}); err != nil {
+		if err := n.sample.writeDocumentedYAML(&b, []string{n.key}); err != nil {
 			return "", err
 		}
 	}
 	return b.String(), nil
 }
 
-// writeReference writes each setting as commented-out YAML, with its help text and default. The argument open is nil, or holds the key
+// writeDocumentedYAML writes each setting as commented-out YAML, with its help text and default. The argument open is nil, or holds the key
 // of a [Named] section that the caller has already written. In that case the parent keys are commented out too.
-func (s *schema) writeReference(b *strings.Builder, open []string) error {
-	commentPrefix := strings.Repeat("#", len(open))
+func (s *schema) writeDocumentedYAML(b *strings.Builder, openKeys []string) error {
+	commentPrefix := strings.Repeat("#", len(openKeys))
 	for _, field := range s.settings {
 		if field.secret && !field.value.IsZero() {
 			return fmt.Errorf("configs: %s: a secret cannot have a default", field.key)
@@ -46,40 +46,40 @@ func (s *schema) writeReference(b *strings.Builder, open []string) error {
 		path := strings.Split(field.key, ".")
 		groups, name := path[:len(path)-1], path[len(path)-1]
 		shared := 0
-		for shared < len(open) && shared < len(groups) && open[shared] == groups[shared] {
+		for shared < len(openKeys) && shared < len(groups) && openKeys[shared] == groups[shared] {
 			shared++
 		}
-		if shared < len(groups) || len(groups) == 0 || shared < len(open) {
+		if shared < len(groups) || len(groups) == 0 || shared < len(openKeys) {
 			b.WriteString("\n")
 		}
 		for depth := shared; depth < len(groups); depth++ {
 			fmt.Fprintf(b, "%s%s%s:\n", strings.Repeat("  ", depth), commentPrefix, groups[depth])
 		}
-		open = groups
+		openKeys = groups
 		margin := strings.Repeat("  ", len(groups))
-		if isGroupList(field.value.Type()) {
+		if isStructSlice(field.value.Type()) {
 			fmt.Fprintf(b, "%s# %s\n%s# a list, which only the file can set; each item has these settings:\n", margin, field.help, margin)
-			if err := field.writeItemReference(b, margin); err != nil {
+			if err := field.writeListItemDocs(b, margin); err != nil {
 				return err
 			}
 			fmt.Fprintf(b, "%s#%s: []\n", margin, name)
 			continue
 		}
-		fmt.Fprintf(b, "%s# %s\n%s# %s\n%s#%s: %s\n", margin, field.help, margin, field.flagAndVariables(), margin, name, formatYAML(field.value))
+		fmt.Fprintf(b, "%s# %s\n%s# %s\n%s#%s: %s\n", margin, field.help, margin, field.flagAndEnvNamesText(), margin, name, formatYAML(field.value))
 	}
 	return nil
 }
 
-// writeItemReference documents a setting that is a list of structs. It writes each field of an item with its help text and default.
-func (s *setting) writeItemReference(b *strings.Builder, margin string) error {
+// writeListItemDocs documents a setting that is a list of structs. It writes each field of an item with its help text and default.
+func (s *setting) writeListItemDocs(b *strings.Builder, margin string) error {
 	sch := emptySchema()
 	if err := sch.addStruct("", newListItem(s.value.Type())); err != nil {
 		return err
 	}
 	for _, field := range sch.settings {
 		fmt.Fprintf(b, "%s#   %s: %s\n%s#     %s\n", margin, field.key, formatYAML(field.value), margin, field.help)
-		if isGroupList(field.value.Type()) {
-			if err := field.writeItemReference(b, margin+"#   "); err != nil {
+		if isStructSlice(field.value.Type()) {
+			if err := field.writeListItemDocs(b, margin+"#   "); err != nil {
 				return err
 			}
 		}
@@ -87,15 +87,15 @@ func (s *setting) writeItemReference(b *strings.Builder, margin string) error {
 	return nil
 }
 
-// flagAndVariables lists the setting's flag and environment variables, such as "--http-addr, HOLON_HTTP_ADDR".
-func (s *setting) flagAndVariables() string {
+// flagAndEnvNamesText lists the setting's flag and environment variables, such as "--http-addr, HOLON_HTTP_ADDR".
+func (s *setting) flagAndEnvNamesText() string {
 	if s.flag == "" {
-		return s.variables()
+		return s.envNamesText()
 	}
-	return "--" + s.flag + ", " + s.variables()
+	return "--" + s.flag + ", " + s.envNamesText()
 }
 
-func (s *setting) variables() string {
+func (s *setting) envNamesText() string {
 	if s.fileEnv == "" {
 		return s.env
 	}

@@ -37,7 +37,7 @@ type schema struct {
 	// secretNames are the names of the secret settings without their parent keys, such as "secret_key". They include the secret fields
 	// of list items, even before a list is decoded.
 	secretNames   []string
-	namedSections []*namedSection
+	namedSections []*userNamedSection
 	replacedGroup string // the group of Config that a section of the same name replaces
 }
 
@@ -60,7 +60,7 @@ func newSchema(core *Config, sections []Section) (*schema, error) {
 		return nil, err
 	}
 	for _, field := range sch.settings {
-		if !isGroupList(field.value.Type()) {
+		if !isStructSlice(field.value.Type()) {
 			field.flag = flagName(field.key)
 		}
 	}
@@ -79,8 +79,8 @@ func newSchema(core *Config, sections []Section) (*schema, error) {
 	for _, names := range sch.children {
 		slices.Sort(names)
 	}
-	sch.assignFileVariables()
-	return sch, sch.checkVariableClashes()
+	sch.assignSecretFileVariables()
+	return sch, sch.checkUniqueEnvNames()
 }
 
 func (s *schema) addSection(section Section) error {
@@ -88,7 +88,7 @@ func (s *schema) addSection(section Section) error {
 	if !ok {
 		return s.addStructPointer(section.Key, section.Into)
 	}
-	n, err := newNamedSection(section.Key, named)
+	n, err := newUserNamedSection(section.Key, named)
 	if err != nil {
 		return err
 	}
@@ -130,7 +130,7 @@ func (s *schema) addStruct(group string, v reflect.Value) error {
 			s.foreignNames[joinKey(group, foreign)] = name
 		}
 		switch {
-		case isSupportedType(field.Type), isGroupList(field.Type):
+		case isSupportedType(field.Type), isStructSlice(field.Type):
 			if field.Tag.Get("help") == "" {
 				return fmt.Errorf("configs: %s: the field has no help tag", key)
 			}
@@ -139,8 +139,8 @@ func (s *schema) addStruct(group string, v reflect.Value) error {
 				key: key, shortFlag: field.Tag.Get("short"), help: field.Tag.Get("help"),
 				secret: secret == "true" || secret == "optional", optional: secret == "optional", value: v.Field(i),
 			})
-			if isGroupList(field.Type) && !isInListItem(group) {
-				if err := s.checkItemType(key, field.Type); err != nil {
+			if isStructSlice(field.Type) && !isInListItem(group) {
+				if err := s.checkListItemType(key, field.Type); err != nil {
 					return err
 				}
 			}
@@ -155,9 +155,9 @@ func (s *schema) addStruct(group string, v reflect.Value) error {
 	return nil
 }
 
-// checkItemType checks that the structs in a list setting have valid fields and tags. A bad type thus fails even if the list is empty.
+// checkListItemType checks that the structs in a list setting have valid fields and tags. A bad type thus fails even if the list is empty.
 // It also records which of the fields are secrets.
-func (s *schema) checkItemType(key string, list reflect.Type) error {
+func (s *schema) checkListItemType(key string, list reflect.Type) error {
 	trial := emptySchema()
 	err := trial.addStruct(key, newListItem(list))
 	s.secretNames = append(s.secretNames, trial.secretNames...)
@@ -165,19 +165,19 @@ func (s *schema) checkItemType(key string, list reflect.Type) error {
 }
 
 func (s *schema) addSetting(field *setting) {
-	if !isInListItem(field.key) && !isGroupList(field.value.Type()) { // variables cannot set a list of groups
+	if !isInListItem(field.key) && !isStructSlice(field.value.Type()) { // variables cannot set a list of groups
 		field.env = envName(field.key)
 	}
-	if name := lastName(field.key); field.secret && s.namedSectionForKey(field.key) == nil && !slices.Contains(s.secretNames, name) {
+	if name := lastKeySegment(field.key); field.secret && s.namedSectionForKey(field.key) == nil && !slices.Contains(s.secretNames, name) {
 		s.secretNames = append(s.secretNames, name)
 	}
 	s.settings = append(s.settings, field)
 	s.byKey[field.key] = field
 }
 
-// assignFileVariables lets each secret be read from a file, by giving it a second environment variable with the suffix _FILE. It skips
+// assignSecretFileVariables lets each secret be read from a file, by giving it a second environment variable with the suffix _FILE. It skips
 // a secret if another setting already has that variable.
-func (s *schema) assignFileVariables() {
+func (s *schema) assignSecretFileVariables() {
 	taken := map[string]bool{}
 	for _, field := range s.settings {
 		taken[field.env] = true
@@ -189,8 +189,8 @@ func (s *schema) assignFileVariables() {
 	}
 }
 
-// checkVariableClashes returns an error if two settings have the same variable, such as a.b_c and a_b.c.
-func (s *schema) checkVariableClashes() error {
+// checkUniqueEnvNames returns an error if two settings have the same variable, such as a.b_c and a_b.c.
+func (s *schema) checkUniqueEnvNames() error {
 	owner := map[string]string{configVariable: "--config"}
 	for _, key := range slices.Sorted(maps.Keys(s.byKey)) {
 		env := s.byKey[key].env
@@ -209,7 +209,7 @@ func (s *schema) isGroup(key string) bool { _, ok := s.children[key]; return ok 
 
 // namedSectionForKey returns the [Named] section that contains a key, such as outlets for outlets.shop.topics or for outlets itself.
 // It returns nil for any other key.
-func (s *schema) namedSectionForKey(key string) *namedSection {
+func (s *schema) namedSectionForKey(key string) *userNamedSection {
 	section, _, _ := strings.Cut(key, ".")
 	for _, n := range s.namedSections {
 		if n.key == section {
@@ -221,7 +221,7 @@ func (s *schema) namedSectionForKey(key string) *namedSection {
 
 // namedSectionForVariable returns the [Named] section that an environment variable belongs to, such as outlets for
 // HOLON_OUTLETS_SHOP_TOPICS. It returns nil for any other variable.
-func (s *schema) namedSectionForVariable(variable string) *namedSection {
+func (s *schema) namedSectionForVariable(variable string) *userNamedSection {
 	for _, n := range s.namedSections {
 		if _, ok := n.groupNameInVariable(variable); ok {
 			return n
@@ -239,7 +239,7 @@ func (s *schema) isSecret(name, section string) bool {
 			secrets = append(secrets, n.sample.secretNames...)
 		}
 	}
-	return Nearest(lastName(name), secrets) != ""
+	return Nearest(lastKeySegment(name), secrets) != ""
 }
 
 // originOf returns the file position, variable or flag to blame for an error in a key. If the user has not set the key, it falls back
@@ -261,11 +261,11 @@ func (s *schema) originOf(key string) Origin {
 	return s.originOf(key[:end])
 }
 
-// keepGroupIfSet removes all settings below the key group, unless the user has set that group. It reports whether the settings remain.
+// removeGroupUnlessSet removes all settings below the key group, unless the user has set that group. It reports whether the settings remain.
 //
 // A group is set if the file has its key, or if a variable gives one of its settings a value. Empty variables do not count, because
 // templates often produce them.
-func (s *schema) keepGroupIfSet(group string) bool {
+func (s *schema) removeGroupUnlessSet(group string) bool {
 	inside := func(field *setting) bool { return strings.HasPrefix(field.key, group+".") }
 	for _, field := range s.settings {
 		if inside(field) && field.origin.Layer == FromEnv && !field.isEmpty() {
@@ -296,8 +296,8 @@ func (s *schema) unexpandedPathWarnings() (warnings []string) {
 		if field.origin.Layer == FromDefault || field.secret || field.value.Kind() != reflect.String {
 			continue
 		}
-		if path := field.value.String(); pathSettingPattern.MatchString(lastName(field.key)) && shellPathPattern.MatchString(path) {
-			warnings = append(warnings, field.key+" ("+field.origin.String()+") is "+quote(path)+", which is used as it is written: "+noExpansionHint)
+		if path := field.value.String(); pathSettingPattern.MatchString(lastKeySegment(field.key)) && shellPathPattern.MatchString(path) {
+			warnings = append(warnings, field.key+" ("+field.origin.String()+") is "+quoteUserInput(path)+", which is used as it is written: "+noExpansionHint)
 		}
 	}
 	return warnings
@@ -320,7 +320,7 @@ type setting struct {
 
 // setFromText parses text into the setting. On an error the value stays unchanged.
 func (s *setting) setFromText(text string, from Origin) *Error {
-	if err := parseInto(s.value, text); err != nil {
+	if err := parseSettingValue(s.value, text); err != nil {
 		return s.parseError(text, err, from)
 	}
 	s.origin, s.itemOrigins = from, nil
@@ -334,7 +334,7 @@ func (s *setting) parseError(text string, err error, from Origin) *Error {
 	case hasFormat && s.secret:
 		e.Message = s.key + " must be " + string(want)
 	case hasFormat:
-		e.Message = s.key + " must be " + string(want) + ", not " + quote(text)
+		e.Message = s.key + " must be " + string(want) + ", not " + quoteUserInput(text)
 	case s.secret: // the type's own error may repeat the input
 		e.Message = s.key + " cannot be read"
 	default:
@@ -366,8 +366,8 @@ func envName(key string) string {
 
 func flagName(key string) string { return strings.NewReplacer(".", "-", "_", "-").Replace(key) }
 
-// lastName returns the part of a key after its last dot.
-func lastName(key string) string { return key[strings.LastIndexByte(key, '.')+1:] }
+// lastKeySegment returns the part of a key after its last dot.
+func lastKeySegment(key string) string { return key[strings.LastIndexByte(key, '.')+1:] }
 
 func joinKey(group, name string) string {
 	if group == "" {

@@ -56,7 +56,7 @@ func (s Sources) readSecretFile(path string) (string, error) {
 	text, err := s.readFile(path)
 	text = trimNewlines(strings.ReplaceAll(strings.TrimPrefix(decodeUTF16(text), "\uFEFF"), "\r\n", "\n"))
 	switch {
-	case err != nil && !hasExistingPrefix(path):
+	case err != nil && !firstPathElementExists(path):
 		return "", errors.New("there is no such file: this setting takes the path of a file, not the secret itself")
 	case errors.Is(err, fs.ErrNotExist):
 		return "", fmt.Errorf("there is no file %q", path)
@@ -72,9 +72,9 @@ func (s Sources) readSecretFile(path string) (string, error) {
 	return text, nil
 }
 
-// hasExistingPrefix reports whether the first element of path exists on disk. If not, the user may have given a secret in place of a
+// firstPathElementExists reports whether the first element of path exists on disk. If not, the user may have given a secret in place of a
 // path, and error messages must not show it.
-func hasExistingPrefix(path string) bool {
+func firstPathElementExists(path string) bool {
 	if _, below, ok := strings.Cut(strings.TrimLeft(path, "/"), "/"); ok {
 		path = strings.TrimSuffix(path, below)
 	}

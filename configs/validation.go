@@ -22,7 +22,7 @@ import (
 // A Validate method may combine several such errors with errors.Join. [Load] adds where each value was set. Do not put a secret into
 // the text.
 func Invalid(key, format string, args ...any) error {
-	return &invalidError{key: key, message: fmt.Sprintf(format, args...)}
+	return &invalidSettingError{key: key, message: fmt.Sprintf(format, args...)}
 }
 
 // Item returns the key of a list item, for [Invalid]. Item("routes", 0) is "routes[0]".
@@ -42,7 +42,7 @@ func OneOf(key, v string, allowed ...string) error {
 	if slices.Contains(allowed, v) {
 		return nil
 	}
-	e := &invalidError{key: key, message: fmt.Sprintf("must be one of %s, not %s", strings.Join(allowed, ", "), quote(v))}
+	e := &invalidSettingError{key: key, message: fmt.Sprintf("must be one of %s, not %s", strings.Join(allowed, ", "), quoteUserInput(v))}
 	if i := slices.IndexFunc(allowed, func(choice string) bool { return strings.EqualFold(choice, v) }); i >= 0 {
 		e.given, e.corrected = v, allowed[i]
 	}
@@ -57,13 +57,13 @@ func OneOf(key, v string, allowed ...string) error {
 func Address(key, v string) error {
 	host, port, err := net.SplitHostPort(v)
 	if err != nil {
-		return Invalid(key, "must be host:port, such as 127.0.0.1:8080 or :8080, not %s", quote(v))
+		return Invalid(key, "must be host:port, such as 127.0.0.1:8080 or :8080, not %s", quoteUserInput(v))
 	}
 	if n, err := strconv.ParseUint(port, 10, 64); err != nil || n > 65535 {
-		return Invalid(key, "must end in a port between 0 and 65535, not %s", quote(port))
+		return Invalid(key, "must end in a port between 0 and 65535, not %s", quoteUserInput(port))
 	}
 	if !isValidHost(host) {
-		return Invalid(key, "must begin with an IP address or a host name, not %s", quote(host))
+		return Invalid(key, "must begin with an IP address or a host name, not %s", quoteUserInput(host))
 	}
 	return nil
 }
@@ -85,8 +85,8 @@ func isValidHost(host string) bool {
 	return err != nil && len(host) <= 253
 }
 
-// invalidError is the error that Invalid returns. Load converts it to an Error, and adds where the bad value was set.
-type invalidError struct {
+// invalidSettingError is the error that Invalid returns. Load converts it to an Error, and adds where the bad value was set.
+type invalidSettingError struct {
 	key     string
 	message string
 	hint    string
@@ -96,7 +96,7 @@ type invalidError struct {
 }
 
 // Error returns the message, without the place where the value was set. A test that calls Validate directly sees this text.
-func (e *invalidError) Error() string { return e.key + " " + e.message }
+func (e *invalidSettingError) Error() string { return e.key + " " + e.message }
 
 // validator calls the Validate methods of all settings, and adds to each error where the value was set.
 type validator struct {
@@ -111,7 +111,7 @@ func (v *validator) validate(core *Config, modules []string, sections []Section)
 	v.validateModules(core.Modules, modules)
 	for i, m := range core.GuardedModules {
 		if !slices.Contains(modules, m) {
-			v.addItemError("guarded_modules", i, "names an unknown module "+quote(m), suggestionHint(m, modules, "valid modules"))
+			v.addItemError("guarded_modules", i, "names an unknown module "+quoteUserInput(m), suggestionHint(m, modules, "valid modules"))
 		}
 	}
 	v.validateGroup("", core)
@@ -137,9 +137,9 @@ func (v *validator) validateModules(modules, valid []string) {
 				v.addItemError("modules", i, `must be "none" alone or a list without it`, "")
 			}
 		case !slices.Contains(names, m):
-			v.addItemError("modules", i, "names an unknown module "+quote(m), suggestionHint(m, names, "valid modules"))
+			v.addItemError("modules", i, "names an unknown module "+quoteUserInput(m), suggestionHint(m, names, "valid modules"))
 		case slices.Contains(modules[:i], m):
-			v.addItemError("modules", i, "names "+quote(m)+" twice", "")
+			v.addItemError("modules", i, "names "+quoteUserInput(m)+" twice", "")
 		case m == All && len(modules) > 1:
 			v.addItemError("modules", i, `must be "all" alone or a list without it`, "")
 		}
@@ -152,7 +152,7 @@ func (v *validator) addItemError(key string, item int, message, hint string) {
 }
 
 // validateNamedSection validates each user-named group of settings, such as outlets.shop. It passes the valid groups to Named.Add.
-func (v *validator) validateNamedSection(n *namedSection) {
+func (v *validator) validateNamedSection(n *userNamedSection) {
 	sch := v.schema
 	names := slices.Sorted(maps.Keys(n.groups))
 	inFile := slices.DeleteFunc(slices.Clone(names), func(name string) bool { return sch.groupOrigins[n.groups[name].key].Layer != FromFile })
@@ -196,11 +196,11 @@ func (v *validator) validateGroup(group string, into any) {
 		return
 	}
 	errs := flattenErrors(target.Validate())
-	for i := 0; i < maxCaseCorrections && v.correctCase(group, errs); i++ {
+	for i := 0; i < maxCaseCorrections && v.correctLetterCase(group, errs); i++ {
 		errs = flattenErrors(target.Validate())
 	}
 	for _, err := range errs {
-		if invalid, ok := errors.AsType[*invalidError](err); ok {
+		if invalid, ok := errors.AsType[*invalidSettingError](err); ok {
 			key := joinKey(group, invalid.key)
 			v.problems.add(&Error{Origin: v.schema.originOf(key), Key: key, Message: key + " " + invalid.message, Hint: invalid.hint})
 		} else { // the error is about the group as a whole
@@ -213,11 +213,11 @@ func (v *validator) validateGroup(group string, into any) {
 // repetition is not enough, because a corrected value may enable the check of another setting.
 const maxCaseCorrections = 3
 
-// correctCase fixes values that OneOf rejected only for their upper or lower case, such as "JSON" for "json". It reports whether it
+// correctLetterCase fixes values that OneOf rejected only for their upper or lower case, such as "JSON" for "json". It reports whether it
 // changed any value.
-func (v *validator) correctCase(group string, errs []error) (changed bool) {
+func (v *validator) correctLetterCase(group string, errs []error) (changed bool) {
 	for _, err := range errs {
-		invalid, ok := errors.AsType[*invalidError](err)
+		invalid, ok := errors.AsType[*invalidSettingError](err)
 		if !ok || invalid.corrected == "" {
 			continue
 		}

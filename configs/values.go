@@ -15,11 +15,11 @@ import (
 	"github.com/goccy/go-yaml/token"
 )
 
-// parseInto parses text into v. Flags, variables and the file all use it, so a value means the same in each. On an error v stays
+// parseSettingValue parses text into v. Flags, variables and the file all use it, so a value means the same in each. On an error v stays
 // unchanged.
-func parseInto(v reflect.Value, text string) error {
+func parseSettingValue(v reflect.Value, text string) error {
 	switch {
-	case isTextType(v.Type()):
+	case implementsTextEncoding(v.Type()):
 		parsed := reflect.New(v.Type())
 		if err := parsed.Interface().(encoding.TextUnmarshaler).UnmarshalText([]byte(text)); err != nil {
 			return err
@@ -90,11 +90,11 @@ func splitList(text string) ([]string, error) {
 // the number of items.
 func formatYAML(v reflect.Value) string {
 	switch t := v.Type(); {
-	case isGroupList(t) && v.Len() == 0:
+	case isStructSlice(t) && v.Len() == 0:
 		return "[]"
-	case isGroupList(t):
+	case isStructSlice(t):
 		return strconv.Itoa(v.Len()) + " items"
-	case isStringList(t) && !isTextType(t):
+	case isStringList(t) && !implementsTextEncoding(t):
 		return formatYAMLList(v)
 	case isBoolOrNumber(t):
 		return formatValue(v.Addr().Interface())
@@ -156,9 +156,9 @@ func formatYAMLScalar(text string) string {
 	return strconv.Quote(text)
 }
 
-// isSupportedType reports whether parseInto and formatYAML can handle the type.
+// isSupportedType reports whether parseSettingValue and formatYAML can handle the type.
 func isSupportedType(t reflect.Type) bool {
-	return isTextType(t) || isStringList(t) || t.Kind() == reflect.String || isBoolOrNumber(t)
+	return implementsTextEncoding(t) || isStringList(t) || t.Kind() == reflect.String || isBoolOrNumber(t)
 }
 
 // isBoolOrNumber reports whether t is a bool, a float64 or a signed integer type.
@@ -170,17 +170,17 @@ func isStringList(t reflect.Type) bool {
 	return t.Kind() == reflect.Slice && t.Elem() == reflect.TypeFor[string]()
 }
 
-// isTextType reports whether *t implements encoding.TextMarshaler and encoding.TextUnmarshaler.
-func isTextType(t reflect.Type) bool {
+// implementsTextEncoding reports whether *t implements encoding.TextMarshaler and encoding.TextUnmarshaler.
+func implementsTextEncoding(t reflect.Type) bool {
 	p := reflect.PointerTo(t)
 	return p.Implements(reflect.TypeFor[encoding.TextUnmarshaler]()) &&
 		p.Implements(reflect.TypeFor[encoding.TextMarshaler]())
 }
 
-// isGroupList reports whether t is a slice of structs whose fields are settings, such as routes[0].path. Only the configuration file
+// isStructSlice reports whether t is a slice of structs whose fields are settings, such as routes[0].path. Only the configuration file
 // can set such a list.
-func isGroupList(t reflect.Type) bool {
-	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct && !isTextType(t) && !isTextType(t.Elem())
+func isStructSlice(t reflect.Type) bool {
+	return t.Kind() == reflect.Slice && t.Elem().Kind() == reflect.Struct && !implementsTextEncoding(t) && !implementsTextEncoding(t.Elem())
 }
 
 // newListItem returns a new item for a setting that is a slice of structs. It calls the item's method Defaults, if the type has that
@@ -198,7 +198,7 @@ func flagTypeName(t reflect.Type) string {
 	switch {
 	case isStringList(t):
 		return "list"
-	case isTextType(t), t == reflect.TypeFor[time.Duration]():
+	case implementsTextEncoding(t), t == reflect.TypeFor[time.Duration]():
 		return strings.ToLower(t.Name())
 	}
 	return t.Kind().String()

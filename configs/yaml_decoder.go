@@ -34,44 +34,44 @@ func (d *fileDecoder) decodeGroup(node ast.Node, group string, line int) {
 	case ok:
 		seen := map[string]Origin{}
 		for it := mapping.MapRange(); it.Next(); {
-			d.loader.problems.add(d.decodePair(it.Key(), it.Value(), group, line, seen))
+			d.loader.problems.add(d.decodeKeyValue(it.Key(), it.Value(), group, line, seen))
 		}
 	case node == nil || node.Type() == ast.NullType:
 	case group == "":
-		d.loader.problems.add(d.file.errorAt(node.GetToken(), "the file must be keys and values, not "+describeNode(node)))
+		d.loader.problems.add(d.file.errorAt(node.GetToken(), "the file must be keys and values, not "+describeYAMLNode(node)))
 	default:
 		hint := "keys of " + group + ": " + strings.Join(d.schema.children[group], ", ")
 		if n := d.schema.namedSectionForKey(group); n != nil && n.key == group {
 			hint = "its keys are names of your choice, each with its settings below it"
 		}
-		d.loader.problems.add(&Error{Origin: d.file.tokenOrigin(node.GetToken(), line), Key: group, Message: group + " must be a group of keys, not " + describeNode(node), Hint: hint})
+		d.loader.problems.add(&Error{Origin: d.file.tokenOrigin(node.GetToken(), line), Key: group, Message: group + " must be a group of keys, not " + describeYAMLNode(node), Hint: hint})
 	}
 }
 
 // anchorKeyPrefix marks top-level keys that only hold anchors, as in Docker Compose.
 const anchorKeyPrefix = "x-"
 
-// decodePair applies one key and value of a YAML mapping to the settings. The map seen holds the positions of the mapping's earlier
+// decodeKeyValue applies one key and value of a YAML mapping to the settings. The map seen holds the positions of the mapping's earlier
 // keys, to detect duplicates.
-func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, line int, seen map[string]Origin) *Error {
+func (d *fileDecoder) decodeKeyValue(k ast.MapKeyNode, v ast.Node, group string, line int, seen map[string]Origin) *Error {
 	name, at := k.GetToken().Value, d.file.tokenOrigin(k.GetToken(), line)
 	key := joinKey(group, name)
 	e := &Error{Origin: at, Key: key}
-	if n := d.schema.namedSectionForKey(group); n != nil && n.key == group && !isUnsupportedNode(k) {
+	if n := d.schema.namedSectionForKey(group); n != nil && n.key == group && !isTagAnchorOrAlias(k) {
 		if e := n.ensureGroup(d.schema, name, at); e != nil {
 			return e
 		}
 	}
 	field, isSetting := d.schema.byKey[key]
 	switch {
-	case isUnsupportedNode(k):
+	case isTagAnchorOrAlias(k):
 		e.Message = "a key cannot have an anchor or a tag, or be an alias; write a plain key"
 	case seen[name].Line > 0:
-		e.Message = "key " + quote(name) + inGroupSuffix(group) + " is given twice, first at " + seen[name].position()
+		e.Message = "key " + quoteUserInput(name) + inParentKeyText(group) + " is given twice, first at " + seen[name].position()
 	case strings.Contains(name, ".") && (isSetting || d.schema.isGroup(key)):
 		dot := strings.LastIndexByte(name, '.')
-		e.Message = "unknown key " + quote(name) + inGroupSuffix(group)
-		e.Hint = "did you mean " + quote(name[dot+1:]) + " in a group " + quote(name[:dot]) + "?"
+		e.Message = "unknown key " + quoteUserInput(name) + inParentKeyText(group)
+		e.Hint = "did you mean " + quoteUserInput(name[dot+1:]) + " in a group " + quoteUserInput(name[:dot]) + "?"
 	case isSetting:
 		seen[name] = at
 		return d.decodeSetting(field, v, at)
@@ -81,14 +81,14 @@ func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, lin
 		return nil
 	case d.loader.skipIfFromLaterRelease(key, at), group == "" && strings.HasPrefix(name, anchorKeyPrefix):
 		return nil
-	case d.loader.sources.Absent[d.schema.genericKey(key)] != "":
-		e.Message, e.Hint = "this program has no setting "+key, d.loader.sources.Absent[d.schema.genericKey(key)]
+	case d.loader.sources.Absent[d.schema.keyWithPlaceholders(key)] != "":
+		e.Message, e.Hint = "this program has no setting "+key, d.loader.sources.Absent[d.schema.keyWithPlaceholders(key)]
 		d.schema.secretNames = append(d.schema.secretNames, name) // any of its settings may be a secret, so mask them all
 	default:
-		e.Message = "unknown key " + quote(name) + inGroupSuffix(group)
+		e.Message = "unknown key " + quoteUserInput(name) + inParentKeyText(group)
 		e.Hint = suggestionHint(name, d.schema.children[group], "valid keys")
 		if inner, innerName, ok := strings.Cut(name, "_"); ok && slices.Contains(d.schema.children[joinKey(group, inner)], innerName) {
-			e.Hint = "did you mean " + quote(innerName) + " in a group " + quote(inner) + "?" // the user wrote the key like its flag or variable
+			e.Hint = "did you mean " + quoteUserInput(innerName) + " in a group " + quoteUserInput(inner) + "?" // the user wrote the key like its flag or variable
 		}
 		if d.file.anchoredNodes[v] && group == "" {
 			e.Hint = "a key that only holds an anchor must begin with " + anchorKeyPrefix
@@ -103,8 +103,8 @@ func (d *fileDecoder) decodePair(k ast.MapKeyNode, v ast.Node, group string, lin
 	return e
 }
 
-// inGroupSuffix returns text such as " in http", which names the parent key in an error message. For a top-level key it returns "".
-func inGroupSuffix(group string) string {
+// inParentKeyText returns text such as " in http", which names the parent key in an error message. For a top-level key it returns "".
+func inParentKeyText(group string) string {
 	if group == "" {
 		return ""
 	}
@@ -113,8 +113,8 @@ func inGroupSuffix(group string) string {
 
 // decodeSetting applies the value v to a setting. The argument key is the position of the setting's key.
 func (d *fileDecoder) decodeSetting(field *setting, v ast.Node, key Origin) *Error {
-	if isGroupList(field.value.Type()) {
-		return d.decodeGroupList(field, v, key)
+	if isStructSlice(field.value.Type()) {
+		return d.decodeStructList(field, v, key)
 	}
 	at := d.file.tokenOrigin(v.GetToken(), key.parentLine)
 	if at.Line != key.Line {
@@ -130,10 +130,10 @@ func (d *fileDecoder) decodeSetting(field *setting, v ast.Node, key Origin) *Err
 	switch {
 	case v.Type() == ast.NullType:
 		e.Origin, e.Message, e.Hint = key, field.key+" has no value", "leave the key out for the default"
-	case isUnsupportedNode(v):
+	case isTagAnchorOrAlias(v):
 		e.Message = "tags are not supported; write the value of " + field.key + " without one"
 	default:
-		e.Message = field.key + " must be a single value, not " + describeNode(v)
+		e.Message = field.key + " must be a single value, not " + describeYAMLNode(v)
 	}
 	return e
 }
@@ -142,10 +142,10 @@ func (d *fileDecoder) decodeSetting(field *setting, v ast.Node, key Origin) *Err
 func (d *fileDecoder) decodeList(field *setting, seq *ast.SequenceNode, from Origin) *Error {
 	items, origins := []string{}, []Origin{}
 	for _, v := range seq.Values {
-		item, start, ok := itemText(v)
+		item, start, ok := listItemText(v)
 		at := d.file.tokenOrigin(start, from.parentLine)
 		if !ok {
-			return &Error{Origin: at, Key: field.key, Message: field.key + " must be a list of single values, not of " + describeNode(v)}
+			return &Error{Origin: at, Key: field.key, Message: field.key + " must be a list of single values, not of " + describeYAMLNode(v)}
 		}
 		items, origins = append(items, item), append(origins, at)
 	}
@@ -157,15 +157,15 @@ func (d *fileDecoder) decodeList(field *setting, seq *ast.SequenceNode, from Ori
 	return nil
 }
 
-// decodeGroupList applies a YAML list of mappings to a setting that is a slice of structs. It adds each item's fields to the schema as
+// decodeStructList applies a YAML list of mappings to a setting that is a slice of structs. It adds each item's fields to the schema as
 // settings.
-func (d *fileDecoder) decodeGroupList(field *setting, v ast.Node, key Origin) *Error {
+func (d *fileDecoder) decodeStructList(field *setting, v ast.Node, key Origin) *Error {
 	if v.Type() == ast.NullType {
 		return &Error{Origin: key, Key: field.key, Message: field.key + " has no value", Hint: "leave the key out for an empty list"}
 	}
 	seq, ok := v.(*ast.SequenceNode)
 	if !ok {
-		return &Error{Origin: d.file.tokenOrigin(v.GetToken(), key.parentLine), Key: field.key, Message: field.key + " must be a list of groups, not " + describeNode(v),
+		return &Error{Origin: d.file.tokenOrigin(v.GetToken(), key.parentLine), Key: field.key, Message: field.key + " must be a list of groups, not " + describeYAMLNode(v),
 			Hint: "begin each with a dash"}
 	}
 	// Allocate the whole list first, because the items' settings point into it.
@@ -180,7 +180,7 @@ func (d *fileDecoder) decodeGroupList(field *setting, v ast.Node, key Origin) *E
 		}
 		d.schema.groupOrigins[name] = start
 		if _, mapping := node.(ast.MapNode); !mapping {
-			d.loader.problems.add(&Error{Origin: start, Key: name, Message: name + " must be a group of keys, not " + describeNode(node),
+			d.loader.problems.add(&Error{Origin: start, Key: name, Message: name + " must be a group of keys, not " + describeYAMLNode(node),
 				Hint: "keys: " + strings.Join(d.schema.children[name], ", ")})
 			continue
 		}
@@ -202,9 +202,9 @@ func scalarText(v ast.Node) (string, bool) {
 	return "", false
 }
 
-// itemText returns the text of a list item and its first token. It works around a parser bug: in {brokers: [kafka:9092]} the parser
+// listItemText returns the text of a list item and its first token. It works around a parser bug: in {brokers: [kafka:9092]} the parser
 // reads the item as a key and a value. YAML requires a space after the colon for that.
-func itemText(v ast.Node) (string, *token.Token, bool) {
+func listItemText(v ast.Node) (string, *token.Token, bool) {
 	pair, ok := v.(*ast.MappingNode)
 	if !ok || pair.IsFlowStyle && pair.Start.Type == token.MappingStartType || len(pair.Values) != 1 {
 		text, ok := scalarText(v)
@@ -219,14 +219,14 @@ func itemText(v ast.Node) (string, *token.Token, bool) {
 	return before.Value + ":" + after.Value, before, true
 }
 
-// isUnsupportedNode reports whether v is a YAML tag, anchor or alias. Anchors and aliases can occur here only on keys, because the
+// isTagAnchorOrAlias reports whether v is a YAML tag, anchor or alias. Anchors and aliases can occur here only on keys, because the
 // parser has already resolved them on values.
-func isUnsupportedNode(v ast.Node) bool {
+func isTagAnchorOrAlias(v ast.Node) bool {
 	return v.Type() == ast.AnchorType || v.Type() == ast.AliasType || v.Type() == ast.TagType
 }
 
-// describeNode names the type of a YAML node for an error message, such as "a list".
-func describeNode(v ast.Node) string {
+// describeYAMLNode names the type of a YAML node for an error message, such as "a list".
+func describeYAMLNode(v ast.Node) string {
 	switch v.(type) {
 	case ast.MapNode:
 		return "a mapping"
@@ -235,7 +235,7 @@ func describeNode(v ast.Node) string {
 	case *ast.NullNode:
 		return "nothing"
 	}
-	if isUnsupportedNode(v) {
+	if isTagAnchorOrAlias(v) {
 		return "a value with a tag"
 	}
 	return "a single value"

@@ -64,7 +64,7 @@ func (f *configFile) parse() (ast.Node, *Error) {
 	if len(f.lines) > maxFileLines {
 		return nil, &Error{Origin: f.originAt(0, 0), Message: fmt.Sprintf("the file has more than %d lines", maxFileLines)}
 	}
-	file, err := safeParse(strings.ReplaceAll(f.text, "\r\n", "\n"))
+	file, err := parseYAMLWithoutPanic(strings.ReplaceAll(f.text, "\r\n", "\n"))
 	switch syntax, isSyntax := errors.AsType[*yaml.SyntaxError](err); {
 	case isSyntax:
 		return nil, f.errorAt(syntax.Token, "this is not valid YAML: "+firstLine(strings.ReplaceAll(syntax.Message, "\t", `\t`)))
@@ -106,15 +106,15 @@ func (f *configFile) checkCharacters() *Error {
 	return nil
 }
 
-// safeParse parses text, and turns a panic of the parser into an error. A bad file must not crash the process.
-func safeParse(text string) (file *ast.File, err error) {
+// parseYAMLWithoutPanic parses text, and turns a panic of the parser into an error. A bad file must not crash the process.
+func parseYAMLWithoutPanic(text string) (file *ast.File, err error) {
 	defer func() {
 		if r := recover(); r != nil {
 			file, err = nil, fmt.Errorf("this is not valid YAML: the parser failed: %v", r)
 		}
 	}()
 	tokens := lexer.Tokenize(text)
-	if err := checkComplexity(tokens); err != nil {
+	if err := checkYAMLSizeLimits(tokens); err != nil {
 		return nil, err
 	}
 	// Allow duplicate keys here. fileDecoder rejects them later, with an error that shows both positions.
@@ -127,12 +127,12 @@ func (f *configFile) originAt(line, column int) Origin {
 }
 
 // tokenOrigin returns the position of a YAML token in the file. The argument group is the line of the parent key, or 0.
-func (f *configFile) tokenOrigin(tk *token.Token, group int) Origin {
+func (f *configFile) tokenOrigin(tk *token.Token, parentLine int) Origin {
 	o := f.originAt(0, 0)
 	if tk != nil && tk.Position != nil {
 		o = f.originAt(tk.Position.Line, tk.Position.Column)
 	}
-	o.parentLine = group
+	o.parentLine = parentLine
 	return o
 }
 
@@ -150,16 +150,16 @@ const (
 	maxDepth       = 100
 )
 
-// nestingLevel is a YAML mapping or list that checkComplexity has entered and not yet left. flow is true if it is written in brackets
+// yamlNestingLevel is a YAML mapping or list that checkYAMLSizeLimits has entered and not yet left. flow is true if it is written in brackets
 // or braces. Otherwise column is the indentation of its keys.
-type nestingLevel struct {
+type yamlNestingLevel struct {
 	column, keys int
 	flow         bool
 }
 
-// checkComplexity rejects a file that would take too long to parse.
-func checkComplexity(tokens token.Tokens) error {
-	var open []nestingLevel
+// checkYAMLSizeLimits rejects a file that would take too long to parse.
+func checkYAMLSizeLimits(tokens token.Tokens) error {
+	var open []yamlNestingLevel
 	tokenCount := 0
 	for _, tk := range tokens {
 		if tk.Type != token.CommentType {
@@ -168,7 +168,7 @@ func checkComplexity(tokens token.Tokens) error {
 		top := len(open) - 1
 		switch tk.Type { //nolint:exhaustive // the other tokens open and close nothing
 		case token.MappingStartType, token.SequenceStartType:
-			open = append(open, nestingLevel{flow: true})
+			open = append(open, yamlNestingLevel{flow: true})
 		case token.MappingEndType, token.SequenceEndType:
 			if top >= 0 && open[top].flow {
 				open = open[:top]
@@ -190,7 +190,7 @@ func checkComplexity(tokens token.Tokens) error {
 				open = open[:top]
 			}
 			if top < 0 || open[top].column != column {
-				open = append(open, nestingLevel{column: column})
+				open = append(open, yamlNestingLevel{column: column})
 				top++
 			}
 			open[top].keys++
@@ -297,7 +297,7 @@ func (a *aliasResolver) resolveMapping(m *ast.MappingNode) {
 	}
 	m.Values = nil
 	givenBy := map[string]int{}
-	for i, pairs := range append([][]*ast.MappingValueNode{own}, a.mergedGroups(merge)...) {
+	for i, pairs := range append([][]*ast.MappingValueNode{own}, a.mappingsToMerge(merge)...) {
 		for _, pair := range pairs {
 			name := pair.Key.GetToken().Value
 			if by, given := givenBy[name]; !given || by == i {
@@ -307,8 +307,8 @@ func (a *aliasResolver) resolveMapping(m *ast.MappingNode) {
 	}
 }
 
-// mergedGroups returns the keys and values of each mapping that the YAML merge key << refers to.
-func (a *aliasResolver) mergedGroups(merge *ast.MappingValueNode) (all [][]*ast.MappingValueNode) {
+// mappingsToMerge returns the keys and values of each mapping that the YAML merge key << refers to.
+func (a *aliasResolver) mappingsToMerge(merge *ast.MappingValueNode) (all [][]*ast.MappingValueNode) {
 	groups := []ast.Node{merge.Value}
 	if list, ok := merge.Value.(*ast.SequenceNode); ok {
 		groups = list.Values
@@ -316,7 +316,7 @@ func (a *aliasResolver) mergedGroups(merge *ast.MappingValueNode) (all [][]*ast.
 	for _, group := range groups {
 		m, ok := group.(*ast.MappingNode)
 		if !ok {
-			a.fail(merge.Key, "<< must have a group of keys or a list of such groups, not "+describeNode(group), "write <<: *NAME or <<: [*ONE, *OTHER]")
+			a.fail(merge.Key, "<< must have a group of keys or a list of such groups, not "+describeYAMLNode(group), "write <<: *NAME or <<: [*ONE, *OTHER]")
 			return nil
 		}
 		all = append(all, m.Values)

@@ -17,7 +17,7 @@ import (
 // TestReferenceFile checks that configs/examples/holon.yaml matches the program's settings.
 func TestReferenceFile(t *testing.T) {
 	t.Parallel()
-	want, err := settings.Reference(program.Program{Modules: all(), Brokers: brokers()})
+	want, err := settings.DocumentedConfigFile(program.Program{Modules: all(), Brokers: brokers()})
 	require.NoError(t, err)
 	got, err := os.ReadFile(filepath.Join("..", "..", "configs", "examples", "holon.yaml"))
 	require.NoError(t, err)

@@ -102,7 +102,7 @@ func TestTryEndpoint(t *testing.T) {
 		operator.expect(422, "POST", "/try", string(order))
 	}
 	node.AwaitOutput(`order="POST /orders"`)
-	node.RequireNoOutput(ada.token, "limit=7")
+	node.RequireOutputLacks(ada.token, "limit=7")
 }
 
 func TestLogLevelCommand(t *testing.T) {

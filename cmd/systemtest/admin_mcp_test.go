@@ -66,7 +66,7 @@ func TestMCPReadOnlyTools(t *testing.T) {
 	client.expect(201, "POST", "/orders", oneBookOrder)
 	stranger := &apiClient{t: t, url: node.URL, token: "wrong"}
 	stranger.expect(401, "GET", "/orders", "")
-	node.AwaitDelivered()
+	node.AwaitEventsDelivered()
 
 	a := newMCPClient(t, "--data-dir", dir)
 	defer a.close()

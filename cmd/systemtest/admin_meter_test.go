@@ -149,7 +149,7 @@ func startSplitWithDelay(t *testing.T, path string, rtt time.Duration) (url, nod
 		chaos.Signal(os.Interrupt)
 		chaos.Wait()
 	})
-	found := chaos.AwaitMatch(`split at (http\S+) in (.+)\n`)
+	found := chaos.AwaitOutputMatch(`split at (http\S+) in (.+)\n`)
 	nodes, err := admin.LocalNodeClients(testedProgram, found[2])
 	require.NoError(t, err)
 	return found[1], nodes[0].AdminAddr

@@ -22,7 +22,7 @@ func TestAdminRequestsAreForwarded(t *testing.T) {
 	ada := &apiClient{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
 	ada.expect(201, "POST", "/orders", oneBookOrder)
-	s.order.AwaitDelivered()
+	s.order.AwaitEventsDelivered()
 	at := func(p *process) *apiClient { return &apiClient{t: t, url: "http://" + p.Admin} }
 	var page admin.EventPage
 	require.NoError(t, admin.Client{AdminAddr: s.order.Admin}.Get(t.Context(), "/events?limit=1", &page))

@@ -65,7 +65,7 @@ func TestRestoreCommand(t *testing.T) {
 	ada := &apiClient{t: t, url: node.URL}
 	id := ada.register("ada@example.com")
 	ada.expect(201, "POST", "/orders", oneBookOrder)
-	node.AwaitDelivered()
+	node.AwaitEventsDelivered()
 	to := filepath.Join(t.TempDir(), "back up")
 	try := func(code int, args ...string) string {
 		t.Helper()
@@ -81,7 +81,7 @@ func TestRestoreCommand(t *testing.T) {
 	node = start(t, dir)
 	ada.url = node.URL
 	ada.expect(201, "POST", "/orders", oneBookOrder) // after the backup
-	node.AwaitDelivered()
+	node.AwaitEventsDelivered()
 	node.Kill()
 
 	require.Contains(t, try(exit.Usage, "restore", "--data-dir", dir), "needs --from DIR")
@@ -107,7 +107,7 @@ func TestRestoreCommand(t *testing.T) {
 	node = start(t, dir)
 	ada.url = node.URL
 	ada.awaitCounted(id)
-	node.AwaitDelivered()
+	node.AwaitEventsDelivered()
 	require.Len(t, ada.requireCounted(id), 2)
 	node.Kill()
 

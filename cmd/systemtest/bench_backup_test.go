@@ -163,7 +163,7 @@ func (s *backupBenchNode) placeOrders(b *testing.B, tokens []string, pace, lengt
 		})
 	}
 	clients.Wait()
-	s.node.AwaitDelivered()
+	s.node.AwaitEventsDelivered()
 	for done := false; !done; { // all nodes wait and are asked alike, since asking costs CPU too
 		<-time.After(time.Second)
 		state := s.node.backupStatus()

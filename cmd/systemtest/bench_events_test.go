@@ -67,7 +67,7 @@ func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 	// To ask for the backlog would be to count it, again and again, which takes longer than to hand it over.
 	require.Eventually(b, func() bool { return ada.orderCount(id) == events }, time.Minute, 10*time.Millisecond)
 	took, cpu := time.Since(began), totalCPUTime(b, nodes)-before
-	order.AwaitDelivered()
+	order.AwaitEventsDelivered()
 	b.ReportMetric(float64(events)/took.Seconds(), "events/s")
 	b.ReportMetric(float64(events), "events")
 	b.ReportMetric(float64(cpu.Microseconds())/float64(events), "cpu-µs/event")

@@ -29,7 +29,7 @@ func BenchmarkHTTP(b *testing.B) {
 			}, http.StatusOK)
 			before := mustCPUTime(b, node.PID())
 			_, rate := sendAll(b, requests, node.PID(), request, want)
-			node.AwaitDelivered() // its events are a part of an order
+			node.AwaitEventsDelivered() // its events are a part of an order
 			cpu := float64((mustCPUTime(b, node.PID()) - before).Microseconds()) / requests
 			all.add("bare-cpu-µs/op", least)
 			all.add("cpu-µs/op", cpu)
@@ -81,7 +81,7 @@ func BenchmarkOrders(b *testing.B) {
 			out, err := cmd.CombinedOutput()
 			require.NoError(b, err, "%s", out)
 			require.NotRegexp(b, wrkErrors, string(out))
-			node.AwaitDelivered()
+			node.AwaitEventsDelivered()
 			found := wrkRate.FindStringSubmatch(string(out))
 			require.Len(b, found, 2, "%s", out)
 			rate, err := strconv.ParseFloat(found[1], 64)
@@ -129,7 +129,7 @@ func BenchmarkSplit(b *testing.B) {
 			run++
 			rate := wrk(b, seconds, []string{"TOKEN=" + s.client.token, "ORDER=" + oneBookOrder, fmt.Sprint("RUN=", run)}, "-s", script, s.client.url)
 			for _, p := range s.nodes {
-				p.AwaitDelivered()
+				p.AwaitEventsDelivered()
 			}
 			return rate
 		}},

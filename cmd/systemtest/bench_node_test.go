@@ -31,7 +31,7 @@ func BenchmarkNode(b *testing.B) {
 	for n := range 2000 {
 		ada.expect(201, "POST", "/orders", oneBookOrder, "Idempotency-Key", fmt.Sprint("bench-", n))
 	}
-	node.AwaitDelivered()
+	node.AwaitEventsDelivered()
 	node.Stop()
 
 	m := startServiceManager(b)

@@ -80,8 +80,8 @@ func TestBadPeers(t *testing.T) {
 				m.fail("%s: %v of %d were counted", p.kind, n, each)
 			}
 			peer := "peer=" + net.IP(p.from[:]).String() + " "
-			line := m.running["a"].AwaitMatch(".*" + regexp.QuoteMeta(peer) + ".*")[0]
-			if lines := m.running["a"].CountSoFar(peer); lines > each/20 || !strings.Contains(line, p.wantLog) {
+			line := m.running["a"].AwaitOutputMatch(".*" + regexp.QuoteMeta(peer) + ".*")[0]
+			if lines := m.running["a"].CountInOutput(peer); lines > each/20 || !strings.Contains(line, p.wantLog) {
 				m.fail("%s: %d lines, and the first should have %q: %s", p.kind, lines, p.wantLog, line)
 			}
 			if now.heap > before.heap+1<<20 || now.goroutines > before.goroutines+10 {

@@ -65,7 +65,7 @@ func TestDrain(t *testing.T) {
 	require.Contains(t, verb(exit.OK, "drain", "order", "--dry-run"), "waits here  1 event for user.orders")
 	require.Contains(t, verb(exit.OK, "undrain", "order"), "is back in service")
 	require.Contains(t, verb(exit.OK, "undrain", "order"), "was not draining")
-	s.order.AwaitDelivered()
+	s.order.AwaitEventsDelivered()
 	require.Len(t, ada.requireCounted(id), 1)
 	verb(exit.OK, "health", "--node", "order")
 

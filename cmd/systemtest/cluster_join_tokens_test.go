@@ -216,7 +216,7 @@ func TestAuthorityOfAnotherCluster(t *testing.T) {
 	runCLIInDir(t, lost, exit.OK, "cluster", "init")
 	p := start(t, dir, "-m", "registry")
 	p.Stop()
-	p.RequireNoOutput(warning)
+	p.RequireOutputLacks(warning)
 	require.NoError(t, os.Rename(credentials.AuthorityPath(lost), credentials.AuthorityPath(dir)))
 	start(t, dir, "-m", "registry").AwaitOutput(warning)
 }

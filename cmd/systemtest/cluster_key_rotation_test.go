@@ -45,7 +45,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 		renewed := func(names ...string) {
 			renewals++
 			for _, name := range names {
-				f.running[name].AwaitCount("certificate renewed", renewals)
+				f.running[name].AwaitOutputCount("certificate renewed", renewals)
 			}
 			if testenv.Proving() { // until nobody believes the former ones, and connections that rest on them have ended
 				<-time.After(shortest + 15*time.Second)

@@ -156,7 +156,7 @@ func startReplicas(m *machine, prepare func(r groupReplica, folder string) []str
 // requireNoPeerLost fails where a replica has lost or refused another.
 func (f *fiveNodeCluster) requireNoPeerLost() {
 	for _, p := range f.running {
-		p.RequireNoOutput("node is gone", "refused a node")
+		p.RequireOutputLacks("node is gone", "refused a node")
 	}
 }
 
@@ -199,7 +199,7 @@ func TestCertManagerUnderLoad(t *testing.T) {
 					m.mount(filepath.Join(f.folders[r.name()], "certificate"), certificates[r.group].files)
 					m.mount(filepath.Join(f.folders[r.name()], "gossip-key"), map[string]string{"value": keys})
 					f.running[r.name()].AwaitOutput("using the new bundle")
-					f.running[r.name()].AwaitCount("using the new secrets setting=gossip.key_file", step+1)
+					f.running[r.name()].AwaitOutputCount("using the new secrets setting=gossip.key_file", step+1)
 					pauseBetweenNodes()
 				}
 			}

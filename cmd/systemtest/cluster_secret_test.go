@@ -47,7 +47,7 @@ func TestSecretRotationUnderLoad(t *testing.T) {
 			for step, lists := range [][][]string{{{old, next}, {next, old}}, {{next}}} {
 				for i, name := range fiveNodeNames[:4] {
 					f.writeSecrets(name, lists[i%len(lists)]...)
-					f.running[name].AwaitCount("using the new secrets", step+1)
+					f.running[name].AwaitOutputCount("using the new secrets", step+1)
 					pauseBetweenNodes()
 				}
 			}

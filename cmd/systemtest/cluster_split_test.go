@@ -25,7 +25,7 @@ func TestSplitKeepsData(t *testing.T) {
 	ada := &apiClient{t: t, url: whole.URL}
 	id := ada.register("ada@example.com")
 	ada.expect(201, "POST", "/orders", oneBookOrder, "Idempotency-Key", "k")
-	whole.AwaitDelivered()
+	whole.AwaitEventsDelivered()
 	whole.Stop()
 
 	s := startSplit(t, dir)
@@ -34,7 +34,7 @@ func TestSplitKeepsData(t *testing.T) {
 	again := ada.expect(201, "POST", "/orders", oneBookOrder, "Idempotency-Key", "k")
 	require.Equal(t, "true", again.header.Get("Idempotent-Replayed"))
 	ada.expect(201, "POST", "/orders", oneBookOrder)
-	s.order.AwaitDelivered()
+	s.order.AwaitEventsDelivered()
 	require.Len(t, ada.requireCounted(id), 2)
 	s.stop()
 
@@ -52,7 +52,7 @@ func TestCommandsCoverTheCluster(t *testing.T) {
 	ada := &apiClient{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
 	ada.expect(201, "POST", "/orders", oneBookOrder)
-	s.order.AwaitDelivered()
+	s.order.AwaitEventsDelivered()
 
 	list := runCLIInDir(t, s.dir, 0, "events", "ls")
 	require.Contains(t, list, "backlog of the nodes g, order, user\n  FROM   NODE   SUBSCRIBER")

@@ -123,7 +123,7 @@ func TestBatchesGoToOneInstance(t *testing.T) {
 	const orders = 16
 	for range orders { // each in a batch of its own
 		ada.expect(201, "POST", "/orders", oneBookOrder)
-		publisher.AwaitDelivered()
+		publisher.AwaitEventsDelivered()
 	}
 	ada.requireCounted(id)
 	require.GreaterOrEqual(t, max(handled(a), handled(b)), orders-2, "the first may go out before the publisher has reached both")
@@ -144,7 +144,7 @@ func TestDrainedNodeStopsDelivering(t *testing.T) {
 		for range 30 {
 			ada.expect(201, "POST", "/orders", oneBookOrder)
 		}
-		b.AwaitDelivered()
+		b.AwaitEventsDelivered()
 		ada.requireCounted(id)
 	}
 	a.Run("drain")

@@ -220,6 +220,6 @@ func TestFailoverKeepsAcknowledgedOrders(t *testing.T) {
 		require.Equal(t, 200, a.code, "order %q was answered 201", key)
 	}
 	require.Equal(t, 201, order("lost").code)
-	other.AwaitDelivered()
+	other.AwaitEventsDelivered()
 	require.Len(t, ada.requireCounted(id), 3)
 }

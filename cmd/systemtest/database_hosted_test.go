@@ -81,7 +81,7 @@ func checkUnderLoad(t *testing.T, email string, nodes ...*process) {
 	running.Wait()
 	require.False(t, t.Failed())
 	for i, p := range people {
-		nodes[i].AwaitDelivered()
+		nodes[i].AwaitEventsDelivered()
 		require.Len(t, p.requireCounted(ids[i]), clients*each)
 	}
 }
@@ -197,7 +197,7 @@ func TestDatabaseWithLocaleCollation(t *testing.T) {
 	place()
 	require.Contains(t, runHolon(t, "events", "ls", "--data-dir", dir), placed[len(placed)-1])
 	node.Stop()
-	node.RequireNoOutput("bytewise.txt")
+	node.RequireOutputLacks("bytewise.txt")
 	runBinary(t, binary, "db", "copy", "--from", address, "--to", dir, "--database-prefix", "shop_")
 }
 
@@ -234,5 +234,5 @@ func TestPlatformDatabaseURL(t *testing.T) {
 	ada.expect(401, "POST", "/sessions", signIn)
 	require.FileExists(t, filepath.Join(p.Dir, storage.FileOf("user")))
 	p.AwaitOutput("the variable DATABASE_URL is ignored")
-	p.RequireNoOutput(database)
+	p.RequireOutputLacks(database)
 }

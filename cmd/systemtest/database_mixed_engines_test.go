@@ -33,7 +33,7 @@ func TestSQLiteBesidePostgreSQL(t *testing.T) {
 	}
 	settled := func() {
 		for _, p := range nodes {
-			p.AwaitDelivered()
+			p.AwaitEventsDelivered()
 		}
 	}
 	url := run()

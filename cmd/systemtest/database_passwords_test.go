@@ -33,7 +33,7 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 	} {
 		refused := launch(t, t.TempDir(), "--database", address)
 		require.Equal(t, exit.Config, refused.Wait())
-		refused.RequireNoOutput("hunter2")
+		refused.RequireOutputLacks("hunter2")
 		for _, args := range [][]string{
 			{"db", "copy", "--from", address, "--to", "files"},
 			{"db", "copy", "--from", address, "--to", database},
@@ -45,7 +45,7 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 	mistyped := launch(t, t.TempDir(), "--database", database+"?password=hunter2&pool_max_conns=4")
 	require.Equal(t, exit.Config, mistyped.Wait())
 	mistyped.AwaitOutput("correct that parameter")
-	mistyped.RequireNoOutput("hunter2")
+	mistyped.RequireOutputLacks("hunter2")
 
 	runBinary(t, binary, "db", "init", database)
 	dir, address := t.TempDir(), database+"?password=hunter2"
@@ -55,7 +55,7 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 		require.NotContains(t, commandOutput(t, []string{"HOLON_DATA_DIR=" + dir, "HOLON_DATABASE=" + address}, args...), "hunter2", "%v", args)
 	}
 	node.Stop()
-	node.RequireNoOutput("hunter2")
+	node.RequireOutputLacks("hunter2")
 }
 
 // TestDatabasePasswords makes roles on a server that asks for passwords, and changes one under a running node.

@@ -33,7 +33,7 @@ func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demoP
 		Command(slices.Concat([]string{"chaos", "--apart", "order,user"}, flags, []string{"--", "sh", "-c", command})...)
 	c.Dir, c.Stdout = dir, stdout
 	d := &demoProcess{process: spawn(t, c), tmp: tmp, pids: make(map[int]bool)}
-	output := d.AwaitMatch(`at (http://\S+) with (\d+) (\d+)\n`)
+	output := d.AwaitOutputMatch(`at (http://\S+) with (\d+) (\d+)\n`)
 	for _, word := range output[2:] {
 		pid, err := strconv.Atoi(word)
 		require.NoError(t, err)
@@ -101,7 +101,7 @@ func TestChaosWithARequestOnlyDuringTheCheck(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "asked"), nil, 0o600))
 	require.Equal(t, exit.Unavailable, d.Wait(), "%s", d)
 	d.AwaitOutput("the run proves nothing")
-	d.RequireNoOutput("no findings")
+	d.RequireOutputLacks("no findings")
 }
 
 func TestChaosInterruptedDuringAFreeze(t *testing.T) {

@@ -37,7 +37,7 @@ func startNodeFleet(t *testing.T, o nodefleet.Options, from nodefleet.Sources, a
 	testenv.SkipIfRace(t)
 	var err error
 	o.Program, o.Env = testedProgram, append(nodetest.CleanEnv(), o.Env...)
-	o.Placement, err = testedProgram.GroupModules(apart)
+	o.Placement, err = testedProgram.AssignModulesToNodes(apart)
 	require.NoError(t, err)
 	o.Settings, err = nodefleet.LoadSettings(testedProgram, from)
 	require.NoError(t, err)
@@ -84,11 +84,11 @@ func TestFleetFaults(t *testing.T) {
 	signIn()
 
 	const rtt = 300 * time.Millisecond
-	f.Delay(other, edge, rtt)
+	f.DelayNetwork(other, edge, rtt)
 	eventually("a call is delayed", func() bool { return signIn() >= rtt })
-	f.Cut(edge, other)
+	f.CutNetwork(edge, other)
 	eventually("gossip is cut both ways", func() bool { return !sees(edge) && !sees(other) })
-	f.Heal()
+	f.RestoreNetwork()
 	eventually("the nodes find each other again", func() bool { return sees(edge) && sees(other) })
 	signIn()
 
@@ -143,7 +143,7 @@ func TestGroupModules(t *testing.T) {
 		"gateway":             "not the gateway",
 		"order,":              `unknown module ""`,
 	} {
-		require.Contains(t, fmt.Sprint(testedProgram.GroupModules(strings.Fields(flags))), want, flags)
+		require.Contains(t, fmt.Sprint(testedProgram.AssignModulesToNodes(strings.Fields(flags))), want, flags)
 	}
 }
 
@@ -195,7 +195,7 @@ user:
 		if s, err := nodefleet.LoadSettings(p, c.from); err != nil {
 			got, _ = exit.Explain(err)
 		} else {
-			got = s.OmissionNotice()
+			got = s.OmittedSettingsMessage()
 		}
 		require.Contains(t, got, c.want)
 	}
@@ -214,7 +214,7 @@ user:
 
 // echoLink returns a connection over links to a server that sends everything back, and a function that sets the link as a fleet does. The
 // server also writes what it gets to seen.
-func echoLink(t testing.TB, seen io.Writer) (c net.Conn, links *nodefleet.Links, set func(rtt time.Duration, cut bool)) {
+func echoLink(t testing.TB, seen io.Writer) (c net.Conn, links *nodefleet.NetworkSimulator, set func(rtt time.Duration, cut bool)) {
 	t.Helper()
 	ln, err := new(net.ListenConfig).Listen(t.Context(), "tcp", "127.0.0.1:0")
 	require.NoError(t, err)
@@ -225,7 +225,7 @@ func echoLink(t testing.TB, seen io.Writer) (c net.Conn, links *nodefleet.Links,
 			_ = c.Close()
 		}
 	})
-	links, addr := nodefleet.NewLinks(), ln.Addr().String()
+	links, addr := nodefleet.NewNetworkSimulator(), ln.Addr().String()
 	t.Cleanup(func() {
 		links.Close()
 		_ = ln.Close()
@@ -234,7 +234,7 @@ func echoLink(t testing.TB, seen io.Writer) (c net.Conn, links *nodefleet.Links,
 	c, err = links.Connect(t.Context(), addr, func() (net.Conn, error) { return new(net.Dialer).DialContext(t.Context(), "tcp", addr) })
 	require.NoError(t, err)
 	return c, links, func(rtt time.Duration, cut bool) {
-		links.ReadTables(strings.NewReader(fmt.Sprintf(`{"Links":{%q:{"RTT":%d,"Cut":%t}}}`, addr, rtt, cut)))
+		links.ReadFaultUpdates(strings.NewReader(fmt.Sprintf(`{"Links":{%q:{"RTT":%d,"Cut":%t}}}`, addr, rtt, cut)))
 	}
 }
 

@@ -27,15 +27,15 @@ func TestDevSplit(t *testing.T) {
 	c := nodetest.Program{Path: binary, Env: []string{"XDG_CACHE_HOME=" + t.TempDir(), "GOCACHE=" + strings.TrimSpace(string(buildCache))}}.
 		Command("dev", "holon/cmd/holon", "--split", "--config", config, "--data-dir", dir, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")
 	dev := spawn(t, c)
-	starts := func() int { return dev.CountSoFar("dev: ready") }
+	starts := func() int { return dev.CountInOutput("dev: ready") }
 	require.Eventually(t, func() bool { return starts() == 1 || dev.Exited() }, 10*time.Minute, 50*time.Millisecond, "%s", dev)
-	ada := &apiClient{t: t, url: dev.AwaitMatch(`gateway +\| +API +(\S+)\s`)[1]}
+	ada := &apiClient{t: t, url: dev.AwaitOutputMatch(`gateway +\| +API +(\S+)\s`)[1]}
 	ada.register("ada@example.com")
 
 	require.NoError(t, os.WriteFile(config, []byte("user: {token_ttl: 2h}"), 0o600))
 	for tick, after := time.Tick(20*time.Millisecond), 0; after < 10; <-tick {
 		ada.expect(201, "POST", "/orders", oneBookOrder)
-		dev.RequireNoOutput("keeps serving")
+		dev.RequireOutputLacks("keeps serving")
 		after += starts() - 1
 	}
 	require.Regexp(t, `(?s)gateway +ready.*order +ready.*registry +ready.*user +ready`, string(runBinary(t, binary, "members", "--config", "none", "--data-dir", dir)))

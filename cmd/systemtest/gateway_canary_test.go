@@ -79,5 +79,5 @@ gateway:
 		require.NoError(t, err)
 		require.Regexp(t, `(?s)"version":"1\.1\.0","why":"[^"]*\d+ of .*"verb":"canary retry"`, string(audit))
 	}
-	require.Equal(t, 1, b.AwaitCount("a guard has no effect, because its module keeps its data in files", 1))
+	require.Equal(t, 1, b.AwaitOutputCount("a guard has no effect, because its module keeps its data in files", 1))
 }

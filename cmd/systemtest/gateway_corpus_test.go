@@ -102,7 +102,7 @@ func TestCorpusOfRequests(t *testing.T) {
 			require.LessOrEqual(t, r.incomplete, mayBreak)
 		})
 	}
-	node.RequireNoOutput("panic")
+	node.RequireOutputLacks("panic")
 	t.Logf("%d cases on %d routes", len(names), len(all))
 }
 

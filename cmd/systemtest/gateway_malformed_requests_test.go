@@ -69,7 +69,7 @@ func TestMalformedRequests(t *testing.T) {
 	heapAfter, goroutinesAfter := alive()
 	require.Less(t, heapAfter, heap+1<<20, "%v", statuses)
 	require.LessOrEqual(t, goroutinesAfter, goroutines+10)
-	node.RequireNoOutput("panic", " ERR ")
+	node.RequireOutputLacks("panic", " ERR ")
 	ada.expect(201, "POST", "/orders", oneBookOrder)
 	t.Logf("answers by status: %v; alive before %.1f MB, after %.1f MB", statuses, heap/1e6, heapAfter/1e6)
 }

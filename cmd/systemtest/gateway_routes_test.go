@@ -168,7 +168,7 @@ func TestTLS(t *testing.T) {
 	require.Eventually(t, func() bool { return ask(second, "second.example") == nil }, 10*time.Second, 50*time.Millisecond)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "tls.crt"), []byte("garbage"), 0o600))
 	require.Eventually(t, func() bool {
-		return ask(second, "second.example") == nil && node.CountSoFar("cannot use the new certificate") > 0
+		return ask(second, "second.example") == nil && node.CountInOutput("cannot use the new certificate") > 0
 	}, 10*time.Second, 50*time.Millisecond)
 }
 

@@ -93,7 +93,7 @@ func TestMetricsKeepTheirNames(t *testing.T) {
 	ada.expect(404, "GET", "/orders/"+id, "")
 	ada.expect(404, "GET", "/nothing", "")
 	for _, n := range nodes {
-		n.AwaitDelivered()
+		n.AwaitEventsDelivered()
 	}
 	kept, err := os.ReadFile(filepath.Join("testdata", "metrics-0.3.txt"))
 	require.NoError(t, err)

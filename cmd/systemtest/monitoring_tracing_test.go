@@ -75,7 +75,7 @@ func TestTraces(t *testing.T) {
 	ada.register("ada@example.com")
 	const trace, parent = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 	ada.expect(201, "POST", "/orders", oneBookOrder, "Traceparent", "00-"+trace+"-"+parent+"-01")
-	node.AwaitDelivered()
+	node.AwaitEventsDelivered()
 	node.Stop() // which sends out what is left
 
 	require.Equal(t, "shop", c.service)

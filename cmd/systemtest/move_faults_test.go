@@ -271,7 +271,7 @@ func TestMoveWithAMachineGoneForGood(t *testing.T) {
 func (o *moveFaultFixture) restartLostNode(n *moveNode) {
 	o.t.Helper()
 	o.launch(n)
-	require.Eventually(o.t, func() bool { return n.Exited() || n.CountSoFar("node ready") > 0 }, 30*time.Second, 20*time.Millisecond)
+	require.Eventually(o.t, func() bool { return n.Exited() || n.CountInOutput("node ready") > 0 }, 30*time.Second, 20*time.Millisecond)
 	if n.Exited() {
 		require.Equal(o.t, exit.InUse, n.Wait())
 		n.AwaitOutput("the same command with -m gateway")

@@ -53,7 +53,7 @@ func TestNothingIsShedBelowCapacity(t *testing.T) {
 	t.Logf("closed connections: %v, slow route: %v", codes, kept.take())
 	require.Len(t, codes, 1)
 	require.Positive(t, codes[http.StatusUnauthorized])
-	node.RequireNoOutput("this node is overloaded")
+	node.RequireOutputLacks("this node is overloaded")
 }
 
 // TestFewDescriptors opens more connections than the process may have files. Those beyond wait for idle ones to make room; the node
@@ -93,5 +93,5 @@ func TestFewDescriptors(t *testing.T) {
 	require.True(t, ada.sendOnce(fresh, "GET", "/orders", "", 200))
 	leave()
 	ada.expect(201, "POST", "/orders", oneBookOrder)
-	node.RequireNoOutput("too many open files")
+	node.RequireOutputLacks("too many open files")
 }

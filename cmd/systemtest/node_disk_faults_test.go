@@ -136,7 +136,7 @@ func checkLowDisk(t *testing.T) {
 	health := load.customer().expect(200, "GET", "/health", "")
 	require.Contains(t, string(health.body), `"degraded"`)
 	require.Contains(t, string(health.body), `"unwell"`)
-	node.AwaitDelivered() // what was confirmed before is finished on what is left
+	node.AwaitEventsDelivered() // what was confirmed before is finished on what is left
 	node.AwaitOutput("the disk is low")
 	admin := &apiClient{t: t, url: "http://" + node.Admin}
 	admin.expect(200, "GET", "/readyz", "")
@@ -145,9 +145,11 @@ func checkLowDisk(t *testing.T) {
 	fill.remove()
 	load.awaitOrders(50)
 	load.stop()
-	require.Eventually(t, func() bool { return node.CountSoFar("the disk has space again") == node.CountSoFar("the disk is low") }, 10*time.Second,
+	require.Eventually(t, func() bool {
+		return node.CountInOutput("the disk has space again") == node.CountInOutput("the disk is low")
+	}, 10*time.Second,
 		10*time.Millisecond, "each module says so by itself")
-	require.LessOrEqual(t, node.CountSoFar("the disk is low"), 3, "once a module")
+	require.LessOrEqual(t, node.CountInOutput("the disk is low"), 3, "once a module")
 	load.requireExact(node)
 	load.requireNoFailures(0, 503, 507)
 }
@@ -167,7 +169,7 @@ func checkFullDisk(t *testing.T) {
 		fill.remove()
 	}
 	load.awaitOrders(50)
-	require.Less(t, node.CountSoFar("\n"), 100, "an operator can read it: %s", node)
+	require.Less(t, node.CountInOutput("\n"), 100, "an operator can read it: %s", node)
 
 	fill.fillUntil(0)
 	load.awaitStatus(507, 100)
@@ -199,9 +201,9 @@ func checkSubscriberDiskFull(t *testing.T) {
 	fill.remove()
 	node.awaitMetric(`holon_event_line_resting{module="order",subscriber="user.orders"} 0`)
 	load.requireExact(node)
-	outages := node.CountSoFar("a subscriber accepts no events")
+	outages := node.CountInOutput("a subscriber accepts no events")
 	require.LessOrEqual(t, outages, 1, "once a minute at most: %s", node)
-	require.Equal(t, outages, node.AwaitCount("a subscriber accepts events again", outages))
+	require.Equal(t, outages, node.AwaitOutputCount("a subscriber accepts events again", outages))
 }
 
 // awaitMetric waits until /metrics has a line.

@@ -38,7 +38,7 @@ func TestDataSurvivesKill(t *testing.T) {
 	require.Equal(t, "/orders/"+placed.field(t, "id"), path)
 	require.Equal(t, id, placed.field(t, "user_id"))
 	before := ada.expect(200, "GET", path, "")
-	node.AwaitDelivered()
+	node.AwaitEventsDelivered()
 	profile := ada.expect(200, "GET", "/users/"+id, "")
 
 	node.Kill()

@@ -66,9 +66,9 @@ func TestMiddleware(t *testing.T) {
 
 			ada.expect(201, "POST", "/users", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`)
 			require.NotContains(t, owner.AwaitOutput("welcomed"), "not yet", "Retry has kept the failure from the relay")
-			require.Equal(t, 4, owner.AwaitCount("method=calc.add caller=gateway", 4), "%s", owner)
-			owner.RequireNoOutput("ERR")
-			gateway.RequireNoOutput("ERR")
+			require.Equal(t, 4, owner.AwaitOutputCount("method=calc.add caller=gateway", 4), "%s", owner)
+			owner.RequireOutputLacks("ERR")
+			gateway.RequireOutputLacks("ERR")
 		})
 	}
 }

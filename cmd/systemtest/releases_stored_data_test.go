@@ -75,7 +75,7 @@ func TestKeptReleases(t *testing.T) {
 				t.Parallel()
 				dir, k := unpackRelease(t, release)
 				source, target := startMoveNodes(t, k.binary(t), dir)
-				target.AwaitDelivered()
+				target.AwaitEventsDelivered()
 				k.requireData(t, source)
 				require.NoFileExists(t, filepath.Join(source.Dir, "order.db"), "the record of the move overrules the source's flags")
 				source.Run("move", "order", "--to", source.Name)
@@ -165,7 +165,7 @@ func (p *apiClient) refresh(code int, token string) apiResponse {
 // requireData holds a node to all that was answered, and to what follows from it once the events have had their effect.
 func (k *releaseRecord) requireData(t *testing.T, node *process) {
 	t.Helper()
-	node.AwaitDelivered()
+	node.AwaitEventsDelivered()
 	ada := &apiClient{t: t, url: node.URL}
 	ada.signIn("ada@example.com")
 	list := func(path string) (items []map[string]any) {
@@ -298,7 +298,7 @@ func populateRelease(t *testing.T, old, dir string, args ...string) (releaseReco
 	k.EndedSession = ended.field(t, "refresh_token")
 	bob.expect(204, "DELETE", "/sessions/"+ended.field(t, "session_id"), "")
 	k.Scheduled = new(createScheduledWork(t, ada, node))
-	node.AwaitDelivered()
+	node.AwaitEventsDelivered()
 	release("drain", node.Name, "--data-dir", dir, "--config", "none") // from here on events wait
 	bob.expect(201, "POST", "/orders", oneBookOrder)
 	bob.expect(201, "POST", "/orders", oneBookOrder)

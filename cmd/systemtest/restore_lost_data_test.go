@@ -73,7 +73,7 @@ func TestReplacedHomeListsItsEvents(t *testing.T) {
 	ada := &apiClient{t: t, url: one.URL}
 	ada.register("ada@example.com")
 	id := ada.expect(201, "POST", "/orders", oneBookOrder).field(t, "id")
-	one.AwaitDelivered()
+	one.AwaitEventsDelivered()
 	one.Stop()
 
 	taken := &cluster.TakenError{

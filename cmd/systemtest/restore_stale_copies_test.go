@@ -70,7 +70,7 @@ func TestRestoreIsKnownToAllGroupings(t *testing.T) {
 	ada := &apiClient{t: t, url: s.gateway.URL}
 	ada.register("ada@example.com")
 	ada.expect(201, "POST", "/orders", oneBookOrder)
-	s.order.AwaitDelivered()
+	s.order.AwaitEventsDelivered()
 	s.stop()
 
 	to := filepath.Join(t.TempDir(), "backup")
@@ -133,7 +133,7 @@ func checkFrozenNode(t *testing.T, module string, frozen time.Duration) {
 	s := startSplit(t, t.TempDir())
 	old := map[string]*process{"order": s.order, "user": s.user}[module]
 	load := newLoad(t, loadOptions{perSecond: 200}, s.gateway.URL)
-	old.AwaitDelivered()
+	old.AwaitEventsDelivered()
 	to, restored := filepath.Join(t.TempDir(), "backup"), t.TempDir()
 	runHolon(t, "backup", "--to", to, "--node", module, "--data-dir", s.dir)
 
@@ -155,7 +155,7 @@ func checkFrozenNode(t *testing.T, module string, frozen time.Duration) {
 	old.Signal(syscall.SIGCONT)
 	require.Equal(t, exit.InUse, old.Wait(), "%s", old)
 	old.AwaitOutput("node second at "+second.NodeAddr()+" now runs module "+module, "events that may be missing there are listed in "+s.dir)
-	old.RequireNoOutput("panic")
+	old.RequireOutputLacks("panic")
 	load.awaitOrders(50)
 	load.requireExact(slices.DeleteFunc([]*process{s.order, s.user, second}, func(p *process) bool { return p == old })...)
 }

@@ -144,7 +144,7 @@ func (f *fiveNodeCluster) underLoad(gateway string, do func()) {
 // requireNoUnexpectedLoss fails when a node has seen another go more often than that was stopped. It is asked once for each run of a node.
 func (f *fiveNodeCluster) requireNoUnexpectedLoss(p *process) {
 	for _, name := range fiveNodeNames {
-		if p.CountSoFar("node is gone node="+name) > f.stopCounts[name] {
+		if p.CountInOutput("node is gone node="+name) > f.stopCounts[name] {
 			f.fail("%s has lost %s", p.Name, name)
 		}
 	}

@@ -231,7 +231,7 @@ func (o *operator) stopAndVerify() {
 func (o *operator) requireSettled() {
 	o.t.Helper()
 	for _, p := range o.running() {
-		p.AwaitDelivered()
+		p.AwaitEventsDelivered()
 	}
 	o.load.awaitCounts() // the nodes may still be comparing their modules
 	o.load.requireExactAfter(o.loss, o.running()...)

@@ -451,7 +451,7 @@ func (l *orderLoad) requireExactAfter(lost restoreLoss, nodes ...*process) {
 	t.Helper()
 	l.stop()
 	for _, n := range nodes {
-		n.AwaitDelivered()
+		n.AwaitEventsDelivered()
 	}
 	byPrice := make(map[int]storedOrder)
 	for _, a := range l.accounts {

@@ -120,7 +120,7 @@ func runScenario(t *testing.T, groups [][]string, args ...string) scenarioResult
 	c.onResponse = func(r apiRequest, w *httptest.ResponseRecorder) {
 		if r.method != "GET" && w.Code < 300 {
 			for _, n := range nodes {
-				n.AwaitDelivered()
+				n.AwaitEventsDelivered()
 			}
 		}
 		s.responses = append(s.responses, fmt.Sprintf("%s %s %d %s", r.method, m.text(r.path), w.Code, m.body(w.Body.Bytes())))

@@ -99,7 +99,7 @@ func storeModuleNames(stores []*storage.DB) []string {
 func UnopenedStore(s *settings.Settings, module, dataDir string, server *storage.Server) (*storage.DB, error) {
 	if server != nil {
 		server = new(*server)
-		server.Program = program.Identity()
+		server.Program = program.GoModulePath()
 	}
 	stores, err := unopenedStores(s, dataDir, server)
 	if err != nil {

@@ -87,7 +87,7 @@ type processResources struct {
 // retries every second. stopped is true if a signal or ctx ended the wait.
 func (p *processResources) awaitAddress(ctx context.Context) (stopped bool, err error) {
 	s, throttle := p.settings, rate.Sometimes{First: 1, Interval: 30 * time.Second}
-	for err = s.FindAddress(ctx); errors.Is(err, advertise.ErrNameNotResolved); err = s.FindAddress(ctx) {
+	for err = s.ChooseNodeAddress(ctx); errors.Is(err, advertise.ErrNameNotResolved); err = s.ChooseNodeAddress(ctx) {
 		throttle.Do(func() {
 			p.log.Warn("waiting for DNS to have the name that this node listens on", "err", err, "hint", settings.ListenHint)
 		})

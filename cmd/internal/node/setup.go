@@ -67,7 +67,7 @@ func (s *nodeSetup) closeAuditLog(context.Context) error { return s.process.audi
 // that a crash interrupted. Then it takes the -m flag, adds the modules that moved here, and removes the modules that moved away.
 func (s *nodeSetup) recoverMoves(ctx context.Context) (err error) {
 	config := s.settings
-	s.moveJournal = moves.Open(config.Config.Data.Dir, config.MoveIdentity(s.nodeDir.Name), config.Program.Version)
+	s.moveJournal = moves.Open(config.Config.Data.Dir, config.IdentityForModuleMoves(s.nodeDir.Name), config.Program.Version)
 	s.placement, err = s.moveJournal.Start(ctx, moves.StartParams{ProgramModules: config.Program.ModuleNames(), NewStores: config.NewStores, IsFirstStart: !settings.HasStartedBefore(s.nodeDir), Log: s.log})
 	if err != nil {
 		return datadir.ExplainDirError(err, config.Config.Data.Dir)

@@ -12,57 +12,57 @@ import (
 	"time"
 )
 
-// guardScript is a shell script that kills a process group and removes its folder, $0, when this process dies. The script detects the
+// cleanupScript is a shell script that kills a process group and removes its folder, $0, when this process dies. The script detects the
 // death by the end of its standard input, which works even after kill -9.
 //
 // Linux has a signal for the death of a parent, but macOS does not. That signal would also miss grandchildren, such as a compiler. The
 // script ignores SIGHUP, which the kernel sends to an orphaned group that has a paused process.
-const guardScript = `trap '' TERM HUP; read -r _; kill -TERM 0; rm -rf "$0" || rm -rf "$0"; kill -KILL 0`
+const cleanupScript = `trap '' TERM HUP; read -r _; kill -TERM 0; rm -rf "$0" || rm -rf "$0"; kill -KILL 0`
 
 // Group is a process group that does not outlive this process, not even after kill -9. A Ctrl-C in the terminal does not reach the
 // group.
 type Group struct {
 	// Dir is a temporary folder that is removed when the group ends.
-	Dir   string
-	guard *exec.Cmd
+	Dir          string
+	cleanupShell *exec.Cmd
 }
 
 // NewGroup starts an empty process group with a temporary folder. The arguments name the folder, as for os.MkdirTemp. The caller must
 // call Close.
-func NewGroup(parent, pattern string) (*Group, error) {
-	dir, err := os.MkdirTemp(parent, pattern)
+func NewGroup(parentDir, dirPattern string) (*Group, error) {
+	dir, err := os.MkdirTemp(parentDir, dirPattern)
 	if err != nil {
 		return nil, fmt.Errorf("make a temporary folder: %w", err)
 	}
-	guard := exec.CommandContext(context.Background(), "/bin/sh", "-c", guardScript, dir) // Close ends the guard
-	guard.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	if _, err = guard.StdinPipe(); err == nil {
-		err = guard.Start()
+	cleanupShell := exec.CommandContext(context.Background(), "/bin/sh", "-c", cleanupScript, dir) // Close ends the guard
+	cleanupShell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	if _, err = cleanupShell.StdinPipe(); err == nil {
+		err = cleanupShell.Start()
 	}
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("cannot start /bin/sh, which ends child processes when this one dies: %w", err), os.Remove(dir))
 	}
-	return &Group{Dir: dir, guard: guard}, nil
+	return &Group{Dir: dir, cleanupShell: cleanupShell}, nil
 }
 
 // Command returns a command that starts in the group. When ctx ends, all processes of the group are killed.
 func (g *Group) Command(ctx context.Context, name string, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(ctx, name, args...)
-	cmd.SysProcAttr, cmd.Cancel = &syscall.SysProcAttr{Setpgid: true, Pgid: g.guard.Process.Pid}, g.kill
+	cmd.SysProcAttr, cmd.Cancel = &syscall.SysProcAttr{Setpgid: true, Pgid: g.cleanupShell.Process.Pid}, g.kill
 	cmd.WaitDelay = time.Second // a child of the command may hold its output open
 	return cmd
 }
 
 // Terminate sends SIGTERM to all processes of the group. Do not call it after Close, when another group may have the same ID.
-func (g *Group) Terminate() error { return syscall.Kill(-g.guard.Process.Pid, syscall.SIGTERM) }
+func (g *Group) Terminate() error { return syscall.Kill(-g.cleanupShell.Process.Pid, syscall.SIGTERM) }
 
 // kill sends SIGKILL to all processes of the group.
-func (g *Group) kill() error { return syscall.Kill(-g.guard.Process.Pid, syscall.SIGKILL) }
+func (g *Group) kill() error { return syscall.Kill(-g.cleanupShell.Process.Pid, syscall.SIGKILL) }
 
 // Close kills the remaining processes of the group, and removes Dir.
 func (g *Group) Close() error {
-	_ = g.kill()       // the group may be empty already
-	_ = g.guard.Wait() // the guard was killed
+	_ = g.kill()              // the group may be empty already
+	_ = g.cleanupShell.Wait() // the guard was killed
 	if os.RemoveAll(g.Dir) == nil {
 		return nil
 	}

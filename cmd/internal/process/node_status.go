@@ -32,9 +32,9 @@ type NodeStatus struct {
 // Started reports whether the node is ready, or needs only other nodes to become ready.
 func (s NodeStatus) Started() bool { return s.Ready || s.WaitsFor != "" && len(s.Faults) == 1 }
 
-// AwaitNode polls the status of the node in the child process, until wanted returns true for it. dataDir is the node's data dir. It
+// AwaitNodeStatus polls the status of the node in the child process, until wanted returns true for it. dataDir is the node's data dir. It
 // returns an error if the process exits or ctx ends first.
-func (c *Child) AwaitNode(ctx context.Context, dataDir string, wanted func(NodeStatus) bool) (status NodeStatus, err error) {
+func (c *Child) AwaitNodeStatus(ctx context.Context, dataDir string, wanted func(NodeStatus) bool) (status NodeStatus, err error) {
 	err = c.Await(ctx, func() (err error) {
 		if status, err = c.nodeStatus(ctx, dataDir); err == nil && !wanted(status) {
 			err = fmt.Errorf("the node is not ready: %v", status.Faults)
@@ -60,16 +60,16 @@ func (c *Child) nodeStatus(ctx context.Context, dataDir string) (NodeStatus, err
 		}
 		// If the request fails, try the other folders: a killed node may have left a node.json with the same process ID.
 		status := NodeStatus{Admin: record.Admin}
-		if err = GetAdmin(ctx, record.Admin, "/status", &status); err == nil {
+		if err = GetAdminJSON(ctx, record.Admin, "/status", &status); err == nil {
 			return status, nil
 		}
 	}
 	return NodeStatus{}, err
 }
 
-// GetAdmin sends a GET request to a node's admin port, and decodes the JSON response into out. addr is host:port, or the path of a
+// GetAdminJSON sends a GET request to a node's admin port, and decodes the JSON response into out. addr is host:port, or the path of a
 // Unix socket.
-func GetAdmin(ctx context.Context, addr, path string, out any) error {
+func GetAdminJSON(ctx context.Context, addr, path string, out any) error {
 	network, host := "tcp", addr
 	if filepath.IsAbs(addr) {
 		network, host = "unix", "localhost"

@@ -34,20 +34,20 @@ func (p Program) HasModule(module string) bool { return slices.Contains(p.Module
 const ApartFlagHelp = "modules to run on a separate node, such as order or user,payment; repeat the flag for more nodes; other modules stay " +
 	"with the gateway; none runs all on one node (default: a node for each module)"
 
-// GroupModules distributes the program's modules over nodes, and returns the sorted modules of each node.
+// AssignModulesToNodes distributes the program's modules over nodes, and returns the sorted modules of each node.
 //
 // Each value of the flag --apart lists the modules of one node. All other modules run on the first node, with the gateway. Without
 // values, each module gets its own node, except that the registry stays with the gateway. The value "none" puts all modules on one
 // node.
-func (p Program) GroupModules(flags []string) (nodes [][]string, err error) {
+func (p Program) AssignModulesToNodes(apartValues []string) (nodes [][]string, err error) {
 	remaining := p.ModuleNames()
 	switch {
-	case len(flags) == 0:
-		flags = slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return name == "gateway" || name == "registry" })
-	case slices.Equal(flags, []string{"none"}) && !p.HasModule("none"):
-		flags = nil
+	case len(apartValues) == 0:
+		apartValues = slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return name == "gateway" || name == "registry" })
+	case slices.Equal(apartValues, []string{"none"}) && !p.HasModule("none"):
+		apartValues = nil
 	}
-	for _, flag := range flags {
+	for _, flag := range apartValues {
 		var node []string
 		for name := range strings.SplitSeq(flag, ",") {
 			name = strings.TrimSpace(name)
@@ -90,9 +90,9 @@ func BuiltVersion() string {
 	return "devel"
 }
 
-// Identity returns the path of the program's Go module without the major version, or "" if the build does not record it. It
+// GoModulePath returns the path of the program's Go module without the major version, or "" if the build does not record it. It
 // distinguishes programs from each other, and stays the same across releases and renames of the binary.
-func Identity() string {
+func GoModulePath() string {
 	info, ok := debug.ReadBuildInfo()
 	if !ok || info.Main.Path == "command-line-arguments" {
 		return ""

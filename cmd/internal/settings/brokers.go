@@ -29,24 +29,24 @@ type Brokers struct {
 	Inlets  []broker.Inlet
 }
 
-// sections declares the broker settings "outlets" and "inlets" for configs.Load, which then fills b. The result absent holds a hint
+// configSections declares the broker settings "outlets" and "inlets" for configs.Load, which then fills b. The result absent holds a hint
 // for each kind of broker that the program lacks.
-func (b *Brokers) sections(p program.Program) (sections []configs.Section, absent map[string]string, err error) {
-	if err := validateKinds(p); err != nil {
+func (b *Brokers) configSections(p program.Program) (sections []configs.Section, absent map[string]string, err error) {
+	if err := validateBrokerKinds(p); err != nil {
 		return nil, nil, err
 	}
 	outlets := &configs.Named{
 		Help: "outlets send public topics to a broker or a webhook", Kinds: map[string]func() any{},
 		Common: func() any { return &outletSettings{Source: "holon", MaxBacklog: 1_000_000, modules: p.Modules} },
 		Add: func(name string, common any, kind configs.Section) {
-			b.Outlets = append(b.Outlets, common.(*outletSettings).outlet(name, kind))
+			b.Outlets = append(b.Outlets, common.(*outletSettings).toBrokerOutlet(name, kind))
 		},
 	}
 	inlets := &configs.Named{
 		Help: "inlets publish the messages of a broker or a webhook as events of a module", Kinds: map[string]func() any{},
 		Common: func() any { return &inletSettings{modules: p.Modules} },
 		Add: func(name string, common any, kind configs.Section) {
-			in := common.(*inletSettings).inlet(name, kind.Key)
+			in := common.(*inletSettings).toBrokerInlet(name, kind.Key)
 			// The kind is either a Hook (a webhook) or a Source (a broker). No type can be both, because their Open methods differ.
 			in.Hook, _ = kind.Into.(broker.Hook)
 			in.Source, _ = kind.Into.(broker.Source)
@@ -98,9 +98,9 @@ func (b *Brokers) warnings(p program.Program) (warnings []string) {
 
 var kindNamePattern = regexp.MustCompile(`^[a-z][a-z0-9_]{0,39}$`)
 
-// validateKinds checks that the kinds of message brokers in p.Brokers are well formed and have unique names. An error is a bug in the
+// validateBrokerKinds checks that the kinds of message brokers in p.Brokers are well formed and have unique names. An error is a bug in the
 // program.
-func validateKinds(p program.Program) error {
+func validateBrokerKinds(p program.Program) error {
 	var errs []error
 	for i, k := range p.Brokers {
 		switch {
@@ -143,7 +143,7 @@ func CheckBrokers(s *Settings) error {
 		if err == nil {
 			err = sender.Close()
 		}
-		errs = append(errs, s.openError(outletsKey+"."+o.Name+"."+o.Kind, err))
+		errs = append(errs, s.brokerConfigError(outletsKey+"."+o.Name+"."+o.Kind, err))
 	}
 	for _, in := range s.Inlets {
 		switch {
@@ -154,14 +154,14 @@ func CheckBrokers(s *Settings) error {
 		default:
 			_, err = in.Source.Open(env(in.Name))
 		}
-		errs = append(errs, s.openError(inletsKey+"."+in.Name+"."+in.Kind, err))
+		errs = append(errs, s.brokerConfigError(inletsKey+"."+in.Name+"."+in.Kind, err))
 	}
 	return errors.Join(errs...)
 }
 
-// openError converts an error from opening a message broker into a configuration error, which shows where the cause was set. If the
+// brokerConfigError converts an error from opening a message broker into a configuration error, which shows where the cause was set. If the
 // error's text begins with a setting's name, the result points to that setting. Otherwise it points to the broker's key, group.
-func (s *Settings) openError(group string, err error) error {
+func (s *Settings) brokerConfigError(group string, err error) error {
 	if err == nil {
 		return nil
 	}

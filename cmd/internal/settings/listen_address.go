@@ -21,9 +21,9 @@ import (
 // ListenHint is the advice that the user gets if a node cannot choose its own network address.
 const ListenHint = "name the interface, network or address that the other nodes reach: --listen eth0, --listen 10.0.0.0/8 or --listen 10.0.0.5"
 
-// FindAddress sets gossip.addr, node.addr and advertise if they depend on the machine's network. It may query DNS, so only commands
+// ChooseNodeAddress sets gossip.addr, node.addr and advertise if they depend on the machine's network. It may query DNS, so only commands
 // that start a node or show its settings call it.
-func (s *Settings) FindAddress(ctx context.Context) error {
+func (s *Settings) ChooseNodeAddress(ctx context.Context) error {
 	c := &s.Config
 	ip, notIP := netip.ParseAddr(c.Listen)
 	needsChoice := c.Listen != "" && notIP != nil || ip.IsUnspecified() && c.Advertise == ""
@@ -38,12 +38,12 @@ func (s *Settings) FindAddress(ctx context.Context) error {
 	for i, seed := range c.Join {
 		hosts[i], _, _ = net.SplitHostPort(cluster.SeedAddr(seed)) // configs has validated the seed
 	}
-	f := addressFinder{settings: s, machine: m, seeds: m.Resolve(ctx, hosts)}
+	f := addressFinder{settings: s, machine: m, seeds: m.ResolveSeeds(ctx, hosts)}
 	switch {
 	case needsChoice:
-		err = f.resolveListen(ctx)
+		err = f.resolveListenSetting(ctx)
 	case c.Listen == "":
-		err = f.chooseForRemoteSeeds(ctx)
+		err = f.chooseAddressForRemoteSeeds(ctx)
 	}
 	if err != nil {
 		return err
@@ -59,14 +59,14 @@ type addressFinder struct {
 	seeds    []advertise.Seed
 }
 
-// resolveListen chooses an IP address if --listen is auto, a wildcard, an interface, a network or a host name.
-func (f *addressFinder) resolveListen(ctx context.Context) (err error) {
+// resolveListenSetting chooses an IP address if --listen is auto, a wildcard, an interface, a network or a host name.
+func (f *addressFinder) resolveListenSetting(ctx context.Context) (err error) {
 	s, listen := f.settings, f.settings.Config.Listen
 	wildcard, notIP := netip.ParseAddr(listen)
 	if notIP == nil {
 		listen = advertise.Auto
 	}
-	switch s.ChosenAddress, err = f.machine.Choose(ctx, listen, f.seeds); {
+	switch s.ChosenAddress, err = f.machine.ChooseAddress(ctx, listen, f.seeds); {
 	case errors.Is(err, advertise.ErrNameNotResolved):
 		return fmt.Errorf("listen is %s: %w", listen, err)
 	case err != nil:
@@ -76,22 +76,22 @@ func (f *addressFinder) resolveListen(ctx context.Context) (err error) {
 	return nil
 }
 
-// chooseForRemoteSeeds moves a node without --listen off loopback, if a node in --join may be on another machine. It chooses the
+// chooseAddressForRemoteSeeds moves a node without --listen off loopback, if a node in --join may be on another machine. It chooses the
 // address as --listen auto would, and never changes an address that the user has set. With insecure_network it does nothing, because
 // the node would expose an unauthenticated port.
-func (f *addressFinder) chooseForRemoteSeeds(ctx context.Context) error {
+func (f *addressFinder) chooseAddressForRemoteSeeds(ctx context.Context) error {
 	s, m, seeds := f.settings, f.machine, f.seeds
 	hasRemoteSeed := slices.ContainsFunc(seeds, func(seed advertise.Seed) bool {
 		return len(seed.Addrs) == 0 && !strings.EqualFold(seed.Host, "localhost") ||
 			slices.ContainsFunc(seed.Addrs, func(ip netip.Addr) bool { return !ip.IsLoopback() && !ip.IsUnspecified() })
 	})
-	if !hasRemoteSeed || s.Config.InsecureNetwork || f.explicitLoopbackKey() != "" {
+	if !hasRemoteSeed || s.Config.InsecureNetwork || f.settingSetToLoopback() != "" {
 		return nil
 	}
-	found, err := m.Choose(ctx, advertise.Auto, seeds)
+	found, err := m.ChooseAddress(ctx, advertise.Auto, seeds)
 	for _, addr := range []string{s.Config.Node.Addr, s.Config.Gossip.Addr} {
 		if at, bad := netip.ParseAddrPort(addr); bad == nil && !at.Addr().IsLoopback() {
-			found, err = advertise.Choice{Addr: at.Addr(), Reason: "the node's other port has this address"}, nil
+			found, err = advertise.AddressChoice{Addr: at.Addr(), Reason: "the node's other port has this address"}, nil
 		}
 	}
 	switch {
@@ -100,7 +100,7 @@ func (f *addressFinder) chooseForRemoteSeeds(ctx context.Context) error {
 		s.ListenOn(found.Addr, found.Addr)
 	case errors.Is(err, advertise.ErrIsolated) && !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return len(seed.Addrs) > 0 }):
 		// No host in --join resolves yet. They may still resolve to loopback, the only address that can work on this machine.
-	case !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return slices.ContainsFunc(seed.Addrs, m.Has) }):
+	case !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return slices.ContainsFunc(seed.Addrs, m.HasAddr) }):
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("this node needs an address that seed %s can reach, but %v", seeds[0].Host, err), Next: ListenHint}
 	}
 	return nil
@@ -110,12 +110,14 @@ func (f *addressFinder) chooseForRemoteSeeds(ctx context.Context) error {
 // is on this machine, or does not resolve yet, is enough to allow the start. The cluster then skips the remote hosts.
 func (f *addressFinder) checkReachableBySeeds() error {
 	s, m, seeds := f.settings, f.machine, f.seeds
-	maybeHere := func(seed advertise.Seed) bool { return len(seed.Addrs) == 0 || slices.ContainsFunc(seed.Addrs, m.Has) }
+	maybeHere := func(seed advertise.Seed) bool {
+		return len(seed.Addrs) == 0 || slices.ContainsFunc(seed.Addrs, m.HasAddr)
+	}
 	if len(seeds) == 0 || !s.advertisesLoopback() || slices.ContainsFunc(seeds, maybeHere) {
 		return nil
 	}
 	refusal := &exit.Error{Code: exit.Config, Text: fmt.Sprintf("seed %s is on another machine, which cannot reach this node on loopback", seeds[0].Host)}
-	if key := f.explicitLoopbackKey(); key != "" {
+	if key := f.settingSetToLoopback(); key != "" {
 		refusal.Text += fmt.Sprintf(" (%s)", s.Origin(key))
 		refusal.Next = "use --listen auto instead"
 	} else {
@@ -132,8 +134,8 @@ func (s *Settings) advertisesLoopback() bool {
 	return terminal.IsLoopback(s.Config.Gossip.Addr) || terminal.IsLoopback(s.Config.Node.Addr)
 }
 
-// explicitLoopbackKey returns the first of the settings gossip.addr, node.addr and advertise that the user has set to loopback, or "".
-func (f *addressFinder) explicitLoopbackKey() string {
+// settingSetToLoopback returns the first of the settings gossip.addr, node.addr and advertise that the user has set to loopback, or "".
+func (f *addressFinder) settingSetToLoopback() string {
 	s, c := f.settings, f.settings.Config
 	for _, set := range [][2]string{{"gossip.addr", c.Gossip.Addr}, {"node.addr", c.Node.Addr}, {"advertise", net.JoinHostPort(c.Advertise, "0")}} {
 		if s.Origin(set[0]).Layer != configs.FromDefault && terminal.IsLoopback(set[1]) {
@@ -143,9 +145,9 @@ func (f *addressFinder) explicitLoopbackKey() string {
 	return ""
 }
 
-// AdvertisedGossip returns the address that other nodes should use for gossip with this node. It is host:port if gossip.advertise_port
+// AdvertisedGossipAddr returns the address that other nodes should use for gossip with this node. It is host:port if gossip.advertise_port
 // is set. Otherwise it is the setting advertise, a host that may be empty.
-func (s *Settings) AdvertisedGossip() string {
+func (s *Settings) AdvertisedGossipAddr() string {
 	c := s.Config
 	if c.Gossip.AdvertisePort == 0 {
 		return c.Advertise

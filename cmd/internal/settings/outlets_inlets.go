@@ -29,15 +29,15 @@ const minBacklog = 1000
 
 // Validate checks the topics to send, the CloudEvents source and the backlog limit. configs.Load calls it.
 func (o *outletSettings) Validate() error {
-	errs := []error{validateSource(o.Source)}
+	errs := []error{validateCloudEventsSource(o.Source)}
 	if slices.Contains(modules.Names(o.modules), "outlet") {
 		errs = append(errs, errors.New(`the program has a module named "outlet", and outlets are the subscribers outlet.NAME: rename the module`))
 	}
 	if len(o.Topics) == 0 {
-		errs = append(errs, configs.Invalid("topics", `must name at least one topic, or "*" for all  (%s)`, publicTopics.choicesHint(o.modules)))
+		errs = append(errs, configs.Invalid("topics", `must name at least one topic, or "*" for all  (%s)`, publicTopics.validTopicsHint(o.modules)))
 	}
 	for i, pattern := range o.Topics {
-		errs = append(errs, o.validatePattern(configs.Item("topics", i), pattern))
+		errs = append(errs, o.validateTopicPattern(configs.Item("topics", i), pattern))
 	}
 	if o.MaxBacklog < minBacklog {
 		errs = append(errs, configs.Invalid("max_backlog", "must be %d or more, not %d", minBacklog, o.MaxBacklog))
@@ -45,8 +45,8 @@ func (o *outletSettings) Validate() error {
 	return errors.Join(errs...)
 }
 
-// validatePattern checks that a pattern such as "order.*" matches at least one topic that a module has declared public.
-func (o *outletSettings) validatePattern(key, pattern string) error {
+// validateTopicPattern checks that a pattern such as "order.*" matches at least one topic that a module has declared public.
+func (o *outletSettings) validateTopicPattern(key, pattern string) error {
 	module, ofModule := strings.CutSuffix(pattern, ".*")
 	switch {
 	case len(o.matchingTopics(pattern)) > 0:
@@ -54,16 +54,16 @@ func (o *outletSettings) validatePattern(key, pattern string) error {
 	case !strings.Contains(pattern, "*"):
 		return publicTopics.validateTopic(o.modules, key, pattern)
 	case ofModule && slices.Contains(modules.Names(o.modules), module):
-		return configs.Invalid(key, "is %s, but that module has no public topic  (%s)", quote(pattern), publicTopics.declareHint("one", module))
+		return configs.Invalid(key, "is %s, but that module has no public topic  (%s)", quoteUserInput(pattern), publicTopics.declareTopicHint("one", module))
 	case pattern == "*" || ofModule && !strings.Contains(module, "*"):
-		return configs.Invalid(key, "is %s, which matches no topic  (%s)", quote(pattern), publicTopics.choicesHint(o.modules))
+		return configs.Invalid(key, "is %s, which matches no topic  (%s)", quoteUserInput(pattern), publicTopics.validTopicsHint(o.modules))
 	}
-	return configs.Invalid(key, `must be a topic, "*" for all public topics, or MODULE.* for those of one module, not %s`, quote(pattern))
+	return configs.Invalid(key, `must be a topic, "*" for all public topics, or MODULE.* for those of one module, not %s`, quoteUserInput(pattern))
 }
 
 // matchingTopics returns the public topics that match a pattern: a topic's name, MODULE.* or *.
 func (o *outletSettings) matchingTopics(pattern string) []string {
-	return slices.DeleteFunc(publicTopics.names(o.modules), func(topic string) bool {
+	return slices.DeleteFunc(publicTopics.topicNames(o.modules), func(topic string) bool {
 		return pattern != topic && pattern != "*" && pattern != moduleOfTopic(topic)+".*"
 	})
 }
@@ -72,16 +72,16 @@ func (o *outletSettings) matchingTopics(pattern string) []string {
 // because the module's name is appended as a path.
 var sourcePattern = regexp.MustCompile(`^([A-Za-z0-9._~:/@!$&'()*+,;=\[\]-]|%[0-9A-Fa-f]{2}){1,200}$`)
 
-func validateSource(source string) error {
+func validateCloudEventsSource(source string) error {
 	if u, err := url.Parse(source); err == nil && u.User == nil && sourcePattern.MatchString(strings.TrimRight(source, "/")) {
 		return nil
 	}
 	return configs.Invalid("source", "must be a URI reference of up to 200 characters without user, query and fragment, "+
-		"such as shop or https://shop.example.com, not %s", quote(source))
+		"such as shop or https://shop.example.com, not %s", quoteUserInput(source))
 }
 
-// outlet converts the validated settings to a broker.Outlet, which describes the events to send to one broker.
-func (o *outletSettings) outlet(name string, kind configs.Section) broker.Outlet {
+// toBrokerOutlet converts the validated settings to a broker.Outlet, which describes the events to send to one broker.
+func (o *outletSettings) toBrokerOutlet(name string, kind configs.Section) broker.Outlet {
 	var topics []string
 	for _, pattern := range o.Topics {
 		topics = append(topics, o.matchingTopics(pattern)...)
@@ -105,8 +105,8 @@ type inletSettings struct {
 // ignoreTopic takes the place of a topic in the setting "types": TYPE=ignore drops incoming messages of that type.
 const ignoreTopic = "ignore"
 
-// splitTypeMapping splits TYPE=TOPIC at the last equals sign, because a type may contain one and a topic cannot.
-func splitTypeMapping(item string) (eventType, topic string, ok bool) {
+// parseTypeToTopic splits TYPE=TOPIC at the last equals sign, because a type may contain one and a topic cannot.
+func parseTypeToTopic(item string) (eventType, topic string, ok bool) {
 	at := strings.LastIndexByte(item, '=')
 	if at < 0 {
 		return "", "", false
@@ -138,21 +138,21 @@ func (in *inletSettings) Validate() error {
 	}
 	seen := map[string]bool{}
 	for i, item := range in.Types {
-		eventType, topic, ok := splitTypeMapping(item)
+		eventType, topic, ok := parseTypeToTopic(item)
 		switch key := configs.Item("types", i); {
 		case !ok:
-			errs = append(errs, configs.Invalid(key, "must be TYPE=TOPIC or TYPE=%s, such as com.bank.refund=payment.refunded, not %s", ignoreTopic, quote(item)))
+			errs = append(errs, configs.Invalid(key, "must be TYPE=TOPIC or TYPE=%s, such as com.bank.refund=payment.refunded, not %s", ignoreTopic, quoteUserInput(item)))
 		case strings.Contains(eventType, "*"):
-			errs = append(errs, configs.Invalid(key, "must name one type, not the pattern %s  (the setting topic takes all other types)", quote(eventType)))
+			errs = append(errs, configs.Invalid(key, "must name one type, not the pattern %s  (the setting topic takes all other types)", quoteUserInput(eventType)))
 		case seen[eventType]:
-			errs = append(errs, configs.Invalid(key, "names the type %s a second time", quote(eventType)))
+			errs = append(errs, configs.Invalid(key, "names the type %s a second time", quoteUserInput(eventType)))
 		case topic != ignoreTopic:
 			check(key, topic)
 		}
 		seen[eventType] = true
 	}
 	if first == "" && len(errs) == 0 {
-		return configs.Invalid("topic", "must be set, unless types names a topic  (%s)", inboundTopics.choicesHint(in.modules))
+		return configs.Invalid("topic", "must be set, unless types names a topic  (%s)", inboundTopics.validTopicsHint(in.modules))
 	}
 	return errors.Join(errs...)
 }
@@ -168,12 +168,12 @@ func (in *inletSettings) hasSubscriber(topic string) bool {
 	return false
 }
 
-// inlet converts the validated settings to a broker.Inlet, which describes the messages to receive from one broker. The caller sets
+// toBrokerInlet converts the validated settings to a broker.Inlet, which describes the messages to receive from one broker. The caller sets
 // the field Source or Hook.
-func (in *inletSettings) inlet(name, kind string) broker.Inlet {
+func (in *inletSettings) toBrokerInlet(name, kind string) broker.Inlet {
 	out := broker.Inlet{Name: name, Module: moduleOfTopic(in.Topic), Topic: in.Topic, Types: map[string]string{}, Kind: kind}
 	for _, item := range in.Types {
-		eventType, topic, _ := splitTypeMapping(item)
+		eventType, topic, _ := parseTypeToTopic(item)
 		if topic == ignoreTopic {
 			topic = ""
 		}
@@ -182,8 +182,8 @@ func (in *inletSettings) inlet(name, kind string) broker.Inlet {
 	return out
 }
 
-// topicList selects one category of the modules' topics, such as the public topics, and validates topic names against it.
-type topicList struct {
+// topicCategory selects one category of the modules' topics, such as the public topics, and validates topic names against it.
+type topicCategory struct {
 	// field is the field of modules.Module that lists the topics, such as "Public". adjective describes them, such as "public". Both
 	// appear in error messages.
 	field, adjective string
@@ -191,13 +191,13 @@ type topicList struct {
 }
 
 var (
-	declaredTopics = topicList{topics: func(m modules.Module) []contract.AnyTopic { return m.Contract.Topics }}
-	publicTopics   = topicList{"Public", "public", func(m modules.Module) []contract.AnyTopic { return m.Public }}
-	inboundTopics  = topicList{"Inbound", "inbound", func(m modules.Module) []contract.AnyTopic { return m.Inbound }}
+	declaredTopics = topicCategory{topics: func(m modules.Module) []contract.AnyTopic { return m.Contract.Topics }}
+	publicTopics   = topicCategory{"Public", "public", func(m modules.Module) []contract.AnyTopic { return m.Public }}
+	inboundTopics  = topicCategory{"Inbound", "inbound", func(m modules.Module) []contract.AnyTopic { return m.Inbound }}
 )
 
-// names returns the sorted names of the topics of this category, from all modules.
-func (l topicList) names(all []modules.Module) []string {
+// topicNames returns the sorted names of the topics of this category, from all modules.
+func (l topicCategory) topicNames(all []modules.Module) []string {
 	var names []string
 	for _, m := range all {
 		for _, t := range l.topics(m) {
@@ -209,35 +209,35 @@ func (l topicList) names(all []modules.Module) []string {
 }
 
 // validateTopic returns an error unless a module declares the topic in this category, such as public. The error names the setting key.
-func (l topicList) validateTopic(all []modules.Module, key, topic string) error {
-	names := l.names(all)
+func (l topicCategory) validateTopic(all []modules.Module, key, topic string) error {
+	names := l.topicNames(all)
 	switch {
 	case slices.Contains(names, topic):
 		return nil
-	case slices.Contains(declaredTopics.names(all), topic):
-		return configs.Invalid(key, "names the topic %s, which is not %s  (%s)", topic, l.adjective, l.declareHint("it", moduleOfTopic(topic)))
+	case slices.Contains(declaredTopics.topicNames(all), topic):
+		return configs.Invalid(key, "names the topic %s, which is not %s  (%s)", topic, l.adjective, l.declareTopicHint("it", moduleOfTopic(topic)))
 	}
 	if meant := configs.Nearest(topic, names); meant != "" {
-		return configs.Invalid(key, "names an unknown topic %s  (did you mean %q?)", quote(topic), meant)
+		return configs.Invalid(key, "names an unknown topic %s  (did you mean %q?)", quoteUserInput(topic), meant)
 	}
-	return configs.Invalid(key, "names an unknown topic %s  (%s)", quote(topic), l.choicesHint(all))
+	return configs.Invalid(key, "names an unknown topic %s  (%s)", quoteUserInput(topic), l.validTopicsHint(all))
 }
 
-// declareHint returns advice to declare a topic in a module, such as "add it to the field Public of module order's modules.Module".
-func (l topicList) declareHint(what, module string) string {
+// declareTopicHint returns advice to declare a topic in a module, such as "add it to the field Public of module order's modules.Module".
+func (l topicCategory) declareTopicHint(what, module string) string {
 	return fmt.Sprintf("add %s to the field %s of module %s's modules.Module", what, l.field, module)
 }
 
-// choicesHint returns the hint that lists the valid topics.
-func (l topicList) choicesHint(all []modules.Module) string {
-	if names := l.names(all); len(names) > 0 {
+// validTopicsHint returns the hint that lists the valid topics.
+func (l topicCategory) validTopicsHint(all []modules.Module) string {
+	if names := l.topicNames(all); len(names) > 0 {
 		return l.adjective + " topics: " + strings.Join(names, ", ")
 	}
 	return fmt.Sprintf("the program has no %s topic: add one to the field %s of its modules.Module", l.adjective, l.field)
 }
 
-// quote formats the user's input for a message: quoted, shortened and without secrets.
-func quote(text string) string { return fmt.Sprintf("%.80q", configs.HideSecrets(text)) }
+// quoteUserInput formats the user's input for a message: quoted, shortened and without secrets.
+func quoteUserInput(text string) string { return fmt.Sprintf("%.80q", configs.HideSecrets(text)) }
 
 func moduleOfTopic(topic string) string {
 	module, _, _ := strings.Cut(topic, ".")

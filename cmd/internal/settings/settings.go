@@ -43,8 +43,8 @@ type Settings struct {
 	DevConsoleDir string
 	// Links injects network faults between nodes. It is nil except in a node that holon chaos runs.
 	Links program.Links
-	// ChosenAddress is the address that FindAddress chose. It is zero if the settings specify the address.
-	ChosenAddress advertise.Choice
+	// ChosenAddress is the address that ChooseNodeAddress chose. It is zero if the settings specify the address.
+	ChosenAddress advertise.AddressChoice
 }
 
 // Load loads the settings from a command's flags, the environment and the file. If a setting is invalid, Load returns the error
@@ -57,21 +57,21 @@ func Load(c *cobra.Command, e program.Environment) (*Settings, error) {
 // LoadFrom loads the settings from the given sources. It ignores settings that only a newer release has, if that release has used the
 // data dir. A rollback thus needs no change to the configuration.
 func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
-	out, err := loadOnce(p, s)
+	out, err := loadWithoutRetry(p, s)
 	if out == nil || err == nil {
 		return out, err
 	}
 	if s.Later = laterReleaseSettings(out.Config.Data.Dir, out.Known()); len(s.Later) == 0 {
 		return out, err
 	}
-	return loadOnce(p, s)
+	return loadWithoutRetry(p, s)
 }
 
-// loadOnce loads the settings from the given sources. Unlike LoadFrom, it does not try again with the settings of newer releases
+// loadWithoutRetry loads the settings from the given sources. Unlike LoadFrom, it does not try again with the settings of newer releases
 // ignored.
-func loadOnce(p program.Program, s configs.Sources) (*Settings, error) {
+func loadWithoutRetry(p program.Program, s configs.Sources) (*Settings, error) {
 	out := &Settings{Program: p, Sections: make(map[string]any), Sources: s}
-	sections, absent, err := out.sections()
+	sections, absent, err := out.configSections()
 	if err != nil {
 		return nil, err
 	}
@@ -92,13 +92,13 @@ func loadOnce(p program.Program, s configs.Sources) (*Settings, error) {
 	case slices.Equal(out.Placed, []string{configs.None}) && !p.HasModule(configs.None):
 		out.Placed = []string{}
 	}
-	out.Warnings = append(out.Warnings, out.guardWarnings()...)
+	out.Warnings = append(out.Warnings, out.ineffectiveCanaryWarnings()...)
 	return out, err
 }
 
-// sections declares the settings of the program's modules and brokers for configs.Load, which then fills s. The map holds a hint for
+// configSections declares the settings of the program's modules and brokers for configs.Load, which then fills s. The map holds a hint for
 // each kind of broker that the program lacks.
-func (s *Settings) sections() ([]configs.Section, map[string]string, error) {
+func (s *Settings) configSections() ([]configs.Section, map[string]string, error) {
 	var sections []configs.Section
 	for _, m := range s.Program.Modules {
 		if m.Settings == nil {
@@ -108,14 +108,14 @@ func (s *Settings) sections() ([]configs.Section, map[string]string, error) {
 		s.Sections[m.Name] = into
 		sections = append(sections, configs.Section{Key: m.Name, Into: into})
 	}
-	named, absent, err := s.Brokers.sections(s.Program)
+	named, absent, err := s.Brokers.configSections(s.Program)
 	return append(sections, named...), absent, err
 }
 
-// guardWarnings warns about each module for which the setting guarded_modules has no effect. That setting stops calls to a failing
+// ineffectiveCanaryWarnings warns about each module for which the setting guarded_modules has no effect. That setting stops calls to a failing
 // version of a module, so it needs calls that cross the network. A node that runs the module without calling it gets no warning,
 // because all nodes may share one configuration file.
-func (s *Settings) guardWarnings() (all []string) {
+func (s *Settings) ineffectiveCanaryWarnings() (all []string) {
 	for _, m := range s.Program.Modules {
 		calls := func(c modules.Module) bool {
 			return s.Runs(c.Name) && (c.Name == "gateway" || slices.Contains(c.Needs, m.Name) || slices.Contains(c.Uses, m.Name))
@@ -132,9 +132,9 @@ func (s *Settings) guardWarnings() (all []string) {
 	return all
 }
 
-// Reference returns a configuration file that documents all settings of a program.
-func Reference(p program.Program) (string, error) {
-	sections, _, err := (&Settings{Program: p, Sections: make(map[string]any)}).sections()
+// DocumentedConfigFile returns a configuration file that documents all settings of a program.
+func DocumentedConfigFile(p program.Program) (string, error) {
+	sections, _, err := (&Settings{Program: p, Sections: make(map[string]any)}).configSections()
 	if err != nil {
 		return "", err
 	}
@@ -164,8 +164,8 @@ func (s *Settings) Placement() modules.Placement {
 	}
 }
 
-// MoveIdentity describes this node for package moves, which records the modules that have moved between nodes.
-func (s *Settings) MoveIdentity(name string) moves.Node {
+// IdentityForModuleMoves describes this node for package moves, which records the modules that have moved between nodes.
+func (s *Settings) IdentityForModuleMoves(name string) moves.Node {
 	host, _ := os.Hostname() // without a host name, the node's name alone identifies it
 	return moves.Node{Name: name, Host: host, FlagModules: s.Placed}
 }
@@ -180,8 +180,8 @@ func (s *Settings) WithModules(placed []string) *Settings {
 	return &out
 }
 
-// ModulesFlag formats module names as a value for the flag --modules (-m). An empty list becomes "none".
-func ModulesFlag(placed []string) string {
+// ModulesFlagValue formats module names as a value for the flag --modules (-m). An empty list becomes "none".
+func ModulesFlagValue(placed []string) string {
 	if len(placed) == 0 {
 		return configs.None
 	}

@@ -10,12 +10,12 @@ import (
 )
 
 // FormatBytes formats a size with a binary unit, such as "1.5 MiB".
-func FormatBytes(n int64) string {
+func FormatBytes(size int64) string {
 	const unit = 1024
-	if n < unit {
-		return strconv.FormatInt(n, 10) + " B"
+	if size < unit {
+		return strconv.FormatInt(size, 10) + " B"
 	}
-	value, units := float64(n)/unit, "KMGTPE"
+	value, units := float64(size)/unit, "KMGTPE"
 	for value >= unit && len(units) > 1 {
 		value, units = value/unit, units[1:]
 	}
@@ -37,11 +37,11 @@ func Ago(at, now time.Time) string {
 }
 
 // Plural formats a count with its noun, such as "1 node" or "2 nodes".
-func Plural(n int, noun, plural string) string {
-	if n == 1 {
-		return "1 " + noun
+func Plural(count int, singular, plural string) string {
+	if count == 1 {
+		return "1 " + singular
 	}
-	return fmt.Sprintf("%d %s", n, plural)
+	return fmt.Sprintf("%d %s", count, plural)
 }
 
 // maxCellWidth is the maximum length of an abbreviated text, in characters.

@@ -16,7 +16,7 @@ const quotedTextPattern = `"(?:[^"\\\n]|\\.)*"`
 var (
 	jsonStringPattern = regexp.MustCompile(quotedTextPattern)
 	// commandPattern matches a suggested command, such as "holon run". It also matches quoted text and the numbered lines of a file
-	// excerpt. These are user data, and replaceInText leaves them unchanged.
+	// excerpt. These are user data, and replaceProgramNameInText leaves them unchanged.
 	commandPattern = regexp.MustCompile(quotedTextPattern + `|(?m:^[ >]*\d+ \| .*)|(^|[\s(\x60])holon( (?:` + strings.Join(BuiltInCommands, "|") + `)(?:[^\w@/=-]|$))`)
 )
 
@@ -27,22 +27,22 @@ func ReplaceProgramName(text, program string) string {
 	case program == "" || program == "holon" || !strings.Contains(text, "holon "):
 		return text
 	case json.Valid([]byte(text)):
-		return jsonStringPattern.ReplaceAllStringFunc(text, func(literal string) string { return replaceInJSONString(literal, program) })
+		return jsonStringPattern.ReplaceAllStringFunc(text, func(literal string) string { return replaceProgramNameInJSONString(literal, program) })
 	default:
-		return replaceInText(text, program)
+		return replaceProgramNameInText(text, program)
 	}
 }
 
-func replaceInJSONString(literal, program string) string {
+func replaceProgramNameInJSONString(literal, program string) string {
 	var value string
-	if json.Unmarshal([]byte(literal), &value) != nil || replaceInText(value, program) == value {
+	if json.Unmarshal([]byte(literal), &value) != nil || replaceProgramNameInText(value, program) == value {
 		return literal
 	}
-	renamed, _ := json.Marshal(replaceInText(value, program)) // a string always marshals
+	renamed, _ := json.Marshal(replaceProgramNameInText(value, program)) // a string always marshals
 	return string(renamed)
 }
 
-func replaceInText(text, program string) string {
+func replaceProgramNameInText(text, program string) string {
 	return commandPattern.ReplaceAllStringFunc(text, func(found string) string {
 		if m := commandPattern.FindStringSubmatch(found); m[2] != "" {
 			return m[1] + program + m[2]

@@ -17,9 +17,9 @@ func IsTerminal(stream any) bool {
 	return ok && isatty.IsTerminal(f.Fd())
 }
 
-// ReadSingleKeys makes a terminal deliver each key immediately and without echo, until restore is called. Ctrl-C still interrupts. If
-// in is not a terminal, ReadSingleKeys does nothing.
-func ReadSingleKeys(in io.Reader) (restore func(), err error) {
+// EnableSingleKeyInput makes a terminal deliver each key immediately and without echo, until restore is called. Ctrl-C still interrupts. If
+// in is not a terminal, EnableSingleKeyInput does nothing.
+func EnableSingleKeyInput(in io.Reader) (restore func(), err error) {
 	f, ok := in.(*os.File)
 	if !ok || !IsTerminal(f) {
 		return func() {}, nil

@@ -88,7 +88,7 @@ func startPeer(t testing.TB, on *server, with setup) *system {
 	s := &system{name: "peer", db: on.database(t), customers: newCustomers(t, with.users, "peer", private)}
 	s.route = with.via(t, s.db.address)
 	peer := nodetest.Spawn(t, nodetest.Build(t, "cmd/release/bench/peer").Command("-database", s.route.address, "-key", hex.EncodeToString(public)))
-	peer.URL = "http://" + peer.AwaitMatch(`listening on (\S+)\n`)[1]
+	peer.URL = "http://" + peer.AwaitOutputMatch(`listening on (\S+)\n`)[1]
 	s.nodes = []*nodetest.Node{peer}
 	insert(t, s.db.DB, "users (id, name, email)", "('%[1]s', 'Ada Lovelace', '%[1]s@example.com')", s.customers)
 	execute(t, s.db.DB, "VACUUM ANALYZE users")

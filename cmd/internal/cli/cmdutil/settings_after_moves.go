@@ -22,7 +22,7 @@ func SettingsAfterMoves(c *cobra.Command, s *settings.Settings) *settings.Settin
 	if name == "" {
 		name, _ = datadir.DefaultNodeName(dir, s.Placed, prefix != "" || len(s.Placed) == len(s.Program.Modules))
 	}
-	p, err := moves.Open(dir, s.MoveIdentity(prefix+name), s.Program.Version).PreviewPlacement(s.Program.ModuleNames())
+	p, err := moves.Open(dir, s.IdentityForModuleMoves(prefix+name), s.Program.Version).PreviewPlacement(s.Program.ModuleNames())
 	if err != nil {
 		if !errors.Is(err, fs.ErrPermission) && !errors.Is(err, syscall.ENOTDIR) {
 			fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", err)

@@ -63,7 +63,7 @@ func newConfigShow(e program.Environment) *cobra.Command {
 // reportNodeAddress fills in the address that a node would choose on this machine, and prints the reason for the choice. Finding no
 // address is only a warning, because the settings may be for another machine.
 func reportNodeAddress(c *cobra.Command, s *settings.Settings) {
-	switch err := s.FindAddress(c.Context()); {
+	switch err := s.ChooseNodeAddress(c.Context()); {
 	case err != nil:
 		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+": warning:", err)
 	case s.ChosenAddress.Addr.IsValid():
@@ -122,7 +122,7 @@ func newConfigReference(p program.Program) *cobra.Command {
 	return &cobra.Command{
 		Use: "reference", Short: "print a commented configuration file with all settings and defaults", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			text, err := settings.Reference(p)
+			text, err := settings.DocumentedConfigFile(p)
 			if err != nil {
 				return err
 			}

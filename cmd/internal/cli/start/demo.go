@@ -47,7 +47,7 @@ func newDemo(e program.Environment) *cobra.Command {
 			if rate < 1 || rate > maxDemoRate {
 				return exit.UsageError(c, fmt.Sprintf("--rate must be from 1 to %d, not %d", maxDemoRate, rate))
 			}
-			restore, err := terminal.ReadSingleKeys(e.In)
+			restore, err := terminal.EnableSingleKeyInput(e.In)
 			if err != nil {
 				return fmt.Errorf("cannot read keys from the terminal: %w", err)
 			}
@@ -74,7 +74,7 @@ func runDemo(c *cobra.Command, e program.Environment, rate int, duration time.Du
 	progress := cmdutil.NewProgress(e, c.OutOrStdout(), secondsPerStatusLine)
 	newFleet, nodes := demo.NewFleet, "three nodes"
 	if split {
-		newFleet, nodes = demo.NewMonolith, "one node"
+		newFleet, nodes = demo.NewMonolithFleet, "one node"
 	}
 	fleet, err := newFleet(e, progress.Println)
 	if err != nil {
@@ -95,7 +95,7 @@ func runDemo(c *cobra.Command, e program.Environment, rate int, duration time.Du
 	}
 	d := &demoSession{progress: progress, fleet: fleet, crowd: crowd, command: c, env: e}
 	if split {
-		d.splitter = demo.NewSplitter(fleet)
+		d.splitter = demo.NewModuleMover(fleet)
 	}
 	d.printWelcome(rate)
 	crowd.StartBuying(loadCtx, demoCtx, rate)
@@ -135,7 +135,7 @@ type demoSession struct {
 	command  *cobra.Command
 	env      program.Environment
 	// splitter is nil unless the demo began as one process.
-	splitter *demo.Splitter
+	splitter *demo.ModuleMover
 }
 
 // printWelcome prints the addresses and the keys, and opens the console.
@@ -208,7 +208,7 @@ func (d *demoSession) handleKey(ctx context.Context, key byte) {
 		}
 	case 's', 'm':
 		if d.splitter != nil {
-			d.splitter.Request(key == 's')
+			d.splitter.RequestSplitOrMerge(key == 's')
 		}
 	case 'r':
 		d.fleet.RestartDownNodes(ctx)
@@ -221,7 +221,7 @@ func (d *demoSession) handleKey(ctx context.Context, key byte) {
 func (d *demoSession) finish(ctx context.Context) error {
 	d.progress.Close()
 	d.progress.Println("\nwaiting for the last requests; Ctrl-C exits at once")
-	defer d.fleet.KeepRestarting(ctx)()
+	defer d.fleet.KeepRestartingDownNodes(ctx)()
 	d.crowd.Wait()
 	now := d.crowd.Stats()
 	counted, err := d.awaitOrderCount(ctx, now.Orders)

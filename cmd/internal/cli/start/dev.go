@@ -42,7 +42,7 @@ func newDev(e program.Environment) *cobra.Command {
 				return exit.UsageError(c, "dev needs modules to run: for a node that waits for holon move, use run -m none")
 			}
 			if plan && err == nil {
-				return dev.NewPlan(s).Print(e.Out)
+				return dev.NewStartupPlan(s).Print(e.Out)
 			}
 			// Only an invalid flag is fatal. The source may have other modules than this binary, and the user can fix a file while dev
 			// waits.
@@ -102,7 +102,7 @@ func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev
 		if log, _, err = telemetry.NewLogger(e, s.Config.Log); err != nil {
 			return err
 		}
-		o.InitialPlan = dev.NewPlan(s)
+		o.InitialPlan = dev.NewStartupPlan(s)
 	}
 	o.Listen = func(addr string) (net.Listener, error) {
 		if addr == o.InitialPlan.HTTP { // Like run, use the next port if the default port is in use.

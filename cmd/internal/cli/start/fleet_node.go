@@ -19,17 +19,17 @@ func newFleetNode(e program.Environment) *cobra.Command {
 		Use: fleet.NodeCommand, Hidden: true,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if faults != "" {
-				if e.Program.Modules, err = inject.Wrap(e.Program.Modules, faults); err != nil {
+				if e.Program.Modules, err = inject.WrapModulesWithFaults(e.Program.Modules, faults); err != nil {
 					return err
 				}
 			}
 			ctx, stop := context.WithCancel(c.Context())
 			defer stop()
-			links := fleet.NewLinks()
+			links := fleet.NewNetworkSimulator()
 			defer links.Close()
 			go func() { // This goroutine lasts until the input ends or the process exits.
 				defer stop()
-				links.ReadTables(e.In)
+				links.ReadFaultUpdates(e.In)
 			}()
 			if withLinks {
 				e.Links = links

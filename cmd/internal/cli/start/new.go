@@ -109,7 +109,7 @@ func newNewDeploy(e program.Environment) *cobra.Command {
 			if len(args) > 0 {
 				d.Dir = args[0]
 			}
-			if info, ok := debug.ReadBuildInfo(); ok && program.Identity() != "" {
+			if info, ok := debug.ReadBuildInfo(); ok && program.GoModulePath() != "" {
 				d.Module, d.Package = info.Main.Path, info.Path
 			}
 			if d.Modules, err = describeModulesForDeploy(e); err != nil {

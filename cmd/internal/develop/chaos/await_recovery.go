@@ -27,8 +27,8 @@ const (
 )
 
 // sleep waits for d, and reports whether ctx is still alive afterwards.
-func sleep(ctx context.Context, d time.Duration) bool {
-	return wake.Sleep(ctx, d) == nil && ctx.Err() == nil
+func sleep(ctx context.Context, duration time.Duration) bool {
+	return wake.Sleep(ctx, duration) == nil && ctx.Err() == nil
 }
 
 // retry calls try until it succeeds, recoveryTimeout has passed, or ctx ends.
@@ -41,8 +41,8 @@ func retry(ctx context.Context, try func() error) error {
 	}
 }
 
-// awaitNodes waits until each node sees all nodes as ready.
-func awaitNodes(ctx context.Context, nodes []admin.Client) error {
+// awaitAllNodesReady waits until each node sees all nodes as ready.
+func awaitAllNodesReady(ctx context.Context, nodes []admin.Client) error {
 	return retry(ctx, func() error { return checkAllReady(ctx, nodes) })
 }
 
@@ -68,10 +68,10 @@ type nodeError struct{ node, problem string }
 
 func (e *nodeError) Error() string { return "node " + e.node + " " + e.problem }
 
-// awaitEventsAndReport waits until all events are delivered. It adds a defect to the report for each subscriber whose events stay
+// reportUndeliveredEvents waits until all events are delivered. It adds a defect to the report for each subscriber whose events stay
 // undelivered. nodes[0] must be the gateway's node.
-func awaitEventsAndReport(ctx context.Context, nodes []admin.Client, r *Report) error {
-	backlog, err := awaitBacklog(ctx, nodes[0])
+func reportUndeliveredEvents(ctx context.Context, nodes []admin.Client, r *Report) error {
+	backlog, err := awaitEventDelivery(ctx, nodes[0])
 	if err != nil || len(backlog) == 0 {
 		return err
 	}
@@ -83,7 +83,7 @@ func awaitEventsAndReport(ctx context.Context, nodes []admin.Client, r *Report) 
 				return fmt.Errorf("retry the parked events of node %s: %w", n.Name, err)
 			}
 		}
-		if backlog, err = awaitBacklog(ctx, nodes[0]); err != nil {
+		if backlog, err = awaitEventDelivery(ctx, nodes[0]); err != nil {
 			return err
 		}
 	}
@@ -110,9 +110,9 @@ func awaitEventsAndReport(ctx context.Context, nodes []admin.Client, r *Report) 
 	return nil
 }
 
-// awaitBacklog waits until all events are delivered, or until the number of undelivered events stops falling. It returns the counts
+// awaitEventDelivery waits until all events are delivered, or until the number of undelivered events stops falling. It returns the counts
 // for each subscriber that still has waiting or permanently failed (parked) events.
-func awaitBacklog(ctx context.Context, gateway admin.Client) ([]admin.NodeBacklog, error) {
+func awaitEventDelivery(ctx context.Context, gateway admin.Client) ([]admin.NodeBacklog, error) {
 	fewestOpen, lastShrink, emptyPolls := math.MaxInt, time.Now(), 0
 	for {
 		var list admin.EventList

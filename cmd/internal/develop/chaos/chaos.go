@@ -43,29 +43,29 @@ type Options struct {
 // no traffic was exposed to a fault, Run returns both a report and an error. When Run returns, all of its processes and files are
 // gone.
 func Run(ctx context.Context, o Options) (*Report, error) {
-	first, err := prepareFirstRun(o)
+	first, err := prepareInitialTest(o)
 	if err != nil {
 		return nil, err
 	}
 	o = first.Options
-	if notice := first.settings.OmissionNotice(); notice != "" {
+	if notice := first.settings.OmittedSettingsMessage(); notice != "" {
 		fmt.Fprintln(o.Log, notice)
 	}
 	fmt.Fprintf(o.Log, "seed %d, starting %s: %s\n", o.Seed, terminal.Plural(len(first.placement), "node", "nodes"), first.placement)
 	report, err := first.execute(ctx)
 	if err != nil {
-		return nil, runError(err)
+		return nil, couldNotRunError(err)
 	}
 	report.RepeatCommand, report.Unproved = o.commandLine(), len(report.Findings) == 0 && !first.hadTraffic
 	switch {
-	case len(symptoms(report)) > 0 && o.Narrow:
+	case len(unexplainedFailures(report)) > 0 && o.Narrow:
 		fmt.Fprintln(o.Log, "the run has failed; looking for the cause on fresh nodes (--narrow=false skips this)")
 		try := func(ctx context.Context, faults []fault, total time.Duration) (Report, error) {
-			again := run{Options: o, placement: first.placement, settings: first.settings, faults: faults, warnings: o.Log}
+			again := chaosTest{Options: o, placement: first.placement, settings: first.settings, faults: faults, warnings: o.Log}
 			again.Duration, again.Log = total, io.Discard
 			return again.execute(ctx)
 		}
-		if report.Cause, err = (causeSearch{Options: o, runTrial: try, firstReport: report}).findCause(ctx, first.faults); ctx.Err() != nil {
+		if report.Cause, err = (failureCauseSearch{Options: o, runTrial: try, firstReport: report}).findCause(ctx, first.faults); ctx.Err() != nil {
 			report.Cause = &Cause{Text: "unknown, because the search was interrupted"}
 		} else if err != nil {
 			report.Cause = &Cause{Text: "unknown, because a further run could not be made: " + err.Error()}
@@ -81,8 +81,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	return &report, nil
 }
 
-// prepareFirstRun validates the options, and prepares the test with all selected faults. It starts nothing.
-func prepareFirstRun(o Options) (r *run, err error) {
+// prepareInitialTest validates the options, and prepares the test with all selected faults. It starts nothing.
+func prepareInitialTest(o Options) (r *chaosTest, err error) {
 	usageError := func(err error) error {
 		return &exit.Error{Code: exit.Usage, Text: err.Error(), Next: "holon chaos --help"}
 	}
@@ -100,12 +100,12 @@ func prepareFirstRun(o Options) (r *run, err error) {
 			return nil, usageError(fmt.Errorf("cannot run the command: %w; write ./NAME for a file in this folder, and sh -c 'LINE' for a line of shell", err))
 		}
 	case !o.Program.HasModule("user") || !o.Program.HasModule("order"):
-		return nil, needsCommandError("they need the modules user and order")
+		return nil, loadCommandRequiredError("they need the modules user and order")
 	case o.Duration == 0:
 		o.Duration = defaultCustomersDuration
 	}
-	r = &run{Options: o, warnings: o.Log}
-	if r.placement, err = o.Program.GroupModules(o.Apart); err != nil {
+	r = &chaosTest{Options: o, warnings: o.Log}
+	if r.placement, err = o.Program.AssignModulesToNodes(o.Apart); err != nil {
 		return nil, usageError(err)
 	}
 	if r.faults, err = r.placement.selectFaults(o.Program.Modules, o.Faults); err != nil {
@@ -122,16 +122,16 @@ func prepareFirstRun(o Options) (r *run, err error) {
 	return r, nil
 }
 
-// needsCommandError returns the error for a program that the simulated customers cannot use. The error advises the user to give a
+// loadCommandRequiredError returns the error for a program that the simulated customers cannot use. The error advises the user to give a
 // command that sends requests.
-func needsCommandError(reason string) error {
+func loadCommandRequiredError(reason string) error {
 	return &exit.Error{Code: exit.Usage, Text: "the demo's customers cannot use this program: " + reason,
 		Next: "name a command that sends requests to $CHAOS_URL: holon chaos -- COMMAND"}
 }
 
-// runError marks an error that kept the test from running. It ensures that the exit code differs from 1, which means that the test
+// couldNotRunError marks an error that kept the test from running. It ensures that the exit code differs from 1, which means that the test
 // found defects.
-func runError(err error) error {
+func couldNotRunError(err error) error {
 	if known, ok := errors.AsType[*exit.Error](err); ok && known.Code != exit.Failed {
 		return err
 	}

@@ -33,7 +33,7 @@ var (
 		{Name: "order", Needs: []string{"user"}, Uses: []string{"payment"}},
 		{Name: "payment", Subscribers: []contract.Subscriber{{Name: "payment.charges"}, {Name: "payment.limits"}}},
 	}}
-	separateNodes = placement{{"gateway"}, {"order"}, {"payment"}, {"user"}}
+	separateNodes = modulesByNode{{"gateway"}, {"order"}, {"payment"}, {"user"}}
 )
 
 func mustSelectFaults(t *testing.T, values ...string) []fault {
@@ -56,7 +56,7 @@ func TestSelectFaults(t *testing.T) {
 	} {
 		require.Equal(t, want, faultsFlagValue(mustSelectFaults(t, strings.Split(values, ",")...)), values)
 	}
-	shared, err := placement{{"gateway", "order"}, {"payment", "user"}}.selectFaults(shop.Modules, []string{"kill:user", "cut:order/user"})
+	shared, err := modulesByNode{{"gateway", "order"}, {"payment", "user"}}.selectFaults(shop.Modules, []string{"kill:user", "cut:order/user"})
 	require.NoError(t, err)
 	require.Equal(t, "kill:payment,cut:gateway/payment", faultsFlagValue(shared))
 }
@@ -77,7 +77,7 @@ func TestBadOptions(t *testing.T) {
 		"--for must not be negative":     {Program: shop, Duration: -time.Second},
 		"--rtt must be from 0 to 1s":     {Program: shop, RTT: time.Minute},
 	} {
-		_, err := prepareFirstRun(o)
+		_, err := prepareInitialTest(o)
 		require.ErrorContains(t, err, want)
 		_, code := exit.Explain(err)
 		require.Equal(t, exit.Usage, code, want)
@@ -86,14 +86,14 @@ func TestBadOptions(t *testing.T) {
 
 func TestCommandLineHidesSecrets(t *testing.T) {
 	t.Parallel()
-	r, err := prepareFirstRun(Options{Program: shop, Command: []string{"true", ""}, Settings: fleet.Sources{Set: []string{"backup.s3.secret_key=hunter2", "log.level=warn"}}})
+	r, err := prepareInitialTest(Options{Program: shop, Command: []string{"true", ""}, Settings: fleet.Sources{Set: []string{"backup.s3.secret_key=hunter2", "log.level=warn"}}})
 	require.NoError(t, err)
 	require.Equal(t, "shop chaos --seed 0 --set 'backup.s3.secret_key=***' --set log.level=warn -- true ''", r.commandLine())
 }
 
 func TestSchedule(t *testing.T) {
 	t.Parallel()
-	outages := slices.DeleteFunc(mustSelectFaults(t), fault.isInNode)
+	outages := slices.DeleteFunc(mustSelectFaults(t), fault.isMiddleware)
 	faultsOf := func(steps []scheduledFault) (faults []fault, total time.Duration) {
 		for _, s := range steps {
 			faults, total = append(faults, s.fault), total+s.pauseBefore+s.duration
@@ -101,21 +101,21 @@ func TestSchedule(t *testing.T) {
 		return faults, total
 	}
 	for seed := range uint64(50) {
-		long := slices.Collect(schedule(seed, outages, durationForAll(outages)))
+		long := slices.Collect(scheduleOutages(seed, outages, timeToInjectAll(outages)))
 		reversed := slices.Clone(outages)
 		slices.Reverse(reversed)
-		require.Equal(t, long, slices.Collect(schedule(seed, reversed, durationForAll(outages))), "the order of --faults does not matter")
-		require.NotEqual(t, long, slices.Collect(schedule(seed+1, outages, durationForAll(outages))))
+		require.Equal(t, long, slices.Collect(scheduleOutages(seed, reversed, timeToInjectAll(outages))), "the order of --faults does not matter")
+		require.NotEqual(t, long, slices.Collect(scheduleOutages(seed+1, outages, timeToInjectAll(outages))))
 		faults, _ := faultsOf(long)
 		require.ElementsMatch(t, outages, faults[:len(outages)])
 
-		minute := slices.Collect(schedule(seed, outages, time.Minute))
+		minute := slices.Collect(scheduleOutages(seed, outages, time.Minute))
 		require.Equal(t, long[:len(minute)], minute, "a shorter run is the start of a longer one")
 		faults, total := faultsOf(minute)
 		require.Subset(t, faults, mustSelectFaults(t, "kill"))
 		require.Less(t, total, time.Minute)
 
-		faults, total = faultsOf(slices.Collect(schedule(seed, mustSelectFaults(t, "cut"), time.Second)))
+		faults, total = faultsOf(slices.Collect(scheduleOutages(seed, mustSelectFaults(t, "cut"), time.Second)))
 		require.Len(t, faults, 1)
 		require.Less(t, total, time.Second)
 	}
@@ -147,7 +147,7 @@ func TestCauseSearch(t *testing.T) {
 		}, "reorder:user.orders", "in two of two runs"},
 		{func([]string, time.Duration) bool { tried++; return tried == 3 }, faultsFlagValue(mustSelectFaults(t, "reorder")), "only one of two runs"}, // by chance
 	} {
-		n := causeSearch{Options: Options{Program: shop, Log: io.Discard, Seed: 7, Duration: time.Minute, Check: "test -e 'a b'"}, firstReport: failing}
+		n := failureCauseSearch{Options: Options{Program: shop, Log: io.Discard, Seed: 7, Duration: time.Minute, Check: "test -e 'a b'"}, firstReport: failing}
 		n.runTrial = func(_ context.Context, faults []fault, total time.Duration) (Report, error) {
 			if c.fails(faultNames(faults), total) {
 				return failing, nil
@@ -196,7 +196,7 @@ func TestFailureAnalyzer(t *testing.T) {
 	} {
 		r := Report{Outages: []Outage{{Fault: "kill:payment", StartedAfter: 2 * time.Second, Duration: 5 * time.Second}, {Fault: "freeze:order", StartedAfter: 8 * time.Second, Duration: time.Second}}}
 		meter := admin.RouteCallReport{Routes: []admin.RouteCallSummary{{Route: "POST /orders", Module: "order"}}}
-		failureAnalyzer{modules: shop.Modules, placement: placement{{"gateway"}, {"order"}, {"payment", "user"}}, optionalModules: c.optional, meter: meter, began: began}.addToReport(&r, []failedRequest{c.request, c.request})
+		failureAnalyzer{modules: shop.Modules, placement: modulesByNode{{"gateway"}, {"order"}, {"payment", "user"}}, optionalModules: c.optional, meter: meter, began: began}.addToReport(&r, []failedRequest{c.request, c.request})
 		var found []string
 		for _, f := range r.Findings {
 			found = append(found, f.Kind+" "+f.Subject)
@@ -211,7 +211,7 @@ func TestFailureAnalyzer(t *testing.T) {
 		Cycles: []admin.ModuleCallCycle{{Modules: []string{"order", "user"}, Text: "order and user call each other", Advice: "Send an event."}},
 	}
 	var together Report
-	failureAnalyzer{placement: placement{{"gateway"}, {"order", "user"}}, meter: meter}.addToReport(&together, nil)
+	failureAnalyzer{placement: modulesByNode{{"gateway"}, {"order", "user"}}, meter: meter}.addToReport(&together, nil)
 	require.Empty(t, together.Findings, "a loop or a cycle within one node does no harm")
 	failureAnalyzer{placement: separateNodes, meter: meter, began: began}.addToReport(&r, []failedRequest{request(1, 503, away, outer), request(3, 503, away, "order user.get "+away, outer), request(9, 429, "exhausted")})
 	var printed strings.Builder
@@ -248,6 +248,6 @@ func TestParkedEvents(t *testing.T) {
 	}))
 	defer node.Close()
 	var r Report
-	require.NoError(t, awaitEventsAndReport(t.Context(), []admin.Client{{AdminAddr: node.Listener.Addr().String()}}, &r))
+	require.NoError(t, reportUndeliveredEvents(t.Context(), []admin.Client{{AdminAddr: node.Listener.Addr().String()}}, &r))
 	require.Equal(t, []Finding{{eventsParked, "payment.charges", "payment.charges keeps failing on 2 events of order; the latest error, on order.created: no card"}}, r.Findings)
 }

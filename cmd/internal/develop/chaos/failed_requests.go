@@ -67,7 +67,7 @@ func newFailedRequest(q web.Request) failedRequest {
 			break
 		}
 		f.failedCalls, f.Call, f.Caller = slices.Insert(f.failedCalls, 0, c), c.Method, string(c.Caller)
-		caller = contract.Caller(moduleOf(c.Method))
+		caller = contract.Caller(moduleOfMethod(c.Method))
 	}
 	for _, c := range q.Calls {
 		if slices.Contains(unreachableCodes, c.Code) && !slices.Contains(f.failedCalls, c) {
@@ -77,7 +77,7 @@ func newFailedRequest(q web.Request) failedRequest {
 	return f
 }
 
-func moduleOf(method string) string {
+func moduleOfMethod(method string) string {
 	module, _, _ := strings.Cut(method, ".")
 	return module
 }
@@ -90,7 +90,7 @@ var unreachableCodes = []string{"module_unavailable", "service_unavailable", "pe
 // the gateway's statistics of calls between modules (the meter).
 type failureAnalyzer struct {
 	modules   []modules.Module
-	placement placement
+	placement modulesByNode
 	// optionalModules are the modules given with --optional. While one of them is down, the routes of other modules must keep working.
 	optionalModules []string
 	meter           admin.RouteCallReport
@@ -121,16 +121,16 @@ func (a failureAnalyzer) addToReport(r *Report, all []failedRequest) {
 			row.Call, row.Caller = f.Call, f.Caller
 		}
 		if f.Status == http.StatusInternalServerError || f.Code == "panicked" {
-			r.addFinding(routeFailed, f.Route, "%s failed with %d %s %s%s", f.Route, f.Status, f.Code, when, f.detail())
+			r.addFinding(routeFailed, f.Route, "%s failed with %d %s %s%s", f.Route, f.Status, f.Code, when, f.causeText())
 		}
 		if c, reason := a.findNeedlessDependency(f, activeFault); reason != "" {
-			r.addFinding(needlessDependency, moduleOf(c.Method),
+			r.addFinding(needlessDependency, moduleOfMethod(c.Method),
 				"a needless hard dependency: %s failed %s because the call of %s failed, but %s; go on without its reply, or send an event",
 				f.Route, when, c.Method, reason)
 		}
 	}
 	for _, loop := range a.meter.Loops {
-		if a.placement.spansNodes(loop.Caller, moduleOf(loop.Method)) {
+		if a.placement.spansNodes(loop.Caller, moduleOfMethod(loop.Method)) {
 			r.addFinding(callLoop, loop.Method, "%s. %s", loop.Text, loop.Advice)
 		}
 	}
@@ -141,8 +141,8 @@ func (a failureAnalyzer) addToReport(r *Report, all []failedRequest) {
 	}
 }
 
-// detail returns the cause of the request's failure as ": cause", to append to a message. It returns "" if the cause is unknown.
-func (f failedRequest) detail() string {
+// causeText returns the cause of the request's failure as ": cause", to append to a message. It returns "" if the cause is unknown.
+func (f failedRequest) causeText() string {
 	switch {
 	case f.reason != "":
 		return ": " + f.reason
@@ -163,29 +163,29 @@ func (a failureAnalyzer) findNeedlessDependency(f failedRequest, activeFault str
 	// Two cases are not defects. If the called module's node had no fault, the call may just have timed out. If a required module was
 	// unreachable too, the request had to fail anyway.
 	owner := a.meter.Routes[at].Module
-	if kind, target, _ := strings.Cut(activeFault, ":"); !a.placement.matches(fault{kind, target}, moduleOf(f.failedCalls[0].Method)) ||
-		slices.ContainsFunc(f.otherUnreachableCalls, func(c contract.Call) bool { return a.optionalReason(c, owner) == "" }) {
+	if kind, target, _ := strings.Cut(activeFault, ":"); !a.placement.faultMatchesTarget(fault{kind, target}, moduleOfMethod(f.failedCalls[0].Method)) ||
+		slices.ContainsFunc(f.otherUnreachableCalls, func(c contract.Call) bool { return a.whyCallIsOptional(c, owner) == "" }) {
 		return contract.Call{}, ""
 	}
 	for _, c := range f.failedCalls {
-		if reason := a.optionalReason(c, owner); reason != "" {
+		if reason := a.whyCallIsOptional(c, owner); reason != "" {
 			return c, reason
 		}
 	}
 	return contract.Call{}, ""
 }
 
-// optionalReason explains why an HTTP route should keep working when the call c fails. owner is the module that serves the route. The
+// whyCallIsOptional explains why an HTTP route should keep working when the call c fails. owner is the module that serves the route. The
 // result is "" if the route may depend on the call.
-func (a failureAnalyzer) optionalReason(c contract.Call, owner string) string {
-	caller, called := string(c.Caller), moduleOf(c.Method)
+func (a failureAnalyzer) whyCallIsOptional(c contract.Call, routeModule string) string {
+	caller, called := string(c.Caller), moduleOfMethod(c.Method)
 	// A call from a module's HTTP handler is recorded with the gateway as its caller. Attribute it to the module that serves the
 	// route.
 	if c.Caller == contract.Gateway && !slices.Contains(a.module(caller).Needs, called) {
-		caller = owner
+		caller = routeModule
 	}
 	switch m := a.module(caller); {
-	case called == owner:
+	case called == routeModule:
 	case slices.Contains(a.optionalModules, called):
 		return "--optional names " + called
 	case slices.Contains(m.Uses, called) && !slices.Contains(m.Needs, called):

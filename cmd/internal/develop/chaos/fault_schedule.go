@@ -30,21 +30,21 @@ type scheduledFault struct {
 	rtt time.Duration
 }
 
-// schedule returns the temporary faults to inject, in order, for a test that lasts total. If total is 0, the sequence is endless.
+// scheduleOutages returns the temporary faults to inject, in order, for a test that lasts total. If total is 0, the sequence is endless.
 //
 // The time that nodes take to recover does not count, so the schedule is the same on a slow machine. The test ends with a pause, in
 // which the load can reveal damage from the last fault.
-func schedule(seed uint64, outages []fault, total time.Duration) iter.Seq[scheduledFault] {
+func scheduleOutages(seed uint64, outages []fault, testDuration time.Duration) iter.Seq[scheduledFault] {
 	return func(yield func(scheduledFault) bool) {
 		random := rand.New(rand.NewPCG(seed, 0))
 		between := func(least, most time.Duration) time.Duration {
 			return (least + time.Duration(random.Int64N(int64(most-least)))).Round(time.Millisecond)
 		}
-		remaining, first := total-finalPause(total), true
+		remaining, first := testDuration-pauseAfterLastOutage(testDuration), true
 		for len(outages) > 0 {
 			for _, f := range shuffleFaults(random, outages) {
 				s := scheduledFault{fault: f, pauseBefore: between(minPause, 2*minPause), duration: minDurationByKind[f.kind] + between(0, maxExtraDuration), rtt: between(minDelay, maxDelay)}
-				if total > 0 {
+				if testDuration > 0 {
 					if first { // even the shortest run has a fault
 						s.pauseBefore = min(s.pauseBefore, remaining/3)
 					} else if remaining < s.pauseBefore+s.duration {
@@ -61,8 +61,10 @@ func schedule(seed uint64, outages []fault, total time.Duration) iter.Seq[schedu
 	}
 }
 
-// finalPause returns the minimum time between the last injected outage and the end of a test that lasts total.
-func finalPause(total time.Duration) time.Duration { return min(2*minPause, total/4) }
+// pauseAfterLastOutage returns the minimum time between the last injected outage and the end of a test that lasts total.
+func pauseAfterLastOutage(testDuration time.Duration) time.Duration {
+	return min(2*minPause, testDuration/4)
+}
 
 // shuffleFaults returns the outages in a random order, but with the most revealing first, in case the test is short. These are all
 // kills of nodes, and one outage of each other kind.
@@ -79,11 +81,11 @@ func shuffleFaults(random *rand.Rand, outages []fault) []fault {
 	return shuffled
 }
 
-// durationForAll returns how long a test must last to inject each of these faults once.
-func durationForAll(faults []fault) time.Duration {
+// timeToInjectAll returns how long a test must last to inject each of these faults once.
+func timeToInjectAll(faults []fault) time.Duration {
 	total := 2 * minPause
 	for _, f := range faults {
-		if !f.isInNode() {
+		if !f.isMiddleware() {
 			total += 2*minPause + minDurationByKind[f.kind] + maxExtraDuration
 		}
 	}

@@ -30,9 +30,9 @@ type fault struct{ kind, target string }
 
 func (f fault) String() string { return f.kind + ":" + f.target }
 
-// isInNode reports whether the fault is middleware that repeats or reorders work during the whole test. Any other fault is a temporary
+// isMiddleware reports whether the fault is middleware that repeats or reorders work during the whole test. Any other fault is a temporary
 // outage of a node or the network.
-func (f fault) isInNode() bool { return f.kind == inject.Repeat || f.kind == inject.Reorder }
+func (f fault) isMiddleware() bool { return f.kind == inject.Repeat || f.kind == inject.Reorder }
 
 func faultNames(faults []fault) []string {
 	out := make([]string, len(faults))
@@ -42,22 +42,22 @@ func faultNames(faults []fault) []string {
 	return out
 }
 
-// placement lists the modules of each node, the gateway's node first.
-type placement [][]string
+// modulesByNode lists the modules of each node, the gateway's node first.
+type modulesByNode [][]string
 
 // nodeIndex returns the index of the node that runs a module, or -1.
-func (p placement) nodeIndex(module string) int {
+func (p modulesByNode) nodeIndex(module string) int {
 	return slices.IndexFunc(p, func(node []string) bool { return slices.Contains(node, module) })
 }
 
 // spansNodes reports whether these modules are on more than one node.
-func (p placement) spansNodes(modules ...string) bool {
+func (p modulesByNode) spansNodes(modules ...string) bool {
 	return slices.ContainsFunc(modules, func(m string) bool { return p.nodeIndex(m) != p.nodeIndex(modules[0]) })
 }
 
 // nodeName returns the name that faults use for a module's node: "gateway", or else the node's first module. It returns "" for an
 // unknown module.
-func (p placement) nodeName(module string) string {
+func (p modulesByNode) nodeName(module string) string {
 	switch at := p.nodeIndex(module); at {
 	case -1:
 		return ""
@@ -70,9 +70,9 @@ func (p placement) nodeName(module string) string {
 
 // faultsOfKind returns all possible faults of one kind, such as a kill for each node. No fault stops the gateway's node: without that
 // node every request would fail, and no failure would be recorded.
-func (p placement) faultsOfKind(all []modules.Module, kind string) (out []fault) {
-	if (fault{kind: kind}).isInNode() {
-		for _, target := range inject.Targets(all, kind) {
+func (p modulesByNode) faultsOfKind(all []modules.Module, kind string) (out []fault) {
+	if (fault{kind: kind}).isMiddleware() {
+		for _, target := range inject.FaultTargets(all, kind) {
 			out = append(out, fault{kind, target})
 		}
 		return out
@@ -89,9 +89,9 @@ func (p placement) faultsOfKind(all []modules.Module, kind string) (out []fault)
 	return out
 }
 
-// matches reports whether a target, as the user writes it in --faults, selects the fault f.
-func (p placement) matches(f fault, target string) bool {
-	if f.isInNode() {
+// faultMatchesTarget reports whether a target, as the user writes it in --faults, selects the fault f.
+func (p modulesByNode) faultMatchesTarget(f fault, target string) bool {
+	if f.isMiddleware() {
 		return f.target == target || strings.HasPrefix(f.target, target+".")
 	}
 	ends := strings.Split(f.target, "/")
@@ -106,7 +106,7 @@ func (p placement) matches(f fault, target string) bool {
 }
 
 // selectFaults returns the faults that the values of --faults select. Without values it returns all faults.
-func (p placement) selectFaults(all []modules.Module, values []string) (selected []fault, _ error) {
+func (p modulesByNode) selectFaults(all []modules.Module, values []string) (selected []fault, _ error) {
 	if slices.Equal(values, []string{noFaults}) {
 		return nil, nil
 	}
@@ -119,7 +119,7 @@ func (p placement) selectFaults(all []modules.Module, values []string) (selected
 			return nil, fmt.Errorf("--faults %q: unknown kind of fault; use %s, or none alone", value, strings.Join(faultKinds, ", "))
 		}
 		possible := p.faultsOfKind(all, kind)
-		named := slices.DeleteFunc(slices.Clone(possible), func(f fault) bool { return hasTarget && !p.matches(f, target) })
+		named := slices.DeleteFunc(slices.Clone(possible), func(f fault) bool { return hasTarget && !p.faultMatchesTarget(f, target) })
 		switch {
 		case len(possible) == 0:
 			return nil, fmt.Errorf("--faults %q: this program has no target for %s with this placement", value, kind)
@@ -131,7 +131,7 @@ func (p placement) selectFaults(all []modules.Module, values []string) (selected
 	return selected, nil
 }
 
-func (p placement) String() string {
+func (p modulesByNode) String() string {
 	nodes := make([]string, len(p))
 	for i, node := range p {
 		nodes[i] = strings.Join(node, ",")

@@ -27,8 +27,8 @@ var likelyCauseByKind = map[string]string{
 	delayFault:     "something depends on quick calls or events",
 }
 
-// causeSearch searches for the smallest set of faults that reproduces a failure.
-type causeSearch struct {
+// failureCauseSearch searches for the smallest set of faults that reproduces a failure.
+type failureCauseSearch struct {
 	Options
 	// runTrial repeats the chaos test on fresh nodes, with the given faults and duration.
 	runTrial func(ctx context.Context, faults []fault, total time.Duration) (Report, error)
@@ -38,9 +38,9 @@ type causeSearch struct {
 	minTrialDuration time.Duration
 }
 
-// failedTrial is a repetition of the test with fewer faults, in which the failure occurred again. confirmed is true if a second
+// reproducedFailure is a repetition of the test with fewer faults, in which the failure occurred again. confirmed is true if a second
 // repetition with the same faults failed too.
-type failedTrial struct {
+type reproducedFailure struct {
 	faults   []fault
 	duration time.Duration
 	Report
@@ -49,13 +49,13 @@ type failedTrial struct {
 
 // isConclusive reports whether this repeated test has identified the cause. That is the case if it failed without any fault, or failed
 // twice with a single fault.
-func (t *failedTrial) isConclusive() bool {
+func (t *reproducedFailure) isConclusive() bool {
 	return t != nil && (len(t.faults) == 0 || len(t.faults) == 1 && t.confirmed)
 }
 
-// symptoms lists the failures in a report whose cause is unknown: a failed command, a failed check, or events that keep failing. Each
+// unexplainedFailures lists the failures in a report whose cause is unknown: a failed command, a failed check, or events that keep failing. Each
 // string identifies one failure, so that two reports can be compared.
-func symptoms(r Report) (out []string) {
+func unexplainedFailures(r Report) (out []string) {
 	for _, f := range r.Findings {
 		if f.Kind == commandFailed || f.Kind == checkFailed || f.Kind == eventsParked {
 			out = append(out, f.Kind+f.Subject)
@@ -66,18 +66,18 @@ func symptoms(r Report) (out []string) {
 
 // findCause repeats a failed test with fewer faults, to find the fault that causes the failure. It tries short tests first, and longer
 // tests if the result is not clear. selected are the faults that were enabled in the failed test.
-func (s causeSearch) findCause(ctx context.Context, selected []fault) (*Cause, error) {
-	suspects := s.suspects(selected)
+func (s failureCauseSearch) findCause(ctx context.Context, selected []fault) (*Cause, error) {
+	suspects := s.candidateFaults(selected)
 	if len(suspects) == 0 {
-		return s.describeCause(&failedTrial{duration: s.Duration}), nil
+		return s.describeCause(&reproducedFailure{duration: s.Duration}), nil
 	}
 	s.minTrialDuration = shortTrialDuration
-	found, err := s.narrow(ctx, suspects)
+	found, err := s.findMinimalFaults(ctx, suspects)
 	if err == nil && !found.isConclusive() && s.Duration > shortTrialDuration {
 		fmt.Fprintln(s.Log, "the cause is not clear yet; trying longer runs")
-		var second *failedTrial
+		var second *reproducedFailure
 		s.minTrialDuration = longTrialDuration
-		second, err = s.narrow(ctx, suspects)
+		second, err = s.findMinimalFaults(ctx, suspects)
 		found = cmp.Or(second, found)
 	}
 	if found == nil {
@@ -86,35 +86,35 @@ func (s causeSearch) findCause(ctx context.Context, selected []fault) (*Cause, e
 	return s.describeCause(found), err
 }
 
-// narrow searches for the smallest subset of suspects that reproduces the failure. It first tests without faults, and then with each
+// findMinimalFaults searches for the smallest subset of suspects that reproduces the failure. It first tests without faults, and then with each
 // kind of fault alone. It bisects the faults of the kind that fails, and repeats the last test to confirm it. It returns nil if no
 // test fails.
-func (s causeSearch) narrow(ctx context.Context, suspects []fault) (*failedTrial, error) {
-	found, err := s.reproduce(ctx, nil, s.trialDuration(nil))
+func (s failureCauseSearch) findMinimalFaults(ctx context.Context, suspects []fault) (*reproducedFailure, error) {
+	found, err := s.tryToReproduce(ctx, nil, s.trialDuration(nil))
 	for _, kind := range faultKinds {
 		if ofKind := slices.DeleteFunc(slices.Clone(suspects), func(f fault) bool { return f.kind != kind }); found == nil && err == nil && len(ofKind) > 0 {
-			found, err = s.reproduce(ctx, ofKind, s.trialDuration(ofKind))
+			found, err = s.tryToReproduce(ctx, ofKind, s.trialDuration(ofKind))
 		}
 	}
 	if found == nil || found.isConclusive() {
 		return found, err
 	}
-	if found, err = s.halve(ctx, found); err != nil {
+	if found, err = s.bisectFaults(ctx, found); err != nil {
 		return nil, err
 	}
 	if found.duration > s.trialDuration(nil) { // the cause may be the length of the run rather than its faults
-		if withoutFaults, err := s.reproduce(ctx, nil, found.duration); withoutFaults != nil || err != nil {
+		if withoutFaults, err := s.tryToReproduce(ctx, nil, found.duration); withoutFaults != nil || err != nil {
 			return withoutFaults, err
 		}
 	}
-	again, err := s.reproduce(ctx, found.faults, found.duration)
+	again, err := s.tryToReproduce(ctx, found.faults, found.duration)
 	found.confirmed = again != nil
 	return found, err
 }
 
-// suspects returns the faults that may have caused the failure: those that were injected in the failed test. For each kill of a node
+// candidateFaults returns the faults that may have caused the failure: those that were injected in the failed test. For each kill of a node
 // it adds a graceful restart. A restart also loses the node's memory, but fails no request, so it separates these two causes.
-func (s causeSearch) suspects(selected []fault) (out []fault) {
+func (s failureCauseSearch) candidateFaults(selected []fault) (out []fault) {
 	for _, f := range selected {
 		if slices.Contains(s.firstReport.UntriedFaults, f.String()) {
 			continue
@@ -128,18 +128,18 @@ func (s causeSearch) suspects(selected []fault) (out []fault) {
 	return out
 }
 
-// halve bisects the faults of a failed test, as long as one half alone reproduces the failure.
-func (s causeSearch) halve(ctx context.Context, found *failedTrial) (*failedTrial, error) {
+// bisectFaults bisects the faults of a failed test, as long as one half alone reproduces the failure.
+func (s failureCauseSearch) bisectFaults(ctx context.Context, found *reproducedFailure) (*reproducedFailure, error) {
 	if len(found.faults) < 2 {
 		return found, nil
 	}
 	for half := range slices.Chunk(found.faults, (len(found.faults)+1)/2) {
-		fewer, err := s.reproduce(ctx, half, s.trialDuration(half))
+		fewer, err := s.tryToReproduce(ctx, half, s.trialDuration(half))
 		if err != nil {
 			return nil, err
 		}
 		if fewer != nil {
-			return s.halve(ctx, fewer)
+			return s.bisectFaults(ctx, fewer)
 		}
 	}
 	return found, nil
@@ -147,29 +147,29 @@ func (s causeSearch) halve(ctx context.Context, found *failedTrial) (*failedTria
 
 // trialDuration returns how long a repeated test with these faults should last. The result 0 means that the load command runs once, as
 // it did in the original test.
-func (s causeSearch) trialDuration(faults []fault) time.Duration {
+func (s failureCauseSearch) trialDuration(faults []fault) time.Duration {
 	if s.Duration == 0 {
 		return 0
 	}
-	return max(min(s.Duration, s.minTrialDuration), durationForAll(faults))
+	return max(min(s.Duration, s.minTrialDuration), timeToInjectAll(faults))
 }
 
-// reproduce repeats the test with the given faults. It returns nil if none of the original failures occurs again.
-func (s causeSearch) reproduce(ctx context.Context, faults []fault, total time.Duration) (*failedTrial, error) {
+// tryToReproduce repeats the test with the given faults. It returns nil if none of the original failures occurs again.
+func (s failureCauseSearch) tryToReproduce(ctx context.Context, faults []fault, total time.Duration) (*reproducedFailure, error) {
 	r, err := s.runTrial(ctx, faults, total)
 	if err != nil {
 		return nil, err
 	}
-	if !slices.ContainsFunc(symptoms(r), func(symptom string) bool { return slices.Contains(symptoms(s.firstReport), symptom) }) {
+	if !slices.ContainsFunc(unexplainedFailures(r), func(symptom string) bool { return slices.Contains(unexplainedFailures(s.firstReport), symptom) }) {
 		fmt.Fprintf(s.Log, "  passes with %s\n", summarizeFaults(faultNames(faults)))
 		return nil, nil
 	}
 	fmt.Fprintf(s.Log, "  fails with %s\n", summarizeFaults(faultNames(faults)))
-	return &failedTrial{faults: faults, duration: total, Report: r}, nil
+	return &reproducedFailure{faults: faults, duration: total, Report: r}, nil
 }
 
 // describeCause explains for the report which faults reproduced the failure, and which defect is likely.
-func (s causeSearch) describeCause(t *failedTrial) *Cause {
+func (s failureCauseSearch) describeCause(t *reproducedFailure) *Cause {
 	c := &Cause{Faults: faultsFlagValue(t.faults)}
 	s.Faults, s.Duration = []string{c.Faults}, t.duration
 	c.RepeatCommand = s.commandLine()
@@ -178,7 +178,7 @@ func (s causeSearch) describeCause(t *failedTrial) *Cause {
 		return c
 	}
 	likelyCause := likelyCauseByKind[t.faults[0].kind]
-	if slices.Contains(symptoms(t.Report), commandFailed) && slices.ContainsFunc(t.Outages, func(o Outage) bool { return len(o.Failed) > 0 }) {
+	if slices.Contains(unexplainedFailures(t.Report), commandFailed) && slices.ContainsFunc(t.Outages, func(o Outage) bool { return len(o.Failed) > 0 }) {
 		likelyCause = "the command does not retry a request after 502, 503 or 504; or " + likelyCause
 	}
 	format := "fails with %s alone, but in only one of two runs; either chance, or %s"

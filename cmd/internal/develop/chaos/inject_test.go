@@ -94,12 +94,12 @@ func (l *till) module() modules.Module {
 	}
 }
 
-// run publishes the sales and calls the idempotent method once, under the faults. It returns what has run, by subscriber or method.
-func run(t *testing.T, sales []sale, faults ...string) map[string][]sale {
+// chaosTest publishes the sales and calls the idempotent method once, under the faults. It returns what has run, by subscriber or method.
+func chaosTest(t *testing.T, sales []sale, faults ...string) map[string][]sale {
 	t.Helper()
 	l := &till{ran: make(map[string][]sale)}
-	_, value, _ := strings.Cut(inject.FormatFlag(1, faults), "=")
-	all, err := inject.Wrap([]modules.Module{l.module()}, value)
+	_, value, _ := strings.Cut(inject.FormatFaultsFlag(1, faults), "=")
+	all, err := inject.WrapModulesWithFaults([]modules.Module{l.module()}, value)
 	require.NoError(t, err)
 	synctest.Test(t, func(t *testing.T) {
 		n := modulestest.Start(t, modulestest.Modes()[0], all)
@@ -122,13 +122,13 @@ func run(t *testing.T, sales []sale, faults ...string) map[string][]sale {
 func TestRepeatActsOnItsTargetsOnly(t *testing.T) {
 	t.Parallel()
 	all := []modules.Module{new(till).module()}
-	require.Equal(t, []string{books.Name, mails.Name}, inject.Targets(all, inject.Reorder))
-	targets := inject.Targets(all, inject.Repeat)
+	require.Equal(t, []string{books.Name, mails.Name}, inject.FaultTargets(all, inject.Reorder))
+	targets := inject.FaultTargets(all, inject.Repeat)
 	require.Equal(t, []string{books.Name, mails.Name, read.Name}, targets)
 	for fault, want := range map[string][]int{
 		"repeat": {2, 2, 2}, "repeat:till": {2, 2, 2}, "repeat:till.mails": {1, 2, 1}, "repeat:till.read": {1, 1, 2}, "repeat:other": {1, 1, 1},
 	} {
-		ran := run(t, []sale{{"a", 1}}, fault)
+		ran := chaosTest(t, []sale{{"a", 1}}, fault)
 		for i, target := range targets {
 			require.Len(t, ran[target], want[i], "%s under %s", target, fault)
 		}
@@ -141,7 +141,7 @@ func TestReorderKeepsTheOrderOfEachKey(t *testing.T) {
 	for i := range 16 {
 		sales = append(sales, sale{strconv.Itoa(i / 2), int64(1 + i%2)})
 	}
-	all := run(t, sales, "reorder:till.books")
+	all := chaosTest(t, sales, "reorder:till.books")
 	ran := all[books.Name]
 	require.Equal(t, sales, all[mails.Name])
 	require.NotEqual(t, sales, ran)

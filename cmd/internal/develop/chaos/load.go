@@ -15,30 +15,30 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// load generates the traffic of a chaos test, and checks the program's data afterwards. Its methods add any defect of the program to
+// loadGenerator generates the traffic of a chaos test, and checks the program's data afterwards. Its methods add any defect of the program to
 // the report. They return an error only if the test itself cannot continue.
-type load interface {
+type loadGenerator interface {
 	// send sends requests until loadCtx ends, and finishes the requests that are in progress.
 	send(ctx, loadCtx context.Context, r *Report) error
 	// check verifies the program's data. It runs after all events are delivered.
 	check(ctx context.Context, r *Report) error
 }
 
-// commandLoad generates traffic with the user's own command, and verifies the result with the command in --check. Either command may
+// commandLoadGenerator generates traffic with the user's own command, and verifies the result with the command in --check. Either command may
 // be missing.
-type commandLoad struct {
+type commandLoadGenerator struct {
 	Options
 	fleet *fleet.Fleet
 	env   []string
 }
 
-func newCommandLoad(o Options, f *fleet.Fleet) (*commandLoad, error) {
+func newCommandLoadGenerator(o Options, f *fleet.Fleet) (*commandLoadGenerator, error) {
 	dir := filepath.Join(f.Dir, "chaos-dir")
 	env := []string{"CHAOS_URL=" + f.URL(), fmt.Sprint("CHAOS_SEED=", o.Seed), "CHAOS_DIR=" + dir}
-	return &commandLoad{Options: o, fleet: f, env: env}, os.Mkdir(dir, 0o700)
+	return &commandLoadGenerator{Options: o, fleet: f, env: env}, os.Mkdir(dir, 0o700)
 }
 
-func (c *commandLoad) send(ctx, loadCtx context.Context, r *Report) error {
+func (c *commandLoadGenerator) send(ctx, loadCtx context.Context, r *Report) error {
 	for r.Rounds == 0 || c.Duration > 0 && loadCtx.Err() == nil {
 		r.Rounds++
 		failure, err := c.run(ctx, c.Command, r.Rounds)
@@ -58,7 +58,7 @@ func (c *commandLoad) send(ctx, loadCtx context.Context, r *Report) error {
 // The exit codes with which a shell reports that it cannot run or find a command.
 const exitNotExecutable, exitNotFound = 126, 127
 
-func (c *commandLoad) check(ctx context.Context, r *Report) error {
+func (c *commandLoadGenerator) check(ctx context.Context, r *Report) error {
 	if c.Check == "" {
 		return nil
 	}
@@ -76,7 +76,7 @@ func (c *commandLoad) check(ctx context.Context, r *Report) error {
 
 // run runs the user's load command or check command. The first result is set if the command ran and failed. The second is set if the
 // command could not run, or ctx has ended.
-func (c *commandLoad) run(ctx context.Context, argv []string, round int) (*exec.ExitError, error) {
+func (c *commandLoadGenerator) run(ctx context.Context, argv []string, round int) (*exec.ExitError, error) {
 	err := c.fleet.RunCommand(ctx, argv, append(slices.Clip(c.env), fmt.Sprint("CHAOS_ROUND=", round)), c.Log, c.Log)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -90,21 +90,21 @@ func (c *commandLoad) run(ctx context.Context, argv []string, round int) (*exec.
 // customerRequestsPerSecond is the total request rate of the simulated customers.
 const customerRequestsPerSecond = 40
 
-// customerLoad generates traffic with the demo's simulated customers, if the user gives no load command. They retry as a good client
+// customerLoadGenerator generates traffic with the demo's simulated customers, if the user gives no load command. They retry as a good client
 // does, so every request must succeed in the end.
-type customerLoad struct{ *demo.Customers }
+type customerLoadGenerator struct{ *demo.Customers }
 
-func newCustomerLoad(ctx context.Context, f *fleet.Fleet) (customerLoad, error) {
-	c := customerLoad{demo.NewCustomers(f.URL)}
+func newCustomerLoadGenerator(ctx context.Context, f *fleet.Fleet) (customerLoadGenerator, error) {
+	c := customerLoadGenerator{demo.NewCustomers(f.URL)}
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	if err := c.Register(ctx); err != nil {
-		return c, needsCommandError(err.Error())
+		return c, loadCommandRequiredError(err.Error())
 	}
 	return c, nil
 }
 
-func (c customerLoad) send(ctx, loadCtx context.Context, r *Report) error {
+func (c customerLoadGenerator) send(ctx, loadCtx context.Context, r *Report) error {
 	requestCtx, cancelRequests := context.WithCancel(ctx)
 	defer cancelRequests()
 	c.StartBuying(loadCtx, requestCtx, customerRequestsPerSecond)
@@ -115,14 +115,14 @@ func (c customerLoad) send(ctx, loadCtx context.Context, r *Report) error {
 	case !timeout.Stop():
 		r.addFinding(commandFailed, "", "the customers' requests still failed %s after the last fault", recoveryTimeout)
 	case stats.Failed > 0 && stats.Orders == 0:
-		return needsCommandError(stats.LastError)
+		return loadCommandRequiredError(stats.LastError)
 	case stats.Failed > 0:
 		r.addFinding(commandFailed, "", "%d of the customers' requests failed with an error that a retry cannot fix; the last error: %s", stats.Failed, stats.LastError)
 	}
 	return ctx.Err()
 }
 
-func (c customerLoad) check(ctx context.Context, r *Report) error {
+func (c customerLoadGenerator) check(ctx context.Context, r *Report) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	defer c.Wait() // Wait closes the connections

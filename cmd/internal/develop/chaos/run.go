@@ -16,11 +16,11 @@ import (
 	"holon/transport/wake"
 )
 
-// run is one chaos test: it starts fresh nodes, sends load, and injects faults. Options.Log receives its progress and the output of
+// chaosTest is one chaos test: it starts fresh nodes, sends load, and injects faults. Options.Log receives its progress and the output of
 // the user's commands.
-type run struct {
+type chaosTest struct {
 	Options
-	placement placement
+	placement modulesByNode
 	settings  *fleet.Settings
 	faults    []fault
 	// warnings receives the errors of the cleanup. It is separate from Log, which is discarded when a test is repeated to find a
@@ -35,11 +35,11 @@ type run struct {
 }
 
 // execute starts the nodes, runs the load under the faults, and removes the nodes again.
-func (r *run) execute(ctx context.Context) (report Report, err error) {
-	inNodeFaults := faultNames(slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !f.isInNode() }))
+func (r *chaosTest) execute(ctx context.Context) (report Report, err error) {
+	inNodeFaults := faultNames(slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !f.isMiddleware() }))
 	report = Report{Seed: r.Seed, Nodes: r.placement, InNodeFaults: inNodeFaults, Outages: []Outage{}, FailedBetweenOutages: []Failure{}, UntriedFaults: []string{}, Findings: []Finding{}}
 	r.fleet, err = fleet.New(fleet.Options{
-		Program: r.Program, Env: r.Env, Settings: r.settings, Placement: r.placement, LinkFaults: true, RTT: r.RTT, NodeArgs: []string{inject.FormatFlag(r.Seed, inNodeFaults)},
+		Program: r.Program, Env: r.Env, Settings: r.settings, Placement: r.placement, LinkFaults: true, RTT: r.RTT, NodeArgs: []string{inject.FormatFaultsFlag(r.Seed, inNodeFaults)},
 	})
 	if err != nil {
 		return report, err
@@ -52,7 +52,7 @@ func (r *run) execute(ctx context.Context) (report Report, err error) {
 	if err := r.fleet.Start(ctx); err != nil {
 		return report, err
 	}
-	if err := awaitNodes(ctx, r.adminClients()); err != nil {
+	if err := awaitAllNodesReady(ctx, r.adminClients()); err != nil {
 		return report, err
 	}
 	collector := &failureCollector{gateway: r.fleet.GatewayClient()}
@@ -78,7 +78,9 @@ func (r *run) execute(ctx context.Context) (report Report, err error) {
 }
 
 // outages returns the test's temporary faults of nodes and the network, which are injected one at a time.
-func (r *run) outages() []fault { return slices.DeleteFunc(slices.Clone(r.faults), fault.isInNode) }
+func (r *chaosTest) outages() []fault {
+	return slices.DeleteFunc(slices.Clone(r.faults), fault.isMiddleware)
+}
 
 // trafficSnapshot shows how much traffic the program has had so far. Two snapshots differ if a request or an event came between them.
 type trafficSnapshot struct {
@@ -86,7 +88,7 @@ type trafficSnapshot struct {
 	newestEventID string
 }
 
-func (r *run) readTraffic(ctx context.Context) (t trafficSnapshot, _ error) {
+func (r *chaosTest) readTraffic(ctx context.Context) (t trafficSnapshot, _ error) {
 	var meter admin.RouteCallReport
 	var events admin.EventList
 	err := retry(ctx, func() error { // a gateway under a heavy load may be slow
@@ -103,7 +105,7 @@ func (r *run) readTraffic(ctx context.Context) (t trafficSnapshot, _ error) {
 
 // measureTraffic runs work, and returns how many requests the gateway responded to meanwhile. It sets hadTraffic if there was any
 // request or event.
-func (r *run) measureTraffic(ctx context.Context, work func() error) (requests uint64, _ error) {
+func (r *chaosTest) measureTraffic(ctx context.Context, work func() error) (requests uint64, _ error) {
 	before, err := r.readTraffic(ctx)
 	if err == nil {
 		err = work()
@@ -117,7 +119,7 @@ func (r *run) measureTraffic(ctx context.Context, work func() error) (requests u
 }
 
 // monitor collects failed requests while work runs. If a node crashes, monitor cancels the work and returns a nodeError.
-func (r *run) monitor(ctx context.Context, collector *failureCollector, work func(context.Context) error) error {
+func (r *chaosTest) monitor(ctx context.Context, collector *failureCollector, work func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
@@ -139,14 +141,14 @@ func (r *run) monitor(ctx context.Context, collector *failureCollector, work fun
 
 // runLoadAndChecks sends the load while it injects the faults. It then waits until all events are delivered, and checks the program's
 // data.
-func (r *run) runLoadAndChecks(ctx context.Context, report *Report) error {
-	userCommands, err := newCommandLoad(r.Options, r.fleet)
+func (r *chaosTest) runLoadAndChecks(ctx context.Context, report *Report) error {
+	userCommands, err := newCommandLoadGenerator(r.Options, r.fleet)
 	if err != nil {
 		return err
 	}
-	var l load = userCommands
+	var l loadGenerator = userCommands
 	if len(r.Command) == 0 {
-		if l, err = newCustomerLoad(ctx, r.fleet); err != nil {
+		if l, err = newCustomerLoadGenerator(ctx, r.fleet); err != nil {
 			return err
 		}
 	}
@@ -172,10 +174,10 @@ func (r *run) runLoadAndChecks(ctx context.Context, report *Report) error {
 		return errors.Join(context.Cause(ctx), err)
 	}
 	r.logProgress("waiting for events, then checking")
-	if err := awaitEventsAndReport(ctx, r.adminClients(), report); err != nil {
+	if err := reportUndeliveredEvents(ctx, r.adminClients(), report); err != nil {
 		return err
 	}
-	if l != load(userCommands) {
+	if l != loadGenerator(userCommands) {
 		err = l.check(ctx, report)
 	}
 	return errors.Join(err, userCommands.check(ctx, report))
@@ -183,9 +185,9 @@ func (r *run) runLoadAndChecks(ctx context.Context, report *Report) error {
 
 // injectOutages injects the scheduled faults one at a time, until the test's time is over or loadCtx ends. After each fault it waits
 // until all nodes are ready.
-func (r *run) injectOutages(ctx, loadCtx context.Context, outages *[]Outage) error {
+func (r *chaosTest) injectOutages(ctx, loadCtx context.Context, outages *[]Outage) error {
 	remaining := r.Duration
-	for s := range schedule(r.Seed, r.outages(), r.Duration) {
+	for s := range scheduleOutages(r.Seed, r.outages(), r.Duration) {
 		if !sleep(loadCtx, s.pauseBefore) {
 			return nil
 		}
@@ -198,7 +200,7 @@ func (r *run) injectOutages(ctx, loadCtx context.Context, outages *[]Outage) err
 			if err := r.applyFault(ctx, loadCtx, s); err != nil {
 				return err
 			}
-			return awaitNodes(ctx, r.adminClients())
+			return awaitAllNodesReady(ctx, r.adminClients())
 		})
 		o.Requests = requests
 		if *outages = append(*outages, o); err != nil {
@@ -215,7 +217,7 @@ func (r *run) injectOutages(ctx, loadCtx context.Context, outages *[]Outage) err
 }
 
 // applyFault starts one outage, waits for its duration, and ends it.
-func (r *run) applyFault(ctx, loadCtx context.Context, s scheduledFault) (err error) {
+func (r *chaosTest) applyFault(ctx, loadCtx context.Context, s scheduledFault) (err error) {
 	ends := strings.Split(s.target, "/")
 	a, b := r.fleet.Nodes[r.placement.nodeIndex(ends[0])], r.fleet.Nodes[r.placement.nodeIndex(ends[len(ends)-1])]
 	end := time.Now().Add(s.duration)
@@ -229,12 +231,12 @@ func (r *run) applyFault(ctx, loadCtx context.Context, s scheduledFault) (err er
 	case freezeFault:
 		err = a.Process().Freeze()
 	case cutFault:
-		r.fleet.Cut(a, b)
+		r.fleet.CutNetwork(a, b)
 	case delayFault:
-		r.fleet.Delay(a, b, r.RTT+s.rtt)
+		r.fleet.DelayNetwork(a, b, r.RTT+s.rtt)
 	}
 	sleep(loadCtx, time.Until(end))
-	r.fleet.Heal()
+	r.fleet.RestoreNetwork()
 	_ = a.Process().Thaw() // the process may have been killed
 	if err = errors.Join(err, ctx.Err()); err == nil && s.kind == killFault {
 		err = a.Start(ctx)
@@ -245,7 +247,7 @@ func (r *run) applyFault(ctx, loadCtx context.Context, s scheduledFault) (err er
 	return nil
 }
 
-func (r *run) adminClients() (all []admin.Client) {
+func (r *chaosTest) adminClients() (all []admin.Client) {
 	for _, n := range r.fleet.Nodes {
 		t, _ := n.AdminClient()
 		all = append(all, t)
@@ -253,6 +255,6 @@ func (r *run) adminClients() (all []admin.Client) {
 	return all
 }
 
-func (r *run) logProgress(message string) {
+func (r *chaosTest) logProgress(message string) {
 	fmt.Fprintf(r.Log, "chaos %6s  %s\n", formatSeconds(time.Since(r.began)), message)
 }

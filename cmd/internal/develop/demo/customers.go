@@ -85,8 +85,8 @@ func (c *Customers) Stats() RequestStats {
 	return c.stats
 }
 
-// record changes the stats under their lock.
-func (c *Customers) record(change func(*RequestStats)) {
+// updateStats changes the stats under their lock.
+func (c *Customers) updateStats(change func(*RequestStats)) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	change(&c.stats)
@@ -98,7 +98,7 @@ func (c *Customers) Register(ctx context.Context) error {
 		buyer := &customer{email: fmt.Sprintf("customer-%d@example.com", i+1)}
 		var created struct{ ID string }
 		registration := map[string]string{"name": fmt.Sprintf("Customer %d", i+1), "email": buyer.email, "password": password}
-		if err := c.request(ctx, nil, http.MethodPost, "/users", registration, &created); err != nil {
+		if err := c.sendWithRetries(ctx, nil, http.MethodPost, "/users", registration, &created); err != nil {
 			return fmt.Errorf("register a customer: %w", err)
 		}
 		buyer.id = created.ID
@@ -114,7 +114,7 @@ func (c *Customers) signIn(ctx context.Context, buyer *customer) error {
 	var session struct {
 		Token string `json:"access_token"`
 	}
-	if err := c.request(ctx, nil, http.MethodPost, "/sessions", map[string]string{"email": buyer.email, "password": password}, &session); err != nil {
+	if err := c.sendWithRetries(ctx, nil, http.MethodPost, "/sessions", map[string]string{"email": buyer.email, "password": password}, &session); err != nil {
 		return fmt.Errorf("sign a customer in: %w", err)
 	}
 	buyer.token.Store(&session.Token)
@@ -126,16 +126,16 @@ func (c *Customers) signIn(ctx context.Context, buyer *customer) error {
 //
 // Each customer has two loops: one places and reads orders, and the other reads the account. So some requests still succeed while the
 // order module is down.
-func (c *Customers) StartBuying(ctx, requestCtx context.Context, perSecond int) {
-	interval := time.Second * 2 * customerCount / time.Duration(perSecond)
+func (c *Customers) StartBuying(ctx, requestCtx context.Context, requestsPerSecond int) {
+	interval := time.Second * 2 * customerCount / time.Duration(requestsPerSecond)
 	for i, buyer := range c.accounts {
 		offset := interval * time.Duration(2*i) / (2 * customerCount) // spreads the customers over the interval
 		c.running.Go(func() {
-			c.repeatRequest(ctx, offset, interval, func() error { return c.placeOrReadOrder(requestCtx, buyer) })
+			c.sendPeriodically(ctx, offset, interval, func() error { return c.placeOrReadOrder(requestCtx, buyer) })
 		})
 		c.running.Go(func() {
-			c.repeatRequest(ctx, offset+interval/(2*customerCount), interval, func() error {
-				return c.request(requestCtx, buyer, http.MethodGet, "/users/"+buyer.id, nil, &struct{}{})
+			c.sendPeriodically(ctx, offset+interval/(2*customerCount), interval, func() error {
+				return c.sendWithRetries(requestCtx, buyer, http.MethodGet, "/users/"+buyer.id, nil, &struct{}{})
 			})
 		})
 	}
@@ -147,14 +147,14 @@ func (c *Customers) Wait() {
 	c.client.CloseIdleConnections()
 }
 
-// repeatRequest calls do once per interval until ctx ends, and counts each result in the stats. The first wait is longer by offset. If
+// sendPeriodically calls do once per interval until ctx ends, and counts each result in the stats. The first wait is longer by offset. If
 // a call is slow, the missed intervals are skipped.
-func (c *Customers) repeatRequest(ctx context.Context, offset, interval time.Duration, do func() error) {
+func (c *Customers) sendPeriodically(ctx context.Context, offset, interval time.Duration, do func() error) {
 	_ = wake.Sleep(ctx, offset) // if ctx has ended, Every returns at once
 	wake.Every(ctx, interval, func(context.Context) {
 		began := time.Now()
 		err := do()
-		c.record(func(t *RequestStats) {
+		c.updateStats(func(t *RequestStats) {
 			t.MaxLatency = max(t.MaxLatency, time.Since(began))
 			switch {
 			case err == nil:
@@ -170,12 +170,12 @@ func (c *Customers) repeatRequest(ctx context.Context, offset, interval time.Dur
 func (c *Customers) placeOrReadOrder(ctx context.Context, buyer *customer) error {
 	if id := buyer.unreadOrder; id != "" {
 		buyer.unreadOrder = ""
-		return c.request(ctx, buyer, http.MethodGet, "/orders/"+id, nil, &struct{}{})
+		return c.sendWithRetries(ctx, buyer, http.MethodGet, "/orders/"+id, nil, &struct{}{})
 	}
 	var placed struct{ ID string }
-	err := c.request(ctx, buyer, http.MethodPost, "/orders", orderBody, &placed)
+	err := c.sendWithRetries(ctx, buyer, http.MethodPost, "/orders", orderBody, &placed)
 	if buyer.unreadOrder = placed.ID; err == nil {
-		c.record(func(t *RequestStats) { t.Orders++ })
+		c.updateStats(func(t *RequestStats) { t.Orders++ })
 	}
 	return err
 }
@@ -189,7 +189,7 @@ func (c *Customers) CountOrders(ctx context.Context) (total int64, err error) {
 		var account struct {
 			Orders int64 `json:"order_count"`
 		}
-		if err := c.request(ctx, buyer, http.MethodGet, "/users/"+buyer.id, nil, &account); err != nil {
+		if err := c.sendWithRetries(ctx, buyer, http.MethodGet, "/users/"+buyer.id, nil, &account); err != nil {
 			return 0, err
 		}
 		total += account.Orders
@@ -197,8 +197,8 @@ func (c *Customers) CountOrders(ctx context.Context) (total int64, err error) {
 	return total, nil
 }
 
-// request sends a request, and retries it until it succeeds, fails permanently, or ctx ends. caller is nil for an anonymous request.
-func (c *Customers) request(ctx context.Context, caller *customer, method, path string, body, out any) error {
+// sendWithRetries sends a request, and retries it until it succeeds, fails permanently, or ctx ends. caller is nil for an anonymous request.
+func (c *Customers) sendWithRetries(ctx context.Context, caller *customer, method, path string, body, out any) error {
 	var raw []byte
 	if body != nil {
 		var err error
@@ -209,13 +209,13 @@ func (c *Customers) request(ctx context.Context, caller *customer, method, path 
 	key := uuid.NewString()
 	for attempt := 0; ; attempt++ {
 		if attempt == 1 {
-			c.record(func(t *RequestStats) { t.Retrying++ })
-			defer c.record(func(t *RequestStats) { t.Retrying-- })
+			c.updateStats(func(t *RequestStats) { t.Retrying++ })
+			defer c.updateStats(func(t *RequestStats) { t.Retrying-- })
 		}
 		if attempt > 0 {
-			c.record(func(t *RequestStats) { t.Retries++ })
+			c.updateStats(func(t *RequestStats) { t.Retries++ })
 		}
-		code, retryAfter, err := c.attempt(ctx, caller, method, path, key, raw, out)
+		code, retryAfter, err := c.sendOnce(ctx, caller, method, path, key, raw, out)
 		switch {
 		case err == nil:
 			return nil
@@ -235,8 +235,8 @@ func (c *Customers) request(ctx context.Context, caller *customer, method, path 
 	}
 }
 
-// attempt sends a request once. code is 0 if there was no response. retryAfter is the response's Retry-After.
-func (c *Customers) attempt(ctx context.Context, caller *customer, method, path, key string, body []byte, out any) (code int, retryAfter time.Duration, err error) {
+// sendOnce sends a request once. code is 0 if there was no response. retryAfter is the response's Retry-After.
+func (c *Customers) sendOnce(ctx context.Context, caller *customer, method, path, key string, body []byte, out any) (code int, retryAfter time.Duration, err error) {
 	r, err := http.NewRequestWithContext(ctx, method, c.url()+path, bytes.NewReader(body))
 	if err != nil {
 		return 0, 0, err

@@ -3,7 +3,7 @@
 //
 //   - [Fleet] runs the nodes with package fleet, and restarts each node that exits.
 //   - [Customers] sends the requests, and counts their results. The command chaos uses it too.
-//   - [Splitter] moves modules to other nodes and back, for demo --split.
+//   - [ModuleMover] moves modules to other nodes and back, for demo --split.
 //
 // The keys and the screen are in package cli/start.
 package demo

@@ -44,10 +44,10 @@ func NewFleet(e program.Environment, report func(string)) (*Fleet, error) {
 	return newFleet(nodes, len(placement), report), nil
 }
 
-// NewMonolith creates a temporary cluster that begins with all modules on one node, and starts no node. Two more nodes have no
+// NewMonolithFleet creates a temporary cluster that begins with all modules on one node, and starts no node. Two more nodes have no
 // modules, so that modules can move to them later. Each node has its own data dir, as on separate machines, so the nodes need a shared
 // cluster secret.
-func NewMonolith(e program.Environment, report func(string)) (*Fleet, error) {
+func NewMonolithFleet(e program.Environment, report func(string)) (*Fleet, error) {
 	s, err := fleet.LoadSettings(e.Program, fleet.Sources{Defaults: map[string]string{"cluster_secret": trust.NewSecret()}})
 	if err != nil {
 		return nil, err
@@ -56,9 +56,9 @@ func NewMonolith(e program.Environment, report func(string)) (*Fleet, error) {
 	if err != nil {
 		return nil, err
 	}
-	nodes.Add("a", "a", append(gatewayNodeModules(e.Program), movedModules...)...)
-	nodes.Add("b", "b", "none")
-	nodes.Add("c", "c", "none")
+	nodes.AddNode("a", "a", append(gatewayNodeModules(e.Program), movedModules...)...)
+	nodes.AddNode("b", "b", "none")
+	nodes.AddNode("c", "c", "none")
 	return newFleet(nodes, 1, report), nil
 }
 
@@ -177,9 +177,9 @@ func (f *Fleet) RestartDownNodes(ctx context.Context) {
 	}
 }
 
-// KeepRestarting calls RestartDownNodes every second until stop is called. One call is not enough, because a node may hang or exit
+// KeepRestartingDownNodes calls RestartDownNodes every second until stop is called. One call is not enough, because a node may hang or exit
 // just after it has responded.
-func (f *Fleet) KeepRestarting(ctx context.Context) (stop func()) {
+func (f *Fleet) KeepRestartingDownNodes(ctx context.Context) (stop func()) {
 	ctx, stop = context.WithCancel(ctx)
 	f.supervisors.Go(func() {
 		f.RestartDownNodes(ctx)

@@ -24,8 +24,8 @@ const (
 // movedModules are the modules that demo --split moves between nodes, in this order.
 var movedModules = []string{"order", "user"}
 
-// Splitter moves the modules order and user to nodes of their own, and back. It runs "holon move", as an operator would.
-type Splitter struct {
+// ModuleMover moves the modules order and user to nodes of their own, and back. It runs "holon move", as an operator would.
+type ModuleMover struct {
 	fleet *Fleet
 	// requests holds the user's pending request: true to move the modules to separate nodes, false to move them back to one node.
 	requests chan bool
@@ -33,14 +33,14 @@ type Splitter struct {
 	started map[*fleet.Node]bool
 }
 
-// NewSplitter returns a Splitter, which moves modules between the nodes of f. f must come from NewMonolith.
-func NewSplitter(f *Fleet) *Splitter {
-	return &Splitter{fleet: f, requests: make(chan bool, 1), started: make(map[*fleet.Node]bool)}
+// NewModuleMover returns a Splitter, which moves modules between the nodes of f. f must come from NewMonolithFleet.
+func NewModuleMover(f *Fleet) *ModuleMover {
+	return &ModuleMover{fleet: f, requests: make(chan bool, 1), started: make(map[*fleet.Node]bool)}
 }
 
-// Request schedules moving the modules to separate nodes if split is true, and back to one node otherwise. Run does this after any
+// RequestSplitOrMerge schedules moving the modules to separate nodes if split is true, and back to one node otherwise. Run does this after any
 // moves in progress. A new request replaces a request that is still waiting. Only one goroutine may call Request.
-func (s *Splitter) Request(split bool) {
+func (s *ModuleMover) RequestSplitOrMerge(split bool) {
 	select {
 	case <-s.requests:
 	default:
@@ -50,7 +50,7 @@ func (s *Splitter) Request(split bool) {
 
 // Run moves the modules as Request demands, until ctx ends. If no request comes within AutoSplitDelay, it moves them to separate
 // nodes.
-func (s *Splitter) Run(ctx context.Context) {
+func (s *ModuleMover) Run(ctx context.Context) {
 	autoSplit := time.After(AutoSplitDelay)
 	for {
 		split := true
@@ -76,14 +76,14 @@ func (s *Splitter) Run(ctx context.Context) {
 
 // moveModules moves each module to its own node if split is true, and otherwise to the first node. It skips a module that is there
 // already.
-func (s *Splitter) moveModules(ctx context.Context, split bool) error {
+func (s *ModuleMover) moveModules(ctx context.Context, split bool) error {
 	pause := time.Duration(0)
 	for i, module := range movedModules {
 		to := s.fleet.Nodes[0]
 		if split {
 			to = s.fleet.Nodes[1+i]
 		}
-		if s.nodeWithData(ctx, module) == to {
+		if s.nodeStoringModule(ctx, module) == to {
 			continue
 		}
 		if err := wake.Sleep(ctx, pause); err != nil {
@@ -106,15 +106,15 @@ func (s *Splitter) moveModules(ctx context.Context, split bool) error {
 
 // KillDataNode kills the node that holds the order module's data. If that node is down, it kills the node with the user module's data.
 // It reports whether it has killed a node.
-func (s *Splitter) KillDataNode(ctx context.Context) bool {
+func (s *ModuleMover) KillDataNode(ctx context.Context) bool {
 	return slices.ContainsFunc(movedModules, func(module string) bool {
-		n := s.nodeWithData(ctx, module)
+		n := s.nodeStoringModule(ctx, module)
 		return n != nil && n.Kill()
 	})
 }
 
-// nodeWithData returns the node that holds the data of a module. It returns nil if no responding node reports one.
-func (s *Splitter) nodeWithData(ctx context.Context, module string) *fleet.Node {
+// nodeStoringModule returns the node that holds the data of a module. It returns nil if no responding node reports one.
+func (s *ModuleMover) nodeStoringModule(ctx context.Context, module string) *fleet.Node {
 	for _, source := range s.fleet.Nodes {
 		var l admin.MemberList
 		n, ready := source.AdminClient()
@@ -131,7 +131,7 @@ func (s *Splitter) nodeWithData(ctx context.Context, module string) *fleet.Node 
 }
 
 // move runs "holon move" to move a module to another node, and shows the command's output to the user.
-func (s *Splitter) move(ctx context.Context, module string, to *fleet.Node) error {
+func (s *ModuleMover) move(ctx context.Context, module string, to *fleet.Node) error {
 	s.fleet.report(fmt.Sprintf("\n$ holon move %s --to %s", module, to.Name))
 	binary, err := os.Executable()
 	if err != nil {

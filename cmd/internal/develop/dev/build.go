@@ -57,7 +57,7 @@ func newBuilder(ctx context.Context, o Options) (*builder, error) {
 	if !ok {
 		buildInfo = new(debug.BuildInfo)
 	}
-	if err := b.findPackage(ctx, o.Package, buildInfo.Path); err != nil {
+	if err := b.findMainPackage(ctx, o.Package, buildInfo.Path); err != nil {
 		return nil, err
 	}
 	name := path.Base(b.pkg)
@@ -87,9 +87,9 @@ func recordedBuildFlags(info *debug.BuildInfo) (flags []string) {
 	return flags
 }
 
-// findPackage finds the main package to build, and stores its import path in b.pkg. If requested is empty, it tries the package of the
+// findMainPackage finds the main package to build, and stores its import path in b.pkg. If requested is empty, it tries the package of the
 // running binary, and then the working directory. The package must be in the user's own Go module or workspace, not in a dependency.
-func (b *builder) findPackage(ctx context.Context, requested, ownPackage string) error {
+func (b *builder) findMainPackage(ctx context.Context, requested, ownPackage string) error {
 	candidates := []string{ownPackage, "."}
 	if requested != "" {
 		candidates = []string{requested}
@@ -127,9 +127,9 @@ func (b *builder) build(ctx context.Context) (os.FileInfo, error) {
 	return os.Stat(b.binary)
 }
 
-// readPlan runs the new binary with dev --plan, to read which modules and addresses it would use. It fails if the binary rejects the
+// readStartupPlan runs the new binary with dev --plan, to read which modules and addresses it would use. It fails if the binary rejects the
 // configuration.
-func (b *builder) readPlan(ctx context.Context, flags Flags) (p Plan, err error) {
+func (b *builder) readStartupPlan(ctx context.Context, flags Flags) (p StartupPlan, err error) {
 	out, err := b.run(ctx, b.binary, flags.commandArgs("dev", "--plan")...)
 	if err != nil {
 		return p, err

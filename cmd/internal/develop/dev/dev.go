@@ -32,7 +32,7 @@ type Options struct {
 	Env      []string
 	Out, Err io.Writer
 	// InitialPlan supplies the HTTP address, data dir and configuration file until the first build has finished. It may be zero.
-	InitialPlan Plan
+	InitialPlan StartupPlan
 	// ConfigFiles are paths at which a configuration file may appear. They are watched in addition to the file in use.
 	ConfigFiles []string
 	// Listen opens the TCP port for a value of http.addr.
@@ -42,29 +42,29 @@ type Options struct {
 // session is the state of one run of the command holon dev.
 type session struct {
 	Options
-	output  *output
+	output  *linePrinter
 	builder *builder
 	watcher *watcher
 	socket  apiSocket
 	nodes   nodeSet
 
 	// plan holds the modules and addresses of the binary that was started last.
-	plan Plan
+	plan StartupPlan
 	// generatedDigests maps each contract's folder to the hash that its source had when its code was last generated.
 	generatedDigests map[string][sha256.Size]byte
 	// runningBinary and runningConfig are the binary and the configuration files with which the nodes started. runningBinary is nil
 	// unless all nodes are running.
 	runningBinary os.FileInfo
-	runningConfig map[string]fileStamp
+	runningConfig map[string]fileVersion
 	// serving is true while a node accepts the API's requests.
 	serving bool
 }
 
 // Run keeps the program running from its latest source until ctx ends.
 func Run(ctx context.Context, o Options) (err error) {
-	s := &session{Options: o, output: &output{messages: o.Err}, plan: o.InitialPlan, generatedDigests: make(map[string][sha256.Size]byte)}
+	s := &session{Options: o, output: &linePrinter{messages: o.Err}, plan: o.InitialPlan, generatedDigests: make(map[string][sha256.Size]byte)}
 	if s.builder, err = newBuilder(ctx, o); err != nil {
-		return unlessCanceled(ctx, err)
+		return ignoreErrorIfCanceled(ctx, err)
 	}
 	if s.watcher, err = newWatcher(s.builder.goMod, s.builder.goWork); err != nil {
 		return err
@@ -78,24 +78,24 @@ func Run(ctx context.Context, o Options) (err error) {
 	defer s.nodes.stop()
 	s.output.report("building %s", s.builder.pkg)
 	for err == nil {
-		err = s.updateAndWatch(ctx)
+		err = s.rebuildAndAwaitChange(ctx)
 	}
-	return unlessCanceled(ctx, err)
+	return ignoreErrorIfCanceled(ctx, err)
 }
 
-// unlessCanceled returns err, or nil if ctx has ended. Cancellation is the normal way to stop holon dev.
-func unlessCanceled(ctx context.Context, err error) error {
+// ignoreErrorIfCanceled returns err, or nil if ctx has ended. Cancellation is the normal way to stop holon dev.
+func ignoreErrorIfCanceled(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return nil
 	}
 	return err
 }
 
-// updateAndWatch rebuilds and restarts the program, and returns when the sources have changed again. A change also cancels a build or
+// rebuildAndAwaitChange rebuilds and restarts the program, and returns when the sources have changed again. A change also cancels a build or
 // a start that is in progress.
-func (s *session) updateAndWatch(ctx context.Context) error {
+func (s *session) rebuildAndAwaitChange(ctx context.Context) error {
 	began := time.Now()
-	s.socket.stopRefusing()
+	s.socket.stopServing503()
 	current, generateErr, err := s.generateContracts(ctx)
 	if err != nil {
 		return err
@@ -109,7 +109,7 @@ func (s *session) updateAndWatch(ctx context.Context) error {
 	})
 	if generateErr != nil {
 		s.reportFailure("go generate failed", generateErr)
-	} else if summary, err := s.buildAndRestart(untilChange, current.stampsOf(s.watcher.configFiles), began); err != nil && untilChange.Err() == nil {
+	} else if summary, err := s.buildAndRestart(untilChange, current.fileVersions(s.watcher.configFiles), began); err != nil && untilChange.Err() == nil {
 		s.reportFailure(summary, err)
 	}
 	s.reportExits(untilChange)
@@ -124,7 +124,7 @@ func (s *session) updateAndWatch(ctx context.Context) error {
 // generateContracts generates the code of each changed contract, and returns a snapshot of the source files. The snapshot includes the
 // generated files, so they trigger no further build. A failure of the generator is not fatal, so it is returned separately as
 // generateErr.
-func (s *session) generateContracts(ctx context.Context) (current sources, generateErr, err error) {
+func (s *session) generateContracts(ctx context.Context) (current sourceSnapshot, generateErr, err error) {
 	s.watcher.dataDir, s.watcher.configFiles = absolutePath(s.Dir, s.plan.DataDir), nil
 	for _, path := range append(slices.Clone(s.ConfigFiles), s.plan.Config) {
 		if path != "" {
@@ -148,7 +148,7 @@ func (s *session) generateContracts(ctx context.Context) (current sources, gener
 
 // buildAndRestart builds the program, and restarts its nodes if the binary or the configuration has changed. After an error, summary
 // names the step that failed.
-func (s *session) buildAndRestart(ctx context.Context, config map[string]fileStamp, began time.Time) (summary string, err error) {
+func (s *session) buildAndRestart(ctx context.Context, config map[string]fileVersion, began time.Time) (summary string, err error) {
 	binary, err := s.builder.build(ctx)
 	if err != nil {
 		return "the build failed", err
@@ -158,7 +158,7 @@ func (s *session) buildAndRestart(ctx context.Context, config map[string]fileSta
 		return "", nil
 	}
 	built := time.Now()
-	plan, err := s.builder.readPlan(ctx, s.Flags)
+	plan, err := s.builder.readStartupPlan(ctx, s.Flags)
 	if err == nil {
 		err = s.socket.open(plan.HTTP, s.Listen)
 	}
@@ -188,7 +188,7 @@ func (s *session) reportExits(ctx context.Context) {
 			if s.serving {
 				s.output.report("%s; it starts again at the next change", summary)
 			} else {
-				s.refuseRequests(summary)
+				s.respondWith503(summary)
 			}
 		}
 	}
@@ -204,13 +204,13 @@ func (s *session) reportFailure(summary string, err error) {
 	if s.serving {
 		s.output.report("%s; the last good build keeps serving", summary)
 	} else {
-		s.refuseRequests(summary)
+		s.respondWith503(summary)
 	}
 }
 
-// refuseRequests makes the API port respond with 503, and prints the reason to the terminal.
-func (s *session) refuseRequests(reason string) {
-	switch err := s.socket.startRefusing(reason); {
+// respondWith503 makes the API port respond with 503, and prints the reason to the terminal.
+func (s *session) respondWith503(reason string) {
+	switch err := s.socket.startServing503(reason); {
 	case err != nil:
 		s.output.report("%s, and requests wait until the next change: %v", reason, err)
 	case s.socket.file != nil:

@@ -43,7 +43,7 @@ func TestMain(m *testing.M) {
 func optionsIn(dir string, out io.Writer) Options {
 	return Options{
 		Dir: dir, CacheDir: filepath.Join(dir, ".cache"), Env: append(os.Environ(), "GOWORK=off"), Out: out, Err: out, ConfigFiles: []string{"holon.yaml"},
-		InitialPlan: Plan{HTTP: anyPort}, Flags: Flags{"strict": "true"},
+		InitialPlan: StartupPlan{HTTP: anyPort}, Flags: Flags{"strict": "true"},
 		Listen: func(addr string) (net.Listener, error) {
 			ln, err := net.Listen("tcp", addr)
 			if err == nil {

@@ -3,7 +3,7 @@
 //
 //   - dev.go has the main loop: generate, build, restart, and wait for the next change.
 //   - sources.go lists the files that the program depends on, and watch.go waits until one of them changes.
-//   - build.go runs the go command. Each new binary then reports its modules and addresses as a [Plan].
+//   - build.go runs the go command. Each new binary then reports its modules and addresses as a [StartupPlan].
 //   - nodes.go starts and stops the program's nodes with package process: one node, or one for each module with --split.
 //   - socket.go keeps the API port open across restarts, and responds with 503 while no node runs.
 //   - output.go keeps the output of dev and of the nodes from mixing.

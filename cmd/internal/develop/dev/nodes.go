@@ -29,11 +29,11 @@ const stopTimeout = 5 * time.Second
 type nodeSet struct {
 	Options
 	binary string
-	output *output
+	output *linePrinter
 
-	// waves holds the nodes in batches, which start one after the other and stop in reverse order. The first batch is the node that
+	// startBatches holds the nodes in batches, which start one after the other and stop in reverse order. The first batch is the node that
 	// creates the cluster. The last batch is the node that serves the API, so that no request arrives while a module is missing.
-	waves [][]*node
+	startBatches [][]*node
 	// exits receives each node that has exited.
 	exits chan *node
 }
@@ -48,19 +48,19 @@ type node struct {
 }
 
 // start starts all nodes, and waits until they have started. If it fails, the caller must call stop.
-func (ns *nodeSet) start(ctx context.Context, p Plan, dataDir string, s *apiSocket) error {
+func (ns *nodeSet) start(ctx context.Context, p StartupPlan, dataDir string, s *apiSocket) error {
 	ns.exits = make(chan *node, len(p.Modules))
-	waves, seed := ns.flagsByWave(p), ""
-	for i, wave := range waves {
-		ns.waves = append(ns.waves, nil)
-		for _, flags := range wave {
+	batches, seed := ns.flagsByStartBatch(p), ""
+	for i, batch := range batches {
+		ns.startBatches = append(ns.startBatches, nil)
+		for _, flags := range batch {
 			if ns.Split {
 				flags["join"] = seed // empty for the first node, which founds the cluster
 			}
 			var publicSocket *os.File
 			if s.file != nil {
 				flags["http-addr"] = s.addr // a node without the gateway needs this address for links in mails
-				if i == len(waves)-1 {
+				if i == len(batches)-1 {
 					publicSocket = s.file
 				}
 			}
@@ -68,10 +68,10 @@ func (ns *nodeSet) start(ctx context.Context, p Plan, dataDir string, s *apiSock
 			if err != nil {
 				return err
 			}
-			ns.waves[i] = append(ns.waves[i], n)
+			ns.startBatches[i] = append(ns.startBatches[i], n)
 		}
-		for _, n := range ns.waves[i] {
-			status, err := n.AwaitNode(ctx, dataDir, startFinished)
+		for _, n := range ns.startBatches[i] {
+			status, err := n.AwaitNodeStatus(ctx, dataDir, hasFinishedStartup)
 			if err != nil && ctx.Err() == nil {
 				return fmt.Errorf("%s did not start (%s)", n.displayName, n.Wait())
 			} else if err != nil {
@@ -83,19 +83,19 @@ func (ns *nodeSet) start(ctx context.Context, p Plan, dataDir string, s *apiSock
 	return nil
 }
 
-// startFinished reports whether a node has completed its start-up, even if a module's health check fails. The developer may be working
+// hasFinishedStartup reports whether a node has completed its start-up, even if a module's health check fails. The developer may be working
 // on that module, and the other modules should serve meanwhile.
-func startFinished(s process.NodeStatus) bool { return s.Faults["node"] == "" || s.WaitsFor != "" }
+func hasFinishedStartup(s process.NodeStatus) bool { return s.Faults["node"] == "" || s.WaitsFor != "" }
 
-// flagsByWave returns the command-line flags of each node, grouped into the batches in which the nodes start.
-func (ns *nodeSet) flagsByWave(p Plan) (waves [][]Flags) {
-	common := ns.Flags.with(Flags{"lb-grace": "0s"}) // no load balancer has to notice a stop
+// flagsByStartBatch returns the command-line flags of each node, grouped into the batches in which the nodes start.
+func (ns *nodeSet) flagsByStartBatch(p StartupPlan) (batches [][]Flags) {
+	common := ns.Flags.mergedWith(Flags{"lb-grace": "0s"}) // no load balancer has to notice a stop
 	if !ns.Split {
 		return [][]Flags{{common}}
 	}
 	last := len(p.Modules) - 1
 	for i, module := range p.Modules {
-		flags := common.with(FlagsSetBySplit).with(Flags{"name": module, "modules": module})
+		flags := common.mergedWith(FlagsSetBySplit).mergedWith(Flags{"name": module, "modules": module})
 		if i < last { // only the last node has the configured ports
 			flags["admin-addr"], flags["health-addr"] = anyPort, ""
 		}
@@ -106,16 +106,16 @@ func (ns *nodeSet) flagsByWave(p Plan) (waves [][]Flags) {
 			flags["new-store"] = module
 		}
 		if i <= 1 || i == last {
-			waves = append(waves, nil)
+			batches = append(batches, nil)
 		}
-		waves[len(waves)-1] = append(waves[len(waves)-1], flags)
+		batches[len(batches)-1] = append(batches[len(batches)-1], flags)
 	}
-	return waves
+	return batches
 }
 
 // launch starts a node in a process group of its own, so that the node's children end with it. If publicSocket is not nil, the node
 // inherits that socket in the way that systemd passes one (sd_listen_fds).
-func (ns *nodeSet) launch(p Plan, flags Flags, publicSocket *os.File) (*node, error) {
+func (ns *nodeSet) launch(p StartupPlan, flags Flags, publicSocket *os.File) (*node, error) {
 	group, err := process.NewGroup("", "holon-dev-")
 	if err != nil {
 		return nil, err
@@ -126,7 +126,7 @@ func (ns *nodeSet) launch(p Plan, flags Flags, publicSocket *os.File) (*node, er
 	if ns.Split {
 		width := len(slices.MaxFunc(p.Modules, func(a, b string) int { return len(a) - len(b) }))
 		prefix := fmt.Sprintf("%-*s | ", width, flags["name"])
-		out, errs := ns.output.prefixed(ns.Out, prefix), ns.output.prefixed(ns.Err, prefix)
+		out, errs := ns.output.writerWithPrefix(ns.Out, prefix), ns.output.writerWithPrefix(ns.Err, prefix)
 		n.displayName, c.Stdout, c.Stderr, flush = "node "+flags["name"], out, errs, func() { out.Flush(); errs.Flush() }
 	}
 	if n.servesAPI {
@@ -149,9 +149,9 @@ func (ns *nodeSet) launch(p Plan, flags Flags, publicSocket *os.File) (*node, er
 
 // stop stops all nodes, and waits until they have exited.
 func (ns *nodeSet) stop() {
-	for _, wave := range slices.Backward(ns.waves) {
+	for _, batch := range slices.Backward(ns.startBatches) {
 		var stopping sync.WaitGroup
-		for _, n := range wave {
+		for _, n := range batch {
 			stopping.Go(func() {
 				if n.Stop(context.Background(), stopTimeout) != nil {
 					ns.output.report("%s was killed, because it did not stop within %s", n.displayName, stopTimeout)
@@ -160,5 +160,5 @@ func (ns *nodeSet) stop() {
 		}
 		stopping.Wait()
 	}
-	ns.waves, ns.exits = nil, nil
+	ns.startBatches, ns.exits = nil, nil
 }

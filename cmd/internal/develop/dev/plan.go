@@ -13,10 +13,10 @@ import (
 
 const gatewayModule = string(contract.Gateway)
 
-// Plan lists the modules, addresses and files that a newly built binary would use. The command holon dev reads it from each build,
+// StartupPlan lists the modules, addresses and files that a newly built binary would use. The command holon dev reads it from each build,
 // because the source may have gained modules and settings since the command itself was built. An older command must be able to read a
 // newer Plan, so fields may be added but not removed.
-type Plan struct {
+type StartupPlan struct {
 	// Modules are the modules to run. A module with fewer dependencies comes earlier, and the gateway comes last.
 	Modules []string `json:"modules"`
 	// HTTP is the setting http.addr. It is empty if the gateway does not run.
@@ -26,9 +26,9 @@ type Plan struct {
 	LogFormat string `json:"log_format"`
 }
 
-// NewPlan returns the modules, addresses and files that this binary would use with the settings s.
-func NewPlan(s *settings.Settings) Plan {
-	p := Plan{Modules: slices.Clone(s.Placed), DataDir: s.Config.Data.Dir, Config: s.File, LogFormat: s.Config.Log.Format}
+// NewStartupPlan returns the modules, addresses and files that this binary would use with the settings s.
+func NewStartupPlan(s *settings.Settings) StartupPlan {
+	p := StartupPlan{Modules: slices.Clone(s.Placed), DataDir: s.Config.Data.Dir, Config: s.File, LogFormat: s.Config.Log.Format}
 	rank := make(map[string]int)
 	for _, m := range s.Program.Modules {
 		rank[m.Name] = len(m.Needs)
@@ -45,7 +45,7 @@ func NewPlan(s *settings.Settings) Plan {
 const planPrefix = "holon dev plan: "
 
 // Print writes the plan as JSON, for the holon dev process that has built this binary.
-func (p Plan) Print(w io.Writer) error {
+func (p StartupPlan) Print(w io.Writer) error {
 	if _, err := io.WriteString(w, planPrefix); err != nil {
 		return err
 	}
@@ -55,8 +55,8 @@ func (p Plan) Print(w io.Writer) error {
 // Flags are the command-line flags for "holon run". The map gives the value for each flag's name.
 type Flags map[string]string
 
-// with returns a copy of f merged with others. For a flag that is in both, others wins.
-func (f Flags) with(others Flags) Flags {
+// mergedWith returns a copy of f merged with others. For a flag that is in both, others wins.
+func (f Flags) mergedWith(others Flags) Flags {
 	all := maps.Collect(maps.All(f)) // unlike maps.Clone, it is never nil
 	maps.Copy(all, others)
 	return all

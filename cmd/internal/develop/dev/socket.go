@@ -46,10 +46,10 @@ func (s *apiSocket) open(setting string, listen func(addr string) (net.Listener,
 	return nil
 }
 
-// startRefusing responds to all requests with 503, until stopRefusing is called. The response has no details of the failure, because
+// startServing503 responds to all requests with 503, until stopServing503 is called. The response has no details of the failure, because
 // other machines may reach the port.
-func (s *apiSocket) startRefusing(reason string) error {
-	if s.stopRefusing(); s.file == nil {
+func (s *apiSocket) startServing503(reason string) error {
+	if s.stopServing503(); s.file == nil {
 		return nil
 	}
 	ln, err := net.FileListener(s.file)
@@ -65,8 +65,8 @@ func (s *apiSocket) startRefusing(reason string) error {
 	return nil
 }
 
-// stopRefusing ends the 503 responses, so that new connections wait for the next node.
-func (s *apiSocket) stopRefusing() {
+// stopServing503 ends the 503 responses, so that new connections wait for the next node.
+func (s *apiSocket) stopServing503() {
 	if s.fallbackServer == nil {
 		return
 	}
@@ -77,7 +77,7 @@ func (s *apiSocket) stopRefusing() {
 }
 
 func (s *apiSocket) close() {
-	if s.stopRefusing(); s.file != nil {
+	if s.stopServing503(); s.file != nil {
 		_ = s.file.Close() // nothing was written
 	}
 	*s = apiSocket{}

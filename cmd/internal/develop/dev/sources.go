@@ -15,12 +15,12 @@ import (
 	"golang.org/x/mod/modfile"
 )
 
-// fileStamp is a file's size and modification time. It changes when the file is saved.
-type fileStamp struct{ size, modified int64 }
+// fileVersion is a file's size and modification time. It changes when the file is saved.
+type fileVersion struct{ size, modified int64 }
 
-// sources is a snapshot of the files that the program's build and start depend on.
-type sources struct {
-	files map[string]fileStamp
+// sourceSnapshot is a snapshot of the files that the program's build and start depend on.
+type sourceSnapshot struct {
+	files map[string]fileVersion
 	// dirs are the folders to watch for new and changed source files.
 	dirs []string
 	// contractDigests maps the folder of each contract package to a hash of its hand-written files. A changed hash means that the
@@ -29,24 +29,24 @@ type sources struct {
 }
 
 // add adds a file, if it exists and is a regular file.
-func (s *sources) add(path string) {
+func (s *sourceSnapshot) add(path string) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
-		s.files[path] = fileStamp{info.Size(), info.ModTime().UnixNano()}
+		s.files[path] = fileVersion{info.Size(), info.ModTime().UnixNano()}
 	}
 }
 
-// addStandalone adds a file that belongs to no package, such as the configuration. The file may not exist yet, and may be a symbolic
+// addNonPackageFile adds a file that belongs to no package, such as the configuration. The file may not exist yet, and may be a symbolic
 // link.
-func (s *sources) addStandalone(path string) {
+func (s *sourceSnapshot) addNonPackageFile(path string) {
 	s.add(path)
 	s.dirs = append(s.dirs, filepath.Dir(path))
 	if target, err := filepath.EvalSymlinks(path); err == nil && target != path {
-		s.addStandalone(target)
+		s.addNonPackageFile(target)
 	}
 }
 
 // changedSince returns the sorted paths of the files that are new, changed or deleted.
-func (s sources) changedSince(old sources) (changed []string) {
+func (s sourceSnapshot) changedSince(old sourceSnapshot) (changed []string) {
 	all := maps.Clone(s.files)
 	maps.Copy(all, old.files)
 	for _, path := range slices.Sorted(maps.Keys(all)) {
@@ -57,9 +57,9 @@ func (s sources) changedSince(old sources) (changed []string) {
 	return changed
 }
 
-// stampsOf returns the size and modification time of each given file. Both are zero for a missing file.
-func (s sources) stampsOf(paths []string) map[string]fileStamp {
-	stamps := make(map[string]fileStamp)
+// fileVersions returns the size and modification time of each given file. Both are zero for a missing file.
+func (s sourceSnapshot) fileVersions(paths []string) map[string]fileVersion {
+	stamps := make(map[string]fileVersion)
 	for _, path := range paths {
 		stamps[path] = s.files[path]
 	}
@@ -76,20 +76,20 @@ type sourceScanner struct {
 
 // goPackage is what the scanner has read from the Go files of one folder.
 type goPackage struct {
-	files         map[string]fileStamp
+	files         map[string]fileVersion
 	embedPatterns []string
 	isContract    bool
 	digest        [sha256.Size]byte
 }
 
 // scan returns the current sources. It skips files that it cannot read: the build reports those if they matter.
-func (t *sourceScanner) scan(dataDir string, configs []string) sources {
-	s := sources{files: make(map[string]fileStamp), contractDigests: make(map[string][sha256.Size]byte)}
+func (t *sourceScanner) scan(dataDir string, configs []string) sourceSnapshot {
+	s := sourceSnapshot{files: make(map[string]fileVersion), contractDigests: make(map[string][sha256.Size]byte)}
 	for _, path := range configs {
-		s.addStandalone(path)
+		s.addNonPackageFile(path)
 	}
 	if t.goWork != "" {
-		s.addStandalone(t.goWork)
+		s.addNonPackageFile(t.goWork)
 	}
 	for root, isMain := range t.moduleRoots() {
 		s.add(filepath.Join(root, "go.mod"))
@@ -132,13 +132,13 @@ func (t *sourceScanner) moduleRoots() map[string]bool {
 }
 
 // walk adds to s the source files of the package in dir, and of all packages below dir.
-func (t *sourceScanner) walk(s *sources, dir, dataDir string, isMain bool) {
+func (t *sourceScanner) walk(s *sourceSnapshot, dir, dataDir string, isMain bool) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return
 	}
 	s.dirs = append(s.dirs, dir)
-	code := sources{files: make(map[string]fileStamp)}
+	code := sourceSnapshot{files: make(map[string]fileVersion)}
 	for _, e := range entries {
 		switch name, path := e.Name(), filepath.Join(dir, e.Name()); {
 		case ignoredByGo(name):
@@ -146,7 +146,7 @@ func (t *sourceScanner) walk(s *sources, dir, dataDir string, isMain bool) {
 			if slices.Contains([]string{".go", ".s", ".c", ".h"}, filepath.Ext(name)) && !strings.HasSuffix(name, "_test.go") {
 				code.add(path)
 			}
-		case path != dataDir && !slices.Contains([]string{"testdata", "vendor", "node_modules"}, name) && !isModule(path):
+		case path != dataDir && !slices.Contains([]string{"testdata", "vendor", "node_modules"}, name) && !containsGoMod(path):
 			t.walk(s, path, dataDir, isMain)
 		}
 	}
@@ -157,7 +157,7 @@ func (t *sourceScanner) walk(s *sources, dir, dataDir string, isMain bool) {
 	}
 	maps.Copy(s.files, p.files)
 	for _, pattern := range p.embedPatterns {
-		s.addEmbedded(dir, pattern)
+		s.addEmbeddedFiles(dir, pattern)
 	}
 	if p.isContract && isMain {
 		s.contractDigests[dir] = p.digest
@@ -167,7 +167,7 @@ func (t *sourceScanner) walk(s *sources, dir, dataDir string, isMain bool) {
 // ignoredByGo reports whether the go command ignores a file or folder with this name.
 func ignoredByGo(name string) bool { return name[0] == '.' || name[0] == '_' }
 
-func isModule(dir string) bool {
+func containsGoMod(dir string) bool {
 	_, err := os.Stat(filepath.Join(dir, "go.mod"))
 	return err == nil
 }
@@ -178,7 +178,7 @@ var (
 )
 
 // readPackage hashes the Go files of a folder, and finds their go:embed and go:generate directives.
-func readPackage(dir string, files map[string]fileStamp) goPackage {
+func readPackage(dir string, files map[string]fileVersion) goPackage {
 	p, digest, hasEmbeds := goPackage{files: files}, sha256.New(), false
 	for _, path := range slices.Sorted(maps.Keys(files)) {
 		raw, _ := os.ReadFile(path)
@@ -199,8 +199,8 @@ func readPackage(dir string, files map[string]fileStamp) goPackage {
 	return p
 }
 
-// addEmbedded adds the files that a //go:embed pattern matches, except for the temporary files of editors.
-func (s *sources) addEmbedded(dir, pattern string) {
+// addEmbeddedFiles adds the files that a //go:embed pattern matches, except for the temporary files of editors.
+func (s *sourceSnapshot) addEmbeddedFiles(dir, pattern string) {
 	pattern, withHidden := strings.CutPrefix(pattern, "all:")
 	within := os.DirFS(dir)
 	matches, _ := fs.Glob(within, pattern)

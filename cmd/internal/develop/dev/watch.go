@@ -47,7 +47,7 @@ func watchError(subject string, err error) error {
 }
 
 // scan returns the current sources, and starts to watch their folders.
-func (w *watcher) scan() (sources, error) {
+func (w *watcher) scan() (sourceSnapshot, error) {
 	// Watch every folder anew in each scan, because a different folder may have been moved to the same path.
 	for tried := make(map[string]bool); ; {
 		s, added := w.scanner.scan(w.dataDir, w.configFiles), false
@@ -67,7 +67,7 @@ func (w *watcher) scan() (sources, error) {
 }
 
 // awaitChange waits until the sources differ from old, and returns the changed paths.
-func (w *watcher) awaitChange(ctx context.Context, old sources) ([]string, error) {
+func (w *watcher) awaitChange(ctx context.Context, old sourceSnapshot) ([]string, error) {
 	var due <-chan time.Time
 	var deadline time.Time
 	for {

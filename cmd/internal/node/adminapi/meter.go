@@ -81,7 +81,7 @@ func (h *callReportHandler) serveReport(r *http.Request) (any, error) {
 	defer cancel()
 	samples, errs := queryNodes(gateways, func(node cluster.Node) ([]web.RouteSamples, error) { return h.fetchSamples(ctx, node.Name) })
 	measured := slices.Concat(samples...)
-	nodes, err := withCalledModules(h.program, measured).GroupModules(apart)
+	nodes, err := withCalledModules(h.program, measured).AssignModulesToNodes(apart)
 	if err != nil {
 		return nil, status.New(status.Invalid, admin.CodeBadForecast, "%v", err)
 	}

@@ -162,7 +162,7 @@ func TestMeterDropsOlderSamples(t *testing.T) {
 func TestMeterPlacesModulesOfOtherReleases(t *testing.T) {
 	t.Parallel()
 	p := program.Program{Modules: []modules.Module{{Name: "gateway"}, {Name: "a"}}}
-	nodes, err := withCalledModules(p, []web.RouteSamples{routeSamples("/", sample(branch("a", "newer.get", 0, 1)))}).GroupModules(nil)
+	nodes, err := withCalledModules(p, []web.RouteSamples{routeSamples("/", sample(branch("a", "newer.get", 0, 1)))}).AssignModulesToNodes(nil)
 	require.NoError(t, err)
 	require.Equal(t, [][]string{{"gateway"}, {"a"}, {"newer"}}, nodes)
 }

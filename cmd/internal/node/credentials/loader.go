@@ -231,7 +231,7 @@ func (l *Loader) needsTokenError(node, reason string, args ...any) error {
 func (l *Loader) needsBundleError(b *trust.Bundle, module string) error {
 	hint := "get another: " + createBundleCommand(b, l.Settings.Placed)
 	if slices.Contains(l.FlagModules, module) { // otherwise the module has moved here, and changing -m would not help
-		hint = fmt.Sprintf("run it with -m %s, or %s", settings.ModulesFlag(b.Modules), hint)
+		hint = fmt.Sprintf("run it with -m %s, or %s", settings.ModulesFlagValue(b.Modules), hint)
 	}
 	return missingModuleError(b, module, hint)
 }

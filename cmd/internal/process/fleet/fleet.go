@@ -5,7 +5,7 @@
 //   - [Node] starts, stops and kills one node, and records its crashes. Package process runs the process itself.
 //   - [Settings] are the nodes' settings. They omit everything that could reach a real database, broker or mail server.
 //   - [Fleet.Delay] and [Fleet.Cut] inject network faults. The fleet sends them to each node's standard input (link_faults.go), and
-//     [Links] applies them inside the node (link_relay.go).
+//     [NetworkSimulator] applies them inside the node (link_relay.go).
 //   - On PostgreSQL, each fleet has schemas of its own (schemas.go).
 package fleet
 
@@ -64,11 +64,11 @@ type Fleet struct {
 	options Options
 	binary  string
 	group   *process.Group
-	schemas schemas
+	schemas temporarySchemas
 
 	// mu guards the fields below, and the changing fields of each Node.
 	mu         sync.Mutex
-	linkFaults map[[2]*Node]linkState
+	linkFaults map[[2]*Node]networkState
 	crashes    []Crash
 }
 
@@ -85,8 +85,8 @@ func New(o Options) (f *Fleet, err error) {
 			return nil, err
 		}
 	}
-	f = &Fleet{options: o, linkFaults: make(map[[2]*Node]linkState)}
-	f.schemas = schemas{program: o.Program, database: o.Settings.database, prefix: "chaos_" + strings.ToLower(rand.Text()[:8]) + "_"}
+	f = &Fleet{options: o, linkFaults: make(map[[2]*Node]networkState)}
+	f.schemas = temporarySchemas{program: o.Program, database: o.Settings.database, prefix: "chaos_" + strings.ToLower(rand.Text()[:8]) + "_"}
 	if f.binary, err = os.Executable(); err != nil {
 		return nil, fmt.Errorf("find the binary to run nodes with: %w", err)
 	}
@@ -109,7 +109,7 @@ func New(o Options) (f *Fleet, err error) {
 		if len(name) > maxNodeNameLength || slices.ContainsFunc(f.Nodes, func(n *Node) bool { return n.Name == name }) {
 			name = fmt.Sprintf("node-%d", len(f.Nodes)+1)
 		}
-		f.Add(name, "", modules...)
+		f.AddNode(name, "", modules...)
 	}
 	return f, nil
 }
@@ -118,14 +118,14 @@ func New(o Options) (f *Fleet, err error) {
 // gets a name such as "node-3".
 const maxNodeNameLength = 32
 
-// Add adds a node, and does not start it. dataDir is relative to Dir.
-func (f *Fleet) Add(name, dataDir string, modules ...string) {
+// AddNode adds a node, and does not start it. dataDir is relative to Dir.
+func (f *Fleet) AddNode(name, dataDir string, modules ...string) {
 	f.Nodes = append(f.Nodes, &Node{Name: name, Modules: modules, fleet: f, dataDir: filepath.Join(f.Dir, dataDir)})
 }
 
 // Start starts all nodes, and waits until they have started. The first node founds the cluster that the others join.
 func (f *Fleet) Start(ctx context.Context) error {
-	if err := f.schemas.checkPermission(ctx); err != nil {
+	if err := f.schemas.checkCreatePermission(ctx); err != nil {
 		return err
 	}
 	if err := f.Nodes[0].Start(ctx); err != nil {

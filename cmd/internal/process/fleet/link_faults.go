@@ -5,50 +5,52 @@ import (
 	"time"
 )
 
-// linkState is the state of the network between two nodes.
-type linkState struct {
+// networkState is the state of the network between two nodes.
+type networkState struct {
 	RTT time.Duration
 	Cut bool
 }
 
-// linkTable holds the simulated network faults between one node and its peers. The parent process sends it as JSON to the node's
+// networkFaultTable holds the simulated network faults between one node and its peers. The parent process sends it as JSON to the node's
 // standard input. The map Links has two entries for each affected peer: its address for calls, and its gossip address.
-type linkTable struct {
-	Links map[string]linkState
+type networkFaultTable struct {
+	Links map[string]networkState
 	// Others is the network state for every address that is not in Links, such as the address of a node that is still starting.
-	Others linkState
+	Others networkState
 }
 
-// Delay slows down the connections between two nodes to the round-trip time rtt, until Heal is called. Gossip packets are not delayed.
-func (f *Fleet) Delay(a, b *Node, rtt time.Duration) { f.setLink(a, b, linkState{RTT: rtt}) }
+// DelayNetwork slows down the connections between two nodes to the round-trip time rtt, until Heal is called. Gossip packets are not delayed.
+func (f *Fleet) DelayNetwork(a, b *Node, rtt time.Duration) {
+	f.setNetworkState(a, b, networkState{RTT: rtt})
+}
 
-// Cut simulates a network partition between two nodes, until Heal is called. Neither node gets an error. Gossip packets are lost. The
+// CutNetwork simulates a network partition between two nodes, until Heal is called. Neither node gets an error. Gossip packets are lost. The
 // bytes of a connection arrive after Heal, as if TCP had sent them again.
-func (f *Fleet) Cut(a, b *Node) { f.setLink(a, b, linkState{Cut: true}) }
+func (f *Fleet) CutNetwork(a, b *Node) { f.setNetworkState(a, b, networkState{Cut: true}) }
 
-// setLink sets the state of the link between two nodes, in both directions.
-func (f *Fleet) setLink(a, b *Node, l linkState) {
+// setNetworkState sets the state of the link between two nodes, in both directions.
+func (f *Fleet) setNetworkState(a, b *Node, l networkState) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.linkFaults[[2]*Node{a, b}], f.linkFaults[[2]*Node{b, a}] = l, l
-	f.sendLinkTables()
+	f.sendNetworkFaults()
 }
 
-// Heal removes all simulated network delays and partitions.
-func (f *Fleet) Heal() {
+// RestoreNetwork removes all simulated network delays and partitions.
+func (f *Fleet) RestoreNetwork() {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	clear(f.linkFaults)
-	f.sendLinkTables()
+	f.sendNetworkFaults()
 }
 
-// sendLinkTables sends each node the simulated network faults that currently apply to it. The caller holds mu.
-func (f *Fleet) sendLinkTables() {
+// sendNetworkFaults sends each node the simulated network faults that currently apply to it. The caller holds mu.
+func (f *Fleet) sendNetworkFaults() {
 	for _, n := range f.Nodes {
 		if !f.options.LinkFaults || n.child == nil {
 			continue
 		}
-		t := linkTable{Links: make(map[string]linkState), Others: linkState{RTT: f.options.RTT}}
+		t := networkFaultTable{Links: make(map[string]networkState), Others: networkState{RTT: f.options.RTT}}
 		for pair, l := range f.linkFaults {
 			if pair[0] == n {
 				t.Links[pair[1].addresses["node"]], t.Links[pair[1].addresses["gossip"]] = l, l

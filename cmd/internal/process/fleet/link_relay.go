@@ -27,10 +27,10 @@ const (
 	minOutboundDelay = 5 * time.Millisecond
 )
 
-// Links simulates network delays and partitions inside a node. The node that dials a connection delays or blocks both of its
+// NetworkSimulator simulates network delays and partitions inside a node. The node that dials a connection delays or blocks both of its
 // directions. Links implements program.Links.
-type Links struct {
-	table atomic.Pointer[linkTable]
+type NetworkSimulator struct {
+	table atomic.Pointer[networkFaultTable]
 	// tableChanged wakes the waiting connections whenever the simulated faults in table change.
 	tableChanged wake.Signal
 	// ctx is canceled by Close. mu keeps Connect from starting a goroutine during or after Close.
@@ -40,37 +40,37 @@ type Links struct {
 	relays sync.WaitGroup
 }
 
-// NewLinks returns a network simulator that has no active faults yet.
-func NewLinks() *Links {
-	l := new(Links)
+// NewNetworkSimulator returns a network simulator that has no active faults yet.
+func NewNetworkSimulator() *NetworkSimulator {
+	l := new(NetworkSimulator)
 	l.ctx, l.cancel = context.WithCancel(context.Background())
-	l.table.Store(new(linkTable))
+	l.table.Store(new(networkFaultTable))
 	return l
 }
 
-// ReadTables reads updates of the simulated network faults from in, and applies each update. The parent process writes them as JSON.
-// ReadTables returns at the end of the input.
-func (l *Links) ReadTables(in io.Reader) {
+// ReadFaultUpdates reads updates of the simulated network faults from in, and applies each update. The parent process writes them as JSON.
+// ReadFaultUpdates returns at the end of the input.
+func (sim *NetworkSimulator) ReadFaultUpdates(in io.Reader) {
 	for tables := json.NewDecoder(in); ; {
-		next := new(linkTable)
+		next := new(networkFaultTable)
 		if tables.Decode(next) != nil {
 			return
 		}
-		l.table.Store(next)
-		l.tableChanged.Send()
+		sim.table.Store(next)
+		sim.tableChanged.Send()
 	}
 }
 
 // Close ends all connections.
-func (l *Links) Close() {
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	l.cancel()
-	l.relays.Wait()
+func (sim *NetworkSimulator) Close() {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	sim.cancel()
+	sim.relays.Wait()
 }
 
-// linkTo returns the simulated delay or partition between this node and an address.
-func (t linkTable) linkTo(addr string) linkState {
+// stateForPeer returns the simulated delay or partition between this node and an address.
+func (t networkFaultTable) stateForPeer(addr string) networkState {
 	if found, ok := t.Links[addr]; ok {
 		return found
 	}
@@ -78,14 +78,16 @@ func (t linkTable) linkTo(addr string) linkState {
 }
 
 // Drops reports whether gossip packets from an address must be dropped, because of a simulated partition.
-func (l *Links) Drops(from net.Addr) bool { return l.table.Load().linkTo(from.String()).Cut }
+func (sim *NetworkSimulator) Drops(from net.Addr) bool {
+	return sim.table.Load().stateForPeer(from.String()).Cut
+}
 
-// awaitUncut waits until no simulated partition blocks addr, and returns the simulated round-trip time to addr. ok is false if ctx
+// waitWhilePartitioned waits until no simulated partition blocks addr, and returns the simulated round-trip time to addr. ok is false if ctx
 // ends first.
-func (l *Links) awaitUncut(ctx context.Context, addr string) (rtt time.Duration, ok bool) {
+func (sim *NetworkSimulator) waitWhilePartitioned(ctx context.Context, addr string) (rtt time.Duration, ok bool) {
 	for {
-		changed := l.tableChanged.Next()
-		if state := l.table.Load().linkTo(addr); !state.Cut {
+		changed := sim.tableChanged.Next()
+		if state := sim.table.Load().stateForPeer(addr); !state.Cut {
 			return state.RTT, true
 		}
 		select {
@@ -98,19 +100,19 @@ func (l *Links) awaitUncut(ctx context.Context, addr string) (rtt time.Duration,
 
 // Connect opens a connection to addr that suffers the simulated delays and partitions. It returns one end of a pipe, and copies data
 // between the other end and the socket that dial opens.
-func (l *Links) Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error) {
+func (sim *NetworkSimulator) Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error) {
 	ctx, cancel := context.WithTimeout(ctx, dialTimeout)
 	defer cancel()
-	if _, ok := l.awaitUncut(ctx, addr); !ok {
+	if _, ok := sim.waitWhilePartitioned(ctx, addr); !ok {
 		return nil, &net.OpError{Op: "dial", Net: "tcp", Err: os.ErrDeadlineExceeded}
 	}
 	socket, err := dial()
 	if err != nil {
 		return nil, err
 	}
-	l.mu.Lock()
-	defer l.mu.Unlock()
-	if l.ctx.Err() != nil {
+	sim.mu.Lock()
+	defer sim.mu.Unlock()
+	if sim.ctx.Err() != nil {
 		return nil, errors.Join(net.ErrClosed, socket.Close())
 	}
 	outTimer, outErr := newPreciseTimer()
@@ -121,12 +123,12 @@ func (l *Links) Connect(ctx context.Context, addr string, dial func() (net.Conn,
 		return nil, errors.Join(err, socket.Close())
 	}
 	outer, inner := net.Pipe()
-	l.relays.Go(func() { l.relay(addr, inner, socket, outTimer, backTimer) })
+	sim.relays.Go(func() { sim.copyWithFaults(addr, inner, socket, outTimer, backTimer) })
 	return &pipeConn{Conn: outer, socket: socket}, nil
 }
 
-// chunk is the data of one read, with the time of that read.
-type chunk struct {
+// timestampedRead is the data of one read, with the time of that read.
+type timestampedRead struct {
 	data   []byte
 	readAt time.Time
 }
@@ -139,20 +141,20 @@ func outboundDelay(rtt time.Duration) time.Duration {
 	return rtt / 2
 }
 
-// returnDelay returns the part of a round-trip time that applies to data toward the dialing node.
-func returnDelay(rtt time.Duration) time.Duration { return rtt - outboundDelay(rtt) }
+// inboundDelay returns the part of a round-trip time that applies to data toward the dialing node.
+func inboundDelay(rtt time.Duration) time.Duration { return rtt - outboundDelay(rtt) }
 
-// relay copies data in both directions between the pipe inner and the socket, and applies the simulated delays and partitions. It
+// copyWithFaults copies data in both directions between the pipe inner and the socket, and applies the simulated delays and partitions. It
 // returns when one side has closed and that side's last bytes are delivered.
-func (l *Links) relay(addr string, inner, socket net.Conn, outTimer, backTimer preciseTimer) {
-	ctx, cancel := context.WithCancel(l.ctx)
+func (sim *NetworkSimulator) copyWithFaults(addr string, inner, socket net.Conn, outTimer, backTimer preciseTimer) {
+	ctx, cancel := context.WithCancel(sim.ctx)
 	var running sync.WaitGroup
 	forward := func(from, to net.Conn, timer preciseTimer, delay func(rtt time.Duration) time.Duration) {
 		defer cancel()
-		chunks := make(chan chunk, maxBufferedChunks) // reading ahead keeps the delay of one chunk from adding to that of the next
-		running.Go(func() { readAhead(ctx, from, chunks) })
+		chunks := make(chan timestampedRead, maxBufferedChunks) // reading ahead keeps the delay of one chunk from adding to that of the next
+		running.Go(func() { readIntoChannel(ctx, from, chunks) })
 		for p := range chunks {
-			rtt, ok := l.awaitUncut(ctx, addr)
+			rtt, ok := sim.waitWhilePartitioned(ctx, addr)
 			if remaining := delay(rtt) - time.Since(p.readAt); ok && remaining > 0 {
 				ok = timer.sleep(remaining) == nil
 			}
@@ -161,10 +163,10 @@ func (l *Links) relay(addr string, inner, socket net.Conn, outTimer, backTimer p
 			}
 			_, _ = to.Write(p.data) // if that side has closed, the other direction ends the relay
 		}
-		l.awaitUncut(ctx, addr) // a cut link also holds back the close
+		sim.waitWhilePartitioned(ctx, addr) // a cut link also holds back the close
 	}
 	running.Go(func() { forward(inner, socket, outTimer, outboundDelay) })
-	running.Go(func() { forward(socket, inner, backTimer, returnDelay) })
+	running.Go(func() { forward(socket, inner, backTimer, inboundDelay) })
 	<-ctx.Done()
 	_, _ = inner.Close(), socket.Close() // the reads end with an error
 	outTimer.close()
@@ -172,8 +174,8 @@ func (l *Links) relay(addr string, inner, socket net.Conn, outTimer, backTimer p
 	running.Wait()
 }
 
-// readAhead reads from a connection, and sends the data of each read to chunks. It closes chunks when a read fails or ctx ends.
-func readAhead(ctx context.Context, from io.Reader, chunks chan<- chunk) {
+// readIntoChannel reads from a connection, and sends the data of each read to chunks. It closes chunks when a read fails or ctx ends.
+func readIntoChannel(ctx context.Context, from io.Reader, chunks chan<- timestampedRead) {
 	defer close(chunks)
 	for buffer := make([]byte, maxChunkBytes); ; {
 		n, err := from.Read(buffer)
@@ -181,7 +183,7 @@ func readAhead(ctx context.Context, from io.Reader, chunks chan<- chunk) {
 			return
 		}
 		select {
-		case chunks <- chunk{bytes.Clone(buffer[:n]), time.Now()}:
+		case chunks <- timestampedRead{bytes.Clone(buffer[:n]), time.Now()}:
 		case <-ctx.Done():
 			return
 		}
@@ -198,11 +200,11 @@ type pipeConn struct {
 func (c *pipeConn) LocalAddr() net.Addr  { return c.socket.LocalAddr() }
 func (c *pipeConn) RemoteAddr() net.Addr { return c.socket.RemoteAddr() }
 
-func (c *pipeConn) Read(b []byte) (int, error)  { return withSocketError(c.Conn.Read(b)) }
-func (c *pipeConn) Write(b []byte) (int, error) { return withSocketError(c.Conn.Write(b)) }
+func (c *pipeConn) Read(b []byte) (int, error)  { return translatePipeError(c.Conn.Read(b)) }
+func (c *pipeConn) Write(b []byte) (int, error) { return translatePipeError(c.Conn.Write(b)) }
 
-// withSocketError replaces the error of a closed pipe with the error of a closed socket.
-func withSocketError(n int, err error) (int, error) {
+// translatePipeError replaces the error of a closed pipe with the error of a closed socket.
+func translatePipeError(n int, err error) (int, error) {
 	if errors.Is(err, io.ErrClosedPipe) {
 		err = net.ErrClosed
 	}

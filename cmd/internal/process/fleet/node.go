@@ -102,7 +102,7 @@ func (n *Node) launch() (*process.Child, error) {
 	})
 	if err == nil {
 		n.child, n.stdin, n.started = child, stdin, false
-		f.sendLinkTables()
+		f.sendNetworkFaults()
 	}
 	return child, err
 }
@@ -132,7 +132,7 @@ func (n *Node) awaitStarted(ctx context.Context, child *process.Child) bool {
 	ctx, cancel := context.WithTimeout(ctx, startStopTimeout)
 	defer cancel()
 	f := n.fleet
-	status, err := child.AwaitNode(ctx, n.dataDir, process.NodeStatus.Started)
+	status, err := child.AwaitNodeStatus(ctx, n.dataDir, process.NodeStatus.Started)
 	recorded, _ := admin.LocalNodeClients(f.options.Program, n.dataDir) // an error leaves the list empty
 	at := slices.IndexFunc(recorded, func(t admin.Client) bool { return t.Name == n.Name })
 	if err != nil || at < 0 {
@@ -141,7 +141,7 @@ func (n *Node) awaitStarted(ctx context.Context, child *process.Child) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	n.client, n.addresses, n.started = recorded[at], status.Addresses, child.Running()
-	f.sendLinkTables()
+	f.sendNetworkFaults()
 	return n.started
 }
 

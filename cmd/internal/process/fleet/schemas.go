@@ -17,21 +17,21 @@ import (
 // statementTimeout limits each SQL statement that checks or drops the temporary schemas, including the time to connect.
 const statementTimeout = 30 * time.Second
 
-// schemas manages the PostgreSQL schemas of one temporary cluster. Their names have a random prefix, so the cluster touches no
+// temporarySchemas manages the PostgreSQL schemas of one temporary cluster. Their names have a random prefix, so the cluster touches no
 // existing schema.
-type schemas struct {
+type temporarySchemas struct {
 	program program.Program
 	// database is nil if the modules use SQLite.
 	database *postgres.Config
 	prefix   string
-	// mayCreate is true if checkPermission has found that the database role may create schemas. Otherwise there are no schemas to
+	// mayCreate is true if checkCreatePermission has found that the database role may create schemas. Otherwise there are no schemas to
 	// drop.
 	mayCreate bool
 }
 
-// checkPermission returns an error unless the database is reachable and its role may create schemas. The nodes would handle both cases
+// checkCreatePermission returns an error unless the database is reachable and its role may create schemas. The nodes would handle both cases
 // badly: they would keep waiting for the server, or advise the user to create the temporary schemas by hand.
-func (s *schemas) checkPermission(ctx context.Context) error {
+func (s *temporarySchemas) checkCreatePermission(ctx context.Context) error {
 	if s.database == nil {
 		return nil
 	}
@@ -51,7 +51,7 @@ func (s *schemas) checkPermission(ctx context.Context) error {
 
 // drop removes the cluster's temporary PostgreSQL schemas. All nodes must have exited. It takes no context, because it must also run
 // after Ctrl-C.
-func (s *schemas) drop() error {
+func (s *temporarySchemas) drop() error {
 	if !s.mayCreate {
 		return nil
 	}
@@ -71,7 +71,7 @@ func (s *schemas) drop() error {
 }
 
 // withDatabase calls do with a temporary connection to the database.
-func (s *schemas) withDatabase(ctx context.Context, do func(context.Context, *sql.DB) error) error {
+func (s *temporarySchemas) withDatabase(ctx context.Context, do func(context.Context, *sql.DB) error) error {
 	ctx, cancel := context.WithTimeout(ctx, statementTimeout)
 	defer cancel()
 	db := s.database.Open(postgres.SessionOptions{Name: s.program.Name + " chaos", Patient: true}, 1)

@@ -97,7 +97,7 @@ func LoadSettings(p program.Program, sources Sources) (*Settings, error) {
 	} else if len(usedKeys) > 0 {
 		return nil, usageError("--use names a part of a configuration file: add --config FILE, or name the setting with --set")
 	}
-	fromFile, err := s.load(p, sources.File)
+	fromFile, err := s.loadAsNode(p, sources.File)
 	if fromFile == nil {
 		return nil, err
 	}
@@ -107,7 +107,7 @@ func LoadSettings(p program.Program, sources Sources) (*Settings, error) {
 		}
 	}
 	for key, value := range sources.Defaults {
-		s.variables[variableName(key)] = value
+		s.variables[envNameForSetting(key)] = value
 	}
 	return s, s.applySetFlags(p, sources)
 }
@@ -123,9 +123,9 @@ func (s *Settings) applySetFlags(p program.Program, sources Sources) error {
 		case slices.Contains(fleetOwnedSettings, key):
 			return usageError("--set %s: chaos chooses this setting itself; leave it out", key)
 		}
-		s.variables[variableName(key)], keys = value, append(keys, key)
+		s.variables[envNameForSetting(key)], keys = value, append(keys, key)
 	}
-	loaded, err := s.load(p, sources.File)
+	loaded, err := s.loadAsNode(p, sources.File)
 	if loaded == nil {
 		return err
 	}
@@ -162,9 +162,9 @@ func (s *Settings) applySetFlags(p program.Program, sources Sources) error {
 	return nil
 }
 
-// load loads a copy of the settings as a node would, to validate them. If a setting is invalid, it returns both a result and an error.
+// loadAsNode loads a copy of the settings as a node would, to validate them. If a setting is invalid, it returns both a result and an error.
 // Errors name the user's file, originalPath, which has the same line numbers as the nodes' copy.
-func (s *Settings) load(p program.Program, originalPath string) (*settings.Settings, error) {
+func (s *Settings) loadAsNode(p program.Program, originalPath string) (*settings.Settings, error) {
 	dir, err := os.MkdirTemp("", p.Name+"-settings-")
 	if err != nil {
 		return nil, fmt.Errorf("make a temporary folder: %w", err)
@@ -181,8 +181,8 @@ func (s *Settings) load(p program.Program, originalPath string) (*settings.Setti
 	return loaded, err
 }
 
-// OmissionNotice returns a message that lists the configured settings that are withheld from the nodes, or "" if there are none.
-func (s *Settings) OmissionNotice() string {
+// OmittedSettingsMessage returns a message that lists the configured settings that are withheld from the nodes, or "" if there are none.
+func (s *Settings) OmittedSettingsMessage() string {
 	if len(s.OmittedKeys) == 0 {
 		return ""
 	}
@@ -200,8 +200,8 @@ func (s *Settings) environment(prefix string) (env []string) {
 	return env
 }
 
-// variableName returns the name of the environment variable for a setting's key.
-func variableName(key string) string {
+// envNameForSetting returns the name of the environment variable for a setting's key.
+func envNameForSetting(key string) string {
 	return "HOLON_" + strings.ToUpper(strings.NewReplacer(".", "_", "-", "_").Replace(key))
 }
 

@@ -81,7 +81,7 @@ func (n *Node) awaitStatus(wanted func(process.NodeStatus) bool) {
 	n.t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), waitTimeout)
 	defer cancel()
-	status, err := n.AwaitNode(ctx, n.Dir, wanted)
+	status, err := n.AwaitNodeStatus(ctx, n.Dir, wanted)
 	require.NoError(n.t, err, "node %s:\n%s", n.Name, n)
 	if n.Admin == "" { // other goroutines may read the fields by the time of a second call
 		n.Admin, n.URL = status.Admin, "http://"+status.Addresses["http"]
@@ -103,8 +103,8 @@ func (n *Node) awaitReadyMembers(count int) {
 	})
 }
 
-// AwaitDelivered waits until the node has delivered all of its events. The test fails if the node has given up on (parked) an event.
-func (n *Node) AwaitDelivered() {
+// AwaitEventsDelivered waits until the node has delivered all of its events. The test fails if the node has given up on (parked) an event.
+func (n *Node) AwaitEventsDelivered() {
 	n.t.Helper()
 	n.await(func() (err error) {
 		var backlog struct {
@@ -127,7 +127,7 @@ func (n *Node) AwaitDelivered() {
 // Get sends a GET request to the node's admin port, and decodes the JSON response into out.
 func (n *Node) Get(path string, out any) {
 	n.t.Helper()
-	require.NoError(n.t, process.GetAdmin(context.Background(), n.Admin, path, out))
+	require.NoError(n.t, process.GetAdminJSON(context.Background(), n.Admin, path, out))
 }
 
 // Addr returns the address of a port, such as "http" or "health". It is empty if the node has no such port.

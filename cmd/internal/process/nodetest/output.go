@@ -17,16 +17,16 @@ import (
 func (n *Node) AwaitOutput(text string, more ...string) string {
 	n.t.Helper()
 	for _, text := range append([]string{text}, more...) {
-		n.AwaitCount(text, 1)
+		n.AwaitOutputCount(text, 1)
 	}
 	return n.output.String()
 }
 
-// AwaitCount waits until the output contains a text at least count times, and returns how often it does.
-func (n *Node) AwaitCount(text string, count int) (found int) {
+// AwaitOutputCount waits until the output contains a text at least count times, and returns how often it does.
+func (n *Node) AwaitOutputCount(text string, count int) (found int) {
 	n.t.Helper()
 	n.await(func() error {
-		if found = n.CountSoFar(text); found < count {
+		if found = n.CountInOutput(text); found < count {
 			return fmt.Errorf("the output contains %q %d times, want %d", text, found, count)
 		}
 		return nil
@@ -34,8 +34,8 @@ func (n *Node) AwaitCount(text string, count int) (found int) {
 	return found
 }
 
-// AwaitMatch waits until the output matches a regular expression, and returns the first match and its groups.
-func (n *Node) AwaitMatch(pattern string) (match []string) {
+// AwaitOutputMatch waits until the output matches a regular expression, and returns the first match and its groups.
+func (n *Node) AwaitOutputMatch(pattern string) (match []string) {
 	n.t.Helper()
 	re := regexp.MustCompile(pattern)
 	n.await(func() error {
@@ -54,18 +54,18 @@ func (n *Node) FinalOutput() string {
 	return n.output.String()
 }
 
-// RequireNoOutput fails the test if the output so far contains one of the texts. It can miss the latest lines of a running process.
+// RequireOutputLacks fails the test if the output so far contains one of the texts. It can miss the latest lines of a running process.
 // To rule that out, first stop the process or await a later line.
-func (n *Node) RequireNoOutput(texts ...string) {
+func (n *Node) RequireOutputLacks(texts ...string) {
 	n.t.Helper()
 	for _, text := range texts {
 		require.NotContains(n.t, n.output.String(), text)
 	}
 }
 
-// CountSoFar returns how often the output contains a text, without waiting. The output may lag, so use it to assert "at most" or in a
-// polling loop. To assert "at least", use AwaitCount.
-func (n *Node) CountSoFar(text string) int { return strings.Count(n.output.String(), text) }
+// CountInOutput returns how often the output contains a text, without waiting. The output may lag, so use it to assert "at most" or in a
+// polling loop. To assert "at least", use AwaitOutputCount.
+func (n *Node) CountInOutput(text string) int { return strings.Count(n.output.String(), text) }
 
 // Format implements fmt.Formatter, so that %s in a failure message prints the process's output so far.
 func (n *Node) Format(f fmt.State, _ rune) { fmt.Fprint(f, n.output.String()) }

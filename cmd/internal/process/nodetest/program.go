@@ -90,10 +90,10 @@ func (p Program) Launch(t testing.TB, dir string, args ...string) *Node {
 
 // StartCluster starts a node for each comma-separated list of modules, and returns when each node sees all nodes as ready. The nodes
 // are called n1, n2 and so on, share the data directory, and join the first.
-func (p Program) StartCluster(t testing.TB, dir string, groups []string, args ...string) []*Node {
+func (p Program) StartCluster(t testing.TB, dir string, modulesPerNode []string, args ...string) []*Node {
 	t.Helper()
-	nodes := []*Node{p.Start(t, dir, slices.Concat([]string{"-m", groups[0]}, args)...)}
-	for i, modules := range groups[1:] {
+	nodes := []*Node{p.Start(t, dir, slices.Concat([]string{"-m", modulesPerNode[0]}, args)...)}
+	for i, modules := range modulesPerNode[1:] {
 		nodeArgs := []string{"--name", fmt.Sprint("n", i+2), "-m", modules, "--join", nodes[0].GossipAddr()}
 		nodes = append(nodes, p.Launch(t, dir, append(nodeArgs, args...)...))
 	}

@@ -12,8 +12,8 @@ import (
 // Auto is the value of --listen that chooses the address from the routing table.
 const Auto = "auto"
 
-// Choice is the IP address chosen for a node, with the reason for the choice.
-type Choice struct {
+// AddressChoice is the IP address chosen for a node, with the reason for the choice.
+type AddressChoice struct {
 	Addr   netip.Addr
 	Reason string
 	// Alternatives are addresses on other interfaces that might be right too. It is empty unless Addr is a guess.
@@ -26,15 +26,15 @@ var ErrNameNotResolved = errors.New("DNS does not have the name")
 // ErrIsolated reports that this machine has no address that other machines can reach.
 var ErrIsolated = errors.New("this machine has only loopback and link-local addresses")
 
-// Choose returns the address for a value of --listen: auto, an interface, a network or a host name.
-func (m Machine) Choose(ctx context.Context, listen string, seeds []Seed) (Choice, error) {
+// ChooseAddress returns the address for a value of --listen: auto, an interface, a network or a host name.
+func (m Machine) ChooseAddress(ctx context.Context, listen string, seeds []Seed) (AddressChoice, error) {
 	if listen == Auto {
 		return m.chooseAutomatically(seeds)
 	}
 	if network, err := netip.ParsePrefix(listen); err == nil {
 		in := m.matchingAddrs(func(a InterfaceAddr) bool { return network.Contains(a.Addr) })
 		if len(in) == 0 {
-			return Choice{}, fmt.Errorf("this machine has no address in %s; %s", listen, m.describeAddrs())
+			return AddressChoice{}, fmt.Errorf("this machine has no address in %s; %s", listen, m.describeAddrs())
 		}
 		return m.chooseAmong(in, seeds, "this machine's address in "+listen), nil
 	}
@@ -45,20 +45,20 @@ func (m Machine) Choose(ctx context.Context, listen string, seeds []Seed) (Choic
 }
 
 // chooseByHostName resolves a host name, and chooses one of its addresses that this machine has.
-func (m Machine) chooseByHostName(ctx context.Context, name string, seeds []Seed) (Choice, error) {
-	addrs, err := m.resolve(ctx, name)
+func (m Machine) chooseByHostName(ctx context.Context, name string, seeds []Seed) (AddressChoice, error) {
+	addrs, err := m.resolveHost(ctx, name)
 	switch {
 	case err != nil && strings.Contains(name, "."):
-		return Choice{}, fmt.Errorf("%w: %w", ErrNameNotResolved, err)
+		return AddressChoice{}, fmt.Errorf("%w: %w", ErrNameNotResolved, err)
 	case err != nil:
-		return Choice{}, fmt.Errorf("%s is neither a known host name nor an interface with an address; %s", name, m.describeAddrs())
+		return AddressChoice{}, fmt.Errorf("%s is neither a known host name nor an interface with an address; %s", name, m.describeAddrs())
 	}
 	// Skip loopback, because many machines map their own name to 127.0.1.1 in /etc/hosts.
 	own := m.matchingAddrs(func(a InterfaceAddr) bool {
 		return slices.Contains(addrs, a.Addr) && (!a.Addr.IsLoopback() || strings.EqualFold(name, "localhost"))
 	})
 	if len(own) == 0 {
-		return Choice{}, fmt.Errorf("%s resolves to %s, which other machines cannot use to reach this machine; %s", name, addrs[0], m.describeAddrs())
+		return AddressChoice{}, fmt.Errorf("%s resolves to %s, which other machines cannot use to reach this machine; %s", name, addrs[0], m.describeAddrs())
 	}
 	return m.chooseAmong(own, seeds, "the address of "+name), nil
 }
@@ -71,13 +71,13 @@ var defaultRouteProbes = []netip.Addr{netip.MustParseAddr("203.0.113.1"), netip.
 //   - the source address of the route to a node in --join
 //   - the source address of the default route
 //   - the address of the only usable interface
-func (m Machine) chooseAutomatically(seeds []Seed) (Choice, error) {
+func (m Machine) chooseAutomatically(seeds []Seed) (AddressChoice, error) {
 	usable := m.usableAddrs()
 	if c, ok := m.chooseByRouteToSeed(seeds, usable); ok {
 		return c, nil
 	}
 	if len(usable) == 0 {
-		return Choice{}, ErrIsolated
+		return AddressChoice{}, ErrIsolated
 	}
 	onOtherInterfaces := func(from InterfaceAddr) []InterfaceAddr {
 		return slices.DeleteFunc(slices.Clone(usable), func(a InterfaceAddr) bool { return a.Interface == from.Interface })
@@ -85,27 +85,27 @@ func (m Machine) chooseAutomatically(seeds []Seed) (Choice, error) {
 	for _, to := range defaultRouteProbes {
 		from, _ := m.Route(to)
 		if i := slices.IndexFunc(usable, func(a InterfaceAddr) bool { return a.Addr == from }); i >= 0 {
-			return Choice{Addr: from, Reason: "the default route is on " + usable[i].Interface, Alternatives: onOtherInterfaces(usable[i])}, nil
+			return AddressChoice{Addr: from, Reason: "the default route is on " + usable[i].Interface, Alternatives: onOtherInterfaces(usable[i])}, nil
 		}
 	}
 	if len(onOtherInterfaces(usable[0])) > 0 {
-		return Choice{}, fmt.Errorf("there is neither a route to a seed nor a default route to choose a network by; %s", m.describeAddrs())
+		return AddressChoice{}, fmt.Errorf("there is neither a route to a seed nor a default route to choose a network by; %s", m.describeAddrs())
 	}
-	return Choice{Addr: usable[0].Addr, Reason: usable[0].Interface + " is the only interface to other machines"}, nil
+	return AddressChoice{Addr: usable[0].Addr, Reason: usable[0].Interface + " is the only interface to other machines"}, nil
 }
 
 // chooseByRouteToSeed chooses the local address that best reaches the seeds, which are the hosts in --join. If a seed is one of the
 // candidates, that address wins. Otherwise it takes the candidate that the route to a seed uses as its source.
-func (m Machine) chooseByRouteToSeed(seeds []Seed, candidates []InterfaceAddr) (c Choice, ok bool) {
+func (m Machine) chooseByRouteToSeed(seeds []Seed, candidates []InterfaceAddr) (c AddressChoice, ok bool) {
 	for _, s := range seeds {
 		for _, to := range s.Addrs {
 			from, _ := m.Route(to)
 			switch i := slices.IndexFunc(candidates, func(a InterfaceAddr) bool { return a.Addr == to || a.Addr == from }); {
 			case i < 0 || to.IsLoopback():
-			case m.Has(to) && candidates[i].Addr == to:
-				return Choice{Addr: to, Reason: fmt.Sprintf("seed %s names this address of %s", s.Host, candidates[i].Interface)}, true
+			case m.HasAddr(to) && candidates[i].Addr == to:
+				return AddressChoice{Addr: to, Reason: fmt.Sprintf("seed %s names this address of %s", s.Host, candidates[i].Interface)}, true
 			case !ok:
-				c, ok = Choice{Addr: from, Reason: fmt.Sprintf("the route to seed %s is on %s", s.Host, candidates[i].Interface)}, true
+				c, ok = AddressChoice{Addr: from, Reason: fmt.Sprintf("the route to seed %s is on %s", s.Host, candidates[i].Interface)}, true
 			}
 		}
 	}
@@ -114,13 +114,13 @@ func (m Machine) chooseByRouteToSeed(seeds []Seed, candidates []InterfaceAddr) (
 
 // chooseAmong chooses one of several local addresses that match --listen. It prefers an address with a route to a node in --join, and
 // otherwise takes the first.
-func (m Machine) chooseAmong(candidates []InterfaceAddr, seeds []Seed, reason string) Choice {
+func (m Machine) chooseAmong(candidates []InterfaceAddr, seeds []Seed, reason string) AddressChoice {
 	if c, ok := m.chooseByRouteToSeed(seeds, candidates); ok {
-		return Choice{Addr: c.Addr, Reason: reason}
+		return AddressChoice{Addr: c.Addr, Reason: reason}
 	}
 	first := candidates[0]
 	others := slices.DeleteFunc(candidates, func(a InterfaceAddr) bool { return a.Interface == first.Interface })
-	return Choice{Addr: first.Addr, Reason: reason, Alternatives: others}
+	return AddressChoice{Addr: first.Addr, Reason: reason, Alternatives: others}
 }
 
 // matchingAddrs returns the addresses that match, best first: global before link-local and loopback, and IPv4 before IPv6. It omits

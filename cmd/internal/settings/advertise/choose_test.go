@@ -84,7 +84,7 @@ func TestChoose(t *testing.T) {
 		"a name that comes later":     {on: compose, listen: "pod.peers", fails: advertise.ErrNameNotResolved.Error()},
 	} {
 		t.Run(name, func(t *testing.T) {
-			got, err := c.on.Choose(t.Context(), c.listen, c.on.Resolve(t.Context(), strings.Fields(c.seed)))
+			got, err := c.on.ChooseAddress(t.Context(), c.listen, c.on.ResolveSeeds(t.Context(), strings.Fields(c.seed)))
 			if c.fails != "" {
 				require.ErrorContains(t, err, c.fails)
 				return

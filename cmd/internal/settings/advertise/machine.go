@@ -33,7 +33,7 @@ func (a InterfaceAddr) String() string { return fmt.Sprintf("%s on %s", a.Addr, 
 
 // ThisMachine returns the machine that the process runs on.
 func ThisMachine() (Machine, error) {
-	m := Machine{Route: routeSource, Lookup: func(ctx context.Context, host string) ([]netip.Addr, error) {
+	m := Machine{Route: sourceAddrForRoute, Lookup: func(ctx context.Context, host string) ([]netip.Addr, error) {
 		return net.DefaultResolver.LookupNetIP(ctx, "ip", host)
 	}}
 	interfaces, err := net.Interfaces()
@@ -54,9 +54,9 @@ func ThisMachine() (Machine, error) {
 	return m, nil
 }
 
-// routeSource returns the local address from which the kernel would send packets to an address. It finds that address by connecting a
+// sourceAddrForRoute returns the local address from which the kernel would send packets to an address. It finds that address by connecting a
 // UDP socket, which sends nothing.
-func routeSource(to netip.Addr) (netip.Addr, bool) {
+func sourceAddrForRoute(to netip.Addr) (netip.Addr, bool) {
 	c, err := net.DialUDP("udp", nil, net.UDPAddrFromAddrPort(netip.AddrPortFrom(to, 9)))
 	if err != nil {
 		return netip.Addr{}, false
@@ -69,11 +69,11 @@ func routeSource(to netip.Addr) (netip.Addr, bool) {
 // IsLocal reports whether ip belongs to the machine that the process runs on.
 func IsLocal(ip netip.Addr) bool {
 	m, _ := ThisMachine() // after an error, only loopback and wildcard addresses count
-	return m.Has(ip)
+	return m.HasAddr(ip)
 }
 
-// Has reports whether ip belongs to the machine. Loopback and wildcard addresses always do.
-func (m Machine) Has(ip netip.Addr) bool {
+// HasAddr reports whether ip belongs to the machine. Loopback and wildcard addresses always do.
+func (m Machine) HasAddr(ip netip.Addr) bool {
 	return ip.IsLoopback() || ip.IsUnspecified() || slices.ContainsFunc(m.Addrs, func(a InterfaceAddr) bool { return a.Addr == ip })
 }
 
@@ -86,13 +86,13 @@ type Seed struct {
 // lookupTimeout limits the time to resolve one name.
 const lookupTimeout = 2 * time.Second
 
-// Resolve looks up the IP addresses of the hosts in --join, concurrently.
-func (m Machine) Resolve(ctx context.Context, hosts []string) []Seed {
+// ResolveSeeds looks up the IP addresses of the hosts in --join, concurrently.
+func (m Machine) ResolveSeeds(ctx context.Context, hosts []string) []Seed {
 	seeds := make([]Seed, len(hosts))
 	var group sync.WaitGroup
 	for i, host := range hosts {
 		group.Go(func() {
-			addrs, _ := m.resolve(ctx, host) // the cluster reports seeds that do not resolve
+			addrs, _ := m.resolveHost(ctx, host) // the cluster reports seeds that do not resolve
 			seeds[i] = Seed{host, addrs}
 		})
 	}
@@ -100,8 +100,8 @@ func (m Machine) Resolve(ctx context.Context, hosts []string) []Seed {
 	return seeds
 }
 
-// resolve returns the sorted addresses of a host, IPv4 first, so that all nodes make the same choice.
-func (m Machine) resolve(ctx context.Context, host string) ([]netip.Addr, error) {
+// resolveHost returns the sorted addresses of a host, IPv4 first, so that all nodes make the same choice.
+func (m Machine) resolveHost(ctx context.Context, host string) ([]netip.Addr, error) {
 	if ip, err := netip.ParseAddr(host); err == nil {
 		return []netip.Addr{ip.Unmap()}, nil
 	}

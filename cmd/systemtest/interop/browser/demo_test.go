@@ -24,7 +24,7 @@ func TestDemo(t *testing.T) {
 	cmd := holon(t).Command("demo")
 	cmd.Env = append(cmd.Env, "TMPDIR="+t.TempDir())
 	demo := nodetest.Spawn(t, cmd)
-	address := demo.AwaitMatch(`(http://\S+/console/#code=\S+)\s`)[1]
+	address := demo.AwaitOutputMatch(`(http://\S+/console/#code=\S+)\s`)[1]
 
 	b := newTab(t, readmeWidth, false)
 	b.open(address)

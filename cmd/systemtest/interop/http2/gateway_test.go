@@ -102,7 +102,7 @@ func startGateway(t *testing.T, s security, routes []string, args ...string) *ga
 		t.Cleanup(func() {
 			g.client.CloseIdleConnections()
 			n.Kill()
-			n.RequireNoOutput("panic")
+			n.RequireOutputLacks("panic")
 		})
 		g.Node = n
 	}

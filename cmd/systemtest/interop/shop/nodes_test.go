@@ -132,7 +132,7 @@ func (f *fleet) settled() {
 	for {
 		before := f.announced()
 		for _, n := range f.nodes {
-			n.AwaitDelivered()
+			n.AwaitEventsDelivered()
 		}
 		if maps.Equal(before, f.announced()) {
 			return

@@ -1,7 +1,7 @@
 // Package inject implements the faults of the command chaos that act inside a node: [Repeat] and [Reorder]. They are middleware, and
 // do only what a crash or a retry may do in production at any time.
 //
-// Chaos passes the faults to each node with [FormatFlag]. Only the hidden command fleet-node installs them, with [Wrap].
+// Chaos passes the faults to each node with [FormatFaultsFlag]. Only the hidden command fleet-node installs them, with [WrapModulesWithFaults].
 package inject
 
 import (
@@ -47,9 +47,9 @@ const (
 	maxRepeatedCallDuration = 250 * time.Millisecond
 )
 
-// Targets lists what a kind of fault can be injected into. It returns the sorted names of the subscribers. For Repeat, it appends the
+// FaultTargets lists what a kind of fault can be injected into. It returns the sorted names of the subscribers. For Repeat, it appends the
 // idempotent methods that modules may call.
-func Targets(all []modules.Module, kind string) []string {
+func FaultTargets(all []modules.Module, kind string) []string {
 	var subscribers, methods []string
 	for _, m := range all {
 		if m.Name == "gateway" || m.Name == "registry" { // middleware does not wrap these modules
@@ -69,21 +69,21 @@ func Targets(all []modules.Module, kind string) []string {
 	return append(subscribers, methods...)
 }
 
-// FormatFlag returns the flag that passes a seed and faults to a node. A fault has a form such as "repeat", "repeat:payment" or
+// FormatFaultsFlag returns the flag that passes a seed and faults to a node. A fault has a form such as "repeat", "repeat:payment" or
 // "reorder:payment.charges".
-func FormatFlag(seed uint64, faults []string) string {
+func FormatFaultsFlag(seed uint64, faults []string) string {
 	return "--" + FlagName + "=" + strings.Join(append([]string{strconv.FormatUint(seed, 10)}, faults...), ",")
 }
 
-// Wrap returns the modules with middleware that injects faults. value lists the random seed and the faults, such as "1,repeat:order".
-func Wrap(all []modules.Module, value string) ([]modules.Module, error) {
-	faults := strings.Split(value, ",")
+// WrapModulesWithFaults returns the modules with middleware that injects faults. value lists the random seed and the faults, such as "1,repeat:order".
+func WrapModulesWithFaults(all []modules.Module, flagValue string) ([]modules.Module, error) {
+	faults := strings.Split(flagValue, ",")
 	seed, err := strconv.ParseUint(faults[0], 10, 64)
 	if err != nil {
 		return nil, fmt.Errorf("--%s takes a seed and faults, such as 1,repeat:order: %w", FlagName, err)
 	}
 	selectedTargets := func(kind string) []string {
-		return slices.DeleteFunc(Targets(all, kind), func(target string) bool {
+		return slices.DeleteFunc(FaultTargets(all, kind), func(target string) bool {
 			module, _, _ := strings.Cut(target, ".")
 			return !slices.Contains(faults, kind) && !slices.Contains(faults, kind+":"+module) && !slices.Contains(faults, kind+":"+target)
 		})
@@ -91,12 +91,12 @@ func Wrap(all []modules.Module, value string) ([]modules.Module, error) {
 	repeated, reordered := selectedTargets(Repeat), selectedTargets(Reorder)
 	return modules.Middleware{
 		Calls:  []endpoint.Middleware{repeatCalls(repeated)},
-		Events: []message.HandlerMiddleware{forSubscribers(reordered, delayEvents(seed)), forSubscribers(repeated, events.Repeat)},
+		Events: []message.HandlerMiddleware{limitToSubscribers(reordered, delayEvents(seed)), limitToSubscribers(repeated, events.Repeat)},
 	}.Wrap(all...), nil
 }
 
-// forSubscribers applies a middleware to the events of some subscribers.
-func forSubscribers(subscribers []string, middleware message.HandlerMiddleware) message.HandlerMiddleware {
+// limitToSubscribers applies a middleware to the events of some subscribers.
+func limitToSubscribers(subscribers []string, middleware message.HandlerMiddleware) message.HandlerMiddleware {
 	return func(next message.HandlerFunc) message.HandlerFunc {
 		wrapped := middleware(next)
 		return func(m *message.Message) ([]*message.Message, error) {
