@@ -265,7 +265,7 @@ func (s *schema) originOf(key string) Origin {
 //
 // A group is set if the file has its key, or if a variable gives one of its settings a value. Empty variables do not count, because
 // templates often produce them.
-func (s *schema) removeGroupUnlessSet(group string) bool {
+func (s *schema) removeGroupUnlessSet(group string) (groupRemains bool) {
 	inside := func(field *setting) bool { return strings.HasPrefix(field.key, group+".") }
 	for _, field := range s.settings {
 		if inside(field) && field.origin.Layer == FromEnv && !field.isEmpty() {

@@ -133,7 +133,7 @@ func TestFleetOnADatabase(t *testing.T) {
 	require.Equal(t, "shop_user", schemas())
 }
 
-func TestGroupModules(t *testing.T) {
+func TestAssignModulesToNodes(t *testing.T) {
 	t.Parallel()
 	for flags, want := range map[string]string{
 		"":                    "[[gateway registry] [order] [user]]",

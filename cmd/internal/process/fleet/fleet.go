@@ -4,8 +4,8 @@
 //   - [Fleet] owns the folder and the nodes. Its Close leaves no process, file or database schema behind.
 //   - [Node] starts, stops and kills one node, and records its crashes. Package process runs the process itself.
 //   - [Settings] are the nodes' settings. They omit everything that could reach a real database, broker or mail server.
-//   - [Fleet.Delay] and [Fleet.Cut] inject network faults. The fleet sends them to each node's standard input (link_faults.go), and
-//     [NetworkSimulator] applies them inside the node (link_relay.go).
+//   - [Fleet.DelayNetwork] and [Fleet.CutNetwork] inject network faults (network_faults.go). The fleet sends them to each node's
+//     standard input, and [NetworkSimulator] applies them inside the node (network_simulator.go).
 //   - On PostgreSQL, each fleet has schemas of its own (schemas.go).
 package fleet
 
@@ -54,7 +54,7 @@ type Options struct {
 	NodeArgs []string
 }
 
-// Fleet is a temporary cluster whose nodes are child processes. Its methods are safe for concurrent use, except Add and Close.
+// Fleet is a temporary cluster whose nodes are child processes. Its methods are safe for concurrent use, except AddNode and Close.
 type Fleet struct {
 	// Dir is the temporary folder with the nodes' data and logs.
 	Dir string

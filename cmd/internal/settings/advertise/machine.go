@@ -1,5 +1,5 @@
 // Package advertise chooses the IP address at which other machines reach a node. [ThisMachine] reads the network interfaces, and
-// [Machine.Choose] picks an address with the help of the routing table and DNS. The package sends only DNS queries, and listens on no
+// [Machine.ChooseAddress] picks an address with the help of the routing table and DNS. The package sends only DNS queries, and listens on no
 // port.
 package advertise
 

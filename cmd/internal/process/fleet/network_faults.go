@@ -19,13 +19,14 @@ type networkFaultTable struct {
 	Others networkState
 }
 
-// DelayNetwork slows down the connections between two nodes to the round-trip time rtt, until Heal is called. Gossip packets are not delayed.
+// DelayNetwork slows down the connections between two nodes to the round-trip time rtt, until RestoreNetwork is called. Gossip packets
+// are not delayed.
 func (f *Fleet) DelayNetwork(a, b *Node, rtt time.Duration) {
 	f.setNetworkState(a, b, networkState{RTT: rtt})
 }
 
-// CutNetwork simulates a network partition between two nodes, until Heal is called. Neither node gets an error. Gossip packets are lost. The
-// bytes of a connection arrive after Heal, as if TCP had sent them again.
+// CutNetwork simulates a network partition between two nodes, until RestoreNetwork is called. Neither node gets an error. Gossip
+// packets are lost. The bytes of a connection arrive after the partition, as if TCP had sent them again.
 func (f *Fleet) CutNetwork(a, b *Node) { f.setNetworkState(a, b, networkState{Cut: true}) }
 
 // setNetworkState sets the state of the link between two nodes, in both directions.

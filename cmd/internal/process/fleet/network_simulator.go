@@ -28,7 +28,7 @@ const (
 )
 
 // NetworkSimulator simulates network delays and partitions inside a node. The node that dials a connection delays or blocks both of its
-// directions. Links implements program.Links.
+// directions. It implements program.Links.
 type NetworkSimulator struct {
 	table atomic.Pointer[networkFaultTable]
 	// tableChanged wakes the waiting connections whenever the simulated faults in table change.

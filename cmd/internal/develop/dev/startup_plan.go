@@ -15,7 +15,7 @@ const gatewayModule = string(contract.Gateway)
 
 // StartupPlan lists the modules, addresses and files that a newly built binary would use. The command holon dev reads it from each build,
 // because the source may have gained modules and settings since the command itself was built. An older command must be able to read a
-// newer Plan, so fields may be added but not removed.
+// newer plan, so fields may be added but not removed.
 type StartupPlan struct {
 	// Modules are the modules to run. A module with fewer dependencies comes earlier, and the gateway comes last.
 	Modules []string `json:"modules"`

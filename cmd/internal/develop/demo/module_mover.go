@@ -33,13 +33,13 @@ type ModuleMover struct {
 	started map[*fleet.Node]bool
 }
 
-// NewModuleMover returns a Splitter, which moves modules between the nodes of f. f must come from NewMonolithFleet.
+// NewModuleMover returns a ModuleMover, which moves modules between the nodes of f. f must come from NewMonolithFleet.
 func NewModuleMover(f *Fleet) *ModuleMover {
 	return &ModuleMover{fleet: f, requests: make(chan bool, 1), started: make(map[*fleet.Node]bool)}
 }
 
 // RequestSplitOrMerge schedules moving the modules to separate nodes if split is true, and back to one node otherwise. Run does this after any
-// moves in progress. A new request replaces a request that is still waiting. Only one goroutine may call Request.
+// moves in progress. A new request replaces a request that is still waiting. Only one goroutine may call it.
 func (s *ModuleMover) RequestSplitOrMerge(split bool) {
 	select {
 	case <-s.requests:
@@ -48,7 +48,7 @@ func (s *ModuleMover) RequestSplitOrMerge(split bool) {
 	s.requests <- split
 }
 
-// Run moves the modules as Request demands, until ctx ends. If no request comes within AutoSplitDelay, it moves them to separate
+// Run moves the modules as requested, until ctx ends. If no request comes within AutoSplitDelay, it moves them to separate
 // nodes.
 func (s *ModuleMover) Run(ctx context.Context) {
 	autoSplit := time.After(AutoSplitDelay)
