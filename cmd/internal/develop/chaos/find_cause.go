@@ -53,8 +53,8 @@ func (t *reproducedFailure) isConclusive() bool {
 	return t != nil && (len(t.faults) == 0 || len(t.faults) == 1 && t.confirmed)
 }
 
-// unexplainedFailures lists the failures in a report whose cause is unknown: a failed command, a failed check, or events that keep failing. Each
-// string identifies one failure, so that two reports can be compared.
+// unexplainedFailures lists the failures in a report whose cause is unknown: a failed command, a failed check, or events that keep
+// failing. Each string identifies one failure, so that two reports can be compared.
 func unexplainedFailures(r Report) (out []string) {
 	for _, f := range r.Findings {
 		if f.Kind == commandFailed || f.Kind == checkFailed || f.Kind == eventsParked {
@@ -86,9 +86,9 @@ func (s failureCauseSearch) findCause(ctx context.Context, selected []fault) (*C
 	return s.describeCause(found), err
 }
 
-// findMinimalFaults searches for the smallest subset of suspects that reproduces the failure. It first tests without faults, and then with each
-// kind of fault alone. It bisects the faults of the kind that fails, and repeats the last test to confirm it. It returns nil if no
-// test fails.
+// findMinimalFaults searches for the smallest subset of suspects that reproduces the failure. It first tests without faults, and then
+// with each kind of fault alone. It bisects the faults of the kind that fails, and repeats the last test to confirm it. It returns nil
+// if no test fails.
 func (s failureCauseSearch) findMinimalFaults(ctx context.Context, suspects []fault) (*reproducedFailure, error) {
 	found, err := s.tryToReproduce(ctx, nil, s.trialDuration(nil))
 	for _, kind := range faultKinds {

@@ -1,7 +1,8 @@
 // Package inject implements the faults of the command chaos that act inside a node: [Repeat] and [Reorder]. They are middleware, and
 // do only what a crash or a retry may do in production at any time.
 //
-// Chaos passes the faults to each node with [FormatFaultsFlag]. Only the hidden command fleet-node installs them, with [WrapModulesWithFaults].
+// Chaos passes the faults to each node with [FormatFaultsFlag]. Only the hidden command fleet-node installs them, with
+// [WrapModulesWithFaults].
 package inject
 
 import (
@@ -75,7 +76,8 @@ func FormatFaultsFlag(seed uint64, faults []string) string {
 	return "--" + FlagName + "=" + strings.Join(append([]string{strconv.FormatUint(seed, 10)}, faults...), ",")
 }
 
-// WrapModulesWithFaults returns the modules with middleware that injects faults. value lists the random seed and the faults, such as "1,repeat:order".
+// WrapModulesWithFaults returns the modules with middleware that injects faults. flagValue lists the random seed and the faults, such
+// as "1,repeat:order".
 func WrapModulesWithFaults(all []modules.Module, flagValue string) ([]modules.Module, error) {
 	faults := strings.Split(flagValue, ",")
 	seed, err := strconv.ParseUint(faults[0], 10, 64)
