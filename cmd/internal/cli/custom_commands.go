@@ -33,8 +33,8 @@ func customHeading(root *cobra.Command) string { return "Commands of " + root.Na
 // validCommandName matches the name of a custom command: one or more words, such as "reindex" or "article reindex".
 var validCommandName = regexp.MustCompile(`^\w[\w:.-]*( \w[\w:.-]*)*$`)
 
-// addCustomCommands adds the commands of cmd.Program.Commands. Each replaces a built-in command with the same name, so that a holon
-// release with a new command breaks no program.
+// addCustomCommands adds the commands that the program's author has defined in cmd.Program.Commands. A custom command replaces a
+// built-in command of the same name. So a program keeps working when a holon release adds a command.
 func addCustomCommands(root *cobra.Command, e program.Environment) error {
 	// Sorting puts a command before its subcommands.
 	commands := slices.SortedFunc(slices.Values(e.Program.Commands), func(a, b program.Command) int { return strings.Compare(a.Name, b.Name) })
@@ -60,7 +60,8 @@ func addCustomCommands(root *cobra.Command, e program.Environment) error {
 	return nil
 }
 
-// findOrAddGroup returns the subcommand with this name. If it is missing or hidden, findOrAddGroup adds an empty group in its place.
+// findOrAddGroup returns parent's subcommand with this name. If that subcommand is missing or hidden, it is replaced by a new command
+// that only holds subcommands.
 func findOrAddGroup(parent *cobra.Command, name string) *cobra.Command {
 	if c := findSubcommand(parent, name); c != nil && !c.Hidden {
 		return c
@@ -92,7 +93,8 @@ func addOrReplaceCommand(parent, c *cobra.Command) {
 	parent.AddCommand(c)
 }
 
-// newCustomCommand builds the cobra command for one of the program's own commands. name is the last word of its name.
+// newCustomCommand builds the cobra command for a command that the program's author has defined. name is the last word of the command,
+// such as "reindex" for "article reindex".
 func newCustomCommand(e program.Environment, custom program.Command, name string) *cobra.Command {
 	help := strings.TrimSpace(custom.Help)
 	short, _, _ := strings.Cut(help, "\n")
@@ -127,7 +129,8 @@ func newCustomCommand(e program.Environment, custom program.Command, name string
 	return cmdutil.Verbatim(e, c)
 }
 
-// argsFromUsage returns a check that accepts as many arguments as a usage text such as "FROM [TO...]" names.
+// argsFromUsage derives a check of the number of arguments from a usage text. For example, "FROM [TO...]" requires at least one
+// argument.
 func argsFromUsage(usage string) cobra.PositionalArgs {
 	names := strings.Fields(usage)
 	required, _, _ := strings.Cut(usage, "[")
@@ -172,8 +175,8 @@ func withHint(err error) error {
 type clientConnector struct {
 	env    program.Environment
 	finder cmdutil.NodeFinder
-	// flagHolder holds the flags that find the node. They are separate from the command's own flags, so that a custom --name is not
-	// read as a setting.
+	// flagHolder is a command that never runs. It only holds the flags that select a node, such as --admin. Keeping these flags apart
+	// prevents a custom flag such as --name from being read as a setting.
 	flagHolder cobra.Command
 }
 
@@ -183,7 +186,8 @@ func newClientConnector(e program.Environment) *clientConnector {
 	return c
 }
 
-// connect finds a running node, and stores a client for it in the variable that client points to.
+// connect finds a running node, and creates a module client that calls through that node. client must point to a variable of the
+// client's interface type, which connect sets.
 func (c *clientConnector) connect(ctx context.Context, client any) error {
 	log := slog.New(slog.DiscardHandler)
 	calls, err := rpc.New(rpc.Params{Log: log, Metrics: prometheus.NewRegistry()})
@@ -204,7 +208,8 @@ func (c *clientConnector) connect(ctx context.Context, client any) error {
 	return nil
 }
 
-// populateClient sets client from the first module that provides its type, by dependency injection. It reports whether a module did.
+// populateClient uses dependency injection to set the variable that client points to. It tries each module until one provides a value
+// of that type, and reports whether any module did.
 func populateClient(all []modules.Module, base fx.Option, client any) bool {
 	for _, m := range all {
 		part, err := modules.Part(all, string(contract.Node), contract.Node, []string{m.Name}, fx.Populate(client))

@@ -74,7 +74,8 @@ func newRoot(e program.Environment) *cobra.Command {
 	addHeading(root, "Accounts", accounts.Commands(e)...)
 	addHeading(root, "Other tools", tools.Commands(e, newRoot)...)
 	addHeading(root, customHeading(root))
-	// Cobra would add these two commands only when it runs. Adding them now lets them have a heading and checked arguments.
+	// Add the commands "completion" and "help" now, so that they get a heading and argument checks. Cobra would add them only when it
+	// executes.
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
 	completion, help := findSubcommand(root, "completion"), findSubcommand(root, "help")
@@ -122,8 +123,8 @@ func suggestFlag(c *cobra.Command, err error) error {
 	return exit.UsageError(c, text)
 }
 
-// replaceProgramNameInHelp replaces "holon" with the program's name in the command lines that the help of c and its subcommands
-// quotes.
+// replaceProgramNameInHelp rewrites the help of c and its subcommands to use the program's name. For example, "holon run" becomes
+// "shop run".
 func replaceProgramNameInHelp(c *cobra.Command, name string) {
 	c.Short, c.Long, c.Example = terminal.ReplaceProgramName(c.Short, name), terminal.ReplaceProgramName(c.Long, name), terminal.ReplaceProgramName(c.Example, name)
 	c.Flags().VisitAll(func(f *pflag.Flag) { f.Usage = terminal.ReplaceProgramName(f.Usage, name) })

@@ -195,8 +195,8 @@ func newAPIKeyRevoke(e program.Environment) *cobra.Command {
 	return c
 }
 
-// parseAPIKeyID returns the ID from a key's ID or from a whole key. The secret part of a whole key is never sent to the node. The
-// error does not quote the text, which may be part of a key.
+// parseAPIKeyID accepts an API key's ID or a whole key, and returns the ID. This keeps the key's secret from being sent to the node.
+// The error does not quote the input, which may contain part of the secret.
 func parseAPIKeyID(c *cobra.Command, text string) (string, error) {
 	if id, _, ok := user.ParseAPIKey(text); ok {
 		return id, nil

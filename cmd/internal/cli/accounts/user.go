@@ -77,8 +77,8 @@ func newUserRotateKeys(e program.Environment) *cobra.Command {
 	return c
 }
 
-// newAccountCommand builds a subcommand whose only argument is an account's email address. name is also the last part of the admin
-// path, whose request must have just the field "email". doneFormat formats the output from the address and the account's ID.
+// newAccountCommand builds a subcommand whose only argument is an account's email address. The subcommand posts {"email": ADDRESS} to
+// the admin endpoint /user/NAME. On success it prints doneFormat, filled in with the address and the account's ID.
 func newAccountCommand(e program.Environment, name, short, doneFormat string) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{

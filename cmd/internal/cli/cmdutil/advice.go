@@ -14,7 +14,8 @@ import (
 	"holon/transport/balance"
 )
 
-// StartAdvice returns advice on how to start a module that no node runs. The addresses in it come from the member list.
+// StartAdvice suggests a command that starts a module which is not running on any node. It takes the addresses for that command from
+// the list of cluster members.
 func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) string {
 	switch start := admin.SuggestStartCommand(l, c.Root().Name(), module, dataDir, !c.Flags().Changed("data-dir")); {
 	case start.Home != "":
@@ -26,7 +27,8 @@ func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) s
 	}
 }
 
-// StartAdvice returns a function that calls [StartAdvice] with the member list of a running node, if there is one.
+// StartAdvice returns a function that suggests a command to start a given module. The function fetches the cluster's addresses from a
+// running node, if there is one.
 func (f *NodeFinder) StartAdvice(c *cobra.Command, e program.Environment) func(module string) string {
 	return func(module string) string {
 		var l admin.MemberList
@@ -38,8 +40,9 @@ func (f *NodeFinder) StartAdvice(c *cobra.Command, e program.Environment) func(m
 	}
 }
 
-// RestoredAccessAdvice warns that older data of the user module can bring back revoked access, and lists the commands that revoke it
-// again. It returns "" if user is not among the modules.
+// RestoredAccessAdvice returns a warning for an operator who restores older data of the module "user". Such data can make revoked
+// sessions and keys valid again, so the warning lists the commands that revoke them. The result is "" if modules does not include
+// "user".
 func RestoredAccessAdvice(c *cobra.Command, p program.Program, modules ...string) string {
 	return TextIf(p.HasModule("user") && slices.Contains(modules, "user"), fmt.Sprintf(`
 Access that has ended since the time of this data can come back: sessions, revoked API keys, deleted accounts, removed roles, old
@@ -54,7 +57,8 @@ Revoke single keys by their ID. Or revoke all keys, including those that program
 `, NodeFlagsAsTyped(c)))
 }
 
-// NodeFlagsAsTyped returns the flags that the user gave to find the node, for use in a suggested command. Each begins with a space.
+// NodeFlagsAsTyped returns the --data-dir, --config and --admin flags that the user typed, for appending to a suggested command. Each
+// flag is preceded by a space.
 func NodeFlagsAsTyped(c *cobra.Command) (line string) {
 	for _, name := range []string{"data-dir", "config", "admin"} {
 		if f := c.Flags().Lookup(name); f != nil && f.Changed {
@@ -64,14 +68,16 @@ func NodeFlagsAsTyped(c *cobra.Command) (line string) {
 	return line
 }
 
-// WritePulledVersions prints the versions that a node's canary guard has taken out of service, each with the command that retries it.
+// WritePulledVersions prints the versions of routes and modules that a node has stopped using because they failed too often. For each
+// version, it prints the command that sends traffic to it again.
 func WritePulledVersions(w io.Writer, node string, all admin.PulledVersions) {
 	for _, p := range all {
 		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(PulledVersionText(p)), terminal.Printable(admin.CanaryRetryCommand("holon", p)))
 	}
 }
 
-// PulledVersionText says which version a canary guard has taken out of service, when, and why.
+// PulledVersionText describes a version that a node has stopped using because it failed too often. The text has the version, the time
+// and the reason.
 func PulledVersionText(p balance.Pull) string {
 	return fmt.Sprintf("%s at %s: %s", admin.DescribePulledVersion(p), p.At.UTC().Format(time.RFC3339), p.Why)
 }

@@ -21,13 +21,13 @@ import (
 // getTimeout limits [ClusterClient.Get]. It is short, because these requests need no work on the node.
 const getTimeout = 2 * time.Second
 
-// ClusterClient sends requests to any node of the cluster, also while nodes start and stop. It reaches the nodes that the flags find
-// directly, and all others through these.
+// ClusterClient sends admin requests to any node of the cluster, even while nodes start and stop. It connects directly to the nodes
+// that Finder finds. It reaches any other node by using a found node as a proxy.
 type ClusterClient struct {
 	Cmd    *cobra.Command
 	Env    program.Environment
 	Finder *NodeFinder
-	// FoundNodes holds the result of the latest successful search. It has at least one node.
+	// FoundNodes are the nodes that Finder returned last, which the client connects to directly. The list is never empty.
 	FoundNodes []admin.Client
 }
 
@@ -37,14 +37,15 @@ func NewClusterClient(c *cobra.Command, e program.Environment, finder *NodeFinde
 	return &ClusterClient{Cmd: c, Env: e, Finder: finder, FoundNodes: all.Nodes}, err
 }
 
-// Refresh finds the nodes again. A node that has restarted has a new token, and may have a new port.
+// Refresh searches for the running nodes again. This is needed after a node restarts, because its admin token changes, and its port
+// may change too.
 func (cc *ClusterClient) Refresh() {
 	if all, err := cc.Finder.FindAll(cc.Cmd, cc.Env, false); err == nil {
 		cc.FoundNodes = all.Nodes
 	}
 }
 
-// Get reads a path of the named node's admin port.
+// Get sends a GET request to the named node's admin port, and decodes the response into out.
 func (cc *ClusterClient) Get(node, path string, out any) error {
 	return cc.send(node, func(n admin.Client, prefix string) error {
 		_, err := n.Do(cc.Cmd.Context(), getTimeout, http.MethodGet, prefix+path, nil, out, "")
@@ -59,8 +60,8 @@ func (cc *ClusterClient) Post(node, path string, in, out any) error {
 	})
 }
 
-// send calls request with a client and a path prefix that reach the named node. For a node that it cannot reach directly, it tries
-// each found node as a proxy until one responds.
+// send delivers a request to the named node, directly if possible. Otherwise it tries each node in cc.FoundNodes as a proxy, until one
+// responds. The request function gets the client to use, and a prefix to put before its path.
 func (cc *ClusterClient) send(node string, request func(n admin.Client, prefix string) error) (err error) {
 	if i := slices.Index(NodeNames(cc.FoundNodes), node); i >= 0 {
 		return request(cc.FoundNodes[i], "")
@@ -74,7 +75,7 @@ func (cc *ClusterClient) send(node string, request func(n admin.Client, prefix s
 	return err
 }
 
-// Members returns the member list of the first node that responds.
+// Members returns the cluster's members, as listed by the first node that responds.
 func (cc *ClusterClient) Members() (l admin.MemberList, err error) {
 	for _, n := range cc.FoundNodes {
 		if err = cc.Get(n.Name, "/members", &l); err == nil {
@@ -91,8 +92,8 @@ type NodeResponse[T any] struct {
 	Err   error
 }
 
-// SendToAllNodes sends a request to all nodes of the cluster concurrently, and returns the responses sorted by node. It reaches the
-// nodes that the flags find directly, and all others through the first of these. send must put prefix before its path.
+// SendToAllNodes calls send concurrently for every node of the cluster, and returns the responses sorted by node name. Nodes that
+// finder finds are contacted directly. The first of them is the proxy for all other nodes, so send must put prefix before its path.
 func SendToAllNodes[T any](c *cobra.Command, e program.Environment, finder *NodeFinder, send func(n admin.Client, prefix string, reply *T) error) ([]NodeResponse[T], error) {
 	found, err := finder.FindAll(c, e, true)
 	if err != nil {
@@ -122,7 +123,7 @@ func SendToAllNodes[T any](c *cobra.Command, e program.Environment, finder *Node
 	return responses, nil
 }
 
-// MissingNode is a node that failed a request which was sent to all nodes.
+// MissingNode names a node that is left out of a cluster-wide result, because the request to that node failed.
 type MissingNode struct {
 	Node string `json:"node"`
 	// TooOld is true if the node's release does not support the request.
@@ -130,7 +131,7 @@ type MissingNode struct {
 	Reason string `json:"why"`
 }
 
-// AsMissingNode describes why the request failed. Err must not be nil.
+// AsMissingNode converts a failed response into the node's name and the reason for the failure. r.Err must not be nil.
 func (r NodeResponse[T]) AsMissingNode() MissingNode {
 	if responseErr, ok := errors.AsType[*admin.ResponseError](r.Err); ok && responseErr.FromOlderRelease() {
 		return MissingNode{Node: r.Node, TooOld: true, Reason: "it runs an older release, which does not have this command"}

@@ -47,7 +47,8 @@ var commandSynonyms = map[string]string{
 	"ui": "console", "web": "console", "dashboard": "console", "open": "console",
 }
 
-// RejectUnknownCommand is the argument check of a group. It rejects an unknown subcommand, and suggests a similar one.
+// RejectUnknownCommand validates the arguments of a command that only holds subcommands. It rejects an unknown subcommand, and
+// suggests a similar name.
 func RejectUnknownCommand(c *cobra.Command, args []string) error {
 	if len(args) == 0 {
 		return nil
@@ -67,14 +68,15 @@ func RejectUnknownCommand(c *cobra.Command, args []string) error {
 	return errors.New(text)
 }
 
-// Verbatim stops the replacement of "holon" with the program's name in the output of c. Use it for commands that print user data, such
-// as payloads, names and settings.
+// Verbatim makes c print its output unchanged, and returns c. By default, "holon" in the output is replaced with the program's name.
+// That would corrupt user data such as payloads, names and settings.
 func Verbatim(e program.Environment, c *cobra.Command) *cobra.Command {
 	c.SetOut(&terminal.SafeWriter{To: e.Out})
 	return c
 }
 
-// ExplainError returns the message to print for an error, with the program's name in it, and the exit code.
+// ExplainError converts an error into the message for the user and the process's exit code. The message uses the program's name
+// instead of "holon".
 func ExplainError(p program.Program, err error) (string, int) {
 	message, code := exit.Explain(err)
 	if text, ok := strings.CutPrefix(message, "holon: "); ok {

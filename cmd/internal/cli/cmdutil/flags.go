@@ -12,8 +12,8 @@ import (
 	"holon/configs"
 )
 
-// AddSettingFlags adds the flags of all settings, so that a command accepts the command line of run. The help shows only --config and the
-// flags named in shown. If the command already has a flag with the name of a setting, it keeps that flag.
+// AddSettingFlags adds a flag for every setting, so that c accepts the same flags as `holon run`. The help shows only --config and the
+// flags named in shown. A flag that c already has is not replaced.
 func AddSettingFlags(c *cobra.Command, shown ...string) {
 	var flags pflag.FlagSet
 	configs.AddFlags(&flags)
@@ -21,11 +21,11 @@ func AddSettingFlags(c *cobra.Command, shown ...string) {
 	c.Flags().AddFlagSet(&flags)
 }
 
-// CommonSettingFlags names the flags that most starts of a node need, in the order of the help.
+// CommonSettingFlags names the most often used flags of `holon run`, in the order in which the help lists them.
 const CommonSettingFlags = "modules http-addr data-dir config database join name log-level"
 
-// AddAllSettingFlags adds the flags of all settings for a command that uses them all. The help shows the common flags first, and the others
-// by subject.
+// AddAllSettingFlags adds a flag for every setting, and shows them all in the help. The help lists the most used flags first, and
+// groups the rest by subject.
 func AddAllSettingFlags(c *cobra.Command) {
 	configs.AddFlags(c.Flags())
 	c.Annotations = map[string]string{flagSectionsKey: "Common flags: " + CommonSettingFlags + ` source output
@@ -64,5 +64,5 @@ func (d *DaysDuration) String() string {
 // Type returns the name of the value's type in the help.
 func (d *DaysDuration) Type() string { return "duration" }
 
-// HTTPMethods lists the methods that explain accepts.
+// HTTPMethods lists the HTTP methods that `holon explain` accepts as an argument.
 var HTTPMethods = []string{http.MethodDelete, http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodPatch, http.MethodPost, http.MethodPut}

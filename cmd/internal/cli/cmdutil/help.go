@@ -13,8 +13,9 @@ import (
 // HelpWidth is the maximum number of columns of a line of help.
 const HelpWidth = 100
 
-// flagSectionsKey is the key of a command's annotation that sorts its flags under headings. Each line of the annotation is one section, such
-// as "Backup flags: backup-to backup-*". A flag belongs to the first section with a pattern that matches its name.
+// flagSectionsKey names the cobra annotation that groups a command's flags under headings in the help. Each line of the annotation is
+// a heading with its flag patterns, such as "Backup flags: backup-to backup-*". A flag is listed under the first heading that matches
+// it.
 const flagSectionsKey = "flag sections"
 
 // FlagSection is a heading in the help of a command, with the flags below it.
@@ -23,7 +24,8 @@ type FlagSection struct {
 	Flags *pflag.FlagSet
 }
 
-// FlagSections returns a command's visible flags by section. A last section, titled "Flags" or "Other flags", has those that are in no other.
+// FlagSections groups a command's visible flags by their heading in the help. Flags without a heading go into a last section, titled
+// "Flags" or "Other flags".
 func FlagSections(c *cobra.Command) (sections []FlagSection) {
 	layout := "Flags: *"
 	if declared := c.Annotations[flagSectionsKey]; declared != "" {
@@ -52,7 +54,8 @@ func FlagSections(c *cobra.Command) (sections []FlagSection) {
 var (
 	// emptyHeading matches a heading without commands. Cobra prints one even if all commands of the group are hidden.
 	emptyHeading = regexp.MustCompile(`(?m)^\S.*:\n\n`)
-	// firstColumn matches the part of an indented line before its description, or else its first word.
+	// firstColumn matches the left column of an indented help line, such as a flag's name before its description. In a line without
+	// columns, it matches the first word.
 	firstColumn = regexp.MustCompile(`^\s+\S.{0,76}?  +|^\s+\S+ |^`)
 	// notProseLine matches a line that is empty, indented or an item of a list.
 	notProseLine = regexp.MustCompile(`^($|\s|[-*] )`)
@@ -73,9 +76,10 @@ func PrintHelp(c *cobra.Command, _ []string) {
 	fmt.Fprint(c.OutOrStdout(), wrapText(usage, ""))
 }
 
-// wrapText wraps the lines that are wider than [HelpWidth]. After a wrapped line of prose, it refills the rest of the paragraph. An
-// indented line continues below its description. An indented line without a description is broken with the continuation mark, as a
-// shell command needs.
+// wrapText wraps help text at [HelpWidth] columns. It treats three kinds of lines differently:
+//   - Prose is refilled up to the end of its paragraph.
+//   - An indented line with two columns continues in its right column.
+//   - Any other indented line gets continuation at each break, such as the backslash that a shell command needs.
 func wrapText(text, continuation string) string {
 	isProse := func(line string) bool { return !notProseLine.MatchString(line) }
 	var wrapped []string

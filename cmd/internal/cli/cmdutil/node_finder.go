@@ -20,16 +20,17 @@ import (
 // NodeFinder finds the running node that a command is sent to. It holds the values of --admin and --node.
 type NodeFinder struct {
 	AdminAddr, NodeName string
-	// AnyNode lets Post use any running node. Set it if the node forwards the request to the module, wherever that runs.
+	// AnyNode lets Post choose freely among several running nodes. Set it for requests that any node can forward to the right module.
 	AnyNode bool
-	// Modules names the modules that the command concerns, if any. Among several nodes, Find prefers those that run one of them.
+	// Modules optionally lists modules that the command is about. If several nodes run, Find prefers a node with one of these modules.
 	Modules []string
-	// Subscriber names the subscriber that the command concerns, if any. Among several nodes, Find prefers those that deliver events
-	// to it.
+	// Subscriber optionally names an event subscriber that the command is about. If several nodes run, Find prefers a node that
+	// delivers events to this subscriber.
 	Subscriber string
 }
 
-// AddFlags adds --admin, --node and the flags of the settings. Of the settings, the help shows --config, --data-dir and those named in shown.
+// AddFlags adds the flags that select a node, --admin and --node, and a flag for every setting. The setting flags are hidden, except
+// --config, --data-dir and the flags named in shown.
 func (f *NodeFinder) AddFlags(c *cobra.Command, shown ...string) {
 	c.Flags().StringVar(&f.AdminAddr, "admin", "", "host:port of a node's admin port ("+settings.AdminVariable+", default a node of the data dir)")
 	c.Flags().StringVar(&f.NodeName, "node", "", "name of a node of the data dir, where several run")
@@ -37,8 +38,8 @@ func (f *NodeFinder) AddFlags(c *cobra.Command, shown ...string) {
 	AddSettingFlags(c, append(shown, "data-dir")...)
 }
 
-// Find returns the node for a command: the one that a flag or else the environment names, or else a running node of the data dir. If
-// several nodes qualify, a read-only command gets the first, and any other command gets an error.
+// Find returns the node that a command should be sent to. A node named by a flag comes first, then one named by the environment, then
+// the running nodes of the data dir. If that leaves several nodes, Find returns the first if readOnly is set, and an error otherwise.
 func (f *NodeFinder) Find(c *cobra.Command, e program.Environment, readOnly bool) (admin.Client, error) {
 	all, err := f.FindAll(c, e, readOnly)
 	if err != nil {
@@ -135,7 +136,8 @@ func (f *NodeFinder) Get(c *cobra.Command, e program.Environment, path string, r
 	return n, n.Get(c.Context(), path, reply)
 }
 
-// Poll gets a path from the node again. If that fails and no flag names the node, it switches to another running node of the data dir.
+// Poll sends a GET request to *node, for commands that refresh their output. If the request fails, Poll replaces *node with another
+// running node of the data dir, and retries. It does not switch if the user chose the node with a flag.
 func (f *NodeFinder) Poll(c *cobra.Command, e program.Environment, node *admin.Client, path string, reply any) error {
 	err := node.Get(c.Context(), path, reply)
 	if err != nil && f.NodeName == "" && f.AdminAddr == "" {
@@ -156,8 +158,10 @@ func (f *NodeFinder) Post(c *cobra.Command, e program.Environment, path string, 
 	return n.Post(c.Context(), path, request, reply)
 }
 
-// FilterRelevant returns the nodes that run one of f.Modules or deliver to f.Subscriber. If none does, it returns all nodes. It reads
-// each node's status, because the command may lack the node's configuration, which names the outlets.
+// FilterRelevant returns the nodes that run one of f.Modules or deliver events to f.Subscriber. If no node matches, it returns all
+// nodes.
+//
+// It fetches each node's status, because some subscribers are defined only in a node's configuration, which the command may not have.
 func (f *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Client) []admin.Client {
 	var out []admin.Client
 	for _, n := range nodes {
@@ -165,7 +169,7 @@ func (f *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Client) [
 		if n.Get(ctx, "/status", &status) != nil {
 			continue
 		}
-		// A node that cannot count its backlog counts as relevant, because it may have the subscriber.
+		// If a node could not list its pending events (EventsFault), assume that it delivers to the subscriber.
 		delivers := f.Subscriber != "" && status.EventsFault != "" ||
 			slices.ContainsFunc(status.Events, func(b admin.BacklogStatus) bool { return b.Subscriber == f.Subscriber })
 		if delivers || slices.ContainsFunc(status.Modules, func(m admin.ModuleStatus) bool { return slices.Contains(f.Modules, m.Name) }) {
@@ -187,8 +191,8 @@ func NodeNames(nodes []admin.Client) []string {
 	return names
 }
 
-// clientForAddress returns a client for the node at an address. It reads the node's name, and uses the token that the data dir has for
-// that name, if any.
+// clientForAddress returns a client for the admin port at addr. It fetches the node's name from that port. If the data dir has an
+// admin token for that name, the client gets the token.
 func clientForAddress(c *cobra.Command, p program.Program, addr string, recorded []admin.Client) (admin.Client, error) {
 	if err := configs.Address("admin", addr); err != nil {
 		return admin.Client{}, exit.UsageError(c, err.Error())
@@ -207,8 +211,8 @@ func clientForAddress(c *cobra.Command, p program.Program, addr string, recorded
 	return n, nil
 }
 
-// GetWithToken is [admin.Client.Get] with the node's token. The node must come from a [NodeFinder], which has checked its name, so
-// that the token goes to no other process.
+// GetWithToken sends a GET request that includes the node's admin token, which gives access to private data such as event payloads.
+// The node must come from a [NodeFinder]. The finder has verified the node's name, so the token does not leak to another process.
 func GetWithToken(node admin.Client, c *cobra.Command, path string, out any) error {
 	_, err := node.Do(c.Context(), admin.RequestTimeout, http.MethodGet, path, nil, out, node.Token)
 	return err

@@ -16,12 +16,13 @@ type Progress struct {
 	out        io.Writer
 	onTerminal bool
 	status     string
-	// statusCount counts the calls of SetStatus. If the output is not a terminal, only one status in printEvery is printed.
+	// statusCount counts the calls of SetStatus. printEvery thins out the status lines if the output is not a terminal: 5 prints every
+	// fifth line.
 	statusCount, printEvery int
 }
 
-// NewProgress returns a Progress that writes to the terminal, or to out if the standard output is not a terminal. In that case, it
-// prints one status in printEvery.
+// NewProgress returns a Progress that writes to the terminal. If the standard output is not a terminal, it writes to out instead, and
+// prints only every nth status line, where n is printEvery.
 func NewProgress(e program.Environment, out io.Writer, printEvery int) *Progress {
 	if terminal.IsTerminal(e.Out) {
 		return &Progress{out: &terminal.SafeWriter{To: e.Out, Colours: true, Program: e.Program.Name}, onTerminal: true}
@@ -32,7 +33,8 @@ func NewProgress(e program.Environment, out io.Writer, printEvery int) *Progress
 // clearLine is the escape sequence that moves the cursor to the start of the line and erases the line.
 const clearLine = "\x1b[G\x1b[K"
 
-// Println prints permanent lines above the status. It ignores write errors, because a closed terminal ends the command with a signal.
+// Println prints lines that stay on the screen, above the updating status line. It ignores write errors, because a signal ends the
+// command anyway if the terminal is closed.
 func (p *Progress) Println(lines string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -43,14 +45,15 @@ func (p *Progress) Println(lines string) {
 	fmt.Fprint(p.out, clearLine, lines, "\n", p.status)
 }
 
-// PrintTable prints a table. The status must be empty.
+// PrintTable prints a table. It must not be called while a status line is shown.
 func (p *Progress) PrintTable(t *terminal.Table) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_ = t.Print(p.out)
 }
 
-// SetStatus replaces the status line. Call it at a fixed interval.
+// SetStatus replaces the status line. Callers should update it at a steady rate, because output to a file or pipe keeps only every nth
+// status.
 func (p *Progress) SetStatus(line string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()

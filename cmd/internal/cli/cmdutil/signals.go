@@ -16,8 +16,8 @@ func UntilSignal(ctx context.Context) (context.Context, context.CancelFunc) {
 	return ctx, stop
 }
 
-// OnExitSignal calls shutDown for each signal that should end demo or chaos. It also calls abort on a second signal, on SIGHUP, and
-// when the output has lost its reader. The returned function ends the handling.
+// OnExitSignal handles the signals that end `holon demo` and `holon chaos`, until stop is called. Each signal calls shutDown. abort is
+// called too after a second signal, after SIGHUP, or when the output pipe is closed.
 func OnExitSignal(shutDown, abort func()) (stop func()) {
 	signals, done, ended := make(chan os.Signal, 4), make(chan struct{}), make(chan struct{})
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGPIPE)
@@ -47,7 +47,7 @@ func OnExitSignal(shutDown, abort func()) (stop func()) {
 	}
 }
 
-// outputBroken reports whether the standard output or the standard error has lost its reader.
+// outputBroken reports whether standard output or standard error is a pipe or terminal whose other end is closed.
 func outputBroken() bool {
 	outputs := []unix.PollFd{{Fd: 1, Events: unix.POLLOUT}, {Fd: 2, Events: unix.POLLOUT}}
 	_, _ = unix.Poll(outputs, 0) // If this fails, the next write raises another signal.

@@ -79,5 +79,6 @@ func ScheduleOutcome(s schedule.State) string {
 	}
 }
 
-// ModuleOfEndpoint returns the module from an endpoint of an edge in the live map, such as "order" from "node1/order".
+// ModuleOfEndpoint returns the module's name from a "node/module" string, such as "order" from "node1/order". Traffic statistics name
+// their senders and receivers in that form.
 func ModuleOfEndpoint(endpoint string) string { return endpoint[strings.LastIndex(endpoint, "/")+1:] }

@@ -7,8 +7,8 @@ import (
 	"holon/transport/contract"
 )
 
-// WatchedTopics returns the names of the topics that a module watches: on each of its instances (offer), and on each gateway
-// (surface).
+// WatchedTopics returns the topics whose events a module watches, which means that it receives them live and without storage. The
+// first list is received by every node that runs the module. The second is received by the module's HTTP routes on every gateway.
 func WatchedTopics(m modules.Module) (offer, surface []string) {
 	if m.Surface != nil {
 		surface = TopicNames(m.SurfaceWatches)

@@ -77,8 +77,8 @@ func newBackup(e program.Environment) *cobra.Command {
 	return c
 }
 
-// backUpRunningNode sends a running node the request to write the backup. For modules on PostgreSQL it prints a pg_dump command
-// instead.
+// backUpRunningNode requests a backup from a running node, which writes the files itself. Modules that use PostgreSQL are not
+// included, so it prints a pg_dump command for them.
 func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.Environment) error {
 	n, err := b.finder.Find(c, e, false)
 	if notFound, ok := errors.AsType[*exit.Error](err); ok && b.finder.AdminAddr == "" && strings.HasPrefix(notFound.Text, "no node ") {
@@ -113,7 +113,7 @@ func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.Environmen
 	return nil
 }
 
-// backUpStoppedNode copies the SQLite files of a stopped node in this process.
+// backUpStoppedNode backs up a node that is not running. The command itself copies the node's SQLite files.
 func (b *backupCommand) backUpStoppedNode(c *cobra.Command, e program.Environment) error {
 	s, err := settings.Load(c, e)
 	if err != nil {
@@ -163,8 +163,8 @@ func writeBackupReport(w io.Writer, b admin.BackupReply, dataDir string) error {
 	return err
 }
 
-// pgDumpCommand returns the names of the node's modules on PostgreSQL, and a pg_dump command that saves them in one snapshot. Both are
-// empty if there are no such modules.
+// pgDumpCommand returns a pg_dump command that saves all of a node's PostgreSQL data in one snapshot. It also returns the names of the
+// modules that use PostgreSQL. Both results are empty if no module does.
 func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 	var names []string
 	var server, schemas string

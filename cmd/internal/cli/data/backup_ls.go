@@ -20,9 +20,10 @@ type listedGeneration struct {
 	Address string     `json:"address"`
 	Release string     `json:"release,omitempty"`
 	archive.RestorableRange
-	// Current is true if no later generation supersedes this one.
+	// Current is true if no later full copy of the same data has replaced this one.
 	Current bool `json:"current"`
-	// Replicas maps each module to its address for Litestream. Left maps each module that has moved away to its new node.
+	// Replicas maps each module to the URL from which the tool Litestream can restore its database. Left maps each module that has
+	// moved to another node to that node's name.
 	Replicas map[string]string `json:"replicas"`
 	Left     map[string]string `json:"left,omitempty"`
 	Error    string            `json:"error,omitempty"`
@@ -34,7 +35,8 @@ type backupListing struct {
 	Generations []listedGeneration `json:"generations"`
 	Unfinished  []string           `json:"unfinished,omitempty"`
 	Unreadable  []string           `json:"unreadable,omitempty"`
-	// Folder is the manifest of a folder backup, which has no generations.
+	// Folder is set instead of Generations if the address is a one-time backup made by `holon backup`. It describes that backup's
+	// contents.
 	Folder *backup.Manifest `json:"folder,omitempty"`
 }
 
@@ -70,7 +72,8 @@ func listFolderBackup(b *backupReader, output terminal.OutputFormat) error {
 	return writeStores(b.cmd.OutOrStdout(), m)
 }
 
-// listContinuousBackup prints all generations at the address, and then the restore command for each history.
+// listContinuousBackup prints a table of the full copies in a continuous backup. It then prints a restore command for each node's
+// data.
 func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 	s, err := b.openCatalog()
 	if err != nil {

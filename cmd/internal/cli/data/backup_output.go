@@ -13,21 +13,22 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// restorePointJSON describes a restore point of a continuous backup in JSON output.
+// restorePointJSON is the JSON output for a restore point: a moment to which a continuous backup can be restored.
 type restorePointJSON struct {
 	Address    string     `json:"address"`
 	Generation archive.ID `json:"generation"`
 	archive.Instant
 	Newest    bool       `json:"newest"`
 	Continued archive.ID `json:"continued_in,omitempty"`
-	// Left maps each module that has moved away to its new node. Later lists the modules that came to the node after the restore
-	// point.
+	// Left maps each module that has moved to another node to that node's name. Later lists the modules that moved to the backed-up
+	// node only after the restored moment.
 	Left    map[string]string `json:"left,omitempty"`
 	Later   []string          `json:"later,omitempty"`
 	Skipped []string          `json:"damaged_files,omitempty"`
 }
 
-// newRestorePointJSON returns nil for a nil restore point, which stands for a folder backup.
+// newRestorePointJSON converts a restore point for JSON output. It returns nil for nil, because a one-time backup has no restore
+// points.
 func newRestorePointJSON(c *archive.RestorePoint) *restorePointJSON {
 	if c == nil {
 		return nil
@@ -38,7 +39,7 @@ func newRestorePointJSON(c *archive.RestorePoint) *restorePointJSON {
 	}
 }
 
-// moveDestinations maps each module that has moved away to the name of its new node.
+// moveDestinations returns the name of the new node for each module that has moved to another node.
 func moveDestinations(left map[string]archive.Departure) map[string]string {
 	to := map[string]string{}
 	for module, l := range left {
@@ -47,7 +48,7 @@ func moveDestinations(left map[string]archive.Departure) map[string]string {
 	return to
 }
 
-// writeVerifiedBackup prints that a backup has passed verification, and its contents. c is nil for a folder backup.
+// writeVerifiedBackup prints that a backup has passed verification, and lists its contents. c is nil unless the backup is continuous.
 func writeVerifiedBackup(w io.Writer, from string, c *archive.RestorePoint, m backup.Manifest, requested time.Time) error {
 	of := "node " + m.Node
 	if m.Stopped {
@@ -64,8 +65,8 @@ func writeVerifiedBackup(w io.Writer, from string, c *archive.RestorePoint, m ba
 	return writeStores(w, m)
 }
 
-// writeRestorePoint prints the time of a restore point, how it relates to the requested time, and which modules were on other nodes. It
-// prints nothing if c is nil.
+// writeRestorePoint prints the moment to which a continuous backup is restored, compared with the time that the user requested. It
+// also names the modules that ran on other nodes at that moment. It prints nothing if c is nil.
 func writeRestorePoint(w io.Writer, c *archive.RestorePoint, requested time.Time) {
 	if c == nil {
 		return

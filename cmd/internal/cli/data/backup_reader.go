@@ -32,14 +32,20 @@ import (
 	"holon/transport/formats"
 )
 
-// backupReader finds and verifies the backup that a command's flags name. restore, backup ls and backup verify use it.
+// backupReader finds and verifies the backup that a command's flags name. The commands `restore`, `backup ls` and `backup verify` use
+// it.
 //
-// There are two kinds of backup. A folder backup is written by `holon backup`, and holds one point in time. A continuous backup has
-// many restore points, of which the reader chooses one. In all methods, a nil *archive.RestorePoint stands for a folder backup.
+// There are two kinds of backup:
+//   - A one-time backup is a folder written by `holon backup`, and holds one point in time.
+//   - A continuous backup receives every change, so it can be restored to many points in time, called restore points.
+//
+// A continuous backup consists of generations. A generation is one full copy of a node's databases, plus the changes after that copy.
+// A history is a series of generations of the same data. In all methods, a nil *archive.RestorePoint stands for a one-time backup.
 type backupReader struct {
 	cmd      *cobra.Command
 	settings *settings.Settings
-	// from, at and only are the flags of those names. An empty from means the setting backup.to, and an empty only means all modules.
+	// from, at and only hold the flags --from, --at and --only. --from defaults to the setting backup.to, and --only defaults to all
+	// modules.
 	from        string
 	at          instantFlag
 	only        []string
@@ -65,7 +71,8 @@ func withBackupReader(e program.Environment, c *cobra.Command, b *backupReader, 
 	return c
 }
 
-// openTarget opens the storage at a backup's address, or at backup.to if the address is empty. close closes it.
+// openTarget opens the folder or S3 bucket that holds a continuous backup. An empty address means the setting backup.to. The target
+// stays open until b.close is called.
 func (b *backupReader) openTarget(address string) (*target.Target, error) {
 	t, err := settings.OpenBackupTarget(b.settings, address)
 	if err == nil {
@@ -80,8 +87,8 @@ func (b *backupReader) close() {
 	}
 }
 
-// isFolderBackup reports whether --from names a folder backup. A folder that is missing or unreadable counts as one, unless its path
-// shows that it is a continuous backup.
+// isFolderBackup reports whether --from names a one-time backup made by `holon backup`, rather than a continuous backup. For a missing
+// or unreadable folder it returns true, unless the path is recognizably that of a continuous backup.
 func (b *backupReader) isFolderBackup() bool {
 	if b.from == "" || strings.Contains(b.from, "://") || strings.HasPrefix(strings.ToLower(b.from), "s3:") {
 		return false
@@ -106,7 +113,7 @@ func (b *backupReader) lacksManifest() bool {
 	return b.from != "" && errors.Is(err, fs.ErrNotExist)
 }
 
-// refuseAtFlag returns a usage error if --at is set. It is for folder backups, which have only one point in time.
+// refuseAtFlag returns a usage error if --at is set. Call it for a one-time backup, which holds only one point in time.
 func (b *backupReader) refuseAtFlag() error {
 	if b.at.IsZero() {
 		return nil
@@ -114,22 +121,24 @@ func (b *backupReader) refuseAtFlag() error {
 	return exit.UsageError(b.cmd, "--at needs a continuous backup, and there is none in "+b.from)
 }
 
-// backupCatalog is the list of generations in a continuous backup, and their relation to this data dir.
+// backupCatalog lists the generations in a continuous backup, and records which of them belong to the local data dir. A generation is
+// one full copy of a node's databases, plus the changes after that copy.
 type backupCatalog struct {
 	*archive.Catalog
 	address string
-	// ownGenerations are the generations that hold this data dir's data. The list is empty if --from is set.
+	// ownGenerations identifies the parts of the backup that were made from the local data dir. It is empty if --from is set.
 	ownGenerations []archive.ID
-	// skippedNodes are the other nodes at the address. findHistories leaves their backups out unless --from is set.
+	// skippedNodes are the nodes whose backups findHistories has ignored, because they do not belong to the local data dir. It is
+	// empty if --from is set.
 	skippedNodes []string
 }
 
-// isOwnHistory reports whether a history holds this data dir's data.
+// isOwnHistory reports whether the series of backups h was made from the local data dir.
 func (s *backupCatalog) isOwnHistory(h *archive.History) bool {
 	return slices.ContainsFunc(h.Generations, func(g *archive.Generation) bool { return slices.Contains(s.ownGenerations, g.ID) })
 }
 
-// openCatalog lists the generations of the continuous backup.
+// openCatalog opens the continuous backup, and lists the full copies that it contains.
 func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	t, err := b.openTarget(b.from)
 	if err != nil {
@@ -153,8 +162,11 @@ func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	return s, nil
 }
 
-// findHistories returns at least one history, or an error. A history is a chain of generations that continue the same data. Without
-// --from, only the backups of the data dir's nodes count, or else those of the node named in the settings.
+// findHistories returns the histories that match the flags, or an error if there are none. A history is a series of backups of the
+// same data, each continuing the previous one.
+//
+// Without --from, it considers only the nodes that have backed up the local data dir. If there are none, it uses the node name in the
+// settings.
 func (b *backupReader) findHistories() (*backupCatalog, []*archive.History, error) {
 	s, err := b.openCatalog()
 	if err != nil {
@@ -191,8 +203,8 @@ func (b *backupReader) findHistories() (*backupCatalog, []*archive.History, erro
 	return nil, nil, exit.Errorf("check the address: it is backup.to, with or without /NODE", "%s has no backup%s", s.address, ofNodes)
 }
 
-// chooseForRestore returns the restore point to use, or nil for a folder backup. If several histories match, it returns an error that
-// lists them.
+// chooseForRestore returns the moment of a continuous backup that the flags select, or nil for a one-time backup. If the flags match
+// several independent backups, the error lists them.
 func (b *backupReader) chooseForRestore(replace bool) (*archive.RestorePoint, error) {
 	if b.isFolderBackup() {
 		return nil, b.refuseAtFlag()
@@ -219,10 +231,10 @@ func (b *backupReader) chooseForRestore(replace bool) (*archive.RestorePoint, er
 	return point, nil
 }
 
-// chooseRestorePoint returns the last restore point of a history up to --at, or the newest one if --at is not set.
+// chooseRestorePoint returns the latest moment to which h can be restored. If --at is set, that moment is no later than --at.
 func (b *backupReader) chooseRestorePoint(h *archive.History) (*archive.RestorePoint, error) {
 	point, err := h.FindRestorePoint(b.cmd.Context(), b.at.Time)
-	// a future time is a typing error, or in the wrong time zone
+	// Reject an --at in the future, which is probably a typo or in the wrong time zone.
 	if err == nil && (point.IsNewest || point.ContinuedIn != "") && b.at.After(time.Now()) {
 		err = h.OutOfRangeError(b.cmd.Context(), b.at.Time)
 	}
@@ -232,8 +244,8 @@ func (b *backupReader) chooseRestorePoint(h *archive.History) (*archive.RestoreP
 	return point, b.explainError(err, nil)
 }
 
-// verify checks a backup in full, and calls use with the folder that has its files. A continuous backup is downloaded to a temporary
-// folder, which is removed afterwards.
+// verify checks all files of a backup, and then calls use with the folder that holds them. A continuous backup is first downloaded to
+// a temporary folder, which is removed afterwards.
 func (b *backupReader) verify(point *archive.RestorePoint, use func(folder string, m backup.Manifest) error) error {
 	if point == nil {
 		m, err := backup.Verify(b.cmd.Context(), b.from)
@@ -305,7 +317,8 @@ func (b *backupReader) explainError(err error, point *archive.RestorePoint) erro
 	return err
 }
 
-// ambiguousBackupError returns an error that lists the histories, each with the command that selects it.
+// ambiguousBackupError returns the error for flags that do not identify one backup. It lists each candidate with the command that
+// selects it.
 func (b *backupReader) ambiguousBackupError(why string, found []*archive.History) error {
 	next := "type the command of the one that you mean:"
 	for _, h := range found {
@@ -317,8 +330,8 @@ func (b *backupReader) ambiguousBackupError(why string, found []*archive.History
 	return exit.Errorf(next, "%s", why)
 }
 
-// commandLine returns the current command with other values for --from and --at. It leaves out hidden flags that are not in
-// repeatedHiddenFlags, because they can hold secret keys.
+// commandLine returns the current command line with new values for --from and --at, to suggest to the user. Hidden flags are left out
+// because they can hold secret keys, except those in repeatedHiddenFlags.
 func (b *backupReader) commandLine(from string, at time.Time) string {
 	command := b.cmd.CommandPath() + " --from " + terminal.ShellQuote(from)
 	if !at.IsZero() {
@@ -340,10 +353,12 @@ func (b *backupReader) commandLine(from string, at time.Time) string {
 	return command
 }
 
-// repeatedHiddenFlags are the hidden flags that commandLine keeps. They are needed to read a backup, and are not secret.
+// repeatedHiddenFlags lists the hidden flags that may appear in a suggested command. They are needed to read a backup, and are not
+// secret.
 var repeatedHiddenFlags = []string{"backup-s3-endpoint", "backup-s3-region", "backup-s3-insecure", "ca-file"}
 
-// describeHistory returns a history's node, modules, size and time range, so that the operator can choose between histories.
+// describeHistory summarizes a series of backups in one line: its node, modules, size and time range. The line helps the operator to
+// choose which one to restore.
 func (b *backupReader) describeHistory(h *archive.History) string {
 	head := h.NewestGeneration()
 	span, err := head.RestorableRange(b.cmd.Context())
@@ -361,19 +376,19 @@ func (b *backupReader) describeHistory(h *archive.History) string {
 	return fmt.Sprintf("%s: %s, from %s to %s (%s ago)", what, terminal.FormatBytes(span.Bytes), terminal.Timestamp(first), terminal.Timestamp(span.Last.At), terminal.Ago(span.Last.At, time.Now()))
 }
 
-// sameNodeNameAdvice helps the operator to choose between two histories with the same node name.
+// sameNodeNameAdvice is printed if two independent backups were written under the same node name.
 const sameNodeNameAdvice = "A node that starts on an empty disk begins a backup of its own, under the same name. After a loss, choose the backup that ends at the loss.\n" +
 	"    It is usually the older and larger one. The other is never deleted automatically: delete its generations yourself when you are sure."
 
-// sharesNodeName reports whether another history belongs to a node of the same name.
+// sharesNodeName reports whether any other backup in all was written under the same node name as h.
 func sharesNodeName(h *archive.History, all []*archive.History) bool {
 	return slices.ContainsFunc(all, func(other *archive.History) bool {
 		return other != h && other.NewestGeneration().ID.Node() == h.NewestGeneration().ID.Node()
 	})
 }
 
-// historyAddress returns a value for --from that selects only this history. That is the node's address if it is unambiguous, and
-// otherwise the address of the newest generation.
+// historyAddress returns a value for --from that selects h and no other backup in all. It prefers the short address of h's node. If
+// that is ambiguous, it returns the address of h's newest full copy.
 func historyAddress(h *archive.History, all []*archive.History) string {
 	address := h.NewestGeneration().Address()
 	if sharesNodeName(h, all) || !strings.HasSuffix(address, string(h.NewestGeneration().ID)) {
@@ -382,7 +397,7 @@ func historyAddress(h *archive.History, all []*archive.History) string {
 	return strings.TrimSuffix(address, "/"+path.Base(address))
 }
 
-// describeModules lists a generation's modules, and the new node of each module that has moved away.
+// describeModules lists the modules in the backup g, such as "order (moved to b), user".
 func describeModules(g *archive.Generation, left map[string]archive.Departure) string {
 	names := g.Modules()
 	for i, module := range names {
@@ -395,9 +410,11 @@ func describeModules(g *archive.Generation, left map[string]archive.Departure) s
 
 var errInterrupted = exit.Errorf("", "the command was interrupted, and has removed its temporary copy of the data")
 
-// runInterruptible runs work that must remove a temporary copy of the data before the process ends. Ctrl-C, SIGTERM and a closed
-// terminal cancel its context, and a closed pipe is ignored. After a cancellation it returns errInterrupted, unless the error shows
-// that the data dir has already changed.
+// runInterruptible runs work so that it can delete its temporary files if the user interrupts the command. Ctrl-C, SIGTERM and a
+// closed terminal cancel work's context instead of ending the process. A closed pipe is ignored.
+//
+// After a cancellation it returns errInterrupted. The exception is an error which says that the data dir has already changed: that
+// error is returned as it is.
 func runInterruptible(ctx context.Context, work func(context.Context) error) error {
 	ctx, stop := cmdutil.UntilSignal(ctx)
 	defer stop()
@@ -438,8 +455,9 @@ func hasErrorType[E error](err error) bool {
 	return ok
 }
 
-// interruptedRestore returns the plan of an unfinished restore in the data dir, if that restore was from this continuous backup and
-// matches --only. Finishing it does not read the backup, which may have changed or be unreachable.
+// interruptedRestore returns the saved plan of an earlier restore that did not finish. The plan counts only if it is for the same
+// continuous backup and the same --only. The restore can then be finished without reading the backup, which may have changed or be
+// unreachable.
 func (b *backupReader) interruptedRestore() (swap storage.Swap, ok bool) {
 	plan, err := os.ReadFile(storage.SwapFile(b.settings.Config.Data.Dir))
 	if err != nil || formats.Decode("", plan, storage.SwapFormat, &swap) != nil || !archive.IsGenerationAddress(swap.From) {
@@ -450,7 +468,7 @@ func (b *backupReader) interruptedRestore() (swap storage.Swap, ok bool) {
 		(len(b.only) == 0 || slices.Equal(slices.Compact(slices.Sorted(slices.Values(b.only))), swap.Modules))
 }
 
-// instantFlag is the value of --at. The zero time means the newest restore point.
+// instantFlag holds the flag --at, the time to which a backup is restored. The zero value selects the newest data.
 type instantFlag struct{ time.Time }
 
 func (f *instantFlag) addFlag(c *cobra.Command) {
@@ -471,8 +489,8 @@ func (f *instantFlag) Set(typed string) (err error) {
 	return err
 }
 
-// parseInstant parses an RFC 3339 time or an age, as other flags do. It also accepts a time without a zone, and uses the zone of now
-// for it.
+// parseInstant parses the value of --at: an RFC 3339 time, or an age such as "10m". A time without a zone is read in the time zone of
+// now.
 func parseInstant(typed string, now time.Time) (time.Time, error) {
 	spaced := strings.Replace(typed, "T", " ", 1)
 	for _, layout := range []string{time.DateTime, "2006-01-02 15:04", time.DateTime + "Z07:00"} {

@@ -93,7 +93,7 @@ func (v *verifyCommand) run() error {
 	return v.reportResults(outcomes)
 }
 
-// verifyBackup verifies one backup, and appends the result to v.results. h is nil for a folder backup.
+// verifyBackup verifies one backup, and appends the result to v.results. h is nil unless the backup is continuous.
 func (v *verifyCommand) verifyBackup(address string, h *archive.History) (err error) {
 	b, result := &v.reader, verifyResult{Address: address}
 	defer func() {
@@ -135,8 +135,8 @@ func (v *verifyCommand) verifyBackup(address string, h *archive.History) (err er
 	})
 }
 
-// reportResults prints the JSON output, if requested. It returns the failure with the highest exit code, and prints the other
-// failures.
+// reportResults ends the command after all backups are checked. It returns the error with the highest exit code, and prints the other
+// errors. With -o json, it first prints all results.
 func (v *verifyCommand) reportResults(outcomes []error) error {
 	if v.output == "json" {
 		if err := terminal.PrintJSON(v.reader.cmd, map[string][]verifyResult{"backups": v.results}); err != nil {

@@ -36,7 +36,8 @@ type copyCommand struct {
 	checkOnly bool
 	output    terminal.OutputFormat
 
-	// dir is the data dir and url the database's address, whichever of them is the source. server is the parsed url.
+	// dir is the data dir with the SQLite files, and url is the address of the PostgreSQL database. Either can be the source. server
+	// is url in parsed form.
 	dir, url string
 	server   postgres.Config
 }
@@ -79,8 +80,8 @@ func newDBCopy(e program.Environment) *cobra.Command {
 	return c
 }
 
-// isDatabaseAddress reports whether text is a PostgreSQL address, as a URL or as key=value pairs. It also matches malformed addresses
-// such as "user:x@db". Otherwise an error would print them as a folder name, with the password.
+// isDatabaseAddress reports whether a text is a PostgreSQL address, as a URL or as key=value pairs. It deliberately matches malformed
+// addresses too, such as "user:x@db". If these were taken for folder names, error messages would reveal the password.
 var isDatabaseAddress = regexp.MustCompile(`://|(?i:password)\s*=|(^|\s)(host|hostaddr|port|dbname|user|service)\s*=|^(postgres(ql)?:/)?[^/]*:.*@`).MatchString
 
 // parseEndpoints checks that exactly one of --from and --to is a database, and sets dir, url and server.
@@ -178,11 +179,11 @@ func (cp *copyCommand) noDataError(modules []string) error {
 	return exit.Errorf("check --from", "%s has no data of %s", from, cmp.Or(strings.Join(modules, ", "), "any module"))
 }
 
-// checkModules returns one error that names all columns which cannot be copied. This keeps one module from moving while another has to
-// stay.
+// checkModules checks that all columns of all modules can be copied, and returns one error that names every column that cannot.
+// Checking first avoids copying only some of the modules.
 //
-// Without --check it ignores other errors, except a cancellation or an unreachable server. The copy migrates the data first, which may
-// resolve them. If not, the copy reports them itself.
+// Without --check, most other errors are ignored here. The copy runs pending migrations, which may fix such an error, and reports it
+// otherwise. A cancellation or an unreachable server is always returned.
 func (cp *copyCommand) checkModules(ctx context.Context, check func(context.Context, string) (move.Result, error), modules []string, s *settings.Settings) (
 	checked []move.Result, err error) {
 	var incompatible []error
@@ -282,8 +283,8 @@ func (cp *copyCommand) printNextSteps(w io.Writer, done []move.Result, s *settin
 	return nil
 }
 
-// skipMovedModules removes the modules that have moved away from the source data dir, and prints a line for each. It fails if --only
-// names such a module. A copy from PostgreSQL keeps all modules.
+// skipMovedModules filters out the modules that `holon move` has moved to another node, and prints a line for each. It fails if --only
+// names such a module. Nothing is filtered if the source is PostgreSQL.
 func (cp *copyCommand) skipMovedModules(c *cobra.Command, modules []string) ([]string, error) {
 	if !cp.toServer() {
 		return modules, nil

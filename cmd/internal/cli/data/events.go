@@ -29,8 +29,8 @@ func newEvents(e program.Environment) *cobra.Command {
 	}, newEventsList(e), newEventsShow(e), newEventsTail(e), newEventsDue(e), newEventsRetry(e), newEventsReplay(e), newEventsDrop(e))
 }
 
-// eventFilters has the help text of each filter flag, and an optional function that validates its value. Names such as topics are
-// validated by the node, because only the node has the full list.
+// eventFilters defines the flags that filter events, each with its help text and an optional check of its value. Topic and subscriber
+// names have no check here, because only the node has the full list.
 var eventFilters = map[string]struct {
 	help  string
 	check func(string) error
@@ -49,7 +49,7 @@ func addFilterFlags(s *admin.Selection, c *cobra.Command, e program.Environment,
 	for _, name := range names {
 		c.Flags().Var(&filterFlag{value: s.Fields()[name], validate: eventFilters[name].check}, name, eventFilters[name].help)
 	}
-	// These calls fail only if the command does not have the flag, which is harmless.
+	// Ignore the errors: registering a completion fails only if c lacks that flag, which is harmless.
 	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(deliveryStateNames(), cobra.ShellCompDirectiveNoFileComp))
 	_ = c.RegisterFlagCompletionFunc("topic", cobra.FixedCompletions(topicNames(e.Program), cobra.ShellCompDirectiveNoFileComp))
 	_ = c.RegisterFlagCompletionFunc("subscriber", func(c *cobra.Command, _ []string, _ string) ([]string, cobra.ShellCompDirective) {
@@ -111,8 +111,8 @@ func topicNames(p program.Program) (out []string) {
 // completionTimeout is how long shell completion waits for the nodes.
 const completionTimeout = 2 * time.Second
 
-// subscriberNames returns the sorted names of the program's subscribers. If a node responds, it adds the subscribers that only the
-// running nodes have, such as outlets.
+// subscriberNames returns the sorted names of all event subscribers. If a node responds, the list includes subscribers that are
+// defined in its configuration, such as those that forward events to a broker.
 func subscriberNames(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder) []string {
 	var out []string
 	for _, m := range e.Program.Modules {

@@ -55,8 +55,8 @@ func newEventsList(e program.Environment) *cobra.Command {
 	return c
 }
 
-// listEvents returns the events of the whole cluster, or only those of node n if ownOnly is set. It also falls back to n's own events
-// if the request for the cluster fails, as it does on earlier releases.
+// listEvents fetches the events of the whole cluster through node n. If ownOnly is set, it fetches only n's events. It also does so if
+// the cluster-wide request fails, which older releases do not support.
 func listEvents(n admin.Client, c *cobra.Command, req admin.EventsRequest, ownOnly bool) (admin.EventList, error) {
 	l := admin.EventList{Items: []admin.NodeEvent{}}
 	if !ownOnly && cmdutil.GetWithToken(n, c, "/events/cluster?"+req.Query().Encode(), &l) == nil {
@@ -79,13 +79,14 @@ func listEvents(n admin.Client, c *cobra.Command, req admin.EventsRequest, ownOn
 	return l, nil
 }
 
-// writeEvents prints the backlog, the outlets' problems, the inlets and the events. nextPage is the command for the next page, or "".
+// writeEvents prints the output of `holon events ls`. The table of events follows the counts of undelivered events and the state of
+// the connections to brokers. nextPage is the command that shows the next page, or "".
 func writeEvents(l admin.EventList, w io.Writer, now time.Time, programName, nextPage string) error {
 	nodesText, singleNode := "node "+strings.Join(l.RespondingNodes, ""), len(l.RespondingNodes) == 1
 	if !singleNode {
 		nodesText = "the nodes " + strings.Join(l.RespondingNodes, ", ")
 	}
-	// cells returns a row. If several nodes are listed, it inserts the node as the second column.
+	// cells returns the cells of one table row. If several nodes are listed, it inserts the node's name as the second cell.
 	cells := func(node string, others ...string) []string {
 		if singleNode {
 			return others
@@ -149,7 +150,8 @@ func nextPageCommand(c *cobra.Command, next string) string {
 	return line + " --before " + next
 }
 
-// outletProblems returns a warning for each outlet that cannot send, or that has dropped events.
+// outletProblems returns a warning for each outlet that cannot send or has dropped events. An outlet forwards events to an external
+// broker or webhook.
 func outletProblems(outlets []admin.OutletStatus, now time.Time, programName string) string {
 	w := new(strings.Builder)
 	for _, o := range outlets {
@@ -165,7 +167,8 @@ func outletProblems(outlets []admin.OutletStatus, now time.Time, programName str
 	return w.String()
 }
 
-// writeInlets prints each inlet's state, and its message counts since its node started.
+// writeInlets prints a table of the inlets, which receive events from an external broker or webhook. Each row has an inlet's state,
+// and its message counts since its node started.
 func writeInlets(w io.Writer, inlets []admin.InletStatus, now time.Time) error {
 	if len(inlets) == 0 {
 		return nil

@@ -45,17 +45,18 @@ func newEventsDrop(e program.Environment) *cobra.Command {
 	})
 }
 
-// deliveryCommand holds what differs between `holon events retry` and `holon events drop`. name is also the last part of the admin
-// path.
+// deliveryCommand holds the texts and options that differ between `holon events retry` and `holon events drop`. The command posts to
+// the admin endpoint /events/NAME.
 type deliveryCommand struct {
 	name, short, long, example string
-	// noMatchText is printed if no delivery matches. noMatchOutletText is appended to it if the subscriber is an outlet. Otherwise
-	// doneText completes the sentence "N deliveries are ...".
+	// These texts report the result. doneText completes the sentence "N deliveries are ...". noMatchText is printed instead if no
+	// delivery matches. noMatchOutletText follows noMatchText if the subscriber forwards events to a broker or webhook.
 	noMatchText, noMatchOutletText, doneText string
 	everyReplica                             bool
 }
 
-// newDeliveryCommand builds retry or drop. Both select deliveries by event IDs, by filters or with --all.
+// newDeliveryCommand builds `holon events retry` or `holon events drop`. Both select deliveries by event IDs, by filters or with
+// --all.
 func newDeliveryCommand(e program.Environment, v deliveryCommand) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.EventChangeRequest
@@ -136,20 +137,23 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 	return c
 }
 
-// eventChange sends a retry, drop or replay to the nodes, and collects the result. It is also the JSON output. Each module has its own
-// event log, so one subscriber's events may be on several nodes.
+// eventChange sends a request to retry, drop or replay events, and sums up the responses. Several nodes may be involved, because each
+// publishing module stores its own events. The struct is also the command's JSON output.
 type eventChange struct {
 	path string
-	// everyReplica sends the request to all replicas of a module. Otherwise one replica is enough, because they share the log.
+	// everyReplica makes the request go to every node that runs a publishing module. By default one node per module is enough, because
+	// a module's nodes share its stored events.
 	everyReplica bool
 
-	// EventChangeReply is the total over all nodes. Each node assigns its own replay ID, and the IDs are joined by commas.
+	// EventChangeReply is the sum of all nodes' replies. Each node gives a replay its own ID, so its field Replay is a comma-separated
+	// list.
 	admin.EventChangeReply
 	// Missing describes the nodes and modules that the request has not reached.
 	Missing []string `json:"missing,omitempty"`
 }
 
-// send sends each request to the nodes that have matching events. After an error, ch holds the result up to that point.
+// send posts each request to the nodes that have matching events, and adds their replies to ch. After an error, ch holds the replies
+// received so far.
 func (ch *eventChange) send(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, requests ...admin.EventChangeRequest) error {
 	ctx := c.Context()
 	all, err := finder.FindAll(c, e, false)
@@ -175,8 +179,8 @@ func (ch *eventChange) send(c *cobra.Command, e program.Environment, finder *cmd
 	return nil
 }
 
-// chooseNodes returns the nodes that must receive a request. It records in ch.Missing the modules whose events are on none of these
-// nodes.
+// chooseNodes returns the nodes that store the events which s selects. If a module's events are on a node that the command cannot
+// contact, that module is added to ch.Missing.
 func (ch *eventChange) chooseNodes(ctx context.Context, all cmdutil.FoundNodes, s admin.Selection) ([]admin.Client, error) {
 	switch {
 	case s.ID != "" && len(all.Nodes) > 1:
@@ -212,14 +216,15 @@ func (ch *eventChange) chooseNodes(ctx context.Context, all cmdutil.FoundNodes, 
 	return nodes, nil
 }
 
-// publisherNode is a node, and those of its modules that publish events to the selected subscriber.
+// publisherNode is a node that publishes events to the subscriber named by --subscriber. modules lists the publishing modules on that
+// node.
 type publisherNode struct {
 	admin.Client
 	modules []string
 }
 
-// findPublisherNodes returns the nodes that may have events for the selected subscriber. Nodes with more such modules come first. If
-// there are none, it returns the first node, whose response will give the reason.
+// findPublisherNodes returns the nodes whose modules publish to the subscriber in s. The node with the most publishing modules comes
+// first. If no node matches, it returns nodes[0], so that the user gets that node's error message.
 func findPublisherNodes(ctx context.Context, nodes []admin.Client, s admin.Selection) (publishers []publisherNode) {
 	for _, n := range nodes {
 		var backlog admin.BacklogList
@@ -243,13 +248,13 @@ func findPublisherNodes(ctx context.Context, nodes []admin.Client, s admin.Selec
 	return publishers
 }
 
-// matchesBacklog reports whether a backlog can hold events for the selected subscriber and topic.
+// matchesBacklog reports whether the delivery queue b can hold events for the subscriber and topic in s.
 func matchesBacklog(s admin.Selection, b admin.BacklogStatus) bool {
 	return b.Subscriber == s.Subscriber && (s.Topic == "" || contract.TopicInfo{Name: s.Topic}.Module() == b.Module)
 }
 
-// printResult prints the result as JSON, or as the given line with a warning for each part that was missed. It returns sendErr, the
-// error from send. If send failed before it changed anything, nothing is printed.
+// printResult prints the outcome of ch.send, and returns sendErr, which is send's error. The text output is line, followed by a
+// warning for each node or module that was not reached. Nothing is printed if send failed before changing anything.
 func (ch *eventChange) printResult(c *cobra.Command, output terminal.OutputFormat, line string, sendErr error) error {
 	if sendErr != nil && ch.Count == 0 {
 		return sendErr

@@ -59,8 +59,8 @@ func newEventsShow(e program.Environment) *cobra.Command {
 	return c
 }
 
-// findNodeWithEvent returns the node whose log has the event: n, or another node of the data dir. It fails if the event is on a node
-// of another data dir. If the event is not found, it returns n.
+// findNodeWithEvent returns a client for the node that stores the event with this ID. It fails if that node does not run in the local
+// data dir. If no node has the event, it returns n.
 func findNodeWithEvent(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n admin.Client, id string) (admin.Client, error) {
 	l, err := listEvents(n, c, admin.EventsRequest{Selection: admin.Selection{ID: id}, Limit: 1}, false)
 	if err != nil || len(l.Items) == 0 || l.Items[0].Node == n.Name {
@@ -74,11 +74,12 @@ func findNodeWithEvent(c *cobra.Command, e program.Environment, finder *cmdutil.
 	return n, nil
 }
 
-// inletCausePrefix begins the cause of an event that came from an inlet. The rest of the cause names the inlet and the message.
+// inletCausePrefix begins the Cause field of an event that was received from an external broker or webhook. The rest of the field
+// names the receiving inlet and the message.
 const inletCausePrefix = "inlet "
 
-// writeEvent prints an event with its deliveries and payload. cause is the event that caused it, and may be empty. hint is printed if
-// the payload is withheld.
+// writeEvent prints the event d with its deliveries and payload. cause is the earlier event that triggered d, and may be empty. hint
+// is printed if the node has withheld the payload.
 func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hint string, now time.Time) error {
 	t := terminal.NewTable()
 	t.Row("event", d.ID)
@@ -125,5 +126,5 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 	return nil
 }
 
-// payloadAccessHint explains how to get access to payloads.
+// payloadAccessHint is printed if a node withholds an event's payload because the request lacked its admin token.
 const payloadAccessHint = "repeat the command with --data-dir and that node's data dir, as a user who can read the node's token"

@@ -18,8 +18,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// tailPollTimeout is how long the node holds one request while it waits for events. It must be shorter than the request's timeout,
-// admin.CallTimeout.
+// tailPollTimeout is how long a node may wait for new events before it responds to a long poll. It must be shorter than
+// admin.RequestTimeout, or the client would give up first.
 const tailPollTimeout = admin.RequestTimeout - admin.RequestTimeout/4
 
 func newEventsTail(e program.Environment) *cobra.Command {

@@ -30,8 +30,8 @@ import (
 // restoreCommand holds the flags of `holon restore`, and runs the restore or its dry run.
 type restoreCommand struct {
 	reader backupReader
-	// onlyFlagSet is true if the operator gave --only. Without the flag, run may still set reader.only, to skip modules that have
-	// moved away.
+	// onlyFlagSet is true if the operator typed --only. Checking reader.only is not enough, because run also sets that field to skip
+	// modules that have moved to another node.
 	onlyFlagSet     bool
 	replace, dryRun bool
 	redeliver       bool
@@ -163,11 +163,11 @@ func (r *restoreCommand) restore(e program.Environment) error {
 	return nil
 }
 
-// setSource fills in the fields of p that say where the backup's files come from. It returns the restore point, or nil for a folder
-// backup or an interrupted restore.
+// setSource fills in p with the location of the backup's files. It returns the chosen moment of a continuous backup. It returns nil
+// for a one-time backup, and when resuming an interrupted restore.
 //
-// review can veto the restore before any data is replaced. It is called at once for a folder backup, and after the download for a
-// continuous one.
+// review is called as soon as the backup's files are available locally, before any data is replaced. An error from review stops the
+// restore.
 func (r *restoreCommand) setSource(p *backup.RestoreParams, review func(folder string, m backup.Manifest) error) (*archive.RestorePoint, error) {
 	b := &r.reader
 	if swap, ok := b.interruptedRestore(); ok {
@@ -205,7 +205,8 @@ func (r *restoreCommand) setSource(p *backup.RestoreParams, review func(folder s
 	return point, nil
 }
 
-// loadMetadata parses the backup's metadata into r.metadata. It returns the metadata as JSON, to be stored in the plan of the restore.
+// loadMetadata parses the backup's information about its node and cluster into r.metadata. It also returns that information as JSON,
+// which the restore saves so that it can resume after a crash.
 func (r *restoreCommand) loadMetadata(point *archive.RestorePoint, m backup.Manifest) (_ json.RawMessage, err error) {
 	if r.metadata, err = parseRestoreMetadata(point, m); err != nil {
 		return nil, fmt.Errorf("cannot read its record of the node's other modules: %w", err)
@@ -214,8 +215,10 @@ func (r *restoreCommand) loadMetadata(point *archive.RestorePoint, m backup.Mani
 	return json.Marshal(r.metadata)
 }
 
-// review checks that the backup in folder can be restored, and returns the subscribers that have handled later events. It reads the
-// data dir's current files, so it must run before they are replaced. A dry run does not fail for events that could be handled twice.
+// review checks that the backup in folder can be restored. It returns the subscribers that have already handled events which the
+// backup lacks. It must run before the data dir's files are replaced, because it reads them.
+//
+// If the restore could make a subscriber handle an event twice, review fails, unless --redeliver or --dry-run is set.
 func (r *restoreCommand) review(folder string, m backup.Manifest, now time.Time) ([]subscriberAhead, error) {
 	b, restored := &r.reader, r.restoredModules(m)
 	for _, name := range b.only {
@@ -251,8 +254,8 @@ func (r *restoreCommand) writeEffects(w io.Writer, effects restoreEffects, m bac
 	fmt.Fprint(w, effects.Access)
 }
 
-// restoreMoveRecords restores a node whose modules have all moved away. Such a node has no data, but without its move records it would
-// start these modules with empty databases.
+// restoreMoveRecords restores a node whose modules have all moved to other nodes. There are no databases to restore, only the records
+// of where the modules went. Without these records, the node would start the modules with empty databases.
 func (r *restoreCommand) restoreMoveRecords(p backup.RestoreParams, point *archive.RestorePoint) error {
 	c := r.reader.cmd
 	if !r.dryRun {
@@ -281,10 +284,10 @@ func (r *restoreCommand) restoredModules(m backup.Manifest) []string {
 	return m.Modules()
 }
 
-// skipModulesMovedSince returns the modules of a folder backup, except those that have moved away from the data dir since the backup.
-// It prints a line for each skipped module. If none or all have moved, it prints nothing and returns nil, which selects all modules.
+// skipModulesMovedSince chooses which modules to restore from a one-time backup. It leaves out modules that have moved to another node
+// since the backup, and prints a line for each. If none or all have moved, it prints nothing and returns nil, which means all modules.
 func skipModulesMovedSince(c *cobra.Command, dir, from string) []string {
-	// The restore itself reports both of these errors.
+	// Ignore the errors of the next two reads: the restore repeats both, and reports their errors.
 	m, _ := backup.Read(from)
 	records, _ := moves.Read(dir)
 	var lines string
@@ -302,8 +305,7 @@ func skipModulesMovedSince(c *cobra.Command, dir, from string) []string {
 	return staying
 }
 
-// warnOfMovedModules prints a warning for each restored module that has moved away from the data dir. The module's new node may have
-// newer data.
+// warnOfMovedModules prints a warning for each restored module that has moved to another node, because that node may have newer data.
 func warnOfMovedModules(c *cobra.Command, dir string, restored []string) {
 	records, _ := moves.Read(dir) // the restore itself reports this error
 	for _, module := range restored {

@@ -22,8 +22,8 @@ import (
 	"holon/transport/contract"
 )
 
-// unrestoredModules are the program's modules that a restore does not touch, on this node or on others. Their data is newer than the
-// restored data. The methods work out what that means for the events between the two groups.
+// unrestoredModules are the modules that keep their current data while others are restored from a backup. They may run on any node.
+// The methods work out how this time gap affects the events between the restored and the unrestored modules.
 type unrestoredModules struct {
 	program program.Program
 	modules []string
@@ -31,8 +31,8 @@ type unrestoredModules struct {
 	eventRetention time.Duration
 }
 
-// newUnrestoredModules returns all of the program's modules except the restored ones. Some may not run on any node, but that cannot be
-// checked while this node is stopped.
+// newUnrestoredModules returns all of the program's modules except the restored ones. The result may include modules that run nowhere,
+// because the cluster cannot be queried during a restore.
 func newUnrestoredModules(p program.Program, restored []string, keep time.Duration) unrestoredModules {
 	return unrestoredModules{program: p, eventRetention: keep, modules: slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return slices.Contains(restored, name) })}
 }
@@ -41,8 +41,10 @@ func newUnrestoredModules(p program.Program, restored []string, keep time.Durati
 // event.
 const extraReceiptRetention = 24 * time.Hour
 
-// checkRedelivery returns an error if the restore could make a subscriber handle an event twice. The backup's open deliveries are sent
-// again after a restore. If the backup is old enough, an unrestored subscriber has already deleted its receipts for them.
+// checkRedelivery returns an error if the restore could make a subscriber handle an event twice.
+//
+// Events that were undelivered at the time of the backup are sent again after a restore. A subscriber normally skips the duplicates,
+// because it remembers which events it has handled. But it remembers them only for a limited time, and the backup may be older.
 func (o unrestoredModules) checkRedelivery(m backup.Manifest, restored []string, now time.Time) error {
 	if now.Sub(m.TakenAt) < o.eventRetention+extraReceiptRetention {
 		return nil
@@ -67,21 +69,23 @@ type subscriberAhead struct {
 	Subscriber string `json:"subscriber"`
 	// Publishers are the restored modules whose events the subscriber receives.
 	Publishers []string `json:"of"`
-	// Events is the number of handled events that the backup lacks. If AtMost is true, the number may include events of other modules.
+	// Events counts the events that the subscriber has handled and the backup lacks. If AtMost is true, this is an upper bound,
+	// because it may include events from modules that are not restored.
 	Events int  `json:"events,omitempty"`
 	AtMost bool `json:"at_most,omitempty"`
 	// Unknown is the reason why the events could not be counted, or "".
 	Unknown string `json:"unknown,omitempty"`
-	// Corrected is true if the subscriber will be corrected automatically when the nodes run. Restored is true if the subscriber's own
-	// module is restored too.
+	// Corrected is true if the running nodes will automatically make the subscriber forget the events that the backup lacks. Restored
+	// is true if the subscriber's own module is restored too.
 	Corrected bool `json:"corrected"`
 	Restored  bool `json:"restored,omitempty"`
 }
 
-// subscribersAhead returns the subscribers that have handled events which are missing from the backup in the folder from. It can count
-// these events only for subscribers whose database is in dataDir.
+// subscribersAhead returns the subscribers that have already handled events which the backup lacks. The backup's files are in the
+// folder from. The events can be counted only for a subscriber whose database is in dataDir.
 //
-// It skips a subscriber that is restored too and allows replays, because all of that subscriber's effects are in the restored data.
+// A subscriber is left out if it is restored too and allows replays. Such a subscriber affects only its own data, which the restore
+// resets.
 func (o unrestoredModules) subscribersAhead(ctx context.Context, from string, m backup.Manifest, dataDir string, now time.Time) (found []subscriberAhead) {
 	for _, module := range o.program.Modules {
 		for _, s := range module.Subscribers {
@@ -110,8 +114,9 @@ func (o unrestoredModules) subscribersAhead(ctx context.Context, from string, m 
 	return found
 }
 
-// countLaterEvents sets a.Events from the subscriber's current database. It counts the handled events that are newer than the
-// publisher's last event in the backup. With several publishers, it uses the oldest of their last events.
+// countLaterEvents counts the events that the subscriber has handled and the backup lacks, and stores the number in a.Events. These
+// are the events after the publisher's last event in the backup. With several publishers, counting starts at the earliest of their
+// last events.
 func (a *subscriberAhead) countLaterEvents(ctx context.Context, from, dataDir, module string) error {
 	ends := make([]string, len(a.Publishers))
 	for i, source := range a.Publishers {
@@ -129,11 +134,11 @@ func (a *subscriberAhead) countLaterEvents(ctx context.Context, from, dataDir, m
 	})
 }
 
-// writeCatchUpAdvice prints how the restored and the unrestored modules become consistent again.
+// writeCatchUpAdvice prints how to make the restored modules consistent with the other modules again.
 //
-// A subscriber that can forget events is corrected automatically when the nodes run. Any other restored subscriber needs a replay of
-// the events that it had handled since the backup. The replay starts one minute before the backup's oldest undelivered event, or
-// before the backup if there is none. The overlap is harmless, because handlers that allow replays compare versions.
+// The running nodes automatically correct a subscriber that supports forgetting events. For any other restored subscriber, the advice
+// is to replay the events since the backup. The replay starts one minute before the backup, or before its oldest undelivered event if
+// that is earlier. Repeating some events is harmless, because a replayable handler skips an event whose version it already has.
 func (o unrestoredModules) writeCatchUpAdvice(w io.Writer, m backup.Manifest, restored []string, now time.Time) {
 	since := m.TakenAt
 	for _, s := range m.Stores {
@@ -218,8 +223,8 @@ func writeDataLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subs
 	}
 }
 
-// writeBrokerWarnings prints a warning for each outlet and inlet. The external systems behind them cannot be compared with the backup,
-// so the operator must check them.
+// writeBrokerWarnings prints a warning for each connection to an external broker or webhook. A restore cannot check which messages
+// were exchanged after the backup, so the operator must do that.
 func writeBrokerWarnings(w io.Writer, b admin.Brokers, takenAt time.Time) {
 	at := takenAt.Format(time.RFC3339)
 	for _, o := range b.Outlets {

@@ -16,17 +16,19 @@ import (
 	"holon/transport/trust"
 )
 
-// restoreMetadata is what a backup records besides the databases: the node's cluster, its peers, and where its other modules are. It
-// is stored in the plan of a restore, so that an interrupted restore can finish without the backup.
+// restoreMetadata is the information in a backup besides the databases: the node's cluster, its peers, and where its other modules
+// run. A restore saves it on disk, so that it can finish after a crash without reading the backup again.
 type restoreMetadata struct {
 	topology.Record
-	// Follows lists the generations that the restored data continues. It is empty for a folder backup.
+	// Follows identifies the full copies in a continuous backup from which the restored data descends. It is empty for a one-time
+	// backup.
 	Follows []archive.ID `json:"follows"`
 	// Named is true if the operator selected the modules with --only.
 	Named bool `json:"named,omitempty"`
 }
 
-// parseRestoreMetadata reads the metadata of the restore point c. If c is nil, it reads the manifest m of a folder backup instead.
+// parseRestoreMetadata reads a backup's information about its node and cluster. For a continuous backup it reads c. For a one-time
+// backup, c is nil and it reads m.
 func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata restoreMetadata, err error) {
 	if c == nil {
 		if metadata.Record, err = topology.Parse(m.Topology); m.Node != "" {
@@ -46,8 +48,8 @@ func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata 
 	for module, id := range c.StoreIDs() {
 		metadata.Stores[module] = cmp.Or(metadata.Stores[module], topology.Store{ID: id})
 	}
-	// The node may have died before it saved the record of a move, so add any missing record. Otherwise the node's old flags would
-	// name a module whose data is not there.
+	// Make sure that each module which moved to another node has a record of that move. The node may have crashed before saving the
+	// record. Without it, the node would try to start a module whose data is gone.
 	for _, module := range slices.Sorted(maps.Keys(c.Departures)) {
 		if last, ok := metadata.Moves.LastOfModule(module); !ok || last.State != moves.StateHandedOver {
 			metadata.Moves = append(slices.DeleteFunc(metadata.Moves, func(r moves.Record) bool { return r.Module == module }), moves.Record{
@@ -59,10 +61,11 @@ func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata 
 	return metadata, nil
 }
 
-// newRecordUpdater returns the last step of a restore, which writes the metadata into the data dir's records.
+// newRecordUpdater returns the function that runs as the last step of a restore. The function writes a restoreMetadata, given as JSON,
+// into the data dir's bookkeeping files.
 //
-// With these records, the node's old flags start the right modules. The node's next backup generation also follows those of both the
-// restored and the replaced data.
+// As a result, the node starts the right modules with its old flags. Also, its next continuous backup is marked as the successor of
+// both the restored and the replaced data.
 func newRecordUpdater(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
 	return func(done backup.RestoreResult, raw json.RawMessage) error {
 		var metadata restoreMetadata
@@ -91,14 +94,14 @@ func newRecordUpdater(dataDir, release string) func(backup.RestoreResult, json.R
 	}
 }
 
-// writeMissingModules prints the modules that the node once had but the backup lacks, and where to find their data. c is nil for a
-// folder backup.
+// writeMissingModules lists the modules that the node once ran but the backup lacks, and says where to find their data. c is nil
+// unless the backup is continuous.
 func (metadata restoreMetadata) writeMissingModules(w io.Writer, c *archive.RestorePoint, m backup.Manifest) {
 	for _, module := range metadata.OmittedModules(m.Modules()) {
 		move, _ := metadata.Moves.LastOfModule(module)
 		switch server := metadata.Stores[module].Server; {
 		case c != nil && (slices.Contains(c.ArrivedLater, module) || slices.Contains(c.Generation.RemainingModules(), module) && move.State != moves.StateHandedOver):
-			// writeRestorePoint has already printed this module, or --only excludes it.
+			// Print nothing: either writeRestorePoint has already mentioned this module, or --only excludes it.
 		case server != "":
 			fmt.Fprintf(w, "not in the backup: %s, whose data is on the database server at %s\n", module, server)
 		case move.State == moves.StateHandedOver:
@@ -121,8 +124,8 @@ func movedModuleAdvice(c *archive.RestorePoint, module, to string) string {
 	return "That node has NO backup of it at this address"
 }
 
-// writeClusterAdvice prints a warning if the data dir does not belong to the backup's cluster. A backup contains no certificates, so
-// the other nodes would refuse the restored node.
+// writeClusterAdvice prints a warning if the backup was made in another cluster than the one that the data dir belongs to. A backup
+// contains no certificates, so the backup's cluster would refuse the restored node.
 func (metadata restoreMetadata) writeClusterAdvice(w io.Writer, dataDir string) {
 	id, err := datadir.ClusterIDFile{DataDir: dataDir}.Get()
 	if err != nil || metadata.Cluster == "" || metadata.Cluster == trust.SecretCluster || metadata.Cluster == id {

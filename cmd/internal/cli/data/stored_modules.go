@@ -11,8 +11,8 @@ import (
 	"holon/modules/storage"
 )
 
-// storedModules returns the modules that have an SQLite file in the data dir. If only is not empty, it checks that each of these
-// modules has one, and returns only. command begins the hint in the error for a module without data.
+// storedModules returns the modules that have an SQLite file in the data dir. If the flag --only selects modules, it returns just
+// those, and fails if one of them has no file. The error then suggests command, followed by a valid --only.
 func storedModules(ctx context.Context, dir string, only []string, command string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -41,8 +41,9 @@ func storedModules(ctx context.Context, dir string, only []string, command strin
 	return stored, nil
 }
 
-// isStrayCopy reports whether a file such as order-old.db is a copy of another module's database. Only names with a dash are checked,
-// because the name alone does not distinguish them from a module such as gift-card.
+// isStrayCopy reports whether a database file is just a copy of another module's, such as order-old.db. Such a name looks like a
+// module name with a dash, such as gift-card, so the file is opened to check its owner. A name without a dash is never taken for a
+// copy.
 func isStrayCopy(ctx context.Context, dir, name string) bool {
 	if !strings.Contains(name, "-") {
 		return false
@@ -51,7 +52,7 @@ func isStrayCopy(ctx context.Context, dir, name string) bool {
 	return hasErrorType[*storage.ForeignError](err)
 }
 
-// refuseMovedModules returns an error if any of the modules has moved away from the data dir with its data.
+// refuseMovedModules returns an error if any of the modules has moved to another node, so that its data is no longer in dir.
 func refuseMovedModules(dir string, modules []string) error {
 	if len(modules) == 0 {
 		return nil

@@ -39,12 +39,12 @@ type moduleDescription struct {
 	// Topics lists the topics that the module publishes, and Subscribers lists its subscriptions.
 	Topics      []topicDescription      `json:"topics"`
 	Subscribers []subscriberDescription `json:"subscribers"`
-	// Watches lists the topics that each instance of the module receives. SurfaceWatches lists those that its routes receive on each
-	// gateway.
+	// Watches lists the topics that the module receives live, without storage, on every node that runs it. SurfaceWatches lists the
+	// topics that the module's HTTP routes receive in that way on every gateway.
 	Watches        []string `json:"watches,omitempty"`
 	SurfaceWatches []string `json:"surface_watches,omitempty"`
-	// Brokers holds the module's outlets and inlets. BrokerKinds lists the kinds of broker that they can use, if the module has a
-	// public or an inbound topic.
+	// Brokers lists the module's connections to external brokers and webhooks. BrokerKinds lists the kinds of broker that the program
+	// supports. It is set only if the module has a topic that may use a broker.
 	admin.Brokers
 	BrokerKinds []string `json:"broker_kinds,omitempty"`
 }
@@ -53,7 +53,8 @@ type methodDescription struct {
 	Name       string   `json:"name"`
 	Idempotent bool     `json:"idempotent"`
 	Callers    []string `json:"callers"`
-	// Granted and Allowed list the callers that the program adds with Grant and with Allow.
+	// Granted and Allowed list the extra modules that the program permits to call the method. A granted module calls with an admin's
+	// rights, and an allowed module with the rights of the request's user.
 	Granted []string `json:"granted,omitempty"`
 	Allowed []string `json:"allowed,omitempty"`
 }
@@ -63,8 +64,8 @@ type routeDescription struct {
 	Path           string `json:"path"`
 	Public         bool   `json:"public"`
 	IdempotencyKey bool   `json:"keyed"`
-	// SignInOptional is true for a public route that identifies a caller who is signed in. If Roles is not empty, a caller needs one
-	// of them.
+	// SignInOptional is true if the route accepts anonymous requests, but still identifies a user who is signed in. If Roles is not
+	// empty, the user needs one of these roles.
 	SignInOptional bool     `json:"knows,omitempty"`
 	Roles          []string `json:"roles,omitempty"`
 }
@@ -73,9 +74,9 @@ type topicDescription struct {
 	Name        string   `json:"name"`
 	Schema      int      `json:"schema"`
 	Subscribers []string `json:"subscribers"`
-	// Watchers are the modules that watch the topic.
+	// Watchers are the modules that receive the topic's events live, without storage or retries.
 	Watchers []string `json:"watchers,omitempty"`
-	// Public is true if outlets may send the topic's events to a broker. Inbound is true if inlets may publish to the topic.
+	// Public is true if the topic's events may be forwarded to an external broker. Inbound is true if its events may come from one.
 	Public  bool `json:"public,omitempty"`
 	Inbound bool `json:"inbound,omitempty"`
 }
@@ -127,7 +128,8 @@ func newDescribe(e program.Environment) *cobra.Command {
 			return writeDescriptions(c.OutOrStdout(), list)
 		},
 	}
-	// This flag replaces the --cluster of the settings. That setting is the cluster's name, which does not affect the output.
+	// Here --cluster is a boolean, and hides the setting of the same name. That setting holds the cluster's name, which describe does
+	// not need.
 	c.Flags().BoolVar(&wholeCluster, "cluster", false, "show a summary of every node of the cluster")
 	finder.AddFlags(c, "modules")
 	output.AddFlag(c)
@@ -189,7 +191,7 @@ func describeMethods(m modules.Module) []methodDescription {
 	return out
 }
 
-// addedCallers returns the callers that the grants add to a method.
+// addedCallers returns the modules that the permissions in list allow to call a method.
 func addedCallers(list []modules.Grant, method string) (callers []string) {
 	for _, g := range list {
 		if g.Method.Info().Name == method {
@@ -233,8 +235,8 @@ func describeTopics(m modules.Module, p program.Program, outlets []admin.OutletS
 	return out
 }
 
-// moduleBrokers returns a module's outlets and inlets. They come from the running node if it runs the module, and otherwise from the
-// settings.
+// moduleBrokers returns a module's connections to external brokers and webhooks. It takes them from the node's status if the node runs
+// the module, and otherwise from the settings.
 func moduleBrokers(module string, s *settings.Settings, nodeStatus *admin.NodeStatus) admin.Brokers {
 	if FindModuleStatus(nodeStatus, module) == nil {
 		return admin.ConfiguredBrokers(s.Placement(), []string{module})
@@ -317,7 +319,7 @@ func writeDescriptions(w io.Writer, list []moduleDescription) error {
 	return nil
 }
 
-// writeBrokers lists the module's outlets and inlets, and the kinds of brokers that they can use.
+// writeBrokers prints a module's connections to external brokers and webhooks, and the kinds of broker that the program supports.
 func writeBrokers(w io.Writer, d moduleDescription) {
 	for _, o := range d.Outlets {
 		fmt.Fprintf(w, "  outlet\t%s\t%s\tto %s\n", o.Name, o.Kind, terminal.Printable(o.To))
@@ -331,7 +333,7 @@ func writeBrokers(w io.Writer, d moduleDescription) {
 	}
 }
 
-// writeSchedulesAndTimers prints a module's schedules, and the number of its events that are due later.
+// writeSchedulesAndTimers prints a module's cron schedules, and the number of events that it has stored to publish later.
 func writeSchedulesAndTimers(w io.Writer, m *admin.ModuleStatus) {
 	for _, s := range m.Schedules {
 		last := "never ran"

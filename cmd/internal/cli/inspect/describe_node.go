@@ -77,7 +77,7 @@ func formatModuleStatus(m *admin.ModuleStatus) string {
 	return line
 }
 
-// writeNodeDetails prints the first block of describe: the node's addresses, data, backups and problems. s is nil if no node runs.
+// writeNodeDetails prints the node's addresses, data, backups and problems, at the top of `holon describe`. s is nil if no node runs.
 func writeNodeDetails(w io.Writer, p program.Program, s *admin.NodeStatus, dataDir string, now time.Time) error {
 	if s == nil {
 		_, err := fmt.Fprintf(w, "no node runs in %s; this is what would run\n\n", dataDir)
@@ -116,7 +116,8 @@ func writeNodeDetails(w io.Writer, p program.Program, s *admin.NodeStatus, dataD
 	return err
 }
 
-// addMoveRows adds a row for each move in progress, and for each finished move that overrides the node's --modules.
+// addMoveRows adds a table row for each module that is moving between nodes. It also adds a row for each finished move that makes the
+// node's modules differ from its --modules flag.
 func addMoveRows(t *terminal.Table, s *admin.NodeStatus) {
 	for _, m := range s.Moves {
 		if m.Error == "" {
@@ -299,7 +300,8 @@ func formatDataAtRisk(c *admin.ContinuousBackup) string {
 	return strings.Join(lost, ", and ")
 }
 
-// backupLagTolerance is how far the continuous backup's lag may exceed backup.every before describe reports a problem.
+// backupLagTolerance is how late the continuous backup may be before `holon describe` reports a problem. It is added to the backup's
+// interval, the setting backup.every.
 const backupLagTolerance = 10 * time.Second
 
 func continuousBackupProblems(c *admin.ContinuousBackup) (out []string) {
@@ -319,11 +321,12 @@ func continuousBackupProblems(c *admin.ContinuousBackup) (out []string) {
 	return out
 }
 
-// failuresUntilUnusable is the number of consecutive failures from which describe counts an instance as unusable. The circuit breaker
-// alone is not enough, because it never opens for the last instance of a route.
+// failuresUntilUnusable is the number of consecutive failures after which `holon describe` counts a route's backend as unusable.
+// Checking the circuit breaker is not enough, because the breaker of a route's last backend never opens.
 const failuresUntilUnusable = 5
 
-// registryProblems reports that the registry keeps overdue leases because many failed at once.
+// registryProblems returns a warning if the service registry has stopped removing instances that miss their heartbeats. The registry
+// does that when many fail at once, because the cause is then probably the network.
 func registryProblems(s *admin.NodeStatus) []string {
 	if s.Registry == nil || !s.Registry.Guard {
 		return nil
@@ -332,12 +335,12 @@ func registryProblems(s *admin.NodeStatus) []string {
 		s.Registry.Since, s.Registry.Overdue, s.Registry.Leases)}
 }
 
-// certificateExpiryWarning is how long before its expiry a certificate file is reported. By then, a certificate that lasts weeks
-// should have been replaced.
+// certificateExpiryWarning is how long before a certificate file expires `holon describe` starts to warn. A certificate that is valid
+// for weeks should have been replaced by then.
 const certificateExpiryWarning = 5 * 24 * time.Hour
 
-// certificateProblems reports certificates of the public port that could not be obtained or renewed, and certificate files that expire
-// soon.
+// certificateProblems returns warnings about the gateway's TLS certificates. It reports failed requests for a new certificate, and
+// certificate files that expire soon.
 func certificateProblems(all []gatewayfx.Certificate, now time.Time) (out []string) {
 	for _, c := range all {
 		what := "certificate of " + strings.Join(c.Hosts, ", ")

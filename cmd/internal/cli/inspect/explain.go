@@ -28,12 +28,14 @@ import (
 // explanation is the output of `explain -o json`.
 type explanation struct {
 	routeMatch
-	// Candidates lists the nodes that could get the request. It is nil if no node runs or no route of a module's API matches.
+	// Candidates lists the nodes that could serve the request. It is nil if no node is running, or if the request matches no route of
+	// a module.
 	Candidates *admin.CandidateNodeList `json:"to,omitempty"`
-	// ProxyRoute is set if the request matches a configured route, or a module that is an http.Handler.
+	// ProxyRoute is set if the gateway would proxy the request, either by a route in its configuration or to a module that is a plain
+	// http.Handler.
 	ProxyRoute *proxyRoute `json:"outside,omitempty"`
-	// UnconfiguredRoutes is set only if no route matches and the gateway runs an older release. It names the gateway's routes that
-	// this configuration lacks.
+	// UnconfiguredRoutes names routes that the running gateway has but the local configuration lacks. It is a hint for a request that
+	// matches no route. It is needed only for a gateway of an older release, which cannot report its own match.
 	UnconfiguredRoutes string `json:"elsewhere,omitempty"`
 }
 
@@ -64,7 +66,8 @@ func newExplain(e program.Environment) *cobra.Command {
 			x := explanation{routeMatch: matchRoute(method, path, allRoutes(configured.API))}
 			found := configured.Routes.Find(method, host, path)
 			running, gatewayResponded := matchGatewayRoute(c, e, &finder, method, host, path)
-			// Prefer a configured route to the running gateway's, since the gateway may not have reloaded yet.
+			// Use the running gateway's route only if no route in the configuration matches. The configuration may be newer, if the
+			// gateway has not reloaded it yet.
 			if running != nil && (found == nil || found.Own) {
 				found = running
 			}
@@ -117,8 +120,8 @@ func allRoutes(api *web.API) []web.RouteInfo {
 	return routes
 }
 
-// fetchCandidates returns the nodes that could get a call of the module, as the first running gateway sees them. Without a gateway, it
-// returns the view of the first running node. It returns nil if no node runs.
+// fetchCandidates returns the nodes that could serve a call to the module. It gets the list from a running gateway if there is one,
+// and otherwise from the first running node. It returns nil if no node runs.
 func fetchCandidates(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateNodeList, error) {
 	nodes, err := finder.FindRunning(c, e, dataDir)
 	if err != nil {
@@ -203,7 +206,8 @@ type routeMatch struct {
 	Refusal string            `json:"refusal,omitempty"`
 	// SimilarRoutes lists routes that the user may have meant.
 	SimilarRoutes []string `json:"near,omitempty"`
-	// Module is the owner of the route. Calls lists its methods that a gateway may call, and Needs the modules that it calls.
+	// Module is the module that owns the route. Calls lists the module's methods that a gateway may call. Needs lists the other
+	// modules that it depends on.
 	Module string   `json:"module,omitempty"`
 	Calls  []string `json:"calls,omitempty"`
 	Needs  []string `json:"needs,omitempty"`
@@ -252,7 +256,8 @@ func matchRoute(method, path string, routes []web.RouteInfo) routeMatch {
 	return out
 }
 
-// similarRoutes returns the routes whose path or first path segment is similar to that of path, the shortest first.
+// similarRoutes suggests routes for a path that matches none, the shortest first. A route is suggested if its whole path or its first
+// segment is spelled similarly.
 func similarRoutes(path string, routes []web.RouteInfo) []string {
 	firstSegment := func(path string) string {
 		head, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
@@ -272,7 +277,8 @@ func similarRoutes(path string, routes []web.RouteInfo) []string {
 	return near[:min(len(near), maxSimilarRoutes)]
 }
 
-// addModuleDetails fills in Calls and Needs from the declaration of the route's module.
+// addModuleDetails adds what the matched route's module declares: the methods that a gateway may call, and the modules that it depends
+// on.
 func (r *routeMatch) addModuleDetails(p program.Program) {
 	for _, m := range p.Modules {
 		if m.Name != r.Module {

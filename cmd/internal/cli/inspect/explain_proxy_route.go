@@ -19,14 +19,15 @@ import (
 	"holon/modules/gateway/gatewayfx"
 )
 
-// proxyRoute is a route that the gateway proxies, with the state of its instances on a running gateway.
+// proxyRoute is a route on which the gateway acts as a reverse proxy, with the current state of the route's backends.
 type proxyRoute struct {
 	gatewayfx.RouteState
-	// Node names the gateway that reported the state. If it is empty, no gateway runs, and the instances have their initial state.
+	// Node names the gateway that reported the route's state. It is empty if no gateway runs, and then the backends' state is only a
+	// default.
 	Node string `json:"node,omitempty"`
 	// Stale is true if the gateway has no route with this name and path, because it has not reloaded a changed configuration.
 	Stale bool `json:"stale,omitempty"`
-	// Pulled lists the versions that the gateway's canary guard has taken out of service.
+	// Pulled lists the versions of the route's backends that the gateway has stopped using because they failed too often.
 	Pulled admin.PulledVersions `json:"pulled,omitempty"`
 }
 
@@ -57,8 +58,8 @@ func matchGatewayRoute(c *cobra.Command, e program.Environment, finder *cmdutil.
 	return m.Route, err == nil
 }
 
-// unconfiguredRoutes returns a sentence that names the routes of a running gateway which the configuration lacks. It returns "" if
-// there are none, or if no gateway responds.
+// unconfiguredRoutes returns a sentence that lists the routes which a running gateway has but the local configuration lacks. It
+// returns "" if there are none, or if no gateway responds.
 func unconfiguredRoutes(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, configured []gatewayfx.RouteState) string {
 	var l admin.RouteList
 	n, err := finder.Get(c, e, "/routes", &l)

@@ -54,8 +54,8 @@ func newMembers(e program.Environment) *cobra.Command {
 	return c
 }
 
-// fetchOpenMoves collects the unfinished moves from all nodes concurrently. It skips nodes that are lost, do not respond or run an
-// older release.
+// fetchOpenMoves returns the moves of modules between nodes that have not finished. It queries all nodes concurrently, and skips those
+// that are cut off, do not respond or run an older release.
 func fetchOpenMoves(nodes *cmdutil.ClusterClient, l admin.MemberList) (all []admin.Move) {
 	reported := make([][]admin.Move, len(l.Nodes))
 	var requests sync.WaitGroup
@@ -84,7 +84,7 @@ func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
 		fmt.Fprintln(w)
 		t = terminal.NewTable("HOME OF", "STORE", "NODE")
 		for _, h := range l.Homes {
-			// Show the end of the store's ID, because all IDs begin with a timestamp.
+			// Show the end of the database's ID. The beginning is a timestamp, which does not tell IDs apart well.
 			t.Row(h.Module, "…"+h.Store[max(len(h.Store)-8, 0):], formatHome(h))
 		}
 		if err := t.Print(w); err != nil {
@@ -111,7 +111,8 @@ func formatModules(m admin.Member) string {
 	return cmdutil.OrDash(strings.Join(names, ", "))
 }
 
-// formatHome names the node that holds a module's data, and says if the module does not run there.
+// formatHome returns the name of the node that holds a module's data. It appends "(starting)" or "(not running)" if the module is not
+// up there.
 func formatHome(h admin.ModuleDataLocation) string {
 	switch {
 	case h.NodePresent:
@@ -123,7 +124,7 @@ func formatHome(h admin.ModuleDataLocation) string {
 	}
 }
 
-// watchInterval is how often members -w polls. It is short enough to show a stopping node, which drains for about a second.
+// watchInterval is how often `holon members -w` polls. It is short enough to catch a node's shutdown, which takes about a second.
 const watchInterval = 400 * time.Millisecond
 
 func writeChange(m admin.MemberChange, w io.Writer, asJSON bool) error {

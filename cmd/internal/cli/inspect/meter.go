@@ -70,7 +70,8 @@ func newMeter(e program.Environment) *cobra.Command {
 	return c
 }
 
-// writeMeter prints the table of routes, the loops and the cycles. If trees is set, it also prints each route's tree of calls.
+// writeMeter prints the output of `holon meter`: a table of routes, then calls made in a loop, then cycles between modules. If trees
+// is set, it also prints each route's call tree.
 func writeMeter(w io.Writer, m admin.RouteCallReport, trees bool) error {
 	for _, g := range m.Missing {
 		cmdutil.WriteMissingNodes(w, []cmdutil.MissingNode{{Node: g.Node, Reason: g.Reason}})
@@ -120,7 +121,7 @@ func formatCount(n admin.CallsPerRequest) string {
 	return strconv.Itoa(n.Median)
 }
 
-// formatNeeds lists the modules, first those that a route always needs.
+// formatNeeds lists the modules that a route depends on. Modules that every request needs come first.
 func formatNeeds(needs []admin.RouteDependency) string {
 	var always, others []string
 	for _, n := range needs {
@@ -133,7 +134,8 @@ func formatNeeds(needs []admin.RouteDependency) string {
 	return cmdutil.OrDash(strings.Join(slices.Concat(always, others), ", "))
 }
 
-// writeCallTree prints the calls of a route's request with the most calls, on a timeline.
+// writeCallTree prints one request's calls between modules on a timeline. Of the route's recent requests, it shows the one with the
+// most calls.
 func writeCallTree(w io.Writer, r admin.RouteCallSummary) error {
 	if len(r.Tree) == 0 {
 		_, err := fmt.Fprintf(w, "\n%s made no calls\n", r.Route)

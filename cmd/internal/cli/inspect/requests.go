@@ -96,7 +96,8 @@ func writeRequests(w io.Writer, list []web.Request) error {
 	return t.Print(w)
 }
 
-// slowestPart names the client if it took more than half of a request's time, and otherwise the slowest call.
+// slowestPart says where most of a request's time went. That is "the client" if waiting for the HTTP client took more than half, and
+// otherwise the slowest call to a module.
 func slowestPart(r web.Request) string {
 	if client := r.Waited + r.Read; client > r.Took/2 {
 		return "the client " + cmdutil.ShortDuration(client)

@@ -62,7 +62,8 @@ func newServices(e program.Environment) *cobra.Command {
 	return c
 }
 
-// groupByModule converts a list of nodes into a sorted list of modules. It includes the known modules that no node runs.
+// groupByModule turns a list of nodes into a sorted list of modules, each with the nodes that run it. Modules named in known are
+// listed even if no node runs them.
 func groupByModule(l admin.MemberList, known []string) serviceList {
 	found := make(map[string][]serviceInstance)
 	for _, name := range known {

@@ -73,8 +73,8 @@ func newTop(e program.Environment) *cobra.Command {
 	return c
 }
 
-// pollLiveMap returns the current map of the cluster. If no node responds, it returns the last map with that problem, and without the rows
-// and rates, which would be mistaken for current ones.
+// pollLiveMap fetches the cluster's current nodes and traffic rates. If no node responds, it returns last with a message that says so.
+// The nodes and rates are then removed, so that they are not mistaken for current values.
 func pollLiveMap(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n *admin.Client, last admin.LiveMap) (current admin.LiveMap) {
 	if finder.Poll(c, e, n, "/pulse", &current) == nil {
 		return current
@@ -84,8 +84,8 @@ func pollLiveMap(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFi
 	return last
 }
 
-// topScreenLines returns the lines of one screen: totals, problems, moves, nodes, and the traffic between modules. The last two tables
-// are side by side if they fit into width. A width of 0 means no limit.
+// topScreenLines renders one screen of `holon top`. It shows totals, problems and moving modules, then a table of nodes and a table of
+// traffic. The tables are side by side if they fit into width, where 0 means no limit.
 func topScreenLines(p admin.LiveMap, now time.Time, width int) []string {
 	nodes, requests, failed := 0, 0.0, 0.0
 	for _, r := range p.Rows {
@@ -154,7 +154,8 @@ func nodeTableLines(rows []admin.MapRow, now time.Time) []string {
 // moduleFlow identifies the traffic from one module to another, summed over all nodes.
 type moduleFlow struct{ from, to, place string }
 
-// trafficTableLines returns the table of calls and events between modules. It sums the edges of all nodes by module.
+// trafficTableLines renders the table of calls and events between modules. edges has the traffic per node, and the table sums it per
+// module.
 func trafficTableLines(edges []admin.MapEdge) []string {
 	var order []moduleFlow
 	sums := make(map[moduleFlow]*admin.MapEdge)
@@ -195,8 +196,8 @@ func trafficTableLines(edges []admin.MapEdge) []string {
 	return t.Lines()
 }
 
-// screen shows a text that changes. On a terminal, each text replaces the previous one. Otherwise, the texts are printed one after
-// another.
+// screen displays output that is refreshed repeatedly. On a terminal, each refresh overwrites the previous one. In a file or pipe,
+// each refresh is appended.
 type screen struct {
 	terminal *os.File
 	out      io.Writer
@@ -210,7 +211,8 @@ func newScreen(to, out io.Writer, program string) *screen {
 	return &screen{terminal: to.(*os.File), out: &terminal.SafeWriter{To: to, Colours: true, Program: program}}
 }
 
-// draw shows the lines that the function returns for the window's width. On a terminal, it cuts them to the size of the window.
+// draw refreshes the screen. It calls lines with the window's width to get the content, and on a terminal it cuts the content to fit
+// the window.
 func (s *screen) draw(lines func(width int) []string) error {
 	var b strings.Builder
 	if s.terminal == nil {

@@ -54,7 +54,8 @@ func newWhyNotReady(e program.Environment) *cobra.Command {
 	return c
 }
 
-// checkNameExists returns an error unless the name is a module of the program, is registered, or is a dependency of a registered service.
+// checkNameExists returns an error if name is unknown. Known names are the program's modules, the services in the registry, and the
+// dependencies of those services.
 func checkNameExists(name string, p program.Program, catalogue admin.ServiceCatalogue) error {
 	names := p.ModuleNames()
 	for _, vertex := range catalogue.Graph { // The graph has all registered services and their dependencies.

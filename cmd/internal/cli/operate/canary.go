@@ -29,8 +29,8 @@ type canaryList struct {
 	Missing []cmdutil.MissingNode `json:"missing,omitempty"`
 }
 
-// nodeGuard is the state of one guard on one node. A guard compares the versions of a route or module, and pulls a failing version: it
-// sends that version no more traffic.
+// nodeGuard is the state of one canary guard on one node. A canary guard compares the failure rates of the versions of a route or
+// module. It stops sending traffic to a version that fails clearly more often, which is called pulling the version.
 type nodeGuard struct {
 	Node string `json:"node"`
 	balance.GuardState
@@ -64,7 +64,8 @@ func newCanaryList(e program.Environment) *cobra.Command {
 	return c
 }
 
-// mergeGuardLists combines the guards of all nodes, sorted by name and kind. Nodes that returned an error are listed as missing.
+// mergeGuardLists combines the nodes' responses into the result of `holon canary ls`, sorted by name and kind. Nodes that returned an
+// error are listed as missing.
 func mergeGuardLists(responses []cmdutil.NodeResponse[admin.CanaryStatusList]) canaryList {
 	l := canaryList{Items: []nodeGuard{}}
 	for _, a := range responses {
@@ -109,7 +110,7 @@ type canaryRetryResult struct {
 	Missing []cmdutil.MissingNode `json:"missing,omitempty"`
 }
 
-// nodePull is a version that one node had pulled.
+// nodePull names a node, and a version of a route or module that the node had stopped using because it failed too often.
 type nodePull struct {
 	Node string `json:"node"`
 	balance.Pull
@@ -153,10 +154,11 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 	return c
 }
 
-// mergeRetryResponses combines the nodes' responses to a retry, and returns an error if the retry failed.
+// mergeRetryResponses combines the nodes' responses into the result of `holon canary retry`. It also returns an error if the retry
+// failed.
 //
-// Not every node has every guard and version, so an unknown name is an error only if no node has it. A node of an older release has no
-// guards, so it does not count as a failure.
+// An unknown route, module or version is an error only if every node reports it as unknown. A node whose release lacks the canary
+// feature does not count as a failure.
 func mergeRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil.NodeResponse[admin.CanaryRetryReply]) (canaryRetryResult, error) {
 	r := canaryRetryResult{Ended: []nodePull{}}
 	notFoundErr := exit.Errorf("holon canary ls", "no node guards a route or module named %q", req.Name)

@@ -73,7 +73,8 @@ func newClusterInit(e program.Environment) *cobra.Command {
 	return c
 }
 
-// These hints say what to do instead when a command needs a certificate authority, but the cluster uses a shared secret.
+// A cluster can use a shared secret instead of a certificate authority. Commands that need the authority then fail with one of these
+// hints.
 const (
 	hintJoinWithSecret     = "start the new node with the same HOLON_CLUSTER_SECRET, and with --join"
 	hintMoveToCertificates = "give each node the same secret; to move to certificates, run this command without the secret, in a separate data dir"
@@ -81,8 +82,8 @@ const (
 		"    A node that has only the old secret is then locked out"
 )
 
-// loadAuthoritySettings loads the settings for a command that works on the certificate authority. It fails if the cluster uses a
-// shared secret; see refuseIfClusterSecret.
+// loadAuthoritySettings loads the settings for a command that needs the cluster's certificate authority. It fails if the cluster uses
+// a shared secret instead. reason and hint become part of that error.
 func loadAuthoritySettings(c *cobra.Command, e program.Environment, reason, hint string) (*settings.Settings, error) {
 	s, err := settings.Load(c, e)
 	if err != nil {
@@ -91,10 +92,10 @@ func loadAuthoritySettings(c *cobra.Command, e program.Environment, reason, hint
 	return s, refuseIfClusterSecret(c, s, reason, hint)
 }
 
-// refuseIfClusterSecret returns an error if the cluster uses a shared secret, because commands for the certificate authority have no
-// effect then. reason completes the sentence "a cluster with a secret ...".
+// refuseIfClusterSecret returns an error if the nodes authenticate with a shared secret instead of certificates. Commands that manage
+// certificates would have no effect then. reason completes the sentence "a cluster with a secret ...".
 //
-// The operator's shell may lack the variable that the nodes were started with, so the data dir's running nodes are checked too.
+// It checks the data dir's running nodes as well as the settings, because the secret may be set only in the nodes' environment.
 func refuseIfClusterSecret(c *cobra.Command, s *settings.Settings, reason, hint string) error {
 	if s.Config.ClusterSecret != "" {
 		return exit.Errorf(hint, "cluster_secret is set (%s), and a cluster with a secret %s", s.Origin("cluster_secret"), reason)
@@ -139,8 +140,8 @@ func readSigningAuthority(dataDir string) (*trust.Authority, error) {
 	return a, err
 }
 
-// chownAuthorityDir gives the files in the authority's folder to the owner of the data dir, if the command runs as root. Otherwise a
-// node that runs as that owner could not read them.
+// chownAuthorityDir makes the data dir's owner the owner of the certificate authority's files. It acts only if the command runs as
+// root. A node that runs as an ordinary user could not read files that root has written.
 func chownAuthorityDir(dir string) error {
 	owner, err := storage.FileOwnerOf(dir)
 	if err != nil || owner == (storage.FileOwner{}) {

@@ -109,8 +109,8 @@ func parseModuleList(p program.Program, list string) ([]string, error) {
 	return names, nil
 }
 
-// recordBundle adds a bundle to the data dir's record of issued certificates, which `holon cluster remove` checks names against. A
-// failure is only a warning, because the authority may be on a read-only disk.
+// recordBundle notes in the data dir that a certificate was issued for a node, so that `holon cluster remove` recognizes the node's
+// name. A failure is only a warning, because the data dir may be on a read-only disk.
 func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
 	err := credentials.RecordIssuedCertificate(dir, credentials.CertificateRecord{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
 	if err == nil {
@@ -125,7 +125,8 @@ func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
 type certificateInfo struct {
 	File    string `json:"file"`
 	Cluster string `json:"cluster"`
-	// Node is empty for an authority. For a group of replicas it is a pattern such as "order+*".
+	// Node is the node that the certificate is for, or a pattern such as "order+*" if several replicas share it. It is empty for the
+	// certificate authority's own certificate.
 	Node     string    `json:"node,omitempty"`
 	Group    string    `json:"group,omitempty"`
 	Modules  []string  `json:"modules,omitempty"`
@@ -181,7 +182,8 @@ func newClusterInspect(e program.Environment) *cobra.Command {
 	return c
 }
 
-// findCertificateFiles returns the paths of the nodes' bundles and of the authority in a data dir. It fails if there are none.
+// findCertificateFiles returns the paths of all certificate files in a data dir: one per node, and the certificate authority's. It
+// fails if there are none.
 func findCertificateFiles(dataDir string) ([]string, error) {
 	found, err := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", credentials.BundleFile))
 	if err != nil {
@@ -196,7 +198,8 @@ func findCertificateFiles(dataDir string) ([]string, error) {
 	return found, nil
 }
 
-// readCertificateInfo reads an authority, with or without its key, or else a bundle. A bundle can be a file or a folder.
+// readCertificateInfo describes the certificate at path. The path can be the certificate authority's file, with or without its private
+// key. It can also be a file or folder with a node's certificate and key.
 func readCertificateInfo(path string) (certificateInfo, error) {
 	if text, err := os.ReadFile(path); err == nil {
 		if a, err := trust.ParseAuthority(text); a != nil {

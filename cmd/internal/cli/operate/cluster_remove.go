@@ -72,17 +72,18 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 	return c
 }
 
-// knownNodes holds the node names found in a data dir and reported by its running nodes. `holon cluster remove` checks its arguments
-// against them, so that a misspelt name does not look like a successful removal.
+// knownNodes holds the names of all nodes that can be found from a data dir and its running nodes. `holon cluster remove` rejects
+// other names, so that a typo does not look like a successful removal.
 type knownNodes struct {
 	dir string
-	// remote maps each node of another data dir to its gossip address. The address is empty if the node is not running.
+	// remote has the nodes that use another data dir, each with its gossip address. The address is empty if the node is not running.
 	remote map[string]string
 	// local lists the nodes of this data dir. insecure lists the local nodes that run with --insecure-network.
 	local, insecure []string
 }
 
-// collectKnownNodes gathers names from the running nodes, the data dir's node folders, and its record of issued certificates.
+// collectKnownNodes gathers the names of the cluster's nodes. Its sources are the running nodes, the node folders in the data dir, and
+// the data dir's list of issued certificates.
 func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*knownNodes, error) {
 	k := &knownNodes{dir: dir, remote: make(map[string]string)}
 	recorded, err := admin.LocalNodeClients(p, dir)
@@ -104,14 +105,15 @@ func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*kno
 	return k, err
 }
 
-// addName records a remote node, and keeps its address if it already has one.
+// addName adds a node to k.remote without an address. An existing entry is left unchanged.
 func (k *knownNodes) addName(name string) {
 	if _, known := k.remote[name]; !known {
 		k.remote[name] = ""
 	}
 }
 
-// certificateName returns the name in a node's certificate. For a replica named GROUP+HOST, that is the pattern of its group.
+// certificateName returns the name that a node's certificate is issued to. This is usually the node's name. Replicas named GROUP+HOST
+// share one certificate, which is issued to "GROUP+*".
 func certificateName(node string) string {
 	if group, _, member := strings.Cut(node, "+"); member {
 		return trust.AnyOf(group)
@@ -119,8 +121,8 @@ func certificateName(node string) string {
 	return node
 }
 
-// addFromNode adds the cluster members that a running node reports, and records whether that node is insecure. The record of issued
-// certificates is not enough, because earlier releases did not keep one.
+// addFromNode adds the cluster members that the running node n reports. This finds nodes that are missing from the list of issued
+// certificates, which older releases did not keep. It also notes whether n runs with --insecure-network.
 func (k *knownNodes) addFromNode(ctx context.Context, n admin.Client) {
 	var members admin.MemberList
 	if n.Get(ctx, "/members", &members) == nil {
@@ -137,7 +139,8 @@ func (k *knownNodes) addFromNode(ctx context.Context, n admin.Client) {
 	}
 }
 
-// checkRemovable returns an error if removing this name would lock no node out.
+// checkRemovable returns an error if `holon cluster remove` would have no effect for this name. That is the case for an unknown name,
+// and for a node of the local data dir.
 func (k *knownNodes) checkRemovable(name string) error {
 	if _, known := k.remote[name]; known {
 		return nil
@@ -158,8 +161,8 @@ func (k *knownNodes) checkRemovable(name string) error {
 		"signed its certificate, add --force", "nothing was removed: %s has no record of a node %q; %s", k.dir, name, terminal.Printable(hint))
 }
 
-// similarNames returns suggestions for an unknown name. If the name is a host, these are that host's nodes, whose default names begin
-// with it. Otherwise it is the name with the closest spelling, if any.
+// similarNames suggests node names for an unknown name. If the user typed a host name, it returns the nodes whose names begin with
+// that host. Otherwise it returns the name with the closest spelling, if any.
 func (k *knownNodes) similarNames(name string) (near []string) {
 	all := slices.Sorted(maps.Keys(k.remote))
 	host, _, _ := strings.Cut(name, ".")

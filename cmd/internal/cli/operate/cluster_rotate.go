@@ -23,7 +23,7 @@ import (
 	"holon/transport/wake"
 )
 
-// After a rotation or a removal, certificates of the old authority stay valid for --ttl. These are its defaults and its minimum.
+// Defaults and minimum for --ttl, the time for which old certificates stay valid after the certificate authority is replaced.
 const (
 	defaultRotationTTL = 24 * time.Hour
 	defaultRemovalTTL  = 10 * time.Minute
@@ -52,7 +52,8 @@ func newClusterRotate(e program.Environment) *cobra.Command {
 	return c
 }
 
-// rotationDataDir validates --ttl and returns the data dir. It fails unless the data dir has the authority's private key.
+// rotationDataDir checks that the certificate authority can be replaced, and returns the data dir that holds it. It fails if --ttl is
+// too short, or if the authority's private key is missing.
 func rotationDataDir(c *cobra.Command, e program.Environment, ttl cmdutil.DaysDuration) (string, error) {
 	if time.Duration(ttl) < minRotationTTL {
 		return "", exit.UsageError(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", minRotationTTL))
@@ -119,11 +120,11 @@ func rotateAuthority(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, rem
 	return err
 }
 
-// authorityLockTimeout is how long a command waits while another command is replacing the authority.
+// authorityLockTimeout is how long a command waits while another command is replacing the certificate authority.
 const authorityLockTimeout = 30 * time.Second
 
-// replaceAuthority writes a new authority to the data dir and returns it. Certificates of earlier authorities are valid until the
-// returned time at the latest.
+// replaceAuthority creates a new certificate authority, and writes it to the data dir. It also returns the time by which all older
+// certificates stop being valid.
 func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, removed []string) (_ *trust.Authority, until time.Time, err error) {
 	lock, err := lockAuthority(ctx, dir) // without the lock, one of two concurrent removals would be lost
 	if err != nil {
@@ -155,7 +156,7 @@ func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, remove
 	return next, now.Add(ttl), errors.Join(err, chownAuthorityDir(dir))
 }
 
-// lockAuthority takes the file lock on the data dir's authority. It waits up to authorityLockTimeout.
+// lockAuthority takes the file lock that protects the data dir's certificate authority. It waits up to authorityLockTimeout.
 func lockAuthority(ctx context.Context, dir string) (*storage.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, authorityLockTimeout)
 	defer cancel()

@@ -60,8 +60,8 @@ func newConfigShow(e program.Environment) *cobra.Command {
 	return c
 }
 
-// reportNodeAddress fills in the address that a node would choose on this machine, and prints the reason for the choice. Finding no
-// address is only a warning, because the settings may be for another machine.
+// reportNodeAddress finds the IP address that a node would use on this machine, and stores it in s. It prints the address and why it
+// was chosen. Finding none is only a warning, because the settings may be for another machine.
 func reportNodeAddress(c *cobra.Command, s *settings.Settings) {
 	switch err := s.ChooseNodeAddress(c.Context()); {
 	case err != nil:

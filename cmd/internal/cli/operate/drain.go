@@ -85,11 +85,11 @@ func newUndrain(e program.Environment) *cobra.Command {
 	return c
 }
 
-// findNamedNode returns the node that receives the request of a command with an optional NODE argument. If args has a name, it stores
-// that in targetName.
+// findNamedNode chooses where to send a command that has an optional NODE argument, such as `holon drain`. It stores that argument, if
+// present, in *targetName.
 //
-// The request goes directly to the named node if that runs in the data dir, unless --admin or --node chooses another. Otherwise a node
-// that finder finds forwards it. Without a name, finder must find exactly one node.
+// Without the argument, finder must find exactly one node. With the argument, the named node is contacted directly if it runs in the
+// local data dir. If it runs elsewhere, or if --admin or --node is set, finder chooses a node that forwards the request.
 func findNamedNode(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, args []string, targetName *string) (admin.Client, error) {
 	if len(args) == 0 {
 		return finder.Find(c, e, false)
@@ -153,7 +153,7 @@ func writeDrainReport(r admin.DrainReply, w io.Writer, req admin.DrainRequest) e
 	return err
 }
 
-// lastInstanceEffect describes the effect of the drain on a module that is ready on no other node.
+// lastInstanceEffect says what draining a node means for a module that is available only on that node.
 func lastInstanceEffect(req admin.DrainRequest) string {
 	switch {
 	case req.Exit && req.DryRun:
@@ -178,11 +178,15 @@ func waitForStop(client admin.Client, c *cobra.Command, r admin.DrainReply, quie
 	return err
 }
 
-// maxLBGrace is the longest time that the setting lb_grace can add to a stop.
+// maxLBGrace is the upper limit of the setting lb_grace, which delays a node's shutdown so that load balancers can stop using the
+// node.
 const maxLBGrace = 10 * time.Minute
 
-// hasStopped reports whether the drained node has stopped. If client is that node, its process must be gone; without a known process
-// ID, its admin port must have stopped responding. Otherwise the drained node must have left client's member list, or have restarted.
+// hasStopped reports whether the drained node r.Node has stopped.
+//
+// If client connects to that node itself, hasStopped checks that the process has exited. If the process ID is unknown, it checks that
+// the admin port no longer responds. If client connects to another node, it checks that the drained node has left the cluster or has
+// restarted.
 func hasStopped(ctx context.Context, client admin.Client, r admin.DrainReply) bool {
 	if client.Name == r.Node {
 		return client.PID > 0 && !admin.ProcessExists(client.PID) || client.PID <= 0 && client.Get(ctx, "/livez", &admin.LivenessReply{}) != nil

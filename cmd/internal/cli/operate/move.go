@@ -28,9 +28,10 @@ type moveReport struct {
 	DryRun bool `json:"dry_run,omitempty"`
 	// Crossings lists the module's traffic that crosses the network before or after the move. Only a dry run sets it.
 	Crossings []trafficFlow `json:"crossings,omitempty"`
-	// Move is the last state of the move that the command received.
+	// Move is the last progress report that the command received from the nodes.
 	Move *admin.Move `json:"move,omitempty"`
-	// Access is advice on revoked access that can become valid again. It is set if --force starts the user module from older data.
+	// Access warns that revoked sessions and API keys may become valid again. It is set if --force starts the module "user" from an
+	// older copy of its data.
 	Access string `json:"access_advice,omitempty"`
 }
 
@@ -97,7 +98,7 @@ func addMoveCompletions(c *cobra.Command, e program.Environment, finder *cmdutil
 	}
 	for flag, running := range map[string]bool{"from": true, "to": false} {
 		_ = c.RegisterFlagCompletionFunc(flag, func(c *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
-			// fails only for an unknown flag
+			// The ignored error above occurs only for an unknown flag.
 			var l admin.MemberList
 			_, _ = finder.Get(c, e, "/members", &l) // if no node responds, there is nothing to complete
 			for _, n := range l.Nodes {
@@ -110,7 +111,8 @@ func addMoveCompletions(c *cobra.Command, e program.Environment, finder *cmdutil
 	}
 }
 
-// requestMove sends the request to the first node whose release supports moves, and returns that node's plan.
+// requestMove requests that a module be moved to another node, and returns the cluster's plan for the move. It tries the nodes in
+// turn, and skips those whose release cannot move modules.
 func requestMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest) (plan admin.MovePlan, err error) {
 	for _, n := range nodes.FoundNodes {
 		err = n.Post(nodes.Cmd.Context(), admin.MovePath, req, &plan)
@@ -129,7 +131,7 @@ func requestMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest) (plan admi
 	return plan, err
 }
 
-// targetJoinTimeout is how long the command waits for an unknown target node to join the cluster.
+// targetJoinTimeout is how long `holon move` waits for the node named by --to to join the cluster.
 const targetJoinTimeout = 3 * time.Second
 
 // waitForTarget waits briefly for a target node that is still starting or has not joined yet. A script may have started that node just
@@ -149,8 +151,8 @@ func waitForTarget(nodes *cmdutil.ClusterClient, name string) {
 	}
 }
 
-// explainUnknownName returns an error with a suggestion if the request names an unknown module or node. Otherwise it returns
-// responseErr.
+// explainUnknownName improves the error of a refused move request. If the request names an unknown module or node, the new error
+// suggests valid names. Otherwise it returns responseErr unchanged.
 func explainUnknownName(nodes *cmdutil.ClusterClient, req admin.MoveRequest, responseErr error) error {
 	l, err := nodes.Members()
 	if err != nil {
@@ -184,7 +186,7 @@ func didYouMean(word string, names []string) string {
 	return cmdutil.TextIf(near != "", "  (did you mean "+near+"?)")
 }
 
-// runMove starts the move, and watches it until it ends.
+// runMove moves a module to another node, and prints the progress until the move ends.
 func runMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output terminal.OutputFormat) error {
 	// After Ctrl-C the command still waits for the response, because it needs the move's ID to cancel it. A second Ctrl-C ends the
 	// process.
@@ -212,7 +214,7 @@ func runMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output termina
 	return err
 }
 
-// moveHeadline returns the first line of the output. If there is no move to watch, that line states the result.
+// moveHeadline returns the first line that `holon move` prints. If the request is already complete, this line states the result.
 func moveHeadline(p admin.MovePlan) string {
 	switch {
 	case p.Kind == admin.MoveNothing:
@@ -228,7 +230,8 @@ func moveHeadline(p admin.MovePlan) string {
 	}
 }
 
-// moveCommandLine returns the command that sends this request, including the flags that the operator gave to select the node.
+// moveCommandLine returns the `holon move` command line for a request, to suggest to the operator. It repeats flags such as --data-dir
+// that the operator typed.
 func moveCommandLine(c *cobra.Command, o admin.MoveRequest) string {
 	return "holon move " + o.Module + " --to " + terminal.ShellQuote(o.To) + cmdutil.TextIf(o.From != "", " --from "+terminal.ShellQuote(o.From)) + cmdutil.TextIf(o.Force, " --force") + cmdutil.NodeFlagsAsTyped(c)
 }

@@ -14,7 +14,7 @@ import (
 	"holon/transport/contract"
 )
 
-// dryRunMove prints what a move would do, and changes nothing.
+// dryRunMove prints what moving a module to another node would do, and changes nothing.
 func dryRunMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output terminal.OutputFormat) error {
 	plan, err := requestMove(nodes, req)
 	if err != nil {
@@ -37,8 +37,8 @@ func dryRunMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output term
 	return writeMovePlan(nodes.Cmd.OutOrStdout(), report, moveCommandLine(nodes.Cmd, req), cmdutil.NodeFlagsAsTyped(nodes.Cmd))
 }
 
-// writeMovePlan prints the result of a dry run. command is the command for the real move, and flags are the flags that select the
-// node.
+// writeMovePlan prints the output of `holon move --dry-run`. command is the suggested command line for the real move. flags holds
+// flags such as --data-dir, to append to other suggested commands.
 func writeMovePlan(w io.Writer, r moveReport, command, flags string) error {
 	t := terminal.NewTable()
 	switch r.Kind {
@@ -99,22 +99,23 @@ func describeMovedData(p admin.MovePlan) string {
 	}
 }
 
-// trafficFlow is the calls or events from one module to another. Before and After are true if they cross the network before and after
-// the move.
+// trafficFlow describes the calls or the events from one module to another. Before is true if this traffic crosses the network now.
+// After is true if it will do so once the module has moved.
 type trafficFlow struct {
-	// Kind is the kind of an admin.MapEdge: calls or events. From and To are module names.
+	// Kind is admin.EdgeCall or admin.EdgeEvent. From and To are module names.
 	Kind string `json:"kind"`
 	From string `json:"from"`
 	To   string `json:"to"`
-	// Subscriber is empty for calls, and for events that go to a watcher.
+	// Subscriber names the subscriber that receives the events. It is empty for calls, and for events that a module only watches live,
+	// without a subscription.
 	Subscriber string `json:"subscriber,omitempty"`
 	Before     bool   `json:"crosses_before"`
 	After      bool   `json:"crosses_after"`
-	// PerSecond is the current rate.
+	// PerSecond is the current number of calls or events per second.
 	PerSecond float64 `json:"per_second"`
 }
 
-// placement maps each module to the nodes that run it. Lost nodes are left out.
+// placement maps each module to the nodes that run it. Nodes that have dropped out of the cluster are left out.
 type placement map[string][]string
 
 func newPlacement(l admin.MemberList) placement {
@@ -129,8 +130,9 @@ func newPlacement(l admin.MemberList) placement {
 	return p
 }
 
-// crossesNetwork reports whether any of a flow's traffic leaves its node. Calls and deliveries stay on a node that runs both modules.
-// Watched events go to every instance of the watching module.
+// crossesNetwork reports whether any of the calls or events in x go from one node to another. Calls and subscribed events stay local
+// if the sending node also runs the receiving module. Events without a subscriber are broadcast to every node that runs the receiving
+// module.
 func (p placement) crossesNetwork(x trafficFlow) bool {
 	from, to := p[x.From], p[x.To]
 	if len(from) == 0 || len(to) == 0 {
@@ -140,7 +142,8 @@ func (p placement) crossesNetwork(x trafficFlow) bool {
 	return watched && len(to) > 1 || slices.ContainsFunc(from, func(node string) bool { return !slices.Contains(to, node) })
 }
 
-// networkFlows returns the moved module's flows that cross the network before or after the move. Calls come before events.
+// networkFlows returns the traffic of the moving module that crosses the network, either before or after the move. Calls are listed
+// before events.
 func networkFlows(all []modules.Module, before placement, plan admin.MovePlan) (out []trafficFlow) {
 	after := maps.Clone(before)
 	after[plan.Module] = append(slices.DeleteFunc(slices.Clone(before[plan.Module]), func(n string) bool { return n == plan.From || n == plan.To }), plan.To)
@@ -156,7 +159,8 @@ func networkFlows(all []modules.Module, before placement, plan admin.MovePlan) (
 	return slices.Compact(out)
 }
 
-// declaredFlows returns all flows of calls and events that the modules declare. The result can contain duplicates.
+// declaredFlows returns each pair of modules that exchange calls or events, according to the modules' declarations. The result can
+// contain duplicates.
 func declaredFlows(all []modules.Module) (out []trafficFlow) {
 	gateway, owners := string(contract.Gateway), map[string]string{}
 	for _, m := range all {
@@ -186,7 +190,7 @@ func declaredFlows(all []modules.Module) (out []trafficFlow) {
 	return out
 }
 
-// addRates sets each flow's rate to the sum of the matching edges of the live map.
+// addRates fills in the PerSecond field of each flow, by summing the rates that the nodes have measured for it.
 func addRates(all []trafficFlow, lines []admin.MapEdge) {
 	for i, x := range all {
 		for _, l := range lines {

@@ -15,18 +15,19 @@ import (
 )
 
 const (
-	// movePollInterval is how often the command polls the move's progress. If the output is not a terminal, it prints one status line
-	// per pollsPerStatusLine polls.
+	// movePollInterval is how often `holon move` polls for progress. If the output is not a terminal, a status line is printed once
+	// every pollsPerStatusLine polls.
 	movePollInterval   = 100 * time.Millisecond
 	pollsPerStatusLine = 50
-	// moveStallTimeout is how long the command waits for a move that is stuck. The nodes keep trying after the command has ended.
+	// moveStallTimeout is how long `holon move` waits without progress before it exits. The nodes keep trying to move the module after
+	// that.
 	moveStallTimeout = 10 * time.Second
-	// maxCallWaitMS is how long a call waits for a paused module before it fails.
+	// maxCallWaitMS is how many milliseconds a call waits for a module that is paused during a move. After that, the call fails.
 	maxCallWaitMS = 4000
 )
 
-// moveWatcher polls one move until it ends, and prints its progress. It reads the state from the source node. If the source is
-// unreachable or has no record of the move, it reads the target node.
+// moveWatcher follows a module's move from one node to another, and prints its progress. It polls the source node. If the source is
+// unreachable or has no record of the move, it polls the target node instead.
 type moveWatcher struct {
 	nodes    *cmdutil.ClusterClient
 	req      admin.MoveRequest
@@ -51,8 +52,8 @@ func newMoveWatcher(nodes *cmdutil.ClusterClient, req admin.MoveRequest, plan ad
 	}
 }
 
-// watch polls until the move ends or is stuck for too long. It returns nil if the module then runs on the target. Closing interrupt
-// cancels the move.
+// watch polls until the module's move has ended or has been stuck for too long. It returns nil if the module has arrived on the target
+// node. Closing interrupt cancels the move.
 func (w *moveWatcher) watch(interrupt <-chan struct{}) error {
 	defer w.progress.ClearStatus()
 	tick := time.NewTicker(movePollInterval)
@@ -96,7 +97,8 @@ func (w *moveWatcher) cancel() {
 	}
 }
 
-// fetchState returns a node's state of the move. The ID is empty if the node has no record of the move, or does not respond.
+// fetchState returns the progress of the watched move, as the given node reports it. The result has an empty ID if that node has no
+// record of the move, or does not respond.
 func (w *moveWatcher) fetchState(node string) (admin.Move, error) {
 	var all []admin.Move
 	err := w.nodes.Get(node, admin.MovesPath, &all)
@@ -106,7 +108,7 @@ func (w *moveWatcher) fetchState(node string) (admin.Move, error) {
 	return admin.Move{}, err
 }
 
-// poll updates w.state. It returns the problem that blocks the move, or nil.
+// poll fetches the move's progress into w.state. It returns the problem that blocks the move, or nil.
 func (w *moveWatcher) poll() *exit.Error {
 	source, sourceErr := w.fetchState(w.plan.From)
 	if source.ID != "" {
@@ -122,8 +124,9 @@ func (w *moveWatcher) poll() *exit.Error {
 	case sourceErr != nil:
 		return w.unreachableSourceProblem(target)
 	}
-	// The source responds but has no record of the move, so it has restarted. An unfinished hand-over would have survived the restart.
-	// So the move is over, and the node that runs the module shows how it ended.
+	// The source node responds but has no record of the move, so it must have restarted. If it had been in the middle of passing the
+	// module to the target, it would have kept that record on disk. So the move has ended, and the module's current node shows whether
+	// it succeeded.
 	l, _ := w.nodes.Members() // after an error the list is empty, and the outcome stays open
 	switch running := newPlacement(l)[w.plan.Module]; {
 	case slices.Contains(running, w.plan.From):
@@ -135,7 +138,8 @@ func (w *moveWatcher) poll() *exit.Error {
 	return &exit.Error{Text: "node " + w.plan.From + " has restarted, and does not know the move", Next: "holon describe --cluster"}
 }
 
-// reportedProblem returns the error that a node has reported in its state of the move, or nil.
+// reportedProblem converts the error in a node's progress report into an error for the operator. It returns nil if the report has no
+// error.
 func (w *moveWatcher) reportedProblem(m admin.Move) *exit.Error {
 	if m.Error == "" {
 		return nil
@@ -143,8 +147,8 @@ func (w *moveWatcher) reportedProblem(m admin.Move) *exit.Error {
 	return &exit.Error{Text: m.Error, Next: cmp.Or(m.Hint, "repeat the command to watch")}
 }
 
-// unreachableSourceProblem describes how far the move got before the source node stopped responding. target is the target node's state
-// of the move, which may be empty.
+// unreachableSourceProblem returns the error for a module's old node that stops responding during a move. The error says how far the
+// move got. target is the new node's progress report, and may be empty.
 func (w *moveWatcher) unreachableSourceProblem(target admin.Move) *exit.Error {
 	p, force := w.plan, admin.MoveRequest{Module: w.plan.Module, To: w.plan.To, Force: w.plan.Kind != admin.MoveNoFiles}
 	unreachable := fmt.Sprintf("node %s does not answer", p.From)

@@ -119,8 +119,8 @@ func writeRouteDiff(w io.Writer, d gatewayfx.Diff) error {
 	return err
 }
 
-// writeRoutes prints a table with one row per instance of each route's service. A route to a module, or without instances, has one
-// row.
+// writeRoutes prints a table of the gateway's routes, with one row for each backend of a route. A route that has no backends, or that
+// leads to a module, gets one row.
 func writeRoutes(l admin.RouteList, w io.Writer, now time.Time) error {
 	if len(l.Items) == 0 {
 		_, err := fmt.Fprintln(w, "no routes to services; define them in gateway.routes of the configuration")

@@ -26,7 +26,8 @@ func newToken(e program.Environment) *cobra.Command {
 		newTokenCreate(e), newTokenList(e), newTokenRevoke(e))
 }
 
-// defaultTokenTTL leaves the operator enough time to start the node on the other machine.
+// defaultTokenTTL is how long a join token is valid by default. It leaves the operator enough time to start the new node on another
+// machine.
 const defaultTokenTTL = time.Hour
 
 // CreatedToken is the result of `holon token create`, and its JSON output.
@@ -35,7 +36,8 @@ type CreatedToken struct {
 	// ID identifies the token in `holon token ls` and `holon token revoke`.
 	ID string `json:"id"`
 	trust.Invitation
-	// Join is the gossip address of a node of this data dir. It is empty if none is running.
+	// Join is the address for the new node's --join flag: the gossip address of a node that runs in this data dir. It is empty if none
+	// is running.
 	Join string `json:"join,omitempty"`
 }
 
@@ -106,7 +108,7 @@ func localGossipAddress(ctx context.Context, p program.Program, dataDir string) 
 	return address
 }
 
-// printJoinCommand prints the command that starts the new node on the other machine.
+// printJoinCommand prints the command with which a new node on another machine joins the cluster, using this token.
 func (r *CreatedToken) printJoinCommand(w io.Writer, program string) error {
 	nodes, used := "One node", "once"
 	if r.Uses > 1 {
@@ -124,7 +126,7 @@ func (r *CreatedToken) printJoinCommand(w io.Writer, program string) error {
 		warning = "The node here listens on loopback only. Start it with --listen IP, so that other machines can reach it.\n"
 	}
 	modules := strings.Join(r.Modules, ",")
-	// This hint is printed before the command, because scripts take the command from the end of the output.
+	// Print this hint before the join command, because scripts expect that command at the end of the output.
 	waiting := cmdutil.TextIf(!slices.Contains(r.Modules, string(contract.Gateway)), "With -m none it waits for "+program+" move. ")
 	_, err := fmt.Fprintf(w, "%s with %s may join, %s, until %s. %sOn its machine:\n  %s run -m %s --listen auto --join %s --token %s\n%s",
 		nodes, strings.Join(r.Modules, ", "), used, r.Until.Format(time.RFC3339), waiting, program, modules, join, r.Token, warning)
@@ -143,7 +145,7 @@ type TokenItem struct {
 	Warning string `json:"warning,omitempty"`
 }
 
-// newTokenOutput adds each token's warning, if it has one.
+// newTokenOutput converts join tokens for output, and adds a warning to each token that needs the operator's attention.
 func newTokenOutput(tokens []trust.TokenInfo) TokenList {
 	l := TokenList{Items: []TokenItem{}}
 	for _, t := range tokens {
@@ -152,7 +154,8 @@ func newTokenOutput(tokens []trust.TokenInfo) TokenList {
 	return l
 }
 
-// listTokens returns the tokens of a data dir. The data dir must have the authority's private key.
+// listTokens returns the join tokens that were created in a data dir. It needs the private key of the certificate authority in that
+// data dir.
 func listTokens(dir string) ([]trust.TokenInfo, error) {
 	a, err := readSigningAuthority(dir)
 	if err != nil {
@@ -161,7 +164,7 @@ func listTokens(dir string) ([]trust.TokenInfo, error) {
 	return credentials.JoinTokenStore(dir).List(a, time.Now())
 }
 
-// loadTokens loads the settings, and returns the data dir and its tokens.
+// loadTokens loads the settings, and returns the data dir and the join tokens that were created in it.
 func loadTokens(c *cobra.Command, e program.Environment) (dir string, tokens []trust.TokenInfo, err error) {
 	s, err := loadAuthoritySettings(c, e, "needs no tokens", hintJoinWithSecret)
 	if err != nil {
@@ -251,8 +254,8 @@ func newTokenRevoke(e program.Environment) *cobra.Command {
 	return c
 }
 
-// resolveTokenIDs turns arguments, each a token or its ID, into IDs. It fails if any is unknown, so that the caller revokes all or
-// none. The error does not quote the argument, which may be part of a secret token.
+// resolveTokenIDs returns the ID for each argument, which is either a join token or its ID. It fails if any argument is unknown, so
+// that the caller revokes all tokens or none. The error does not quote the argument, which may contain a secret.
 func resolveTokenIDs(args []string, tokens []trust.TokenInfo, dir string) (ids []string, err error) {
 	for i, id := range args {
 		if token, err := trust.ParseToken(id); err == nil {
@@ -290,8 +293,8 @@ func auditTokens(dir, action string, ids ...string) error {
 	return chownAuthorityDir(dir)
 }
 
-// auditEndedTokens writes an audit record for each token that a new authority has made invalid. It returns a text that lists these
-// tokens, or "". before is the list of tokens from before the rotation.
+// auditEndedTokens writes an audit record for each join token that became invalid when the certificate authority was replaced. before
+// lists the tokens as they were before the replacement. The result is a message that lists the invalidated tokens, or "".
 func auditEndedTokens(dir string, before []trust.TokenInfo) (string, error) {
 	after, err := listTokens(dir)
 	if err != nil {

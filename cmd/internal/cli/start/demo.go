@@ -24,7 +24,7 @@ const (
 	maxDemoRate = 200
 	// secondsPerStatusLine is the interval between status lines if the output is not a terminal.
 	secondsPerStatusLine = 5
-	// finishTimeout limits the final wait for the last requests, and for the orders to be counted.
+	// finishTimeout limits how long the demo waits at its end for the last requests to finish and for all orders to be counted.
 	finishTimeout = 30 * time.Second
 )
 
@@ -134,11 +134,11 @@ type demoSession struct {
 	crowd    *demo.Customers
 	command  *cobra.Command
 	env      program.Environment
-	// splitter is nil unless the demo began as one process.
+	// splitter moves modules between nodes while the demo runs. It is nil without --split.
 	splitter *demo.ModuleMover
 }
 
-// printWelcome prints the addresses and the keys, and opens the console.
+// printWelcome prints the demo's addresses and keyboard commands, and opens the web console.
 func (d *demoSession) printWelcome(rate int) {
 	t := terminal.NewTable()
 	for _, n := range d.fleet.InitialNodes {
@@ -157,8 +157,8 @@ func (d *demoSession) printWelcome(rate int) {
 	d.progress.Println(keys + "\n  k  kill a node, as kill -9 does     r  bring it back at once\n  c  open the console                 Ctrl-C  end; nothing is left behind\n")
 }
 
-// openConsole opens the console in a browser, and prints its address. Each call gets a new address, since an address signs in only one
-// browser.
+// openConsole opens the web console in a browser, and prints its URL. Each call creates a new URL, because the sign-in code in it
+// works only once.
 func (d *demoSession) openConsole() {
 	address, err := cmdutil.ConsoleURL(d.command, d.fleet.GatewayClient(), false)
 	if err != nil {
@@ -172,7 +172,7 @@ func (d *demoSession) openConsole() {
 	d.progress.Println("  console, valid for one browser for one minute: " + address)
 }
 
-// run updates the status each second and handles keys, until ctx ends.
+// run updates the status line every second and handles key presses, until ctx ends.
 func (d *demoSession) run(ctx context.Context, keys <-chan byte) {
 	tick := time.NewTicker(time.Second)
 	defer tick.Stop()
@@ -217,7 +217,8 @@ func (d *demoSession) handleKey(ctx context.Context, key byte) {
 	}
 }
 
-// finish waits for the last requests, and checks that the accounts count exactly the orders that were confirmed.
+// finish ends the demo. It waits for the last requests, and then checks that no order was lost or counted twice in the customers'
+// accounts.
 func (d *demoSession) finish(ctx context.Context) error {
 	d.progress.Close()
 	d.progress.Println("\nwaiting for the last requests; Ctrl-C exits at once")
@@ -248,7 +249,8 @@ func (d *demoSession) finish(ctx context.Context) error {
 	return nil
 }
 
-// awaitOrderCount polls the number of orders in the accounts until it equals orders or ctx ends. It returns the last count.
+// awaitOrderCount waits until the customers' accounts show the expected total number of orders, or until ctx ends. It returns the last
+// total that it read.
 func (d *demoSession) awaitOrderCount(ctx context.Context, orders int64) (int64, error) {
 	for {
 		counted, err := d.crowd.CountOrders(ctx)

@@ -44,8 +44,8 @@ func newDev(e program.Environment) *cobra.Command {
 			if plan && err == nil {
 				return dev.NewStartupPlan(s).Print(e.Out)
 			}
-			// Only an invalid flag is fatal. The source may have other modules than this binary, and the user can fix a file while dev
-			// waits.
+			// Of the errors in the settings, only an invalid flag is fatal. An unknown module is not, because the source code may have
+			// modules that this binary lacks. Nor is an invalid file, because the user can fix it while `holon dev` keeps running.
 			if configErr, ok := errors.AsType[*configs.Error](err); plan || ok && configErr.Origin.Layer == configs.FromFlag && configErr.Key != "modules" {
 				return err
 			}
@@ -80,7 +80,8 @@ func changedFlags(c *cobra.Command, runFlags *pflag.FlagSet) dev.Flags {
 	return flags
 }
 
-// runDev completes the options, and runs the build loop. s is nil if the settings are invalid for this binary.
+// runDev fills in the remaining options, and then rebuilds and restarts the program at each change. s is nil if this binary cannot
+// load the settings.
 func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev.Options) (err error) {
 	for name := range o.Flags {
 		if _, set := dev.FlagsSetBySplit[name]; o.Split && (set || name == "token") {

@@ -10,8 +10,8 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// newFleetNode returns the hidden command with which demo and chaos start their nodes. It works like run, but stops when its standard
-// input ends. So the node stops when its parent process exits.
+// newFleetNode returns the hidden command that `holon demo` and `holon chaos` use to start their nodes. It works like `holon run`, but
+// stops when its standard input is closed. So the node does not outlive its parent process.
 func newFleetNode(e program.Environment) *cobra.Command {
 	var withLinks bool
 	var faults string

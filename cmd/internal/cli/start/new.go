@@ -132,8 +132,8 @@ func newNewDeploy(e program.Environment) *cobra.Command {
 	return c
 }
 
-// describeModulesForDeploy returns each module's need for a database, secrets and settings. It tolerates invalid settings, because a
-// secret that a module requires may be missing on this machine.
+// describeModulesForDeploy reports for each module whether it needs a database, secrets or other settings. Invalid settings are
+// tolerated, because a required secret may be missing on the developer's machine.
 func describeModulesForDeploy(e program.Environment) ([]scaffold.Deployed, error) {
 	s, err := settings.LoadFrom(e.Program, configs.Sources{Env: e.Env})
 	if s == nil {

@@ -50,7 +50,8 @@ func newRun(e program.Environment) *cobra.Command {
 		},
 	}
 	cmdutil.AddAllSettingFlags(c)
-	// This flag is not a setting, because it applies to one start only. After that, the data dir records the new store.
+	// --new-store is only a flag and not a setting, because it is needed for one start only. From then on, the data dir remembers the
+	// module's new database.
 	c.Flags().StringSliceVar(&newStores, "new-store", nil,
 		"let these modules start although their old data is missing here, with the current data or none, or let them take over another program's schema (only as a flag)")
 	c.Flags().StringVar(&token, "token", "",
@@ -60,7 +61,8 @@ func newRun(e program.Environment) *cobra.Command {
 	return c
 }
 
-// validateNewStores checks that this node runs each module of --new-store, by its settings or after a move. It returns the names.
+// validateNewStores checks that this node runs every module named in --new-store, and returns the names. A module counts if it is
+// configured for this node, or has been moved to it.
 func validateNewStores(c *cobra.Command, s *settings.Settings, names []string) ([]string, error) {
 	if len(names) == 0 {
 		return nil, nil

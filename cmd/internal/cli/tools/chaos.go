@@ -63,13 +63,13 @@ func newChaos(e program.Environment) *cobra.Command {
 	return c
 }
 
-// runChaos runs chaos and prints its report. It returns an error if there are findings.
+// runChaos tests the program under injected failures, and prints the report. It returns an error if the test found problems.
 func runChaos(c *cobra.Command, o chaos.Options, format terminal.OutputFormat) error {
 	ctx, cancel := context.WithCancel(c.Context())
 	defer cancel()
 	defer cmdutil.OnExitSignal(cancel, cancel)()
-	// The user's command runs in the background, where a read from the terminal would suspend it forever. It inherits the ignored
-	// signals, so the read fails instead.
+	// Keep the user's test command from hanging if it reads from the terminal. The command runs in the background, where such a read
+	// would suspend it forever. It inherits these ignored signals, so the read fails instead.
 	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU)
 	report, err := chaos.Run(ctx, o)
 	if report != nil {

@@ -7,8 +7,8 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// Commands returns the commands under the heading "Other tools", in the order of the help.
-// newRoot builds the tree of all built-in commands, which mcp runs as its tools.
+// Commands returns the commands under the heading "Other tools", in the order of the help. newRoot builds the tree of all built-in
+// commands, which `holon mcp` offers to coding agents.
 func Commands(e program.Environment, newRoot func(program.Environment) *cobra.Command) []*cobra.Command {
 	return []*cobra.Command{
 		cmdutil.RequireModules(e, newChaos(e), "gateway"),

@@ -100,7 +100,8 @@ func manPage(c *cobra.Command) []byte {
 	return b.Bytes()
 }
 
-// roffEscapes escapes the characters that roff would interpret, or would print as another character that does not work in a shell.
+// roffEscapes escapes text for a man page. It covers roff's control characters, and characters that roff would print as lookalikes
+// which do not work in a shell.
 var roffEscapes = strings.NewReplacer(`\`, `\e`, "-", `\-`, "'", `\(aq`, "`", `\(ga`, "^", `\(ha`, "~", `\(ti`, "\n.", "\n\\&.")
 
 func escapeRoff(text string) string { return strings.TrimPrefix(roffEscapes.Replace("\n"+text), "\n") }

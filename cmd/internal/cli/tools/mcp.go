@@ -19,8 +19,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// newMCP returns the mcp command. newRoot builds the tree of the built-in commands, which the tools run even if the program has replaced
-// them.
+// newMCP returns `holon mcp`, which offers built-in commands to a coding agent as tools. newRoot builds a fresh tree of these
+// commands. So a tool always runs the built-in command, even if the program has replaced it with its own.
 func newMCP(e program.Environment, newRoot func(program.Environment) *cobra.Command) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var act bool
@@ -57,7 +57,8 @@ func newMCP(e program.Environment, newRoot func(program.Environment) *cobra.Comm
 	return c
 }
 
-// nodeFlagArgs returns the flags that the user gave to find the node. Each tool passes them on to its command.
+// nodeFlagArgs returns the flags of `holon mcp` that select a node, such as --data-dir. Every tool call passes them on to the command
+// that it runs.
 func nodeFlagArgs(c *cobra.Command) (args []string) {
 	c.Flags().Visit(func(f *pflag.Flag) {
 		if f.Name != "act" {
@@ -67,7 +68,7 @@ func nodeFlagArgs(c *cobra.Command) (args []string) {
 	return args
 }
 
-// agentInstructions returns the introduction that an agent receives at the start of a session.
+// agentInstructions returns the introduction that a coding agent receives at the start of an MCP session.
 func agentInstructions(p program.Program, act bool) string {
 	out := fmt.Sprintf("%s runs the modules %s in one process or split over several nodes. These tools show running nodes as they are now; "+
 		"begin with map. Results are what the commands of %s print, and say what to do next after an arrow. "+
@@ -123,7 +124,7 @@ func (t mcpTool) inputSchema(c *cobra.Command) map[string]any {
 			kind = "integer"
 		}
 		var values []string
-		// Subscribers have no fixed list: the outlets among them depend on the configuration of the nodes.
+		// Do not restrict --subscriber to a fixed list, because a node's configuration can define more subscribers.
 		if complete, ok := c.GetFlagCompletionFunc(name); ok && name != "subscriber" {
 			values, _ = complete(c, nil, "")
 		}
@@ -211,8 +212,9 @@ func (t mcpTool) parameterNames() (names []string) {
 	return names
 }
 
-// run runs a command line, and returns its output as the tool's result. The result is an error only if the command failed without
-// output. For example, why-not-ready prints a valid report and then exits with 1.
+// run executes a command line, and returns its output as the tool's result. The result is marked as an error only if the command
+// failed and printed nothing. A failure with output can be a valid result: `holon why-not-ready` prints its report and then exits with
+// 1.
 func (t mcpTool) run(ctx context.Context, e program.Environment, args []string) *mcp.CallToolResult {
 	var out, errs bytes.Buffer
 	e.In, e.Out, e.Err = nil, &out, &errs

@@ -17,9 +17,9 @@ import (
 // firstVersionWithoutBatches is the first version of MCP that does not allow JSON-RPC batches.
 const firstVersionWithoutBatches = "2025-06-18"
 
-// agentStream wraps the connection between an agent and the MCP library, to work around two behaviours of the library. The library
-// ends a session at the first invalid line, so the stream responds to such lines itself. The library also drops pending requests at
-// the end of input, so the stream delays the end until each request has its response.
+// agentStream sits between a coding agent and the MCP library, and works around two behaviours of the library:
+//   - The library ends the session at the first invalid line. So agentStream responds to invalid lines itself.
+//   - The library drops pending requests when the input ends. So agentStream delays EOF until every request has a response.
 type agentStream struct {
 	in *bufio.Reader
 	// unread is the rest of the line that the library is reading.
@@ -76,7 +76,8 @@ func (s *agentStream) readLine() (line []byte, err error) {
 	return bytes.TrimSpace(line), err
 }
 
-// acceptLine validates a line, and records its requests as pending. For an invalid line, it returns the error to send.
+// acceptLine validates one line of JSON-RPC input, and marks the requests in it as awaiting a response. If the line is invalid, it
+// returns the error to send to the agent.
 func (s *agentStream) acceptLine(line []byte) *jsonrpc.Error {
 	invalid := func(format string, args ...any) *jsonrpc.Error {
 		return &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: fmt.Sprintf(format, args...)}
@@ -144,7 +145,8 @@ func (s *agentStream) awaitResponses() (version string) {
 	return s.protocolVersion
 }
 
-// Write sends one line from the library, which is a message or a batch. Requests with a response in it are no longer pending.
+// Write sends the agent one line from the MCP library, which holds a JSON-RPC message or a batch. Each response in the line marks its
+// request as completed.
 func (s *agentStream) Write(line []byte) (int, error) {
 	var messages []json.RawMessage
 	if json.Unmarshal(line, &messages) != nil {

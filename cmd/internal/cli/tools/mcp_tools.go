@@ -17,14 +17,16 @@ type mcpTool struct {
 	name, title, description string
 	// commandLine is the command with its fixed flags, such as "top --once".
 	commandLine []string
-	// args lists the positional arguments, and flags the flags that an agent may set. required names the mandatory ones of both.
+	// args and flags list the command's positional arguments and flags that an agent may set. required names those that the agent must
+	// set.
 	args            []positionalArg
 	flags, required []string
 	// listFlag names a flag that may repeat. An agent passes its values as an array.
 	listFlag string
-	// requiredModule names a module without which the tool is not offered.
+	// requiredModule, if set, hides the tool in programs that lack this module.
 	requiredModule string
-	// mutating is true if the tool changes something. nonDestructive is true if that change loses nothing and does nothing twice.
+	// mutating is true if the tool changes the state of the cluster. nonDestructive is true if such a change can neither lose data nor
+	// repeat an effect.
 	mutating, nonDestructive bool
 }
 
@@ -34,8 +36,8 @@ type positionalArg struct {
 	values            []string
 }
 
-// availableTools returns the tools for a program, including the mutating ones if act is set. No tool destroys anything permanently:
-// only people may drop events, stop nodes and restore data.
+// availableTools returns the tools that a coding agent gets. Tools that make changes are included only if act is set. Irreversible
+// commands are never offered: only people may drop events, stop nodes and restore data.
 func availableTools(p program.Program, act bool) []mcpTool {
 	return slices.DeleteFunc(slices.Clone(allTools), func(t mcpTool) bool {
 		return t.mutating && !act || t.requiredModule != "" && !p.HasModule(t.requiredModule)
