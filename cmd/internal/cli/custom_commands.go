@@ -27,8 +27,8 @@ import (
 	"holon/transport/status"
 )
 
-// customHeading returns the heading under which the help lists the program's own commands.
-func customHeading(root *cobra.Command) string { return "Commands of " + root.Name() }
+// customCommandsHeading returns the heading under which the help lists the program's own commands.
+func customCommandsHeading(root *cobra.Command) string { return "Commands of " + root.Name() }
 
 // validCommandName matches the name of a custom command: one or more words, such as "reindex" or "article reindex".
 var validCommandName = regexp.MustCompile(`^\w[\w:.-]*( \w[\w:.-]*)*$`)
@@ -50,7 +50,7 @@ func addCustomCommands(root *cobra.Command, e program.Environment) error {
 		}
 		parent, path := root, strings.Fields(custom.Name)
 		for _, name := range path[:len(path)-1] {
-			parent = findOrAddGroup(parent, name)
+			parent = findOrAddCommandGroup(parent, name)
 		}
 		c := newCustomCommand(e, custom, path[len(path)-1])
 		if addOrReplaceCommand(parent, c); custom.Name == "help" {
@@ -60,13 +60,13 @@ func addCustomCommands(root *cobra.Command, e program.Environment) error {
 	return nil
 }
 
-// findOrAddGroup returns parent's subcommand with this name. If that subcommand is missing or hidden, it is replaced by a new command
+// findOrAddCommandGroup returns parent's subcommand with this name. If that subcommand is missing or hidden, it is replaced by a new command
 // that only holds subcommands.
-func findOrAddGroup(parent *cobra.Command, name string) *cobra.Command {
+func findOrAddCommandGroup(parent *cobra.Command, name string) *cobra.Command {
 	if c := findSubcommand(parent, name); c != nil && !c.Hidden {
 		return c
 	}
-	c := cmdutil.Group(&cobra.Command{Use: name, Short: "commands for " + name})
+	c := cmdutil.CommandGroup(&cobra.Command{Use: name, Short: "commands for " + name})
 	wrapArgErrorsAsUsage(c)
 	addOrReplaceCommand(parent, c)
 	return c
@@ -88,7 +88,7 @@ func addOrReplaceCommand(parent, c *cobra.Command) {
 		parent.RemoveCommand(old)
 	}
 	if !parent.HasParent() {
-		c.GroupID = customHeading(parent)
+		c.GroupID = customCommandsHeading(parent)
 	}
 	parent.AddCommand(c)
 }
@@ -98,13 +98,13 @@ func addOrReplaceCommand(parent, c *cobra.Command) {
 func newCustomCommand(e program.Environment, custom program.Command, name string) *cobra.Command {
 	help := strings.TrimSpace(custom.Help)
 	short, _, _ := strings.Cut(help, "\n")
-	connector := newClientConnector(e)
+	connector := newModuleClientConnector(e)
 	c := &cobra.Command{
-		Use: strings.TrimSpace(name + " " + custom.Args), Short: short, Long: help, Args: argsFromUsage(custom.Args),
+		Use: strings.TrimSpace(name + " " + custom.Args), Short: short, Long: help, Args: argsValidatorFromUsage(custom.Args),
 		RunE: func(c *cobra.Command, args []string) error {
-			ctx, stop := cmdutil.UntilSignal(c.Context())
+			ctx, stop := cmdutil.CancelOnInterrupt(c.Context())
 			defer stop()
-			return withHint(custom.Run(ctx, program.Session{
+			return addHintToCallError(custom.Run(ctx, program.Session{
 				Args: args, In: e.In, Out: escapeIfTerminal(e.Out), Err: escapeIfTerminal(e.Err),
 				Connect:    func(client any) error { return connector.connect(ctx, client) },
 				UsageError: func(message string) error { return exit.UsageError(c, message) },
@@ -126,12 +126,12 @@ func newCustomCommand(e program.Environment, custom program.Command, name string
 		}
 	})
 	wrapArgErrorsAsUsage(c)
-	return cmdutil.Verbatim(e, c)
+	return cmdutil.WithVerbatimOutput(e, c)
 }
 
-// argsFromUsage derives a check of the number of arguments from a usage text. For example, "FROM [TO...]" requires at least one
+// argsValidatorFromUsage derives a check of the number of arguments from a usage text. For example, "FROM [TO...]" requires at least one
 // argument.
-func argsFromUsage(usage string) cobra.PositionalArgs {
+func argsValidatorFromUsage(usage string) cobra.PositionalArgs {
 	names := strings.Fields(usage)
 	required, _, _ := strings.Cut(usage, "[")
 	needed := slices.DeleteFunc(strings.Fields(required), func(name string) bool { return name == "..." })
@@ -155,8 +155,8 @@ func escapeIfTerminal(w io.Writer) io.Writer {
 	return w
 }
 
-// withHint adds advice for the user to the error of a module call. It returns other errors unchanged.
-func withHint(err error) error {
+// addHintToCallError adds advice for the user to the error of a module call. It returns other errors unchanged.
+func addHintToCallError(err error) error {
 	failure, ok := errors.AsType[*status.Error](err)
 	if !ok || failure == nil {
 		return err
@@ -171,8 +171,8 @@ func withHint(err error) error {
 	return &exit.Error{Code: exit.Failed, Text: err.Error(), Next: next}
 }
 
-// clientConnector provides module clients to a custom command. The clients send their calls through the admin port of a running node.
-type clientConnector struct {
+// moduleClientConnector provides module clients to a custom command. The clients send their calls through the admin port of a running node.
+type moduleClientConnector struct {
 	env    program.Environment
 	finder cmdutil.NodeFinder
 	// flagHolder is a command that never runs. It only holds the flags that select a node, such as --admin. Keeping these flags apart
@@ -180,21 +180,21 @@ type clientConnector struct {
 	flagHolder cobra.Command
 }
 
-func newClientConnector(e program.Environment) *clientConnector {
-	c := &clientConnector{env: e, finder: cmdutil.NodeFinder{AnyNode: true}}
+func newModuleClientConnector(e program.Environment) *moduleClientConnector {
+	c := &moduleClientConnector{env: e, finder: cmdutil.NodeFinder{AnyNode: true}}
 	c.finder.AddFlags(&c.flagHolder)
 	return c
 }
 
 // connect finds a running node, and creates a module client that calls through that node. client must point to a variable of the
 // client's interface type, which connect sets.
-func (c *clientConnector) connect(ctx context.Context, client any) error {
+func (c *moduleClientConnector) connect(ctx context.Context, client any) error {
 	log := slog.New(slog.DiscardHandler)
 	calls, err := rpc.New(rpc.Params{Log: log, Metrics: prometheus.NewRegistry()})
 	if err != nil {
 		return err
 	}
-	if !populateClient(c.env.Program.Modules, fx.Supply(calls, log), client) {
+	if !injectModuleClient(c.env.Program.Modules, fx.Supply(calls, log), client) {
 		return exit.Errorf("pass cmd.Client an interface from the contract of one of the program's modules",
 			"no module has a client that is a %v", reflect.TypeOf(client).Elem())
 	}
@@ -208,12 +208,12 @@ func (c *clientConnector) connect(ctx context.Context, client any) error {
 	return nil
 }
 
-// populateClient uses dependency injection to set the variable that client points to. It tries each module until one provides a value
+// injectModuleClient uses dependency injection to set the variable that client points to. It tries each module until one provides a value
 // of that type, and reports whether any module did.
-func populateClient(all []modules.Module, base fx.Option, client any) bool {
-	for _, m := range all {
-		part, err := modules.Part(all, string(contract.Node), contract.Node, []string{m.Name}, fx.Populate(client))
-		if err == nil && fx.New(fx.NopLogger, base, part).Err() == nil {
+func injectModuleClient(allModules []modules.Module, baseOptions fx.Option, client any) bool {
+	for _, m := range allModules {
+		part, err := modules.Part(allModules, string(contract.Node), contract.Node, []string{m.Name}, fx.Populate(client))
+		if err == nil && fx.New(fx.NopLogger, baseOptions, part).Err() == nil {
 			return true
 		}
 	}

@@ -16,7 +16,7 @@ import (
 
 func TestBuiltInCommandsAreListedForRenaming(t *testing.T) {
 	t.Parallel()
-	for _, c := range newRoot(program.Environment{Program: testProgram}).Commands() {
+	for _, c := range newRootCommand(program.Environment{Program: testProgram}).Commands() {
 		require.Contains(t, terminal.BuiltInCommands, c.Name(), "add it to terminal.BuiltInCommands")
 	}
 }
@@ -41,7 +41,7 @@ func TestArgsOfCustomCommands(t *testing.T) {
 	// Each digit is a number of arguments that is accepted.
 	for usage, accepted := range map[string]string{"": "0", "A": "1", "A [B]": "12", "[A [B]]": "012", "A B...": "23", "A ...": "123", "[A...]": "0123"} {
 		for n, digit := range "0123" {
-			require.Equal(t, strings.ContainsRune(accepted, digit), argsFromUsage(usage)(new(cobra.Command), make([]string, n)) == nil, "%q with %d", usage, n)
+			require.Equal(t, strings.ContainsRune(accepted, digit), argsValidatorFromUsage(usage)(new(cobra.Command), make([]string, n)) == nil, "%q with %d", usage, n)
 		}
 	}
 }
@@ -49,9 +49,9 @@ func TestArgsOfCustomCommands(t *testing.T) {
 func FuzzArgsOfCustomCommands(f *testing.F) {
 	f.Add("A [B...]", uint8(2))
 	f.Fuzz(func(t *testing.T, usage string, n uint8) {
-		_ = argsFromUsage(usage)(new(cobra.Command), make([]string, n))
+		_ = argsValidatorFromUsage(usage)(new(cobra.Command), make([]string, n))
 		if !strings.Contains(usage, "...") {
-			require.NoError(t, argsFromUsage(usage)(new(cobra.Command), strings.Fields(usage)))
+			require.NoError(t, argsValidatorFromUsage(usage)(new(cobra.Command), strings.Fields(usage)))
 		}
 	})
 }

@@ -52,7 +52,7 @@ func TestHelpOfEveryCommand(t *testing.T) {
 	for _, p := range []program.Program{testProgram, teamProgram()} {
 		var out bytes.Buffer
 		e := program.Environment{Program: p, Out: &out, Err: &out}
-		root := newRoot(e)
+		root := newRootCommand(e)
 		require.NoError(t, addCustomCommands(root, e))
 		for queue := []*cobra.Command{root}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
 			c := queue[0]

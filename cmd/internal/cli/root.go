@@ -33,7 +33,7 @@ func Run(ctx context.Context, args []string, e program.Environment) int {
 		e.Program.Version = program.BuiltVersion()
 	}
 	e.Program.Modules = modules.DropMissingOptionalNeeds(e.Program.Modules)
-	root := newRoot(e)
+	root := newRootCommand(e)
 	root.SetArgs(args)
 	err := addCustomCommands(root, e)
 	if err == nil {
@@ -50,8 +50,8 @@ func Run(ctx context.Context, args []string, e program.Environment) int {
 	return code
 }
 
-// newRoot builds the tree of all built-in commands.
-func newRoot(e program.Environment) *cobra.Command {
+// newRootCommand builds the tree of all built-in commands.
+func newRootCommand(e program.Environment) *cobra.Command {
 	root := &cobra.Command{
 		Use:   e.Program.Name,
 		Short: "run modules in one process, or split them over several nodes",
@@ -65,15 +65,15 @@ func newRoot(e program.Environment) *cobra.Command {
 	root.SetIn(e.In)
 	root.SetOut(&terminal.SafeWriter{To: e.Out, Program: e.Program.Name})
 	root.SetErr(&terminal.SafeWriter{To: e.Err, Program: e.Program.Name})
-	root.SetFlagErrorFunc(suggestFlag)
+	root.SetFlagErrorFunc(flagErrorWithSuggestion)
 	root.SetHelpFunc(cmdutil.PrintHelp)
-	addHeading(root, "Start here", start.Commands(e)...)
-	addHeading(root, "See what runs", inspect.Commands(e)...)
-	addHeading(root, "Operate", operate.Commands(e)...)
-	addHeading(root, "Events and data", data.Commands(e)...)
-	addHeading(root, "Accounts", accounts.Commands(e)...)
-	addHeading(root, "Other tools", tools.Commands(e, newRoot)...)
-	addHeading(root, customHeading(root))
+	addCommandsUnderHeading(root, "Start here", start.Commands(e)...)
+	addCommandsUnderHeading(root, "See what runs", inspect.Commands(e)...)
+	addCommandsUnderHeading(root, "Operate", operate.Commands(e)...)
+	addCommandsUnderHeading(root, "Events and data", data.Commands(e)...)
+	addCommandsUnderHeading(root, "Accounts", accounts.Commands(e)...)
+	addCommandsUnderHeading(root, "Other tools", tools.Commands(e, newRootCommand)...)
+	addCommandsUnderHeading(root, customCommandsHeading(root))
 	// Add the commands "completion" and "help" now, so that they get a heading and argument checks. Cobra would add them only when it
 	// executes.
 	root.InitDefaultCompletionCmd()
@@ -86,8 +86,8 @@ func newRoot(e program.Environment) *cobra.Command {
 	return root
 }
 
-// addHeading adds commands to the root, and lists them in its help under a heading. The title is also the ID of cobra's group.
-func addHeading(root *cobra.Command, title string, commands ...*cobra.Command) {
+// addCommandsUnderHeading adds commands to the root, and lists them in its help under a heading. The title is also the ID of cobra's group.
+func addCommandsUnderHeading(root *cobra.Command, title string, commands ...*cobra.Command) {
 	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 	for _, c := range commands {
 		c.GroupID = title
@@ -110,8 +110,8 @@ func wrapArgErrorsAsUsage(c *cobra.Command) {
 	}
 }
 
-// suggestFlag turns a flag error into a usage error. For an unknown flag, it suggests the most similar one.
-func suggestFlag(c *cobra.Command, err error) error {
+// flagErrorWithSuggestion turns a flag error into a usage error. For an unknown flag, it suggests the most similar one.
+func flagErrorWithSuggestion(c *cobra.Command, err error) error {
 	text := err.Error()
 	if missing, ok := errors.AsType[*pflag.NotExistError](err); ok {
 		var names []string

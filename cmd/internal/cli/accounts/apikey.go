@@ -17,16 +17,16 @@ import (
 	"holon/transport/contract"
 )
 
-func newAPIKey(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{
+func newAPIKeyCommand(e program.Environment) *cobra.Command {
+	return cmdutil.CommandGroup(&cobra.Command{
 		Use: "apikey", Short: "create, list and revoke API keys for programs",
 		Long: "apikey creates, lists and revokes API keys. A program that sends a key acts for the key's owner, within the key's scopes.\n\n" +
 			"A key has no roles, so it is never an admin, even if its owner is one. A key stops working when it is revoked or expires, or " +
 			"when its owner's account is deleted.",
-	}, newAPIKeyCreate(e), newAPIKeyList(e), newAPIKeyRevoke(e))
+	}, newAPIKeyCreateCommand(e), newAPIKeyListCommand(e), newAPIKeyRevokeCommand(e))
 }
 
-func newAPIKeyCreate(e program.Environment) *cobra.Command {
+func newAPIKeyCreateCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var r user.CreateAPIKeyRequest
@@ -61,7 +61,7 @@ func newAPIKeyCreate(e program.Environment) *cobra.Command {
 	c.Flags().StringVar(&r.Email, "owner", "", "email address of the account that the program acts for")
 	c.Flags().StringVar(&r.Name, "name", "", fmt.Sprintf("name of the key, unique among the owner's keys; up to %d characters", user.MaxAPIKeyName))
 	c.Flags().StringSliceVar(&r.Scopes, "scope", nil, fmt.Sprintf("what the key may be used for; up to %d, separated by commas or in several flags", user.MaxScopes))
-	c.Flags().Var((*cmdutil.DaysDuration)(&r.TTL), "ttl", "how long the key is valid, such as 90d or 36h; 0, the default, means without limit")
+	c.Flags().Var((*cmdutil.DurationFlag)(&r.TTL), "ttl", "how long the key is valid, such as 90d or 36h; 0, the default, means without limit")
 	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
@@ -90,7 +90,7 @@ type APIKeyList struct {
 	Items []user.APIKey `json:"items"`
 }
 
-func newAPIKeyList(e program.Environment) *cobra.Command {
+func newAPIKeyListCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var owner string
@@ -145,7 +145,7 @@ func (l APIKeyList) print(w io.Writer, program string) error {
 	return t.Print(w)
 }
 
-func newAPIKeyRevoke(e program.Environment) *cobra.Command {
+func newAPIKeyRevokeCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var all bool

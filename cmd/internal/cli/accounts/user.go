@@ -16,13 +16,13 @@ import (
 	"holon/transport/contract"
 )
 
-func newUser(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "user", Short: "manage accounts, their sessions and roles, and the signing keys"},
-		newUserList(e), newUserPromote(e), newUserDemote(e), newUserRoles(e), newUserSetPassword(e), newUserSessions(e), newUserSignOut(e), newUserRotateKeys(e),
-		newUserSendReset(e), newUserVerify(e), newUserMail(e))
+func newUserCommand(e program.Environment) *cobra.Command {
+	return cmdutil.CommandGroup(&cobra.Command{Use: "user", Short: "manage accounts, their sessions and roles, and the signing keys"},
+		newUserListCommand(e), newUserPromoteCommand(e), newUserDemoteCommand(e), newUserRolesCommand(e), newUserSetPasswordCommand(e), newUserSessionsCommand(e), newUserSignOutCommand(e), newUserRotateKeysCommand(e),
+		newUserSendResetCommand(e), newUserVerifyCommand(e), newUserMailCommand(e))
 }
 
-func newUserList(e program.Environment) *cobra.Command {
+func newUserListCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var role string
@@ -55,7 +55,7 @@ func newUserList(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newUserRotateKeys(e program.Environment) *cobra.Command {
+func newUserRotateKeysCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{
 		Use: "rotate-keys", Short: "sign new tokens with the next key; issued tokens stay valid",
@@ -78,17 +78,17 @@ func newUserRotateKeys(e program.Environment) *cobra.Command {
 }
 
 // newAccountCommand builds a subcommand whose only argument is an account's email address. The subcommand posts {"email": ADDRESS} to
-// the admin endpoint /user/NAME. On success it prints doneFormat, filled in with the address and the account's ID.
-func newAccountCommand(e program.Environment, name, short, doneFormat string) *cobra.Command {
+// the admin endpoint /user/NAME. On success it prints successFormat, filled in with the address and the account's ID.
+func newAccountCommand(e program.Environment, name, shortHelp, successFormat string) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{
-		Use: name + " EMAIL", Short: short, Args: cobra.ExactArgs(1),
+		Use: name + " EMAIL", Short: shortHelp, Args: cobra.ExactArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
 			var u user.User
 			if err := finder.Post(c, e, "/user/"+name, user.AddressRequest{Email: args[0]}, &u); err != nil {
 				return err
 			}
-			_, err := fmt.Fprintf(c.OutOrStdout(), doneFormat, u.Email, u.ID)
+			_, err := fmt.Fprintf(c.OutOrStdout(), successFormat, u.Email, u.ID)
 			return err
 		},
 	}

@@ -16,7 +16,7 @@ import (
 	"holon/modules/user"
 )
 
-func newUserSetPassword(e program.Environment) *cobra.Command {
+func newUserSetPasswordCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var file string
 	c := &cobra.Command{

@@ -13,17 +13,17 @@ import (
 	"holon/modules/user"
 )
 
-func newUserPromote(e program.Environment) *cobra.Command {
+func newUserPromoteCommand(e program.Environment) *cobra.Command {
 	return newAccountCommand(e, "promote", "make an account an admin, from its next sign-in on",
 		"%s (%s) is an admin from the next sign-in on\n")
 }
 
-func newUserDemote(e program.Environment) *cobra.Command {
+func newUserDemoteCommand(e program.Environment) *cobra.Command {
 	return newAccountCommand(e, "demote", "remove the admin role from an account, within 5 s on all nodes",
 		"%s (%s) is no longer an admin; this takes effect everywhere within 5 s\n")
 }
 
-func newUserRoles(e program.Environment) *cobra.Command {
+func newUserRolesCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var r user.AssignRolesRequest

@@ -14,9 +14,9 @@ import (
 	"holon/transport/balance"
 )
 
-// StartAdvice suggests a command that starts a module which is not running on any node. It takes the addresses for that command from
+// ModuleStartAdvice suggests a command that starts a module which is not running on any node. It takes the addresses for that command from
 // the list of cluster members.
-func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) string {
+func ModuleStartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) string {
 	switch start := admin.SuggestStartCommand(l, c.Root().Name(), module, dataDir, !c.Flags().Changed("data-dir")); {
 	case start.Home != "":
 		return fmt.Sprintf("start node %s again, which has its data: %s", start.Home, start.Command)
@@ -27,23 +27,23 @@ func StartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir string) s
 	}
 }
 
-// StartAdvice returns a function that suggests a command to start a given module. The function fetches the cluster's addresses from a
+// ModuleStartAdviceFunc returns a function that suggests a command to start a given module. The function fetches the cluster's addresses from a
 // running node, if there is one.
-func (f *NodeFinder) StartAdvice(c *cobra.Command, e program.Environment) func(module string) string {
+func (f *NodeFinder) ModuleStartAdviceFunc(c *cobra.Command, e program.Environment) func(module string) string {
 	return func(module string) string {
 		var l admin.MemberList
 		all, err := f.FindAll(c, e, true)
 		if err == nil {
 			_ = all.Nodes[0].Get(c.Context(), "/members", &l) // If this fails, the advice has no address.
 		}
-		return StartAdvice(c, l, module, all.DataDir)
+		return ModuleStartAdvice(c, l, module, all.DataDir)
 	}
 }
 
-// RestoredAccessAdvice returns a warning for an operator who restores older data of the module "user". Such data can make revoked
+// RevokedAccessWarning returns a warning for an operator who restores older data of the module "user". Such data can make revoked
 // sessions and keys valid again, so the warning lists the commands that revoke them. The result is "" if modules does not include
 // "user".
-func RestoredAccessAdvice(c *cobra.Command, p program.Program, modules ...string) string {
+func RevokedAccessWarning(c *cobra.Command, p program.Program, modules ...string) string {
 	return TextIf(p.HasModule("user") && slices.Contains(modules, "user"), fmt.Sprintf(`
 Access that has ended since the time of this data can come back: sessions, revoked API keys, deleted accounts, removed roles, old
 passwords and unexpired links. A gateway refuses only the tokens and keys whose end it remembers.
@@ -68,16 +68,16 @@ func NodeFlagsAsTyped(c *cobra.Command) (line string) {
 	return line
 }
 
-// WritePulledVersions prints the versions of routes and modules that a node has stopped using because they failed too often. For each
+// WriteWithdrawnVersions prints the versions of routes and modules that a node has stopped using because they failed too often. For each
 // version, it prints the command that sends traffic to it again.
-func WritePulledVersions(w io.Writer, node string, all admin.PulledVersions) {
+func WriteWithdrawnVersions(w io.Writer, node string, all admin.PulledVersions) {
 	for _, p := range all {
-		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(PulledVersionText(p)), terminal.Printable(admin.CanaryRetryCommand("holon", p)))
+		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(FormatWithdrawnVersion(p)), terminal.Printable(admin.CanaryRetryCommand("holon", p)))
 	}
 }
 
-// PulledVersionText describes a version that a node has stopped using because it failed too often. The text has the version, the time
+// FormatWithdrawnVersion describes a version that a node has stopped using because it failed too often. The text has the version, the time
 // and the reason.
-func PulledVersionText(p balance.Pull) string {
+func FormatWithdrawnVersion(p balance.Pull) string {
 	return fmt.Sprintf("%s at %s: %s", admin.DescribePulledVersion(p), p.At.UTC().Format(time.RFC3339), p.Why)
 }

@@ -37,9 +37,9 @@ func NewClusterClient(c *cobra.Command, e program.Environment, finder *NodeFinde
 	return &ClusterClient{Cmd: c, Env: e, Finder: finder, FoundNodes: all.Nodes}, err
 }
 
-// Refresh searches for the running nodes again. This is needed after a node restarts, because its admin token changes, and its port
+// RefreshNodes searches for the running nodes again. This is needed after a node restarts, because its admin token changes, and its port
 // may change too.
-func (cc *ClusterClient) Refresh() {
+func (cc *ClusterClient) RefreshNodes() {
 	if all, err := cc.Finder.FindAll(cc.Cmd, cc.Env, false); err == nil {
 		cc.FoundNodes = all.Nodes
 	}

@@ -14,8 +14,8 @@ import (
 	"holon/configs"
 )
 
-// Group makes c a command that only holds subcommands. Without a subcommand, it prints its help.
-func Group(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
+// CommandGroup makes c a command that only holds subcommands. Without a subcommand, it prints its help.
+func CommandGroup(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 	c.Args = RejectUnknownCommand
 	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
 	c.AddCommand(subcommands...)
@@ -68,9 +68,9 @@ func RejectUnknownCommand(c *cobra.Command, args []string) error {
 	return errors.New(text)
 }
 
-// Verbatim makes c print its output unchanged, and returns c. By default, "holon" in the output is replaced with the program's name.
+// WithVerbatimOutput makes c print its output unchanged, and returns c. By default, "holon" in the output is replaced with the program's name.
 // That would corrupt user data such as payloads, names and settings.
-func Verbatim(e program.Environment, c *cobra.Command) *cobra.Command {
+func WithVerbatimOutput(e program.Environment, c *cobra.Command) *cobra.Command {
 	c.SetOut(&terminal.SafeWriter{To: e.Out})
 	return c
 }

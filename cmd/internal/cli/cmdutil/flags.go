@@ -13,11 +13,11 @@ import (
 )
 
 // AddSettingFlags adds a flag for every setting, so that c accepts the same flags as `holon run`. The help shows only --config and the
-// flags named in shown. A flag that c already has is not replaced.
-func AddSettingFlags(c *cobra.Command, shown ...string) {
+// flags named in visibleFlags. A flag that c already has is not replaced.
+func AddSettingFlags(c *cobra.Command, visibleFlags ...string) {
 	var flags pflag.FlagSet
 	configs.AddFlags(&flags)
-	flags.VisitAll(func(f *pflag.Flag) { f.Hidden = f.Name != "config" && !slices.Contains(shown, f.Name) })
+	flags.VisitAll(func(f *pflag.Flag) { f.Hidden = f.Name != "config" && !slices.Contains(visibleFlags, f.Name) })
 	c.Flags().AddFlagSet(&flags)
 }
 
@@ -40,21 +40,21 @@ Event delivery flags: delivery-*`}
 // AddDataDirFlags adds the flags of all settings, and shows --config and --data-dir in the help.
 func AddDataDirFlags(c *cobra.Command) { AddSettingFlags(c, "data-dir") }
 
-// DaysDuration is a flag value for a duration that may also be given in days, such as 90d.
-type DaysDuration time.Duration
+// DurationFlag is a flag value for a duration that may also be given in days, such as 90d.
+type DurationFlag time.Duration
 
 // Set parses a duration in the syntax of the settings. It rejects a negative one.
-func (d *DaysDuration) Set(text string) error {
+func (d *DurationFlag) Set(text string) error {
 	duration, err := configs.ParseDuration(text)
 	if err != nil || duration < 0 {
 		return errors.New("this is not a lifetime: use 90d, 36h, or 0 for no limit")
 	}
-	*d = DaysDuration(duration)
+	*d = DurationFlag(duration)
 	return nil
 }
 
 // String returns the duration in Go's syntax.
-func (d *DaysDuration) String() string {
+func (d *DurationFlag) String() string {
 	if *d == 0 {
 		return "0" // pflag omits a default of "0" from the help.
 	}
@@ -62,7 +62,7 @@ func (d *DaysDuration) String() string {
 }
 
 // Type returns the name of the value's type in the help.
-func (d *DaysDuration) Type() string { return "duration" }
+func (d *DurationFlag) Type() string { return "duration" }
 
 // HTTPMethods lists the HTTP methods that `holon explain` accepts as an argument.
 var HTTPMethods = []string{http.MethodDelete, http.MethodGet, http.MethodHead, http.MethodOptions, http.MethodPatch, http.MethodPost, http.MethodPut}

@@ -30,12 +30,12 @@ type NodeFinder struct {
 }
 
 // AddFlags adds the flags that select a node, --admin and --node, and a flag for every setting. The setting flags are hidden, except
-// --config, --data-dir and the flags named in shown.
-func (f *NodeFinder) AddFlags(c *cobra.Command, shown ...string) {
+// --config, --data-dir and the flags named in visibleFlags.
+func (f *NodeFinder) AddFlags(c *cobra.Command, visibleFlags ...string) {
 	c.Flags().StringVar(&f.AdminAddr, "admin", "", "host:port of a node's admin port ("+settings.AdminVariable+", default a node of the data dir)")
 	c.Flags().StringVar(&f.NodeName, "node", "", "name of a node of the data dir, where several run")
 	c.MarkFlagsMutuallyExclusive("admin", "node")
-	AddSettingFlags(c, append(shown, "data-dir")...)
+	AddSettingFlags(c, append(visibleFlags, "data-dir")...)
 }
 
 // Find returns the node that a command should be sent to. A node named by a flag comes first, then one named by the environment, then
@@ -46,7 +46,7 @@ func (f *NodeFinder) Find(c *cobra.Command, e program.Environment, readOnly bool
 		return admin.Client{}, err
 	}
 	if len(all.Nodes) > 1 && (len(f.Modules) > 0 || f.Subscriber != "") {
-		all.Nodes = f.FilterRelevant(c.Context(), all.Nodes)
+		all.Nodes = f.FilterByModuleOrSubscriber(c.Context(), all.Nodes)
 	}
 	if readOnly {
 		return all.Nodes[0], nil
@@ -158,11 +158,11 @@ func (f *NodeFinder) Post(c *cobra.Command, e program.Environment, path string, 
 	return n.Post(c.Context(), path, request, reply)
 }
 
-// FilterRelevant returns the nodes that run one of f.Modules or deliver events to f.Subscriber. If no node matches, it returns all
+// FilterByModuleOrSubscriber returns the nodes that run one of f.Modules or deliver events to f.Subscriber. If no node matches, it returns all
 // nodes.
 //
 // It fetches each node's status, because some subscribers are defined only in a node's configuration, which the command may not have.
-func (f *NodeFinder) FilterRelevant(ctx context.Context, nodes []admin.Client) []admin.Client {
+func (f *NodeFinder) FilterByModuleOrSubscriber(ctx context.Context, nodes []admin.Client) []admin.Client {
 	var out []admin.Client
 	for _, n := range nodes {
 		var status admin.NodeStatus
@@ -193,7 +193,7 @@ func NodeNames(nodes []admin.Client) []string {
 
 // clientForAddress returns a client for the admin port at addr. It fetches the node's name from that port. If the data dir has an
 // admin token for that name, the client gets the token.
-func clientForAddress(c *cobra.Command, p program.Program, addr string, recorded []admin.Client) (admin.Client, error) {
+func clientForAddress(c *cobra.Command, p program.Program, addr string, dataDirNodes []admin.Client) (admin.Client, error) {
 	if err := configs.Address("admin", addr); err != nil {
 		return admin.Client{}, exit.UsageError(c, err.Error())
 	}
@@ -203,7 +203,7 @@ func clientForAddress(c *cobra.Command, p program.Program, addr string, recorded
 		return admin.Client{}, err
 	}
 	n.Name = l.Node
-	for _, r := range recorded {
+	for _, r := range dataDirNodes {
 		if r.Name == l.Node {
 			n.Token = r.Token
 		}

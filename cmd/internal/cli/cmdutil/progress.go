@@ -9,9 +9,9 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// Progress prints the output of a long-running command. On a terminal, the last line is a status that is updated in place. Progress is
+// ProgressPrinter prints the output of a long-running command. On a terminal, the last line is a status that is updated in place. It is
 // safe for concurrent use.
-type Progress struct {
+type ProgressPrinter struct {
 	mu         sync.Mutex
 	out        io.Writer
 	onTerminal bool
@@ -21,13 +21,13 @@ type Progress struct {
 	statusCount, printEvery int
 }
 
-// NewProgress returns a Progress that writes to the terminal. If the standard output is not a terminal, it writes to out instead, and
+// NewProgressPrinter returns a printer that writes to the terminal. If the standard output is not a terminal, it writes to out instead, and
 // prints only every nth status line, where n is printEvery.
-func NewProgress(e program.Environment, out io.Writer, printEvery int) *Progress {
+func NewProgressPrinter(e program.Environment, out io.Writer, printEvery int) *ProgressPrinter {
 	if terminal.IsTerminal(e.Out) {
-		return &Progress{out: &terminal.SafeWriter{To: e.Out, Colours: true, Program: e.Program.Name}, onTerminal: true}
+		return &ProgressPrinter{out: &terminal.SafeWriter{To: e.Out, Colours: true, Program: e.Program.Name}, onTerminal: true}
 	}
-	return &Progress{out: out, printEvery: printEvery}
+	return &ProgressPrinter{out: out, printEvery: printEvery}
 }
 
 // clearLine is the escape sequence that moves the cursor to the start of the line and erases the line.
@@ -35,7 +35,7 @@ const clearLine = "\x1b[G\x1b[K"
 
 // Println prints lines that stay on the screen, above the updating status line. It ignores write errors, because a signal ends the
 // command anyway if the terminal is closed.
-func (p *Progress) Println(lines string) {
+func (p *ProgressPrinter) Println(lines string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if !p.onTerminal {
@@ -46,7 +46,7 @@ func (p *Progress) Println(lines string) {
 }
 
 // PrintTable prints a table. It must not be called while a status line is shown.
-func (p *Progress) PrintTable(t *terminal.Table) {
+func (p *ProgressPrinter) PrintTable(t *terminal.Table) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	_ = t.Print(p.out)
@@ -54,7 +54,7 @@ func (p *Progress) PrintTable(t *terminal.Table) {
 
 // SetStatus replaces the status line. Callers should update it at a steady rate, because output to a file or pipe keeps only every nth
 // status.
-func (p *Progress) SetStatus(line string) {
+func (p *ProgressPrinter) SetStatus(line string) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.statusCount++; p.onTerminal {
@@ -68,7 +68,7 @@ func (p *Progress) SetStatus(line string) {
 }
 
 // ClearStatus removes the status line from the terminal.
-func (p *Progress) ClearStatus() {
+func (p *ProgressPrinter) ClearStatus() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.status != "" {
@@ -78,7 +78,7 @@ func (p *Progress) ClearStatus() {
 }
 
 // Close keeps the last status as a permanent line, so that later output appears below it.
-func (p *Progress) Close() {
+func (p *ProgressPrinter) Close() {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.status != "" {

@@ -14,12 +14,12 @@ import (
 	"holon/cmd/internal/settings"
 )
 
-// SettingsAfterMoves returns s with the list of modules that a node would actually run. That list differs from the configured one if
+// SettingsWithMovedModules returns s with the list of modules that a node would actually run. That list differs from the configured one if
 // `holon move` has moved modules to or from the node. The differences are printed.
 //
 // If the data dir's records of moves are unreadable, s is returned unchanged, because the settings may be meant for another machine or
 // account.
-func SettingsAfterMoves(c *cobra.Command, s *settings.Settings) *settings.Settings {
+func SettingsWithMovedModules(c *cobra.Command, s *settings.Settings) *settings.Settings {
 	dir := s.Config.Data.Dir
 	name, prefix, _ := credentials.ConfiguredNodeName(s) // Other checks report a bundle that cannot be read.
 	if name == "" {

@@ -9,8 +9,8 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// UntilSignal returns a context that Ctrl-C or SIGTERM cancels. A second signal ends the process.
-func UntilSignal(ctx context.Context) (context.Context, context.CancelFunc) {
+// CancelOnInterrupt returns a context that Ctrl-C or SIGTERM cancels. A second signal ends the process.
+func CancelOnInterrupt(ctx context.Context) (context.Context, context.CancelFunc) {
 	ctx, stop := signal.NotifyContext(ctx, os.Interrupt, syscall.SIGTERM)
 	context.AfterFunc(ctx, stop)
 	return ctx, stop
@@ -31,7 +31,7 @@ func OnExitSignal(shutDown, abort func()) (stop func()) {
 			case <-done:
 				return
 			case sig := <-signals:
-				if sig == syscall.SIGPIPE && !outputBroken() {
+				if sig == syscall.SIGPIPE && !isOutputClosed() {
 					continue // The signal came from a write to a killed node.
 				}
 				if shutDown(); again || sig == syscall.SIGHUP || sig == syscall.SIGPIPE {
@@ -47,8 +47,8 @@ func OnExitSignal(shutDown, abort func()) (stop func()) {
 	}
 }
 
-// outputBroken reports whether standard output or standard error is a pipe or terminal whose other end is closed.
-func outputBroken() bool {
+// isOutputClosed reports whether standard output or standard error is a pipe or terminal whose other end is closed.
+func isOutputClosed() bool {
 	outputs := []unix.PollFd{{Fd: 1, Events: unix.POLLOUT}, {Fd: 2, Events: unix.POLLOUT}}
 	_, _ = unix.Poll(outputs, 0) // If this fails, the next write raises another signal.
 	return (outputs[0].Revents|outputs[1].Revents)&(unix.POLLERR|unix.POLLHUP) != 0

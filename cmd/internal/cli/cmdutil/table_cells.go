@@ -10,8 +10,8 @@ import (
 	"holon/modules/storage/schedule"
 )
 
-// ShortDuration formats a duration, rounded to a precision that is easy to compare in a table.
-func ShortDuration(d time.Duration) string {
+// FormatShortDuration formats a duration, rounded to a precision that is easy to compare in a table.
+func FormatShortDuration(d time.Duration) string {
 	switch {
 	case d >= time.Second:
 		return d.Round(10 * time.Millisecond).String()
@@ -41,8 +41,8 @@ func TimeOrDash(at time.Time) string {
 	return at.UTC().Format(time.RFC3339)
 }
 
-// PerSecond formats a rate such as "12.5/s". It returns "0" for zero.
-func PerSecond(rate float64) string {
+// FormatRatePerSecond formats a rate such as "12.5/s". It returns "0" for zero.
+func FormatRatePerSecond(rate float64) string {
 	if rate == 0 {
 		return "0"
 	}
@@ -57,16 +57,16 @@ func FormatRate(rate float64) string {
 	return fmt.Sprintf("%.4g", rate)
 }
 
-// BreakerText formats the state of a circuit breaker, with the remaining time if it is open.
-func BreakerText[S ~string](state S, until, now time.Time) string {
-	if until.After(now) {
-		return fmt.Sprintf("%s, %s more", state, until.Sub(now).Round(time.Second))
+// FormatBreakerState formats the state of a circuit breaker, with the remaining time if it is open.
+func FormatBreakerState[S ~string](state S, openUntil, now time.Time) string {
+	if openUntil.After(now) {
+		return fmt.Sprintf("%s, %s more", state, openUntil.Sub(now).Round(time.Second))
 	}
 	return string(state)
 }
 
-// ScheduleOutcome formats the result of a schedule's last run.
-func ScheduleOutcome(s schedule.State) string {
+// FormatScheduleOutcome formats the result of a schedule's last run.
+func FormatScheduleOutcome(s schedule.State) string {
 	switch {
 	case s.Began.IsZero():
 		return terminal.Dash

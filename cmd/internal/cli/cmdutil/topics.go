@@ -9,11 +9,11 @@ import (
 
 // WatchedTopics returns the topics whose events a module watches, which means that it receives them live and without storage. The
 // first list is received by every node that runs the module. The second is received by the module's HTTP routes on every gateway.
-func WatchedTopics(m modules.Module) (offer, surface []string) {
+func WatchedTopics(m modules.Module) (onModuleNodes, onGateways []string) {
 	if m.Surface != nil {
-		surface = TopicNames(m.SurfaceWatches)
+		onGateways = TopicNames(m.SurfaceWatches)
 	}
-	return TopicNames(m.Watches), surface
+	return TopicNames(m.Watches), onGateways
 }
 
 // TopicNames returns the sorted names of the topics.

@@ -34,7 +34,7 @@ type backupCommand struct {
 	output        terminal.OutputFormat
 }
 
-func newBackup(e program.Environment) *cobra.Command {
+func newBackupCommand(e program.Environment) *cobra.Command {
 	var b backupCommand
 	c := &cobra.Command{
 		Use: "backup --to DIR", Short: "copy a node's data into a new folder, or check a backup",
@@ -73,7 +73,7 @@ func newBackup(e program.Environment) *cobra.Command {
 	c.Flags().StringSliceVar(&b.only, "only", nil, "with --stopped or --move: only these modules")
 	b.finder.AddFlags(c)
 	b.output.AddFlag(c)
-	c.AddCommand(newBackupList(e), newBackupVerify(e))
+	c.AddCommand(newBackupListCommand(e), newBackupVerifyCommand(e))
 	return c
 }
 
@@ -120,7 +120,7 @@ func (b *backupCommand) backUpStoppedNode(c *cobra.Command, e program.Environmen
 		return err
 	}
 	dir := s.Config.Data.Dir
-	modules, err := storedModules(c.Context(), dir, b.only, "repeat the command with")
+	modules, err := modulesWithSQLiteFiles(c.Context(), dir, b.only, "repeat the command with")
 	if err != nil {
 		return err
 	}
@@ -146,7 +146,7 @@ func backupSummary(b admin.BackupReply) string {
 
 // writeBackupReport prints the contents of a new backup, and the command that restores it.
 func writeBackupReport(w io.Writer, b admin.BackupReply, dataDir string) error {
-	if err := writeStores(w, b.Manifest); err != nil {
+	if err := writeDatabaseTable(w, b.Manifest); err != nil {
 		return err
 	}
 	metadata, _ := parseRestoreMetadata(nil, b.Manifest) // a restore reports invalid metadata

@@ -13,8 +13,8 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// listedGeneration is one row of `holon backup ls`. A generation is a full copy of a node's databases, and the changes after it.
-type listedGeneration struct {
+// backupListRow is one row of `holon backup ls`. A generation is a full copy of a node's databases, and the changes after it.
+type backupListRow struct {
 	ID      archive.ID `json:"id"`
 	Node    string     `json:"node"`
 	Address string     `json:"address"`
@@ -31,16 +31,16 @@ type listedGeneration struct {
 
 // backupListing is the JSON output of `holon backup ls`.
 type backupListing struct {
-	Address     string             `json:"address"`
-	Generations []listedGeneration `json:"generations"`
-	Unfinished  []string           `json:"unfinished,omitempty"`
-	Unreadable  []string           `json:"unreadable,omitempty"`
+	Address     string          `json:"address"`
+	Generations []backupListRow `json:"generations"`
+	Unfinished  []string        `json:"unfinished,omitempty"`
+	Unreadable  []string        `json:"unreadable,omitempty"`
 	// Folder is set instead of Generations if the address is a one-time backup made by `holon backup`. It describes that backup's
 	// contents.
 	Folder *backup.Manifest `json:"folder,omitempty"`
 }
 
-func newBackupList(e program.Environment) *cobra.Command {
+func newBackupListCommand(e program.Environment) *cobra.Command {
 	var b backupReader
 	var output terminal.OutputFormat
 	c := withBackupReader(e, &cobra.Command{
@@ -51,8 +51,8 @@ func newBackupList(e program.Environment) *cobra.Command {
 			"verify does.",
 		Example: "  holon backup ls\n  holon backup ls --from s3://bucket/holon",
 	}, &b, func() error {
-		if b.isFolderBackup() {
-			return listFolderBackup(&b, output)
+		if b.isOneTimeBackup() {
+			return listOneTimeBackup(&b, output)
 		}
 		return listContinuousBackup(&b, output)
 	})
@@ -60,16 +60,16 @@ func newBackupList(e program.Environment) *cobra.Command {
 	return c
 }
 
-func listFolderBackup(b *backupReader, output terminal.OutputFormat) error {
+func listOneTimeBackup(b *backupReader, output terminal.OutputFormat) error {
 	m, err := backup.Read(b.from)
 	switch {
 	case err != nil:
 		return b.explainError(err, nil)
 	case output == "json":
-		return terminal.PrintJSON(b.cmd, backupListing{Address: b.from, Generations: []listedGeneration{}, Folder: &m})
+		return terminal.PrintJSON(b.cmd, backupListing{Address: b.from, Generations: []backupListRow{}, Folder: &m})
 	}
 	fmt.Fprintf(b.cmd.OutOrStdout(), "%s is a backup of one instant, %s\n\n", b.from, terminal.Timestamp(m.TakenAt))
-	return writeStores(b.cmd.OutOrStdout(), m)
+	return writeDatabaseTable(b.cmd.OutOrStdout(), m)
 }
 
 // listContinuousBackup prints a table of the full copies in a continuous backup. It then prints a restore command for each node's
@@ -79,7 +79,7 @@ func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 	if err != nil {
 		return err
 	}
-	l := backupListing{Address: s.address, Generations: []listedGeneration{}, Unfinished: s.Unfinished}
+	l := backupListing{Address: s.address, Generations: []backupListRow{}, Unfinished: s.Unfinished}
 	for _, u := range s.Unreadable {
 		l.Unreadable = append(l.Unreadable, u.Error())
 	}
@@ -91,7 +91,7 @@ func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 	slices.SortStableFunc(s.Generations, func(a, b *archive.Generation) int { return strings.Compare(a.ID.Node(), b.ID.Node()) })
 	table := terminal.NewTable("NODE", "GENERATION", "FROM", "TO", "SIZE", "MODULES")
 	for _, g := range s.Generations {
-		row := listedGeneration{ID: g.ID, Node: g.ID.Node(), Address: g.Address(), Release: g.Release, Replicas: map[string]string{}, Left: moveDestinations(g.Departures)}
+		row := backupListRow{ID: g.ID, Node: g.ID.Node(), Address: g.Address(), Release: g.Release, Replicas: map[string]string{}, Left: newNodeByModule(g.Departures)}
 		row.Current = slices.ContainsFunc(histories, func(h *archive.History) bool { return h.NewestGeneration().ID == g.ID })
 		for _, module := range g.Modules() {
 			row.Replicas[module] = g.ModuleFolder(module).LitestreamURL()
@@ -118,12 +118,12 @@ func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 		return err
 	}
 	for _, h := range histories {
-		fmt.Fprintf(w, "\n%s\n  holon restore --from %s\n", b.describeHistory(h), terminal.ShellQuote(historyAddress(h, histories)))
+		fmt.Fprintf(w, "\n%s\n  holon restore --from %s\n", b.describeBackupHistory(h), terminal.ShellQuote(uniqueBackupAddress(h, histories)))
 		for _, module := range h.NewestGeneration().RemainingModules() {
 			fmt.Fprintf(w, "  litestream restore -o %s.db %s\n", module, terminal.ShellQuote(h.NewestGeneration().ModuleFolder(module).LitestreamURL()))
 		}
 	}
-	if slices.ContainsFunc(histories, func(h *archive.History) bool { return sharesNodeName(h, histories) }) {
+	if slices.ContainsFunc(histories, func(h *archive.History) bool { return hasDuplicateNodeName(h, histories) }) {
 		fmt.Fprintf(w, "\n%s\n", strings.ReplaceAll(sameNodeNameAdvice, "\n    ", "\n"))
 	}
 	for _, address := range l.Unfinished {

@@ -35,14 +35,14 @@ func newRestorePointJSON(c *archive.RestorePoint) *restorePointJSON {
 	}
 	return &restorePointJSON{
 		Address: c.Generation.Address(), Generation: c.Generation.ID, Instant: c.Instant, Newest: c.IsNewest, Continued: c.ContinuedIn,
-		Left: moveDestinations(c.Departures), Later: c.ArrivedLater, Skipped: c.SkippedFiles,
+		Left: newNodeByModule(c.Departures), Later: c.ArrivedLater, Skipped: c.SkippedFiles,
 	}
 }
 
-// moveDestinations returns the name of the new node for each module that has moved to another node.
-func moveDestinations(left map[string]archive.Departure) map[string]string {
+// newNodeByModule returns the name of the new node for each module that has moved to another node.
+func newNodeByModule(departures map[string]archive.Departure) map[string]string {
 	to := map[string]string{}
-	for module, l := range left {
+	for module, l := range departures {
 		to[module] = l.To
 	}
 	return to
@@ -62,7 +62,7 @@ func writeVerifiedBackup(w io.Writer, from string, c *archive.RestorePoint, m ba
 	metadata, _ := parseRestoreMetadata(c, m) // a restore reports invalid metadata
 	metadata.writeMissingModules(w, c, m)
 	fmt.Fprintln(w)
-	return writeStores(w, m)
+	return writeDatabaseTable(w, m)
 }
 
 // writeRestorePoint prints the moment to which a continuous backup is restored, compared with the time that the user requested. It
@@ -104,8 +104,8 @@ func writeRestorePoint(w io.Writer, c *archive.RestorePoint, requested time.Time
 	}
 }
 
-// writeStores prints a table of the databases in a backup.
-func writeStores(w io.Writer, m backup.Manifest) error {
+// writeDatabaseTable prints a table of the databases in a backup.
+func writeDatabaseTable(w io.Writer, m backup.Manifest) error {
 	t := terminal.NewTable("MODULE", "SIZE", "ROWS", "EVENTS", "OPEN", "PARKED", "RECEIPTS", "SHA-256")
 	for _, s := range m.Stores {
 		rows := int64(0)

@@ -47,7 +47,7 @@ type backupReader struct {
 	// from, at and only hold the flags --from, --at and --only. --from defaults to the setting backup.to, and --only defaults to all
 	// modules.
 	from        string
-	at          instantFlag
+	at          restoreTimeFlag
 	only        []string
 	openTargets []*target.Target
 }
@@ -71,9 +71,9 @@ func withBackupReader(e program.Environment, c *cobra.Command, b *backupReader, 
 	return c
 }
 
-// openTarget opens the folder or S3 bucket that holds a continuous backup. An empty address means the setting backup.to. The target
+// openBackupStorage opens the folder or S3 bucket that holds a continuous backup. An empty address means the setting backup.to. The target
 // stays open until b.close is called.
-func (b *backupReader) openTarget(address string) (*target.Target, error) {
+func (b *backupReader) openBackupStorage(address string) (*target.Target, error) {
 	t, err := settings.OpenBackupTarget(b.settings, address)
 	if err == nil {
 		b.openTargets = append(b.openTargets, t)
@@ -87,9 +87,9 @@ func (b *backupReader) close() {
 	}
 }
 
-// isFolderBackup reports whether --from names a one-time backup made by `holon backup`, rather than a continuous backup. For a missing
+// isOneTimeBackup reports whether --from names a one-time backup made by `holon backup`, rather than a continuous backup. For a missing
 // or unreadable folder it returns true, unless the path is recognizably that of a continuous backup.
-func (b *backupReader) isFolderBackup() bool {
+func (b *backupReader) isOneTimeBackup() bool {
 	if b.from == "" || strings.Contains(b.from, "://") || strings.HasPrefix(strings.ToLower(b.from), "s3:") {
 		return false
 	}
@@ -113,8 +113,8 @@ func (b *backupReader) lacksManifest() bool {
 	return b.from != "" && errors.Is(err, fs.ErrNotExist)
 }
 
-// refuseAtFlag returns a usage error if --at is set. Call it for a one-time backup, which holds only one point in time.
-func (b *backupReader) refuseAtFlag() error {
+// checkAtFlagUnset returns a usage error if --at is set. Call it for a one-time backup, which holds only one point in time.
+func (b *backupReader) checkAtFlagUnset() error {
 	if b.at.IsZero() {
 		return nil
 	}
@@ -128,23 +128,23 @@ type backupCatalog struct {
 	address string
 	// ownGenerations identifies the parts of the backup that were made from the local data dir. It is empty if --from is set.
 	ownGenerations []archive.ID
-	// skippedNodes are the nodes whose backups findHistories has ignored, because they do not belong to the local data dir. It is
+	// skippedNodes are the nodes whose backups findBackupHistories has ignored, because they do not belong to the local data dir. It is
 	// empty if --from is set.
 	skippedNodes []string
 }
 
-// isOwnHistory reports whether the series of backups h was made from the local data dir.
-func (s *backupCatalog) isOwnHistory(h *archive.History) bool {
+// isFromLocalDataDir reports whether the series of backups h was made from the local data dir.
+func (s *backupCatalog) isFromLocalDataDir(h *archive.History) bool {
 	return slices.ContainsFunc(h.Generations, func(g *archive.Generation) bool { return slices.Contains(s.ownGenerations, g.ID) })
 }
 
 // openCatalog opens the continuous backup, and lists the full copies that it contains.
 func (b *backupReader) openCatalog() (*backupCatalog, error) {
-	t, err := b.openTarget(b.from)
+	t, err := b.openBackupStorage(b.from)
 	if err != nil {
 		return nil, err
 	}
-	c, err := archive.OpenCatalog(b.cmd.Context(), t, b.openTarget)
+	c, err := archive.OpenCatalog(b.cmd.Context(), t, b.openBackupStorage)
 	if err != nil {
 		return nil, exit.Errorf("check the address and the settings backup.s3.*: holon config show", "%v", err)
 	}
@@ -162,12 +162,12 @@ func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	return s, nil
 }
 
-// findHistories returns the histories that match the flags, or an error if there are none. A history is a series of backups of the
+// findBackupHistories returns the histories that match the flags, or an error if there are none. A history is a series of backups of the
 // same data, each continuing the previous one.
 //
 // Without --from, it considers only the nodes that have backed up the local data dir. If there are none, it uses the node name in the
 // settings.
-func (b *backupReader) findHistories() (*backupCatalog, []*archive.History, error) {
+func (b *backupReader) findBackupHistories() (*backupCatalog, []*archive.History, error) {
 	s, err := b.openCatalog()
 	if err != nil {
 		return nil, nil, err
@@ -203,19 +203,19 @@ func (b *backupReader) findHistories() (*backupCatalog, []*archive.History, erro
 	return nil, nil, exit.Errorf("check the address: it is backup.to, with or without /NODE", "%s has no backup%s", s.address, ofNodes)
 }
 
-// chooseForRestore returns the moment of a continuous backup that the flags select, or nil for a one-time backup. If the flags match
+// selectBackupToRestore returns the moment of a continuous backup that the flags select, or nil for a one-time backup. If the flags match
 // several independent backups, the error lists them.
-func (b *backupReader) chooseForRestore(replace bool) (*archive.RestorePoint, error) {
-	if b.isFolderBackup() {
-		return nil, b.refuseAtFlag()
+func (b *backupReader) selectBackupToRestore(replace bool) (*archive.RestorePoint, error) {
+	if b.isOneTimeBackup() {
+		return nil, b.checkAtFlagUnset()
 	}
-	s, found, err := b.findHistories()
+	s, found, err := b.findBackupHistories()
 	switch {
 	case err != nil:
 		return nil, err
 	case len(found) > 1:
 		return nil, b.ambiguousBackupError(fmt.Sprintf("%s has %d backups, and restore does not choose between them", s.address, len(found)), found)
-	case b.from == "" && replace && !s.isOwnHistory(found[0]):
+	case b.from == "" && replace && !s.isFromLocalDataDir(found[0]):
 		return nil, b.ambiguousBackupError(fmt.Sprintf("the backup in %s is not of the data in %s, so --replace needs --from", s.address, b.settings.Config.Data.Dir), found)
 	}
 	point, err := b.chooseRestorePoint(found[0])
@@ -225,7 +225,7 @@ func (b *backupReader) chooseForRestore(replace bool) (*archive.RestorePoint, er
 	for _, module := range point.ArrivedLater {
 		node := point.Generation.Departures[module].To
 		if address := point.BackupAddress(node, module); address != "" && slices.Contains(b.only, module) {
-			return nil, exit.Errorf(b.commandLine(address, b.at.Time), "%s was on node %s at that time, and this backup has only older data of it", module, node)
+			return nil, exit.Errorf(b.suggestedCommandLine(address, b.at.Time), "%s was on node %s at that time, and this backup has only older data of it", module, node)
 		}
 	}
 	return point, nil
@@ -287,12 +287,12 @@ func (b *backupReader) explainError(err error, point *archive.RestorePoint) erro
 	case hasErrorType[*formats.NewerError](err), hasErrorType[*storage.NewerStoreError](err):
 		return err // exit.Explain has the advice for these errors
 	case hasErrorType[*backup.ExistsError](err) && point != nil:
-		return exit.Errorf(b.commandLine(point.Generation.Address(), b.at.Time)+" --replace"+moved, "%v", err)
+		return exit.Errorf(b.suggestedCommandLine(point.Generation.Address(), b.at.Time)+" --replace"+moved, "%v", err)
 	case hasErrorType[*backup.ExistsError](err):
 		return exit.Errorf(ondemand.RestoreCommand(b.from, b.settings.Config.Data.Dir, b.only)+moved, "%v", err)
 	case isDamaged && !damaged.LastIntact.IsZero():
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: fmt.Sprintf("%s   (the newest instant whose files are intact, %s ago)",
-			b.commandLine(damaged.Address, damaged.LastIntact), terminal.Ago(damaged.LastIntact, time.Now()))}
+			b.suggestedCommandLine(damaged.Address, damaged.LastIntact), terminal.Ago(damaged.LastIntact, time.Now()))}
 	case isDamaged:
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "no earlier instant is intact: use another backup, or leave the damaged module out with holon restore --only"}
 	case isUnreadable:
@@ -322,17 +322,17 @@ func (b *backupReader) explainError(err error, point *archive.RestorePoint) erro
 func (b *backupReader) ambiguousBackupError(why string, found []*archive.History) error {
 	next := "type the command of the one that you mean:"
 	for _, h := range found {
-		next += fmt.Sprintf("\n\n    %s\n      %s", b.describeHistory(h), b.commandLine(historyAddress(h, found), b.at.Time))
+		next += fmt.Sprintf("\n\n    %s\n      %s", b.describeBackupHistory(h), b.suggestedCommandLine(uniqueBackupAddress(h, found), b.at.Time))
 	}
-	if slices.ContainsFunc(found, func(h *archive.History) bool { return sharesNodeName(h, found) }) {
+	if slices.ContainsFunc(found, func(h *archive.History) bool { return hasDuplicateNodeName(h, found) }) {
 		next += "\n\n    " + sameNodeNameAdvice
 	}
 	return exit.Errorf(next, "%s", why)
 }
 
-// commandLine returns the current command line with new values for --from and --at, to suggest to the user. Hidden flags are left out
+// suggestedCommandLine returns the current command line with new values for --from and --at, to suggest to the user. Hidden flags are left out
 // because they can hold secret keys, except those in repeatedHiddenFlags.
-func (b *backupReader) commandLine(from string, at time.Time) string {
+func (b *backupReader) suggestedCommandLine(from string, at time.Time) string {
 	command := b.cmd.CommandPath() + " --from " + terminal.ShellQuote(from)
 	if !at.IsZero() {
 		command += " --at " + terminal.Timestamp(at)
@@ -357,9 +357,9 @@ func (b *backupReader) commandLine(from string, at time.Time) string {
 // secret.
 var repeatedHiddenFlags = []string{"backup-s3-endpoint", "backup-s3-region", "backup-s3-insecure", "ca-file"}
 
-// describeHistory summarizes a series of backups in one line: its node, modules, size and time range. The line helps the operator to
+// describeBackupHistory summarizes a series of backups in one line: its node, modules, size and time range. The line helps the operator to
 // choose which one to restore.
-func (b *backupReader) describeHistory(h *archive.History) string {
+func (b *backupReader) describeBackupHistory(h *archive.History) string {
 	head := h.NewestGeneration()
 	span, err := head.RestorableRange(b.cmd.Context())
 	var first time.Time
@@ -380,28 +380,28 @@ func (b *backupReader) describeHistory(h *archive.History) string {
 const sameNodeNameAdvice = "A node that starts on an empty disk begins a backup of its own, under the same name. After a loss, choose the backup that ends at the loss.\n" +
 	"    It is usually the older and larger one. The other is never deleted automatically: delete its generations yourself when you are sure."
 
-// sharesNodeName reports whether any other backup in all was written under the same node name as h.
-func sharesNodeName(h *archive.History, all []*archive.History) bool {
+// hasDuplicateNodeName reports whether any other backup in all was written under the same node name as h.
+func hasDuplicateNodeName(h *archive.History, all []*archive.History) bool {
 	return slices.ContainsFunc(all, func(other *archive.History) bool {
 		return other != h && other.NewestGeneration().ID.Node() == h.NewestGeneration().ID.Node()
 	})
 }
 
-// historyAddress returns a value for --from that selects h and no other backup in all. It prefers the short address of h's node. If
+// uniqueBackupAddress returns a value for --from that selects h and no other backup in all. It prefers the short address of h's node. If
 // that is ambiguous, it returns the address of h's newest full copy.
-func historyAddress(h *archive.History, all []*archive.History) string {
+func uniqueBackupAddress(h *archive.History, all []*archive.History) string {
 	address := h.NewestGeneration().Address()
-	if sharesNodeName(h, all) || !strings.HasSuffix(address, string(h.NewestGeneration().ID)) {
+	if hasDuplicateNodeName(h, all) || !strings.HasSuffix(address, string(h.NewestGeneration().ID)) {
 		return address
 	}
 	return strings.TrimSuffix(address, "/"+path.Base(address))
 }
 
 // describeModules lists the modules in the backup g, such as "order (moved to b), user".
-func describeModules(g *archive.Generation, left map[string]archive.Departure) string {
+func describeModules(g *archive.Generation, departures map[string]archive.Departure) string {
 	names := g.Modules()
 	for i, module := range names {
-		if l, ok := left[module]; ok {
+		if l, ok := departures[module]; ok {
 			names[i] += " (moved to " + l.To + ")"
 		}
 	}
@@ -416,7 +416,7 @@ var errInterrupted = exit.Errorf("", "the command was interrupted, and has remov
 // After a cancellation it returns errInterrupted. The exception is an error which says that the data dir has already changed: that
 // error is returned as it is.
 func runInterruptible(ctx context.Context, work func(context.Context) error) error {
-	ctx, stop := cmdutil.UntilSignal(ctx)
+	ctx, stop := cmdutil.CancelOnInterrupt(ctx)
 	defer stop()
 	if !signal.Ignored(syscall.SIGHUP) { // under nohup, SIGHUP must stay ignored
 		ctx, stop = signal.NotifyContext(ctx, syscall.SIGHUP)
@@ -455,43 +455,43 @@ func hasErrorType[E error](err error) bool {
 	return ok
 }
 
-// interruptedRestore returns the saved plan of an earlier restore that did not finish. The plan counts only if it is for the same
+// findInterruptedRestore returns the saved plan of an earlier restore that did not finish. The plan counts only if it is for the same
 // continuous backup and the same --only. The restore can then be finished without reading the backup, which may have changed or be
 // unreachable.
-func (b *backupReader) interruptedRestore() (swap storage.Swap, ok bool) {
+func (b *backupReader) findInterruptedRestore() (swap storage.Swap, ok bool) {
 	plan, err := os.ReadFile(storage.SwapFile(b.settings.Config.Data.Dir))
 	if err != nil || formats.Decode("", plan, storage.SwapFormat, &swap) != nil || !archive.IsGenerationAddress(swap.From) {
 		return swap, false // backup.Restore reports an unreadable plan
 	}
-	t, err := b.openTarget(b.from)
+	t, err := b.openBackupStorage(b.from)
 	return swap, err == nil && strings.HasPrefix(swap.From+"/", t.String()+"/") &&
 		(len(b.only) == 0 || slices.Equal(slices.Compact(slices.Sorted(slices.Values(b.only))), swap.Modules))
 }
 
-// instantFlag holds the flag --at, the time to which a backup is restored. The zero value selects the newest data.
-type instantFlag struct{ time.Time }
+// restoreTimeFlag holds the flag --at, the time to which a backup is restored. The zero value selects the newest data.
+type restoreTimeFlag struct{ time.Time }
 
-func (f *instantFlag) addFlag(c *cobra.Command) {
+func (f *restoreTimeFlag) addFlag(c *cobra.Command) {
 	c.Flags().Var(f, "at", "use a continuous backup's data as of this `time`: RFC 3339, local as \"2026-11-23 05:06:07\", or an age such as 10m")
 }
 
-func (f *instantFlag) Type() string { return "time" }
+func (f *restoreTimeFlag) Type() string { return "time" }
 
-func (f *instantFlag) String() string {
+func (f *restoreTimeFlag) String() string {
 	if f.IsZero() {
 		return ""
 	}
 	return terminal.Timestamp(f.Time)
 }
 
-func (f *instantFlag) Set(typed string) (err error) {
-	f.Time, err = parseInstant(typed, time.Now())
+func (f *restoreTimeFlag) Set(typed string) (err error) {
+	f.Time, err = parseRestoreTime(typed, time.Now())
 	return err
 }
 
-// parseInstant parses the value of --at: an RFC 3339 time, or an age such as "10m". A time without a zone is read in the time zone of
+// parseRestoreTime parses the value of --at: an RFC 3339 time, or an age such as "10m". A time without a zone is read in the time zone of
 // now.
-func parseInstant(typed string, now time.Time) (time.Time, error) {
+func parseRestoreTime(typed string, now time.Time) (time.Time, error) {
 	spaced := strings.Replace(typed, "T", " ", 1)
 	for _, layout := range []string{time.DateTime, "2006-01-02 15:04", time.DateTime + "Z07:00"} {
 		if at, err := time.ParseInLocation(layout, spaced, now.Location()); err == nil && !at.IsZero() {

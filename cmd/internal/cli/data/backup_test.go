@@ -23,12 +23,12 @@ func TestParseInstant(t *testing.T) {
 		"2026-12-26 17:00:05": time.Hour, "2026-12-26T17:00:05": time.Hour, "2026-12-26 17:00:04.5": time.Hour + 500*time.Millisecond, "2026-12-26 18:00": 5 * time.Second,
 		"2026-12-26T17:00:05Z": 0, "2026-12-26 17:00:05+01:00": time.Hour, "90s": 90 * time.Second, "2d": 48 * time.Hour,
 	} {
-		at, err := parseInstant(typed, now)
+		at, err := parseRestoreTime(typed, now)
 		require.NoError(t, err)
 		require.Equal(t, ago, now.Sub(at), typed)
 	}
 	for _, typed := range []string{"", "17:00", "2026-12-26", "-1h", "0001-01-01T00:00:00Z"} {
-		_, err := parseInstant(typed, now)
+		_, err := parseRestoreTime(typed, now)
 		require.ErrorContains(t, err, "is not a time", typed)
 	}
 }

@@ -37,7 +37,7 @@ type verifyResult struct {
 	Continuous *restorePointJSON `json:"continuous,omitempty"`
 }
 
-func newBackupVerify(e program.Environment) *cobra.Command {
+func newBackupVerifyCommand(e program.Environment) *cobra.Command {
 	var v verifyCommand
 	c := withBackupReader(e, &cobra.Command{
 		Use: "verify", Short: "check a backup by restoring it into a temporary folder",
@@ -63,18 +63,18 @@ func newBackupVerify(e program.Environment) *cobra.Command {
 
 func (v *verifyCommand) run() error {
 	b := &v.reader
-	if b.isFolderBackup() {
-		if err := b.refuseAtFlag(); err != nil {
+	if b.isOneTimeBackup() {
+		if err := b.checkAtFlagUnset(); err != nil {
 			return err
 		}
 		return v.reportResults([]error{v.verifyBackup(b.from, nil)})
 	}
-	s, found, err := b.findHistories()
+	s, found, err := b.findBackupHistories()
 	if err != nil {
 		return err
 	}
 	if len(s.ownGenerations) > 0 {
-		if found = slices.DeleteFunc(found, func(h *archive.History) bool { return !s.isOwnHistory(h) }); len(found) == 0 {
+		if found = slices.DeleteFunc(found, func(h *archive.History) bool { return !s.isFromLocalDataDir(h) }); len(found) == 0 {
 			return exit.Errorf("holon describe shows why the node has not written one", "%s has no backup of the data in %s", s.address, b.settings.Config.Data.Dir)
 		}
 	}

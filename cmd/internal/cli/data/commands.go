@@ -10,6 +10,6 @@ import (
 // Commands returns the commands under the heading "Events and data", in the order of the help.
 func Commands(e program.Environment) []*cobra.Command {
 	return []*cobra.Command{
-		cmdutil.Verbatim(e, newEvents(e)), newSchedules(e), newBackup(e), newRestore(e), newCompact(e), newDB(e),
+		cmdutil.WithVerbatimOutput(e, newEventsCommand(e)), newSchedulesCommand(e), newBackupCommand(e), newRestoreCommand(e), newCompactCommand(e), newDBCommand(e),
 	}
 }

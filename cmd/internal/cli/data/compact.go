@@ -13,7 +13,7 @@ import (
 	"holon/modules/storage"
 )
 
-func newCompact(e program.Environment) *cobra.Command {
+func newCompactCommand(e program.Environment) *cobra.Command {
 	var only []string
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -29,7 +29,7 @@ func newCompact(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			modules, err := storedModules(c.Context(), s.Config.Data.Dir, only, "holon compact")
+			modules, err := modulesWithSQLiteFiles(c.Context(), s.Config.Data.Dir, only, "holon compact")
 			if err != nil {
 				return err
 			}

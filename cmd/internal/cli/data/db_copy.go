@@ -29,8 +29,8 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// copyCommand holds the flags of `holon db copy`, and copies the data between SQLite and PostgreSQL.
-type copyCommand struct {
+// dbCopyCommand holds the flags of `holon db copy`, and copies the data between SQLite and PostgreSQL.
+type dbCopyCommand struct {
 	from, to  string
 	only      []string
 	checkOnly bool
@@ -42,8 +42,8 @@ type copyCommand struct {
 	server   postgres.Config
 }
 
-func newDBCopy(e program.Environment) *cobra.Command {
-	var cp copyCommand
+func newDBCopyCommand(e program.Environment) *cobra.Command {
+	var cp dbCopyCommand
 	c := &cobra.Command{
 		Use: "copy --from DIR --to URL", Short: "move the modules' data from SQLite to PostgreSQL, or back",
 		Long: "copy moves the data of stopped nodes from the SQLite files in a data dir to a PostgreSQL database, or back. That includes " +
@@ -59,7 +59,7 @@ func newDBCopy(e program.Environment) *cobra.Command {
 			"  holon db copy --from postgres://holon@db/holon --to ./holon-data",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			if err := cp.parseEndpoints(c); err != nil {
+			if err := cp.parseSourceAndDestination(c); err != nil {
 				return err
 			}
 			s, err := settings.Load(c, e)
@@ -84,8 +84,8 @@ func newDBCopy(e program.Environment) *cobra.Command {
 // addresses too, such as "user:x@db". If these were taken for folder names, error messages would reveal the password.
 var isDatabaseAddress = regexp.MustCompile(`://|(?i:password)\s*=|(^|\s)(host|hostaddr|port|dbname|user|service)\s*=|^(postgres(ql)?:/)?[^/]*:.*@`).MatchString
 
-// parseEndpoints checks that exactly one of --from and --to is a database, and sets dir, url and server.
-func (cp *copyCommand) parseEndpoints(c *cobra.Command) (err error) {
+// parseSourceAndDestination checks that exactly one of --from and --to is a database, and sets dir, url and server.
+func (cp *dbCopyCommand) parseSourceAndDestination(c *cobra.Command) (err error) {
 	switch {
 	case cp.from == "" || cp.to == "":
 		return exit.UsageError(c, "copy needs --from and --to: a data dir, and the address of a database")
@@ -106,10 +106,10 @@ func (cp *copyCommand) parseEndpoints(c *cobra.Command) (err error) {
 	return nil
 }
 
-func (cp *copyCommand) toServer() bool { return cp.dir == cp.from }
+func (cp *dbCopyCommand) copiesToPostgres() bool { return cp.dir == cp.from }
 
 // run checks all modules, and then copies them one by one, unless --check is set.
-func (cp *copyCommand) run(c *cobra.Command, s *settings.Settings) (err error) {
+func (cp *dbCopyCommand) run(c *cobra.Command, s *settings.Settings) (err error) {
 	modules, err := node.ModulesWithStores(s)
 	if err != nil {
 		return err
@@ -122,7 +122,7 @@ func (cp *copyCommand) run(c *cobra.Command, s *settings.Settings) (err error) {
 	if len(cp.only) > 0 {
 		modules = cp.only
 	}
-	if _, err := os.Stat(cp.dir); err != nil && cp.toServer() {
+	if _, err := os.Stat(cp.dir); err != nil && cp.copiesToPostgres() {
 		return exit.Errorf("name the folder that has the data with --from", "cannot read the data dir: %v", err)
 	}
 	if modules, err = cp.skipMovedModules(c, modules); err != nil {
@@ -140,7 +140,7 @@ func (cp *copyCommand) run(c *cobra.Command, s *settings.Settings) (err error) {
 	}
 	defer func() { err = errors.Join(err, copier.Close()) }()
 	check, copyModule := copier.CheckCopyToPostgres, copier.CopyToPostgres
-	if !cp.toServer() {
+	if !cp.copiesToPostgres() {
 		check, copyModule = copier.CheckCopyToSQLite, copier.CopyToSQLite
 	}
 	checked, err := cp.checkModules(c.Context(), check, modules, s)
@@ -148,32 +148,32 @@ func (cp *copyCommand) run(c *cobra.Command, s *settings.Settings) (err error) {
 		return err
 	}
 	if cp.checkOnly {
-		return cp.printChecked(c, checked, modules)
+		return cp.printCheckResults(c, checked, modules)
 	}
 	var done []move.Result
 	for _, module := range modules {
 		r, err := copyModule(c.Context(), module)
-		if err == nil && !cp.toServer() && r.StoreID != "" {
+		if err == nil && !cp.copiesToPostgres() && r.StoreID != "" {
 			err = moves.Restore(cp.dir, s.Program.Version, nil, []string{module})
 		}
 		if err != nil {
-			return errors.Join(cp.explainError(err, s, module), cp.printCopied(c, done))
+			return errors.Join(cp.explainError(err, s, module), cp.printCopyResults(c, done))
 		}
 		done = append(done, r)
 	}
 	if !slices.ContainsFunc(done, func(r move.Result) bool { return r.StoreID != "" }) {
 		return cp.noDataError(modules)
 	}
-	if err := cp.printCopied(c, done); err != nil || cp.output == "json" {
+	if err := cp.printCopyResults(c, done); err != nil || cp.output == "json" {
 		return err
 	}
 	return cp.printNextSteps(c.OutOrStdout(), done, s)
 }
 
 // noDataError returns the error for a source that has no data of any of these modules.
-func (cp *copyCommand) noDataError(modules []string) error {
+func (cp *dbCopyCommand) noDataError(modules []string) error {
 	from := cp.dir
-	if !cp.toServer() {
+	if !cp.copiesToPostgres() {
 		from = postgres.Redact(cp.url)
 	}
 	return exit.Errorf("check --from", "%s has no data of %s", from, cmp.Or(strings.Join(modules, ", "), "any module"))
@@ -184,7 +184,7 @@ func (cp *copyCommand) noDataError(modules []string) error {
 //
 // Without --check, most other errors are ignored here. The copy runs pending migrations, which may fix such an error, and reports it
 // otherwise. A cancellation or an unreachable server is always returned.
-func (cp *copyCommand) checkModules(ctx context.Context, check func(context.Context, string) (move.Result, error), modules []string, s *settings.Settings) (
+func (cp *dbCopyCommand) checkModules(ctx context.Context, check func(context.Context, string) (move.Result, error), modules []string, s *settings.Settings) (
 	checked []move.Result, err error) {
 	var incompatible []error
 	for _, module := range modules {
@@ -203,8 +203,8 @@ func (cp *copyCommand) checkModules(ctx context.Context, check func(context.Cont
 	return checked, nil
 }
 
-// printChecked prints the result of --check: each table with its number of rows.
-func (cp *copyCommand) printChecked(c *cobra.Command, checked []move.Result, modules []string) error {
+// printCheckResults prints the result of --check: each table with its number of rows.
+func (cp *dbCopyCommand) printCheckResults(c *cobra.Command, checked []move.Result, modules []string) error {
 	if !slices.ContainsFunc(checked, func(r move.Result) bool { return len(r.Tables) > 0 }) {
 		return cp.noDataError(modules)
 	}
@@ -224,8 +224,8 @@ func (cp *copyCommand) printChecked(c *cobra.Command, checked []move.Result, mod
 	return nil
 }
 
-// printCopied prints each copied table with its number of rows and its checksum.
-func (cp *copyCommand) printCopied(c *cobra.Command, done []move.Result) error {
+// printCopyResults prints each copied table with its number of rows and its checksum.
+func (cp *dbCopyCommand) printCopyResults(c *cobra.Command, done []move.Result) error {
 	if cp.output == "json" {
 		return terminal.PrintJSON(c, done)
 	}
@@ -248,7 +248,7 @@ func (cp *copyCommand) printCopied(c *cobra.Command, done []move.Result) error {
 }
 
 // printNextSteps prints where the old data is, and the command that starts a node on the copied data.
-func (cp *copyCommand) printNextSteps(w io.Writer, done []move.Result, s *settings.Settings) error {
+func (cp *dbCopyCommand) printNextSteps(w io.Writer, done []move.Result, s *settings.Settings) error {
 	var replaced []string
 	for _, r := range done {
 		if r.Replaced != "" && !slices.Contains(replaced, r.Replaced) {
@@ -256,7 +256,7 @@ func (cp *copyCommand) printNextSteps(w io.Writer, done []move.Result, s *settin
 		}
 	}
 	fmt.Fprintln(w)
-	if len(replaced) > 0 && cp.toServer() {
+	if len(replaced) > 0 && cp.copiesToPostgres() {
 		fmt.Fprintf(w, "the files from before are in %s; delete them when you are sure\n", strings.Join(replaced, ", "))
 	} else if len(replaced) > 0 {
 		fmt.Fprintf(w, "the server has the data from before in the schemas %s; drop them when you are sure\n", strings.Join(replaced, ", "))
@@ -285,8 +285,8 @@ func (cp *copyCommand) printNextSteps(w io.Writer, done []move.Result, s *settin
 
 // skipMovedModules filters out the modules that `holon move` has moved to another node, and prints a line for each. It fails if --only
 // names such a module. Nothing is filtered if the source is PostgreSQL.
-func (cp *copyCommand) skipMovedModules(c *cobra.Command, modules []string) ([]string, error) {
-	if !cp.toServer() {
+func (cp *dbCopyCommand) skipMovedModules(c *cobra.Command, modules []string) ([]string, error) {
+	if !cp.copiesToPostgres() {
 		return modules, nil
 	}
 	if err := refuseMovedModules(cp.dir, cp.only); err != nil {
@@ -303,7 +303,7 @@ func (cp *copyCommand) skipMovedModules(c *cobra.Command, modules []string) ([]s
 }
 
 // explainError adds the operator's next step to an error of the copy. module is empty if the error concerns no single module.
-func (cp *copyCommand) explainError(err error, s *settings.Settings, module string) error {
+func (cp *dbCopyCommand) explainError(err error, s *settings.Settings, module string) error {
 	running, isRunning := errors.AsType[*move.RunningError](err)
 	exists, targetExists := errors.AsType[*move.ExistsError](err)
 	differ, isDifferent := errors.AsType[*move.MismatchError](err)

@@ -22,17 +22,17 @@ func TestCopyChecksAllModules(t *testing.T) {
 		return move.Result{}, &move.IncompatibleError{Module: module, Table: "t"}
 	}
 	modules := []string{"a", "behind", "b"}
-	_, err := new(copyCommand).checkModules(t.Context(), check, modules, nil)
+	_, err := new(dbCopyCommand).checkModules(t.Context(), check, modules, nil)
 	require.ErrorContains(t, err, "of module a cannot be copied")
 	require.ErrorContains(t, err, "of module b cannot be copied")
-	_, err = (&copyCommand{checkOnly: true}).checkModules(t.Context(), check, modules, &settings.Settings{Loaded: &configs.Loaded{}})
+	_, err = (&dbCopyCommand{checkOnly: true}).checkModules(t.Context(), check, modules, &settings.Settings{Loaded: &configs.Loaded{}})
 	require.ErrorContains(t, err, move.ErrPendingMigrations.Error())
 }
 
 func TestCopyWithoutDataNamesItsSource(t *testing.T) {
 	t.Parallel()
 	const url = "postgres://holon:secret@127.0.0.1/holon"
-	toServer, toFiles := &copyCommand{from: "old", dir: "old", url: url}, &copyCommand{from: url, dir: "new", url: url}
+	toServer, toFiles := &dbCopyCommand{from: "old", dir: "old", url: url}, &dbCopyCommand{from: url, dir: "new", url: url}
 	require.EqualError(t, toServer.noDataError([]string{"order", "user"}), "old has no data of order, user")
 	require.EqualError(t, toServer.noDataError(nil), "old has no data of any module", "all modules have moved away")
 	require.ErrorContains(t, toFiles.noDataError([]string{"order"}), "127.0.0.1/holon has no data of order")

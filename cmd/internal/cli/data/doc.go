@@ -5,6 +5,6 @@
 // --stopped work on the files of a stopped node.
 //
 // restore, backup ls and backup verify share backupReader, which finds and verifies a backup, and backup_output.go, which describes
-// one. restore_subscribers.go works out what a restore means for event subscribers. restore_topology.go restores the records of where
+// one. restore_subscribers.go works out what a restore means for event subscribers. restore_metadata.go restores the records of where
 // the node's other modules are.
 package data

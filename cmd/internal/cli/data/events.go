@@ -17,8 +17,8 @@ import (
 	"holon/transport/events"
 )
 
-func newEvents(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{
+func newEventsCommand(e program.Environment) *cobra.Command {
+	return cmdutil.CommandGroup(&cobra.Command{
 		Use: "events", Short: "show events and their deliveries, and repair those that are stuck",
 		Long: "events shows the events that modules have published, and repairs their deliveries. Each subscriber of an event gets one " +
 			"delivery.\n\n" +
@@ -26,7 +26,7 @@ func newEvents(e program.Environment) *cobra.Command {
 			"delivered.",
 		Example: "  holon events ls --state parked                 # what is stuck, and why\n" +
 			"  holon events retry --subscriber user.orders    # once the cause is fixed",
-	}, newEventsList(e), newEventsShow(e), newEventsTail(e), newEventsDue(e), newEventsRetry(e), newEventsReplay(e), newEventsDrop(e))
+	}, newEventsListCommand(e), newEventsShowCommand(e), newEventsTailCommand(e), newEventsDueCommand(e), newEventsRetryCommand(e), newEventsReplayCommand(e), newEventsDropCommand(e))
 }
 
 // eventFilters defines the flags that filter events, each with its help text and an optional check of its value. Topic and subscriber
@@ -136,8 +136,8 @@ func subscriberNames(c *cobra.Command, e program.Environment, finder *cmdutil.No
 	return slices.Compact(out)
 }
 
-// eventIDArgs checks that every argument is an event ID.
-func eventIDArgs(_ *cobra.Command, args []string) error {
+// validateEventIDArgs checks that every argument is an event ID.
+func validateEventIDArgs(_ *cobra.Command, args []string) error {
 	for _, id := range args {
 		if err := validateEventID(id); err != nil {
 			return err

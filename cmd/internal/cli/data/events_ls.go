@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newEventsList(e program.Environment) *cobra.Command {
+func newEventsListCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.EventsRequest
 	var output terminal.OutputFormat
@@ -103,11 +103,11 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, programName, nex
 			return err
 		}
 	}
-	problems := outletProblems(l.Outlets, now, programName)
+	problems := formatOutletWarnings(l.Outlets, now, programName)
 	if len(l.Backlog) > 0 || problems != "" {
 		fmt.Fprintln(w, problems)
 	}
-	if err := writeInlets(w, l.Inlets, now); err != nil {
+	if err := writeInletStatusTable(w, l.Inlets, now); err != nil {
 		return err
 	}
 	switch {
@@ -150,9 +150,9 @@ func nextPageCommand(c *cobra.Command, next string) string {
 	return line + " --before " + next
 }
 
-// outletProblems returns a warning for each outlet that cannot send or has dropped events. An outlet forwards events to an external
+// formatOutletWarnings returns a warning for each outlet that cannot send or has dropped events. An outlet forwards events to an external
 // broker or webhook.
-func outletProblems(outlets []admin.OutletStatus, now time.Time, programName string) string {
+func formatOutletWarnings(outlets []admin.OutletStatus, now time.Time, programName string) string {
 	w := new(strings.Builder)
 	for _, o := range outlets {
 		if o.Reason != "" {
@@ -167,9 +167,9 @@ func outletProblems(outlets []admin.OutletStatus, now time.Time, programName str
 	return w.String()
 }
 
-// writeInlets prints a table of the inlets, which receive events from an external broker or webhook. Each row has an inlet's state,
+// writeInletStatusTable prints a table of the inlets, which receive events from an external broker or webhook. Each row has an inlet's state,
 // and its message counts since its node started.
-func writeInlets(w io.Writer, inlets []admin.InletStatus, now time.Time) error {
+func writeInletStatusTable(w io.Writer, inlets []admin.InletStatus, now time.Time) error {
 	if len(inlets) == 0 {
 		return nil
 	}

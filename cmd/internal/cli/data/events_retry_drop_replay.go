@@ -18,8 +18,8 @@ import (
 	"holon/transport/contract"
 )
 
-func newEventsRetry(e program.Environment) *cobra.Command {
-	return newDeliveryCommand(e, deliveryCommand{
+func newEventsRetryCommand(e program.Environment) *cobra.Command {
+	return newRetryOrDropCommand(e, retryOrDropSpec{
 		name:  "retry",
 		short: "retry failed deliveries now",
 		long: "retry attempts retrying or parked deliveries again now, and resets their attempt count. To repeat events that were delivered " +
@@ -32,8 +32,8 @@ func newEventsRetry(e program.Environment) *cobra.Command {
 	})
 }
 
-func newEventsDrop(e program.Environment) *cobra.Command {
-	return newDeliveryCommand(e, deliveryCommand{
+func newEventsDropCommand(e program.Environment) *cobra.Command {
+	return newRetryOrDropCommand(e, retryOrDropSpec{
 		name:  "drop",
 		short: "discard undelivered events for a subscriber",
 		long: "drop removes deliveries that are waiting, retrying or parked. Their subscribers do not get these events, so their data may stay " +
@@ -45,9 +45,9 @@ func newEventsDrop(e program.Environment) *cobra.Command {
 	})
 }
 
-// deliveryCommand holds the texts and options that differ between `holon events retry` and `holon events drop`. The command posts to
+// retryOrDropSpec holds the texts and options that differ between `holon events retry` and `holon events drop`. The command posts to
 // the admin endpoint /events/NAME.
-type deliveryCommand struct {
+type retryOrDropSpec struct {
 	name, short, long, example string
 	// These texts report the result. doneText completes the sentence "N deliveries are ...". noMatchText is printed instead if no
 	// delivery matches. noMatchOutletText follows noMatchText if the subscriber forwards events to a broker or webhook.
@@ -55,14 +55,14 @@ type deliveryCommand struct {
 	everyReplica                             bool
 }
 
-// newDeliveryCommand builds `holon events retry` or `holon events drop`. Both select deliveries by event IDs, by filters or with
+// newRetryOrDropCommand builds `holon events retry` or `holon events drop`. Both select deliveries by event IDs, by filters or with
 // --all.
-func newDeliveryCommand(e program.Environment, v deliveryCommand) *cobra.Command {
+func newRetryOrDropCommand(e program.Environment, v retryOrDropSpec) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.EventChangeRequest
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: v.name + " [ID...]", Short: v.short, Long: v.long, Example: v.example, Args: eventIDArgs,
+		Use: v.name + " [ID...]", Short: v.short, Long: v.long, Example: v.example, Args: validateEventIDArgs,
 		RunE: func(c *cobra.Command, ids []string) error {
 			switch {
 			case len(ids) > 0 && req.ID != "":
@@ -78,7 +78,7 @@ func newDeliveryCommand(e program.Environment, v deliveryCommand) *cobra.Command
 			for _, req.ID = range slices.Compact(slices.Sorted(slices.Values(ids))) {
 				requests = append(requests, req)
 			}
-			change := eventChange{path: "/events/" + v.name, everyReplica: v.everyReplica}
+			change := eventChangeSender{path: "/events/" + v.name, everyReplica: v.everyReplica}
 			err := change.send(c, e, &finder, requests...)
 			return change.printResult(c, output, v.resultText(req.Subscriber, change.Count), err)
 		},
@@ -90,14 +90,14 @@ func newDeliveryCommand(e program.Environment, v deliveryCommand) *cobra.Command
 	return c
 }
 
-func (v deliveryCommand) resultText(subscriber string, count int) string {
+func (v retryOrDropSpec) resultText(subscriber string, count int) string {
 	if count == 0 {
 		return v.noMatchText + cmdutil.TextIf(strings.HasPrefix(subscriber, admin.OutletPrefix), v.noMatchOutletText)
 	}
 	return terminal.Plural(count, "delivery is ", "deliveries are ") + v.doneText
 }
 
-func newEventsReplay(e program.Environment) *cobra.Command {
+func newEventsReplayCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.EventChangeRequest
 	var output terminal.OutputFormat
@@ -121,7 +121,7 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 			case otherFilters.HasFilter() && req.All:
 				return exit.UsageError(c, "--all cannot be combined with a filter")
 			}
-			change := eventChange{path: "/events/replay"}
+			change := eventChangeSender{path: "/events/replay"}
 			err := change.send(c, e, &finder, req)
 			line := "nothing to replay: the log has no matching event for " + req.Subscriber
 			if change.Count > 0 {
@@ -137,9 +137,9 @@ func newEventsReplay(e program.Environment) *cobra.Command {
 	return c
 }
 
-// eventChange sends a request to retry, drop or replay events, and sums up the responses. Several nodes may be involved, because each
+// eventChangeSender sends a request to retry, drop or replay events, and sums up the responses. Several nodes may be involved, because each
 // publishing module stores its own events. The struct is also the command's JSON output.
-type eventChange struct {
+type eventChangeSender struct {
 	path string
 	// everyReplica makes the request go to every node that runs a publishing module. By default one node per module is enough, because
 	// a module's nodes share its stored events.
@@ -154,7 +154,7 @@ type eventChange struct {
 
 // send posts each request to the nodes that have matching events, and adds their replies to ch. After an error, ch holds the replies
 // received so far.
-func (ch *eventChange) send(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, requests ...admin.EventChangeRequest) error {
+func (ch *eventChangeSender) send(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, requests ...admin.EventChangeRequest) error {
 	ctx := c.Context()
 	all, err := finder.FindAll(c, e, false)
 	if err != nil {
@@ -181,7 +181,7 @@ func (ch *eventChange) send(c *cobra.Command, e program.Environment, finder *cmd
 
 // chooseNodes returns the nodes that store the events which s selects. If a module's events are on a node that the command cannot
 // contact, that module is added to ch.Missing.
-func (ch *eventChange) chooseNodes(ctx context.Context, all cmdutil.FoundNodes, s admin.Selection) ([]admin.Client, error) {
+func (ch *eventChangeSender) chooseNodes(ctx context.Context, all cmdutil.FoundNodes, s admin.Selection) ([]admin.Client, error) {
 	switch {
 	case s.ID != "" && len(all.Nodes) > 1:
 		at := slices.IndexFunc(all.Nodes, func(n admin.Client) bool {
@@ -209,7 +209,7 @@ func (ch *eventChange) chooseNodes(ctx context.Context, all cmdutil.FoundNodes, 
 	}
 	ch.Missing = cluster.Missing
 	for _, b := range cluster.Backlog {
-		if matchesBacklog(s, b.BacklogStatus) && !slices.Contains(reached, b.Module) {
+		if selectionMatchesBacklog(s, b.BacklogStatus) && !slices.Contains(reached, b.Module) {
 			ch.Missing = append(ch.Missing, fmt.Sprintf("module %s: repeat the command on node %[2]s, with --node %[2]s", b.Module, b.Node))
 		}
 	}
@@ -233,7 +233,7 @@ func findPublisherNodes(ctx context.Context, nodes []admin.Client, s admin.Selec
 		}
 		l := publisherNode{Client: n}
 		for _, b := range backlog.Items {
-			if matchesBacklog(s, b) {
+			if selectionMatchesBacklog(s, b) {
 				l.modules = append(l.modules, b.Module)
 			}
 		}
@@ -248,14 +248,14 @@ func findPublisherNodes(ctx context.Context, nodes []admin.Client, s admin.Selec
 	return publishers
 }
 
-// matchesBacklog reports whether the delivery queue b can hold events for the subscriber and topic in s.
-func matchesBacklog(s admin.Selection, b admin.BacklogStatus) bool {
+// selectionMatchesBacklog reports whether the delivery queue b can hold events for the subscriber and topic in s.
+func selectionMatchesBacklog(s admin.Selection, b admin.BacklogStatus) bool {
 	return b.Subscriber == s.Subscriber && (s.Topic == "" || contract.TopicInfo{Name: s.Topic}.Module() == b.Module)
 }
 
 // printResult prints the outcome of ch.send, and returns sendErr, which is send's error. The text output is line, followed by a
 // warning for each node or module that was not reached. Nothing is printed if send failed before changing anything.
-func (ch *eventChange) printResult(c *cobra.Command, output terminal.OutputFormat, line string, sendErr error) error {
+func (ch *eventChangeSender) printResult(c *cobra.Command, output terminal.OutputFormat, line string, sendErr error) error {
 	if sendErr != nil && ch.Count == 0 {
 		return sendErr
 	}

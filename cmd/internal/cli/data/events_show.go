@@ -19,14 +19,14 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newEventsShow(e program.Environment) *cobra.Command {
+func newEventsShowCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "show ID", Short: "show an event: its payload, its deliveries, and what caused it",
 		Long: "show prints one event with its deliveries and its cause. It prints the payload only if you can read the node's token in the data " +
 			"dir.",
-		Args: cobra.MatchAll(cobra.ExactArgs(1), eventIDArgs),
+		Args: cobra.MatchAll(cobra.ExactArgs(1), validateEventIDArgs),
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := finder.Find(c, e, true)
 			if err != nil {

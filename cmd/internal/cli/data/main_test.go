@@ -22,7 +22,7 @@ var testProgram = programtest.Holon()
 // runCommand runs backup or restore as the program would, and returns the exit code.
 func runCommand(ctx context.Context, args []string, e program.Environment) int {
 	root := &cobra.Command{Use: e.Program.Name, SilenceErrors: true, SilenceUsage: true}
-	root.AddCommand(newBackup(e), newRestore(e))
+	root.AddCommand(newBackupCommand(e), newRestoreCommand(e))
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return exit.UsageError(c, err.Error()) })
 	root.SetArgs(args)
 	root.SetOut(e.Out)

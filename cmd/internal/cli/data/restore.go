@@ -39,7 +39,7 @@ type restoreCommand struct {
 	metadata        restoreMetadata
 }
 
-func newRestore(e program.Environment) *cobra.Command {
+func newRestoreCommand(e program.Environment) *cobra.Command {
 	var r restoreCommand
 	c := withBackupReader(e, &cobra.Command{
 		Use: "restore --from ADDRESS", Short: "restore a backup into the data dir of a stopped node",
@@ -70,19 +70,19 @@ func newRestore(e program.Environment) *cobra.Command {
 
 func (r *restoreCommand) run(e program.Environment) error {
 	b := &r.reader
-	if r.onlyFlagSet = len(b.only) > 0; !r.onlyFlagSet && b.isFolderBackup() {
-		b.only = skipModulesMovedSince(b.cmd, b.settings.Config.Data.Dir, b.from)
+	if r.onlyFlagSet = len(b.only) > 0; !r.onlyFlagSet && b.isOneTimeBackup() {
+		b.only = modulesNotMovedSinceBackup(b.cmd, b.settings.Config.Data.Dir, b.from)
 	}
 	if !r.dryRun {
 		return r.restore(e)
 	}
-	point, err := b.chooseForRestore(r.replace)
+	point, err := b.selectBackupToRestore(r.replace)
 	if err != nil {
 		return err
 	}
 	if point != nil && len(point.Modules) == 0 {
 		r.metadata, _ = parseRestoreMetadata(point, backup.Manifest{}) // only a real restore reports invalid metadata
-		return r.restoreMoveRecords(backup.RestoreParams{DataDir: b.settings.Config.Data.Dir}, point)
+		return r.restoreNodeWithoutModules(backup.RestoreParams{DataDir: b.settings.Config.Data.Dir}, point)
 	}
 	return b.verify(point, func(folder string, m backup.Manifest) error { return r.reportDryRun(point, folder, m) })
 }
@@ -90,22 +90,22 @@ func (r *restoreCommand) run(e program.Environment) error {
 // reportDryRun prints what restoring a verified backup would do. The backup's files are in folder.
 func (r *restoreCommand) reportDryRun(point *archive.RestorePoint, folder string, m backup.Manifest) error {
 	b, now := &r.reader, time.Now()
-	ahead, err := r.review(folder, m, now)
+	ahead, err := r.checkBeforeRestore(folder, m, now)
 	if err != nil {
 		return err
 	}
-	effects := r.effects(point, m, ahead)
+	effects := r.buildEffectsReport(point, m, ahead)
 	if r.output == "json" {
 		return terminal.PrintJSON(b.cmd, struct {
 			backup.Manifest
-			restoreEffects
+			restoreEffectsReport
 		}{m, effects})
 	}
 	w := b.cmd.OutOrStdout()
 	if err := writeVerifiedBackup(w, b.from, point, m, b.at.Time); err != nil {
 		return err
 	}
-	r.writeEffects(w, effects, m, point != nil, now)
+	r.writeEffectsReport(w, effects, m, point != nil, now)
 	fmt.Fprintln(w, "\nThis was a dry run: nothing has changed.")
 	return nil
 }
@@ -119,21 +119,21 @@ func (r *restoreCommand) restore(e program.Environment) error {
 	}
 	dir, now := b.settings.Config.Data.Dir, time.Now()
 	p := backup.RestoreParams{
-		From: b.from, DataDir: dir, Only: b.only, Replace: r.replace, Log: log, Placed: newRecordUpdater(dir, b.settings.Program.Version),
+		From: b.from, DataDir: dir, Only: b.only, Replace: r.replace, Log: log, Placed: newMetadataWriter(dir, b.settings.Program.Version),
 		Prepare: func(ctx context.Context, _ string, db storage.DBTX) (map[string]int64, error) {
 			return eventlog.PrepareRestoredLog(ctx, db, now)
 		},
 	}
-	var ahead []subscriberAhead
-	point, err := r.setSource(&p, func(folder string, m backup.Manifest) (err error) {
-		ahead, err = r.review(folder, m, now)
+	var ahead []subscriberAheadOfBackup
+	point, err := r.setBackupSource(&p, func(folder string, m backup.Manifest) (err error) {
+		ahead, err = r.checkBeforeRestore(folder, m, now)
 		return err
 	})
 	if err != nil {
 		return err
 	}
 	if point != nil && len(point.Modules) == 0 {
-		return r.restoreMoveRecords(p, point)
+		return r.restoreNodeWithoutModules(p, point)
 	}
 	var done backup.RestoreResult
 	err = runInterruptible(b.cmd.Context(), func(ctx context.Context) (err error) {
@@ -147,37 +147,37 @@ func (r *restoreCommand) restore(e program.Environment) error {
 		point = nil                                              // the restore point is the one that the interrupted restore chose
 		r.metadata, _ = parseRestoreMetadata(nil, done.Manifest) // the interrupted restore has validated it
 	}
-	effects := r.effects(point, done.Manifest, ahead)
+	effects := r.buildEffectsReport(point, done.Manifest, ahead)
 	if r.output == "json" {
 		return terminal.PrintJSON(b.cmd, struct {
 			backup.RestoreResult
-			restoreEffects
+			restoreEffectsReport
 		}{done, effects})
 	}
 	w := b.cmd.OutOrStdout()
-	if err := r.writeRestored(w, done, p.From, point); err != nil {
+	if err := r.writeRestoreResult(w, done, p.From, point); err != nil {
 		return err
 	}
-	r.writeEffects(w, effects, done.Manifest, p.Fetch != nil, now)
+	r.writeEffectsReport(w, effects, done.Manifest, p.Fetch != nil, now)
 	r.metadata.writeClusterAdvice(w, dir)
 	return nil
 }
 
-// setSource fills in p with the location of the backup's files. It returns the chosen moment of a continuous backup. It returns nil
+// setBackupSource fills in p with the location of the backup's files. It returns the chosen moment of a continuous backup. It returns nil
 // for a one-time backup, and when resuming an interrupted restore.
 //
 // review is called as soon as the backup's files are available locally, before any data is replaced. An error from review stops the
 // restore.
-func (r *restoreCommand) setSource(p *backup.RestoreParams, review func(folder string, m backup.Manifest) error) (*archive.RestorePoint, error) {
+func (r *restoreCommand) setBackupSource(p *backup.RestoreParams, review func(folder string, m backup.Manifest) error) (*archive.RestorePoint, error) {
 	b := &r.reader
-	if swap, ok := b.interruptedRestore(); ok {
+	if swap, ok := b.findInterruptedRestore(); ok {
 		p.From, p.Only = swap.From, swap.Modules
 		p.Fetch = func(context.Context, string) (backup.Manifest, error) {
 			return backup.Manifest{}, errors.New("another command has finished the interrupted restore meanwhile")
 		}
 		return nil, nil
 	}
-	point, err := b.chooseForRestore(p.Replace)
+	point, err := b.selectBackupToRestore(p.Replace)
 	if err != nil {
 		return nil, err
 	}
@@ -215,11 +215,11 @@ func (r *restoreCommand) loadMetadata(point *archive.RestorePoint, m backup.Mani
 	return json.Marshal(r.metadata)
 }
 
-// review checks that the backup in folder can be restored. It returns the subscribers that have already handled events which the
+// checkBeforeRestore checks that the backup in folder can be restored. It returns the subscribers that have already handled events which the
 // backup lacks. It must run before the data dir's files are replaced, because it reads them.
 //
-// If the restore could make a subscriber handle an event twice, review fails, unless --redeliver or --dry-run is set.
-func (r *restoreCommand) review(folder string, m backup.Manifest, now time.Time) ([]subscriberAhead, error) {
+// If the restore could make a subscriber handle an event twice, the check fails, unless --redeliver or --dry-run is set.
+func (r *restoreCommand) checkBeforeRestore(folder string, m backup.Manifest, now time.Time) ([]subscriberAheadOfBackup, error) {
 	b, restored := &r.reader, r.restoredModules(m)
 	for _, name := range b.only {
 		if !slices.Contains(m.Modules(), name) {
@@ -231,32 +231,32 @@ func (r *restoreCommand) review(folder string, m backup.Manifest, now time.Time)
 		return nil, err
 	}
 	warnOfMovedModules(b.cmd, b.settings.Config.Data.Dir, restored)
-	return unrestored.subscribersAhead(b.cmd.Context(), folder, m, b.settings.Config.Data.Dir, now), nil
+	return unrestored.subscribersAheadOfBackup(b.cmd.Context(), folder, m, b.settings.Config.Data.Dir, now), nil
 }
 
-// restoreEffects is the part of the JSON output that a restore and its dry run have in common.
-type restoreEffects struct {
-	Ahead      []subscriberAhead `json:"subscribers_ahead,omitempty"`
-	Continuous *restorePointJSON `json:"continuous,omitempty"`
-	Access     string            `json:"access_advice,omitempty"`
+// restoreEffectsReport is the part of the JSON output that a restore and its dry run have in common.
+type restoreEffectsReport struct {
+	Ahead      []subscriberAheadOfBackup `json:"subscribers_ahead,omitempty"`
+	Continuous *restorePointJSON         `json:"continuous,omitempty"`
+	Access     string                    `json:"access_advice,omitempty"`
 }
 
-func (r *restoreCommand) effects(point *archive.RestorePoint, m backup.Manifest, ahead []subscriberAhead) restoreEffects {
-	return restoreEffects{ahead, newRestorePointJSON(point), cmdutil.RestoredAccessAdvice(r.reader.cmd, r.reader.settings.Program, r.restoredModules(m)...)}
+func (r *restoreCommand) buildEffectsReport(point *archive.RestorePoint, m backup.Manifest, ahead []subscriberAheadOfBackup) restoreEffectsReport {
+	return restoreEffectsReport{ahead, newRestorePointJSON(point), cmdutil.RevokedAccessWarning(r.reader.cmd, r.reader.settings.Program, r.restoredModules(m)...)}
 }
 
-// writeEffects prints what the restore loses, and what the operator must do about subscribers, brokers and revoked access.
-func (r *restoreCommand) writeEffects(w io.Writer, effects restoreEffects, m backup.Manifest, continuous bool, now time.Time) {
+// writeEffectsReport prints what the restore loses, and what the operator must do about subscribers, brokers and revoked access.
+func (r *restoreCommand) writeEffectsReport(w io.Writer, effects restoreEffectsReport, m backup.Manifest, continuous bool, now time.Time) {
 	s, restored := r.reader.settings, r.restoredModules(m)
-	writeDataLoss(w, m, continuous, effects.Ahead)
+	writeDataLossWarning(w, m, continuous, effects.Ahead)
 	writeBrokerWarnings(w, admin.ConfiguredBrokers(s.Placement(), restored), m.TakenAt)
 	newUnrestoredModules(s.Program, restored, s.Config.Delivery.Keep).writeCatchUpAdvice(w, m, restored, now)
 	fmt.Fprint(w, effects.Access)
 }
 
-// restoreMoveRecords restores a node whose modules have all moved to other nodes. There are no databases to restore, only the records
+// restoreNodeWithoutModules restores a node whose modules have all moved to other nodes. There are no databases to restore, only the records
 // of where the modules went. Without these records, the node would start the modules with empty databases.
-func (r *restoreCommand) restoreMoveRecords(p backup.RestoreParams, point *archive.RestorePoint) error {
+func (r *restoreCommand) restoreNodeWithoutModules(p backup.RestoreParams, point *archive.RestorePoint) error {
 	c := r.reader.cmd
 	if !r.dryRun {
 		if err := storage.MkdirAllSynced(p.DataDir); err != nil {
@@ -284,11 +284,11 @@ func (r *restoreCommand) restoredModules(m backup.Manifest) []string {
 	return m.Modules()
 }
 
-// skipModulesMovedSince chooses which modules to restore from a one-time backup. It leaves out modules that have moved to another node
+// modulesNotMovedSinceBackup chooses which modules to restore from a one-time backup. It leaves out modules that have moved to another node
 // since the backup, and prints a line for each. If none or all have moved, it prints nothing and returns nil, which means all modules.
-func skipModulesMovedSince(c *cobra.Command, dir, from string) []string {
+func modulesNotMovedSinceBackup(c *cobra.Command, dir, backupDir string) []string {
 	// Ignore the errors of the next two reads: the restore repeats both, and reports their errors.
-	m, _ := backup.Read(from)
+	m, _ := backup.Read(backupDir)
 	records, _ := moves.Read(dir)
 	var lines string
 	staying := slices.DeleteFunc(m.Modules(), func(module string) bool {
@@ -316,8 +316,8 @@ func warnOfMovedModules(c *cobra.Command, dir string, restored []string) {
 	}
 }
 
-// writeRestored prints the result of a restore: the time of the data, where the old files are, and each module's event counts.
-func (r *restoreCommand) writeRestored(w io.Writer, done backup.RestoreResult, from string, point *archive.RestorePoint) error {
+// writeRestoreResult prints the result of a restore: the time of the data, where the old files are, and each module's event counts.
+func (r *restoreCommand) writeRestoreResult(w io.Writer, done backup.RestoreResult, from string, point *archive.RestorePoint) error {
 	dir, at := r.reader.settings.Config.Data.Dir, done.Manifest.TakenAt.Format(time.RFC3339)
 	if done.Finished {
 		fmt.Fprintf(w, "finished the interrupted restore of %s: data dir %s now has the data of %s\n", from, dir, at)

@@ -33,8 +33,8 @@ type unrestoredModules struct {
 
 // newUnrestoredModules returns all of the program's modules except the restored ones. The result may include modules that run nowhere,
 // because the cluster cannot be queried during a restore.
-func newUnrestoredModules(p program.Program, restored []string, keep time.Duration) unrestoredModules {
-	return unrestoredModules{program: p, eventRetention: keep, modules: slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return slices.Contains(restored, name) })}
+func newUnrestoredModules(p program.Program, restored []string, eventRetention time.Duration) unrestoredModules {
+	return unrestoredModules{program: p, eventRetention: eventRetention, modules: slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return slices.Contains(restored, name) })}
 }
 
 // extraReceiptRetention is how much longer receipts are kept than events. A receipt is a subscriber's record that it has handled an
@@ -64,8 +64,8 @@ func (o unrestoredModules) checkRedelivery(m backup.Manifest, restored []string,
 	return nil
 }
 
-// subscriberAhead is a subscriber that has, or may have, handled events that are missing from the backup.
-type subscriberAhead struct {
+// subscriberAheadOfBackup is a subscriber that has, or may have, handled events that are missing from the backup.
+type subscriberAheadOfBackup struct {
 	Subscriber string `json:"subscriber"`
 	// Publishers are the restored modules whose events the subscriber receives.
 	Publishers []string `json:"of"`
@@ -81,15 +81,15 @@ type subscriberAhead struct {
 	Restored  bool `json:"restored,omitempty"`
 }
 
-// subscribersAhead returns the subscribers that have already handled events which the backup lacks. The backup's files are in the
-// folder from. The events can be counted only for a subscriber whose database is in dataDir.
+// subscribersAheadOfBackup returns the subscribers that have already handled events which the backup lacks. The backup's files are in the
+// folder backupDir. The events can be counted only for a subscriber whose database is in dataDir.
 //
 // A subscriber is left out if it is restored too and allows replays. Such a subscriber affects only its own data, which the restore
 // resets.
-func (o unrestoredModules) subscribersAhead(ctx context.Context, from string, m backup.Manifest, dataDir string, now time.Time) (found []subscriberAhead) {
+func (o unrestoredModules) subscribersAheadOfBackup(ctx context.Context, backupDir string, m backup.Manifest, dataDir string, now time.Time) (found []subscriberAheadOfBackup) {
 	for _, module := range o.program.Modules {
 		for _, s := range module.Subscribers {
-			a := subscriberAhead{Subscriber: s.Name, Corrected: s.Forgets, Restored: !slices.Contains(o.modules, module.Name)}
+			a := subscriberAheadOfBackup{Subscriber: s.Name, Corrected: s.Forgets, Restored: !slices.Contains(o.modules, module.Name)}
 			sources := publishersOf(s)
 			a.Publishers = slices.DeleteFunc(slices.Clone(sources), func(source string) bool {
 				return source == module.Name || slices.Contains(o.modules, source) || !slices.Contains(m.Modules(), source)
@@ -98,7 +98,7 @@ func (o unrestoredModules) subscribersAhead(ctx context.Context, from string, m 
 				continue
 			}
 			a.AtMost = len(sources) > 1
-			switch err := a.countLaterEvents(ctx, from, dataDir, module.Name); {
+			switch err := a.countEventsAfterBackup(ctx, backupDir, dataDir, module.Name); {
 			case errors.Is(err, fs.ErrNotExist):
 				a.Unknown = fmt.Sprintf("%s has no file of %s; its data may be on another node or on a database server", dataDir, module.Name)
 			case err != nil:
@@ -114,13 +114,13 @@ func (o unrestoredModules) subscribersAhead(ctx context.Context, from string, m 
 	return found
 }
 
-// countLaterEvents counts the events that the subscriber has handled and the backup lacks, and stores the number in a.Events. These
+// countEventsAfterBackup counts the events that the subscriber has handled and the backup lacks, and stores the number in a.Events. These
 // are the events after the publisher's last event in the backup. With several publishers, counting starts at the earliest of their
 // last events.
-func (a *subscriberAhead) countLaterEvents(ctx context.Context, from, dataDir, module string) error {
+func (a *subscriberAheadOfBackup) countEventsAfterBackup(ctx context.Context, backupDir, dataDir, module string) error {
 	ends := make([]string, len(a.Publishers))
 	for i, source := range a.Publishers {
-		err := storage.View(ctx, filepath.Join(from, storage.FileOf(source)), source, func(ctx context.Context, db storage.DBTX) (err error) {
+		err := storage.View(ctx, filepath.Join(backupDir, storage.FileOf(source)), source, func(ctx context.Context, db storage.DBTX) (err error) {
 			ends[i], err = eventlog.LastEventID(ctx, db)
 			return err
 		})
@@ -192,8 +192,8 @@ func (o unrestoredModules) writeCatchUpAdvice(w io.Writer, m backup.Manifest, re
 	}
 }
 
-// writeDataLoss prints which writes a restore loses, and which subscribers have already acted on them.
-func writeDataLoss(w io.Writer, m backup.Manifest, continuous bool, ahead []subscriberAhead) {
+// writeDataLossWarning prints which writes a restore loses, and which subscribers have already acted on them.
+func writeDataLossWarning(w io.Writer, m backup.Manifest, continuous bool, ahead []subscriberAheadOfBackup) {
 	switch {
 	case continuous:
 		fmt.Fprintf(w, "\nThe restored data lacks what node %s wrote after %s.\n", m.Node, terminal.Timestamp(m.TakenAt))

@@ -11,12 +11,12 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-func newSchedules(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "schedules", Short: "list the modules' scheduled work, or run it now"},
-		newSchedulesList(e), newSchedulesRun(e))
+func newSchedulesCommand(e program.Environment) *cobra.Command {
+	return cmdutil.CommandGroup(&cobra.Command{Use: "schedules", Short: "list the modules' scheduled work, or run it now"},
+		newSchedulesListCommand(e), newSchedulesRunCommand(e))
 }
 
-func newSchedulesList(e program.Environment) *cobra.Command {
+func newSchedulesListCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -36,7 +36,7 @@ func newSchedulesList(e program.Environment) *cobra.Command {
 			}
 			table := terminal.NewTable("SCHEDULE", "CRON", "ZONE", "NEXT", "LAST", "OUTCOME")
 			for _, s := range l.Items {
-				table.Row(s.Name, s.Cron, cmdutil.OrDash(s.Zone), cmdutil.TimeOrDash(s.Next), cmdutil.TimeOrDash(s.Began), cmdutil.ScheduleOutcome(s))
+				table.Row(s.Name, s.Cron, cmdutil.OrDash(s.Zone), cmdutil.TimeOrDash(s.Next), cmdutil.TimeOrDash(s.Began), cmdutil.FormatScheduleOutcome(s))
 			}
 			return table.Print(c.OutOrStdout())
 		},
@@ -46,7 +46,7 @@ func newSchedulesList(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newSchedulesRun(e program.Environment) *cobra.Command {
+func newSchedulesRunCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	c := &cobra.Command{
 		Use: "run SCHEDULE", Short: "run scheduled work now; its next run stays as planned", Args: cobra.ExactArgs(1),

@@ -11,16 +11,16 @@ import (
 	"holon/modules/storage"
 )
 
-// storedModules returns the modules that have an SQLite file in the data dir. If the flag --only selects modules, it returns just
+// modulesWithSQLiteFiles returns the modules that have an SQLite file in the data dir. If the flag --only selects modules, it returns just
 // those, and fails if one of them has no file. The error then suggests command, followed by a valid --only.
-func storedModules(ctx context.Context, dir string, only []string, command string) ([]string, error) {
+func modulesWithSQLiteFiles(ctx context.Context, dir string, only []string, command string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return nil, exit.Errorf("name the folder that has the data with --data-dir", "cannot read the data dir: %v", err)
 	}
 	var stored []string
 	for _, e := range entries {
-		if module, ok := strings.CutSuffix(e.Name(), storage.FileOf("")); ok && storage.IsModule(module) && !isStrayCopy(ctx, dir, module) {
+		if module, ok := strings.CutSuffix(e.Name(), storage.FileOf("")); ok && storage.IsModule(module) && !isCopyOfOtherModuleDB(ctx, dir, module) {
 			stored = append(stored, module)
 		}
 	}
@@ -41,10 +41,10 @@ func storedModules(ctx context.Context, dir string, only []string, command strin
 	return stored, nil
 }
 
-// isStrayCopy reports whether a database file is just a copy of another module's, such as order-old.db. Such a name looks like a
+// isCopyOfOtherModuleDB reports whether a database file is just a copy of another module's, such as order-old.db. Such a name looks like a
 // module name with a dash, such as gift-card, so the file is opened to check its owner. A name without a dash is never taken for a
 // copy.
-func isStrayCopy(ctx context.Context, dir, name string) bool {
+func isCopyOfOtherModuleDB(ctx context.Context, dir, name string) bool {
 	if !strings.Contains(name, "-") {
 		return false
 	}

@@ -21,7 +21,7 @@ func TestACopyBesideAStoreIsNotAModule(t *testing.T) {
 	require.NoError(t, db.Close(t.Context()))
 	require.NoError(t, os.Link(filepath.Join(dir, "gift-card.db"), filepath.Join(dir, "gift-card-old.db")))
 
-	stored, err := storedModules(t.Context(), dir, nil, "holon compact")
+	stored, err := modulesWithSQLiteFiles(t.Context(), dir, nil, "holon compact")
 	require.NoError(t, err)
 	require.Equal(t, []string{"gift-card"}, stored)
 }

@@ -10,12 +10,12 @@ import (
 // Commands returns the commands under the heading "See what runs", in the order of the help.
 func Commands(e program.Environment) []*cobra.Command {
 	return []*cobra.Command{
-		newDescribe(e), newTop(e), newConsole(e), newMembers(e), newServices(e),
-		cmdutil.RequireModules(e, newRegistry(e), "registry"),
-		newHealth(e),
-		cmdutil.RequireModules(e, newWhyNotReady(e), "registry"),
-		cmdutil.RequireModules(e, newExplain(e), "gateway"),
-		cmdutil.RequireModules(e, newRequests(e), "gateway"),
-		cmdutil.RequireModules(e, newMeter(e), "gateway"),
+		newDescribeCommand(e), newTopCommand(e), newConsoleCommand(e), newMembersCommand(e), newServicesCommand(e),
+		cmdutil.RequireModules(e, newRegistryCommand(e), "registry"),
+		newHealthCommand(e),
+		cmdutil.RequireModules(e, newWhyNotReadyCommand(e), "registry"),
+		cmdutil.RequireModules(e, newExplainCommand(e), "gateway"),
+		cmdutil.RequireModules(e, newRequestsCommand(e), "gateway"),
+		cmdutil.RequireModules(e, newMeterCommand(e), "gateway"),
 	}
 }

@@ -87,7 +87,7 @@ type subscriberDescription struct {
 	Replayable bool     `json:"replayable"`
 }
 
-func newDescribe(e program.Environment) *cobra.Command {
+func newDescribeCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var wholeCluster bool
@@ -112,7 +112,7 @@ func newDescribe(e program.Environment) *cobra.Command {
 			if nodeStatus != nil {
 				s.Placed, _ = splitKnownModules(nodeStatus, e.Program)
 			} else {
-				s = cmdutil.SettingsAfterMoves(c, s)
+				s = cmdutil.SettingsWithMovedModules(c, s)
 			}
 			api, err := node.InspectAPI(s)
 			if err != nil {
@@ -125,7 +125,7 @@ func newDescribe(e program.Environment) *cobra.Command {
 			if err := writeNodeDetails(c.OutOrStdout(), e.Program, nodeStatus, s.Config.Data.Dir, time.Now()); err != nil {
 				return err
 			}
-			return writeDescriptions(c.OutOrStdout(), list)
+			return writeModuleDescriptions(c.OutOrStdout(), list)
 		},
 	}
 	// Here --cluster is a boolean, and hides the setting of the same name. That setting holds the cluster's name, which describe does
@@ -185,14 +185,14 @@ func describeMethods(m modules.Module) []methodDescription {
 		for _, caller := range info.Callers {
 			d.Callers = append(d.Callers, string(caller))
 		}
-		d.Granted, d.Allowed = addedCallers(m.Grants, info.Name), addedCallers(m.Allows, info.Name)
+		d.Granted, d.Allowed = callersGrantedMethod(m.Grants, info.Name), callersGrantedMethod(m.Allows, info.Name)
 		out = append(out, d)
 	}
 	return out
 }
 
-// addedCallers returns the modules that the permissions in list allow to call a method.
-func addedCallers(list []modules.Grant, method string) (callers []string) {
+// callersGrantedMethod returns the modules that the permissions in list allow to call a method.
+func callersGrantedMethod(list []modules.Grant, method string) (callers []string) {
 	for _, g := range list {
 		if g.Method.Info().Name == method {
 			callers = append(callers, g.To...)
@@ -264,8 +264,8 @@ func describeSubscribers(m modules.Module) []subscriberDescription {
 	return out
 }
 
-// writeDescriptions prints a block of text for each module.
-func writeDescriptions(w io.Writer, list []moduleDescription) error {
+// writeModuleDescriptions prints a block of text for each module.
+func writeModuleDescriptions(w io.Writer, list []moduleDescription) error {
 	for _, d := range list {
 		here := cmdutil.TextIf(!d.Placed, "  (not placed)")
 		version := cmp.Or(d.Version, strconv.Itoa(d.Major))
@@ -292,7 +292,7 @@ func writeDescriptions(w io.Writer, list []moduleDescription) error {
 			fmt.Fprintf(t, "  route\t%s %s\t%s\t%s\n", r.Method, r.Path, formatAccess(r), cmdutil.TextIf(r.IdempotencyKey, "Idempotency-Key"))
 		}
 		for _, topic := range d.Topics {
-			fmt.Fprintf(t, "  topic\t%s\tschema %d\t%s%s%s\n", topic.Name, topic.Schema, formatReceivers(topic), cmdutil.TextIf(topic.Public, "  (public)"), cmdutil.TextIf(topic.Inbound, "  (inbound)"))
+			fmt.Fprintf(t, "  topic\t%s\tschema %d\t%s%s%s\n", topic.Name, topic.Schema, formatTopicReceivers(topic), cmdutil.TextIf(topic.Public, "  (public)"), cmdutil.TextIf(topic.Inbound, "  (inbound)"))
 		}
 		for _, s := range d.Subscribers {
 			replay := cmp.Or(cmdutil.TextIf(s.Replayable, "replayable"), "once only")
@@ -338,7 +338,7 @@ func writeSchedulesAndTimers(w io.Writer, m *admin.ModuleStatus) {
 	for _, s := range m.Schedules {
 		last := "never ran"
 		if !s.Began.IsZero() {
-			last = fmt.Sprintf("last %s: %s", cmdutil.TimeOrDash(s.Began), cmdutil.ScheduleOutcome(s))
+			last = fmt.Sprintf("last %s: %s", cmdutil.TimeOrDash(s.Began), cmdutil.FormatScheduleOutcome(s))
 		}
 		fmt.Fprintf(w, "  schedule\t%s\t%s\tnext %s, %s\n", s.Name, strings.TrimSpace(s.Cron+" "+s.Zone), cmdutil.TimeOrDash(s.Next), terminal.Printable(last))
 	}
@@ -362,8 +362,8 @@ func formatAccess(r routeDescription) string {
 	}
 }
 
-// formatReceivers says who gets the events of a topic.
-func formatReceivers(t topicDescription) string {
+// formatTopicReceivers says who gets the events of a topic.
+func formatTopicReceivers(t topicDescription) string {
 	var parts []string
 	if len(t.Subscribers) > 0 {
 		parts = append(parts, "to "+strings.Join(t.Subscribers, ", "))

@@ -101,11 +101,11 @@ func writeNodeDetails(w io.Writer, p program.Program, s *admin.NodeStatus, dataD
 		t.Row([]string{"  continuous backup", ""}[min(i, 1)], line)
 	}
 	t.Row("  log", formatLogLevel(s.Log))
-	t.Row("  traces", formatTraces(s))
+	t.Row("  traces", formatTraceDestination(s))
 	if s.ClockJump != "" {
 		t.Row("  clock", "jumped by "+s.ClockJump+"; nothing has expired because of it yet")
 	}
-	addMoveRows(t, s)
+	addModuleMoveRows(t, s)
 	if err := t.Print(w); err != nil {
 		return err
 	}
@@ -116,9 +116,9 @@ func writeNodeDetails(w io.Writer, p program.Program, s *admin.NodeStatus, dataD
 	return err
 }
 
-// addMoveRows adds a table row for each module that is moving between nodes. It also adds a row for each finished move that makes the
+// addModuleMoveRows adds a table row for each module that is moving between nodes. It also adds a row for each finished move that makes the
 // node's modules differ from its --modules flag.
-func addMoveRows(t *terminal.Table, s *admin.NodeStatus) {
+func addModuleMoveRows(t *terminal.Table, s *admin.NodeStatus) {
 	for _, m := range s.Moves {
 		if m.Error == "" {
 			t.Row("  move", m.Describe())
@@ -160,7 +160,7 @@ func nodeProblems(s *admin.NodeStatus, p program.Program) []string {
 	}
 	out = slices.Concat(out, continuousBackupProblems(s.ContinuousBackup), gatewayProblems(s), registryProblems(s), s.TokenWarnings)
 	for _, pull := range s.Pulled {
-		out = append(out, fmt.Sprintf("the node pulled %s (when it is fixed: %s)", cmdutil.PulledVersionText(pull), admin.CanaryRetryCommand("holon", pull)))
+		out = append(out, fmt.Sprintf("the node pulled %s (when it is fixed: %s)", cmdutil.FormatWithdrawnVersion(pull), admin.CanaryRetryCommand("holon", pull)))
 	}
 	if _, unknown := splitKnownModules(s, p); len(unknown) > 0 {
 		out = append(out, fmt.Sprintf("the node runs modules that this binary does not have: %s", strings.Join(unknown, ", ")))
@@ -168,7 +168,7 @@ func nodeProblems(s *admin.NodeStatus, p program.Program) []string {
 	return out
 }
 
-func formatTraces(s *admin.NodeStatus) string {
+func formatTraceDestination(s *admin.NodeStatus) string {
 	if s.Traces == "" {
 		return "off (" + telemetry.OtelEndpoint + ")"
 	}
@@ -228,7 +228,7 @@ func writeNodeSummary(s *admin.NodeStatus, w io.Writer, p program.Program) error
 	for i := range s.Modules {
 		t.Row("  "+s.Modules[i].Name, strings.TrimSpace(formatModuleStatus(&s.Modules[i])))
 	}
-	addMoveRows(t, s)
+	addModuleMoveRows(t, s)
 	if err := t.Print(w); err != nil {
 		return err
 	}

@@ -14,14 +14,14 @@ func TestDescribeShowsProblems(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
 	now := &admin.ModuleStatus{Store: &admin.StoreStatus{Problems: []string{"column a.id is NULL"}}}
-	require.NoError(t, writeDescriptions(&out, []moduleDescription{{Status: now}}))
+	require.NoError(t, writeModuleDescriptions(&out, []moduleDescription{{Status: now}}))
 	require.Contains(t, out.String(), "  warning: column a.id is NULL\n")
 }
 
 func TestDescribeShowsWhoMayUseARoute(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	require.NoError(t, writeDescriptions(&out, []moduleDescription{{Routes: []routeDescription{
+	require.NoError(t, writeModuleDescriptions(&out, []moduleDescription{{Routes: []routeDescription{
 		{Method: "GET", Path: "/a", Public: true},
 		describeRoute(web.RouteInfo{Method: "GET", Path: "/b", Access: web.Public, Knows: true}),
 		describeRoute(web.RouteInfo{Method: "GET", Path: "/c"}),

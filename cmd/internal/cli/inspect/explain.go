@@ -25,8 +25,8 @@ import (
 	"holon/transport/web"
 )
 
-// explanation is the output of `explain -o json`.
-type explanation struct {
+// routeExplanation is the output of `explain -o json`.
+type routeExplanation struct {
 	routeMatch
 	// Candidates lists the nodes that could serve the request. It is nil if no node is running, or if the request matches no route of
 	// a module.
@@ -39,7 +39,7 @@ type explanation struct {
 	UnconfiguredRoutes string `json:"elsewhere,omitempty"`
 }
 
-func newExplain(e program.Environment) *cobra.Command {
+func newExplainCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	var host string
@@ -63,7 +63,7 @@ func newExplain(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			x := explanation{routeMatch: matchRoute(method, path, allRoutes(configured.API))}
+			x := routeExplanation{routeMatch: matchRoute(method, path, allRoutes(configured.API))}
 			found := configured.Routes.Find(method, host, path)
 			running, gatewayResponded := matchGatewayRoute(c, e, &finder, method, host, path)
 			// Use the running gateway's route only if no route in the configuration matches. The configuration may be newer, if the
@@ -72,24 +72,24 @@ func newExplain(e program.Environment) *cobra.Command {
 				found = running
 			}
 			if found != nil {
-				x = explanation{routeMatch: routeMatch{Method: method, Path: path, Module: found.Module}, ProxyRoute: &proxyRoute{RouteState: *found}}
+				x = routeExplanation{routeMatch: routeMatch{Method: method, Path: path, Module: found.Module}, ProxyRoute: &proxyRoute{RouteState: *found}}
 				if err := fetchRouteState(c, e, &finder, s.Config.Data.Dir, x.ProxyRoute); err != nil {
 					return err
 				}
 			}
 			x.addModuleDetails(e.Program)
 			if x.ProxyRoute == nil && x.Route == nil && !gatewayResponded {
-				x.UnconfiguredRoutes = unconfiguredRoutes(c, e, &finder, configured.Routes.List())
+				x.UnconfiguredRoutes = describeRoutesMissingFromConfig(c, e, &finder, configured.Routes.List())
 			}
 			if x.Route != nil {
-				if x.Candidates, err = fetchCandidates(c, e, &finder, s.Config.Data.Dir, x.Module); err != nil {
+				if x.Candidates, err = fetchCandidateNodes(c, e, &finder, s.Config.Data.Dir, x.Module); err != nil {
 					return err
 				}
 			}
 			if output == "json" {
 				return terminal.PrintJSON(c, x)
 			}
-			return x.writeTo(c.OutOrStdout(), s.Config.Data.Dir, time.Now(), finder.StartAdvice(c, e))
+			return x.writeTo(c.OutOrStdout(), s.Config.Data.Dir, time.Now(), finder.ModuleStartAdviceFunc(c, e))
 		},
 	}
 	finder.AddFlags(c)
@@ -120,9 +120,9 @@ func allRoutes(api *web.API) []web.RouteInfo {
 	return routes
 }
 
-// fetchCandidates returns the nodes that could serve a call to the module. It gets the list from a running gateway if there is one,
+// fetchCandidateNodes returns the nodes that could serve a call to the module. It gets the list from a running gateway if there is one,
 // and otherwise from the first running node. It returns nil if no node runs.
-func fetchCandidates(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateNodeList, error) {
+func fetchCandidateNodes(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateNodeList, error) {
 	nodes, err := finder.FindRunning(c, e, dataDir)
 	if err != nil {
 		return nil, err
@@ -139,7 +139,7 @@ func fetchCandidates(c *cobra.Command, e program.Environment, finder *cmdutil.No
 }
 
 // writeTo prints the explanation as text. startAdvice returns advice on how to start a module.
-func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, startAdvice func(module string) string) error {
+func (x routeExplanation) writeTo(w io.Writer, dataDir string, now time.Time, startAdvice func(module string) string) error {
 	if x.ProxyRoute != nil {
 		return x.ProxyRoute.writeTo(w, x.Method+" "+terminal.Printable(x.Path), dataDir, now)
 	}
@@ -171,12 +171,12 @@ func (x explanation) writeTo(w io.Writer, dataDir string, now time.Time, startAd
 		_, err := fmt.Fprintf(w, "\nno node runs in %s, so it is unknown which node would get the request\n", dataDir)
 		return err
 	}
-	defer cmdutil.WritePulledVersions(w, x.Candidates.Node, x.Candidates.Pulled)
-	return writeCandidates(*x.Candidates, w, now, startAdvice)
+	defer cmdutil.WriteWithdrawnVersions(w, x.Candidates.Node, x.Candidates.Pulled)
+	return writeCandidateNodes(*x.Candidates, w, now, startAdvice)
 }
 
-// writeCandidates prints the nodes that could get a call of a module, and why each is chosen or not.
-func writeCandidates(l admin.CandidateNodeList, w io.Writer, now time.Time, startAdvice func(module string) string) error {
+// writeCandidateNodes prints the nodes that could get a call of a module, and why each is chosen or not.
+func writeCandidateNodes(l admin.CandidateNodeList, w io.Writer, now time.Time, startAdvice func(module string) string) error {
 	by := "a gateway"
 	if !l.RunsGateway {
 		by = "not a gateway: name one with --node or --admin"

@@ -58,9 +58,9 @@ func matchGatewayRoute(c *cobra.Command, e program.Environment, finder *cmdutil.
 	return m.Route, err == nil
 }
 
-// unconfiguredRoutes returns a sentence that lists the routes which a running gateway has but the local configuration lacks. It
+// describeRoutesMissingFromConfig returns a sentence that lists the routes which a running gateway has but the local configuration lacks. It
 // returns "" if there are none, or if no gateway responds.
-func unconfiguredRoutes(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, configured []gatewayfx.RouteState) string {
+func describeRoutesMissingFromConfig(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, configured []gatewayfx.RouteState) string {
 	var l admin.RouteList
 	n, err := finder.Get(c, e, "/routes", &l)
 	if err != nil {
@@ -108,7 +108,7 @@ func (r *proxyRoute) writeTo(w io.Writer, request, dataDir string, now time.Time
 	default:
 		fmt.Fprintf(w, "\ninstances, as node %s (a gateway) sees them\n", r.Node)
 	}
-	defer cmdutil.WritePulledVersions(w, r.Node, r.Pulled)
+	defer cmdutil.WriteWithdrawnVersions(w, r.Node, r.Pulled)
 	if len(r.Instances) == 0 {
 		_, err := fmt.Fprintf(w, "  nobody: %s\n", r.Why)
 		return err
@@ -116,7 +116,7 @@ func (r *proxyRoute) writeTo(w io.Writer, request, dataDir string, now time.Time
 	i := terminal.NewTable("  INSTANCE", "VERSION", "SHARE", "IN FLIGHT", "FAILURES", "BREAKER", "TAKEN")
 	for _, in := range r.Instances {
 		i.Row("  "+in.Address, cmdutil.OrDash(in.Version), strconv.Itoa(in.Weight), strconv.Itoa(in.InFlight), strconv.Itoa(in.Failures),
-			cmdutil.BreakerText(in.Breaker, in.Until, now), r.formatPreference(in, now))
+			cmdutil.FormatBreakerState(in.Breaker, in.Until, now), r.formatInstancePriority(in, now))
 	}
 	return i.Print(w)
 }
@@ -139,8 +139,8 @@ func (r *proxyRoute) formatAccess() string {
 	return who
 }
 
-// formatPreference says whether the gateway chooses an instance first, last or never, and why.
-func (r *proxyRoute) formatPreference(in gatewayfx.Instance, now time.Time) string {
+// formatInstancePriority says whether the gateway chooses an instance first, last or never, and why.
+func (r *proxyRoute) formatInstancePriority(in gatewayfx.Instance, now time.Time) string {
 	direct := slices.ContainsFunc(r.Instances, func(own gatewayfx.Instance) bool { return own.Here && !own.Last })
 	switch {
 	case in.Here && !in.Last:

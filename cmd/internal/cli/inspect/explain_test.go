@@ -47,7 +47,7 @@ func TestRouteOfARequest(t *testing.T) {
 func TestExplanationText(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1000, 0)
-	x := explanation{routeMatch: routeMatch{Method: "POST", Path: "/orders", Module: "order", Route: &routeDescription{Method: "POST", Path: "/orders", IdempotencyKey: true}}}
+	x := routeExplanation{routeMatch: routeMatch{Method: "POST", Path: "/orders", Module: "order", Route: &routeDescription{Method: "POST", Path: "/orders", IdempotencyKey: true}}}
 	x.addModuleDetails(testProgram)
 	x.Candidates = &admin.CandidateNodeList{Node: "g", RunsGateway: true, Module: "order", Major: 1, Candidates: []admin.CandidateNode{
 		{Node: "n2", Place: "remote", Address: "127.0.0.1:1", State: "ready", InFlight: 2, Verdict: admin.VerdictFirst},
@@ -67,6 +67,6 @@ nodes for calls of order v1, as node g (a gateway) sees it
 `, out.String())
 	x.Candidates.Candidates = nil
 	out.Reset()
-	require.NoError(t, writeCandidates(*x.Candidates, &out, now, func(module string) string { return "run " + module }))
+	require.NoError(t, writeCandidateNodes(*x.Candidates, &out, now, func(module string) string { return "run " + module }))
 	require.Contains(t, out.String(), "none: the response would be 503 module_unavailable\n  → run order\n")
 }

@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-func newMembers(e program.Environment) *cobra.Command {
+func newMembersCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var watch bool
@@ -38,7 +38,7 @@ func newMembers(e program.Environment) *cobra.Command {
 			if output == "json" && watch {
 				return watchMembers(c, e, &finder, n, l, true)
 			}
-			l.Moves = fetchOpenMoves(&cmdutil.ClusterClient{Cmd: c, Env: e, Finder: &finder, FoundNodes: []admin.Client{n}}, l)
+			l.Moves = fetchUnfinishedModuleMoves(&cmdutil.ClusterClient{Cmd: c, Env: e, Finder: &finder, FoundNodes: []admin.Client{n}}, l)
 			if output == "json" {
 				return terminal.PrintJSON(c, l)
 			}
@@ -54,9 +54,9 @@ func newMembers(e program.Environment) *cobra.Command {
 	return c
 }
 
-// fetchOpenMoves returns the moves of modules between nodes that have not finished. It queries all nodes concurrently, and skips those
+// fetchUnfinishedModuleMoves returns the moves of modules between nodes that have not finished. It queries all nodes concurrently, and skips those
 // that are cut off, do not respond or run an older release.
-func fetchOpenMoves(nodes *cmdutil.ClusterClient, l admin.MemberList) (all []admin.Move) {
+func fetchUnfinishedModuleMoves(nodes *cmdutil.ClusterClient, l admin.MemberList) (all []admin.Move) {
 	reported := make([][]admin.Move, len(l.Nodes))
 	var requests sync.WaitGroup
 	for i, n := range l.Nodes {
@@ -85,7 +85,7 @@ func writeMembers(l admin.MemberList, w io.Writer, now time.Time) error {
 		t = terminal.NewTable("HOME OF", "STORE", "NODE")
 		for _, h := range l.Homes {
 			// Show the end of the database's ID. The beginning is a timestamp, which does not tell IDs apart well.
-			t.Row(h.Module, "…"+h.Store[max(len(h.Store)-8, 0):], formatHome(h))
+			t.Row(h.Module, "…"+h.Store[max(len(h.Store)-8, 0):], formatDataOwnerNode(h))
 		}
 		if err := t.Print(w); err != nil {
 			return err
@@ -111,9 +111,9 @@ func formatModules(m admin.Member) string {
 	return cmdutil.OrDash(strings.Join(names, ", "))
 }
 
-// formatHome returns the name of the node that holds a module's data. It appends "(starting)" or "(not running)" if the module is not
+// formatDataOwnerNode returns the name of the node that holds a module's data. It appends "(starting)" or "(not running)" if the module is not
 // up there.
-func formatHome(h admin.ModuleDataLocation) string {
+func formatDataOwnerNode(h admin.ModuleDataLocation) string {
 	switch {
 	case h.NodePresent:
 		return h.Node
@@ -127,7 +127,7 @@ func formatHome(h admin.ModuleDataLocation) string {
 // watchInterval is how often `holon members -w` polls. It is short enough to catch a node's shutdown, which takes about a second.
 const watchInterval = 400 * time.Millisecond
 
-func writeChange(m admin.MemberChange, w io.Writer, asJSON bool) error {
+func writeMemberChange(m admin.MemberChange, w io.Writer, asJSON bool) error {
 	if asJSON {
 		return json.NewEncoder(w).Encode(m)
 	}
@@ -168,7 +168,7 @@ func watchMembers(c *cobra.Command, e program.Environment, finder *cmdutil.NodeF
 		unreachable = err != nil
 		for _, change := range changes {
 			change.Time = time.Now().UTC()
-			if err := writeChange(change, c.OutOrStdout(), asJSON); err != nil {
+			if err := writeMemberChange(change, c.OutOrStdout(), asJSON); err != nil {
 				return err
 			}
 		}

@@ -20,7 +20,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newMeter(e program.Environment) *cobra.Command {
+func newMeterCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var apart []string
@@ -55,7 +55,7 @@ func newMeter(e program.Environment) *cobra.Command {
 			case output == "json":
 				err = terminal.PrintJSON(c, m)
 			default:
-				err = writeMeter(c.OutOrStdout(), m, route != "")
+				err = writeCallMeterReport(c.OutOrStdout(), m, route != "")
 			}
 			if err == nil && len(m.Routes) == 0 && len(m.Missing) > 0 {
 				return exit.Errorf("holon members lists the nodes, their state and their release", "there is nothing to show, because the gateways above did not report")
@@ -70,9 +70,9 @@ func newMeter(e program.Environment) *cobra.Command {
 	return c
 }
 
-// writeMeter prints the output of `holon meter`: a table of routes, then calls made in a loop, then cycles between modules. If trees
-// is set, it also prints each route's call tree.
-func writeMeter(w io.Writer, m admin.RouteCallReport, trees bool) error {
+// writeCallMeterReport prints the output of `holon meter`: a table of routes, then calls made in a loop, then cycles between modules. If
+// showCallTrees is set, it also prints each route's call tree.
+func writeCallMeterReport(w io.Writer, m admin.RouteCallReport, showCallTrees bool) error {
 	for _, g := range m.Missing {
 		cmdutil.WriteMissingNodes(w, []cmdutil.MissingNode{{Node: g.Node, Reason: g.Reason}})
 	}
@@ -85,7 +85,7 @@ func writeMeter(w io.Writer, m admin.RouteCallReport, trees bool) error {
 	t := terminal.NewTable("ROUTE", "REQUESTS", "CALLS", "IN A ROW", "NOW", "FORECAST", "NEEDS")
 	for _, r := range m.Routes {
 		requests := strconv.FormatUint(r.Requests, 10) + cmdutil.TextIf(r.Failing, " failed")
-		t.Row(r.Route, requests, formatCount(r.Calls), formatCount(r.SequentialCalls), cmdutil.ShortDuration(r.Took), cmdutil.ShortDuration(r.Forecast), formatNeeds(r.Needs))
+		t.Row(r.Route, requests, formatMedianAndMax(r.Calls), formatMedianAndMax(r.SequentialCalls), cmdutil.FormatShortDuration(r.Took), cmdutil.FormatShortDuration(r.Forecast), formatRequiredModules(r.Needs))
 	}
 	if err := t.Print(w); err != nil {
 		return err
@@ -99,7 +99,7 @@ func writeMeter(w io.Writer, m admin.RouteCallReport, trees bool) error {
 		if len(r.UnreportedModules) > 0 {
 			fmt.Fprintf(w, "!! %s may make more calls: an older release of %s did not report its own\n", r.Route, strings.Join(r.UnreportedModules, ", "))
 		}
-		if trees {
+		if showCallTrees {
 			if err := writeCallTree(w, r); err != nil {
 				return err
 			}
@@ -114,15 +114,15 @@ func writeMeter(w io.Writer, m admin.RouteCallReport, trees bool) error {
 	return nil
 }
 
-func formatCount(n admin.CallsPerRequest) string {
+func formatMedianAndMax(n admin.CallsPerRequest) string {
 	if n.Max > n.Median {
 		return fmt.Sprintf("%d (max %d)", n.Median, n.Max)
 	}
 	return strconv.Itoa(n.Median)
 }
 
-// formatNeeds lists the modules that a route depends on. Modules that every request needs come first.
-func formatNeeds(needs []admin.RouteDependency) string {
+// formatRequiredModules lists the modules that a route depends on. Modules that every request needs come first.
+func formatRequiredModules(needs []admin.RouteDependency) string {
 	var always, others []string
 	for _, n := range needs {
 		if n.When == admin.NeedAlways {
@@ -153,7 +153,7 @@ func writeCallTree(w io.Writer, r admin.RouteCallSummary) error {
 		if c.Parallel {
 			name += " (parallel)"
 		}
-		t.Row(name, c.Caller, cmdutil.ShortDuration(c.Took), c.Code, place[c.Remote], place[c.RemoteInForecast], timelineBar(c.Start, c.Took, last.Start+last.Took), c.Site)
+		t.Row(name, c.Caller, cmdutil.FormatShortDuration(c.Took), c.Code, place[c.Remote], place[c.RemoteInForecast], timelineBar(c.Start, c.Took, last.Start+last.Took), c.Site)
 	}
 	return t.Print(w)
 }

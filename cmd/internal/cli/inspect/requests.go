@@ -21,7 +21,7 @@ import (
 	"holon/transport/web"
 )
 
-func newRequests(e program.Environment) *cobra.Command {
+func newRequestsCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var failedOnly, slowOnly, refusedOnly bool
@@ -91,22 +91,22 @@ func newRequests(e program.Environment) *cobra.Command {
 func writeRequests(w io.Writer, list []web.Request) error {
 	t := terminal.NewTable("TIME", "METHOD", "ROUTE", "STATUS", "CODE", "TOOK", "MOST OF IT IN", "TRACE")
 	for _, r := range list {
-		t.Row(terminal.Timestamp(r.Time), r.Method, r.Route, formatStatusCode(r.Status), cmdutil.OrDash(r.Code), cmdutil.ShortDuration(r.Took), slowestPart(r), r.TraceID)
+		t.Row(terminal.Timestamp(r.Time), r.Method, r.Route, formatStatusCode(r.Status), cmdutil.OrDash(r.Code), cmdutil.FormatShortDuration(r.Took), describeMainDelay(r), r.TraceID)
 	}
 	return t.Print(w)
 }
 
-// slowestPart says where most of a request's time went. That is "the client" if waiting for the HTTP client took more than half, and
+// describeMainDelay says where most of a request's time went. That is "the client" if waiting for the HTTP client took more than half, and
 // otherwise the slowest call to a module.
-func slowestPart(r web.Request) string {
+func describeMainDelay(r web.Request) string {
 	if client := r.Waited + r.Read; client > r.Took/2 {
-		return "the client " + cmdutil.ShortDuration(client)
+		return "the client " + cmdutil.FormatShortDuration(client)
 	}
 	if len(r.Calls) == 0 {
 		return terminal.Dash
 	}
 	call := slices.MaxFunc(r.Calls, func(a, b contract.Call) int { return cmp.Compare(a.Took, b.Took) })
-	return call.Method + " " + cmdutil.ShortDuration(call.Took)
+	return call.Method + " " + cmdutil.FormatShortDuration(call.Took)
 }
 
 // writeRequest prints one request, and its calls on a timeline.
@@ -131,7 +131,7 @@ func writeRequest(w io.Writer, r web.Request) error {
 	fmt.Fprintln(w)
 	t = terminal.NewTable("CALL", "AFTER", "TOOK", "ANSWER", "WHEN")
 	for _, c := range r.Calls {
-		t.Row(c.Method, cmdutil.ShortDuration(c.Start), cmdutil.ShortDuration(c.Took), c.Code, timelineBar(c.Start, c.Took, r.Took))
+		t.Row(c.Method, cmdutil.FormatShortDuration(c.Start), cmdutil.FormatShortDuration(c.Took), c.Code, timelineBar(c.Start, c.Took, r.Took))
 	}
 	if err := t.Print(w); err != nil {
 		return err
@@ -146,24 +146,24 @@ func writeRequest(w io.Writer, r web.Request) error {
 const barWidth = 40
 
 // timelineBar draws the start and the duration of a call as a bar on the timeline of its request.
-func timelineBar(start, took, whole time.Duration) string {
-	if whole <= 0 {
+func timelineBar(start, duration, totalDuration time.Duration) string {
+	if totalDuration <= 0 {
 		return ""
 	}
-	at := func(d time.Duration) int { return int(min(max(float64(d)/float64(whole), 0), 1) * barWidth) }
+	at := func(d time.Duration) int { return int(min(max(float64(d)/float64(totalDuration), 0), 1) * barWidth) }
 	from := min(at(start), barWidth-1)
-	to := max(at(start+took), from+1)
+	to := max(at(start+duration), from+1)
 	return strings.Repeat("·", from) + strings.Repeat("█", to-from) + strings.Repeat("·", barWidth-to)
 }
 
 // formatRequestTime formats a request's duration, and the part of it that was spent waiting for the client.
 func formatRequestTime(r web.Request) string {
-	text := cmdutil.ShortDuration(r.Took)
+	text := cmdutil.FormatShortDuration(r.Took)
 	if r.Waited > 0 {
-		text += ", of which " + cmdutil.ShortDuration(r.Waited) + " until the body had arrived"
+		text += ", of which " + cmdutil.FormatShortDuration(r.Waited) + " until the body had arrived"
 	}
 	if r.Read > r.Took/10 { // Every response takes a moment to write, so report only a large share.
-		text += ", and " + cmdutil.ShortDuration(r.Read) + " until the client had received the response"
+		text += ", and " + cmdutil.FormatShortDuration(r.Read) + " until the client had received the response"
 	}
 	return text
 }

@@ -15,19 +15,19 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// serviceList is the output of `services -o json`.
-type serviceList struct {
-	ServedBy string    `json:"asked"`
-	Services []service `json:"services"`
+// moduleInstancesList is the output of `services -o json`.
+type moduleInstancesList struct {
+	ServedBy string            `json:"asked"`
+	Services []moduleInstances `json:"services"`
 }
 
-// service is a module with the nodes that run it. Instances is empty if no node runs the module.
-type service struct {
-	Name      string            `json:"name"`
-	Instances []serviceInstance `json:"instances"`
+// moduleInstances is a module with the nodes that run it. Instances is empty if no node runs the module.
+type moduleInstances struct {
+	Name      string           `json:"name"`
+	Instances []moduleInstance `json:"instances"`
 }
 
-type serviceInstance struct {
+type moduleInstance struct {
 	Node    string `json:"node"`
 	Boot    string `json:"boot"`
 	Address string `json:"address"`
@@ -37,7 +37,7 @@ type serviceInstance struct {
 	Place string `json:"place"`
 }
 
-func newServices(e program.Environment) *cobra.Command {
+func newServicesCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -62,16 +62,16 @@ func newServices(e program.Environment) *cobra.Command {
 	return c
 }
 
-// groupByModule turns a list of nodes into a sorted list of modules, each with the nodes that run it. Modules named in known are
+// groupByModule turns a list of nodes into a sorted list of modules, each with the nodes that run it. Modules in programModules are
 // listed even if no node runs them.
-func groupByModule(l admin.MemberList, known []string) serviceList {
-	found := make(map[string][]serviceInstance)
-	for _, name := range known {
-		found[name] = []serviceInstance{}
+func groupByModule(l admin.MemberList, programModules []string) moduleInstancesList {
+	found := make(map[string][]moduleInstance)
+	for _, name := range programModules {
+		found[name] = []moduleInstance{}
 	}
 	for _, m := range l.Nodes {
 		for _, module := range m.Modules {
-			in := serviceInstance{Node: m.Node, Boot: m.Boot, Address: m.Address, Major: module.Major, State: module.State, Place: "remote"}
+			in := moduleInstance{Node: m.Node, Boot: m.Boot, Address: m.Address, Major: module.Major, State: module.State, Place: "remote"}
 			if in.Node == l.ServedBy {
 				in.Place = "local"
 			}
@@ -82,14 +82,14 @@ func groupByModule(l admin.MemberList, known []string) serviceList {
 			found[module.Name] = append(found[module.Name], in)
 		}
 	}
-	out := serviceList{ServedBy: l.ServedBy, Services: []service{}}
+	out := moduleInstancesList{ServedBy: l.ServedBy, Services: []moduleInstances{}}
 	for _, name := range slices.Sorted(maps.Keys(found)) {
-		out.Services = append(out.Services, service{name, found[name]})
+		out.Services = append(out.Services, moduleInstances{name, found[name]})
 	}
 	return out
 }
 
-func (s serviceList) writeTo(w io.Writer) error {
+func (s moduleInstancesList) writeTo(w io.Writer) error {
 	fmt.Fprintf(w, "as node %s sees it\n\n", s.ServedBy)
 	t := terminal.NewTable("SERVICE", "MAJOR", "NODE", "PLACE", "ADDRESS", "STATE")
 	for _, service := range s.Services {

@@ -20,7 +20,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newTop(e program.Environment) *cobra.Command {
+func newTopCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var once bool
@@ -43,7 +43,7 @@ func newTop(e program.Environment) *cobra.Command {
 				return err
 			}
 			c.SetContext(ctx)
-			screen := newScreen(e.Out, c.OutOrStdout(), e.Program.Name)
+			screen := newRefreshingScreen(e.Out, c.OutOrStdout(), e.Program.Name)
 			tick := time.NewTicker(interval)
 			defer tick.Stop()
 			for {
@@ -58,7 +58,7 @@ func newTop(e program.Environment) *cobra.Command {
 				select {
 				case <-ctx.Done():
 				case <-tick.C:
-					liveMap = pollLiveMap(c, e, &finder, &n, liveMap)
+					liveMap = pollClusterMap(c, e, &finder, &n, liveMap)
 				}
 				if ctx.Err() != nil {
 					return nil //nolint:nilerr // Ctrl-C is the normal way to exit
@@ -73,9 +73,9 @@ func newTop(e program.Environment) *cobra.Command {
 	return c
 }
 
-// pollLiveMap fetches the cluster's current nodes and traffic rates. If no node responds, it returns last with a message that says so.
+// pollClusterMap fetches the cluster's current nodes and traffic rates. If no node responds, it returns last with a message that says so.
 // The nodes and rates are then removed, so that they are not mistaken for current values.
-func pollLiveMap(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n *admin.Client, last admin.LiveMap) (current admin.LiveMap) {
+func pollClusterMap(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n *admin.Client, last admin.LiveMap) (current admin.LiveMap) {
 	if finder.Poll(c, e, n, "/pulse", &current) == nil {
 		return current
 	}
@@ -121,7 +121,7 @@ func topScreenLines(p admin.LiveMap, now time.Time, width int) []string {
 	if len(right) < 2 {
 		return append(out, left...)
 	}
-	if side := sideBySide(left, right); width == 0 || maxWidth(side) <= width {
+	if side := joinSideBySide(left, right); width == 0 || maxWidth(side) <= width {
 		return append(out, side...)
 	}
 	return append(append(append(out, left...), ""), right...)
@@ -151,19 +151,19 @@ func nodeTableLines(rows []admin.MapRow, now time.Time) []string {
 	return t.Lines()
 }
 
-// moduleFlow identifies the traffic from one module to another, summed over all nodes.
-type moduleFlow struct{ from, to, place string }
+// moduleTrafficKey identifies the traffic from one module to another, summed over all nodes.
+type moduleTrafficKey struct{ from, to, place string }
 
 // trafficTableLines renders the table of calls and events between modules. edges has the traffic per node, and the table sums it per
 // module.
 func trafficTableLines(edges []admin.MapEdge) []string {
-	var order []moduleFlow
-	sums := make(map[moduleFlow]*admin.MapEdge)
+	var order []moduleTrafficKey
+	sums := make(map[moduleTrafficKey]*admin.MapEdge)
 	for _, l := range edges {
 		if l.Kind == admin.EdgeHTTP {
 			continue
 		}
-		f := moduleFlow{cmdutil.ModuleOfEndpoint(l.From), "→ " + cmdutil.ModuleOfEndpoint(l.To), l.Place}
+		f := moduleTrafficKey{cmdutil.ModuleOfEndpoint(l.From), "→ " + cmdutil.ModuleOfEndpoint(l.To), l.Place}
 		if l.Kind == admin.EdgeEvent {
 			f.to = "⇢ " + cmp.Or(l.Subscriber, cmdutil.ModuleOfEndpoint(l.To)) // An edge from an inlet has no subscriber.
 		}
@@ -183,7 +183,7 @@ func trafficTableLines(edges []admin.MapEdge) []string {
 		l := sums[f]
 		mean, waiting := terminal.Dash, fmt.Sprint(l.Waiting)
 		if l.MeanMS > 0 {
-			mean = cmdutil.ShortDuration(time.Duration(l.MeanMS * float64(time.Millisecond)))
+			mean = cmdutil.FormatShortDuration(time.Duration(l.MeanMS * float64(time.Millisecond)))
 		}
 		if l.Kind == admin.EdgeEvent {
 			waiting = terminal.Plural(l.Open, "event", "events")
@@ -191,29 +191,29 @@ func trafficTableLines(edges []admin.MapEdge) []string {
 		if l.Parked > 0 {
 			waiting += fmt.Sprintf(", %d parked", l.Parked)
 		}
-		t.Row(f.from+" "+f.to, f.place, cmdutil.PerSecond(l.PerSecond), cmdutil.PerSecond(l.FailedPerSecond), mean, waiting)
+		t.Row(f.from+" "+f.to, f.place, cmdutil.FormatRatePerSecond(l.PerSecond), cmdutil.FormatRatePerSecond(l.FailedPerSecond), mean, waiting)
 	}
 	return t.Lines()
 }
 
-// screen displays output that is refreshed repeatedly. On a terminal, each refresh overwrites the previous one. In a file or pipe,
+// refreshingScreen displays output that is refreshed repeatedly. On a terminal, each refresh overwrites the previous one. In a file or pipe,
 // each refresh is appended.
-type screen struct {
+type refreshingScreen struct {
 	terminal *os.File
 	out      io.Writer
 	hasDrawn bool
 }
 
-func newScreen(to, out io.Writer, program string) *screen {
+func newRefreshingScreen(to, out io.Writer, program string) *refreshingScreen {
 	if !terminal.IsTerminal(to) {
-		return &screen{out: out}
+		return &refreshingScreen{out: out}
 	}
-	return &screen{terminal: to.(*os.File), out: &terminal.SafeWriter{To: to, Colours: true, Program: program}}
+	return &refreshingScreen{terminal: to.(*os.File), out: &terminal.SafeWriter{To: to, Colours: true, Program: program}}
 }
 
 // draw refreshes the screen. It calls lines with the window's width to get the content, and on a terminal it cuts the content to fit
 // the window.
-func (s *screen) draw(lines func(width int) []string) error {
+func (s *refreshingScreen) draw(lines func(width int) []string) error {
 	var b strings.Builder
 	if s.terminal == nil {
 		if s.hasDrawn {
@@ -242,8 +242,8 @@ func (s *screen) draw(lines func(width int) []string) error {
 	return err
 }
 
-// sideBySide joins two blocks of lines into two columns.
-func sideBySide(left, right []string) []string {
+// joinSideBySide joins two blocks of lines into two columns.
+func joinSideBySide(left, right []string) []string {
 	wide := maxWidth(left) + 3
 	out := make([]string, max(len(left), len(right)))
 	left, right = slices.Concat(left, out), slices.Concat(right, out) // Pad both with empty lines.

@@ -17,7 +17,7 @@ import (
 	"holon/configs"
 )
 
-func newWhyNotReady(e program.Environment) *cobra.Command {
+func newWhyNotReadyCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -42,7 +42,7 @@ func newWhyNotReady(e program.Environment) *cobra.Command {
 				return err
 			}
 			missing := firstUnreadyDependency(tree)
-			next := adviceForUnready(missing, e.Program, finder.StartAdvice(c, e))
+			next := adviceForUnready(missing, e.Program, finder.ModuleStartAdviceFunc(c, e))
 			if tree.Healthy > 0 && missing.Name != tree.Name {
 				return exit.Errorf(next, "%s is ready, but its dependency %s is not", tree.Name, missing.Name)
 			}

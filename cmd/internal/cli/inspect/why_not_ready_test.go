@@ -58,20 +58,20 @@ func TestWhyNotReady(t *testing.T) {
 // The advice has real addresses, and names the node that has the module's data.
 func TestStartAdvice(t *testing.T) {
 	t.Parallel()
-	c := newWhyNotReady(program.Environment{Program: testProgram})
-	require.Equal(t, "run it: why-not-ready run -m order", cmdutil.StartAdvice(c, admin.MemberList{}, "order", ""))
+	c := newWhyNotReadyCommand(program.Environment{Program: testProgram})
+	require.Equal(t, "run it: why-not-ready run -m order", cmdutil.ModuleStartAdvice(c, admin.MemberList{}, "order", ""))
 	near := admin.MemberList{ServedBy: "n1", Nodes: []admin.Member{testMember("n1", "ready", "user")}}
-	require.Equal(t, "run it: why-not-ready run -m order --join 127.0.0.1:7946", cmdutil.StartAdvice(c, near, "order", ""))
+	require.Equal(t, "run it: why-not-ready run -m order --join 127.0.0.1:7946", cmdutil.ModuleStartAdvice(c, near, "order", ""))
 	near.Homes = []admin.ModuleDataLocation{{Module: "order", Node: "n2"}}
 	dir := t.TempDir()
 	require.NoError(t, c.Flags().Set("data-dir", dir))
 	const again = "start node n2 again, which has its data: why-not-ready run -m order --name n2 --join 127.0.0.1:7946 --data-dir "
-	require.Equal(t, again+"DIR   # that of node n2; if it is lost, restore that node's backup into DIR first", cmdutil.StartAdvice(c, near, "order", dir))
+	require.Equal(t, again+"DIR   # that of node n2; if it is lost, restore that node's backup into DIR first", cmdutil.ModuleStartAdvice(c, near, "order", dir))
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, admin.NodesDir, "n2"), 0o700))
-	require.Equal(t, again+dir, cmdutil.StartAdvice(c, near, "order", dir))
+	require.Equal(t, again+dir, cmdutil.ModuleStartAdvice(c, near, "order", dir))
 	near.Homes, near.Nodes[0].Gossip = nil, "10.0.0.1:7946"
 	require.Equal(t, "why-not-ready token create -m order --data-dir "+dir+"   (prints the command for the machine that will run it)",
-		cmdutil.StartAdvice(c, near, "order", dir))
+		cmdutil.ModuleStartAdvice(c, near, "order", dir))
 }
 
 func TestWhyNotReadyRejectsUnknownNames(t *testing.T) {

@@ -18,25 +18,25 @@ import (
 	"holon/transport/balance"
 )
 
-func newCanary(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "canary", Short: "show guarded versions, or send traffic to a pulled version again"},
-		newCanaryList(e), newCanaryRetry(e))
+func newCanaryCommand(e program.Environment) *cobra.Command {
+	return cmdutil.CommandGroup(&cobra.Command{Use: "canary", Short: "show guarded versions, or send traffic to a pulled version again"},
+		newCanaryListCommand(e), newCanaryRetryCommand(e))
 }
 
 // canaryList is the result of `holon canary ls`, and its JSON output.
 type canaryList struct {
-	Items   []nodeGuard           `json:"items"`
+	Items   []nodeCanaryState     `json:"items"`
 	Missing []cmdutil.MissingNode `json:"missing,omitempty"`
 }
 
-// nodeGuard is the state of one canary guard on one node. A canary guard compares the failure rates of the versions of a route or
+// nodeCanaryState is the state of one canary guard on one node. A canary guard compares the failure rates of the versions of a route or
 // module. It stops sending traffic to a version that fails clearly more often, which is called pulling the version.
-type nodeGuard struct {
+type nodeCanaryState struct {
 	Node string `json:"node"`
 	balance.GuardState
 }
 
-func newCanaryList(e program.Environment) *cobra.Command {
+func newCanaryListCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -52,7 +52,7 @@ func newCanaryList(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			l := mergeGuardLists(responses)
+			l := mergeCanaryStates(responses)
 			if output == "json" {
 				return terminal.PrintJSON(c, l)
 			}
@@ -64,19 +64,21 @@ func newCanaryList(e program.Environment) *cobra.Command {
 	return c
 }
 
-// mergeGuardLists combines the nodes' responses into the result of `holon canary ls`, sorted by name and kind. Nodes that returned an
+// mergeCanaryStates combines the nodes' responses into the result of `holon canary ls`, sorted by name and kind. Nodes that returned an
 // error are listed as missing.
-func mergeGuardLists(responses []cmdutil.NodeResponse[admin.CanaryStatusList]) canaryList {
-	l := canaryList{Items: []nodeGuard{}}
+func mergeCanaryStates(responses []cmdutil.NodeResponse[admin.CanaryStatusList]) canaryList {
+	l := canaryList{Items: []nodeCanaryState{}}
 	for _, a := range responses {
 		if a.Err != nil {
 			l.Missing = append(l.Missing, a.AsMissingNode())
 		}
 		for _, g := range a.Reply.Items {
-			l.Items = append(l.Items, nodeGuard{a.Node, g})
+			l.Items = append(l.Items, nodeCanaryState{a.Node, g})
 		}
 	}
-	slices.SortStableFunc(l.Items, func(a, b nodeGuard) int { return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind)) })
+	slices.SortStableFunc(l.Items, func(a, b nodeCanaryState) int {
+		return cmp.Or(cmp.Compare(a.Name, b.Name), cmp.Compare(a.Kind, b.Kind))
+	})
 	return l
 }
 
@@ -99,24 +101,24 @@ func (l canaryList) print(w io.Writer) error {
 		return err
 	}
 	for _, g := range l.Items {
-		cmdutil.WritePulledVersions(w, g.Node, admin.CurrentPulledVersions([]balance.GuardState{g.GuardState}))
+		cmdutil.WriteWithdrawnVersions(w, g.Node, admin.CurrentPulledVersions([]balance.GuardState{g.GuardState}))
 	}
 	return nil
 }
 
 // canaryRetryResult is the result of `holon canary retry`, and its JSON output.
 type canaryRetryResult struct {
-	Ended   []nodePull            `json:"ended"`
-	Missing []cmdutil.MissingNode `json:"missing,omitempty"`
+	Ended   []withdrawnVersionOnNode `json:"ended"`
+	Missing []cmdutil.MissingNode    `json:"missing,omitempty"`
 }
 
-// nodePull names a node, and a version of a route or module that the node had stopped using because it failed too often.
-type nodePull struct {
+// withdrawnVersionOnNode names a node, and a version of a route or module that the node had stopped using because it failed too often.
+type withdrawnVersionOnNode struct {
 	Node string `json:"node"`
 	balance.Pull
 }
 
-func newCanaryRetry(e program.Environment) *cobra.Command {
+func newCanaryRetryCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -134,7 +136,7 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			r, failure := mergeRetryResponses(req, responses)
+			r, failure := mergeCanaryRetryResponses(req, responses)
 			if output == "json" {
 				return cmp.Or(terminal.PrintJSON(c, r), failure)
 			}
@@ -154,13 +156,13 @@ func newCanaryRetry(e program.Environment) *cobra.Command {
 	return c
 }
 
-// mergeRetryResponses combines the nodes' responses into the result of `holon canary retry`. It also returns an error if the retry
+// mergeCanaryRetryResponses combines the nodes' responses into the result of `holon canary retry`. It also returns an error if the retry
 // failed.
 //
 // An unknown route, module or version is an error only if every node reports it as unknown. A node whose release lacks the canary
 // feature does not count as a failure.
-func mergeRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil.NodeResponse[admin.CanaryRetryReply]) (canaryRetryResult, error) {
-	r := canaryRetryResult{Ended: []nodePull{}}
+func mergeCanaryRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil.NodeResponse[admin.CanaryRetryReply]) (canaryRetryResult, error) {
+	r := canaryRetryResult{Ended: []withdrawnVersionOnNode{}}
 	notFoundErr := exit.Errorf("holon canary ls", "no node guards a route or module named %q", req.Name)
 	var found bool
 	var failed []string
@@ -169,7 +171,7 @@ func mergeRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil.NodeR
 		case a.Err == nil:
 			found = true
 			for _, p := range a.Reply.EndedPulls {
-				r.Ended = append(r.Ended, nodePull{a.Node, p})
+				r.Ended = append(r.Ended, withdrawnVersionOnNode{a.Node, p})
 			}
 		case responseErr != nil && responseErr.Code == "no_such_guard":
 		case responseErr != nil && responseErr.Code == "no_such_version":

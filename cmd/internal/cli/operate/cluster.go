@@ -20,12 +20,12 @@ import (
 	"holon/transport/trust"
 )
 
-func newCluster(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "cluster", Short: "manage the secret or the certificates by which nodes trust each other"},
-		newClusterSecret(), newClusterInit(e), newClusterBundle(e), newClusterInspect(e), newClusterRotate(e), newClusterRemove(e))
+func newClusterCommand(e program.Environment) *cobra.Command {
+	return cmdutil.CommandGroup(&cobra.Command{Use: "cluster", Short: "manage the secret or the certificates by which nodes trust each other"},
+		newClusterSecretCommand(), newClusterInitCommand(e), newClusterBundleCommand(e), newClusterInspectCommand(e), newClusterRotateCommand(e), newClusterRemoveCommand(e))
 }
 
-func newClusterSecret() *cobra.Command {
+func newClusterSecretCommand() *cobra.Command {
 	return &cobra.Command{
 		Use: "secret", Short: "print a new random secret, for cluster_secret",
 		Long: "secret prints a new random secret of 256 bits, and stores nothing. Nodes with the same secret form a cluster with mutual TLS. " +
@@ -41,14 +41,14 @@ func newClusterSecret() *cobra.Command {
 	}
 }
 
-func newClusterInit(e program.Environment) *cobra.Command {
+func newClusterInitCommand(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "init", Short: "create a cluster's certificate authority before its first node runs",
 		Long: "init creates the cluster's certificate authority in a data dir. The authority signs the certificates of the nodes.\n\n" +
 			"The first node of a data dir does this by itself. Use init to keep the authority on a machine where no node runs.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := loadAuthoritySettings(c, e, "needs no authority", hintMoveToCertificates)
+			s, err := loadSettingsForCA(c, e, "needs no authority", hintMoveToCertificates)
 			if err != nil {
 				return err
 			}
@@ -82,21 +82,21 @@ const (
 		"    A node that has only the old secret is then locked out"
 )
 
-// loadAuthoritySettings loads the settings for a command that needs the cluster's certificate authority. It fails if the cluster uses
+// loadSettingsForCA loads the settings for a command that needs the cluster's certificate authority. It fails if the cluster uses
 // a shared secret instead. reason and hint become part of that error.
-func loadAuthoritySettings(c *cobra.Command, e program.Environment, reason, hint string) (*settings.Settings, error) {
+func loadSettingsForCA(c *cobra.Command, e program.Environment, reason, hint string) (*settings.Settings, error) {
 	s, err := settings.Load(c, e)
 	if err != nil {
 		return nil, err
 	}
-	return s, refuseIfClusterSecret(c, s, reason, hint)
+	return s, checkNoClusterSecret(c, s, reason, hint)
 }
 
-// refuseIfClusterSecret returns an error if the nodes authenticate with a shared secret instead of certificates. Commands that manage
+// checkNoClusterSecret returns an error if the nodes authenticate with a shared secret instead of certificates. Commands that manage
 // certificates would have no effect then. reason completes the sentence "a cluster with a secret ...".
 //
 // It checks the data dir's running nodes as well as the settings, because the secret may be set only in the nodes' environment.
-func refuseIfClusterSecret(c *cobra.Command, s *settings.Settings, reason, hint string) error {
+func checkNoClusterSecret(c *cobra.Command, s *settings.Settings, reason, hint string) error {
 	if s.Config.ClusterSecret != "" {
 		return exit.Errorf(hint, "cluster_secret is set (%s), and a cluster with a secret %s", s.Origin("cluster_secret"), reason)
 	}
@@ -128,8 +128,8 @@ func nodeStatuses(ctx context.Context, p program.Program, dataDir string) (statu
 	return statuses
 }
 
-// readSigningAuthority reads the certificate authority of a data dir. It fails if there is none, or if its private key is not there.
-func readSigningAuthority(dataDir string) (*trust.Authority, error) {
+// readCAWithPrivateKey reads the certificate authority of a data dir. It fails if there is none, or if its private key is not there.
+func readCAWithPrivateKey(dataDir string) (*trust.Authority, error) {
 	a, err := credentials.ReadAuthority(dataDir)
 	if errors.Is(err, trust.ErrNoKey) {
 		return nil, exit.Errorf("run this command with the data dir where the cluster was started", "the key of the cluster's authority is not in %s", dataDir)
@@ -140,9 +140,9 @@ func readSigningAuthority(dataDir string) (*trust.Authority, error) {
 	return a, err
 }
 
-// chownAuthorityDir makes the data dir's owner the owner of the certificate authority's files. It acts only if the command runs as
+// chownCADir makes the data dir's owner the owner of the certificate authority's files. It acts only if the command runs as
 // root. A node that runs as an ordinary user could not read files that root has written.
-func chownAuthorityDir(dir string) error {
+func chownCADir(dir string) error {
 	owner, err := storage.FileOwnerOf(dir)
 	if err != nil || owner == (storage.FileOwner{}) {
 		return err

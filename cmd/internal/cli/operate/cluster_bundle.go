@@ -24,10 +24,10 @@ import (
 	"holon/transport/trust"
 )
 
-func newClusterBundle(e program.Environment) *cobra.Command {
+func newClusterBundleCommand(e program.Environment) *cobra.Command {
 	var to string
 	var operator, groups bool
-	ttl := cmdutil.DaysDuration(trust.Lifetime)
+	ttl := cmdutil.DurationFlag(trust.Lifetime)
 	c := &cobra.Command{
 		Use: "bundle NAME=MODULES...", Short: "write the certificate and key of a node or a group, for --bundle",
 		Long: "bundle writes a file NAME.pem for each node, with its certificate and key. Copy the file to the node's machine, and start the " +
@@ -39,11 +39,11 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 			"  xargs holon cluster bundle --to bundles < nodes.txt",
 		Args: cobra.MinimumNArgs(1),
 		RunE: func(c *cobra.Command, args []string) error {
-			s, err := loadAuthoritySettings(c, e, "takes no bundles", hintMoveToCertificates)
+			s, err := loadSettingsForCA(c, e, "takes no bundles", hintMoveToCertificates)
 			if err != nil {
 				return err
 			}
-			a, err := readSigningAuthority(s.Config.Data.Dir)
+			a, err := readCAWithPrivateKey(s.Config.Data.Dir)
 			if err != nil {
 				return err
 			}
@@ -75,7 +75,7 @@ func newClusterBundle(e program.Environment) *cobra.Command {
 				if err != nil {
 					return fmt.Errorf("cannot write the bundle of %s: %w", name, err)
 				}
-				recordBundle(c, s.Config.Data.Dir, b)
+				recordIssuedCertificate(c, s.Config.Data.Dir, b)
 				if _, err := fmt.Fprintf(c.OutOrStdout(), "%s  for %s until %s\n", path, strings.Join(modules, ", "), b.Until.Format(time.RFC3339)); err != nil {
 					return err
 				}
@@ -109,12 +109,12 @@ func parseModuleList(p program.Program, list string) ([]string, error) {
 	return names, nil
 }
 
-// recordBundle notes in the data dir that a certificate was issued for a node, so that `holon cluster remove` recognizes the node's
+// recordIssuedCertificate notes in the data dir that a certificate was issued for a node, so that `holon cluster remove` recognizes the node's
 // name. A failure is only a warning, because the data dir may be on a read-only disk.
-func recordBundle(c *cobra.Command, dir string, b *trust.Bundle) {
+func recordIssuedCertificate(c *cobra.Command, dir string, b *trust.Bundle) {
 	err := credentials.RecordIssuedCertificate(dir, credentials.CertificateRecord{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
 	if err == nil {
-		err = chownAuthorityDir(dir)
+		err = chownCADir(dir)
 	}
 	if err != nil {
 		fmt.Fprintf(c.ErrOrStderr(), "!! %v; holon cluster remove %s may need --force\n", err, b.Node)
@@ -135,7 +135,7 @@ type certificateInfo struct {
 	Until    time.Time `json:"until,omitzero"`
 }
 
-func newClusterInspect(e program.Environment) *cobra.Command {
+func newClusterInspectCommand(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "inspect [FILE...]", Short: "show which nodes certificates are for, and when they expire",
@@ -147,7 +147,7 @@ func newClusterInspect(e program.Environment) *cobra.Command {
 				return err
 			}
 			if len(args) == 0 {
-				if err := refuseIfClusterSecret(c, s, "has no certificate files", "holon members lists the nodes that have the secret"); err != nil {
+				if err := checkNoClusterSecret(c, s, "has no certificate files", "holon members lists the nodes that have the secret"); err != nil {
 					return err
 				}
 				if args, err = findCertificateFiles(s.Config.Data.Dir); err != nil {

@@ -21,8 +21,8 @@ import (
 	"holon/transport/trust"
 )
 
-func newClusterRemove(e program.Environment) *cobra.Command {
-	ttl, force, groups := cmdutil.DaysDuration(defaultRemovalTTL), false, false
+func newClusterRemoveCommand(e program.Environment) *cobra.Command {
+	ttl, force, groups := cmdutil.DurationFlag(defaultRemovalTTL), false, false
 	c := &cobra.Command{
 		Use: "remove NODE...", Short: "lock lost or stolen nodes out of the cluster",
 		Long: "remove locks nodes out of the cluster. It creates a new certificate authority, and all other nodes get new certificates. After " +
@@ -36,7 +36,7 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 			if slices.Contains(args, "") {
 				return exit.UsageError(c, "a name is empty")
 			}
-			dir, err := rotationDataDir(c, e, ttl)
+			dir, err := validateCARotation(c, e, ttl)
 			if err != nil {
 				return err
 			}
@@ -58,7 +58,7 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 					return err
 				}
 			}
-			if err := rotateAuthority(c, dir, ttl, names); err != nil {
+			if err := rotateCertificateAuthority(c, dir, ttl, names); err != nil {
 				return err
 			}
 			_, err = fmt.Fprint(c.ErrOrStderr(), known.removalWarnings(names))
@@ -72,9 +72,9 @@ func newClusterRemove(e program.Environment) *cobra.Command {
 	return c
 }
 
-// knownNodes holds the names of all nodes that can be found from a data dir and its running nodes. `holon cluster remove` rejects
+// knownNodeNames holds the names of all nodes that can be found from a data dir and its running nodes. `holon cluster remove` rejects
 // other names, so that a typo does not look like a successful removal.
-type knownNodes struct {
+type knownNodeNames struct {
 	dir string
 	// remote has the nodes that use another data dir, each with its gossip address. The address is empty if the node is not running.
 	remote map[string]string
@@ -84,8 +84,8 @@ type knownNodes struct {
 
 // collectKnownNodes gathers the names of the cluster's nodes. Its sources are the running nodes, the node folders in the data dir, and
 // the data dir's list of issued certificates.
-func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*knownNodes, error) {
-	k := &knownNodes{dir: dir, remote: make(map[string]string)}
+func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*knownNodeNames, error) {
+	k := &knownNodeNames{dir: dir, remote: make(map[string]string)}
 	recorded, err := admin.LocalNodeClients(p, dir)
 	if err != nil {
 		return nil, err
@@ -106,7 +106,7 @@ func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*kno
 }
 
 // addName adds a node to k.remote without an address. An existing entry is left unchanged.
-func (k *knownNodes) addName(name string) {
+func (k *knownNodeNames) addName(name string) {
 	if _, known := k.remote[name]; !known {
 		k.remote[name] = ""
 	}
@@ -123,7 +123,7 @@ func certificateName(node string) string {
 
 // addFromNode adds the cluster members that the running node n reports. This finds nodes that are missing from the list of issued
 // certificates, which older releases did not keep. It also notes whether n runs with --insecure-network.
-func (k *knownNodes) addFromNode(ctx context.Context, n admin.Client) {
+func (k *knownNodeNames) addFromNode(ctx context.Context, n admin.Client) {
 	var members admin.MemberList
 	if n.Get(ctx, "/members", &members) == nil {
 		for _, m := range members.Nodes {
@@ -141,7 +141,7 @@ func (k *knownNodes) addFromNode(ctx context.Context, n admin.Client) {
 
 // checkRemovable returns an error if `holon cluster remove` would have no effect for this name. That is the case for an unknown name,
 // and for a node of the local data dir.
-func (k *knownNodes) checkRemovable(name string) error {
+func (k *knownNodeNames) checkRemovable(name string) error {
 	if _, known := k.remote[name]; known {
 		return nil
 	}
@@ -163,7 +163,7 @@ func (k *knownNodes) checkRemovable(name string) error {
 
 // similarNames suggests node names for an unknown name. If the user typed a host name, it returns the nodes whose names begin with
 // that host. Otherwise it returns the name with the closest spelling, if any.
-func (k *knownNodes) similarNames(name string) (near []string) {
+func (k *knownNodeNames) similarNames(name string) (near []string) {
 	all := slices.Sorted(maps.Keys(k.remote))
 	host, _, _ := strings.Cut(name, ".")
 	for _, other := range all {
@@ -178,7 +178,7 @@ func (k *knownNodes) similarNames(name string) (near []string) {
 }
 
 // removalWarnings returns a warning for each way in which a removed node can still connect.
-func (k *knownNodes) removalWarnings(removed []string) string {
+func (k *knownNodeNames) removalWarnings(removed []string) string {
 	var out strings.Builder
 	for _, name := range k.insecure {
 		fmt.Fprintf(&out, "!! node %s runs with --insecure-network and accepts any node: restart it without that flag\n", name)

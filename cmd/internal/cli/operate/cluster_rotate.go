@@ -31,8 +31,8 @@ const (
 	minRotationTTL = 40 * time.Second
 )
 
-func newClusterRotate(e program.Environment) *cobra.Command {
-	ttl := cmdutil.DaysDuration(defaultRotationTTL)
+func newClusterRotateCommand(e program.Environment) *cobra.Command {
+	ttl := cmdutil.DurationFlag(defaultRotationTTL)
 	c := &cobra.Command{
 		Use: "rotate", Short: "replace the cluster's certificate authority and its gossip keys",
 		Long: "rotate replaces the cluster's certificate authority. Running nodes get new certificates within a minute or two, and no request " +
@@ -40,11 +40,11 @@ func newClusterRotate(e program.Environment) *cobra.Command {
 			"Nodes that use --bundle need a new file from holon cluster bundle before --ttl has passed.",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			dir, err := rotationDataDir(c, e, ttl)
+			dir, err := validateCARotation(c, e, ttl)
 			if err != nil {
 				return err
 			}
-			return rotateAuthority(c, dir, ttl, nil)
+			return rotateCertificateAuthority(c, dir, ttl, nil)
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
@@ -52,28 +52,28 @@ func newClusterRotate(e program.Environment) *cobra.Command {
 	return c
 }
 
-// rotationDataDir checks that the certificate authority can be replaced, and returns the data dir that holds it. It fails if --ttl is
+// validateCARotation checks that the certificate authority can be replaced, and returns the data dir that holds it. It fails if --ttl is
 // too short, or if the authority's private key is missing.
-func rotationDataDir(c *cobra.Command, e program.Environment, ttl cmdutil.DaysDuration) (string, error) {
+func validateCARotation(c *cobra.Command, e program.Environment, ttl cmdutil.DurationFlag) (string, error) {
 	if time.Duration(ttl) < minRotationTTL {
 		return "", exit.UsageError(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", minRotationTTL))
 	}
-	s, err := loadAuthoritySettings(c, e, "has no authority to replace", hintRotateSecret)
+	s, err := loadSettingsForCA(c, e, "has no authority to replace", hintRotateSecret)
 	if err != nil {
 		return "", err
 	}
-	_, err = readSigningAuthority(s.Config.Data.Dir)
+	_, err = readCAWithPrivateKey(s.Config.Data.Dir)
 	return s.Config.Data.Dir, err
 }
 
-// rotateAuthority replaces the data dir's certificate authority, and locks the removed nodes out. It then prints the result and what
+// rotateCertificateAuthority replaces the data dir's certificate authority, and locks the removed nodes out. It then prints the result and what
 // the operator still has to do.
-func rotateAuthority(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, removed []string) error {
+func rotateCertificateAuthority(c *cobra.Command, dir string, ttl cmdutil.DurationFlag, removed []string) error {
 	tokens, err := listTokens(dir)
 	if err != nil {
 		return err
 	}
-	next, end, err := replaceAuthority(c.Context(), dir, time.Duration(ttl), removed)
+	next, end, err := replaceCertificateAuthority(c.Context(), dir, time.Duration(ttl), removed)
 	if err != nil {
 		return err
 	}
@@ -82,7 +82,7 @@ func rotateAuthority(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, rem
 			return fmt.Errorf("the authority is replaced, but the join tokens could not be revoked: %w", err)
 		}
 	}
-	ended, err := auditEndedTokens(dir, tokens)
+	ended, err := auditInvalidatedTokens(dir, tokens)
 	if err != nil {
 		return err
 	}
@@ -123,15 +123,15 @@ func rotateAuthority(c *cobra.Command, dir string, ttl cmdutil.DaysDuration, rem
 // authorityLockTimeout is how long a command waits while another command is replacing the certificate authority.
 const authorityLockTimeout = 30 * time.Second
 
-// replaceAuthority creates a new certificate authority, and writes it to the data dir. It also returns the time by which all older
+// replaceCertificateAuthority creates a new certificate authority, and writes it to the data dir. It also returns the time by which all older
 // certificates stop being valid.
-func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, removed []string) (_ *trust.Authority, until time.Time, err error) {
-	lock, err := lockAuthority(ctx, dir) // without the lock, one of two concurrent removals would be lost
+func replaceCertificateAuthority(ctx context.Context, dir string, ttl time.Duration, removed []string) (_ *trust.Authority, until time.Time, err error) {
+	lock, err := lockCertificateAuthority(ctx, dir) // without the lock, one of two concurrent removals would be lost
 	if err != nil {
 		return nil, until, err
 	}
 	defer func() { err = errors.Join(err, lock.Release()) }()
-	a, err := readSigningAuthority(dir)
+	a, err := readCAWithPrivateKey(dir)
 	if err != nil {
 		return nil, until, err
 	}
@@ -153,11 +153,11 @@ func replaceAuthority(ctx context.Context, dir string, ttl time.Duration, remove
 	for _, name := range removed {
 		err = errors.Join(err, credentials.RecordIssuedCertificate(dir, credentials.CertificateRecord{Node: name, How: credentials.IssuedRemoved}))
 	}
-	return next, now.Add(ttl), errors.Join(err, chownAuthorityDir(dir))
+	return next, now.Add(ttl), errors.Join(err, chownCADir(dir))
 }
 
-// lockAuthority takes the file lock that protects the data dir's certificate authority. It waits up to authorityLockTimeout.
-func lockAuthority(ctx context.Context, dir string) (*storage.Lock, error) {
+// lockCertificateAuthority takes the file lock that protects the data dir's certificate authority. It waits up to authorityLockTimeout.
+func lockCertificateAuthority(ctx context.Context, dir string) (*storage.Lock, error) {
 	ctx, cancel := context.WithTimeout(ctx, authorityLockTimeout)
 	defer cancel()
 	for {

@@ -10,8 +10,8 @@ import (
 // Commands returns the commands under the heading "Operate", in the order of the help.
 func Commands(e program.Environment) []*cobra.Command {
 	return []*cobra.Command{
-		newDrain(e), newUndrain(e), newRestart(e), newMove(e), newCanary(e),
-		cmdutil.RequireModules(e, newRoutes(e), "gateway"),
-		newLogLevel(e), newConfig(e), newCluster(e), newToken(e),
+		newDrainCommand(e), newUndrainCommand(e), newRestartCommand(e), newMoveCommand(e), newCanaryCommand(e),
+		cmdutil.RequireModules(e, newRoutesCommand(e), "gateway"),
+		newLogLevelCommand(e), newConfigCommand(e), newClusterCommand(e), newTokenCommand(e),
 	}
 }

@@ -16,9 +16,9 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-func newConfig(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "config", Short: "show and check the configuration"},
-		cmdutil.Verbatim(e, newConfigShow(e)), newConfigValidate(e), newConfigReference(e.Program))
+func newConfigCommand(e program.Environment) *cobra.Command {
+	return cmdutil.CommandGroup(&cobra.Command{Use: "config", Short: "show and check the configuration"},
+		cmdutil.WithVerbatimOutput(e, newConfigShowCommand(e)), newConfigValidateCommand(e), newConfigReferenceCommand(e.Program))
 }
 
 // settingJSON is one setting in the output of `holon config show -o json`.
@@ -29,7 +29,7 @@ type settingJSON struct {
 	Source string `json:"source"`
 }
 
-func newConfigShow(e program.Environment) *cobra.Command {
+func newConfigShowCommand(e program.Environment) *cobra.Command {
 	var source bool
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -41,7 +41,7 @@ func newConfigShow(e program.Environment) *cobra.Command {
 			}
 			if loadErr == nil {
 				reportNodeAddress(c, s)
-				cmdutil.SettingsAfterMoves(c, s)
+				cmdutil.SettingsWithMovedModules(c, s)
 			}
 			// Print the settings even if some are invalid: the operator needs them to find the mistake.
 			if output == "json" {
@@ -85,7 +85,7 @@ func printSettingsJSON(c *cobra.Command, s *settings.Settings) error {
 	return terminal.PrintJSON(c, list)
 }
 
-func newConfigValidate(e program.Environment) *cobra.Command {
+func newConfigValidateCommand(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "validate", Short: "check the configuration without starting anything", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -96,7 +96,7 @@ func newConfigValidate(e program.Environment) *cobra.Command {
 			if s.JoinToken, err = s.JoinTokenFromEnv(); err != nil {
 				return err
 			}
-			s = cmdutil.SettingsAfterMoves(c, s)
+			s = cmdutil.SettingsWithMovedModules(c, s)
 			if err := node.Validate(c.Context(), s); err != nil {
 				return err
 			}
@@ -118,7 +118,7 @@ func newConfigValidate(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newConfigReference(p program.Program) *cobra.Command {
+func newConfigReferenceCommand(p program.Program) *cobra.Command {
 	return &cobra.Command{
 		Use: "reference", Short: "print a commented configuration file with all settings and defaults", Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {

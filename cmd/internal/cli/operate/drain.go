@@ -20,7 +20,7 @@ import (
 	"holon/transport/wake"
 )
 
-func newDrain(e program.Environment) *cobra.Command {
+func newDrainCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var req admin.DrainNodeRequest
@@ -59,7 +59,7 @@ func newDrain(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newUndrain(e program.Environment) *cobra.Command {
+func newUndrainCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.DrainNodeRequest
 	c := &cobra.Command{
@@ -132,7 +132,7 @@ func writeDrainReport(r admin.DrainReply, w io.Writer, req admin.DrainRequest) e
 			t.Row("  "+m.Module, "goes on with "+strings.Join(m.OtherNodes, ", "))
 			continue
 		}
-		text := "is ready on no other node: " + lastInstanceEffect(req)
+		text := "is ready on no other node: " + describeDrainOfLastInstance(req)
 		if len(m.NeededBy) > 0 {
 			text += "; " + strings.Join(m.NeededBy, ", ") + " need" + cmdutil.TextIf(len(m.NeededBy) == 1, "s") + " it"
 		}
@@ -153,8 +153,8 @@ func writeDrainReport(r admin.DrainReply, w io.Writer, req admin.DrainRequest) e
 	return err
 }
 
-// lastInstanceEffect says what draining a node means for a module that is available only on that node.
-func lastInstanceEffect(req admin.DrainRequest) string {
+// describeDrainOfLastInstance says what draining a node means for a module that is available only on that node.
+func describeDrainOfLastInstance(req admin.DrainRequest) string {
 	switch {
 	case req.Exit && req.DryRun:
 		return "it would be unavailable until this node, or another, runs it again"

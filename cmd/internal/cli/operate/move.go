@@ -35,7 +35,7 @@ type moveReport struct {
 	Access string `json:"access_advice,omitempty"`
 }
 
-func newMove(e program.Environment) *cobra.Command {
+func newMoveCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var req admin.MoveRequest
@@ -66,7 +66,7 @@ func newMove(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			waitForTarget(nodes, req.To)
+			waitForTargetNode(nodes, req.To)
 			if req.DryRun {
 				return dryRunMove(nodes, req, output)
 			}
@@ -102,7 +102,7 @@ func addMoveCompletions(c *cobra.Command, e program.Environment, finder *cmdutil
 			var l admin.MemberList
 			_, _ = finder.Get(c, e, "/members", &l) // if no node responds, there is nothing to complete
 			for _, n := range l.Nodes {
-				if len(args) == 0 || slices.Contains(newPlacement(l)[args[0]], n.Node) == running {
+				if len(args) == 0 || slices.Contains(newNodesByModule(l)[args[0]], n.Node) == running {
 					names = append(names, n.Node)
 				}
 			}
@@ -134,9 +134,9 @@ func requestMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest) (plan admi
 // targetJoinTimeout is how long `holon move` waits for the node named by --to to join the cluster.
 const targetJoinTimeout = 3 * time.Second
 
-// waitForTarget waits briefly for a target node that is still starting or has not joined yet. A script may have started that node just
+// waitForTargetNode waits briefly for a target node that is still starting or has not joined yet. A script may have started that node just
 // now, and nodes join in the background.
-func waitForTarget(nodes *cmdutil.ClusterClient, name string) {
+func waitForTargetNode(nodes *cmdutil.ClusterClient, name string) {
 	ctx, cancel := context.WithTimeout(nodes.Cmd.Context(), moveStallTimeout)
 	defer cancel()
 	for began := time.Now(); ; {
@@ -158,7 +158,7 @@ func explainUnknownName(nodes *cmdutil.ClusterClient, req admin.MoveRequest, res
 	if err != nil {
 		return responseErr
 	}
-	if p := nodes.Env.Program; !p.HasModule(req.Module) && newPlacement(l)[req.Module] == nil {
+	if p := nodes.Env.Program; !p.HasModule(req.Module) && newNodesByModule(l)[req.Module] == nil {
 		return exit.UsageError(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", req.Module, strings.Join(movableModules(p), ", "), didYouMean(req.Module, p.ModuleNames())))
 	}
 	var running []string
@@ -202,7 +202,7 @@ func runMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output termina
 	for _, warning := range plan.Warnings {
 		w.progress.Println("  !! " + terminal.Printable(warning))
 	}
-	report := moveReport{MovePlan: plan, Access: cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredAccessAdvice(nodes.Cmd, nodes.Env.Program, plan.Module))}
+	report := moveReport{MovePlan: plan, Access: cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RevokedAccessWarning(nodes.Cmd, nodes.Env.Program, plan.Module))}
 	if plan.ID != "" {
 		err = w.watch(interrupt.Done())
 		report.Move = &w.state

@@ -24,12 +24,12 @@ func dryRunMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output term
 	if err != nil {
 		return err
 	}
-	report := moveReport{MovePlan: plan, DryRun: true, Crossings: networkFlows(nodes.Env.Program.Modules, newPlacement(l), plan)}
-	report.Access = cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredAccessAdvice(nodes.Cmd, nodes.Env.Program, plan.Module))
+	report := moveReport{MovePlan: plan, DryRun: true, Crossings: flowsCrossingNetwork(nodes.Env.Program.Modules, newNodesByModule(l), plan)}
+	report.Access = cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RevokedAccessWarning(nodes.Cmd, nodes.Env.Program, plan.Module))
 	if len(report.Crossings) > 0 {
 		var p admin.LiveMap
 		_ = nodes.FoundNodes[0].Get(nodes.Cmd.Context(), "/pulse", &p) // the plan is still useful without rates
-		addRates(report.Crossings, p.Edges)
+		addMeasuredRates(report.Crossings, p.Edges)
 	}
 	if output == "json" {
 		return terminal.PrintJSON(nodes.Cmd, report)
@@ -73,7 +73,7 @@ func writeMovePlan(w io.Writer, r moveReport, command, flags string) error {
 			after = "still crosses the network"
 		}
 		arrow := map[string]string{admin.EdgeCall: " → ", admin.EdgeEvent: " ⇢ "}[x.Kind]
-		t.Row(x.From+arrow+cmp.Or(x.Subscriber, x.To), x.Kind+"s", cmp.Or(cmdutil.TextIf(x.PerSecond > 0, cmdutil.PerSecond(x.PerSecond)), terminal.Dash), after)
+		t.Row(x.From+arrow+cmp.Or(x.Subscriber, x.To), x.Kind+"s", cmp.Or(cmdutil.TextIf(x.PerSecond > 0, cmdutil.FormatRatePerSecond(x.PerSecond)), terminal.Dash), after)
 	}
 	if len(r.Crossings) > 0 {
 		fmt.Fprintln(w)
@@ -115,11 +115,11 @@ type trafficFlow struct {
 	PerSecond float64 `json:"per_second"`
 }
 
-// placement maps each module to the nodes that run it. Nodes that have dropped out of the cluster are left out.
-type placement map[string][]string
+// nodesByModule maps each module to the nodes that run it. Nodes that have dropped out of the cluster are left out.
+type nodesByModule map[string][]string
 
-func newPlacement(l admin.MemberList) placement {
-	p := placement{}
+func newNodesByModule(l admin.MemberList) nodesByModule {
+	p := nodesByModule{}
 	for _, n := range l.Nodes {
 		for _, m := range n.Modules {
 			if n.State != admin.StateLost {
@@ -133,7 +133,7 @@ func newPlacement(l admin.MemberList) placement {
 // crossesNetwork reports whether any of the calls or events in x go from one node to another. Calls and subscribed events stay local
 // if the sending node also runs the receiving module. Events without a subscriber are broadcast to every node that runs the receiving
 // module.
-func (p placement) crossesNetwork(x trafficFlow) bool {
+func (p nodesByModule) crossesNetwork(x trafficFlow) bool {
 	from, to := p[x.From], p[x.To]
 	if len(from) == 0 || len(to) == 0 {
 		return false
@@ -142,12 +142,12 @@ func (p placement) crossesNetwork(x trafficFlow) bool {
 	return watched && len(to) > 1 || slices.ContainsFunc(from, func(node string) bool { return !slices.Contains(to, node) })
 }
 
-// networkFlows returns the traffic of the moving module that crosses the network, either before or after the move. Calls are listed
+// flowsCrossingNetwork returns the traffic of the moving module that crosses the network, either before or after the move. Calls are listed
 // before events.
-func networkFlows(all []modules.Module, before placement, plan admin.MovePlan) (out []trafficFlow) {
+func flowsCrossingNetwork(all []modules.Module, before nodesByModule, plan admin.MovePlan) (out []trafficFlow) {
 	after := maps.Clone(before)
 	after[plan.Module] = append(slices.DeleteFunc(slices.Clone(before[plan.Module]), func(n string) bool { return n == plan.From || n == plan.To }), plan.To)
-	for _, x := range declaredFlows(all) {
+	for _, x := range declaredTrafficFlows(all) {
 		x.Before, x.After = before.crossesNetwork(x), after.crossesNetwork(x)
 		if x.From != x.To && (x.From == plan.Module || x.To == plan.Module) && (x.Before || x.After) {
 			out = append(out, x)
@@ -159,9 +159,9 @@ func networkFlows(all []modules.Module, before placement, plan admin.MovePlan) (
 	return slices.Compact(out)
 }
 
-// declaredFlows returns each pair of modules that exchange calls or events, according to the modules' declarations. The result can
+// declaredTrafficFlows returns each pair of modules that exchange calls or events, according to the modules' declarations. The result can
 // contain duplicates.
-func declaredFlows(all []modules.Module) (out []trafficFlow) {
+func declaredTrafficFlows(all []modules.Module) (out []trafficFlow) {
 	gateway, owners := string(contract.Gateway), map[string]string{}
 	for _, m := range all {
 		for _, topic := range cmdutil.TopicNames(m.Contract.Topics) {
@@ -190,12 +190,12 @@ func declaredFlows(all []modules.Module) (out []trafficFlow) {
 	return out
 }
 
-// addRates fills in the PerSecond field of each flow, by summing the rates that the nodes have measured for it.
-func addRates(all []trafficFlow, lines []admin.MapEdge) {
-	for i, x := range all {
-		for _, l := range lines {
+// addMeasuredRates fills in the PerSecond field of each flow, by summing the rates that the nodes have measured for it.
+func addMeasuredRates(flows []trafficFlow, edges []admin.MapEdge) {
+	for i, x := range flows {
+		for _, l := range edges {
 			if l.Kind == x.Kind && cmdutil.ModuleOfEndpoint(l.From) == x.From && cmdutil.ModuleOfEndpoint(l.To) == x.To && l.Subscriber == x.Subscriber {
-				all[i].PerSecond += l.PerSecond
+				flows[i].PerSecond += l.PerSecond
 			}
 		}
 	}

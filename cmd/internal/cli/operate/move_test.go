@@ -35,10 +35,10 @@ func TestMovePlan(t *testing.T) {
 		Warnings: []string{"A setting differs."},
 	}
 	crossings := func(nodes map[string]string) []trafficFlow {
-		return networkFlows(testProgram.Modules, newPlacement(clusterWith(nodes)), plan)
+		return flowsCrossingNetwork(testProgram.Modules, newNodesByModule(clusterWith(nodes)), plan)
 	}
 	r := moveReport{MovePlan: plan, Crossings: crossings(map[string]string{"a": "gateway order", "b": "user"})}
-	addRates(r.Crossings, []admin.MapEdge{
+	addMeasuredRates(r.Crossings, []admin.MapEdge{
 		{Kind: admin.EdgeCall, From: "a/gateway", To: "a/order", PerSecond: 20},
 		{Kind: admin.EdgeCall, From: "a/gateway", To: "b/user", PerSecond: 7},
 		{Kind: admin.EdgeEvent, From: "a/order", To: "b/user", Subscriber: "user.orders", PerSecond: 9.5},
@@ -116,7 +116,7 @@ func TestMoveWatcher(t *testing.T) {
 
 			var out bytes.Buffer
 			e := program.Environment{Program: testProgram, Out: &out, Err: &out}
-			command := newMove(e)
+			command := newMoveCommand(e)
 			command.SetOut(&out)
 			command.SetContext(t.Context())
 			require.NoError(t, command.ParseFlags([]string{"--config=none", "--data-dir=" + t.TempDir()}))

@@ -32,7 +32,7 @@ type moveWatcher struct {
 	nodes    *cmdutil.ClusterClient
 	req      admin.MoveRequest
 	plan     admin.MovePlan
-	progress *cmdutil.Progress
+	progress *cmdutil.ProgressPrinter
 	// stallTimeout is moveStallTimeout, except in tests.
 	stallTimeout time.Duration
 	// state is the latest state of the move that a node has reported.
@@ -47,7 +47,7 @@ func newMoveWatcher(nodes *cmdutil.ClusterClient, req admin.MoveRequest, plan ad
 		e.Out, out = e.Err, nodes.Cmd.ErrOrStderr()
 	}
 	return &moveWatcher{
-		nodes: nodes, req: req, plan: plan, progress: cmdutil.NewProgress(e, out, pollsPerStatusLine), stallTimeout: moveStallTimeout,
+		nodes: nodes, req: req, plan: plan, progress: cmdutil.NewProgressPrinter(e, out, pollsPerStatusLine), stallTimeout: moveStallTimeout,
 		state: admin.Move{ID: plan.ID, Module: plan.Module, From: plan.From, To: plan.To, Kind: plan.Kind, Step: admin.MoveExpected, RemainingBytes: plan.Bytes},
 	}
 }
@@ -113,22 +113,22 @@ func (w *moveWatcher) poll() *exit.Error {
 	source, sourceErr := w.fetchState(w.plan.From)
 	if source.ID != "" {
 		w.state = source
-		return w.reportedProblem(source)
+		return w.errorFromMoveState(source)
 	}
-	w.nodes.Refresh()
+	w.nodes.RefreshNodes()
 	target, _ := w.fetchState(w.plan.To) // after an error the state is empty
 	switch {
 	case target.Step == admin.MoveDone, target.Step == admin.MoveStarting, target.Step == admin.MoveFailed && target.Home == w.plan.To:
 		w.state = target
-		return w.reportedProblem(target)
+		return w.errorFromMoveState(target)
 	case sourceErr != nil:
-		return w.unreachableSourceProblem(target)
+		return w.sourceUnreachableError(target)
 	}
 	// The source node responds but has no record of the move, so it must have restarted. If it had been in the middle of passing the
 	// module to the target, it would have kept that record on disk. So the move has ended, and the module's current node shows whether
 	// it succeeded.
 	l, _ := w.nodes.Members() // after an error the list is empty, and the outcome stays open
-	switch running := newPlacement(l)[w.plan.Module]; {
+	switch running := newNodesByModule(l)[w.plan.Module]; {
 	case slices.Contains(running, w.plan.From):
 		w.state.Step, w.state.Home, w.state.Error = admin.MoveFailed, w.plan.From, "node "+w.plan.From+" restarted before the hand-over"
 		w.state.Hint = ""
@@ -138,18 +138,18 @@ func (w *moveWatcher) poll() *exit.Error {
 	return &exit.Error{Text: "node " + w.plan.From + " has restarted, and does not know the move", Next: "holon describe --cluster"}
 }
 
-// reportedProblem converts the error in a node's progress report into an error for the operator. It returns nil if the report has no
+// errorFromMoveState converts the error in a node's progress report into an error for the operator. It returns nil if the report has no
 // error.
-func (w *moveWatcher) reportedProblem(m admin.Move) *exit.Error {
+func (w *moveWatcher) errorFromMoveState(m admin.Move) *exit.Error {
 	if m.Error == "" {
 		return nil
 	}
 	return &exit.Error{Text: m.Error, Next: cmp.Or(m.Hint, "repeat the command to watch")}
 }
 
-// unreachableSourceProblem returns the error for a module's old node that stops responding during a move. The error says how far the
+// sourceUnreachableError returns the error for a module's old node that stops responding during a move. The error says how far the
 // move got. target is the new node's progress report, and may be empty.
-func (w *moveWatcher) unreachableSourceProblem(target admin.Move) *exit.Error {
+func (w *moveWatcher) sourceUnreachableError(target admin.Move) *exit.Error {
 	p, force := w.plan, admin.MoveRequest{Module: w.plan.Module, To: w.plan.To, Force: w.plan.Kind != admin.MoveNoFiles}
 	unreachable := fmt.Sprintf("node %s does not answer", p.From)
 	restart := fmt.Sprintf("start node %s again, or repair the network, and repeat the command", p.From)
@@ -222,5 +222,5 @@ func (w *moveWatcher) reportOutcome() error {
 
 // formatMillis formats a duration that is given in milliseconds, rounded up.
 func formatMillis(ms float64) string {
-	return cmdutil.ShortDuration(time.Duration(math.Ceil(ms)) * time.Millisecond)
+	return cmdutil.FormatShortDuration(time.Duration(math.Ceil(ms)) * time.Millisecond)
 }

@@ -20,12 +20,12 @@ import (
 	"holon/modules/gateway/gatewayfx"
 )
 
-func newRoutes(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "routes", Short: "list, check and reload the gateway's routes to services and handlers"},
-		newRoutesList(e), newRoutesValidate(e), newRoutesReload(e))
+func newRoutesCommand(e program.Environment) *cobra.Command {
+	return cmdutil.CommandGroup(&cobra.Command{Use: "routes", Short: "list, check and reload the gateway's routes to services and handlers"},
+		newRoutesListCommand(e), newRoutesValidateCommand(e), newRoutesReloadCommand(e))
 }
 
-func newRoutesList(e program.Environment) *cobra.Command {
+func newRoutesListCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -43,7 +43,7 @@ func newRoutesList(e program.Environment) *cobra.Command {
 			if output == "json" {
 				return terminal.PrintJSON(c, l)
 			}
-			defer cmdutil.WritePulledVersions(c.OutOrStdout(), n.Name, l.Pulled)
+			defer cmdutil.WriteWithdrawnVersions(c.OutOrStdout(), n.Name, l.Pulled)
 			return writeRoutes(l, c.OutOrStdout(), time.Now())
 		},
 	}
@@ -52,7 +52,7 @@ func newRoutesList(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newRoutesValidate(e program.Environment) *cobra.Command {
+func newRoutesValidateCommand(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "validate", Short: "check the configured routes and the modules' routes; change nothing",
 		Args: cobra.NoArgs,
@@ -75,7 +75,7 @@ func newRoutesValidate(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newRoutesReload(e program.Environment) *cobra.Command {
+func newRoutesReloadCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -148,15 +148,15 @@ func writeRoutes(l admin.RouteList, w io.Writer, now time.Time) error {
 			if i > 0 {
 				row = []string{"", "", "", "", ""}
 			}
-			t.Row(append(row, strings.TrimSpace(in.Address+" "+in.Version), instanceState(r, in, now), fmt.Sprint(in.Failures), fmt.Sprint(in.InFlight), fmt.Sprint(r.Retried))...)
+			t.Row(append(row, strings.TrimSpace(in.Address+" "+in.Version), formatInstanceState(r, in, now), fmt.Sprint(in.Failures), fmt.Sprint(in.InFlight), fmt.Sprint(r.Retried))...)
 		}
 	}
 	return t.Print(w)
 }
 
-// instanceState returns the state of an instance's circuit breaker, and any other reason why the gateway avoids the instance.
-func instanceState(r gatewayfx.RouteState, in gatewayfx.Instance, now time.Time) string {
-	text := cmdutil.BreakerText(in.Breaker, in.Until, now)
+// formatInstanceState returns the state of an instance's circuit breaker, and any other reason why the gateway avoids the instance.
+func formatInstanceState(r gatewayfx.RouteState, in gatewayfx.Instance, now time.Time) string {
+	text := cmdutil.FormatBreakerState(in.Breaker, in.Until, now)
 	switch {
 	case in.Pulled:
 		text += ", version pulled"

@@ -21,9 +21,9 @@ import (
 	"holon/transport/trust"
 )
 
-func newToken(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "token", Short: "manage the tokens with which nodes on other machines join"},
-		newTokenCreate(e), newTokenList(e), newTokenRevoke(e))
+func newTokenCommand(e program.Environment) *cobra.Command {
+	return cmdutil.CommandGroup(&cobra.Command{Use: "token", Short: "manage the tokens with which nodes on other machines join"},
+		newTokenCreateCommand(e), newTokenListCommand(e), newTokenRevokeCommand(e))
 }
 
 // defaultTokenTTL is how long a join token is valid by default. It leaves the operator enough time to start the new node on another
@@ -41,9 +41,9 @@ type CreatedToken struct {
 	Join string `json:"join,omitempty"`
 }
 
-func newTokenCreate(e program.Environment) *cobra.Command {
+func newTokenCreateCommand(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
-	ttl, invitation := cmdutil.DaysDuration(defaultTokenTTL), trust.Invitation{Uses: 1}
+	ttl, invitation := cmdutil.DurationFlag(defaultTokenTTL), trust.Invitation{Uses: 1}
 	c := &cobra.Command{
 		Use: "create -m MODULES", Short: "create a token for a new node, and print its start command",
 		Long: "create makes a join token for a node on another machine, and prints the command that starts that node. Use the data dir where " +
@@ -54,7 +54,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			"  holon token create -m gateway --uses 18 --ttl 2h    # one token for many machines",
 		Args: cobra.NoArgs,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := loadAuthoritySettings(c, e, "needs no tokens", hintJoinWithSecret)
+			s, err := loadSettingsForCA(c, e, "needs no tokens", hintJoinWithSecret)
 			if err != nil {
 				return err
 			}
@@ -67,7 +67,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			if ttl <= 0 || invitation.Uses < 1 {
 				return exit.UsageError(c, "--ttl and --uses must be more than 0")
 			}
-			a, err := readSigningAuthority(s.Config.Data.Dir)
+			a, err := readCAWithPrivateKey(s.Config.Data.Dir)
 			if err != nil {
 				return err
 			}
@@ -75,7 +75,7 @@ func newTokenCreate(e program.Environment) *cobra.Command {
 			invitation.Until = now.Add(time.Duration(ttl)).UTC().Truncate(time.Second)
 			token := a.NewToken()
 			if err = credentials.JoinTokenStore(s.Config.Data.Dir).Add(token, invitation, now); err == nil {
-				err = auditTokens(s.Config.Data.Dir, "token created", token.ID())
+				err = auditTokenAction(s.Config.Data.Dir, "token created", token.ID())
 			}
 			if err != nil {
 				return fmt.Errorf("cannot save the token: %w", err)
@@ -145,8 +145,8 @@ type TokenItem struct {
 	Warning string `json:"warning,omitempty"`
 }
 
-// newTokenOutput converts join tokens for output, and adds a warning to each token that needs the operator's attention.
-func newTokenOutput(tokens []trust.TokenInfo) TokenList {
+// newJoinTokenList converts join tokens for output, and adds a warning to each token that needs the operator's attention.
+func newJoinTokenList(tokens []trust.TokenInfo) TokenList {
 	l := TokenList{Items: []TokenItem{}}
 	for _, t := range tokens {
 		l.Items = append(l.Items, TokenItem{t, credentials.TokenWarning(t, time.Now())})
@@ -157,7 +157,7 @@ func newTokenOutput(tokens []trust.TokenInfo) TokenList {
 // listTokens returns the join tokens that were created in a data dir. It needs the private key of the certificate authority in that
 // data dir.
 func listTokens(dir string) ([]trust.TokenInfo, error) {
-	a, err := readSigningAuthority(dir)
+	a, err := readCAWithPrivateKey(dir)
 	if err != nil {
 		return nil, err
 	}
@@ -166,7 +166,7 @@ func listTokens(dir string) ([]trust.TokenInfo, error) {
 
 // loadTokens loads the settings, and returns the data dir and the join tokens that were created in it.
 func loadTokens(c *cobra.Command, e program.Environment) (dir string, tokens []trust.TokenInfo, err error) {
-	s, err := loadAuthoritySettings(c, e, "needs no tokens", hintJoinWithSecret)
+	s, err := loadSettingsForCA(c, e, "needs no tokens", hintJoinWithSecret)
 	if err != nil {
 		return "", nil, err
 	}
@@ -174,7 +174,7 @@ func loadTokens(c *cobra.Command, e program.Environment) (dir string, tokens []t
 	return s.Config.Data.Dir, tokens, err
 }
 
-func newTokenList(e program.Environment) *cobra.Command {
+func newTokenListCommand(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list the tokens with their state, uses and expiry",
@@ -187,9 +187,9 @@ func newTokenList(e program.Environment) *cobra.Command {
 				return err
 			}
 			if output == "json" {
-				return terminal.PrintJSON(c, newTokenOutput(tokens))
+				return terminal.PrintJSON(c, newJoinTokenList(tokens))
 			}
-			return newTokenOutput(tokens).print(c.OutOrStdout())
+			return newJoinTokenList(tokens).print(c.OutOrStdout())
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
@@ -218,7 +218,7 @@ func (l TokenList) print(w io.Writer) error {
 	return err
 }
 
-func newTokenRevoke(e program.Environment) *cobra.Command {
+func newTokenRevokeCommand(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "revoke ID...", Short: "revoke tokens; nodes that have joined with them stay",
@@ -238,7 +238,7 @@ func newTokenRevoke(e program.Environment) *cobra.Command {
 				return err
 			}
 			if output == "json" {
-				return terminal.PrintJSON(c, newTokenOutput(tokens))
+				return terminal.PrintJSON(c, newJoinTokenList(tokens))
 			}
 			for _, t := range tokens {
 				fmt.Fprintf(c.OutOrStdout(), "token %s is revoked\n", t.ID)
@@ -276,26 +276,26 @@ func revokeTokens(dir string, ids []string) ([]trust.TokenInfo, error) {
 			return nil, fmt.Errorf("cannot revoke token %s: %w", id, err)
 		}
 	}
-	if err := auditTokens(dir, "token revoked", ids...); err != nil {
+	if err := auditTokenAction(dir, "token revoked", ids...); err != nil {
 		return nil, err
 	}
 	tokens, err := listTokens(dir)
 	return slices.DeleteFunc(tokens, func(t trust.TokenInfo) bool { return !slices.Contains(ids, t.ID) }), err
 }
 
-// auditTokens writes an audit record of the action for each token.
-func auditTokens(dir, action string, ids ...string) error {
+// auditTokenAction writes an audit record of the action for each token.
+func auditTokenAction(dir, action string, ids ...string) error {
 	for _, id := range ids {
 		if err := credentials.AuditTokenAction(dir, action, id); err != nil {
 			return fmt.Errorf("%s, but not recorded: %w", action, err)
 		}
 	}
-	return chownAuthorityDir(dir)
+	return chownCADir(dir)
 }
 
-// auditEndedTokens writes an audit record for each join token that became invalid when the certificate authority was replaced. before
+// auditInvalidatedTokens writes an audit record for each join token that became invalid when the certificate authority was replaced. before
 // lists the tokens as they were before the replacement. The result is a message that lists the invalidated tokens, or "".
-func auditEndedTokens(dir string, before []trust.TokenInfo) (string, error) {
+func auditInvalidatedTokens(dir string, before []trust.TokenInfo) (string, error) {
 	after, err := listTokens(dir)
 	if err != nil {
 		return "", err
@@ -306,7 +306,7 @@ func auditEndedTokens(dir string, before []trust.TokenInfo) (string, error) {
 		if t.State != trust.TokenValid || !slices.ContainsFunc(after, gone) {
 			continue
 		}
-		if err := auditTokens(dir, "token ended by a new authority", t.ID); err != nil {
+		if err := auditTokenAction(dir, "token ended by a new authority", t.ID); err != nil {
 			return "", err
 		}
 		fmt.Fprintf(&lines, "  %s for %s, which had %d of %d uses left until %s\n",

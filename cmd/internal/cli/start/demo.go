@@ -28,7 +28,7 @@ const (
 	finishTimeout = 30 * time.Second
 )
 
-func newDemo(e program.Environment) *cobra.Command {
+func newDemoCommand(e program.Environment) *cobra.Command {
 	var rate int
 	var duration time.Duration
 	var split bool
@@ -62,7 +62,7 @@ func newDemo(e program.Environment) *cobra.Command {
 }
 
 // runDemo starts the nodes and the load, runs until the user or the duration ends the demo, and prints the result.
-func runDemo(c *cobra.Command, e program.Environment, rate int, duration time.Duration, split bool) (err error) {
+func runDemo(c *cobra.Command, e program.Environment, requestsPerSecond int, duration time.Duration, split bool) (err error) {
 	// The first Ctrl-C cancels loadCtx, which stops new requests. The second cancels demoCtx, which ends everything.
 	demoCtx, cancelDemo := context.WithCancelCause(c.Context())
 	defer cancelDemo(nil)
@@ -71,7 +71,7 @@ func runDemo(c *cobra.Command, e program.Environment, rate int, duration time.Du
 	abort := func() { cancelDemo(nil) }
 	defer cmdutil.OnExitSignal(stopLoad, abort)()
 
-	progress := cmdutil.NewProgress(e, c.OutOrStdout(), secondsPerStatusLine)
+	progress := cmdutil.NewProgressPrinter(e, c.OutOrStdout(), secondsPerStatusLine)
 	newFleet, nodes := demo.NewFleet, "three nodes"
 	if split {
 		newFleet, nodes = demo.NewMonolithFleet, "one node"
@@ -97,8 +97,8 @@ func runDemo(c *cobra.Command, e program.Environment, rate int, duration time.Du
 	if split {
 		d.splitter = demo.NewModuleMover(fleet)
 	}
-	d.printWelcome(rate)
-	crowd.StartBuying(loadCtx, demoCtx, rate)
+	d.printWelcome(requestsPerSecond)
+	crowd.StartBuying(loadCtx, demoCtx, requestsPerSecond)
 	if duration > 0 {
 		defer time.AfterFunc(duration, stopLoad).Stop()
 	}
@@ -129,7 +129,7 @@ func readKeys(in io.Reader) <-chan byte {
 
 // demoSession is a running demo: its nodes, its simulated customers and its output.
 type demoSession struct {
-	progress *cmdutil.Progress
+	progress *cmdutil.ProgressPrinter
 	fleet    *demo.Fleet
 	crowd    *demo.Customers
 	command  *cobra.Command
@@ -139,7 +139,7 @@ type demoSession struct {
 }
 
 // printWelcome prints the demo's addresses and keyboard commands, and opens the web console.
-func (d *demoSession) printWelcome(rate int) {
+func (d *demoSession) printWelcome(requestsPerSecond int) {
 	t := terminal.NewTable()
 	for _, n := range d.fleet.InitialNodes {
 		t.Row("  node "+n.Name, strings.Join(n.Modules, ", "))
@@ -151,7 +151,7 @@ func (d *demoSession) printWelcome(rate int) {
 		nodes = "one node runs all modules"
 		keys = fmt.Sprintf("\n  s  split it, or wait %-14s m  move the modules back", demo.AutoSplitDelay)
 	}
-	d.progress.Println(fmt.Sprintf("\n%s, and customers make %s a second\n", nodes, terminal.Plural(rate, "request", "requests")))
+	d.progress.Println(fmt.Sprintf("\n%s, and customers make %s a second\n", nodes, terminal.Plural(requestsPerSecond, "request", "requests")))
 	d.progress.PrintTable(t)
 	d.openConsole()
 	d.progress.Println(keys + "\n  k  kill a node, as kill -9 does     r  bring it back at once\n  c  open the console                 Ctrl-C  end; nothing is left behind\n")
@@ -241,7 +241,7 @@ func (d *demoSession) finish(ctx context.Context) error {
 	d.progress.Println(fmt.Sprintf("%s confirmed to customers, and %d counted in their accounts: none lost, none doubled",
 		terminal.Plural(int(now.Orders), "order was", "orders were"), counted))
 	if d.splitter != nil {
-		d.progress.Println("the longest wait for an answer was " + cmdutil.ShortDuration(now.MaxLatency))
+		d.progress.Println("the longest wait for an answer was " + cmdutil.FormatShortDuration(now.MaxLatency))
 	}
 	if now.Failed > 0 {
 		return exit.Errorf("", "%s; the last: %s", terminal.Plural(int(now.Failed), "request failed", "requests failed"), now.LastError)
@@ -251,10 +251,10 @@ func (d *demoSession) finish(ctx context.Context) error {
 
 // awaitOrderCount waits until the customers' accounts show the expected total number of orders, or until ctx ends. It returns the last
 // total that it read.
-func (d *demoSession) awaitOrderCount(ctx context.Context, orders int64) (int64, error) {
+func (d *demoSession) awaitOrderCount(ctx context.Context, wantOrders int64) (int64, error) {
 	for {
 		counted, err := d.crowd.CountOrders(ctx)
-		if err != nil || counted == orders || wake.Sleep(ctx, 100*time.Millisecond) != nil {
+		if err != nil || counted == wantOrders || wake.Sleep(ctx, 100*time.Millisecond) != nil {
 			return counted, err
 		}
 	}

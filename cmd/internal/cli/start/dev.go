@@ -24,9 +24,9 @@ import (
 	"holon/modules"
 )
 
-func newDev(e program.Environment) *cobra.Command {
+func newDevCommand(e program.Environment) *cobra.Command {
 	var split, plan bool
-	runFlags := newRun(e).Flags()
+	runFlags := newRunCommand(e).Flags()
 	c := &cobra.Command{
 		Use: "dev [PACKAGE]", Short: "run the program from its source, and rebuild and restart it at each change",
 		Long: "dev builds and runs the program, and does so again when you save a Go file, an embedded file, go.mod or the configuration. It first " +
@@ -96,7 +96,7 @@ func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev
 	}
 	o.CacheDir = filepath.Join(o.CacheDir, "holon-dev")
 	o.ConfigFiles = []string{"holon.yaml", o.Flags["config"], program.Getenv(e.Env, "HOLON_CONFIG")}
-	ctx, stop := cmdutil.UntilSignal(c.Context())
+	ctx, stop := cmdutil.CancelOnInterrupt(c.Context())
 	defer stop()
 	var log *slog.Logger
 	if s != nil {

@@ -12,7 +12,7 @@ import (
 func TestDevPassesTheFlagsOfRun(t *testing.T) {
 	t.Parallel()
 	e := program.Environment{Program: testProgram}
-	c, run := newDev(e), newRun(e)
+	c, run := newDevCommand(e), newRunCommand(e)
 	require.NoError(t, c.ParseFlags([]string{"--split", "-m", "user", "-m", "order", "--strict", "--new-store", "user,order"}))
 	require.Equal(t, dev.Flags{"modules": "user,order", "strict": "true", "new-store": "user,order"}, changedFlags(c, run.Flags()))
 	for name := range dev.FlagsSetBySplit {

@@ -10,9 +10,9 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// newFleetNode returns the hidden command that `holon demo` and `holon chaos` use to start their nodes. It works like `holon run`, but
+// newFleetNodeCommand returns the hidden command that `holon demo` and `holon chaos` use to start their nodes. It works like `holon run`, but
 // stops when its standard input is closed. So the node does not outlive its parent process.
-func newFleetNode(e program.Environment) *cobra.Command {
+func newFleetNodeCommand(e program.Environment) *cobra.Command {
 	var withLinks bool
 	var faults string
 	c := &cobra.Command{
@@ -34,7 +34,7 @@ func newFleetNode(e program.Environment) *cobra.Command {
 			if withLinks {
 				e.Links = links
 			}
-			run := newRun(e)
+			run := newRunCommand(e)
 			run.SetArgs(args)
 			run.SilenceErrors, run.SilenceUsage = true, true
 			return run.ExecuteContext(ctx)

@@ -20,12 +20,12 @@ import (
 	"holon/configs"
 )
 
-func newNew(e program.Environment) *cobra.Command {
-	return cmdutil.Group(&cobra.Command{Use: "new", Short: "create a program, a module, or the files to deploy a program"},
-		newNewProgram(), newNewModule(), newNewDeploy(e))
+func newScaffoldCommand(e program.Environment) *cobra.Command {
+	return cmdutil.CommandGroup(&cobra.Command{Use: "new", Short: "create a program, a module, or the files to deploy a program"},
+		newScaffoldProgramCommand(), newScaffoldModuleCommand(), newScaffoldDeployCommand(e))
 }
 
-func newNewProgram() *cobra.Command {
+func newScaffoldProgramCommand() *cobra.Command {
 	var from string
 	var p scaffold.Params
 	c := &cobra.Command{
@@ -68,7 +68,7 @@ func newNewProgram() *cobra.Command {
 	return c
 }
 
-func newNewModule() *cobra.Command {
+func newScaffoldModuleCommand() *cobra.Command {
 	kind := scaffold.Whole
 	var plain bool
 	c := &cobra.Command{
@@ -96,7 +96,7 @@ func newNewModule() *cobra.Command {
 	return c
 }
 
-func newNewDeploy(e program.Environment) *cobra.Command {
+func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
 	d := scaffold.Deployment{Root: ".", Dir: "deploy", Name: e.Program.Name, Brokers: len(e.Program.Brokers) > 0, StopTimeout: node.StopTimeout}
 	c := &cobra.Command{
 		Use: "deploy [DIR]", Short: "write a Dockerfile, compose files and Kubernetes manifests for this program",

@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newRun(e program.Environment) *cobra.Command {
+func newRunCommand(e program.Environment) *cobra.Command {
 	var newStores []string
 	var token, devConsole string
 	c := &cobra.Command{
@@ -34,7 +34,7 @@ func newRun(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			if s.NewStores, err = validateNewStores(c, s, newStores); err != nil {
+			if s.NewStores, err = validateNewStoreFlag(c, s, newStores); err != nil {
 				return err
 			}
 			if s.JoinToken = token; token == "" {
@@ -61,9 +61,9 @@ func newRun(e program.Environment) *cobra.Command {
 	return c
 }
 
-// validateNewStores checks that this node runs every module named in --new-store, and returns the names. A module counts if it is
+// validateNewStoreFlag checks that this node runs every module named in --new-store, and returns the names. A module counts if it is
 // configured for this node, or has been moved to it.
-func validateNewStores(c *cobra.Command, s *settings.Settings, names []string) ([]string, error) {
+func validateNewStoreFlag(c *cobra.Command, s *settings.Settings, names []string) ([]string, error) {
 	if len(names) == 0 {
 		return nil, nil
 	}

@@ -11,8 +11,8 @@ import (
 // commands, which `holon mcp` offers to coding agents.
 func Commands(e program.Environment, newRoot func(program.Environment) *cobra.Command) []*cobra.Command {
 	return []*cobra.Command{
-		cmdutil.RequireModules(e, newChaos(e), "gateway"),
-		cmdutil.RequireModules(e, cmdutil.Verbatim(e, newOpenAPI(e)), "gateway"),
-		newMCP(e, newRoot), newMan(e.Program.Name), newVersion(e.Program),
+		cmdutil.RequireModules(e, newChaosCommand(e), "gateway"),
+		cmdutil.RequireModules(e, cmdutil.WithVerbatimOutput(e, newOpenAPICommand(e)), "gateway"),
+		newMCPCommand(e, newRoot), newManPagesCommand(e.Program.Name), newVersionCommand(e.Program),
 	}
 }

@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/cli/cmdutil"
 )
 
-func newMan(name string) *cobra.Command {
+func newManPagesCommand(name string) *cobra.Command {
 	return &cobra.Command{
 		Use: "man DIR", Short: "write a man page for each command into a folder", Args: cobra.ExactArgs(1),
 		Example: "  holon man man1 && man -l man1/" + name + "-backup.1",

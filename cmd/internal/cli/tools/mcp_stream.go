@@ -17,10 +17,10 @@ import (
 // firstVersionWithoutBatches is the first version of MCP that does not allow JSON-RPC batches.
 const firstVersionWithoutBatches = "2025-06-18"
 
-// agentStream sits between a coding agent and the MCP library, and works around two behaviours of the library:
-//   - The library ends the session at the first invalid line. So agentStream responds to invalid lines itself.
-//   - The library drops pending requests when the input ends. So agentStream delays EOF until every request has a response.
-type agentStream struct {
+// mcpStream sits between a coding agent and the MCP library, and works around two behaviours of the library:
+//   - The library ends the session at the first invalid line. So mcpStream responds to invalid lines itself.
+//   - The library drops pending requests when the input ends. So mcpStream delays EOF until every request has a response.
+type mcpStream struct {
 	in *bufio.Reader
 	// unread is the rest of the line that the library is reading.
 	unread []byte
@@ -33,14 +33,14 @@ type agentStream struct {
 	closed          bool
 }
 
-func newAgentStream(in io.Reader, out io.Writer) *agentStream {
-	s := &agentStream{in: bufio.NewReader(in), out: out, pendingIDs: make(map[jsonrpc.ID]bool)}
+func newMCPStream(in io.Reader, out io.Writer) *mcpStream {
+	s := &mcpStream{in: bufio.NewReader(in), out: out, pendingIDs: make(map[jsonrpc.ID]bool)}
 	s.changed.L = &s.mu
 	return s
 }
 
 // Read returns the valid lines of the input. It responds to each invalid line with an error, and skips the line.
-func (s *agentStream) Read(p []byte) (int, error) {
+func (s *mcpStream) Read(p []byte) (int, error) {
 	for len(s.unread) == 0 {
 		line, err := s.readLine()
 		if len(line) == 0 && err != nil {
@@ -63,7 +63,7 @@ func (s *agentStream) Read(p []byte) (int, error) {
 }
 
 // readLine returns the next line without surrounding space. It truncates a line that is too long.
-func (s *agentStream) readLine() (line []byte, err error) {
+func (s *mcpStream) readLine() (line []byte, err error) {
 	for err = bufio.ErrBufferFull; errors.Is(err, bufio.ErrBufferFull); {
 		var part []byte
 		if part, err = s.in.ReadSlice('\n'); len(line) < mcp.DefaultMaxLineLength {
@@ -78,7 +78,7 @@ func (s *agentStream) readLine() (line []byte, err error) {
 
 // acceptLine validates one line of JSON-RPC input, and marks the requests in it as awaiting a response. If the line is invalid, it
 // returns the error to send to the agent.
-func (s *agentStream) acceptLine(line []byte) *jsonrpc.Error {
+func (s *mcpStream) acceptLine(line []byte) *jsonrpc.Error {
 	invalid := func(format string, args ...any) *jsonrpc.Error {
 		return &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: fmt.Sprintf(format, args...)}
 	}
@@ -113,15 +113,15 @@ func (s *agentStream) acceptLine(line []byte) *jsonrpc.Error {
 		case r.IsCall():
 			calls[r.ID] = true
 		case r.Method == "notifications/cancelled":
-			delete(s.pendingIDs, cancelledID(r.Params)) // A cancelled request may get no response.
+			delete(s.pendingIDs, cancelledRequestID(r.Params)) // A cancelled request may get no response.
 		}
 	}
 	maps.Copy(s.pendingIDs, calls)
 	return nil
 }
 
-// cancelledID returns the ID of the request that a cancellation names.
-func cancelledID(params json.RawMessage) jsonrpc.ID {
+// cancelledRequestID returns the ID of the request that a cancellation names.
+func cancelledRequestID(params json.RawMessage) jsonrpc.ID {
 	var p mcp.CancelledParams
 	_ = json.Unmarshal(params, &p)       // A missing ID cancels nothing.
 	id, _ := jsonrpc.MakeID(p.RequestID) // An invalid ID cancels nothing either.
@@ -129,14 +129,14 @@ func cancelledID(params json.RawMessage) jsonrpc.ID {
 }
 
 // writeError sends an error response with a null ID, as JSON-RPC requires if the request's ID is unknown.
-func (s *agentStream) writeError(rpcErr *jsonrpc.Error) error {
+func (s *mcpStream) writeError(rpcErr *jsonrpc.Error) error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return json.NewEncoder(s.out).Encode(map[string]any{"jsonrpc": "2.0", "id": nil, "error": rpcErr})
 }
 
 // awaitResponses waits until no request is pending or the stream is closed. It returns the negotiated protocol version.
-func (s *agentStream) awaitResponses() (version string) {
+func (s *mcpStream) awaitResponses() (version string) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for len(s.pendingIDs) > 0 && !s.closed {
@@ -147,7 +147,7 @@ func (s *agentStream) awaitResponses() (version string) {
 
 // Write sends the agent one line from the MCP library, which holds a JSON-RPC message or a batch. Each response in the line marks its
 // request as completed.
-func (s *agentStream) Write(line []byte) (int, error) {
+func (s *mcpStream) Write(line []byte) (int, error) {
 	var messages []json.RawMessage
 	if json.Unmarshal(line, &messages) != nil {
 		messages = []json.RawMessage{line}
@@ -169,7 +169,7 @@ func (s *agentStream) Write(line []byte) (int, error) {
 }
 
 // Close ends the wait for responses. It does not close the input or the output.
-func (s *agentStream) Close() error {
+func (s *mcpStream) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.closed = true

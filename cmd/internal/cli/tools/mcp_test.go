@@ -35,7 +35,7 @@ func TestAgentStreamWaitsOnlyForPendingRequests(t *testing.T) {
 {"jsonrpc":"2.0","id":2,"method":"subscriptions/listen"}
 `
 	var out bytes.Buffer
-	passed, err := io.ReadAll(newAgentStream(strings.NewReader(call+call+strings.Repeat("x", mcp.DefaultMaxLineLength+9000)+"\n"+rest), &out))
+	passed, err := io.ReadAll(newMCPStream(strings.NewReader(call+call+strings.Repeat("x", mcp.DefaultMaxLineLength+9000)+"\n"+rest), &out))
 	require.NoError(t, err)
 	require.Equal(t, strings.Split(call+rest, "\n"), strings.Split(string(passed), "\n"))
 	require.Regexp(t, `^.*id 1 is in progress.*\n.*the line is longer.*\n$`, out.String())

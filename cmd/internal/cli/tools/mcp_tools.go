@@ -36,11 +36,11 @@ type positionalArg struct {
 	values            []string
 }
 
-// availableTools returns the tools that a coding agent gets. Tools that make changes are included only if act is set. Irreversible
+// availableTools returns the tools that a coding agent gets. Tools that make changes are included only if allowChanges is set. Irreversible
 // commands are never offered: only people may drop events, stop nodes and restore data.
-func availableTools(p program.Program, act bool) []mcpTool {
+func availableTools(p program.Program, allowChanges bool) []mcpTool {
 	return slices.DeleteFunc(slices.Clone(allTools), func(t mcpTool) bool {
-		return t.mutating && !act || t.requiredModule != "" && !p.HasModule(t.requiredModule)
+		return t.mutating && !allowChanges || t.requiredModule != "" && !p.HasModule(t.requiredModule)
 	})
 }
 

@@ -20,7 +20,7 @@ type versionInfo struct {
 	Platform string `json:"platform"`
 }
 
-func newVersion(p program.Program) *cobra.Command {
+func newVersionCommand(p program.Program) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "version", Short: "print the version, and the release of holon that it follows", Args: cobra.NoArgs,

@@ -61,12 +61,12 @@ func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata 
 	return metadata, nil
 }
 
-// newRecordUpdater returns the function that runs as the last step of a restore. The function writes a restoreMetadata, given as JSON,
+// newMetadataWriter returns the function that runs as the last step of a restore. The function writes a restoreMetadata, given as JSON,
 // into the data dir's bookkeeping files.
 //
 // As a result, the node starts the right modules with its old flags. Also, its next continuous backup is marked as the successor of
 // both the restored and the replaced data.
-func newRecordUpdater(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
+func newMetadataWriter(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
 	return func(done backup.RestoreResult, raw json.RawMessage) error {
 		var metadata restoreMetadata
 		if len(raw) > 0 {
