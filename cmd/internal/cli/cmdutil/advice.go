@@ -68,16 +68,16 @@ func NodeFlagsAsTyped(c *cobra.Command) (line string) {
 	return line
 }
 
-// WriteWithdrawnVersions prints the versions of routes and modules that a node has stopped using because they failed too often. For each
+// WritePulledVersions prints the versions of routes and modules that a node has stopped using because they failed too often. For each
 // version, it prints the command that sends traffic to it again.
-func WriteWithdrawnVersions(w io.Writer, node string, all admin.PulledVersions) {
+func WritePulledVersions(w io.Writer, node string, all admin.PulledVersions) {
 	for _, p := range all {
-		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(FormatWithdrawnVersion(p)), terminal.Printable(admin.CanaryRetryCommand("holon", p)))
+		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(FormatPulledVersion(p)), terminal.Printable(admin.CanaryRetryCommand("holon", p)))
 	}
 }
 
-// FormatWithdrawnVersion describes a version that a node has stopped using because it failed too often. The text has the version, the time
+// FormatPulledVersion describes a version that a node has stopped using because it failed too often. The text has the version, the time
 // and the reason.
-func FormatWithdrawnVersion(p balance.Pull) string {
+func FormatPulledVersion(p balance.Pull) string {
 	return fmt.Sprintf("%s at %s: %s", admin.DescribePulledVersion(p), p.At.UTC().Format(time.RFC3339), p.Why)
 }

@@ -160,7 +160,7 @@ func nodeProblems(s *admin.NodeStatus, p program.Program) []string {
 	}
 	out = slices.Concat(out, continuousBackupProblems(s.ContinuousBackup), gatewayProblems(s), registryProblems(s), s.TokenWarnings)
 	for _, pull := range s.Pulled {
-		out = append(out, fmt.Sprintf("the node pulled %s (when it is fixed: %s)", cmdutil.FormatWithdrawnVersion(pull), admin.CanaryRetryCommand("holon", pull)))
+		out = append(out, fmt.Sprintf("the node pulled %s (when it is fixed: %s)", cmdutil.FormatPulledVersion(pull), admin.CanaryRetryCommand("holon", pull)))
 	}
 	if _, unknown := splitKnownModules(s, p); len(unknown) > 0 {
 		out = append(out, fmt.Sprintf("the node runs modules that this binary does not have: %s", strings.Join(unknown, ", ")))

@@ -171,7 +171,7 @@ func (x routeExplanation) writeTo(w io.Writer, dataDir string, now time.Time, st
 		_, err := fmt.Fprintf(w, "\nno node runs in %s, so it is unknown which node would get the request\n", dataDir)
 		return err
 	}
-	defer cmdutil.WriteWithdrawnVersions(w, x.Candidates.Node, x.Candidates.Pulled)
+	defer cmdutil.WritePulledVersions(w, x.Candidates.Node, x.Candidates.Pulled)
 	return writeCandidateNodes(*x.Candidates, w, now, startAdvice)
 }
 

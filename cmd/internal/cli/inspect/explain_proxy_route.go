@@ -108,7 +108,7 @@ func (r *proxyRoute) writeTo(w io.Writer, request, dataDir string, now time.Time
 	default:
 		fmt.Fprintf(w, "\ninstances, as node %s (a gateway) sees them\n", r.Node)
 	}
-	defer cmdutil.WriteWithdrawnVersions(w, r.Node, r.Pulled)
+	defer cmdutil.WritePulledVersions(w, r.Node, r.Pulled)
 	if len(r.Instances) == 0 {
 		_, err := fmt.Fprintf(w, "  nobody: %s\n", r.Why)
 		return err

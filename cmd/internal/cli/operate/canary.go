@@ -101,19 +101,19 @@ func (l canaryList) print(w io.Writer) error {
 		return err
 	}
 	for _, g := range l.Items {
-		cmdutil.WriteWithdrawnVersions(w, g.Node, admin.CurrentPulledVersions([]balance.GuardState{g.GuardState}))
+		cmdutil.WritePulledVersions(w, g.Node, admin.CurrentPulledVersions([]balance.GuardState{g.GuardState}))
 	}
 	return nil
 }
 
 // canaryRetryResult is the result of `holon canary retry`, and its JSON output.
 type canaryRetryResult struct {
-	Ended   []withdrawnVersionOnNode `json:"ended"`
-	Missing []cmdutil.MissingNode    `json:"missing,omitempty"`
+	Ended   []pulledVersionOnNode `json:"ended"`
+	Missing []cmdutil.MissingNode `json:"missing,omitempty"`
 }
 
-// withdrawnVersionOnNode names a node, and a version of a route or module that the node had stopped using because it failed too often.
-type withdrawnVersionOnNode struct {
+// pulledVersionOnNode names a node, and a version of a route or module that the node had stopped using because it failed too often.
+type pulledVersionOnNode struct {
 	Node string `json:"node"`
 	balance.Pull
 }
@@ -162,7 +162,7 @@ func newCanaryRetryCommand(e program.Environment) *cobra.Command {
 // An unknown route, module or version is an error only if every node reports it as unknown. A node whose release lacks the canary
 // feature does not count as a failure.
 func mergeCanaryRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil.NodeResponse[admin.CanaryRetryReply]) (canaryRetryResult, error) {
-	r := canaryRetryResult{Ended: []withdrawnVersionOnNode{}}
+	r := canaryRetryResult{Ended: []pulledVersionOnNode{}}
 	notFoundErr := exit.Errorf("holon canary ls", "no node guards a route or module named %q", req.Name)
 	var found bool
 	var failed []string
@@ -171,7 +171,7 @@ func mergeCanaryRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil
 		case a.Err == nil:
 			found = true
 			for _, p := range a.Reply.EndedPulls {
-				r.Ended = append(r.Ended, withdrawnVersionOnNode{a.Node, p})
+				r.Ended = append(r.Ended, pulledVersionOnNode{a.Node, p})
 			}
 		case responseErr != nil && responseErr.Code == "no_such_guard":
 		case responseErr != nil && responseErr.Code == "no_such_version":
