@@ -18,7 +18,7 @@ import (
 	"holon/modules/user"
 )
 
-// createAPIKey types a create for the account ada@example.com and returns the key, which stands alone on standard output.
+// createAPIKey runs holon apikey create for ada@example.com and returns the key, which must be the only text on standard output.
 func createAPIKey(t *testing.T, dir string, args ...string) string {
 	t.Helper()
 	var out, beside lockedBuffer
@@ -33,7 +33,7 @@ func createAPIKey(t *testing.T, dir string, args ...string) string {
 	return text
 }
 
-// TestAPIKeyCommands holds what the verbs print, and that the secret of a key is in one place.
+// TestAPIKeyCommands checks the output of the apikey commands, and that a key's secret is printed only when the key is created.
 func TestAPIKeyCommands(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -67,7 +67,7 @@ func TestAPIKeyCommands(t *testing.T) {
 	slip := runCLI(t, 1, dir, "apikey", "create", "--owner", "ada@example.com", "--name", "x", "--scope", "modules:order")
 	require.Contains(t, slip, "→ did you mean module:order?")
 
-	// A whole key is taken for its id; what is neither is not repeated.
+	// revoke accepts a whole key in place of its id. It does not echo an argument that is neither.
 	require.Equal(t, "key "+l.Items[0].ID+" (nightly build) of ada@example.com is revoked\n", runCLI(t, 0, dir, "apikey", "revoke", ci))
 	require.Contains(t, runCLI(t, 1, dir, "apikey", "revoke", l.Items[0].ID), "there is no such API key")
 	part := ci[:len(ci)-1]
@@ -85,7 +85,7 @@ func TestAPIKeyCommands(t *testing.T) {
 	}
 }
 
-// TestAPIKeyAdminEndpoints holds who gets what from the admin port.
+// TestAPIKeyAdminEndpoints checks that the admin endpoints for API keys require the admin token and reject invalid input.
 func TestAPIKeyAdminEndpoints(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -109,7 +109,7 @@ func TestAPIKeyAdminEndpoints(t *testing.T) {
 	addr.expect(422, "POST", "/user/list-api-keys", `{"limit":-1}`)
 	addr.expect(404, "POST", "/user/revoke-api-key", `{"id":"x"}`)
 
-	// A name that is not UTF-8 would be kept as another one.
+	// A name that is not UTF-8 is rejected, because it would be stored as a different name.
 	require.Equal(t, "not_utf8", addr.expect(400, "POST", "/user/create-api-key", strings.Replace(create, "ci", "J\xf6rg", 1)).field(t, "code"))
 	require.Contains(t, runCLI(t, 64, dir, "apikey", "create", "--owner", "ada@example.com", "--name", "J\xf6rg", "--scope", "*"), "not valid UTF-8")
 	for _, name := range []string{"Jörg", `\ufffd`, "\ufffd"} {
@@ -117,7 +117,7 @@ func TestAPIKeyAdminEndpoints(t *testing.T) {
 	}
 }
 
-// TestAPIKeysWithRemoteUserModule asks a node that does not run user.
+// TestAPIKeysWithRemoteUserModule checks that the apikey commands work through a node that does not run the user module.
 func TestAPIKeysWithRemoteUserModule(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

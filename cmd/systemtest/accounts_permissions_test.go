@@ -14,29 +14,30 @@ import (
 	"holon/transport/contract"
 )
 
-// audience is who may use an operation, beside the codes that its document has.
+// audience is the set of callers that may use an operation.
 type audience int
 
 const (
-	// forAll is for everybody, also without a token.
+	// forAll is for everybody, even without a token.
 	forAll audience = iota
-	// forUsers is for every user, about what is theirs.
+	// forUsers is for every user, on their own data.
 	forUsers
-	// forOwners is for the owner of what the path names, and for admins; forOwnersHidden is that, and 404 for others.
+	// forOwners is for admins and the owner of the resource in the path. forOwnersHidden is the same, but others get 404 in place of
+	// 403.
 	forOwners
 	forOwnersHidden
-	// forAdmins is for admins alone.
+	// forAdmins is for admins only.
 	forAdmins
 	// forLeaseHolders is for admins, and for API keys with a scope for the service.
 	forLeaseHolders
-	// These refuse API keys: forSignedIn is for every user, forAccounts for the account that is named and for admins, and forAccountOnly for
-	// that account only.
+	// These audiences exclude API keys. forSignedIn is for every user, forAccounts for the named account and for admins, and
+	// forAccountOnly for the named account only.
 	forSignedIn
 	forAccounts
 	forAccountOnly
 )
 
-// audiences has every operation of the document: a new one fails the test until it is here.
+// audiences has the audience of every operation in the OpenAPI document. A new operation fails the test until it is listed here.
 var audiences = map[string]audience{
 	"register": forAll, "sign-in": forAll, "get-keys": forAll, "get-health": forAll, "list-services": forAll, "get-service": forAll, "list-nodes": forAll,
 	"get-graph": forAll, "list-targets": forAll, "watch-services": forAll,
@@ -51,24 +52,25 @@ var audiences = map[string]audience{
 	"lease-instance": forLeaseHolders, "renew-lease": forLeaseHolders, "end-lease": forLeaseHolders,
 }
 
-// revokesTokens are the operations that end access tokens.
+// revokesTokens lists the operations that revoke access tokens.
 var revokesTokens = map[string]bool{"sign-out": true, "end-sessions": true, "change-password": true}
 
-// caller is somebody who asks, and what holds for them.
+// caller is a client's credentials and the rights that they give.
 type caller struct {
 	token string
-	// email is how to sign in again, for those who have signed in.
+	// email is used to sign in again. It is empty unless the token comes from a sign-in.
 	email string
-	// isOwner is who owns what Ada does: she herself, and her API keys. admin has the role.
+	// isOwner is true for Ada and her API keys; she owns the resources of the test. isAdmin is true for the admin role.
 	isOwner, isAdmin bool
-	// modules are those that an API key is for, nil for everybody who needs none; leases says that it may lease the service shop.
+	// modules are the modules that an API key may use, or nil if the token is no API key. mayLease is true if the key may lease the
+	// service shop.
 	modules  []string
 	mayLease bool
-	// invalidToken is no good token.
+	// invalidToken is true if the token is missing or not valid.
 	invalidToken bool
 }
 
-// wantStatus is the answer's class: 200 for any that is no refusal of the caller.
+// wantStatus returns the status that the caller must get. 200 stands for any status other than 401 and 403.
 func (c caller) wantStatus(a audience, module string) int {
 	switch {
 	case a == forAll:
@@ -91,7 +93,8 @@ func (c caller) wantStatus(a audience, module string) int {
 	}
 }
 
-// TestOperationPermissions asks for every operation of the OpenAPI document as every kind of caller, in one process and over the network.
+// TestOperationPermissions checks that every operation of the OpenAPI document admits exactly the intended callers, in one process and
+// over the network.
 func TestOperationPermissions(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -134,7 +137,7 @@ func TestOperationPermissions(t *testing.T) {
 				a, known := audiences[op.id]
 				require.True(t, known, "who may use %s is not said here", op.id)
 				if op.id == "watch-services" {
-					continue // it has no end, and is for all as the others are
+					continue // the stream never ends; it is public like the other registry reads
 				}
 				r := sampleRequest(t, op)
 				if r.token = caller.token; caller.email != "" && revokesTokens[op.id] {
@@ -146,13 +149,13 @@ func TestOperationPermissions(t *testing.T) {
 					r.body = strings.NewReader(refresh)
 				case a == forAccounts:
 					r.path += "?user_id=" + adaID
-				case strings.HasPrefix(r.path, "/registry/"): // an instance of their own: those of others are another matter
+				case strings.HasPrefix(r.path, "/registry/"): // each caller gets its own instance, so that ownership plays no part
 					r.path = strings.Replace(r.path, "/instances/1", "/instances/"+name, 1)
 				case strings.HasPrefix(op.path, "/users/{id}"):
 					id := adaID
-					if op.id == "delete-user" { // of an account that may go
+					if op.id == "delete-user" { // use an account that may be deleted
 						if caller.isOwner {
-							continue // it is not theirs
+							continue // the caller does not own that account
 						}
 						id, _ = c.signUp("gone-" + name + "@example.com")
 					}

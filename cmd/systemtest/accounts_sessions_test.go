@@ -16,7 +16,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestOperatorEndsAccess uses the commands for sessions, passwords and roles, and two gateways.
+// TestOperatorEndsAccess checks that the commands for sessions and passwords revoke tokens at two gateways, and log no secret.
 func TestOperatorEndsAccess(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -28,7 +28,7 @@ func TestOperatorEndsAccess(t *testing.T) {
 	ada := &apiClient{t: t, url: one.URL}
 	ada.register("ada@example.com")
 	at := func(node *process, token string) *apiClient { return &apiClient{t: t, url: node.URL, token: token} }
-	// ends runs a command that must end a token, which both gateways have accepted before.
+	// ends runs a command that must revoke a token which both gateways have accepted before.
 	ends := func(token string, verb func()) {
 		t.Helper()
 		for _, node := range []*process{one, two} {
@@ -74,7 +74,7 @@ func TestOperatorEndsAccess(t *testing.T) {
 		require.NotContains(t, runCLIInDir(t, dir, exit.Usage, append([]string{"user"}, args...)...), "battery")
 	}
 
-	// A gateway that was down meanwhile refuses the token at once.
+	// A gateway that was down during the sign-out refuses the token as soon as it starts.
 	ada.signIn("ada@example.com")
 	at(two, ada.token).expect(200, "GET", "/orders", "")
 	two.Stop()
@@ -89,7 +89,8 @@ func TestOperatorEndsAccess(t *testing.T) {
 	}
 }
 
-// TestAccessAfterARestore restores user while the gateway runs on another node, and then types what the restore has printed.
+// TestAccessAfterARestore checks that revoked credentials stay refused after a restore of the user module, and that the commands which
+// the restore prints work.
 func TestAccessAfterARestore(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -133,7 +134,7 @@ func TestAccessAfterARestore(t *testing.T) {
 	start(t, dir, flags...)
 	await(200, unknown, sessions)
 	with(unknown).expect(204, "DELETE", "/sessions/current", "")
-	await(401, unknown, sessions) // so the gateway has the restored list too
+	await(401, unknown, sessions) // now the gateway has the restored revocation list too
 
 	refreshed := with("").expect(200, "POST", "/sessions/refresh", `{"refresh_token":"`+phone.field(t, "refresh_token")+`"}`)
 	for _, token := range []string{phone.field(t, "access_token"), refreshed.field(t, "access_token"), revoked} {

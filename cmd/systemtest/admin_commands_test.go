@@ -19,7 +19,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestRequestsCommand looks for a failed request and a slow one as somebody does who has a trace id from a problem or a log.
+// TestRequestsCommand checks that holon requests lists slow, failed and refused requests, and finds one by its trace id.
 func TestRequestsCommand(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -62,7 +62,7 @@ func TestRequestsCommand(t *testing.T) {
 	(&apiClient{t: t, url: "http://" + node.Admin}).expect(422, "GET", "/requests?kind=odd", "")
 }
 
-// TestTryEndpoint sends requests through the node's own public port, and shows where their time went.
+// TestTryEndpoint checks that POST /try sends a request through the node's public port and reports its response and calls.
 func TestTryEndpoint(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -105,6 +105,7 @@ func TestTryEndpoint(t *testing.T) {
 	node.RequireOutputLacks(ada.token, "limit=7")
 }
 
+// TestLogLevelCommand checks that holon log-level shows and changes the log level, also for a limited time.
 func TestLogLevelCommand(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -130,7 +131,7 @@ func TestLogLevelCommand(t *testing.T) {
 	admin.expect(200, "GET", "/log-level", "")
 }
 
-// TestFrozenNodeIsReported is neither taken for a node that answers nor for one that has ended.
+// TestFrozenNodeIsReported checks that commands report a suspended node as unresponsive but still running.
 func TestFrozenNodeIsReported(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -146,6 +147,8 @@ func TestFrozenNodeIsReported(t *testing.T) {
 	}
 }
 
+// TestCompactCommand checks that holon compact refuses while the node runs, and otherwise compacts the SQLite files and keeps their
+// data.
 func TestCompactCommand(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -18,7 +18,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// runConsoleCommand runs holon console as a process, with this in its environment.
+// runConsoleCommand runs holon console as a process with extra environment variables, and returns its output.
 func runConsoleCommand(t *testing.T, dir string, env []string, args ...string) string {
 	t.Helper()
 	c := exec.Command(binary, append([]string{"console", "--config", "none", "--data-dir", dir}, args...)...)
@@ -28,7 +28,7 @@ func runConsoleCommand(t *testing.T, dir string, env []string, args ...string) s
 	return string(out)
 }
 
-// parseConsoleURL reads the address that holon console prints.
+// parseConsoleURL returns the URL in the output of holon console.
 func parseConsoleURL(t testing.TB, text string) *url.URL {
 	t.Helper()
 	at := strings.Index(text, "http://")
@@ -38,7 +38,7 @@ func parseConsoleURL(t testing.TB, text string) *url.URL {
 	return address
 }
 
-// TestConsoleKey holds the way in: what holon console prints becomes a key that may do what a command may.
+// TestConsoleKey checks that the one-time code from holon console is exchanged for a key that authorizes the built-in commands.
 func TestConsoleKey(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -69,7 +69,7 @@ func TestConsoleKey(t *testing.T) {
 	page.expect(400, "POST", "/console/key", "{")
 	require.Equal(t, "foreign_site", page.expect(403, "POST", "/console/key", string(ask), "Sec-Fetch-Site", "cross-site").field(t, "code"))
 
-	// The key is for every built-in command, and for payloads.
+	// The key authorizes every built-in command, and reading event payloads.
 	client := &apiClient{t: t, url: node.URL}
 	client.register("ada@example.com")
 	var list admin.EventPage
@@ -82,7 +82,7 @@ func TestConsoleKey(t *testing.T) {
 	page.expect(200, "POST", "/log-level", level, sameSite...)
 	node.AwaitOutput(`by="console of ` + admin.UserName())
 
-	// It calls no method, opens no other console, and ends with the process.
+	// The key cannot call methods or open another console, and is invalid after a restart of the node.
 	page.expect(403, "POST", "/call", `{"method":"user.rotate_keys","request":"oA=="}`, sameSite...)
 	page.expect(401, "POST", "/console/code", `{"user":"eve"}`, sameSite...)
 	node.Stop()
@@ -90,7 +90,7 @@ func TestConsoleKey(t *testing.T) {
 	require.Contains(t, page.expect(401, "POST", "/log-level", level, sameSite...).field(t, "detail"), "the node has started again")
 }
 
-// TestConsoleOpensTheBrowser holds that the command ends while the browser is still open.
+// TestConsoleOpensTheBrowser checks that holon console starts the browser and exits while the browser is still open.
 func TestConsoleOpensTheBrowser(t *testing.T) {
 	t.Parallel()
 	dir, tools := t.TempDir(), t.TempDir()
@@ -107,10 +107,11 @@ func TestConsoleOpensTheBrowser(t *testing.T) {
 	address, err := os.ReadFile(opened)
 	require.NoError(t, err)
 	require.Equal(t, "http://"+node.Admin+"/console/\n", string(address), "who only looks gets no code")
-	require.NoError(t, os.WriteFile(closed, []byte("\n"), 0)) // waits until the browser reads it: it was open all the time
+	require.NoError(t, os.WriteFile(closed, []byte("\n"), 0)) // blocks until the browser reads it, so the browser was still running
 }
 
-// TestConsoleFiles holds what stands around the page. What it does is tested in a browser, in cmd/systemtest/interop/browser.
+// TestConsoleFiles checks the security headers, caching and cross-site rules of the console's files. The page itself is tested in
+// cmd/systemtest/interop/browser.
 func TestConsoleFiles(t *testing.T) {
 	t.Parallel()
 	node := start(t, t.TempDir())
@@ -126,11 +127,11 @@ func TestConsoleFiles(t *testing.T) {
 	addr.expect(304, "GET", "/console/", "", "If-None-Match", page.header.Get("ETag"))
 	addr.expect(404, "GET", "/console/vendor/", "")
 
-	// A program that asks for / gets a list of paths, and a person the page.
+	// For /, a program gets a list of paths and a browser gets the page.
 	require.Contains(t, string(addr.expect(200, "GET", "/", "").body), `"/console/"`)
 	require.Equal(t, page.body, addr.expect(200, "GET", "/", "", "Accept", "text/html,application/xhtml+xml").body)
 
-	// A link on another page may open the console, and another page may do nothing else with it.
+	// Another site may link to the console, but may not embed it or load anything else.
 	link := []string{"Sec-Fetch-Site", "cross-site", "Sec-Fetch-Mode", "navigate", "Sec-Fetch-Dest", "document"}
 	addr.expect(200, "GET", "/console/", "", link...)
 	addr.expect(403, "GET", "/status", "", link...)

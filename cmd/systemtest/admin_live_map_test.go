@@ -19,6 +19,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
+// liveMap returns the node's current live map of the cluster.
 func (p *process) liveMap() admin.LiveMap {
 	p.t.Helper()
 	var now admin.LiveMap
@@ -26,7 +27,7 @@ func (p *process) liveMap() admin.LiveMap {
 	return now
 }
 
-// awaitLiveMap returns the first pulse that is as wanted.
+// awaitLiveMap polls the live map until wanted returns true, and returns that map.
 func (p *process) awaitLiveMap(what string, wanted func(admin.LiveMap) bool) admin.LiveMap {
 	p.t.Helper()
 	var now admin.LiveMap
@@ -53,8 +54,8 @@ func findEdge(p admin.LiveMap, from, to string) admin.MapEdge {
 	return p.Edges[at]
 }
 
-// TestLiveMapIsTheSameWhenSplit puts the same load on one process and on three: there are the same lines, each with the same part of the
-// requests. Only their place differs.
+// TestLiveMapIsTheSameWhenSplit checks that the same load gives the same edges and shares of requests on one process and on three.
+// Only the place of the edges differs.
 func TestLiveMapIsTheSameWhenSplit(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -64,7 +65,7 @@ func TestLiveMapIsTheSameWhenSplit(t *testing.T) {
 	} {
 		t.Run(place, func(t *testing.T) {
 			node := boot(t)
-			load := startLoad(t, loadOptions{mix: streamLoad.mix, perSecond: 100}, node.URL) // half of it orders
+			load := startLoad(t, loadOptions{mix: streamLoad.mix, perSecond: 100}, node.URL) // half of the requests are orders
 			module := func(chip string) string { return chip[strings.LastIndex(chip, "/")+1:] }
 			want := map[string]float64{
 				"http →gateway":              1,
@@ -74,7 +75,8 @@ func TestLiveMapIsTheSameWhenSplit(t *testing.T) {
 				"event user→order.customers": 0,
 			}
 			now := node.awaitLiveMap("not the lines of the load", func(now admin.LiveMap) bool {
-				// If the first order overtakes the event about its account, order asks user once. The line of that call stays, idle.
+				// If the first order overtakes the event about its account, order calls user once. That edge stays in the map with no
+				// traffic.
 				lines := slices.DeleteFunc(slices.Clone(now.Edges), func(l admin.MapEdge) bool {
 					return l.Kind == admin.EdgeCall && module(l.From) == "order" && module(l.To) == "user" && l.PerSecond == 0
 				})
@@ -109,7 +111,7 @@ func TestLiveMapIsTheSameWhenSplit(t *testing.T) {
 	}
 }
 
-// TestLiveMapShowsKilledNode kills the only node with order while clients are at work, and has another one take its place.
+// TestLiveMapShowsKilledNode checks that the live map shows the loss of the only order node under load, and the node that replaces it.
 func TestLiveMapShowsKilledNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -144,7 +146,8 @@ func TestLiveMapShowsKilledNode(t *testing.T) {
 	load.requireNoFailures(0, 503, 504)
 }
 
-// TestLiveMapShowsHandlerModule has an application that is no contract's beside the gateway, and on a node of its own.
+// TestLiveMapShowsHandlerModule checks that the live map shows requests to a plain HTTP handler module, both beside the gateway and on
+// its own node.
 func TestLiveMapShowsHandlerModule(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -164,20 +167,20 @@ func TestLiveMapShowsHandlerModule(t *testing.T) {
 	}
 }
 
-// openMapFeed opens a feed of the map, and returns its status and what it sends.
+// openMapFeed opens a stream of live maps, and returns its status and its lines.
 func (p *process) openMapFeed(t *testing.T) (code int, lines *bufio.Scanner) {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://"+p.Admin+"/pulse/feed", http.NoBody)
 	require.NoError(t, err)
 	resp, err := http.DefaultTransport.RoundTrip(r)
 	require.NoError(t, err)
-	t.Cleanup(func() { _ = resp.Body.Close() }) // its node may have gone
+	t.Cleanup(func() { _ = resp.Body.Close() }) // the node may have stopped
 	lines = bufio.NewScanner(resp.Body)
 	lines.Buffer(nil, 1<<20)
 	return resp.StatusCode, lines
 }
 
-// TestLiveMapFeeds has as many follow the map as may: all see the same, the next one is told where to look, and they keep no node from stopping.
+// TestLiveMapFeeds checks that a node streams the live map to at most eight clients, and that open streams do not delay its stop.
 func TestLiveMapFeeds(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -203,7 +206,7 @@ func TestLiveMapFeeds(t *testing.T) {
 		require.NoError(t, json.Unmarshal([]byte(data), &now))
 		require.Equal(t, "n1", now.Rows[0].ID)
 	}
-	node.liveMap() // an operator still gets an answer
+	node.liveMap() // a single map can still be read
 	node.Stop()
 	for _, lines := range all {
 		for lines.Scan() {
@@ -211,7 +214,7 @@ func TestLiveMapFeeds(t *testing.T) {
 	}
 }
 
-// TestLiveMapWithOldRelease has a node that knows nothing of the pulse and the meter beside one that asks for both.
+// TestLiveMapWithOldRelease checks that the live map and the meter work in a cluster with a node of release 0.1, which has neither.
 func TestLiveMapWithOldRelease(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)

@@ -14,7 +14,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// mcpClient is a coding agent that has started holon mcp.
+// mcpClient is a session with a holon mcp process, as a coding agent would have.
 type mcpClient struct {
 	t       *testing.T
 	session *mcp.ClientSession
@@ -32,14 +32,14 @@ func newMCPClient(t *testing.T, args ...string) *mcpClient {
 	return a
 }
 
-// close ends the session as agents do, by closing the standard input.
+// close ends the session by closing the standard input, as agents do. The process must exit with 0.
 func (a *mcpClient) close() {
 	a.t.Helper()
 	require.NoError(a.t, a.session.Close())
 	require.True(a.t, a.command.ProcessState.Success())
 }
 
-// call returns what a tool says, and whether it failed.
+// call calls a tool, and returns its text and whether it failed.
 func (a *mcpClient) call(tool string, arguments map[string]any) (string, bool) {
 	a.t.Helper()
 	r, err := a.session.CallTool(a.t.Context(), &mcp.CallToolParams{Name: tool, Arguments: arguments})
@@ -48,6 +48,7 @@ func (a *mcpClient) call(tool string, arguments map[string]any) (string, bool) {
 	return r.Content[0].(*mcp.TextContent).Text, r.IsError
 }
 
+// mustCall calls a tool that must succeed, and returns its text.
 func (a *mcpClient) mustCall(tool string, arguments map[string]any) string {
 	a.t.Helper()
 	out, failed := a.call(tool, arguments)
@@ -55,7 +56,8 @@ func (a *mcpClient) mustCall(tool string, arguments map[string]any) string {
 	return out
 }
 
-// TestMCPReadOnlyTools holds that an agent finds its way from the map to one event and one request, and changes nothing.
+// TestMCPReadOnlyTools checks that holon mcp by default offers only read-only tools, which lead from the map to single events and
+// requests.
 func TestMCPReadOnlyTools(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -124,7 +126,7 @@ func TestMCPReadOnlyTools(t *testing.T) {
 	require.Contains(t, out, "→ start one with: holon run", "the session outlives the node")
 }
 
-// TestMCPActionTools holds that an agent changes something only where it was allowed to.
+// TestMCPActionTools checks that holon mcp --act offers tools that change a node, and that --node restricts them to one node.
 func TestMCPActionTools(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -24,7 +24,7 @@ func shapesBinary(t *testing.T) string {
 	return path
 }
 
-// runMeter runs the command against the node with this admin port.
+// runMeter runs holon meter against the admin address node, and returns its result.
 func runMeter(t *testing.T, path, node string, args ...string) (m admin.RouteCallReport) {
 	t.Helper()
 	out := runBinary(t, path, append([]string{"meter", "--config", "none", "--admin", node, "-o", "json"}, args...)...)
@@ -32,7 +32,8 @@ func runMeter(t *testing.T, path, node string, args ...string) (m admin.RouteCal
 	return m
 }
 
-// TestMeter has a gateway with back, a gateway alone, and a node with the other modules, which is the one that is asked.
+// TestMeter checks that holon meter counts the calls of each route over all gateways, and reports loops and forecasts. The command
+// connects to a node without a gateway.
 func TestMeter(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -88,8 +89,8 @@ func TestMeter(t *testing.T) {
 	require.Contains(t, verb(exit.Usage, "--rtt", "-1ms"), "from 0s to 10s")
 }
 
-// TestForecast loads a program in one process, and compares the forecast for each route with what the gateway measures when each module
-// has its own node. It needs an idle machine.
+// TestForecast checks that the meter's forecast for a single process matches the times measured with a node for each module. It needs
+// an idle machine.
 func TestForecast(t *testing.T) {
 	testenv.LongProof(t)
 	conduit, err := goBuild("../../docs/examples/conduit", "conduit")
@@ -97,7 +98,7 @@ func TestForecast(t *testing.T) {
 	for _, p := range []struct {
 		name, path string
 		routes     int
-		// prepare returns what requests each route once.
+		// prepare returns a function that requests each route once.
 		prepare func(*apiClient) (round func())
 	}{{"shapes", shapesBinary(t), 5, prepareShapesRequests}, {"holon", binary, 3, prepareHolonRequests}, {"conduit", conduit, 5, prepareConduitRequests}} {
 		for _, rtt := range []time.Duration{time.Millisecond, 5 * time.Millisecond} {
@@ -105,7 +106,7 @@ func TestForecast(t *testing.T) {
 				whole := startBinary(t, p.path, t.TempDir())
 				url, node := startSplitWithDelay(t, p.path, rtt)
 				useWhole, useSplit := p.prepare(&apiClient{t: t, url: whole.URL}), p.prepare(&apiClient{t: t, url: url})
-				for range forecastRounds { // by turns, because the speed of the disk drifts
+				for range forecastRounds { // alternate, because the speed of the disk drifts
 					useWhole()
 					useSplit()
 				}
@@ -140,7 +141,8 @@ func compareForecast(t *testing.T, before, after admin.RouteCallReport) int {
 	return len(routes)
 }
 
-// startSplitWithDelay runs a program with a node for each module until the test ends, and returns its URL and an admin port.
+// startSplitWithDelay runs a program with a node for each module and a network delay, until the test ends. It returns the public URL
+// and an admin address.
 func startSplitWithDelay(t *testing.T, path string, rtt time.Duration) (url, node string) {
 	t.Helper()
 	chaos := spawn(t, nodetest.Program{Path: path}.Command("chaos", "--faults", "none", "--rtt", rtt.String(), "--",
@@ -158,7 +160,7 @@ func startSplitWithDelay(t *testing.T, path string, rtt time.Duration) (url, nod
 func prepareShapesRequests(p *apiClient) func() {
 	return func() {
 		for name := range shapes.Routes {
-			if name != "long" { // a second for each request
+			if name != "long" { // each request to it takes a second
 				p.expect(200, "GET", "/"+name, "")
 			}
 		}

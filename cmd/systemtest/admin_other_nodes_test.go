@@ -13,8 +13,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestAdminRequestsAreForwarded asks each of three nodes for what only one of them knows: all say the same, and who may change something on one may
-// do it on the others.
+// TestAdminRequestsAreForwarded checks that the admin port of any node forwards reads and commands to another node, and that commands
+// need the forwarding node's token.
 func TestAdminRequestsAreForwarded(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

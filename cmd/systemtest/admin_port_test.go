@@ -15,7 +15,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestAdminPort holds who gets what from it.
+// TestAdminPort checks that the admin port refuses foreign sites and hosts, and requires the token for commands.
 func TestAdminPort(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -55,7 +55,7 @@ func TestAdminPort(t *testing.T) {
 	addr.expect(404, "POST", "/user/demote", `{"email":"nobody@example.com"}`)
 	addr.expect(400, "POST", "/user/promote", `{`)
 
-	// A token that others could read, and the record of a node that was killed, do not outlive a start.
+	// A restart after a kill replaces a token that others could read.
 	node.Kill()
 	require.NoError(t, os.Chmod(path, 0o644))
 	start(t, dir)
@@ -67,7 +67,7 @@ func TestAdminPort(t *testing.T) {
 	require.NotEqual(t, token, again)
 }
 
-// TestHealthPort holds that probes get three paths and nothing else.
+// TestHealthPort checks that the health port serves /livez, /readyz and /metrics, and nothing else.
 func TestHealthPort(t *testing.T) {
 	t.Parallel()
 	node := start(t, t.TempDir(), "--health-addr", "127.0.0.1:0")
@@ -82,8 +82,8 @@ func TestHealthPort(t *testing.T) {
 	}
 }
 
-// TestCommandsSelectTheirNode holds how verbs find their node: a flag before the environment, one that lives before one that does
-// not, and no guess among several for a verb that changes something.
+// TestCommandsSelectTheirNode checks how a command selects its node. A flag wins over the environment, and a running node over a
+// killed one. A command that changes one node does not guess among several.
 func TestCommandsSelectTheirNode(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()

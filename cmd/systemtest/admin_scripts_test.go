@@ -15,7 +15,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestScripts runs the command lines of testdata/script and holds what they print.
+// TestScripts checks the output of the command lines in testdata/script.
 func TestScripts(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -32,7 +32,7 @@ func TestScripts(t *testing.T) {
 	})
 }
 
-// TestExitCodes holds what scripts and supervisors rely on; 75 is held by TestDataDirInUse.
+// TestExitCodes checks the exit codes that scripts and supervisors rely on. TestDataDirInUse covers 75.
 func TestExitCodes(t *testing.T) {
 	t.Parallel()
 	corrupt, foreign := t.TempDir(), t.TempDir()

@@ -12,14 +12,14 @@ import (
 	"holon/modules/modulestest"
 )
 
-// TestOpenAPIPassesLint holds the OpenAPI document to what linters of such documents ask for.
+// TestOpenAPIPassesLint checks that the OpenAPI document follows the rules of common OpenAPI linters.
 func TestOpenAPIPassesLint(t *testing.T) {
 	t.Parallel()
 	node := modulestest.Start(t, modulestest.Modes()[0], testedProgram.Modules)
 	require.Empty(t, lintOpenAPI(t, node.API.Document()))
 }
 
-// TestOpenAPILinter plants each fault in a small document.
+// TestOpenAPILinter checks that lintOpenAPI finds each kind of fault in a small document.
 func TestOpenAPILinter(t *testing.T) {
 	t.Parallel()
 	const good = `{"info": {"license": {"name": "MIT"}}, "servers": [{"url": "/"}], "paths": {"/a": {"get": {
@@ -44,7 +44,7 @@ func TestOpenAPILinter(t *testing.T) {
 	}
 }
 
-// openAPILinter collects what is wrong with a document.
+// openAPILinter collects the problems of an OpenAPI document.
 type openAPILinter struct {
 	problems []string
 	refs     map[string]bool
@@ -56,6 +56,7 @@ func (f *openAPILinter) expect(ok bool, format string, args ...any) {
 	}
 }
 
+// lintOpenAPI returns the problems of an OpenAPI document.
 func lintOpenAPI(t *testing.T, document []byte) []string {
 	t.Helper()
 	var doc struct {
@@ -111,7 +112,7 @@ func lintOpenAPI(t *testing.T, document []byte) []string {
 	return f.problems
 }
 
-// collectRefs notes all references.
+// collectRefs records every $ref in v.
 func (f *openAPILinter) collectRefs(v any) {
 	switch v := v.(type) {
 	case map[string]any:
@@ -128,13 +129,13 @@ func (f *openAPILinter) collectRefs(v any) {
 	}
 }
 
-// schemaKeywords are those of JSON Schema and OpenAPI that the document uses.
+// schemaKeywords are the keywords of JSON Schema and OpenAPI that the document may use.
 var schemaKeywords = []string{
 	"$ref", "type", "format", "description", "examples", "default", "enum", "properties", "required", "additionalProperties", "items", "readOnly", "deprecated",
 	"minimum", "maximum", "exclusiveMinimum", "exclusiveMaximum", "multipleOf", "minLength", "maxLength", "pattern", "minItems", "maxItems", "uniqueItems", "contentEncoding",
 }
 
-// checkSchema looks for keywords that nobody knows, which tools ignore or refuse.
+// checkSchema reports unknown keywords, which tools ignore or refuse.
 func (f *openAPILinter) checkSchema(at string, v any) {
 	s, ok := v.(map[string]any)
 	if !ok {

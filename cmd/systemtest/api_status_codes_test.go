@@ -33,7 +33,7 @@ import (
 	"holon/transport/status"
 )
 
-// sampleRequests is a good request of each operation, but for who asks.
+// sampleRequests has a valid request for each operation, without a token or a body.
 var sampleRequests = map[string]apiRequest{
 	"register":      {method: "POST", path: "/users"},
 	"sign-in":       {method: "POST", path: "/sessions"},
@@ -75,10 +75,12 @@ var sampleRequests = map[string]apiRequest{
 	"verify-email":          {method: "POST", path: "/users/verify-email"},
 }
 
-// codesTestedElsewhere are answers that others see: a stream has no end that could be waited for (TestRegistryWatchers, package watch), and API keys
-// that are for something else are those of TestOperationPermissions. Who is wrong too often is in the tests of the user module, a node that is not
-// ready in TestDrain. A deleted account gets 404 only until the gateway has heard of it: the modules test that. Only gateways of earlier
-// releases answer get-keys with 422, and sign-out with 404.
+// codesTestedElsewhere lists the documented status codes that apiChecker does not produce:
+//   - Streams never end. TestRegistryWatchers and package watch test them.
+//   - TestOperationPermissions tests API keys with the wrong scope.
+//   - The tests of the user module cover too many wrong attempts, and TestDrain a node that is not ready.
+//   - A deleted account gets 404 only until the gateway learns of the deletion. The modules test that.
+//   - Only gateways of earlier releases respond to get-keys with 422, and to sign-out with 404.
 var codesTestedElsewhere = map[string][]int{
 	"get-health": {503}, "list-targets": {200}, "register": {429}, "sign-in": {403, 429}, "update-user": {429}, "watch-services": {200, 429},
 	"sign-out": {403, 404}, "change-password": {404, 429}, "place-order": {403, 404}, "get-order": {403}, "cancel-order": {403},
@@ -105,6 +107,7 @@ var sampleBodies = map[string]string{
 
 const sampleLease = `{"address":"10.0.0.1:80"}`
 
+// sampleRequest returns the sample request of an operation, with its body.
 func sampleRequest(t *testing.T, op operation) apiRequest {
 	t.Helper()
 	r, ok := sampleRequests[op.id]
@@ -115,7 +118,7 @@ func sampleRequest(t *testing.T, op operation) apiRequest {
 	return r
 }
 
-// TestEveryDocumentedCode produces every answer that the OpenAPI document promises, and fails on one it does not.
+// TestEveryDocumentedCode checks that the API returns every status code that the OpenAPI document lists, and no other.
 func TestEveryDocumentedCode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -133,7 +136,7 @@ func TestEveryDocumentedCode(t *testing.T) {
 	c.requireAllCodesSeen()
 }
 
-// testAccounts are an admin and two who are not.
+// testAccounts has the tokens of an admin and of two ordinary users, and the ids of the users.
 type testAccounts struct{ admin, ada, bob, adaID, bobID string }
 
 func (c *apiChecker) decodeBody(w interface{ Bytes() []byte }) map[string]any {
@@ -165,10 +168,10 @@ func (c *apiChecker) newSession(email string) map[string]any {
 	return c.decodeBody(w.Body)
 }
 
-// checkModuleResponses goes through what the modules answer.
+// checkModuleResponses produces the responses that the modules decide, and returns the accounts that it has created.
 func (c *apiChecker) checkModuleResponses(promote func(email string)) testAccounts {
 	c.t.Helper()
-	c.expect(503, apiRequest{method: "GET", path: "/registry/prometheus"}) // first: it is so for half a minute
+	c.expect(503, apiRequest{method: "GET", path: "/registry/prometheus"}) // must come first: the 503 lasts only half a minute
 	var p testAccounts
 	p.adaID, p.ada = c.signUp("ada@example.com")
 	p.bobID, p.bob = c.signUp("bob@example.com")
@@ -236,7 +239,7 @@ func (c *apiChecker) checkModuleResponses(promote func(email string)) testAccoun
 	send(200, "POST", second+"/cancel", p.ada, "")
 	send(409, "POST", second+"/cancel", p.ada, "")
 
-	// No token is used again after it has ended: the gateway hears of that at any moment.
+	// No token is used after its revocation, because the gateway may learn of that at any moment.
 	gone, token := c.signUp("gone@example.com")
 	account, theirs := "/users/"+gone, "?user_id="+gone
 	send(200, "PUT", account+"/roles", p.admin, `{"roles":[]}`)
@@ -258,7 +261,7 @@ func (c *apiChecker) checkModuleResponses(promote func(email string)) testAccoun
 	return p
 }
 
-// checkBadRequests sends every operation what the edge refuses.
+// checkBadRequests sends each operation the invalid requests that the gateway refuses.
 func (c *apiChecker) checkBadRequests(p testAccounts) {
 	c.t.Helper()
 	large := `{"x":"` + strings.Repeat("x", 1<<20) + `"}`
@@ -286,7 +289,7 @@ func (c *apiChecker) checkBadRequests(p testAccounts) {
 			c.expect(413, with(func(r *apiRequest) { r.body = strings.NewReader(large) }))
 			c.expect(415, with(func(r *apiRequest) { r.headers = []string{"Content-Type", "text/plain"} }))
 		}
-		if slices.Contains(op.codes, 413) && !op.hasBody { // one is read all the same: it may carry a key
+		if slices.Contains(op.codes, 413) && !op.hasBody { // the body is read anyway: the request may have an idempotency key
 			var key []string
 			if op.hasIdempotencyKey {
 				key = []string{"Idempotency-Key", "k"}
@@ -297,7 +300,7 @@ func (c *apiChecker) checkBadRequests(p testAccounts) {
 	}
 }
 
-// checkUnavailable asks for modules that no node serves.
+// checkUnavailable withdraws all modules but the gateway, and checks that their operations respond with 503.
 func (c *apiChecker) checkUnavailable(node *modulestest.Node, p testAccounts) {
 	c.t.Helper()
 	for _, module := range testedProgram.ModuleNames() {
@@ -315,8 +318,7 @@ func (c *apiChecker) checkUnavailable(node *modulestest.Node, p testAccounts) {
 	}
 }
 
-// checkTimeoutsAndFullDisk asks modules that are late and modules whose disk is full. They are fakes behind the real contract: the
-// storage's own tests fill a real disk.
+// checkTimeoutsAndFullDisk produces 408, 504 and 507 with fake modules behind the real contracts. The storage tests fill a real disk.
 func (c *apiChecker) checkTimeoutsAndFullDisk() {
 	c.t.Helper()
 	public, private, err := ed25519.GenerateKey(rand.Reader)
@@ -332,7 +334,7 @@ func (c *apiChecker) checkTimeoutsAndFullDisk() {
 	node := modulestest.Start(c.t, modulestest.Modes()[0], []modules.Module{
 		gatewayfx.Module(),
 		modulestest.Fake(userfx.Module(),
-			// The gateway gets its keys; later, the public is kept waiting for them.
+			// The gateway gets its keys at first. Later, public requests for the keys fail.
 			rpc.Handle(user.Keys, func(ctx context.Context, _ user.KeysRequest) (set user.KeySet, err error) {
 				if keysFail.Load() {
 					return set, fail(ctx)
@@ -355,7 +357,7 @@ func (c *apiChecker) checkTimeoutsAndFullDisk() {
 	token.Header["kid"] = "k"
 	signed, err := token.SignedString(private)
 	require.NoError(c.t, err)
-	c.send(apiRequest{method: "GET", path: "/orders/o1", token: signed}) // from now on the gateway knows the token
+	c.send(apiRequest{method: "GET", path: "/orders/o1", token: signed}) // from now on the gateway has the key for this token
 	keysFail.Store(true)
 	for _, code := range []int{408, 504, 507} {
 		full.Store(code == 507)
@@ -391,7 +393,7 @@ func mailedToken(t *testing.T, dir, kind string) string {
 	return string(regexp.MustCompile(`#token=(\w+)`).FindSubmatch(text)[1])
 }
 
-// checkMailLinks asks for a link of each kind, opens it and uses it, and then asks too often. It ends the sessions of bob.
+// checkMailLinks requests, opens and uses each kind of mailed link, and then exceeds its rate limit. It revokes the sessions of bob.
 func (c *apiChecker) checkMailLinks(dir string) {
 	c.t.Helper()
 	for _, l := range []struct{ kind, page, more string }{

@@ -17,9 +17,8 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// TestBackupUnderLoad takes backups while 16 clients order and cancel, and restores the last of them elsewhere: what user
-// counts of the orders there is what order has, everything is there that was answered before the backup was asked for,
-// and a request that is repeated finds its answer.
+// TestBackupUnderLoad checks that a backup taken under load is consistent and has every order that was acknowledged before it.
+// Idempotency keys survive the restore too.
 func TestBackupUnderLoad(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -46,7 +45,7 @@ func TestBackupUnderLoad(t *testing.T) {
 	var restored backup.RestoreResult
 	require.NoError(t, json.Unmarshal([]byte(out), &restored))
 	other := start(t, elsewhere)
-	load.setGateway(other.URL) // the tokens are good there too: the keys came along
+	load.setGateway(other.URL) // the tokens are still valid: the backup has the signing keys
 	load.requireExactAfter(lost, other)
 	first := load.purchases[0]
 	again := load.customer().expect(201, "POST", "/orders", first.body, "Idempotency-Key", first.key)
@@ -55,7 +54,7 @@ func TestBackupUnderLoad(t *testing.T) {
 	t.Logf("%d events waited in the backup for user; writers stood still for %d µs", restored.Stores[0].Prepared["open"], taken.HeldMicros)
 }
 
-// TestRestoreCommand goes the way of an operator whose file is damaged: the node says what to type, and it helps.
+// TestRestoreCommand checks that a node with a damaged file prints a restore command, and that holon restore repairs the file.
 func TestRestoreCommand(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -77,7 +76,7 @@ func TestRestoreCommand(t *testing.T) {
 	require.Contains(t, try(exit.OK, "backup", "--to", to, "--data-dir", dir), "verified; writes paused for")
 	require.Contains(t, try(exit.Failed, "backup", "--to", to, "--data-dir", dir), "it is not empty")
 	require.Contains(t, try(exit.InUse, "restore", "--from", to, "--data-dir", dir), "stop node n1")
-	node.Stop() // which moves the journal into the file
+	node.Stop() // a clean stop moves the journal into the file
 	node = start(t, dir)
 	ada.url = node.URL
 	ada.expect(201, "POST", "/orders", oneBookOrder) // after the backup
@@ -101,7 +100,7 @@ func TestRestoreCommand(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, damaged, after, "a damaged file is not touched")
 
-	// Order's file is whole: user alone goes back, and hears again what it has missed, by itself.
+	// The file of order is intact. Only user is restored, and it catches up on the missed events by itself.
 	out := try(exit.OK, "restore", "--from", to, "--replace", "--data-dir", dir, "--only", "user")
 	require.Contains(t, out, "correct it: order.customers, user.orders")
 	node = start(t, dir)

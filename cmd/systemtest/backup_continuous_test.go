@@ -16,7 +16,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestDiskLost destroys the data dir of a node under load, again and again, and restores it from the continuous backup.
+// TestDiskLost checks that the continuous backup restores a destroyed data dir under load, and loses no more than its reported lag.
 func TestDiskLost(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -33,14 +33,15 @@ func TestDiskLost(t *testing.T) {
 			for range losses {
 				s.load.start()
 				s.awaitCatchUp()
-				<-time.After(rand.N(testDuration(500*time.Millisecond, 3*time.Second))) // anywhere in a round
+				<-time.After(rand.N(testDuration(500*time.Millisecond, 3*time.Second))) // at a random point between two uploads
 				s.loseDiskAndRestore()
 			}
 		})
 	}
 }
 
-// TestBackupTargetFails takes the target away under load. Orders go on, the node says so, and the backup catches up.
+// TestBackupTargetFails checks that orders go on while the backup target is unavailable, that the node reports it, and that the backup
+// catches up.
 func TestBackupTargetFails(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -60,7 +61,7 @@ func TestBackupTargetFails(t *testing.T) {
 
 		bucket.Hang()
 		s.node.Kill()
-		s.start() // it does not wait for the target
+		s.start() // the start does not wait for the target
 		s.load.start()
 		s.load.awaitOrders(20)
 		bucket.Reconnect()
@@ -81,6 +82,7 @@ func TestBackupTargetFails(t *testing.T) {
 	})
 }
 
+// TestBackupServerCrashes checks that the continuous backup catches up after a real S3 server is killed and restarted.
 func TestBackupServerCrashes(t *testing.T) {
 	testenv.LongProof(t)
 	t.Parallel()
@@ -92,7 +94,8 @@ func TestBackupServerCrashes(t *testing.T) {
 	s.loseDiskAndRestore()
 }
 
-// checkTargetOutage breaks the target until the node has reported the fault, if one is named, and a lag, and has taken more orders.
+// checkTargetOutage calls fail, and waits for a reported lag, for the fault text if there is one, and for more orders. Then it calls
+// mend and waits until the backup has caught up.
 func (s *backupFixture) checkTargetOutage(fail, mend func(), fault string) {
 	s.t.Helper()
 	fail()
@@ -108,7 +111,7 @@ func (s *backupFixture) checkTargetOutage(fail, mend func(), fault string) {
 	s.t.Logf("orders went on with a lag of %s (%q), and the backup has caught up", lag, fault)
 }
 
-// backupFixture is a node with a continuous backup, and its customers.
+// backupFixture is a node with a continuous backup, and an order load.
 type backupFixture struct {
 	t    *testing.T
 	dir  string
@@ -141,7 +144,7 @@ func (s *backupFixture) awaitBackup(otherwise string, right func(*admin.Continuo
 	require.Eventually(s.t, func() bool { return right(s.node.backupStatus()) }, 2*time.Minute, 20*time.Millisecond, "%s: %s", otherwise, s.node)
 }
 
-// awaitCatchUp returns when the node claims that the backup has some orders that are placed from now on.
+// awaitCatchUp waits until the node reports that the backup has some orders that were placed after the call.
 func (s *backupFixture) awaitCatchUp() {
 	s.t.Helper()
 	s.load.awaitOrders(10)
@@ -151,8 +154,8 @@ func (s *backupFixture) awaitCatchUp() {
 	})
 }
 
-// loseDiskAndRestore reads the lag, kills the node, destroys its data dir, restores it and starts the node again. The restore must have each
-// order that was answered before the lag began, and all modules at one instant.
+// loseDiskAndRestore reads the lag, kills the node, destroys its data dir, restores it and starts the node again. The restore must
+// have each order that was acknowledged before the lag began, and all modules at one instant.
 func (s *backupFixture) loseDiskAndRestore() {
 	t := s.t
 	t.Helper()

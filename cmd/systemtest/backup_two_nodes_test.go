@@ -12,8 +12,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestBackupsOfTwoNodes backs up order and user one after the other while orders are placed and cancelled, and puts both back. Whichever
-// was first, user comes to count what order has.
+// TestBackupsOfTwoNodes checks that order and user agree again after both are restored from backups taken at different times under
+// load.
 func TestBackupsOfTwoNodes(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)

@@ -64,7 +64,7 @@ func BenchmarkBackup(b *testing.B) {
 	}
 }
 
-// compareBackups holds each side against the first.
+// compareBackups measures the nodes in turns, and reports the cost of each relative to the first.
 func compareBackups(b *testing.B, sides []*backupBenchNode, tokens []string, pace time.Duration) {
 	for _, s := range sides {
 		s.warmUp(b, tokens)
@@ -90,11 +90,11 @@ func compareBackups(b *testing.B, sides []*backupBenchNode, tokens []string, pac
 	measured.report(b)
 }
 
-// backupBenchNode is one of the nodes that are compared.
+// backupBenchNode is one of the nodes that BenchmarkBackup compares.
 type backupBenchNode struct {
 	name string
 	node *process
-	// cpuAtStart is its CPU time when it was warm, and orders are those since.
+	// cpuAtStart is the node's CPU time after the warm-up. orders counts the orders since then.
 	cpuAtStart time.Duration
 	orders     int
 }
@@ -113,7 +113,7 @@ func newBackupBenchNode(b *testing.B, name, path, seed string, env ...string) *b
 
 func (s *backupBenchNode) cpu(b *testing.B) time.Duration { return mustCPUTime(b, s.node.PID()) }
 
-// warmUp has the node check nearly every token once.
+// warmUp places orders until the node has verified nearly every token once.
 func (s *backupBenchNode) warmUp(b *testing.B, tokens []string) {
 	for s.orders < 3*len(tokens) {
 		s.placeOrders(b, tokens, 0, time.Second)
@@ -125,8 +125,8 @@ func (s *backupBenchNode) cpuPerOrder(b *testing.B) float64 {
 	return float64(s.cpu(b)-s.cpuAtStart) / float64(s.orders)
 }
 
-// placeOrders places orders of random users over 64 connections, one at each pace, or without pause if pace is 0. It returns their number when
-// every event has had its effect and the backup has everything.
+// placeOrders places orders of random users over 64 connections, one per pace, or without pause if pace is 0. It returns their number
+// once all events are delivered and the backup has caught up.
 func (s *backupBenchNode) placeOrders(b *testing.B, tokens []string, pace, length time.Duration) int {
 	const connections = 64
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: connections}}
@@ -164,7 +164,7 @@ func (s *backupBenchNode) placeOrders(b *testing.B, tokens []string, pace, lengt
 	}
 	clients.Wait()
 	s.node.AwaitEventsDelivered()
-	for done := false; !done; { // all nodes wait and are asked alike, since asking costs CPU too
+	for done := false; !done; { // all nodes are polled alike, because polling costs CPU too
 		<-time.After(time.Second)
 		state := s.node.backupStatus()
 		done = state == nil || state.LagSeconds == 0 && len(state.UnsavedModules) == 0

@@ -14,12 +14,12 @@ import (
 	"holon/cmd/internal/admin"
 )
 
-// backlogSeconds is for how long orders are placed before their events are handed over.
+// backlogSeconds is how long orders are placed before their events are delivered.
 const backlogSeconds = 10
 
-// BenchmarkEventsAcross has orders placed while the node of order drains, which hands no events over, and reports how many a
-// second take effect at user once it does: within one process, and from one process to another. All is durable: an event is
-// in order's synced database before, its effect in user's, and its mark in order's again.
+// BenchmarkEventsAcross reports how many events a second are delivered from order to user, in one process and between two. The backlog
+// builds up while the node of order drains. Every step is durable: the event in order's database, its effect in user's, and the
+// delivery record in order's again.
 func BenchmarkEventsAcross(b *testing.B) {
 	if _, err := exec.LookPath("wrk"); err != nil {
 		b.Skip("wrk is not installed: apt-get install wrk")
@@ -40,7 +40,7 @@ func BenchmarkEventsAcross(b *testing.B) {
 	})
 }
 
-// measureBacklog places orders over the API of front and then lets their events go.
+// measureBacklog builds a backlog by ordering through front, and measures its delivery.
 func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 	ada := &apiClient{t: b, url: front.URL}
 	id := ada.register("ada@example.com")
@@ -56,7 +56,7 @@ func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 	require.NotRegexp(b, wrkErrors, string(out))
 
 	var events int
-	require.Eventually(b, func() bool { // requests that wrk left unanswered may still be at work
+	require.Eventually(b, func() bool { // wrk's last requests may still be in progress
 		before := events
 		events = countOpenEvents(b, steer)
 		return events == before
@@ -64,7 +64,7 @@ func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 
 	before, began := totalCPUTime(b, nodes), time.Now()
 	require.NoError(b, steer.Post(b.Context(), "/undrain", admin.UndrainRequest{}, &reply))
-	// To ask for the backlog would be to count it, again and again, which takes longer than to hand it over.
+	// Do not poll the backlog: counting it repeatedly takes longer than delivering it.
 	require.Eventually(b, func() bool { return ada.orderCount(id) == events }, time.Minute, 10*time.Millisecond)
 	took, cpu := time.Since(began), totalCPUTime(b, nodes)-before
 	order.AwaitEventsDelivered()
@@ -74,7 +74,7 @@ func measureBacklog(b *testing.B, front, order *process, nodes []*process) {
 	b.ReportMetric(0, "ns/op")
 }
 
-// adminClientWithToken is a node with the token that lets it be steered.
+// adminClientWithToken returns a client of the node's admin port that may send commands.
 func adminClientWithToken(b *testing.B, p *process) admin.Client {
 	b.Helper()
 	recorded, err := admin.LocalNodeClients(testedProgram, p.Dir)
@@ -88,7 +88,7 @@ func adminClientWithToken(b *testing.B, p *process) admin.Client {
 	return admin.Client{}
 }
 
-// orderCount is how many orders user knows of somebody.
+// orderCount returns the number of orders that the user module has counted for an account.
 func (p *apiClient) orderCount(id string) int {
 	p.t.Helper()
 	var account struct {
@@ -98,7 +98,7 @@ func (p *apiClient) orderCount(id string) int {
 	return account.Orders
 }
 
-// countOpenEvents is how many events a node has yet to hand over.
+// countOpenEvents returns how many events a node has yet to deliver.
 func countOpenEvents(b *testing.B, n admin.Client) (open int) {
 	b.Helper()
 	var backlog admin.BacklogList

@@ -19,15 +19,16 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// BenchmarkProxy sends 64 requests at a time to a bare service, through a gateway and through other proxies. They take turns, and
-// what is reported are medians of ratios within one turn, so that it matters little what else the machine does: the requests a
-// second, and the CPU time for each of what stands in between and of the service behind it.
+// BenchmarkProxy compares the gateway with other proxies in front of a bare service, with 64 requests at a time. It reports requests a
+// second, and the CPU time per request of the proxy and of the service. The proxies take turns, and each figure is the median of the
+// ratios within a round, so other load on the machine matters little.
 func BenchmarkProxy(b *testing.B) {
 	b.Run("http1", benchmarkHTTP1)
 	b.Run("http2", benchmarkHTTP2)
 }
 
-// benchmarkHTTP1 has wrk ask a net/http service without TLS. The others are Caddy, a bare proxy, and nginx if it is installed.
+// benchmarkHTTP1 uses wrk against a net/http service without TLS. It compares with Caddy, a bare proxy, and nginx if that is
+// installed.
 func benchmarkHTTP1(b *testing.B) {
 	skipWithout(b, "wrk", "wrk")
 	up := startBenchServer(b)
@@ -67,7 +68,7 @@ func benchmarkHTTP1(b *testing.B) {
 	})
 }
 
-// benchmarkHTTP2 has h2load ask over TLS, beside Caddy: a net/http service by HTTP/1.1, and a grpc-go service. Neither service has TLS.
+// benchmarkHTTP2 uses h2load over TLS, and compares with Caddy. The services are net/http over HTTP/1.1 and grpc-go, both without TLS.
 func benchmarkHTTP2(b *testing.B) {
 	skipWithout(b, "h2load", "nghttp2-client")
 	const method = "/grpc.health.v1.Health/Check"
@@ -103,8 +104,8 @@ func skipWithout(b *testing.B, program, debianPackage string) {
 
 var h2loadReport = regexp.MustCompile(`(?s)Application protocol: h2\n.* (\d+) succeeded, 0 failed, 0 errored, 0 timeout.* 0 3xx, 0 4xx, 0 5xx.*\((\d+)\) data`)
 
-// h2load asks for a second, over 8 connections with 8 streams each, and returns the number of responses. Each must have a body of at
-// least size bytes: a gRPC call that fails has status 200 too, but no message.
+// h2load sends requests for a second, over 8 connections with 8 streams each, and returns the number of responses. Each must have a
+// body of at least size bytes: a failed gRPC call has status 200 too, but no message.
 func h2load(b *testing.B, url string, size int, args ...string) float64 {
 	b.Helper()
 	out, err := exec.CommandContext(b.Context(), "h2load", append(args, "-c8", "-m8", "-D1", url)...).CombinedOutput()
@@ -118,13 +119,14 @@ func h2load(b *testing.B, url string, size int, args ...string) float64 {
 	return float64(responses)
 }
 
-// benchProxy is what may stand between clients and a service.
+// benchProxy is a running proxy that the benchmark measures.
 type benchProxy struct {
 	name, addr string
 	pid        int
 }
 
-// compareProxies reports how the first does beside each of the others. Load asks one for a second, and returns the number of responses.
+// compareProxies reports the first proxy's results relative to each of the others. load sends requests to one proxy for a second, and
+// returns the number of responses.
 func compareProxies(b *testing.B, up benchServer, all []benchProxy, load func(benchProxy) float64) {
 	const rounds = 7
 	ratios := make(measurements)
@@ -139,7 +141,7 @@ func compareProxies(b *testing.B, up benchServer, all []benchProxy, load func(be
 				behind = append(behind, float64((mustCPUTime(b, up.pid)-beganBehind).Microseconds())/r)
 			}
 			if round == 0 {
-				continue // connections were opened, and buffers became as large as they will be
+				continue // the first round only opens connections and grows buffers
 			}
 			ratios.add("cpu-µs/op", cpu[0])
 			for i, c := range all[1:] {
@@ -171,7 +173,7 @@ func startGateway(b *testing.B, name, path, text string) benchProxy {
 	return benchProxy{name, strings.TrimPrefix(node.URL, "http://"), node.PID()}
 }
 
-// startNginx puts an nginx with kept connections and no logs in front of an address.
+// startNginx starts nginx in front of an address, with keep-alive connections and no logs.
 func startNginx(b *testing.B, to string) benchProxy {
 	dir, at := b.TempDir(), nodetest.ReserveAddr(b)
 	conf := fmt.Sprintf(`daemon off; worker_processes auto; pid %[1]s/pid; error_log /dev/null;
@@ -188,7 +190,7 @@ http { access_log off; client_body_temp_path %[1]s; proxy_temp_path %[1]s; fastc
 // benchHost is the name in the certificate of all proxies.
 const benchHost = "bench.example"
 
-// caddyProxy is Caddy's directive for an HTTP/1.1 service, with kept connections.
+// caddyProxy returns Caddy's directive for an HTTP/1.1 service, with keep-alive connections.
 func caddyProxy(to string) string {
 	return "reverse_proxy " + to + " {\ntransport http {\ncompression off\nkeepalive_idle_conns_per_host 512\n}\n}"
 }
@@ -237,7 +239,8 @@ func startCaddy(b *testing.B, scheme, directives string) (benchProxy, bool) {
 	return startProxy(b, "caddy", at, cmd), true
 }
 
-// startProxy returns when a proxy takes connections. It ends by a signal, not with a context: nginx has to end its workers.
+// startProxy starts a proxy and waits until it accepts connections. The cleanup sends a signal instead of killing it, because nginx
+// has to stop its workers.
 func startProxy(b *testing.B, name, at string, cmd *exec.Cmd) benchProxy {
 	require.NoError(b, cmd.Start())
 	b.Cleanup(func() {

@@ -14,8 +14,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkHTTP asks over 64 connections and reports the CPU time that the serving process, not the asking one, took
-// for a request, beside a bare net/http handler. The two take turns, and each figure is the median of the rounds.
+// BenchmarkHTTP reports the server's CPU time per request over 64 connections, compared with a bare net/http handler. The two take
+// turns, and each figure is the median of the rounds.
 func BenchmarkHTTP(b *testing.B) {
 	const rounds, requests = 7, 20_000
 	bare, node := startBenchServer(b), start(b, b.TempDir())
@@ -29,7 +29,7 @@ func BenchmarkHTTP(b *testing.B) {
 			}, http.StatusOK)
 			before := mustCPUTime(b, node.PID())
 			_, rate := sendAll(b, requests, node.PID(), request, want)
-			node.AwaitEventsDelivered() // its events are a part of an order
+			node.AwaitEventsDelivered() // the cost of an order includes its events
 			cpu := float64((mustCPUTime(b, node.PID()) - before).Microseconds()) / requests
 			all.add("bare-cpu-µs/op", least)
 			all.add("cpu-µs/op", cpu)
@@ -59,9 +59,8 @@ var (
 	wrkErrors = regexp.MustCompile(`Non-2xx or 3xx responses: \d+|Socket errors: .*`)
 )
 
-// BenchmarkOrders has wrk place orders with keys, durable before they are answered and with their events delivered
-// meanwhile, and reports how many a second the machine takes, wrk included. It ends each time when every event has had
-// its effect.
+// BenchmarkOrders reports how many durable orders a second a node takes from wrk on the same machine. The orders have idempotency
+// keys, and each run ends when all events are delivered.
 func BenchmarkOrders(b *testing.B) {
 	wrk, err := exec.LookPath("wrk")
 	if err != nil {
@@ -94,14 +93,14 @@ func BenchmarkOrders(b *testing.B) {
 }
 
 const (
-	// splitRounds is how often BenchmarkSplit asks each side, for splitSeconds each time.
+	// splitRounds is how often BenchmarkSplit loads each placement, for splitSeconds each time.
 	splitRounds  = 7
 	splitSeconds = 2
 )
 
-// BenchmarkSplit has wrk read an account and place orders over 64 connections, from one process that runs everything and from two: the
-// gateway, and user and order behind it. Both are asked in turns. It reports the rate of the two as a part of that of the one, and the CPU
-// time of all that serve, so that what a module costs elsewhere is seen; each is the median of the rounds.
+// BenchmarkSplit measures what it costs to run user and order in a process apart from the gateway. wrk reads an account and places
+// orders over 64 connections, against one process and against two, in turns. The benchmark reports the ratio of the rates and the CPU
+// time of all nodes, each as the median of the rounds.
 func BenchmarkSplit(b *testing.B) {
 	if _, err := exec.LookPath("wrk"); err != nil {
 		b.Skip("wrk is not installed: apt-get install wrk")
@@ -136,7 +135,7 @@ func BenchmarkSplit(b *testing.B) {
 	} {
 		b.Run(c.name, func(b *testing.B) {
 			for _, s := range sides {
-				c.ask(b, s, 1) // connections are opened, and buffers as large as they will be
+				c.ask(b, s, 1) // opens connections and grows buffers
 			}
 			all := make(measurements)
 			for range splitRounds {
@@ -154,7 +153,7 @@ func BenchmarkSplit(b *testing.B) {
 	}
 }
 
-// benchPlacement is one of those that are compared: its nodes, the gateway's first.
+// benchPlacement is one of the placements that BenchmarkSplit compares. Its first node has the gateway.
 type benchPlacement struct {
 	name   string
 	nodes  []*process

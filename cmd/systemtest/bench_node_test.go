@@ -13,8 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkNode tells what a node costs that does nothing: the time from its exec until it says READY=1, on a data dir that
-// holds some thousand orders; the memory it holds a few seconds later; the size of the binary as it is released.
+// BenchmarkNode reports the cost of an idle node: the time from exec to READY=1 with 2,000 stored orders, its memory a few seconds
+// later, and the size of the released binary.
 func BenchmarkNode(b *testing.B) {
 	released := filepath.Join(b.TempDir(), "holon")
 	build := exec.CommandContext(b.Context(), "go", "build", "-trimpath", "-ldflags", "-s -w -buildid=", "-o", released, ".")
@@ -60,7 +60,7 @@ func BenchmarkNode(b *testing.B) {
 // idleAfter is how long after its start a node counts as idle.
 const idleAfter = 3 * time.Second
 
-// residentMemory is the memory that a process holds, in bytes.
+// residentMemory returns the resident memory of a process, in bytes.
 func residentMemory(b testing.TB, pid int) int64 {
 	b.Helper()
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/statm", pid))

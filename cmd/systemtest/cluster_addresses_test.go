@@ -24,14 +24,15 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// machinePair joins two machines: a at 10.9.0.1 and b at 10.9.0.2, each on its eth0 and without a default route. They have one hosts file, and no
-// DNS server answers. The test's thread is on one of them at a time.
+// machinePair is two connected network namespaces: a at 10.9.0.1 and b at 10.9.0.2, each on its eth0 and without a default route. They
+// share a hosts file, and have no DNS server. The test's thread is in one of them at a time.
 type machinePair struct {
 	*machine
 	networks map[string]*os.File
 	hosts    string
 }
 
+// onTwoMachines runs a test with a machinePair.
 func onTwoMachines(t *testing.T, test func(*machinePair)) {
 	t.Helper()
 	testenv.SkipIfShort(t)
@@ -70,7 +71,7 @@ func (c *machinePair) must(err error) {
 	}
 }
 
-// switchTo moves the test to a machine.
+// switchTo moves the test's thread to a machine.
 func (c *machinePair) switchTo(name string) *machinePair {
 	c.must(unix.Setns(int(c.networks[name].Fd()), unix.CLONE_NEWNET))
 	return c
@@ -84,12 +85,12 @@ func (c *machinePair) ip(commands ...string) {
 	}
 }
 
-// writeHosts gives names their addresses, as lines of a hosts file.
+// writeHosts replaces the lines of the hosts file.
 func (c *machinePair) writeHosts(lines ...string) {
 	c.must(os.WriteFile(c.hosts, []byte(strings.Join(lines, "\n")+"\n"), 0o600))
 }
 
-// createBundles makes certificates for nodes such as a=gateway,user, and returns their folder.
+// createBundles creates certificates for nodes such as a=gateway,user, and returns their folder.
 func (c *machinePair) createBundles(nodes ...string) string {
 	dir := c.t.TempDir()
 	for _, args := range [][]string{{"cluster", "init"}, append([]string{"cluster", "bundle", "--to", dir}, nodes...)} {
@@ -100,7 +101,7 @@ func (c *machinePair) createBundles(nodes ...string) string {
 	return dir
 }
 
-// awaitResponse waits until a path answers with a code and a text.
+// awaitResponse polls a path until it responds with the status and contains the text.
 func (m *machine) awaitResponse(at, path string, want int, text string) {
 	for over := time.Now().Add(30 * time.Second); ; <-time.After(20 * time.Millisecond) {
 		code, raw, err := requestOnThisThread(at, "GET", path, "", "")
@@ -113,14 +114,15 @@ func (m *machine) awaitResponse(at, path string, want int, text string) {
 	}
 }
 
-// documentedFlags are those of the holon run under a heading of the page on clusters, with one host replaced.
+// documentedFlags returns the flags of the first command under a heading of docs/cluster.md, with the host shown replaced by here.
 func documentedFlags(t *testing.T, heading, shown, here string) []string {
 	return strings.Fields(strings.ReplaceAll(documentedCommands(t, "cluster.md", heading)[0][0], shown, here))[2:]
 }
 
 const defaultAPIAddr, defaultAdminAddr = "127.0.0.1:8080", "127.0.0.1:7948"
 
-// TestNodesFindTheirAddresses starts nodes that are told no IP address, before DNS has any of their names.
+// TestNodesFindTheirAddresses checks that nodes find their own addresses and each other, although they get no IP address and DNS has
+// their names only later.
 func TestNodesFindTheirAddresses(t *testing.T) {
 	onTwoMachines(t, func(c *machinePair) {
 		certs, a, b := c.createBundles("a=gateway,registry", "b=user,order"), c.t.TempDir(), c.t.TempDir()
@@ -152,7 +154,8 @@ func TestNodesFindTheirAddresses(t *testing.T) {
 	})
 }
 
-// TestLoopbackStaysOnItsMachine holds that no node tells another machine to call it on loopback, and none opens an unprotected port unasked.
+// TestLoopbackStaysOnItsMachine checks that a node on loopback refuses to join another machine, and does not open an unprotected port
+// by itself.
 func TestLoopbackStaysOnItsMachine(t *testing.T) {
 	onTwoMachines(t, func(c *machinePair) {
 		a, b := c.t.TempDir(), c.t.TempDir()
@@ -178,7 +181,7 @@ func TestLoopbackStaysOnItsMachine(t *testing.T) {
 	})
 }
 
-// TestOneListOfSeeds gives every node the same --join, with its own address in it.
+// TestOneListOfSeeds checks that a cluster forms when every node has the same --join list, which includes its own address.
 func TestOneListOfSeeds(t *testing.T) {
 	onTwoMachines(t, func(c *machinePair) {
 		certs, a, b := c.createBundles("a=gateway", "b=registry"), c.t.TempDir(), c.t.TempDir()
@@ -189,7 +192,7 @@ func TestOneListOfSeeds(t *testing.T) {
 	})
 }
 
-// TestSeedOnTheSameAddressStartsLater has a node name its own address for another node of its machine.
+// TestSeedOnTheSameAddressStartsLater checks that a node whose seed is its own IP address joins a node that starts there later.
 func TestSeedOnTheSameAddressStartsLater(t *testing.T) {
 	onTwoMachines(t, func(c *machinePair) {
 		dir := c.t.TempDir()
@@ -201,7 +204,7 @@ func TestSeedOnTheSameAddressStartsLater(t *testing.T) {
 	})
 }
 
-// TestBehindNAT has a node listen on an address that the other machine has no route to. Proxies forward other ports to it.
+// TestBehindNAT checks that a node works when other machines reach it only through forwarded ports.
 func TestBehindNAT(t *testing.T) {
 	flags := documentedFlags(t, "Behind NAT", "10.0.0.6", "10.9.0.2")
 	onTwoMachines(t, func(c *machinePair) {
@@ -227,7 +230,7 @@ func TestBehindNAT(t *testing.T) {
 	})
 }
 
-// forwardTCP passes connections on within machine b, until ctx ends.
+// forwardTCP forwards connections within machine b until ctx ends.
 func (c *machinePair) forwardTCP(ctx context.Context, proxies *sync.WaitGroup, from, to string) {
 	ln, err := net.Listen("tcp", from)
 	c.must(err)
@@ -255,7 +258,7 @@ func (c *machinePair) forwardTCP(ctx context.Context, proxies *sync.WaitGroup, f
 	})
 }
 
-// forwardUDP passes packets on, and counts them.
+// forwardUDP forwards packets until ctx ends, and returns their counter.
 func (c *machinePair) forwardUDP(ctx context.Context, proxies *sync.WaitGroup, from, to string) *atomic.Int64 {
 	in, err := net.ListenPacket("udp", from)
 	c.must(err)
@@ -274,7 +277,8 @@ func (c *machinePair) forwardUDP(ctx context.Context, proxies *sync.WaitGroup, f
 	return count
 }
 
-// TestWrongSecretIsNotReady starts new gateways with another secret than the cluster has. They meet only each other.
+// TestWrongSecretIsNotReady checks that new gateways with the wrong cluster secret do not become ready, even after they have found
+// each other.
 func TestWrongSecretIsNotReady(t *testing.T) {
 	first := documentedFlags(t, "Start from one node", "peers.example", "peers.test")
 	onTwoMachines(t, func(c *machinePair) {
@@ -298,7 +302,7 @@ func TestWrongSecretIsNotReady(t *testing.T) {
 	})
 }
 
-// TestLongHostNames starts two pods whose names differ only in their last byte.
+// TestLongHostNames checks that long host names which differ only in their last byte give different node names.
 func TestLongHostNames(t *testing.T) {
 	onTwoMachines(t, func(c *machinePair) {
 		c.must(unix.Unshare(unix.CLONE_NEWUTS))

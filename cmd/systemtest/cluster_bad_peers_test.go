@@ -27,17 +27,17 @@ import (
 	"holon/transport/wire"
 )
 
-// badPeer is a process that must not get in. It has an address of its own, for a node logs each only now and then.
+// badPeer is a kind of peer that a node must refuse. Each kind has its own address, because a node throttles its log by address.
 type badPeer struct {
 	kind string
 	from [4]byte
-	// wantError is what it hears, logged what the node's operator reads.
+	// wantError is the error text that the peer must get, and wantLog the text that the node must log.
 	wantError, wantLog string
 	connect            func(context.Context, trust.DialFunc) error
 }
 
-// TestBadPeers has a thousand of each kind knock at the port between nodes. They are refused in words, counted, and leave nothing behind, and
-// the calls of the other nodes go on.
+// TestBadPeers checks that the node port refuses and counts many peers without valid credentials, leaks nothing, and keeps serving
+// other nodes.
 func TestBadPeers(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -92,7 +92,7 @@ func TestBadPeers(t *testing.T) {
 	})
 }
 
-// badPeers are the kinds.
+// badPeers returns every kind of bad peer.
 func badPeers(m *machine, authority *trust.Authority, used trust.Token) []badPeer {
 	forged, err := trust.NewAuthority(authority.Cluster())
 	if err != nil {
@@ -110,7 +110,7 @@ func badPeers(m *machine, authority *trust.Authority, used trust.Token) []badPee
 		}
 		return b
 	}
-	// A node looks at the other's certificate too. Who has made a certificate does not.
+	// node verifies the server's certificate, as a real node does. careless does not, so it reaches the server's check.
 	node := func(b *trust.Bundle) func(context.Context, trust.DialFunc) error {
 		auth, err := trust.NewPeerAuth(staticBundle{b}, false)
 		if err != nil {
@@ -156,12 +156,12 @@ func badPeers(m *machine, authority *trust.Authority, used trust.Token) []badPee
 	}
 }
 
-// staticBundle is a bundle that nobody renews.
+// staticBundle is a certificate source that is never renewed.
 type staticBundle struct{ b *trust.Bundle }
 
 func (f staticBundle) Bundle() (*trust.Bundle, error) { return f.b, nil }
 
-// handshake does what a node does that wants to call another.
+// handshake opens a connection as a node does. It returns an error even if the connection is accepted.
 func handshake(ctx context.Context, dial trust.DialFunc) error {
 	metrics, err := wire.NewMetrics(prometheus.NewRegistry())
 	if err != nil {
@@ -177,7 +177,7 @@ func handshake(ctx context.Context, dial trust.DialFunc) error {
 	return err
 }
 
-// connectBadPeers has peers of a kind knock, 32 at a time, and somebody order a book now and then.
+// connectBadPeers connects as a bad peer each times, 32 at a time, and calls order after every tenth.
 func (m *machine) connectBadPeers(p badPeer, addr string, each int, order func()) {
 	var knocking sync.WaitGroup
 	defer knocking.Wait()
@@ -185,7 +185,7 @@ func (m *machine) connectBadPeers(p badPeer, addr string, each int, order func()
 	for i := range each {
 		places <- struct{}{}
 		d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IP(p.from[:])}, Timeout: 10 * time.Second}
-		c, err := d.Dial("tcp", addr) // by this thread, which alone is in this network
+		c, err := d.Dial("tcp", addr) // dial here: only this thread is in the test's network
 		if err != nil {
 			m.fail("%s: %v", p.kind, err)
 		}
@@ -208,7 +208,7 @@ func (m *machine) connectBadPeers(p badPeer, addr string, each int, order func()
 	}
 }
 
-// nodeStats are what strangers could change of a node.
+// nodeStats are the metrics of a node that bad peers could affect.
 type nodeStats struct{ refused, heap, goroutines, cpu float64 }
 
 func (m *machine) readStats(addr string) (v nodeStats) {
@@ -230,11 +230,11 @@ func (m *machine) readStats(addr string) (v nodeStats) {
 	return v
 }
 
-// handshakeScript opens a connection as a node of any release does, by bash, which every user of the machine has.
+// handshakeScript sends the opening bytes that a node of any release sends. It is in bash, which every user of the machine can run.
 const handshakeScript = `exec 3<>/dev/tcp/$0/$1 && printf 'HOLON/1\n\0\0\0\3\1\0\0\0\0\0\0\0\0\1\1\1' >&3 && head -c 200 <&3 | tr -c '[:print:]' ' '`
 
-// TestOtherLocalUsersAreRefused: the port between nodes takes calls in anybody's name from processes of the node's user, who could read
-// its token anyway, and none from other users.
+// TestOtherLocalUsersAreRefused checks that the node port accepts local processes of the node's own user, and refuses those of other
+// users. The node's user could read its token anyway.
 func TestOtherLocalUsersAreRefused(t *testing.T) {
 	t.Parallel()
 	if os.Getuid() != 0 {

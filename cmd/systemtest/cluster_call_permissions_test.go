@@ -25,24 +25,24 @@ import (
 	"holon/transport/wire"
 )
 
-// callingPeer is a process that calls a node, with what its certificate says.
+// callingPeer is a process that calls a node, with the subject of its certificate.
 type callingPeer struct {
 	from string
 	trust.Subject
-	// trustedAsLocal has no certificate, and is of the node's user.
+	// trustedAsLocal is true for a process without a certificate that runs as the node's user.
 	trustedAsLocal bool
 	dial           trust.DialFunc
 }
 
-// mayCall is the rule: the method's owner names the caller, and the process can prove to be the caller.
+// mayCall is the expected rule: the method allows the caller, and the peer can prove that it is that caller.
 func (a callingPeer) mayCall(m contract.Info, c contract.Caller) bool {
 	speaks := slices.Contains(a.Modules, string(c)) || c == contract.Node && (a.Operator || m.Looks)
 	return m.Allows(c) && (a.trustedAsLocal || speaks)
 }
 
-// TestCallPermissionsInAllPlacements asks for every method that nodes answer in the name of every module, of an operator and of nobody: inside
-// a process, from another process of its data dir, from one of another data dir, and from other machines. The requests cannot be read,
-// which whoever may ask is told.
+// TestCallPermissionsInAllPlacements checks that each method allows the same callers in one process, from another process and from
+// another machine. It calls as every module, as an operator and as nobody. The request bodies are malformed, so an allowed caller gets
+// that error and nothing is executed.
 func TestCallPermissionsInAllPlacements(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -57,7 +57,7 @@ func TestCallPermissionsInAllPlacements(t *testing.T) {
 		asked := callInProcess(t, c)
 		for _, m := range methods {
 			refused, has := asked[m.Name]
-			if !has { // what only nodes with the same module ask each other is on nobody's client
+			if !has { // a method that only instances of one module call on each other has no client
 				require.Equal(t, []contract.Caller{contract.Caller(m.Module())}, m.Callers, "%s is on no client", m.Name)
 				continue
 			}
@@ -84,8 +84,8 @@ func TestCallPermissionsInAllPlacements(t *testing.T) {
 	node.Stop()
 }
 
-// callInProcess calls all that clients have in the name of a caller, and reports which methods refuse it. Nothing is done: who may ask
-// has left already.
+// callInProcess calls every method of every client as caller c, and reports which methods refuse it. The context is cancelled, so
+// nothing is executed.
 func callInProcess(t *testing.T, c contract.Caller) (refused map[string]bool) {
 	t.Helper()
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
@@ -135,14 +135,14 @@ func cancelledContext(t *testing.T) context.Context {
 	return ctx
 }
 
-// callingPeers are a process for each module and place from where nodes are called.
+// callingPeers returns a peer for each module and each kind of credentials.
 func callingPeers(t *testing.T, dataDir string) []callingPeer {
 	t.Helper()
 	authority, err := credentials.ReadAuthority(dataDir)
 	require.NoError(t, err)
 	var here, elsewhere net.Dialer
 	var out []callingPeer
-	if runtime.GOOS == "linux" { // others tell nobody whose a process is, and have one loopback address alone
+	if runtime.GOOS == "linux" { // other systems do not report a connection's user, and have only one loopback address
 		out = []callingPeer{{from: "a process without a certificate", trustedAsLocal: true, dial: here.DialContext}}
 		elsewhere.LocalAddr = &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}
 	}

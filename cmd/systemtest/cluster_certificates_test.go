@@ -22,7 +22,7 @@ import (
 	"holon/transport/trust"
 )
 
-// TestBundles: an authority without a node makes the certificate of one, which then has its name from it.
+// TestBundles checks that holon cluster bundle creates certificates without a running node, and that a node starts only with its own.
 func TestBundles(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -55,7 +55,8 @@ func TestBundles(t *testing.T) {
 	n.AwaitOutput("there is no certificate in PEM form")
 }
 
-// TestOldCertificates: a node whose certificate is old, or has ended, runs by itself, and gets a new one from a node that can give it.
+// TestOldCertificates checks that a node starts with a nearly expired or expired certificate, and renews it at a node that has the
+// authority's key.
 func TestOldCertificates(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -91,7 +92,7 @@ func TestOldCertificates(t *testing.T) {
 	}
 }
 
-// TestTokenOfANodeThatDied is still good for that node: it had asked, and died before it had written down what it was given.
+// TestTokenOfANodeThatDied checks that a node can use its join token again if it died before it had stored its certificate.
 func TestTokenOfANodeThatDied(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -118,7 +119,7 @@ func TestTokenOfANodeThatDied(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(folder, credentials.JoinKeyFile))
 
 	dir = t.TempDir()
-	for range 2 { // it keeps its key, which changes nothing for a token that somebody else has used
+	for range 2 { // the second attempt has a stored key, but the token belongs to another node
 		third := launch(t, dir, append(args, "--name", "c")...)
 		require.Equal(t, exit.Config, third.Wait())
 		third.AwaitOutput("the token was used by b")
@@ -127,8 +128,8 @@ func TestTokenOfANodeThatDied(t *testing.T) {
 	first.Stop()
 }
 
-// TestRemovedGatewayLosesHandlers keeps a connection to a handler module busy with the certificate of a gateway that is removed. It ends.
-// The gateway that stays has connections with its former certificate too, and none of its requests fails.
+// TestRemovedGatewayLosesHandlers checks that a handler module closes the busy connection of a removed gateway. The remaining gateway
+// has connections with its previous certificate too, and none of its requests fails.
 func TestRemovedGatewayLosesHandlers(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
@@ -154,7 +155,7 @@ func TestRemovedGatewayLosesHandlers(t *testing.T) {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://node/market/items/pen", nil)
 		require.NoError(t, err)
 		adapter.SetTarget(r.Header, "market", market.Node+"~"+market.Boot, "192.0.2.1:1", "example.com")
-		_ = r.Write(c) // then there is no answer
+		_ = r.Write(c) // a failed write shows as a missing response
 		resp, err := http.ReadResponse(bufio.NewReader(c), r)
 		if err != nil {
 			return false
@@ -165,7 +166,8 @@ func TestRemovedGatewayLosesHandlers(t *testing.T) {
 	require.True(t, answered())
 
 	cluster("remove", "--group", "edge", "--ttl", "40s")
-	for over, after := time.Now().Add(90*time.Second), 0; after < 120; <-time.After(50 * time.Millisecond) { // until the next review is over too
+	// continue until the node has checked its connections once more
+	for over, after := time.Now().Add(90*time.Second), 0; after < 120; <-time.After(50 * time.Millisecond) {
 		a, err := ada.send("PUT", "/market/items/pen", `{"stock":1}`)
 		require.NoError(t, err)
 		require.Less(t, a.code, 300, "%s", a.body)

@@ -22,7 +22,7 @@ import (
 	"holon/modules/registry"
 )
 
-// TestDrain has a node step back, with everybody told and everything served, and come again, and stop.
+// TestDrain checks that a draining node is shown as such everywhere and still serves, and that it can be undrained or stopped.
 func TestDrain(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -47,7 +47,7 @@ func TestDrain(t *testing.T) {
 	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "HOME OF") }, 10*time.Second, time.Millisecond)
 
 	require.Contains(t, verb(exit.OK, "drain", "order"), "→ holon undrain order")
-	verb(exit.OK, "drain", "order") // again is the same
+	verb(exit.OK, "drain", "order") // the command is idempotent
 	require.Contains(t, verb(exit.Failed, "health", "--node", "order"), "node: the node is draining since")
 	require.Contains(t, verb(exit.OK, "describe", "--node", "order"), "is DRAINING since")
 	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "order  draining (was ready)") }, 10*time.Second, time.Millisecond)
@@ -81,14 +81,14 @@ func TestDrain(t *testing.T) {
 	require.Equal(t, exit.OK, s.order.Wait())
 	require.Regexp(t, `order +- +nobody`, verb(exit.OK, "services", "--node", "g"))
 	require.Contains(t, verb(exit.OK, "explain", "POST", "/orders"), "none: the response would be 503")
-	require.Eventually(t, func() bool { // the second is what it is on a machine that is slow: it was not seen to drain
+	require.Eventually(t, func() bool { // on a slow machine the watcher may miss the drain, and prints "gone"
 		return strings.Contains(watched.String(), "order  left") || strings.Contains(watched.String(), "order  gone")
 	}, 10*time.Second, time.Millisecond)
 	stop()
 	require.Equal(t, exit.OK, <-watch)
 }
 
-// instanceState is the state of a service's only instance as the public API tells it.
+// instanceState returns the state of a service's only instance, as the public API reports it.
 func instanceState(p *apiClient, service string) string {
 	p.t.Helper()
 	var l registry.Listing
@@ -97,7 +97,8 @@ func instanceState(p *apiClient, service string) string {
 	return l.Instances[0].State
 }
 
-// TestCommandsReachOtherDataDirs are reached through one of this folder, which has the token.
+// TestCommandsReachOtherDataDirs checks that commands reach a node with another data dir through a local node, whose token they can
+// read.
 func TestCommandsReachOtherDataDirs(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -14,8 +14,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestTwoMachines types what a person types who puts a module on a second machine. Its addresses are not loopback ones, so nobody
-// there is believed without a certificate.
+// TestTwoMachines checks the commands that put a module on a second machine. The addresses are not on loopback, so a node needs a
+// certificate to join.
 func TestTwoMachines(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -48,7 +48,7 @@ func TestTwoMachines(t *testing.T) {
 		_, ada := m.signUp(web)
 		m.expect(web, 201, "POST", "/orders", ada, oneBookOrder)
 
-		// The node has its certificate now: neither token nor seed are needed, and nobody else may use them.
+		// The node has its certificate now and needs neither token nor seed. No other node can use the token.
 		m.stop("b", syscall.SIGTERM)
 		m.run("b", second, "-m", "order", "--listen", "10.9.0.2")
 		m.awaitMembers(first, "a", "a", "b")
@@ -58,7 +58,7 @@ func TestTwoMachines(t *testing.T) {
 		another, _ := m.runCommand(second, "run", "-m", "user", "--name", "d", "--listen", "10.9.0.2")
 		m.requireContains(another, "holon token create -m user")
 
-		// It looks at others, and does not command them.
+		// The second node may read the state of other nodes, but may not send them commands.
 		seen, _ := m.runCommand(second, "describe", "--cluster")
 		m.requireContains(seen, "node a (holon")
 		commanded, _ := m.runCommand(second, "user", "promote", "ada@example.com")
@@ -69,8 +69,8 @@ func TestTwoMachines(t *testing.T) {
 	})
 }
 
-// TestEveryOrderOfStart starts three nodes with their usual ports in every order, all joining the gateway's, which is the
-// first, the second or the last to be there.
+// TestEveryOrderOfStart checks that three nodes on their default ports form a cluster in every order of start. The gateway's node is
+// the seed.
 func TestEveryOrderOfStart(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -96,7 +96,7 @@ func TestEveryOrderOfStart(t *testing.T) {
 	}
 }
 
-// TestSeedThatRestarts is found again, and finds the others, whether it says good-bye or not.
+// TestSeedThatRestarts checks that the cluster forms again after its seed node is stopped or killed, and restarted.
 func TestSeedThatRestarts(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -123,7 +123,8 @@ func TestSeedThatRestarts(t *testing.T) {
 	}
 }
 
-// TestTwoProjectsOnOneMachine never become one cluster, whichever ports their nodes step to.
+// TestTwoProjectsOnOneMachine checks that two projects on one machine never merge into one cluster, whichever ports their nodes fall
+// back to.
 func TestTwoProjectsOnOneMachine(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -138,7 +139,7 @@ func TestTwoProjectsOnOneMachine(t *testing.T) {
 		m.awaitMembers(one, "b1", "a1", "b1")
 		m.run("b2", two, "-m", "gateway", "--join", "127.0.0.1:7956")
 		m.awaitMembers(two, "b2", "a2", "b2")
-		// A node of one project that is told to join the other.
+		// This node's seeds include a node of the other project.
 		m.run("c2", two, "-m", "registry", "--join", "127.0.0.1:7946,127.0.0.1:7956")
 		m.awaitMembers(two, "c2", "a2", "b2", "c2")
 		m.awaitMembers(one, "a1", "a1", "b1")

@@ -21,7 +21,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestJoinTokenLifecycle follows tokens through a rotation, their last use, a revocation and a removal.
+// TestJoinTokenLifecycle checks that a join token survives a key rotation, and ends with its last use, a revocation or the removal of
+// a node.
 func TestJoinTokenLifecycle(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -33,7 +34,7 @@ func TestJoinTokenLifecycle(t *testing.T) {
 		require.NoError(t, json.Unmarshal([]byte(printed), &made))
 		return made
 	}
-	join := func(name, token string) *process { // with a line end, as echo writes it
+	join := func(name, token string) *process { // the file ends with a newline, as echo writes it
 		file := filepath.Join(t.TempDir(), "token")
 		require.NoError(t, os.WriteFile(file, []byte(token+"\n"), 0o600))
 		return launchWith(t, t.TempDir(), func(c *exec.Cmd) { c.Env = append(c.Env, "HOLON_TOKEN_FILE="+file) },
@@ -78,7 +79,8 @@ func TestJoinTokenLifecycle(t *testing.T) {
 	}
 }
 
-// TestTokenAndANameWithManyAddresses has the one node with the key last, behind one of another cluster, a frozen one and one without the key.
+// TestTokenAndANameWithManyAddresses checks that a node joins with a token when only the last address of its seed name has the
+// authority's key. The other addresses are a node of another cluster, a frozen node, and a node without the key.
 func TestTokenAndANameWithManyAddresses(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -103,7 +105,7 @@ func TestTokenAndANameWithManyAddresses(t *testing.T) {
 		m.run("c", newest, "-m", "registry", "--listen", "10.9.0.5", "--join", "peers.test", "--token", token)
 		m.awaitMembers(first, "a", "a", "b", "c")
 
-		// The reason of the node that knows the token is the only one, and the frozen node does not delay it for a minute.
+		// Only the error of the node that issued the token is shown, and the frozen node does not delay it for a minute.
 		out, code := m.runCommand(m.t.TempDir(), "run", "--name", "d", "-m", "registry", "--listen", "10.9.0.6", "--join", "peers.test", "--token", token)
 		m.requireContains(out, "10.9.0.4:7946: the token was used by c")
 		if code != exit.Config || strings.Contains(out, "another cluster") {
@@ -112,8 +114,8 @@ func TestTokenAndANameWithManyAddresses(t *testing.T) {
 	})
 }
 
-// TestSameVolumeUnderANewHostName makes a container anew, with the token that it has used up. The copy of a machine gets a token of its
-// own, and becomes another node.
+// TestSameVolumeUnderANewHostName checks that a recreated container keeps its node name and needs no new token. A copy with a new
+// token becomes another node.
 func TestSameVolumeUnderANewHostName(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -141,7 +143,8 @@ func TestSameVolumeUnderANewHostName(t *testing.T) {
 	})
 }
 
-// TestFirstNodeLosesItsDisk follows docs/cluster.md, after the node has started once on the empty disk.
+// TestFirstNodeLosesItsDisk checks that the commands in docs/cluster.md restore the authority, even after the node has started once on
+// the empty disk.
 func TestFirstNodeLosesItsDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -189,7 +192,8 @@ func documentedScript(m *machine, marker string) string {
 	return commands
 }
 
-// TestSignalWhileWaitingForACertificate stops the node at once, and is not an error.
+// TestSignalWhileWaitingForACertificate checks that a node which waits for its certificate stops at once on a signal, without an
+// error.
 func TestSignalWhileWaitingForACertificate(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -206,7 +210,7 @@ func TestSignalWhileWaitingForACertificate(t *testing.T) {
 	p.Stop()
 }
 
-// TestAuthorityOfAnotherCluster is the restore that does not work, and the node says so.
+// TestAuthorityOfAnotherCluster checks that a node warns when its authority and its data dir belong to different clusters.
 func TestAuthorityOfAnotherCluster(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

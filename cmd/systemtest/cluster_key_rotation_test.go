@@ -16,8 +16,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestKeyRotationUnderLoad: certificates end, all keys of a cluster are replaced, and a node is removed, while clients ask. None of them notices,
-// and the others lose no node of sight.
+// TestKeyRotationUnderLoad checks that certificate renewal, key rotation and the removal of a node fail no request and disconnect no
+// other node.
 func TestKeyRotationUnderLoad(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -47,7 +47,7 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 			for _, name := range names {
 				f.running[name].AwaitOutputCount("certificate renewed", renewals)
 			}
-			if testenv.Proving() { // until nobody believes the former ones, and connections that rest on them have ended
+			if testenv.Proving() { // wait until the previous certificates have expired and their connections are closed
 				<-time.After(shortest + 15*time.Second)
 			}
 		}
@@ -71,8 +71,8 @@ func TestKeyRotationUnderLoad(t *testing.T) {
 	})
 }
 
-// TestEnableCertificatesUnderLoad gives certificates to nodes that had believed everybody, as the manual says, and then has them believe nobody
-// without, while clients ask. It begins with the last release that had no certificates.
+// TestEnableCertificatesUnderLoad checks that a cluster moves from --insecure-network to certificates by rolling restarts, without a
+// failed request. It starts from the last release without certificates.
 func TestEnableCertificatesUnderLoad(t *testing.T) {
 	testenv.LongProof(t)
 	release := buildRelease(t, "0.1")
@@ -81,7 +81,7 @@ func TestEnableCertificatesUnderLoad(t *testing.T) {
 		f := newFiveNodeCluster(m)
 		now := maps.Clone(f.args)
 		if m.release = release; release != "" {
-			for name, args := range now { // there was no --listen
+			for name, args := range now { // that release had no --listen
 				ip := args[slices.Index(args, "--listen")+1]
 				f.args[name] = append([]string{"--gossip-addr", ip + ":7946", "--node-addr", ip + ":7947"}, slices.Concat(args[:2], args[4:])...)
 			}
@@ -99,7 +99,7 @@ func TestEnableCertificatesUnderLoad(t *testing.T) {
 			f.start(name, more...)
 			f.awaitMembers(f.folders[name], name, fiveNodeNames...)
 		}
-		if release != "" { // tokens are made where a node of this one runs
+		if release != "" { // only a node of the current release can create tokens
 			f.underLoad("c", func() { restart("a", "--insecure-network") })
 		}
 		admit := func(name string) {

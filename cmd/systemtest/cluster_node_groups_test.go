@@ -29,7 +29,8 @@ import (
 
 const certManagerOverlay = "../../configs/examples/certificates"
 
-// certificateSpec has all fields that the overlay's Certificates use: issue has to know what each does.
+// certificateSpec has every field that the overlay's Certificates use. It is parsed strictly, because issueCertificate must implement
+// each field.
 type certificateSpec struct {
 	IsCA        bool     `yaml:"isCA"`
 	CommonName  string   `yaml:"commonName"`
@@ -47,7 +48,7 @@ type certificateSpec struct {
 	IssuerRef map[string]string `yaml:"issuerRef"`
 }
 
-// certificateSpecs returns those of the overlay, by the name of their secret.
+// certificateSpecs returns the overlay's Certificates, by the name of their secret.
 func certificateSpecs(t *testing.T) map[string]certificateSpec {
 	specs := make(map[string]certificateSpec)
 	for _, file := range []string{"authority.yaml", "certificates.yaml"} {
@@ -65,16 +66,16 @@ func certificateSpecs(t *testing.T) map[string]certificateSpec {
 	return specs
 }
 
-// issuedCertificate is what cert-manager makes of a Certificate.
+// issuedCertificate is what cert-manager creates for a Certificate.
 type issuedCertificate struct {
 	cert *x509.Certificate
 	key  *ecdsa.PrivateKey
-	// files are those of its Secret.
+	// files are the contents of its Secret.
 	files map[string]string
 }
 
-// issueCertificate does what cert-manager's CA issuer does, and its self-signed one where by is nil: the certificate is not backdated, has no subject
-// unless one is asked for, and its key is in the form of SEC 1.
+// issueCertificate imitates cert-manager's CA issuer, or its self-signed issuer if by is nil. The certificate is not backdated and has
+// no subject unless the spec has one. The key is in SEC 1 form.
 func (m *machine) issueCertificate(s certificateSpec, by *issuedCertificate) *issuedCertificate {
 	must := func(err error) {
 		if err != nil {
@@ -117,12 +118,12 @@ func (m *machine) issueCertificate(s certificateSpec, by *issuedCertificate) *is
 	return out
 }
 
-// groupReplica is a node of a group, with a host name and a machine of its own.
+// groupReplica is a node that shares its certificate with a group, and has its own host name and address.
 type groupReplica struct{ group, modules, host string }
 
 func (r groupReplica) name() string { return r.group + "+" + r.host }
 
-// groupReplicas are sorted by name. Their host names are such as compose and Kubernetes give.
+// groupReplicas are sorted by name. Their host names resemble those of compose and Kubernetes.
 var groupReplicas = []groupReplica{
 	{"gateway", "gateway,registry", "3f9c2a71d4be"},
 	{"gateway", "gateway,registry", "holon-gateway-6b7c9d8f5-tq2zx"},
@@ -130,7 +131,8 @@ var groupReplicas = []groupReplica{
 	{"user", "user", "holon-user-0"},
 }
 
-// startReplicas starts all at once and without names. prepare fills the folder of each, and returns its variables.
+// startReplicas starts all replicas at once and without names. prepare fills the folder of each, and returns its environment
+// variables.
 func startReplicas(m *machine, prepare func(r groupReplica, folder string) []string) *fiveNodeCluster {
 	f := newFiveNodeCluster(m)
 	var names []string
@@ -153,15 +155,15 @@ func startReplicas(m *machine, prepare func(r groupReplica, folder string) []str
 	return f
 }
 
-// requireNoPeerLost fails where a replica has lost or refused another.
+// requireNoPeerLost fails the test if a node has logged that it lost or refused another.
 func (f *fiveNodeCluster) requireNoPeerLost() {
 	for _, p := range f.running {
 		p.RequireOutputLacks("node is gone", "refused a node")
 	}
 }
 
-// TestCertManagerUnderLoad starts replicas with the certificates and the variables of the overlay. Under load each then gets a renewed
-// certificate, and the gossip key is replaced in two steps.
+// TestCertManagerUnderLoad checks that replicas with the cert-manager overlay pick up renewed certificates and a new gossip key
+// without a failed request.
 func TestCertManagerUnderLoad(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -214,8 +216,8 @@ func TestCertManagerUnderLoad(t *testing.T) {
 	})
 }
 
-// TestGroupsUnderLoad has replicas of groups with holon's own bundles, and no node with the authority's key. Under load the authority is
-// replaced. make prove removes a group, and waits until the former certificates have ended.
+// TestGroupsUnderLoad checks that replicas with group certificates survive a new authority without a failed request. No node has the
+// authority's key. Under make prove it also checks that a removed group is locked out.
 func TestGroupsUnderLoad(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)

@@ -26,7 +26,7 @@ import (
 	"holon/transport/trust"
 )
 
-// newAuthorityDir returns a data dir that has an authority, which has signed bundles.
+// newAuthorityDir returns a data dir with an authority that has issued these bundles.
 func newAuthorityDir(t *testing.T, bundles ...string) string {
 	t.Helper()
 	ca := t.TempDir()
@@ -42,6 +42,8 @@ func authorityText(t *testing.T, dir string) string {
 	return string(text)
 }
 
+// TestRemoveChecksNames checks that holon cluster remove changes nothing if a name is unknown, and lists the nodes that a removal
+// affects.
 func TestRemoveChecksNames(t *testing.T) {
 	t.Parallel()
 	ca := newAuthorityDir(t, "c-gateway=gateway", "c-order=order", "billing=order")
@@ -55,7 +57,7 @@ func TestRemoveChecksNames(t *testing.T) {
 		output := runCLIInDir(t, ca, exit.Failed, "cluster", "remove", "billing", name)
 		require.Contains(t, output, fmt.Sprintf("nothing was removed: %s has no record of a node %q; %s", ca, name, wantText))
 	}
-	// A replica would renew its certificate as its group.
+	// A single replica cannot be removed: it would renew its certificate as its group.
 	require.Contains(t, runCLIInDir(t, ca, exit.Failed, "cluster", "remove", "order+1", "--force"), "holon cluster remove --group order")
 	require.Equal(t, before, authorityText(t, ca))
 
@@ -68,7 +70,8 @@ func TestRemoveChecksNames(t *testing.T) {
 	require.Contains(t, runCLIInDir(t, ca, exit.OK, "cluster", "rotate"), "said so: billing, c-gateway\n")
 }
 
-// TestRemoveWithoutARecord is in a cluster of an earlier release, which wrote none.
+// TestRemoveWithoutARecord checks that nodes can be removed from a cluster of an earlier release, which has no record of issued
+// certificates.
 func TestRemoveWithoutARecord(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -103,7 +106,7 @@ func TestRemoveWithoutARecord(t *testing.T) {
 	require.ErrorContains(t, err, "node down was removed at")
 }
 
-// TestRecordOfCertificates reads the file as its first release wrote it, with a line that a crash has cut short.
+// TestRecordOfCertificates checks that the record of issued certificates is read in its first format, even with a truncated last line.
 func TestRecordOfCertificates(t *testing.T) {
 	t.Parallel()
 	ca := t.TempDir()
@@ -119,7 +122,7 @@ func TestRecordOfCertificates(t *testing.T) {
 			"These nodes need a new file from holon cluster bundle before then, or sooner if an earlier rotation or removal said so: c, f\n")
 }
 
-// TestConcurrentRemovals all count, as with xargs -P.
+// TestConcurrentRemovals checks that concurrent runs of holon cluster remove all take effect.
 func TestConcurrentRemovals(t *testing.T) {
 	t.Parallel()
 	names := []string{"p", "q", "r", "s", "t", "u"}
@@ -136,7 +139,8 @@ func TestConcurrentRemovals(t *testing.T) {
 	require.Equal(t, len(names), strings.Count(authorityText(t, ca), "BEGIN HOLON REMOVED NODE"))
 }
 
-// TestRemoveAsRoot leaves files that the node's own user can read, as it has to for the removal to take effect.
+// TestRemoveAsRoot checks that cluster commands run by root leave files that the node's user owns. Otherwise a removal would not take
+// effect.
 func TestRemoveAsRoot(t *testing.T) {
 	t.Parallel()
 	if os.Geteuid() != 0 {
@@ -161,8 +165,9 @@ func TestRemoveAsRoot(t *testing.T) {
 	}
 }
 
-// TestRotateAndRemoveWithoutAPause has real nodes go through a rotation and two removals, and the good node stays. make prove adds a
-// removal as soon as that has its new certificate, and waits until the others are out: one that ran, and one that was off all the time.
+// TestRotateAndRemoveWithoutAPause checks that a remaining node stays in the cluster through a rotation and two removals in a row.
+// Under make prove it adds a removal right after that node's renewal, and checks that a running and a stopped removed node are locked
+// out.
 func TestRotateAndRemoveWithoutAPause(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -196,7 +201,7 @@ func TestRotateAndRemoveWithoutAPause(t *testing.T) {
 		<-time.After(ttl + 15*time.Second)
 		f.awaitMembers(f.folders["a"], "a", "a", "b")
 		f.run("c", f.folders["c"], "-m", fiveNodeModules["c"], "--listen", "10.9.0.3", "--http-addr", f.httpAddr("c"))
-		f.running["c"].AwaitOutput("node c was removed at") // it asks a, although it has no seed and sees only d
+		f.running["c"].AwaitOutput("node c was removed at") // c contacts a, although it has no seed and sees only d
 		f.expect(f.httpAddr("c"), 503, "POST", "/orders", ada, oneBookOrder)
 		f.expect(f.httpAddr("a"), 201, "POST", "/orders", ada, oneBookOrder)
 		f.awaitMembers(f.folders["b"], "b", "a", "b")
@@ -205,8 +210,8 @@ func TestRotateAndRemoveWithoutAPause(t *testing.T) {
 	})
 }
 
-// TestRemovalEndsTokens has a removed node come with the secret of its token, which has uses left. The token's last part only tells which
-// authority to believe, and is no secret.
+// TestRemovalEndsTokens checks that a removed node cannot join again with a token that has uses left. The test updates the token's
+// last part, which only identifies the authority and is no secret.
 func TestRemovalEndsTokens(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -17,12 +17,12 @@ import (
 	"holon/transport/web"
 )
 
-// TestPlacements goes one journey in each of the 15 ways to group the four modules on nodes, and in each it is the same.
+// TestPlacements checks that one scenario gives the same responses and events in all 15 ways to group the four modules on nodes.
 func TestPlacements(t *testing.T) {
 	testenv.SkipIfShort(t)
 	all := groupings(testedProgram.ModuleNames())
 	require.Len(t, all, 15)
-	if testenv.Race { // the others are no other code
+	if testenv.Race { // the other placements run no other code
 		all = [][][]string{all[0], all[len(all)-1]}
 	}
 	var mu sync.Mutex
@@ -47,7 +47,7 @@ func TestPlacements(t *testing.T) {
 	requireSameResults(t, results)
 }
 
-// manyModules are modules whose names and versions a node's metadata has no room for.
+// manyModules returns more modules than fit into a node's gossip metadata.
 func manyModules() (all []modules.Module) {
 	for i := range 100 {
 		name := fmt.Sprintf("one-module-of-many-with-a-long-name-%03d", i)
@@ -61,7 +61,7 @@ func manyModules() (all []modules.Module) {
 	return all
 }
 
-// TestManyModules runs 100 modules on a node of their own, and asks each through the gateway of another.
+// TestManyModules checks that a gateway reaches each of 100 modules on another node.
 func TestManyModules(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -18,13 +18,13 @@ import (
 	"holon/transport/trust"
 )
 
-// writeSecrets replaces the file of a node, whether it runs or not.
+// writeSecrets replaces a node's file of cluster secrets, whether the node runs or not.
 func (f *fiveNodeCluster) writeSecrets(name string, list ...string) {
 	f.mount(filepath.Join(f.folders[name], "secret"), map[string]string{"value": strings.Join(list, "\n") + "\n"})
 }
 
-// TestSecretRotationUnderLoad replaces the secret in the files of running nodes, one after the other, while clients ask. The node that keeps the
-// old one is out afterwards, and one that has only the new one joins and learns where the data is.
+// TestSecretRotationUnderLoad checks that running nodes change to a new cluster secret without a failed request. A node that keeps the
+// old secret is locked out. A node with only the new secret joins, and learns where the data is.
 func TestSecretRotationUnderLoad(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
@@ -32,14 +32,14 @@ func TestSecretRotationUnderLoad(t *testing.T) {
 	onMachine(t, func(m *machine) {
 		f := newFiveNodeCluster(m)
 		m.env = []string{"HOLON_CLUSTER_SECRET_FILE=secret/value"}
-		for _, name := range []string{"e", "d", "c", "b", "a"} { // the one that all join comes last
+		for _, name := range []string{"e", "d", "c", "b", "a"} { // the seed starts last
 			f.writeSecrets(name, old)
 			f.start(name)
 		}
 		f.awaitReady(fiveNodeNames...)
 		f.awaitFullMembership()
 		f.id, f.token = f.signUp(f.httpAddr("c"))
-		f.expect(f.httpAddr("e"), 201, "POST", "/orders", f.token, oneBookOrder) // so it has open connections
+		f.expect(f.httpAddr("e"), 201, "POST", "/orders", f.token, oneBookOrder) // so that e has open connections
 		f.stopCounts["e"]++
 		f.underLoad("c", func() {
 			f.writeSecrets("b", "hunter2")
@@ -91,7 +91,7 @@ func TestSecretRotationUnderLoad(t *testing.T) {
 	})
 }
 
-// requireNoSecrets fails where a text or a file of a folder has a secret, or a key for certificates.
+// requireNoSecrets fails the test if the text or a file in dir contains one of the secrets, or a PEM block.
 func (m *machine) requireNoSecrets(dir, text string, secrets ...string) {
 	all := []byte(text)
 	err := filepath.WalkDir(dir, func(path string, d fs.DirEntry, err error) error {
@@ -108,8 +108,8 @@ func (m *machine) requireNoSecrets(dir, text string, secrets ...string) {
 	}
 }
 
-// TestSecretRotationByRestarts gives a secret to nodes that had believed everybody, and then rotates it, by rolling restarts under load. It
-// begins with the last release that had no such setting.
+// TestSecretRotationByRestarts checks that rolling restarts introduce and then rotate a cluster secret without a failed request. It
+// starts from the last release without that setting.
 func TestSecretRotationByRestarts(t *testing.T) {
 	testenv.LongProof(t)
 	old, next, release := trust.NewSecret(), trust.NewSecret(), buildRelease(t, "0.2")
@@ -149,8 +149,8 @@ func TestSecretRotationByRestarts(t *testing.T) {
 	})
 }
 
-// TestSecretOnOneMachine: a monolith takes a secret and gives it up again, with its data. Meanwhile it refuses nodes of its own machine and
-// user that have another secret or none, and they say why.
+// TestSecretOnOneMachine checks that a single node can add and drop a cluster secret and keep its data. While it has the secret, it
+// refuses local nodes with another secret or none, and they log why.
 func TestSecretOnOneMachine(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -180,7 +180,7 @@ func TestSecretOnOneMachine(t *testing.T) {
 		m.run("none", m.t.TempDir(), join...)
 		f.running["none"].AwaitOutput("it has a cluster_secret, and this node has none")
 		m.awaitMembers(home, "a", "a", "same")
-		token, _ := m.runCommand(home, "token", "create", "-m", "order") // the data dir has an authority, and this shell no secret
+		token, _ := m.runCommand(home, "token", "create", "-m", "order") // the data dir has an authority, and the command's environment no secret
 		m.requireContains(token, "node a runs with cluster_secret")
 
 		for _, name := range []string{"same", "other", "none", "a"} {

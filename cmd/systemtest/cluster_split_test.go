@@ -16,7 +16,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestSplitKeepsData stops a monolith and starts three nodes in its folder: they find its data.
+// TestSplitKeepsData checks that three nodes take over the data dir of a single node, and the other way round.
 func TestSplitKeepsData(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -43,7 +43,7 @@ func TestSplitKeepsData(t *testing.T) {
 	require.Len(t, ada.requireCounted(id), 2)
 }
 
-// TestCommandsCoverTheCluster asks any node of three for events and for what keeps a module from working, also while one is away.
+// TestCommandsCoverTheCluster checks that holon events and holon why-not-ready report on all nodes, including one that is down.
 func TestCommandsCoverTheCluster(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -77,8 +77,8 @@ func TestCommandsCoverTheCluster(t *testing.T) {
 	require.Contains(t, runCLIInDir(t, s.dir, 0, "why-not-ready", "user"), "user is ready: 1 of 1 instance works\n")
 }
 
-// TestKilledNodes kills the order node and the user node under load and starts them again on other ports. Meanwhile the
-// other routes work, and the routes of what is gone say so in time. Nothing that was answered is lost.
+// TestKilledNodes checks that killing the order or user node under load loses no acknowledged order. The routes of the killed module
+// respond with 503 in time, the others work, and a restarted node is routed at once.
 func TestKilledNodes(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -128,8 +128,7 @@ func TestKilledNodes(t *testing.T) {
 	load.requireNoFailures(0, 503, 504)
 }
 
-// TestRestartOfTheOnlyNode restarts the only node of a module while clients send 200 requests a second. Not one fails: calls
-// wait for it at the gateway.
+// TestRestartOfTheOnlyNode checks that no request fails while the only node of a module restarts, because the gateway holds the calls.
 func TestRestartOfTheOnlyNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -145,7 +144,7 @@ func TestRestartOfTheOnlyNode(t *testing.T) {
 	load.requireNoFailures()
 }
 
-// TestDuplicateNodeNameIsRefused holds that a second node of a name goes, and says how it may stay.
+// TestDuplicateNodeNameIsRefused checks that a node exits if its name is taken, and suggests another name.
 func TestDuplicateNodeNameIsRefused(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -158,7 +157,8 @@ func TestDuplicateNodeNameIsRefused(t *testing.T) {
 	ada.register("ada@example.com")
 }
 
-// TestOtherDataIsRefused where the cluster remembers a module's data: to its users everything would be gone.
+// TestOtherDataIsRefused checks that a module does not start on an empty store while the cluster has a record of its data, unless
+// --new-store is given.
 func TestOtherDataIsRefused(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -177,7 +177,7 @@ func TestOtherDataIsRefused(t *testing.T) {
 
 	start(t, elsewhere, append(args, "--new-store", "order")...)
 	require.Empty(t, ada.allOrders(), "as was asked for")
-	p = s.launch("order") // and the former data has no home any more
+	p = s.launch("order") // the node with the previous data is now refused
 	require.Equal(t, exit.InUse, p.Wait(), "%s", p)
 	p.AwaitOutput("module order already runs on node order2 at ")
 }

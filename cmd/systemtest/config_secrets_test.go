@@ -20,10 +20,10 @@ import (
 	"holon/transport/trust"
 )
 
-// secretMarker stands in every secret of these tests.
+// secretMarker is part of every secret in these tests, so that they can search the output for it.
 const secretMarker = "canary"
 
-// TestMistypedSecrets are not repeated by the error that refuses them, or by the list of settings.
+// TestMistypedSecrets checks that a secret in the wrong place is masked in errors and in the list of settings.
 func TestMistypedSecrets(t *testing.T) {
 	t.Parallel()
 	token := "hln1." + strings.Repeat(secretMarker, 4) + "aa." + strings.Repeat("a", 52)
@@ -60,7 +60,8 @@ func TestMistypedSecrets(t *testing.T) {
 	}
 }
 
-// TestMistypedTracingVariables stop no node, and show no secret. The collector refuses the node, and repeats its header.
+// TestMistypedTracingVariables checks that invalid OpenTelemetry variables neither stop a node nor put a secret in its log. The
+// collector refuses the node and echoes its header.
 func TestMistypedTracingVariables(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -110,7 +111,7 @@ func TestMistypedTracingVariables(t *testing.T) {
 	}
 }
 
-// TestValidateSeesTheToken: what run refuses, config validate refuses too.
+// TestValidateSeesTheToken checks that holon config validate refuses a join token together with a cluster secret, as holon run does.
 func TestValidateSeesTheToken(t *testing.T) {
 	t.Parallel()
 	var out lockedBuffer

@@ -21,7 +21,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// A check runs on machines that lack what a node has: its folder, its secrets, its cluster.
+// TestValidateRunsOnlyWhatModulesInvoke checks that holon config validate runs a module's fx.Invoke functions, but does not construct
+// its runners. It may run on a machine without the node's data dir, secrets or cluster.
 func TestValidateRunsOnlyWhatModulesInvoke(t *testing.T) {
 	t.Parallel()
 	validate := func(offer fx.Option) (int, string) {
@@ -39,8 +40,8 @@ func TestValidateRunsOnlyWhatModulesInvoke(t *testing.T) {
 	require.Contains(t, out, "module a: the limits contradict each other")
 }
 
-// TestGoingBackWithLaterSettings starts on data where a later release ran, with its configuration, more than once. A slip of the
-// finger is still an error.
+// TestGoingBackWithLaterSettings checks that a node accepts settings of a later release that has run on its data dir, but still
+// refuses a misspelled key.
 func TestGoingBackWithLaterSettings(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -61,6 +62,7 @@ func TestGoingBackWithLaterSettings(t *testing.T) {
 	node.AwaitOutput(`unknown key "zoen" in http`)
 }
 
+// TestBackupSettingsAreChecked checks the errors and warnings for --backup-to, and that they do not show a password.
 func TestBackupSettingsAreChecked(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()

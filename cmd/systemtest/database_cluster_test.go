@@ -16,8 +16,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestSharedDataOutlivesNodes kills nodes at random and then restarts one after the other while clients order; make prove freezes some,
-// too. Clients that retry are all served, nothing that was answered is lost, and each event has its effect once.
+// TestSharedDataOutlivesNodes checks that a cluster on PostgreSQL loses no acknowledged order and applies each event once while nodes
+// are killed and restarted. Under make prove some nodes are frozen too.
 func TestSharedDataOutlivesNodes(t *testing.T) {
 	forEachDatabaseSetup(t, []databaseSetup{{pooled: true, mixed: true}, {}, {pooled: true}, {mixed: true}}, func(t *testing.T, d databaseSetup) {
 		kills, restarts := 3, 3
@@ -32,7 +32,7 @@ func TestSharedDataOutlivesNodes(t *testing.T) {
 			s.nodes[i].Kill()
 			s.start(i)
 		}
-		if testenv.Proving() { // for longer than the others wait for its part of the events
+		if testenv.Proving() { // freeze for longer than the other nodes wait before they take over its events
 			for _, frozen := range s.nodes[2:] {
 				s.load.awaitOrders(30)
 				require.NoError(t, frozen.Freeze())
@@ -49,7 +49,8 @@ func TestSharedDataOutlivesNodes(t *testing.T) {
 	})
 }
 
-// TestDatabaseServerIsKilled ends the server hard, again and again, while clients order. Until it is back they are told when to come again.
+// TestDatabaseServerIsKilled checks that clients get 503 with Retry-After while PostgreSQL is down after a kill, and that no order is
+// lost.
 func TestDatabaseServerIsKilled(t *testing.T) {
 	forEachDatabaseSetup(t, []databaseSetup{{}, {pooled: true}, {mixed: true}}, func(t *testing.T, d databaseSetup) {
 		kills := 2
@@ -73,7 +74,8 @@ func TestDatabaseServerIsKilled(t *testing.T) {
 	})
 }
 
-// TestLostDatabaseResponses breaks connections before the response to a write arrives, mostly after the commit.
+// TestLostDatabaseResponses checks that no order is lost or doubled when the connection breaks before PostgreSQL's response to a write
+// arrives.
 func TestLostDatabaseResponses(t *testing.T) {
 	forEachDatabaseSetup(t, []databaseSetup{{pooled: true}, {}, {mixed: true}}, func(t *testing.T, d databaseSetup) {
 		losses := int64(30)
@@ -103,7 +105,7 @@ func TestLostDatabaseResponses(t *testing.T) {
 	})
 }
 
-// TestBatchesGoToOneInstance runs a subscriber's module on two nodes apart from the publisher. One of them handles all events.
+// TestBatchesGoToOneInstance checks that a publisher delivers its events to one instance of a subscriber that runs on two other nodes.
 func TestBatchesGoToOneInstance(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -129,8 +131,7 @@ func TestBatchesGoToOneInstance(t *testing.T) {
 	require.GreaterOrEqual(t, max(handled(a), handled(b)), orders-2, "the first may go out before the publisher has reached both")
 }
 
-// TestDrainedNodeStopsDelivering drains one of two nodes that share a database. The other one delivers all events, and the first delivers
-// again when it is the only one left.
+// TestDrainedNodeStopsDelivering checks that each of two nodes on one database delivers all events while the other one drains.
 func TestDrainedNodeStopsDelivering(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -16,8 +16,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestDatabaseCopy kills a node that takes orders, moves its data to a server, goes on there, and moves it back. Both copies are killed
-// once. What user counts is what order has, all the way.
+// TestDatabaseCopy checks that holon db copy moves data from SQLite to PostgreSQL and back without loss, even if each copy is killed
+// once.
 func TestDatabaseCopy(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -45,7 +45,7 @@ func TestDatabaseCopy(t *testing.T) {
 	load.stop()
 	require.Regexp(t, `(?s)order +orders +\d{3,}\n.*nothing was changed`, try(exit.OK, dir, url, "--check"))
 	require.Contains(t, try(exit.InUse, dir, url), "stop node n1")
-	node.Kill() // with events that nobody has yet
+	node.Kill() // leaves undelivered events
 
 	killCopy(t, dir, url)
 	out := try(exit.OK, dir, url)
@@ -67,7 +67,7 @@ func TestDatabaseCopy(t *testing.T) {
 	require.Contains(t, try(exit.Failed, url, t.TempDir()), "has no data of order, user")
 }
 
-// killCopy begins a copy and kills it while it is at work.
+// killCopy starts holon db copy and kills it while it copies.
 func killCopy(t *testing.T, from, to string) {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), binary, "db", "copy", "--from", from, "--to", to, "--config", "none")

@@ -13,7 +13,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestDeadConnectionsAreClosed loses a node's machine, which closes nothing. Within a minute the server has room for its replacement.
+// TestDeadConnectionsAreClosed checks that PostgreSQL ends a node's sessions within a minute after its machine disappears without
+// closing them.
 func TestDeadConnectionsAreClosed(t *testing.T) {
 	testenv.LongProof(t)
 	t.Parallel()
@@ -44,14 +45,14 @@ func TestDeadConnectionsAreClosed(t *testing.T) {
 			fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_DGRAM, 0)
 			require.NoError(t, err)
 			defer syscall.Close(fd)
-			require.NoError(t, setInterfaceFlags(fd, "lo", 0)) // of the machine's own network
+			require.NoError(t, setInterfaceFlags(fd, "lo", 0)) // takes down loopback in the test's own network
 			m.stop("a", syscall.SIGKILL)
 			requireSessionsEnd(t, sessions)
 		})
 	})
 }
 
-// sessionPIDs returns the server's processes for the other clients of a database.
+// sessionPIDs returns the ids of the PostgreSQL processes that serve the other clients of a database.
 func sessionPIDs(t *testing.T, database string) (pids []int) {
 	t.Helper()
 	db := openDatabase(t, database)

@@ -15,10 +15,10 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// recoveryLimit is how long after a server takes writes again the last request may fail.
+// recoveryLimit is how long requests may still fail after PostgreSQL accepts writes again.
 const recoveryLimit = 10 * time.Second
 
-// splitHosts returns an address for each server of a pair, joinHosts one with both.
+// splitHosts turns an address with two hosts into one address for each.
 func splitHosts(t *testing.T, address string) (first, second string) {
 	t.Helper()
 	_, rest, _ := strings.Cut(address, "@")
@@ -28,6 +28,7 @@ func splitHosts(t *testing.T, address string) (first, second string) {
 	return strings.Replace(address, hosts, a, 1), strings.Replace(address, hosts, b, 1)
 }
 
+// joinHosts returns the first address with the hosts of both.
 func joinHosts(t *testing.T, first, second string) string {
 	t.Helper()
 	a, err := url.Parse(first)
@@ -37,7 +38,7 @@ func joinHosts(t *testing.T, first, second string) string {
 	return strings.Replace(first, a.Host, a.Host+","+b.Host, 1)
 }
 
-// awaitReadyz returns when /readyz of each node has given the code.
+// awaitReadyz waits until /readyz of each node has returned the status, and returns the time.
 func (s *databaseCluster) awaitReadyz(code int) time.Time {
 	s.t.Helper()
 	for _, n := range s.nodes {
@@ -50,8 +51,9 @@ func (s *databaseCluster) awaitReadyz(code int) time.Time {
 	return time.Now()
 }
 
-// checkOutage takes the nodes through a time without a server that takes writes. Clients get 503, or 504 for a commit that was on its way, and
-// /readyz tells. Within recoveryLimit of the repair all is as before. With an old node in the cluster, only the data is checked.
+// checkOutage calls fail and then repair, and checks the time without a writable server in between. Clients must get 503, or 504 for a
+// commit in flight, and /readyz must fail. Requests must succeed again within recoveryLimit of the repair. With a node of an earlier
+// release in the cluster, only the data is checked.
 func (s *databaseCluster) checkOutage(fail, repair func()) {
 	s.t.Helper()
 	fail()
@@ -85,7 +87,8 @@ func (s *databaseCluster) checkOutage(fail, repair func()) {
 	require.Less(s.t, over.Sub(repaired), recoveryLimit)
 }
 
-// TestFailoverAfterACrash has both servers in the address. For a while the primary is down and the standby is not promoted.
+// TestFailoverAfterACrash checks that nodes with both servers in their address recover when the primary is killed and the standby is
+// promoted later.
 func TestFailoverAfterACrash(t *testing.T) {
 	forEachDatabaseSetup(t, []databaseSetup{{pooled: true}, {}, {mixed: true}}, func(t *testing.T, d databaseSetup) {
 		pair := postgrestest.StartPair(t)
@@ -95,7 +98,8 @@ func TestFailoverAfterACrash(t *testing.T) {
 	})
 }
 
-// TestFailoverFromAReadOnlyPrimary leaves the old primary running, as a planned switch does.
+// TestFailoverFromAReadOnlyPrimary checks that nodes change to the standby when the old primary keeps running read-only, as in a
+// planned switch.
 func TestFailoverFromAReadOnlyPrimary(t *testing.T) {
 	forEachDatabaseSetup(t, []databaseSetup{{}, {pooled: true}}, func(t *testing.T, d databaseSetup) {
 		pair := postgrestest.StartPair(t)
@@ -110,7 +114,8 @@ func TestFailoverFromAReadOnlyPrimary(t *testing.T) {
 	})
 }
 
-// TestFailoverFromASilentHost loses the primary's machine, which closes no connection. A node also starts while that host is the first.
+// TestFailoverFromASilentHost checks that nodes change to the standby when the primary stops responding without closing its
+// connections. A new node must also start while that host is the first in the address.
 func TestFailoverFromASilentHost(t *testing.T) {
 	forEachDatabaseSetup(t, []databaseSetup{{}, {pooled: true}}, func(t *testing.T, d databaseSetup) {
 		pair := postgrestest.StartPair(t)
@@ -127,7 +132,8 @@ func TestFailoverFromASilentHost(t *testing.T) {
 	})
 }
 
-// TestOnlyHostIsSilent has running nodes refuse, and a starting one wait, until the host responds again.
+// TestOnlyHostIsSilent checks that running nodes refuse requests, and a starting node waits, until the only database host responds
+// again.
 func TestOnlyHostIsSilent(t *testing.T) {
 	forEachDatabaseSetup(t, []databaseSetup{{pooled: true}, {}}, func(t *testing.T, d databaseSetup) {
 		database := directDatabase(t)
@@ -146,8 +152,8 @@ func TestOnlyHostIsSilent(t *testing.T) {
 	})
 }
 
-// TestWritesArriveLate has two routes to one server. The first holds back a commit until its clients have their responses.
-// When it arrives, no order is made twice, or after its 503.
+// TestWritesArriveLate checks that a commit which arrives after its clients have timed out creates no order twice, or after a 503. The
+// nodes have two routes to one server, and the first one delays the commit.
 func TestWritesArriveLate(t *testing.T) {
 	forEachDatabaseSetup(t, []databaseSetup{{}, {pooled: true}}, func(t *testing.T, d databaseSetup) {
 		database := directDatabase(t)
@@ -155,7 +161,7 @@ func TestWritesArriveLate(t *testing.T) {
 		holding := postgrestest.StartLink(t, second, 5*time.Millisecond) // orders queue up, and share a transaction
 		first := postgrestest.StartLink(t, holding.Address, 0)
 		spare := postgrestest.StartLink(t, second, 0)
-		openSpare := spare.Silence() // or one slow connect would move a node there for good
+		openSpare := spare.Silence() // otherwise one slow connect would move a node to this route for good
 		s := startDatabaseCluster(t, d, twoNodes, joinHosts(t, first.Address, spare.Address), database)
 		silenced := make(chan func(), 1)
 		silence := sync.OnceFunc(func() { silenced <- holding.Silence(); openSpare() })
@@ -172,8 +178,8 @@ func TestWritesArriveLate(t *testing.T) {
 	})
 }
 
-// TestFailoverKeepsAcknowledgedOrders repeats orders while the synchronous standby is down, also on another node after a restart of the
-// primary. Every order that was answered 201 is there after the failover.
+// TestFailoverKeepsAcknowledgedOrders checks that every order acknowledged with 201 survives a failover. Orders are repeated while the
+// synchronous standby is down, also on another node after a restart of the primary.
 func TestFailoverKeepsAcknowledgedOrders(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -201,7 +207,7 @@ func TestFailoverKeepsAcknowledgedOrders(t *testing.T) {
 	require.NoError(t, pair.Standby.Run())
 	require.Equal(t, "true", order("late").header.Get("Idempotent-Replayed"), "the standby has it now")
 
-	// A starting node writes, so the one that takes over from this one must be there before the standby goes.
+	// A node writes when it starts, so the second node must start before the standby is killed.
 	other := start(t, t.TempDir(), "--database", pair.Database, "--name", "n2")
 	require.NoError(t, pair.Standby.Kill())
 	pair.CancelWaits(t)

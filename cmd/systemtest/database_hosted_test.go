@@ -23,7 +23,8 @@ import (
 // hostedConnectionLimit is how many connections the provider allows.
 const hostedConnectionLimit = 20
 
-// hostedDatabase returns the address of a database as a provider makes it: text is not ordered by bytes, and the owner can do nothing outside it.
+// hostedDatabase returns the address of a database as a provider creates it: text is not ordered by bytes, and the owner has no rights
+// outside it.
 func hostedDatabase(t *testing.T) string {
 	t.Helper()
 	admin := postgrestest.Start(t).Database(t)
@@ -36,7 +37,7 @@ func hostedDatabase(t *testing.T) string {
 	return u.String()
 }
 
-// startThreeNodes starts three nodes with all modules and default settings.
+// startThreeNodes starts three nodes at once, with all modules and default settings.
 func startThreeNodes(t *testing.T, database string) (nodes []*process) {
 	t.Helper()
 	dir, seed := t.TempDir(), nodetest.ReserveAddr(t)
@@ -49,7 +50,8 @@ func startThreeNodes(t *testing.T, database string) (nodes []*process) {
 	return nodes
 }
 
-// checkUnderLoad has 16 clients at each node order and read without a pause. Every request succeeds, and all is counted once.
+// checkUnderLoad runs 16 clients per node that order and read without a pause. Every request must succeed, and every order be counted
+// once.
 func checkUnderLoad(t *testing.T, email string, nodes ...*process) {
 	t.Helper()
 	const clients = 16
@@ -86,7 +88,8 @@ func checkUnderLoad(t *testing.T, email string, nodes ...*process) {
 	}
 }
 
-// TestHostedDatabase runs three nodes on a provider's database, without db init. Then other clients take all connections.
+// TestHostedDatabase checks that three nodes work on a provider's database without holon db init, and that a node waits while other
+// clients hold all connections.
 func TestHostedDatabase(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -104,21 +107,21 @@ func TestHostedDatabase(t *testing.T) {
 	require.Eventually(t, func() bool {
 		if conn, err := others.Conn(t.Context()); err == nil {
 			taken = append(taken, conn)
-			t.Cleanup(func() { _ = conn.Close() }) // some are closed before
+			t.Cleanup(func() { _ = conn.Close() }) // some are closed already
 		}
 		return len(taken) == hostedConnectionLimit
 	}, 20*time.Second, time.Millisecond)
 	node := launch(t, t.TempDir(), "--database", database)
 	node.AwaitOutput("waiting for it")
-	for _, conn := range taken[:3] { // fewer than the node would take
+	for _, conn := range taken[:3] { // fewer than the node's pool size
 		require.NoError(t, conn.Close())
 	}
 	node.AwaitStarted()
 	checkUnderLoad(t, "bob@example.com", node)
 }
 
-// TestBehindPgBouncer runs three nodes on a provider's database behind PgBouncer with its default settings. They leave nothing in the
-// schema public, and nothing in the sessions that other clients get.
+// TestBehindPgBouncer checks that three nodes work behind PgBouncer with default settings, and leave nothing in the schema public or
+// in the pooled sessions.
 func TestBehindPgBouncer(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -138,7 +141,7 @@ func TestBehindPgBouncer(t *testing.T) {
 			nodes := startThreeNodes(t, database)
 			checkUnderLoad(t, "ada@example.com", nodes...)
 			for _, n := range nodes {
-				n.Kill() // so that none can tidy up
+				n.Kill() // so that no node can clean up
 			}
 			for range hostedConnectionLimit { // each open transaction keeps one of the pool's sessions
 				tx, err := other.BeginTx(t.Context(), nil)
@@ -151,8 +154,8 @@ func TestBehindPgBouncer(t *testing.T) {
 	}
 }
 
-// TestDatabaseWithLocaleCollation moves a shop to a database that sorts "aa" after "z" and digits by their value, and back. Its address
-// has the form key=value, and its schemas have a prefix.
+// TestDatabaseWithLocaleCollation checks that data can be copied to and from a database that sorts "aa" after "z" and digits by value,
+// and keeps its order. The address has the form key=value, and the schemas have a prefix.
 func TestDatabaseWithLocaleCollation(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -201,7 +204,8 @@ func TestDatabaseWithLocaleCollation(t *testing.T) {
 	runBinary(t, binary, "db", "copy", "--from", address, "--to", dir, "--database-prefix", "shop_")
 }
 
-// TestPlatformDatabaseURL has a user on the server by the file's address, finds the same one by DATABASE_URL on request, and none without.
+// TestPlatformDatabaseURL checks that a node reads its database address from HOLON_DATABASE_FILE, and from DATABASE_URL only if
+// platform variables are enabled.
 func TestPlatformDatabaseURL(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -13,12 +13,13 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestIdleStatements counts what nodes send to their server while nothing happens. One node has the most to do, as it delivers everything.
+// TestIdleStatements checks that an idle node sends PostgreSQL at most 18 statements a second. A single node is the worst case,
+// because it delivers all events.
 func TestIdleStatements(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	// What nodes do regularly comes at least once in a period.
+	// Every periodic task of a node runs at least once in a period.
 	const period, most = 5 * time.Second, 18.0
 	sizes := []int{1}
 	if testenv.Proving() {
@@ -46,7 +47,7 @@ func TestIdleStatements(t *testing.T) {
 		for ; nodes < size; nodes++ {
 			start(t, dir, "--name", fmt.Sprint("n", nodes), "--database", database, "--join", first.GossipAddr())
 		}
-		// The first periods also have the end of the start, and checkpoints that move.
+		// The first periods also include the end of the start, and checkpoints that still advance.
 		each := rate() / float64(size)
 		for try := 0; try < 3 && (each > most || testenv.Proving()); try++ {
 			each = rate() / float64(size)

@@ -12,8 +12,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestSQLiteBesidePostgreSQL has order run on two nodes with its data on a server, and user on one with a file, which is put back from a backup.
-// Order then forgets whom it has heard of since: user does not know them any more.
+// TestSQLiteBesidePostgreSQL checks that order, on two nodes with PostgreSQL, drops the accounts that user has lost in a restore of
+// its SQLite file.
 func TestSQLiteBesidePostgreSQL(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -44,7 +44,7 @@ func TestSQLiteBesidePostgreSQL(t *testing.T) {
 	runHolon(t, "backup", "--to", to, "--node", "user", "--data-dir", dir)
 	bob.register("bob@example.com")
 	settled()
-	for range 4 { // at either node
+	for range 4 { // reaches both nodes of order
 		ada.expect(201, "POST", "/orders", oneBookOrder)
 		bob.expect(201, "POST", "/orders", oneBookOrder)
 	}

@@ -16,7 +16,7 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestDatabasePasswordsAreNotPrinted gives commands addresses that they refuse, or at which they find nothing to work with.
+// TestDatabasePasswordsAreNotPrinted checks that no command or node prints the password of a database address, valid or not.
 func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -58,7 +58,8 @@ func TestDatabasePasswordsAreNotPrinted(t *testing.T) {
 	node.RequireOutputLacks("hunter2")
 }
 
-// TestDatabasePasswords makes roles on a server that asks for passwords, and changes one under a running node.
+// TestDatabasePasswords checks that holon db init sets a role's password from the password file, and that a running node picks up a
+// changed password.
 func TestDatabasePasswords(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

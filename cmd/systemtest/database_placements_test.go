@@ -11,16 +11,16 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestPlacementsOnADatabase goes the journey of TestPlacements with the data on a server, or with that of some modules: it is the same as
-// with files. Modules run on several nodes there, also behind PgBouncer.
+// TestPlacementsOnADatabase checks that the scenario of TestPlacements gives the same results with PostgreSQL as with SQLite. It
+// includes modules on several nodes, mixed engines and PgBouncer.
 func TestPlacementsOnADatabase(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	whole := []string{"gateway", "order", "registry", "user"}
 	type placement struct {
 		groups [][]string
-		some   string // modules whose data the server keeps, all for none
-		pooler string // the mode of PgBouncer before the server, if there is one
+		some   string // the modules that use PostgreSQL; empty means all
+		pooler string // the mode of PgBouncer; empty means a direct connection
 	}
 	all := []placement{
 		{groups: [][]string{whole, whole, whole}, pooler: "transaction"},

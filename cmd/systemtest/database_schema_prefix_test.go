@@ -13,8 +13,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestProgramsShareADatabase has a node start without db init, be refused in another program's schemas, and go on with a prefix, which
-// the other commands follow.
+// TestProgramsShareADatabase checks that a node refuses the schemas of another program, and that it and the commands work with
+// --database-prefix.
 func TestProgramsShareADatabase(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

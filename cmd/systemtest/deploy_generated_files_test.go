@@ -21,7 +21,7 @@ import (
 	"holon/modules/user/userfx"
 )
 
-// minimalSourceTree makes a folder with as much of this repository as holon new deploy reads.
+// minimalSourceTree returns a folder with the files of this repository that holon new deploy reads.
 func minimalSourceTree(t *testing.T) string {
 	t.Helper()
 	root := t.TempDir()
@@ -34,7 +34,7 @@ func minimalSourceTree(t *testing.T) string {
 	return root
 }
 
-// readTree returns the files below a folder, by their paths.
+// readTree returns the contents of the files below a folder, by path.
 func readTree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	texts := make(map[string]string)
@@ -60,14 +60,14 @@ func (s *mailSettings) Validate() error {
 	return nil
 }
 
-// programWithSecret has no registry, and a module that cannot do without its secret.
+// programWithSecret returns a program without a registry, and with a module that requires a secret setting.
 func programWithSecret() program.Program {
 	return program.Program{Name: "My_Shop", Version: "1.0.0", Modules: []modules.Module{
 		gatewayfx.Module(), userfx.Module(), {Name: "mail_out", Settings: func() any { return new(mailSettings) }, Offer: fx.Options()},
 	}}
 }
 
-// container is what a compose file or a Deployment starts. Mounted are the files of its secrets.
+// container is a container of a compose file or a Deployment. mounted has the paths of its secrets.
 type container struct {
 	args, mounted []string
 	env           map[string]string
@@ -117,7 +117,8 @@ func parseContainers(t *testing.T, text string) (all []container) {
 	return all
 }
 
-// TestDeployedSettingsAreValid makes the secrets with the commands of the README, and has each container's settings checked.
+// TestDeployedSettingsAreValid checks that every container which holon new deploy generates passes holon config validate, with secrets
+// created as the README says.
 func TestDeployedSettingsAreValid(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -168,7 +169,7 @@ func TestDeployedSettingsAreValid(t *testing.T) {
 	}
 }
 
-// requireDockerfileBuilds runs the commands of a program's Dockerfile that read its source, with neither a proxy nor a module cache.
+// requireDockerfileBuilds runs the build commands of a program's Dockerfile, with neither a proxy nor a module cache.
 func requireDockerfileBuilds(t *testing.T, root string, withNetwork func(command string)) {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(root, "deploy", "Dockerfile"))
@@ -193,7 +194,8 @@ func requireDockerfileBuilds(t *testing.T, root string, withNetwork func(command
 	}
 }
 
-// TestKubernetesExample starts a node with the arguments of the example, but for its addresses and folder.
+// TestKubernetesExample checks that a node starts with the arguments in configs/examples/kubernetes.yaml, apart from its addresses and
+// data dir.
 func TestKubernetesExample(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -20,8 +20,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestReplicas starts pods from the shipped files, on an empty database: 3, then more, then 1 of each template, and updates them. No request
-// fails, and every order is counted once.
+// TestReplicas checks that pods from the shipped deployment files scale up, scale down and update without a failed request or a lost
+// order.
 func TestReplicas(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -87,7 +87,7 @@ func scaleUnderLoad(t *testing.T, pl *platform, peak int) {
 	load.requireExact()
 }
 
-// requireOneCluster waits until each pod sees just the pods that run.
+// requireOneCluster waits until each pod sees exactly the pods that run.
 func (pl *platform) requireOneCluster() {
 	pl.t.Helper()
 	pods := pl.findPods(func(*pod) bool { return true })
@@ -101,7 +101,7 @@ var membersMetric = regexp.MustCompile(`(?m)^holon_cluster_members(?:\{.*\})? (\
 // countMembers counts the nodes that a pod sees.
 func (p *pod) countMembers(t *testing.T) (n int) {
 	port, _, _ := strings.Cut(p.readyAt, "/")
-	metrics, _ := (&apiClient{t: t, url: "http://" + p.ip + port}).send("GET", "/metrics", "") // what is missing is not counted
+	metrics, _ := (&apiClient{t: t, url: "http://" + p.ip + port}).send("GET", "/metrics", "") // a failed request counts as 0
 	for _, found := range membersMetric.FindAllSubmatch(metrics.body, -1) {
 		more, _ := strconv.Atoi(string(found[1])) // digits
 		n += more
@@ -109,8 +109,8 @@ func (p *pod) countMembers(t *testing.T) (n int) {
 	return n
 }
 
-// TestReplicasShareSlowJobs deploys a team's program with the files that it writes, and has a backlog worked off by one replica of the
-// subscriber, and then by three. Split, the module that announces keeps its one replica.
+// TestReplicasShareSlowJobs checks that three replicas of a subscriber clear a backlog of slow jobs nearly three times as fast as one.
+// It deploys a team's program with the generated files. In the split layout the publisher keeps one replica.
 func TestReplicasShareSlowJobs(t *testing.T) {
 	testenv.LongProof(t) // not parallel: it compares times
 	const jobs = 120
@@ -158,13 +158,13 @@ const (
 	slowJobDuration = 500 * time.Millisecond
 )
 
-// slowService takes slowJobDuration for each request, from when it is released.
+// slowService is an HTTP service that holds requests until release is called, and then takes slowJobDuration for each.
 type slowService struct {
 	t *testing.T
 
 	mu       sync.Mutex
 	released chan struct{}
-	// open counts the requests under way by host, and done those that have ended by order.
+	// open counts the requests in progress by host. done counts the finished ones by order.
 	open, done map[string]int
 }
 
@@ -201,7 +201,7 @@ func (s *slowService) ServeHTTP(_ http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// hold begins a backlog.
+// hold resets the counts, and makes new requests wait.
 func (s *slowService) hold() {
 	s.mu.Lock()
 	defer s.mu.Unlock()

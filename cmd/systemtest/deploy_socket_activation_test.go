@@ -20,7 +20,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// activationSocket is what a service manager does with one: it listens, and hands the socket to every process it starts.
+// activationSocket is a listening socket that the test keeps open and passes to each process, as systemd does.
 type activationSocket struct {
 	file *os.File
 	URL  string
@@ -37,11 +37,11 @@ func openSocket(t *testing.T) *activationSocket {
 	return &activationSocket{file, "http://" + ln.Addr().String()}
 }
 
-// passAs gives the socket to a command under a name.
+// passAs returns a function that passes the socket to a command under a name.
 func (s *activationSocket) passAs(name string) func(*exec.Cmd) { return passSockets(name, s.file) }
 
-// passAs gives sockets to a command under their names, with colons between. LISTEN_PID must be the process's own, which
-// a shell finds out.
+// passSockets returns a function that passes sockets to a command. names are separated by colons. The command runs through a shell,
+// because LISTEN_PID must be its own process id.
 func passSockets(names string, files ...*os.File) func(*exec.Cmd) {
 	return func(c *exec.Cmd) {
 		for name := range strings.SplitSeq(names, ":") {
@@ -54,11 +54,11 @@ func passSockets(names string, files ...*os.File) func(*exec.Cmd) {
 	}
 }
 
-// TestRestartsWithSocketActivation restarts a node 16 times while clients send 200 requests a second through a socket that stays open, half of
-// them orders without a key that nobody may repeat. Not one fails, and every order is there once.
+// TestRestartsWithSocketActivation checks that 16 restarts behind an inherited socket fail no request, and lose or double no order.
+// Half of the 200 requests a second are orders without an idempotency key.
 func TestRestartsWithSocketActivation(t *testing.T) {
 	testenv.SkipIfShort(t)
-	testenv.SkipIfRace(t) // 200 requests a second are more than a node answers then
+	testenv.SkipIfRace(t) // with the race detector a node cannot serve 200 requests a second
 	const restarts = 16
 	dir, s := t.TempDir(), openSocket(t)
 	begin := func() *process {
@@ -82,6 +82,8 @@ func TestRestartsWithSocketActivation(t *testing.T) {
 	t.Logf("the slowest of %d restarts took %s", restarts, slowest.Round(time.Millisecond))
 }
 
+// TestSocketsMustMatchPorts checks that a node accepts an inherited socket for its health port, and refuses one for a port that it
+// does not open.
 func TestSocketsMustMatchPorts(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -105,7 +107,7 @@ func TestSocketsMustMatchPorts(t *testing.T) {
 	}
 }
 
-// unixSocket is one that a service manager holds open, in a folder of its own.
+// unixSocket opens a Unix socket in dir, to be passed to a node.
 func unixSocket(t *testing.T, dir, name string) (path string, file *os.File) {
 	t.Helper()
 	path = filepath.Join(dir, name)
@@ -118,8 +120,8 @@ func unixSocket(t *testing.T, dir, name string) (path string, file *os.File) {
 	return path, file
 }
 
-// TestSeveralSockets serves units with several ListenStream= lines on each of them. At the Unix socket for the API is a proxy
-// whose word is taken, so that each of its clients has a limit of its own.
+// TestSeveralSockets checks that a node serves every socket of a unit with several ListenStream= lines. The Unix socket has a trusted
+// proxy, so each client behind it gets its own rate limit.
 func TestSeveralSockets(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -147,12 +149,12 @@ func TestSeveralSockets(t *testing.T) {
 	(&apiClient{t: t, url: one.URL}).expect(200, "GET", "/health", "")
 	(&apiClient{t: t, url: two.URL}).expect(200, "GET", "/health", "")
 	for _, at := range []string{strings.TrimPrefix(one.URL, "http://"), strings.TrimPrefix(two.URL, "http://"), path} {
-		p.AwaitOutput(at) // it says where it is
+		p.AwaitOutput(at) // the node prints each address
 	}
 	p.Stop()
 }
 
-// TestServiceManager hears what the node says to whoever started it.
+// TestServiceManager checks that a node sends READY=1 and STOPPING=1 to its service manager.
 func TestServiceManager(t *testing.T) {
 	t.Parallel()
 	m := startServiceManager(t)

@@ -22,8 +22,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// startChaos runs holon chaos on two nodes, in the folder dir, until the file done is there. Its command leaves a temporary file, and a child
-// that ignores SIGTERM. It returns the standard output, and the gateway as the command was told it.
+// startChaos runs holon chaos on two nodes in dir, until a file named done exists there. The load command leaves a temporary file, and
+// a child that ignores SIGTERM. startChaos returns the process, its standard output, and a client of the gateway.
 func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demoProcess, *lockedBuffer, *apiClient) {
 	t.Helper()
 	const command = `(trap '' TERM; exec sleep 600) & touch "$TMPDIR/left"; echo "at $CHAOS_URL with $$ $!"
@@ -42,7 +42,8 @@ func startChaos(t *testing.T, dir string, env []string, flags ...string) (*demoP
 	return d, stdout, &apiClient{t: t, url: output[1]}
 }
 
-// TestChaos runs beside a configuration that names a database, a broker and a backup, and finds the route that a kill fails.
+// TestChaos checks that holon chaos reports the route that a kill breaks, and does not touch the database, broker or backup in the
+// configuration.
 func TestChaos(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -55,7 +56,7 @@ func TestChaos(t *testing.T) {
 	config := fmt.Sprintf("database: %s\nbackup: {to: %q}\noutlets:\n  crm: {topics: [user.created], kafka: {brokers: [%q], topic: users}}\n", database, backups, server.Addr())
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "holon.yaml"), []byte(config), 0o600))
 
-	// The check gets as far as exit 3 only if it finds the command's file, and the event on these nodes.
+	// The check reaches exit 3 only if it finds the load command's file, and the event on these nodes.
 	check := `grep -q 7 "$CHAOS_DIR/seed" && '` + binary + `' events ls | grep -q user.created && exit 3`
 	env := []string{"HOLON_DATABASE=" + database, "DATABASE_URL=" + database, "HOLON_BACKUP_TO=" + backups, "HOLON_ADMIN=not an address"}
 	d, stdout, ada := startChaos(t, dir, env, "--seed", "7", "--faults", "kill,repeat", "--config", "holon.yaml", "--check", check, "--narrow=false", "-o", "json")
@@ -89,6 +90,7 @@ func TestChaos(t *testing.T) {
 	d.requireCleanedUp()
 }
 
+// TestChaosWithARequestOnlyDuringTheCheck checks that holon chaos calls a run inconclusive if the only request came during the check.
 func TestChaosWithARequestOnlyDuringTheCheck(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -104,6 +106,7 @@ func TestChaosWithARequestOnlyDuringTheCheck(t *testing.T) {
 	d.RequireOutputLacks("no findings")
 }
 
+// TestChaosInterruptedDuringAFreeze checks that an interrupt leaves no process or file behind, even while a node is frozen.
 func TestChaosInterruptedDuringAFreeze(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -125,12 +128,13 @@ func TestChaosInterruptedDuringAFreeze(t *testing.T) {
 	d.Signal(os.Interrupt)
 	require.Equal(t, exit.Interrupted, d.Wait(), "%s", d)
 	require.Empty(t, stdout.String())
-	d.awaitNodesGone() // the command's child is an orphan, which the system reaps in its own time
+	d.awaitNodesGone() // the load command's child is an orphan, which the system reaps later
 	d.pids[nodes[0].PID], d.pids[nodes[1].PID] = true, true
 	d.requireCleanedUp()
 }
 
-// TestChaosFindsNothing runs the demo's customers under four seeds. A minute is long enough for every kind of fault.
+// TestChaosFindsNothing checks that holon chaos has no findings for the demo's load under four seeds. A minute is long enough for
+// every kind of fault.
 func TestChaosFindsNothing(t *testing.T) {
 	testenv.LongProof(t)
 	t.Parallel()

@@ -19,7 +19,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// startDemoOnTerminal is a demo at a terminal of its own.
+// startDemoOnTerminal starts holon demo on its own pseudo-terminal.
 func startDemoOnTerminal(t *testing.T) *demoProcess {
 	t.Helper()
 	// Under nohup the demo would inherit that SIGHUP is ignored, unless this process has a handler. signal.Ignored cannot tell: it is
@@ -50,7 +50,7 @@ func startDemoOnTerminal(t *testing.T) *demoProcess {
 	return d
 }
 
-// TestDemoOnATerminal presses keys as a person does, without Enter.
+// TestDemoOnATerminal checks that the demo reacts to single keys without Enter, and stops cleanly on Ctrl-C.
 func TestDemoOnATerminal(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -67,7 +67,7 @@ func TestDemoOnATerminal(t *testing.T) {
 	d.requireCleanedUp()
 }
 
-// TestDemoWhoseTerminalEnds closes the window.
+// TestDemoWhoseTerminalEnds checks that the demo cleans up when its terminal is closed.
 func TestDemoWhoseTerminalEnds(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

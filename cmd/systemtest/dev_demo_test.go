@@ -13,7 +13,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestDemo kills one node by key, stops another as the console does, lets the third hang, and finds that no request failed.
+// TestDemo checks that no request of the demo fails when one node is killed, one is drained from the console, and one hangs at the
+// end.
 func TestDemo(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -31,7 +32,7 @@ func TestDemo(t *testing.T) {
 	page := d.console()
 	page.expect(200, "POST", "/drain", `{"node":"user"}`, "Sec-Fetch-Site", "same-origin")
 	d.AwaitOutput("node user has ended (exit status 0)")
-	d.AwaitOutput("node user is back") // by itself
+	d.AwaitOutput("node user is back") // without a key press
 
 	require.NoError(t, syscall.Kill(d.nodes()["edge"], syscall.SIGSTOP))
 	d.Signal(os.Interrupt)
@@ -40,7 +41,7 @@ func TestDemo(t *testing.T) {
 	d.requireCleanedUp()
 }
 
-// TestDemoThatIsKilled holds that neither its nodes, of which one is frozen, nor its files outlive it.
+// TestDemoThatIsKilled checks that a killed demo leaves no files and no nodes, not even a frozen one.
 func TestDemoThatIsKilled(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -56,7 +57,8 @@ func TestDemoThatIsKilled(t *testing.T) {
 	}, 30*time.Second, 10*time.Millisecond, "files are left")
 }
 
-// TestDemoThatSplits moves both modules out, kills the node that has got order, and finds that no request failed.
+// TestDemoThatSplits checks that no request of holon demo --split fails while modules move out, a node is killed, and the modules move
+// back.
 func TestDemoThatSplits(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -56,7 +56,8 @@ func nodePID(t *testing.T, n *nodefleet.Node) int {
 	return target.PID
 }
 
-// TestFleetFaults gives the nodes a file and variables with which they would not start, and then does everything to them that a fleet can.
+// TestFleetFaults checks that a fleet can delay, cut, freeze, kill and restart its nodes. It must also withhold settings with which
+// they would not start.
 func TestFleetFaults(t *testing.T) {
 	t.Parallel()
 	file := settingsFile(t, "database: not a database\nmodules: [nothing]\nuser:\n  guesses: 3\n")
@@ -113,6 +114,7 @@ func TestFleetFaults(t *testing.T) {
 	require.NoDirExists(t, f.Dir)
 }
 
+// TestFleetOnADatabase checks that a fleet uses its own temporary schemas, and drops only those when it closes.
 func TestFleetOnADatabase(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -133,6 +135,7 @@ func TestFleetOnADatabase(t *testing.T) {
 	require.Equal(t, "shop_user", schemas())
 }
 
+// TestAssignModulesToNodes checks how the values of --apart group the modules on nodes.
 func TestAssignModulesToNodes(t *testing.T) {
 	t.Parallel()
 	for flags, want := range map[string]string{
@@ -154,6 +157,7 @@ func settingsFile(t *testing.T, text string) string {
 	return path
 }
 
+// TestFleetSettings checks that a fleet omits and reports production settings, and explains invalid ones.
 func TestFleetSettings(t *testing.T) {
 	t.Parallel()
 	p := program.Program{Name: "holon", Modules: standardModules(), Brokers: brokers()}
@@ -238,7 +242,7 @@ func echoLink(t testing.TB, seen io.Writer) (c net.Conn, links *nodefleet.Networ
 	}
 }
 
-// writeTimes gets the time of a write, unless it is full.
+// writeTimes is a writer that sends the time of each write to the channel, unless the channel is full.
 type writeTimes chan time.Time
 
 func (a writeTimes) Write(b []byte) (int, error) {
@@ -249,6 +253,8 @@ func (a writeTimes) Write(b []byte) (int, error) {
 	return len(b), nil
 }
 
+// TestFleetLinks checks that a cut link holds data back silently and delivers it intact later, and that a delay applies to both
+// directions.
 func TestFleetLinks(t *testing.T) {
 	t.Parallel()
 	arrived := make(writeTimes, 1)

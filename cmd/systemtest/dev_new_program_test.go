@@ -16,8 +16,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestNewProgram writes a program outside of the checkout, which has holon from a git repository, adds modules of both kinds,
-// and runs its tests and then the program.
+// TestNewProgram checks that a program from holon new program and holon new module builds, passes its tests and runs on both engines.
+// The program is outside the checkout, and gets holon from a git repository.
 func TestNewProgram(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -77,7 +77,7 @@ func TestNewProgram(t *testing.T) {
 	requireDockerfileBuilds(t, shop, func(command string) { in(shop, strings.Fields(command)...) })
 }
 
-// addPostgresMigrations adds a migration that only SQLite can run, and the folder postgres with all migrations for a server.
+// addPostgresMigrations adds a migration that only SQLite can run, and a folder postgres with all migrations for PostgreSQL.
 func addPostgresMigrations(t *testing.T, migrations string) {
 	t.Helper()
 	require.NoError(t, os.CopyFS(filepath.Join(migrations, "..", "postgres"), os.DirFS(migrations)))
@@ -88,7 +88,7 @@ func addPostgresMigrations(t *testing.T, migrations string) {
 	}
 }
 
-// copySource copies what a repository would have of a checkout.
+// copySource copies the source files of holon from a checkout.
 func copySource(t *testing.T, from, to string) {
 	t.Helper()
 	for _, name := range []string{"go.mod", "go.sum", "cluster", "cmd", "configs", "modules", "transport"} {
@@ -120,7 +120,8 @@ func firstError(a, b error) error {
 	return b
 }
 
-// cleanModuleCache takes out of Go's cache what the test has put there: the next source has the same version.
+// cleanModuleCache removes the test's copy of holon from Go's module cache, because the next run uses the same version for other
+// source.
 func cleanModuleCache(t *testing.T, cache, host string) {
 	t.Helper()
 	infos, err := filepath.Glob(filepath.Join(cache, "cache", "vcs", "*.info"))

@@ -15,7 +15,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestDevSplit builds this repository's program, which takes long. Package dev tests the rest with a tiny one.
+// TestDevSplit checks that holon dev --split restarts its nodes on a changed configuration without a failed request. It builds this
+// repository's program, which is slow, so package dev tests the rest with a tiny one.
 func TestDevSplit(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)

@@ -16,8 +16,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestCertificatesPage types the commands of docs/certificates.md, those of its table too. Nodes only check their settings: other tests run
-// them, and apply the files for Kubernetes.
+// TestCertificatesPage checks that the commands of docs/certificates.md succeed, including those in its table. Nodes only validate
+// their settings here. Other tests run them, and use the files for Kubernetes.
 func TestCertificatesPage(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

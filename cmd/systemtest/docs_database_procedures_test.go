@@ -29,14 +29,15 @@ func (o *operator) useDatabase(database, modules string) (flags string) {
 	return " --database " + database + " --database-modules " + modules
 }
 
-// restoreSchema follows the manual, which restores order, for any module.
+// restoreSchema runs the documented restore of one schema, with module in place of order.
 func (o *operator) restoreSchema(module string) {
 	o.t.Helper()
 	o.substitute(`"order"`, `"`+module+`"`, "-n order", "-n "+module)
 	o.runCommands(documentedCommands(o.t, "backups.md", "Restore one schema")[0])
 }
 
-// TestRestoreDumpAsWritten restores all modules or one from a dump, with the other on the server or in a file.
+// TestRestoreDumpAsWritten checks the documented restore of all modules or one from a dump, with the other module on PostgreSQL or
+// SQLite.
 func TestRestoreDumpAsWritten(t *testing.T) {
 	testenv.LongProof(t)
 	beginProcedureTest(t)
@@ -48,7 +49,7 @@ func TestRestoreDumpAsWritten(t *testing.T) {
 			flags := "--name shop" + o.useDatabase(newDatabase(t), c.onServer)
 			code := exit.OK
 			if c.onServer == both {
-				code = exit.Failed // the node has no files
+				code = exit.Failed // the node has no SQLite files to back up
 			}
 			o.startNode(flags)
 			o.startOrders()
@@ -70,7 +71,7 @@ func TestRestoreDumpAsWritten(t *testing.T) {
 	}
 }
 
-// TestRestoreSchemaBesideOtherNodes restores one module of two on a server, while the node of the other goes on.
+// TestRestoreSchemaBesideOtherNodes checks that one module's schema can be restored while the node of the other module keeps running.
 func TestRestoreSchemaBesideOtherNodes(t *testing.T) {
 	testenv.LongProof(t)
 	beginProcedureTest(t)
@@ -94,7 +95,7 @@ func TestRestoreSchemaBesideOtherNodes(t *testing.T) {
 	}
 }
 
-// TestRestoreDumpOnANewServer restores into a database that holon db init has just made.
+// TestRestoreDumpOnANewServer checks that a dump can be restored into a database that holon db init has just prepared.
 func TestRestoreDumpOnANewServer(t *testing.T) {
 	beginProcedureTest(t)
 	o := newOperator(t)
@@ -107,7 +108,8 @@ func TestRestoreDumpOnANewServer(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// TestDrainOnADatabaseAsWritten moves user and order to a new node by draining the old one. The new one delivers all events meanwhile.
+// TestDrainOnADatabaseAsWritten checks that the documented drain moves user and order to a new node, which delivers all events
+// meanwhile.
 func TestDrainOnADatabaseAsWritten(t *testing.T) {
 	beginProcedureTest(t)
 	o := newOperator(t)
@@ -126,7 +128,8 @@ func TestDrainOnADatabaseAsWritten(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// startPostgresShell returns a shell of the user that runs a new PostgreSQL server, with a folder for its backups, and the server's address.
+// startPostgresShell starts a new PostgreSQL server. It returns a shell of the server's user, a folder for backups, and the server's
+// address.
 func startPostgresShell(t *testing.T) (sh *shell, backups, addr string) {
 	t.Helper()
 	tools, _ := filepath.Glob("/usr/lib/postgresql/*/bin")
@@ -153,7 +156,8 @@ func startPostgresShell(t *testing.T) (sh *shell, backups, addr string) {
 	return sh, filepath.Join(home, "backups"), addr
 }
 
-// TestPointInTimeAsWritten has a server go back under several shops, each with a database of its own there.
+// TestPointInTimeAsWritten checks the documented point-in-time recovery of a server with several programs on it, each with its own
+// database.
 func TestPointInTimeAsWritten(t *testing.T) {
 	beginProcedureTest(t)
 	sh, backups, addr := startPostgresShell(t)
@@ -217,8 +221,8 @@ func TestPointInTimeAsWritten(t *testing.T) {
 	}
 }
 
-// TestDatabaseCopyAsWritten moves the data to a server and back while orders come in. A copy that is typed while a node still runs is
-// refused, also for a replica that the operator has forgotten.
+// TestDatabaseCopyAsWritten checks the documented copy to PostgreSQL and back under load. A copy must be refused while any node runs,
+// including a forgotten replica.
 func TestDatabaseCopyAsWritten(t *testing.T) {
 	testenv.LongProof(t)
 	beginProcedureTest(t)

@@ -32,7 +32,7 @@ import (
 	"holon/transport/web"
 )
 
-// TestBrokerExamplesLoad loads each example, in a program that has the topic and the kind that they name.
+// TestBrokerExamplesLoad checks that every example of outlets and inlets in the docs is a valid configuration.
 func TestBrokerExamplesLoad(t *testing.T) {
 	t.Parallel()
 	topics := []contract.AnyTopic{contract.Topic[struct{}]{Name: "payment.settled", Schema: 1}}
@@ -68,7 +68,7 @@ func TestBrokerExamplesLoad(t *testing.T) {
 	}
 }
 
-// A program that lacks a built-in kind names the package to import.
+// TestEveryBuiltInKindHasItsHint checks that a program without a built-in kind of broker names the package to import.
 func TestEveryBuiltInKindHasItsHint(t *testing.T) {
 	t.Parallel()
 	for i, kind := range brokers() {
@@ -81,7 +81,7 @@ func TestEveryBuiltInKindHasItsHint(t *testing.T) {
 
 var databaseBlock = regexp.MustCompile("(?s)<!-- database -->\n```console\n(.*?)```")
 
-// TestDatabasePage types the commands of docs/database.md, with a server of its own, and compares what they print.
+// TestDatabasePage checks that the commands of docs/database.md print what the page shows.
 func TestDatabasePage(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -100,7 +100,7 @@ func TestDatabasePage(t *testing.T) {
 
 	sh := openShell(t, fakeCheckout(t))
 	for _, c := range blocks[0].commands {
-		// The account of the test's server is the one that the page makes.
+		// The role that the page creates exists already on the test's server.
 		want := strings.ReplaceAll(c.output, "made role holon\n", "")
 		require.Equal(t, maskOutput(want), maskOutput(sh.run(here(c.line))), "%s", c.line)
 	}
@@ -128,7 +128,7 @@ func TestDatabasePage(t *testing.T) {
 
 var paymentsBlock = regexp.MustCompile("(?s)<!-- payments -->\n```console\n(.*?)```")
 
-// TestPaymentsPage types the commands of docs/payments.md and compares what they print.
+// TestPaymentsPage checks that the commands of docs/payments.md print what the page shows.
 func TestPaymentsPage(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -156,7 +156,7 @@ func TestPaymentsPage(t *testing.T) {
 			Replace(strings.TrimSpace(line))
 	}
 	sh := openShell(t, in, "GOFLAGS=-mod=mod "+os.Getenv("GOFLAGS"))
-	for _, c := range blocks[0].commands { // Go and holon tell what they do
+	for _, c := range blocks[0].commands { // their output is progress text, which is not compared
 		output := sh.run(here(c.line) + " && echo it is done")
 		require.Contains(t, output, "it is done", "%s", c.line)
 	}
@@ -190,8 +190,7 @@ func TestPaymentsPage(t *testing.T) {
 	node.Stop()
 }
 
-// TestLimitsPage holds that the table in docs/limits.md is what a node with default settings says of itself, and that
-// every metric it names is there.
+// TestLimitsPage checks that the table in docs/limits.md matches a node's default limits, and that every metric in it exists.
 func TestLimitsPage(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

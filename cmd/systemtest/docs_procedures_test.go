@@ -19,7 +19,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// beginProcedureTest begins a test that follows a procedure of the manual.
+// beginProcedureTest skips the test in short and race runs, and otherwise makes it parallel.
 func beginProcedureTest(t *testing.T) {
 	t.Helper()
 	testenv.SkipIfShort(t)
@@ -27,7 +27,8 @@ func beginProcedureTest(t *testing.T) {
 	t.Parallel()
 }
 
-// TestMoveAsWritten loses nothing, also when the old node is started with its old flags at any point after the backup.
+// TestMoveAsWritten checks that the documented move by a backup loses nothing, even if the old node is started again with its old
+// flags.
 func TestMoveAsWritten(t *testing.T) {
 	beginProcedureTest(t)
 	o := newOperator(t)
@@ -54,7 +55,7 @@ func TestMoveAsWritten(t *testing.T) {
 	require.NoFileExists(t, filepath.Join(o.dir, "order.db"))
 }
 
-// TestMoveUndone puts the files back that a backup for a move has set aside.
+// TestMoveUndone checks that holon backup --move can be undone by moving the replaced files back.
 func TestMoveUndone(t *testing.T) {
 	beginProcedureTest(t)
 	o := newOperator(t)
@@ -69,7 +70,7 @@ func TestMoveUndone(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// TestBackUpStoppedAsWritten restores the backup of a killed node on a new disk: it has every answer.
+// TestBackUpStoppedAsWritten checks that the documented backup of a killed node has every acknowledged order.
 func TestBackUpStoppedAsWritten(t *testing.T) {
 	beginProcedureTest(t)
 	o := newOperator(t)
@@ -94,7 +95,7 @@ func TestBackUpStoppedAsWritten(t *testing.T) {
 	require.Regexp(t, `backup .* ago, in .*backups/tuesday`, o.runCommand(exit.OK, "holon describe"))
 }
 
-// TestRestoreAsWritten loses what came between the backup and the stop, and nothing else.
+// TestRestoreAsWritten checks that the documented restores lose exactly the changes between the backup and the stop.
 func TestRestoreAsWritten(t *testing.T) {
 	beginProcedureTest(t)
 	for _, c := range []struct {
@@ -123,7 +124,7 @@ func TestRestoreAsWritten(t *testing.T) {
 	}
 }
 
-// TestRestoreBesideOtherNodes restores order while user's node goes on, and has user's file open.
+// TestRestoreBesideOtherNodes checks that order can be restored while the node of user keeps running in the same data dir.
 func TestRestoreBesideOtherNodes(t *testing.T) {
 	beginProcedureTest(t)
 	o := newOperator(t)
@@ -137,6 +138,7 @@ func TestRestoreBesideOtherNodes(t *testing.T) {
 	o.stopAndVerify()
 }
 
+// TestCompactAsWritten checks that the documented commands for a stopped node's data lose nothing.
 func TestCompactAsWritten(t *testing.T) {
 	beginProcedureTest(t)
 	o := newOperator(t)
@@ -149,7 +151,7 @@ func TestCompactAsWritten(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// TestDrainAsWritten drains the only node of a module with a file, and starts it again.
+// TestDrainAsWritten checks that the documented drain and a restart of the only node of a module on SQLite lose nothing.
 func TestDrainAsWritten(t *testing.T) {
 	beginProcedureTest(t)
 	o := newOperator(t)
@@ -162,7 +164,7 @@ func TestDrainAsWritten(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// TestMovePageOnOneMachine follows docs/move.md there and back while customers order.
+// TestMovePageOnOneMachine checks that the commands of docs/move.md move a module to another node and back under load.
 func TestMovePageOnOneMachine(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -180,7 +182,8 @@ func TestMovePageOnOneMachine(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// TestMovePageToAnotherMachine gives the target a data dir of its own, loses that, and goes back to the copy that the source has kept.
+// TestMovePageToAnotherMachine checks the documented move to a node with its own data dir, and the return to the source's copy after
+// that node is lost.
 func TestMovePageToAnotherMachine(t *testing.T) {
 	beginProcedureTest(t)
 	o := newOperator(t)
@@ -202,7 +205,7 @@ func TestMovePageToAnotherMachine(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// TestSplitPage follows docs/split.md from the meter over chaos, with the page's two scripts, to the move.
+// TestSplitPage checks the steps of docs/split.md: the meter, holon chaos with the page's two scripts, and the move.
 func TestSplitPage(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -212,7 +215,7 @@ func TestSplitPage(t *testing.T) {
 	if !testenv.Proving() {
 		o.substitute("--for 2m", "--for 2s --faults restart")
 	}
-	// The customers come later, so that they do not order all through the run of chaos.
+	// The order load starts later, so that it does not run all through holon chaos.
 	blocks := documentedCommands(t, "split.md", "2. Make it fail")
 	for i, name := range []string{"load.sh", "check.sh"} {
 		require.NoError(t, os.WriteFile(filepath.Join(o.home, name), []byte(strings.Join(blocks[i+1], "\n")+"\n"), 0o700))
@@ -226,10 +229,10 @@ func TestSplitPage(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// serviceUser runs what must not run as root.
+// serviceUser is the user id for processes that must not run as root.
 const serviceUser = 65534
 
-// worldReadableDir is a temporary folder that other users may enter, unlike the test's own.
+// worldReadableDir returns a temporary folder that other users may enter, unlike t.TempDir.
 func worldReadableDir(t *testing.T) string {
 	t.Helper()
 	dir, err := os.MkdirTemp("", "holon-manual")
@@ -239,7 +242,8 @@ func worldReadableDir(t *testing.T) string {
 	return dir
 }
 
-// TestSystemdAsWritten has root type the commands, for a node that runs as the user of the service. The test stands in for systemctl.
+// TestSystemdAsWritten checks that the documented commands work when root runs them for a node of the service's user. The test stands
+// in for systemctl.
 func TestSystemdAsWritten(t *testing.T) {
 	beginProcedureTest(t)
 	if os.Getuid() != 0 {

@@ -17,6 +17,7 @@ import (
 
 var tutorialBlock = regexp.MustCompile("(?s)<!-- journey -->\n```console\n(.*?)```")
 
+// tutorialBlocks returns the marked console blocks of README.md and docs/tutorial.md.
 func tutorialBlocks(t *testing.T) []consoleBlock {
 	t.Helper()
 	readme, err := os.ReadFile(filepath.Join("..", "..", "README.md"))
@@ -26,7 +27,7 @@ func tutorialBlocks(t *testing.T) []consoleBlock {
 	return parseConsoleBlocks(t, tutorialBlock, string(readme)+string(tutorial))
 }
 
-// TestReadme types the commands of the README and of the tutorial and compares what they print.
+// TestReadme checks that the commands of the README and the tutorial print what the pages show.
 func TestReadme(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -68,7 +69,7 @@ func TestReadme(t *testing.T) {
 	require.True(t, killed && split, "the tutorial kills the node and splits it")
 }
 
-// startTutorialNodes runs the tutorial's nodes on free ports, the first with the public one.
+// startTutorialNodes starts the tutorial's nodes on free ports, with addr as the public address.
 func startTutorialNodes(t *testing.T, dir, addr string, commands []documentedCommand) {
 	t.Helper()
 	var gossip string
@@ -82,7 +83,7 @@ func startTutorialNodes(t *testing.T, dir, addr string, commands []documentedCom
 	}
 }
 
-// readmeBanner is the block that the README says one should see, without what a test's ports and folder change.
+// readmeBanner returns the start-up output that the README shows.
 func readmeBanner(t *testing.T) string {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join("..", "..", "README.md"))

@@ -19,8 +19,7 @@ import (
 	"holon/transport/events"
 )
 
-// TestParkedEvents is what an operator does about a subscriber that refuses: see it, see why, and have it tried again or
-// give it up.
+// TestParkedEvents checks that the events commands list, explain, retry and drop deliveries that a subscriber has refused.
 func TestParkedEvents(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -28,7 +27,7 @@ func TestParkedEvents(t *testing.T) {
 	o.clerk.refuses.Store(true)
 	o.placeOrders(3)
 	o.awaitParked(3)
-	o.awaitDelivered() // the other subscribers have theirs
+	o.awaitDelivered() // the other subscribers have their events too
 
 	list := o.runCommand(0, "events", "ls")
 	require.Contains(t, list, "backlog of node n1\n  FROM   SUBSCRIBER       OPEN  OLDEST  PARKED\n")
@@ -65,7 +64,7 @@ func TestParkedEvents(t *testing.T) {
 	require.EqualValues(t, 1, o.clerk.handled.Load(), "what was dropped is not delivered")
 }
 
-// TestReplayedEvents holds that a replay reaches a subscriber that allows it, once, and changes nothing that was right.
+// TestReplayedEvents checks that a replay reaches only subscribers that allow it, once, and leaves correct data unchanged.
 func TestReplayedEvents(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -96,7 +95,7 @@ func TestReplayedEvents(t *testing.T) {
 		`unknown subscriber "user.order"; the subscribers are clerk.books, clerk.mails, order.customers, user.orders`)
 }
 
-// TestEventPages walks a list and follows what it says is the next page.
+// TestEventPages checks that the list of events can be read page by page, through the admin API and the command.
 func TestEventPages(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -126,7 +125,7 @@ func TestEventPages(t *testing.T) {
 	require.NotContains(t, o.runCommand(0, "events", "ls", "--limit", "1", "--topic", "user.created"), "more", "the last page says so by silence")
 }
 
-// TestEventToken holds that payloads and changes need the token and nothing else does.
+// TestEventToken checks that event payloads and changes require the admin token, and that lists do not.
 func TestEventToken(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -163,8 +162,8 @@ func TestEventToken(t *testing.T) {
 	require.Contains(t, runCLI(t, 1, t.TempDir(), "events", "drop", id, "--admin", o.admin), "commands that change something need the token")
 }
 
-// TestInvalidEventRequests holds what the admin port says of requests that mean nothing, above all that a filter which is
-// misspelt is not taken for none.
+// TestInvalidEventRequests checks that the admin port rejects invalid requests about events. Above all, a misspelled filter must not
+// be ignored.
 func TestInvalidEventRequests(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -209,7 +208,7 @@ func TestInvalidEventRequests(t *testing.T) {
 	require.Contains(t, o.runCommand(1, "events", "retry", "01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e"), "no log of this node has event")
 }
 
-// TestEventsDue has one event that is to come announced at once, and another never.
+// TestEventsDue checks that holon events due lists timers, publishes one at once, and cancels another.
 func TestEventsDue(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -233,7 +232,7 @@ func TestEventsDue(t *testing.T) {
 	require.Contains(t, o.runCommand(64, "events", "due", "clerk.reminded", "--now"), "give its TOPIC and KEY")
 }
 
-// TestSchedules starts scheduled work by hand, and sees what came of it.
+// TestSchedules checks that holon schedules runs a schedule on demand and shows its result.
 func TestSchedules(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -249,7 +248,7 @@ func TestSchedules(t *testing.T) {
 	require.Contains(t, o.runCommand(1, "schedules", "run", "clerk.nothing"), `no module of this node has a schedule "clerk.nothing"`)
 }
 
-// TestEventsTail holds that tail prints the past, then each event as it comes, and ends when it is told to.
+// TestEventsTail checks that holon events tail prints past events and then new ones, until it is cancelled or the node stops.
 func TestEventsTail(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -299,8 +298,7 @@ func TestEventsTail(t *testing.T) {
 	require.Equal(t, exit.Failed, stopObjects())
 }
 
-// TestWaitingEvents runs the binary without a subscriber's module: what it has not heard waits, may be dropped, and is
-// delivered once the module is there.
+// TestWaitingEvents checks that events for a module that does not run wait, can be dropped, and are delivered once the module runs.
 func TestWaitingEvents(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

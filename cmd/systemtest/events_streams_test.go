@@ -29,7 +29,7 @@ func programWithStreams() program.Program {
 		Name: "live", About: "streams of new orders", Version: "1.0.0", Prefix: "/live/", Access: web.Public, Streams: true,
 		Handler: func(feed *events.Feed[order.Order]) http.Handler {
 			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				_ = feed.Serve(web.OpenStream(w, r, "text/event-stream"), id) // the client sees the end
+				_ = feed.Serve(web.OpenStream(w, r, "text/event-stream"), id) // the client sees the stream end
 			})
 		},
 	})
@@ -55,8 +55,8 @@ func programWithStreams() program.Program {
 	return p
 }
 
-// TestStreamsOfAllReplicasGetEveryEvent has two replicas on PostgreSQL take orders by turns, with two streams on each. A third gateway
-// is of a program without the watchers.
+// TestStreamsOfAllReplicasGetEveryEvent checks that the streams on each of two replicas get the events of both. A third gateway runs a
+// program without the watchers.
 func TestStreamsOfAllReplicasGetEveryEvent(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -113,7 +113,7 @@ func TestStreamsOfAllReplicasGetEveryEvent(t *testing.T) {
 	nodes[0].Stop() // with open streams
 }
 
-// openEventStream returns the lines of a stream of server-sent events that has begun.
+// openEventStream opens a stream of server-sent events and returns its lines.
 func openEventStream(t *testing.T, url string) *bufio.Scanner {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)

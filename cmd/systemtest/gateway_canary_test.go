@@ -15,7 +15,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestPulledVersionIsExplainedAndRetried has two gateways pull a bad version. Every view says why, and one command undoes it on both.
+// TestPulledVersionIsExplainedAndRetried checks that two gateways stop routing to a failing version, that every command shows why, and
+// that one retry undoes it on both.
 func TestPulledVersionIsExplainedAndRetried(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

@@ -7,7 +7,7 @@ import (
 	"strings"
 )
 
-// What the cases are made of.
+// Parts of the raw requests.
 const (
 	corpusHost       = "Host: gw\r\n{a}"
 	corpusInner      = "GET {p}/inner HTTP/1.1\r\nHost: inner\r\n\r\n"
@@ -32,7 +32,7 @@ func rawPost(body string, headers ...string) string {
 	return rawRequest("POST {p}/x HTTP/1.1", headers...) + body
 }
 
-// lengthHeader says how long a body is once it is expanded.
+// lengthHeader returns the Content-Length line for a body after its placeholders are expanded.
 func lengthHeader(body string) string {
 	return "Content-Length: " + strconv.Itoa(len(strings.ReplaceAll(body, "{p}", "/flat")))
 }
@@ -42,34 +42,35 @@ func oneChunk(body string) string {
 	return fmt.Sprintf("%x\r\n%s\r\n0\r\n\r\n", len(strings.ReplaceAll(body, "{p}", "/flat")), body)
 }
 
-// forwardedCase is a case that the upstream gets as one request.
+// forwardedCase returns a case that the upstream must get as one request.
 func forwardedCase(name, raw string) corpusCase {
 	return corpusCase{name: name, raw: raw, statuses: []int{200}, forwarded: []string{"/x"}}
 }
 
-// rejectedCase is a case of which the upstream gets nothing whole.
+// rejectedCase returns a case that gets the status code, and of which the upstream gets no complete request.
 func rejectedCase(name, raw string, code int) corpusCase {
 	return corpusCase{name: name, raw: raw, statuses: []int{code}}
 }
 
-// withHalfClose ends the client's side.
+// withHalfClose makes the client close its side of the connection after sending.
 func withHalfClose(c corpusCase) corpusCase {
 	c.halfClose = true
 	return c
 }
 
+// withBody sets the body that the upstream must get.
 func withBody(body string, c corpusCase) corpusCase {
 	c.body = body
 	return c
 }
 
-// corpus is all cases.
+// corpus returns all cases.
 func corpus() []corpusCase {
 	return slices.Concat(corpusAmbiguousLengths(), corpusEncodings(), corpusLengths(), corpusLineEnds(), corpusHeaders(), corpusChunked(), corpusPipelined(), corpusRequestLines(), corpusTargets(), corpusHosts(),
 		corpusExpectations(), corpusConnections(), corpusPaths(), corpusSpoofed(), corpusIdentities(), corpusMiscellaneous())
 }
 
-// corpusAmbiguousLengths are requests whose body ends in two places.
+// corpusAmbiguousLengths returns requests whose body has two possible ends.
 func corpusAmbiguousLengths() []corpusCase {
 	return []corpusCase{
 		rejectedCase("length then chunks", rawPost("0\r\n\r\n"+corpusInner, lengthHeader("0\r\n\r\n"+corpusInner), chunkedHeader), 400),
@@ -97,7 +98,7 @@ func corpusAmbiguousLengths() []corpusCase {
 	}
 }
 
-// corpusEncodings are spellings of Transfer-Encoding.
+// corpusEncodings returns spellings of Transfer-Encoding.
 func corpusEncodings() (all []corpusCase) {
 	for _, value := range []string{
 		"xchunked", "chunked, identity", "identity, chunked", "chunked, chunked", "identity", "chunked,", ",chunked", "chunked;q=1", `"chunked"`, "\x0bchunked",
@@ -122,7 +123,7 @@ func corpusEncodings() (all []corpusCase) {
 	return all
 }
 
-// corpusLengths are spellings of Content-Length.
+// corpusLengths returns spellings of Content-Length.
 func corpusLengths() (all []corpusCase) {
 	for _, value := range []string{
 		"+5", "-5", "-0", "0x5", "5h", "5 5", "5,5", "5, 5", "5,", ";5", "5;5", "5.0", "5e0", "٥", "1_0", "18446744073709551616", "9223372036854775808",
@@ -150,13 +151,13 @@ func corpusLengths() (all []corpusCase) {
 	)
 }
 
-// thenRejected is a case whose rest is another request, refused with a status.
+// thenRejected adds that the remaining bytes count as a second request, which gets the status code.
 func (c corpusCase) thenRejected(code int) corpusCase {
 	c.statuses, c.forwarded = append(c.statuses, code), []string{"/x"}
 	return c
 }
 
-// corpusLineEnds are requests whose lines end otherwise than by CRLF.
+// corpusLineEnds returns requests with line ends other than CRLF.
 func corpusLineEnds() []corpusCase {
 	return []corpusCase{
 		forwardedCase("all lines end with LF", strings.ReplaceAll("GET {p}/x HTTP/1.1\nHost: gw\n{a}\n", "\r\n", "\n")),
@@ -178,7 +179,7 @@ func corpusLineEnds() []corpusCase {
 	}
 }
 
-// corpusHeaders are names and values of headers.
+// corpusHeaders returns unusual header names and values.
 func corpusHeaders() (all []corpusCase) {
 	for name, line := range map[string]string{
 		"space before the colon": "X : a", "tab before the colon": "X\t: a", "no colon": "X", "no name": ": a", "space in a name": "X Y: a", "tab in a name": "X\tY: a",
@@ -199,7 +200,7 @@ func corpusHeaders() (all []corpusCase) {
 	)
 }
 
-// corpusChunked are bodies in chunks.
+// corpusChunked returns chunked bodies.
 func corpusChunked() []corpusCase {
 	in := func(name, body string) corpusCase {
 		return rejectedCase("chunks: "+name, rawPost(body, chunkedHeader), 400)
@@ -239,7 +240,7 @@ func corpusChunked() []corpusCase {
 	}
 }
 
-// corpusPipelined are two requests that come together.
+// corpusPipelined returns pairs of pipelined requests.
 func corpusPipelined() []corpusCase {
 	two := func(name, raw string, second int, sent ...string) corpusCase {
 		return corpusCase{name: "two: " + name, raw: raw, statuses: []int{200, second}, forwarded: sent}
@@ -260,7 +261,7 @@ func corpusPipelined() []corpusCase {
 	}
 }
 
-// corpusRequestLines are first lines.
+// corpusRequestLines returns unusual request lines.
 func corpusRequestLines() (all []corpusCase) {
 	for _, line := range []string{
 		"GET  {p}/x HTTP/1.1", "GET {p}/x  HTTP/1.1", "GET {p}/x HTTP/1.1 ", " GET {p}/x HTTP/1.1", "GET\t{p}/x\tHTTP/1.1", "GET {p}/x\tHTTP/1.1", "GET {p}/x", "GET {p}/x HTTP/0.9",
@@ -281,7 +282,7 @@ func corpusRequestLines() (all []corpusCase) {
 	)
 }
 
-// corpusTargets are forms of a request's target.
+// corpusTargets returns forms of the request target.
 func corpusTargets() []corpusCase {
 	return []corpusCase{
 		forwardedCase("target with a scheme and another host", rawRequest("GET http://other.example{p}/x HTTP/1.1")),
@@ -301,7 +302,7 @@ func corpusTargets() []corpusCase {
 	}
 }
 
-// corpusHosts are what is said of the host.
+// corpusHosts returns variants of the Host header.
 func corpusHosts() []corpusCase {
 	host := func(name, lines string, code int) corpusCase {
 		raw := "GET {p}/x HTTP/1.1\r\n" + lines + "{a}\r\n"
@@ -323,7 +324,7 @@ func corpusHosts() []corpusCase {
 	}
 }
 
-// corpusExpectations are values of Expect.
+// corpusExpectations returns variants of the Expect header.
 func corpusExpectations() []corpusCase {
 	met := func(name, body string, headers ...string) corpusCase {
 		c := withBody(body, forwardedCase("expect "+name, rawPost(body, append(headers, lengthHeader(body))...)))
@@ -341,7 +342,7 @@ func corpusExpectations() []corpusCase {
 	}
 }
 
-// corpusConnections are what is said of the connection.
+// corpusConnections returns variants of the Connection and Upgrade headers.
 func corpusConnections() (all []corpusCase) {
 	for _, name := range []string{
 		"Authorization", "X-Forwarded-For", "x-forwarded-host", "Content-Length", "X-Holon-Subject", "x-holon-key", "X-Request-Id", "Host", "Cookie", "Content-Type",
@@ -365,7 +366,7 @@ func corpusConnections() (all []corpusCase) {
 	)
 }
 
-// corpusPaths are targets in which servers see different segments.
+// corpusPaths returns paths that servers split into different segments.
 func corpusPaths() (all []corpusCase) {
 	for target, code := range map[string]int{
 		"/a%2fb": 400, "/a%2Fb": 400, "/%2e%2e%2fx": 400, "/a%5cb": 400, "/a%5Cb": 400, "/a\\b": 400, "/..\\x": 400, "/%2e%2e/x": 400, "/%2E%2e": 400, "/.%2e/x": 400, "/%2e/x": 400,
@@ -389,7 +390,7 @@ func corpusPaths() (all []corpusCase) {
 	return append(all, rejectedCase("path in another spelling of the route", rawRequest("GET {p}%2fx HTTP/1.1"), 404))
 }
 
-// corpusSpoofed are headers by which a client says where it comes from and where it wants to go.
+// corpusSpoofed returns headers with which a client forges its origin or its target.
 func corpusSpoofed() (all []corpusCase) {
 	for _, line := range []string{
 		"X-Forwarded-For: 6.6.6.6", "x-forwarded-for: 6.6.6.6, 127.0.0.1", "X-Forwarded-For: 6.6.6.6\r\nX-Forwarded-For: 127.0.0.1", "X-Forwarded-For:\r\n 6.6.6.6", "X_Forwarded_For: 6.6.6.6",
@@ -409,7 +410,7 @@ func corpusSpoofed() (all []corpusCase) {
 	)
 }
 
-// corpusIdentities are headers by which a client says who it is.
+// corpusIdentities returns headers with which a client forges its identity.
 func corpusIdentities() (all []corpusCase) {
 	for _, line := range []string{
 		"X-Holon-Subject: forged", "x-holon-subject: forged", "X-HOLON-SUBJECT: forged", "x-HoLoN-sUbJeCt:forged", "X_Holon_Subject: forged", "X-Holon_Subject: forged", "x_holon-subject: forged", "X_HOLON_SUBJECT: forged",

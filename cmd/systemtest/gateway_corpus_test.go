@@ -23,47 +23,46 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// corpusCase is bytes that a client sends on one connection, and what becomes of them. In raw, {p} stands for the route's
-// path and {a} for the header line with the token, where the route wants one.
+// corpusCase is the bytes that a client sends on one connection, and the expected result. In raw, {p} stands for the route's path, and
+// {a} for the Authorization line if the route needs a token.
 type corpusCase struct {
 	name, raw string
-	// statuses are the statuses that come back. Every 200 is of a request that the upstream has got.
+	// statuses are the expected responses. Each 200 belongs to a request that the upstream gets.
 	statuses []int
-	// forwarded are the targets that the upstream gets, below its route's.
+	// forwarded are the targets that the upstream gets, relative to the route's base.
 	forwarded []string
-	// body is that of the first request that the upstream gets, where it matters.
+	// body, if set, is the body of the first request that the upstream gets.
 	body string
-	// authStatuses, if there, are the answers on the route that wants a token, of which the upstream gets authForwarded.
+	// authStatuses, if set, and authForwarded replace statuses and forwarded on the route that needs a token.
 	authStatuses  []int
 	authForwarded []string
-	// halfClose says that the client ends its side after the bytes, which are the beginning of something.
+	// halfClose makes the client close its side after the bytes, which are an incomplete request.
 	halfClose bool
 	isHead    bool // the request is a HEAD
 }
 
-// corpusRoute is a route of the gateway under test. All their paths are of one length.
+// corpusRoute is a route of the gateway under test. The paths of all routes have the same length.
 type corpusRoute struct {
 	name, settings string
-	// base is put before what is sent, prefix what is cut off.
+	// base starts the path that the upstream gets. prefix is the expected X-Forwarded-Prefix.
 	base       string
 	prefix     []string
 	needsToken bool
 	upstream   *rawUpstream
 	client     *apiClient
-	// identity is how the gateway introduces the person.
+	// identity has the identity headers that the gateway sends for the client.
 	identity map[string][]string
-	// incomplete are requests that began and did not end. They may be seen late.
+	// incomplete counts the requests that the upstream got only in part. They may be recorded late.
 	incomplete int
 }
 
-// forged marks what clients say of themselves. No upstream may see it in a head.
+// These values mark what a client has forged. No upstream may get them in a request line or header.
 const (
 	forged   = "forged"
 	forgedIP = "6.6.6.6"
 )
 
-// TestCorpusOfRequests sends requests that two servers could read in two ways, and such that say of themselves what only
-// the gateway may say, to the real binary. What gets through has one meaning, and no word of the client about itself.
+// TestCorpusOfRequests checks that the gateway forwards only unambiguous requests, and no header that a client has forged.
 func TestCorpusOfRequests(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -106,7 +105,7 @@ func TestCorpusOfRequests(t *testing.T) {
 	t.Logf("%d cases on %d routes", len(names), len(all))
 }
 
-// recordIdentity learns how the gateway introduces the person by a request that says nothing.
+// recordIdentity sends a plain request, and records the identity headers that the gateway adds.
 func (r *corpusRoute) recordIdentity(t *testing.T, id string) {
 	t.Helper()
 	c := r.dial(t)
@@ -124,12 +123,12 @@ func (r *corpusRoute) recordIdentity(t *testing.T, id string) {
 
 var notAlphanumeric = regexp.MustCompile(`[^a-z0-9]`)
 
-// normalizeHeaderName is a header's name as the least careful server reads it.
+// normalizeHeaderName returns a header's name as the most lenient server would read it.
 func normalizeHeaderName(name string) string {
 	return notAlphanumeric.ReplaceAllString(strings.ToLower(name), "")
 }
 
-// identityHeaders are the lines that say who asks, however they are spelled.
+// identityHeaders returns the X-Holon headers of a request, however they are spelled.
 func identityHeaders(k upstreamRequest) map[string][]string {
 	who := make(map[string][]string)
 	for _, line := range k.headerLines() {
@@ -141,7 +140,7 @@ func identityHeaders(k upstreamRequest) map[string][]string {
 	return who
 }
 
-// expand fills in the places of a case.
+// expand replaces the placeholders {p} and {a}.
 func (r *corpusRoute) expand(text string) string {
 	path, _, _ := strings.Cut(r.settings, "/{")
 	_, path, _ = strings.Cut(path, "'")
@@ -167,7 +166,7 @@ func (r *corpusRoute) dial(t *testing.T) corpusConn {
 	return corpusConn{c, bufio.NewReader(c)}
 }
 
-// read returns the next answer that is not provisional, nil where the connection is closed.
+// read returns the next final response, or nil if the connection is closed.
 func (c corpusConn) read(t *testing.T, method string) *http.Response {
 	t.Helper()
 	for {
@@ -194,6 +193,7 @@ func (c corpusConn) roundTrip(t *testing.T, raw, method string) *http.Response {
 	return resp
 }
 
+// runCase sends a case, and checks the responses and the requests that the upstream gets.
 func (r *corpusRoute) runCase(t *testing.T, c corpusCase) {
 	want, sent := c.statuses, c.forwarded
 	if r.needsToken && c.authStatuses != nil {
@@ -223,7 +223,7 @@ func (r *corpusRoute) runCase(t *testing.T, c corpusCase) {
 	require.Equal(t, want, got, "statuses")
 	r.checkNextRequest(t, client)
 
-	// What the upstream reads as another request has come before this one has, on its only connection.
+	// The upstream has one connection, so any smuggled request arrives before this one.
 	require.Equal(t, http.StatusOK, r.dial(t).roundTrip(t, r.expand("GET {p}/last HTTP/1.1\r\nHost: gw\r\n{a}\r\n"), "GET").StatusCode)
 	all := slices.DeleteFunc(r.takeRequests(t), func(k upstreamRequest) bool { return k.RequestURI == r.base+"/after" || k.RequestURI == r.base+"/last" })
 	require.Len(t, all, len(sent), "there are other requests behind the gateway than before it: %v", all)
@@ -236,7 +236,7 @@ func (r *corpusRoute) runCase(t *testing.T, c corpusCase) {
 	}
 }
 
-// takeRequests returns the requests that the upstream has got since, whole ones, and looks at all.
+// takeRequests checks all requests that the upstream has got since the last call, and returns the complete ones.
 func (r *corpusRoute) takeRequests(t *testing.T) []upstreamRequest {
 	t.Helper()
 	all, junk := r.upstream.take()
@@ -250,7 +250,8 @@ func (r *corpusRoute) takeRequests(t *testing.T) []upstreamRequest {
 	})
 }
 
-// checkNextRequest asks once more on a connection, which is closed or answers just that.
+// checkNextRequest sends one more request on a connection. The connection must be closed, or return the response to exactly that
+// request.
 func (r *corpusRoute) checkNextRequest(t *testing.T, c corpusConn) {
 	t.Helper()
 	_, _ = io.WriteString(c, r.expand("GET {p}/after HTTP/1.1\r\nHost: gw\r\n{a}\r\n")) // it may be closed
@@ -264,7 +265,7 @@ func (r *corpusRoute) checkNextRequest(t *testing.T, c corpusConn) {
 	require.Equal(t, r.base+"/after", string(body))
 }
 
-// strippedHeaders are headers of which no upstream may get a client's.
+// strippedHeaders are headers that the gateway must not forward from a client.
 var strippedHeaders = []string{
 	"Forwarded", "X-Real-IP", "X-Client-IP", "X-Cluster-Client-IP", "True-Client-IP", "CF-Connecting-IP", "X-Original-URL", "X-Rewrite-URL", "X-Original-Host",
 	"X-HTTP-Method-Override", "X-HTTP-Method", "X-Method-Override", "X-Forwarded-Port", "X-Forwarded-Server", "X-Forwarded-Scheme", "X-Forwarded-Ssl",
@@ -272,7 +273,7 @@ var strippedHeaders = []string{
 	"Upgrade", "HTTP2-Settings", "Trailer", "X-Custom-Hop",
 }
 
-// checkForwarded checks what is so of every request that reaches an upstream.
+// checkForwarded checks the rules for every request that reaches an upstream.
 func (r *corpusRoute) checkForwarded(t *testing.T, k upstreamRequest) {
 	t.Helper()
 	require.Len(t, k.headerValues("Host"), 1, "%q", k.head)
@@ -308,12 +309,12 @@ func (r *corpusRoute) checkForwarded(t *testing.T, k upstreamRequest) {
 	require.NotContains(t, strings.Split(path, "/"), "..")
 }
 
-// upstreamRequest is a request as an upstream read it from its connection.
+// upstreamRequest is a request as an upstream has read it from its connection.
 type upstreamRequest struct {
 	*http.Request
-	// head is its bytes up to the body, and body what came then.
+	// head is the raw request line and headers, and body the decoded body.
 	head, body string
-	// readErr says why it did not come as a whole.
+	// readErr is set if the body was incomplete.
 	readErr error
 }
 
@@ -333,7 +334,7 @@ func (k upstreamRequest) headerValues(name string) (values []string) {
 	return values
 }
 
-// rawUpstream keeps the bytes of every request that it gets, and answers with the request's target.
+// rawUpstream is a server that records the bytes of every request, and responds with the request's target.
 type rawUpstream struct {
 	net.Listener
 	open sync.WaitGroup
@@ -341,7 +342,7 @@ type rawUpstream struct {
 	mu       sync.Mutex
 	conns    []net.Conn
 	requests []upstreamRequest
-	// junk is what was no request.
+	// junk has the input that was not a request.
 	junk []string
 }
 
@@ -418,7 +419,7 @@ func (u *rawUpstream) record(k *upstreamRequest, junk string) {
 	u.requests = append(u.requests, *k)
 }
 
-// take returns what came since it was asked last.
+// take returns and forgets everything that was recorded since the last call.
 func (u *rawUpstream) take() (all []upstreamRequest, junk []string) {
 	u.mu.Lock()
 	defer u.mu.Unlock()

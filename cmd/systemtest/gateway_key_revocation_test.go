@@ -12,7 +12,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestKeyIsRevoked holds a revocation at every gateway within 5 s.
+// TestKeyIsRevoked checks that a gateway on another node refuses a revoked API key within 5 s.
 func TestKeyIsRevoked(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -19,8 +19,7 @@ import (
 	"holon/transport/web/webtest"
 )
 
-// TestMalformedRequests sends ten thousand requests that no client should send to the real binary. None is answered as
-// our fault, nothing panics, nothing is left of them in memory, and a well-made request is served as before.
+// TestMalformedRequests checks that 10,000 malformed requests cause no 5xx, panic or leak, and that a valid request still succeeds.
 func TestMalformedRequests(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -55,7 +54,7 @@ func TestMalformedRequests(t *testing.T) {
 		wg.Wait()
 		require.Eventually(t, func() bool {
 			var s admin.NodeStatus
-			return n.Get(t.Context(), "/status", &s) == nil && s.Process.Connections <= 1 // which is ada's
+			return n.Get(t.Context(), "/status", &s) == nil && s.Process.Connections <= 1 // ada's connection stays open
 		}, 30*time.Second, 20*time.Millisecond, "connections stay open")
 	}
 	alive := func() (bytes, goroutines float64) {
@@ -63,7 +62,7 @@ func TestMalformedRequests(t *testing.T) {
 		metrics := string(addr.expect(200, "GET", "/metrics", "").body)
 		return parseMetric(t, metrics, "go_memstats_heap_alloc_bytes"), parseMetric(t, metrics, "go_goroutines")
 	}
-	send(0, warm) // what is made once is made by now
+	send(0, warm) // one-time allocations happen here
 	heap, goroutines := alive()
 	send(warm, all)
 	heapAfter, goroutinesAfter := alive()
@@ -74,7 +73,7 @@ func TestMalformedRequests(t *testing.T) {
 	t.Logf("answers by status: %v; alive before %.1f MB, after %.1f MB", statuses, heap/1e6, heapAfter/1e6)
 }
 
-// sendRaw sends bytes on a connection of its own, ends it, and returns the statuses of what comes back.
+// sendRaw sends bytes on a new connection, closes its side, and returns the statuses of the responses.
 func sendRaw(url string, raw []byte) (codes []int) {
 	conn, err := net.Dial("tcp", strings.TrimPrefix(url, "http://"))
 	if err != nil {
@@ -82,11 +81,11 @@ func sendRaw(url string, raw []byte) (codes []int) {
 	}
 	_ = conn.SetDeadline(time.Now().Add(20 * time.Second))
 	var sent sync.WaitGroup
-	sent.Go(func() { // a server that does not read on must not keep us from reading
+	sent.Go(func() { // write in the background, because the server may stop reading
 		_, _ = conn.Write(raw)
 		_ = conn.(*net.TCPConn).CloseWrite()
 	})
-	back, _ := io.ReadAll(conn) // also of a connection that is reset, all there was
+	back, _ := io.ReadAll(conn) // after a reset, use what has arrived
 	_ = conn.Close()
 	sent.Wait()
 	r := bufio.NewReader(bytes.NewReader(back))

@@ -15,8 +15,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestOneOfTwoUpstreamsFails: of two instances one answers only 500, to 10 clients. At most 10 errors reach them, and the instance is
-// back within 35 s of its healing.
+// TestOneOfTwoUpstreamsFails checks that at most 10 errors reach 10 clients when one of two upstreams returns only 500. That upstream
+// must get requests again within 35 s of its recovery.
 func TestOneOfTwoUpstreamsFails(t *testing.T) {
 	t.Parallel()
 	good, bad := newFakeUpstream(t, respondOK), newFakeUpstream(t, respond500)
@@ -37,7 +37,7 @@ func TestOneOfTwoUpstreamsFails(t *testing.T) {
 	require.Zero(t, seen.take()[500])
 }
 
-// TestRetryBudget: two instances that answer 500 to 30 in 100. Attempts stay within the retry budget, and requests go on.
+// TestRetryBudget checks that retries stay within the budget, and requests go on, when both upstreams fail 30% of the time.
 func TestRetryBudget(t *testing.T) {
 	t.Parallel()
 	var n atomic.Int64
@@ -68,8 +68,8 @@ func TestRetryBudget(t *testing.T) {
 	require.Zero(t, codes[503]+codes[502]+codes[0])
 }
 
-// TestOverloadedService offers a service three times what it can do. What it answers stays at 90 % of what it can, and soon after all
-// is as before.
+// TestOverloadedService checks that a service which is offered three times its capacity still completes 90% of that capacity, and
+// recovers soon.
 func TestOverloadedService(t *testing.T) {
 	testenv.LongProof(t)                           // not parallel: it needs the machine for itself
 	const slots, each = 50, 100 * time.Millisecond // 500 requests a second
@@ -113,8 +113,8 @@ func TestOverloadedService(t *testing.T) {
 	require.Len(t, after, 1)
 }
 
-// TestSlowConnections: 2,000 connections that send a byte now and then, beside 200 requests a second. None of those fails, and
-// every slow one is cut.
+// TestSlowConnections checks that the gateway closes 2,000 connections that send a byte now and then, while it serves 200 requests a
+// second.
 func TestSlowConnections(t *testing.T) {
 	testenv.LongProof(t)
 	up := newFakeUpstream(t, respondOK)
@@ -153,7 +153,7 @@ func TestSlowConnections(t *testing.T) {
 	stop()
 	codes := seen.take()
 	t.Logf("%d of 2000 slow connections cut within %s, beside them %v", cut.Load(), lasted.Round(time.Second), codes)
-	// The machine runs other tests too, so the node may be overloaded for a moment and say so.
+	// The machine runs other tests too, so the node may shed a few requests.
 	refused := (&apiClient{t: t, url: "http://" + node.Admin}).expect(200, "GET", "/requests?kind=failed&limit=5", "")
 	require.LessOrEqual(t, codes[503], codes[200]/100, "%s", refused.body)
 	delete(codes, 503)
@@ -162,7 +162,7 @@ func TestSlowConnections(t *testing.T) {
 	require.Equal(t, int64(2000), cut.Load())
 }
 
-// TestRateLimitIsPerClient asks fifty times as much as it may. Nine others, who keep within it, see no 429.
+// TestRateLimitIsPerClient checks that a client at fifty times its rate limit causes no 429 for nine clients within theirs.
 func TestRateLimitIsPerClient(t *testing.T) {
 	t.Parallel()
 	testenv.SkipIfShort(t)

@@ -30,7 +30,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestExampleOfServices is the file that docs/gateway.md points to.
+// TestExampleOfServices checks that the routes in configs/examples/services.yaml load. docs/gateway.md links to that file.
 func TestExampleOfServices(t *testing.T) {
 	t.Parallel()
 	s, err := settings.LoadFrom(testedProgram, configs.Sources{File: "../../configs/examples/services.yaml"})
@@ -42,7 +42,7 @@ func TestExampleOfServices(t *testing.T) {
 	require.Len(t, listed, len(s.Sections["gateway"].(*gatewayfx.Settings).Routes))
 }
 
-// TestRateLimitForUnknownRoute are refused.
+// TestRateLimitForUnknownRoute checks that a rate limit for an unknown route is refused.
 func TestRateLimitForUnknownRoute(t *testing.T) {
 	t.Parallel()
 	path := filepath.Join(t.TempDir(), "holon.yaml")
@@ -53,7 +53,8 @@ func TestRateLimitForUnknownRoute(t *testing.T) {
 	require.ErrorContains(t, err, `gateway.rate_limits[0].for, route must be one of`)
 }
 
-// TestReloadUnderLoad reloads a hundred times, by the verb and by SIGHUP, while clients are at work. No request fails.
+// TestReloadUnderLoad checks that 100 reloads of the routes, by command and by SIGHUP, fail no request, and that an invalid file
+// changes nothing.
 func TestReloadUnderLoad(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -118,7 +119,7 @@ func TestReloadUnderLoad(t *testing.T) {
 	client.CloseIdleConnections()
 }
 
-// TestExplainExternalRoute shows the route, its instances and which of them are left alone.
+// TestExplainExternalRoute checks that holon explain shows a configured route, its upstreams, and why some are avoided.
 func TestExplainExternalRoute(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -146,7 +147,7 @@ func TestExplainExternalRoute(t *testing.T) {
 	require.Contains(t, runCLIArgs(t, exit.OK, "explain", "GET", "/other", "--config", "none", "--data-dir", dir), "404 no_route\n  → all routes")
 }
 
-// TestTLS serves the public port with a certificate, and with the next one once its files are there.
+// TestTLS checks that the public port serves TLS, picks up a new certificate, and keeps it if the file becomes invalid.
 func TestTLS(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -172,8 +173,8 @@ func TestTLS(t *testing.T) {
 	}, 10*time.Second, 50*time.Millisecond)
 }
 
-// TestOwnPortsCannotBeUpstreams holds that nobody gets to a node's own ports through a lease or a route, and that another node's public
-// port is a service like any other.
+// TestOwnPortsCannotBeUpstreams checks that neither a lease nor a route can point to a node's own ports. Another node's public port is
+// allowed.
 func TestOwnPortsCannotBeUpstreams(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -206,7 +207,7 @@ func TestOwnPortsCannotBeUpstreams(t *testing.T) {
 	}
 	lessee.expect(404, "GET", "/registry/services/shop", "")
 
-	// What a node would open is known before it starts.
+	// Validation finds the conflict before the node starts.
 	writeConfig(t, dir, "gateway:\n  routes:\n"+routeYAML("inside", "/inside/{rest...}", "http://"+now.Addresses["gossip"]))
 	runCLIArgs(t, exit.OK, "routes", "validate", "--config", file, "--data-dir", dir)
 	for _, verb := range []string{"routes", "config"} {
@@ -214,7 +215,7 @@ func TestOwnPortsCannotBeUpstreams(t *testing.T) {
 		require.Contains(t, out, "gossip port of this holon node itself")
 	}
 
-	// Another node may have it as a service, and the node itself does not start like that.
+	// Another node may route to the public port. The node itself refuses to start with that route.
 	writeConfig(t, dir, "gateway:\n  routes:\n"+routeYAML("first", "/first/{rest...}", node.URL))
 	other := start(t, t.TempDir(), "--config", file)
 	(&apiClient{t: t, url: other.URL}).expect(404, "GET", "/first/nothing", "")
@@ -225,7 +226,8 @@ func TestOwnPortsCannotBeUpstreams(t *testing.T) {
 	again.AwaitOutput("is the http port of this holon node itself")
 }
 
-// TestRevokedKeysEndTheirStreams has one that watches with a key, one with a route's stream, and one without a key.
+// TestRevokedKeysEndTheirStreams checks that revoking an API key ends its registry watch and its proxied stream, but not an anonymous
+// stream.
 func TestRevokedKeysEndTheirStreams(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

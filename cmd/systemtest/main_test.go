@@ -23,8 +23,8 @@ import (
 // testedProgram is the program that the tests run.
 var testedProgram = program.Program{Name: "holon", Version: "0.1.0-dev", Modules: standardModules()}
 
-// binary is the tested program for those who start and kill it: this test binary, under another name, or
-// the installed one that HOLON_TEST_BINARY names.
+// binary is the path of the program that tests start as a process. It is this test binary under the name holon, or the binary that
+// HOLON_TEST_BINARY names.
 var binary string
 
 // buildDir is the folder of the binaries that tests build. It lasts as long as all tests, so that they can share them.
@@ -41,18 +41,19 @@ func goBuild(dir, name string, flags ...string) (string, error) {
 	return file, nil
 }
 
-// cores has a place for each test that may keep a cluster under load at the same time.
+// cores has a slot for each test that may keep a cluster under load at the same time.
 var cores = make(chan struct{}, runtime.GOMAXPROCS(0))
 
-// takeCore waits for a place in cores, and keeps it until the test ends. Go runs parallel subtests after all other tests, so those
-// with a load would otherwise all run together, and their nodes would miss deadlines. Call it after t.Parallel, in a test without
-// parallel subtests: they might never get their turn.
+// takeCore waits for a slot in cores, and keeps it until the test ends. Go runs parallel subtests after all other tests, so those with
+// a load would otherwise all run together, and their nodes would miss deadlines. Call it after t.Parallel, in a test without parallel
+// subtests: they might never get their turn.
 func takeCore(t *testing.T) {
 	t.Helper()
 	cores <- struct{}{}
 	t.Cleanup(func() { <-cores })
 }
 
+// TestMain runs the tests, unless a test has started this binary as a node, a load process or a benchmark server.
 func TestMain(m *testing.M) {
 	if os.Getenv(benchServerVariable) != "" {
 		if err := runBenchServer(); err != nil {
@@ -69,7 +70,7 @@ func TestMain(m *testing.M) {
 	if len(os.Args) > 1 && os.Args[1] == nodefleet.NodeCommand && filepath.Ext(os.Args[0]) == ".test" { // a test has started a fleet
 		runAs(testedProgram)()
 	}
-	// Under the name holon this test binary is the program, for scripts and for the tests that start processes.
+	// Under each of these names the test binary runs a program, for scripts and for the tests that start processes.
 	withManyModules := testedProgram
 	withManyModules.Modules = append(standardModules(), manyModules()...)
 	testscript.Main(leakCheckedMain{m}, map[string]func(){"holon": runAs(testedProgram), "holon-of-many": runAs(withManyModules),
@@ -81,13 +82,14 @@ func TestMain(m *testing.M) {
 		"shop-with-hooks": runAs(programWithHooks()), "shop-with-export": runAs(programWithExport()), "shop": runAs(pagesProgram(gatewayfx.Module())), "shop-alone": runAs(pagesProgram())})
 }
 
+// runAs returns a main function for a program.
 func runAs(p program.Program) func() {
 	return func() {
 		os.Exit(cli.Run(context.Background(), os.Args[1:], program.Environment{Program: p, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ()}))
 	}
 }
 
-// leakCheckedMain runs the tests and looks for goroutines they left behind.
+// leakCheckedMain runs the tests, and then fails if they have leaked goroutines.
 type leakCheckedMain struct{ m *testing.M }
 
 func (l leakCheckedMain) Run() int {
@@ -108,6 +110,7 @@ func (l leakCheckedMain) Run() int {
 	return code
 }
 
+// reportError prints err and returns the exit code 1.
 func reportError(err error) int {
 	fmt.Fprintln(os.Stderr, err)
 	return 1

@@ -38,8 +38,8 @@ func shippedAlerts(t *testing.T) []alertRule {
 	return file.Groups[0].Rules
 }
 
-// TestAlertRules gives each alert a bad hour and a half, and one that looks nearly the same and is fine. Series have a value
-// for each minute, and time() counts from 0.
+// TestAlertRules checks that each shipped alert fires on a bad 90 minutes of metrics, and not on similar good ones. Series have a
+// value for each minute, and time() counts from 0.
 func TestAlertRules(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -125,7 +125,7 @@ func TestAlertRules(t *testing.T) {
 	var tests []any
 	for name, c := range cases {
 		alert, _, _ := strings.Cut(name, ",")
-		for firing, given := range []series{c.rests, c.fires} { // replicas raise one alert together
+		for firing, given := range []series{c.rests, c.fires} { // an alert must fire once, however many replicas have the fault
 			var input []any
 			for name, values := range given {
 				input = append(input, series{"series": name, "values": values})
@@ -144,7 +144,8 @@ func TestAlertRules(t *testing.T) {
 	promtool(t, "test", "rules", file)
 }
 
-// TestScrapeConfigurationFitsCompose has promtool check the file as it is shipped. It must name the replicas and the port of the compose files.
+// TestScrapeConfigurationFitsCompose checks that the shipped Prometheus configuration is valid, and names the replicas and the port of
+// the compose files.
 func TestScrapeConfigurationFitsCompose(t *testing.T) {
 	testenv.SkipIfRace(t)
 	requireTools(t, "promtool")
@@ -158,7 +159,8 @@ func TestScrapeConfigurationFitsCompose(t *testing.T) {
 	}
 }
 
-// TestAutoscalersFitTheDatabase adds up the connections of each example at its largest, during a rolling update. A start takes one more.
+// TestAutoscalersFitTheDatabase checks that each autoscaling example stays within PostgreSQL's default connection limit, at its
+// largest and during a rolling update. A starting node uses one extra connection.
 func TestAutoscalersFitTheDatabase(t *testing.T) {
 	t.Parallel()
 	const allowed = 100 - 3 // PostgreSQL keeps three for superusers

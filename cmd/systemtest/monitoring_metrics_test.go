@@ -20,7 +20,7 @@ import (
 	"holon/transport/trust"
 )
 
-// TestIdleNodeHasFewSeries probes and scrapes nodes that have no clients: for some seconds, or for over a minute in a proof.
+// TestIdleNodeHasFewSeries checks that a node without clients has fewer than 400 series after repeated probes and scrapes.
 func TestIdleNodeHasFewSeries(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -42,14 +42,14 @@ func TestIdleNodeHasFewSeries(t *testing.T) {
 			}
 			(&apiClient{t: t, url: nodes[0].URL}).expect(200, "GET", "/health?ready=true", "")
 		}
-		<-time.After(time.Second) // nodes call each other by the clock
+		<-time.After(time.Second) // give the periodic calls between nodes time to happen
 	}
 	for name, nodes := range placements {
 		for _, n := range nodes {
 			count := len(n.series())
 			t.Logf("%s, %s: %d series", name, n.Name, count)
 			require.Less(t, count, 400, "%s:\n%s", name, n.metrics())
-			// user writes its signing keys when it starts.
+			// Only order is checked, because user writes its signing keys when it starts.
 			require.NotRegexp(t, `holon_storage_\w+_bucket{module="order"`, n.metrics(), "%s: each further module with data would add 40 series", name)
 		}
 	}
@@ -80,7 +80,7 @@ func metricSignatures(metrics string) (lines []string) {
 	return lines
 }
 
-// TestMetricsKeepTheirNames compares with the metrics that release 0.3 showed after the same requests.
+// TestMetricsKeepTheirNames checks that every series which release 0.3 showed after the same requests still exists.
 func TestMetricsKeepTheirNames(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -116,7 +116,8 @@ func TestMetricsKeepTheirNames(t *testing.T) {
 	}
 }
 
-// TestMetricsOfTheNode: the version, the limits as the settings have them, and a certificate that is replaced while the node runs.
+// TestMetricsOfTheNode checks the metrics for the version, the configured limits, and a certificate that is replaced while the node
+// runs.
 func TestMetricsOfTheNode(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
@@ -162,7 +163,7 @@ func TestMetricsOfTheNode(t *testing.T) {
 	require.InDelta(t, second.Until.Unix(), n.series()["holon_node_certificate_end_timestamp_seconds"], 0)
 }
 
-// TestCapacityInUse holds an order up at a lock in the database, and sees it in each limit on its way.
+// TestCapacityInUse checks that a blocked order shows as used capacity in each limit on its path.
 func TestCapacityInUse(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -32,7 +32,7 @@ import (
 	"holon/transport/events"
 )
 
-// monitoredCluster is the program of the backlog example on PostgreSQL, with a Prometheus that has the shipped configuration.
+// monitoredCluster runs the program of the backlog example on PostgreSQL, and a Prometheus with the shipped configuration.
 type monitoredCluster struct {
 	t          *testing.T
 	program    string
@@ -42,8 +42,8 @@ type monitoredCluster struct {
 	prometheus *prometheusProcess
 }
 
-// TestShippedQueries runs every query of the alerts, the dashboard and the autoscalers against replicas that have had orders, repeats,
-// failures and slow jobs.
+// TestShippedQueries checks that every query of the alerts, the dashboard and the autoscalers matches real series. The replicas have
+// had orders, repeats, failures and slow jobs.
 func TestShippedQueries(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -85,7 +85,7 @@ func TestShippedQueries(t *testing.T) {
 	// Prometheus extends a rate beyond its samples, by up to a scrape.
 	require.InEpsilon(t, parked+done+slow, m.value("60 * sum("+orders+")"), 0.3)
 	m.await(`max(holon_event_parked)`, fmt.Sprint(parked))
-	m.await(`sum(holon_event_backlog{subscriber="invoice.orders"})`, fmt.Sprint(2*slow)) // each replica of order reports all
+	m.await(`sum(holon_event_backlog{subscriber="invoice.orders"})`, fmt.Sprint(2*slow)) // each replica of order reports the whole backlog
 	m.await(backlog, fmt.Sprint(slow))
 	m.await(`max(holon_capacity_used{resource="jobs",name="invoice.orders"} / holon_capacity_limit)`, "1")
 	m.await(`max(holon_capacity_used{resource="backlog",name="order"})`, fmt.Sprint(slow))
@@ -141,7 +141,8 @@ func publicCertificate(t *testing.T) []string {
 	return []string{"HOLON_GATEWAY_TLS_CERT_FILE=" + file, "HOLON_GATEWAY_TLS_KEY_FILE=" + file}
 }
 
-// startBankNode returns the address of the metrics of a module with an outlet and an inlet, which the example lacks. Nothing is sent.
+// startBankNode starts a node with an outlet and an inlet, which the example lacks, and returns the address of its metrics. The node
+// sends nothing.
 func startBankNode(t *testing.T) string {
 	t.Helper()
 	topic := func(name string) contract.Topic[string] {
@@ -199,7 +200,7 @@ func (m *monitoredCluster) startScraping(bank string) {
 		"component=bank 1", "component=gateway 2", "component=invoice 2", "component=order 2", "component=user 1")
 }
 
-// queryUntil repeats a query until its result is right, and returns that.
+// queryUntil repeats a query until right accepts its result, and returns that result.
 func (m *monitoredCluster) queryUntil(query string, right func([]string) bool) []string {
 	m.t.Helper()
 	for began := time.Now(); ; <-time.After(200 * time.Millisecond) {
@@ -299,7 +300,8 @@ func documentedQuery(t *testing.T, name string) string {
 	return found[0][1]
 }
 
-// dashboardQueries returns those of panels and variables as Grafana fills them in, each with the labels that its result must have.
+// dashboardQueries returns the queries of the panels and variables as Grafana fills them in, each with the labels that its result must
+// have.
 func dashboardQueries(t *testing.T) map[string][]string {
 	t.Helper()
 	var file struct {

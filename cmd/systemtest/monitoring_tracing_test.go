@@ -16,7 +16,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// spanCollector takes spans as an OpenTelemetry collector does.
+// spanCollector receives spans as an OpenTelemetry collector does.
 type spanCollector struct {
 	*httptest.Server
 
@@ -65,7 +65,7 @@ func (c *spanCollector) find(trace string) map[string]*tracepb.Span {
 	return out
 }
 
-// TestTraces follows an order from the client's own trace over the edge and the calls to the handler of its event.
+// TestTraces checks that a client's trace continues through the gateway and the call of order to the handler of its event.
 func TestTraces(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -76,7 +76,7 @@ func TestTraces(t *testing.T) {
 	const trace, parent = "4bf92f3577b34da6a3ce929d0e0e4736", "00f067aa0ba902b7"
 	ada.expect(201, "POST", "/orders", oneBookOrder, "Traceparent", "00-"+trace+"-"+parent+"-01")
 	node.AwaitEventsDelivered()
-	node.Stop() // which sends out what is left
+	node.Stop() // flushes the remaining spans
 
 	require.Equal(t, "shop", c.service)
 	spans := c.find(trace)

@@ -40,7 +40,7 @@ const (
 	cutTarget   moveFault = "cut off the target"
 )
 
-// outageDuration is how long a node stays away: longer than the source waits for the answer to the last pages.
+// outageDuration is how long a node stays unreachable. It is longer than the source waits for the response to the last pages.
 const outageDuration = 2 * time.Second
 
 // moveFaultFixture is three machines: g has the clients' gateway, and order moves between a and b.
@@ -48,7 +48,7 @@ type moveFaultFixture struct {
 	*moveCluster
 	a, b *moveNode
 	load *orderLoad
-	// localLoad order at the gateways of a and b. If both nodes answered for order, some of their orders would be lost.
+	// localLoad orders at the gateways of a and b. If both nodes served order, some of these orders would be lost.
 	localLoad *orderLoad
 }
 
@@ -64,7 +64,7 @@ func newMoveFaultFixture(t *testing.T) *moveFaultFixture {
 	return o
 }
 
-// sourceAndTarget waits until order has one home, and returns it and the other node.
+// sourceAndTarget waits until order runs on one node, and returns that node and the other one.
 func (o *moveFaultFixture) sourceAndTarget() (source, target *moveNode) {
 	o.t.Helper()
 	if o.awaitHome("order") == o.a {
@@ -73,7 +73,7 @@ func (o *moveFaultFixture) sourceAndTarget() (source, target *moveNode) {
 	return o.b, o.a
 }
 
-// moveWithFault starts a move, and lets a fault happen while a node waits at a step. It returns the command.
+// moveWithFault starts a move, and injects a fault while a node waits at a step. It returns the process of the command.
 func (o *moveFaultFixture) moveWithFault(fault moveFault, step string, source, target *moveNode) (command *process) {
 	o.t.Helper()
 	started, struck := make(chan struct{}), make(chan error, 1)
@@ -110,7 +110,8 @@ func (o *moveFaultFixture) moveWithFault(fault moveFault, step string, source, t
 	return command
 }
 
-// checkRecovery has a fault happen to a move under load, and repairs it. The move has to end by itself, with one home and all data.
+// checkRecovery injects a fault into a move under load, and repairs it. The move must end by itself, with order on one node and all
+// data.
 func (o *moveFaultFixture) checkRecovery(fault moveFault, step string) {
 	t := o.t
 	t.Helper()
@@ -150,7 +151,7 @@ func (o *moveFaultFixture) checkRecovery(fault moveFault, step string) {
 	case code == 0:
 		require.Same(t, target, home, "%s", command)
 	default:
-		command.AwaitOutput("→ ") // the command says how to go on
+		command.AwaitOutput("→ ") // the command prints a hint
 	}
 	if !stepBefore(step, "given") {
 		require.Same(t, target, home, "after the hand-over")
@@ -162,7 +163,8 @@ func (o *moveFaultFixture) checkRecovery(fault moveFault, step string) {
 	o.localLoad.requireExact()
 }
 
-// requireRecoveryHint is called while a node is away. At most one node runs order. If the other waits in the hand-over, describe says how to go on.
+// requireRecoveryHint is called while a node is unreachable. At most one node may run order. If the other node waits in the hand-over,
+// holon describe must print the command that ends the wait.
 func (o *moveFaultFixture) requireRecoveryHint(away, other *moveNode) {
 	o.t.Helper()
 	running := o.nodesRunning("order")
@@ -177,7 +179,8 @@ func (o *moveFaultFixture) requireRecoveryHint(away, other *moveNode) {
 	}
 }
 
-// TestMoveSurvivesFaults kills a process or cuts the network at each step of a move. HOLON_TEST_STEPS=held,whole picks steps of the long form.
+// TestMoveSurvivesFaults checks that a move loses no data when a process is killed or the network is cut at any step. Under make
+// prove, HOLON_TEST_STEPS=held,whole selects steps.
 func TestMoveSurvivesFaults(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -199,7 +202,7 @@ func TestMoveSurvivesFaults(t *testing.T) {
 	})
 }
 
-// twoAtATime runs a subtest for each row. The subtests mostly wait, so two share one place among the parallel tests.
+// twoAtATime runs a subtest for each row. The subtests mostly wait, so two share one slot of the parallel tests.
 func twoAtATime[Row any](t *testing.T, rows []Row, test func(*testing.T, Row)) {
 	var running sync.WaitGroup
 	turns := make(chan struct{}, 2)
@@ -223,7 +226,8 @@ func (o *moveFaultFixture) requireSteps() {
 	require.ElementsMatch(o.t, moveSteps, strings.Fields(logged.String()))
 }
 
-// TestMoveWithAMachineGoneForGood kills one side in the hand-over, and types what the command, describe and the log say to do.
+// TestMoveWithAMachineGoneForGood checks that holon move --force, as the hints suggest it, recovers a module when one side dies during
+// the hand-over.
 func TestMoveWithAMachineGoneForGood(t *testing.T) {
 	testenv.LongProof(t)
 	t.Parallel()
@@ -267,7 +271,8 @@ func TestMoveWithAMachineGoneForGood(t *testing.T) {
 	})
 }
 
-// restartLostNode starts a node that was taken for gone. It has a whole copy of order too: it runs without that, or exits and says how to.
+// restartLostNode starts a node that was given up as lost. It has a complete copy of order too. It must either run without order, or
+// exit with a hint on how to do so.
 func (o *moveFaultFixture) restartLostNode(n *moveNode) {
 	o.t.Helper()
 	o.launch(n)

@@ -23,7 +23,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// roundTrips is how often a module moves there and back.
+// roundTrips returns how often a module moves there and back: long under make prove, and otherwise once.
 func roundTrips(long int) int {
 	if testenv.Proving() {
 		return long
@@ -59,7 +59,8 @@ func (s *moveCluster) restart(nodes ...*moveNode) {
 	}
 }
 
-// TestMoveOutOfOneProcess splits order out of a node that runs everything, to another machine.
+// TestMoveOutOfOneProcess checks that order moves between an all-in-one node and another machine without a failed request, and stays
+// there after restarts.
 func TestMoveOutOfOneProcess(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
@@ -79,7 +80,7 @@ func TestMoveOutOfOneProcess(t *testing.T) {
 	}
 }
 
-// TestMoveBehindAGateway has the gateway on a third node, which has to follow each move.
+// TestMoveBehindAGateway checks that a gateway on a third node follows the moves of every module without a failed request.
 func TestMoveBehindAGateway(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -109,7 +110,7 @@ func TestMoveBehindAGateway(t *testing.T) {
 	load.requireExact(a.process, b.process)
 }
 
-// moveTimers moves reminder while its timers come due, 50 a second. Each fires once, and its schedule goes on at each node.
+// moveTimers moves reminder while 50 timers a second come due. Each timer must fire once, and the schedule must go on at each node.
 func (s *moveCluster) moveTimers(client *apiClient, a, b *moveNode) {
 	t := s.t
 	t.Helper()
@@ -134,7 +135,8 @@ func (s *moveCluster) moveTimers(client *apiClient, a, b *moveNode) {
 			default:
 			}
 			set = append(set, fmt.Sprint("timer-", len(set)))
-			body, _ := json.Marshal(reminder.Reminder{Text: set[len(set)-1], At: time.Now().Add(300 * time.Millisecond)}) // it has only text and a time
+			// a text and a time always marshal
+			body, _ := json.Marshal(reminder.Reminder{Text: set[len(set)-1], At: time.Now().Add(300 * time.Millisecond)})
 			if got, err := client.send("POST", "/reminders/", string(body)); err != nil || got.code != 200 {
 				t.Errorf("set a timer: %v %d %s", err, got.code, got.body)
 			}
@@ -156,7 +158,7 @@ func (s *moveCluster) moveTimers(client *apiClient, a, b *moveNode) {
 	t.Logf("reminder moved %d times in %.1f s: %d timers fired once each, and the schedule ran %d times", moves, time.Since(began).Seconds(), len(set), sweeps-before)
 }
 
-// TestMoveWithoutACopy moves order where no data travels: within one data dir, and on PostgreSQL.
+// TestMoveWithoutACopy checks moves under load that copy no data: within one data dir, and on PostgreSQL.
 func TestMoveWithoutACopy(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -183,7 +185,8 @@ func TestMoveWithoutACopy(t *testing.T) {
 	})
 }
 
-// TestMoveAmongOlderNodes has a gateway of the last release without moves follow them. Such a node is refused as source and as target.
+// TestMoveAmongOlderNodes checks that a gateway of the last release without moves follows them, and that its node is refused as source
+// and as target.
 func TestMoveAmongOlderNodes(t *testing.T) {
 	testenv.LongProof(t)
 	old := buildRelease(t, "0.2")
@@ -205,7 +208,7 @@ func TestMoveAmongOlderNodes(t *testing.T) {
 	require.Same(t, g, s.awaitHome("user"))
 }
 
-// TestMoveOfAGigabyte moves a store of 1 GB to another machine and back under load, and compares all rows.
+// TestMoveOfAGigabyte checks that a store of 1 GB moves to another machine and back under load, with all rows and in bounded memory.
 func TestMoveOfAGigabyte(t *testing.T) {
 	testenv.LongProof(t)
 	const rows, rowSize, memoryLimit = 1 << 20, 1000, 256 << 20
@@ -252,7 +255,7 @@ func TestMoveOfAGigabyte(t *testing.T) {
 	}
 }
 
-// withOrderDB stops a node while do has the file of order open.
+// withOrderDB stops a node, calls do with its order.db, and starts the node again.
 func (s *moveCluster) withOrderDB(n *moveNode, do func(*sql.DB)) {
 	s.t.Helper()
 	n.Stop()

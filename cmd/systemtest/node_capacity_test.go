@@ -14,9 +14,9 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestNothingIsShedBelowCapacity sends 600 requests a second to a node with one core, which takes a small part of that core. They
-// close their connections, or take 200 ms, and sign-ins keep the core busy at first. The node refuses none. It runs
-// alone, because beside other tests the node might really lack CPU.
+// TestNothingIsShedBelowCapacity checks that a node with one core sheds none of 600 cheap requests a second. The requests close their
+// connections or take 200 ms, and sign-ins keep the core busy at first. The test is not parallel, because beside other tests the node
+// might really lack CPU.
 func TestNothingIsShedBelowCapacity(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -56,8 +56,7 @@ func TestNothingIsShedBelowCapacity(t *testing.T) {
 	node.RequireOutputLacks("this node is overloaded")
 }
 
-// TestFewDescriptors opens more connections than the process may have files. Those beyond wait for idle ones to make room; the node
-// goes on and looks after its own files.
+// TestFewDescriptors checks that a node keeps working when clients open more connections than it has file descriptors.
 func TestFewDescriptors(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -88,7 +87,7 @@ func TestFewDescriptors(t *testing.T) {
 	admin := &apiClient{t: t, url: "http://" + node.Admin}
 	admin.expect(200, "GET", "/readyz", "")
 	admin.expect(200, "GET", "/status", "")
-	// Whoever has nothing to say makes room for somebody who has.
+	// The node closes an idle connection to accept a new one.
 	fresh := &http.Client{Timeout: 20 * time.Second, Transport: &http.Transport{DisableKeepAlives: true}}
 	require.True(t, ada.sendOnce(fresh, "GET", "/orders", "", 200))
 	leave()

@@ -21,8 +21,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestFullDisk is what a user and an operator see of a disk that is low, and then full to the last byte: refusals that
-// say what they are, reads as ever, and everything goes on by itself once there is room.
+// TestFullDisk checks that a node on a low or full disk refuses writes with a clear error, serves reads, and recovers by itself.
 func TestFullDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -33,7 +32,7 @@ func TestFullDisk(t *testing.T) {
 	t.Run("at the start", checkStartOnFullDisk)
 }
 
-// checkStartOnFullDisk has a node wait for the room it needs to start.
+// checkStartOnFullDisk checks that a starting node waits for free space.
 func checkStartOnFullDisk(t *testing.T) {
 	t.Parallel()
 	dir, s := smallDisk(t), openSocket(t)
@@ -54,7 +53,7 @@ func checkStartOnFullDisk(t *testing.T) {
 
 const diskSize = 64 << 20
 
-// smallDisk mounts a disk in memory that is there until the test ends.
+// smallDisk mounts a tmpfs until the test ends, and returns its path.
 func smallDisk(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -67,7 +66,7 @@ func smallDisk(t *testing.T) string {
 	return dir
 }
 
-// diskFiller is a file that takes room, beside the node's own.
+// diskFiller uses up the space of a disk with one file.
 type diskFiller struct {
 	t   *testing.T
 	dir string
@@ -75,7 +74,7 @@ type diskFiller struct {
 
 func (f diskFiller) path() string { return filepath.Join(f.dir, "filler") }
 
-// fillUntil takes all room but so many bytes, 0 for the very last page.
+// fillUntil grows the file until only left bytes are free. With 0 it takes the very last page.
 func (f diskFiller) fillUntil(left int64) {
 	f.t.Helper()
 	file, err := os.OpenFile(f.path(), os.O_CREATE|os.O_WRONLY, 0o600)
@@ -92,7 +91,7 @@ func (f diskFiller) fillUntil(left int64) {
 			continue
 		}
 		err := syscall.Fallocate(int(file.Fd()), 0, size, step)
-		if errors.Is(err, syscall.ENOSPC) { // the node was faster
+		if errors.Is(err, syscall.ENOSPC) { // the node took the space first
 			step /= 2
 			continue
 		}
@@ -136,7 +135,7 @@ func checkLowDisk(t *testing.T) {
 	health := load.customer().expect(200, "GET", "/health", "")
 	require.Contains(t, string(health.body), `"degraded"`)
 	require.Contains(t, string(health.body), `"unwell"`)
-	node.AwaitEventsDelivered() // what was confirmed before is finished on what is left
+	node.AwaitEventsDelivered() // the remaining space is enough to deliver earlier events
 	node.AwaitOutput("the disk is low")
 	admin := &apiClient{t: t, url: "http://" + node.Admin}
 	admin.expect(200, "GET", "/readyz", "")
@@ -173,7 +172,7 @@ func checkFullDisk(t *testing.T) {
 
 	fill.fillUntil(0)
 	load.awaitStatus(507, 100)
-	node.Kill() // and started again while the disk is full, which may work, if all its files are there
+	node.Kill() // the restart on a full disk may succeed, if all files exist
 	node = launch(t, dir, "--data-min-free", "0", "--http-addr", addr)
 	fill.remove()
 	node.AwaitStarted()
@@ -182,7 +181,7 @@ func checkFullDisk(t *testing.T) {
 	load.requireNoFailures(0, 503, 507)
 }
 
-// checkSubscriberDiskFull fills the disk of user alone, so that orders are placed and what user must learn of them waits.
+// checkSubscriberDiskFull fills only the disk of user. Orders must succeed, and their events wait.
 func checkSubscriberDiskFull(t *testing.T) {
 	t.Parallel()
 	dir, own := smallDisk(t), smallDisk(t)
@@ -215,7 +214,8 @@ func (p *process) awaitMetric(line string) {
 	}, 60*time.Second, 10*time.Millisecond, "never %s", line)
 }
 
-// TestDataDirOfAnotherUser starts a node as the user of the image, on a folder that root has made.
+// TestDataDirOfAnotherUser checks that a node explains how to fix a data dir that its user may not write. The node runs as the user of
+// the image.
 func TestDataDirOfAnotherUser(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -223,7 +223,7 @@ func TestDataDirOfAnotherUser(t *testing.T) {
 	if os.Getuid() != 0 {
 		t.Skip("only root can run a program as another user")
 	}
-	dir, err := os.MkdirTemp("", "holon-denied") // which others may enter, unlike the test's own
+	dir, err := os.MkdirTemp("", "holon-denied") // other users may enter it, unlike t.TempDir
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.RemoveAll(dir)) })
 	require.NoError(t, os.Chmod(dir, 0o755))
@@ -239,7 +239,7 @@ func TestDataDirOfAnotherUser(t *testing.T) {
 	}
 	made, half, locked, hidden := folder("made", 0o755, 0), folder("half", 0o755, 65532), folder("locked", 0o555, 65532), folder("hidden", 0o700, 0)
 	_ = folder("half/nodes", 0o755, 0)
-	once := folder("once", 0o755, 0) // by root, and then given away but for one file
+	once := folder("once", 0o755, 0) // root runs a node there, and then gives away all files but one
 	root := start(t, once, "-m", "user")
 	root.Stop()
 	require.NoError(t, filepath.WalkDir(once, func(path string, _ fs.DirEntry, err error) error {

@@ -20,8 +20,8 @@ import (
 	"holon/modules/storage"
 )
 
-// TestNonHeapMemory has a node with many cores read a large store with all of them, and holds what it takes beside what Go
-// counts to what easeMemory leaves for that, and its files to what is kept back for them.
+// TestNonHeapMemory checks that a node's memory outside Go's accounting and its open files stay within their reserves. The node reads
+// a large store with 64 threads.
 func TestNonHeapMemory(t *testing.T) {
 	testenv.LongProof(t)
 	const rows = 30_000
@@ -56,7 +56,7 @@ func TestNonHeapMemory(t *testing.T) {
 	require.LessOrEqual(t, one.openFiles(), 2*storage.MaxOpenFiles)
 }
 
-// OutsideHeap is what is in memory of the process, less what Go counts to its own limit, in bytes.
+// nonHeapMemory returns the resident memory of the process minus what Go counts toward its own limit, in bytes.
 func (p *process) nonHeapMemory() int64 {
 	p.t.Helper()
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", p.PID()))
@@ -68,7 +68,7 @@ func (p *process) nonHeapMemory() int64 {
 	return kib<<10 - p.metric("go_memstats_sys_bytes") + p.metric("go_memstats_heap_released_bytes")
 }
 
-// openFiles is how many files the process has open, its sockets aside.
+// openFiles returns how many files the process has open, without sockets.
 func (p *process) openFiles() int {
 	p.t.Helper()
 	open, err := os.ReadDir(fmt.Sprintf("/proc/%d/fd", p.PID()))
@@ -83,7 +83,7 @@ func (p *process) openFiles() int {
 	return n
 }
 
-// metric is one without labels.
+// metric returns the value of a metric without labels.
 func (p *process) metric(name string) int64 {
 	p.t.Helper()
 	admin := &apiClient{t: p.t, url: "http://" + p.Admin}

@@ -18,7 +18,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// onCore has a command run on one core only.
+// onCore returns a function that pins a command to one core.
 func onCore(core int) func(*exec.Cmd) {
 	return func(c *exec.Cmd) {
 		c.Args = append([]string{"taskset", "-c", strconv.Itoa(core), c.Path}, c.Args[1:]...)
@@ -29,10 +29,11 @@ func onCore(core int) func(*exec.Cmd) {
 	}
 }
 
-// responsesPerCPUSecond is how many requests a node answered in a second of its CPU time: other programs on the machine change it little.
+// responsesPerCPUSecond returns the successful responses per second of the node's CPU time. Other programs on the machine change that
+// little.
 func (t loadResult) responsesPerCPUSecond() float64 { return float64(t.Succeeded) / t.CPU.Seconds() }
 
-// startLoadProcess has clients in a process of their own ask a node. What it returns waits for what became of it.
+// startLoadProcess starts a process that sends requests to the node. The returned function waits for its result.
 func (p *process) startLoadProcess(t testing.TB, v loadSpec, how func(*exec.Cmd)) func() loadResult {
 	t.Helper()
 	v.NodePID, v.Address = p.PID(), strings.TrimPrefix(p.URL, "http://")
@@ -52,8 +53,8 @@ func (p *process) startLoadProcess(t testing.TB, v loadSpec, how func(*exec.Cmd)
 	}
 }
 
-// TestOverload asks a node for three times as much as it can do, and by many clients that ask again at once. It goes on answering,
-// in a time that is not much longer than at its full load, and refuses nobody soon after.
+// TestOverload checks that a node keeps its throughput and a bounded latency under three times its capacity, or 1,000 eager clients.
+// Soon afterwards it must refuse nothing.
 func TestOverload(t *testing.T) {
 	testenv.LongProof(t) // not parallel: it needs the machine for itself
 	if _, err := exec.LookPath("taskset"); err != nil || runtime.NumCPU() < 2 {
@@ -88,13 +89,13 @@ func TestOverload(t *testing.T) {
 	}
 }
 
-// What TestOverload asks of a node, beside what it does for 32 clients: these are bounds, and no figures.
+// The bounds of TestOverload, relative to the results with 32 clients. They are limits, not expected values.
 const (
 	minThroughputRatio = 0.7
 	maxLatencyRatio    = 10
 )
 
-// TestRestartUnderOverload restarts the only node of a module while its gateway has more to do than it can: not one request fails.
+// TestRestartUnderOverload checks that no request fails when the only node of a module restarts while its gateway is saturated.
 func TestRestartUnderOverload(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -19,15 +19,15 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestCrashes kills the process ten times while 32 clients order and cancel, and retry with idempotency keys. No order is lost or
-// doubled, and each event takes effect once.
+// TestCrashes checks that ten kills under load lose or double no order, and that each event takes effect once. The clients retry with
+// idempotency keys.
 func TestCrashes(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	const kills = 10
 	dir := t.TempDir()
-	addr := nodetest.ReserveAddr(t) // for all runs of the node, so that clients find it again
+	addr := nodetest.ReserveAddr(t) // every run uses this address, so that clients find the node again
 	node := start(t, dir, "--http-addr", addr)
 	load := startLoad(t, loadOptions{perSecond: saturatingRate, maxClients: 32, signUps: 4}, node.URL)
 	for range kills {
@@ -38,7 +38,8 @@ func TestCrashes(t *testing.T) {
 	load.requireExact(node)
 }
 
-// TestModuleRestartsUnderLoad stops and starts order on the last of three nodes: 25 times, and 100 times in make prove.
+// TestModuleRestartsUnderLoad checks that holon restart order under load fails no request and leaks nothing. It restarts 25 times, and
+// 100 times under make prove.
 func TestModuleRestartsUnderLoad(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -135,7 +136,8 @@ func restartUnderLoad(t *testing.T, load *orderLoad, nodes []*process) {
 	}
 }
 
-// goroutines counts those of the node, without HTTP connections and the pool of workers for calls: both grow with waiting clients.
+// goroutines counts the node's goroutines. It leaves out HTTP connections and the workers for calls, because both grow with waiting
+// clients.
 func (p *process) goroutines() (n int) {
 	p.t.Helper()
 	dump := (&apiClient{t: p.t, url: "http://" + p.Admin}).expect(200, "GET", "/debug/pprof/goroutine?debug=2", "").body

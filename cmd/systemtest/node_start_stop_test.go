@@ -26,7 +26,7 @@ import (
 	"holon/modules/user"
 )
 
-// TestDataSurvivesKill is the tutorial's, on the real binary: everything is there after a kill -9.
+// TestDataSurvivesKill checks that the account, token, order and idempotency key of the tutorial survive a kill -9.
 func TestDataSurvivesKill(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -61,7 +61,7 @@ func TestDataSurvivesKill(t *testing.T) {
 	node.Stop()
 }
 
-// TestSecondSignal holds that a stop that waits for a request is cut short by a second signal.
+// TestSecondSignal checks that a second signal cuts short a stop that waits for a request.
 func TestSecondSignal(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -78,14 +78,14 @@ func TestSecondSignal(t *testing.T) {
 	}, 5*time.Second, 5*time.Millisecond)
 	one.Signal(syscall.SIGTERM)
 	one.AwaitOutput("a second signal stops at once")
-	one.Signal(syscall.SIGINT) // passed on twice, as wrappers do: still one wish
+	one.Signal(syscall.SIGINT) // counts as the same signal, which wrappers often pass on twice
 	<-time.After(2 * node.DuplicateSignalWindow)
 	one.Signal(syscall.SIGINT)
 	require.Equal(t, exit.Failed, one.Wait(), "%s", one)
 	one.AwaitOutput("stopped at once by a second signal")
 }
 
-// TestSignalWhileStarting holds that a start which waits can be given up.
+// TestSignalWhileStarting checks that a signal cancels a start that waits for a database lock.
 func TestSignalWhileStarting(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -108,7 +108,7 @@ func TestSignalWhileStarting(t *testing.T) {
 	node.AwaitOutput("start cancelled")
 }
 
-// TestDataDirInUse holds that no two processes have one module's data, and that the second is told by whom.
+// TestDataDirInUse checks that a second process cannot open a module's data, and that its error names the node that has it.
 func TestDataDirInUse(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -121,7 +121,7 @@ func TestDataDirInUse(t *testing.T) {
 	require.Equal(t, exit.InUse, same.Wait(), "the name is taken too")
 }
 
-// TestPorts holds that ports nobody asked for step aside and that those asked for do not.
+// TestPorts checks that a busy default port falls back to another one, and that a busy configured port is an error.
 func TestPorts(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -147,8 +147,8 @@ func urlPort(t *testing.T, url string) int {
 	return port
 }
 
-// TestGatewayUsesStoredKeys holds that a gateway without the user module says that it cannot tell, and recognises tokens by the
-// keys of an earlier run.
+// TestGatewayUsesStoredKeys checks that a gateway without the user module verifies tokens with the keys of an earlier run, and returns
+// 503 if it has none.
 func TestGatewayUsesStoredKeys(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -172,8 +172,8 @@ func TestGatewayUsesStoredKeys(t *testing.T) {
 	nobody.expect(401, "GET", "/users/"+id, "")
 }
 
-// TestStopCountsDown holds that a stop finishes a request that is still arriving, says meanwhile what it waits for and
-// how long yet, and serves everything until the load balancer's time is over.
+// TestStopCountsDown checks that a stopping node serves until the load balancer's grace period ends, finishes an incoming request, and
+// logs what it waits for.
 func TestStopCountsDown(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -202,7 +202,7 @@ func TestStopCountsDown(t *testing.T) {
 	}
 	require.Eventually(t, notReady, 5*time.Second, 5*time.Millisecond)
 	require.Equal(t, "not_ready", ada.expect(503, "GET", "/health?ready=true", "").field(t, "code"), "for who sees this port only")
-	ada.expect(200, "GET", "/orders", "") // on a connection that is there, and
+	ada.expect(200, "GET", "/orders", "") // on an existing connection
 	fresh := &http.Client{Transport: &http.Transport{}}
 	t.Cleanup(fresh.CloseIdleConnections)
 	require.True(t, ada.sendOnce(fresh, "GET", "/orders", "", 200), "on a new one")
@@ -222,8 +222,8 @@ func TestStopCountsDown(t *testing.T) {
 	require.Len(t, ada.allOrders(), 1)
 }
 
-// TestStoppedNodesLeaveNoGoroutines runs a cluster in this process, where TestMain looks for leaks after all tests. Its nodes exchange
-// calls and events, and keep their data in files and on a server.
+// TestStoppedNodesLeaveNoGoroutines checks that stopped nodes leak no goroutines. It runs a cluster on SQLite and PostgreSQL in this
+// process, and TestMain checks for leaks after all tests.
 func TestStoppedNodesLeaveNoGoroutines(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -240,8 +240,8 @@ func TestStoppedNodesLeaveNoGoroutines(t *testing.T) {
 	require.Len(t, front.requireCounted(id), 1)
 }
 
-// TestSlowStorageOpen starts a node on a store whose references take minutes to check, as after the migration of many rows: the
-// process is alive and says what it does, and a signal ends it at once.
+// TestSlowStorageOpen checks that a node which takes minutes to check a store's references reports that, and stops at once on a
+// signal.
 func TestSlowStorageOpen(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -256,7 +256,7 @@ func TestSlowStorageOpen(t *testing.T) {
 		`CREATE TABLE few (id TEXT PRIMARY KEY)`,
 		`INSERT INTO few VALUES ('1000000')`,
 		`INSERT INTO many (id) WITH RECURSIVE n (i) AS (SELECT 1 UNION ALL SELECT i + 1 FROM n LIMIT 100000) SELECT i FROM n`,
-		// Each row has a megabyte to make before it can be looked up.
+		// Each row computes a megabyte before its reference can be checked.
 		`ALTER TABLE many ADD COLUMN refers TEXT AS (length(hex(zeroblob(500000 + id * 0)))) REFERENCES few (id)`,
 		`UPDATE holon_store SET unchecked = 1`,
 	} {

@@ -17,8 +17,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestShippedBinary builds the program from main.go and modules.go, as the Makefile does, and runs it. Other tests start this
-// test binary in its place.
+// TestShippedBinary checks that cmd/holon, built as the Makefile does, has its version and hashes passwords at full cost. Other tests
+// run this test binary in its place.
 func TestShippedBinary(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -35,6 +35,7 @@ func TestShippedBinary(t *testing.T) {
 	require.True(t, bytes.Contains(stored, []byte("$argon2id$v=19$m=19456,t=2,p=1$")), "only test binaries may hash cheaply")
 }
 
+// TestVersionOfTheBuild checks that a team's program prints its own version and the release of holon.
 func TestVersionOfTheBuild(t *testing.T) {
 	t.Parallel()
 	for version, want := range map[string]string{"": `\S+`, "2.0": `2\.0`} {
@@ -45,8 +46,8 @@ func TestVersionOfTheBuild(t *testing.T) {
 	}
 }
 
-// TestAddedModulePassesTests adds a module to modules.go and runs the tests that can see it: whoever does that finds them green. Only
-// configs/examples/holon.yaml is written anew then, by make generate.
+// TestAddedModulePassesTests checks that the tests which read modules.go still pass after a module is added there. Only
+// configs/examples/holon.yaml then needs make generate.
 func TestAddedModulePassesTests(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)

@@ -27,8 +27,9 @@ import (
 	"holon/transport/web"
 )
 
-// programWithHooks is a program of two modules that each provide an *http.Client. gift-card notes its hooks and its runner in its database.
-// Files in the data dir make it fail to start ("broken"), take 3 s to stop ("slow"), and keep the other from stopping ("stuck").
+// programWithHooks returns a program with two modules that each provide an *http.Client. gift-card records its hooks and its runner in
+// its database. Files in the data dir change the behaviour: "broken" fails the start of gift-card, "slow" delays its stop by 3 s, and
+// "stuck" blocks the stop of the other module.
 func programWithHooks() program.Program {
 	type rows = *storage.Queries[storage.DBTX]
 	note := func(ctx context.Context, q rows, text string) error {
@@ -90,11 +91,14 @@ func programWithHooks() program.Program {
 	return program.Program{Name: "shop", Version: "1", Modules: []modules.Module{gatewayfx.Module(), cards, other}}
 }
 
+// onStop is a runner that calls the function when it stops.
 type onStop func()
 
 func (onStop) Start(context.Context) error { return nil }
 func (f onStop) Stop()                     { f() }
 
+// TestModuleLifecycleHooks checks that a module's hooks run on every start, restart and stop, and that a failed start or a stuck stop
+// is reported.
 func TestModuleLifecycleHooks(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -107,7 +111,7 @@ func TestModuleLifecycleHooks(t *testing.T) {
 	restart := func(code int, args ...string) string {
 		c := exec.CommandContext(t.Context(), path, append(append([]string{"restart"}, args...), "--config", "none", "--data-dir", dir)...)
 		c.Env = nodetest.CleanEnv()
-		out, _ := c.CombinedOutput() // the code tells
+		out, _ := c.CombinedOutput() // the exit code is checked
 		require.Equal(t, code, c.ProcessState.ExitCode(), "%s", out)
 		return string(out)
 	}

@@ -37,8 +37,8 @@ func documentedFile(path string) (string, error) {
 	return text, nil
 }
 
-// buildMarket builds the binary once more, with the application in testdata/market as a module beside the others, by the lines
-// in docs/modules.md: its own source is not touched. There everyone may use it; here one has to sign in, so that it learns who asks.
+// buildMarket builds cmd/holon with the unmodified application in testdata/market as another module, wired as docs/modules.md shows.
+// Unlike on that page, the module requires a sign-in, so that the application gets the caller's identity.
 var buildMarket = sync.OnceValues(func() (string, error) {
 	module, err := documentedFile("modules/market/marketfx/module.go")
 	if err != nil {
@@ -83,7 +83,7 @@ var buildMarket = sync.OnceValues(func() (string, error) {
 	return goBuild("../holon", "holon-market", "-overlay", put)
 })
 
-// marketBinary returns the binary with the market.
+// marketBinary returns the binary with the market module.
 func marketBinary(t *testing.T) string {
 	t.Helper()
 	if _, err := os.Stat(filepath.Join("..", "..", "modules", "market")); err == nil {
@@ -94,7 +94,7 @@ func marketBinary(t *testing.T) string {
 	return path
 }
 
-// TestModuleTestAsShown runs the test of a module that docs/modules.md shows.
+// TestModuleTestAsShown checks that the module test which docs/modules.md shows passes.
 func TestModuleTestAsShown(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -107,7 +107,7 @@ func TestModuleTestAsShown(t *testing.T) {
 	require.Contains(t, string(out), "--- PASS: TestItems")
 }
 
-// runMarketCommand runs a verb of the binary with the market and returns its exit status.
+// runMarketCommand runs a command of the binary with the market module, and returns its exit code and output.
 func runMarketCommand(t *testing.T, args ...string) (int, string) {
 	t.Helper()
 	path, err := buildMarket()
@@ -118,8 +118,8 @@ func runMarketCommand(t *testing.T, args ...string) (int, string) {
 	return c.ProcessState.ExitCode(), string(out)
 }
 
-// TestHandlerModulePlacements asks an unmodified application in three ways to group holon's modules, or in all for make prove, beside the gateway
-// and on a node of its own: its answers are the same.
+// TestHandlerModulePlacements checks that an unmodified HTTP application gives the same responses beside the gateway and on its own
+// node. It uses three groupings of holon's modules, and all of them under make prove.
 func TestHandlerModulePlacements(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -172,7 +172,7 @@ func TestHandlerModulePlacements(t *testing.T) {
 
 var traceIDs = regexp.MustCompile(`"(trace_id|instance)":"[^"]*"`)
 
-// recordMarketResponses asks the market for all that it does.
+// recordMarketResponses requests every route of the market, and returns the responses without the parts that vary.
 func recordMarketResponses(t *testing.T, base string) (responses []string) {
 	t.Helper()
 	ada := &apiClient{t: t, url: base}
@@ -221,8 +221,8 @@ func recordMarketResponses(t *testing.T, base string) (responses []string) {
 	return responses
 }
 
-// TestHandlerModuleRollingStop sends requests without a pause while the nodes of the application are drained and replaced one by one,
-// and while the only one is started again: none fails.
+// TestHandlerModuleRollingStop checks that no request fails while the nodes of an HTTP application are drained and replaced, even the
+// last one.
 func TestHandlerModuleRollingStop(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -264,7 +264,7 @@ func TestHandlerModuleRollingStop(t *testing.T) {
 	}
 	code, out := runMarketCommand(t, "drain", nodes[1].Name, "--exit", "--data-dir", nodes[1].Dir)
 	require.Zero(t, code, out)
-	// Now the only one goes and comes back.
+	// Now the only remaining node restarts.
 	code, out = runMarketCommand(t, "drain", nodes[2].Name, "--exit", "--data-dir", nodes[2].Dir)
 	require.Zero(t, code, out)
 	startBinary(t, program, nodes[2].Dir, "--name", nodes[2].Name, "-m", "market", "--join", gossip)
@@ -276,8 +276,8 @@ func TestHandlerModuleRollingStop(t *testing.T) {
 	require.Zero(t, failed.Load(), "%v", first.Load())
 }
 
-// TestHandlerModuleUnhealthy has the application beside the gateway say that it is ill: requests go to another node, whoever looks is told,
-// and all of it ends when it is well.
+// TestHandlerModuleUnhealthy checks that requests avoid an HTTP application that fails its health check, that commands show this, and
+// that it can recover.
 func TestHandlerModuleUnhealthy(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -316,7 +316,7 @@ func TestHandlerModuleUnhealthy(t *testing.T) {
 	require.Contains(t, out, "is taken by module market, which is a handler, /market/{rest...}")
 	require.Contains(t, out, "last: it fails its checks or drains")
 
-	nodes[1].Kill() // one that may work is better than none
+	nodes[1].Kill() // the gateway prefers an unhealthy instance to none
 	require.Eventually(t, func() bool {
 		a, err := ada.send("POST", "/market/ill?is=false", "")
 		return err == nil && a.code == http.StatusOK && get() == http.StatusOK

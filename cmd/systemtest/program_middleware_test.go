@@ -13,7 +13,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestMiddlewarePage checks that the code of the page is that of the program which TestMiddleware runs.
+// TestMiddlewarePage checks that the code in docs/middleware.md is that of the program which TestMiddleware runs.
 func TestMiddlewarePage(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../docs/middleware.md")
@@ -28,7 +28,7 @@ func TestMiddlewarePage(t *testing.T) {
 	}
 }
 
-// TestMiddleware gets the same responses and the same log lines from one process and from two.
+// TestMiddleware checks that middleware gives the same responses and log lines in one process and in two.
 func TestMiddleware(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -15,7 +15,7 @@ import (
 	"holon/transport/web"
 )
 
-// pagesProgram is a program without the modules that come with holon, but for the gateway where it has one.
+// pagesProgram returns a program with one HTTP module, and the given others.
 func pagesProgram(others ...modules.Module) program.Program {
 	return program.Program{Name: "shop", Version: "2.0", Modules: append(others, modules.FromHTTP(modules.HTTP{
 		Name: "pages", About: "the shop", Version: "2.0.1", Prefix: "/", Access: web.Public,
@@ -25,8 +25,8 @@ func pagesProgram(others ...modules.Module) program.Program {
 	}))}
 }
 
-// TestProgramOfOneModule runs a program without user, registry and order, once with a gateway and once without. Commands that
-// ask a module which is not there say so.
+// TestProgramOfOneModule checks that a program works without the built-in modules, with or without a gateway. A command that needs a
+// missing module must name it.
 func TestProgramOfOneModule(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -50,7 +50,7 @@ type voiceClient struct {
 // earlyTracer is made before any provider is set, as libraries do it.
 var earlyTracer = otel.Tracer("blog")
 
-// blogProgram is a team's program that uses Go's globals and has commands of its own.
+// blogProgram returns a team's program that uses Go's global logger, metrics and tracer, and has its own commands.
 func blogProgram() cmd.Program {
 	if os.Getenv("BLOG_OWN_GLOBALS") != "" {
 		slog.SetDefault(slog.New(slog.NewTextHandler(os.Stderr, nil)))
@@ -133,6 +133,7 @@ func startBlog(t *testing.T, env []string, args ...string) *process {
 	return startProgram(t, nodetest.Program{Path: blogBinary(t), Env: env}, t.TempDir(), append(args, "--log-format", "json")...)
 }
 
+// TestGlobals checks that Go's global logger, metrics and tracer are connected to the node's, unless the program has set them itself.
 func TestGlobals(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -183,7 +184,8 @@ func TestGlobals(t *testing.T) {
 	})
 }
 
-// TestOwnCommands asks a node that does not run the module.
+// TestOwnCommands checks the calls, help, errors and audit log of a program's own commands, through a node that does not run the
+// called module.
 func TestOwnCommands(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -234,7 +236,7 @@ func TestOwnCommands(t *testing.T) {
 	require.Regexp(t, `(?s)command done[^\n]*"voice.shout".*command failed[^\n]*"no_text".*wrong token[^\n]*"call"`, audit)
 	require.NotContains(t, audit, "hunter2")
 
-	// The node checks by itself what the command's client has checked.
+	// The node repeats the checks of the command's client.
 	node := admin.Client{AdminAddr: edge.Admin, Token: read(edge.Dir, admin.NodesDir, "n1", admin.TokenFile)}
 	for method, reason := range map[string]string{"voice.whisper": "caller_not_allowed", "node.status": "no_such_method"} {
 		_, err := node.CallMethod(t.Context(), method, []byte{0xa0})

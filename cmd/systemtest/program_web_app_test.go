@@ -21,7 +21,7 @@ import (
 	"holon/transport/web"
 )
 
-// programWithGallery is the tested program with a web application beside its modules, which takes all paths that they leave.
+// programWithGallery returns the tested program with a web application at /, and a second copy at /office/ that requires a sign-in.
 func programWithGallery() program.Program {
 	p := testedProgram
 	p.Modules = append(standardModules(), modules.FromHTTP(modules.HTTP{
@@ -32,7 +32,7 @@ func programWithGallery() program.Program {
 	return p
 }
 
-// browser keeps cookies and follows redirects. Page is what it has been sent last.
+// browser is an HTTP client that keeps cookies and follows redirects. page is the body of the last response.
 type browser struct {
 	t    *testing.T
 	http http.Client
@@ -89,7 +89,8 @@ func (b *browser) upload(name string, data []byte) *http.Response {
 	return b.do(http.MethodPost, "/pictures", w.FormDataContentType(), &form)
 }
 
-// TestGallery uses a web application at / with default settings, beside the gateway and on a node of its own.
+// TestGallery checks that a web application with forms, uploads and static files works with default settings, beside the gateway and
+// on its own node.
 func TestGallery(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t) // net/http gives a client that still sends half a second to read its 413
@@ -122,7 +123,7 @@ func checkGallery(t *testing.T, b *browser) {
 	require.Equal(t, 200, resp.StatusCode, b.page)
 	require.Equal(t, "/pictures/sea.png", resp.Request.URL.Path)
 	require.Equal(t, "image/png", resp.Header.Get("Content-Type"))
-	if b.page != string(data) { // which nobody wants to read
+	if b.page != string(data) { // not require.Equal, which would print 3 MB
 		require.Fail(t, "the picture is another")
 	}
 
@@ -151,7 +152,7 @@ func checkGallery(t *testing.T, b *browser) {
 	require.Contains(t, b.page, "Sign in</a>")
 
 	ada := &apiClient{t: t, url: b.base}
-	ada.register("ada@example.com") // the routes of holon's modules are beside it
+	ada.register("ada@example.com") // the routes of holon's modules still work
 	ada.expect(200, "GET", "/office/", "")
 	require.Equal(t, 401, b.get("/office/").StatusCode)
 	require.Contains(t, b.page, "Access: web.Public")

@@ -18,8 +18,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestClosedRegistry reads every route that the OpenAPI document lists for the registry, with the gateway and the registry on two nodes.
-// It is closed when either of them says so.
+// TestClosedRegistry checks that anonymous_read: false protects every read route of the registry, whether the gateway's node or the
+// registry's sets it.
 func TestClosedRegistry(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -71,7 +71,7 @@ func TestClosedRegistry(t *testing.T) {
 				require.Len(t, item.Get.Security, 1, path)
 				require.NotEmpty(t, item.Get.Security[0], path)
 				for _, token := range chosen {
-					if code := statusOfGet(t, url+path, token); path != "/registry/prometheus" || code != 503 { // it is still learning
+					if code := statusOfGet(t, url+path, token); path != "/registry/prometheus" || code != 503 { // 503 while the registry warms up
 						require.Equal(t, 200, code, path)
 					}
 				}
@@ -84,7 +84,7 @@ func TestClosedRegistry(t *testing.T) {
 	}
 }
 
-// statusOfGet does not read the body, which may be a stream.
+// statusOfGet returns the status of a GET. It does not read the body, which may be a stream.
 func statusOfGet(t *testing.T, url, token string) int {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, url, nil)
@@ -98,8 +98,8 @@ func statusOfGet(t *testing.T, url, token string) int {
 	return resp.StatusCode
 }
 
-// TestRegistryRevoked ends a key and an account, whose leases of an hour are gone from all registry nodes soon, while the user module
-// runs on a third.
+// TestRegistryRevoked checks that the leases of a revoked key or a deleted account soon disappear from all registry nodes. The user
+// module runs on a third node.
 func TestRegistryRevoked(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

@@ -24,8 +24,8 @@ import (
 	"holon/modules/registry"
 )
 
-// TestRegistryPrometheus runs a real Prometheus with the example for it: it scrapes an instance that registers, under the
-// names that the file gives it, and holon itself, and no longer scrapes who has said goodbye. The registry is closed to anonymous readers.
+// TestRegistryPrometheus checks that a real Prometheus with the shipped example scrapes holon and a registered instance, until that
+// deregisters. The registry is closed to anonymous readers.
 func TestRegistryPrometheus(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -74,8 +74,8 @@ func TestRegistryPrometheus(t *testing.T) {
 	asked(`shop_sales`)
 }
 
-// TestRegistrySnippets runs the lease clients of the documentation: each registers, with a check that the instance passes,
-// repeats it at the heartbeat that it is told, also after a time without an answer, and says goodbye when it is ended.
+// TestRegistrySnippets checks that the example lease scripts register, renew at the given interval even after a failure, and
+// deregister when they are stopped.
 func TestRegistrySnippets(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -120,13 +120,13 @@ func TestRegistrySnippets(t *testing.T) {
 	}
 }
 
-// countingProxy stands before a gateway and counts what it is asked.
+// countingProxy is a proxy in front of a gateway that records the time of each request, by method.
 type countingProxy struct {
 	*httptest.Server
 	mu           sync.Mutex
 	requestTimes map[string][]time.Time
 	failing      int
-	// inFlight is how many requests are under way: who is ended in the middle of one may say goodbye before it arrives.
+	// inFlight counts the requests in progress. A script that is stopped during one may deregister before that request arrives.
 	inFlight int
 }
 
@@ -160,7 +160,7 @@ func startCountingProxy(t *testing.T, to string) *countingProxy {
 	return f
 }
 
-// failNext has the next n requests fail.
+// failNext makes the next n requests fail with 503.
 func (f *countingProxy) failNext(n int) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -179,7 +179,7 @@ func (f *countingProxy) idle() bool {
 	return f.inFlight == 0
 }
 
-// shortestPutInterval is the shortest between two PUTs.
+// shortestPutInterval returns the shortest time between two PUTs.
 func (f *countingProxy) shortestPutInterval() time.Duration {
 	f.mu.Lock()
 	defer f.mu.Unlock()

@@ -21,14 +21,13 @@ import (
 	"holon/modules/registry"
 )
 
-// TestRegistryFleet: services of three instances beat at any of three registry nodes, which are killed and started again at
-// random. Who lives is on every node but for one heartbeat, who is dead is on none TTL + 5 s later, and then all nodes list the
-// same.
+// TestRegistryFleet checks that three registry nodes keep correct lists while they are killed and restarted at random. A live instance
+// may be missing for one heartbeat, and a dead one listed for its TTL plus 5 s. In the end all nodes must list the same.
 func TestRegistryFleet(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	services, ttl, beat, lasts := 50, 10, 3*time.Second, 11*time.Second // longer than who stops is seen
+	services, ttl, beat, lasts := 50, 10, 3*time.Second, 11*time.Second // lasts exceeds the time that a stopped instance stays listed
 	if testenv.Proving() {
 		services, ttl, beat, lasts = 1000, 30, 10*time.Second, time.Minute
 	}
@@ -47,7 +46,7 @@ func TestRegistryFleet(t *testing.T) {
 	h.stopSome(true, h.all[len(h.all)-len(h.all)/20:]...)
 	kills := 0
 	for time.Since(began) < lasts {
-		victims := rand.Perm(3)[:1+rand.IntN(2)] // one always knows all
+		victims := rand.Perm(3)[:1+rand.IntN(2)] // one node always survives
 		for _, i := range victims {
 			before[i] = readUsage(r.nodes[i]).add(before[i])
 			r.kill(i)
@@ -77,8 +76,8 @@ func TestRegistryFleet(t *testing.T) {
 	require.LessOrEqual(t, o.lingering, time.Duration(ttl)*time.Second+5*time.Second, o.lingeringLease)
 }
 
-// TestRegistryGuard has all clients fall silent, which is more likely to be a cut than the death of them all: nothing is gone,
-// the log says so, and who comes again is as before. When then a third stops, that third goes.
+// TestRegistryGuard checks that the registry keeps all leases, and logs it, when all clients stop renewing at once. That is more
+// likely a network fault than the death of all instances. Under make prove it checks that leases still expire when only a third stops.
 func TestRegistryGuard(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -126,8 +125,8 @@ func TestRegistryGuard(t *testing.T) {
 	t.Logf("a third was gone %s after its last heartbeat", time.Since(stopped).Round(100*time.Millisecond))
 }
 
-// TestRegistryRestartedOneByOne kills every registry node, each as soon as the one before is ready again. Nobody beats
-// meanwhile: all that is known is what a node has learnt of the others before it says that it is ready.
+// TestRegistryRestartedOneByOne checks that a restarted registry node has all leases when it becomes ready. No client renews
+// meanwhile, so the leases must come from the other nodes.
 func TestRegistryRestartedOneByOne(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -148,8 +147,8 @@ func TestRegistryRestartedOneByOne(t *testing.T) {
 	}
 }
 
-// TestRegistryPartition cuts three registry nodes from each other and has each take leases and goodbyes. Healed, each knows all
-// of both, and of what was written on two sides all know the same.
+// TestRegistryPartition checks that three partitioned registry nodes each accept changes, and agree on all of them after the partition
+// ends.
 func TestRegistryPartition(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -169,7 +168,7 @@ func TestRegistryPartition(t *testing.T) {
 			c.putLease(i, "both", fmt.Sprintf("1.0.%d", i))
 			c.expect(i, 204, "DELETE", instancePath("shop", fmt.Sprintf("before-%d", i)), "")
 		}
-		if testenv.Proving() { // else it is over before anybody has given up the others
+		if testenv.Proving() { // the short partition ends before the nodes declare each other dead
 			c.awaitIsolated(30 * time.Second)
 			t.Logf("each has given up the others %s after the cut", time.Since(began).Round(100*time.Millisecond))
 		}
@@ -194,7 +193,7 @@ func TestRegistryPartition(t *testing.T) {
 	})
 }
 
-// partitionCluster are three registry nodes with an address each, which can be taken away.
+// partitionCluster is three registry nodes whose addresses can be removed to partition them.
 type partitionCluster struct {
 	*machine
 	folder, token string
@@ -224,7 +223,7 @@ func startPartitionCluster(m *machine) *partitionCluster {
 
 func (c *partitionCluster) httpAddr(i int) string { return fmt.Sprintf("127.0.0.1:%d", 8000+i) }
 
-// setConnected takes the addresses of the nodes away, or gives them back.
+// setConnected adds or removes the addresses of all nodes.
 func (c *partitionCluster) setConnected(up bool) {
 	for i := range byte(3) {
 		if err := setLoopbackAddress(i+1, [4]byte{10, 9, 0, i + 1}, up); err != nil {
@@ -237,7 +236,7 @@ func (c *partitionCluster) putLease(i int, id, version string) {
 	c.expect(i, 200, "PUT", instancePath("shop", id), fmt.Sprintf(`{"address":"127.0.0.1:9","version":%q,"ttl_seconds":300}`, version))
 }
 
-// expect asks a node, again for a while if it cannot, and expects a code.
+// expect sends a request to node i, and requires a status. It retries while the node is unavailable.
 func (c *partitionCluster) expect(i, code int, method, path, body string) []byte {
 	return c.machine.expect(c.httpAddr(i), code, method, path, c.token, body)
 }
@@ -248,7 +247,7 @@ func (c *partitionCluster) decode(raw []byte, into any) {
 	}
 }
 
-// shopInstances are the instances that a node lists, by id.
+// shopInstances returns the instances of the service shop that node i lists, by id.
 func (c *partitionCluster) shopInstances(i int) map[string]registry.Instance {
 	var l registry.Listing
 	c.decode(c.expect(i, 200, "GET", "/registry/services/shop", ""), &l)
@@ -259,7 +258,7 @@ func (c *partitionCluster) shopInstances(i int) map[string]registry.Instance {
 	return out
 }
 
-// awaitInstances waits until every node lists just these, and of each the same.
+// awaitInstances waits until every node lists exactly these instances, with the same details.
 func (c *partitionCluster) awaitInstances(when string, want ...string) {
 	c.await(time.Minute, when, func() (bool, string) {
 		first := c.shopInstances(0)
@@ -274,7 +273,7 @@ func (c *partitionCluster) awaitInstances(when string, want ...string) {
 	})
 }
 
-// awaitIsolated waits until every node believes itself to be so.
+// awaitIsolated waits until no node sees another as ready.
 func (c *partitionCluster) awaitIsolated(timeout time.Duration) {
 	c.await(timeout, "alone", func() (bool, string) {
 		var text strings.Builder
@@ -301,12 +300,11 @@ func (c *partitionCluster) await(timeout time.Duration, what string, reached fun
 	}
 }
 
-// TestRegistryClockSkew has three registry nodes whose clocks are far apart. Leases live and end as everywhere: only what
-// passes on one node counts, and what was written last is right whatever time its writer had.
+// TestRegistryClockSkew checks that leases work between registry nodes whose clocks are far apart. Expiry depends only on the time
+// that passes on one node, and the last write wins whatever its writer's clock shows.
 //
-// No process can be given a clock of its own: static binaries read the kernel's, which has one for all. So the binary is built
-// anew with a file of it replaced (go build -overlay). That file has Go's own time.Now, so the whole node is off, and
-// everything compiles once more.
+// A process cannot be given its own clock, because static binaries read the kernel's. So the test builds the program with a patched
+// time.Now (go build -overlay), which recompiles everything.
 func TestRegistryClockSkew(t *testing.T) {
 	testenv.LongProof(t)
 	program := buildSkewed(t)
@@ -324,12 +322,12 @@ func TestRegistryClockSkew(t *testing.T) {
 		since := r.mustLeases(i)["clock/"+id].Since
 		require.WithinDuration(t, time.Now().Add(shift), since, time.Minute, "r%d has the clock that it was given", i+1)
 	}
-	for i := range shifts { // a goodbye is right after what another clock has written, where that is known
+	for i := range shifts { // a deregistration wins over a known write from another clock
 		key, at := "clock/"+string('a'+rune(i)), (i+1)%3
 		require.Eventually(t, func() bool { _, is := r.mustLeases(at)[key]; return is }, 5*time.Second, 20*time.Millisecond, "%s at r%d", key, at+1)
 		r.deregister(at, "clock", string('a'+rune(i)))
 	}
-	for round := range 6 { // what was written last is right
+	for round := range 6 { // the last write wins
 		at := round % 3
 		r.lease(at, "row", "one", 60+round)
 		for i := range shifts {
@@ -345,7 +343,7 @@ func TestRegistryClockSkew(t *testing.T) {
 	h.stopSome(false, h.all[:6]...)
 	h.stopSome(true, h.all[6:9]...)
 	stopped := time.Now()
-	for i := range shifts { // each learns from those with other clocks
+	for i := range shifts { // each node gets the leases from nodes with other clocks
 		r.kill(i)
 		r.start(i)
 	}
@@ -359,7 +357,7 @@ func TestRegistryClockSkew(t *testing.T) {
 	require.LessOrEqual(t, o.lingering, ttl*time.Second+5*time.Second, o.lingeringLease)
 }
 
-// buildSkewed builds the program so that CLOCK_SHIFT sets its clock off.
+// buildSkewed builds the program with a clock that the variable CLOCK_SHIFT offsets.
 func buildSkewed(t *testing.T) string {
 	t.Helper()
 	file, from, to := filepath.Join(goRoot(t), "src", "time", "time.go"), "mono := runtimeNow()\n", "mono := runtimeNow()\n\tsec += shift\n"

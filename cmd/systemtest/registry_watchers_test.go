@@ -19,7 +19,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestRegistryWatchers has many watch at one gateway what is written through another. All see all of it.
+// TestRegistryWatchers checks that many watchers at one gateway each receive every change that is written through another.
 func TestRegistryWatchers(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -73,18 +73,18 @@ func percentile(sorted []time.Duration, percent int) time.Duration {
 	return sorted[min(len(sorted)*percent/100, len(sorted)-1)].Round(100 * time.Microsecond)
 }
 
-// registryWatcher is a connection that GETs /registry/watch and notes when it was told of an instance.
+// registryWatcher is a connection to /registry/watch that records when it first receives each instance.
 type registryWatcher struct {
 	conn net.Conn
 	err  error
 	done chan struct{}
 	mu   sync.Mutex
-	// changed is closed at the next line; told says when.
+	// changed is closed and replaced whenever an instance arrives. seenAt has the first arrival of each, by id.
 	changed chan struct{}
 	seenAt  map[string]time.Time
 }
 
-// startWatcher returns when the snapshot has come.
+// startWatcher opens a watch and waits for its snapshot.
 func startWatcher(url string) *registryWatcher {
 	w := &registryWatcher{done: make(chan struct{}), changed: make(chan struct{}), seenAt: make(map[string]time.Time)}
 	if w.conn, w.err = net.Dial("tcp", strings.TrimPrefix(url, "http://")); w.err != nil {
@@ -132,7 +132,7 @@ func (w *registryWatcher) read(lines *bufio.Reader) {
 	}
 }
 
-// awaitInstance waits until the watcher has been told of an instance.
+// awaitInstance waits until the watcher has received an instance, and returns when that was.
 func (w *registryWatcher) awaitInstance(id string) (time.Time, error) {
 	for late := time.After(30 * time.Second); ; {
 		w.mu.Lock()

@@ -16,8 +16,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestRollingUpgrade upgrades the nodes of a cluster from the latest release, one after the other, and goes back the same way, while
-// clients order and cancel. No client that tries again is refused, nothing that was answered is lost, and all is counted once.
+// TestRollingUpgrade checks that a cluster under load upgrades from the latest release node by node, and goes back, without losing an
+// acknowledged order.
 func TestRollingUpgrade(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -43,7 +43,7 @@ func TestRollingUpgrade(t *testing.T) {
 	})
 }
 
-// TestRollingUpgradeFromOlderReleases is TestRollingUpgrade for clusters that have skipped a release.
+// TestRollingUpgradeFromOlderReleases checks the rolling upgrade and the way back for clusters that have skipped a release.
 func TestRollingUpgradeFromOlderReleases(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
@@ -66,8 +66,8 @@ func checkUpgradeOnBothEngines(t *testing.T, old string) {
 	})
 }
 
-// checkRollingUpgrade takes three nodes with these groups of modules from one binary to another, and back, by the commands of the manual. The first
-// is the gateway. If the last runs reminder, timers are set along the way.
+// checkRollingUpgrade takes three nodes with these groups of modules from one binary to another and back, with the documented
+// commands. The first node has the gateway. If the last runs reminder, timers are set along the way.
 func checkRollingUpgrade(t *testing.T, old, today string, groups []string, database string) {
 	takeCore(t)
 	upgrade, back := documentedCommands(t, "releases.md", "Upgrade"), documentedCommands(t, "releases.md", "Go back")
@@ -97,7 +97,7 @@ func checkRollingUpgrade(t *testing.T, old, today string, groups []string, datab
 	if reminds {
 		before = createScheduledWork(t, asked(), o.nodes["n3"])
 	}
-	counted := func() (n int) { // which user knows by events alone
+	counted := func() (n int) { // user has this count only from events
 		a, err := asked().send("GET", "/users/"+id, "")
 		var account struct {
 			Count int `json:"order_count"`
@@ -107,7 +107,7 @@ func checkRollingUpgrade(t *testing.T, old, today string, groups []string, datab
 		}
 		return n
 	}
-	atWork := func() { // with the nodes as they are now
+	atWork := func() { // checks that orders and events flow with the current nodes
 		knew := counted()
 		o.awaitOrders(30)
 		require.Eventually(t, func() bool { return counted() > knew }, 20*time.Second, 10*time.Millisecond, "user counts %d as before", knew)
@@ -141,8 +141,8 @@ func checkRollingUpgrade(t *testing.T, old, today string, groups []string, datab
 	}
 }
 
-// wrapperScript returns a file that runs a binary under the binary's own name, wherever it is installed: by that name the test binary knows
-// which program it is.
+// wrapperScript returns a script that runs a binary under its own name, wherever the script is installed. The test binary selects its
+// program by that name.
 func wrapperScript(t *testing.T, binary string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "holon")

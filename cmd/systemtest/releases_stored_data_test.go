@@ -25,7 +25,7 @@ import (
 	"holon/transport/trust"
 )
 
-// unpackRelease returns a folder with what a release has left behind, and what it had answered.
+// unpackRelease extracts the files that a release wrote into a new folder. It returns the folder and the recorded responses.
 func unpackRelease(t *testing.T, release string) (dir string, k releaseRecord) {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join(releaseFolder(release), "answers.json"))
@@ -51,7 +51,7 @@ func unpackRelease(t *testing.T, release string) (dir string, k releaseRecord) {
 	}
 }
 
-// TestKeptReleases opens what earlier releases have left behind, and reads all of it.
+// TestKeptReleases checks that the current program reads all data that earlier releases wrote to testdata/releases.
 func TestKeptReleases(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -94,7 +94,7 @@ func TestKeptReleases(t *testing.T) {
 		}
 		dump, err := os.ReadFile(filepath.Join(releaseFolder(release), "database.sql"))
 		if errors.Is(err, fs.ErrNotExist) {
-			continue // from before data could be on a server
+			continue // this release had no PostgreSQL support
 		}
 		require.NoError(t, err)
 		t.Run(release+"/database", func(t *testing.T) {
@@ -113,7 +113,7 @@ func TestKeptReleases(t *testing.T) {
 	}
 }
 
-// binary is today's program with the modules that the release had.
+// binary returns the current program with the modules that the release had.
 func (k *releaseRecord) binary(t *testing.T) string {
 	t.Helper()
 	if k.Scheduled == nil {
@@ -122,8 +122,8 @@ func (k *releaseRecord) binary(t *testing.T) string {
 	return reminderBinary(t)
 }
 
-// requireCertificateAccepted joins a gateway with a certificate that the release has issued. On loopback a node also accepts strangers,
-// so the proof is that it renews the certificate.
+// requireCertificateAccepted joins a gateway with a certificate that the release has issued. On loopback a node also accepts peers
+// without one, so the proof is that it renews the certificate.
 func (k *releaseRecord) requireCertificateAccepted(t *testing.T, node *process, bundle string) {
 	t.Helper()
 	edge := startBinary(t, k.binary(t), t.TempDir(), "--name", "edge", "-m", "gateway", "--bundle", bundle, "--join", node.GossipAddr())
@@ -137,8 +137,8 @@ func (k *releaseRecord) requireCertificateAccepted(t *testing.T, node *process, 
 	require.Equal(t, old.Subject, renewed.Subject)
 }
 
-// requireDataAndSessions starts a node on the data, and checks its sessions before it calls requireData. No session lasts for more
-// than a year, so it first shifts the times in the table of sessions, as if the release had written them just now.
+// requireDataAndSessions starts a node on the data, checks its sessions, and calls requireData. No session lasts more than a year, so
+// it first shifts the times of the sessions as if the release had just written them.
 func (k *releaseRecord) requireDataAndSessions(t *testing.T, driver, database, table, dir string, args ...string) {
 	t.Helper()
 	if k.OpenSession != "" {
@@ -162,7 +162,7 @@ func (p *apiClient) refresh(code int, token string) apiResponse {
 	return p.expect(code, "POST", "/sessions/refresh", `{"refresh_token":"`+token+`"}`)
 }
 
-// requireData holds a node to all that was answered, and to what follows from it once the events have had their effect.
+// requireData checks that a node returns all recorded data, and the counts that follow from it once the events are delivered.
 func (k *releaseRecord) requireData(t *testing.T, node *process) {
 	t.Helper()
 	node.AwaitEventsDelivered()
@@ -202,14 +202,14 @@ func (k *releaseRecord) requireData(t *testing.T, node *process) {
 
 var keepReleaseFlag = flag.String("keep-release", "", "the release of which TestKeepRelease makes testdata/releases/RELEASE")
 
-// releaseRecord is what a release answered, for later ones to answer too.
+// releaseRecord has the responses of a release, which later releases must give for the same data.
 type releaseRecord struct {
 	Password string `json:"password"`
 	// Key is an API key of the first user.
 	Key    string           `json:"key"`
 	Users  []map[string]any `json:"users"`
 	Orders []map[string]any `json:"orders"`
-	// Scheduled is nil for release 0.1, which was kept without the module reminder.
+	// Scheduled is nil for release 0.1, which was recorded without the module reminder.
 	Scheduled *scheduledWork `json:"planned"`
 	// OpenSession and EndedSession are refresh tokens. They are empty for the releases before 0.3, which had no sessions.
 	OpenSession  string `json:"open_session"`
@@ -218,12 +218,14 @@ type releaseRecord struct {
 
 func releaseFolder(release string) string { return filepath.Join("testdata", "releases", release) }
 
-// commentedSetting is a line of the reference that would set something.
+// commentedSetting matches a setting that is commented out in the reference configuration.
 var commentedSetting = regexp.MustCompile(`(?m)^( *)#([a-z_]+:)`)
 
-// TestKeepRelease makes what a release leaves behind, with its own binary: the data dir of a node that was killed while events
-// and timers waited, a backup, a continuous backup, two nodes after a move, a certificate, a PostgreSQL dump, a configuration with
-// every setting, and what it had answered. It runs on demand; docs/releases.md has the command.
+// TestKeepRelease writes the fixtures of a release for TestKeptReleases, with that release's binary. It runs only on demand;
+// docs/releases.md has the command.
+//
+// The fixtures are the data dir of a node that was killed while events and timers waited, a backup, a continuous backup, two nodes
+// after a move, a certificate, a PostgreSQL dump, a configuration with every setting, and the responses.
 func TestKeepRelease(t *testing.T) {
 	if *keepReleaseFlag == "" {
 		t.Skip("on demand: -keep-release RELEASE")
@@ -274,7 +276,8 @@ func startMoveNodes(t *testing.T, path, root string) (source, target *process) {
 	return source, startBinary(t, path, filepath.Join(root, "target"), "--name", "target", "-m", "none", "--join", source.GossipAddr())
 }
 
-// populateRelease has a node of a release do all that leaves something, and returns what it answered. Events wait when it returns.
+// populateRelease starts a node of a release, makes it store every kind of data, and returns its responses. It leaves undelivered
+// events.
 func populateRelease(t *testing.T, old, dir string, args ...string) (releaseRecord, *process) {
 	t.Helper()
 	release := func(args ...string) []byte { return runBinary(t, old, args...) }
@@ -308,7 +311,7 @@ func populateRelease(t *testing.T, old, dir string, args ...string) (releaseReco
 	require.NoError(t, json.Unmarshal(ada.expect(200, "GET", "/orders", "").body, &struct {
 		Items *[]map[string]any `json:"items"`
 	}{&k.Orders}))
-	ada.remind("overdue", time.Now().Add(10*time.Second)) // its time comes when the node is dead
+	ada.remind("overdue", time.Now().Add(10*time.Second)) // comes due after the node is killed
 	return k, node
 }
 

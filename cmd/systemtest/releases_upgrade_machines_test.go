@@ -11,8 +11,9 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestMachinesAreUpgraded upgrades a cluster on three machines from the latest release. After each step a user whom order does not know
-// places an order. So order calls user, which must accept the gateway's signature whichever release has made it or passed it on.
+// TestMachinesAreUpgraded checks that the gateway's signature of a principal is accepted at every step of an upgrade on three
+// machines. After each step, a user who is unknown to order places an order. So order calls user, which must accept the signature
+// whichever release has made or forwarded it.
 func TestMachinesAreUpgraded(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -47,7 +48,7 @@ func TestMachinesAreUpgraded(t *testing.T) {
 					m.fail("%s: %s", verb, output)
 				}
 			}
-			tell("drain") // order hears of nobody by events then
+			tell("drain") // so that order gets no event about the new account
 			people++
 			_, token := m.signUpAs(web, fmt.Sprintf("user%d@example.com", people))
 			m.expect(web, 201, "POST", "/orders", token, oneBookOrder)

@@ -15,7 +15,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// movePair is the two nodes of a random sequence, for fixed sequences that also read what the commands print.
+// movePair is the two nodes of a random sequence, for fixed scenarios that also check the output of commands.
 type movePair struct {
 	*sequenceNodes
 	ada  *apiClient
@@ -38,7 +38,7 @@ func startFirstNode(t *testing.T, continuous bool) *movePair {
 
 func (n *movePair) placeOrder() { n.ada.expect(201, "POST", "/orders", oneBookOrder) }
 
-// mustFail is try for a command that has to fail.
+// mustFail runs a command that must fail, and returns its output.
 func (n *movePair) mustFail(node string, args ...string) string {
 	n.t.Helper()
 	out, err := n.runCommand(node, args...)
@@ -51,7 +51,7 @@ func (n *movePair) backUp(node string) (folder, printed string) {
 	return folder, n.mustRun(node, "backup", "--to", folder)
 }
 
-// requireOrders waits until order is available, and requires so many orders, and counts that agree with them.
+// requireOrders waits until order is available, and requires count orders and matching counts in user.
 func (n *movePair) requireOrders(count int) {
 	n.t.Helper()
 	n.ada.url = n.running["a"].URL
@@ -64,7 +64,8 @@ func (n *movePair) requireOrders(count int) {
 	n.requireRunning()
 }
 
-// TestRestoreFromBeforeAMove restores a backup that knows neither the move nor node b. The restored node waits until b finds it.
+// TestRestoreFromBeforeAMove checks that a node which is restored from a backup older than a move leaves the moved module on its new
+// node.
 func TestRestoreFromBeforeAMove(t *testing.T) {
 	n := startFirstNode(t, false)
 	monday, _ := n.backUp("a")
@@ -87,7 +88,7 @@ func TestRestoreFromBeforeAMove(t *testing.T) {
 	n.requireOrders(2)
 }
 
-// TestRestoreFromAfterAMove loses first the source of a move and then its target. Each has a backup of what it had.
+// TestRestoreFromAfterAMove checks that the source and the target of a move can each be restored from their own backup.
 func TestRestoreFromAfterAMove(t *testing.T) {
 	n := startFirstNode(t, false)
 	n.start("b")
@@ -109,7 +110,8 @@ func TestRestoreFromAfterAMove(t *testing.T) {
 	n.requireOrders(2)
 }
 
-// TestRestoreWithUnusedStore backs up a node that has the file of a module which it does not run.
+// TestRestoreWithUnusedStore checks that a backup leaves out a module whose file the node has but does not run, and that the restore
+// reports it.
 func TestRestoreWithUnusedStore(t *testing.T) {
 	n := startFirstNode(t, true)
 	n.running["a"].awaitBackedUp()
@@ -132,7 +134,7 @@ func TestRestoreWithUnusedStore(t *testing.T) {
 	n.requireOrders(1)
 }
 
-// TestAdviceAroundAMove reads what the commands say before a move to a node without a backup, and after the loss of a node with one.
+// TestAdviceAroundAMove checks the warnings and hints for a move to a node without a backup, and after the loss of a node with one.
 func TestAdviceAroundAMove(t *testing.T) {
 	n := startFirstNode(t, true)
 	n.start("b", "--backup-to", "")

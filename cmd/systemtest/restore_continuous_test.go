@@ -29,7 +29,8 @@ import (
 	"holon/modules/storage"
 )
 
-// TestLostFirstNodeAsWritten destroys the disk with the cluster's key while customers order.
+// TestLostFirstNodeAsWritten checks that the documented steps restore the node with the cluster's key after its disk is lost under
+// load.
 func TestLostFirstNodeAsWritten(t *testing.T) {
 	beginProcedureTest(t)
 	o := newOperator(t)
@@ -64,7 +65,7 @@ func TestLostFirstNodeAsWritten(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// TestGoBackAsWritten takes both modules back to one instant amid the orders.
+// TestGoBackAsWritten checks that the documented restore to an earlier time takes both modules back to the same instant.
 func TestGoBackAsWritten(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -104,7 +105,8 @@ func TestGoBackAsWritten(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// TestLitestreamRestores has Litestream's own command read what a node wrote: the single rounds, and then the merged files alone.
+// TestLitestreamRestores checks that Litestream's own command restores a node's continuous backup, from the single uploads and from
+// the merged files alone.
 func TestLitestreamRestores(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)

@@ -17,8 +17,8 @@ import (
 	"holon/modules/storage"
 )
 
-// TestLostStore takes a module's data away from a node: it starts only when told that this is meant, and makes nothing
-// in its place before.
+// TestLostStore checks that a node whose module data is missing starts only with --new-store or after a restore, and creates nothing
+// before.
 func TestLostStore(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -48,9 +48,9 @@ func TestLostStore(t *testing.T) {
 
 	node = start(t, dir, "--new-store", "user")
 	bob := &apiClient{t: t, url: node.URL}
-	bob.register("ada@example.com") // nobody has that address now
+	bob.register("ada@example.com") // the new store does not have that address
 	node.Stop()
-	node = start(t, dir) // it is remembered
+	node = start(t, dir) // --new-store is needed only once
 	node.Stop()
 
 	runHolon(t, "restore", "--from", to, "--replace", "--data-dir", dir)
@@ -64,7 +64,8 @@ func TestLostStore(t *testing.T) {
 	p.AwaitOutput("this node runs order")
 }
 
-// TestReplacedHomeListsItsEvents: after a partition in which both sides had a home, the one that yields lists what it answered.
+// TestReplacedHomeListsItsEvents checks that a node which loses a module to another node after a partition lists the events that only
+// it may have.
 func TestReplacedHomeListsItsEvents(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()

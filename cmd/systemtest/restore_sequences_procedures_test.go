@@ -15,8 +15,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// sequenceProcedures are what an operator does, as the manual gives it. Each makes its random choices from the model alone, so a seed types
-// the same commands in every run. It returns false, and has done nothing, if the state does not allow it.
+// sequenceProcedures are the documented procedures of an operator, with their weights. Each makes its random choices from the model
+// alone, so a seed gives the same commands in every run. A procedure returns false, and does nothing, if the state does not allow it.
 var sequenceProcedures = []struct {
 	weight int
 	run    func(*sequence) bool
@@ -161,7 +161,7 @@ func restoreBackup(s *sequence, node string, backup modelBackup, data shopData, 
 	switch {
 	case strings.Contains(printed, "does not choose between them"):
 		printed, err = s.nodes.runCommand(node, command(generation)...)
-	case strings.Contains(printed, "the backup has nothing for"): // the time is of an earlier stay of the modules on that node
+	case strings.Contains(printed, "the backup has nothing for"): // the time is from an earlier period in which the modules ran on that node
 		var only []string
 		if len(before) > 0 && !slices.Contains(flags, "--only") {
 			only = []string{"--only", strings.Join(before.modules(), ",")}

@@ -25,8 +25,8 @@ import (
 // sequenceSteps is how many procedures a sequence has.
 const sequenceSteps = 10
 
-// TestRandomSequences types random sequences of backups, moves, restarts and restores on two nodes, and compares the cluster with a model
-// after each. HOLON_TEST_SEEDS=7,12 runs only those seeds.
+// TestRandomSequences checks that two nodes match a model after each step of random sequences of backups, moves, restarts and
+// restores. HOLON_TEST_SEEDS=7,12 runs only those seeds.
 func TestRandomSequences(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -74,7 +74,7 @@ type sequence struct {
 
 	customer *apiClient
 	account  string
-	// writes counts the customer's writes. currencies has that of each order, also of those that a restore has taken back.
+	// writes counts the customer's writes. currencies has the currency of each order, including those that a restore has undone.
 	writes     int
 	currencies map[string]string
 }
@@ -150,7 +150,7 @@ func (s *sequence) write() {
 	s.model.data["user"]["name"] = name
 }
 
-// request repeats a request while its module is away, and requires a status code.
+// request repeats a request while its module is unavailable, and requires a status code.
 func (s *sequence) request(code int, method, path, body string, headers ...string) (a apiResponse) {
 	s.t.Helper()
 	s.customer.url = s.nodes.running["a"].URL

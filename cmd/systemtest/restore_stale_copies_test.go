@@ -19,8 +19,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestCopiesOfAStore moves a module's data to other nodes, by a restore and by a copy of the folder. Whoever comes with what
-// it was copied from is refused: what was written since is not in there.
+// TestCopiesOfAStore checks that a node with an older copy of a module's data is refused once a restored or copied store has taken
+// writes.
 func TestCopiesOfAStore(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -60,7 +60,7 @@ func TestCopiesOfAStore(t *testing.T) {
 	require.Len(t, ada.allOrders(), 4)
 }
 
-// TestRestoreIsKnownToAllGroupings restores a monolith's data, and runs it on other nodes of the folder and back.
+// TestRestoreIsKnownToAllGroupings checks that restored data works both on a single node and on split nodes in the same data dir.
 func TestRestoreIsKnownToAllGroupings(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -88,7 +88,7 @@ func TestRestoreIsKnownToAllGroupings(t *testing.T) {
 	start(t, dir).Stop()
 }
 
-// TestCopyOfARunningNode is missing what was written after it was made, so it is refused once the node has gone.
+// TestCopyOfARunningNode checks that a copy of a running node's folder is refused later, because it lacks the writes after the copy.
 func TestCopyOfARunningNode(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -108,8 +108,8 @@ func TestCopyOfARunningNode(t *testing.T) {
 	require.Len(t, ada.allOrders(), 2)
 }
 
-// TestFrozenNodeComesBack suspends a node, puts its module back from a backup elsewhere, and lets the first one go on. It finds out
-// before it answers anything: whatever clients were told is in the store that counts.
+// TestFrozenNodeComesBack checks that a suspended node whose module was restored elsewhere exits when it resumes, without
+// acknowledging any write.
 func TestFrozenNodeComesBack(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -129,7 +129,7 @@ func TestFrozenNodeComesBack(t *testing.T) {
 }
 
 func checkFrozenNode(t *testing.T, module string, frozen time.Duration) {
-	busy := testDuration(time.Second, 4*time.Second) // of ordering before the node wakes
+	busy := testDuration(time.Second, 4*time.Second) // how long the load runs before the node resumes
 	s := startSplit(t, t.TempDir())
 	old := map[string]*process{"order": s.order, "user": s.user}[module]
 	load := newLoad(t, loadOptions{perSecond: 200}, s.gateway.URL)
@@ -141,7 +141,7 @@ func checkFrozenNode(t *testing.T, module string, frozen time.Duration) {
 	woken := time.Now().Add(frozen)
 	runHolon(t, "restore", "--from", to, "--data-dir", restored)
 	second := start(t, restored, "--name", "second", "-m", module, "--join", s.gossipAddr())
-	require.Eventually(t, func() bool { // or an order goes to the frozen node, and nobody knows what became of it
+	require.Eventually(t, func() bool { // otherwise an order might go to the frozen node, with an unknown outcome
 		var seen admin.MemberList
 		require.NoError(t, admin.Client{Name: "g", AdminAddr: s.gateway.Admin}.Get(t.Context(), "/members", &seen))
 		return slices.ContainsFunc(seen.Homes, func(h admin.ModuleDataLocation) bool { return h.Module == module && h.Node == "second" }) &&
@@ -160,8 +160,8 @@ func checkFrozenNode(t *testing.T, module string, frozen time.Duration) {
 	load.requireExact(slices.DeleteFunc([]*process{s.order, s.user, second}, func(p *process) bool { return p == old })...)
 }
 
-// TestFrozenNodeMeetsItsCopy suspends a node and has a copy of its data go on under its name, as a machine that was restored from a
-// snapshot does. The first one wakes at the worst moment, when the copy has just become the home.
+// TestFrozenNodeMeetsItsCopy checks that a suspended node exits when a copy of it, as from a machine snapshot, runs under its name. It
+// resumes at the worst moment, when the copy has just taken over the module.
 func TestFrozenNodeMeetsItsCopy(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)

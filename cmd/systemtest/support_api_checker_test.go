@@ -19,7 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// operation is a route as the OpenAPI document tells it.
+// operation is a route as the OpenAPI document describes it.
 type operation struct {
 	id, method, path  string
 	codes             []int
@@ -27,7 +27,7 @@ type operation struct {
 	hasIdempotencyKey bool
 }
 
-// parseOperations reads the document.
+// parseOperations returns the operations of an OpenAPI document, sorted by id.
 func parseOperations(t *testing.T, document []byte) []operation {
 	t.Helper()
 	var doc struct {
@@ -44,7 +44,7 @@ func parseOperations(t *testing.T, document []byte) []operation {
 	for path, methods := range doc.Paths {
 		for method, o := range methods {
 			op := operation{id: o.OperationID, method: strings.ToUpper(method), path: path, hasBody: o.RequestBody != nil}
-			// An empty requirement among them is one that everybody meets: a token is welcome and not needed.
+			// An empty requirement makes the token optional.
 			op.secured = len(o.Security) > 0 && !slices.ContainsFunc(o.Security, func(r map[string][]string) bool { return len(r) == 0 })
 			for _, p := range o.Parameters {
 				op.hasIdempotencyKey = op.hasIdempotencyKey || p.Name == "Idempotency-Key"
@@ -62,13 +62,14 @@ func parseOperations(t *testing.T, document []byte) []operation {
 	return out
 }
 
-// apiChecker asks a handler and keeps which operation answered what.
+// apiChecker sends requests to a handler, and checks their status codes against the OpenAPI document. It records the codes that each
+// operation has returned.
 type apiChecker struct {
 	t       *testing.T
 	handler http.Handler
 	ops     []operation
 	seen    map[string]map[int]bool
-	// onResponse is given every answer; it may be nil.
+	// onResponse, if set, is called with every response.
 	onResponse func(apiRequest, *httptest.ResponseRecorder)
 }
 
@@ -82,14 +83,14 @@ func newAPIChecker(t *testing.T, ops []operation) *apiChecker {
 	return c
 }
 
-// apiRequest is what is asked; the zero body is none.
+// apiRequest is a request for apiChecker. A nil body means none.
 type apiRequest struct {
 	method, path, token string
 	body                io.Reader
 	headers             []string
 }
 
-// send sends a request, writes down the answer under its operation and returns it.
+// send sends a request, records its status, and requires that the status is documented.
 func (c *apiChecker) send(r apiRequest) *httptest.ResponseRecorder {
 	c.t.Helper()
 	hr := httptest.NewRequestWithContext(c.t.Context(), r.method, r.path, r.body)
@@ -113,7 +114,7 @@ func (c *apiChecker) send(r apiRequest) *httptest.ResponseRecorder {
 	return w
 }
 
-// expect is ask with a code.
+// expect is send with a required status.
 func (c *apiChecker) expect(code int, r apiRequest) *httptest.ResponseRecorder {
 	c.t.Helper()
 	w := c.send(r)
@@ -135,10 +136,10 @@ func (c *apiChecker) findOperation(method, path string) operation {
 	return c.ops[best]
 }
 
-// requireAllCodesSeen fails for every documented code that was not seen.
+// requireAllCodesSeen fails the test for a documented status code that no request has produced.
 func (c *apiChecker) requireAllCodesSeen() { c.requireCodesSeenExcept() }
 
-// requireCodesSeenExcept leaves some codes out.
+// requireCodesSeenExcept is requireAllCodesSeen without these codes.
 func (c *apiChecker) requireCodesSeenExcept(codes ...int) {
 	c.t.Helper()
 	for _, op := range c.ops {
@@ -151,12 +152,12 @@ func (c *apiChecker) requireCodesSeenExcept(codes ...int) {
 	}
 }
 
-// brokenBody fails in the middle, as a connection does.
+// brokenBody is a request body whose Read fails, as on a broken connection.
 type brokenBody struct{}
 
 func (brokenBody) Read([]byte) (int, error) { return 0, errors.New("connection reset") }
 
-// forwardingHandler is a handler that asks a public API over the network.
+// forwardingHandler is a handler that forwards requests to a node's public API over the network.
 type forwardingHandler struct {
 	base   string
 	client *http.Client
@@ -176,7 +177,7 @@ func (f forwardingHandler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	resp, err := f.client.Do(out)
 	if err != nil {
 		w.WriteHeader(http.StatusBadGateway)
-		_, _ = fmt.Fprint(w, err) // to a recorder
+		_, _ = fmt.Fprint(w, err) // w is a recorder
 		return
 	}
 	copyResponse(w, resp)
@@ -188,10 +189,10 @@ func copyResponse(w http.ResponseWriter, resp *http.Response) {
 		w.Header()[name] = values
 	}
 	w.WriteHeader(resp.StatusCode)
-	_, _ = io.Copy(w, resp.Body) // to a recorder
+	_, _ = io.Copy(w, resp.Body) // w is a recorder
 }
 
-// sendBrokenBody sends a request whose body is nonsense in the middle.
+// sendBrokenBody sends the request with a body whose chunked encoding is invalid.
 func (f forwardingHandler) sendBrokenBody(w http.ResponseWriter, r *http.Request) {
 	conn, err := net.Dial("tcp", strings.TrimPrefix(f.base, "http://"))
 	if err != nil {
@@ -199,7 +200,7 @@ func (f forwardingHandler) sendBrokenBody(w http.ResponseWriter, r *http.Request
 	}
 	defer conn.Close()
 	fmt.Fprintf(conn, "%s %s HTTP/1.1\r\nHost: x\r\nTransfer-Encoding: chunked\r\n", r.Method, r.URL.RequestURI())
-	_ = r.Header.Write(conn) // what is lost is seen in the answer
+	_ = r.Header.Write(conn) // a failed write shows in the response
 	fmt.Fprint(conn, "\r\nno chunk\r\n")
 	resp, err := http.ReadResponse(bufio.NewReader(conn), r)
 	if err != nil {

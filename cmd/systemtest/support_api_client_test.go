@@ -15,7 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// apiClient uses the public API of a process.
+// apiClient is an HTTP client for a node's public API or admin port. It sends token, if set, as the bearer token.
 type apiClient struct {
 	t     testing.TB
 	url   string
@@ -24,14 +24,14 @@ type apiClient struct {
 	client *http.Client
 }
 
-// apiResponse is what came back.
+// apiResponse is a response with its complete body.
 type apiResponse struct {
 	code   int
 	header http.Header
 	body   []byte
 }
 
-// field returns a string field of a JSON answer.
+// field returns a string field of a JSON body.
 func (a apiResponse) field(t testing.TB, name string) string {
 	t.Helper()
 	var m map[string]any
@@ -40,7 +40,7 @@ func (a apiResponse) field(t testing.TB, name string) string {
 	return s
 }
 
-// send asks and returns an error where the connection breaks. headers are name and value by turns.
+// send sends a request. It returns an error only if no complete response arrives. headers are pairs of name and value.
 func (p *apiClient) send(method, path, body string, headers ...string) (apiResponse, error) {
 	r, err := http.NewRequestWithContext(p.t.Context(), method, p.url+path, bytes.NewBufferString(body))
 	if err != nil {
@@ -66,7 +66,7 @@ func (p *apiClient) send(method, path, body string, headers ...string) (apiRespo
 	return apiResponse{resp.StatusCode, resp.Header, raw}, resp.Body.Close()
 }
 
-// expect asks, expects a code and returns the answer.
+// expect sends a request, requires a status, and returns the response.
 func (p *apiClient) expect(code int, method, path, body string, headers ...string) apiResponse {
 	p.t.Helper()
 	a, err := p.send(method, path, body, headers...)
@@ -75,7 +75,7 @@ func (p *apiClient) expect(code int, method, path, body string, headers ...strin
 	return a
 }
 
-// register makes an account and signs in; it returns the account's id.
+// register creates an account, signs in, and returns the account's id.
 func (p *apiClient) register(email string) string {
 	p.t.Helper()
 	a := p.expect(201, "POST", "/users", `{"name":"Ada Lovelace","email":"`+email+`","password":"correct horse"}`)
@@ -89,7 +89,7 @@ func (p *apiClient) signIn(email string) {
 	p.token = a.field(p.t, "access_token")
 }
 
-// orderBody is the body of a client's nth order.
+// orderBody returns the body of a client's nth order. The currency alternates.
 func orderBody(n int) string {
 	if n%2 == 0 {
 		return oneBookOrder
@@ -104,7 +104,7 @@ type storedOrder struct {
 	Total    int64  `json:"total"`
 }
 
-// allOrders walks the pages of the person's orders.
+// allOrders returns the client's orders from all pages.
 func (p *apiClient) allOrders() []storedOrder {
 	p.t.Helper()
 	var out []storedOrder
@@ -128,7 +128,7 @@ type orderSums struct {
 	Totals map[string]int64 `json:"order_totals"`
 }
 
-// readSums returns the person's orders by id, their sums, and the sums that module user has counted from events.
+// readSums returns the client's orders by id, their sums, and the sums that module user has counted from events.
 func (p *apiClient) readSums(user string) (orders map[string]storedOrder, stored, counted orderSums) {
 	p.t.Helper()
 	orders, stored.Totals = make(map[string]storedOrder), make(map[string]int64)
@@ -144,7 +144,7 @@ func (p *apiClient) readSums(user string) (orders map[string]storedOrder, stored
 	return orders, stored, counted
 }
 
-// requireCounted returns the person's orders by id. It fails the test unless module user has counted exactly these.
+// requireCounted returns the client's orders by id. It fails the test unless module user has counted exactly these.
 func (p *apiClient) requireCounted(user string) map[string]storedOrder {
 	p.t.Helper()
 	orders, stored, counted := p.readSums(user)
@@ -152,7 +152,7 @@ func (p *apiClient) requireCounted(user string) map[string]storedOrder {
 	return orders
 }
 
-// awaitCounted waits until module user has counted exactly the person's orders.
+// awaitCounted waits until module user has counted exactly the client's orders.
 func (p *apiClient) awaitCounted(user string) {
 	p.t.Helper()
 	require.Eventually(p.t, func() bool {
@@ -161,7 +161,7 @@ func (p *apiClient) awaitCounted(user string) {
 	}, 30*time.Second, 50*time.Millisecond, "module user's sums never match the orders")
 }
 
-// createLeaseKey is a key of ada's for leases of all names.
+// createLeaseKey creates an API key of ada@example.com that may lease any service.
 func createLeaseKey(t *testing.T, dir string) string {
 	t.Helper()
 	return createLeaseKeyFor(t, dir, "ada@example.com", "leases")
@@ -173,12 +173,13 @@ func createLeaseKeyFor(t *testing.T, dir, owner, name string) string {
 	return apiKeyPattern.FindString(out)
 }
 
-// apiKeyPattern finds one in what a command has printed.
+// apiKeyPattern matches an API key in the output of a command.
 var apiKeyPattern = regexp.MustCompile(`holon_[a-z0-9]+_[a-z0-9]+`)
 
 const oneBookOrder = `{"currency":"EUR","items":[{"sku":"book-1","quantity":1,"unit_price":4997}]}`
 
-// sendOnce sends a request that the client library does not repeat by itself: its body cannot be had again.
+// sendOnce sends a request whose body cannot be read again, so that net/http does not resend it. It reports whether the response has
+// the status code, and otherwise marks the test as failed.
 func (p *apiClient) sendOnce(client *http.Client, method, path, body string, code int) bool {
 	r, err := http.NewRequestWithContext(p.t.Context(), method, p.url+path, io.NopCloser(strings.NewReader(body)))
 	if err != nil {

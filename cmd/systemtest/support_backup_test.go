@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// bucketEnv returns the variables of a node that backs up to a bucket. They overrule any keys and endpoint of this machine.
+// bucketEnv returns the environment of a node that backs up to a bucket. It overrides any keys and endpoint of this machine.
 func bucketEnv(b *targettest.Bucket) []string {
 	return slices.Concat(b.Env, []string{"AWS_SESSION_TOKEN=", "HOLON_BACKUP_TO=" + b.Address, "HOLON_BACKUP_S3_ENDPOINT=" + b.Settings.S3.Endpoint})
 }

@@ -21,10 +21,10 @@ import (
 	"google.golang.org/grpc/health/grpc_health_v1"
 )
 
-// benchServerVariable makes the test binary be the peer of the benchmark: what a Go program at the least pays for an answer.
+// benchServerVariable makes the test binary run as the benchmarks' baseline: the least work that a Go server does for a response.
 const benchServerVariable = "HOLON_BENCH_PEER"
 
-// grpcServerArg, as the argument of the peer, makes it grpc-go's health service.
+// grpcServerArg, as the argument of the benchmark server, makes it serve grpc-go's health service.
 const grpcServerArg = "grpc"
 
 // benchAccount has the shape of an account.
@@ -35,7 +35,8 @@ type benchAccount struct {
 	OrderTotals          map[string]int64
 }
 
-// runBenchServer answers with net/http and encoding/json alone. It prints its address and ends with its standard input.
+// runBenchServer serves with only net/http and encoding/json, or as its argument says. It prints its address, and stops when its
+// standard input ends.
 func runBenchServer() error {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /{kind}/{id}", func(w http.ResponseWriter, r *http.Request) {
@@ -70,8 +71,8 @@ func runBenchServer() error {
 	return nil
 }
 
-// bareProxy passes requests on and does nothing else: it has no time limit, no check and no record, and notices no client that leaves.
-// A gateway behind net/http's server has all of its work, and more.
+// bareProxy only forwards requests: it has no timeouts, checks or logs, and does not notice a client that disconnects. It is a lower
+// bound for the work of a gateway on net/http.
 func bareProxy(to string) http.HandlerFunc {
 	type kept struct {
 		conn net.Conn

@@ -18,10 +18,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// earlierBinaryVariable names an earlier binary of holon, which then takes turns by HTTP/1.1 too.
+// earlierBinaryVariable names an earlier binary of holon, which BenchmarkProxy and BenchmarkBackup then measure too.
 const earlierBinaryVariable = "HOLON_BENCH_EARLIER"
 
-// measurements are what the rounds of a benchmark have measured, by unit.
+// measurements has the results of a benchmark's rounds, by unit.
 type measurements map[string][]float64
 
 func (f measurements) add(unit string, value float64) { f[unit] = append(f[unit], value) }
@@ -114,8 +114,7 @@ func totalCPUTime(b *testing.B, nodes []*process) (sum time.Duration) {
 	return sum
 }
 
-// gossipOf is what other nodes name to join a node.
-// wrkGet has wrk read from an address. token may be empty.
+// wrkGet has wrk send GET requests to a URL, and returns their rate. token may be empty.
 func wrkGet(b *testing.B, url, token string, seconds int, more ...string) float64 {
 	b.Helper()
 	if token != "" {
@@ -124,7 +123,7 @@ func wrkGet(b *testing.B, url, token string, seconds int, more ...string) float6
 	return wrk(b, seconds, nil, append(more, url)...)
 }
 
-// wrk asks over 64 connections and returns how many answers a second there were, all of them good.
+// wrk runs wrk with 64 connections, requires that no request fails, and returns the requests per second.
 func wrk(b *testing.B, seconds int, env []string, args ...string) float64 {
 	b.Helper()
 	cmd := exec.CommandContext(b.Context(), "wrk", append([]string{"-t1", "-c64", fmt.Sprintf("-d%ds", seconds)}, args...)...)

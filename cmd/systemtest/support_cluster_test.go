@@ -14,7 +14,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// splitCluster is a cluster of three processes in one data dir: gateway and registry, user, order.
+// splitCluster is three nodes in one data dir: gateway with registry, user, and order.
 type splitCluster struct {
 	t                    *testing.T
 	dir                  string
@@ -32,7 +32,7 @@ func startSplit(t *testing.T, dir string) *splitCluster {
 	return s
 }
 
-// launch starts the node of a module, on ports that nobody knows before.
+// launch starts the node of a module on free ports, and does not wait for it.
 func (s *splitCluster) launch(module string) *process {
 	s.t.Helper()
 	return launch(s.t, s.dir, "--name", module, "-m", module, "--join", s.gossipAddr())
@@ -46,19 +46,19 @@ func (s *splitCluster) stop() {
 
 func (s *splitCluster) gossipAddr() string { return s.gateway.GossipAddr() }
 
-// fiveNodeCluster are nodes of a cluster, each on a machine of its own.
+// fiveNodeCluster is up to five nodes in a network namespace, each with its own address and folder.
 type fiveNodeCluster struct {
 	*machine
-	// folders are where each is started, args what with.
+	// folders has the working directory of each node, and args its flags.
 	folders map[string]string
 	args    map[string][]string
 	// id and token are those of the account that orders.
 	id, token string
-	// stopCounts is how often each was.
+	// stopCounts is how often the test has stopped each node.
 	stopCounts map[string]int
 }
 
-// fiveNodeNames are their names, and fiveNodeModules their modules.
+// The names of the five nodes, and their modules.
 var (
 	fiveNodeNames   = []string{"a", "b", "c", "d", "e"}
 	fiveNodeModules = map[string]string{"a": "gateway,user", "b": "order", "c": "gateway", "d": "registry", "e": "gateway,registry"}
@@ -80,7 +80,7 @@ func newFiveNodeCluster(m *machine) *fiveNodeCluster {
 	return f
 }
 
-// httpAddr is where a gateway listens.
+// httpAddr returns the public address of a node.
 func (f *fiveNodeCluster) httpAddr(name string) string {
 	return "127.0.0.1:800" + string(name[0]-'a'+'0')
 }
@@ -89,21 +89,21 @@ func (f *fiveNodeCluster) start(name string, more ...string) {
 	f.run(name, f.folders[name], append(more, f.args[name]...)...)
 }
 
-// awaitFullMembership waits until each has all in view.
+// awaitFullMembership waits until each node sees all five as ready.
 func (f *fiveNodeCluster) awaitFullMembership() {
 	for _, name := range fiveNodeNames {
 		f.awaitMembers(f.folders[name], name, fiveNodeNames...)
 	}
 }
 
-// awaitReady waits without starting a process each time that it looks.
+// awaitReady waits until these nodes have logged that they are ready. Unlike awaitMembers it starts no process.
 func (f *fiveNodeCluster) awaitReady(names ...string) {
 	for _, name := range names {
 		f.running[name].AwaitOutput("node ready")
 	}
 }
 
-// underLoad sends steady requests to a gateway while do runs. None may be refused.
+// underLoad sends requests to a gateway at a steady rate while do runs. None may fail or be refused.
 func (f *fiveNodeCluster) underLoad(gateway string, do func()) {
 	f.t.Helper()
 	load := loadSpec{Address: f.httpAddr(gateway), Token: f.token, User: f.id, Orders: 3, Clients: 100, Rate: 200, NodePID: os.Getpid()}
@@ -128,9 +128,9 @@ func (f *fiveNodeCluster) underLoad(gateway string, do func()) {
 	if err != nil {
 		f.fail("clients: %v", err)
 	}
-	defer func() { _ = clients.Process.Kill() }() // it has ended, but where the test fails
+	defer func() { _ = clients.Process.Kill() }() // needed only if the test fails
 	do()
-	_ = in.Close() // which ends the volley
+	_ = in.Close() // ends the load
 	var sum loadResult
 	if err := clients.Wait(); err != nil || json.Unmarshal(out.Bytes(), &sum) != nil {
 		f.fail("clients: %v: %s", err, &out)
@@ -141,7 +141,8 @@ func (f *fiveNodeCluster) underLoad(gateway string, do func()) {
 	f.t.Logf("%d requests to %s, median %s", sum.Succeeded, gateway, sum.Median)
 }
 
-// requireNoUnexpectedLoss fails when a node has seen another go more often than that was stopped. It is asked once for each run of a node.
+// requireNoUnexpectedLoss fails the test if p has lost another node more often than that node was stopped. Call it once for each run
+// of a node.
 func (f *fiveNodeCluster) requireNoUnexpectedLoss(p *process) {
 	for _, name := range fiveNodeNames {
 		if p.CountInOutput("node is gone node="+name) > f.stopCounts[name] {
@@ -150,7 +151,8 @@ func (f *fiveNodeCluster) requireNoUnexpectedLoss(p *process) {
 	}
 }
 
-// pauseBetweenNodes is the time between two nodes that get a new file. It is longer than a dropped gossip key lasts.
+// pauseBetweenNodes waits between the updates of two nodes' files, under make prove only. The pause is longer than a dropped gossip
+// key stays valid.
 func pauseBetweenNodes() {
 	if testenv.Proving() {
 		<-time.After(11 * time.Second)

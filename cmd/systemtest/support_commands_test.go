@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// runHolon runs a verb of the real binary and returns what it printed.
+// runHolon runs a command as a process, requires that it succeeds, and returns its output.
 func runHolon(t *testing.T, args ...string) string {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), binary, append(args, "--config", "none")...)
@@ -24,7 +24,7 @@ func runHolon(t *testing.T, args ...string) string {
 	return string(out)
 }
 
-// runCLIInDir runs a command line on a data dir and returns what it printed.
+// runCLIInDir runs a command on a data dir in this process, requires an exit code, and returns the output.
 func runCLIInDir(t *testing.T, dir string, code int, args ...string) string {
 	t.Helper()
 	var out lockedBuffer
@@ -33,13 +33,13 @@ func runCLIInDir(t *testing.T, dir string, code int, args ...string) string {
 	return out.String()
 }
 
-// runCLI runs a command line on a data dir, in this process, and returns what it prints.
+// runCLI runs a command on a data dir in this process, requires an exit code, and returns the output.
 func runCLI(t testing.TB, code int, dir string, args ...string) string {
 	t.Helper()
 	return runProgramCLI(t, testedProgram, code, dir, args...)
 }
 
-// runProgramCLI is typed for another program.
+// runProgramCLI is runCLI for another program.
 func runProgramCLI(t testing.TB, p program.Program, code int, dir string, args ...string) string {
 	t.Helper()
 	var out lockedBuffer
@@ -48,7 +48,7 @@ func runProgramCLI(t testing.TB, p program.Program, code int, dir string, args .
 	return out.String()
 }
 
-// runCLIArgs is typed without flags of its own.
+// runCLIArgs is runCLI without the added --config and --data-dir.
 func runCLIArgs(t *testing.T, code int, args ...string) string {
 	t.Helper()
 	var out lockedBuffer
@@ -56,7 +56,7 @@ func runCLIArgs(t *testing.T, code int, args ...string) string {
 	return out.String()
 }
 
-// execInDir runs a command in a folder, and returns all that it printed, and its exit code.
+// execInDir runs any executable in a folder, and returns its output and exit code.
 func execInDir(t *testing.T, dir string, env []string, args ...string) (string, int) {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), args[0], args[1:]...)
@@ -66,7 +66,8 @@ func execInDir(t *testing.T, dir string, env []string, args ...string) (string, 
 	return string(out), c.ProcessState.ExitCode()
 }
 
-// commandOutput runs the binary in a folder of its own, with some variables, and returns all that it prints, whether it succeeds or not.
+// commandOutput runs a command as a process in a new folder, with extra environment variables. It returns the output whether the
+// command succeeds or not.
 func commandOutput(t *testing.T, variables []string, args ...string) string {
 	t.Helper()
 	c := exec.CommandContext(t.Context(), binary, args...)
@@ -76,7 +77,7 @@ func commandOutput(t *testing.T, variables []string, args ...string) string {
 	return string(out)
 }
 
-// config writes a node's file and returns the flag that names it.
+// writeConfig atomically writes holon.yaml in dir, and returns its path.
 func writeConfig(t testing.TB, dir, text string) string {
 	t.Helper()
 	path := filepath.Join(dir, "holon.yaml")

@@ -11,15 +11,15 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// databaseSetup is how the nodes of a cluster come to their database.
+// databaseSetup is how the nodes of a cluster connect to PostgreSQL.
 type databaseSetup struct {
-	// pooled has the nodes of this release go through PgBouncer in transaction mode.
+	// pooled makes the nodes of this release connect through PgBouncer in transaction mode.
 	pooled bool
-	// mixed has one node run an earlier release, which connects directly.
+	// mixed makes one node run an earlier release, which connects directly.
 	mixed bool
 }
 
-// mixedRelease is the latest release, and for make prove the first one that had PostgreSQL.
+// mixedRelease returns the earlier release of a mixed setup: the latest one, or under make prove the first with PostgreSQL.
 func mixedRelease() string {
 	if testenv.Proving() {
 		return "0.2"
@@ -44,11 +44,11 @@ func (d databaseSetup) connectAddress(t *testing.T, address string) string {
 	if !d.pooled {
 		return address
 	}
-	// By default PgBouncer itself leaves a server alone for 15 s after a failed connection.
+	// By default PgBouncer waits 15 s after a failed connection before it tries a server again.
 	return postgrestest.Pooler(t, address, "transaction", "server_login_retry=1")
 }
 
-// forEachDatabaseSetup runs a test in the first deployment, and for make prove in the others too.
+// forEachDatabaseSetup runs a test in the first setup, and under make prove in all of them.
 func forEachDatabaseSetup(t *testing.T, all []databaseSetup, test func(*testing.T, databaseSetup)) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
@@ -68,25 +68,25 @@ func forEachDatabaseSetup(t *testing.T, all []databaseSetup, test func(*testing.
 	}
 }
 
-// databaseCluster are the nodes of a cluster whose modules share a database, and their clients.
+// databaseCluster is a cluster whose modules share a PostgreSQL database, and its order load.
 type databaseCluster struct {
 	t *testing.T
 	databaseSetup
 	dir   string
 	nodes []*process
-	// commands are what each node is started with, so that it is found where it was.
+	// commands has the command line of each node, so that a restart keeps its addresses.
 	commands [][]string
 	load     *orderLoad
 }
 
-// The modules of each node. Both have order and user on several nodes.
+// The modules of each node, for two sizes of cluster. Both have order and user on several nodes.
 var (
 	fiveNodes = []string{"gateway,registry", "gateway,user", "user,order", "order", "order"}
 	twoNodes  = []string{"gateway,registry,user,order", "gateway,user,order"}
 )
 
-// startDatabaseCluster starts nodes on an empty database. Those of this release reach it by address. In a mixed deployment, the first node with
-// order is the old one, and has the address direct.
+// startDatabaseCluster starts nodes on an empty database, and the load. Nodes of this release connect to address. In a mixed setup,
+// the first node with order runs the earlier release, and connects to direct.
 func startDatabaseCluster(t *testing.T, d databaseSetup, groups []string, address, direct string) *databaseCluster {
 	t.Helper()
 	s := &databaseCluster{t: t, databaseSetup: d, dir: t.TempDir(), nodes: make([]*process, len(groups))}
@@ -124,13 +124,13 @@ func (s *databaseCluster) start(i int) {
 	s.nodes[i] = startBinary(s.t, s.commands[i][0], s.dir, s.commands[i][1:]...)
 }
 
-// finish has more requests succeed, and then requires exact data and responses that say what to do.
+// finish waits for more orders, and then checks the data. Every 503 must have had Retry-After, and no response may have been 500.
 func (s *databaseCluster) finish() {
 	s.t.Helper()
 	s.load.awaitOrders(50)
 	s.load.requireExact(s.nodes...)
 	s.load.requireNone("503 without Retry-After", func(r loadResponse) bool { return r.code == 503 && r.header.Get("Retry-After") == "" })
-	if !s.mixed { // the old release answers 500 during a failover
+	if !s.mixed { // the earlier release returns 500 during a failover
 		s.load.requireNone("500", func(r loadResponse) bool { return r.code == 500 })
 	}
 }

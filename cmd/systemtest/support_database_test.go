@@ -37,7 +37,7 @@ func directDatabase(t *testing.T) string {
 	return postgrestest.Database(t)
 }
 
-// openDatabase is a client of the database beside the nodes.
+// openDatabase opens a connection pool of the test's own, until the test ends.
 func openDatabase(t *testing.T, address string) *sql.DB {
 	t.Helper()
 	db, err := sql.Open("pgx", address)

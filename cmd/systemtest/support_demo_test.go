@@ -16,16 +16,16 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// demoProcess is holon demo as a process.
+// demoProcess is a process of holon demo or holon chaos.
 type demoProcess struct {
 	*process
 	keys io.WriteCloser
-	// tmp is where it makes its folder, pids are those of every node that was seen.
+	// tmp is its temporary directory. pids has every process id that the test has seen.
 	tmp  string
 	pids map[int]bool
 }
 
-// startDemo starts a demo and waits until its customers come. run starts the command, and returns its keyboard too.
+// startDemo starts a demo and waits until its load runs. run starts the command, and returns the process and its keyboard input.
 func startDemo(t *testing.T, run func(*exec.Cmd) (*process, io.WriteCloser), flags ...string) *demoProcess {
 	t.Helper()
 	d := &demoProcess{tmp: t.TempDir(), pids: make(map[int]bool)}
@@ -35,7 +35,7 @@ func startDemo(t *testing.T, run func(*exec.Cmd) (*process, io.WriteCloser), fla
 	return d
 }
 
-// startPipedDemo is a demo whose output is read by a program.
+// startPipedDemo starts a demo with pipes in place of a terminal.
 func startPipedDemo(t *testing.T, flags ...string) *demoProcess {
 	t.Helper()
 	return startDemo(t, func(c *exec.Cmd) (*process, io.WriteCloser) {
@@ -60,7 +60,7 @@ func (d *demoProcess) dir() string {
 	return found[0]
 }
 
-// console is the page that the demo opens, with the right to change things.
+// console returns a client of the demo's console that may send commands.
 func (d *demoProcess) console() *apiClient {
 	d.t.Helper()
 	_, after, _ := strings.Cut(d.AwaitOutput("console, good for"), "console, good for")
@@ -86,7 +86,7 @@ func (d *demoProcess) nodes() map[string]int {
 	return out
 }
 
-// awaitNodesGone waits until no node runs that was seen.
+// awaitNodesGone waits until all processes in pids have ended.
 func (d *demoProcess) awaitNodesGone() {
 	d.t.Helper()
 	for pid := range d.pids {
@@ -94,7 +94,7 @@ func (d *demoProcess) awaitNodesGone() {
 	}
 }
 
-// requireCleanedUp holds that the demo has left neither a process nor a file.
+// requireCleanedUp waits for the demo to exit, and requires that it has left neither a process nor a file.
 func (d *demoProcess) requireCleanedUp() {
 	d.t.Helper()
 	d.Wait()

@@ -29,14 +29,14 @@ import (
 )
 
 const (
-	// platformIP is where pods find DNS and PostgreSQL, and clients the load balancer.
+	// platformIP is the address of DNS, PostgreSQL and the load balancer.
 	platformIP  = "10.77.0.1"
 	platformURL = "http://" + platformIP + ":8080"
 	// haproxyStatsAddr is where HAProxy reports the state of each replica.
 	haproxyStatsAddr = "127.0.0.1:8404"
-	// endpointLag is how long the load balancer still sends connections to a pod that was told to stop.
+	// endpointLag is how long the load balancer still sends connections to a pod after its SIGTERM.
 	endpointLag = 2 * time.Second
-	// ownNetworkVariable tells the test binary that it runs in a network of its own.
+	// ownNetworkVariable is set when the test binary runs in its own network namespace.
 	ownNetworkVariable = "HOLON_TEST_OWN_NETWORK"
 )
 
@@ -55,7 +55,7 @@ type platform struct {
 	hasHAProxy bool
 
 	mu sync.Mutex
-	// pods are all that were started, endpoints those that the load balancer knows.
+	// pods are all pods that were started. endpoints are those in the load balancer's list.
 	pods, endpoints []*pod
 }
 
@@ -88,11 +88,11 @@ func inOwnNetwork(t *testing.T, test func()) {
 	}
 }
 
-// newPlatform runs no pod yet.
+// newPlatform starts DNS and PostgreSQL, but no pod.
 func newPlatform(t *testing.T, image string, templates []podTemplate) *platform {
 	t.Helper()
 	require.NoError(t, runIP("link set lo up", "link add bridge0 address 02:00:00:00:00:01 up type bridge", "address add "+platformIP+"/16 dev bridge0"))
-	rules, err := os.CreateTemp("", "holon-hba-") // the server's user cannot look into a test's folder
+	rules, err := os.CreateTemp("", "holon-hba-") // the server's user cannot enter a test's folder
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, os.Remove(rules.Name())) })
 	_, err = rules.WriteString("host all all all trust\n")
@@ -123,7 +123,7 @@ func (pl *platform) shutdown() {
 	}
 }
 
-// findPods returns the pods that have not ended, and of which is holds.
+// findPods returns the running pods for which is returns true.
 func (pl *platform) findPods(is func(*pod) bool) (found []*pod) {
 	pl.mu.Lock()
 	defer pl.mu.Unlock()
@@ -190,7 +190,7 @@ func (pl *platform) add(from *podTemplate) {
 	pl.pods, pl.endpoints = append(pl.pods, p), append(pl.endpoints, p)
 }
 
-// stop sends SIGTERM, and SIGKILL when the template's time is over. The load balancer hears of it late.
+// stop sends SIGTERM, and SIGKILL after the template's grace period. The load balancer drops the pod only after endpointLag.
 func (pl *platform) stop(p *pod) {
 	pl.t.Helper()
 	p.stopping.Store(true)
@@ -203,7 +203,7 @@ func (pl *platform) stop(p *pod) {
 		select {
 		case <-p.done:
 		case <-time.After(p.grace - endpointLag):
-			_ = p.cmd.Process.Kill() // its probe tells of the exit code
+			_ = p.cmd.Process.Kill() // probe reports the exit code
 		}
 	})
 }
@@ -225,14 +225,14 @@ func (pl *platform) getsRequests(p *pod) bool {
 	return regexp.MustCompile(`,UP,.*L7OK,.*,` + regexp.QuoteMeta(p.ip) + `:8080,`).Match(stats.raw)
 }
 
-// awaitNoPod waits until there is no such pod.
+// awaitNoPod waits until is returns false for all running pods.
 func (pl *platform) awaitNoPod(what string, is func(*pod) bool) {
 	pl.t.Helper()
 	require.Eventually(pl.t, func() bool { return len(pl.findPods(is)) == 0 || pl.t.Failed() }, 2*time.Minute, 10*time.Millisecond, what)
 	require.False(pl.t, pl.t.Failed())
 }
 
-// serveDNS answers with the addresses of the pods that have a name, until the socket is closed.
+// serveDNS resolves a name to the addresses of the pods that have it, until the socket is closed.
 func (pl *platform) serveDNS(socket net.PacketConn) {
 	packet := make([]byte, 1500)
 	for {
@@ -258,7 +258,7 @@ func (pl *platform) serveDNS(socket net.PacketConn) {
 			}
 		}
 		if answer, err := m.Pack(); err == nil {
-			_, _ = socket.WriteTo(answer, from) // the resolver asks again
+			_, _ = socket.WriteTo(answer, from) // the resolver retries
 		}
 	}
 }

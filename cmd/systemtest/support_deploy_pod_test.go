@@ -31,11 +31,11 @@ type pod struct {
 	output   lockedBuffer
 	// done is closed when the process has ended, and its address is gone.
 	done chan struct{}
-	// ready is what its probes have found. Stopping is set when the platform has sent the signal.
+	// ready is the result of its probes. stopping is set when the platform has sent SIGTERM.
 	ready, stopping atomic.Bool
 }
 
-// startPod returns when the process runs.
+// startPod starts a pod, and does not wait until it is ready.
 func (pl *platform) startPod(from *podTemplate) *pod {
 	pl.t.Helper()
 	pl.started++
@@ -55,7 +55,7 @@ func (pl *platform) startPod(from *podTemplate) *pod {
 			err = p.enter(root, pl.image)
 		}
 		if started <- err; err == nil {
-			_ = p.cmd.Wait() // its exit code is looked at
+			_ = p.cmd.Wait() // probe checks the exit code
 			_ = runIP("link del eth0")
 		}
 	})
@@ -85,7 +85,7 @@ func (pl *platform) createRoot(p *pod) string {
 	return root
 }
 
-// enter fits out the namespaces of this thread, and starts the process in them.
+// enter sets up the namespaces of this thread, and starts the process in them.
 func (p *pod) enter(root, image string) error {
 	if err := syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""); err != nil {
 		return fmt.Errorf("keep mounts from other namespaces: %w", err)
@@ -111,10 +111,10 @@ func runIP(commands ...string) error {
 	return nil
 }
 
-// probe asks a pod whether it is ready until it has ended. It must not end before it is stopped, and must then end well.
+// probe polls a pod's readiness until it exits. The pod may exit only after it is stopped, and only with code 0.
 func (pl *platform) probe(p *pod) {
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	// Until it is ready it is asked more often than its template says, so that it gets requests as early as any platform would send them.
+	// Until the pod is ready, poll more often than its template says, so that it gets requests as early as on any real platform.
 	for pause, failures := 50*time.Millisecond, 0; ; {
 		select {
 		case <-p.done:
@@ -128,7 +128,7 @@ func (pl *platform) probe(p *pod) {
 		request, _ := http.NewRequestWithContext(context.Background(), http.MethodGet, "http://"+p.ip+p.readyAt, nil) // the URL is valid
 		response, err := client.Do(request)
 		if err == nil {
-			_ = response.Body.Close() // the code tells
+			_ = response.Body.Close() // only the status matters
 		}
 		if failures++; err == nil && response.StatusCode == http.StatusOK {
 			pause, failures = p.period, 0

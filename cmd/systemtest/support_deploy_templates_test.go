@@ -16,7 +16,7 @@ import (
 // shippedDeploy has the files that holon new deploy writes for this program.
 const shippedDeploy = "../../configs/examples/deploy"
 
-// podTemplate is what a file to deploy says of identical replicas.
+// podTemplate describes identical replicas, as read from a deployment file.
 type podTemplate struct {
 	name      string
 	args, env []string
@@ -24,10 +24,10 @@ type podTemplate struct {
 	secrets map[string]string
 	// writable are the folders that a replica may write to.
 	writable []string
-	// names are those by which DNS finds the replicas, ready or not. Public says that the load balancer sends them requests.
+	// names are the DNS names of the replicas, ready or not. public is true if the load balancer sends them requests.
 	names  []string
 	public bool
-	// readyAt is the port and path of the readiness probe, which is asked at each period, and counts as failed after threshold times.
+	// readyAt is the port and path of the readiness probe. It runs once per period, and a pod is unready after threshold failures.
 	readyAt       string
 	period, grace time.Duration
 	threshold     int

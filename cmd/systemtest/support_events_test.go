@@ -27,7 +27,7 @@ import (
 	"holon/transport/status"
 )
 
-// clerk is a module that hears of orders and refuses them as long as it is told to.
+// clerk is a test module that subscribes to new orders, and fails to handle them while refuses is set.
 type clerk struct {
 	refuses atomic.Bool
 	handled atomic.Int64
@@ -35,13 +35,13 @@ type clerk struct {
 
 const clerkError = "the books are closed until somebody opens them, which \x1b[31mmay\x1b[0m take a while"
 
-// The clerk's subscribers: one that may be told again, and one that may not.
+// The clerk's subscribers. Only clerkBooks allows replays.
 var (
 	clerkBooks = contract.Subscriber{Name: "clerk.books", Topics: []contract.AnyTopic{order.WasCreated}, Replayable: true}
 	clerkMails = contract.Subscriber{Name: "clerk.mails", Topics: []contract.AnyTopic{order.WasCreated}}
 )
 
-// clerkReminded is what the clerk has himself told an hour after each order.
+// clerkReminded is the topic that the clerk publishes an hour after each order.
 var clerkReminded = contract.Topic[order.Order]{Name: "clerk.reminded", Schema: 1,
 	Key: func(o order.Order) string { return o.ID }, Version: func(order.Order) int64 { return 1 }}
 
@@ -78,18 +78,18 @@ func (c *clerk) module() modules.Module {
 	}
 }
 
-// inProcessNode is a node in this process, with a clerk among its modules.
+// inProcessNode is a node that runs in the test's process, with a client of its public API.
 type inProcessNode struct {
 	apiClient
 	clerk   *clerk
 	program program.Program
-	// admin is the host:port of its admin port, key the token of that one, which lies in the data dir.
+	// admin is the address of the admin port, and adminToken its token.
 	admin, adminToken, dir string
 	gossip                 string
 	stop                   func() int
 }
 
-// startClerkNode runs a node that parks what was refused twice.
+// startClerkNode starts a node with the clerk module. The node parks a delivery after two failures.
 func startClerkNode(t *testing.T) *inProcessNode {
 	t.Helper()
 	o := &inProcessNode{apiClient: apiClient{t: t}, clerk: &clerk{}, program: testedProgram}
@@ -98,8 +98,8 @@ func startClerkNode(t *testing.T) *inProcessNode {
 	return o
 }
 
-// start runs the program with a configuration until the test ends. Unlike nodetest it runs the node in this process, so that a test can
-// reach into its modules.
+// start runs the program with a configuration until the test ends. Unlike nodetest it runs the node in this process, so that a test
+// can control its modules.
 func (o *inProcessNode) start(t *testing.T, config string, args ...string) {
 	t.Helper()
 	o.dir = t.TempDir()
@@ -140,7 +140,7 @@ func (o *inProcessNode) placeOrders(n int) (id string) {
 	return id
 }
 
-// awaitBacklog waits until the events that wait are as they should be.
+// awaitBacklog waits until right returns true for the backlog of every subscriber.
 func (o *inProcessNode) awaitBacklog(right func(admin.BacklogStatus) bool) {
 	o.t.Helper()
 	require.Eventually(o.t, func() bool {
@@ -156,7 +156,7 @@ func (o *inProcessNode) awaitDelivered() {
 	o.awaitBacklog(func(b admin.BacklogStatus) bool { return b.Open == 0 })
 }
 
-// awaitParked waits until so many events of the clerk's books are parked, and nothing is open.
+// awaitParked waits until n events of clerkBooks are parked, and no event is open.
 func (o *inProcessNode) awaitParked(n int) {
 	o.t.Helper()
 	o.awaitBacklog(func(b admin.BacklogStatus) bool {
@@ -164,13 +164,13 @@ func (o *inProcessNode) awaitParked(n int) {
 	})
 }
 
-// runCommand types a command line for the office and returns what it prints.
+// runCommand runs a command on the node's data dir, requires an exit code, and returns the output.
 func (o *inProcessNode) runCommand(code int, args ...string) string {
 	o.t.Helper()
 	return runProgramCLI(o.t, o.program, code, o.dir, args...)
 }
 
-// adminGet asks the admin port and fills in out.
+// adminGet sends a GET to the admin port, requires a status, and decodes the body into out.
 func (o *inProcessNode) adminGet(code int, token, path string, out any) {
 	o.t.Helper()
 	a := (&apiClient{t: o.t, url: "http://" + o.admin, token: token}).expect(code, "GET", path, "")

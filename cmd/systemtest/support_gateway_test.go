@@ -24,7 +24,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// fakeUpstream is a service whose behaviour a test may change.
+// fakeUpstream is an HTTP service that counts its requests, and whose handler a test may replace.
 type fakeUpstream struct {
 	*httptest.Server
 	requests atomic.Int64
@@ -49,7 +49,7 @@ func respond500(w http.ResponseWriter, _ *http.Request) {
 	w.WriteHeader(http.StatusInternalServerError)
 }
 
-// startGatewayTo starts a gateway with one route, /x, for everybody to the services.
+// startGatewayTo starts a gateway with one public route, /x, to the services. more is further YAML for the gateway's section.
 func startGatewayTo(t *testing.T, more string, services ...*fakeUpstream) *process {
 	t.Helper()
 	testenv.Proof(t)
@@ -63,7 +63,7 @@ func startGatewayTo(t *testing.T, more string, services ...*fakeUpstream) *proce
 	return node
 }
 
-// statusCounts counts answers by status, 0 for none.
+// statusCounts counts responses by status. 0 stands for no response.
 type statusCounts struct {
 	mu    sync.Mutex
 	codes map[int]int
@@ -86,7 +86,7 @@ func (c *statusCounts) take() map[int]int {
 	return was
 }
 
-// getOnce asks, within 5 s.
+// getOnce sends a GET and returns its status, or 0 if there is no response within 5 s.
 func getOnce(client *http.Client, url string) int {
 	ctx, cancel := context.WithTimeout(context.Background(), 5*time.Second)
 	defer cancel()
@@ -103,7 +103,7 @@ func getOnce(client *http.Client, url string) int {
 	return resp.StatusCode
 }
 
-// startClients ask one request after the other until stop is called, with a pause between two.
+// startClients starts n clients that each send one request after the other, with a pause, until stop is called.
 func startClients(t *testing.T, n int, pause time.Duration, url string, into *statusCounts) (stop func()) {
 	t.Helper()
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: n}}
@@ -132,7 +132,7 @@ func routeYAML(name, path, url string) string {
 	return "    - {name: " + name + ", path: '" + path + "', auth: none, upstreams: [{url: '" + url + "'}]}\n"
 }
 
-// writeCertificate writes a certificate for a name and returns who believes in it.
+// writeCertificate writes a self-signed tls.crt and tls.key for a name, and returns a pool that trusts the certificate.
 func writeCertificate(t testing.TB, dir, name string) *x509.CertPool {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

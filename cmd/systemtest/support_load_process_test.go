@@ -17,40 +17,40 @@ import (
 	"time"
 )
 
-// loadProcessVariable makes the test binary be the clients of a node: a volley is its standard input, a toll its output. They are a
-// process of their own, so that they can have a core of their own, and speak HTTP by hand, so that one core of clients can ask
-// more than one core of a node can answer.
+// loadProcessVariable makes the test binary run as a load generator. It reads a loadSpec from standard input, and writes a loadResult.
+// The generator is a separate process so that it can have its own core. It writes HTTP by hand, so that one core of clients can
+// saturate one core of a node.
 const loadProcessVariable = "HOLON_TEST_VOLLEY"
 
-// loadSpec is what clients ask.
+// loadSpec describes the requests that the load process sends.
 type loadSpec struct {
 	Address, Token, User string
 	// Orders is how many of ten requests place an order; the others read an account.
 	Orders int
-	// Clients is how many connections there are. Without a Rate each asks again as soon as it is answered; with one, so many requests
-	// come in a second, as far as there are connections that are not in use.
+	// Clients is the number of connections. Without a Rate, each sends its next request as soon as it has a response. Rate is the
+	// number of requests per second; a request is skipped if all connections are in use.
 	Clients int
 	Rate    float64
-	// Duration is how long it lasts, 0 until the standard input ends.
+	// Duration is how long the load lasts. With 0 it lasts until the standard input ends.
 	Duration time.Duration
-	// NodePID is the process that they ask.
+	// NodePID is the process whose CPU time is measured.
 	NodePID int
 }
 
-// loadResult is what became of it.
+// loadResult is the output of the load process. Refused counts 503, and Failed all other errors.
 type loadResult struct {
 	Succeeded, Refused, Failed int
-	// FirstFailure is how the first of the others ended.
+	// FirstFailure describes the first failed or refused request of one client.
 	FirstFailure string
-	// Median is how long the answered ones took, Turns how many others were answered meanwhile: that is the same when another
-	// program has the machine for a while.
+	// Median is the median latency of the successful requests. MedianTurns is the median number of responses that arrived during one
+	// of them. Unlike the latency, it does not change when another program takes the CPU for a while.
 	Median      time.Duration
 	MedianTurns int64
-	// CPU is the time that the node took, without that for opening connections.
+	// CPU is the node's CPU time, without the time for opening connections.
 	CPU time.Duration
 }
 
-// runLoadProcess is the process of the clients.
+// runLoadProcess is the main function of the load process.
 func runLoadProcess() error {
 	var v loadSpec
 	if err := json.NewDecoder(os.Stdin).Decode(&v); err != nil {
@@ -63,7 +63,7 @@ func runLoadProcess() error {
 	return json.NewEncoder(os.Stdout).Encode(t)
 }
 
-// loadClient is one client.
+// loadClient is one connection of the load process.
 type loadClient struct {
 	*loadSpec
 	conn   net.Conn
@@ -129,7 +129,7 @@ func (v *loadSpec) run() (sum loadResult, err error) {
 	return sum, errors.Join(err, late)
 }
 
-// pace returns when the volley is over, and has requests come at their rate until then.
+// pace sends on come at the load's rate, and returns when the load is over.
 func (v *loadSpec) pace(come chan<- struct{}) {
 	over := make(chan struct{})
 	if v.Duration > 0 {
@@ -163,7 +163,7 @@ func (v *loadSpec) pace(come chan<- struct{}) {
 	}
 }
 
-// sendAndCount sends a request and counts what comes back.
+// sendAndCount sends a request and counts its result.
 func (s *loadClient) sendAndCount(order bool) {
 	began, turn := time.Now(), responsesReceived.Load()
 	code, err := s.roundTrip(order)

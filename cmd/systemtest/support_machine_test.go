@@ -29,13 +29,13 @@ import (
 // namespace, so nodes that run in this process would no longer find each other's sockets there. This keeps it for the main goroutine.
 func init() { runtime.LockOSThread() }
 
-// machine is a network of its own: nothing else listens there, so that nodes get their usual ports. It is the thread of the
-// goroutine that made it; processes that this goroutine starts are in it.
+// machine is a network namespace in which nothing else listens, so that nodes get their default ports. Only the goroutine that created
+// it, and the processes that it starts, are in the namespace.
 type machine struct {
 	t *testing.T
-	// running are the processes by a name.
+	// running has the node processes, by name.
 	running map[string]*process
-	// release is the program that nodes run, empty for this one.
+	// release is the binary that nodes run. Empty means the current one.
 	release string
 	// env has further variables for the nodes that start next.
 	env []string
@@ -86,7 +86,7 @@ func loopbackUp() error {
 	return nil
 }
 
-// run starts a node with its usual ports in a folder.
+// run starts a node with its default ports in a folder, and does not wait for it.
 func (m *machine) run(name, folder string, args ...string) {
 	c := nodetest.Program{Path: cmp.Or(m.release, binary), Env: m.env}.
 		Command(append([]string{"run", "--config", "none", "--log-format", "text", "--name", name}, args...)...)
@@ -100,7 +100,7 @@ func (m *machine) run(name, folder string, args ...string) {
 func (m *machine) stop(name string, sig syscall.Signal) {
 	p := m.running[name]
 	delete(m.running, name)
-	_ = p.Cmd.Process.Signal(sig) // it may have ended already, which is seen below
+	_ = p.Cmd.Process.Signal(sig) // it may have exited already
 	p.Wait()
 }
 
@@ -111,7 +111,7 @@ func (m *machine) fail(format string, args ...any) {
 	runtime.Goexit()
 }
 
-// awaitMembers waits until holon members shows just these nodes in a node's view, all ready.
+// awaitMembers waits until holon members on a node shows exactly these nodes, all ready.
 func (m *machine) awaitMembers(folder, node string, want ...string) {
 	var last string
 	right := func(out []byte, err error) bool {
@@ -138,7 +138,7 @@ func (m *machine) awaitMembers(folder, node string, want ...string) {
 	m.fail("%s never saw %s, but %s", node, strings.Join(want, ", "), last)
 }
 
-// fetchMembers asks the admin port of a node that runs in a folder, in the network of this thread.
+// fetchMembers gets /members from the admin port of a node that runs in a folder, in the network of this thread.
 func fetchMembers(folder, node string) (raw []byte, err error) {
 	var r admin.NodeRecord
 	if raw, err = os.ReadFile(filepath.Join(folder, "holon-data", admin.NodesDir, node, admin.RecordFile)); err == nil {
@@ -150,7 +150,7 @@ func fetchMembers(folder, node string) (raw []byte, err error) {
 	return raw, err
 }
 
-// createToken makes a token for a node of these modules in the cluster of a folder.
+// createToken creates a join token for a node with these modules, in the cluster of a folder.
 func (m *machine) createToken(folder, modules string) (made operate.CreatedToken) {
 	printed, _ := m.runCommand(folder, "token", "create", "-m", modules, "-o", "json")
 	if err := json.Unmarshal([]byte(printed), &made); err != nil {
@@ -159,13 +159,13 @@ func (m *machine) createToken(folder, modules string) (made operate.CreatedToken
 	return made
 }
 
-// runCommand runs a command in a folder until it ends by itself.
+// runCommand runs a command in a folder, and returns its output and exit code. It kills the command after 30 s.
 func (m *machine) runCommand(folder string, args ...string) (output string, code int) {
 	c := exec.Command(binary, append(args, "--config", "none")...)
 	c.Dir, c.Env = folder, nodetest.CleanEnv()
 	stop := time.AfterFunc(30*time.Second, func() { _ = c.Process.Kill() })
 	defer stop.Stop()
-	out, _ := c.CombinedOutput() // the code says more
+	out, _ := c.CombinedOutput() // the exit code is returned
 	return string(out), c.ProcessState.ExitCode()
 }
 
@@ -175,7 +175,7 @@ func (m *machine) requireContains(text, part string) {
 	}
 }
 
-// expect makes a request on this machine and expects a code, again for a while where a module is not there yet.
+// expect sends a request on this machine and requires a status. It retries for up to 10 s after a 503 or a failed connection.
 func (m *machine) expect(at string, code int, method, path, token, body string) (raw []byte) {
 	last := 0
 	for over := time.Now().Add(10 * time.Second); time.Now().Before(over); {
@@ -243,7 +243,7 @@ func (m *machine) setHosts(text string) {
 	if err == nil {
 		err = syscall.Unshare(syscall.CLONE_NEWNS)
 	}
-	if err == nil { // or the next mount would reach the real machine
+	if err == nil { // otherwise the next mount would reach the real machine
 		err = syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, "")
 	}
 	if err == nil {

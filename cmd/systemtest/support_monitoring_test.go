@@ -35,13 +35,13 @@ func exampleText(t *testing.T, name string) string {
 	return string(text)
 }
 
-// prometheusProcess is a real one.
+// prometheusProcess is a running Prometheus server.
 type prometheusProcess struct {
 	*process
 	addr string
 }
 
-// startPrometheus runs one with a configuration that is changed to what the test has.
+// startPrometheus starts Prometheus with a shipped configuration file, after applying change to its text.
 func startPrometheus(t *testing.T, shipped string, change *strings.Replacer) *prometheusProcess {
 	t.Helper()
 	text, err := os.ReadFile(shipped)

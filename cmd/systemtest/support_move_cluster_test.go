@@ -22,7 +22,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// moveNode is a node over all of its runs.
+// moveNode is a node of a moveCluster. A restart replaces its process.
 type moveNode struct {
 	*process
 	binary string
@@ -30,7 +30,7 @@ type moveNode struct {
 	net    *netns
 }
 
-// moveCluster is a cluster in which modules move. Commands are typed at its first node, which is the only operator.
+// moveCluster is a cluster in which modules move. Its first node is the only one that may send commands to the others.
 type moveCluster struct {
 	t     *testing.T
 	nodes []*moveNode
@@ -38,7 +38,7 @@ type moveCluster struct {
 	lan *lan
 	// dataDir is shared by all nodes. Without it each has its own, and joins with a token.
 	dataDir string
-	// noTokens has nodes on loopback join without certificates.
+	// noTokens makes nodes on loopback join without certificates.
 	noTokens bool
 
 	mu sync.Mutex
@@ -137,7 +137,7 @@ func (s *moveCluster) runCommand(n *moveNode, args ...string) (string, int) {
 	return p.FinalOutput(), p.Wait()
 }
 
-// mustRun runs a command at the first node that has to succeed.
+// mustRun runs a command at the first node, and requires that it succeeds.
 func (s *moveCluster) mustRun(args ...string) string {
 	s.t.Helper()
 	out, code := s.runCommand(s.nodes[0], args...)
@@ -152,13 +152,13 @@ func (s *moveCluster) move(module string, to *moveNode) {
 	require.Equal(s.t, []string{to.Name}, s.nodesRunning(module))
 }
 
-// status is empty for a node that is down.
+// status returns the node's status, which is empty if the node is down.
 func (n *moveNode) status() (now admin.NodeStatus) {
 	_ = admin.Client{AdminAddr: n.Admin}.Get(n.t.Context(), "/status", &now) // an error leaves it empty
 	return now
 }
 
-// nodesRunning names the nodes where a module is ready.
+// nodesRunning returns the names of the nodes where a module is ready.
 func (s *moveCluster) nodesRunning(module string) (names []string) {
 	for _, n := range s.nodes {
 		if slices.ContainsFunc(n.status().Modules, func(m admin.ModuleStatus) bool { return m.Name == module && m.State == modules.Ready }) {
@@ -168,7 +168,7 @@ func (s *moveCluster) nodesRunning(module string) (names []string) {
 	return names
 }
 
-// awaitHome waits until all moves have ended, one node runs a module, and all nodes know that. It returns this node.
+// awaitHome waits until all moves have ended, one node runs a module, and all nodes agree on that. It returns this node.
 func (s *moveCluster) awaitHome(module string) *moveNode {
 	s.t.Helper()
 	var running []string

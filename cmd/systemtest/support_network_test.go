@@ -25,7 +25,7 @@ import (
 	"golang.org/x/sys/unix"
 )
 
-// netns is a network namespace. Nil is that of the test.
+// netns is a network namespace. A nil *netns is the test's own.
 type netns struct{ file *os.File }
 
 func newNetns(t *testing.T) *netns {
@@ -163,7 +163,7 @@ func (l *lan) add(name string) (*netns, string) {
 	return n, ip
 }
 
-// cut has all packets from and to a machine dropped. Its own link stays up, so nobody gets an error.
+// cut drops all packets from and to a machine. Its own link stays up, so no sender gets an error.
 func (l *lan) cut(name string) error { return l.bridge.ip("link set to-" + name + " nomaster") }
 
 func (l *lan) reconnect(name string) error { return l.bridge.ip("link set to-" + name + " master br0") }
@@ -199,8 +199,8 @@ func requestOnThisThread(addr, method, path, token, body string) (code int, raw 
 	return resp.StatusCode, raw, err
 }
 
-// setLoopbackAddress is "ip address add IP/32 dev lo", or del. With its address a node loses all that it says to others and hears
-// of them, also on connections that are open.
+// setLoopbackAddress is "ip address add IP/32 dev lo", or del if up is false. Without its address a node can neither send nor receive,
+// even on open connections.
 func setLoopbackAddress(alias byte, ip [4]byte, up bool) error {
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_DGRAM, 0)
 	if err != nil {

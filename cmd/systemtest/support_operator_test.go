@@ -40,20 +40,20 @@ func documentedCommands(t *testing.T, page, heading string) (blocks [][]string) 
 	return blocks
 }
 
-// operator types the commands of the manual into a shell while customers order. Its folder has the default data dir, and stands in
-// for /backups and /usr/local/bin.
+// operator runs the commands of the docs in a shell while an order load runs. Its folder has the default data dir, and stands in for
+// /backups and /usr/local/bin.
 type operator struct {
 	t         *testing.T
 	home, dir string
 	sh        *shell
-	// replacements are what the pages write and what is typed for it, by turns. Later pairs win.
+	// replacements are pairs of a text in the docs and the text to run in its place. Those that were added later win.
 	replacements []string
 	nodes        map[string]*process
 	// prepare changes the command of each node before it runs; it may be nil.
 	prepare func(*exec.Cmd)
 	// gateway is the URL of the gateway that started last.
 	gateway string
-	// load is nil until open.
+	// load is nil until startOrders.
 	load *orderLoad
 	// loss is what the test's restore must undo. It is zero while nothing may be lost.
 	loss restoreLoss
@@ -77,11 +77,11 @@ func newOperatorIn(t *testing.T, home string) *operator {
 	return o
 }
 
-// substitute sets what is typed for words of the pages, by turns.
+// substitute adds pairs of a text in the docs and the text to run in its place.
 func (o *operator) substitute(words ...string) { o.replacements = slices.Concat(words, o.replacements) }
 
-// runCommands types the commands of a block, each of which must succeed, and returns what they print. While the shop is open, orders are
-// answered before each command and after the last.
+// runCommands runs the commands of a block, each of which must succeed, and returns their output. While the load runs, it waits for
+// orders before each command and after the last.
 func (o *operator) runCommands(commands []string) (printed string) {
 	o.t.Helper()
 	for _, line := range commands {
@@ -92,7 +92,7 @@ func (o *operator) runCommands(commands []string) (printed string) {
 	return printed
 }
 
-// runTimed follows a block of one command, and says when that ran.
+// runTimed runs a block of one command, and returns when it ran.
 func (o *operator) runTimed(commands []string) period {
 	o.t.Helper()
 	require.Len(o.t, commands, 1)
@@ -101,7 +101,7 @@ func (o *operator) runTimed(commands []string) period {
 	return timed(func() { o.runCommand(exit.OK, commands[0]) })
 }
 
-// runCommand types a command and expects an exit code. holon run gets a terminal of its own.
+// runCommand runs a command, requires an exit code, and returns the output. holon run is started as a separate process.
 func (o *operator) runCommand(code int, line string) string {
 	o.t.Helper()
 	line = strings.NewReplacer(o.replacements...).Replace(line)
@@ -122,7 +122,7 @@ func (o *operator) runCommand(code int, line string) string {
 	return out
 }
 
-// joinFlags are the flags of a node that joins those which run.
+// joinFlags make a node join the nodes that run.
 const joinFlags = " --join 127.0.0.1:7946"
 
 // startNode starts a node with these flags.
@@ -145,7 +145,7 @@ func (o *operator) launch(flags ...string) *process {
 	return &process{installed.Launch(o.t, dir, append(flags, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")...), o.t}
 }
 
-// awaitNode waits for a node, and sends the customers to it if it is the gateway.
+// awaitNode waits until a node has started. If it has the gateway, the load is sent there.
 func (o *operator) awaitNode(p *process) {
 	o.t.Helper()
 	p.AwaitStarted()
@@ -163,7 +163,7 @@ func (p *process) runs(module string) bool {
 	return i < 0 || slices.Contains(strings.Split(p.Cmd.Args[i+1], ","), module)
 }
 
-// running are the nodes that have not ended, by name.
+// running returns the nodes that have not exited, sorted by name.
 func (o *operator) running() (nodes []*process) {
 	for _, p := range o.nodes {
 		if !p.Exited() {
@@ -174,16 +174,16 @@ func (o *operator) running() (nodes []*process) {
 	return nodes
 }
 
-// The customers are fast during commands and while a test waits for orders. Otherwise they leave the CPU to nodes that start.
+// The load is fast during commands and while a test waits for orders. Otherwise it leaves the CPU to nodes that start.
 const slowOrderRate, fastOrderRate = 15, 150
 
-// startOrders starts the customers.
+// startOrders starts the load.
 func (o *operator) startOrders() {
 	o.t.Helper()
 	o.load = startLoad(o.t, loadOptions{perSecond: slowOrderRate, maxClients: 4, allowMissingOrders: true}, o.gateway)
 }
 
-// speedUpOrders speeds the customers up, if there are any, until done is called.
+// speedUpOrders raises the rate of the load, if there is one, until done is called.
 func (o *operator) speedUpOrders() (done func()) {
 	if o.load == nil {
 		return func() {}
@@ -192,7 +192,7 @@ func (o *operator) speedUpOrders() (done func()) {
 	return func() { o.load.setRate(slowOrderRate) }
 }
 
-// awaitOrders waits for n more orders, if there are customers.
+// awaitOrders waits for n more orders, if there is a load.
 func (o *operator) awaitOrders(n int) {
 	o.t.Helper()
 	if o.load != nil {
@@ -208,7 +208,7 @@ func (o *operator) withLoadPaused(do func()) {
 	o.load.start()
 }
 
-// awaitTraffic waits for more orders to be answered, unless a module is away.
+// awaitTraffic waits for a few more orders, unless a module that they need does not run.
 func (o *operator) awaitTraffic() {
 	o.t.Helper()
 	for _, module := range []string{"gateway", "user", "order"} {
@@ -219,7 +219,7 @@ func (o *operator) awaitTraffic() {
 	o.awaitOrders(8)
 }
 
-// stopAndVerify sends the customers home, and fails unless all they were answered is there and counted, except for what had to be lost.
+// stopAndVerify stops the load, and requires that every acknowledged order is stored and counted, except for o.loss.
 func (o *operator) stopAndVerify() {
 	o.t.Helper()
 	o.awaitTraffic()
@@ -227,7 +227,7 @@ func (o *operator) stopAndVerify() {
 	o.requireSettled()
 }
 
-// requireSettled is that check while no request is under way.
+// requireSettled is the check of stopAndVerify. No request may be in progress.
 func (o *operator) requireSettled() {
 	o.t.Helper()
 	for _, p := range o.running() {

@@ -48,10 +48,10 @@ func placementName(groups [][]string) string {
 	return strings.Join(parts, " ")
 }
 
-// maxConcurrentPlacements is how many placements are under way at a time: mostly they wait, for gossip and for events.
+// maxConcurrentPlacements is how many placements run at a time. They mostly wait, for gossip and for events.
 const maxConcurrentPlacements = 5
 
-// monolithName is the name of the placement with one node.
+// monolithName returns the name of the placement with one node.
 func monolithName(results map[string]scenarioResult) string {
 	for name := range results {
 		if !strings.Contains(name, " ") {
@@ -61,7 +61,7 @@ func monolithName(results map[string]scenarioResult) string {
 	return ""
 }
 
-// requireSameResults requires all stories to be that of the monolith.
+// requireSameResults requires that every placement has the result of the one with a single node.
 func requireSameResults(t *testing.T, results map[string]scenarioResult) {
 	t.Helper()
 	want := results[monolithName(results)]
@@ -75,7 +75,7 @@ func requireSameResults(t *testing.T, results map[string]scenarioResult) {
 	}
 }
 
-// scenarioResult is what a journey was told, but for what is another each time.
+// scenarioResult has the responses and event counts of runScenario, without the values that differ between runs.
 type scenarioResult struct {
 	responses []string
 	events    map[string]int
@@ -100,8 +100,8 @@ func countEvents(t *testing.T, nodes []*nodetest.Node) map[string]int {
 	return counts
 }
 
-// runScenario starts a node for each group of modules. It registers, signs in, orders, cancels, pages, deletes, and errs in every way that
-// the document knows. Then it stops all nodes at once.
+// runScenario starts a node for each group of modules. It registers, signs in, orders, cancels, pages, deletes, and produces the
+// documented errors. Then it stops all nodes at once.
 func runScenario(t *testing.T, groups [][]string, args ...string) scenarioResult {
 	t.Helper()
 	var lists []string
@@ -151,7 +151,7 @@ func getBody(t *testing.T, client *http.Client, url string) []byte {
 	return raw
 }
 
-// checkIdempotency asks twice under one key.
+// checkIdempotency repeats an order under one idempotency key.
 func (c *apiChecker) checkIdempotency(p testAccounts) {
 	c.t.Helper()
 	ask := func(code int, key, body string) map[string]any {
@@ -165,7 +165,7 @@ func (c *apiChecker) checkIdempotency(p testAccounts) {
 	require.Equal(c.t, "cancelled", c.decodeBody(w.Body)["status"])
 }
 
-// checkPagination walks through lists.
+// checkPagination reads lists page by page.
 func (c *apiChecker) checkPagination(p testAccounts) {
 	c.t.Helper()
 	for range 5 {
@@ -188,7 +188,8 @@ func (c *apiChecker) checkPagination(p testAccounts) {
 	c.expect(200, apiRequest{method: "GET", path: "/users/" + p.bobID, token: p.bob})
 }
 
-// responseMask takes out what is another in every run: ids by the order in which they come, times, tokens, names of nodes.
+// responseMask replaces the values that differ between runs: ids, times, tokens and names of nodes. Ids are numbered in order of
+// appearance.
 type responseMask struct{ ids map[string]string }
 
 var (
@@ -242,7 +243,7 @@ func (m *responseMask) value(v any) any {
 		for name := range v {
 			names = append(names, name)
 		}
-		slices.Sort(names) // so that ids are counted alike
+		slices.Sort(names) // so that ids get the same numbers in every run
 		for _, name := range names {
 			v[name] = m.value(v[name])
 		}
@@ -258,5 +259,5 @@ func (m *responseMask) value(v any) any {
 	return v
 }
 
-// maskedFields are fields of an answer that tell of a run, and modules, which in /health are those of a single node.
+// maskedFields are the fields of a response that differ between runs or placements. In /health, modules are those of a single node.
 var maskedFields = []string{"access_token", "refresh_token", "client", "next_cursor", "trace_id", "kid", "x", "node", "modules", "address", "nodes"}

@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// process is a node with its test. Other files add methods to it.
+// process is a running node or command, with its test. Other files add methods to it.
 type process struct {
 	*nodetest.Node
 	t testing.TB
@@ -77,7 +77,7 @@ func runBinary(t testing.TB, path string, args ...string) []byte {
 	return nodetest.Program{Path: path}.Run(t, args...)
 }
 
-// lockedBuffer may be read while a command still writes.
+// lockedBuffer is a buffer that a test may read while a command still writes to it.
 type lockedBuffer struct {
 	mu  sync.Mutex
 	buf bytes.Buffer

@@ -41,7 +41,7 @@ func brokers() []broker.Kind {
 	return []broker.Kind{eventbridge.Kind(), kafka.Kind(), rabbitmq.Kind(), webhook.Kind()}
 }
 
-// apiInfo opens the OpenAPI document.
+// apiInfo has the license and description of the OpenAPI document.
 var apiInfo = gatewayfx.Options{
 	License: "Apache-2.0",
 	Description: "Errors are RFC 9457 problems; switch on their `code`. Times are RFC 3339 in UTC, money is in minor " +

@@ -18,44 +18,45 @@ import (
 	"holon/modules/registry"
 )
 
-// leaseHolders are instances of services outside, each beating through any gateway that takes it.
+// leaseHolders simulates instances of external services. Each renews its lease through any gateway that accepts the request.
 type leaseHolders struct {
 	*registryCluster
 	interval time.Duration
 	ttl      int
 	all      []*leaseHolder
-	// slots bounds how many ask at once.
+	// slots limits the concurrent renewals.
 	slots   chan struct{}
 	stopped chan struct{}
 	done    sync.WaitGroup
 }
 
-// leaseHolder is one of them.
+// leaseHolder is one simulated instance.
 type leaseHolder struct {
 	service, id string
-	// alwaysPuts says that it repeats its PUT; others send heartbeats as long as they are known.
+	// alwaysPuts makes the instance repeat its PUT. Otherwise it sends heartbeats while the registry has its lease.
 	alwaysPuts bool
 	stop       chan struct{}
 	done       chan struct{}
 
 	mu sync.Mutex
-	// registeredAt is when it was registered, left when it sent its last; zero before.
+	// registeredAt is the time of the first accepted request, and stoppedAt the time when stopSome ended the instance. Both are zero
+	// before.
 	registeredAt, stoppedAt time.Time
-	// longestGap is the longest between two beats that were taken, the last at last.
+	// longestGap is the longest time between two accepted renewals. lastRenewal is the time of the latest.
 	longestGap  time.Duration
 	lastRenewal time.Time
 }
 
 func (l *leaseHolder) key() string { return l.service + "/" + l.id }
 
-// lifetime returns since when it is to be seen, and since when it is not.
+// lifetime returns since when the instance must be listed, and since when it need not be.
 func (l *leaseHolder) lifetime() (taken, left time.Time) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	return l.registeredAt, l.stoppedAt
 }
 
-// startLeaseHolders has so many services of three instances beat, spread over the time between two beats.
+// startLeaseHolders starts three instances for each service, spread evenly over the renewal interval.
 func startLeaseHolders(t *testing.T, r *registryCluster, services, ttl int, beat time.Duration) *leaseHolders {
 	t.Helper()
 	h := &leaseHolders{registryCluster: r, interval: beat, ttl: ttl, slots: make(chan struct{}, 48), stopped: make(chan struct{})}
@@ -71,7 +72,7 @@ func startLeaseHolders(t *testing.T, r *registryCluster, services, ttl int, beat
 	return h
 }
 
-// stopAll has all of them stop, without a goodbye.
+// stopAll stops all instances without deregistering them.
 func (h *leaseHolders) stopAll() {
 	select {
 	case <-h.stopped:
@@ -105,7 +106,7 @@ func (h *leaseHolders) run(l *leaseHolder, phase time.Duration) {
 	}
 }
 
-// sleep waits, as a client would before it tries again, and reports whether to go on.
+// sleep waits for d, and reports whether the instance should go on.
 func (h *leaseHolders) sleep(l *leaseHolder, d time.Duration) bool {
 	select {
 	case <-time.After(d):
@@ -116,7 +117,7 @@ func (h *leaseHolders) sleep(l *leaseHolder, d time.Duration) bool {
 	return false
 }
 
-// renew beats once, at any gateway, and reports whether one has taken it.
+// renew tries the gateways in random order, and reports whether one has accepted the renewal.
 func (h *leaseHolders) renew(l *leaseHolder, revision *string) bool {
 	h.slots <- struct{}{}
 	defer func() { <-h.slots }()
@@ -129,7 +130,7 @@ func (h *leaseHolders) renew(l *leaseHolder, revision *string) bool {
 		if path := at + instancePath(l.service, l.id); !l.alwaysPuts && *revision != "" {
 			code = h.send(http.MethodPost, path+"/heartbeat?revision="+*revision, "", nil)
 		}
-		if code == 404 { // it is unknown there, so it says all
+		if code == 404 { // this node does not have the lease, so register in full
 			var lease registry.Lease
 			code = h.send(http.MethodPut, at+instancePath(l.service, l.id), leaseBody(l.id, h.ttl), &lease)
 			*revision = lease.Revision
@@ -152,7 +153,7 @@ func (l *leaseHolder) recordRenewal() {
 	l.longestGap, l.lastRenewal = max(l.longestGap, now.Sub(l.lastRenewal)), now
 }
 
-// stopSome ends some of them, with a goodbye or without.
+// stopSome stops some instances, and deregisters them if goodbye is true.
 func (h *leaseHolders) stopSome(goodbye bool, some ...*leaseHolder) {
 	for _, l := range some {
 		close(l.stop)
@@ -177,7 +178,7 @@ func (h *leaseHolders) deregister(l *leaseHolder) bool {
 	return false
 }
 
-// leaseObserver looks at each registry node again and again, and compares with who lives.
+// leaseObserver polls each registry node, and compares its list with the instances that are alive.
 type leaseObserver struct {
 	*leaseHolders
 	every   time.Duration
@@ -185,7 +186,8 @@ type leaseObserver struct {
 	done    sync.WaitGroup
 
 	mu sync.Mutex
-	// missing is the longest that a node did not list who lives, lingering the longest that it listed who does not.
+	// missing is the longest time that a node did not list a live instance. lingering is the longest time that it listed a stopped
+	// one.
 	missing, lingering           time.Duration
 	missingLease, lingeringLease string
 	polls                        int
@@ -246,7 +248,7 @@ func (o *leaseObserver) poll(node int, at string, misses map[string]time.Time) {
 	o.mu.Lock()
 	defer o.mu.Unlock()
 	if err != nil {
-		if o.url(node) == at { // else it was killed meanwhile
+		if o.url(node) == at { // otherwise the node was killed meanwhile
 			o.pollErrors = append(o.pollErrors, err.Error())
 		}
 		return
@@ -272,7 +274,7 @@ func (o *leaseObserver) poll(node int, at string, misses map[string]time.Time) {
 	}
 }
 
-// awaitAgreement waits until all nodes list the same, those that live, and returns how long that took.
+// awaitAgreement waits until all nodes list exactly the live instances, and returns how long that took.
 func (o *leaseObserver) awaitAgreement(timeout time.Duration) time.Duration {
 	o.t.Helper()
 	var living []string
@@ -290,7 +292,7 @@ func (o *leaseObserver) awaitAgreement(timeout time.Duration) time.Duration {
 	return time.Since(began)
 }
 
-// describeDifference says how the nodes do not list the same, those that live; "" where they do.
+// describeDifference returns how the nodes' lists differ from each other or from the live instances, or "" if they do not.
 func (o *leaseObserver) describeDifference(living []string) string {
 	first, err := o.leases(o.url(0))
 	if err != nil {

@@ -23,21 +23,21 @@ import (
 	"holon/modules/registry"
 )
 
-// registryCluster are nodes that each run the gateway and the registry, and one that knows users, all in one data dir.
+// registryCluster is several nodes with the gateway and the registry, and one with user, all in one data dir.
 type registryCluster struct {
 	t    *testing.T
 	dir  string
 	user *process
-	// nodes are the processes, for who starts and kills them. at is where they take requests, "" while they do not, for all.
+	// nodes is only for the goroutine that starts and kills them. urls is safe for any goroutine, and has "" for a node that is down.
 	nodes  []*process
 	urls   []atomic.Pointer[string]
 	key    string
 	client *http.Client
-	// prepare is made to the command of a node before it runs.
+	// prepare changes the command of a node before it runs.
 	prepare func(i int, c *exec.Cmd)
 }
 
-// startRegistries starts so many of them, and makes an API key that may lease any name.
+// startRegistries starts n registry nodes, and creates an API key that may lease any service.
 func startRegistries(t *testing.T, n int) *registryCluster {
 	t.Helper()
 	return startRegistriesWith(t, n, func(int, *exec.Cmd) {})
@@ -56,14 +56,14 @@ func startRegistriesWith(t *testing.T, n int, change func(i int, c *exec.Cmd)) *
 	return r
 }
 
-// keepAliveClient is a client for many requests at once, for one test.
+// keepAliveClient returns a client for many concurrent requests, until the test ends.
 func keepAliveClient(t *testing.T) *http.Client {
 	c := &http.Client{Timeout: 5 * time.Second, Transport: &http.Transport{MaxIdleConnsPerHost: 64, IdleConnTimeout: time.Minute}}
 	t.Cleanup(c.CloseIdleConnections)
 	return c
 }
 
-// start starts a node, on ports that nobody knows before, and returns when it is ready.
+// start starts node i on free ports, and waits until it has started.
 func (r *registryCluster) start(i int) {
 	r.t.Helper()
 	r.nodes[i] = launchWith(r.t, r.dir, func(c *exec.Cmd) { r.prepare(i, c) }, "--name", fmt.Sprintf("r%d", i+1), "-m", "gateway,registry",
@@ -72,13 +72,13 @@ func (r *registryCluster) start(i int) {
 	r.urls[i].Store(&r.nodes[i].URL)
 }
 
-// kill is kill -9.
+// kill kills node i with SIGKILL.
 func (r *registryCluster) kill(i int) {
 	r.urls[i].Store(new(string))
 	r.nodes[i].Kill()
 }
 
-// url is where a node takes requests, "" while it does not.
+// url returns the public URL of node i, or "" while it is down.
 func (r *registryCluster) url(i int) string {
 	if at := r.urls[i].Load(); at != nil {
 		return *at
@@ -86,7 +86,7 @@ func (r *registryCluster) url(i int) string {
 	return ""
 }
 
-// send asks one gateway, and returns the status of its answer, 0 for none.
+// send sends a request with the API key, and returns the status, or 0 if there is no valid response.
 func (r *registryCluster) send(method, url, body string, into any) int {
 	q, err := http.NewRequestWithContext(r.t.Context(), method, url, strings.NewReader(body))
 	if err != nil {
@@ -108,13 +108,13 @@ func (r *registryCluster) send(method, url, body string, into any) int {
 	return resp.StatusCode
 }
 
-// lease puts a lease through a node, and expects it to be taken.
+// lease registers an instance through node i, and requires that to succeed.
 func (r *registryCluster) lease(i int, service, id string, ttl int) {
 	r.t.Helper()
 	require.Equal(r.t, 200, r.send(http.MethodPut, r.url(i)+instancePath(service, id), leaseBody(id, ttl), nil), "%s/%s", service, id)
 }
 
-// deregister ends one through a node.
+// deregister ends a lease through node i.
 func (r *registryCluster) deregister(i int, service, id string) {
 	r.t.Helper()
 	require.Equal(r.t, 204, r.send(http.MethodDelete, r.url(i)+instancePath(service, id), "", nil), "%s/%s", service, id)
@@ -124,12 +124,12 @@ func instancePath(service, id string) string {
 	return "/registry/services/" + service + "/instances/" + id
 }
 
-// leaseBody is what an instance says of itself; nothing listens there.
+// leaseBody returns the body that registers an instance. Nothing listens at its address.
 func leaseBody(id string, ttl int) string {
 	return fmt.Sprintf(`{"address":"127.0.0.1:9","version":"1.2.0","ttl_seconds":%d,"metadata":{"rack":%q}}`, ttl, id)
 }
 
-// leases are all that a node lists, page by page, by service and id.
+// leases returns all leases that a node lists, keyed by service/id.
 func (r *registryCluster) leases(at string) (map[string]registry.Instance, error) {
 	out := make(map[string]registry.Instance)
 	for cursor, more := "", true; more; more = cursor != "" {
@@ -152,7 +152,7 @@ func (r *registryCluster) leases(at string) (map[string]registry.Instance, error
 	return out, nil
 }
 
-// mustLeases are those of a node that is there.
+// mustLeases returns the leases of node i, which must respond.
 func (r *registryCluster) mustLeases(i int) map[string]registry.Instance {
 	r.t.Helper()
 	all, err := r.leases(r.url(i))
@@ -160,10 +160,10 @@ func (r *registryCluster) mustLeases(i int) map[string]registry.Instance {
 	return all
 }
 
-// resourceUsage is what a process has used.
+// resourceUsage is the CPU time, memory and traffic that a node has used.
 type resourceUsage struct {
 	cpu time.Duration
-	// rss and peak are in KiB. wire is what calls of other nodes have sent and received, in bytes; gossip is not in it.
+	// rss and peak are in KiB. wire is the bytes sent and received for calls between nodes, without gossip.
 	rss, peak int
 	wire      float64
 }
@@ -172,12 +172,12 @@ func (u resourceUsage) String() string {
 	return fmt.Sprintf("CPU %s, RSS %d MiB (at most %d MiB), %.1f MiB on the wire", u.cpu.Round(10*time.Millisecond), u.rss>>10, u.peak>>10, u.wire/(1<<20))
 }
 
-// add counts a life that has ended before this one.
+// add adds the usage of an earlier run of the node.
 func (u resourceUsage) add(before resourceUsage) resourceUsage {
 	return resourceUsage{u.cpu + before.cpu, u.rss, max(u.peak, before.peak), u.wire + before.wire}
 }
 
-// readUsage looks at a process that runs. What cannot be seen is 0.
+// readUsage returns the usage of a running node. A value that cannot be read is 0.
 func readUsage(p *process) (u resourceUsage) {
 	proc := fmt.Sprintf("/proc/%d/", p.PID())
 	raw, _ := os.ReadFile(proc + "stat")

@@ -89,7 +89,7 @@ func programWithReminder() program.Program {
 	return p
 }
 
-// reminderBinary is the binary of programWithReminder.
+// reminderBinary returns the binary of programWithReminder.
 func reminderBinary(t *testing.T) string {
 	t.Helper()
 	path, err := exec.LookPath("holon-reminder")
@@ -116,7 +116,7 @@ func (p *apiClient) requireReminded(want ...string) {
 	require.ElementsMatch(p.t, want, texts)
 }
 
-// scheduledWork is what a node says of its timers and schedules.
+// scheduledWork is the timers and schedules that a node reports.
 type scheduledWork struct {
 	Timers    admin.TimerList    `json:"timers"`
 	Schedules admin.ScheduleList `json:"schedules"`
@@ -148,7 +148,8 @@ func createScheduledWork(t *testing.T, client *apiClient, node *process) schedul
 	return node.readScheduledWork()
 }
 
-// requirePreserved requires that a node has what plan left, and can go on with it. Due are the timers that were set after plan.
+// requirePreserved requires that a node has what createScheduledWork left, and can still run it. due are the timers that were set
+// after that.
 func (was scheduledWork) requirePreserved(t *testing.T, client *apiClient, node *process, due ...string) {
 	t.Helper()
 	due = append(due, "fired", reminder.Sweep)

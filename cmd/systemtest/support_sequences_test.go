@@ -53,8 +53,8 @@ type modelReplaced struct {
 	folder, newStore string
 }
 
-// shopModel says what a cluster must have after some procedures. It follows the manual and the responses to the customer's writes, and never
-// reads what holon says about its data.
+// shopModel is the state that a cluster must have after some procedures. It follows the docs and the responses to the customer's
+// writes, and never reads what holon reports about its data.
 type shopModel struct {
 	// data is what the API must return, and home the node that must run each module.
 	data shopData
@@ -108,13 +108,13 @@ func (m *shopModel) restore(node string, data shopData) (replaced shopData) {
 		if m.home[module] == node {
 			replaced[module], m.data[module] = m.data[module], maps.Clone(restored)
 		} else if node == "a" {
-			delete(m.copiesOnA, module) // the manual does not say whether the node keeps its copy or the restored one
+			delete(m.copiesOnA, module) // the docs do not say whether the node keeps its copy or the restored one
 		}
 	}
 	return replaced
 }
 
-// loseDiskAndRestore forgets what a node has besides its modules.
+// loseDisk forgets what a node has besides its modules.
 func (m *shopModel) loseDisk(node string) {
 	delete(m.replaced, node)
 	if node == "a" {
@@ -195,7 +195,7 @@ func (n *sequenceNodes) stop(node string, kill bool) {
 	delete(n.running, node)
 }
 
-// loseDiskAndRestore kills a node and deletes its data dir.
+// loseDisk kills a node and deletes its data dir.
 func (n *sequenceNodes) loseDisk(node string) {
 	n.t.Helper()
 	n.stop(node, true)
@@ -203,14 +203,14 @@ func (n *sequenceNodes) loseDisk(node string) {
 	require.NoError(n.t, os.RemoveAll(n.dir(node)))
 }
 
-// runCommand types a command in the data dir of a node, and returns all that it prints.
+// runCommand runs a command on the data dir of a node, and returns its output.
 func (n *sequenceNodes) runCommand(node string, args ...string) (string, error) {
 	n.record("%s$ holon %s", node, strings.Join(args, " "))
 	out, err := n.program.Command(append(args, "--config", "none", "--data-dir", n.dir(node))...).CombinedOutput()
 	return string(out), err
 }
 
-// mustRun is try for a command that has to succeed.
+// mustRun is runCommand for a command that must succeed.
 func (n *sequenceNodes) mustRun(node string, args ...string) string {
 	n.t.Helper()
 	out, err := n.runCommand(node, args...)

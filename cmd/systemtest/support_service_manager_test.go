@@ -11,7 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// serviceManager hears what processes say to whoever started them, as systemd does.
+// serviceManager receives the notifications that processes send to NOTIFY_SOCKET, as systemd does.
 type serviceManager struct {
 	socketPath string
 	messages   chan string
@@ -41,10 +41,10 @@ func startServiceManager(t testing.TB) *serviceManager {
 	return m
 }
 
-// attach tells a command where to say it.
+// attach makes a command send its notifications to this manager.
 func (m *serviceManager) attach(c *exec.Cmd) { c.Env = append(c.Env, "NOTIFY_SOCKET="+m.socketPath) }
 
-// nextMessage is what was said next, but for how far a start is, which a slow one tells.
+// nextMessage returns the next notification. It skips STATUS= messages, which a slow start sends.
 func (m *serviceManager) nextMessage(t testing.TB) string {
 	t.Helper()
 	late := time.After(30 * time.Second)

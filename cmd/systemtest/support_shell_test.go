@@ -16,12 +16,12 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// consoleBlock is a block of README.md or the tutorial that shows commands and what they print.
+// consoleBlock is a block of a page that shows commands and their output.
 type consoleBlock struct{ commands []documentedCommand }
 
 type documentedCommand struct{ line, output string }
 
-// parseConsoleBlocks returns the commands of a text that stand in certain blocks.
+// parseConsoleBlocks returns the blocks of a text that kind matches.
 func parseConsoleBlocks(t *testing.T, kind *regexp.Regexp, text string) []consoleBlock {
 	t.Helper()
 	var out []consoleBlock
@@ -40,7 +40,7 @@ func parseConsoleBlocks(t *testing.T, kind *regexp.Regexp, text string) []consol
 	return out
 }
 
-// What differs from run to run.
+// outputMasks match the output that differs from run to run.
 var outputMasks = []struct {
 	is *regexp.Regexp
 	as string
@@ -53,6 +53,7 @@ var outputMasks = []struct {
 	{regexp.MustCompile(`[0-9a-z]{8}, alone`), "CLUSTER, alone"},
 }
 
+// maskOutput replaces the output that differs from run to run.
 func maskOutput(text string) string {
 	for _, v := range outputMasks {
 		text = v.is.ReplaceAllString(text, v.as)
@@ -60,7 +61,7 @@ func maskOutput(text string) string {
 	return strings.TrimSpace(strings.ReplaceAll(text, "\r", ""))
 }
 
-// shell is one bash for the whole journey, as a person has one terminal.
+// shell is one bash process for all commands of a page, so that variables carry over as in a terminal.
 type shell struct {
 	t   *testing.T
 	cmd *exec.Cmd
@@ -68,7 +69,7 @@ type shell struct {
 	out *bufio.Reader
 }
 
-// openShell starts one in a folder, with variables beside those of the test.
+// openShell starts a shell in a folder, with extra environment variables.
 func openShell(t *testing.T, dir string, variables ...string) *shell {
 	t.Helper()
 	bash := exec.CommandContext(t.Context(), "bash")
@@ -87,14 +88,14 @@ func startShell(t *testing.T, bash *exec.Cmd) *shell {
 	return &shell{t: t, cmd: bash, in: in, out: bufio.NewReader(out)}
 }
 
-// close has it exit, which it does well.
+// close ends the shell, and requires exit code 0.
 func (s *shell) close() {
 	s.t.Helper()
 	require.NoError(s.t, s.in.Close())
 	require.NoError(s.t, s.cmd.Wait())
 }
 
-// fakeCheckout is a folder where ./bin/holon is the binary, as after make build.
+// fakeCheckout returns a folder where ./bin/holon is the binary, as after make build.
 func fakeCheckout(t *testing.T) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -120,7 +121,7 @@ func (s *shell) run(line string) string {
 	}
 }
 
-// expect types a command and expects an exit code.
+// expect runs a command, requires an exit code, and returns the output.
 func (s *shell) expect(code int, line string) string {
 	s.t.Helper()
 	out, got, _ := strings.Cut(s.run("{ "+line+"; } </dev/null; echo \"exit code $?\""), "exit code ")

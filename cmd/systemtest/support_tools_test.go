@@ -11,7 +11,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// requireTools skips a test that a tool is missing for.
+// requireTools calls skipUnlessCI if one of the tools is not installed.
 func requireTools(t *testing.T, tools ...string) {
 	t.Helper()
 	for _, tool := range tools {
@@ -21,14 +21,14 @@ func requireTools(t *testing.T, tools ...string) {
 	}
 }
 
-// skipUnlessCI fails in CI, where all has to be tested.
+// skipUnlessCI skips the test, or fails it in CI, where every test must run.
 func skipUnlessCI(t *testing.T, why string) {
 	t.Helper()
 	require.NotEqual(t, "true", os.Getenv("CI"), why)
 	t.Skip(why)
 }
 
-// testDuration is how long a test looks: in a proof for as long as the promise that it holds.
+// testDuration returns long under make prove, and otherwise short.
 func testDuration(short, long time.Duration) time.Duration {
 	if testenv.Proving() {
 		return long
