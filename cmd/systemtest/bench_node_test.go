@@ -17,7 +17,7 @@ import (
 // later, and the size of the released binary.
 func BenchmarkNode(b *testing.B) {
 	released := filepath.Join(b.TempDir(), "holon")
-	build := exec.CommandContext(b.Context(), "go", "build", "-trimpath", "-ldflags", "-s -w -buildid=", "-o", released, ".")
+	build := exec.CommandContext(b.Context(), "go", "build", "-trimpath", "-ldflags", "-s -w -buildid=", "-o", released, "../holon")
 	build.Env = append(os.Environ(), "CGO_ENABLED=0")
 	out, err := build.CombinedOutput()
 	require.NoError(b, err, "%s", out)

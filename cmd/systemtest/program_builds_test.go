@@ -5,8 +5,6 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"regexp"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -46,34 +44,15 @@ func TestVersionOfTheBuild(t *testing.T) {
 	}
 }
 
-// TestAddedModulePassesTests checks that the tests which read modules.go still pass after a module is added there. Only
+// TestAddedModulePassesTests checks that the tests of cmd/holon still pass after a module is added to its modules.go. Only
 // configs/examples/holon.yaml then needs make generate.
 func TestAddedModulePassesTests(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
 	t.Setenv("HOLON_TEST_LONG", "") // the inner run is a short one
 	marketBinary(t)
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-v", "-run", testsOfAllModules(t), "-skip", "TestReferenceFile",
-		"-overlay", filepath.Join(buildDir, "overlay.json"), ".").CombinedOutput()
+	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-v", "-skip", "TestReferenceFile",
+		"-overlay", filepath.Join(buildDir, "overlay.json"), "../holon").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Contains(t, string(out), "--- PASS: TestEveryModuleFits")
-}
-
-// testsOfAllModules returns a pattern of the tests in the files that read the list in modules.go.
-func testsOfAllModules(t *testing.T) string {
-	t.Helper()
-	files, err := filepath.Glob("*_test.go")
-	require.NoError(t, err)
-	readsList, test := regexp.MustCompile(`\b(all|moduleNames)\(\)`), regexp.MustCompile(`(?m)^func (Test\w+)`)
-	var names []string
-	for _, file := range files {
-		text, err := os.ReadFile(file)
-		require.NoError(t, err)
-		if readsList.Match(text) {
-			for _, found := range test.FindAllSubmatch(text, -1) {
-				names = append(names, string(found[1]))
-			}
-		}
-	}
-	return "^(" + strings.Join(names, "|") + ")$"
 }

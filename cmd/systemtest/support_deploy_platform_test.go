@@ -221,7 +221,7 @@ func (pl *platform) getsRequests(p *pod) bool {
 	if !pl.hasHAProxy || !slices.Contains(p.names, "holon") {
 		return true
 	}
-	stats, _ := (&apiClient{t: pl.t, url: "http://" + haproxyStatsAddr}).try("GET", "/;csv", "") // a proxy that is still starting lists no pod
+	stats, _ := (&apiClient{t: pl.t, url: "http://" + haproxyStatsAddr}).send("GET", "/;csv", "") // a proxy that is still starting lists no pod
 	return regexp.MustCompile(`,UP,.*L7OK,.*,` + regexp.QuoteMeta(p.ip) + `:8080,`).Match(stats.raw)
 }
 
