@@ -222,7 +222,7 @@ func (pl *platform) getsRequests(p *pod) bool {
 		return true
 	}
 	stats, _ := (&apiClient{t: pl.t, url: "http://" + haproxyStatsAddr}).send("GET", "/;csv", "") // a proxy that is still starting lists no pod
-	return regexp.MustCompile(`,UP,.*L7OK,.*,` + regexp.QuoteMeta(p.ip) + `:8080,`).Match(stats.raw)
+	return regexp.MustCompile(`,UP,.*L7OK,.*,` + regexp.QuoteMeta(p.ip) + `:8080,`).Match(stats.body)
 }
 
 // awaitNoPod waits until is returns false for all running pods.
