@@ -249,7 +249,8 @@ func (s *generationWriter) backUpFinalChanges(ctx context.Context) error {
 		return err
 	}
 	_, last := s.rounds.snapshot()
-	return s.shared.states.update(s.generation.Modules(), func(module string, state *archive.ModuleState) {
+	remaining := slices.DeleteFunc(s.generation.Modules(), func(module string) bool { return s.rounds.findModule(module) == nil })
+	return s.shared.states.update(remaining, func(module string, state *archive.ModuleState) {
 		if m := s.rounds.findModule(module); m != nil && state.Generation == s.generation.ID {
 			state.TXID, state.At, state.Closed = last.TXID, last.At, m.closedState
 		}

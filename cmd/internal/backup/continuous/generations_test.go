@@ -96,6 +96,29 @@ func TestModulesComeAndGo(t *testing.T) {
 	require.Zero(t, n.metric("holon_backup_lag_seconds"))
 }
 
+// TestStopWritesNoStateOfReturnedModule stops a node after a module has left and come back, but before a new generation has it.
+func TestStopWritesNoStateOfReturnedModule(t *testing.T) {
+	t.Parallel()
+	n := newTestNode(t)
+	n.start("order", "user")
+	n.waitUntilCaughtUp()
+	n.w.planner.mu.Lock()
+	n.w.planner.nextCopyAt = time.Now().Add(time.Hour)
+	n.w.planner.mu.Unlock()
+
+	n.close("order")
+	n.w.RecordMove("order", "b")
+	n.open("order")
+	path := filepath.Join(n.dir, "order.backup")
+	require.NoError(t, os.Remove(path))
+	n.stop()
+
+	require.NoFileExists(t, path)
+	state, err := archive.ReadModuleState(n.dir, "user")
+	require.NoError(t, err)
+	require.NotEmpty(t, state.Closed)
+}
+
 // TestCopiedDataDir simulates a second node with the same state files, which writes to the generation first.
 func TestCopiedDataDir(t *testing.T) {
 	testenv.SkipIfShort(t)
