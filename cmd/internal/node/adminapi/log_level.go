@@ -28,7 +28,7 @@ func (h *LogLevelHandler) changeLevel(_ context.Context, r admin.LogLevelRequest
 	case err != nil || !admin.IsLogLevel(r.Level):
 		return nil, status.New(status.Invalid, "", "unknown log level %q: use debug, info, warn or error", r.Level)
 	case duration < 0 || duration > maxLevelDuration:
-		return nil, status.New(status.Invalid, "", "the duration of a log level must be from 0s to %s", maxLevelDuration)
+		return nil, status.New(status.Invalid, "", "the duration of a log level must be from 0s up to %s", maxLevelDuration)
 	}
 	h.Level.Change(level, duration)
 	return h.Level.State(), nil
