@@ -75,7 +75,7 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("POST /try", a.Auth.redactedCommandHandler(redactTestRequest, "try", jsonCommand(a.Gateway.sendTestRequest)))
 	mux.HandleFunc("GET /nodes/{node}/{path...}", forward.serveHTTP)
 	mux.HandleFunc("POST /nodes/{node}/{path...}", forward.serveHTTP)
-	return localOnly(mux)
+	return localOnly(withProgramName(a.Auth.program, mux))
 }
 
 // mountForwardableRoutes adds the routes that other nodes may forward to this node. A client reaches these routes through any node, under

@@ -6,5 +6,5 @@
 //   - auth.go has [Auth], which authenticates commands and writes the audit log. Routes that only read need no token, unless they
 //     return personal data.
 //   - forward.go passes a request under /nodes/NODE/ to that node.
-//   - json.go adapts plain functions to HTTP handlers.
+//   - json.go adapts plain functions to HTTP handlers, and puts the program's name into suggested commands.
 package adminapi

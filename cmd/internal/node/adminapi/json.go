@@ -3,8 +3,10 @@ package adminapi
 import (
 	"context"
 	"encoding/json"
+	"io"
 	"net/http"
 
+	"holon/cmd/internal/terminal"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -48,3 +50,29 @@ func jsonCommand[Request, Reply any](do func(context.Context, Request) (Reply, e
 		return do(ctx, request)
 	}
 }
+
+// withProgramName makes the commands that a response suggests use the program's name in place of "holon". The console needs this,
+// because it shows the texts unchanged. Only errors and status reports are changed, since other responses may hold user data.
+func withProgramName(program string, h http.Handler) http.Handler {
+	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		h.ServeHTTP(programNameWriter{w, program, r.URL.Path == "/status" || r.URL.Path == "/cluster"}, r)
+	})
+}
+
+// programNameWriter is the writer of withProgramName. A handler must pass each JSON document to Write in one piece.
+type programNameWriter struct {
+	http.ResponseWriter
+	program        string
+	isStatusReport bool
+}
+
+func (w programNameWriter) Write(p []byte) (int, error) {
+	if !w.isStatusReport && w.Header().Get("Content-Type") != "application/problem+json" {
+		return w.ResponseWriter.Write(p)
+	}
+	_, err := io.WriteString(w.ResponseWriter, terminal.ReplaceProgramName(string(p), w.program))
+	return len(p), err
+}
+
+// Unwrap lets http.ResponseController flush a stream and set its deadlines.
+func (w programNameWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
