@@ -64,15 +64,15 @@ type InletStatus struct {
 	Ignored  int64     `json:"ignored"`
 }
 
-// These prefixes distinguish broker connections from modules, whose names never have them. OutletPrefix begins the subscriber name of
-// a connection that sends events. InletPrefix begins the name of a connection that receives events, in a [LiveMap].
+// OutletPrefix begins the subscriber name of an outlet. InletPrefix begins the name of an inlet in a [LiveMap]. No module's name has
+// either prefix.
 const (
 	OutletPrefix = "outlet."
 	InletPrefix  = "inlet."
 )
 
-// inletStatesByPriority ranks the states of a connection that receives from a broker, lowest first. If nodes report different states
-// for the same connection, the highest is shown.
+// inletStatesByPriority ranks the states of an inlet, lowest first. If nodes report different states for the same inlet, the highest
+// is shown.
 var inletStatesByPriority = []string{"standby", "paused", "connecting", "receiving", inletFailing}
 
 const inletFailing = "failing"
@@ -152,11 +152,11 @@ func (b *Brokers) sort() {
 	slices.SortFunc(b.Inlets, func(x, y InletStatus) int { return strings.Compare(x.Name, y.Name) })
 }
 
-// SubscriberName returns the name under which this broker connection subscribes to events, such as "outlet.billing".
+// SubscriberName returns the name under which the outlet subscribes to events, such as "outlet.billing".
 func (o OutletStatus) SubscriberName() string { return OutletPrefix + o.Name }
 
-// DescribeDroppedEvents returns a sentence about the events that were dropped because the broker's backlog was full. It also returns the
-// arguments of the command that sends these events again.
+// DescribeDroppedEvents returns a sentence about the events that were dropped because the outlet's backlog was full. It also returns
+// the arguments of the command that replays these events.
 func (o OutletStatus) DescribeDroppedEvents() (description, replayArgs string) {
 	description = fmt.Sprintf("outlet %s has dropped %s of %s, because its backlog was full (max_backlog)",
 		o.Name, terminal.Plural(int(o.Dropped), "event", "events"), o.Module)

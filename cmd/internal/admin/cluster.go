@@ -74,8 +74,8 @@ type ClusterStatus struct {
 	Nodes    []NodeReport `json:"nodes"`
 	// MissingModules lists the modules that the cluster had or needs, but that no node runs.
 	MissingModules []ClusterProblem `json:"nowhere,omitempty"`
-	// Warnings names the nodes that lack a continuous backup or a broker connection, although the reporting node has it configured.
-	// That can happen after a module has moved to another node.
+	// Warnings names the nodes that lack a continuous backup or an outlet to a broker, although the reporting node has it configured. That
+	// can happen after a module has moved to another node.
 	Warnings []string `json:"warnings,omitempty"`
 }
 

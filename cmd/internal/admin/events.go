@@ -109,7 +109,7 @@ type EventHead struct {
 type DeliveryStatus struct {
 	Subscriber string       `json:"subscriber,omitempty"`
 	State      events.State `json:"state"`
-	// Replay is set if an operator had the event sent again, and is the ID of that operation. It is empty for the original delivery.
+	// Replay is the ID of the replay with which an operator had the event sent again. It is empty for the original delivery.
 	Replay   string    `json:"replay,omitempty"`
 	Attempts int       `json:"attempts"`
 	Due      time.Time `json:"due,omitzero"`
@@ -177,8 +177,8 @@ func (r EventsRequest) Query() url.Values {
 // IncludesBacklog reports whether the reply includes the backlog. Only the first page of an unfiltered list does.
 func (r EventsRequest) IncludesBacklog() bool { return !r.HasFilter() && r.Before == "" }
 
-// SelectBrokers returns the broker connections to include in the reply. The first page of an unfiltered list includes all connections.
-// Any other page includes only the connection that the subscriber filter names.
+// SelectBrokers returns the outlets and inlets to include in the reply. The first page of an unfiltered list includes all of them. Any
+// other page includes only the outlet that the subscriber filter names.
 func (r EventsRequest) SelectBrokers(b Brokers) Brokers {
 	if r.IncludesBacklog() {
 		return b
@@ -195,8 +195,8 @@ type EventsReply struct {
 
 // EventList is one page of the events of all nodes. GET /events/cluster returns it, and `holon events ls -o json` prints it.
 type EventList struct {
-	// Backlog and Brokers are set on the first page of an unfiltered list. Brokers also has an entry if the subscriber filter names a
-	// broker connection.
+	// Backlog and Brokers are set on the first page of an unfiltered list. Brokers also has an entry if the subscriber filter names an
+	// outlet.
 	Backlog []NodeBacklog `json:"backlog,omitempty"`
 	Brokers
 	Items []NodeEvent `json:"items"`

@@ -121,7 +121,7 @@ type MapEdge struct {
 	To   string `json:"to"`
 	// Subscriber names the subscriber that receives the events. It is empty for traffic other than events.
 	Subscriber string `json:"subscriber"`
-	// Place is "remote" if the traffic crosses the network, and "local" otherwise.
+	// Place is "remote" if the traffic crosses the network, and "local" otherwise. It is empty for client requests.
 	Place     string  `json:"place"`
 	PerSecond float64 `json:"per_second"`
 	// FailedPerSecond is the rate of server errors. Client errors, such as invalid requests, do not count.

@@ -95,8 +95,8 @@ type RouteDependency struct {
 // MeterEdge is a pair of a calling module and a called method.
 type MeterEdge struct {
 	Caller string `json:"caller"`
-	// Method is the called method's full name, such as user.get. It begins with the module's name even if the module is only an
-	// http.Handler.
+	// Method is the called method's full name, such as user.get. It begins with the module's name also for a plain module, which is only
+	// an http.Handler.
 	Method string `json:"method"`
 }
 
@@ -104,7 +104,7 @@ type MeterEdge struct {
 type RepeatedCall struct {
 	Route string `json:"route"`
 	MeterEdge
-	// Times is the highest number of times that the call was repeated in any sampled request.
+	// Times is the most calls of the method that the caller made while handling one call, in any sampled request.
 	Times int `json:"times"`
 	// Parallel is true if the calls do not wait for each other.
 	Parallel bool `json:"parallel,omitempty"`

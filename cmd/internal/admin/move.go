@@ -31,12 +31,13 @@ type MoveRequest struct {
 	From string `json:"from,omitempty"`
 	// DryRun checks both nodes and changes nothing.
 	DryRun bool `json:"dry_run,omitempty"`
-	// Force starts the module from a complete copy of its database that the target node already has. The copy gets a new database ID.
-	// Force is refused while any node serves the module.
+	// Force starts the module from a complete copy of its database that the target node already has. The copy gets a new store ID. Force
+	// is refused while any node serves the module.
 	Force bool `json:"force,omitempty"`
 }
 
-// MoveCancelRequest cancels the move of a module. That is possible only until the source node begins to transfer ownership.
+// MoveCancelRequest cancels the move of a module. That is possible only before the hand-over, at which the source node records that
+// the target owns the module.
 type MoveCancelRequest struct {
 	ID string `json:"id"`
 }

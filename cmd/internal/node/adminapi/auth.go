@@ -36,8 +36,8 @@ func NewAuth(nodeDir *datadir.NodeDir, program, dataDir string, log *slog.Logger
 	return &Auth{nodeDir: nodeDir, program: program, dataDir: dataDir, log: log, consoleKeys: newConsoleKeys()}
 }
 
-// commandHandler returns the handler for a route that needs authentication. If the command succeeds, its name, body and requester go to the
-// audit log.
+// commandHandler returns the handler for a route that needs authentication. If the command succeeds, its name, body and requester go
+// to the audit log. So the body must not hold a secret.
 func (a *Auth) commandHandler(name string, do commandFunc) http.HandlerFunc {
 	return a.redactedCommandHandler(truncateForLog, name, do)
 }

@@ -58,8 +58,8 @@ func (h *ClusterHandler) clusterStatus(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// missingSettingWarnings compares another node's status with this node's configuration. It returns a warning for each continuous
-// backup or broker connection that the other node's modules lack.
+// missingSettingWarnings compares a node's status with this node's configuration. It returns a warning for each continuous backup or
+// outlet (a connection that sends events to a broker) that the node's modules lack.
 func (h *ClusterHandler) missingSettingWarnings(s *admin.NodeStatus) (warnings []string) {
 	for _, m := range s.Modules {
 		if h.Settings.Config.Backup.To != "" && s.ContinuousBackup == nil && m.Store != nil && m.Store.Postgres == nil {

@@ -14,7 +14,8 @@ import (
 	"holon/transport/status"
 )
 
-// EventChangeHandler serves the commands that retry, drop or resend events. It also publishes a scheduled event early, or cancels it.
+// EventChangeHandler serves the commands that retry or drop deliveries, and that replay events. It also fires or cancels timers, which
+// are events stored for later publication.
 type EventChangeHandler struct {
 	// EventAdmin returns access to the node's stored events. Do not cache the result, because it changes when a module restarts.
 	EventAdmin func() *events.Admin
@@ -94,7 +95,7 @@ func errFilterMissing(action string) error {
 	return status.New(status.Invalid, "filter_missing", "give a filter, or set \"all\": true to %s everything", action)
 }
 
-// fireOrCancelTimer publishes a scheduled event now, or cancels it. It serves POST /events/due.
+// fireOrCancelTimer publishes a timer's event now, or cancels the timer. It serves POST /events/due.
 func (h *EventChangeHandler) fireOrCancelTimer(ctx context.Context, req admin.TimerRequest) (any, error) {
 	due := time.Now().UTC()
 	if req.Cancel {

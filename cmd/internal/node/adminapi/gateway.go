@@ -67,7 +67,8 @@ func (h *GatewayHandler) matchRoute(r *http.Request) (any, error) {
 // handleReload reloads the gateway's routes from the configuration. It serves POST /routes/reload.
 func (h *GatewayHandler) handleReload(context.Context, []byte) (any, error) { return h.reloadRoutes() }
 
-// reloadRoutes rereads the node's configuration, and applies its routes and rate limits to the gateway.
+// reloadRoutes rereads the configuration from the same sources as at the node's start, and applies its routes and rate limits to the
+// gateway.
 func (h *GatewayHandler) reloadRoutes() (any, error) {
 	if h.Routes == nil {
 		return nil, errNoGateway

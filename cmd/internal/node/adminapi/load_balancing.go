@@ -54,7 +54,7 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// rateCandidateNode reports whether the load balancer would send calls for a module to the given node, with its reasons. isLocal is true
+// rateCandidateNode returns the load balancer's verdict on a node as the target of a module's calls, with the reasons. isLocal is true
 // if the given node is the local node. readyLocally is true if the module is ready on the local node.
 func rateCandidateNode(node cluster.Node, module cluster.ModuleState, isLocal, readyLocally bool, moduleContract contract.Contract, connections []rpc.State) admin.CandidateNode {
 	out := admin.CandidateNode{Node: node.Name, Boot: node.Boot, Place: "remote", Address: node.Addr, State: module.State.String(), Verdict: admin.VerdictFirst}

@@ -113,7 +113,7 @@ func (h *ScheduleHandler) listSchedules(r *http.Request) (any, error) {
 	return admin.ScheduleList{Items: all}, err
 }
 
-// runSchedule runs a scheduled job now. It serves POST /schedules/run.
+// runSchedule runs a schedule now. It serves POST /schedules/run.
 func (h *ScheduleHandler) runSchedule(_ context.Context, req admin.RunScheduleRequest) (any, error) {
 	if !h.Host.RunSchedule(req.Name) {
 		return nil, status.New(status.NotFound, "schedule_not_found", "no module of this node has a schedule %q", req.Name).

@@ -124,8 +124,8 @@ func (r *ModuleReporter) backlog(ctx context.Context, faults map[string]error) (
 	return backlog, ""
 }
 
-// schedulesAndTimers returns each module's scheduled jobs, and the number of its events that await later publication. Both results are
-// empty if faults shows that a database has timed out.
+// schedulesAndTimers returns each module's schedules, and the number of its timers (events that await later publication). Both results
+// are empty if faults shows that a database has timed out.
 func (r *ModuleReporter) schedulesAndTimers(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, timers map[string]*admin.TimerStatus) {
 	schedules, timers = make(map[string][]schedule.State), make(map[string]*admin.TimerStatus)
 	if anyStorageTimeout(faults) {

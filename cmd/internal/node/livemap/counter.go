@@ -60,8 +60,8 @@ func (c *CounterCollector) Collect() admin.NodeCounters {
 	return p
 }
 
-// addProxiedRequests counts the requests that the gateway proxied to modules that are only an http.Handler. They are recorded as
-// calls from the gateway, both in total and per target node. These requests bypass RPC, so the call counters miss them.
+// addProxiedRequests counts the requests that the gateway proxied to plain modules, which are only an http.Handler. They are recorded
+// as calls from the gateway, both in total and per target node. These requests bypass RPC, so the call counters miss them.
 func (c *CounterCollector) addProxiedRequests(counters *admin.NodeCounters) {
 	if c.Routes == nil {
 		return

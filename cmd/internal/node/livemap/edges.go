@@ -249,8 +249,8 @@ func normalizeShares(counts map[string]float64) []trafficShare {
 	return out
 }
 
-// addBrokerEdges adds the traffic between the node's modules and external message brokers. For outgoing connections it only creates the
-// edge, so that idle connections are shown too. addEventEdges fills in their counts.
+// addBrokerEdges adds the traffic between the node's modules and external message brokers. For an outlet, which sends events, it only
+// creates the edge, so that idle outlets are shown too. addEventEdges fills in their counts.
 func (b *edgeBuilder) addBrokerEdges(n *nodeSample) {
 	for _, o := range n.counters.Outlets {
 		b.getOrCreateEdge(admin.EdgeEvent, b.cellID(n.name, o.Module), b.cellID("", o.SubscriberName()), o.SubscriberName()).remote = true

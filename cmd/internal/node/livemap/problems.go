@@ -92,8 +92,7 @@ func isModuleMissing(module string, all []modules.Module, missingSince map[strin
 	})
 }
 
-// unfinishedMoves lists the modules that are being moved between nodes. It ignores unresponsive nodes, whose last report may be
-// outdated.
+// unfinishedMoves returns the moves of modules that have not ended. It ignores unresponsive nodes, whose last report may be outdated.
 func unfinishedMoves(nodes []nodeSample) (all []admin.Move) {
 	for _, n := range nodes {
 		if n.counters != nil && stateSeverity(n.state) < stateSeverity(admin.StateUnresponsive) {
@@ -177,7 +176,7 @@ func brokerProblems(b admin.Brokers, suggester CommandSuggester) (out []admin.Cl
 		waits := admin.ClusterProblem{
 			Text: fmt.Sprintf("outlet %s cannot send: %s", o.Name, o.Reason), Since: o.Since, Command: suggester.Program + " events ls --subscriber " + o.SubscriberName(),
 		}
-		// An outgoing broker connection is listed once for each module that uses it. Report its failure only once.
+		// An outlet is listed once for each module whose events it sends. Report its failure only once.
 		if o.Reason != "" && !slices.ContainsFunc(out, func(t admin.ClusterProblem) bool { return t.Command == waits.Command }) {
 			out = append(out, waits)
 		}

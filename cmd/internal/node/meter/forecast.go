@@ -18,7 +18,7 @@ type AssumedPlacement struct {
 	RTT   time.Duration
 }
 
-// isRemote reports whether the plan puts the caller and the called module on different nodes.
+// isRemote reports whether p puts the caller and the called module on different nodes.
 func (p AssumedPlacement) isRemote(b contract.Branch) bool {
 	node := func(module string) int {
 		return max(slices.IndexFunc(p.Nodes, func(modules []string) bool { return slices.Contains(modules, module) }), 0)

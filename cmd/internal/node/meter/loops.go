@@ -57,8 +57,8 @@ func findRepeatedCalls(route string, samples []web.Sample) (out []admin.Repeated
 	return out
 }
 
-// callsToOtherModules returns the calls that a handler makes to other modules, without their nested calls. If the module calls itself,
-// the calls nested in that call count as the handler's own.
+// callsToOtherModules returns the calls that a handler makes to other modules, without their nested calls. A module's call to itself
+// never leaves the node, so the calls nested in such a call count as the handler's own.
 func callsToOtherModules(t contract.Tree) (calls []contract.Branch) {
 	for _, b := range t.Calls {
 		if string(b.Caller) != b.Module() {
