@@ -61,16 +61,16 @@ func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 	defer c.shared.failures.recordResult(taskCompaction, nil)
 	limits, checkedTXID := c.shared.limits, ltx.TXID(0)
 	for pause := limits.pollInterval; wake.Sleep(ctx, pause) == nil; {
-		replicas, last := c.rounds.snapshot()
-		if c.shared.Replaced() || len(replicas) == 0 {
+		modules, last := c.rounds.snapshot()
+		if c.shared.Replaced() || len(modules) == 0 {
 			return
 		}
-		err := c.compact(ctx, replicas, last.TXID)
+		err := c.compact(ctx, modules, last.TXID)
 		failed := c.shared.failures.failedSince(checkedAt) // the target may be empty after an outage
 		if age := time.Since(checkedAt); err == nil && (failed || age > limits.idleCheckInterval || age > limits.checkInterval && last.TXID != checkedTXID) {
 			err = c.shared.failures.retry(ctx, taskCompaction, func(ctx context.Context) error {
 				checkedTXID, checkedAt = last.TXID, time.Now()
-				return c.checkGenerationExists(ctx, replicas)
+				return c.checkGenerationExists(ctx, modules)
 			})
 		}
 		switch {
@@ -90,12 +90,12 @@ func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 
 // checkGenerationExists fails if generation.json or a module's full copy is missing. A person or a lifecycle rule of the bucket may
 // have deleted them, and uploads would still succeed.
-func (c *compactor) checkGenerationExists(ctx context.Context, replicas []*moduleBackup) error {
+func (c *compactor) checkGenerationExists(ctx context.Context, modules []*moduleBackup) error {
 	entries, err := c.shared.Target.List(ctx, string(c.generation.ID))
 	if err != nil || !archive.HasGenerationFile(entries) {
 		return cmp.Or[error](err, permanentError{errGenerationDamaged})
 	}
-	for _, m := range replicas {
+	for _, m := range modules {
 		if files, err := listLTXFiles(ctx, m.client, litestream.SnapshotLevel, 0, 1); err != nil || len(files) == 0 {
 			return cmp.Or[error](err, permanentError{errGenerationDamaged})
 		}
@@ -104,17 +104,17 @@ func (c *compactor) checkGenerationExists(ctx context.Context, replicas []*modul
 }
 
 // compact merges the backup files up to transaction last, at every level. It then deletes the merged source files that are old enough.
-func (c *compactor) compact(ctx context.Context, replicas []*moduleBackup, last ltx.TXID) error {
+func (c *compactor) compact(ctx context.Context, modules []*moduleBackup, last ltx.TXID) error {
 	for i, l := range c.shared.limits.compactionLevels {
 		if last = l.roundDownToFileEnd(last); last <= max(c.mergedUpTo[i], 1) {
 			continue
 		}
-		for _, m := range replicas {
+		for _, m := range modules {
 			if err := c.writeLevel(ctx, m, i+1, last); err != nil {
 				return fmt.Errorf("compact the backup of module %s: %w", m.module, err)
 			}
 		}
-		for _, m := range replicas {
+		for _, m := range modules {
 			if last <= l.keepSourceRounds {
 				break
 			}

@@ -102,7 +102,7 @@ func (s *generationWriter) writeFullCopy(ctx context.Context) error {
 		}
 	}
 	err := s.shared.failures.retry(ctx, taskFullCopy, func(ctx context.Context) error {
-		if err := s.checkBackupEndsAtLastUpload(ctx, s.generation); err != nil {
+		if err := s.checkEndsAtLastRound(ctx, s.generation); err != nil {
 			return err
 		}
 		if s.shared.Replaced() {
@@ -150,7 +150,7 @@ func (s *generationWriter) resumeExistingGeneration(ctx context.Context) error {
 		if !slices.Equal(g.RemainingModules(), s.generation.Modules()) {
 			return permanentError{errOutdated}
 		}
-		if err := s.checkBackupEndsAtLastUpload(ctx, g); err != nil {
+		if err := s.checkEndsAtLastRound(ctx, g); err != nil {
 			return err
 		}
 		if err := s.detectSharedDisk(ctx); err != nil {
@@ -168,8 +168,8 @@ func (s *generationWriter) detectSharedDisk(ctx context.Context) error {
 	return err
 }
 
-// checkBackupEndsAtLastUpload checks that the backup g ends with the last batch of changes that this node has uploaded.
-func (s *generationWriter) checkBackupEndsAtLastUpload(ctx context.Context, g *archive.Generation) error {
+// checkEndsAtLastRound checks that the backup g ends with the last batch of changes that this node has uploaded.
+func (s *generationWriter) checkEndsAtLastRound(ctx context.Context, g *archive.Generation) error {
 	span, err := g.RestorableRange(ctx)
 	switch _, last := s.rounds.snapshot(); {
 	case err != nil:
@@ -184,17 +184,17 @@ func (s *generationWriter) checkBackupEndsAtLastUpload(ctx context.Context, g *a
 
 // backUpChanges reads the changed pages and uploads them. It retries each of the two steps until it succeeds or fails permanently.
 func (s *generationWriter) backUpChanges(ctx context.Context, t backupTask) error {
-	replicas, last := s.rounds.snapshot()
-	if len(replicas) == 0 {
+	modules, last := s.rounds.snapshot()
+	if len(modules) == 0 {
 		return nil
 	}
 	var backoff time.Duration
 	err := s.shared.failures.retry(ctx, t, func(ctx context.Context) error {
 		_ = wake.Sleep(ctx, backoff)
 		began := time.Now()
-		err := s.rounds.bufferChanges(ctx, replicas, last)
+		err := s.rounds.bufferChanges(ctx, modules, last)
 		if err != nil && status.From(err).Code == status.Unavailable { // the read was interrupted because a store is closing or reopening
-			err = s.rounds.bufferChanges(ctx, replicas, last)
+			err = s.rounds.bufferChanges(ctx, modules, last)
 		}
 		// the backoff keeps a large read that always fails from using a whole CPU
 		if backoff = 10 * time.Since(began); errors.Is(err, storage.ErrChangesLost) {
@@ -212,12 +212,12 @@ func (s *generationWriter) backUpChanges(ctx context.Context, t backupTask) erro
 		// Record moved modules first. Otherwise a restore would stop at the last upload of a module that has moved away.
 		err := s.moves.writeDepartures(ctx)
 		if err == nil {
-			err = s.checkTargetSpace(replicas)
+			err = s.checkTargetSpace(modules)
 		}
 		if err == nil {
-			err = s.rounds.upload(ctx, replicas)
+			err = s.rounds.upload(ctx, modules)
 		}
-		for _, m := range replicas {
+		for _, m := range modules {
 			if spaceErr := m.buffer.checkDiskUse(); err != nil && errors.Is(spaceErr, errNoSpace) {
 				return permanentError{errors.Join(err, spaceErr)}
 			}
@@ -228,15 +228,15 @@ func (s *generationWriter) backUpChanges(ctx context.Context, t backupTask) erro
 
 // checkTargetSpace fails if the next upload would use disk space that the modules need. That can happen only if the backup folder is
 // on the same disk as the data dir.
-func (s *generationWriter) checkTargetSpace(replicas []*moduleBackup) error {
+func (s *generationWriter) checkTargetSpace(modules []*moduleBackup) error {
 	if !s.shared.targetOnDataDisk.Load() {
 		return nil
 	}
 	var size int64
-	for _, m := range replicas {
+	for _, m := range modules {
 		size += m.buffer.fileSize + int64(len(m.buffer.buf))
 	}
-	if errors.Is(replicas[0].buffer.checkFreeSpace(size), errNoSpace) {
+	if errors.Is(modules[0].buffer.checkFreeSpace(size), errNoSpace) {
 		return fmt.Errorf("%s is on the disk of the data dir, which is nearly full: free space, or set backup.to to another disk", s.shared.Target)
 	}
 	return nil
@@ -273,8 +273,8 @@ func (s *generationWriter) hasAllModules(stores map[string]*storage.DB) bool {
 	return true
 }
 
-// reasonForNewFullCopy returns why the backup should begin again with a new full copy, or "" if there is no reason.
-func (s *generationWriter) reasonForNewFullCopy() string {
+// reasonForNewGeneration returns why the backup should begin again with a new full copy, or "" if there is no reason.
+func (s *generationWriter) reasonForNewGeneration() string {
 	_, last := s.rounds.snapshot()
 	now, began := time.Now(), s.beganUnixMilli.Load()
 	switch {

@@ -34,22 +34,22 @@ type lagTracker struct {
 }
 
 // fillStatus copies the lag and the state of the backup into the status out.
-func (c *lagTracker) fillStatus(out *admin.ContinuousBackup) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	out.Modules, out.Copying, out.ConflictingGeneration = slices.Sorted(maps.Keys(c.stores)), c.next != nil, string(c.conflictingGeneration)
+func (t *lagTracker) fillStatus(out *admin.ContinuousBackup) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	out.Modules, out.Copying, out.ConflictingGeneration = slices.Sorted(maps.Keys(t.stores)), t.next != nil, string(t.conflictingGeneration)
 	var missingSince time.Time
-	if c.current != nil {
-		out.Generation, missingSince = string(c.current.generation.ID), c.current.rounds.oldestMissingCommit()
+	if t.current != nil {
+		out.Generation, missingSince = string(t.current.generation.ID), t.current.rounds.oldestMissingCommit()
 	}
-	if c.next != nil && c.next.mayBePublished.Load() {
-		missingSince = earliestNonZero(missingSince, c.next.rounds.oldestMissingCommit())
+	if t.next != nil && t.next.mayBePublished.Load() {
+		missingSince = earliestNonZero(missingSince, t.next.rounds.oldestMissingCommit())
 	}
 	for _, module := range out.Modules {
-		if c.current != nil && c.current.rounds.findModule(module) != nil {
+		if t.current != nil && t.current.rounds.findModule(module) != nil {
 			continue
 		}
-		if at, backedUp := c.backedUpUntil[module]; backedUp {
+		if at, backedUp := t.backedUpUntil[module]; backedUp {
 			missingSince = earliestNonZero(missingSince, at)
 		} else {
 			out.UnsavedModules = append(out.UnsavedModules, module)
@@ -61,36 +61,36 @@ func (c *lagTracker) fillStatus(out *admin.ContinuousBackup) {
 }
 
 // snapshot returns a copy of the map of stores, and the current and the next writer.
-func (c *lagTracker) snapshot() (stores map[string]*storage.DB, current, next *generationWriter) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	return maps.Clone(c.stores), c.current, c.next
+func (t *lagTracker) snapshot() (stores map[string]*storage.DB, current, next *generationWriter) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	return maps.Clone(t.stores), t.current, t.next
 }
 
 // addStore records a store that was opened. sameStore is true if the module has only restarted, and has the same store ID as before.
-func (c *lagTracker) addStore(db *storage.DB) (current, next *generationWriter, sameStore bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	previous := c.stores[db.Module()]
-	c.stores[db.Module()] = db
+func (t *lagTracker) addStore(db *storage.DB) (current, next *generationWriter, sameStore bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	previous := t.stores[db.Module()]
+	t.stores[db.Module()] = db
 	sameStore = previous != nil && previous.StoreID() == db.StoreID()
 	if !sameStore {
-		delete(c.backedUpUntil, db.Module())
+		delete(t.backedUpUntil, db.Module())
 	}
-	return c.current, c.next, sameStore
+	return t.current, t.next, sameStore
 }
 
 // removeStore stops backing up a module that has moved to another node. It calls queueDeparture for each generation (a full copy plus
 // later changes) that has the module. That call comes before any upload that lacks the module.
-func (c *lagTracker) removeStore(module string, queueDeparture func(archive.ID)) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	delete(c.stores, module)
-	delete(c.backedUpUntil, module)
-	for _, s := range []*generationWriter{c.current, c.next} {
+func (t *lagTracker) removeStore(module string, queueDeparture func(archive.ID)) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	delete(t.stores, module)
+	delete(t.backedUpUntil, module)
+	for _, s := range []*generationWriter{t.current, t.next} {
 		if s != nil && s.rounds.findModule(module) != nil {
 			queueDeparture(s.generation.ID)
-			if s == c.next {
+			if s == t.next {
 				s.cancel(errOutdated)
 			}
 			s.rounds.markModuleMovedAway(module)
@@ -100,84 +100,84 @@ func (c *lagTracker) removeStore(module string, queueDeparture func(archive.ID))
 
 // addWriter registers a writer: as current if it continues an existing backup, and as next if it begins a full copy. stores are the
 // stores that the writer was created for.
-func (c *lagTracker) addWriter(s *generationWriter, stores map[string]*storage.DB) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
+func (t *lagTracker) addWriter(s *generationWriter, stores map[string]*storage.DB) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	if s.mayBePublished.Load() {
-		c.current = s
+		t.current = s
 	} else {
-		c.next = s
+		t.next = s
 	}
-	if !maps.Equal(stores, c.stores) { // a module has moved away meanwhile
+	if !maps.Equal(stores, t.stores) { // a module has moved away meanwhile
 		s.cancel(errOutdated)
 	}
 }
 
 // setCurrentWriter makes s the current writer after its full copy is complete, and cancels the previous writer.
-func (c *lagTracker) setCurrentWriter(s *generationWriter) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.current != nil {
-		c.current.cancel(errOutdated)
+func (t *lagTracker) setCurrentWriter(s *generationWriter) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.current != nil {
+		t.current.cancel(errOutdated)
 	}
-	c.current, c.next = s, nil
+	t.current, t.next = s, nil
 }
 
 // cancelUnneededFullCopy cancels a running full copy if the existing backup already has all modules.
-func (c *lagTracker) cancelUnneededFullCopy() {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	if c.current != nil && c.next != nil && c.current.hasAllModules(c.stores) {
-		c.next.cancel(errOutdated)
+func (t *lagTracker) cancelUnneededFullCopy() {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	if t.current != nil && t.next != nil && t.current.hasAllModules(t.stores) {
+		t.next.cancel(errOutdated)
 	}
 }
 
 // removeWriter removes a writer that has ended with err, and records how far its modules are backed up. wasCopying is true if the writer had
 // not finished its full copy.
-func (c *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bool) {
-	c.mu.Lock()
-	defer c.mu.Unlock()
-	replicas, _ := s.rounds.snapshot()
+func (t *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bool) {
+	t.mu.Lock()
+	defer t.mu.Unlock()
+	modules, _ := s.rounds.snapshot()
 	missingSince, conflict := earliestNonZero(s.rounds.oldestMissingCommit(), time.Now()), errors.Is(err, errConflictingWriter)
 	if conflict {
-		c.conflictingGeneration = s.generation.ID
+		t.conflictingGeneration = s.generation.ID
 	}
 	switch s {
-	case c.current:
-		c.current = nil
+	case t.current:
+		t.current = nil
 		if err == nil { // the stores are closed, and the target has every commit
 			missingSince = time.Time{}
 		}
-		for _, m := range replicas {
-			if db := c.stores[m.module]; conflict || errors.Is(err, errGenerationDamaged) || db == nil || db.StoreID() != s.generation.Stores[m.module] {
-				delete(c.backedUpUntil, m.module)
+		for _, m := range modules {
+			if db := t.stores[m.module]; conflict || errors.Is(err, errGenerationDamaged) || db == nil || db.StoreID() != s.generation.Stores[m.module] {
+				delete(t.backedUpUntil, m.module)
 			} else {
-				c.backedUpUntil[m.module] = missingSince
+				t.backedUpUntil[m.module] = missingSince
 			}
 		}
-	case c.next:
-		if c.next = nil; !s.mayBePublished.Load() {
+	case t.next:
+		if t.next = nil; !s.mayBePublished.Load() {
 			return true
 		}
 		// The new full copy may already be visible to a restore, which would prefer it. So changes that the current writer uploads
 		// later do not count as backed up.
-		for module, at := range c.backedUpUntil {
-			c.backedUpUntil[module] = earliestNonZero(at, missingSince)
+		for module, at := range t.backedUpUntil {
+			t.backedUpUntil[module] = earliestNonZero(at, missingSince)
 		}
-		if c.current != nil {
-			c.current.cancelAndCountAsLag(missingSince)
+		if t.current != nil {
+			t.current.cancelAndCountAsLag(missingSince)
 		}
 		return true
 	}
 	return false
 }
 
-// loadEarlierBackups reads how far each module was backed up before this process started, and stores the times in backedUpUntil. The
+// loadEarlierGenerations reads how far each module was backed up before this process started, and stores the times in backedUpUntil. The
 // lag is computed from these times until a new full copy is complete.
-func (c *lagTracker) loadEarlierBackups(ctx context.Context) error {
-	backedUp, states := map[string]time.Time{}, c.shared.states.snapshot()
-	for _, id := range c.shared.states.publishedGenerationIDs() {
-		g, err := readUsableGeneration(ctx, c.shared.Target, id)
+func (t *lagTracker) loadEarlierGenerations(ctx context.Context) error {
+	backedUp, states := map[string]time.Time{}, t.shared.states.snapshot()
+	for _, id := range t.shared.states.publishedGenerationIDs() {
+		g, err := readUsableGeneration(ctx, t.shared.Target, id)
 		var span archive.RestorableRange
 		if g != nil {
 			span, err = g.RestorableRange(ctx)
@@ -191,12 +191,12 @@ func (c *lagTracker) loadEarlierBackups(ctx context.Context) error {
 			}
 		}
 	}
-	c.mu.Lock()
-	defer c.mu.Unlock()
+	t.mu.Lock()
+	defer t.mu.Unlock()
 	for module, at := range backedUp {
 		// A backup time after createdAt means that the clock was set back, so that time is ignored.
-		if _, known := c.backedUpUntil[module]; !known && c.stores[module] != nil && at.Before(c.createdAt) {
-			c.backedUpUntil[module] = at
+		if _, known := t.backedUpUntil[module]; !known && t.stores[module] != nil && at.Before(t.createdAt) {
+			t.backedUpUntil[module] = at
 		}
 	}
 	return nil

@@ -148,7 +148,7 @@ func (p *generationPlanner) startGenerationIfDue(ctx context.Context) {
 	case !current.hasAllModules(stores):
 		reason = "a module was added to the node"
 	default:
-		reason, required = current.reasonForNewFullCopy(), false
+		reason, required = current.reasonForNewGeneration(), false
 	}
 	if reason == "" {
 		p.shared.failures.recordResult(taskFullCopy, nil)
@@ -188,7 +188,7 @@ func openFollowers(ctx context.Context, stores map[string]*storage.DB) (map[stri
 
 func (p *generationPlanner) newGenerationWriter(id archive.ID, stores map[string]*storage.DB, followers map[string]*storage.Follower) *generationWriter {
 	g := archive.NewGeneration(p.shared.Target, archive.Generation{Mark: formats.Mark{Release: p.shared.Release}, ID: id, Stores: map[string]string{}})
-	s := &generationWriter{shared: p.shared, moves: p.moves, retention: p.retention, onPublished: p.handleFullCopyPublished, generation: g}
+	s := &generationWriter{shared: p.shared, moves: p.moves, retention: p.retention, onPublished: p.handleGenerationPublished, generation: g}
 	s.rounds = &roundWriter{writerID: rand.Uint64(), writtenBytes: p.shared.writtenBytes}
 	for _, module := range slices.Sorted(maps.Keys(stores)) {
 		g.Stores[module] = stores[module].StoreID()
@@ -211,9 +211,9 @@ func (p *generationPlanner) startGenerationWriter(ctx context.Context, s *genera
 	})
 }
 
-// handleFullCopyPublished is called when the full copy of s is complete and can be restored. It records that in the data dir, and makes s the
+// handleGenerationPublished is called when the full copy of s is complete and can be restored. It records that in the data dir, and makes s the
 // current writer.
-func (p *generationPlanner) handleFullCopyPublished(s *generationWriter) {
+func (p *generationPlanner) handleGenerationPublished(s *generationWriter) {
 	// A failure is harmless. The MODULE.backup files still list this copy as unfinished, so the next full copy is linked to it anyway.
 	if err := p.shared.states.recordPublishedGeneration(s.generation); err != nil {
 		p.shared.Log.Warn("the generation of the continuous backup is valid, but could not be recorded in the data dir", "err", err)

@@ -70,9 +70,9 @@ func (r *roundWriter) snapshot() ([]*moduleBackup, archive.Instant) {
 
 // findModule returns the backup state of a module. It returns nil if the module has moved away, or is not part of this backup.
 func (r *roundWriter) findModule(module string) *moduleBackup {
-	replicas, _ := r.snapshot()
-	if i := slices.IndexFunc(replicas, func(m *moduleBackup) bool { return m.module == module }); i >= 0 {
-		return replicas[i]
+	modules, _ := r.snapshot()
+	if i := slices.IndexFunc(modules, func(m *moduleBackup) bool { return m.module == module }); i >= 0 {
+		return modules[i]
 	}
 	return nil
 }
@@ -137,14 +137,14 @@ func earliestNonZero(a, b time.Time) time.Time {
 }
 
 // bufferChanges reads the changed pages of each module into that module's upload buffer. It buffers nothing if no page has changed.
-func (r *roundWriter) bufferChanges(ctx context.Context, replicas []*moduleBackup, last archive.Instant) error {
-	followers := make([]*storage.Follower, len(replicas))
-	for i, m := range replicas {
+func (r *roundWriter) bufferChanges(ctx context.Context, modules []*moduleBackup, last archive.Instant) error {
+	followers := make([]*storage.Follower, len(modules))
+	for i, m := range modules {
 		followers[i] = m.follower
 	}
 	err := storage.ReadChanges(ctx, followers, 0, func(changes []storage.Changes) error {
 		for i, c := range changes {
-			replicas[i].closedState = c.Closed
+			modules[i].closedState = c.Closed
 		}
 		if !slices.ContainsFunc(changes, func(c storage.Changes) bool { return c.Count > 0 }) {
 			return nil
@@ -153,9 +153,9 @@ func (r *roundWriter) bufferChanges(ctx context.Context, replicas []*moduleBacku
 		// back.
 		next := archive.Instant{TXID: last.TXID + 1, At: time.UnixMilli(max(changes[0].At.UnixMilli(), last.At.UnixMilli()) + 1).UTC()}
 		for i, c := range changes {
-			replicas[i].uploaded = false
-			if err := archive.EncodeChanges(&replicas[i].buffer, c, next, r.writerID); err != nil {
-				return fmt.Errorf("read the changes of module %s: %w", replicas[i].module, err)
+			modules[i].uploaded = false
+			if err := archive.EncodeChanges(&modules[i].buffer, c, next, r.writerID); err != nil {
+				return fmt.Errorf("read the changes of module %s: %w", modules[i].module, err)
 			}
 			r.recordBufferedCommit(c.Since) // the follower stops reporting this commit after the read
 		}
@@ -163,7 +163,7 @@ func (r *roundWriter) bufferChanges(ctx context.Context, replicas []*moduleBacku
 		return nil
 	})
 	if err != nil {
-		for _, m := range replicas {
+		for _, m := range modules {
 			m.buffer.reset()
 		}
 	}
@@ -171,17 +171,17 @@ func (r *roundWriter) bufferChanges(ctx context.Context, replicas []*moduleBacku
 }
 
 // upload sends the buffered files of all modules in parallel. It skips the files that an earlier attempt has uploaded.
-func (r *roundWriter) upload(ctx context.Context, replicas []*moduleBackup) error {
+func (r *roundWriter) upload(ctx context.Context, modules []*moduleBackup) error {
 	if r.bufferedRound.TXID != 0 {
 		if r.mayConflict { // upload one file first: only the node that wins it writes the rest of the round
-			if err := r.uploadFile(ctx, replicas[0]); err != nil {
+			if err := r.uploadFile(ctx, modules[0]); err != nil {
 				return err
 			}
 			r.mayConflict = false
 		}
-		errs := make([]error, len(replicas))
+		errs := make([]error, len(modules))
 		var uploads sync.WaitGroup
-		for i, m := range replicas {
+		for i, m := range modules {
 			uploads.Go(func() { errs[i] = r.uploadFile(ctx, m) })
 		}
 		uploads.Wait()

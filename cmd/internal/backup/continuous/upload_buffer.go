@@ -34,63 +34,63 @@ type uploadBuffer struct {
 	fileSize int64
 }
 
-func (s *uploadBuffer) Write(p []byte) (int, error) {
-	if len(s.buf)+len(p) > maxBufferMemory {
-		if err := s.flush(); err != nil {
+func (b *uploadBuffer) Write(p []byte) (int, error) {
+	if len(b.buf)+len(p) > maxBufferMemory {
+		if err := b.flush(); err != nil {
 			return 0, err
 		}
 	}
-	s.buf = append(s.buf, p...)
+	b.buf = append(b.buf, p...)
 	return len(p), nil
 }
 
 // flush moves the content of buf to the temporary file.
-func (s *uploadBuffer) flush() (err error) {
-	if err := s.checkFreeSpace(int64(len(s.buf))); err != nil {
+func (b *uploadBuffer) flush() (err error) {
+	if err := b.checkFreeSpace(int64(len(b.buf))); err != nil {
 		return err
 	}
-	if s.file == nil {
+	if b.file == nil {
 		// If the node crashes before the file is unlinked, the next start removes it because of this name prefix.
-		if s.file, err = os.CreateTemp(filepath.Join(s.dataDir, "tmp"), "etilqs_backup"); err != nil {
+		if b.file, err = os.CreateTemp(filepath.Join(b.dataDir, "tmp"), "etilqs_backup"); err != nil {
 			return err
 		}
-		if err := os.Remove(s.file.Name()); err != nil {
+		if err := os.Remove(b.file.Name()); err != nil {
 			return err
 		}
 	}
-	n, err := s.file.Write(s.buf)
-	s.buf, s.fileSize = s.buf[:0], s.fileSize+int64(n)
+	n, err := b.file.Write(b.buf)
+	b.buf, b.fileSize = b.buf[:0], b.fileSize+int64(n)
 	return err
 }
 
 // checkFreeSpace returns errNoSpace if writing extraBytes would leave too little free space in the data dir.
-func (s *uploadBuffer) checkFreeSpace(extraBytes int64) error {
-	free, err := storage.Free(s.dataDir)
-	if err == nil && free-extraBytes < s.minFree+bufferFreeSpaceMargin {
+func (b *uploadBuffer) checkFreeSpace(extraBytes int64) error {
+	free, err := storage.Free(b.dataDir)
+	if err == nil && free-extraBytes < b.minFree+bufferFreeSpaceMargin {
 		return fmt.Errorf("%w (%s free, data.min_free is %s): a full copy needs up to the size of the data, so free space in %s",
-			errNoSpace, terminal.FormatBytes(free), terminal.FormatBytes(s.minFree), s.dataDir)
+			errNoSpace, terminal.FormatBytes(free), terminal.FormatBytes(b.minFree), b.dataDir)
 	}
 	return err
 }
 
 // checkDiskUse returns errNoSpace if the buffer occupies disk space while the disk is nearly full.
-func (s *uploadBuffer) checkDiskUse() error {
-	if s.file == nil {
+func (b *uploadBuffer) checkDiskUse() error {
+	if b.file == nil {
 		return nil
 	}
-	return s.checkFreeSpace(0)
+	return b.checkFreeSpace(0)
 }
 
-func (s *uploadBuffer) reader() io.Reader {
-	if s.file == nil {
-		return bytes.NewReader(s.buf)
+func (b *uploadBuffer) reader() io.Reader {
+	if b.file == nil {
+		return bytes.NewReader(b.buf)
 	}
-	return io.MultiReader(io.NewSectionReader(s.file, 0, s.fileSize), bytes.NewReader(s.buf))
+	return io.MultiReader(io.NewSectionReader(b.file, 0, b.fileSize), bytes.NewReader(b.buf))
 }
 
-func (s *uploadBuffer) reset() {
-	if s.file != nil {
-		_ = s.file.Close() // the content is no longer needed
+func (b *uploadBuffer) reset() {
+	if b.file != nil {
+		_ = b.file.Close() // the content is no longer needed
 	}
-	s.buf, s.file, s.fileSize = s.buf[:0], nil, 0
+	b.buf, b.file, b.fileSize = b.buf[:0], nil, 0
 }

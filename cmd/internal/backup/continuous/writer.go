@@ -156,7 +156,7 @@ func (w *Writer) Start(ctx context.Context) error {
 	w.workers.Go(func() { w.planner.run(ctx) })
 	w.workers.Go(func() { w.moves.run(ctx) })
 	w.workers.Go(func() {
-		if resumed || w.shared.failures.retry(ctx, taskRetention, w.lag.loadEarlierBackups) == nil {
+		if resumed || w.shared.failures.retry(ctx, taskRetention, w.lag.loadEarlierGenerations) == nil {
 			w.retention.run(ctx)
 		}
 	})

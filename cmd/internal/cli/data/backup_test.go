@@ -57,7 +57,7 @@ func TestVerifyExitCodes(t *testing.T) {
 	require.Contains(t, r.run(exit.Corrupt, verify), root.String()+" is not a backup")
 
 	w := archivetest.BeginGeneration(t, root, "shop", anHourAgo, nil, shopStores(t)...)
-	w.WriteChangeBatches(2)
+	w.WriteRounds(2)
 	w.Compact("user")
 	require.Regexp(t, `(?s)is good: node shop as of .*, (59m|1h).* ago.*MODULE +SIZE +ROWS.*\norder .*\nuser `, r.run(exit.OK, verify+" --max-age 2h"))
 	require.Contains(t, r.run(exit.Failed, verify+" --max-age 30m"), "--max-age is 30m")

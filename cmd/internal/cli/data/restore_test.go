@@ -75,7 +75,7 @@ func TestRestoreToAnInstant(t *testing.T) {
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
 	w := archivetest.BeginGeneration(t, root, "shop", anHourAgo, nil, shopStores(t)...)
-	w.WriteChangeBatches(4)
+	w.WriteRounds(4)
 	r, from := newRestorer(t, "HOLON_BACKUP_TO="+root.String()), "restore --from "+root.String()
 
 	require.Contains(t, r.run(exit.OK, from+" --dry-run"), "the instant is "+terminal.Timestamp(w.TransactionTime(5))+", the newest that all modules have")
@@ -124,7 +124,7 @@ func TestRestoreRefusesAmbiguousBackups(t *testing.T) {
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
 	for i, node := range []string{"b", "shop", "shop"} {
-		archivetest.BeginGeneration(t, root, node, anHourAgo.Add(time.Duration(i)*time.Minute), nil, archivetest.NewStore(t, "user")).WriteChangeBatches(3 - i)
+		archivetest.BeginGeneration(t, root, node, anHourAgo.Add(time.Duration(i)*time.Minute), nil, archivetest.NewStore(t, "user")).WriteRounds(3 - i)
 	}
 	r := newRestorer(t)
 	refused := r.run(exit.Failed, "restore --replace --from "+root.String())
@@ -221,7 +221,7 @@ func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
 	w := archivetest.BeginGeneration(t, root, "shop", anHourAgo, nil, shopStores(t)...)
-	w.WriteChangeBatches(2)
+	w.WriteRounds(2)
 	r := newRestorer(t)
 	obstacle := filepath.Join(r.dir, "user.backup", "file")
 	require.NoError(t, os.MkdirAll(obstacle, 0o700))

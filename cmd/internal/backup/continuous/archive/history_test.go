@@ -36,7 +36,7 @@ func TestWhichGenerationSupersedesWhich(t *testing.T) {
 	root, stores, other := targettest.NewFolderTarget(t), newShopStores(t), newShopStores(t)
 	begin := func(node string, after time.Duration, stores []*archivetest.Store, follows ...*archivetest.Writer) *archivetest.Writer {
 		w := archivetest.BeginGeneration(t, root, node, monday.Add(after), ids(follows...), stores...)
-		w.WriteChangeBatches(2)
+		w.WriteRounds(2)
 		w.Close()
 		return w
 	}
@@ -89,10 +89,10 @@ func TestModuleThatHasMoved(t *testing.T) {
 	t.Parallel()
 	root, order, user := targettest.NewFolderTarget(t), archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")
 	a := archivetest.BeginGeneration(t, root, "a", monday, nil, user, order)
-	a.WriteChangeBatches(2)
+	a.WriteRounds(2)
 	a.Close()
 	b := archivetest.BeginGeneration(t, root, "b", monday.Add(time.Minute), nil, order)
-	b.WriteChangeBatches(1)
+	b.WriteRounds(1)
 	b.Close()
 	ofA := filepath.Join(root.String(), "a")
 
@@ -145,7 +145,7 @@ func TestClockWasAhead(t *testing.T) {
 	a := archivetest.BeginGeneration(t, root, "a", now, nil, order)
 	require.Empty(t, findRestorePoint(t, a.Address(), time.Time{}).Departures)
 
-	early.WriteChangeBatches(2)
+	early.WriteRounds(2)
 	require.Contains(t, heads(histories(t, root.Sub("b").String())), early.ID, "it is of a copy that goes on")
 }
 
@@ -156,10 +156,10 @@ func TestTimeWhenAModuleWasAway(t *testing.T) {
 	t.Parallel()
 	root, order, user := targettest.NewFolderTarget(t), archivetest.NewStore(t, "order"), archivetest.NewStore(t, "user")
 	a := archivetest.BeginGeneration(t, root, "a", monday, nil, user, order)
-	a.WriteChangeBatches(1)
+	a.WriteRounds(1)
 	require.NoError(t, a.RecordDeparture(t.Context(), "order", "b", a.TransactionTime(2)))
-	a.WritePartialBatch(1)
-	a.WritePartialBatch(1)
+	a.WritePartialRound(1)
+	a.WritePartialRound(1)
 	a.Close()
 	archivetest.BeginGeneration(t, root, "a", monday.Add(time.Hour), ids(a), user, order)
 
@@ -178,7 +178,7 @@ func TestCopyOfADataDir(t *testing.T) {
 	t.Parallel()
 	root, user := targettest.NewFolderTarget(t), archivetest.NewStore(t, "user")
 	original := archivetest.BeginGeneration(t, root, "shop", monday, nil, user)
-	original.WriteChangeBatches(63)
+	original.WriteRounds(63)
 	original.Close()
 	copied := archivetest.BeginGeneration(t, root, "copy", monday.Add(time.Second), ids(original), user)
 	require.Equal(t, ids(copied, original), heads(histories(t, root.String())))

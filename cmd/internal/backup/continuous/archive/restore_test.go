@@ -23,8 +23,8 @@ func TestAllModulesRestoreToOneInstant(t *testing.T) {
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
 	w := archivetest.BeginGeneration(t, root, "shop", monday, nil, newShopStores(t)...)
-	w.WriteChangeBatches(5)
-	w.WritePartialBatch(1) // a crash during round 7
+	w.WriteRounds(5)
+	w.WritePartialRound(1) // a crash during round 7
 	w.Compact("order")
 
 	copied := filepath.Join(t.TempDir(), "copy") // the copies get new modification times
@@ -47,18 +47,18 @@ func TestReadingWhileTheNodeCompacts(t *testing.T) {
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
 	w := archivetest.BeginGeneration(t, root, "shop", monday, nil, newShopStores(t)...)
-	w.WriteChangeBatches(3)
+	w.WriteRounds(3)
 	kept, lost := findRestorePoint(t, root.String(), time.Time{}), findRestorePoint(t, root.String(), w.TransactionTime(3))
 	w.Compact("order")
 	w.Compact("user")
 	w.DeleteFiles("order", 2, 4) // user still has these rounds
-	w.WriteChangeBatches(1)
+	w.WriteRounds(1)
 	require.Equal(t, rowCountsOfBoth(3), fetchRowCounts(t, kept), "the instant is in another file now")
 	require.Equal(t, rowCountsOfBoth(0), fetchRowCounts(t, lost), "only the first copy is left before that time")
 	require.Equal(t, w.TransactionTime(1), lost.Instant.At)
 
 	lost = findRestorePoint(t, root.String(), time.Time{})
-	w.WriteChangeBatches(1)
+	w.WriteRounds(1)
 	w.Compact("order")
 	w.DeleteFiles("order", 5, 6)
 	require.Equal(t, rowCountsOfBoth(5), fetchRowCounts(t, lost), "the newest instant has moved on")
@@ -87,9 +87,9 @@ func TestMissingAndDamagedFiles(t *testing.T) {
 	before := archivetest.BeginGeneration(t, root, "shop", monday.Add(-time.Hour), nil, stores...)
 	before.Close()
 	w := archivetest.BeginGeneration(t, root, "shop", monday, []archive.ID{before.ID}, stores...)
-	w.WriteChangeBatches(2)
+	w.WriteRounds(2)
 	w.Compact("user")
-	w.WriteChangeBatches(6)
+	w.WriteRounds(6)
 	fetch := func(limit time.Time, only ...string) error {
 		c, err := onlyHistory(t, root.String(), only...).FindRestorePoint(t.Context(), limit)
 		if err == nil {
@@ -132,7 +132,7 @@ func TestFileCutOffNearItsEnd(t *testing.T) {
 	t.Parallel()
 	root := targettest.NewFolderTarget(t)
 	w := archivetest.BeginGeneration(t, root, "shop", monday, nil, archivetest.NewStore(t, "user"))
-	w.WriteChangeBatches(1)
+	w.WriteRounds(1)
 	path := w.FilePath("user", 0, 2, 2)
 	info, err := os.Stat(path)
 	require.NoError(t, err)

@@ -73,7 +73,7 @@ func BeginGeneration(t testing.TB, root *target.Target, node string, began time.
 	}
 	t.Cleanup(w.Close)
 	w.Generation = archive.NewGeneration(root, g)
-	w.uploadChanges(len(stores))
+	w.uploadRound(len(stores))
 	require.NoError(t, w.Publish(t.Context()))
 	return w
 }
@@ -91,17 +91,17 @@ func (w *Writer) TransactionTime(id ltx.TXID) time.Time {
 	return w.Began.Add(time.Duration(id-1) * time.Second)
 }
 
-// WriteChangeBatches uploads the given number of batches of changes. Each batch adds one row to every store.
-func (w *Writer) WriteChangeBatches(count int) {
+// WriteRounds uploads the given number of batches of changes. Each batch adds one row to every store.
+func (w *Writer) WriteRounds(count int) {
 	w.t.Helper()
 	for range count {
-		w.WritePartialBatch(len(w.stores))
+		w.WritePartialRound(len(w.stores))
 	}
 }
 
-// WritePartialBatch simulates a crash during an upload. It adds a row to every store, but uploads the changes of only the first storeCount
+// WritePartialRound simulates a crash during an upload. It adds a row to every store, but uploads the changes of only the first storeCount
 // stores.
-func (w *Writer) WritePartialBatch(storeCount int) {
+func (w *Writer) WritePartialRound(storeCount int) {
 	w.t.Helper()
 	for _, s := range w.stores {
 		require.NoError(w.t, s.sql.Write(w.t.Context(), func(ctx context.Context, db storage.DBTX) error {
@@ -109,10 +109,10 @@ func (w *Writer) WritePartialBatch(storeCount int) {
 			return err
 		}))
 	}
-	w.uploadChanges(storeCount)
+	w.uploadRound(storeCount)
 }
 
-func (w *Writer) uploadChanges(storeCount int) {
+func (w *Writer) uploadRound(storeCount int) {
 	w.t.Helper()
 	w.lastTXID++
 	files := make([]bytes.Buffer, storeCount)
