@@ -23,11 +23,11 @@ import (
 // compactionLevel configures one step of merging small backup files into larger files. Level 0 holds the unmerged files, and needs no
 // compactionLevel.
 type compactionLevel struct {
-	// roundsPerFile is how many rounds (uploaded batches of changes) are merged into each file of this level. It is a multiple of
+	// roundsPerFile is how many rounds (batches of changed pages) are merged into each file of this level. It is a multiple of
 	// roundsPerFile of the level below.
 	roundsPerFile ltx.TXID
-	// keepSourceRounds is how long the smaller files stay after they were merged, counted in rounds (uploaded batches of changes).
-	// While those files exist, a restore can choose among more points in time.
+	// keepSourceRounds is how long the smaller files stay after they were merged, counted in rounds. While those files exist, a restore
+	// can choose among more points in time.
 	keepSourceRounds ltx.TXID
 }
 
@@ -53,10 +53,10 @@ type compactor struct {
 	mergedUpTo [2]ltx.TXID
 }
 
-// run merges backup files until ctx ends, and periodically checks that the backup has not been deleted. Any backup failure after
+// run merges backup files until ctx ends, and periodically checks that the generation has not been deleted. A failure of any task after
 // checkedAt causes an extra check.
 //
-// If files are damaged, or another node writes to the same folder, run cancels the generationWriter.
+// If files are damaged, or another node writes to the same generation, run cancels the generationWriter.
 func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 	defer c.shared.failures.recordResult(taskCompaction, nil)
 	limits, checkedTXID := c.shared.limits, ltx.TXID(0)

@@ -81,7 +81,7 @@ func (f *failureTracker) failedSince(t time.Time) bool {
 }
 
 // permanentError wraps an error that a retry cannot fix. [failureTracker.retry] returns such an error at once, which ends the
-// generationWriter.
+// generationWriter or the moveRecorder that called it.
 type permanentError struct{ error }
 
 func (e permanentError) Unwrap() error { return e.error }

@@ -19,18 +19,18 @@ import (
 )
 
 var (
-	// errGenerationDamaged means that files of the backup being written are missing or damaged, so that it can no longer be restored.
+	// errGenerationDamaged means that a generation (a full copy plus later changes) has missing or damaged files, and cannot be restored.
 	errGenerationDamaged = errors.New("files of the generation are missing or damaged in the target")
 	// errOutdated cancels a generationWriter that is no longer needed. It does not count as a failure.
 	errOutdated = errors.New("the generation does not fit the node's modules any more")
 	errReplaced = errors.New("another node has taken the place of this one")
 )
 
-// maxCatchUpRounds limits how many uploads a new full copy gets to catch up with recent changes, before it becomes restorable.
-// Normally the catch-up ends with the first upload that takes less than the interval backup.every.
+// maxCatchUpRounds limits how many rounds (batches of changed pages) a new generation uploads before it is published, which makes it
+// restorable. Normally it is published after the first round that takes less than the interval backup.every.
 const maxCatchUpRounds = 8
 
-// generationWriter writes one generation of the backup: first a full copy of all modules, and then their changes at regular intervals.
+// generationWriter writes one generation: first a full copy of all modules, and then a round of changes at regular intervals.
 type generationWriter struct {
 	shared      *writerDependencies
 	moves       *moveRecorder
@@ -41,16 +41,16 @@ type generationWriter struct {
 	rounds     *roundWriter
 	// cancel stops this writer. The method run then returns the given cause.
 	cancel context.CancelCauseFunc
-	// beganUnixMilli is when the full copy began. It is 0 until the writer has prepared a new copy, or has checked the existing copy
-	// that it continues.
+	// beganUnixMilli is when the generation began. It is 0 until the writer has prepared the full copy, or has checked the existing
+	// generation that it continues.
 	beganUnixMilli atomic.Int64
-	// mayBePublished is true if a restore may already find this full copy. It is set before generation.json is written, because a
-	// write that reports a failure may still have succeeded.
+	// mayBePublished is true if a restore may already find this generation. It is set before generation.json is written, because a write
+	// that reports a failure may still have succeeded.
 	mayBePublished atomic.Bool
 }
 
-// run writes the full copy, or continues an existing backup, and then uploads changes until it fails or is canceled. It returns nil
-// after the final upload of a clean stop, or when all modules have moved away.
+// run writes the full copy, or continues an existing generation, and then uploads rounds until it fails or is canceled. It returns nil
+// after the final round of a clean stop, or when all modules have moved away.
 func (s *generationWriter) run(ctx context.Context) error {
 	start, startedAt := s.writeFullCopy, time.Now()
 	if s.mayBePublished.Load() {
@@ -87,7 +87,7 @@ func (s *generationWriter) run(ctx context.Context) error {
 	}
 }
 
-// writeFullCopy uploads all database pages, and then the changes made meanwhile. Finally it makes the copy available to restores.
+// writeFullCopy uploads all database pages, and then the changes made meanwhile. Finally it publishes the generation.
 func (s *generationWriter) writeFullCopy(ctx context.Context) error {
 	if err := s.shared.failures.retry(ctx, taskFullCopy, s.prepareFullCopy); err != nil {
 		return err
@@ -118,7 +118,7 @@ func (s *generationWriter) writeFullCopy(ctx context.Context) error {
 	return nil
 }
 
-// prepareFullCopy deletes unfinished copies, and records the new copy in the data dir. It fails while the backup storage is
+// prepareFullCopy deletes unfinished copies, and records the new generation in the data dir. It fails while the backup storage is
 // unreachable, so that no buffered copy occupies the local disk during an outage.
 func (s *generationWriter) prepareFullCopy(ctx context.Context) error {
 	if s.shared.Replaced() {
@@ -140,7 +140,7 @@ func (s *generationWriter) prepareFullCopy(ctx context.Context) error {
 	return err
 }
 
-// resumeExistingGeneration prepares to continue an existing backup. It checks that the backup is unchanged since the node's last clean stop.
+// resumeExistingGeneration checks that the generation is unchanged since the node's last clean stop, so that the writer can continue it.
 func (s *generationWriter) resumeExistingGeneration(ctx context.Context) error {
 	return s.shared.failures.retry(ctx, taskRounds, func(ctx context.Context) error {
 		g, err := readUsableGeneration(ctx, s.shared.Target, s.generation.ID)
@@ -168,7 +168,7 @@ func (s *generationWriter) detectSharedDisk(ctx context.Context) error {
 	return err
 }
 
-// checkEndsAtLastRound checks that the backup g ends with the last batch of changes that this node has uploaded.
+// checkEndsAtLastRound checks that the generation g ends with the last round that this node has uploaded.
 func (s *generationWriter) checkEndsAtLastRound(ctx context.Context, g *archive.Generation) error {
 	span, err := g.RestorableRange(ctx)
 	switch _, last := s.rounds.snapshot(); {
@@ -182,7 +182,8 @@ func (s *generationWriter) checkEndsAtLastRound(ctx context.Context, g *archive.
 	return nil
 }
 
-// backUpChanges reads the changed pages and uploads them. It retries each of the two steps until it succeeds or fails permanently.
+// backUpChanges writes one round: it reads the changed pages and uploads them. It retries each of the two steps until it succeeds or
+// fails permanently.
 func (s *generationWriter) backUpChanges(ctx context.Context, t backupTask) error {
 	modules, last := s.rounds.snapshot()
 	if len(modules) == 0 {
@@ -209,7 +210,7 @@ func (s *generationWriter) backUpChanges(ctx context.Context, t backupTask) erro
 		if s.shared.Replaced() {
 			return permanentError{errReplaced}
 		}
-		// Record moved modules first. Otherwise a restore would stop at the last upload of a module that has moved away.
+		// Record moved modules first. Otherwise a restore would stop at the last round of a module that has moved away.
 		err := s.moves.writeDepartures(ctx)
 		if err == nil {
 			err = s.checkTargetSpace(modules)
@@ -242,8 +243,8 @@ func (s *generationWriter) checkTargetSpace(modules []*moduleBackup) error {
 	return nil
 }
 
-// backUpFinalChanges uploads the final changes of the closed stores. It then records in the data dir where the backup ends, so that the
-// next start needs no new full copy.
+// backUpFinalChanges uploads the final changes of the closed stores. It then records in the data dir where the generation ends, so that
+// the next start can continue it.
 func (s *generationWriter) backUpFinalChanges(ctx context.Context) error {
 	if err := s.backUpChanges(ctx, taskRounds); err != nil {
 		return err
@@ -273,7 +274,7 @@ func (s *generationWriter) hasAllModules(stores map[string]*storage.DB) bool {
 	return true
 }
 
-// reasonForNewGeneration returns why the backup should begin again with a new full copy, or "" if there is no reason.
+// reasonForNewGeneration returns why a new generation should follow this one, or "" if there is no reason.
 func (s *generationWriter) reasonForNewGeneration() string {
 	_, last := s.rounds.snapshot()
 	now, began := time.Now(), s.beganUnixMilli.Load()
@@ -285,13 +286,13 @@ func (s *generationWriter) reasonForNewGeneration() string {
 	case last.TXID > s.shared.limits.maxGenerationRounds:
 		return fmt.Sprintf("the current generation has more than %d rounds", s.shared.limits.maxGenerationRounds)
 	case last.At.Sub(time.UnixMilli(began)) > s.shared.limits.maxGenerationAge:
-		// The age is measured at the last upload, so that an idle node makes no new full copy.
+		// The age is measured at the last round, so that an idle node keeps its generation.
 		return "the current generation has reached its maximum age"
 	}
 	return ""
 }
 
-// readUsableGeneration reads the metadata of the backup with the given ID. It returns nil and no error if that backup is missing,
+// readUsableGeneration reads the metadata of the generation with the given ID. It returns nil and no error if that generation is missing,
 // unfinished or unreadable.
 func readUsableGeneration(ctx context.Context, root *target.Target, id archive.ID) (*archive.Generation, error) {
 	g, err := archive.Read(ctx, root, id)

@@ -22,14 +22,13 @@ type lagTracker struct {
 
 	mu     sync.Mutex
 	stores map[string]*storage.DB
-	// current uploads changes to the backup that can already be restored. next writes a new full copy, which will replace that backup.
-	// Each may be nil.
+	// current writes the published generation (a full copy plus later changes), which can be restored. next writes the full copy of the
+	// generation that will follow it. Each may be nil.
 	current, next *generationWriter
-	// backedUpUntil holds a time for modules that the current writer does not back up. An earlier backup has all of the module's
-	// commits before that time. A zero time means that the earlier backup has every commit.
+	// backedUpUntil holds a time for modules that the current writer does not back up. An earlier generation has all of the module's
+	// commits before that time. A zero time means that the earlier generation has every commit.
 	backedUpUntil map[string]time.Time
-	// conflictingGeneration identifies the last backup folder to which a second node has also written. It is empty if that has not
-	// happened.
+	// conflictingGeneration identifies the last generation to which a second node has also written. It is empty if that has not happened.
 	conflictingGeneration archive.ID
 }
 
@@ -80,8 +79,8 @@ func (t *lagTracker) addStore(db *storage.DB) (current, next *generationWriter, 
 	return t.current, t.next, sameStore
 }
 
-// removeStore stops backing up a module that has moved to another node. It calls queueDeparture for each generation (a full copy plus
-// later changes) that has the module. That call comes before any upload that lacks the module.
+// removeStore stops backing up a module that has moved to another node. It calls queueDeparture for each generation that has the module.
+// That call comes before any round (batch of changed pages) that lacks the module.
 func (t *lagTracker) removeStore(module string, queueDeparture func(archive.ID)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -98,7 +97,7 @@ func (t *lagTracker) removeStore(module string, queueDeparture func(archive.ID))
 	}
 }
 
-// addWriter registers a writer: as current if it continues an existing backup, and as next if it begins a full copy. stores are the
+// addWriter registers a writer: as current if it continues a published generation, and as next if it begins a new one. stores are the
 // stores that the writer was created for.
 func (t *lagTracker) addWriter(s *generationWriter, stores map[string]*storage.DB) {
 	t.mu.Lock()
@@ -113,7 +112,7 @@ func (t *lagTracker) addWriter(s *generationWriter, stores map[string]*storage.D
 	}
 }
 
-// setCurrentWriter makes s the current writer after its full copy is complete, and cancels the previous writer.
+// setCurrentWriter makes s the current writer after its generation is published, and cancels the previous writer.
 func (t *lagTracker) setCurrentWriter(s *generationWriter) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -123,7 +122,7 @@ func (t *lagTracker) setCurrentWriter(s *generationWriter) {
 	t.current, t.next = s, nil
 }
 
-// cancelUnneededFullCopy cancels a running full copy if the existing backup already has all modules.
+// cancelUnneededFullCopy cancels a running full copy if the current generation already has all modules.
 func (t *lagTracker) cancelUnneededFullCopy() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -132,8 +131,8 @@ func (t *lagTracker) cancelUnneededFullCopy() {
 	}
 }
 
-// removeWriter removes a writer that has ended with err, and records how far its modules are backed up. wasCopying is true if the writer had
-// not finished its full copy.
+// removeWriter removes a writer that has ended with err, and records how far its modules are backed up. wasCopying is true if the writer
+// had not published its generation.
 func (t *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -159,8 +158,8 @@ func (t *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bo
 		if t.next = nil; !s.mayBePublished.Load() {
 			return true
 		}
-		// The new full copy may already be visible to a restore, which would prefer it. So changes that the current writer uploads
-		// later do not count as backed up.
+		// The new generation may already be visible to a restore, which would prefer it. So changes that the current writer uploads later
+		// do not count as backed up.
 		for module, at := range t.backedUpUntil {
 			t.backedUpUntil[module] = earliestNonZero(at, missingSince)
 		}
@@ -173,7 +172,7 @@ func (t *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bo
 }
 
 // loadEarlierGenerations reads how far each module was backed up before this process started, and stores the times in backedUpUntil. The
-// lag is computed from these times until a new full copy is complete.
+// lag is computed from these times until a new generation is published.
 func (t *lagTracker) loadEarlierGenerations(ctx context.Context) error {
 	backedUp, states := map[string]time.Time{}, t.shared.states.snapshot()
 	for _, id := range t.shared.states.publishedGenerationIDs() {
@@ -187,7 +186,7 @@ func (t *lagTracker) loadEarlierGenerations(ctx context.Context) error {
 		}
 		for module, state := range states {
 			if !span.Empty() && state.Generation == id && slices.Contains(g.RemainingModules(), module) {
-				backedUp[module] = span.Last.At.Add(-time.Millisecond) // the time of an uploaded batch is rounded up
+				backedUp[module] = span.Last.At.Add(-time.Millisecond) // the time of a round is rounded up
 			}
 		}
 	}

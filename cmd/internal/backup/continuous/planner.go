@@ -16,8 +16,8 @@ import (
 	"holon/transport/status"
 )
 
-// generationPlanner decides when to begin a new generation (a full copy plus later changes). It starts a writer for each generation, and cleans
-// up when that writer ends. It never waits for the backup storage.
+// generationPlanner decides when to begin a new generation (a full copy plus later changes). It starts a writer for each generation, and
+// cleans up when that writer ends. It never waits for the backup storage.
 type generationPlanner struct {
 	shared    *writerDependencies
 	lag       *lagTracker
@@ -28,18 +28,18 @@ type generationPlanner struct {
 	// mu guards the fields below. It is also held while a storage.Follower is created, continued or closed. Lock it before
 	// lagTracker.mu.
 	mu sync.Mutex
-	// cancelAll ends all goroutines of the Writer. It is nil before start.
+	// cancelAll ends all goroutines of the Writer. It is nil before start, and never changes afterwards.
 	cancelAll context.CancelCauseFunc
-	// resumableFollowers holds a change reader for each store that is unchanged since the last clean stop. The backup of such a store
-	// can continue without a new full copy. The method start empties the map.
+	// resumableFollowers holds a storage.Follower for each store that is unchanged since the last clean stop. If all stores have one, the
+	// last generation can continue. The method start empties the map.
 	resumableFollowers map[string]*storage.Follower
 	// nextCopyAt is the earliest time at which a failed full copy is tried again.
 	nextCopyAt time.Time
 	stopped    bool
 }
 
-// addStore adds a newly opened store to the backup. If the module has only restarted, its backup continues without a new full copy. A
-// full copy that is in progress has to begin again.
+// addStore adds a newly opened store to the backup. If the module has only restarted, the current generation continues. A full copy that
+// is in progress has to begin again.
 func (p *generationPlanner) addStore(ctx context.Context, db *storage.DB) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -61,8 +61,7 @@ func (p *generationPlanner) addStore(ctx context.Context, db *storage.DB) {
 	}
 }
 
-// keepFollowerIfUnchanged prepares to continue a store's backup without a new full copy. If the store's file is unchanged since the
-// last clean stop, it adds a reader of the store's changes to resumableFollowers.
+// keepFollowerIfUnchanged adds a follower to resumableFollowers, if the store's file is unchanged since the last clean stop.
 func (p *generationPlanner) keepFollowerIfUnchanged(ctx context.Context, db *storage.DB, closedState string) {
 	f, err := db.Follow(ctx, closedState)
 	if err != nil {
@@ -75,8 +74,8 @@ func (p *generationPlanner) keepFollowerIfUnchanged(ctx context.Context, db *sto
 	p.resumableFollowers[db.Module()] = f
 }
 
-// start returns the context for all goroutines of the Writer, and tries to continue the existing backup without a new full copy. That
-// requires that no store has changed since the last clean stop, and that the backups of all stores end at the same point.
+// start returns the context for all goroutines of the Writer, and tries to continue the generation of the last clean stop. That requires
+// that no store has changed since, and that all MODULE.backup files name the same generation and transaction.
 func (p *generationPlanner) start(ctx context.Context) (_ context.Context, resumed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -103,7 +102,7 @@ func (p *generationPlanner) start(ctx context.Context) (_ context.Context, resum
 	return ctx, true
 }
 
-// stop makes the writers upload their final changes, and prevents new full copies. It reports whether start was called.
+// stop makes the writers upload their final changes, and prevents new generations. It reports whether start was called.
 func (p *generationPlanner) stop() (started bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -121,7 +120,7 @@ func closeFollowers(followers map[string]*storage.Follower) {
 	clear(followers)
 }
 
-// run starts a new full copy whenever one is due, until ctx ends.
+// run starts a new generation whenever one is due, until ctx ends.
 func (p *generationPlanner) run(ctx context.Context) {
 	for {
 		changed := p.shared.changed.Next()
@@ -132,7 +131,8 @@ func (p *generationPlanner) run(ctx context.Context) {
 	}
 }
 
-// startGenerationIfDue starts a new full copy if the running backup lacks a module, or has reached a limit such as its maximum age.
+// startGenerationIfDue starts a new generation if there is none, or if the current one lacks a module or has reached a limit such as its
+// maximum age.
 func (p *generationPlanner) startGenerationIfDue(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -211,10 +211,10 @@ func (p *generationPlanner) startGenerationWriter(ctx context.Context, s *genera
 	})
 }
 
-// handleGenerationPublished is called when the full copy of s is complete and can be restored. It records that in the data dir, and makes s the
-// current writer.
+// handleGenerationPublished is called when the generation of s is published, and so can be restored. It records that in the data dir, and
+// makes s the current writer.
 func (p *generationPlanner) handleGenerationPublished(s *generationWriter) {
-	// A failure is harmless. The MODULE.backup files still list this copy as unfinished, so the next full copy is linked to it anyway.
+	// A failure is harmless. The MODULE.backup files still list this generation as unfinished, so the next one follows it anyway.
 	if err := p.shared.states.recordPublishedGeneration(s.generation); err != nil {
 		p.shared.Log.Warn("the generation of the continuous backup is valid, but could not be recorded in the data dir", "err", err)
 	}

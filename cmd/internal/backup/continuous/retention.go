@@ -10,10 +10,11 @@ import (
 	"holon/cmd/internal/backup/continuous/archive"
 )
 
-// retentionWorker deletes expired backups and unfinished full copies from the backup storage.
+// retentionWorker deletes expired and unfinished generations from the backup storage. A generation is a full copy plus later changes.
 type retentionWorker struct{ shared *writerDependencies }
 
-// run deletes backups that are older than the setting backup.keep. It does so periodically, and after each new full copy.
+// run deletes generations that are older than the setting backup.keep. It does so periodically, and whenever a new generation is
+// published.
 func (r *retentionWorker) run(ctx context.Context) {
 	var lastPublished []archive.ID
 	for due := time.Now(); ; {
@@ -38,8 +39,8 @@ func (r *retentionWorker) run(ctx context.Context) {
 	}
 }
 
-// deleteExpiredGenerations deletes the old backups that no restore to a time after cutoff needs. It also marks the backups that were written
-// while the clock was ahead.
+// deleteExpiredGenerations deletes the generations that no restore to a time after cutoff needs. It also marks the generations that were
+// written while the clock was ahead.
 func (r *retentionWorker) deleteExpiredGenerations(ctx context.Context, cutoff time.Time) error {
 	published := r.shared.states.publishedGenerationIDs()
 	if len(published) == 0 {
@@ -76,8 +77,7 @@ func (r *retentionWorker) deleteExpiredGenerations(ctx context.Context, cutoff t
 	return nil
 }
 
-// deleteGeneration deletes one full copy and its later changes. It deletes generation.json first, so that no restore chooses a partly
-// deleted backup.
+// deleteGeneration deletes generation.json first, and then the other files, so that no restore chooses a partly deleted generation.
 func (r *retentionWorker) deleteGeneration(ctx context.Context, id archive.ID) error {
 	dir := r.shared.Target.Sub(string(id))
 	if err := dir.Delete(ctx, archive.GenerationFile); err != nil {
@@ -90,7 +90,7 @@ func (r *retentionWorker) deleteGeneration(ctx context.Context, id archive.ID) e
 	return nil
 }
 
-// deleteUnfinishedCopies deletes the full copies that were begun but never finished, and returns their IDs. A failed deletion is reported
+// deleteUnfinishedCopies deletes the generations whose full copy was never finished, and returns their IDs. A failed deletion is reported
 // but not returned, so that it does not block the next full copy.
 func (r *retentionWorker) deleteUnfinishedCopies(ctx context.Context) (deleted []archive.ID, _ error) {
 	var ids []archive.ID

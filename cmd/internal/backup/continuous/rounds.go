@@ -17,10 +17,11 @@ import (
 	"holon/modules/storage"
 )
 
-// errConflictingWriter means that a second node has written to this node's backup folder.
+// errConflictingWriter means that a second node has written to this node's generation (a full copy plus later changes).
 var errConflictingWriter = errors.New("another node with this name and a copy of this data dir has written to the generation: give that copy another backup.to, or none")
 
-// moduleBackup holds what is needed to back up one module: the reader of its changes, a buffer, and the client for its backup folder.
+// moduleBackup holds what is needed to back up one module: the storage.Follower that reads its changes, a buffer, and the client for its
+// folder in the generation.
 type moduleBackup struct {
 	module   string
 	follower *storage.Follower
@@ -44,16 +45,16 @@ type roundWriter struct {
 	// writerID is a random number in each file's header, so that the files of two nodes always differ.
 	writerID     uint64
 	writtenBytes prometheus.Counter
-	// bufferedRound identifies the batch of changes that waits for its upload, or is zero.
+	// bufferedRound identifies the round that waits for its upload, or is zero.
 	//
-	// mayConflict is true from a restart that continues an existing backup until the first upload. A node with a copy of the data dir
-	// could be continuing the same backup.
+	// mayConflict is true in a continued generation until its first file is uploaded. A node with a copy of the data dir could be
+	// continuing the same generation.
 	bufferedRound archive.Instant
 	mayConflict   bool
 
 	mu      sync.Mutex
 	modules []*moduleBackup
-	// lastRound identifies the newest batch of changes that is completely uploaded.
+	// lastRound identifies the newest round that is completely uploaded.
 	lastRound archive.Instant
 	// oldestBufferedCommit is the time of the oldest commit that is buffered but not uploaded yet, or zero.
 	oldestBufferedCommit time.Time
@@ -61,14 +62,14 @@ type roundWriter struct {
 	abandonedSince time.Time
 }
 
-// snapshot returns the modules that are still on this node, and the last batch of changes that is completely uploaded.
+// snapshot returns the modules that are still on this node, and the last round that is completely uploaded.
 func (r *roundWriter) snapshot() ([]*moduleBackup, archive.Instant) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(r.modules), func(m *moduleBackup) bool { return m.movedAway }), r.lastRound
 }
 
-// findModule returns the backup state of a module. It returns nil if the module has moved away, or is not part of this backup.
+// findModule returns the backup state of a module. It returns nil if the module has moved away, or is not part of this generation.
 func (r *roundWriter) findModule(module string) *moduleBackup {
 	modules, _ := r.snapshot()
 	if i := slices.IndexFunc(modules, func(m *moduleBackup) bool { return m.module == module }); i >= 0 {
@@ -85,8 +86,8 @@ func (r *roundWriter) markModuleMovedAway(module string) {
 	}
 }
 
-// closeMovedModules releases the readers and buffers of modules that have moved to other nodes. Do not call it while a batch of
-// changes is being read or uploaded.
+// closeMovedModules releases the followers and buffers of modules that have moved to other nodes. Do not call it while a round is being
+// read or uploaded.
 func (r *roundWriter) closeMovedModules() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

@@ -32,7 +32,8 @@ type Params struct {
 	ClusterID func() string
 	// Replaced reports whether another node has taken over this node's modules. The Writer then stops writing.
 	Replaced func() bool
-	// ClockJumped reports whether the system clock has jumped. While it returns true, no old backup expires.
+	// ClockJumped reports whether the system clock has jumped. While it returns true, no generation (a full copy plus later changes)
+	// expires.
 	ClockJumped func() bool
 	Moves       func() ModuleMoves
 	// Topology returns a description of the cluster's nodes and stores, which is saved with the backup. It is a topology.Record as
@@ -51,7 +52,7 @@ type ModuleMoves struct {
 
 // writerLimits holds the thresholds and intervals that are not configurable. Tests use smaller values.
 type writerLimits struct {
-	// The backup begins again with a new full copy when it exceeds one of the next three limits.
+	// A new generation begins when the current one exceeds one of the next three limits.
 	maxGenerationAge    time.Duration
 	maxGenerationRounds ltx.TXID
 	maxClockSetback     time.Duration
@@ -59,8 +60,8 @@ type writerLimits struct {
 	// pollInterval is how often the background goroutines check for work that is due. These checks send no request to the backup
 	// storage.
 	pollInterval time.Duration
-	// checkInterval is how often the node checks that its backup has not been deleted. idleCheckInterval applies instead while nothing
-	// is uploaded. retentionInterval is how often the node searches for expired backups.
+	// checkInterval is how often the node checks that its generation has not been deleted. idleCheckInterval applies instead while
+	// nothing is uploaded. retentionInterval is how often the node searches for expired generations.
 	checkInterval, idleCheckInterval, retentionInterval time.Duration
 }
 
@@ -70,7 +71,8 @@ var defaultLimits = writerLimits{
 	pollInterval:     time.Second, checkInterval: 30 * time.Second, idleCheckInterval: 10 * time.Minute, retentionInterval: time.Hour,
 }
 
-// writerDependencies holds the settings, metrics and signals that all components of a Writer use, and their cache of the MODULE.backup files.
+// writerDependencies holds the settings, metrics and signals that all components of a Writer use, and their cache of the MODULE.backup
+// files.
 type writerDependencies struct {
 	Params
 

@@ -44,8 +44,8 @@ func AddRestoreAdvice(err error, dir string, stores []string) error {
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + fileAdvice + adviceForNewStoreFlag(err)}
 }
 
-// ExplainMovedStoreError explains the error about a missing database, if "holon backup --move" has moved that database away. The new error states
-// how to continue. Other errors are returned unchanged.
+// ExplainMovedStoreError explains the error about a missing database, if "holon backup --move" has moved that database away. The new
+// error states how to continue. Other errors are returned unchanged.
 func ExplainMovedStoreError(err error, s *settings.Settings) error {
 	lost, ok := errors.AsType[*storage.LostStoreError](err)
 	if !ok || lost.Server != "" {

@@ -18,8 +18,8 @@ import (
 // MoveAdvice is printed when the operator may be about to run a module on another node with outdated data.
 const MoveAdvice = "To move a module without loss, use holon move, or stop its node first and restore a backup taken with: holon backup --move"
 
-// BackUpStoppedModules backs up modules that no node is running. It works in the calling process. Its errors tell the operator which command
-// to run next.
+// BackUpStoppedModules backs up modules that no node is running. It works in the calling process. Its errors tell the operator which
+// command to run next.
 func BackUpStoppedModules(ctx context.Context, s *settings.Settings, stopped backup.StoppedModules, to string, log *slog.Logger) (admin.BackupReply, error) {
 	m, movedFilesDir, err := backup.TakeStopped(ctx, backup.Params{
 		To: to, Version: s.Program.Version, Reserve: int64(s.Config.Data.MinFree), Summary: eventlog.Summary, Log: log,

@@ -4,6 +4,6 @@
 // A [Record] is stored in the field "topology" of an on-demand backup's manifest.json, and of a continuous backup's generation.json
 // and moves.TIME.json. Backups of release 0.3 and earlier do not have it.
 //
-// An [RestoreOrigin] is stored in the file MODULE.restored in the data dir. A restore creates that file. The node removes it when it has
+// A [RestoreOrigin] is stored in the file MODULE.restored in the data dir. A restore creates that file. The node removes it when it has
 // started with the module, or has found that the module belongs to another node.
 package topology

@@ -206,8 +206,8 @@ func (d dataDir) moveStore(from, to string) error {
 	return nil
 }
 
-// recordStoreID saves the ID of a module's database in the data dir. Unlike storage.RecordStore, it does not make the cluster prefer
-// this database to other databases of the module.
+// recordStoreID saves a module's store ID in the data dir. Unlike storage.RecordStore, it does not make the cluster prefer this database
+// to other databases of the module.
 func (d dataDir) recordStoreID(module, storeID string) error {
 	return d.callOnChangeIfOK(storage.RecordServerStore(d.path, module, storeID, ""))
 }

@@ -23,8 +23,8 @@ type SpareCopy struct {
 	Move Record
 }
 
-// FindSpareCopy returns the unused copy of a module's database that a forced move would start from. It prefers a completely received
-// copy to the copy left by a move away. If there is neither, it returns an *exit.Error.
+// FindSpareCopy returns the spare copy of a module's database that a forced move would start from. It prefers a completely received copy
+// to the copy left by a move away. If there is neither, it returns an *exit.Error.
 func (j *Journal) FindSpareCopy(module string) (SpareCopy, error) {
 	all, err := Read(j.dir.path)
 	if err != nil {
@@ -54,7 +54,7 @@ func (j *Journal) findSpareCopy(all Records, module string) (SpareCopy, error) {
 
 // ForceTakeOver records that this node runs a module from now on, without the consent of the module's previous node.
 //
-// For KindCopy it installs the unused copy from FindSpareCopy under a new store ID. As after a restore, the cluster then prefers that
+// For KindCopy it installs the spare copy from FindSpareCopy under a new store ID. As after a restore, the cluster then prefers that
 // store to the previous store. For the other kinds it changes only the records.
 func (j *Journal) ForceTakeOver(ctx context.Context, move Record) error {
 	move.Forced, move.To = true, j.self.Name
@@ -82,11 +82,11 @@ func (j *Journal) ForceTakeOver(ctx context.Context, move Record) error {
 	})
 }
 
-// errCopyUnusable means that a forced move could not turn a leftover copy into the module's database. The copy and the records are
+// errCopyUnusable means that a forced move could not turn a spare copy into the module's database. The copy and the records are
 // unchanged.
 var errCopyUnusable = errors.New("cannot be used as a new store")
 
-// finishForcedTakeOver installs the leftover copy of a module's database, after the start of a forced move was recorded. It writes the
+// finishForcedTakeOver installs the spare copy of a module's database, after the start of a forced move was recorded. It writes the
 // resulting records and returns them.
 func (j *Journal) finishForcedTakeOver(ctx context.Context, all Records, move Record) (Records, error) {
 	storeID, from, err := j.assignNewStoreID(ctx, all, move.Module)
@@ -103,8 +103,8 @@ func (j *Journal) finishForcedTakeOver(ctx context.Context, all Records, move Re
 	return all, j.writeRecords(all)
 }
 
-// assignNewStoreID gives the leftover copy of a module's database a new ID, because the original may still exist somewhere, with newer
-// data. Opening the copy also merges any SQLite journal into the file.
+// assignNewStoreID gives the spare copy of a module's database a new ID, because the original may still exist somewhere, with newer data.
+// Opening the copy also merges any SQLite journal into the file.
 func (j *Journal) assignNewStoreID(ctx context.Context, all Records, module string) (storeID, path string, err error) {
 	s, err := j.findSpareCopy(all, module)
 	if err != nil {

@@ -52,7 +52,8 @@ func Open(dir string, self Node, release string) *Journal {
 	return &Journal{dir: dataDir{path: dir}, self: self, release: release}
 }
 
-// Read returns the module moves of all nodes of a data dir, corrected for steps that a crash has interrupted. It writes nothing.
+// Read returns the module moves of all nodes of a data dir, corrected for steps that a crash has interrupted. It leaves out records that
+// a restore, a backup or --new-store has made obsolete. It writes nothing.
 func Read(dir string) (Records, error) {
 	d := dataDir{path: dir}
 	stored, err := d.readRecords()

@@ -12,8 +12,8 @@ import (
 type Placement struct {
 	// Modules lists the modules to run, sorted.
 	Modules []string
-	// MovedIn holds the moves of modules that run here although the -m flag does not name them. FindMoveOut holds the moves of modules
-	// that the flag names, but that have left.
+	// MovedIn holds the moves of modules that run here although the -m flag does not name them. MovedOut holds the moves of modules that
+	// the flag names, but that have left.
 	MovedIn, MovedOut Records
 	// Refused holds the moves of modules that came here but do not run, because the cluster now uses another database for them.
 	Refused Records

@@ -25,10 +25,9 @@ const (
 type State string
 
 const (
-	// StateCopyComplete means that the receiving node has all of the module's data, and waits for the source node to give the module
-	// up.
+	// StateCopyComplete means that the target node has all of the module's data, and waits for the source node to give the module up.
 	StateCopyComplete State = "whole"
-	// StateTakenOver means that the receiving node runs the module from now on.
+	// StateTakenOver means that the target node runs the module from now on.
 	StateTakenOver State = "taken"
 	// StateHandedOver means that the source node has given the module up, and no longer runs it.
 	StateHandedOver State = "given"
@@ -62,7 +61,7 @@ type Record struct {
 	// The Journal sets the following fields.
 
 	State State `json:"state"`
-	// Confirmed is set on the source node once the receiving node has confirmed that it runs the module.
+	// Confirmed is set on the source node once the target node has confirmed that it runs the module.
 	Confirmed bool `json:"confirmed,omitempty"`
 	// Forced is true if this node took the module without the consent of its previous node.
 	Forced bool `json:"forced,omitempty"`

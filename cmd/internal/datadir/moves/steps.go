@@ -12,12 +12,12 @@ import (
 	"holon/modules/storage"
 )
 
-// ErrHandOverUncertain means that the disk failed while the source node was giving a module up, so the outcome is unknown. The node
-// must neither serve the module nor notify the receiving node. Its next start reads the outcome from the disk.
+// ErrHandOverUncertain means that the disk failed while the source node was giving a module up, so the outcome is unknown. The node must
+// neither serve the module nor notify the target node. Its next start reads the outcome from the disk.
 var ErrHandOverUncertain = errors.New("the disk failed during the hand-over, so it is unknown whether the hand-over was recorded")
 
-// HandOver records on the source node that the module now belongs to the receiving node. This cannot be undone. If the database was
-// copied (KindCopy), HandOver also moves the local file to MovedDir.
+// HandOver records on the source node that the module now belongs to the target node. This cannot be undone. If the database was copied
+// (KindCopy), HandOver also moves the local file to MovedDir.
 //
 // The store must be closed, and the caller must not hold its lock. After any error other than ErrHandOverUncertain, the module still
 // belongs to this node.
@@ -64,8 +64,8 @@ func (j *Journal) HandOverRestoredStore(move Record, takenAt time.Time) error {
 	return os.Chtimes(j.dir.movedCopyPath(move.Module), takenAt, takenAt)
 }
 
-// prepareHandOver makes room for the copy that a module leaves behind on the source node. It also saves the database's ID in the data
-// dir, so that even older releases notice that the database is missing.
+// prepareHandOver makes room for the copy that a module leaves behind on the source node. It also saves the store ID in the data dir, so
+// that even older releases notice that the database is missing.
 func (j *Journal) prepareHandOver(move Record) error {
 	d := j.dir
 	if !exists(d.databasePath(move.Module)) {
@@ -97,7 +97,7 @@ func wrapUnsyncedRenameError(err error) error {
 	return err
 }
 
-// MarkConfirmed records on the source node that the receiving node now runs the module of the given move.
+// MarkConfirmed records on the source node that the target node now runs the module of the given move.
 func (j *Journal) MarkConfirmed(moveID string) error {
 	return j.updateOwnRecords(func(r *Record) { r.Confirmed = r.Confirmed || r.ID == moveID && r.State == StateHandedOver })
 }
@@ -200,8 +200,8 @@ func (j *Journal) removePartialCopy(module string) error {
 	return j.dir.removeStore(j.dir.incomingCopyPath(module))
 }
 
-// MarkCopyComplete records on the receiving node that it has all data of a module. This record alone does not make the node run the
-// module at its next start. For KindCopy, sync the IncomingFile before this call, and close it afterwards.
+// MarkCopyComplete records on the target node that it has all data of a module. This record alone does not make the node run the module
+// at its next start. For KindCopy, sync the IncomingFile before this call, and close it afterwards.
 func (j *Journal) MarkCopyComplete(move Record) error {
 	move = j.recordForThisNode(move, StateCopyComplete)
 	if err := (Records{move}).validate(); err != nil {
@@ -217,8 +217,8 @@ func (j *Journal) MarkCopyComplete(move Record) error {
 	})
 }
 
-// TakeOver records on the receiving node that it runs the module from now on. The move must be in StateCopyComplete. If the database
-// was copied, TakeOver also moves the file into place. It is idempotent, so it can be called again after an error.
+// TakeOver records on the target node that it runs the module from now on. The move must be in StateCopyComplete. If the database was
+// copied, TakeOver also moves the file into place. It is idempotent, so it can be called again after an error.
 func (j *Journal) TakeOver(moveID string) error {
 	return j.update(func(all Records) (Records, error) {
 		own := all.OfNode(j.self.Name)
@@ -238,8 +238,8 @@ func (j *Journal) TakeOver(moveID string) error {
 	})
 }
 
-// installFile makes the file at from the module's database, by renaming it. It saves the database's ID first, so that after a crash in
-// between no release creates an empty database.
+// installFile makes the file at from the module's database, by renaming it. It saves the store ID first, so that after a crash in between
+// no release creates an empty database.
 func (j *Journal) installFile(module, from string, recordStoreID func() error) error {
 	lock, err := j.acquireLock(storage.LockFile(j.dir.path, module), 0)
 	if err != nil {
@@ -258,14 +258,14 @@ func (j *Journal) installFile(module, from string, recordStoreID func() error) e
 	return nil
 }
 
-// DiscardCopy cancels a move on the receiving node, when the source node still serves the module. It deletes the received copy and the
+// DiscardCopy cancels a move on the target node, when the source node still serves the module. It deletes the received copy and the
 // move's record. An earlier record of the module stays valid. It does nothing unless the move is in StateCopyComplete.
 func (j *Journal) DiscardCopy(moveID string) error {
 	return j.abandonMove(moveID, func(move Record) error { return j.dir.removeStore(j.dir.incomingCopyPath(move.Module)) })
 }
 
-// SetCopyAside cancels a move on the receiving node, but keeps the received copy in MovedDir. Use it instead of DiscardCopy if the
-// module has another database by now, because no other copy of the old database may exist.
+// SetCopyAside cancels a move on the target node, but keeps the received copy in MovedDir. Use it instead of DiscardCopy if the module
+// has another database by now, because no other copy of the old database may exist.
 func (j *Journal) SetCopyAside(moveID string) error {
 	return j.abandonMove(moveID, func(move Record) error {
 		if err := j.dir.clearMovedCopyPath(move.Module, move.StoreID); err != nil {

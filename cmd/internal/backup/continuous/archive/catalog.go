@@ -13,9 +13,10 @@ import (
 	"holon/modules/storage"
 )
 
-// UnreadableGenerationError means that a JSON metadata file of a backup is damaged, or was written in a newer format.
+// UnreadableGenerationError means that a JSON metadata file of a generation is damaged, or was written in a newer format. A generation is
+// a folder with a full copy plus later changes.
 type UnreadableGenerationError struct {
-	// ID is derived from the path of the unreadable backup's folder. Address is the address of that folder.
+	// ID is derived from the path of the unreadable generation's folder. Address is the address of that folder.
 	ID      ID
 	Address string
 	Err     error
@@ -27,28 +28,28 @@ func (e *UnreadableGenerationError) Error() string {
 
 func (e *UnreadableGenerationError) Unwrap() error { return e.Err }
 
-// GenerationListing holds the generations that were found below an address. A generation is a folder with a full copy plus later changes.
+// GenerationListing holds the generations that were found below an address.
 type GenerationListing struct {
-	// Generations holds the backups whose full copy is complete, oldest first.
+	// Generations holds the published generations, whose full copy is complete, oldest first.
 	Generations []*Generation
-	// Unfinished holds the addresses of incomplete full copies, whose folders have no generation.json.
+	// Unfinished holds the addresses of the generations whose folders have no generation.json.
 	Unfinished []string
 	Unreadable []*UnreadableGenerationError
 }
 
-// ListGenerations returns the complete, readable backups below an address, oldest first.
+// ListGenerations returns the published, readable generations below an address, oldest first.
 func ListGenerations(ctx context.Context, root *target.Target) ([]*Generation, error) {
 	l, err := ScanGenerations(ctx, root)
 	return l.Generations, err
 }
 
-// IsGenerationAddress reports whether an address names the folder of a single full copy, such as .../20260102T150405.000Z-abcdefgh.
+// IsGenerationAddress reports whether an address names the folder of a single generation, such as .../20260102T150405.000Z-abcdefgh.
 func IsGenerationAddress(address string) bool {
 	return generationNamePattern.MatchString(path.Base(address))
 }
 
-// ScanGenerations finds all backups below an address, including unfinished and unreadable backups. The address may be the backup's root, a node's
-// folder, or the folder of one full copy.
+// ScanGenerations finds all generations below an address, including unfinished and unreadable ones. The address may be the backup's root,
+// a node's folder, or the folder of one generation.
 func ScanGenerations(ctx context.Context, at *target.Target) (l GenerationListing, err error) {
 	if err := l.scan(ctx, at, 2); err != nil {
 		return GenerationListing{}, err
@@ -57,7 +58,7 @@ func ScanGenerations(ctx context.Context, at *target.Target) (l GenerationListin
 	return l, nil
 }
 
-// scan adds the backups that are at most depth folders below dir to the listing.
+// scan adds the generations that are at most depth folders below dir to the listing.
 func (l *GenerationListing) scan(ctx context.Context, dir *target.Target, depth int) error {
 	entries, err := dir.List(ctx, "")
 	if err != nil {
@@ -90,8 +91,8 @@ func (l *GenerationListing) scan(ctx context.Context, dir *target.Target, depth 
 	return nil
 }
 
-// Read returns the metadata of the backup with the given ID. The error is fs.ErrNotExist if the backup is missing or unfinished, and
-// an *UnreadableGenerationError if its metadata is damaged.
+// Read returns the metadata of the generation with the given ID. The error is fs.ErrNotExist if the generation is missing or unfinished,
+// and an *UnreadableGenerationError if its metadata is damaged or has a newer format.
 func Read(ctx context.Context, root *target.Target, id ID) (*Generation, error) {
 	dir := root.Sub(string(id))
 	entries, err := dir.List(ctx, "")
@@ -101,7 +102,7 @@ func Read(ctx context.Context, root *target.Target, id ID) (*Generation, error) 
 	return readGeneration(ctx, dir, entries)
 }
 
-// readGeneration reads the JSON metadata files in the backup folder dir.
+// readGeneration reads the JSON metadata files in dir, which is the folder of a generation.
 func readGeneration(ctx context.Context, dir *target.Target, entries []target.DirEntry) (*Generation, error) {
 	g := &Generation{Departures: map[string]Departure{}, dir: dir}
 	if err := g.readFile(ctx, GenerationFile, g); err != nil {
@@ -140,24 +141,24 @@ func readGeneration(ctx context.Context, dir *target.Target, entries []target.Di
 	return g, nil
 }
 
-// HasGenerationFile reports whether a folder's entries include generation.json, which marks a complete full copy.
+// HasGenerationFile reports whether a folder's entries include generation.json, which marks a published generation.
 func HasGenerationFile(entries []target.DirEntry) bool {
 	return slices.ContainsFunc(entries, func(e target.DirEntry) bool { return !e.Dir && e.Name == GenerationFile })
 }
 
-// Catalog lists the backups below an address, from which a restore can choose. It also has the backups of the other nodes, to detect
-// modules that have moved and backups that were superseded.
+// Catalog lists the generations below an address, from which a restore can choose. It also has the generations of the other nodes, to
+// detect modules that have moved and generations that were superseded.
 type Catalog struct {
 	GenerationListing
-	// allGenerations holds the backups of all nodes, even if the address selects only one node or one full copy.
+	// allGenerations holds the generations of all nodes, even if the address selects only one node or one generation.
 	allGenerations []*Generation
 }
 
-// OpenCatalog lists the backups at an address for a restore. The address may be the backup's root, a node's folder, or the folder of one full
-// copy.
+// OpenCatalog lists the generations at an address for a restore. The address may be the backup's root, a node's folder, or the folder of
+// one generation.
 //
-// In the last two cases, Open also opens the root, to list the backups of all nodes. That may fail, for example if the S3 keys allow
-// only one node's folder. The catalog then has only the backups below the given address.
+// In the last two cases, OpenCatalog calls open with the address of the root, to list the generations of all nodes. That may fail, for
+// example if the S3 keys allow only one node's folder. The catalog then has only the generations below the given address.
 func OpenCatalog(ctx context.Context, at *target.Target, open func(address string) (*target.Target, error)) (*Catalog, error) {
 	l, err := ScanGenerations(ctx, at)
 	if err != nil {
@@ -178,7 +179,7 @@ func OpenCatalog(ctx context.Context, at *target.Target, open func(address strin
 	return c, ctx.Err()
 }
 
-// FilterByNodes restricts the listing to the backups of the given nodes.
+// FilterByNodes restricts the listing to the generations of the given nodes.
 func (c *Catalog) FilterByNodes(nodes ...string) {
 	c.Generations = slices.DeleteFunc(slices.Clone(c.Generations), func(g *Generation) bool { return !slices.Contains(nodes, g.ID.Node()) })
 	c.Unreadable = slices.DeleteFunc(c.Unreadable, func(u *UnreadableGenerationError) bool { return !slices.Contains(nodes, u.ID.Node()) })

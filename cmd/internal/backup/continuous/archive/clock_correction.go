@@ -7,11 +7,11 @@ import (
 	"holon/transport/formats"
 )
 
-// clockCorrectionFile marks a backup that was written while the node's clock was ahead. Without this file, that backup would appear
-// newer than the backup that replaced it, and a restore would offer it.
+// clockCorrectionFile marks a generation (a full copy plus later changes) that was written while the node's clock was ahead. Without this
+// file, that generation would appear newer than its successor, and a restore would offer it.
 const clockCorrectionFile = "ahead.json"
 
-// clockCorrection records when a backup really ended, if the node's clock was ahead while the backup was written. It is stored in
+// clockCorrection records when a generation really ended, if the node's clock was ahead while the generation was written. It is stored in
 // clockCorrectionFile.
 type clockCorrection struct {
 	formats.Mark
@@ -21,11 +21,11 @@ type clockCorrection struct {
 	Ended time.Time `json:"ended"`
 }
 
-// lateUploadMargin allows for an upload that was still in progress when a new full copy replaced its backup.
+// lateUploadMargin allows for an upload that was still in progress when its generation ended.
 const lateUploadMargin = time.Second
 
-// RecordClockCorrections marks the backups that were written while the clock was ahead. It adds a clockCorrectionFile to each backup
-// that precedes g and ends in the future. all is the result of [ListGenerations].
+// RecordClockCorrections marks the generations that were written while the clock was ahead. It adds a clockCorrectionFile to each
+// generation that precedes g and ends in the future. all is the result of [ListGenerations].
 func RecordClockCorrections(ctx context.Context, all []*Generation, g *Generation) error {
 	for _, old := range ancestors(all, g) {
 		if last := lastUploadTime(ctx, old); old.clockCorrection.Until.IsZero() && time.Until(last) > lateUploadMargin {
@@ -37,8 +37,8 @@ func RecordClockCorrections(ctx context.Context, all []*Generation, g *Generatio
 	return nil
 }
 
-// correctTime converts the time of a backup's last upload to the corrected clock. It returns last unchanged if last is after Until, or if
-// the correction is zero.
+// correctTime converts the time of a generation's last upload to the corrected clock. It returns last unchanged if last is after Until,
+// or if the correction is zero.
 func (c clockCorrection) correctTime(last time.Time) time.Time {
 	if last.After(c.Until) {
 		return last

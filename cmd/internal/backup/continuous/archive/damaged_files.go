@@ -131,8 +131,8 @@ func verifyFile(ctx context.Context, client litestream.ReplicaClient, f *ltx.Fil
 	return damage, err
 }
 
-// WithReadErrorCallback returns a reader that calls onFailure whenever a read from r fails. A caller uses it to distinguish a failing source from
-// invalid content.
+// WithReadErrorCallback returns a reader that calls onFailure whenever a read from r fails. A caller uses it to distinguish a failing
+// source from invalid content.
 func WithReadErrorCallback(r io.ReadCloser, onFailure func(error)) io.ReadCloser {
 	return errorCallbackReader{r, onFailure}
 }

@@ -82,7 +82,7 @@ func (p *RestorePoint) skipDamagedFiles(ctx context.Context, failure error) erro
 	return nil
 }
 
-// relistFiles lists the backup files again. If the chosen point in time is no longer available, refresh chooses a new point.
+// relistFiles lists the backup files again. If the chosen point in time is no longer available, it chooses a new point.
 func (p *RestorePoint) relistFiles(ctx context.Context) error {
 	if err := p.index.listAll(ctx); err != nil || slices.Contains(p.index.commonTXIDs(), p.Instant.TXID) {
 		return err

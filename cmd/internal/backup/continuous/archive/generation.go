@@ -22,28 +22,27 @@ import (
 // Format is the version of the JSON files that this release writes. It is also the newest version that it reads.
 const Format = 1
 
-// GenerationFile is the metadata file that marks a full copy as complete and restorable. It is written after the copy, and deleted
-// before all other files.
+// GenerationFile is the metadata file that marks a generation (a full copy plus later changes) as restorable. It is written after the
+// full copy, and deleted before all other files.
 const GenerationFile = "generation.json"
 
-// nameTimeLayout formats the time in the names of backup folders and files, so that the names sort by time.
+// nameTimeLayout formats the time in the names of generations and of their files, so that the names sort by time.
 const nameTimeLayout = "20060102T150405.000Z"
 
 var generationNamePattern = regexp.MustCompile(`^\d{8}T\d{6}\.\d{3}Z-[a-z2-7]{8}$`)
 
-// ID identifies a generation (a full copy plus later changes). It is the path of the generation's folder below the backup's address:
-// NODE/GENERATION.
+// ID identifies a generation. It is the path of the generation's folder below the backup's address: NODE/GENERATION.
 type ID string
 
-// NewID returns a unique ID for a full copy that the node begins at the given time.
+// NewID returns a unique ID for a generation that the node begins at the given time.
 func NewID(node string, now time.Time) ID {
 	return ID(node + "/" + now.UTC().Format(nameTimeLayout) + "-" + strings.ToLower(rand.Text()[:8]))
 }
 
-// Node returns the first element of the ID, which is the name of the node that writes the backup.
+// Node returns the first element of the ID, which is the name of the node that writes the generation.
 func (id ID) Node() string { return path.Dir(string(id)) }
 
-// Name returns the last element of the ID, which is the name of the backup's folder. Names sort by time.
+// Name returns the last element of the ID, which is the name of the generation's folder. Names sort by time.
 func (id ID) Name() string { return path.Base(string(id)) }
 
 // Generation is a full copy of a fixed set of modules, and the changes that follow it. Its JSON form is the content of
@@ -58,10 +57,10 @@ type Generation struct {
 	Cluster string `json:"cluster,omitempty"`
 	// Stores maps each module to its store ID.
 	Stores map[string]string `json:"stores"`
-	// Follows lists the IDs of the earlier backups of the same data, which this backup continues. [Predecessors] computes the list.
+	// Follows lists the IDs of the earlier generations of the same data. [Predecessors] computes the list.
 	Follows []ID `json:"follows,omitempty"`
 	// Moves lists the modules that have moved to or from the node, in the format of package moves. [Read] fills it with the newest
-	// version of the list in the backup.
+	// version of the list in the generation.
 	Moves json.RawMessage `json:"moves,omitempty"`
 	// Topology describes the cluster's nodes and stores, as the JSON of a topology.Record. It is updated together with Moves.
 	Topology json.RawMessage `json:"topology,omitempty"`
@@ -69,9 +68,9 @@ type Generation struct {
 	// Departures has an entry for each module that has moved to another node. The entries are read from the left.MODULE.json files.
 	Departures map[string]Departure `json:"-"`
 
-	// clockCorrection is zero unless this backup was marked as written while the node's clock was ahead.
+	// clockCorrection is zero unless this generation was marked as written while the node's clock was ahead.
 	clockCorrection clockCorrection
-	// dir is the folder that holds this backup's files.
+	// dir is the folder that holds this generation's files.
 	dir *target.Target
 }
 
@@ -90,16 +89,16 @@ type movesFile struct {
 	Topology json.RawMessage `json:"topology,omitempty"`
 }
 
-// NewGeneration returns a copy of g whose files will be stored below root. It writes nothing. g must have an ID. Set Began and Stores before you
-// call Publish.
+// NewGeneration returns a copy of g whose files will be stored below root. It writes nothing. g must have an ID. Set Began and Stores
+// before you call Publish.
 func NewGeneration(root *target.Target, g Generation) *Generation {
 	g.Format, g.dir = Format, root.Sub(string(g.ID))
 	return &g
 }
 
-// Publish makes the backup available to restores by writing generation.json. It is safe to retry.
+// Publish makes the generation available to restores by writing generation.json. It is safe to retry.
 //
-// A restore then prefers this backup to earlier backups of the same data. So call Publish only when this backup has all their commits.
+// A restore then prefers this generation to those that it follows. So call Publish only when this generation has all their commits.
 func (g *Generation) Publish(ctx context.Context) error {
 	if err := g.validate(); err != nil {
 		return fmt.Errorf("publish generation %s: %w", g.ID, err)
@@ -111,7 +110,7 @@ func (g *Generation) Publish(ctx context.Context) error {
 	return g.createFile(ctx, GenerationFile, file)
 }
 
-// Modules returns the sorted names of all modules in this backup.
+// Modules returns the sorted names of all modules in this generation.
 func (g *Generation) Modules() []string { return slices.Sorted(maps.Keys(g.Stores)) }
 
 // RemainingModules returns the sorted names of the modules that have not moved to another node.
@@ -122,21 +121,21 @@ func (g *Generation) RemainingModules() []string {
 // ModuleFolder returns the folder with a module's backup files. Litestream calls such a folder a replica.
 func (g *Generation) ModuleFolder(module string) *target.Target { return g.dir.Sub(module) }
 
-// Address returns the address of this backup's folder, as "holon restore --from" accepts it.
+// Address returns the address of this generation's folder, as "holon restore --from" accepts it.
 func (g *Generation) Address() string { return g.dir.String() }
 
-// RecordDeparture records in the backup that a module has moved to another node. It is safe to retry, and does not update g.
+// RecordDeparture records in the generation that a module has moved to another node. It is safe to retry, and does not update g.
 func (g *Generation) RecordDeparture(ctx context.Context, module, toNode string, at time.Time) error {
 	return g.createFile(ctx, "left."+module+".json", Departure{Mark: g.Mark, To: toNode, At: at})
 }
 
-// RecordMoves stores a new version of the list of module moves in the backup, together with the description of the cluster. It does
+// RecordMoves stores a new version of the list of module moves in the generation, together with the description of the cluster. It does
 // not update g.
 func (g *Generation) RecordMoves(ctx context.Context, moves, topology json.RawMessage, at time.Time) error {
 	return g.createFile(ctx, "moves."+at.UTC().Format(nameTimeLayout)+".json", movesFile{Mark: g.Mark, Moves: moves, Topology: topology})
 }
 
-// createFile writes v as a JSON file in the backup's folder. An existing file counts as success: the folder's name is random, so an
+// createFile writes v as a JSON file in the generation's folder. An existing file counts as success: the folder's name is random, so an
 // earlier attempt must have written the file.
 func (g *Generation) createFile(ctx context.Context, name string, v any) error {
 	text, err := json.MarshalIndent(v, "", "  ")
@@ -149,7 +148,7 @@ func (g *Generation) createFile(ctx context.Context, name string, v any) error {
 	return nil
 }
 
-// readFile decodes a JSON file in the backup's folder.
+// readFile decodes a JSON file in the generation's folder.
 func (g *Generation) readFile(ctx context.Context, name string, into any) error {
 	text, err := g.dir.ReadAll(ctx, name)
 	if err != nil {

@@ -9,16 +9,17 @@ import (
 	"time"
 )
 
-// History is the sequence of backups of one node's data. Each backup is a [Generation]: a full copy plus later changes. The newest
-// generation is called the head.
+// History is the backup of one node's data: a generation that no other one in the listing supersedes, and those that it follows. A
+// [Generation] is a full copy plus later changes.
 type History struct {
-	// Generations holds the backups of this history, newest first.
+	// Generations are sorted newest first.
 	Generations    []*Generation
 	allGenerations []*Generation
-	// successors holds newer backups of the same data that are outside the address to restore from. They exist if that address names
-	// an old full copy, or a node's old name.
+	// successors holds newer generations of the same data that are outside the address to restore from. They exist if that address names
+	// an old generation, or a node's old name.
 	successors []*Generation
-	// unfinishedCopy is the address of an incomplete full copy that is newer than all backups of this history, or empty.
+	// unfinishedCopy is the address of an unfinished generation that the node began after the newest generation of this history, or
+	// empty.
 	unfinishedCopy string
 	// onlyModules holds the modules that the operator has selected. It is empty for all modules.
 	onlyModules []string
@@ -26,18 +27,18 @@ type History struct {
 	lastUploadAt time.Time
 }
 
-// NewestGeneration returns the newest backup of the history.
+// NewestGeneration returns the generation that follows all others of the history.
 func (h *History) NewestGeneration() *Generation { return h.Generations[0] }
 
-// Histories groups the backups into one sequence for each node's data, from which a restore can choose. The result is sorted by node.
-// If onlyModules is not empty, a backup must have all modules in that list.
+// Histories groups the generations into one History for each node's data, from which a restore can choose. The result is sorted by node.
+// If onlyModules is not empty, only the generations that have all those modules count.
 //
 // A history whose modules have all moved away is left out, with two exceptions:
 //
 //   - No history has modules left.
 //   - The same node has an older history that still seems to have modules. That older history was abandoned.
 //
-// The error is an *UnreadableGenerationError if an unreadable backup may be the newest of its node.
+// The error is an *UnreadableGenerationError if an unreadable generation may be the newest of its node.
 func (c *Catalog) Histories(ctx context.Context, onlyModules []string) ([]*History, error) {
 	for _, u := range c.Unreadable {
 		if !slices.ContainsFunc(c.allGenerations, func(g *Generation) bool { return slices.Contains(g.Follows, u.ID) }) {
@@ -83,18 +84,18 @@ func (c *Catalog) Histories(ctx context.Context, onlyModules []string) ([]*Histo
 	return live, ctx.Err()
 }
 
-// maxOverlap is how long an old backup may still receive changes after the full copy that replaces it is complete.
+// maxOverlap is how long a generation may still receive changes after its successor was published.
 const maxOverlap = time.Minute
 
-// isSuperseded reports whether the newer backups in later replace the backup g. They do in each of these cases:
+// isSuperseded reports whether the newer generations in later replace g. They do in each of these cases:
 //
-//   - The same node has written one of the newer backups.
-//   - The newer backups together have all modules of g.
+//   - The same node has written one of the newer generations.
+//   - The newer generations together have all modules of g.
 //   - The operator has selected modules, so onlyModules is not empty.
 //
-// A newer backup is ignored if it belongs to a second copy of the data, as in a restore drill. That is assumed if g still received
-// changes long after the newer backup was complete. If the newer backup has restored data, any change to g after that backup began is
-// enough.
+// A newer generation is ignored if it belongs to a second copy of the data, as in a restore drill. That is assumed if g still received
+// changes long after the newer generation was published. If the newer generation has restored data, any change to g after that generation
+// began is enough.
 func isSuperseded(ctx context.Context, g *Generation, later []*Generation, onlyModules []string) bool {
 	if len(later) == 0 {
 		return false
@@ -108,8 +109,8 @@ func isSuperseded(ctx context.Context, g *Generation, later []*Generation, onlyM
 	return len(later) > 0 && (len(onlyModules) > 0 || slices.ContainsFunc(later, sameNode) || allModulesCoveredBy(g, later))
 }
 
-// lastUploadTime returns the time of the newest changes in the backup g, or zero if that time cannot be read. It returns no error,
-// because a damaged or deleted old backup must not prevent the restore of a newer backup.
+// lastUploadTime returns the time of the newest changes in g, or zero if that time cannot be read. It returns no error, because a damaged
+// or deleted old generation must not prevent the restore of a newer one.
 func lastUploadTime(ctx context.Context, g *Generation) time.Time {
 	modules := g.RemainingModules()
 	x, err := g.listFiles(ctx, modules[:min(1, len(modules))])
@@ -129,15 +130,15 @@ func (h *History) allModulesMoved() bool {
 	return !slices.ContainsFunc(wanted, func(m string) bool { _, gone := left[m]; return !gone })
 }
 
-// withLaterGenerations returns the history's backups, plus the same node's later backups of that data, newest first. Later backups
-// exist if the restore's address names an old full copy, or if a selected module has moved away.
+// withLaterGenerations returns the history's generations, plus the same node's later generations of that data, newest first. Later ones
+// exist if the restore's address names an old generation, or if a selected module has moved away.
 func (h *History) withLaterGenerations() []*Generation {
 	later := slices.DeleteFunc(successorsByID(h.allGenerations)[h.NewestGeneration().ID], func(g *Generation) bool { return g.ID.Node() != h.NewestGeneration().ID.Node() })
 	slices.Reverse(later)
 	return append(later, h.Generations...)
 }
 
-// Departures returns the modules of the backup g that are on another node now. g must be in h.Generations.
+// Departures returns the modules of the generation g that are on another node now. g must be in h.Generations.
 func (h *History) Departures(g *Generation) map[string]Departure {
 	left, generations, successors := map[string]Departure{}, h.withLaterGenerations(), successorsByID(h.allGenerations)
 	for _, module := range g.Modules() {
@@ -147,7 +148,7 @@ func (h *History) Departures(g *Generation) map[string]Departure {
 		} else if last.ID.Node() != h.NewestGeneration().ID.Node() { // this node took over only other modules from that node's generation
 			left[module] = Departure{To: last.ID.Node(), At: last.Began}
 		}
-		// Check the backups of the other nodes too. This node may have crashed before it recorded the move, or the module may have
+		// Check the generations of the other nodes too. This node may have crashed before it recorded the move, or the module may have
 		// moved again.
 		_, hasDeparture := left[module]
 		for _, other := range h.allGenerations {
@@ -156,7 +157,7 @@ func (h *History) Departures(g *Generation) map[string]Departure {
 			// isCopy means that the other node has a copy of the store: this node recorded no move, and kept writing.
 			isCopy := !hasDeparture && last == generations[0] && h.lastUploadAt.After(other.Began.Add(maxOverlap))
 			passedOn := slices.ContainsFunc(successors[other.ID], func(successor *Generation) bool {
-				// A node records a module's move only in its newest backup, so check the later backups of the other node.
+				// A node records a module's move only in its newest generation, so check the later generations of the other node.
 				_, gone := successor.Departures[module]
 				return gone && successor.ID.Node() == other.ID.Node()
 			})

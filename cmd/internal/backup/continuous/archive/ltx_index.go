@@ -12,13 +12,15 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// Instant is a point in time to which all modules can be restored consistently. Each uploaded batch of changes creates an Instant.
+// Instant is a point in time to which all modules can be restored consistently. Each uploaded round (batch of changed pages) creates an
+// Instant.
 type Instant struct {
 	TXID ltx.TXID  `json:"txid"`
 	At   time.Time `json:"at"`
 }
 
-// RestorableRange describes the first and the last point in time that can be restored from one backup.
+// RestorableRange describes the first and the last point in time that can be restored from one generation. A generation is a full copy
+// plus later changes.
 type RestorableRange struct {
 	First Instant `json:"first"`
 	Last  Instant `json:"last"`
@@ -29,8 +31,8 @@ type RestorableRange struct {
 // Empty reports whether nothing can be restored, because the full copy of some module is incomplete.
 func (s RestorableRange) Empty() bool { return s.Last.TXID == 0 }
 
-// RestorableRange returns the first and the last point in time that can be restored from g. It ignores modules that have moved away, unless all
-// modules have.
+// RestorableRange returns the first and the last point in time that can be restored from g. It ignores modules that have moved away,
+// unless all modules have.
 func (g *Generation) RestorableRange(ctx context.Context) (s RestorableRange, err error) {
 	modules := g.RemainingModules()
 	if len(modules) == 0 {
@@ -53,7 +55,7 @@ func (g *Generation) RestorableRange(ctx context.Context) (s RestorableRange, er
 	return s, err
 }
 
-// ltxIndex lists the backup files of selected modules: one full copy and its later changes. The files are in Litestream's LTX format.
+// ltxIndex lists the files of selected modules in one generation. The files are in Litestream's LTX format.
 type ltxIndex struct {
 	generation *Generation
 	modules    []string

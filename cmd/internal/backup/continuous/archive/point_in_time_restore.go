@@ -12,15 +12,15 @@ import (
 	"time"
 )
 
-// RestorePoint describes what a restore will download: from which backup, as of which time, and for which modules.
-// [History.FindRestorePoint] returns it.
+// RestorePoint describes what a restore will download: from which generation (a full copy plus later changes), as of which time, and for
+// which modules. [History.FindRestorePoint] returns it.
 type RestorePoint struct {
 	Generation *Generation
 	Instant    Instant
 	// IsNewest is true if the backup has no later state of this data.
 	IsNewest bool
-	// ContinuedIn identifies a newer backup of the same data that may be closer to the requested time, or is empty. That backup was
-	// not chosen because it is outside the address to restore from.
+	// ContinuedIn identifies a newer generation of the same data that may be closer to the requested time, or is empty. That generation
+	// was not chosen because it is outside the address to restore from.
 	ContinuedIn ID
 	// Modules holds the modules to restore.
 	Modules []string
@@ -47,7 +47,7 @@ func (e *TimeOutOfRangeError) Error() string {
 	return fmt.Sprintf("the backup has nothing for %s: it reaches from %s to %s", formatTime(e.Requested), formatTime(e.First), formatTime(e.Last))
 }
 
-// AllModulesMovedError means that there is nothing to restore, because all modules of the backup are on other nodes now. The fields
+// AllModulesMovedError means that there is nothing to restore, because all modules of the generation are on other nodes now. The fields
 // Modules and Instant of its RestorePoint are empty.
 type AllModulesMovedError struct{ *RestorePoint }
 
@@ -106,8 +106,8 @@ func (h *History) findRestorePointOnce(ctx context.Context, notAfter time.Time) 
 	return nil, h.OutOfRangeError(ctx, notAfter)
 }
 
-// OutOfRangeError returns a *TimeOutOfRangeError with the requested time and the range that can be restored. If that range cannot be read, it
-// returns the read error.
+// OutOfRangeError returns a *TimeOutOfRangeError with the requested time and the range that can be restored. If that range cannot be
+// read, it returns the read error.
 func (h *History) OutOfRangeError(ctx context.Context, requested time.Time) error {
 	first, last, err := h.TimeRange(ctx)
 	if err != nil {
@@ -116,7 +116,7 @@ func (h *History) OutOfRangeError(ctx context.Context, requested time.Time) erro
 	return &TimeOutOfRangeError{Requested: requested, First: first, Last: last}
 }
 
-// newRestorePoint decides which modules are restored from the backup g, and lists their files.
+// newRestorePoint decides which modules are restored from the generation g, and lists their files.
 func (h *History) newRestorePoint(ctx context.Context, g *Generation, notAfter time.Time) (point *RestorePoint, err error) {
 	point = &RestorePoint{Generation: g, history: h, notAfter: notAfter, Departures: h.Departures(g), Modules: slices.Compact(slices.Sorted(slices.Values(h.onlyModules)))}
 	if len(h.onlyModules) == 0 {
@@ -126,8 +126,8 @@ func (h *History) newRestorePoint(ctx context.Context, g *Generation, notAfter t
 	if len(point.Modules) == 0 {
 		return nil, &AllModulesMovedError{point}
 	}
-	// Skip a module that was on another node at the requested time, because its backup ends earlier. Including that module would
-	// restore all modules to the time at which it left.
+	// Skip a module that was on another node at the requested time, because its files end earlier. Including that module would restore
+	// all modules to the time at which it left.
 	wasAway := func(m string) bool {
 		departure, hasDeparture := g.Departures[m]
 		_, left := point.Departures[m]
@@ -147,8 +147,8 @@ func (h *History) newRestorePoint(ctx context.Context, g *Generation, notAfter t
 	return point, err
 }
 
-// findInstant chooses the point in time to restore, and sets p.Instant and p.IsNewest. p.Instant stays zero if the backup begins after
-// the requested time.
+// findInstant chooses the point in time to restore, and sets p.Instant and p.IsNewest. p.Instant stays zero if the generation begins
+// after the requested time.
 func (p *RestorePoint) findInstant(ctx context.Context) error {
 	module, missingTXID, err := p.index.findMissingTXID(ctx)
 	if err != nil {
@@ -166,8 +166,8 @@ func (p *RestorePoint) findInstant(ctx context.Context) error {
 	return p.newDamagedError(ctx, fmt.Sprintf("module %s has no file with transaction %s", module, missingTXID))
 }
 
-// Predecessors returns the IDs of the backups that the next full copy of the restored data will continue. These are the backups of the
-// restored history, and the same node's later backups of that data.
+// Predecessors returns the IDs of the generations that the next generation of the restored data will follow. These are the generations of
+// the restored history, and the same node's later generations of that data.
 func (p *RestorePoint) Predecessors() (ids []ID) {
 	for _, g := range p.history.withLaterGenerations() {
 		ids = append(ids, g.ID)
@@ -175,16 +175,16 @@ func (p *RestorePoint) Predecessors() (ids []ID) {
 	return ids
 }
 
-// Moves returns the newest list of module moves in the node's backups. The list shows where the modules are now, regardless of the
+// Moves returns the newest list of module moves in the node's generations. The list shows where the modules are now, regardless of the
 // time that is restored.
 func (p *RestorePoint) Moves() json.RawMessage { return p.history.withLaterGenerations()[0].Moves }
 
-// Topology returns the newest description of the cluster in the node's backups, as the JSON of a topology.Record.
+// Topology returns the newest description of the cluster in the node's generations, as the JSON of a topology.Record.
 func (p *RestorePoint) Topology() json.RawMessage {
 	return p.history.withLaterGenerations()[0].Topology
 }
 
-// StoreIDs returns the newest database ID of every module in the node's backups. A restore needs this for backups of release 0.3,
+// StoreIDs returns the newest store ID of every module in the node's generations. A restore needs this for generations of release 0.3,
 // which have no other list of the modules that are not restored.
 func (p *RestorePoint) StoreIDs() map[string]string {
 	stores := map[string]string{}
@@ -204,9 +204,9 @@ func (p *RestorePoint) BackupAddress(node, module string) string {
 	return ""
 }
 
-// UnfinishedCopyAddress returns the address of a newer full copy that this node began but did not finish, or "".
+// UnfinishedCopyAddress returns the address of a newer generation whose full copy the node did not finish, or "".
 func (p *RestorePoint) UnfinishedCopyAddress() string { return p.history.unfinishedCopy }
 
-// Node returns the name of the node that wrote the newest backup of this data. Older backups may have another name, if the node was
-// renamed.
+// Node returns the name of the node that wrote the newest generation of this data. Older generations may have another name, if the node
+// was renamed.
 func (p *RestorePoint) Node() string { return p.history.NewestGeneration().ID.Node() }

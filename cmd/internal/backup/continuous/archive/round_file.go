@@ -10,7 +10,7 @@ import (
 	"holon/modules/storage"
 )
 
-// EncodeChanges writes one batch of a module's changed database pages to w, in Litestream's LTX format.
+// EncodeChanges writes a module's file of one round (batch of changed pages) to w, in Litestream's LTX format.
 func EncodeChanges(w io.Writer, changes storage.Changes, round Instant, writerID uint64) error {
 	e, err := ltx.NewEncoder(w)
 	if err != nil {
@@ -29,8 +29,7 @@ func EncodeChanges(w io.Writer, changes storage.Changes, round Instant, writerID
 	return e.Close()
 }
 
-// WriteChangesFile uploads the file with one batch of a module's changes. Transaction 1 is the full copy, and goes to Litestream's snapshot
-// level.
+// WriteChangesFile uploads a module's file of one round. Transaction 1 is the full copy, and goes to Litestream's snapshot level.
 func WriteChangesFile(ctx context.Context, replica litestream.ReplicaClient, id ltx.TXID, file io.Reader) (*ltx.FileInfo, error) {
 	level := 0
 	if id == 1 {

@@ -18,15 +18,15 @@ type ModuleState struct {
 	formats.Mark
 	// StoreID identifies the database that was backed up. If the module has another database now, this ModuleState does not apply.
 	StoreID string `json:"store_id"`
-	// To is the backup's address. Generation identifies the store's last complete full copy at that address. Both are empty after a
-	// restore.
+	// To is the backup's address. Generation identifies the last generation (a full copy plus later changes) that was published there for
+	// the store. Both are empty after a restore.
 	To         string `json:"to,omitempty"`
 	Generation ID     `json:"generation,omitempty"`
-	// Follows lists the IDs of the earlier backups of this data.
+	// Follows lists the IDs of the earlier generations of this data.
 	Follows []ID `json:"follows,omitempty"`
-	// Unfinished lists the full copies that a node has begun, but may not have completed.
+	// Unfinished lists the generations that a node has begun, but may not have published.
 	Unfinished []ID `json:"unfinished,omitempty"`
-	// TXID, At and Closed are set by a clean stop, so that the next start needs no new full copy. TXID and At identify the last
+	// TXID, At and Closed are set by a clean stop, so that the next start can continue the generation. TXID and At identify the last
 	// uploaded transaction. Closed is a fingerprint of the closed database file (storage.Changes.Closed).
 	TXID   ltx.TXID  `json:"txid,omitempty"`
 	At     time.Time `json:"at,omitzero"`
@@ -63,14 +63,14 @@ func WriteModuleState(dataDir, module string, state ModuleState) error {
 	return nil
 }
 
-// maxPredecessors limits how many earlier backups a backup links to. Links are followed transitively, so the list only has to bridge
-// backups that are missing.
+// maxPredecessors limits how many earlier generations a generation links to. Links are followed transitively, so the list only has to
+// bridge generations that are missing.
 const maxPredecessors = 100
 
-// Predecessors returns the IDs of the earlier backups that a new full copy continues, according to the modules' MODULE.backup files.
+// Predecessors returns the IDs of the earlier generations that a new generation follows, according to the modules' MODULE.backup files.
 // The caller must leave out a state whose StoreID is not the module's current store.
 //
-// Copies that are listed as unfinished are included, because the node may have crashed just after it completed such a copy.
+// Generations that are listed as unfinished are included, because the node may have crashed just after it published one.
 func Predecessors(states ...ModuleState) (ids []ID) {
 	for _, state := range states {
 		ids = slices.Concat(ids, []ID{state.Generation}, state.Follows, state.Unfinished)

@@ -133,7 +133,7 @@ func (t *tempFile) write(p []byte) error {
 
 func (t *tempFile) discard() {
 	if t.file != nil {
-		_ = t.file.Close()           // already closed, unless publish failed or was not called
+		_ = t.file.Close()           // already closed, unless moveIntoPlace failed or was not called
 		_ = os.Remove(t.file.Name()) // after a failure, removeOldTempFiles removes the file
 	}
 }

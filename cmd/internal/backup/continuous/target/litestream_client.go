@@ -13,8 +13,8 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// LitestreamClient returns a Litestream client that stores one database's LTX files in t. It uses Litestream's own layout for a folder or for
-// S3. Its WriteLTXFile has the same guarantees as [Target.Create].
+// LitestreamClient returns a Litestream client that stores one database's LTX files in t. It uses Litestream's own layout for a folder or
+// for S3. Its WriteLTXFile has the same guarantees as [Target.Create].
 func (t *Target) LitestreamClient() litestream.ReplicaClient { return replicaClient{t} }
 
 // replicaClient lets Litestream's library read and write backup files through a Target. It implements litestream.ReplicaClient.

@@ -1,5 +1,5 @@
-// Package archivetest writes continuous backups for tests, one batch of changes at a time. The test controls the content and the time
-// of each batch, and can simulate a crash during an upload.
+// Package archivetest writes continuous backups for tests, one round (batch of changed pages) at a time. The test controls the content
+// and the time of each round, and can simulate a crash during an upload.
 package archivetest
 
 import (
@@ -51,7 +51,7 @@ func CountRestoredRows(t testing.TB, dir, module string) (n int) {
 	return n
 }
 
-// Writer writes a test backup: one full copy, and then batches of changes. Transaction n has the time Began plus n-1 seconds.
+// Writer writes one generation for a test: a full copy, and then rounds of changes. Transaction n has the time Began plus n-1 seconds.
 type Writer struct {
 	*archive.Generation
 	t         testing.TB
@@ -60,8 +60,8 @@ type Writer struct {
 	lastTXID  ltx.TXID
 }
 
-// BeginGeneration writes a restorable full copy of the stores, and returns a Writer that adds changes. A store can be in only one Writer at a
-// time, so call Close before you pass the store to another Writer.
+// BeginGeneration publishes a generation with a full copy of the stores, and returns a Writer that adds rounds. A store can be in only
+// one Writer at a time, so call Close before you pass the store to another Writer.
 func BeginGeneration(t testing.TB, root *target.Target, node string, began time.Time, follows []archive.ID, stores ...*Store) *Writer {
 	t.Helper()
 	w := &Writer{t: t, stores: stores}
@@ -91,7 +91,7 @@ func (w *Writer) TransactionTime(id ltx.TXID) time.Time {
 	return w.Began.Add(time.Duration(id-1) * time.Second)
 }
 
-// WriteRounds uploads the given number of batches of changes. Each batch adds one row to every store.
+// WriteRounds uploads the given number of rounds. Each round adds one row to every store.
 func (w *Writer) WriteRounds(count int) {
 	w.t.Helper()
 	for range count {
