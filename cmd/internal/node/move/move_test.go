@@ -159,13 +159,19 @@ func TestAFullDiskChangesNothing(t *testing.T) {
 	})
 }
 
-// TestFailedSyncProbeDoesNotStopAMove makes the probe for the expected pause fail on both nodes, as it does on a full disk.
-func TestFailedSyncProbeDoesNotStopAMove(t *testing.T) {
+// TestFailedSyncProbeStopsAMoveOnlyOnTheTarget makes the probe for the expected pause fail on each node, as it does on a full disk.
+func TestFailedSyncProbeStopsAMoveOnlyOnTheTarget(t *testing.T) {
 	withCluster(t, true, func(t *testing.T, tc *testCluster) {
 		a, b := tc.node("a"), tc.node("b")
 		notAFolder := filepath.Join(t.TempDir(), "file")
 		require.NoError(t, os.WriteFile(notAFolder, nil, 0o600))
 		b.params.Node.DataDir = notAFolder
+		for _, dryRun := range []bool{true, false} {
+			_, err := tc.expect("a", "b", dryRun)
+			require.ErrorContains(t, err, "on node b: cannot write to the data dir")
+		}
+		b.params.Node.DataDir = b.dir
+
 		// The source needs its data dir for the checks, which come before its call to the target. The probe follows that call.
 		query := a.params.Peers.Query
 		a.params.Peers.Query = func(ctx context.Context, to string, q admin.MoveOutcomeRequest) (admin.MoveOutcomeReply, error) {

@@ -108,8 +108,8 @@ func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.Move
 	if offer.Stopped {
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("The module is stopped on node %s. Node %s will start it.", offer.From, plan.To))
 	}
-	estimatePause(&plan, offer, p.Node.DataDir, migrations != "")
-	return plan, nil
+	err = estimatePause(&plan, offer, p.Node.DataDir, migrations != "")
+	return plan, err
 }
 
 // checkEngine returns an error unless both nodes of a move use the same database engine for the module. With PostgreSQL, they must

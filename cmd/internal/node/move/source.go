@@ -65,7 +65,8 @@ func (s *Source) OfferModule(ctx context.Context, req admin.MoveRequest) (admin.
 			return offer, err
 		}
 	}
-	offer.SyncMS = measureFsyncMS(s.params.Node.DataDir)
+	// Ignore a failed test write. The time only serves an estimate, and a module must be able to move off a full disk.
+	offer.SyncMS, _ = measureFsyncMS(s.params.Node.DataDir)
 	return offer, nil
 }
 
