@@ -20,8 +20,7 @@ import (
 type node struct {
 	process *processResources
 	log     *slog.Logger
-	// setup holds what the start has read from the data dir. The next field holds the node's components, and is nil until createComponents
-	// has run.
+	// setup holds what the start has read from the data dir. components is nil until createComponents has run.
 	setup      *nodeSetup
 	components *components
 

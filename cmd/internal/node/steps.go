@@ -18,7 +18,7 @@ import (
 
 // step is one step of a node's start, with the function that undoes it at the stop.
 type step struct {
-	// name appears in the log and in /readyz while the step runs.
+	// name appears in the log and in /readyz while a stepRunner runs the step.
 	name        string
 	start       func(context.Context) error
 	stop        func(context.Context) error

@@ -99,7 +99,7 @@ func (r *Renewer) renewOrWarn(ctx context.Context, b *trust.Bundle) {
 	}
 }
 
-// hasNewAuthority reports whether the node's trusted certificate authorities have changed since the credentials before were loaded.
+// hasNewAuthority reports whether the node's trusted certificate authorities differ from those in the earlier bundle, before.
 func (r *Renewer) hasNewAuthority(before *trust.Bundle) bool {
 	b, err := r.Credentials.source.Bundle()
 	if err != nil {

@@ -76,7 +76,7 @@ func (c *StoreClaimer) ClaimHomes(ctx context.Context) error {
 	}), c.Placed)
 }
 
-// ReleaseHomes writes a new random ID into each SQLite database when the node stops cleanly. A copy of the file that was made while
+// ReleaseHomes writes a new version ID into each SQLite database when the node stops cleanly. A copy of the file that was made while
 // the node ran lacks this ID. The cluster can then reject that copy as outdated. A failure is only logged.
 func (c *StoreClaimer) ReleaseHomes(ctx context.Context) error {
 	stores := c.Host.Stores()

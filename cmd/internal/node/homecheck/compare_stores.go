@@ -60,7 +60,7 @@ func (c *StoreClaimer) compareStoreWithPeers(ctx context.Context, d *storage.DB)
 		status, err := c.Peers.Status(ctx, peer.Name, admin.StatusRequest{})
 		cancel()
 		if err != nil {
-			continue // the peer may be leaving, and the other peers have the same store
+			continue // the peer may be leaving, so rely on the other peers
 		}
 		for _, theirs := range status.Modules {
 			if theirs.Name != d.Module() || theirs.Store == nil || theirs.Store.ID == "" {
@@ -75,8 +75,8 @@ func (c *StoreClaimer) compareStoreWithPeers(ctx context.Context, d *storage.DB)
 	return d.Admit(ctx, peerHasSameStore)
 }
 
-// dataMismatchError returns the error for a peer that has different data for the store's module. how completes the sentence "that node
-// ...".
+// dataMismatchError returns the error for a peer that has different data for the store's module. difference completes the sentence
+// "that node ...".
 func dataMismatchError(d *storage.DB, peer cluster.Node, difference string) error {
 	return &exit.Error{Code: exit.Corrupt, Text: fmt.Sprintf("node %s at %s has different data for module %s: that node %s", peer.Name, peer.Addr, d.Module(), difference),
 		Next: "start all nodes that run " + d.Module() + " with the same --database and --database-prefix, or stop the other one first"}

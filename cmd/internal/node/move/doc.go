@@ -16,8 +16,9 @@
 // A module's home is the one node that runs it from its SQLite file. The source decides each move once: it either records the
 // hand-over, or aborts the move for good. A crash before that record counts as an abort.
 //
-// The target starts a module that has a file only after it has learned of the hand-over. It deletes a complete copy only after a node
-// has reported that it still has the same store. So a lost message can delay a move, but cannot give a module two homes.
+// The target starts a module that has a file only after it has learned of the hand-over. It deletes a complete copy only after the
+// source has aborted the move, or a node has reported that it still has the same store. So a lost message can delay a move, but cannot
+// give a module two homes.
 //
 // Both sides retry until they agree. The source repeats its hand-over message, and a target that receives no decision polls the
 // source.

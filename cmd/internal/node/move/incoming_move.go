@@ -111,8 +111,8 @@ func (in *incomingMove) confirmHandOver(ctx context.Context) (admin.MoveAck, err
 // endIfAbandoned ends this move if the source node has given up on it, so that a new move of the module can begin. It returns an error
 // if this move is still active.
 //
-// A move without any message so far counts as abandoned. The source node would not propose a new move while it was still working on
-// this one.
+// A move without any message so far counts as abandoned, unless the new request is a dry run. The source node would not propose a new
+// move while it was still working on this one.
 func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
 	if in.progress.snapshot().Step.Ended() {
 		return nil
@@ -279,8 +279,8 @@ func (in *incomingMove) takeOverModule() {
 	in.progress.end(o, in.releaseModule)
 }
 
-// abort ends the move without running the module on this node. If dispose is not nil, it is called to remove the received database
-// file and the move's journal record.
+// abort ends the move without running the module on this node. If dispose is not nil, it is called with the move's ID. It must
+// delete the complete copy or set it aside, and end the move in the journal.
 func (in *incomingMove) abort(reason error, dispose func(id string) error) {
 	r, ctx := in.record, context.WithoutCancel(in.nodeCtx)
 	if in.discardPreparedModule(); in.receiver.startedModule { // a module that the node's flags started keeps running

@@ -96,7 +96,7 @@ func (l *LocalModules) Start(ctx context.Context, module string) error {
 func (l *LocalModules) PauseAndStop(ctx context.Context, module string) (time.Time, error) {
 	if _, running := l.State(module); running {
 		db := l.Host.Store(module)
-		// Write a new random ID into the database, so that the cluster can tell the moved file from older copies.
+		// Write a new version ID into the database, so that the cluster can tell the moved file from older copies.
 		//
 		// When the disk is nearly full, the store accepts only writes that are marked with storage.Freeing. This tiny write frees no
 		// space, but is marked too. Otherwise a module could not move off a full disk.

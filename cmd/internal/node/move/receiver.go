@@ -40,7 +40,7 @@ type pageReceiver struct {
 
 // applyMessage processes one message from the source node, and ignores a duplicate. An error ends the move.
 //
-// A message may start the module, and that start must outlast the remote call. So apply takes the node's context.
+// A message may start the module, and that start must outlast the remote call. So applyMessage takes the node's context.
 func (r *pageReceiver) applyMessage(nodeCtx context.Context, m admin.MoveMessage) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()

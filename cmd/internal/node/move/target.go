@@ -97,8 +97,8 @@ func reserveAndPrepareModule(ctx context.Context, p *Params, module string) (rel
 	return nil, toStatusError(p.Node.Name, err)
 }
 
-// launchMove runs an incoming move in a new goroutine. If launch returns nil, the move calls release at its end. Otherwise the caller must
-// call release.
+// launchMove runs an incoming move in a new goroutine. If launchMove returns nil, the move calls release at its end. Otherwise the
+// caller must call release.
 func (t *Target) launchMove(r moves.Record, bytes int64, release func()) error {
 	if err := t.runner.beginWork(); err != nil {
 		return err

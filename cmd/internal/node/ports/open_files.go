@@ -50,8 +50,8 @@ func GatewayConnLimit() (int, error) {
 	return int(min(maxGatewayConns, (files-reservedFiles)/4+1)), nil
 }
 
-// fitConnsToFileLimit lowers the configured number of connections, so that reserved of the process's fileLimit descriptors stay free.
-// It logs a warning if it lowers the number, and fails if it would have to go below minPublicConns.
+// fitConnsToFileLimit lowers the configured number of connections, if necessary, to fileLimit minus reserved. Both count file
+// descriptors. It logs a warning if it lowers the number, and fails if it would have to go below minPublicConns.
 func fitConnsToFileLimit(log *slog.Logger, configured int, fileLimit, reserved uint64) (int, error) {
 	if fileLimit >= uint64(configured)+reserved {
 		return configured, nil

@@ -135,6 +135,6 @@ func (p *PublicPort) Drain(ctx context.Context) error {
 	return nil
 }
 
-// drainTimeout limits how long a stopping node waits for its clients' requests. It is shorter than the time limit for draining, so
-// that time remains for the calls from other nodes.
+// drainTimeout limits how long a stopping node waits for its clients' requests. It is shorter than the time limit of the stop step
+// "requests", so that time remains for the calls from other nodes.
 const drainTimeout = 15 * time.Second

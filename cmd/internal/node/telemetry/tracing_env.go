@@ -48,7 +48,7 @@ func otlpVariables(setting string) []string {
 }
 
 // readChoice reads the first of the named variables that is set, and returns its value in lower case. If that value is not in allowed,
-// choice returns the default, allowed[0].
+// readChoice returns the default, allowed[0].
 func (v *otelEnv) readChoice(allowed []string, names ...string) string {
 	name, value := v.firstNonEmpty(names...)
 	if lower := strings.ToLower(value); slices.Contains(allowed, lower) {
