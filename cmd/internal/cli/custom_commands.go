@@ -90,7 +90,7 @@ func addOrReplaceCommand(parent, c *cobra.Command) {
 	if !parent.HasParent() {
 		c.GroupID = customCommandsHeading(parent)
 	}
-	parent.AddCommand(c)
+	cmdutil.AddSubcommands(parent, c)
 }
 
 // newCustomCommand builds the cobra command for a command that the program's author has defined. name is the last word of the command,

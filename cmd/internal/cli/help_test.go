@@ -91,3 +91,17 @@ func TestHelpShowsOnlyUsedFlags(t *testing.T) {
 		require.NotContains(t, help, "--backup-keep")
 	}
 }
+
+// A program that imports holon may use cobra too, so the order of the help must not depend on cobra's global switch.
+func TestHelpOrderLeavesCobraSortingOn(t *testing.T) {
+	t.Parallel()
+	require.True(t, cobra.EnableCommandSorting)
+	for command, order := range map[string]string{
+		"--help": `(?s)\n  run .*\n  dev .*\n  version .*\n  completion .*\n  help `,
+		"events": `(?s)\n  ls .*\n  show .*\n  drop `,
+	} {
+		var out strings.Builder
+		require.Zero(t, Run(t.Context(), []string{command}, program.Environment{Program: testProgram, Out: &out, Err: &out}))
+		require.Regexp(t, order, out.String())
+	}
+}

@@ -24,9 +24,6 @@ import (
 	"holon/transport/formats"
 )
 
-// The help lists commands in the order in which they are added. Cobra has only this global switch for that.
-func init() { cobra.EnableCommandSorting = false }
-
 // Run executes a command line and returns the exit code.
 func Run(ctx context.Context, args []string, e program.Environment) int {
 	if e.Program.Version == "" {
@@ -72,15 +69,16 @@ func newRootCommand(e program.Environment) *cobra.Command {
 	addCommandsUnderHeading(root, "Operate", operate.Commands(e)...)
 	addCommandsUnderHeading(root, "Events and data", data.Commands(e)...)
 	addCommandsUnderHeading(root, "Accounts", accounts.Commands(e)...)
-	addCommandsUnderHeading(root, "Other tools", tools.Commands(e, newRootCommand)...)
-	addCommandsUnderHeading(root, customCommandsHeading(root))
 	// Add the commands "completion" and "help" now, so that they get a heading and argument checks. Cobra would add them only when it
 	// executes.
 	root.InitDefaultCompletionCmd()
 	root.InitDefaultHelpCmd()
 	completion, help := findSubcommand(root, "completion"), findSubcommand(root, "help")
-	completion.GroupID, completion.Short, completion.Args = "Other tools", "print the completion script for a shell", cmdutil.RejectUnknownCommand
-	help.GroupID, help.Short = "Other tools", "show the help of a command"
+	completion.Short, completion.Args = "print the completion script for a shell", cmdutil.RejectUnknownCommand
+	help.Short = "show the help of a command"
+	root.RemoveCommand(completion, help)
+	addCommandsUnderHeading(root, "Other tools", append(tools.Commands(e, newRootCommand), completion, help)...)
+	addCommandsUnderHeading(root, customCommandsHeading(root))
 	wrapArgErrorsAsUsage(root)
 	replaceProgramNameInHelp(root, e.Program.Name)
 	return root
@@ -91,8 +89,8 @@ func addCommandsUnderHeading(root *cobra.Command, title string, commands ...*cob
 	root.AddGroup(&cobra.Group{ID: title, Title: title + ":"})
 	for _, c := range commands {
 		c.GroupID = title
-		root.AddCommand(c)
 	}
+	cmdutil.AddSubcommands(root, commands...)
 }
 
 // wrapArgErrorsAsUsage turns invalid arguments into a usage error, for c and all its subcommands.

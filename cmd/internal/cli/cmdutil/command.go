@@ -18,7 +18,7 @@ import (
 func CommandGroup(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Command {
 	c.Args = RejectUnknownCommand
 	c.RunE = func(c *cobra.Command, _ []string) error { return c.Help() }
-	c.AddCommand(subcommands...)
+	AddSubcommands(c, subcommands...)
 	return c
 }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"regexp"
+	"slices"
 	"strings"
 
 	"github.com/spf13/cobra"
@@ -17,6 +18,29 @@ const HelpWidth = 100
 // a heading with its flag patterns, such as "Backup flags: backup-to backup-*". A flag is listed under the first heading that matches
 // it.
 const flagSectionsKey = "flag sections"
+
+// commandOrderKey names the cobra annotation that lists a command's subcommands in the order of the help. Each name stands between spaces.
+const commandOrderKey = "command order"
+
+// AddSubcommands adds subcommands to parent. The help lists them in the order in which they are added.
+func AddSubcommands(parent *cobra.Command, subcommands ...*cobra.Command) {
+	if parent.Annotations == nil {
+		parent.Annotations = make(map[string]string)
+	}
+	for _, c := range subcommands {
+		parent.AddCommand(c)
+		parent.Annotations[commandOrderKey] += " " + c.Name() + " "
+	}
+}
+
+// SortSubcommands puts c.Commands() into the order of the help, until the next subcommand is added. Cobra sorts by name, and its switch
+// for that is global: it would also affect a program that imports holon and has cobra commands of its own.
+func SortSubcommands(c *cobra.Command) {
+	position := func(child *cobra.Command) int {
+		return strings.LastIndex(c.Annotations[commandOrderKey], " "+child.Name()+" ")
+	}
+	slices.SortStableFunc(c.Commands(), func(a, b *cobra.Command) int { return position(a) - position(b) })
+}
 
 // FlagSection is a heading in the help of a command, with the flags below it.
 type FlagSection struct {
@@ -67,6 +91,7 @@ func PrintHelp(c *cobra.Command, _ []string) {
 	for _, s := range FlagSections(c) {
 		flags = append(flags, s.Title+":\n"+s.Flags.FlagUsagesWrapped(HelpWidth))
 	}
+	SortSubcommands(c)
 	usage := emptyHeading.ReplaceAllString(c.UsageString(), "")
 	usage = strings.Replace(usage, "Flags:\n"+c.LocalFlags().FlagUsages(), strings.Join(flags, "\n"), 1)
 	usage = strings.Replace(usage, c.Example, wrapText(c.Example, ` \`), 1)

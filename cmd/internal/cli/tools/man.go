@@ -44,6 +44,7 @@ func writeManPages(c *cobra.Command, dir string) error {
 }
 
 func visibleSubcommands(c *cobra.Command) []*cobra.Command {
+	cmdutil.SortSubcommands(c)
 	return slices.DeleteFunc(slices.Clone(c.Commands()), func(child *cobra.Command) bool { return !child.IsAvailableCommand() })
 }
 
