@@ -86,6 +86,7 @@ func TestMCPReadOnlyTools(t *testing.T) {
 	require.Contains(t, a.mustCall("modules", nil), "POST /orders")
 	require.Contains(t, a.mustCall("explain", map[string]any{"method": "POST", "path": "/orders"}), "taken by POST /orders of module order")
 	require.Contains(t, a.mustCall("why_not_ready", map[string]any{"name": "order"}), "order is ready")
+	require.Contains(t, a.mustCall("why_not_ready", map[string]any{"name": "nothing"}), "NOT READY", "a result, not a failure")
 
 	require.Contains(t, a.mustCall("meter", map[string]any{"apart": []string{"order", "user"}, "rtt": "5ms"}), "| order | user, with a round trip of 5ms")
 	refused := a.mustCall("requests", map[string]any{"refused": true, "limit": 5, "route": ""})
@@ -109,12 +110,11 @@ func TestMCPReadOnlyTools(t *testing.T) {
 	}{
 		`events takes no "colour"; it takes: state, subscriber`: {"events", map[string]any{"colour": "red"}},
 		`state must be waiting, retrying`:                       {"events", map[string]any{"state": "lost"}},
-		`no module or registered service "nothing"`:             {"why_not_ready", map[string]any{"name": "nothing"}},
-		`event needs id`:                  {"event", nil},
-		`"orders" is not a path`:          {"explain", map[string]any{"method": "GET", "path": "orders"}},
-		`unknown method "--HELP"`:         {"explain", map[string]any{"method": "--help", "path": "/"}},
-		`id must be a text, a number`:     {"event", map[string]any{"id": []string{"a"}}},
-		`has no request with trace 0123 `: {"requests", map[string]any{"trace": "0123 "}},
+		`event needs id`:                                        {"event", nil},
+		`"orders" is not a path`:                                {"explain", map[string]any{"method": "GET", "path": "orders"}},
+		`unknown method "--HELP"`:                               {"explain", map[string]any{"method": "--help", "path": "/"}},
+		`id must be a text, a number`:                           {"event", map[string]any{"id": []string{"a"}}},
+		`has no request with trace 0123 `:                       {"requests", map[string]any{"trace": "0123 "}},
 	} {
 		out, failed := a.call(call.tool, call.with)
 		require.True(t, failed, out)

@@ -1,7 +1,6 @@
 package inspect
 
 import (
-	"cmp"
 	"fmt"
 	"io"
 	"slices"
@@ -14,7 +13,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
+	"holon/modules/registry"
 )
 
 func newWhyNotReadyCommand(e program.Environment) *cobra.Command {
@@ -32,17 +31,19 @@ func newWhyNotReadyCommand(e program.Environment) *cobra.Command {
 				return err
 			}
 			tree := l.DependencyTree(args[0])
-			unknown := checkNameExists(args[0], e.Program, l)
 			if output == "json" {
 				err = terminal.PrintJSON(c, tree)
-			} else if unknown == nil {
+			} else {
 				err = writeDependencyTree(tree, c.OutOrStdout(), "")
 			}
-			if err = cmp.Or(err, unknown); err != nil || tree.Ready {
+			if err != nil || tree.Ready {
 				return err
 			}
 			missing := firstUnreadyDependency(tree)
 			next := adviceForUnready(missing, e.Program, finder.ModuleStartAdviceFunc(c, e))
+			if !isKnownName(tree.Name, e.Program, l) { // The name is mistyped, or the service has not registered yet.
+				return exit.Errorf("check the name with holon registry ls, or "+next, "there is no module or registered service %q", tree.Name)
+			}
 			if tree.Healthy > 0 && missing.Name != tree.Name {
 				return exit.Errorf(next, "%s is ready, but its dependency %s is not", tree.Name, missing.Name)
 			}
@@ -54,19 +55,10 @@ func newWhyNotReadyCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-// checkNameExists returns an error if name is unknown. Known names are the program's modules, the services in the registry, and the
-// dependencies of those services.
-func checkNameExists(name string, p program.Program, catalogue admin.ServiceCatalogue) error {
-	names := p.ModuleNames()
-	for _, vertex := range catalogue.Graph { // The graph has all registered services and their dependencies.
-		names = append(names, vertex.Name)
-	}
-	if slices.Contains(names, name) {
-		return nil
-	}
-	near := configs.Nearest(name, names)
-	return exit.Errorf("the modules are "+strings.Join(p.ModuleNames(), ", ")+"; to list the registered services: holon registry ls",
-		"there is no module or registered service %q%s", name, cmdutil.TextIf(near != "", "  (did you mean "+near+"?)"))
+// isKnownName reports whether name is a module of the program, is in the registry, or is a dependency of a registered service.
+func isKnownName(name string, p program.Program, catalogue admin.ServiceCatalogue) bool {
+	return p.HasModule(name) || catalogue.StatusWithoutDependencies(name).Instances > 0 ||
+		slices.ContainsFunc(catalogue.Graph, func(v registry.Vertex) bool { return v.Name == name })
 }
 
 // firstUnreadyDependency follows the first unready dependency of s down to the root cause. It returns s if there is no such

@@ -2,8 +2,12 @@ package inspect
 
 import (
 	"bytes"
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -74,14 +78,26 @@ func TestStartAdvice(t *testing.T) {
 		cmdutil.ModuleStartAdvice(c, near, "order", dir))
 }
 
-func TestWhyNotReadyRejectsUnknownNames(t *testing.T) {
+// A service that has not registered yet looks like a mistyped name, so the command reports on it and gives advice for both cases.
+func TestWhyNotReadyReportsOnUnknownNames(t *testing.T) {
 	t.Parallel()
-	catalogue := admin.ServiceCatalogue{Graph: []registry.Vertex{{Name: "cart", DependsOn: []string{"price"}}, {Name: "price"}}}
-	for _, name := range []string{"order", "cart", "price"} {
-		require.NoError(t, checkNameExists(name, testProgram, catalogue))
+	node := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
+		_ = json.NewEncoder(w).Encode(admin.ServiceCatalogue{Graph: []registry.Vertex{{Name: "price"}}})
+	}))
+	defer node.Close()
+	for name, want := range map[string]string{
+		"order": "order is not ready",
+		"price": "price is not ready\n  → register an instance",
+		"cart":  "no module or registered service \"cart\"\n  → check the name with holon registry ls, or register an instance",
+	} {
+		var out strings.Builder
+		c := newWhyNotReadyCommand(program.Environment{Program: testProgram, Out: &out, Err: &out})
+		c.SetOut(&out)
+		c.SetErr(&out)
+		c.SetArgs([]string{name, "--admin", node.URL, "--config", "none", "--data-dir", t.TempDir()})
+		message, code := cmdutil.ExplainError(testProgram, c.ExecuteContext(t.Context()))
+		require.Equal(t, 1, code)
+		require.Contains(t, message, want)
+		require.Contains(t, out.String(), name+" is NOT READY")
 	}
-	message, _ := cmdutil.ExplainError(testProgram, checkNameExists("nope", testProgram, catalogue))
-	require.Equal(t, `holon: there is no module or registered service "nope"
-  → the modules are gateway, order, registry, user; to list the registered services: holon registry ls`, message)
-	require.ErrorContains(t, checkNameExists("carts", testProgram, catalogue), "did you mean cart?")
 }
