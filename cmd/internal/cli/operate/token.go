@@ -240,13 +240,15 @@ func newTokenRevokeCommand(e program.Environment) *cobra.Command {
 			if output == "json" {
 				return terminal.PrintJSON(c, newJoinTokenList(tokens))
 			}
+			var out strings.Builder
 			for _, t := range tokens {
-				fmt.Fprintf(c.OutOrStdout(), "token %s is revoked\n", t.ID)
+				fmt.Fprintf(&out, "token %s is revoked\n", t.ID)
 				if t.Used > 0 {
-					fmt.Fprintf(c.OutOrStdout(), "  %s joined with it, and may stay: holon cluster remove NODE locks one out\n", terminal.Plural(t.Used, "node has", "nodes have"))
+					fmt.Fprintf(&out, "  %s joined with it, and may stay: holon cluster remove NODE locks one out\n", terminal.Plural(t.Used, "node has", "nodes have"))
 				}
 			}
-			return nil
+			_, err = io.WriteString(c.OutOrStdout(), out.String())
+			return err
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
