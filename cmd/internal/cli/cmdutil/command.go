@@ -68,8 +68,8 @@ func RejectUnknownCommand(c *cobra.Command, args []string) error {
 	return errors.New(text)
 }
 
-// WithVerbatimOutput makes c print its output unchanged, and returns c. By default, "holon" in the output is replaced with the program's name.
-// That would corrupt user data such as payloads, names and settings.
+// WithVerbatimOutput turns off the renaming in c's output, and returns c. Control characters are still escaped. By default, "holon" in the
+// output is replaced with the program's name. That would corrupt user data such as payloads, names and settings.
 func WithVerbatimOutput(e program.Environment, c *cobra.Command) *cobra.Command {
 	c.SetOut(&terminal.SafeWriter{To: e.Out})
 	return c

@@ -20,7 +20,7 @@ type backupListRow struct {
 	Address string     `json:"address"`
 	Release string     `json:"release,omitempty"`
 	archive.RestorableRange
-	// Current is true if no later full copy of the same data has replaced this one.
+	// Current is true if no later generation of the same data has replaced this one.
 	Current bool `json:"current"`
 	// Replicas maps each module to the URL from which the tool Litestream can restore its database. Left maps each module that has
 	// moved to another node to that node's name.
@@ -72,8 +72,7 @@ func listOneTimeBackup(b *backupReader, output terminal.OutputFormat) error {
 	return writeDatabaseTable(b.cmd.OutOrStdout(), m)
 }
 
-// listContinuousBackup prints a table of the full copies in a continuous backup. It then prints a restore command for each node's
-// data.
+// listContinuousBackup prints a table of the generations in a continuous backup. It then prints a restore command for each node's data.
 func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 	s, err := b.openCatalog()
 	if err != nil {

@@ -126,19 +126,19 @@ func (b *backupReader) checkAtFlagUnset() error {
 type backupCatalog struct {
 	*archive.Catalog
 	address string
-	// ownGenerations identifies the parts of the backup that were made from the local data dir. It is empty if --from is set.
+	// ownGenerations lists the generations that were made from the local data dir. It is empty if --from is set.
 	ownGenerations []archive.ID
 	// skippedNodes are the nodes whose backups findBackupHistories has ignored, because they do not belong to the local data dir. It is
 	// empty if --from is set.
 	skippedNodes []string
 }
 
-// isFromLocalDataDir reports whether the series of backups h was made from the local data dir.
+// isFromLocalDataDir reports whether the history h was made from the local data dir.
 func (s *backupCatalog) isFromLocalDataDir(h *archive.History) bool {
 	return slices.ContainsFunc(h.Generations, func(g *archive.Generation) bool { return slices.Contains(s.ownGenerations, g.ID) })
 }
 
-// openCatalog opens the continuous backup, and lists the full copies that it contains.
+// openCatalog opens the continuous backup, and lists its generations.
 func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	t, err := b.openBackupStorage(b.from)
 	if err != nil {
@@ -162,8 +162,8 @@ func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	return s, nil
 }
 
-// findBackupHistories returns the histories that match the flags, or an error if there are none. A history is a series of backups of the
-// same data, each continuing the previous one.
+// findBackupHistories returns the histories that match the flags, or an error if there are none. A history is a series of generations of
+// the same data, each continuing the previous one.
 //
 // Without --from, it considers only the nodes that have backed up the local data dir. If there are none, it uses the node name in the
 // settings.
@@ -357,8 +357,8 @@ func (b *backupReader) suggestedCommandLine(from string, at time.Time) string {
 // secret.
 var repeatedHiddenFlags = []string{"backup-s3-endpoint", "backup-s3-region", "backup-s3-insecure", "ca-file"}
 
-// describeBackupHistory summarizes a series of backups in one line: its node, modules, size and time range. The line helps the operator to
-// choose which one to restore.
+// describeBackupHistory summarizes a history in one line: its node, modules, size and time range. The line helps the operator to choose
+// which one to restore.
 func (b *backupReader) describeBackupHistory(h *archive.History) string {
 	head := h.NewestGeneration()
 	span, err := head.RestorableRange(b.cmd.Context())
@@ -380,15 +380,15 @@ func (b *backupReader) describeBackupHistory(h *archive.History) string {
 const sameNodeNameAdvice = "A node that starts on an empty disk begins a backup of its own, under the same name. After a loss, choose the backup that ends at the loss.\n" +
 	"    It is usually the older and larger one. The other is never deleted automatically: delete its generations yourself when you are sure."
 
-// hasDuplicateNodeName reports whether any other backup in all was written under the same node name as h.
+// hasDuplicateNodeName reports whether any other history in all was written under the same node name as h.
 func hasDuplicateNodeName(h *archive.History, all []*archive.History) bool {
 	return slices.ContainsFunc(all, func(other *archive.History) bool {
 		return other != h && other.NewestGeneration().ID.Node() == h.NewestGeneration().ID.Node()
 	})
 }
 
-// uniqueBackupAddress returns a value for --from that selects h and no other backup in all. It prefers the short address of h's node. If
-// that is ambiguous, it returns the address of h's newest full copy.
+// uniqueBackupAddress returns a value for --from that selects h and no other history in all. It prefers the short address of h's node. If
+// that is ambiguous, it returns the address of h's newest generation.
 func uniqueBackupAddress(h *archive.History, all []*archive.History) string {
 	address := h.NewestGeneration().Address()
 	if hasDuplicateNodeName(h, all) || !strings.HasSuffix(address, string(h.NewestGeneration().ID)) {
@@ -397,7 +397,7 @@ func uniqueBackupAddress(h *archive.History, all []*archive.History) string {
 	return strings.TrimSuffix(address, "/"+path.Base(address))
 }
 
-// describeModules lists the modules in the backup g, such as "order (moved to b), user".
+// describeModules lists the modules in the generation g, such as "order (moved to b), user".
 func describeModules(g *archive.Generation, departures map[string]archive.Departure) string {
 	names := g.Modules()
 	for i, module := range names {

@@ -20,8 +20,7 @@ import (
 // run. A restore saves it on disk, so that it can finish after a crash without reading the backup again.
 type restoreMetadata struct {
 	topology.Record
-	// Follows identifies the full copies in a continuous backup from which the restored data descends. It is empty for a one-time
-	// backup.
+	// Follows identifies the generations of a continuous backup from which the restored data descends. It is empty for a one-time backup.
 	Follows []archive.ID `json:"follows"`
 	// Named is true if the operator selected the modules with --only.
 	Named bool `json:"named,omitempty"`
@@ -64,8 +63,8 @@ func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata 
 // newMetadataWriter returns the function that runs as the last step of a restore. The function writes a restoreMetadata, given as JSON,
 // into the data dir's bookkeeping files.
 //
-// As a result, the node starts the right modules with its old flags. Also, its next continuous backup is marked as the successor of
-// both the restored and the replaced data.
+// As a result, the node starts the right modules with its old flags. Also, the next generation of its continuous backup is marked as the
+// successor of both the restored and the replaced data.
 func newMetadataWriter(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
 	return func(done backup.RestoreResult, raw json.RawMessage) error {
 		var metadata restoreMetadata

@@ -36,8 +36,8 @@ type positionalArg struct {
 	values            []string
 }
 
-// availableTools returns the tools that a coding agent gets. Tools that make changes are included only if allowChanges is set. Irreversible
-// commands are never offered: only people may drop events, stop nodes and restore data.
+// availableTools returns the tools that a coding agent gets. Tools that make changes are included only if allowChanges is set. No tool can
+// lose data permanently: only people may drop events, stop nodes and restore data.
 func availableTools(p program.Program, allowChanges bool) []mcpTool {
 	return slices.DeleteFunc(slices.Clone(allTools), func(t mcpTool) bool {
 		return t.mutating && !allowChanges || t.requiredModule != "" && !p.HasModule(t.requiredModule)
