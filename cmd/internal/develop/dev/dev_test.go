@@ -42,7 +42,7 @@ func TestMain(m *testing.M) {
 
 func optionsIn(dir string, out io.Writer) Options {
 	return Options{
-		Dir: dir, CacheDir: filepath.Join(dir, ".cache"), Env: append(os.Environ(), "GOWORK=off"), Out: out, Err: out, ConfigFiles: []string{"holon.yaml"},
+		Dir: dir, CacheDir: filepath.Join(dir, ".cache"), Env: append(os.Environ(), "GOWORK=off", "NOTIFY_SOCKET="+filepath.Join(dir, "notify")), Out: out, Err: out, ConfigFiles: []string{"holon.yaml"},
 		InitialPlan: StartupPlan{HTTP: anyPort}, Flags: Flags{"strict": "true"},
 		Listen: func(addr string) (net.Listener, error) {
 			ln, err := net.Listen("tcp", addr)
@@ -187,6 +187,7 @@ func TestSession(t *testing.T) {
 	load.Wait()
 	require.Equal(t, map[string]bool{"200": true}, statuses)
 	require.NotContains(t, out.String(), "contract.gen.go changed")
+	require.NotContains(t, out.String(), filepath.Join(dir, "notify"), "a node must not report to the service manager of dev")
 	require.Len(t, out.pids(), 3)
 
 	require.NoError(t, syscall.Kill(out.pids()[2], syscall.SIGKILL))

@@ -121,7 +121,8 @@ func (ns *nodeSet) launch(p StartupPlan, flags Flags, publicSocket *os.File) (*n
 		return nil, err
 	}
 	c := group.Command(context.Background(), ns.binary, flags.commandArgs("run")...) // nodeSet.stop ends the process
-	c.Dir, c.Env, c.Stdout, c.Stderr = ns.Dir, ns.Env, ns.Out, ns.Err
+	// If a service manager runs dev, it must not take the stop of a node at each rebuild for the stop of dev.
+	c.Dir, c.Env, c.Stdout, c.Stderr = ns.Dir, process.EnvWithout(ns.Env, "NOTIFY_SOCKET="), ns.Out, ns.Err
 	n, flush := &node{displayName: "the program", servesAPI: publicSocket != nil}, func() {}
 	if ns.Split {
 		width := len(slices.MaxFunc(p.Modules, func(a, b string) int { return len(a) - len(b) }))
@@ -130,7 +131,7 @@ func (ns *nodeSet) launch(p StartupPlan, flags Flags, publicSocket *os.File) (*n
 		n.displayName, c.Stdout, c.Stderr, flush = "node "+flags["name"], out, errs, func() { out.Flush(); errs.Flush() }
 	}
 	if n.servesAPI {
-		c.Env, c.ExtraFiles = append(slices.Clip(c.Env), "LISTEN_FDS=1", "LISTEN_FDNAMES=http"), []*os.File{publicSocket}
+		c.Env, c.ExtraFiles = append(c.Env, "LISTEN_FDS=1", "LISTEN_FDNAMES=http"), []*os.File{publicSocket}
 		// LISTEN_PID must be the ID of the new process, which is unknown before the start. So a shell sets it, and then replaces
 		// itself with the node.
 		c.Path, c.Args = "/bin/sh", append([]string{"sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`}, c.Args...)
