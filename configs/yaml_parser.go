@@ -126,7 +126,7 @@ func (f *configFile) originAt(line, column int) Origin {
 	return Origin{Layer: FromFile, Name: f.path, Line: line, Column: column}
 }
 
-// tokenOrigin returns the position of a YAML token in the file. The argument group is the line of the parent key, or 0.
+// tokenOrigin returns the position of a YAML token in the file. parentLine is the line of the parent key, or 0.
 func (f *configFile) tokenOrigin(tk *token.Token, parentLine int) Origin {
 	o := f.originAt(0, 0)
 	if tk != nil && tk.Position != nil {

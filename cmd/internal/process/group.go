@@ -34,7 +34,7 @@ func NewGroup(parentDir, dirPattern string) (*Group, error) {
 	if err != nil {
 		return nil, fmt.Errorf("make a temporary folder: %w", err)
 	}
-	cleanupShell := exec.CommandContext(context.Background(), "/bin/sh", "-c", cleanupScript, dir) // Close ends the guard
+	cleanupShell := exec.CommandContext(context.Background(), "/bin/sh", "-c", cleanupScript, dir) // Close ends the shell
 	cleanupShell.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
 	if _, err = cleanupShell.StdinPipe(); err == nil {
 		err = cleanupShell.Start()
@@ -62,7 +62,7 @@ func (g *Group) kill() error { return syscall.Kill(-g.cleanupShell.Process.Pid, 
 // Close kills the remaining processes of the group, and removes Dir.
 func (g *Group) Close() error {
 	_ = g.kill()              // the group may be empty already
-	_ = g.cleanupShell.Wait() // the guard was killed
+	_ = g.cleanupShell.Wait() // the shell was killed
 	if os.RemoveAll(g.Dir) == nil {
 		return nil
 	}

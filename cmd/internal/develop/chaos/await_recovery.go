@@ -26,7 +26,7 @@ const (
 	deliveryRetryDelays = "50ms,100ms,200ms,400ms,800ms"
 )
 
-// sleep waits for d, and reports whether ctx is still alive afterwards.
+// sleep waits for the duration, and reports whether ctx is still alive afterwards.
 func sleep(ctx context.Context, duration time.Duration) bool {
 	return wake.Sleep(ctx, duration) == nil && ctx.Err() == nil
 }
@@ -110,8 +110,8 @@ func reportUndeliveredEvents(ctx context.Context, nodes []admin.Client, r *Repor
 	return nil
 }
 
-// awaitEventDelivery waits until all events are delivered, or until the number of undelivered events stops falling. It returns the counts
-// for each subscriber that still has waiting or permanently failed (parked) events.
+// awaitEventDelivery waits until each event is delivered or parked, or until the number of waiting events stops falling. It returns
+// the counts for each subscriber that still has waiting or parked events.
 func awaitEventDelivery(ctx context.Context, gateway admin.Client) ([]admin.NodeBacklog, error) {
 	fewestOpen, lastShrink, emptyPolls := math.MaxInt, time.Now(), 0
 	for {

@@ -175,8 +175,8 @@ func (a failureAnalyzer) findNeedlessDependency(f failedRequest, activeFault str
 	return contract.Call{}, ""
 }
 
-// whyCallIsOptional explains why an HTTP route should keep working when the call c fails. owner is the module that serves the route. The
-// result is "" if the route may depend on the call.
+// whyCallIsOptional explains why an HTTP route of routeModule should keep working when the call c fails. The result is "" if the route
+// may depend on the call.
 func (a failureAnalyzer) whyCallIsOptional(c contract.Call, routeModule string) string {
 	caller, called := string(c.Caller), moduleOfMethod(c.Method)
 	// A call from a module's HTTP handler is recorded with the gateway as its caller. Attribute it to the module that serves the

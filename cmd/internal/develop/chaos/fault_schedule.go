@@ -17,9 +17,9 @@ const (
 	minDelay, maxDelay = 20 * time.Millisecond, 200 * time.Millisecond
 )
 
-// minDurationByKind is the shortest duration of each kind of injected outage. An outage must outlast the timeouts of calls to show
-// which routes fail: 4 s for a node that is gone, and 10 s for a silent node. A restart is the exception: the node starts again at
-// once, and no request should fail.
+// minDurationByKind is the shortest duration of each kind of outage. A kill, freeze or cut must outlast the timeouts of calls to show
+// which routes fail: 4 s for a node that is gone, and 10 s for a silent node. A restart and a delay are shorter, because no request
+// should fail under them.
 var minDurationByKind = map[string]time.Duration{restartFault: time.Second, killFault: 5 * time.Second, freezeFault: 11 * time.Second, cutFault: 11 * time.Second, delayFault: 2 * time.Second}
 
 // scheduledFault is a temporary fault to inject, with its duration and the pause before it.
@@ -30,7 +30,7 @@ type scheduledFault struct {
 	rtt time.Duration
 }
 
-// scheduleOutages returns the temporary faults to inject, in order, for a test that lasts total. If total is 0, the sequence is endless.
+// scheduleOutages returns the outages to inject, in order. If testDuration is 0, the sequence is endless.
 //
 // The time that nodes take to recover does not count, so the schedule is the same on a slow machine. The test ends with a pause, in
 // which the load can reveal damage from the last fault.
@@ -61,7 +61,7 @@ func scheduleOutages(seed uint64, outages []fault, testDuration time.Duration) i
 	}
 }
 
-// pauseAfterLastOutage returns the minimum time between the last injected outage and the end of a test that lasts total.
+// pauseAfterLastOutage returns the minimum time between the last injected outage and the end of the test.
 func pauseAfterLastOutage(testDuration time.Duration) time.Duration {
 	return min(2*minPause, testDuration/4)
 }

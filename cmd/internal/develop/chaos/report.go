@@ -93,8 +93,8 @@ type Cause struct {
 	RepeatCommand string `json:"repeat,omitempty"`
 }
 
-// addFinding adds a defect to the report, unless the report already has that kind and subject. Defects about permanently failed
-// (parked) events are always added, because a subscriber has one for each publishing module.
+// addFinding adds a defect to the report, unless the report already has that kind and subject. A defect about parked events (whose
+// retries have all failed) is always added, because a subscriber has one for each publishing module.
 func (r *Report) addFinding(kind, subject, format string, args ...any) {
 	if kind == eventsParked || !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Kind == kind && f.Subject == subject }) {
 		r.Findings = append(r.Findings, Finding{Kind: kind, Subject: subject, Text: fmt.Sprintf(format, args...)})

@@ -121,7 +121,7 @@ func (c *Customers) signIn(ctx context.Context, buyer *customer) error {
 	return nil
 }
 
-// StartBuying starts the customers' traffic in the background, at perSecond requests a second. When ctx ends, no new request starts. A
+// StartBuying starts the customers' traffic in the background, at the given total rate. When ctx ends, no new request starts. A
 // request in progress continues until requestCtx ends.
 //
 // Each customer has two loops: one places and reads orders, and the other reads the account. So some requests still succeed while the
