@@ -12,7 +12,8 @@ import (
 // It reports each such column, and how to declare it instead. A node logs the same problems when it starts. Portable runs the
 // migrations on an empty SQLite file, and needs no PostgreSQL server.
 //
-// The module's constructors run, but the module is not started. Pass the modules in its Needs as further arguments.
+// Only the first module is checked, and the test fails if that module has no storage. Pass the modules in its Needs as further
+// arguments. The module's constructors run, but the module is not started.
 func Portable(t *testing.T, module modules.Module, needs ...modules.Module) {
 	t.Helper()
 	for _, problem := range portabilityProblems(t, module, needs) {
@@ -25,6 +26,9 @@ func portabilityProblems(t *testing.T, module modules.Module, needs []modules.Mo
 	c := newConfig(t.TempDir(), Elsewhere(needs...))
 	host := newHolonNode(t, c, []modules.Module{module}, []string{module.Name}, false).host
 	require.NoError(t, host.OpenStores(t.Context()))
+	if len(host.Stores()) == 0 {
+		problems = append(problems, "it has no storage, so nothing was checked; pass the module with the tables first, and then the modules that it needs")
+	}
 	for _, store := range host.Stores() {
 		for _, p := range store.Problems() {
 			problems = append(problems, p.String())

@@ -23,4 +23,8 @@ func TestPortable(t *testing.T) {
 	problems := portabilityProblems(t, m, nil)
 	require.Len(t, problems, 2)
 	require.Contains(t, problems[0], "column prices.id (bigserial): SQLite does not fill it, so every id is NULL; declare it bigserial PRIMARY KEY in")
+
+	problems = portabilityProblems(t, modules.Module{Name: "banner"}, []modules.Module{m})
+	require.Len(t, problems, 1)
+	require.Contains(t, problems[0], "it has no storage")
 }
