@@ -17,6 +17,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/terminal"
 )
 
 // operation is a route as the OpenAPI document describes it.
@@ -73,7 +75,10 @@ type apiChecker struct {
 	onResponse func(apiRequest, *httptest.ResponseRecorder)
 }
 
-var pathParameter = regexp.MustCompile(`\{[^}]+\}`)
+var (
+	pathParameter   = regexp.MustCompile(`\{[^}]+\}`)
+	operatorCommand = regexp.MustCompile(`\bholon (` + strings.Join(terminal.BuiltInCommands, "|") + `)\b`)
+)
 
 func newAPIChecker(t *testing.T, ops []operation) *apiChecker {
 	c := &apiChecker{t: t, ops: ops, seen: make(map[string]map[int]bool)}
@@ -90,7 +95,7 @@ type apiRequest struct {
 	headers             []string
 }
 
-// send sends a request, records its status, and requires that the status is documented.
+// send sends a request, records its status, and requires that the status is documented. An error must suggest no operator's command.
 func (c *apiChecker) send(r apiRequest) *httptest.ResponseRecorder {
 	c.t.Helper()
 	hr := httptest.NewRequestWithContext(c.t.Context(), r.method, r.path, r.body)
@@ -108,6 +113,9 @@ func (c *apiChecker) send(r apiRequest) *httptest.ResponseRecorder {
 	op := c.findOperation(r.method, hr.URL.Path)
 	c.seen[op.id][w.Code] = true
 	require.Contains(c.t, op.codes, w.Code, "%s answers what its document does not say: %s", op.id, w.Body)
+	if w.Code >= http.StatusBadRequest {
+		require.NotRegexp(c.t, operatorCommand, w.Body.String(), "%s shows an operator's command to its client", op.id)
+	}
 	if c.onResponse != nil {
 		c.onResponse(r, w)
 	}

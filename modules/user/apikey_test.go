@@ -136,7 +136,7 @@ func TestAPIKeyExpires(t *testing.T) {
 		require.Eventually(t, func() bool { _, err = checkKey(t.Context(), n, made.Text); return err != nil }, 5*time.Second, 5*time.Millisecond)
 		require.False(t, time.Now().Before(made.APIKey.ExpiresAt))
 		e := modulestest.Refused(t, err, status.Unauthenticated, "api_key_expired")
-		require.Contains(t, e.Details[status.DetailHint], "holon apikey create")
+		require.Equal(t, "ask the operator for a new key", e.Details[status.DetailHint])
 		require.Empty(t, keyNames(t, n, ""))
 
 		_, err = public(n).CheckAPIKey(t.Context(), user.CheckAPIKeyRequest{ID: made.APIKey.ID, Digest: make([]byte, 32)})

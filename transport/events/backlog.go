@@ -2,6 +2,7 @@ package events
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -114,8 +115,9 @@ func (c *backlogCounter) warnOfUnknownSubscribers() {
 	}
 }
 
+// errBacklogAdvice is a cause and not a hint, so that the operator sees it and the client does not.
+var errBacklogAdvice = errors.New("see which subscriber they wait for: holon events ls --state retrying, or --state waiting")
+
 func backlogFullError(format string, args ...any) error {
-	return status.New(status.Unavailable, "event_backlog_full", format, args...).
-		With(status.DetailRetryAfter, "5").
-		With(status.DetailHint, "see which subscriber they wait for: holon events ls --state retrying, or --state waiting")
+	return status.New(status.Unavailable, "event_backlog_full", format, args...).With(status.DetailRetryAfter, "5").WithCause(errBacklogAdvice)
 }

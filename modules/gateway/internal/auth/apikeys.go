@@ -159,9 +159,9 @@ func (k *validAPIKey) principalAt(now time.Time) (contract.Principal, error) {
 // These errors reject an invalid or expired API key. They match the errors that the user module returns.
 var (
 	errInvalidAPIKey = status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid").
-				With(status.DetailHint, "it was revoked or is incomplete; the operator can create another: holon apikey create")
+				With(status.DetailHint, "it was revoked or is incomplete; ask the operator for a new key")
 	errAPIKeyExpired = status.New(status.Unauthenticated, "api_key_expired", "the API key has expired").
-				With(status.DetailHint, "the operator can create another: holon apikey create")
+				With(status.DetailHint, "ask the operator for a new key")
 )
 
 // apiKeysUnavailableError returns the error for a key that could not be checked. It is not Unauthenticated, because clients would then

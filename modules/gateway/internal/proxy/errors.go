@@ -99,7 +99,7 @@ func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err err
 }
 
 // unavailableError returns the 503 for a request that reached no instance. lastErr is the error of the last attempt, or nil if there
-// was no instance to try.
+// was no instance to try. Advice for the operator goes into the error's cause, which the client does not see.
 func (fr *failureReporter) unavailableError(lastErr error) error {
 	detail := fr.service.noInstanceReason()
 	switch {
@@ -108,9 +108,9 @@ func (fr *failureReporter) unavailableError(lastErr error) error {
 	case fr.route.ToHandler && detail == reasonNoInstance:
 		return status.New(status.Unavailable, "service_unavailable", "no node runs module %s", fr.route.Service).
 			With(status.DetailRetryAfter, "1").
-			With(status.DetailHint, fmt.Sprintf("start one with: holon run -m %[1]s   (holon why-not-ready %[1]s prints the whole command)", fr.route.Service))
+			WithCause(fmt.Errorf("holon why-not-ready %s prints the command that starts one", fr.route.Service))
 	case fr.route.Service != "" && detail == reasonNoInstance:
-		detail += " (none is registered under the route's service; see holon registry ls)"
+		detail += " (none is registered under the route's service)"
 	}
 	return status.New(status.Unavailable, "service_unavailable", "service %s is not available: %s", fr.route.Name, detail).
 		With(status.DetailRetryAfter, "1")

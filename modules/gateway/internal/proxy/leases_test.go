@@ -38,7 +38,7 @@ func TestLeasedServices(t *testing.T) {
 
 	got := f.request("GET", "/shop", "")
 	require.Equal(t, 503, got.code)
-	require.Contains(t, got.body, "service shop is not available: it has no instance (none is registered under the route's service; see holon registry ls)")
+	require.Contains(t, got.body, "service shop is not available: it has no instance (none is registered under the route's service)")
 
 	f.follow(leased("shop", "1", "1.0.0", one), leased("pay", "1", "1.0.0", two),
 		registry.Change{Service: "user", ID: "n~b", Instance: &registry.Instance{ID: "n~b", Kind: registry.KindModule, Address: "127.0.0.1:1"}})

@@ -29,7 +29,7 @@ func (c *Core) authorize(ctx context.Context, service string) error {
 		return nil
 	}
 	return status.New(status.PermissionDenied, "out_of_scope", "leases of %.64q are for API keys with the scope %s:%.64s, and for admins", service, Scope, service).
-		With(status.DetailHint, "create such a key with: holon apikey create --scope registry:NAME")
+		With(status.DetailHint, "ask the operator for a key with that scope")
 }
 
 // callerFrom converts the context's principal to a lease.Caller.

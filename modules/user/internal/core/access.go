@@ -41,5 +41,5 @@ func requireAdmin(ctx context.Context) error {
 		return nil
 	}
 	return status.New(status.PermissionDenied, "", "only an admin may do this").
-		With(status.DetailHint, "holon user promote EMAIL makes an admin, from the next sign-in on")
+		With(status.DetailHint, "the operator can make an account an admin, from its next sign-in on")
 }

@@ -139,10 +139,10 @@ func (k *APIKeys) CheckAPIKey(ctx context.Context, req user.CheckAPIKeyRequest) 
 		return user.CheckAPIKeyReply{}, err
 	case err != nil || len(req.Digest) != sha256.Size || subtle.ConstantTimeCompare(key.Digest, req.Digest) != 1:
 		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "invalid_api_key", "the API key is not valid").
-			With(status.DetailHint, "it was revoked or is incomplete; the operator can create another: holon apikey create")
+			With(status.DetailHint, "it was revoked or is incomplete; ask the operator for a new key")
 	case key.isExpired(k.now()): // only a caller with the right secret learns that the key has expired
 		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "api_key_expired", "the API key has expired").
-			With(status.DetailHint, "the operator can create another: holon apikey create")
+			With(status.DetailHint, "ask the operator for a new key")
 	}
 	return user.CheckAPIKeyReply{Subject: key.Owner, Scopes: key.Scopes, Key: key.ID, ExpiresAt: key.ExpiresAt}, nil
 }

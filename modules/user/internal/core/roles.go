@@ -19,7 +19,7 @@ const maxRoles = 64
 var roleNamePattern = regexp.MustCompile(`^[A-Za-z][A-Za-z0-9_.:-]{0,63}$`)
 
 var errAdminRole = status.New(status.Invalid, "unknown_role", "the role admin cannot be changed in this way").
-	With(status.DetailHint, "an operator runs holon user promote EMAIL or holon user demote EMAIL")
+	With(status.DetailHint, "only the operator can give or take that role")
 
 // Roles gives roles to accounts and takes them away, also from tokens that were already issued.
 type Roles struct {
@@ -43,7 +43,7 @@ func (r *Roles) SetRoles(ctx context.Context, req user.SetRolesRequest) (user.Us
 func (r *Roles) AssignRoles(ctx context.Context, req user.AssignRolesRequest) (user.User, error) {
 	named := slices.Concat(req.Add, req.Remove)
 	if slices.Contains(named, contract.RoleAdmin) {
-		return user.User{}, errAdminRole
+		return user.User{}, errAdminRole.With(status.DetailHint, "use holon user promote EMAIL or holon user demote EMAIL")
 	}
 	return r.changeRoles(ctx, AccountReader.ByEmail, req.Email, func(account *Account) error {
 		if err := r.validateRoles(*account, named); err != nil { // removing a misspelt role must not seem to succeed
