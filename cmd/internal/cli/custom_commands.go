@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"flag"
-	"fmt"
 	"io"
 	"log/slog"
 	"reflect"
@@ -100,7 +99,7 @@ func newCustomCommand(e program.Environment, custom program.Command, name string
 	short, _, _ := strings.Cut(help, "\n")
 	connector := newModuleClientConnector(e)
 	c := &cobra.Command{
-		Use: strings.TrimSpace(name + " " + custom.Args), Short: short, Long: help, Args: argsValidatorFromUsage(custom.Args),
+		Use: strings.TrimSpace(name + " " + custom.Args), Short: short, Long: help, Args: cmdutil.ArgsMatching(custom.Args),
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, stop := cmdutil.CancelOnInterrupt(c.Context())
 			defer stop()
@@ -127,23 +126,6 @@ func newCustomCommand(e program.Environment, custom program.Command, name string
 	})
 	wrapArgErrorsAsUsage(c)
 	return cmdutil.WithVerbatimOutput(e, c)
-}
-
-// argsValidatorFromUsage derives a check of the number of arguments from a usage text. For example, "FROM [TO...]" requires at least one
-// argument.
-func argsValidatorFromUsage(usage string) cobra.PositionalArgs {
-	names := strings.Fields(usage)
-	required, _, _ := strings.Cut(usage, "[")
-	needed := slices.DeleteFunc(strings.Fields(required), func(name string) bool { return name == "..." })
-	return func(c *cobra.Command, args []string) error {
-		switch {
-		case len(args) < len(needed):
-			return fmt.Errorf("%s needs the argument %s", c.CommandPath(), strings.TrimSuffix(needed[len(args)], "..."))
-		case len(args) > len(names) && !strings.Contains(usage, "..."):
-			return fmt.Errorf("unexpected argument %q for %q", args[len(names)], c.CommandPath())
-		}
-		return nil
-	}
 }
 
 // escapeIfTerminal escapes control characters if w is a terminal. Files and pipes get the exact bytes, since a command may write CSV

@@ -1,6 +1,7 @@
 package accounts
 
 import (
+	"errors"
 	"fmt"
 	"io"
 	"strings"
@@ -37,7 +38,7 @@ func newAPIKeyCreateCommand(e program.Environment) *cobra.Command {
 			"prefix. The scope " + contract.ScopeAll + " allows all that the owner may do without roles: a key is never an admin.",
 		Example: "  holon apikey create --owner ada@example.com --name ci --scope module:order --ttl 90d\n" +
 			"  KEY=$(holon apikey create --owner ada@example.com --name shop --scope module:order)",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if r.Email == "" || r.Name == "" || len(r.Scopes) == 0 {
 				return exit.UsageError(c, "create needs --owner EMAIL, --name NAME and at least one --scope, such as module:order")
@@ -98,7 +99,7 @@ func newAPIKeyListCommand(e program.Environment) *cobra.Command {
 		Use: "ls", Short: "list the valid keys, with their scopes and expiry",
 		Long: "ls lists the valid API keys by account, the oldest account first, and then by name. It shows email addresses, so you must be " +
 			"able to read the node's token in the data dir.",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			l, err := listAPIKeys(c, e, &finder, owner)
 			if err != nil {
@@ -155,10 +156,10 @@ func newAPIKeyRevokeCommand(e program.Environment) *cobra.Command {
 			"disappear within 10 s.\n\n" +
 			"`holon apikey ls` shows each ID: the 16 characters after holon_ in the key.",
 		Args: func(c *cobra.Command, args []string) error {
-			if all {
-				return cobra.ExactArgs(0)(c, args)
+			if all && len(args) == 0 || !all && len(args) == 1 {
+				return nil
 			}
-			return cobra.ExactArgs(1)(c, args)
+			return errors.New("revoke needs either one ID or --all") // an argument may be a whole key, so the error must not quote it
 		},
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			l := APIKeyList{Items: make([]user.APIKey, 1)}

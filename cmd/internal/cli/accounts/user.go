@@ -27,7 +27,7 @@ func newUserListCommand(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	var role string
 	c := &cobra.Command{
-		Use: "ls", Short: "list the accounts with their roles, the oldest first", Args: cobra.NoArgs,
+		Use: "ls", Short: "list the accounts with their roles, the oldest first", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			all, table := user.Page{Items: []user.User{}}, terminal.NewTable("ID", "EMAIL", "ROLES", "CREATED")
 			for r, more := (user.ListRequest{Limit: contract.MaxPageLimit}), true; more; more = r.Cursor != "" {
@@ -59,7 +59,7 @@ func newUserRotateKeysCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{
 		Use: "rotate-keys", Short: "sign new tokens with the next key; issued tokens stay valid",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var set user.KeySet
 			if err := finder.Post(c, e, "/user/rotate-keys", nil, &set); err != nil {
@@ -82,7 +82,7 @@ func newUserRotateKeysCommand(e program.Environment) *cobra.Command {
 func newAccountCommand(e program.Environment, name, shortHelp, successFormat string) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{
-		Use: name + " EMAIL", Short: shortHelp, Args: cobra.ExactArgs(1),
+		Use: name + " EMAIL", Short: shortHelp, Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			var u user.User
 			if err := finder.Post(c, e, "/user/"+name, user.AddressRequest{Email: args[0]}, &u); err != nil {

@@ -25,7 +25,7 @@ func newUserMailCommand(e program.Environment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "mail", Short: "list queued and abandoned emails, with their last error", Args: cobra.NoArgs,
+		Use: "mail", Short: "list queued and abandoned emails, with their last error", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var queue user.MailQueue
 			if err := finder.Post(c, e, "/user/mail", user.ListMailRequest{}, &queue); err != nil {

@@ -30,7 +30,7 @@ func newUserSetPasswordCommand(e program.Environment) *cobra.Command {
 			if len(args) > 1 { // the second argument may be a password, so the error must not quote it
 				return exit.UsageError(c, "set-password takes only an email address: pipe the password in, or pass --password-file")
 			}
-			return cobra.ExactArgs(1)(c, args)
+			return cmdutil.ArgsFromUsage(c, args)
 		},
 		RunE: func(c *cobra.Command, args []string) error {
 			password, err := readPassword(c, e.In, file)

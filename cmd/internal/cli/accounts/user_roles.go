@@ -33,7 +33,7 @@ func newUserRolesCommand(e program.Environment) *cobra.Command {
 			"An added role applies from the next sign-in or token refresh. A removed role ends on all nodes within 5 s. For the role admin, " +
 			"use holon user promote and holon user demote.",
 		Example: "  holon user roles ada@example.com --add editor --remove guest",
-		Args:    cobra.ExactArgs(1),
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			r.Email = args[0]
 			var u user.User

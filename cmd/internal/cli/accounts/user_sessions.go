@@ -18,7 +18,7 @@ func newUserSessionsCommand(e program.Environment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "sessions EMAIL", Short: "list the sessions of an account, the most recently used first",
-		Args: cobra.ExactArgs(1),
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			var l user.SessionList
 			if err := finder.Post(c, e, "/user/sessions", user.FindRequest{Email: args[0]}, &l); err != nil {
@@ -53,7 +53,7 @@ func newUserSignOutCommand(e program.Environment) *cobra.Command {
 		Example: "  holon user sign-out ada@example.com\n" +
 			"  holon user sign-out ada@example.com --session ID\n" +
 			"  holon user sign-out --everybody",
-		Args: cobra.MaximumNArgs(1),
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			var done string
 			switch oneSession := c.Flags().Changed("session"); {

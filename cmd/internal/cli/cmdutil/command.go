@@ -68,6 +68,29 @@ func RejectUnknownCommand(c *cobra.Command, args []string) error {
 	return errors.New(text)
 }
 
+// ArgsFromUsage checks the number of a command's arguments against its usage line, up to the first flag in that line.
+func ArgsFromUsage(c *cobra.Command, args []string) error {
+	usage, _, _ := strings.Cut(strings.TrimPrefix(c.Use, c.Name()), " -")
+	return ArgsMatching(usage)(c, args)
+}
+
+// ArgsMatching returns a check of the number of arguments, derived from their names. For example, "FROM [TO...]" requires at least one
+// argument.
+func ArgsMatching(usage string) cobra.PositionalArgs {
+	names := strings.Fields(usage)
+	required, _, _ := strings.Cut(usage, "[")
+	needed := slices.DeleteFunc(strings.Fields(required), func(name string) bool { return name == "..." })
+	return func(c *cobra.Command, args []string) error {
+		switch {
+		case len(args) < len(needed):
+			return fmt.Errorf("%s needs the argument %s", c.CommandPath(), strings.TrimSuffix(needed[len(args)], "..."))
+		case len(args) > len(names) && !strings.Contains(usage, "..."):
+			return fmt.Errorf("unexpected argument %q for %q", args[len(names)], c.CommandPath())
+		}
+		return nil
+	}
+}
+
 // WithVerbatimOutput turns off the renaming in c's output, and returns c. Control characters are still escaped. By default, "holon" in the
 // output is replaced with the program's name. That would corrupt user data such as payloads, names and settings.
 func WithVerbatimOutput(e program.Environment, c *cobra.Command) *cobra.Command {

@@ -47,7 +47,7 @@ func newBackupCommand(e program.Environment) *cobra.Command {
 			"checks either kind of backup.",
 		Example: "  holon backup --to /backups/$(date +%F-%H%M)\n" +
 			"  holon backup --move --only order --to /backups/order    # after its node has stopped",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) (err error) {
 			b.stopped = b.stopped || b.move
 			switch {

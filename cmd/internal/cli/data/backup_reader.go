@@ -54,7 +54,7 @@ type backupReader struct {
 
 // withBackupReader adds --from and the data dir flags to c. When c runs, it loads the settings into b, calls run, and closes b.
 func withBackupReader(e program.Environment, c *cobra.Command, b *backupReader, run func() error) *cobra.Command {
-	c.Args = cobra.NoArgs
+	c.Args = cmdutil.ArgsFromUsage
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if b.settings, err = settings.Load(c, e); err != nil {
 			return err

@@ -23,7 +23,7 @@ func newCompactCommand(e program.Environment) *cobra.Command {
 			"Running nodes shrink their files by themselves, a little at a time. Only files that release 0.1 created need compact, once.",
 		Example: "  holon compact --data-dir /var/lib/holon\n" +
 			"  holon compact --only order",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := settings.Load(c, e)
 			if err != nil {

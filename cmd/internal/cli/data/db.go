@@ -31,7 +31,7 @@ func newDBInitCommand(e program.Environment) *cobra.Command {
 			"owner gets the password from URL, ~/.pgpass or PGPASSWORD, but never the password of --admin.",
 		Example: "  holon db init postgres://holon@db/holon --admin postgres://postgres@db\n" +
 			"  holon run --database postgres://holon@db/holon",
-		Args: cobra.MaximumNArgs(1),
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			s, err := settings.Load(c, e)
 			if err != nil {

@@ -57,7 +57,7 @@ func newDBCopyCommand(e program.Environment) *cobra.Command {
 			"  holon db copy --from ./holon-data --to postgres://holon@db/holon\n" +
 			"  holon db copy --from ./holon-data --to postgres://holon@db/holon --only order\n" +
 			"  holon db copy --from postgres://holon@db/holon --to ./holon-data",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if err := cp.parseSourceAndDestination(c); err != nil {
 				return err

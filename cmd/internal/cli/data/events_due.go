@@ -26,7 +26,7 @@ func newEventsDueCommand(e program.Environment) *cobra.Command {
 		Long: "due lists the events that modules have stored to publish at a later time, the earliest first. With TOPIC and KEY, --now " +
 			"publishes one of them at once, and --cancel removes it.",
 		Example: "  holon events due\n  holon events due order.expired 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e --now",
-		Args:    cobra.MaximumNArgs(2),
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			if (now || cancel) && len(args) != 2 {
 				return exit.UsageError(c, "--now and --cancel are for one event: give its TOPIC and KEY")

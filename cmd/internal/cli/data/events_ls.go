@@ -28,7 +28,7 @@ func newEventsListCommand(e program.Environment) *cobra.Command {
 			"events are listed for as long as the log keeps them (delivery.keep).\n\n" +
 			"Without a filter, ls first shows each subscriber's backlog, the outlets that cannot send, and the inlets.",
 		Example: "  holon events ls --state parked\n  holon events ls --key 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e --since 2h",
-		Args:    cobra.NoArgs,
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if req.Limit < 1 || req.Limit > admin.MaxRows {
 				return exit.UsageError(c, fmt.Sprintf("--limit must be from 1 to %d, not %d", admin.MaxRows, req.Limit))

@@ -108,7 +108,7 @@ func newEventsReplayCommand(e program.Environment) *cobra.Command {
 			"Only events that the log still keeps (delivery.keep) can be replayed. `holon describe` shows which subscribers allow replays; all " +
 			"outlets do. Replayed events appear in the backlog, but do not count towards delivery.max_backlog.",
 		Example: "  holon events replay --subscriber user.orders --since 2h\n  holon events replay --subscriber user.orders --all",
-		Args:    cobra.NoArgs,
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			otherFilters := req.Selection
 			otherFilters.Subscriber = ""

@@ -26,7 +26,7 @@ func newEventsShowCommand(e program.Environment) *cobra.Command {
 		Use: "show ID", Short: "show an event: its payload, its deliveries, and what caused it",
 		Long: "show prints one event with its deliveries and its cause. It prints the payload only if you can read the node's token in the data " +
 			"dir.",
-		Args: cobra.MatchAll(cobra.ExactArgs(1), validateEventIDArgs),
+		Args: cobra.MatchAll(cmdutil.ArgsFromUsage, validateEventIDArgs),
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := finder.Find(c, e, true)
 			if err != nil {

@@ -32,7 +32,7 @@ func newEventsTailCommand(e program.Environment) *cobra.Command {
 		Long: "tail prints the latest events of one node, and then each new event, one per line. With -o json each line is a JSON object. That " +
 			"includes the payload if you can read the node's token in the data dir.",
 		Example: "  holon events tail --topic order.created\n  holon events tail -n 0 -o json",
-		Args:    cobra.NoArgs,
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if last < 0 || last > admin.MaxTailHistory {
 				return exit.UsageError(c, fmt.Sprintf("-n must be from 0 to %d, not %d", admin.MaxTailHistory, last))

@@ -20,7 +20,7 @@ func newSchedulesListCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "ls", Short: "list schedules with their next and their last run", Args: cobra.NoArgs,
+		Use: "ls", Short: "list schedules with their next and their last run", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.ScheduleList
 			n, err := finder.Get(c, e, "/schedules", &l)
@@ -49,7 +49,7 @@ func newSchedulesListCommand(e program.Environment) *cobra.Command {
 func newSchedulesRunCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	c := &cobra.Command{
-		Use: "run SCHEDULE", Short: "run scheduled work now; its next run stays as planned", Args: cobra.ExactArgs(1),
+		Use: "run SCHEDULE", Short: "run scheduled work now; its next run stays as planned", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			var done admin.RunScheduleRequest
 			if err := finder.Post(c, e, "/schedules/run", admin.RunScheduleRequest{Name: args[0]}, &done); err != nil {

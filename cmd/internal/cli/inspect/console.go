@@ -19,7 +19,7 @@ func newConsoleCommand(e program.Environment) *cobra.Command {
 			"it prints the address. The address signs in one browser, and expires after a minute. That browser may then make changes for 12 hours, " +
 			"or until the node stops. With --look, the page is read-only.",
 		Example: "  holon console\n  holon console --look",
-		Args:    cobra.NoArgs,
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			n, err := finder.Find(c, e, true)
 			if err != nil {

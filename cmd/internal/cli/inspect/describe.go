@@ -96,7 +96,7 @@ func newDescribeCommand(e program.Environment) *cobra.Command {
 		Long: "describe shows a running node and its modules: their health and problems, dependencies, methods, routes and events. If no node runs in " +
 			"the data dir, it shows what this binary would run with the given settings, and starts nothing. With --cluster, it shows a summary of " +
 			"every node, as each node reports it.",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if wholeCluster {
 				return describeCluster(c, e, &finder, output)

@@ -49,7 +49,7 @@ func newExplainCommand(e program.Environment) *cobra.Command {
 			"gateway would choose first, last or never, and why. It does not send the request. It uses the routes of the running gateway. If no " +
 			"node runs, it shows only the route, from the configuration.",
 		Example: "  holon explain POST /orders\n  holon explain GET /orders/01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e",
-		Args:    cobra.ExactArgs(2),
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			method, path, err := parseMethodAndPath(args[0], args[1])
 			if err != nil {

@@ -16,7 +16,7 @@ import (
 func newHealthCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	c := &cobra.Command{
-		Use: "health", Short: "check that a node is ready, for scripts: the exit code is 0 if it is", Args: cobra.NoArgs,
+		Use: "health", Short: "check that a node is ready, for scripts: the exit code is 0 if it is", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var r admin.ReadinessReply
 			n, err := finder.Get(c, e, "/readyz", &r)

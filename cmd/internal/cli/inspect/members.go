@@ -28,7 +28,7 @@ func newMembersCommand(e program.Environment) *cobra.Command {
 			"each module's data, and the unfinished moves. With -w, it then prints a line for each change until Ctrl-C. With -w -o json, it prints " +
 			"only the changes, as JSON objects.",
 		Example: "  holon members\n  holon members -w",
-		Args:    cobra.NoArgs,
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.MemberList
 			n, err := finder.Get(c, e, "/members", &l)

@@ -26,12 +26,12 @@ func newMeterCommand(e program.Environment) *cobra.Command {
 	var apart []string
 	var rtt time.Duration
 	c := &cobra.Command{
-		Use: "meter [ROUTE]", Short: "count each route's calls between modules, and forecast its time after a split",
+		Use: "meter [METHOD PATH]", Short: "count each route's calls between modules, and forecast its time after a split",
 		Long: "meter analyses the latest requests of each route, on all gateways of the cluster. It shows how many calls between modules they made, " +
 			"how many of those were in a row, and which modules must be up. It reports calls in a loop and cycles between modules. It forecasts " +
 			"each route's median time with the modules on separate nodes. Given a route, such as 'GET /orders/{id}', it shows its tree of calls.",
 		Example: "  holon meter\n  holon meter --apart order --rtt 5ms\n  holon meter POST /orders",
-		Args:    cobra.MaximumNArgs(2), // A route without quotes is two arguments.
+		Args:    cmdutil.ArgsFromUsage, // A route in quotes is one argument.
 		RunE: func(c *cobra.Command, args []string) error {
 			route := strings.Join(args, " ")
 			// Catch "--apart order user", where the second module would be read as a route. A module's name is a valid route if the module

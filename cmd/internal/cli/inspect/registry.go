@@ -27,7 +27,7 @@ func newRegistryListCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "ls", Short: "list all instances of modules and registered services, with their health", Args: cobra.NoArgs,
+		Use: "ls", Short: "list all instances of modules and registered services, with their health", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.ServiceCatalogue
 			if _, err := finder.Get(c, e, "/catalogue", &l); err != nil {
@@ -64,7 +64,7 @@ func newRegistryReleaseCommand(e program.Environment) *cobra.Command {
 		Use: "release", Short: "remove overdue instances that the registry keeps because so many failed at once",
 		Long: "If most instances miss their heartbeats at once, the cause is probably the network, so the registry keeps all of them. Use release if " +
 			"the overdue instances are really gone. It removes them on all registry nodes.",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var r registry.Released
 			if err := finder.Post(c, e, "/registry/release", nil, &r); err != nil {

@@ -33,7 +33,7 @@ func newRequestsCommand(e program.Environment) *cobra.Command {
 			"incomplete response), the last 200 slow ones (gateway.slow_request), and the last 200 whose token or API key was refused. Given the " +
 			"trace ID from an error or a log line, it shows that request with all its calls, and why it failed.",
 		Example: "  holon requests --failed\n  holon requests 4f1d6f0c53f3a1c7a1c9f0f4c3b2a190",
-		Args:    cobra.MaximumNArgs(1),
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			q := url.Values{"limit": {strconv.Itoa(limit)}}
 			switch {

@@ -44,7 +44,7 @@ func newServicesCommand(e program.Environment) *cobra.Command {
 		Use: "services", Short: "list the modules: on which nodes each one runs",
 		Long: "services lists the nodes on which each module runs, as one running node sees them. To see which of them gets a request, use: holon " +
 			"explain METHOD PATH",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.MemberList
 			if _, err := finder.Get(c, e, "/members", &l); err != nil {

@@ -30,7 +30,7 @@ func newTopCommand(e program.Environment) *cobra.Command {
 		Long: "top shows the nodes of the cluster with their modules, and the rates of requests, calls and events between the modules. It redraws the " +
 			"screen each second until Ctrl-C. With -o json, it prints one JSON object per line instead.",
 		Example: "  holon top\n  holon top --once\n  holon top -n 5s -o json",
-		Args:    cobra.NoArgs,
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if interval < time.Second {
 				return exit.UsageError(c, fmt.Sprintf("--interval must be at least 1s, not %s: the nodes are polled once per second", interval))

@@ -44,7 +44,7 @@ func newCanaryListCommand(e program.Environment) *cobra.Command {
 		Long: "ls lists each version of the guarded routes and modules, with its requests and failures. A guard pulls a version that fails " +
 			"clearly more often than another: that version gets no more traffic.\n\n" +
 			"Each calling node decides by itself, so ls reads all nodes of the cluster. It names the nodes that do not respond.",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			responses, err := cmdutil.SendToAllNodes(c, e, &finder, func(n admin.Client, prefix string, l *admin.CanaryStatusList) error {
 				return n.Get(c.Context(), prefix+"/canary", l)
@@ -127,7 +127,7 @@ func newCanaryRetryCommand(e program.Environment) *cobra.Command {
 			"version again if it still fails.\n\n" +
 			"Without VERSION, retry applies to all pulled versions of the route or module. The command fails if a node does not respond.",
 		Example: "  holon canary retry shop 1.1.0",
-		Args:    cobra.RangeArgs(1, 2),
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			req := admin.CanaryRetryRequest{Name: args[0], Version: strings.Join(args[1:], "")}
 			responses, err := cmdutil.SendToAllNodes(c, e, &finder, func(n admin.Client, prefix string, r *admin.CanaryRetryReply) error {

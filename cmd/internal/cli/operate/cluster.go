@@ -33,7 +33,7 @@ func newClusterSecretCommand() *cobra.Command {
 			"Give it to each node in HOLON_CLUSTER_SECRET, or in the file that HOLON_CLUSTER_SECRET_FILE names.",
 		Example: "  holon cluster secret > cluster.secret\n" +
 			"  HOLON_CLUSTER_SECRET_FILE=cluster.secret holon run",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			_, err := fmt.Fprintln(c.OutOrStdout(), trust.NewSecret())
 			return err
@@ -46,7 +46,7 @@ func newClusterInitCommand(e program.Environment) *cobra.Command {
 		Use: "init", Short: "create a cluster's certificate authority before its first node runs",
 		Long: "init creates the cluster's certificate authority in a data dir. The authority signs the certificates of the nodes.\n\n" +
 			"The first node of a data dir does this by itself. Use init to keep the authority on a machine where no node runs.",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := loadSettingsForCA(c, e, "needs no authority", hintMoveToCertificates)
 			if err != nil {

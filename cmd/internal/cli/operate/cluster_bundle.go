@@ -37,7 +37,7 @@ func newClusterBundleCommand(e program.Environment) *cobra.Command {
 		Example: "  holon cluster bundle order-1=order gw-1=gateway,registry --to bundles\n" +
 			"  holon cluster bundle --group order=order gateway=gateway,registry --to bundles\n" +
 			"  xargs holon cluster bundle --to bundles < nodes.txt",
-		Args: cobra.MinimumNArgs(1),
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			s, err := loadSettingsForCA(c, e, "takes no bundles", hintMoveToCertificates)
 			if err != nil {

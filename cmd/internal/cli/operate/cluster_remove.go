@@ -31,7 +31,7 @@ func newClusterRemoveCommand(e program.Environment) *cobra.Command {
 			"for a node that is down and got its certificate from an earlier release, or from a copy of the authority.\n\n" +
 			"The replicas of a group share one key, so only the whole group can be locked out (--group). Then write a new bundle for the " +
 			"replicas that stay.",
-		Args: cobra.MinimumNArgs(1),
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			if slices.Contains(args, "") {
 				return exit.UsageError(c, "a name is empty")

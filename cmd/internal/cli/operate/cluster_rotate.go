@@ -38,7 +38,7 @@ func newClusterRotateCommand(e program.Environment) *cobra.Command {
 		Long: "rotate replaces the cluster's certificate authority. Running nodes get new certificates within a minute or two, and no request " +
 			"fails. Stopped nodes get theirs when they start again. Join tokens stay valid.\n\n" +
 			"Nodes that use --bundle need a new file from holon cluster bundle before --ttl has passed.",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			dir, err := validateCARotation(c, e, ttl)
 			if err != nil {

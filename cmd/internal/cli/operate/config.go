@@ -33,7 +33,7 @@ func newConfigShowCommand(e program.Environment) *cobra.Command {
 	var source bool
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "show", Short: "print all settings with their values", Args: cobra.NoArgs,
+		Use: "show", Short: "print all settings with their values", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, loadErr := settings.Load(c, e)
 			if s == nil {
@@ -87,7 +87,7 @@ func printSettingsJSON(c *cobra.Command, s *settings.Settings) error {
 
 func newConfigValidateCommand(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
-		Use: "validate", Short: "check the configuration without starting anything", Args: cobra.NoArgs,
+		Use: "validate", Short: "check the configuration without starting anything", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := settings.Load(c, e)
 			if err != nil {
@@ -120,7 +120,7 @@ func newConfigValidateCommand(e program.Environment) *cobra.Command {
 
 func newConfigReferenceCommand(p program.Program) *cobra.Command {
 	return &cobra.Command{
-		Use: "reference", Short: "print a commented configuration file with all settings and defaults", Args: cobra.NoArgs,
+		Use: "reference", Short: "print a commented configuration file with all settings and defaults", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			text, err := settings.DocumentedConfigFile(p)
 			if err != nil {

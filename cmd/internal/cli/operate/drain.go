@@ -31,7 +31,7 @@ func newDrainCommand(e program.Environment) *cobra.Command {
 			"NODE can be any node of the cluster, also on another machine. Without NODE, drain acts on the only node that runs in the data " +
 			"dir.",
 		Example: "  holon drain vm-order --dry-run\n  holon drain vm-order --exit",
-		Args:    cobra.MaximumNArgs(1),
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := findNamedNode(c, e, &finder, args, &req.Node)
 			if err != nil {
@@ -63,7 +63,7 @@ func newUndrainCommand(e program.Environment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.DrainNodeRequest
 	c := &cobra.Command{
-		Use: "undrain [NODE]", Short: "put a drained node back in service", Args: cobra.MaximumNArgs(1),
+		Use: "undrain [NODE]", Short: "put a drained node back in service", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			n, err := findNamedNode(c, e, &finder, args, &req.Node)
 			if err != nil {

@@ -21,7 +21,7 @@ func newLogLevelCommand(e program.Environment) *cobra.Command {
 		Long: "log-level changes the log level of a running node, until the node stops or --for has passed. Without LEVEL it shows the current " +
 			"level. The levels are debug, info, warn and error.",
 		Example: "  holon log-level debug --for 10m",
-		Args:    cobra.MaximumNArgs(1), ValidArgs: admin.LogLevels,
+		Args:    cmdutil.ArgsFromUsage, ValidArgs: admin.LogLevels,
 		RunE: func(c *cobra.Command, args []string) error {
 			level, readOnly := strings.ToLower(strings.Join(args, "")), len(args) == 0
 			switch {

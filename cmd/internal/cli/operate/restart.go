@@ -24,7 +24,7 @@ func newRestartCommand(e program.Environment) *cobra.Command {
 			"NODE can be any node of the cluster, also on another machine. Without NODE, restart acts on the only node that runs in the data " +
 			"dir.",
 		Example: "  holon restart order\n  holon restart order vm-order",
-		Args:    cobra.RangeArgs(1, 2),
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			name, path := "", "/restart"
 			n, err := findNamedNode(c, e, &finder, args[1:], &name)

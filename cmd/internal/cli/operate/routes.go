@@ -33,7 +33,7 @@ func newRoutesListCommand(e program.Environment) *cobra.Command {
 		Long: "ls lists a running gateway's routes to services and to handler modules, and the state of each service instance.\n\n" +
 			"BREAKER is the instance's circuit breaker. It is closed while the instance gets requests, open during a pause after failures, " +
 			"and half-open while single requests test the instance.",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var l admin.RouteList
 			n, err := finder.Get(c, e, "/routes", &l)
@@ -55,7 +55,7 @@ func newRoutesListCommand(e program.Environment) *cobra.Command {
 func newRoutesValidateCommand(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "validate", Short: "check the configured routes and the modules' routes; change nothing",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := settings.Load(c, e)
 			if err != nil {
@@ -84,7 +84,7 @@ func newRoutesReloadCommand(e program.Environment) *cobra.Command {
 			"nothing changes. Requests in progress are not affected.\n\n" +
 			"The gateway reads the same sources as at its start. It also retries failed orders of TLS certificates at once. SIGHUP does the " +
 			"same as reload.",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var d gatewayfx.Diff
 			if err := finder.Post(c, e, "/routes/reload", nil, &d); err != nil {

@@ -52,7 +52,7 @@ func newTokenCreateCommand(e program.Environment) *cobra.Command {
 			"with -m none, and get the others by holon move.",
 		Example: "  holon token create -m order\n" +
 			"  holon token create -m gateway --uses 18 --ttl 2h    # one token for many machines",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := loadSettingsForCA(c, e, "needs no tokens", hintJoinWithSecret)
 			if err != nil {
@@ -180,7 +180,7 @@ func newTokenListCommand(e program.Environment) *cobra.Command {
 		Use: "ls", Short: "list the tokens with their state, uses and expiry",
 		Long: "ls lists the join tokens that were created in this data dir, the oldest first. That includes tokens that have ended in the last " +
 			"30 days. It shows only their IDs, because the data dir does not store the tokens themselves.",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			_, tokens, err := loadTokens(c, e)
 			if err != nil {
@@ -224,7 +224,7 @@ func newTokenRevokeCommand(e program.Environment) *cobra.Command {
 		Use: "revoke ID...", Short: "revoke tokens; nodes that have joined with them stay",
 		Long: "revoke disables join tokens at once. Give the ID that holon token ls shows, or the token itself.\n\n" +
 			"Nodes that have already joined keep their certificates. holon cluster remove locks them out.",
-		Args: cobra.MinimumNArgs(1),
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			dir, tokens, err := loadTokens(c, e)
 			if err != nil {

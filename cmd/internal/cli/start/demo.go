@@ -42,7 +42,7 @@ func newDemoCommand(e program.Environment) *cobra.Command {
 			"With --split, the demo begins as one process. Press s to start two empty nodes and move order and user to them under load, and m to " +
 			"move both back. If you press no key, it splits after 8 seconds.",
 		Example: "  holon demo\n  holon demo --split\n  holon demo --for 30s",
-		Args:    cobra.NoArgs,
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if rate < 1 || rate > maxDemoRate {
 				return exit.UsageError(c, fmt.Sprintf("--rate must be from 1 to %d, not %d", maxDemoRate, rate))

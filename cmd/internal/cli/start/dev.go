@@ -35,7 +35,7 @@ func newDevCommand(e program.Environment) *cobra.Command {
 			"PACKAGE is the main package; by default that of this binary, or the current folder. dev accepts all flags and settings of run. To list " +
 			"them: holon run --help, or holon config reference",
 		Example: "  go run . dev\n  go run . dev --split               a process for each module",
-		Args:    cobra.MaximumNArgs(1),
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			s, err := settings.Load(c, e)
 			if err == nil && len(s.Placed) == 0 && slices.Contains(s.Config.Modules, configs.None) {

@@ -35,7 +35,7 @@ func newScaffoldProgramCommand() *cobra.Command {
 			"SOURCE is where Go finds holon: a folder with its source, or HOST/PATH@VERSION of a git repository, with a tag, a branch or a commit.",
 		Example: "  holon new program shop --from git.example.com/team/holon@v1.2.0\n" +
 			"  holon new program ../shop --from .",
-		Args: cobra.ExactArgs(1),
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			if from == "" {
 				return exit.UsageError(c, "program needs --from: the folder with holon's source, or HOST/PATH@VERSION of its git repository")
@@ -76,7 +76,7 @@ func newScaffoldModuleCommand() *cobra.Command {
 		Long: "module writes modules/NAME: a contract, rules, a database with a migration and queries, routes, an event handler and tests.\n" +
 			"With --plain it is one package around an http.Handler, with a database and events of its own.",
 		Example: "  holon new module invoice\n  holon new module invoice --plain",
-		Args:    cobra.ExactArgs(1),
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			if plain {
 				kind = scaffold.Plain
@@ -104,7 +104,7 @@ func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
 			"in every replica, or replicas for each module. Modules with data keep it on PostgreSQL. No file holds a secret.\n\n" +
 			"Run it in the folder of the program's go.mod. It reads the modules from the running binary, so use go run.",
 		Example: "  go run . new deploy\n  go run . new deploy --force      after adding a module",
-		Args:    cobra.MaximumNArgs(1),
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if len(args) > 0 {
 				d.Dir = args[0]

@@ -28,7 +28,7 @@ func newRunCommand(e program.Environment) *cobra.Command {
 		Example: "  holon run                          all modules in one process\n" +
 			"  holon run -m gateway,registry      only these modules\n" +
 			"  holon run -m none --join HOST      an empty node, as a target for holon move",
-		Args: cobra.NoArgs,
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := settings.Load(c, e)
 			if err != nil {

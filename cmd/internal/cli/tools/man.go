@@ -15,7 +15,7 @@ import (
 
 func newManPagesCommand(name string) *cobra.Command {
 	return &cobra.Command{
-		Use: "man DIR", Short: "write a man page for each command into a folder", Args: cobra.ExactArgs(1),
+		Use: "man DIR", Short: "write a man page for each command into a folder", Args: cmdutil.ArgsFromUsage,
 		Example: "  holon man man1 && man -l man1/" + name + "-backup.1",
 		RunE: func(c *cobra.Command, args []string) error {
 			if err := writeManPages(c.Root(), args[0]); err != nil {

@@ -31,7 +31,7 @@ func newMCPCommand(e program.Environment, newRoot func(program.Environment) *cob
 			"nothing, and show no payloads of events. With --act, the agent may also retry and replay events, drain nodes, change log levels and " +
 			"reload routes.",
 		Example: "  claude mcp add " + e.Program.Name + " -- holon mcp --data-dir /srv/shop/holon-data",
-		Args:    cobra.NoArgs,
+		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if e.In == nil {
 				return exit.Errorf("", "there is no standard input to read an agent's requests from")

@@ -14,7 +14,7 @@ import (
 
 func newOpenAPICommand(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
-		Use: "openapi", Short: "print the OpenAPI 3.1 document of the public API", Args: cobra.NoArgs,
+		Use: "openapi", Short: "print the OpenAPI 3.1 document of the public API", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			s, err := settings.Load(c, e)
 			if err != nil {

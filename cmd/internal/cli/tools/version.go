@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 )
@@ -23,7 +24,7 @@ type versionInfo struct {
 func newVersionCommand(p program.Program) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "version", Short: "print the version, and the release of holon that it follows", Args: cobra.NoArgs,
+		Use: "version", Short: "print the version, and the release of holon that it follows", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			b := versionInfo{Version: p.Version, Follows: program.Release, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 			if info, ok := debug.ReadBuildInfo(); ok {
