@@ -142,7 +142,7 @@ func TestPaymentsPage(t *testing.T) {
 	_, code, found := strings.Cut(page, "```go\n")
 	require.True(t, found)
 	code, _, _ = strings.Cut(code, "```")
-	shown, err := os.ReadFile(filepath.Join(source, "cmd", "shop", "payment", "payment.go"))
+	shown, err := os.ReadFile(filepath.Join(source, "docs", "examples", "shop", "payment", "payment.go"))
 	require.NoError(t, err)
 	require.Contains(t, string(shown), code, "copy it into the page")
 
