@@ -4,6 +4,7 @@ package main
 
 import (
 	"context"
+	"database/sql"
 	"embed"
 	"fmt"
 	"io/fs"
@@ -53,13 +54,13 @@ func main() {
 }
 
 type invoices struct {
-	store   *storage.Queries[storage.DBTX]
+	db      *sql.DB
 	written prometheus.Counter
 }
 
 func newInvoices(db *storage.DB, metrics prometheus.Registerer) (*invoices, error) {
 	i := &invoices{
-		store:   storage.Bind(db, func(_ context.Context, sql storage.DBTX) (storage.DBTX, error) { return sql, nil }),
+		db:      storage.SQL(db),
 		written: prometheus.NewCounter(prometheus.CounterOpts{Name: "invoice_written_total", Help: "Invoices that were committed."}),
 	}
 	return i, metrics.Register(i.written)
@@ -84,11 +85,7 @@ func render(ctx context.Context, o order.Order) error {
 
 // record runs in a transaction, which may be rolled back and run again. So it counts only after the commit.
 func (i *invoices) record(ctx context.Context, o order.Order) error {
-	sql, err := i.store.Within(ctx)
-	if err != nil {
-		return err
-	}
-	if _, err := sql.ExecContext(ctx, "INSERT INTO invoices (order_id, total) VALUES ($1, $2)", o.ID, o.Total); err != nil {
+	if _, err := i.db.ExecContext(ctx, "INSERT INTO invoices (order_id, total) VALUES ($1, $2)", o.ID, o.Total); err != nil {
 		return err
 	}
 	return storage.AfterCommit(ctx, i.written.Inc)

@@ -17,7 +17,7 @@ import (
 	"shop/bank"
 )
 
-// plants are defects, each a patch in testdata/plants, and how shop chaos must name them.
+// plants are defects, each a patch in testdata/seeded_faults, and how shop chaos must name them.
 var plants = []struct {
 	name string
 	// kind and subject are those of the finding, cause and words those of the narrowing.
@@ -71,7 +71,7 @@ func planted(t *testing.T, name string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS(".")))
-	runIn(t, dir, "git", "apply", filepath.Join("testdata", "plants", name+".patch"))
+	runIn(t, dir, "git", "apply", filepath.Join("testdata", "seeded_faults", name+".patch"))
 	return dir
 }
 

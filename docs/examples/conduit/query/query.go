@@ -22,10 +22,10 @@ func Each(ctx context.Context, db *sql.DB, text string, args []any, scan func(*s
 	return rows.Err()
 }
 
-// In returns the condition that a column has one of the values, and appends these to args.
-func In(column string, values []string, args *[]any) string {
+// Placeholders appends values to args, and returns "?, ?, NULL" for an IN list. The NULL keeps an empty list valid.
+func Placeholders(values []string, args *[]any) string {
 	for _, v := range values {
 		*args = append(*args, v)
 	}
-	return column + " IN (" + strings.Repeat("?, ", len(values)) + "NULL)"
+	return strings.Repeat("?, ", len(values)) + "NULL"
 }

@@ -1,10 +1,7 @@
 package payment
 
 import (
-	"context"
-	"database/sql"
 	"embed"
-	"errors"
 	"io/fs"
 	"net/http"
 	"time"
@@ -47,35 +44,10 @@ func Module() modules.Module {
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
 			modules.Subscriptions((*payments).subscriptions),
-			fx.Provide(fx.Private, func(d *storage.DB, s *Settings, orders order.Service, o *events.Outbox) *payments {
-				raw := func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil }
+			fx.Provide(fx.Private, func(db *storage.DB, s *Settings, orders order.Service, outbox *events.Outbox) *payments {
 				client := &http.Client{Timeout: bankTimeout}
-				return &payments{orders: orders, bank: bank{s.Bank, client}, book: book{storage.Bind(d, raw)}, outbox: o, limit: s.Limit}
+				return &payments{orders: orders, bank: bank{s.Bank, client}, book: book{storage.SQL(db)}, outbox: outbox, limit: s.Limit}
 			}),
 		),
 	}
-}
-
-// book remembers what became of the payment of each order.
-type book struct {
-	sql *storage.Queries[storage.DBTX]
-}
-
-func (b book) note(ctx context.Context, id, state string) error {
-	return b.sql.Write(ctx, func(ctx context.Context, sql storage.DBTX) error {
-		_, err := sql.ExecContext(ctx, `INSERT INTO payments (order_id, state) VALUES ($1, $2)
-			ON CONFLICT (order_id) DO UPDATE SET state = excluded.state`, id, state)
-		return err
-	})
-}
-
-// state is empty while nothing is decided.
-func (b book) state(ctx context.Context, id string) (state string, err error) {
-	err = b.sql.Read(ctx, func(ctx context.Context, q storage.DBTX) error {
-		return q.QueryRowContext(ctx, "SELECT state FROM payments WHERE order_id = $1", id).Scan(&state)
-	})
-	if errors.Is(err, sql.ErrNoRows) {
-		return "", nil
-	}
-	return state, err
 }

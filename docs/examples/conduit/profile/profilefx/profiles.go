@@ -42,7 +42,7 @@ func (s *service) Find(ctx context.Context, r profile.Query) (profile.Found, err
 	where := "follower IS NOT NULL"
 	if !r.Followed {
 		args = append(args, r.Username)
-		where = "username = ? OR " + query.In("id", r.IDs, &args)
+		where = "username = ? OR id IN (" + query.Placeholders(r.IDs, &args) + ")"
 	}
 	found := profile.Found{ByID: map[string]profile.Profile{}}
 	return found, query.Each(ctx, s.db, `SELECT id, username, bio, image, follower IS NOT NULL
