@@ -14,105 +14,105 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestLoad and TestSite are the command and the check of a chaos run:
+// TestLoad and TestNoLostOrRepeatedWrites are the command and the check of a chaos run:
 //
-//	conduit chaos --for 1m --check 'go test -count=1 -run TestSite' -- go test -count=1 -run TestLoad
+//	conduit chaos --for 1m --check 'go test -count=1 -run TestNoLostOrRepeatedWrites' -- go test -count=1 -run TestLoad
 
 // TestChaosFindsNothing runs for a minute, which is enough for each kind of fault.
 func TestChaosFindsNothing(t *testing.T) {
 	testenv.LongProof(t)
-	c := command("chaos", "--seed", "1", "--for", "1m",
-		"--check", asConduit+`= "$CONDUIT_TEST" -test.run '^TestSite$'`, "--", "env", asConduit+"=", os.Args[0], "-test.run", "^TestLoad$")
+	c := conduitCommand("chaos", "--seed", "1", "--for", "1m",
+		"--check", runAsConduitEnv+`= "$CONDUIT_TEST" -test.run '^TestNoLostOrRepeatedWrites$'`, "--", "env", runAsConduitEnv+"=", os.Args[0], "-test.run", "^TestLoad$")
 	c.Env = append(c.Env, "CONDUIT_TEST="+os.Args[0])
-	said, err := c.CombinedOutput()
-	require.NoError(t, err, "%s", said)
+	output, err := c.CombinedOutput()
+	require.NoError(t, err, "%s", output)
 }
 
-// retryFor is how long a visitor retries a request. On a busy machine, several outages in a row take more than a minute.
-const retryFor = 5 * time.Minute
+// retryTimeout is how long a visitor retries a request. On a busy machine, several outages in a row take more than a minute.
+const retryTimeout = 5 * time.Minute
 
 // visitor retries a request while a part of the site is down.
 type visitor struct {
 	client
 
-	// unsure counts the responses 504, after which a request may have had its effect. After a 503 it must have had none.
-	unsure int
+	// gatewayTimeouts counts the responses 504, after which a request may have had its effect. After a 503 it must have had none.
+	gatewayTimeouts int
 }
 
-// underChaos returns a visitor of the run's gateway, and the folder of the run.
-func underChaos(t *testing.T) (v *visitor, dir string) {
+// newChaosVisitor returns a visitor of the run's gateway, and the folder of the run.
+func newChaosVisitor(t *testing.T) (v *visitor, dir string) {
 	t.Helper()
 	url := os.Getenv("CHAOS_URL")
 	if url == "" {
 		t.Skip("conduit chaos runs this test")
 	}
 	v = new(visitor)
-	send := senderTo(t, strings.TrimPrefix(url, "http://"))
+	send := newHTTPSender(t, strings.TrimPrefix(url, "http://"))
 	v.client = client{t: t, send: func(method, path, token, body string) (int, []byte) {
-		for giveUp, tick := time.Now().Add(retryFor), time.Tick(20*time.Millisecond); ; <-tick {
+		for deadline, tick := time.Now().Add(retryTimeout), time.Tick(20*time.Millisecond); ; <-tick {
 			status, text := send(method, path, token, body)
 			require.NotZero(t, status, "%s", text)
 			if status == http.StatusGatewayTimeout {
-				v.unsure++
+				v.gatewayTimeouts++
 			} else if status != http.StatusServiceUnavailable {
 				return status, text
 			}
-			require.True(t, time.Now().Before(giveUp), "%s %s: %s", method, path, text)
+			require.True(t, time.Now().Before(deadline), "%s %s: %s", method, path, text)
 		}
 	}}
 	return v, os.Getenv("CHAOS_DIR")
 }
 
-// written is what a round of TestLoad leaves for TestSite.
-type written struct {
-	Author string
-	Slugs  []string
-	Unsure int
+// roundResult is what a round of TestLoad leaves for TestNoLostOrRepeatedWrites.
+type roundResult struct {
+	Author          string
+	Slugs           []string
+	GatewayTimeouts int
 }
 
 // TestLoad has a new author sign up, write and read.
 func TestLoad(t *testing.T) {
-	me, dir := underChaos(t)
-	w := written{Author: "ada" + os.Getenv("CHAOS_ROUND")}
-	account := `"email":"` + w.Author + `@example.com","password":"correct horse"}}`
-	code, _ := me.send(http.MethodPost, "/api/users", "", `{"user":{"username":"`+w.Author+`",`+account)
+	me, dir := newChaosVisitor(t)
+	result := roundResult{Author: "ada" + os.Getenv("CHAOS_ROUND")}
+	account := `"email":"` + result.Author + `@example.com","password":"correct horse"}}`
+	code, _ := me.send(http.MethodPost, "/api/users", "", `{"user":{"username":"`+result.Author+`",`+account)
 	require.Contains(t, []int{http.StatusCreated, http.StatusConflict}, code) // an earlier try may have worked
-	me.token = me.do(200, "POST /users/login", `{"user":{`+account).text("user.token")
-	me.do(200, "POST /profiles/ada1/follow").has("profile.following", "true")
-	me.unsure = 0
+	me.token = me.do(200, "POST /users/login", `{"user":{`+account).textAt("user.token")
+	me.do(200, "POST /profiles/ada1/follow").requireFields("profile.following", "true")
+	me.gatewayTimeouts = 0
 	for i, tick := 0, time.Tick(200*time.Millisecond); i < 8; i++ {
-		slug := me.do(201, "POST /articles", `{"article":{"title":"t","description":"d","body":"b","tagList":["go"]}}`).text("article.slug")
-		w.Slugs = append(w.Slugs, slug)
+		slug := me.do(201, "POST /articles", `{"article":{"title":"t","description":"d","body":"b","tagList":["go"]}}`).textAt("article.slug")
+		result.Slugs = append(result.Slugs, slug)
 		me.do(201, "POST /articles/"+slug+"/comments", `{"comment":{"body":"yes"}}`)
-		me.do(200, "POST /articles/"+slug+"/favorite").has("article.favoritesCount", "1")
+		me.do(200, "POST /articles/"+slug+"/favorite").requireFields("article.favoritesCount", "1")
 		me.do(200, "PUT /articles/"+slug, `{"article":{"body":"better"}}`)
 		me.do(200, "GET /articles/feed")
-		me.do(200, "GET /articles?tag=go&author="+w.Author+"&favorited="+w.Author)
-		me.do(200, "GET /user").has("user.username", w.Author)
+		me.do(200, "GET /articles?tag=go&author="+result.Author+"&favorited="+result.Author)
+		me.do(200, "GET /user").requireFields("user.username", result.Author)
 		<-tick
 	}
-	w.Unsure = me.unsure
-	text, err := json.Marshal(w)
+	result.GatewayTimeouts = me.gatewayTimeouts
+	text, err := json.Marshal(result)
 	require.NoError(t, err)
-	require.NoError(t, os.WriteFile(filepath.Join(dir, w.Author+".json"), text, 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, result.Author+".json"), text, 0o600))
 }
 
-// TestSite checks that all articles and comments are there, and that a retry has added one only after a 504.
-func TestSite(t *testing.T) {
-	anyone, dir := underChaos(t)
+// TestNoLostOrRepeatedWrites checks that all articles and comments are there, and that a retry has added one only after a 504.
+func TestNoLostOrRepeatedWrites(t *testing.T) {
+	anyone, dir := newChaosVisitor(t)
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
 	for _, file := range files {
-		var w written
+		var result roundResult
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
-		require.NoError(t, json.Unmarshal(text, &w))
-		extra := int(anyone.do(200, "GET /articles?author="+w.Author).at("articlesCount").(float64)) - len(w.Slugs)
-		for _, slug := range w.Slugs {
-			anyone.do(200, "GET /articles/"+slug).has("article.body", "better", "article.favoritesCount", "1")
-			extra += len(anyone.do(200, "GET /articles/"+slug+"/comments").has("comments.0.author.username", w.Author).at("comments").([]any)) - 1
+		require.NoError(t, json.Unmarshal(text, &result))
+		extra := int(anyone.do(200, "GET /articles?author="+result.Author).valueAt("articlesCount").(float64)) - len(result.Slugs)
+		for _, slug := range result.Slugs {
+			anyone.do(200, "GET /articles/"+slug).requireFields("article.body", "better", "article.favoritesCount", "1")
+			extra += len(anyone.do(200, "GET /articles/"+slug+"/comments").requireFields("comments.0.author.username", result.Author).valueAt("comments").([]any)) - 1
 		}
-		require.LessOrEqual(t, extra, w.Unsure, "articles and comments of %s are there twice", w.Author)
+		require.LessOrEqual(t, extra, result.GatewayTimeouts, "articles and comments of %s are there twice", result.Author)
 	}
 }

@@ -32,13 +32,13 @@ func TestUnder1200Lines(t *testing.T) {
 	require.Less(t, lines, 1200)
 }
 
-func TestCurlOfThePage(t *testing.T) {
+func TestDocumentedCurlCommand(t *testing.T) {
 	t.Parallel()
 	page, err := os.ReadFile("../../realworld.md")
 	require.NoError(t, err)
 	curl := regexp.MustCompile(`curl -s 127\.0\.0\.1:8080(\S+) -H 'Content-Type: application/json' \\\s+-d '(.*)'`).FindSubmatch(page)
 	require.NotNil(t, curl, "the command has another form")
-	n := modulestest.Start(t, modulestest.Modes()[0], all())
+	n := modulestest.Start(t, modulestest.Modes()[0], allModules())
 	reply := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: string(curl[1]), Body: string(curl[2])})
 	require.Equal(t, http.StatusCreated, reply.Status, "%s", reply.Body)
 }

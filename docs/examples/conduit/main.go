@@ -17,11 +17,11 @@ import (
 	"conduit/profile/profilefx"
 )
 
-func main() { os.Exit(cmd.Program{Name: "conduit", Modules: all()}.Main()) }
+func main() { os.Exit(cmd.Program{Name: "conduit", Modules: allModules()}.Main()) }
 
-func all() []modules.Module {
+func allModules() []modules.Module {
 	return []modules.Module{
-		gatewayfx.With(gatewayfx.Options{Title: "Conduit", Schemes: []string{"Token"}, Errors: web.ErrorsAs(api.ErrorsOf), Lenient: true}),
+		gatewayfx.With(gatewayfx.Options{Title: "Conduit", Schemes: []string{"Token"}, Errors: web.ErrorsAs(api.FormatProblem), Lenient: true}),
 		// user keeps accounts, passwords and sessions, and profile has the routes for them.
 		userfx.With(userfx.Options{NoRoutes: true}).
 			Allow(user.Register, "profile").Allow(user.Login, "profile").Allow(user.Get, "profile").Allow(user.Update, "profile").

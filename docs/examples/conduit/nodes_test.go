@@ -18,22 +18,22 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestGrowing takes one site from three nodes on files to PostgreSQL with two replicas, and back to one process on files.
-func TestGrowing(t *testing.T) {
+// TestMoveBetweenSQLiteAndPostgres takes one site from three nodes on files to PostgreSQL with two replicas, and back to one process on files.
+func TestMoveBetweenSQLiteAndPostgres(t *testing.T) {
 	t.Parallel()
 	dir, database := t.TempDir(), postgrestest.Database(t)
 
 	send, stop := startNodes(t, []string{"--data-dir", dir}, "gateway", "user,profile", "article")
-	journey(t, send, "1")
+	exerciseAllRoutes(t, send, "1")
 	old := client{t: t, send: send}.signUp("old")
-	path := "/articles/" + old.do(201, "POST /articles", `{"article":{"title":"t","description":"d","body":"b","tagList":["kept"]}}`).text("article.slug")
+	path := "/articles/" + old.do(201, "POST /articles", `{"article":{"title":"t","description":"d","body":"b","tagList":["kept"]}}`).textAt("article.slug")
 	// comment leaves a deleted comment behind, whose id must not come again.
 	last := 0.0
 	comment := func() {
 		added := old.do(201, "POST "+path+"/comments", `{"comment":{"body":"b"}}`)
-		require.Greater(t, added.at("comment.id"), last)
-		last = added.at("comment.id").(float64)
-		old.do(204, "DELETE "+path+"/comments/"+added.text("comment.id"))
+		require.Greater(t, added.valueAt("comment.id"), last)
+		last = added.valueAt("comment.id").(float64)
+		old.do(204, "DELETE "+path+"/comments/"+added.textAt("comment.id"))
 	}
 	comment()
 
@@ -47,60 +47,60 @@ func TestGrowing(t *testing.T) {
 		before := old.do(200, "GET /articles").value
 		stop()
 		if i == 0 {
-			run(t, "db", "init", database)
+			runConduit(t, "db", "init", database)
 		}
-		run(t, "db", "copy", "--from", next.from, "--to", next.to)
+		runConduit(t, "db", "copy", "--from", next.from, "--to", next.to)
 		old.send, stop = startNodes(t, next.flags, next.modules...)
 		require.Equal(t, before, old.do(200, "GET /articles").value, "the session and the articles are the same")
 		comment()
-		journey(t, old.send, strconv.Itoa(i+2))
+		exerciseAllRoutes(t, old.send, strconv.Itoa(i+2))
 	}
 	stop()
 }
 
-func command(args ...string) *exec.Cmd {
+func conduitCommand(args ...string) *exec.Cmd {
 	c := exec.Command(os.Args[0], args...)
-	c.Env = append(slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "HOLON_") }), asConduit+"=1")
+	c.Env = append(slices.DeleteFunc(os.Environ(), func(e string) bool { return strings.HasPrefix(e, "HOLON_") }), runAsConduitEnv+"=1")
 	return c
 }
 
-func run(t *testing.T, args ...string) {
+func runConduit(t *testing.T, args ...string) {
 	t.Helper()
-	said, err := command(args...).CombinedOutput()
-	require.NoError(t, err, "%s", said)
+	output, err := conduitCommand(args...).CombinedOutput()
+	require.NoError(t, err, "%s", output)
 }
 
 // startNodes starts a process for each list of modules, and returns when all are ready. The first has the gateway.
-func startNodes(t *testing.T, flags []string, modules ...string) (send sender, stop func()) {
+func startNodes(t *testing.T, flags []string, modules ...string) (send sendFunc, stop func()) {
 	t.Helper()
 	var nodes []*exec.Cmd
 	var admins []string
 	public, seed := freeAddress(t), freeAddress(t)
 	for i, list := range modules {
 		admins = append(admins, freeAddress(t))
-		place := []string{"--http-addr", public, "--gossip-addr", seed}
+		addrFlags := []string{"--http-addr", public, "--gossip-addr", seed}
 		if i > 0 {
-			place = []string{"--gossip-addr", "127.0.0.1:0", "--join", seed}
+			addrFlags = []string{"--gossip-addr", "127.0.0.1:0", "--join", seed}
 		}
-		node := command(slices.Concat([]string{"run", "--name", "n" + strconv.Itoa(i), "-m", list, "--admin-addr", admins[i], "--node-addr", "127.0.0.1:0"}, place, flags)...)
-		var said bytes.Buffer
-		node.Stderr = &said
+		node := conduitCommand(slices.Concat([]string{"run", "--name", "n" + strconv.Itoa(i), "-m", list, "--admin-addr", admins[i], "--node-addr", "127.0.0.1:0"}, addrFlags, flags)...)
+		var output bytes.Buffer
+		node.Stderr = &output
 		require.NoError(t, node.Start())
 		nodes = append(nodes, node)
 		t.Cleanup(func() {
 			_, _ = node.Process.Kill(), node.Wait() // it has ended unless the test failed
 			if t.Failed() {
-				t.Logf("%s: %s", list, &said)
+				t.Logf("%s: %s", list, &output)
 			}
 		})
 		if i == 0 {
-			await(t, admins[0], "/livez") // it begins the cluster
+			awaitOK(t, admins[0], "/livez") // it begins the cluster
 		}
 	}
 	for _, admin := range admins {
-		await(t, admin, "/readyz")
+		awaitOK(t, admin, "/readyz")
 	}
-	return senderTo(t, public), func() {
+	return newHTTPSender(t, public), func() {
 		for _, node := range nodes {
 			require.NoError(t, node.Process.Signal(os.Interrupt))
 			require.NoError(t, node.Wait())
@@ -108,10 +108,10 @@ func startNodes(t *testing.T, flags []string, modules ...string) (send sender, s
 	}
 }
 
-func await(t *testing.T, admin, path string) {
+func awaitOK(t *testing.T, admin, path string) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		status, _ := senderTo(t, admin)(http.MethodGet, path, "", "")
+		status, _ := newHTTPSender(t, admin)(http.MethodGet, path, "", "")
 		return status == http.StatusOK
 	}, time.Minute, 10*time.Millisecond, path)
 }
@@ -124,8 +124,8 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// senderTo returns the status 0 and the error's text when there is no response.
-func senderTo(t *testing.T, address string) sender {
+// newHTTPSender returns the status 0 and the error's text when there is no response.
+func newHTTPSender(t *testing.T, address string) sendFunc {
 	return func(method, path, token, body string) (int, []byte) {
 		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, strings.NewReader(body))
 		if err != nil {

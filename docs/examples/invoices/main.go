@@ -26,8 +26,8 @@ import (
 	"holon/transport/events"
 )
 
-// orders declares limits, so its events are jobs: each replica works on four at once.
-var orders = contract.Subscriber{
+// orderSubscriber declares limits, so its events are jobs: each replica works on four at once.
+var orderSubscriber = contract.Subscriber{
 	Name: "invoice.orders", Topics: []contract.AnyTopic{order.WasCreated},
 	Concurrency: 4, Timeout: 5 * time.Minute,
 }
@@ -39,13 +39,13 @@ func main() {
 	invoice := modules.Module{
 		Name: "invoice", About: "an invoice for each order",
 		Contract:    contract.Contract{Module: "invoice", Major: 1},
-		Subscribers: []contract.Subscriber{orders},
+		Subscribers: []contract.Subscriber{orderSubscriber},
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
-			modules.Subscriptions(func(i *invoices) []events.Subscription {
-				return []events.Subscription{events.Subscribe(orders, events.OnPrepared(order.WasCreated, render, i.record))}
+			modules.Subscriptions(func(s *invoiceStore) []events.Subscription {
+				return []events.Subscription{events.Subscribe(orderSubscriber, events.OnPrepared(order.WasCreated, renderInvoice, s.insertInvoice))}
 			}),
-			fx.Provide(fx.Private, newInvoices)),
+			fx.Provide(fx.Private, newInvoiceStore)),
 	}
 	os.Exit(cmd.Program{
 		Name:    "holon",
@@ -53,21 +53,21 @@ func main() {
 	}.Main())
 }
 
-type invoices struct {
+type invoiceStore struct {
 	db      *sql.DB
 	written prometheus.Counter
 }
 
-func newInvoices(db *storage.DB, metrics prometheus.Registerer) (*invoices, error) {
-	i := &invoices{
+func newInvoiceStore(db *storage.DB, metrics prometheus.Registerer) (*invoiceStore, error) {
+	s := &invoiceStore{
 		db:      storage.SQL(db),
 		written: prometheus.NewCounter(prometheus.CounterOpts{Name: "invoice_written_total", Help: "Invoices that were committed."}),
 	}
-	return i, metrics.Register(i.written)
+	return s, metrics.Register(s.written)
 }
 
-// render waits where your module would do its slow work: a second for each piece that was ordered.
-func render(ctx context.Context, o order.Order) error {
+// renderInvoice waits where your module would do its slow work: a second for each piece that was ordered.
+func renderInvoice(ctx context.Context, o order.Order) error {
 	if o.Currency != "EUR" {
 		return fmt.Errorf("no tax rate for %s", o.Currency)
 	}
@@ -83,10 +83,10 @@ func render(ctx context.Context, o order.Order) error {
 	return nil
 }
 
-// record runs in a transaction, which may be rolled back and run again. So it counts only after the commit.
-func (i *invoices) record(ctx context.Context, o order.Order) error {
-	if _, err := i.db.ExecContext(ctx, "INSERT INTO invoices (order_id, total) VALUES ($1, $2)", o.ID, o.Total); err != nil {
+// insertInvoice runs in a transaction, which may be rolled back and run again. So it counts only after the commit.
+func (s *invoiceStore) insertInvoice(ctx context.Context, o order.Order) error {
+	if _, err := s.db.ExecContext(ctx, "INSERT INTO invoices (order_id, total) VALUES ($1, $2)", o.ID, o.Total); err != nil {
 		return err
 	}
-	return storage.AfterCommit(ctx, i.written.Inc)
+	return storage.AfterCommit(ctx, s.written.Inc)
 }

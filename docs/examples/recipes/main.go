@@ -19,12 +19,12 @@ import (
 
 func main() {
 	os.Exit(cmd.Program{
-		Name: "notes", Modules: all(), Commands: []cmd.Command{purge},
+		Name: "notes", Modules: allModules(), Commands: []cmd.Command{purgeCommand},
 		Brokers: []broker.Kind{webhook.Kind()},
 	}.Main())
 }
 
-func all() []modules.Module {
+func allModules() []modules.Module {
 	return []modules.Module{
 		gatewayfx.Module(),
 		userfx.With(userfx.Options{Roles: []string{"editor"}, NoRoutes: true}).
@@ -34,7 +34,7 @@ func all() []modules.Module {
 	}
 }
 
-var purge = cmd.Command{
+var purgeCommand = cmd.Command{
 	Name: "note purge", Args: "EMAIL", Help: "delete all notes of an account",
 	Run: func(ctx context.Context, in *cmd.Invocation) error {
 		notes, err := cmd.Client[note.Service](in)

@@ -34,7 +34,7 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestDrafts(t *testing.T) {
 	testenv.SkipIfRace(t)
 	modulestest.Portable(t, notefx.Module(), userfx.Module())
-	modulestest.Each(t, all(), func(t *testing.T, n *modulestest.Node) {
+	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
 		users := modulestest.Client[user.Service](n, "user", contract.Gateway)
 		ada, err := users.Register(t.Context(), user.RegisterRequest{Name: "Ada", Email: "ada@example.com", Password: modulestest.Password})
 		require.NoError(t, err)
@@ -58,7 +58,7 @@ func TestDrafts(t *testing.T) {
 func TestRecipes(t *testing.T) {
 	t.Parallel()
 	var host *modules.Host
-	list := append(all(), modules.Module{Name: "probe", About: "runs schedules", Offer: fx.Invoke(func(h *modules.Host) { host = h })})
+	list := append(allModules(), modules.Module{Name: "probe", About: "runs schedules", Offer: fx.Invoke(func(h *modules.Host) { host = h })})
 	n := modulestest.Start(t, modulestest.Modes()[0], list,
 		modulestest.Settings("note", func(s *notefx.Settings) { s.Invite, s.KeepDrafts = "sesame", time.Microsecond }))
 	do := func(method, path, token string, body any) modulestest.Reply {

@@ -17,8 +17,8 @@ import (
 	"shop/bank"
 )
 
-// plants are defects, each a patch in testdata/seeded_faults, and how shop chaos must name them.
-var plants = []struct {
+// seededFaults are defects, each a patch in testdata/seeded_faults, and how shop chaos must name them.
+var seededFaults = []struct {
 	name string
 	// kind and subject are those of the finding, cause and words those of the narrowing.
 	kind, subject, cause, words string
@@ -36,38 +36,38 @@ func TestChaos(t *testing.T) {
 	testenv.LongProof(t)
 	var runs sync.WaitGroup // not t.Parallel, which allows few at a time: these mostly wait
 	defer runs.Wait()
-	runs.Go(func() { t.Run("no defect", func(t *testing.T) { chaos(t, os.Args[0], 0) }) })
-	for _, plant := range plants {
+	runs.Go(func() { t.Run("no defect", func(t *testing.T) { runChaos(t, os.Args[0], 0) }) })
+	for _, fault := range seededFaults {
 		runs.Go(func() {
-			t.Run(plant.name, func(t *testing.T) {
-				dir := planted(t, plant.name)
+			t.Run(fault.name, func(t *testing.T) {
+				dir := copyWithFault(t, fault.name)
 				holon, err := filepath.Abs("../../..")
 				require.NoError(t, err)
 				runIn(t, dir, "go", "mod", "edit", "-replace", "holon="+holon)
 				runIn(t, dir, "go", "test", "-c", "-vet=off", "-o", "shop.test")
 
-				r := chaos(t, filepath.Join(dir, "shop.test"), 1)
+				r := runChaos(t, filepath.Join(dir, "shop.test"), 1)
 				require.Len(t, r.Findings, 1)
-				require.Equal(t, plant.kind, r.Findings[0].Kind)
-				require.Equal(t, plant.subject, r.Findings[0].Subject)
-				require.Equal(t, plant.cause, r.Cause.Faults)
-				require.Contains(t, r.Cause.Text, plant.words)
+				require.Equal(t, fault.kind, r.Findings[0].Kind)
+				require.Equal(t, fault.subject, r.Findings[0].Subject)
+				require.Equal(t, fault.cause, r.Cause.Faults)
+				require.Contains(t, r.Cause.Text, fault.words)
 			})
 		})
 	}
 }
 
-// TestPlantsApply tells of a change that outdates a patch long before make prove does.
-func TestPlantsApply(t *testing.T) {
+// TestSeededFaultsApply tells of a change that outdates a patch long before make prove does.
+func TestSeededFaultsApply(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	for _, plant := range plants {
-		planted(t, plant.name)
+	for _, fault := range seededFaults {
+		copyWithFault(t, fault.name)
 	}
 }
 
-// planted returns a copy of this program with a patch.
-func planted(t *testing.T, name string) (dir string) {
+// copyWithFault returns a copy of this program with a patch.
+func copyWithFault(t *testing.T, name string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
 	require.NoError(t, os.CopyFS(dir, os.DirFS(".")))
@@ -80,23 +80,23 @@ func runIn(t *testing.T, dir, program string, args ...string) {
 	c := exec.CommandContext(t.Context(), program, args...)
 	c.Dir = dir
 	c.Env = append(c.Environ(), "GIT_CEILING_DIRECTORIES="+filepath.Dir(dir)) // inside a repository, git apply would skip the files
-	said, err := c.CombinedOutput()
-	require.NoError(t, err, "%s", said)
+	output, err := c.CombinedOutput()
+	require.NoError(t, err, "%s", output)
 }
 
-type report struct {
+type chaosReport struct {
 	Findings []struct{ Kind, Subject, Text string }
 	Cause    struct{ Faults, Text string }
 }
 
-// chaos runs a test binary as the shop, as the load and as the check, and requires the exit code.
-func chaos(t *testing.T, binary string, code int) (r report) {
+// runChaos runs a test binary as the shop, as the load and as the check, and requires the exit code.
+func runChaos(t *testing.T, binary string, code int) (r chaosReport) {
 	t.Helper()
-	server := httptest.NewServer(&bank.Bank{Most: most})
+	server := httptest.NewServer(&bank.Bank{MaxAmount: bankMaxAmount})
 	defer server.Close()
 	c := exec.Command(binary, "chaos", "--seed", "1", "--for", "1m", "-o", "json", "--set", "payment.bank="+server.URL,
-		"--check", asShop+`= "$SHOP_TEST" -test.run '^TestBooks$'`, "--", "env", asShop+"=", binary, "-test.run", "^TestLoad$")
-	c.Env = append(os.Environ(), asShop+"=1", "SHOP_TEST="+binary, "BANK_URL="+server.URL)
+		"--check", runAsShopEnv+`= "$SHOP_TEST" -test.run '^TestChargesMatchOrders$'`, "--", "env", runAsShopEnv+"=", binary, "-test.run", "^TestLoad$")
+	c.Env = append(os.Environ(), runAsShopEnv+"=1", "SHOP_TEST="+binary, "BANK_URL="+server.URL)
 	var progress bytes.Buffer
 	c.Stderr = &progress
 	out, err := c.Output()

@@ -12,11 +12,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// most is what the tests' banks pay for an order.
-const most = 900
+// bankMaxAmount is what the tests' banks pay for an order.
+const bankMaxAmount = 900
 
-// retryFor is how long a customer retries a request. On a busy machine, several outages in a row take more than a minute.
-const retryFor = 5 * time.Minute
+// retryTimeout is how long a customer retries a request. On a busy machine, several outages in a row take more than a minute.
+const retryTimeout = 5 * time.Minute
 
 // customer orders from a shop, parts of which may be down.
 type customer struct {
@@ -24,14 +24,14 @@ type customer struct {
 	url, token string
 }
 
-// placed is an order as a customer sees it.
-type placed struct {
+// placedOrder is an order as a customer sees it.
+type placedOrder struct {
 	ID, Status string
 	Total      int64
 }
 
-// ask returns 0 where the shop does not answer. key may be empty.
-func (c *customer) ask(method, path, key string, body, out any) int {
+// send returns 0 where the shop does not answer. key may be empty.
+func (c *customer) send(method, path, key string, body, out any) int {
 	c.t.Helper()
 	text, err := json.Marshal(body)
 	require.NoError(c.t, err)
@@ -56,26 +56,26 @@ func (c *customer) ask(method, path, key string, body, out any) int {
 	return resp.StatusCode
 }
 
-// order places an order, and repeats it until it is answered.
-func (c *customer) order(key string, price int) placed {
+// placeOrder places an order, and repeats it until it is answered.
+func (c *customer) placeOrder(key string, price int) placedOrder {
 	c.t.Helper()
-	var o placed
+	var o placedOrder
 	item := map[string]any{"sku": "book", "quantity": 1, "unit_price": price}
 	body := map[string]any{"currency": "EUR", "items": []any{item}}
-	require.Eventually(c.t, func() bool { return c.ask("POST", "/orders", key, body, &o) == http.StatusCreated }, retryFor, 5*time.Millisecond)
+	require.Eventually(c.t, func() bool { return c.send("POST", "/orders", key, body, &o) == http.StatusCreated }, retryTimeout, 5*time.Millisecond)
 	return o
 }
 
-// orders returns all orders of the customer.
-func (c *customer) orders() (all []placed) {
+// listOrders returns all orders of the customer.
+func (c *customer) listOrders() (all []placedOrder) {
 	c.t.Helper()
 	for cursor := ""; ; {
 		var page struct {
-			Items []placed
+			Items []placedOrder
 			Next  string `json:"next_cursor"`
 		}
-		require.Eventually(c.t, func() bool { return c.ask("GET", "/orders?limit=200&cursor="+cursor, "", nil, &page) == http.StatusOK },
-			retryFor, 5*time.Millisecond)
+		require.Eventually(c.t, func() bool { return c.send("GET", "/orders?limit=200&cursor="+cursor, "", nil, &page) == http.StatusOK },
+			retryTimeout, 5*time.Millisecond)
 		all = append(all, page.Items...)
 		if cursor = page.Next; cursor == "" {
 			return all

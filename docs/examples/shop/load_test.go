@@ -21,10 +21,10 @@ import (
 
 // These two tests are the command and the check of a chaos run. BANK_URL is the bank that the nodes use:
 //
-//	shop chaos --for 1m --set payment.bank=$BANK_URL --check 'go test -count=1 -run TestBooks' -- go test -count=1 -run TestLoad
+//	shop chaos --for 1m --set payment.bank=$BANK_URL --check 'go test -count=1 -run TestChargesMatchOrders' -- go test -count=1 -run TestLoad
 
-// underChaos returns the gateway's address and the folder of the run.
-func underChaos(t *testing.T) (url, dir string) {
+// chaosEnv returns the gateway's address and the folder of the run.
+func chaosEnv(t *testing.T) (url, dir string) {
 	t.Helper()
 	if os.Getenv("CHAOS_URL") == "" {
 		t.Skip("shop chaos runs this test")
@@ -32,7 +32,7 @@ func underChaos(t *testing.T) (url, dir string) {
 	return os.Getenv("CHAOS_URL"), os.Getenv("CHAOS_DIR")
 }
 
-// account is what a round of TestLoad leaves for TestBooks. Orders has the status in which each must end, or "" if either is right.
+// account is what a round of TestLoad leaves for TestChargesMatchOrders. Orders has the status in which each must end, or "" if either is right.
 type account struct {
 	Token  string
 	Orders map[string]string
@@ -45,8 +45,8 @@ func (a account) save(t *testing.T, file string) {
 	require.NoError(t, os.WriteFile(file, text, 0o600))
 }
 
-// accountsIn joins the files of each customer.
-func accountsIn(t *testing.T, dir string) (all []account) {
+// loadAccounts joins the files of each customer.
+func loadAccounts(t *testing.T, dir string) (all []account) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
 	require.NoError(t, err)
@@ -66,26 +66,26 @@ func accountsIn(t *testing.T, dir string) (all []account) {
 
 // TestLoad has a new customer sign up and buy. Meanwhile the first customer browses and buys, also while a sign-up waits for an outage to end.
 func TestLoad(t *testing.T) {
-	url, dir := underChaos(t)
+	url, dir := chaosEnv(t)
 	name := os.Getenv("CHAOS_ROUND")
 	round, done := context.WithCancel(t.Context())
-	var regular sync.WaitGroup
-	defer regular.Wait()
+	var firstCustomer sync.WaitGroup
+	defer firstCustomer.Wait()
 	defer done()
-	if earlier := accountsIn(t, dir); len(earlier) > 0 {
+	if earlier := loadAccounts(t, dir); len(earlier) > 0 {
 		token := earlier[0].Token
-		regular.Go(func() {
+		firstCustomer.Go(func() {
 			t.Run("browse", func(t *testing.T) {
 				for tick := time.Tick(200 * time.Millisecond); round.Err() == nil; <-tick {
 					browse(&customer{t: t, url: url, token: token})
 				}
 			})
 		})
-		regular.Go(func() {
+		firstCustomer.Go(func() {
 			t.Run("buy", func(t *testing.T) {
 				c, bought := &customer{t: t, url: url, token: token}, make(map[string]string)
 				for tick := time.Tick(200 * time.Millisecond); round.Err() == nil; <-tick {
-					bought[c.order(fmt.Sprint(name, "-", len(bought)), 100).ID] = "confirmed"
+					bought[c.placeOrder(fmt.Sprint(name, "-", len(bought)), 100).ID] = "confirmed"
 				}
 				account{token, bought}.save(t, filepath.Join(dir, name+"b.json"))
 			})
@@ -97,45 +97,45 @@ func TestLoad(t *testing.T) {
 		Token string `json:"access_token"`
 	}
 	form := map[string]string{"name": "Ada", "email": "ada" + name + "@example.com", "password": "correct horse"}
-	require.Contains(t, []int{http.StatusCreated, http.StatusConflict}, me.retry("POST", "/users", form, nil)) // an earlier try may have worked
+	require.Contains(t, []int{http.StatusCreated, http.StatusConflict}, me.sendWithRetry("POST", "/users", form, nil)) // an earlier try may have worked
 	delete(form, "name")
-	require.Equal(t, http.StatusCreated, me.retry("POST", "/sessions", form, &session))
+	require.Equal(t, http.StatusCreated, me.sendWithRetry("POST", "/sessions", form, &session))
 	me.token = session.Token
 
 	mine := account{Token: me.token, Orders: make(map[string]string)}
 	for i, tick := 0, time.Tick(150*time.Millisecond); i < 6; i++ {
-		mine.Orders[me.order(fmt.Sprint("paid-", i), 100+i).ID] = "confirmed"
+		mine.Orders[me.placeOrder(fmt.Sprint("paid-", i), 100+i).ID] = "confirmed"
 		<-tick
 	}
-	mine.Orders[me.order("declined", most+1).ID] = "cancelled"
-	regretted := me.order("regretted", 100).ID
+	mine.Orders[me.placeOrder("declined", bankMaxAmount+1).ID] = "cancelled"
+	regretted := me.placeOrder("regretted", 100).ID
 	mine.Orders[regretted] = ""
-	require.Contains(t, []int{http.StatusOK, http.StatusConflict}, me.retry("POST", "/orders/"+regretted+"/cancel", nil, nil)) // it may be too late
+	require.Contains(t, []int{http.StatusOK, http.StatusConflict}, me.sendWithRetry("POST", "/orders/"+regretted+"/cancel", nil, nil)) // it may be too late
 	mine.save(t, filepath.Join(dir, name+".json"))
 }
 
 func browse(c *customer) {
-	require.Equal(c.t, http.StatusOK, c.retry("GET", "/orders", nil, nil))
+	require.Equal(c.t, http.StatusOK, c.sendWithRetry("GET", "/orders", nil, nil))
 }
 
-// retry repeats a request while a part of the shop is down, and returns the first other status.
-func (c *customer) retry(method, path string, body, out any) (code int) {
+// sendWithRetry repeats a request while a part of the shop is down, and returns the first other status.
+func (c *customer) sendWithRetry(method, path string, body, out any) (code int) {
 	c.t.Helper()
 	require.Eventually(c.t, func() bool {
-		code = c.ask(method, path, "", body, out)
+		code = c.send(method, path, "", body, out)
 		return code != 0 && code != http.StatusServiceUnavailable && code != http.StatusGatewayTimeout
-	}, retryFor, 20*time.Millisecond, "%s %s", method, path)
+	}, retryTimeout, 20*time.Millisecond, "%s %s", method, path)
 	return code
 }
 
-// TestBooks checks that no order is lost, that the bank has charged each confirmed order once, and no other.
-func TestBooks(t *testing.T) {
-	url, dir := underChaos(t)
-	accounts := accountsIn(t, dir)
+// TestChargesMatchOrders checks that no order is lost, that the bank has charged each confirmed order once, and no other.
+func TestChargesMatchOrders(t *testing.T) {
+	url, dir := chaosEnv(t)
+	accounts := loadAccounts(t, dir)
 	require.NotEmpty(t, accounts)
-	var orders []placed
+	var orders []placedOrder
 	for _, a := range accounts {
-		own := (&customer{t: t, url: url, token: a.Token}).orders()
+		own := (&customer{t: t, url: url, token: a.Token}).listOrders()
 		require.Len(t, own, len(a.Orders))
 		for _, o := range own {
 			require.Contains(t, a.Orders, o.ID)
@@ -146,20 +146,20 @@ func TestBooks(t *testing.T) {
 		}
 		orders = append(orders, own...)
 	}
-	teller := &customer{t: t, url: os.Getenv("BANK_URL")}
+	bankClient := &customer{t: t, url: os.Getenv("BANK_URL")}
 	var wrong string
-	for giveUp, tick := time.Now().Add(5*time.Second), time.Tick(200*time.Millisecond); time.Now().Before(giveUp); <-tick {
+	for deadline, tick := time.Now().Add(5*time.Second), time.Tick(200*time.Millisecond); time.Now().Before(deadline); <-tick {
 		var payments map[string]bank.Payment
-		require.Equal(t, http.StatusOK, teller.ask("GET", "/payments", "", nil, &payments))
-		if wrong = wronglyCharged(orders, payments); wrong == "" {
+		require.Equal(t, http.StatusOK, bankClient.send("GET", "/payments", "", nil, &payments))
+		if wrong = describeWrongCharge(orders, payments); wrong == "" {
 			return
 		}
 	}
 	t.Fatal(wrong)
 }
 
-// wronglyCharged describes the first order that was not charged as it should be. A payment's reference begins with the order's id.
-func wronglyCharged(orders []placed, payments map[string]bank.Payment) string {
+// describeWrongCharge describes the first order that was not charged as it should be. A payment's reference begins with the order's id.
+func describeWrongCharge(orders []placedOrder, payments map[string]bank.Payment) string {
 	for _, o := range orders {
 		charges := 0
 		for reference, p := range payments {

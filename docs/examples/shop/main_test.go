@@ -5,11 +5,11 @@ import (
 	"testing"
 )
 
-// asShop has this test binary be the program, for the tests that start and kill it.
-const asShop = "BE_THE_SHOP"
+// runAsShopEnv has this test binary be the program, for the tests that start and kill it.
+const runAsShopEnv = "BE_THE_SHOP"
 
 func TestMain(m *testing.M) {
-	if os.Getenv(asShop) != "" {
+	if os.Getenv(runAsShopEnv) != "" {
 		main()
 	}
 	os.Exit(m.Run())

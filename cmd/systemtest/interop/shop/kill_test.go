@@ -43,7 +43,7 @@ func TestKilledWhilePaying(t *testing.T) {
 
 func killWhilePaying(t *testing.T, groups [][]string, kills int) {
 	a := &assassin{}
-	b := &bank.Bank{Most: most, Mood: a.watch}
+	b := &bank.Bank{MaxAmount: most, InjectFault: a.watch}
 	server := httptest.NewServer(b)
 	defer server.Close()
 	shop := open(t, server.URL, groups)

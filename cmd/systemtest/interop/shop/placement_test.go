@@ -52,7 +52,7 @@ func TestPlacements(t *testing.T) {
 
 func travel(t *testing.T, groups [][]string) (s story) {
 	m := &mood{}
-	b := &bank.Bank{Most: most, Mood: m.answer}
+	b := &bank.Bank{MaxAmount: most, InjectFault: m.answer}
 	server := httptest.NewServer(b)
 	defer server.Close()
 	shop := open(t, server.URL, groups)

@@ -16,7 +16,7 @@ import (
 // TestRestoreNamesPayment restores order from before ten orders that the bank has charged. The operator is told so, also beforehand.
 func TestRestoreNamesPayment(t *testing.T) {
 	t.Parallel()
-	server := httptest.NewServer(&bank.Bank{Most: most})
+	server := httptest.NewServer(&bank.Bank{MaxAmount: most})
 	defer server.Close()
 	shop := open(t, server.URL, [][]string{{"gateway", "order", "payment", "registry", "user"}})
 	dir, early, late := shop.dir, filepath.Join(t.TempDir(), "early"), filepath.Join(t.TempDir(), "late")

@@ -19,39 +19,39 @@ type Errors struct {
 	Errors map[string][]string `json:"errors"`
 }
 
-// ErrorsOf words an error of the gateway or of a module as the specification does.
-func ErrorsOf(_ *http.Request, p *web.Problem) Errors {
-	all := map[string][]string{}
+// FormatProblem words an error of the gateway or of a module as the specification does.
+func FormatProblem(_ *http.Request, p *web.Problem) Errors {
+	messages := map[string][]string{}
 	for _, f := range p.Errors {
 		message := f.Message
 		if f.Rule() == "required" {
-			message = blank
+			message = blankMessage
 		}
-		all[f.Field()] = append(all[f.Field()], message)
+		messages[f.Field()] = append(messages[f.Field()], message)
 	}
 	switch {
-	case len(all) > 0:
+	case len(messages) > 0:
 	case errors.Is(p, web.ErrNoToken):
-		all["token"] = []string{"is missing"}
+		messages["token"] = []string{"is missing"}
 	case p.Status == http.StatusUnauthorized:
-		all["token"] = []string{"is invalid"}
+		messages["token"] = []string{"is invalid"}
 	default:
-		all["request"] = []string{p.Detail}
+		messages["request"] = []string{p.Detail}
 	}
-	return Errors{all}
+	return Errors{messages}
 }
 
-// Fault returns an error about a field or a thing.
-func Fault(code status.Code, name, message string) error {
+// FieldError returns an error about a field or a thing.
+func FieldError(code status.Code, name, message string) error {
 	return status.New(code, "", "%s %s", name, message).WithField(name, message)
 }
 
-const blank = "can't be blank"
+const blankMessage = "can't be blank"
 
-// NotBlank refuses a text that is given and has nothing but white space.
-func NotBlank(name string, text *string) error {
+// CheckNotBlank refuses a text that is given and has nothing but white space.
+func CheckNotBlank(name string, text *string) error {
 	if text != nil && strings.TrimSpace(*text) == "" {
-		return Fault(status.Invalid, name, blank)
+		return FieldError(status.Invalid, name, blankMessage)
 	}
 	return nil
 }
@@ -70,8 +70,8 @@ func (Optional[T]) Schema(r huma.Registry) *huma.Schema {
 	return r.Schema(reflect.TypeFor[T](), true, "")
 }
 
-// Out is a response with a body.
-type Out[B any] struct{ Body B }
+// Response is a response with a body.
+type Response[B any] struct{ Body B }
 
-// Reply returns a response, or the error.
-func Reply[B any](body B, err error) (*Out[B], error) { return &Out[B]{body}, err }
+// Respond returns a response, or the error.
+func Respond[B any](body B, err error) (*Response[B], error) { return &Response[B]{body}, err }

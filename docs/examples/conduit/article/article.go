@@ -23,17 +23,17 @@ type Service interface {
 	Create(ctx context.Context, r Draft) (Article, error)
 	// Update changes the fields that are not nil. A new title gives a new slug.
 	Update(ctx context.Context, r Draft) (Article, error)
-	Delete(ctx context.Context, r Ref) (Done, error)
+	Delete(ctx context.Context, r Ref) (Empty, error)
 	//holon:idempotent
 	Favor(ctx context.Context, r Favorite) (Article, error)
 	// ListTags returns the tags that are used most.
 	//holon:idempotent
-	ListTags(ctx context.Context, r Done) (Tags, error)
+	ListTags(ctx context.Context, r Empty) (Tags, error)
 	// ListComments returns the comments of an article, the oldest first.
 	//holon:idempotent
 	ListComments(ctx context.Context, r Ref) (Comments, error)
-	AddComment(ctx context.Context, r Remark) (Comment, error)
-	DeleteComment(ctx context.Context, r Ref) (Done, error)
+	AddComment(ctx context.Context, r NewComment) (Comment, error)
+	DeleteComment(ctx context.Context, r Ref) (Empty, error)
 }
 
 // Article is a text.
@@ -111,8 +111,8 @@ type Favorite struct {
 	Is   bool
 }
 
-// Remark is a new comment.
-type Remark struct{ Slug, Body string }
+// NewComment is a new comment.
+type NewComment struct{ Slug, Body string }
 
-// Done is a request or a reply with nothing to say.
-type Done struct{}
+// Empty is a request or a reply with nothing to say.
+type Empty struct{}

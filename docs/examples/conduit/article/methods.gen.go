@@ -23,7 +23,7 @@ var Update = contract.Method[Draft, Article]{Name: "article.update",
 	Callers: []contract.Caller{contract.Gateway}}
 
 // Delete describes the method article.delete. See [Service.Delete] for what it does.
-var Delete = contract.Method[Ref, Done]{Name: "article.delete",
+var Delete = contract.Method[Ref, Empty]{Name: "article.delete",
 	Callers: []contract.Caller{contract.Gateway}}
 
 // Favor describes the method article.favor. See [Service.Favor] for what it does.
@@ -31,7 +31,7 @@ var Favor = contract.Method[Favorite, Article]{Name: "article.favor", Idempotent
 	Callers: []contract.Caller{contract.Gateway}}
 
 // ListTags describes the method article.list_tags. See [Service.ListTags] for what it does.
-var ListTags = contract.Method[Done, Tags]{Name: "article.list_tags", Idempotent: true,
+var ListTags = contract.Method[Empty, Tags]{Name: "article.list_tags", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
 
 // ListComments describes the method article.list_comments. See [Service.ListComments] for what it does.
@@ -39,11 +39,11 @@ var ListComments = contract.Method[Ref, Comments]{Name: "article.list_comments",
 	Callers: []contract.Caller{contract.Gateway}}
 
 // AddComment describes the method article.add_comment. See [Service.AddComment] for what it does.
-var AddComment = contract.Method[Remark, Comment]{Name: "article.add_comment",
+var AddComment = contract.Method[NewComment, Comment]{Name: "article.add_comment",
 	Callers: []contract.Caller{contract.Gateway}}
 
 // DeleteComment describes the method article.delete_comment. See [Service.DeleteComment] for what it does.
-var DeleteComment = contract.Method[Ref, Done]{Name: "article.delete_comment",
+var DeleteComment = contract.Method[Ref, Empty]{Name: "article.delete_comment",
 	Callers: []contract.Caller{contract.Gateway}}
 
 // methods are those of all interfaces, for Contract.

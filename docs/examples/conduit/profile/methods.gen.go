@@ -23,15 +23,15 @@ var Update = contract.Method[Changes, User]{Name: "profile.update",
 	Callers: []contract.Caller{contract.Gateway}}
 
 // Get describes the method profile.get. See [Service.Get] for what it does.
-var Get = contract.Method[Name, Profile]{Name: "profile.get", Idempotent: true,
+var Get = contract.Method[GetRequest, Profile]{Name: "profile.get", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
 
 // Follow describes the method profile.follow. See [Service.Follow] for what it does.
-var Follow = contract.Method[Following, Profile]{Name: "profile.follow", Idempotent: true,
+var Follow = contract.Method[FollowRequest, Profile]{Name: "profile.follow", Idempotent: true,
 	Callers: []contract.Caller{contract.Gateway}}
 
 // Find describes the method profile.find. See [Service.Find] for what it does.
-var Find = contract.Method[Query, Found]{Name: "profile.find", Idempotent: true,
+var Find = contract.Method[Query, FindResult]{Name: "profile.find", Idempotent: true,
 	Callers: []contract.Caller{"article"}}
 
 // methods are those of all interfaces, for Contract.

@@ -25,13 +25,13 @@ type Service interface {
 	Update(ctx context.Context, r Changes) (User, error)
 	// Get returns a profile as the user of the request sees it.
 	//holon:idempotent
-	Get(ctx context.Context, r Name) (Profile, error)
+	Get(ctx context.Context, r GetRequest) (Profile, error)
 	// Follow has the user of the request follow a profile, or stop that.
 	//holon:idempotent
-	Follow(ctx context.Context, r Following) (Profile, error)
+	Follow(ctx context.Context, r FollowRequest) (Profile, error)
 	// Find returns the profiles that a query selects.
 	//holon:idempotent callers=article
-	Find(ctx context.Context, r Query) (Found, error)
+	Find(ctx context.Context, r Query) (FindResult, error)
 }
 
 // User is what users see of themselves.
@@ -65,11 +65,11 @@ type Changes struct {
 	Token                                 string
 }
 
-// Name names a profile.
-type Name struct{ Username string }
+// GetRequest names a profile.
+type GetRequest struct{ Username string }
 
-// Following says whether to follow a profile.
-type Following struct {
+// FollowRequest says whether to follow a profile.
+type FollowRequest struct {
 	Username string
 	Follow   bool
 }
@@ -81,5 +81,5 @@ type Query struct {
 	Followed bool
 }
 
-// Found are profiles by their accounts' ids.
-type Found struct{ ByID map[string]Profile }
+// FindResult are profiles by their accounts' ids.
+type FindResult struct{ ByID map[string]Profile }

@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Each calls scan for each row of a query.
-func Each(ctx context.Context, db *sql.DB, text string, args []any, scan func(*sql.Rows) error) error {
-	rows, err := db.QueryContext(ctx, text, args...)
+// EachRow calls scan for each row of a query.
+func EachRow(ctx context.Context, db *sql.DB, statement string, args []any, scan func(*sql.Rows) error) error {
+	rows, err := db.QueryContext(ctx, statement, args...)
 	if err != nil {
 		return err
 	}

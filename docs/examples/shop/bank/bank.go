@@ -18,10 +18,10 @@ type Payment struct {
 
 // Bank answers POST /payments/{order}/{reserve,capture,release}, and GET /payments with all that it knows.
 type Bank struct {
-	// Mood is asked before and after each request does its work. What it returns is answered instead, 0 for nothing; it may also take its time.
-	Mood func(when, what, order string) (code int)
-	// Most is the highest amount that is not declined, 0 for any.
-	Most int64
+	// InjectFault is asked before and after each request does its work. What it returns is answered instead, 0 for nothing; it may also take its time.
+	InjectFault func(when, step, order string) (code int)
+	// MaxAmount is the highest amount that is not declined, 0 for any.
+	MaxAmount int64
 
 	mu       sync.Mutex
 	payments map[string]*Payment
@@ -32,8 +32,8 @@ func (b *Bank) Payments() map[string]Payment {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	out := make(map[string]Payment, len(b.payments))
-	for id, p := range b.payments {
-		out[id] = *p
+	for orderID, p := range b.payments {
+		out[orderID] = *p
 	}
 	return out
 }
@@ -46,24 +46,24 @@ func (b *Bank) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		_ = json.NewEncoder(w).Encode(b.Payments()) // a client that is gone
 	})
 	mux.HandleFunc("POST /payments/{order}/{what}", func(w http.ResponseWriter, r *http.Request) {
-		id, what := r.PathValue("order"), r.PathValue("what")
-		if b.Mood != nil {
-			if code := b.Mood("before", what, id); code != 0 {
+		orderID, step := r.PathValue("order"), r.PathValue("what")
+		if b.InjectFault != nil {
+			if code := b.InjectFault("before", step, orderID); code != 0 {
 				w.WriteHeader(code)
 				return
 			}
 		}
-		var asked struct {
+		var request struct {
 			Amount int64 `json:"amount"`
 		}
-		if err := json.NewDecoder(r.Body).Decode(&asked); err != nil {
+		if err := json.NewDecoder(r.Body).Decode(&request); err != nil {
 			w.WriteHeader(http.StatusBadRequest)
 			return
 		}
-		code := b.step(id, what, asked.Amount)
-		if b.Mood != nil {
-			if other := b.Mood("after", what, id); other != 0 {
-				code = other // it is done, and the client does not know
+		code := b.applyStep(orderID, step, request.Amount)
+		if b.InjectFault != nil {
+			if faultCode := b.InjectFault("after", step, orderID); faultCode != 0 {
+				code = faultCode // it is done, and the client does not know
 			}
 		}
 		w.WriteHeader(code)
@@ -71,20 +71,20 @@ func (b *Bank) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	mux.ServeHTTP(w, r)
 }
 
-func (b *Bank) step(id, what string, amount int64) int {
+func (b *Bank) applyStep(orderID, step string, amount int64) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	if b.payments == nil {
 		b.payments = make(map[string]*Payment)
 	}
-	p := b.payments[id]
-	switch what {
+	p := b.payments[orderID]
+	switch step {
 	case "reserve":
-		if b.Most > 0 && amount > b.Most {
+		if b.MaxAmount > 0 && amount > b.MaxAmount {
 			return http.StatusPaymentRequired
 		}
 		if p == nil {
-			b.payments[id] = &Payment{Amount: amount, Reserved: true}
+			b.payments[orderID] = &Payment{Amount: amount, Reserved: true}
 		}
 		return http.StatusOK
 	case "capture":
@@ -99,7 +99,7 @@ func (b *Bank) step(id, what string, amount int64) int {
 	case "release":
 		if p == nil { // nothing will be reserved for it any more
 			p = &Payment{}
-			b.payments[id] = p
+			b.payments[orderID] = p
 		}
 		p.Released = true
 		return http.StatusOK

@@ -21,13 +21,13 @@ type Settings struct {
 	Limit time.Duration `yaml:"limit" help:"how long an order waits for its payment before it is cancelled"`
 }
 
-// overdue is announced when the time for a payment is over.
-var overdue = contract.Topic[order.Order]{Name: "payment.overdue", Schema: 1,
+// becameOverdue is announced when the time for a payment is over.
+var becameOverdue = contract.Topic[order.Order]{Name: "payment.overdue", Schema: 1,
 	Key: func(o order.Order) string { return o.ID }, Version: func(o order.Order) int64 { return o.Version }}
 
 var (
-	charges = contract.Subscriber{Name: "payment.charges", Topics: []contract.AnyTopic{order.WasCreated, order.WasCancelled}}
-	limits  = contract.Subscriber{Name: "payment.limits", Topics: []contract.AnyTopic{order.WasCreated, overdue}}
+	chargeSubscriber  = contract.Subscriber{Name: "payment.charges", Topics: []contract.AnyTopic{order.WasCreated, order.WasCancelled}}
+	timeoutSubscriber = contract.Subscriber{Name: "payment.limits", Topics: []contract.AnyTopic{order.WasCreated, becameOverdue}}
 )
 
 //go:embed migrations
@@ -37,16 +37,16 @@ var migrations embed.FS
 func Module() modules.Module {
 	return modules.Module{
 		Name: "payment", About: "what customers pay for their orders",
-		Contract:    contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{overdue}},
+		Contract:    contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{becameOverdue}},
 		Needs:       []string{"order"},
-		Subscribers: []contract.Subscriber{charges, limits},
+		Subscribers: []contract.Subscriber{chargeSubscriber, timeoutSubscriber},
 		Settings:    func() any { return &Settings{Bank: "http://127.0.0.1:9090", Limit: 15 * time.Minute} },
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
-			modules.Subscriptions((*payments).subscriptions),
-			fx.Provide(fx.Private, func(db *storage.DB, s *Settings, orders order.Service, outbox *events.Outbox) *payments {
+			modules.Subscriptions((*service).subscriptions),
+			fx.Provide(fx.Private, func(db *storage.DB, settings *Settings, orders order.Service, outbox *events.Outbox) *service {
 				client := &http.Client{Timeout: bankTimeout}
-				return &payments{orders: orders, bank: bank{s.Bank, client}, book: book{storage.SQL(db)}, outbox: outbox, limit: s.Limit}
+				return &service{orders: orders, bank: bankClient{settings.Bank, client}, store: paymentStore{storage.SQL(db)}, outbox: outbox, timeout: settings.Limit}
 			}),
 		),
 	}

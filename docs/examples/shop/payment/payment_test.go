@@ -27,8 +27,8 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// shop runs a test in every way that calls can travel, beside a bank.
-func shop(t *testing.T, b *bank.Bank, limit time.Duration, test func(t *testing.T, n *modulestest.Node, token string)) {
+// runWithBank runs a test in every way that calls can travel, beside a bank.
+func runWithBank(t *testing.T, b *bank.Bank, limit time.Duration, test func(t *testing.T, n *modulestest.Node, token string)) {
 	t.Helper()
 	retry := []time.Duration{time.Millisecond}
 	for len(retry) < 40 { // so that no event is given up
@@ -46,7 +46,7 @@ func shop(t *testing.T, b *bank.Bank, limit time.Duration, test func(t *testing.
 		modulestest.Delivery(func(s *events.Settings) { s.Retry = retry }))
 }
 
-func place(t *testing.T, n *modulestest.Node, token string, price int) (id string) {
+func placeOrder(t *testing.T, n *modulestest.Node, token string, price int) (id string) {
 	t.Helper()
 	body, err := json.Marshal(map[string]any{"currency": "EUR", "items": []any{map[string]any{"sku": "book", "quantity": 1, "unit_price": price}}})
 	require.NoError(t, err)
@@ -57,7 +57,7 @@ func place(t *testing.T, n *modulestest.Node, token string, price int) (id strin
 	return o.ID
 }
 
-func stateOf(t *testing.T, n *modulestest.Node, token, id string) string {
+func orderStatus(t *testing.T, n *modulestest.Node, token, id string) string {
 	t.Helper()
 	r := n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/orders/" + id, Token: token})
 	var o struct{ Status string }
@@ -67,33 +67,33 @@ func stateOf(t *testing.T, n *modulestest.Node, token, id string) string {
 
 func TestPaid(t *testing.T) {
 	t.Parallel()
-	b := &bank.Bank{Most: 1000}
-	shop(t, b, time.Hour, func(t *testing.T, n *modulestest.Node, token string) {
-		cheap, dear := place(t, n, token, 999), place(t, n, token, 1001)
+	b := &bank.Bank{MaxAmount: 1000}
+	runWithBank(t, b, time.Hour, func(t *testing.T, n *modulestest.Node, token string) {
+		cheap, expensive := placeOrder(t, n, token, 999), placeOrder(t, n, token, 1001)
 		n.AwaitEvents(t)
-		require.Equal(t, "confirmed", stateOf(t, n, token, cheap))
+		require.Equal(t, "confirmed", orderStatus(t, n, token, cheap))
 		require.Equal(t, bank.Payment{Amount: 999, Reserved: true, Captured: true, Charges: 1}, b.Payments()[cheap])
-		require.Equal(t, "cancelled", stateOf(t, n, token, dear))
-		require.Zero(t, b.Payments()[dear].Charges)
+		require.Equal(t, "cancelled", orderStatus(t, n, token, expensive))
+		require.Zero(t, b.Payments()[expensive].Charges)
 	})
 }
 
-// TestConfirmedByHand has an admin confirm an order whose payment is under way. The customer pays for it all the same.
-func TestConfirmedByHand(t *testing.T) {
+// TestConfirmedByAdmin has an admin confirm an order whose payment is under way. The customer pays for it all the same.
+func TestConfirmedByAdmin(t *testing.T) {
 	t.Parallel()
 	var orders sync.Map
 	confirmed := func(id string) chan struct{} {
 		c, _ := orders.LoadOrStore(id, make(chan struct{}))
 		return c.(chan struct{})
 	}
-	b := &bank.Bank{Mood: func(when, what, id string) int {
-		if when == "after" && what == "reserve" {
+	b := &bank.Bank{InjectFault: func(phase, step, id string) int {
+		if phase == "after" && step == "reserve" {
 			<-confirmed(id)
 		}
 		return 0
 	}}
-	shop(t, b, time.Hour, func(t *testing.T, n *modulestest.Node, token string) {
-		id := place(t, n, token, 100)
+	runWithBank(t, b, time.Hour, func(t *testing.T, n *modulestest.Node, token string) {
+		id := placeOrder(t, n, token, 100)
 		_, err := modulestest.Client[order.Service](n, "order", contract.Gateway).Confirm(modulestest.As(t, "root", contract.RoleAdmin), order.ChangeRequest{ID: id})
 		close(confirmed(id))
 		require.NoError(t, err)
@@ -102,20 +102,20 @@ func TestConfirmedByHand(t *testing.T) {
 	})
 }
 
-// TestMoodyBank has a third of all steps fail, before or after the bank has done them, while customers cancel orders. Money and orders agree
+// TestUnreliableBank has a third of all steps fail, before or after the bank has done them, while customers cancel orders. Money and orders agree
 // in the end.
-func TestMoodyBank(t *testing.T) {
+func TestUnreliableBank(t *testing.T) {
 	t.Parallel()
-	b := &bank.Bank{Mood: func(string, string, string) int {
+	b := &bank.Bank{InjectFault: func(string, string, string) int {
 		if rand.IntN(6) == 0 {
 			return http.StatusBadGateway
 		}
 		return 0
 	}}
-	shop(t, b, time.Hour, func(t *testing.T, n *modulestest.Node, token string) {
+	runWithBank(t, b, time.Hour, func(t *testing.T, n *modulestest.Node, token string) {
 		var placed []string
 		for i := range 40 {
-			id := place(t, n, token, 100+i)
+			id := placeOrder(t, n, token, 100+i)
 			placed = append(placed, id)
 			if i%4 == 0 { // whoever comes first
 				n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/orders/" + id + "/cancel", Token: token})
@@ -124,7 +124,7 @@ func TestMoodyBank(t *testing.T) {
 		n.AwaitEvents(t)
 		for _, id := range placed {
 			p := b.Payments()[id]
-			switch state := stateOf(t, n, token, id); state {
+			switch state := orderStatus(t, n, token, id); state {
 			case "confirmed":
 				require.Equal(t, 1, p.Charges)
 				require.False(t, p.Released)
@@ -141,14 +141,14 @@ func TestMoodyBank(t *testing.T) {
 // TestOverdue cancels an order that the bank does not answer for.
 func TestOverdue(t *testing.T) {
 	t.Parallel()
-	b := &bank.Bank{Mood: func(_, what, _ string) int {
-		if what == "reserve" {
+	b := &bank.Bank{InjectFault: func(_, step, _ string) int {
+		if step == "reserve" {
 			return http.StatusServiceUnavailable
 		}
 		return 0
 	}}
-	shop(t, b, 50*time.Millisecond, func(t *testing.T, n *modulestest.Node, token string) {
-		id := place(t, n, token, 100)
-		require.Eventually(t, func() bool { return stateOf(t, n, token, id) == "cancelled" }, 20*time.Second, 10*time.Millisecond)
+	runWithBank(t, b, 50*time.Millisecond, func(t *testing.T, n *modulestest.Node, token string) {
+		id := placeOrder(t, n, token, 100)
+		require.Eventually(t, func() bool { return orderStatus(t, n, token, id) == "cancelled" }, 20*time.Second, 10*time.Millisecond)
 	})
 }

@@ -6,20 +6,20 @@ import (
 	"errors"
 )
 
-// book remembers what became of the payment of each order.
-type book struct {
+// paymentStore remembers what became of the payment of each order.
+type paymentStore struct {
 	db *sql.DB
 }
 
-func (b book) note(ctx context.Context, id, state string) error {
-	_, err := b.db.ExecContext(ctx, `INSERT INTO payments (order_id, state) VALUES ($1, $2)
-		ON CONFLICT (order_id) DO UPDATE SET state = excluded.state`, id, state)
+func (s paymentStore) setState(ctx context.Context, orderID, state string) error {
+	_, err := s.db.ExecContext(ctx, `INSERT INTO payments (order_id, state) VALUES ($1, $2)
+		ON CONFLICT (order_id) DO UPDATE SET state = excluded.state`, orderID, state)
 	return err
 }
 
 // state is empty while nothing is decided.
-func (b book) state(ctx context.Context, id string) (state string, err error) {
-	err = b.db.QueryRowContext(ctx, "SELECT state FROM payments WHERE order_id = $1", id).Scan(&state)
+func (s paymentStore) state(ctx context.Context, orderID string) (state string, err error) {
+	err = s.db.QueryRowContext(ctx, "SELECT state FROM payments WHERE order_id = $1", orderID).Scan(&state)
 	if errors.Is(err, sql.ErrNoRows) {
 		return "", nil
 	}

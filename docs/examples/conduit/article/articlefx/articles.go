@@ -23,10 +23,10 @@ import (
 	"holon/transport/status"
 )
 
-var errNoArticle = api.Fault(status.NotFound, "article", "not found")
+var errNoArticle = api.FieldError(status.NotFound, "article", "not found")
 
 func (s *service) Get(ctx context.Context, r article.Ref) (article.Article, error) {
-	found, err := s.articles(ctx, "body", "slug = ?", r.Slug)
+	found, err := s.queryArticles(ctx, "body", "slug = ?", r.Slug)
 	if err != nil {
 		return article.Article{}, err
 	}
@@ -53,7 +53,7 @@ func (s *service) List(ctx context.Context, f article.Filter) (out article.Artic
 		if !filter.enabled {
 			continue
 		}
-		found, err := s.profiles(ctx, filter.users)
+		found, err := s.findProfiles(ctx, filter.users)
 		if err != nil {
 			return out, err
 		}
@@ -62,13 +62,13 @@ func (s *service) List(ctx context.Context, f article.Filter) (out article.Artic
 	if err := s.db.QueryRowContext(ctx, "SELECT count(*) FROM articles WHERE "+where, args...).Scan(&out.Count); err != nil {
 		return out, err
 	}
-	out.Articles, err = s.articles(ctx, "''", where+" ORDER BY id DESC LIMIT ? OFFSET ?", append(args, f.Limit, f.Offset)...)
+	out.Articles, err = s.queryArticles(ctx, "''", where+" ORDER BY id DESC LIMIT ? OFFSET ?", append(args, f.Limit, f.Offset)...)
 	return out, err
 }
 
-func (s *service) ListTags(ctx context.Context, _ article.Done) (article.Tags, error) {
+func (s *service) ListTags(ctx context.Context, _ article.Empty) (article.Tags, error) {
 	tags := []string{}
-	err := query.Each(ctx, s.db, "SELECT tag FROM tagged GROUP BY tag ORDER BY count(*) DESC, max(article) DESC, tag LIMIT 100", nil, func(row *sql.Rows) error {
+	err := query.EachRow(ctx, s.db, "SELECT tag FROM tagged GROUP BY tag ORDER BY count(*) DESC, max(article) DESC, tag LIMIT 100", nil, func(row *sql.Rows) error {
 		tags = append(tags, "")
 		return row.Scan(&tags[len(tags)-1])
 	})
@@ -76,7 +76,7 @@ func (s *service) ListTags(ctx context.Context, _ article.Done) (article.Tags, e
 }
 
 func (s *service) Create(ctx context.Context, r article.Draft) (article.Article, error) {
-	return s.save(ctx, r, func(ctx context.Context) (id int64, err error) {
+	return s.saveDraft(ctx, r, func(ctx context.Context) (id int64, err error) {
 		err = s.db.QueryRowContext(ctx, `INSERT INTO articles (slug, author, title, description, body, tags) VALUES (?, ?, '', '', '', '[]') RETURNING id`,
 			rand.Text(), contract.PrincipalOf(ctx).Subject).Scan(&id)
 		return id, err
@@ -84,42 +84,42 @@ func (s *service) Create(ctx context.Context, r article.Draft) (article.Article,
 }
 
 func (s *service) Update(ctx context.Context, r article.Draft) (article.Article, error) {
-	return s.save(ctx, r, func(ctx context.Context) (int64, error) { return s.own(ctx, r.Slug) })
+	return s.saveDraft(ctx, r, func(ctx context.Context) (int64, error) { return s.findOwnArticle(ctx, r.Slug) })
 }
 
-func (s *service) Delete(ctx context.Context, r article.Ref) (article.Done, error) {
-	id, err := s.own(ctx, r.Slug)
+func (s *service) Delete(ctx context.Context, r article.Ref) (article.Empty, error) {
+	id, err := s.findOwnArticle(ctx, r.Slug)
 	if err == nil {
 		_, err = s.db.ExecContext(ctx, "DELETE FROM articles WHERE id = ?", id)
 	}
-	return article.Done{}, err
+	return article.Empty{}, err
 }
 
 func (s *service) Favor(ctx context.Context, r article.Favorite) (article.Article, error) {
-	change := "DELETE FROM favorites WHERE reader = ? AND article IN (SELECT id FROM articles WHERE slug = ?)"
+	statement := "DELETE FROM favorites WHERE reader = ? AND article IN (SELECT id FROM articles WHERE slug = ?)"
 	if r.Is {
-		change = "INSERT INTO favorites (reader, article) SELECT ?, id FROM articles WHERE slug = ? ON CONFLICT DO NOTHING"
+		statement = "INSERT INTO favorites (reader, article) SELECT ?, id FROM articles WHERE slug = ? ON CONFLICT DO NOTHING"
 	}
-	if _, err := s.db.ExecContext(ctx, change, contract.PrincipalOf(ctx).Subject, r.Slug); err != nil {
+	if _, err := s.db.ExecContext(ctx, statement, contract.PrincipalOf(ctx).Subject, r.Slug); err != nil {
 		return article.Article{}, err
 	}
 	return s.Get(ctx, article.Ref{Slug: r.Slug})
 }
 
-// save writes a draft into the article that find returns, in one transaction with it.
-func (s *service) save(ctx context.Context, r article.Draft, find func(context.Context) (int64, error)) (article.Article, error) {
-	s, err := s.asAuthor(ctx)
-	if err := cmp.Or(api.NotBlank("title", r.Title), api.NotBlank("description", r.Description), api.NotBlank("body", r.Body), err); err != nil {
+// saveDraft writes a draft into the article that find returns, in one transaction with it.
+func (s *service) saveDraft(ctx context.Context, r article.Draft, articleID func(context.Context) (int64, error)) (article.Article, error) {
+	s, err := s.withAuthorPreloaded(ctx)
+	if err := cmp.Or(api.CheckNotBlank("title", r.Title), api.CheckNotBlank("description", r.Description), api.CheckNotBlank("body", r.Body), err); err != nil {
 		return article.Article{}, err
 	}
 	var slug string
 	err = storage.Transact(ctx, s.db, func(ctx context.Context) error {
-		id, err := find(ctx)
+		id, err := articleID(ctx)
 		if err == nil && r.Retag {
-			err = s.tag(ctx, id, r.Tags)
+			err = s.replaceTags(ctx, id, r.Tags)
 		}
 		if err == nil && r.Title != nil {
-			_, err = s.db.ExecContext(ctx, "UPDATE articles SET title = $1, slug = $2 WHERE id = $3 AND title <> $1", *r.Title, slugOf(*r.Title, id), id)
+			_, err = s.db.ExecContext(ctx, "UPDATE articles SET title = $1, slug = $2 WHERE id = $3 AND title <> $1", *r.Title, makeSlug(*r.Title, id), id)
 		}
 		if err != nil {
 			return err
@@ -133,10 +133,10 @@ func (s *service) save(ctx context.Context, r article.Draft, find func(context.C
 	return s.Get(ctx, article.Ref{Slug: slug})
 }
 
-// tag replaces the tags of an article.
-func (s *service) tag(ctx context.Context, id int64, tags []string) error {
+// replaceTags replaces the tags of an article.
+func (s *service) replaceTags(ctx context.Context, id int64, tags []string) error {
 	if slices.ContainsFunc(tags, func(tag string) bool { return tag == "" || len(tag) > 100 }) { // an index of PostgreSQL takes no long values
-		return api.Fault(status.Invalid, "tagList", "must have tags of 1 to 100 bytes")
+		return api.FieldError(status.Invalid, "tagList", "must have tags of 1 to 100 bytes")
 	}
 	tags = slices.Compact(slices.Sorted(slices.Values(tags)))
 	list, err := json.Marshal(append([]string{}, tags...))
@@ -152,16 +152,16 @@ func (s *service) tag(ctx context.Context, id int64, tags []string) error {
 	return err
 }
 
-// slugOf ends with the id, so that articles of the same title have different slugs.
-func slugOf(title string, id int64) string {
+// makeSlug ends with the id, so that articles of the same title have different slugs.
+func makeSlug(title string, id int64) string {
 	words := strings.FieldsFunc(strings.ToLower(title), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 	return strings.Join(append(words, strconv.FormatInt(id, 10)), "-")
 }
 
-// articles returns those that match a condition. body is what to select as their bodies.
-func (s *service) articles(ctx context.Context, body, where string, args ...any) ([]article.Article, error) {
-	list, ids := []article.Article{}, []string{}
-	err := query.Each(ctx, s.db, `SELECT author, slug, title, description, `+body+`, tags, created_at, updated_at,
+// queryArticles returns those that match a condition. body is what to select as their bodies.
+func (s *service) queryArticles(ctx context.Context, bodyColumn, where string, args ...any) ([]article.Article, error) {
+	list, authorIDs := []article.Article{}, []string{}
+	err := query.EachRow(ctx, s.db, `SELECT author, slug, title, description, `+bodyColumn+`, tags, created_at, updated_at,
 		EXISTS (SELECT 1 FROM favorites WHERE article = id AND reader = ?), (SELECT count(*) FROM favorites WHERE article = id)
 		FROM articles WHERE `+where, append([]any{contract.PrincipalOf(ctx).Subject}, args...), func(row *sql.Rows) error {
 		var a article.Article
@@ -171,17 +171,17 @@ func (s *service) articles(ctx context.Context, body, where string, args ...any)
 			return err
 		}
 		err := json.Unmarshal(tags, &a.TagList)
-		list, ids = append(list, a), append(ids, author)
+		list, authorIDs = append(list, a), append(authorIDs, author)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return list, s.authors(ctx, ids, func(i int, a article.Author) { list[i].Author = a })
+	return list, s.loadAuthors(ctx, authorIDs, func(i int, a article.Author) { list[i].Author = a })
 }
 
-// find returns the id and the author of an article.
-func (s *service) find(ctx context.Context, slug string) (id int64, author string, err error) {
+// findArticle returns the id and the author of an article.
+func (s *service) findArticle(ctx context.Context, slug string) (id int64, author string, err error) {
 	err = s.db.QueryRowContext(ctx, "SELECT id, author FROM articles WHERE slug = ?", slug).Scan(&id, &author)
 	if errors.Is(err, sql.ErrNoRows) {
 		err = errNoArticle
@@ -189,26 +189,26 @@ func (s *service) find(ctx context.Context, slug string) (id int64, author strin
 	return id, author, err
 }
 
-// own returns the id of an article that the user of the request has written.
-func (s *service) own(ctx context.Context, slug string) (int64, error) {
-	id, author, err := s.find(ctx, slug)
+// findOwnArticle returns the id of an article that the user of the request has written.
+func (s *service) findOwnArticle(ctx context.Context, slug string) (int64, error) {
+	id, author, err := s.findArticle(ctx, slug)
 	if err == nil && author != contract.PrincipalOf(ctx).Subject {
-		err = api.Fault(status.PermissionDenied, "article", "forbidden")
+		err = api.FieldError(status.PermissionDenied, "article", "forbidden")
 	}
 	return id, err
 }
 
-// authors calls set with the profile of each id, after one call of the module profile.
-func (s *service) authors(ctx context.Context, ids []string, set func(int, article.Author)) error {
-	found, err := s.profiles(ctx, profile.Query{IDs: ids})
+// loadAuthors calls set with the profile of each id, after one call of the module profile.
+func (s *service) loadAuthors(ctx context.Context, ids []string, setAuthor func(int, article.Author)) error {
+	found, err := s.findProfiles(ctx, profile.Query{IDs: ids})
 	for i, id := range ids {
-		set(i, article.Author(found.ByID[id]))
+		setAuthor(i, article.Author(found.ByID[id]))
 	}
 	return err
 }
 
-// asAuthor fetches the user's profile before a write. A call that failed after the commit would be a 503, which promises that nothing was done.
-func (s *service) asAuthor(ctx context.Context) (*service, error) {
-	me, err := s.profiles(ctx, profile.Query{IDs: []string{contract.PrincipalOf(ctx).Subject}})
-	return &service{s.db, func(context.Context, profile.Query) (profile.Found, error) { return me, nil }}, err
+// withAuthorPreloaded fetches the user's profile before a write. A call that failed after the commit would be a 503, which promises that nothing was done.
+func (s *service) withAuthorPreloaded(ctx context.Context) (*service, error) {
+	me, err := s.findProfiles(ctx, profile.Query{IDs: []string{contract.PrincipalOf(ctx).Subject}})
+	return &service{s.db, func(context.Context, profile.Query) (profile.FindResult, error) { return me, nil }}, err
 }

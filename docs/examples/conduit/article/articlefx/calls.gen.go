@@ -59,12 +59,12 @@ type generatedClient struct {
 	callGet           func(context.Context, article.Ref) (article.Article, error)
 	callCreate        func(context.Context, article.Draft) (article.Article, error)
 	callUpdate        func(context.Context, article.Draft) (article.Article, error)
-	callDelete        func(context.Context, article.Ref) (article.Done, error)
+	callDelete        func(context.Context, article.Ref) (article.Empty, error)
 	callFavor         func(context.Context, article.Favorite) (article.Article, error)
-	callListTags      func(context.Context, article.Done) (article.Tags, error)
+	callListTags      func(context.Context, article.Empty) (article.Tags, error)
 	callListComments  func(context.Context, article.Ref) (article.Comments, error)
-	callAddComment    func(context.Context, article.Remark) (article.Comment, error)
-	callDeleteComment func(context.Context, article.Ref) (article.Done, error)
+	callAddComment    func(context.Context, article.NewComment) (article.Comment, error)
+	callDeleteComment func(context.Context, article.Ref) (article.Empty, error)
 }
 
 func (c *generatedClient) List(ctx context.Context, r article.Filter) (article.Articles, error) {
@@ -83,7 +83,7 @@ func (c *generatedClient) Update(ctx context.Context, r article.Draft) (article.
 	return c.callUpdate(ctx, r)
 }
 
-func (c *generatedClient) Delete(ctx context.Context, r article.Ref) (article.Done, error) {
+func (c *generatedClient) Delete(ctx context.Context, r article.Ref) (article.Empty, error) {
 	return c.callDelete(ctx, r)
 }
 
@@ -91,7 +91,7 @@ func (c *generatedClient) Favor(ctx context.Context, r article.Favorite) (articl
 	return c.callFavor(ctx, r)
 }
 
-func (c *generatedClient) ListTags(ctx context.Context, r article.Done) (article.Tags, error) {
+func (c *generatedClient) ListTags(ctx context.Context, r article.Empty) (article.Tags, error) {
 	return c.callListTags(ctx, r)
 }
 
@@ -99,10 +99,10 @@ func (c *generatedClient) ListComments(ctx context.Context, r article.Ref) (arti
 	return c.callListComments(ctx, r)
 }
 
-func (c *generatedClient) AddComment(ctx context.Context, r article.Remark) (article.Comment, error) {
+func (c *generatedClient) AddComment(ctx context.Context, r article.NewComment) (article.Comment, error) {
 	return c.callAddComment(ctx, r)
 }
 
-func (c *generatedClient) DeleteComment(ctx context.Context, r article.Ref) (article.Done, error) {
+func (c *generatedClient) DeleteComment(ctx context.Context, r article.Ref) (article.Empty, error) {
 	return c.callDeleteComment(ctx, r)
 }

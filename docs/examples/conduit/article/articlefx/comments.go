@@ -15,20 +15,20 @@ import (
 )
 
 func (s *service) ListComments(ctx context.Context, r article.Ref) (article.Comments, error) {
-	id, _, err := s.find(ctx, r.Slug)
+	id, _, err := s.findArticle(ctx, r.Slug)
 	if err != nil {
 		return article.Comments{}, err
 	}
-	list, err := s.comments(ctx, "SELECT "+commentColumns+" FROM comments WHERE article = ? ORDER BY id LIMIT 1000", id)
+	list, err := s.queryComments(ctx, "SELECT "+commentColumns+" FROM comments WHERE article = ? ORDER BY id LIMIT 1000", id)
 	return article.Comments{Comments: list}, err
 }
 
-func (s *service) AddComment(ctx context.Context, r article.Remark) (article.Comment, error) {
-	s, err := s.asAuthor(ctx)
-	if err := cmp.Or(api.NotBlank("body", &r.Body), err); err != nil {
+func (s *service) AddComment(ctx context.Context, r article.NewComment) (article.Comment, error) {
+	s, err := s.withAuthorPreloaded(ctx)
+	if err := cmp.Or(api.CheckNotBlank("body", &r.Body), err); err != nil {
 		return article.Comment{}, err
 	}
-	added, err := s.comments(ctx, "INSERT INTO comments (author, body, article) SELECT ?, ?, id FROM articles WHERE slug = ? RETURNING "+commentColumns,
+	added, err := s.queryComments(ctx, "INSERT INTO comments (author, body, article) SELECT ?, ?, id FROM articles WHERE slug = ? RETURNING "+commentColumns,
 		contract.PrincipalOf(ctx).Subject, r.Body, r.Slug)
 	if err != nil {
 		return article.Comment{}, err
@@ -39,37 +39,37 @@ func (s *service) AddComment(ctx context.Context, r article.Remark) (article.Com
 	return added[0], nil
 }
 
-func (s *service) DeleteComment(ctx context.Context, r article.Ref) (article.Done, error) {
-	id, author, err := s.find(ctx, r.Slug)
+func (s *service) DeleteComment(ctx context.Context, r article.Ref) (article.Empty, error) {
+	id, author, err := s.findArticle(ctx, r.Slug)
 	if err == nil {
 		err = s.db.QueryRowContext(ctx, "SELECT author FROM comments WHERE id = ? AND article = ?", r.Comment, id).Scan(&author)
 	}
 	switch {
 	case errors.Is(err, sql.ErrNoRows):
-		err = api.Fault(status.NotFound, "comment", "not found")
+		err = api.FieldError(status.NotFound, "comment", "not found")
 	case err == nil && author != contract.PrincipalOf(ctx).Subject:
-		err = api.Fault(status.PermissionDenied, "comment", "forbidden")
+		err = api.FieldError(status.PermissionDenied, "comment", "forbidden")
 	case err == nil:
 		_, err = s.db.ExecContext(ctx, "DELETE FROM comments WHERE id = ?", r.Comment)
 	}
-	return article.Done{}, err
+	return article.Empty{}, err
 }
 
 const commentColumns = "author, id, body, created_at"
 
-// comments runs a statement that returns commentColumns.
-func (s *service) comments(ctx context.Context, statement string, args ...any) ([]article.Comment, error) {
-	list, ids := []article.Comment{}, []string{}
-	err := query.Each(ctx, s.db, statement, args, func(row *sql.Rows) error {
+// queryComments runs a statement that returns commentColumns.
+func (s *service) queryComments(ctx context.Context, statement string, args ...any) ([]article.Comment, error) {
+	list, authorIDs := []article.Comment{}, []string{}
+	err := query.EachRow(ctx, s.db, statement, args, func(row *sql.Rows) error {
 		var c article.Comment
 		var author string
 		err := row.Scan(&author, &c.ID, &c.Body, &c.CreatedAt)
 		c.UpdatedAt = c.CreatedAt // a comment cannot be changed
-		list, ids = append(list, c), append(ids, author)
+		list, authorIDs = append(list, c), append(authorIDs, author)
 		return err
 	})
 	if err != nil {
 		return nil, err
 	}
-	return list, s.authors(ctx, ids, func(i int, a article.Author) { list[i].Author = a })
+	return list, s.loadAuthors(ctx, authorIDs, func(i int, a article.Author) { list[i].Author = a })
 }

@@ -33,6 +33,6 @@ func Module() modules.Module {
 }
 
 type service struct {
-	db       *sql.DB
-	profiles func(context.Context, profile.Query) (profile.Found, error)
+	db           *sql.DB
+	findProfiles func(context.Context, profile.Query) (profile.FindResult, error)
 }

@@ -18,8 +18,8 @@ type (
 		Limit  int64 `query:"limit" minimum:"1" maximum:"100" default:"20"`
 		Offset int64 `query:"offset" minimum:"0"`
 	}
-	// Ref names an article.
-	Ref struct {
+	// SlugParam names an article.
+	SlugParam struct {
 		Slug string `path:"slug"`
 	}
 	listIn struct {
@@ -51,101 +51,101 @@ type (
 	}
 	createIn struct{ Body articleBody[newArticle] }
 	updateIn struct {
-		Ref
+		SlugParam
 		Body articleBody[articleChanges]
 	}
-	commentIn struct {
-		Ref
+	addCommentIn struct {
+		SlugParam
 		Body commentBody[newComment]
 	}
-	commentRef struct {
-		Ref
+	deleteCommentIn struct {
+		SlugParam
 		ID int64 `path:"id"`
 	}
-	articleOut = api.Out[articleBody[article.Article]]
+	articleOut = api.Response[articleBody[article.Article]]
 )
 
-const one = "/api/articles/{slug}"
+const articlePath = "/api/articles/{slug}"
 
-var missing, foreign = []status.Code{status.NotFound}, []status.Code{status.NotFound, status.PermissionDenied}
+var notFoundCodes, authorOnlyCodes = []status.Code{status.NotFound}, []status.Code{status.NotFound, status.PermissionDenied}
 
 func newSurface(s article.Service) web.Surface {
 	return web.Surface{Module: "article", Routes: func(a *web.API) {
-		reading(a, s)
-		writing(a, s)
-		commenting(a, s)
+		addReadRoutes(a, s)
+		addWriteRoutes(a, s)
+		addCommentRoutes(a, s)
 	}}
 }
 
-func reading(a *web.API, s article.Service) {
+func addReadRoutes(a *web.API, s article.Service) {
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/articles", ID: "list-articles", Summary: "List articles", Access: web.Public, Knows: true},
-		func(ctx context.Context, in *listIn) (*api.Out[article.Articles], error) {
-			return api.Reply(s.List(ctx, article.Filter{Tag: in.Tag, Author: in.Author, Favorited: in.Favorited, Limit: in.Limit, Offset: in.Offset}))
+		func(ctx context.Context, in *listIn) (*api.Response[article.Articles], error) {
+			return api.Respond(s.List(ctx, article.Filter{Tag: in.Tag, Author: in.Author, Favorited: in.Favorited, Limit: in.Limit, Offset: in.Offset}))
 		})
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/articles/feed", ID: "get-feed", Summary: "List articles of followed users"},
-		func(ctx context.Context, in *Page) (*api.Out[article.Articles], error) {
-			return api.Reply(s.List(ctx, article.Filter{Feed: true, Limit: in.Limit, Offset: in.Offset}))
+		func(ctx context.Context, in *Page) (*api.Response[article.Articles], error) {
+			return api.Respond(s.List(ctx, article.Filter{Feed: true, Limit: in.Limit, Offset: in.Offset}))
 		})
-	web.Add(a, web.Route{Method: http.MethodGet, Path: one, ID: "get-article", Summary: "Get an article", Access: web.Public, Knows: true, Codes: missing},
-		func(ctx context.Context, in *Ref) (*articleOut, error) {
-			return asArticle(s.Get(ctx, article.Ref{Slug: in.Slug}))
+	web.Add(a, web.Route{Method: http.MethodGet, Path: articlePath, ID: "get-article", Summary: "Get an article", Access: web.Public, Knows: true, Codes: notFoundCodes},
+		func(ctx context.Context, in *SlugParam) (*articleOut, error) {
+			return articleResponse(s.Get(ctx, article.Ref{Slug: in.Slug}))
 		})
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/tags", ID: "list-tags", Summary: "List tags", Access: web.Public},
-		func(ctx context.Context, _ *struct{}) (*api.Out[article.Tags], error) {
-			return api.Reply(s.ListTags(ctx, article.Done{}))
+		func(ctx context.Context, _ *struct{}) (*api.Response[article.Tags], error) {
+			return api.Respond(s.ListTags(ctx, article.Empty{}))
 		})
 }
 
-func writing(a *web.API, s article.Service) {
+func addWriteRoutes(a *web.API, s article.Service) {
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/api/articles", ID: "create-article", Summary: "Write an article", Status: http.StatusCreated},
 		func(ctx context.Context, in *createIn) (*articleOut, error) {
 			n := in.Body.Article
-			return asArticle(s.Create(ctx, article.Draft{Title: &n.Title, Description: &n.Description, Body: &n.Body, Tags: n.TagList, Retag: true}))
+			return articleResponse(s.Create(ctx, article.Draft{Title: &n.Title, Description: &n.Description, Body: &n.Body, Tags: n.TagList, Retag: true}))
 		})
-	web.Add(a, web.Route{Method: http.MethodPut, Path: one, ID: "update-article", Summary: "Change an article", Codes: foreign},
+	web.Add(a, web.Route{Method: http.MethodPut, Path: articlePath, ID: "update-article", Summary: "Change an article", Codes: authorOnlyCodes},
 		func(ctx context.Context, in *updateIn) (*articleOut, error) {
 			c := in.Body.Article
 			draft := article.Draft{Slug: in.Slug, Title: c.Title.Value, Description: c.Description.Value, Body: c.Body.Value}
 			if tags := c.TagList.Value; tags != nil {
 				if *tags == nil {
-					return nil, api.Fault(status.Invalid, "tagList", "must be a list")
+					return nil, api.FieldError(status.Invalid, "tagList", "must be a list")
 				}
 				draft.Tags, draft.Retag = *tags, true
 			}
-			return asArticle(s.Update(ctx, draft))
+			return articleResponse(s.Update(ctx, draft))
 		})
-	web.Add(a, web.Route{Method: http.MethodDelete, Path: one, ID: "delete-article", Summary: "Delete an article", Status: http.StatusNoContent, Codes: foreign},
-		func(ctx context.Context, in *Ref) (*struct{}, error) {
+	web.Add(a, web.Route{Method: http.MethodDelete, Path: articlePath, ID: "delete-article", Summary: "Delete an article", Status: http.StatusNoContent, Codes: authorOnlyCodes},
+		func(ctx context.Context, in *SlugParam) (*struct{}, error) {
 			_, err := s.Delete(ctx, article.Ref{Slug: in.Slug})
 			return nil, err
 		})
-	favor := func(is bool) func(context.Context, *Ref) (*articleOut, error) {
-		return func(ctx context.Context, in *Ref) (*articleOut, error) {
-			return asArticle(s.Favor(ctx, article.Favorite{Slug: in.Slug, Is: is}))
+	setFavorite := func(favorite bool) func(context.Context, *SlugParam) (*articleOut, error) {
+		return func(ctx context.Context, in *SlugParam) (*articleOut, error) {
+			return articleResponse(s.Favor(ctx, article.Favorite{Slug: in.Slug, Is: favorite}))
 		}
 	}
-	web.Add(a, web.Route{Method: http.MethodPost, Path: one + "/favorite", ID: "favorite", Summary: "Add a favorite", Codes: missing}, favor(true))
-	web.Add(a, web.Route{Method: http.MethodDelete, Path: one + "/favorite", ID: "unfavorite", Summary: "Remove a favorite", Codes: missing}, favor(false))
+	web.Add(a, web.Route{Method: http.MethodPost, Path: articlePath + "/favorite", ID: "favorite", Summary: "Add a favorite", Codes: notFoundCodes}, setFavorite(true))
+	web.Add(a, web.Route{Method: http.MethodDelete, Path: articlePath + "/favorite", ID: "unfavorite", Summary: "Remove a favorite", Codes: notFoundCodes}, setFavorite(false))
 }
 
-func commenting(a *web.API, s article.Service) {
-	web.Add(a, web.Route{Method: http.MethodGet, Path: one + "/comments", ID: "list-comments", Summary: "List comments", Access: web.Public, Knows: true, Codes: missing},
-		func(ctx context.Context, in *Ref) (*api.Out[article.Comments], error) {
-			return api.Reply(s.ListComments(ctx, article.Ref{Slug: in.Slug}))
+func addCommentRoutes(a *web.API, s article.Service) {
+	web.Add(a, web.Route{Method: http.MethodGet, Path: articlePath + "/comments", ID: "list-comments", Summary: "List comments", Access: web.Public, Knows: true, Codes: notFoundCodes},
+		func(ctx context.Context, in *SlugParam) (*api.Response[article.Comments], error) {
+			return api.Respond(s.ListComments(ctx, article.Ref{Slug: in.Slug}))
 		})
-	web.Add(a, web.Route{Method: http.MethodPost, Path: one + "/comments", ID: "add-comment", Summary: "Add a comment", Status: http.StatusCreated, Codes: missing},
-		func(ctx context.Context, in *commentIn) (*api.Out[commentBody[article.Comment]], error) {
-			c, err := s.AddComment(ctx, article.Remark{Slug: in.Slug, Body: in.Body.Comment.Body})
-			return api.Reply(commentBody[article.Comment]{c}, err)
+	web.Add(a, web.Route{Method: http.MethodPost, Path: articlePath + "/comments", ID: "add-comment", Summary: "Add a comment", Status: http.StatusCreated, Codes: notFoundCodes},
+		func(ctx context.Context, in *addCommentIn) (*api.Response[commentBody[article.Comment]], error) {
+			c, err := s.AddComment(ctx, article.NewComment{Slug: in.Slug, Body: in.Body.Comment.Body})
+			return api.Respond(commentBody[article.Comment]{c}, err)
 		})
-	web.Add(a, web.Route{Method: http.MethodDelete, Path: one + "/comments/{id}", ID: "delete-comment", Summary: "Delete a comment",
-		Status: http.StatusNoContent, Codes: foreign},
-		func(ctx context.Context, in *commentRef) (*struct{}, error) {
+	web.Add(a, web.Route{Method: http.MethodDelete, Path: articlePath + "/comments/{id}", ID: "delete-comment", Summary: "Delete a comment",
+		Status: http.StatusNoContent, Codes: authorOnlyCodes},
+		func(ctx context.Context, in *deleteCommentIn) (*struct{}, error) {
 			_, err := s.DeleteComment(ctx, article.Ref{Slug: in.Slug, Comment: in.ID})
 			return nil, err
 		})
 }
 
-func asArticle(a article.Article, err error) (*articleOut, error) {
-	return api.Reply(articleBody[article.Article]{a}, err)
+func articleResponse(a article.Article, err error) (*articleOut, error) {
+	return api.Respond(articleBody[article.Article]{a}, err)
 }

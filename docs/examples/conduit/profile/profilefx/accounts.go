@@ -16,19 +16,19 @@ import (
 )
 
 var (
-	errNameTaken   = api.Fault(status.Conflict, "username", "has already been taken")
-	errEmailTaken  = api.Fault(status.Conflict, "email", "has already been taken")
-	errCredentials = api.Fault(status.Unauthenticated, "credentials", "invalid")
+	errUsernameTaken      = api.FieldError(status.Conflict, "username", "has already been taken")
+	errEmailTaken         = api.FieldError(status.Conflict, "email", "has already been taken")
+	errInvalidCredentials = api.FieldError(status.Unauthenticated, "credentials", "invalid")
 )
 
 // SignUp writes in two modules. If it fails between them, a sign-up with the same address and password completes it.
 func (s *service) SignUp(ctx context.Context, r profile.Credentials) (profile.User, error) {
-	if err := cmp.Or(checkBlanks(&r.Username, &r.Email, &r.Password), s.checkFree(ctx, r.Username, "")); err != nil {
+	if err := cmp.Or(checkCredentialsNotBlank(&r.Username, &r.Email, &r.Password), s.checkUsernameFree(ctx, r.Username, "")); err != nil {
 		return profile.User{}, err
 	}
 	_, err := s.users.Register(ctx, user.RegisterRequest{Name: r.Username, Email: r.Email, Password: r.Password, Client: r.Client})
 	if err != nil && status.CodeOf(err) != status.Conflict {
-		return profile.User{}, reworded(err)
+		return profile.User{}, translateError(err)
 	}
 	session, err := s.users.Login(ctx, user.LoginRequest{Email: r.Email, Password: r.Password, Client: r.Client})
 	if status.CodeOf(err) == status.Unauthenticated {
@@ -37,18 +37,18 @@ func (s *service) SignUp(ctx context.Context, r profile.Credentials) (profile.Us
 	if err == nil {
 		_, err = s.db.ExecContext(ctx, "INSERT INTO profiles (id, username) VALUES (?, ?)", session.UserID, r.Username)
 	}
-	return profile.User{Email: r.Email, Token: session.AccessToken, Username: r.Username}, reworded(err)
+	return profile.User{Email: r.Email, Token: session.AccessToken, Username: r.Username}, translateError(err)
 }
 
 func (s *service) SignIn(ctx context.Context, r profile.Credentials) (profile.User, error) {
-	if err := checkBlanks(nil, &r.Email, &r.Password); err != nil {
+	if err := checkCredentialsNotBlank(nil, &r.Email, &r.Password); err != nil {
 		return profile.User{}, err
 	}
 	session, err := s.users.Login(ctx, user.LoginRequest{Email: r.Email, Password: r.Password, Client: r.Client})
 	if err != nil {
-		return profile.User{}, reworded(err)
+		return profile.User{}, translateError(err)
 	}
-	return s.user(ctx, session.UserID, r.Email, session.AccessToken)
+	return s.loadUser(ctx, session.UserID, r.Email, session.AccessToken)
 }
 
 func (s *service) Current(ctx context.Context, r profile.Session) (profile.User, error) {
@@ -56,18 +56,18 @@ func (s *service) Current(ctx context.Context, r profile.Session) (profile.User,
 	if err != nil {
 		return profile.User{}, err
 	}
-	return s.user(ctx, account.ID, account.Email, r.Token)
+	return s.loadUser(ctx, account.ID, account.Email, r.Token)
 }
 
 // Update takes a new password without the current one, as the specification has it. All other sessions of the user then end.
 func (s *service) Update(ctx context.Context, r profile.Changes) (profile.User, error) {
 	me := contract.PrincipalOf(ctx)
 	if me.Key != "" {
-		return profile.User{}, api.Fault(status.PermissionDenied, "token", "must not be an API key")
+		return profile.User{}, api.FieldError(status.PermissionDenied, "token", "must not be an API key")
 	}
-	err := checkBlanks(r.Username, r.Email, r.Password)
+	err := checkCredentialsNotBlank(r.Username, r.Email, r.Password)
 	if err == nil && r.Username != nil {
-		err = s.checkFree(ctx, *r.Username, me.Subject)
+		err = s.checkUsernameFree(ctx, *r.Username, me.Subject)
 	}
 	if err == nil && r.Email != nil {
 		_, err = s.users.Update(ctx, user.UpdateRequest{ID: me.Subject, Email: r.Email})
@@ -80,45 +80,45 @@ func (s *service) Update(ctx context.Context, r profile.Changes) (profile.User, 
 			image = nullif(coalesce(?, image), '') WHERE id = ?`, r.Username, r.Bio, r.Image, me.Subject)
 	}
 	if err != nil {
-		return profile.User{}, reworded(err)
+		return profile.User{}, translateError(err)
 	}
 	return s.Current(ctx, profile.Session{Token: r.Token})
 }
 
-func (s *service) user(ctx context.Context, id, email, token string) (profile.User, error) {
+func (s *service) loadUser(ctx context.Context, id, email, token string) (profile.User, error) {
 	u := profile.User{Email: email, Token: token}
 	err := s.db.QueryRowContext(ctx, "SELECT username, bio, image FROM profiles WHERE id = ?", id).Scan(&u.Username, &u.Bio, &u.Image)
 	if errors.Is(err, sql.ErrNoRows) {
-		err = errCredentials // the sign-up is not complete
+		err = errInvalidCredentials // the sign-up is not complete
 	}
 	return u, err
 }
 
-// checkFree refuses a name that somebody else has, before anything is written in the module user.
-func (s *service) checkFree(ctx context.Context, username, id string) error {
+// checkUsernameFree refuses a name that somebody else has, before anything is written in the module user.
+func (s *service) checkUsernameFree(ctx context.Context, username, ownID string) error {
 	var taken bool
-	err := s.db.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM profiles WHERE username = ? AND id <> ?)", username, id).Scan(&taken)
+	err := s.db.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM profiles WHERE username = ? AND id <> ?)", username, ownID).Scan(&taken)
 	if taken {
-		return errNameTaken
+		return errUsernameTaken
 	}
 	return err
 }
 
-func checkBlanks(username, email, password *string) error {
-	return cmp.Or(api.NotBlank("username", username), api.NotBlank("email", email), api.NotBlank("password", password))
+func checkCredentialsNotBlank(username, email, password *string) error {
+	return cmp.Or(api.CheckNotBlank("username", username), api.CheckNotBlank("email", email), api.CheckNotBlank("password", password))
 }
 
-// reworded gives errors of the module user and of the database the words of the specification.
-func reworded(err error) error {
+// translateError gives errors of the module user and of the database the words of the specification.
+func translateError(err error) error {
 	switch code := status.CodeOf(err); {
 	case storage.UniqueKey(err) == "profiles(username)":
-		return errNameTaken
+		return errUsernameTaken
 	case storage.UniqueKey(err) == "profiles(id)", code == status.Conflict:
 		return errEmailTaken
 	case code == status.Unauthenticated:
-		return errCredentials
+		return errInvalidCredentials
 	case code == status.Invalid && len(status.From(err).Fields()["email"]) > 0:
-		return api.Fault(code, "email", "is invalid")
+		return api.FieldError(code, "email", "is invalid")
 	}
 	return err
 }

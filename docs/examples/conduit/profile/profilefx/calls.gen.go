@@ -53,9 +53,9 @@ type generatedClient struct {
 	callSignIn  func(context.Context, profile.Credentials) (profile.User, error)
 	callCurrent func(context.Context, profile.Session) (profile.User, error)
 	callUpdate  func(context.Context, profile.Changes) (profile.User, error)
-	callGet     func(context.Context, profile.Name) (profile.Profile, error)
-	callFollow  func(context.Context, profile.Following) (profile.Profile, error)
-	callFind    func(context.Context, profile.Query) (profile.Found, error)
+	callGet     func(context.Context, profile.GetRequest) (profile.Profile, error)
+	callFollow  func(context.Context, profile.FollowRequest) (profile.Profile, error)
+	callFind    func(context.Context, profile.Query) (profile.FindResult, error)
 }
 
 func (c *generatedClient) SignUp(ctx context.Context, r profile.Credentials) (profile.User, error) {
@@ -74,14 +74,14 @@ func (c *generatedClient) Update(ctx context.Context, r profile.Changes) (profil
 	return c.callUpdate(ctx, r)
 }
 
-func (c *generatedClient) Get(ctx context.Context, r profile.Name) (profile.Profile, error) {
+func (c *generatedClient) Get(ctx context.Context, r profile.GetRequest) (profile.Profile, error) {
 	return c.callGet(ctx, r)
 }
 
-func (c *generatedClient) Follow(ctx context.Context, r profile.Following) (profile.Profile, error) {
+func (c *generatedClient) Follow(ctx context.Context, r profile.FollowRequest) (profile.Profile, error) {
 	return c.callFollow(ctx, r)
 }
 
-func (c *generatedClient) Find(ctx context.Context, r profile.Query) (profile.Found, error) {
+func (c *generatedClient) Find(ctx context.Context, r profile.Query) (profile.FindResult, error) {
 	return c.callFind(ctx, r)
 }

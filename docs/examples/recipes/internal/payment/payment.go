@@ -27,7 +27,7 @@ type Payment struct {
 // WasSettled is fed by an inlet. The payments of one account are handled in order.
 var WasSettled = contract.Topic[Payment]{Name: "payment.settled", Schema: 1, Key: func(p Payment) string { return p.Account }}
 
-var balances = contract.Subscriber{Name: "payment.balances", Topics: []contract.AnyTopic{WasSettled}}
+var balanceSubscriber = contract.Subscriber{Name: "payment.balances", Topics: []contract.AnyTopic{WasSettled}}
 
 // Module returns the module, for the list of a program.
 func Module() modules.Module {
@@ -35,7 +35,7 @@ func Module() modules.Module {
 		Name: "payment", About: "what each account has paid",
 		Contract:    contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{WasSettled}},
 		Inbound:     []contract.AnyTopic{WasSettled},
-		Subscribers: []contract.Subscriber{balances},
+		Subscribers: []contract.Subscriber{balanceSubscriber},
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
 			fx.Provide(storage.SQL),
@@ -45,7 +45,7 @@ func Module() modules.Module {
 }
 
 func subscriptions(db *sql.DB) []events.Subscription {
-	return []events.Subscription{events.Subscribe(balances,
+	return []events.Subscription{events.Subscribe(balanceSubscriber,
 		events.On(WasSettled, func(ctx context.Context, p Payment) error {
 			_, err := db.ExecContext(ctx, `INSERT INTO balances (account, cents) VALUES ($1, $2)
 				ON CONFLICT (account) DO UPDATE SET cents = balances.cents + excluded.cents`, p.Account, p.Cents)

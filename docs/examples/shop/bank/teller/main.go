@@ -16,19 +16,19 @@ func main() {
 	addr := flag.String("addr", "127.0.0.1:9090", "where it listens")
 	silent := flag.Duration("silent", 20*time.Second, "how long after the first request it answers nobody")
 	flag.Parse()
-	var first sync.Once
-	var open time.Time
-	b := &bank.Bank{Mood: func(when, what, order string) int {
-		if when == "before" {
+	var firstRequest sync.Once
+	var silentUntil time.Time
+	b := &bank.Bank{InjectFault: func(phase, step, orderID string) int {
+		if phase == "before" {
 			return 0
 		}
-		first.Do(func() { open = time.Now().Add(*silent) })
-		if wait := time.Until(open); wait > 0 {
-			fmt.Println(order, what, "(done, no answer)")
+		firstRequest.Do(func() { silentUntil = time.Now().Add(*silent) })
+		if wait := time.Until(silentUntil); wait > 0 {
+			fmt.Println(orderID, step, "(done, no answer)")
 			<-time.After(wait)
 			return http.StatusGatewayTimeout
 		}
-		fmt.Println(order, what)
+		fmt.Println(orderID, step)
 		return 0
 	}}
 	server := &http.Server{Addr: *addr, Handler: b, ReadHeaderTimeout: time.Second}

@@ -24,15 +24,15 @@ func Module() modules.Module {
 		Client: NewClient, Surface: newSurface,
 		Needs:          []string{"user"},
 		Settings:       func() any { return &Settings{KeepDrafts: 30 * 24 * time.Hour} },
-		Subscribers:    []contract.Subscriber{cleanup},
+		Subscribers:    []contract.Subscriber{cleanupSubscriber},
 		SurfaceWatches: []contract.AnyTopic{note.WasAdded},
 		Public:         []contract.AnyTopic{note.WasAdded},
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
-			fx.Provide(newService, newCounter),
+			fx.Provide(newService, newGaugeWorker),
 			modules.Methods(Methods[*service]),
 			modules.Subscriptions(subscriptions),
-			modules.Run(func(c *counter) modules.Runner { return c }),
+			modules.Run(func(w *gaugeWorker) modules.Runner { return w }),
 			modules.Schedules(schedules),
 		),
 	}

@@ -19,14 +19,14 @@ import (
 func newSurface(notes note.Service, users user.Service, settings *Settings) (web.Surface, []events.Watcher) {
 	feed := new(events.Feed[note.Note])
 	return web.Surface{Module: "note", Routes: func(a *web.API) {
-		noteRoutes(a, notes)
-		uploadRoute(a, notes)
-		streamRoute(a, feed)
-		signUpRoute(a, users, settings)
+		addNoteRoutes(a, notes)
+		addUploadRoute(a, notes)
+		addStreamRoute(a, feed)
+		addSignUpRoute(a, users, settings)
 	}}, feed.Watch(note.WasAdded)
 }
 
-func noteRoutes(a *web.API, notes note.Service) {
+func addNoteRoutes(a *web.API, notes note.Service) {
 	type addIn struct{ Body note.AddRequest }
 	type noteOut struct{ Body note.Note }
 
@@ -52,7 +52,7 @@ func noteRoutes(a *web.API, notes note.Service) {
 		})
 }
 
-func uploadRoute(a *web.API, notes note.Service) {
+func addUploadRoute(a *web.API, notes note.Service) {
 	type uploadIn struct {
 		RawBody huma.MultipartFormFiles[struct {
 			File huma.FormFile `form:"file" contentType:"text/plain" required:"true"`
@@ -75,7 +75,7 @@ func uploadRoute(a *web.API, notes note.Service) {
 		})
 }
 
-func streamRoute(a *web.API, feed *events.Feed[note.Note]) {
+func addStreamRoute(a *web.API, feed *events.Feed[note.Note]) {
 	web.AddStream(a, web.Route{Method: http.MethodGet, Path: "/notes/live", ID: "watch-notes", Summary: "Watch new notes",
 		Access: web.Public}, "text/event-stream",
 		func(context.Context, *struct{}) (func(*web.Stream), error) {
@@ -85,7 +85,7 @@ func streamRoute(a *web.API, feed *events.Feed[note.Note]) {
 		})
 }
 
-func signUpRoute(a *web.API, users user.Service, settings *Settings) {
+func addSignUpRoute(a *web.API, users user.Service, settings *Settings) {
 	type SignUp struct {
 		Name     string `json:"name"`
 		Email    string `json:"email"`

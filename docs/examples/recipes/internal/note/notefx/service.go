@@ -16,15 +16,15 @@ import (
 )
 
 type service struct {
-	db       *sql.DB
-	outbox   *events.Outbox
-	users    user.Service
-	accounts user.Operators
-	counter  *counter
+	db        *sql.DB
+	outbox    *events.Outbox
+	users     user.Service
+	operators user.Operators
+	worker    *gaugeWorker
 }
 
-func newService(db *storage.DB, outbox *events.Outbox, users user.Service, accounts user.Operators, c *counter) *service {
-	return &service{storage.SQL(db), outbox, users, accounts, c}
+func newService(db *storage.DB, outbox *events.Outbox, users user.Service, operators user.Operators, w *gaugeWorker) *service {
+	return &service{storage.SQL(db), outbox, users, operators, w}
 }
 
 func (s *service) Add(ctx context.Context, r note.AddRequest) (note.Note, error) {
@@ -39,7 +39,7 @@ func (s *service) Add(ctx context.Context, r note.AddRequest) (note.Note, error)
 		if err != nil {
 			return err
 		}
-		if err := storage.AfterCommit(ctx, s.counter.wake); err != nil {
+		if err := storage.AfterCommit(ctx, s.worker.wake); err != nil {
 			return err
 		}
 		return s.outbox.Publish(ctx, note.WasAdded.Fact(n))
@@ -67,17 +67,17 @@ func (s *service) Remove(ctx context.Context, r note.ID) (struct{}, error) {
 }
 
 func (s *service) Purge(ctx context.Context, r note.PurgeRequest) (struct{}, error) {
-	account, err := s.accounts.Find(ctx, user.FindRequest{Email: r.Email})
+	account, err := s.operators.Find(ctx, user.FindRequest{Email: r.Email})
 	if err == nil {
 		_, err = s.db.ExecContext(ctx, `DELETE FROM notes WHERE owner = $1`, account.ID)
 	}
 	return struct{}{}, err
 }
 
-var cleanup = contract.Subscriber{Name: "note.cleanup", Topics: []contract.AnyTopic{user.WasDeleted}}
+var cleanupSubscriber = contract.Subscriber{Name: "note.cleanup", Topics: []contract.AnyTopic{user.WasDeleted}}
 
 func subscriptions(s *service) []events.Subscription {
-	return []events.Subscription{events.Subscribe(cleanup,
+	return []events.Subscription{events.Subscribe(cleanupSubscriber,
 		events.On(user.WasDeleted, func(ctx context.Context, e user.Changed) error {
 			_, err := s.db.ExecContext(ctx, `DELETE FROM notes WHERE owner = $1`, e.ID)
 			return err

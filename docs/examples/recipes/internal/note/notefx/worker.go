@@ -14,42 +14,42 @@ import (
 	"holon/modules/storage"
 )
 
-// counter is a worker that keeps a gauge of the stored notes up to date.
-type counter struct {
-	db      *sql.DB
-	log     *slog.Logger
-	tracer  trace.Tracer
-	stored  prometheus.Gauge
-	changed chan struct{}
-	cancel  context.CancelFunc
-	running sync.WaitGroup
+// gaugeWorker is a worker that keeps a gauge of the stored notes up to date.
+type gaugeWorker struct {
+	db          *sql.DB
+	log         *slog.Logger
+	tracer      trace.Tracer
+	storedNotes prometheus.Gauge
+	changed     chan struct{}
+	cancel      context.CancelFunc
+	running     sync.WaitGroup
 }
 
-func newCounter(db *storage.DB, log *slog.Logger, traces trace.TracerProvider, metrics prometheus.Registerer) *counter {
-	return &counter{
+func newGaugeWorker(db *storage.DB, log *slog.Logger, traces trace.TracerProvider, metrics prometheus.Registerer) *gaugeWorker {
+	return &gaugeWorker{
 		db: storage.SQL(db), log: log, tracer: traces.Tracer("note"), changed: make(chan struct{}, 1),
-		stored: promauto.With(metrics).NewGauge(prometheus.GaugeOpts{Name: "notes_stored", Help: "Notes in the database."}),
+		storedNotes: promauto.With(metrics).NewGauge(prometheus.GaugeOpts{Name: "notes_stored", Help: "Notes in the database."}),
 	}
 }
 
-func (c *counter) count(ctx context.Context) {
-	ctx, span := c.tracer.Start(ctx, "count notes")
+func (w *gaugeWorker) updateGauge(ctx context.Context) {
+	ctx, span := w.tracer.Start(ctx, "count notes")
 	defer span.End()
 	var n float64
-	if err := c.db.QueryRowContext(ctx, `SELECT count(*) FROM notes`).Scan(&n); err != nil {
-		c.log.WarnContext(ctx, "cannot count the notes", "err", err)
+	if err := w.db.QueryRowContext(ctx, `SELECT count(*) FROM notes`).Scan(&n); err != nil {
+		w.log.WarnContext(ctx, "cannot count the notes", "err", err)
 		return
 	}
-	c.stored.Set(n)
+	w.storedNotes.Set(n)
 }
 
-func (c *counter) Start(ctx context.Context) error {
-	ctx, c.cancel = context.WithCancel(context.WithoutCancel(ctx)) // ctx ends when the module has started
-	c.running.Go(func() {
+func (w *gaugeWorker) Start(ctx context.Context) error {
+	ctx, w.cancel = context.WithCancel(context.WithoutCancel(ctx)) // ctx ends when the module has started
+	w.running.Go(func() {
 		for ctx.Err() == nil {
-			c.count(ctx)
+			w.updateGauge(ctx)
 			select {
-			case <-c.changed:
+			case <-w.changed:
 			case <-time.After(time.Minute):
 			case <-ctx.Done():
 			}
@@ -58,14 +58,14 @@ func (c *counter) Start(ctx context.Context) error {
 	return nil
 }
 
-func (c *counter) Stop() {
-	c.cancel()
-	c.running.Wait()
+func (w *gaugeWorker) Stop() {
+	w.cancel()
+	w.running.Wait()
 }
 
-func (c *counter) wake() {
+func (w *gaugeWorker) wake() {
 	select {
-	case c.changed <- struct{}{}:
+	case w.changed <- struct{}{}:
 	default:
 	}
 }
