@@ -37,7 +37,7 @@ func TestDocumentedCurlCommand(t *testing.T) {
 	page, err := os.ReadFile("../../realworld.md")
 	require.NoError(t, err)
 	curl := regexp.MustCompile(`curl -s 127\.0\.0\.1:8080(\S+) -H 'Content-Type: application/json' \\\s+-d '(.*)'`).FindSubmatch(page)
-	require.NotNil(t, curl, "the command has another form")
+	require.NotNil(t, curl, "the curl command in realworld.md no longer matches this pattern")
 	n := modulestest.Start(t, modulestest.Modes()[0], allModules())
 	reply := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: string(curl[1]), Body: string(curl[2])})
 	require.Equal(t, http.StatusCreated, reply.Status, "%s", reply.Body)

@@ -21,7 +21,7 @@ type bankClient struct {
 	client *http.Client
 }
 
-var errDeclined = errors.New("the bank declines the payment")
+var errDeclined = errors.New("the bank declined the payment")
 
 func (b bankClient) reserve(ctx context.Context, orderID string, amount int64, currency string) error {
 	code, err := b.post(ctx, "reserve", orderID, map[string]any{"amount": amount, "currency": currency})
@@ -52,7 +52,7 @@ func (b bankClient) requireStep(ctx context.Context, step, orderID string) error
 }
 
 func unexpectedStatusError(step, orderID string, code int) error {
-	return fmt.Errorf("the bank answers %d to %s of order %s", code, step, orderID)
+	return fmt.Errorf("cannot %s the payment of order %s: the bank returned HTTP status %d", step, orderID, code)
 }
 
 func (b bankClient) post(ctx context.Context, step, orderID string, body any) (code int, err error) {
@@ -67,7 +67,7 @@ func (b bankClient) post(ctx context.Context, step, orderID string, body any) (c
 	r.Header.Set("Content-Type", "application/json")
 	resp, err := b.client.Do(r)
 	if err != nil { // Unavailable has all payments wait, and none is given up meanwhile
-		return 0, status.New(status.Unavailable, "", "the bank does not answer").WithCause(err)
+		return 0, status.New(status.Unavailable, "", "the bank does not respond: check the setting payment.bank").WithCause(err)
 	}
 	return resp.StatusCode, resp.Body.Close()
 }

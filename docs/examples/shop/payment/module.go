@@ -17,7 +17,7 @@ import (
 
 // Settings are the module's section of the configuration.
 type Settings struct {
-	Bank  string        `yaml:"bank" help:"address of the bank"`
+	Bank  string        `yaml:"bank" help:"base URL of the bank's API"`
 	Limit time.Duration `yaml:"limit" help:"how long an order waits for its payment before it is cancelled"`
 }
 

@@ -132,7 +132,7 @@ func TestUnreliableBank(t *testing.T) {
 				require.True(t, p.Released, "%+v", p)
 				require.Zero(t, p.Charges)
 			default:
-				require.Fail(t, "nobody has decided", "%s is %s, its payment %+v", id, state, p)
+				require.Fail(t, "the order is neither confirmed nor cancelled", "%s is %s, its payment %+v", id, state, p)
 			}
 		}
 	})

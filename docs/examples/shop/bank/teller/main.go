@@ -13,8 +13,8 @@ import (
 )
 
 func main() {
-	addr := flag.String("addr", "127.0.0.1:9090", "where it listens")
-	silent := flag.Duration("silent", 20*time.Second, "how long after the first request it answers nobody")
+	addr := flag.String("addr", "127.0.0.1:9090", "address to listen on")
+	silent := flag.Duration("silent", 20*time.Second, "how long to withhold responses, counted from the first request")
 	flag.Parse()
 	var firstRequest sync.Once
 	var silentUntil time.Time
@@ -24,7 +24,7 @@ func main() {
 		}
 		firstRequest.Do(func() { silentUntil = time.Now().Add(*silent) })
 		if wait := time.Until(silentUntil); wait > 0 {
-			fmt.Println(orderID, step, "(done, no answer)")
+			fmt.Println(orderID, step, "(done, response withheld)")
 			<-time.After(wait)
 			return http.StatusGatewayTimeout
 		}
