@@ -21,11 +21,11 @@ import (
 var seededFaults = []struct {
 	name string
 	// kind and subject are those of the finding, cause and words those of the narrowing.
-	kind, subject, cause, words string
+	kind, subject, cause, causeText string
 }{
-	{name: "repeat", kind: "check", cause: "repeat:payment.charges", words: "a side effect that is not safe to repeat"},
-	{name: "memory", kind: "check", cause: "restart:payment", words: "state kept in memory"},
-	{name: "order", kind: "check", cause: "reorder:payment.charges", words: "events of different keys in order"},
+	{name: "repeat", kind: "check", cause: "repeat:payment.charges", causeText: "a side effect that is not safe to repeat"},
+	{name: "memory", kind: "check", cause: "restart:payment", causeText: "state kept in memory"},
+	{name: "order", kind: "check", cause: "reorder:payment.charges", causeText: "events of different keys in order"},
 	{name: "loop", kind: "loop", subject: "order.get"},
 	{name: "dependency", kind: "dependency", subject: "user"},
 }
@@ -51,7 +51,7 @@ func TestChaos(t *testing.T) {
 				require.Equal(t, fault.kind, r.Findings[0].Kind)
 				require.Equal(t, fault.subject, r.Findings[0].Subject)
 				require.Equal(t, fault.cause, r.Cause.Faults)
-				require.Contains(t, r.Cause.Text, fault.words)
+				require.Contains(t, r.Cause.Text, fault.causeText)
 			})
 		})
 	}

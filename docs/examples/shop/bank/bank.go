@@ -19,7 +19,7 @@ type Payment struct {
 // Bank answers POST /payments/{order}/{reserve,capture,release}, and GET /payments with all that it knows.
 type Bank struct {
 	// InjectFault is asked before and after each request does its work. What it returns is answered instead, 0 for nothing; it may also take its time.
-	InjectFault func(when, step, order string) (code int)
+	InjectFault func(phase, step, orderID string) (code int)
 	// MaxAmount is the highest amount that is not declined, 0 for any.
 	MaxAmount int64
 
@@ -45,8 +45,8 @@ func (b *Bank) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(b.Payments()) // a client that is gone
 	})
-	mux.HandleFunc("POST /payments/{order}/{what}", func(w http.ResponseWriter, r *http.Request) {
-		orderID, step := r.PathValue("order"), r.PathValue("what")
+	mux.HandleFunc("POST /payments/{order}/{step}", func(w http.ResponseWriter, r *http.Request) {
+		orderID, step := r.PathValue("order"), r.PathValue("step")
 		if b.InjectFault != nil {
 			if code := b.InjectFault("before", step, orderID); code != 0 {
 				w.WriteHeader(code)

@@ -37,13 +37,13 @@ func (b bankClient) reserve(ctx context.Context, orderID string, amount int64, c
 }
 
 func (b bankClient) capture(ctx context.Context, orderID string) error {
-	return b.requireStep(ctx, "capture", orderID)
+	return b.runStep(ctx, "capture", orderID)
 }
 func (b bankClient) release(ctx context.Context, orderID string) error {
-	return b.requireStep(ctx, "release", orderID)
+	return b.runStep(ctx, "release", orderID)
 }
 
-func (b bankClient) requireStep(ctx context.Context, step, orderID string) error {
+func (b bankClient) runStep(ctx context.Context, step, orderID string) error {
 	code, err := b.post(ctx, step, orderID, struct{}{})
 	if err == nil && code != http.StatusOK {
 		return unexpectedStatusError(step, orderID, code)
