@@ -14,11 +14,11 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestLoad and TestNoLostOrRepeatedWrites are the command and the check of a chaos run:
+// A chaos run injects faults while TestLoad sends requests, and then uses TestNoLostOrRepeatedWrites to check the data:
 //
 //	conduit chaos --for 1m --check 'go test -count=1 -run TestNoLostOrRepeatedWrites' -- go test -count=1 -run TestLoad
 
-// TestChaosFindsNothing runs for a minute, which is enough for each kind of fault.
+// TestChaosFindsNothing checks that a chaos run reports no problem. One minute is enough to inject each kind of fault.
 func TestChaosFindsNothing(t *testing.T) {
 	testenv.LongProof(t)
 	c := conduitCommand("chaos", "--seed", "1", "--for", "1m",
@@ -31,15 +31,15 @@ func TestChaosFindsNothing(t *testing.T) {
 // retryTimeout is how long a visitor retries a request. On a busy machine, several outages in a row take more than a minute.
 const retryTimeout = 5 * time.Minute
 
-// visitor retries a request while a part of the site is down.
+// visitor is a client that retries a request while a part of the site is down.
 type visitor struct {
 	client
 
-	// gatewayTimeouts counts the responses 504, after which a request may have had its effect. After a 503 it must have had none.
+	// gatewayTimeouts counts the 504 responses. After a 504 the request may have taken effect. After a 503 it must not have.
 	gatewayTimeouts int
 }
 
-// newChaosVisitor returns a visitor of the run's gateway, and the folder of the run.
+// newChaosVisitor returns a client for the gateway of the current chaos run, and the run's folder. Outside a run it skips the test.
 func newChaosVisitor(t *testing.T) (v *visitor, dir string) {
 	t.Helper()
 	url := os.Getenv("CHAOS_URL")
@@ -63,14 +63,14 @@ func newChaosVisitor(t *testing.T) (v *visitor, dir string) {
 	return v, os.Getenv("CHAOS_DIR")
 }
 
-// roundResult is what a round of TestLoad leaves for TestNoLostOrRepeatedWrites.
+// roundResult records what one run of TestLoad wrote, so that TestNoLostOrRepeatedWrites can check it.
 type roundResult struct {
 	Author          string
 	Slugs           []string
 	GatewayTimeouts int
 }
 
-// TestLoad has a new author sign up, write and read.
+// TestLoad is the workload of a chaos run: a new author signs up, and then writes and reads articles.
 func TestLoad(t *testing.T) {
 	me, dir := newChaosVisitor(t)
 	result := roundResult{Author: "ada" + os.Getenv("CHAOS_ROUND")}
@@ -97,7 +97,7 @@ func TestLoad(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(dir, result.Author+".json"), text, 0o600))
 }
 
-// TestNoLostOrRepeatedWrites checks that all articles and comments are there, and that a retry has added one only after a 504.
+// TestNoLostOrRepeatedWrites checks that every article and comment of TestLoad exists. Each 504 response may explain one duplicate.
 func TestNoLostOrRepeatedWrites(t *testing.T) {
 	anyone, dir := newChaosVisitor(t)
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))

@@ -12,20 +12,20 @@ import (
 // sendFunc sends a request to a gateway.
 type sendFunc func(method, path, token, body string) (status int, answer []byte)
 
-// client is a visitor of the site, who is signed in if token is set.
+// client calls the site's API. It is signed in if token is set.
 type client struct {
 	t     *testing.T
 	send  sendFunc
 	token string
 }
 
-// jsonResponse is a JSON document.
+// jsonResponse is a decoded response body.
 type jsonResponse struct {
 	t     *testing.T
 	value any
 }
 
-// do sends "METHOD /path" below /api, and requires the status.
+// do sends a request such as "GET /tags" to the API below /api. It fails the test unless the response has the given status.
 func (c client) do(status int, request string, body ...string) jsonResponse {
 	c.t.Helper()
 	method, path, _ := strings.Cut(request, " ")
@@ -38,7 +38,7 @@ func (c client) do(status int, request string, body ...string) jsonResponse {
 	return response
 }
 
-// signUp returns a new user, whose password is "correct horse".
+// signUp creates a user with the password "correct horse", and returns a client that is signed in as that user.
 func (c client) signUp(name string) client {
 	c.t.Helper()
 	c.token = c.do(201, "POST /users", `{"user":{"username":"`+name+`","email":"`+name+`@example.com","password":"correct horse"}}`).textAt("user.token")
@@ -64,7 +64,7 @@ func (r jsonResponse) valueAt(path string) any {
 	return value
 }
 
-// textAt returns a string as it is, and any other value as JSON.
+// textAt returns the value at a path as text: a string unchanged, and any other value as JSON.
 func (r jsonResponse) textAt(path string) string {
 	r.t.Helper()
 	if s, ok := r.valueAt(path).(string); ok {
@@ -75,7 +75,7 @@ func (r jsonResponse) textAt(path string) string {
 	return string(text)
 }
 
-// requireFields requires pairs of a path and its text.
+// requireFields checks values in the response. Its arguments alternate between a path and the text that is expected there.
 func (r jsonResponse) requireFields(pairs ...string) jsonResponse {
 	r.t.Helper()
 	for i := 0; i < len(pairs); i += 2 {

@@ -15,7 +15,7 @@ import (
 	"holon/modules/modulestest"
 )
 
-// These tests check what docs/realworld.md says.
+// These tests check the claims and the example command in docs/realworld.md.
 
 func TestUnder1200Lines(t *testing.T) {
 	t.Parallel()

@@ -1,5 +1,5 @@
-// Command conduit is the RealWorld API, a blog for many authors, as a program on holon. The specification is that of the RealWorld
-// project (https://github.com/gothinkster/realworld, MIT License).
+// Command conduit implements the RealWorld API, a blog for many authors, with holon. The specification comes from the RealWorld project
+// (https://github.com/gothinkster/realworld, MIT License).
 package main
 
 import (
@@ -22,7 +22,7 @@ func main() { os.Exit(cmd.Program{Name: "conduit", Modules: allModules()}.Main()
 func allModules() []modules.Module {
 	return []modules.Module{
 		gatewayfx.With(gatewayfx.Options{Title: "Conduit", Schemes: []string{"Token"}, Errors: web.ErrorsAs(api.FormatProblem), Lenient: true}),
-		// user keeps accounts, passwords and sessions, and profile has the routes for them.
+		// The user module stores accounts, passwords and sessions. Its own routes are off, because the profile module provides them.
 		userfx.With(userfx.Options{NoRoutes: true}).
 			Allow(user.Register, "profile").Allow(user.Login, "profile").Allow(user.Get, "profile").Allow(user.Update, "profile").
 			Grant(user.SetPassword, "profile"),

@@ -7,7 +7,7 @@ import (
 	"holon/modules/modulestest"
 )
 
-// runAsConduitEnv has this test binary be the program, for the tests that start processes.
+// runAsConduitEnv is the environment variable that makes this test binary run main instead of the tests.
 const runAsConduitEnv = "BE_CONDUIT"
 
 func TestMain(m *testing.M) {
@@ -17,7 +17,8 @@ func TestMain(m *testing.M) {
 	os.Exit(m.Run())
 }
 
-// TestAllRoutes runs in every way that calls can travel, and on PostgreSQL. No request of it may make more than three calls.
+// TestAllRoutes tests every route with the modules in one process, on separate nodes, and on PostgreSQL. A request may make at most three
+// calls to modules.
 func TestAllRoutes(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, allModules(), func(t *testing.T, n *modulestest.Node) {
@@ -33,7 +34,7 @@ func TestColumnsArePortable(t *testing.T) {
 	modulestest.Portable(t, articles, profiles, accounts)
 }
 
-// TestA503WritesNothing takes away the module that each write asks for its author.
+// TestA503WritesNothing checks that a write which fails because the profile module is unavailable changes no data.
 func TestA503WritesNothing(t *testing.T) {
 	t.Parallel()
 	n := modulestest.Start(t, modulestest.Modes()[0], allModules())
@@ -49,7 +50,7 @@ func TestA503WritesNothing(t *testing.T) {
 	ada.do(200, "GET "+path+"/comments").requireFields("comments", "[]")
 }
 
-// newNodeSender allows each request three calls.
+// newNodeSender returns a sendFunc for a test node. It fails the test if a request makes more than three calls to modules.
 func newNodeSender(t *testing.T, n *modulestest.Node) sendFunc {
 	return func(method, path, token, body string) (int, []byte) {
 		r := modulestest.Request{Method: method, Path: path, Token: token}

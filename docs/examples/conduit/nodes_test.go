@@ -18,7 +18,8 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestMoveBetweenSQLiteAndPostgres takes one site from three nodes on files to PostgreSQL with two replicas, and back to one process on files.
+// TestMoveBetweenSQLiteAndPostgres runs one site in three deployments, and copies its data from each to the next: three nodes on SQLite,
+// two replicas on PostgreSQL, and one process on SQLite.
 func TestMoveBetweenSQLiteAndPostgres(t *testing.T) {
 	t.Parallel()
 	dir, database := t.TempDir(), postgrestest.Database(t)
@@ -27,7 +28,7 @@ func TestMoveBetweenSQLiteAndPostgres(t *testing.T) {
 	exerciseAllRoutes(t, send, "1")
 	old := client{t: t, send: send}.signUp("old")
 	path := "/articles/" + old.do(201, "POST /articles", `{"article":{"title":"t","description":"d","body":"b","tagList":["kept"]}}`).textAt("article.slug")
-	// comment leaves a deleted comment behind, whose id must not come again.
+	// comment adds and deletes a comment. It checks that the ID of a deleted comment is not used again.
 	last := 0.0
 	comment := func() {
 		added := old.do(201, "POST "+path+"/comments", `{"comment":{"body":"b"}}`)
@@ -70,7 +71,7 @@ func runConduit(t *testing.T, args ...string) {
 	require.NoError(t, err, "%s", output)
 }
 
-// startNodes starts a process for each list of modules, and returns when all are ready. The first has the gateway.
+// startNodes starts a process for each list of modules, and waits until all are ready. The first list must have the gateway.
 func startNodes(t *testing.T, flags []string, modules ...string) (send sendFunc, stop func()) {
 	t.Helper()
 	var nodes []*exec.Cmd
@@ -88,13 +89,13 @@ func startNodes(t *testing.T, flags []string, modules ...string) (send sendFunc,
 		require.NoError(t, node.Start())
 		nodes = append(nodes, node)
 		t.Cleanup(func() {
-			_, _ = node.Process.Kill(), node.Wait() // it has ended unless the test failed
+			_, _ = node.Process.Kill(), node.Wait() // the process has already exited unless the test failed
 			if t.Failed() {
 				t.Logf("%s: %s", list, &output)
 			}
 		})
 		if i == 0 {
-			awaitOK(t, admins[0], "/livez") // it begins the cluster
+			awaitOK(t, admins[0], "/livez") // the first node must create the cluster before the others join
 		}
 	}
 	for _, admin := range admins {
@@ -124,7 +125,7 @@ func freeAddress(t *testing.T) string {
 	return l.Addr().String()
 }
 
-// newHTTPSender returns the status 0 and the error's text when there is no response.
+// newHTTPSender returns a sendFunc for an address. If there is no response, the sendFunc returns the status 0 and the error's text.
 func newHTTPSender(t *testing.T, address string) sendFunc {
 	return func(method, path, token, body string) (int, []byte) {
 		r, err := http.NewRequestWithContext(t.Context(), method, "http://"+address+path, strings.NewReader(body))

@@ -60,7 +60,7 @@ func exerciseAllRoutes(t *testing.T, send sendFunc, suffix string) {
 	reader.do(200, "GET /articles/feed").requireFields("articlesCount", "0")
 }
 
-// exerciseAccountRoutes signs up, signs in and changes a third user beside two that exist.
+// exerciseAccountRoutes tests sign-up, sign-in and account changes with the new user eve. The users ada and bob must exist.
 func exerciseAccountRoutes(anyone client, ada, bob, eve string) {
 	anyone.do(401, "GET /user").requireFields("errors", `{"token":["is missing"]}`)
 	anyone.do(409, "POST /users", `{"user":{"username":"`+ada+`","email":"new@example.com","password":"correct horse"}}`).

@@ -1,5 +1,5 @@
-// Command program is holon with one more module, invoice. It is an example of slow jobs that get faster with replicas, and of a
-// module that exports a metric of its own.
+// Command invoices is holon with one more module, invoice. The module shows how replicas share slow jobs, and how a module exports its own
+// metric.
 package main
 
 import (
@@ -26,7 +26,8 @@ import (
 	"holon/transport/events"
 )
 
-// orderSubscriber declares limits, so its events are jobs: each replica works on four at once.
+// orderSubscriber receives an event for each new order. Because it sets Concurrency and Timeout, the events run as jobs that all replicas
+// share. Each replica runs up to four jobs at once.
 var orderSubscriber = contract.Subscriber{
 	Name: "invoice.orders", Topics: []contract.AnyTopic{order.WasCreated},
 	Concurrency: 4, Timeout: 5 * time.Minute,
@@ -53,6 +54,7 @@ func main() {
 	}.Main())
 }
 
+// invoiceStore saves invoices, and counts them in a metric.
 type invoiceStore struct {
 	db      *sql.DB
 	written prometheus.Counter
@@ -66,7 +68,7 @@ func newInvoiceStore(db *storage.DB, metrics prometheus.Registerer) (*invoiceSto
 	return s, metrics.Register(s.written)
 }
 
-// renderInvoice waits where your module would do its slow work: a second for each piece that was ordered.
+// renderInvoice stands in for a module's slow work. It waits one second for each unit in the order.
 func renderInvoice(ctx context.Context, o order.Order) error {
 	if o.Currency != "EUR" {
 		return fmt.Errorf("no tax rate for %s", o.Currency)
@@ -83,7 +85,8 @@ func renderInvoice(ctx context.Context, o order.Order) error {
 	return nil
 }
 
-// insertInvoice runs in a transaction, which may be rolled back and run again. So it counts only after the commit.
+// insertInvoice saves the invoice of an order. It runs in a transaction that may be rolled back and retried, so the metric is incremented
+// only after the commit.
 func (s *invoiceStore) insertInvoice(ctx context.Context, o order.Order) error {
 	if _, err := s.db.ExecContext(ctx, "INSERT INTO invoices (order_id, total) VALUES ($1, $2)", o.ID, o.Total); err != nil {
 		return err

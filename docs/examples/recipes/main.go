@@ -1,4 +1,4 @@
-// Command recipes is the program that docs/recipes.md takes its code from. Run it with: go run ./docs/examples/recipes run
+// Command recipes is the program whose code docs/recipes.md quotes. Run it with: go run ./docs/examples/recipes run
 package main
 
 import (
@@ -34,6 +34,7 @@ func allModules() []modules.Module {
 	}
 }
 
+// purgeCommand adds "note purge EMAIL" to the program's command line. The command calls the running program.
 var purgeCommand = cmd.Command{
 	Name: "note purge", Args: "EMAIL", Help: "delete all notes of an account",
 	Run: func(ctx context.Context, in *cmd.Invocation) error {

@@ -65,7 +65,7 @@ func TestRecipes(t *testing.T) {
 		return n.Do(t, modulestest.Request{Method: method, Path: path, Token: token, Body: body})
 	}
 
-	// Own sign-up, and the secret setting.
+	// The program's own sign-up route, which needs the secret setting Invite.
 	ada := map[string]string{"name": "Ada", "email": "ada@example.com", "password": modulestest.Password}
 	require.Equal(t, http.StatusNotFound, do(http.MethodPost, "/users", "", ada).Status)
 	do(http.MethodPost, "/join", "", ada).Problem(t, http.StatusForbidden, "not_invited")
@@ -147,7 +147,7 @@ func TestRecipes(t *testing.T) {
 	require.Equal(t, http.StatusNoContent, do(http.MethodDelete, "/notes/2", session.AccessToken, nil).Status)
 	require.Equal(t, http.StatusNotFound, do(http.MethodGet, "/notes/2", "", nil).Status)
 
-	// The command's method, which calls with Grant.
+	// Purge, the method behind the command "note purge". It needs the Grant of user.Find.
 	require.Equal(t, http.StatusNoContent, upload("list.txt", "tea"))
 	require.Equal(t, http.StatusOK, do(http.MethodGet, "/notes/3", "", nil).Status)
 	_, err = modulestest.Client[note.Service](n, "note", contract.Node).Purge(t.Context(), note.PurgeRequest{Email: ada["email"]})
@@ -163,7 +163,7 @@ func TestPayments(t *testing.T) {
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{m})
 
 	n.Feed(t, payment.WasSettled, "p-1", payment.Payment{Account: "ada", Cents: 500})
-	n.Feed(t, payment.WasSettled, "p-1", payment.Payment{Account: "ada", Cents: 500}) // a repeat
+	n.Feed(t, payment.WasSettled, "p-1", payment.Payment{Account: "ada", Cents: 500}) // a duplicate message
 	n.Feed(t, payment.WasSettled, "p-2", payment.Payment{Account: "ada", Cents: 70})
 	n.AwaitEvents(t)
 

@@ -17,10 +17,12 @@ import (
 	"shop/bank"
 )
 
-// seededFaults are defects, each a patch in testdata/seeded_faults, and how shop chaos must name them.
+// seededFaults lists deliberate defects of the shop, and what "shop chaos" must report for each. Each defect is a patch in
+// testdata/seeded_faults.
 var seededFaults = []struct {
 	name string
-	// kind and subject are those of the finding, cause and words those of the narrowing.
+	// kind and subject are the expected finding. cause is the injected fault that chaos must blame, and causeText a part of its
+	// explanation.
 	kind, subject, cause, causeText string
 }{
 	{name: "repeat", kind: "check", cause: "repeat:payment.charges", causeText: "a side effect that is not safe to repeat"},
@@ -30,11 +32,11 @@ var seededFaults = []struct {
 	{name: "dependency", kind: "dependency", subject: "user"},
 }
 
-// TestChaos requires that chaos names each planted defect, and finds nothing in the shop as it is. Chaos gets no hint: all runs have
-// the same flags. A minute is enough for each kind of fault.
+// TestChaos checks that "shop chaos" reports each seeded fault, and reports nothing for the unchanged shop. All runs have the same flags,
+// so that none is tuned to its defect. One minute is enough to inject each kind of fault.
 func TestChaos(t *testing.T) {
 	testenv.LongProof(t)
-	var runs sync.WaitGroup // not t.Parallel, which allows few at a time: these mostly wait
+	var runs sync.WaitGroup // t.Parallel would limit how many run at once, and these tests mostly wait
 	defer runs.Wait()
 	runs.Go(func() { t.Run("no defect", func(t *testing.T) { runChaos(t, os.Args[0], 0) }) })
 	for _, fault := range seededFaults {
@@ -57,7 +59,7 @@ func TestChaos(t *testing.T) {
 	}
 }
 
-// TestSeededFaultsApply tells of a change that outdates a patch long before make prove does.
+// TestSeededFaultsApply checks that each patch still applies. TestChaos would notice too, but only make prove runs it.
 func TestSeededFaultsApply(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -66,7 +68,7 @@ func TestSeededFaultsApply(t *testing.T) {
 	}
 }
 
-// copyWithFault returns a copy of this program with a patch.
+// copyWithFault copies the shop's source to a temporary folder, and applies the named patch there.
 func copyWithFault(t *testing.T, name string) (dir string) {
 	t.Helper()
 	dir = t.TempDir()
@@ -89,7 +91,8 @@ type chaosReport struct {
 	Cause    struct{ Faults, Text string }
 }
 
-// runChaos runs a test binary as the shop, as the load and as the check, and requires the exit code.
+// runChaos runs "shop chaos", checks its exit code and returns its report. The test binary serves as the shop, as the workload and as the
+// final check.
 func runChaos(t *testing.T, binary string, code int) (r chaosReport) {
 	t.Helper()
 	server := httptest.NewServer(&bank.Bank{MaxAmount: bankMaxAmount})

@@ -12,25 +12,26 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// bankMaxAmount is what the tests' banks pay for an order.
+// bankMaxAmount is the highest order total that the bank accepts in these tests.
 const bankMaxAmount = 900
 
 // retryTimeout is how long a customer retries a request. On a busy machine, several outages in a row take more than a minute.
 const retryTimeout = 5 * time.Minute
 
-// customer orders from a shop, parts of which may be down.
+// customer is an HTTP client of the shop. Parts of the shop may be down while it sends requests.
 type customer struct {
 	t          *testing.T
 	url, token string
 }
 
-// placedOrder is an order as a customer sees it.
+// placedOrder is an order as the API returns it.
 type placedOrder struct {
 	ID, Status string
 	Total      int64
 }
 
-// send returns 0 where the shop does not answer. key may be empty.
+// send sends one request, decodes a successful response into out, and returns the HTTP status. It returns 0 if there is no usable response.
+// key is the Idempotency-Key, and may be empty.
 func (c *customer) send(method, path, key string, body, out any) int {
 	c.t.Helper()
 	text, err := json.Marshal(body)
@@ -56,7 +57,7 @@ func (c *customer) send(method, path, key string, body, out any) int {
 	return resp.StatusCode
 }
 
-// placeOrder places an order, and repeats it until it is answered.
+// placeOrder places an order, and retries with the same idempotency key until the request succeeds.
 func (c *customer) placeOrder(key string, price int) placedOrder {
 	c.t.Helper()
 	var o placedOrder

@@ -19,11 +19,12 @@ import (
 	"shop/bank"
 )
 
-// These two tests are the command and the check of a chaos run. BANK_URL is the bank that the nodes use:
+// A chaos run injects faults while TestLoad sends requests, and then uses TestChargesMatchOrders to check the data. BANK_URL is the address
+// of the bank that the nodes use:
 //
 //	shop chaos --for 1m --set payment.bank=$BANK_URL --check 'go test -count=1 -run TestChargesMatchOrders' -- go test -count=1 -run TestLoad
 
-// chaosEnv returns the gateway's address and the folder of the run.
+// chaosEnv returns the gateway's URL and the folder of the current chaos run. Outside a run it skips the test.
 func chaosEnv(t *testing.T) (url, dir string) {
 	t.Helper()
 	if os.Getenv("CHAOS_URL") == "" {
@@ -32,7 +33,8 @@ func chaosEnv(t *testing.T) (url, dir string) {
 	return os.Getenv("CHAOS_URL"), os.Getenv("CHAOS_DIR")
 }
 
-// account is what a round of TestLoad leaves for TestChargesMatchOrders. Orders has the status in which each must end, or "" if either is right.
+// account records a customer's orders in TestLoad, so that TestChargesMatchOrders can check them. Orders maps each order ID to its expected
+// final status, or to "" if the order may end confirmed or cancelled.
 type account struct {
 	Token  string
 	Orders map[string]string
@@ -45,7 +47,7 @@ func (a account) save(t *testing.T, file string) {
 	require.NoError(t, os.WriteFile(file, text, 0o600))
 }
 
-// loadAccounts joins the files of each customer.
+// loadAccounts reads the files that TestLoad saved, and merges the files of the same customer.
 func loadAccounts(t *testing.T, dir string) (all []account) {
 	t.Helper()
 	files, err := filepath.Glob(filepath.Join(dir, "*.json"))
@@ -64,7 +66,8 @@ func loadAccounts(t *testing.T, dir string) (all []account) {
 	return all
 }
 
-// TestLoad has a new customer sign up and buy. Meanwhile the first customer browses and buys, also while a sign-up waits for an outage to end.
+// TestLoad is the workload of a chaos run: a new customer signs up and places orders. Meanwhile the first customer browses and buys, so
+// that the shop gets requests even while an outage delays the sign-up.
 func TestLoad(t *testing.T) {
 	url, dir := chaosEnv(t)
 	name := os.Getenv("CHAOS_ROUND")
@@ -110,7 +113,7 @@ func TestLoad(t *testing.T) {
 	mine.Orders[me.placeOrder("declined", bankMaxAmount+1).ID] = "cancelled"
 	regretted := me.placeOrder("regretted", 100).ID
 	mine.Orders[regretted] = ""
-	require.Contains(t, []int{http.StatusOK, http.StatusConflict}, me.sendWithRetry("POST", "/orders/"+regretted+"/cancel", nil, nil)) // it may be too late
+	require.Contains(t, []int{http.StatusOK, http.StatusConflict}, me.sendWithRetry("POST", "/orders/"+regretted+"/cancel", nil, nil)) // the order may already be confirmed
 	mine.save(t, filepath.Join(dir, name+".json"))
 }
 
@@ -118,7 +121,7 @@ func browse(c *customer) {
 	require.Equal(c.t, http.StatusOK, c.sendWithRetry("GET", "/orders", nil, nil))
 }
 
-// sendWithRetry repeats a request while a part of the shop is down, and returns the first other status.
+// sendWithRetry sends a request and returns the HTTP status. It retries after a 503, a 504 or no response.
 func (c *customer) sendWithRetry(method, path string, body, out any) (code int) {
 	c.t.Helper()
 	require.Eventually(c.t, func() bool {
@@ -128,7 +131,7 @@ func (c *customer) sendWithRetry(method, path string, body, out any) (code int) 
 	return code
 }
 
-// TestChargesMatchOrders checks that no order is lost, that the bank has charged each confirmed order once, and no other.
+// TestChargesMatchOrders checks that no order is lost, and that the bank charged each confirmed order once and no other order at all.
 func TestChargesMatchOrders(t *testing.T) {
 	url, dir := chaosEnv(t)
 	accounts := loadAccounts(t, dir)
@@ -158,7 +161,8 @@ func TestChargesMatchOrders(t *testing.T) {
 	t.Fatal(wrong)
 }
 
-// describeWrongCharge describes the first order that was not charged as it should be. A payment's reference begins with the order's id.
+// describeWrongCharge describes the first order with a wrong number of charges, or returns "". A payment belongs to an order if its
+// reference begins with the order's ID.
 func describeWrongCharge(orders []placedOrder, payments map[string]bank.Payment) string {
 	for _, o := range orders {
 		charges := 0

@@ -1,4 +1,5 @@
-// Command shop is a program as a team outside of this repository has one: it imports holon, and adds a module of its own.
+// Command shop shows how a team builds its own program on holon. It is a separate Go module that imports holon's modules, and adds the
+// module payment.
 package main
 
 import (

@@ -5,7 +5,7 @@ import (
 	"testing"
 )
 
-// runAsShopEnv has this test binary be the program, for the tests that start and kill it.
+// runAsShopEnv is the environment variable that makes this test binary run main instead of the tests.
 const runAsShopEnv = "BE_THE_SHOP"
 
 func TestMain(m *testing.M) {

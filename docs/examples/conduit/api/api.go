@@ -1,4 +1,4 @@
-// Package api has what the modules' routes share: the form of errors, and of fields that a request may leave out.
+// Package api has the types that the routes of both modules share: error bodies, optional request fields and responses.
 package api
 
 import (
@@ -14,12 +14,12 @@ import (
 	"holon/transport/web"
 )
 
-// Errors is the body of every error: what is wrong, by the name of the field or the thing.
+// Errors is the body of every error response. It maps the name of a field or resource to its error messages.
 type Errors struct {
 	Errors map[string][]string `json:"errors"`
 }
 
-// FormatProblem words an error of the gateway or of a module as the specification does.
+// FormatProblem converts an error of the gateway or of a module to the format that the RealWorld specification requires.
 func FormatProblem(_ *http.Request, p *web.Problem) Errors {
 	messages := map[string][]string{}
 	for _, f := range p.Errors {
@@ -41,14 +41,14 @@ func FormatProblem(_ *http.Request, p *web.Problem) Errors {
 	return Errors{messages}
 }
 
-// FieldError returns an error about a field or a thing.
+// FieldError returns an error that the client sees as {"errors": {name: [message]}}.
 func FieldError(code status.Code, name, message string) error {
 	return status.New(code, "", "%s %s", name, message).WithField(name, message)
 }
 
 const blankMessage = "can't be blank"
 
-// CheckNotBlank refuses a text that is given and has nothing but white space.
+// CheckNotBlank returns an error if text is empty or only white space. A nil text is valid, because it means an omitted field.
 func CheckNotBlank(name string, text *string) error {
 	if text != nil && strings.TrimSpace(*text) == "" {
 		return FieldError(status.Invalid, name, blankMessage)
@@ -56,22 +56,22 @@ func CheckNotBlank(name string, text *string) error {
 	return nil
 }
 
-// Optional is a field of a change. Value is nil when the field is left out, and points to the zero value when it is null.
+// Optional is a field of an update request. Value is nil if the field is omitted, and points to the zero value if it is null.
 type Optional[T any] struct{ Value *T }
 
-// UnmarshalJSON is called for null too.
+// UnmarshalJSON sets Value for every field that is present, even if the field is null.
 func (o *Optional[T]) UnmarshalJSON(text []byte) error {
 	o.Value = new(T)
 	return json.Unmarshal(text, o.Value)
 }
 
-// Schema is that of T.
+// Schema makes the OpenAPI document describe the field as a plain T.
 func (Optional[T]) Schema(r huma.Registry) *huma.Schema {
 	return r.Schema(reflect.TypeFor[T](), true, "")
 }
 
-// Response is a response with a body.
+// Response is the output of a route that returns a JSON body.
 type Response[B any] struct{ Body B }
 
-// Respond returns a response, or the error.
+// Respond wraps the results of a method call, so that a route handler can return them.
 func Respond[B any](body B, err error) (*Response[B], error) { return &Response[B]{body}, err }

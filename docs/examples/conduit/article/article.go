@@ -10,10 +10,10 @@ import (
 
 //go:generate go run holon/cmd/generate
 
-// Contract is all that the module promises.
+// Contract lists the module's methods.
 var Contract = contract.Contract{Module: "article", Major: 1, Methods: methods}
 
-// Service is what the module answers, for the user of the request. Only its author may change or delete an article or a comment.
+// Service has the module's methods, which act for the signed-in user. Only the author may change or delete an article or a comment.
 type Service interface {
 	// List returns articles without their bodies, the newest first.
 	//holon:idempotent
@@ -21,12 +21,12 @@ type Service interface {
 	//holon:idempotent
 	Get(ctx context.Context, r Ref) (Article, error)
 	Create(ctx context.Context, r Draft) (Article, error)
-	// Update changes the fields that are not nil. A new title gives a new slug.
+	// Update changes the fields that are not nil. Changing the title also changes the slug.
 	Update(ctx context.Context, r Draft) (Article, error)
 	Delete(ctx context.Context, r Ref) (Empty, error)
 	//holon:idempotent
 	Favor(ctx context.Context, r Favorite) (Article, error)
-	// ListTags returns the tags that are used most.
+	// ListTags returns the 100 most used tags.
 	//holon:idempotent
 	ListTags(ctx context.Context, r Empty) (Tags, error)
 	// ListComments returns the comments of an article, the oldest first.
@@ -36,7 +36,7 @@ type Service interface {
 	DeleteComment(ctx context.Context, r Ref) (Empty, error)
 }
 
-// Article is a text.
+// Article is a blog post. Favorited is true if the signed-in user has marked the post as a favorite.
 type Article struct {
 	Slug           string    `json:"slug"`
 	Title          string    `json:"title"`
@@ -50,7 +50,7 @@ type Article struct {
 	Author         Author    `json:"author"`
 }
 
-// Author is the profile of who wrote an article or a comment.
+// Author is the public profile of the user who wrote an article or a comment.
 type Author struct {
 	Username  string  `json:"username"`
 	Bio       *string `json:"bio"`
@@ -58,7 +58,7 @@ type Author struct {
 	Following bool    `json:"following"`
 }
 
-// Comment is a reader's answer to an article.
+// Comment is a reader's comment on an article.
 type Comment struct {
 	ID        int64     `json:"id"`
 	CreatedAt time.Time `json:"createdAt"`
@@ -67,52 +67,53 @@ type Comment struct {
 	Author    Author    `json:"author"`
 }
 
-// Articles are one page, and the number of those on all pages.
+// Articles is one page of a list of articles. Count is the total number of articles on all pages.
 type Articles struct {
 	Articles []Article `json:"articles"`
 	Count    int64     `json:"articlesCount"`
 }
 
-// Comments are those of one article.
+// Comments is the list of an article's comments.
 type Comments struct {
 	Comments []Comment `json:"comments"`
 }
 
-// Tags are names of subjects.
+// Tags is a list of the tags that authors have given to articles.
 type Tags struct {
 	Tags []string `json:"tags"`
 }
 
-// Filter selects the articles that match all of its parts. Feed selects those of authors whom the user follows.
+// Filter selects the articles that match every field that is set. Author and Favorited are usernames. Feed selects the articles of authors
+// whom the signed-in user follows.
 type Filter struct {
 	Tag, Author, Favorited string
 	Feed                   bool
 	Limit, Offset          int64
 }
 
-// Ref names an article, or one of its comments.
+// Ref identifies an article by its slug. For DeleteComment, it also has the ID of a comment.
 type Ref struct {
 	Slug    string
 	Comment int64
 }
 
-// Draft is a new article, or the changes of the one that Slug names.
+// Draft has the fields of a new article. For Update, it has the changes, and Slug identifies the article.
 type Draft struct {
 	Slug                     string
 	Title, Description, Body *string
-	// Tags replace the present ones if Retag is set.
+	// Tags replaces the article's tags if Retag is true.
 	Tags  []string
 	Retag bool
 }
 
-// Favorite says whether an article is among the user's favorites.
+// Favorite is a request to add an article to the user's favorites (Is is true), or to remove it.
 type Favorite struct {
 	Slug string
 	Is   bool
 }
 
-// NewComment is a new comment.
+// NewComment is a request to add a comment to the article with the given slug.
 type NewComment struct{ Slug, Body string }
 
-// Empty is a request or a reply with nothing to say.
+// Empty is a request or reply without fields.
 type Empty struct{}

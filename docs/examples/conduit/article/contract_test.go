@@ -10,7 +10,7 @@ import (
 
 //go:generate go test contract_test.go -update
 
-// TestContract fails when the contract loses something that other nodes may still ask for. go generate records what was added.
+// TestContract fails if the contract drops a method or field that older nodes may still use. go generate records additions.
 func TestContract(t *testing.T) { modulestest.Golden(t, article.Contract) }
 
 func TestGenerated(t *testing.T) { modulestest.Generated(t) }

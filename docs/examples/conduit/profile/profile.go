@@ -1,4 +1,4 @@
-// Package profile is the contract of the profile module: sign-up and sign-in, what users show of themselves, and who follows whom.
+// Package profile is the contract of the profile module: sign-up, sign-in, public profiles and followers.
 package profile
 
 import (
@@ -9,24 +9,24 @@ import (
 
 //go:generate go run holon/cmd/generate
 
-// Contract is all that the module promises.
+// Contract lists the module's methods.
 var Contract = contract.Contract{Module: "profile", Major: 1, Methods: methods}
 
-// Service is what the module answers.
+// Service has the module's methods.
 type Service interface {
-	// SignUp makes an account and its profile, and signs it in.
+	// SignUp creates an account and its profile, and starts a session.
 	SignUp(ctx context.Context, r Credentials) (User, error)
 	// SignIn starts a session.
 	SignIn(ctx context.Context, r Credentials) (User, error)
-	// Current returns the user of the request.
+	// Current returns the signed-in user.
 	//holon:idempotent
 	Current(ctx context.Context, r Session) (User, error)
-	// Update changes the fields that are not nil, for the user of the request.
+	// Update changes the account and profile of the signed-in user. Fields that are nil stay unchanged.
 	Update(ctx context.Context, r Changes) (User, error)
-	// Get returns a profile as the user of the request sees it.
+	// Get returns a user's public profile.
 	//holon:idempotent
 	Get(ctx context.Context, r GetRequest) (Profile, error)
-	// Follow has the user of the request follow a profile, or stop that.
+	// Follow makes the signed-in user follow or unfollow another user.
 	//holon:idempotent
 	Follow(ctx context.Context, r FollowRequest) (Profile, error)
 	// Find returns the profiles that a query selects.
@@ -34,7 +34,7 @@ type Service interface {
 	Find(ctx context.Context, r Query) (FindResult, error)
 }
 
-// User is what users see of themselves.
+// User is the signed-in user's own account, with its access token.
 type User struct {
 	Email    string  `json:"email"`
 	Token    string  `json:"token"`
@@ -43,7 +43,7 @@ type User struct {
 	Image    *string `json:"image"`
 }
 
-// Profile is what others see.
+// Profile is the public part of an account. Following is true if the signed-in user follows that account.
 type Profile struct {
 	Username  string  `json:"username"`
 	Bio       *string `json:"bio"`
@@ -51,35 +51,36 @@ type Profile struct {
 	Following bool    `json:"following"`
 }
 
-// Credentials come from the address Client. SignIn needs no Username.
+// Credentials is a request to sign up or sign in. Client is the IP address of the HTTP client. SignIn ignores Username.
 type Credentials struct {
 	Username, Email, Password, Client string
 }
 
-// Session is the token of the request.
+// Session has the access token that the client sent, which the reply repeats.
 type Session struct{ Token string }
 
-// Changes are new values, and the token of the request. An empty Bio or Image removes it.
+// Changes has the new values for Update, and the access token that the client sent. An empty Bio or Image clears that field.
 type Changes struct {
 	Username, Email, Password, Bio, Image *string
 	Token                                 string
 }
 
-// GetRequest names a profile.
+// GetRequest identifies a profile by its username.
 type GetRequest struct{ Username string }
 
-// FollowRequest says whether to follow a profile.
+// FollowRequest is a request to follow a user, or to unfollow the user if Follow is false.
 type FollowRequest struct {
 	Username string
 	Follow   bool
 }
 
-// Query selects profiles by their accounts' ids or by a name. With Followed it selects those that the user of the request follows.
+// Query selects profiles by account ID or by username. If Followed is true, it instead selects the profiles that the signed-in user
+// follows.
 type Query struct {
 	IDs      []string
 	Username string
 	Followed bool
 }
 
-// FindResult are profiles by their accounts' ids.
+// FindResult maps account IDs to the profiles that Find selected.
 type FindResult struct{ ByID map[string]Profile }

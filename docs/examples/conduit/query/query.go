@@ -13,7 +13,7 @@ func EachRow(ctx context.Context, db *sql.DB, statement string, args []any, scan
 	if err != nil {
 		return err
 	}
-	defer func() { _ = rows.Close() }() // Err reports what matters
+	defer func() { _ = rows.Close() }() // rows.Err below reports any error
 	for rows.Next() {
 		if err := scan(rows); err != nil {
 			return err

@@ -1,4 +1,4 @@
-// Package bank is a payment provider for tests and for trying things out. It keeps its accounts in memory, and misbehaves as it is told.
+// Package bank is a fake payment provider for tests and tutorials. It keeps payments in memory, and can simulate failures.
 package bank
 
 import (
@@ -7,7 +7,7 @@ import (
 	"sync"
 )
 
-// Payment is what a bank knows of an order. Charges counts how often money was taken for it.
+// Payment is the bank's record of one order. Charges counts how often the customer was charged for the order.
 type Payment struct {
 	Amount   int64 `json:"amount"`
 	Reserved bool  `json:"reserved"`
@@ -16,18 +16,20 @@ type Payment struct {
 	Charges  int   `json:"charges"`
 }
 
-// Bank answers POST /payments/{order}/{reserve,capture,release}, and GET /payments with all that it knows.
+// Bank is an HTTP handler. POST /payments/{order}/{step} runs one step of a payment: reserve, capture or release. GET /payments lists all
+// payments. The zero value is ready to use.
 type Bank struct {
-	// InjectFault is asked before and after each request does its work. What it returns is answered instead, 0 for nothing; it may also take its time.
+	// InjectFault, if set, is called before and after each step, with phase "before" or "after". If it returns an HTTP status other than 0,
+	// the bank responds with that status. It may also block, to simulate a slow bank.
 	InjectFault func(phase, step, orderID string) (code int)
-	// MaxAmount is the highest amount that is not declined, 0 for any.
+	// MaxAmount is the highest amount that the bank accepts. Zero means no limit.
 	MaxAmount int64
 
 	mu       sync.Mutex
 	payments map[string]*Payment
 }
 
-// Payments are all that the bank knows.
+// Payments returns a copy of all payments, by order ID.
 func (b *Bank) Payments() map[string]Payment {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -38,12 +40,12 @@ func (b *Bank) Payments() map[string]Payment {
 	return out
 }
 
-// ServeHTTP does a step once, however often it is asked for.
+// ServeHTTP serves the bank's API. Each step is idempotent: repeating a request has no further effect.
 func (b *Bank) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	mux := http.NewServeMux()
 	mux.HandleFunc("GET /payments", func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(b.Payments()) // a client that is gone
+		_ = json.NewEncoder(w).Encode(b.Payments()) // fails only if the client has disconnected
 	})
 	mux.HandleFunc("POST /payments/{order}/{step}", func(w http.ResponseWriter, r *http.Request) {
 		orderID, step := r.PathValue("order"), r.PathValue("step")
@@ -63,7 +65,7 @@ func (b *Bank) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		code := b.applyStep(orderID, step, request.Amount)
 		if b.InjectFault != nil {
 			if faultCode := b.InjectFault("after", step, orderID); faultCode != 0 {
-				code = faultCode // it is done, and the client does not know
+				code = faultCode // the step has taken effect, but the client sees a failure
 			}
 		}
 		w.WriteHeader(code)
@@ -71,6 +73,7 @@ func (b *Bank) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	mux.ServeHTTP(w, r)
 }
 
+// applyStep runs one step of an order's payment, and returns the HTTP status for the response.
 func (b *Bank) applyStep(orderID, step string, amount int64) int {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -97,7 +100,7 @@ func (b *Bank) applyStep(orderID, step string, amount int64) int {
 		}
 		return http.StatusOK
 	case "release":
-		if p == nil { // nothing will be reserved for it any more
+		if p == nil { // store an empty record, so that a late request cannot reserve the money
 			p = &Payment{}
 			b.payments[orderID] = p
 		}

@@ -15,16 +15,17 @@ import (
 	"holon/transport/events"
 )
 
-// Settings are the module's section of the configuration.
+// Settings is the section `payment` of the configuration.
 type Settings struct {
 	Bank  string        `yaml:"bank" help:"base URL of the bank's API"`
 	Limit time.Duration `yaml:"limit" help:"how long an order waits for its payment before it is cancelled"`
 }
 
-// becameOverdue is announced when the time for a payment is over.
+// becameOverdue gets an event when an order's time limit for payment has passed, whether or not the order was paid.
 var becameOverdue = contract.Topic[order.Order]{Name: "payment.overdue", Schema: 1,
 	Key: func(o order.Order) string { return o.ID }, Version: func(o order.Order) int64 { return o.Version }}
 
+// The timeouts have their own subscriber, so that a payment that waits for the bank does not delay its own timeout.
 var (
 	chargeSubscriber  = contract.Subscriber{Name: "payment.charges", Topics: []contract.AnyTopic{order.WasCreated, order.WasCancelled}}
 	timeoutSubscriber = contract.Subscriber{Name: "payment.limits", Topics: []contract.AnyTopic{order.WasCreated, becameOverdue}}
@@ -33,7 +34,7 @@ var (
 //go:embed migrations
 var migrations embed.FS
 
-// Module is the payment module.
+// Module returns the payment module, for a program's list of modules.
 func Module() modules.Module {
 	return modules.Module{
 		Name: "payment", About: "what customers pay for their orders",

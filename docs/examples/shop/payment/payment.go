@@ -1,5 +1,7 @@
-// Package payment charges customers for their orders. When an order is placed it reserves the money at a bank, confirms the order and
-// takes the money; an order that cannot be paid is cancelled, and the money of a cancelled order is given back.
+// Package payment charges customers for their orders. For a new order, it reserves the money at a bank, confirms the order and captures the
+// money. It cancels an order that cannot be paid, and releases the money of a cancelled order.
+//
+// payment.go has these steps, bank_client.go calls the bank, store.go records the results, and module.go declares the module.
 package payment
 
 import (
@@ -13,8 +15,8 @@ import (
 	"holon/transport/status"
 )
 
-// service is the module. Each of its steps may be made again after a crash: the order's id tells the bank and the module order that it is
-// the same step, and they give the same answer.
+// service has the module's event handlers. After a crash or an error, a handler runs again from the top. That is safe because each request
+// has the order's ID: the bank and the order module recognise a repeat, and return the same result.
 type service struct {
 	orders  order.Service
 	bank    bankClient
@@ -23,20 +25,20 @@ type service struct {
 	timeout time.Duration
 }
 
-// pay is what follows when an order was placed.
+// pay handles a new order: it reserves the money, confirms the order and captures the money.
 func (s *service) pay(ctx context.Context, o order.Order) error {
 	err := s.bank.reserve(ctx, o.ID, o.Total, o.Currency)
 	if errors.Is(err, errDeclined) {
 		return s.cancelOrder(ctx, o, "declined")
 	}
 	if err != nil {
-		return err // and it is tried again
+		return err // the event is delivered again
 	}
 	_, err = s.orders.Confirm(ctx, order.ChangeRequest{ID: o.ID, Once: idempotencyKey(o)})
 	switch conflictingStatus(err) {
-	case order.Cancelled: // meanwhile, by the customer or an admin
+	case order.Cancelled: // the customer or an admin cancelled the order in the meantime
 		return s.refund(ctx, o)
-	case order.Confirmed: // by an admin, or by an earlier try
+	case order.Confirmed: // an admin or an earlier attempt already confirmed the order
 	default:
 		if err != nil {
 			return err
@@ -48,7 +50,7 @@ func (s *service) pay(ctx context.Context, o order.Order) error {
 	return s.store.setState(ctx, o.ID, "paid")
 }
 
-// refund is what follows when an order was cancelled, whoever did it. The bank knows what it has to give back.
+// refund releases the money of a cancelled order. The request needs no amount, because the bank has recorded it.
 func (s *service) refund(ctx context.Context, o order.Order) error {
 	if err := s.bank.release(ctx, o.ID); err != nil {
 		return err
@@ -56,12 +58,12 @@ func (s *service) refund(ctx context.Context, o order.Order) error {
 	return s.store.setState(ctx, o.ID, "released")
 }
 
-// scheduleTimeout has an order that was placed looked at again later.
+// scheduleTimeout schedules the event becameOverdue for a new order.
 func (s *service) scheduleTimeout(ctx context.Context, o order.Order) error {
 	return s.outbox.PublishAt(ctx, time.Now().Add(s.timeout), becameOverdue.Fact(o))
 }
 
-// cancelIfUnpaid cancels an order that has not been paid in time, for example because the bank does not answer.
+// cancelIfUnpaid cancels an order that has not been paid in time, for example because the bank does not respond.
 func (s *service) cancelIfUnpaid(ctx context.Context, o order.Order) error {
 	state, err := s.store.state(ctx, o.ID)
 	if err != nil || state != "" {
@@ -70,7 +72,8 @@ func (s *service) cancelIfUnpaid(ctx context.Context, o order.Order) error {
 	return s.cancelOrder(ctx, o, "overdue")
 }
 
-// cancelOrder cancels an order. Its money is released by refund, which hears of that.
+// cancelOrder cancels an order and records the reason, unless the order is already confirmed or cancelled. The order module then publishes
+// order.WasCancelled, and refund releases the money.
 func (s *service) cancelOrder(ctx context.Context, o order.Order, reason string) error {
 	_, err := s.orders.Cancel(ctx, order.ChangeRequest{ID: o.ID, Once: idempotencyKey(o)})
 	if conflictingStatus(err) != "" {
@@ -82,12 +85,12 @@ func (s *service) cancelOrder(ctx context.Context, o order.Order, reason string)
 	return s.store.setState(ctx, o.ID, reason)
 }
 
-// idempotencyKey makes a change of an order the same change when it is asked for again.
+// idempotencyKey returns the key by which the order module recognises a repeated request to change the order.
 func idempotencyKey(o order.Order) contract.Once {
 	return contract.Once{Key: "payment-" + o.ID, Fingerprint: []byte(o.ID)}
 }
 
-// conflictingStatus returns what an order was already when a change was refused for it, and nothing for any other error.
+// conflictingStatus returns the order's status if err reports that the order was already confirmed or cancelled. Otherwise it returns "".
 func conflictingStatus(err error) order.Status {
 	if e, ok := errors.AsType[*status.Error](err); ok && e.Name() == "wrong_order_status" {
 		return order.Status(e.Details["status"])
@@ -95,8 +98,11 @@ func conflictingStatus(err error) order.Status {
 	return ""
 }
 
+// doNothing is the second function for events.OnPrepared, which runs in a transaction. The handlers here call the bank or another module,
+// so they do all their work in the first function, which runs outside a transaction.
 func doNothing(context.Context, order.Order) error { return nil }
 
+// subscriptions assigns a handler to each topic of the module's two subscribers.
 func (s *service) subscriptions() []events.Subscription {
 	return []events.Subscription{
 		events.Subscribe(chargeSubscriber,

@@ -27,11 +27,11 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// runWithBank runs a test in every way that calls can travel, beside a bank.
+// runWithBank runs a test against the shop and the bank b, with the modules in one process and on separate nodes.
 func runWithBank(t *testing.T, b *bank.Bank, limit time.Duration, test func(t *testing.T, n *modulestest.Node, token string)) {
 	t.Helper()
 	retry := []time.Duration{time.Millisecond}
-	for len(retry) < 40 { // so that no event is given up
+	for len(retry) < 40 { // enough retries that no event runs out of them
 		retry = append(retry, min(2*retry[len(retry)-1], 100*time.Millisecond))
 	}
 	server := httptest.NewServer(b)
@@ -78,7 +78,7 @@ func TestPaid(t *testing.T) {
 	})
 }
 
-// TestConfirmedByAdmin has an admin confirm an order whose payment is under way. The customer pays for it all the same.
+// TestConfirmedByAdmin checks that the customer is charged once if an admin confirms the order during its payment.
 func TestConfirmedByAdmin(t *testing.T) {
 	t.Parallel()
 	var orders sync.Map
@@ -102,8 +102,8 @@ func TestConfirmedByAdmin(t *testing.T) {
 	})
 }
 
-// TestUnreliableBank has a third of all steps fail, before or after the bank has done them, while customers cancel orders. Money and orders agree
-// in the end.
+// TestUnreliableBank makes about a third of the bank's requests fail, before or after they take effect, while the customer cancels some
+// orders. In the end, each order's status must match its payment.
 func TestUnreliableBank(t *testing.T) {
 	t.Parallel()
 	b := &bank.Bank{InjectFault: func(string, string, string) int {
@@ -117,7 +117,7 @@ func TestUnreliableBank(t *testing.T) {
 		for i := range 40 {
 			id := placeOrder(t, n, token, 100+i)
 			placed = append(placed, id)
-			if i%4 == 0 { // whoever comes first
+			if i%4 == 0 { // the cancellation races with the payment
 				n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/orders/" + id + "/cancel", Token: token})
 			}
 		}
@@ -138,7 +138,7 @@ func TestUnreliableBank(t *testing.T) {
 	})
 }
 
-// TestOverdue cancels an order that the bank does not answer for.
+// TestOverdue checks that an order is cancelled if the bank stays unavailable beyond the time limit.
 func TestOverdue(t *testing.T) {
 	t.Parallel()
 	b := &bank.Bank{InjectFault: func(_, step, _ string) int {

@@ -6,7 +6,7 @@ import (
 	"errors"
 )
 
-// paymentStore remembers what became of the payment of each order.
+// paymentStore records the result of each order's payment: paid, declined, overdue or released.
 type paymentStore struct {
 	db *sql.DB
 }
@@ -17,7 +17,7 @@ func (s paymentStore) setState(ctx context.Context, orderID, state string) error
 	return err
 }
 
-// state is empty while nothing is decided.
+// state returns the recorded result of an order's payment, or "" if there is none yet.
 func (s paymentStore) state(ctx context.Context, orderID string) (state string, err error) {
 	err = s.db.QueryRowContext(ctx, "SELECT state FROM payments WHERE order_id = $1", orderID).Scan(&state)
 	if errors.Is(err, sql.ErrNoRows) {

@@ -106,7 +106,7 @@ func (s *service) Favor(ctx context.Context, r article.Favorite) (article.Articl
 	return s.Get(ctx, article.Ref{Slug: r.Slug})
 }
 
-// saveDraft writes a draft into the article that find returns, in one transaction with it.
+// saveDraft writes a draft to an article in one transaction. articleID runs first in that transaction, to find or create the article.
 func (s *service) saveDraft(ctx context.Context, r article.Draft, articleID func(context.Context) (int64, error)) (article.Article, error) {
 	s, err := s.withAuthorPreloaded(ctx)
 	if err := cmp.Or(api.CheckNotBlank("title", r.Title), api.CheckNotBlank("description", r.Description), api.CheckNotBlank("body", r.Body), err); err != nil {
@@ -133,9 +133,9 @@ func (s *service) saveDraft(ctx context.Context, r article.Draft, articleID func
 	return s.Get(ctx, article.Ref{Slug: slug})
 }
 
-// replaceTags replaces the tags of an article.
+// replaceTags sets an article's tags in both places: the column articles.tags for display, and the table tagged for searching.
 func (s *service) replaceTags(ctx context.Context, id int64, tags []string) error {
-	if slices.ContainsFunc(tags, func(tag string) bool { return tag == "" || len(tag) > 100 }) { // an index of PostgreSQL takes no long values
+	if slices.ContainsFunc(tags, func(tag string) bool { return tag == "" || len(tag) > 100 }) { // PostgreSQL limits the size of indexed values
 		return api.FieldError(status.Invalid, "tagList", "must have tags of 1 to 100 bytes")
 	}
 	tags = slices.Compact(slices.Sorted(slices.Values(tags)))
@@ -152,13 +152,13 @@ func (s *service) replaceTags(ctx context.Context, id int64, tags []string) erro
 	return err
 }
 
-// makeSlug ends with the id, so that articles of the same title have different slugs.
+// makeSlug turns a title into a URL path segment. The slug ends with the ID, so that it is unique even if the title is not.
 func makeSlug(title string, id int64) string {
 	words := strings.FieldsFunc(strings.ToLower(title), func(r rune) bool { return !unicode.IsLetter(r) && !unicode.IsDigit(r) })
 	return strings.Join(append(words, strconv.FormatInt(id, 10)), "-")
 }
 
-// queryArticles returns those that match a condition. body is what to select as their bodies.
+// queryArticles returns the articles that match an SQL condition. bodyColumn is "body", or an SQL literal to leave the bodies out.
 func (s *service) queryArticles(ctx context.Context, bodyColumn, where string, args ...any) ([]article.Article, error) {
 	list, authorIDs := []article.Article{}, []string{}
 	err := query.EachRow(ctx, s.db, `SELECT author, slug, title, description, `+bodyColumn+`, tags, created_at, updated_at,
@@ -180,7 +180,7 @@ func (s *service) queryArticles(ctx context.Context, bodyColumn, where string, a
 	return list, s.loadAuthors(ctx, authorIDs, func(i int, a article.Author) { list[i].Author = a })
 }
 
-// findArticle returns the id and the author of an article.
+// findArticle returns the ID of an article and the account ID of its author.
 func (s *service) findArticle(ctx context.Context, slug string) (id int64, author string, err error) {
 	err = s.db.QueryRowContext(ctx, "SELECT id, author FROM articles WHERE slug = ?", slug).Scan(&id, &author)
 	if errors.Is(err, sql.ErrNoRows) {
@@ -189,7 +189,7 @@ func (s *service) findArticle(ctx context.Context, slug string) (id int64, autho
 	return id, author, err
 }
 
-// findOwnArticle returns the id of an article that the user of the request has written.
+// findOwnArticle returns the ID of an article. It fails unless the signed-in user is the author.
 func (s *service) findOwnArticle(ctx context.Context, slug string) (int64, error) {
 	id, author, err := s.findArticle(ctx, slug)
 	if err == nil && author != contract.PrincipalOf(ctx).Subject {
@@ -198,7 +198,7 @@ func (s *service) findOwnArticle(ctx context.Context, slug string) (int64, error
 	return id, err
 }
 
-// loadAuthors calls set with the profile of each id, after one call of the module profile.
+// loadAuthors fetches the profiles of all ids with one call to the profile module, and passes each to setAuthor with its index.
 func (s *service) loadAuthors(ctx context.Context, ids []string, setAuthor func(int, article.Author)) error {
 	found, err := s.findProfiles(ctx, profile.Query{IDs: ids})
 	for i, id := range ids {
@@ -207,7 +207,8 @@ func (s *service) loadAuthors(ctx context.Context, ids []string, setAuthor func(
 	return err
 }
 
-// withAuthorPreloaded fetches the user's profile before a write. A call that failed after the commit would be a 503, which promises that nothing was done.
+// withAuthorPreloaded returns a copy of the service that already has the user's profile. Use it before a write. Otherwise the call to the
+// profile module could fail after the commit, and the client would get a 503, which promises that nothing was written.
 func (s *service) withAuthorPreloaded(ctx context.Context) (*service, error) {
 	me, err := s.findProfiles(ctx, profile.Query{IDs: []string{contract.PrincipalOf(ctx).Subject}})
 	return &service{s.db, func(context.Context, profile.Query) (profile.FindResult, error) { return me, nil }}, err

@@ -57,7 +57,7 @@ func (s *service) DeleteComment(ctx context.Context, r article.Ref) (article.Emp
 
 const commentColumns = "author, id, body, created_at"
 
-// queryComments runs a statement that returns commentColumns.
+// queryComments runs an SQL statement that returns commentColumns, and returns the comments with their authors' profiles.
 func (s *service) queryComments(ctx context.Context, statement string, args ...any) ([]article.Comment, error) {
 	list, authorIDs := []article.Comment{}, []string{}
 	err := query.EachRow(ctx, s.db, statement, args, func(row *sql.Rows) error {

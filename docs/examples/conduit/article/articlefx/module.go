@@ -1,4 +1,4 @@
-// Package articlefx is the article module: its declaration, rules and routes.
+// Package articlefx implements the article module. routes.go has its HTTP routes, which call the methods in the other files.
 package articlefx
 
 import (
@@ -19,7 +19,7 @@ import (
 //go:embed migrations
 var migrations embed.FS
 
-// Module is the article module, for the list of a program.
+// Module returns the article module, for a program's list of modules.
 func Module() modules.Module {
 	return modules.Module{
 		Name: "article", About: "articles, tags, favorites and comments", Contract: article.Contract, Needs: []string{"profile"},
@@ -32,6 +32,7 @@ func Module() modules.Module {
 	}
 }
 
+// service implements [article.Service].
 type service struct {
 	db           *sql.DB
 	findProfiles func(context.Context, profile.Query) (profile.FindResult, error)

@@ -11,14 +11,14 @@ import (
 	"conduit/article"
 )
 
-// Page and Ref are exported because huma reads only exported embedded structs.
+// These types are the routes' inputs and outputs. Page and SlugParam are exported because huma ignores unexported embedded structs.
 type (
-	// Page selects a part of a list.
+	// Page has the query parameters for pagination.
 	Page struct {
 		Limit  int64 `query:"limit" minimum:"1" maximum:"100" default:"20"`
 		Offset int64 `query:"offset" minimum:"0"`
 	}
-	// SlugParam names an article.
+	// SlugParam is the path parameter that identifies an article.
 	SlugParam struct {
 		Slug string `path:"slug"`
 	}
@@ -67,8 +67,10 @@ type (
 
 const articlePath = "/api/articles/{slug}"
 
+// These lists declare a route's possible errors for the OpenAPI document.
 var notFoundCodes, authorOnlyCodes = []status.Code{status.NotFound}, []status.Code{status.NotFound, status.PermissionDenied}
 
+// newSurface returns the module's HTTP routes. A public route with Knows also accepts a token, to identify the user.
 func newSurface(s article.Service) web.Surface {
 	return web.Surface{Module: "article", Routes: func(a *web.API) {
 		addReadRoutes(a, s)

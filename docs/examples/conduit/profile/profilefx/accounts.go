@@ -21,7 +21,8 @@ var (
 	errInvalidCredentials = api.FieldError(status.Unauthenticated, "credentials", "invalid")
 )
 
-// SignUp writes in two modules. If it fails between them, a sign-up with the same address and password completes it.
+// SignUp creates the account in the user module, and then the profile in this module. The two writes share no transaction. If the second
+// fails, another sign-up with the same email address and password creates the missing profile.
 func (s *service) SignUp(ctx context.Context, r profile.Credentials) (profile.User, error) {
 	if err := cmp.Or(checkCredentialsNotBlank(&r.Username, &r.Email, &r.Password), s.checkUsernameFree(ctx, r.Username, "")); err != nil {
 		return profile.User{}, err
@@ -59,7 +60,8 @@ func (s *service) Current(ctx context.Context, r profile.Session) (profile.User,
 	return s.loadUser(ctx, account.ID, account.Email, r.Token)
 }
 
-// Update takes a new password without the current one, as the specification has it. All other sessions of the user then end.
+// Update accepts a new password without the current password, as the RealWorld specification requires. A new password ends all other
+// sessions of the user.
 func (s *service) Update(ctx context.Context, r profile.Changes) (profile.User, error) {
 	me := contract.PrincipalOf(ctx)
 	if me.Key != "" {
@@ -89,12 +91,12 @@ func (s *service) loadUser(ctx context.Context, id, email, token string) (profil
 	u := profile.User{Email: email, Token: token}
 	err := s.db.QueryRowContext(ctx, "SELECT username, bio, image FROM profiles WHERE id = ?", id).Scan(&u.Username, &u.Bio, &u.Image)
 	if errors.Is(err, sql.ErrNoRows) {
-		err = errInvalidCredentials // the sign-up is not complete
+		err = errInvalidCredentials // the account has no profile, because its sign-up did not finish
 	}
 	return u, err
 }
 
-// checkUsernameFree refuses a name that somebody else has, before anything is written in the module user.
+// checkUsernameFree fails if an account other than ownID has the username. Call it before writing to the user module.
 func (s *service) checkUsernameFree(ctx context.Context, username, ownID string) error {
 	var taken bool
 	err := s.db.QueryRowContext(ctx, "SELECT EXISTS (SELECT 1 FROM profiles WHERE username = ? AND id <> ?)", username, ownID).Scan(&taken)
@@ -108,7 +110,7 @@ func checkCredentialsNotBlank(username, email, password *string) error {
 	return cmp.Or(api.CheckNotBlank("username", username), api.CheckNotBlank("email", email), api.CheckNotBlank("password", password))
 }
 
-// translateError gives errors of the module user and of the database the words of the specification.
+// translateError converts errors of the user module and of the database to the errors of the RealWorld specification.
 func translateError(err error) error {
 	switch code := status.CodeOf(err); {
 	case storage.UniqueKey(err) == "profiles(username)":

@@ -1,4 +1,4 @@
-// Package profilefx is the profile module: its declaration, rules and routes.
+// Package profilefx implements the profile module. routes.go has its HTTP routes, which call the methods in the other files.
 package profilefx
 
 import (
@@ -18,7 +18,7 @@ import (
 //go:embed migrations
 var migrations embed.FS
 
-// Module is the profile module, for the list of a program.
+// Module returns the profile module, for a program's list of modules.
 func Module() modules.Module {
 	return modules.Module{
 		Name: "profile", About: "sign-up, sign-in, profiles and followers", Contract: profile.Contract, Needs: []string{"user"},
@@ -33,6 +33,7 @@ func Module() modules.Module {
 	}
 }
 
+// service implements [profile.Service].
 type service struct {
 	db        *sql.DB
 	users     user.Service

@@ -34,6 +34,7 @@ type (
 		Bio      api.Optional[string] `json:"bio,omitzero" maxLength:"2000" nullable:"true"`
 		Image    api.Optional[string] `json:"image,omitzero" maxLength:"2000" nullable:"true"`
 	}
+	// about wraps a request body in {"user": ...}.
 	about[T any] struct {
 		User T `json:"user"`
 	}
@@ -43,6 +44,7 @@ type (
 	}
 )
 
+// newSurface returns the module's HTTP routes.
 func newSurface(s profile.Service) web.Surface {
 	return web.Surface{Module: "profile", Routes: func(a *web.API) {
 		conflictCodes, notFoundCodes := []status.Code{status.Conflict}, []status.Code{status.NotFound}

@@ -1,4 +1,4 @@
-// Package note is the contract of the module that docs/recipes.md takes its code from.
+// Package note is the contract of the note module, which stores short texts. docs/recipes.md quotes its code.
 package note
 
 import (
@@ -13,7 +13,7 @@ import (
 // Contract lists the module's methods and topics.
 var Contract = contract.Contract{Module: "note", Major: 1, Methods: methods, Topics: []contract.AnyTopic{WasAdded}}
 
-// Service is what the module offers.
+// Service has the module's methods.
 type Service interface {
 	// Add stores a note of the signed-in user.
 	Add(ctx context.Context, r AddRequest) (Note, error)
@@ -28,14 +28,14 @@ type Service interface {
 	Purge(ctx context.Context, r PurgeRequest) (struct{}, error)
 }
 
-// WasAdded is announced for each new note.
+// WasAdded is the topic that gets an event for each new note.
 var WasAdded = contract.Topic[Note]{
 	Name: "note.added", Schema: 1,
 	Key:     func(n Note) string { return strconv.FormatInt(n.ID, 10) },
 	Version: func(Note) int64 { return 1 }, // a note never changes
 }
 
-// Note is a text with its author's account ID and name.
+// Note is a user's text. Owner is the user's account ID, and Author is the user's name.
 type Note struct {
 	ID     int64  `json:"id"`
 	Owner  string `json:"owner"`
@@ -45,19 +45,19 @@ type Note struct {
 	Draft  bool   `json:"draft"`
 }
 
-// AddRequest is a new note. Its tags also validate the body of the route.
+// AddRequest has the fields of a new note. The gateway validates the HTTP request body against the struct tags.
 type AddRequest struct {
 	Title string `json:"title" minLength:"1" maxLength:"100"`
 	Text  string `json:"text"`
 	Draft bool   `json:"draft,omitempty"`
 }
 
-// ID names a note.
+// ID identifies a note.
 type ID struct {
 	ID int64 `json:"id" path:"id"`
 }
 
-// PurgeRequest names an account.
+// PurgeRequest identifies the account whose notes Purge deletes.
 type PurgeRequest struct {
 	Email string `json:"email"`
 }

@@ -1,4 +1,4 @@
-// Package payment is the module that docs/brokers.md takes its code from. An inlet feeds it.
+// Package payment is a module that receives payments from a message broker. docs/brokers.md quotes its code.
 package payment
 
 import (
@@ -24,12 +24,12 @@ type Payment struct {
 	Cents   int64  `json:"cents"`
 }
 
-// WasSettled is fed by an inlet. The payments of one account are handled in order.
+// WasSettled gets an event for each message from the broker. The payments of one account are handled in order.
 var WasSettled = contract.Topic[Payment]{Name: "payment.settled", Schema: 1, Key: func(p Payment) string { return p.Account }}
 
 var balanceSubscriber = contract.Subscriber{Name: "payment.balances", Topics: []contract.AnyTopic{WasSettled}}
 
-// Module returns the module, for the list of a program.
+// Module returns the payment module, for a program's list of modules.
 func Module() modules.Module {
 	return modules.Module{
 		Name: "payment", About: "what each account has paid",

@@ -1,4 +1,5 @@
-// Command teller runs a bank on this machine, to try payments out. At first it does what it is asked and answers nobody.
+// Command teller runs the fake bank as an HTTP server, for the payments tutorial. For the first 20 seconds it runs each request but
+// withholds the response, which gives you time to kill the shop during a payment.
 package main
 
 import (

@@ -1,4 +1,7 @@
-// Package notefx is the module that docs/recipes.md takes its code from. A test fails if the page and this code differ.
+// Package notefx implements the note module. service.go has its methods, event handler and schedule, routes.go its HTTP routes, and
+// worker.go a background worker.
+//
+// docs/recipes.md quotes this code, and a test fails if the two differ.
 package notefx
 
 import (
@@ -17,7 +20,7 @@ import (
 //go:embed migrations
 var migrations embed.FS
 
-// Module returns the module, for the list of a program.
+// Module returns the note module, for a program's list of modules.
 func Module() modules.Module {
 	return modules.Module{
 		Name: "note", About: "notes and drafts", Contract: note.Contract,
@@ -44,7 +47,7 @@ type Settings struct {
 	Invite     string        `yaml:"invite" secret:"true" help:"code that a sign-up needs; empty means none"`
 }
 
-// Validate runs before the node starts.
+// Validate checks the settings before the node starts.
 func (s *Settings) Validate() error {
 	if s.KeepDrafts <= 0 {
 		return configs.Invalid("keep_drafts", "must be positive")

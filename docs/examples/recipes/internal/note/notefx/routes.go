@@ -16,6 +16,7 @@ import (
 	"holon/transport/web"
 )
 
+// newSurface returns the module's HTTP routes, and the event watchers that send new notes to the route /notes/live.
 func newSurface(notes note.Service, users user.Service, settings *Settings) (web.Surface, []events.Watcher) {
 	feed := new(events.Feed[note.Note])
 	return web.Surface{Module: "note", Routes: func(a *web.API) {

@@ -15,6 +15,7 @@ import (
 	"holon/transport/status"
 )
 
+// service implements [note.Service].
 type service struct {
 	db        *sql.DB
 	outbox    *events.Outbox
@@ -74,6 +75,7 @@ func (s *service) Purge(ctx context.Context, r note.PurgeRequest) (struct{}, err
 	return struct{}{}, err
 }
 
+// cleanupSubscriber deletes a user's notes when the account is deleted.
 var cleanupSubscriber = contract.Subscriber{Name: "note.cleanup", Topics: []contract.AnyTopic{user.WasDeleted}}
 
 func subscriptions(s *service) []events.Subscription {
@@ -85,6 +87,7 @@ func subscriptions(s *service) []events.Subscription {
 	)}
 }
 
+// schedules returns the module's scheduled work: every night, it deletes the drafts that are older than KeepDrafts.
 func schedules(s *service, settings *Settings) []schedule.Schedule {
 	return []schedule.Schedule{{Name: "note.old_drafts", Cron: "30 2 * * *", Run: func(ctx context.Context) error {
 		_, err := s.db.ExecContext(ctx, `DELETE FROM notes WHERE draft AND added_at < $1`, time.Now().Add(-settings.KeepDrafts))

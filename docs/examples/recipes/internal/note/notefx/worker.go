@@ -14,7 +14,8 @@ import (
 	"holon/modules/storage"
 )
 
-// gaugeWorker is a worker that keeps a gauge of the stored notes up to date.
+// gaugeWorker is a background worker that updates the metric notes_stored. It counts the notes after each new note, and at least once a
+// minute.
 type gaugeWorker struct {
 	db          *sql.DB
 	log         *slog.Logger
@@ -63,6 +64,7 @@ func (w *gaugeWorker) Stop() {
 	w.running.Wait()
 }
 
+// wake makes the worker count the notes again. It never blocks.
 func (w *gaugeWorker) wake() {
 	select {
 	case w.changed <- struct{}{}:
