@@ -1,5 +1,6 @@
-# The URI names the cluster (shop) and the group of nodes. The DNS names are the modules that the group may run. With signs.holon,
-# other nodes require a gateway's signature on each call made for a user. Add operator.holon to let a group control other nodes.
+# The URI names the cluster (shop) and the group of nodes. The DNS names are the modules that the group may run.
+# With the DNS name signs.holon, other nodes require a gateway's signature on each call made for a user.
+# Add the DNS name operator.holon to let a group control other nodes.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:

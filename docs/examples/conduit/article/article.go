@@ -106,7 +106,7 @@ type Draft struct {
 	Retag bool
 }
 
-// Favorite is a request to add an article to the user's favorites (Is is true), or to remove it.
+// Favorite is a request to add an article to the user's favorites. If the field Is is false, the request removes the article instead.
 type Favorite struct {
 	Slug string
 	Is   bool

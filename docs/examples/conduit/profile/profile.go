@@ -56,7 +56,7 @@ type Credentials struct {
 	Username, Email, Password, Client string
 }
 
-// Session has the access token that the client sent, which the reply repeats.
+// Session is the request of Current. Token is the access token that the client sent; Current copies it into the reply.
 type Session struct{ Token string }
 
 // Changes has the new values for Update, and the access token that the client sent. An empty Bio or Image clears that field.

@@ -25,7 +25,7 @@ type Settings struct {
 var becameOverdue = contract.Topic[order.Order]{Name: "payment.overdue", Schema: 1,
 	Key: func(o order.Order) string { return o.ID }, Version: func(o order.Order) int64 { return o.Version }}
 
-// The timeouts have their own subscriber, so that a payment that waits for the bank does not delay its own timeout.
+// The module has two event subscribers, so that an order can time out while its payment still waits for the bank.
 var (
 	chargeSubscriber  = contract.Subscriber{Name: "payment.charges", Topics: []contract.AnyTopic{order.WasCreated, order.WasCancelled}}
 	timeoutSubscriber = contract.Subscriber{Name: "payment.limits", Topics: []contract.AnyTopic{order.WasCreated, becameOverdue}}

@@ -90,7 +90,8 @@ func idempotencyKey(o order.Order) contract.Once {
 	return contract.Once{Key: "payment-" + o.ID, Fingerprint: []byte(o.ID)}
 }
 
-// conflictingStatus returns the order's status if err reports that the order was already confirmed or cancelled. Otherwise it returns "".
+// conflictingStatus returns the order's status if err says that the order is already confirmed or cancelled. For any other error, and for
+// nil, it returns "".
 func conflictingStatus(err error) order.Status {
 	if e, ok := errors.AsType[*status.Error](err); ok && e.Name() == "wrong_order_status" {
 		return order.Status(e.Details["status"])
@@ -98,8 +99,8 @@ func conflictingStatus(err error) order.Status {
 	return ""
 }
 
-// doNothing is the second function for events.OnPrepared, which runs in a transaction. The handlers here call the bank or another module,
-// so they do all their work in the first function, which runs outside a transaction.
+// doNothing fills the last argument of events.OnPrepared, the function that runs in a transaction. A handler that calls the bank or another
+// module must not run in a transaction, so it does all its work as the prepare function.
 func doNothing(context.Context, order.Order) error { return nil }
 
 // subscriptions assigns a handler to each topic of the module's two subscribers.

@@ -14,13 +14,14 @@ import (
 	"strings"
 	"unicode"
 
+	"holon/modules/storage"
+	"holon/transport/contract"
+	"holon/transport/status"
+
 	"conduit/api"
 	"conduit/article"
 	"conduit/profile"
 	"conduit/query"
-	"holon/modules/storage"
-	"holon/transport/contract"
-	"holon/transport/status"
 )
 
 var errNoArticle = api.FieldError(status.NotFound, "article", "not found")
@@ -207,8 +208,8 @@ func (s *service) loadAuthors(ctx context.Context, ids []string, setAuthor func(
 	return err
 }
 
-// withAuthorPreloaded returns a copy of the service that already has the user's profile. Use it before a write. Otherwise the call to the
-// profile module could fail after the commit, and the client would get a 503, which promises that nothing was written.
+// withAuthorPreloaded fetches the signed-in user's profile, and returns a copy of the service whose findProfiles always returns it.
+// Use the copy for a write. A call to the profile module could otherwise fail after the commit, with a 503 that says nothing was written.
 func (s *service) withAuthorPreloaded(ctx context.Context) (*service, error) {
 	me, err := s.findProfiles(ctx, profile.Query{IDs: []string{contract.PrincipalOf(ctx).Subject}})
 	return &service{s.db, func(context.Context, profile.Query) (profile.FindResult, error) { return me, nil }}, err

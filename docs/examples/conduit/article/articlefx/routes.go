@@ -70,7 +70,7 @@ const articlePath = "/api/articles/{slug}"
 // These lists declare a route's possible errors for the OpenAPI document.
 var notFoundCodes, authorOnlyCodes = []status.Code{status.NotFound}, []status.Code{status.NotFound, status.PermissionDenied}
 
-// newSurface returns the module's HTTP routes. A public route with Knows also accepts a token, to identify the user.
+// newSurface returns the module's HTTP routes. Knows: true makes sign-in optional on a public route.
 func newSurface(s article.Service) web.Surface {
 	return web.Surface{Module: "article", Routes: func(a *web.API) {
 		addReadRoutes(a, s)
