@@ -98,7 +98,7 @@ func TestStoreThatFailsToOpen(t *testing.T) {
 			dir := t.TempDir()
 			spoil(t, dir)
 			h := buildHost(t, dir, []modules.Module{toyWithStorage("a", noteMigrations), toyWithStorage("b", noteMigrations), toyWithStorage("c", noteMigrations)})
-			require.ErrorContains(t, h.OpenStores(t.Context()), "storage of b")
+			require.ErrorContains(t, h.OpenStores(t.Context()), "store of module b")
 			requireUnlocked(t, dir, "a")
 			require.NoFileExists(t, filepath.Join(dir, "c.db"), "nor was a later one begun")
 			require.NoError(t, h.CloseStores(context.WithoutCancel(t.Context())))
@@ -114,7 +114,7 @@ func TestStoresWhenTheStartRunsOutOfTime(t *testing.T) {
 	h := buildHost(t, dir, []modules.Module{toyWithStorage("a", noteMigrations), toyWithStorage("b", cancellingFS{noteMigrations, end})})
 	err := h.OpenStores(ctx)
 	require.ErrorIs(t, err, context.Canceled)
-	require.ErrorContains(t, err, "storage of b")
+	require.ErrorContains(t, err, "store of module b")
 	requireUnlocked(t, dir, "a")
 	requireUnlocked(t, dir, "b")
 }
