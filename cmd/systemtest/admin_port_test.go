@@ -2,6 +2,7 @@ package systemtest
 
 import (
 	"net/http"
+	"net/http/httptest"
 	"os"
 	"path/filepath"
 	"testing"
@@ -106,6 +107,9 @@ func TestCommandsSelectTheirNode(t *testing.T) {
 	require.Contains(t, verb(0, env, "health", "--admin", "http://"+one.Admin), "node n1 is ready")
 	require.Contains(t, verb(1, nil, "user", "promote", "a@example.com", "--admin", one.Admin), "there is no such user")
 	require.Contains(t, verb(64, nil, "health", "--admin", "nonsense"), "admin")
+	notANode := httptest.NewServer(http.NotFoundHandler())
+	defer notANode.Close()
+	require.Contains(t, verb(1, nil, "health", "--admin", notANode.URL), "is not the admin port of a node")
 	verb(1, nil, "health", "--admin", one.Admin, "--node", "n1")
 	two.Kill()
 	require.Contains(t, verb(1, nil, "user", "promote", "a@example.com"), "there is no such user", "a killed node is none")

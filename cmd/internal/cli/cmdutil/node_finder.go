@@ -200,6 +200,9 @@ func clientForAddress(c *cobra.Command, p program.Program, addr string, dataDirN
 	n := admin.Client{Name: addr, AdminAddr: addr, UserAgent: admin.UserAgent(p)}
 	var l admin.LivenessReply
 	if err := n.Get(c.Context(), "/livez", &l); err != nil {
+		if refused, ok := errors.AsType[*admin.ResponseError](err); ok && refused.Status == http.StatusNotFound {
+			err = exit.Errorf("give the node's admin.addr, by default 127.0.0.1:7948", "%s is not the admin port of a node", addr)
+		}
 		return admin.Client{}, err
 	}
 	n.Name = l.Node

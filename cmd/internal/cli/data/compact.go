@@ -1,6 +1,8 @@
 package data
 
 import (
+	"errors"
+
 	"github.com/spf13/cobra"
 
 	"holon/cmd/internal/backup/ondemand"
@@ -38,6 +40,9 @@ func newCompactCommand(e program.Environment) *cobra.Command {
 				result, err := storage.Compact(c.Context(), s.Config.Data.Dir, module)
 				if datadir.IsDiskFull(err) {
 					return exit.Errorf("free some space there, and repeat the command", "%v", err)
+				}
+				if locked, ok := errors.AsType[*storage.LockedError](err); ok && locked.Owner.Node != "" {
+					return &exit.Error{Code: exit.InUse, Text: locked.Error(), Next: "stop node " + locked.Owner.Node + " first, and repeat the command"}
 				}
 				if err != nil {
 					return ondemand.AddRestoreAdvice(err, s.Config.Data.Dir, []string{module})
