@@ -29,12 +29,12 @@ func TestOperatorEndsAccess(t *testing.T) {
 	ada.register("ada@example.com")
 	at := func(node *process, token string) *apiClient { return &apiClient{t: t, url: node.URL, token: token} }
 	// ends runs a command that must revoke a token which both gateways have accepted before.
-	ends := func(token string, verb func()) {
+	ends := func(token string, command func()) {
 		t.Helper()
 		for _, node := range []*process{one, two} {
 			at(node, token).expect(200, "GET", "/orders", "")
 		}
-		verb()
+		command()
 		began := time.Now()
 		for _, node := range []*process{one, two} {
 			require.Eventually(t, func() bool {

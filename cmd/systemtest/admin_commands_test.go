@@ -34,18 +34,18 @@ func TestRequestsCommand(t *testing.T) {
 	alone := start(t, dir, "-m", "gateway", "--name", "n2")
 	lost := (&apiClient{t: t, url: alone.URL, token: ada.token}).expect(503, "GET", "/orders?secret=1", "")
 
-	verb := func(code int, args ...string) string {
+	command := func(code int, args ...string) string {
 		t.Helper()
 		var out lockedBuffer
 		args = append([]string{"requests"}, append(args, "--config", "none", "--data-dir", dir)...)
 		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
-	out := verb(0, "--node", "n1", "--slow", "--route", "/orders")
+	out := command(0, "--node", "n1", "--slow", "--route", "/orders")
 	require.Regexp(t, `(?m)^\S+Z  POST    /orders  201     -  .* order\.place .*`+trace+`$`, strings.ReplaceAll(out, "CODE", ""))
-	require.Regexp(t, `(?m)^order\.place  .* ok  .*█`, verb(0, "--node", "n1", trace))
-	require.Contains(t, verb(0, "--node", "n1", "--failed"), "no such requests")
-	out = verb(0, "--node", "n2", "-o", "json")
+	require.Regexp(t, `(?m)^order\.place  .* ok  .*█`, command(0, "--node", "n1", trace))
+	require.Contains(t, command(0, "--node", "n1", "--failed"), "no such requests")
+	out = command(0, "--node", "n2", "-o", "json")
 	require.NotContains(t, out, "secret", "a query may be about persons")
 	var l admin.RequestList
 	require.NoError(t, json.Unmarshal([]byte(out), &l))
@@ -53,12 +53,12 @@ func TestRequestsCommand(t *testing.T) {
 	require.Equal(t, web.Failed, l.Items[0].Kind)
 	require.Equal(t, lost.field(t, "trace_id"), l.Items[0].TraceID)
 	require.Equal(t, lost.field(t, "code"), l.Items[0].Code)
-	require.Contains(t, verb(exit.Failed, "--node", "n2", trace), "only failed (5xx")
+	require.Contains(t, command(exit.Failed, "--node", "n2", trace), "only failed (5xx")
 	(&apiClient{t: t, url: node.URL, token: "bent"}).expect(401, "GET", "/orders", "", "Traceparent", "00-5"+trace[1:]+"-00f067aa0ba902b7-01")
-	require.Contains(t, verb(0, "--node", "n1", "--refused"), "invalid_token")
-	require.Contains(t, verb(0, "--node", "n1", "5"+trace[1:]), "has a wrong signature: a segment is not a JSON object")
-	verb(exit.Usage, "--failed", "--slow")
-	verb(exit.Usage, "--limit", "0")
+	require.Contains(t, command(0, "--node", "n1", "--refused"), "invalid_token")
+	require.Contains(t, command(0, "--node", "n1", "5"+trace[1:]), "has a wrong signature: a segment is not a JSON object")
+	command(exit.Usage, "--failed", "--slow")
+	command(exit.Usage, "--limit", "0")
 	(&apiClient{t: t, url: "http://" + node.Admin}).expect(422, "GET", "/requests?kind=odd", "")
 }
 
@@ -111,21 +111,21 @@ func TestLogLevelCommand(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	node := start(t, dir, "--log-level", "warn")
-	verb := func(code int, args ...string) string {
+	command := func(code int, args ...string) string {
 		t.Helper()
 		var out lockedBuffer
 		args = append([]string{"log-level"}, append(args, "--config", "none", "--data-dir", dir)...)
 		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
-	require.Equal(t, "node n1 logs at warn\n", verb(0))
-	require.Regexp(t, `^node n1 logs at debug until \d\d:\d\d:\d\d, then at warn\n$`, verb(0, "debug", "--for", "10m"))
+	require.Equal(t, "node n1 logs at warn\n", command(0))
+	require.Regexp(t, `^node n1 logs at debug until \d\d:\d\d:\d\d, then at warn\n$`, command(0, "debug", "--for", "10m"))
 	(&apiClient{t: t, url: node.URL}).expect(200, "GET", "/health", "")
 	node.AwaitOutput("request answered")
-	require.Equal(t, "node n1 logs at error\n", verb(0, "error"))
-	require.Contains(t, verb(exit.Usage, "loud"), `unknown log level "loud"`)
-	require.Contains(t, verb(exit.Usage, "--for", "1m"), "--for needs a LEVEL")
-	require.Contains(t, verb(exit.Failed, "debug", "--for", "48h"), "up to 24h")
+	require.Equal(t, "node n1 logs at error\n", command(0, "error"))
+	require.Contains(t, command(exit.Usage, "loud"), `unknown log level "loud"`)
+	require.Contains(t, command(exit.Usage, "--for", "1m"), "--for needs a LEVEL")
+	require.Contains(t, command(exit.Failed, "debug", "--for", "48h"), "up to 24h")
 	admin := &apiClient{t: t, url: "http://" + node.Admin}
 	admin.expect(401, "POST", "/log-level", `{"level":"debug"}`)
 	admin.expect(200, "GET", "/log-level", "")
@@ -139,9 +139,9 @@ func TestFrozenNodeIsReported(t *testing.T) {
 	node := start(t, dir)
 	require.NoError(t, node.Freeze())
 	defer func() { node.Signal(syscall.SIGCONT) }()
-	for _, verb := range []string{"describe", "health"} {
+	for _, command := range []string{"describe", "health"} {
 		var out lockedBuffer
-		require.Equal(t, exit.Failed, cli.Run(t.Context(), []string{verb, "--config", "none", "--data-dir", dir}, program.Environment{Program: testedProgram, Out: &out, Err: &out}))
+		require.Equal(t, exit.Failed, cli.Run(t.Context(), []string{command, "--config", "none", "--data-dir", dir}, program.Environment{Program: testedProgram, Out: &out, Err: &out}))
 		require.Contains(t, out.String(), "node n1 does not answer")
 		require.Contains(t, out.String(), "is still there")
 	}

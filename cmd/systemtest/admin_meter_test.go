@@ -48,7 +48,7 @@ func TestMeter(t *testing.T) {
 		var m admin.RouteCallReport
 		return admin.Client{AdminAddr: asked.Admin}.Get(t.Context(), "/meter", &m) == nil && len(m.Gateways) == 2
 	}, time.Minute, 10*time.Millisecond, "gossip tells n2 that n3 is ready")
-	verb := func(code int, args ...string) string {
+	command := func(code int, args ...string) string {
 		t.Helper()
 		c := exec.CommandContext(t.Context(), path, append([]string{"meter", "--config", "none", "--admin", asked.Admin}, args...)...)
 		c.Env = nodetest.CleanEnv()
@@ -56,7 +56,7 @@ func TestMeter(t *testing.T) {
 		require.Equal(t, code, c.ProcessState.ExitCode(), "%s", out)
 		return string(out)
 	}
-	require.Contains(t, verb(exit.OK), "no route has had a request")
+	require.Contains(t, command(exit.OK), "no route has had a request")
 
 	for _, gateway := range []*process{first, second} {
 		for name := range shapes.Routes {
@@ -74,19 +74,19 @@ func TestMeter(t *testing.T) {
 		"GET /one": {2, 1, 1}, "GET /nested": {2, 3, 3}, "GET /loop": {2, 11, 11}, "GET /long": {2, 201, 201}, "GET /parallel": {2, 5, 2}, "GET /lanes": {2, 5, 3},
 	}, got)
 
-	out := verb(exit.OK, "--apart", "back,deep", "--rtt", "1s")
+	out := command(exit.OK, "--apart", "back,deep", "--rtt", "1s")
 	require.Regexp(t, `(?m)^GET /loop +2 +11 +11 +\S+ +10(\.\d+)?s +back, front$`, out)
 	require.Contains(t, out, "forecast for front,gateway | back,deep, with a round trip of 1s")
 	require.Regexp(t, `loop: in GET /long, front calls back\.get up to 200 times in a row \(\S*shapes\.go:\d+\)`, out)
 	require.NotContains(t, out, "loop: in GET /parallel")
-	out = verb(exit.OK, "GET", "/nested", "--apart", "deep")
+	out = command(exit.OK, "GET", "/nested", "--apart", "deep")
 	require.Regexp(t, `(?m)^front\.show +gateway .* remote +local .*\n  back\.get +front .*\n    deep\.look +back .* remote +remote `, out)
 	require.NotContains(t, out, "loop")
-	require.Contains(t, verb(exit.OK, "/parallel"), "back.get ×4 (parallel)")
-	require.Contains(t, verb(exit.Failed, "/nowhere"), "name a route that has had a request: GET /lanes, GET /long,")
-	require.Contains(t, verb(exit.Usage, "--apart", "back", "deep"), "with commas")
-	require.Contains(t, verb(exit.Usage, "--apart", "bak"), "the modules are back, deep, front, gateway")
-	require.Contains(t, verb(exit.Usage, "--rtt", "-1ms"), "from 0s to 10s")
+	require.Contains(t, command(exit.OK, "/parallel"), "back.get ×4 (parallel)")
+	require.Contains(t, command(exit.Failed, "/nowhere"), "name a route that has had a request: GET /lanes, GET /long,")
+	require.Contains(t, command(exit.Usage, "--apart", "back", "deep"), "with commas")
+	require.Contains(t, command(exit.Usage, "--apart", "bak"), "the modules are back, deep, front, gateway")
+	require.Contains(t, command(exit.Usage, "--rtt", "-1ms"), "from 0s to 10s")
 }
 
 // TestForecast checks that the meter's forecast for a single process matches the times measured with a node for each module. It needs

@@ -91,26 +91,26 @@ func TestCommandsSelectTheirNode(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "da[ta]")
 	one := start(t, dir, "-m", "user,gateway")
 	two := start(t, dir, "-m", "registry", "--name", "n2")
-	verb := func(code int, env []string, args ...string) string {
+	command := func(code int, env []string, args ...string) string {
 		t.Helper()
 		var out, errs lockedBuffer
 		args = append(args, "--config", "none", "--data-dir", dir)
 		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &errs, Env: env}), "%v: %s%s", args, &out, &errs)
 		return out.String() + errs.String()
 	}
-	require.Contains(t, verb(1, nil, "log-level", "debug"), "several nodes run")
-	require.Contains(t, verb(1, nil, "user", "promote", "a@example.com"), "there is no such user", "any node can ask for it")
-	require.Contains(t, verb(1, nil, "user", "promote", "a@example.com", "--node", "n1"), "there is no such user")
+	require.Contains(t, command(1, nil, "log-level", "debug"), "several nodes run")
+	require.Contains(t, command(1, nil, "user", "promote", "a@example.com"), "there is no such user", "any node can ask for it")
+	require.Contains(t, command(1, nil, "user", "promote", "a@example.com", "--node", "n1"), "there is no such user")
 	env := []string{settings.AdminVariable + "=" + two.Admin}
-	require.Contains(t, verb(0, env, "health"), "node n2 is ready")
-	require.Contains(t, verb(0, env, "health", "--node", "n1"), "node n1 is ready")
-	require.Contains(t, verb(0, env, "health", "--admin", "http://"+one.Admin), "node n1 is ready")
-	require.Contains(t, verb(1, nil, "user", "promote", "a@example.com", "--admin", one.Admin), "there is no such user")
-	require.Contains(t, verb(64, nil, "health", "--admin", "nonsense"), "admin")
+	require.Contains(t, command(0, env, "health"), "node n2 is ready")
+	require.Contains(t, command(0, env, "health", "--node", "n1"), "node n1 is ready")
+	require.Contains(t, command(0, env, "health", "--admin", "http://"+one.Admin), "node n1 is ready")
+	require.Contains(t, command(1, nil, "user", "promote", "a@example.com", "--admin", one.Admin), "there is no such user")
+	require.Contains(t, command(64, nil, "health", "--admin", "nonsense"), "admin")
 	notANode := httptest.NewServer(http.NotFoundHandler())
 	defer notANode.Close()
-	require.Contains(t, verb(1, nil, "health", "--admin", notANode.URL), "is not the admin port of a node")
-	verb(1, nil, "health", "--admin", one.Admin, "--node", "n1")
+	require.Contains(t, command(1, nil, "health", "--admin", notANode.URL), "is not the admin port of a node")
+	command(1, nil, "health", "--admin", one.Admin, "--node", "n1")
 	two.Kill()
-	require.Contains(t, verb(1, nil, "user", "promote", "a@example.com"), "there is no such user", "a killed node is none")
+	require.Contains(t, command(1, nil, "user", "promote", "a@example.com"), "there is no such user", "a killed node is none")
 }

@@ -27,16 +27,16 @@ func TestDrain(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	s := startSplit(t, t.TempDir())
-	verb := func(code int, args ...string) string { t.Helper(); return runCLIInDir(t, s.dir, code, args...) }
+	command := func(code int, args ...string) string { t.Helper(); return runCLIInDir(t, s.dir, code, args...) }
 	ada := &apiClient{t: t, url: s.gateway.URL}
 	id := ada.register("ada@example.com")
 
-	require.Contains(t, verb(exit.Failed, "drain"), "several nodes run")
-	require.Contains(t, verb(exit.Failed, "drain", "nobody"), `unknown node "nobody"`)
-	dry := verb(exit.OK, "drain", "order", "--dry-run")
+	require.Contains(t, command(exit.Failed, "drain"), "several nodes run")
+	require.Contains(t, command(exit.Failed, "drain", "nobody"), `unknown node "nobody"`)
+	dry := command(exit.OK, "drain", "order", "--dry-run")
 	require.Contains(t, dry, "be chosen last, fail")
 	require.Contains(t, dry, "order      is ready on no other node")
-	verb(exit.OK, "health", "--node", "order")
+	command(exit.OK, "health", "--node", "order")
 
 	ctx, stop := context.WithCancel(t.Context())
 	var watched lockedBuffer
@@ -46,13 +46,13 @@ func TestDrain(t *testing.T) {
 	}()
 	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "HOME OF") }, 10*time.Second, time.Millisecond)
 
-	require.Contains(t, verb(exit.OK, "drain", "order"), "→ holon undrain order")
-	verb(exit.OK, "drain", "order") // the command is idempotent
-	require.Contains(t, verb(exit.Failed, "health", "--node", "order"), "node: the node is draining since")
-	require.Contains(t, verb(exit.OK, "describe", "--node", "order"), "is DRAINING since")
+	require.Contains(t, command(exit.OK, "drain", "order"), "→ holon undrain order")
+	command(exit.OK, "drain", "order") // the command is idempotent
+	require.Contains(t, command(exit.Failed, "health", "--node", "order"), "node: the node is draining since")
+	require.Contains(t, command(exit.OK, "describe", "--node", "order"), "is DRAINING since")
 	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "order  draining (was ready)") }, 10*time.Second, time.Millisecond)
-	require.Regexp(t, `order +remote +\S+ +draining +0 +- +last +it is draining`, verb(exit.OK, "explain", "POST", "/orders"))
-	require.Regexp(t, `order +1 +order +remote +\S+ +draining`, verb(exit.OK, "services", "--node", "g"))
+	require.Regexp(t, `order +remote +\S+ +draining +0 +- +last +it is draining`, command(exit.OK, "explain", "POST", "/orders"))
+	require.Regexp(t, `order +1 +order +remote +\S+ +draining`, command(exit.OK, "services", "--node", "g"))
 	require.Equal(t, "draining", instanceState(ada, "order"))
 	require.Equal(t, "ready", instanceState(ada, "user"))
 
@@ -62,25 +62,25 @@ func TestDrain(t *testing.T) {
 		require.NoError(t, admin.Client{Name: "order", AdminAddr: s.order.Admin}.Get(t.Context(), "/status", &now))
 		return slices.ContainsFunc(inspect.FindModuleStatus(&now, "order").Problems, func(why string) bool { return strings.Contains(why, "draining and delivers no events") })
 	}, 10*time.Second, 10*time.Millisecond, "its events wait, and say why")
-	require.Contains(t, verb(exit.OK, "drain", "order", "--dry-run"), "waits here  1 event for user.orders")
-	require.Contains(t, verb(exit.OK, "undrain", "order"), "is back in service")
-	require.Contains(t, verb(exit.OK, "undrain", "order"), "was not draining")
+	require.Contains(t, command(exit.OK, "drain", "order", "--dry-run"), "waits here  1 event for user.orders")
+	require.Contains(t, command(exit.OK, "undrain", "order"), "is back in service")
+	require.Contains(t, command(exit.OK, "undrain", "order"), "was not draining")
 	s.order.AwaitEventsDelivered()
 	require.Len(t, ada.requireCounted(id), 1)
-	verb(exit.OK, "health", "--node", "order")
+	command(exit.OK, "health", "--node", "order")
 
 	ada.expect(200, "GET", "/health?ready=true", "")
-	verb(exit.OK, "drain", "g")
+	command(exit.OK, "drain", "g")
 	require.Equal(t, "not_ready", ada.expect(503, "GET", "/health?ready=true", "").field(t, "code"))
 	ada.expect(200, "GET", "/health", "")
-	verb(exit.OK, "undrain", "g")
+	command(exit.OK, "undrain", "g")
 	ada.expect(200, "GET", "/health?ready=true", "")
 
-	stopped := verb(exit.OK, "drain", "order", "--exit")
+	stopped := command(exit.OK, "drain", "order", "--exit")
 	require.Contains(t, stopped, "node order has stopped")
 	require.Equal(t, exit.OK, s.order.Wait())
-	require.Regexp(t, `order +- +nobody`, verb(exit.OK, "services", "--node", "g"))
-	require.Contains(t, verb(exit.OK, "explain", "POST", "/orders"), "none: the response would be 503")
+	require.Regexp(t, `order +- +nobody`, command(exit.OK, "services", "--node", "g"))
+	require.Contains(t, command(exit.OK, "explain", "POST", "/orders"), "none: the response would be 503")
 	require.Eventually(t, func() bool { // on a slow machine the watcher may miss the drain, and prints "gone"
 		return strings.Contains(watched.String(), "order  left") || strings.Contains(watched.String(), "order  gone")
 	}, 10*time.Second, time.Millisecond)

@@ -67,8 +67,8 @@ func TestBackupSettingsAreChecked(t *testing.T) {
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	dir := t.TempDir()
-	for _, verb := range [][]string{{"config", "validate"}, {"run", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"}} {
-		output := runCLI(t, exit.Config, dir, append(verb, "--backup-to", "s3://ada:hunter2@bucket/holon")...)
+	for _, command := range [][]string{{"config", "validate"}, {"run", "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0"}} {
+		output := runCLI(t, exit.Config, dir, append(command, "--backup-to", "s3://ada:hunter2@bucket/holon")...)
 		require.Contains(t, output, "backup.to from flag --backup-to")
 		require.Contains(t, output, "set backup.s3.access_key")
 		require.NotContains(t, output, "hunter2")

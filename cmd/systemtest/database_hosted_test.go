@@ -212,7 +212,7 @@ func TestPlatformDatabaseURL(t *testing.T) {
 	t.Parallel()
 	database, file := postgrestest.Database(t), filepath.Join(t.TempDir(), "database")
 	require.NoError(t, os.WriteFile(file, []byte(database+"\r\n"), 0o600))
-	verb := func(args ...string) string {
+	command := func(args ...string) string {
 		c := exec.Command(binary, append(args, "--config", "none")...)
 		c.Env = append(nodetest.CleanEnv(), "HOLON_DATABASE_FILE="+file)
 		out, err := c.CombinedOutput()
@@ -224,10 +224,10 @@ func TestPlatformDatabaseURL(t *testing.T) {
 		return p, &apiClient{t: t, url: p.URL}
 	}
 	const signIn = `{"email":"ada@example.com","password":"correct horse"}`
-	require.Contains(t, verb("db", "init"), "next: holon run\n")
+	require.Contains(t, command("db", "init"), "next: holon run\n")
 	p, ada := run("HOLON_DATABASE_FILE=" + file)
 	ada.register("ada@example.com")
-	require.Equal(t, "node n1 is ready\n", verb("health", "--data-dir", p.Dir))
+	require.Equal(t, "node n1 is ready\n", command("health", "--data-dir", p.Dir))
 	p.Stop()
 
 	p, ada = run("DATABASE_URL="+database, "HOLON_PLATFORM_VARIABLES=true")

@@ -260,19 +260,19 @@ func TestSystemdAsWritten(t *testing.T) {
 	follow := func(commands []string) {
 		for _, line := range commands {
 			o.awaitTraffic()
-			verb, systemctl := strings.CutPrefix(line, "sudo systemctl ")
-			verb, _, _ = strings.Cut(verb, " ")
+			command, systemctl := strings.CutPrefix(line, "sudo systemctl ")
+			command, _, _ = strings.Cut(command, " ")
 			if !systemctl {
 				if when := timed(func() { o.runCommand(exit.OK, line) }); strings.Contains(line, "holon backup") {
 					lost.backup = when
 				}
 				continue
 			}
-			require.Contains(t, []string{"enable", "start", "restart", "stop", "reset-failed"}, verb)
-			if verb == "stop" || verb == "restart" {
+			require.Contains(t, []string{"enable", "start", "restart", "stop", "reset-failed"}, command)
+			if command == "stop" || command == "restart" {
 				lost.stop = timed(o.nodes["shop"].Stop)
 			}
-			if slices.Contains([]string{"enable", "start", "restart"}, verb) {
+			if slices.Contains([]string{"enable", "start", "restart"}, command) {
 				o.startNode("--name shop")
 			}
 			if o.load == nil {

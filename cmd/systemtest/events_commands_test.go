@@ -152,8 +152,8 @@ func TestEventToken(t *testing.T) {
 			code = http.StatusUnauthorized
 		}
 		admin := &apiClient{t: t, url: "http://" + o.admin, token: token}
-		for _, verb := range []string{"retry", "drop"} {
-			admin.expect(code, "POST", "/events/"+verb, `{"all":true}`)
+		for _, command := range []string{"retry", "drop"} {
+			admin.expect(code, "POST", "/events/"+command, `{"all":true}`)
 		}
 		admin.expect(code, "POST", "/events/replay", `{"subscriber":"user.orders","all":true}`)
 	}
@@ -190,8 +190,8 @@ func TestInvalidEventRequests(t *testing.T) {
 		require.Contains(t, admin.expect(422, "GET", path, "").field(t, "detail"), wantText, path)
 	}
 	require.Equal(t, "event_not_found", admin.expect(404, "GET", "/events/nonsense", "").field(t, "code"))
-	for _, verb := range []string{"retry", "drop", "replay"} {
-		path := "/events/" + verb
+	for _, command := range []string{"retry", "drop", "replay"} {
+		path := "/events/" + command
 		for _, body := range []string{"", "{", "[]", `{"sate":"parked"}`, `{"before":"x"}`, `{"all":true} {}`, `{"all":1}`} {
 			require.Equal(t, "malformed", admin.expect(400, "POST", path, body).field(t, "code"), body)
 		}

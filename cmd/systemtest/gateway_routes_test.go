@@ -210,8 +210,8 @@ func TestOwnPortsCannotBeUpstreams(t *testing.T) {
 	// Validation finds the conflict before the node starts.
 	writeConfig(t, dir, "gateway:\n  routes:\n"+routeYAML("inside", "/inside/{rest...}", "http://"+now.Addresses["gossip"]))
 	runCLIArgs(t, exit.OK, "routes", "validate", "--config", file, "--data-dir", dir)
-	for _, verb := range []string{"routes", "config"} {
-		out := runCLIArgs(t, exit.Config, verb, "validate", "--config", file, "--data-dir", dir, "--gossip-addr", now.Addresses["gossip"])
+	for _, command := range []string{"routes", "config"} {
+		out := runCLIArgs(t, exit.Config, command, "validate", "--config", file, "--data-dir", dir, "--gossip-addr", now.Addresses["gossip"])
 		require.Contains(t, out, "gossip port of this holon node itself")
 	}
 

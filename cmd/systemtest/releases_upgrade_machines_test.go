@@ -43,9 +43,9 @@ func TestMachinesAreUpgraded(t *testing.T) {
 		}
 		people := 0
 		order := func() {
-			tell := func(verb string) {
-				if output, code := m.runCommand(places[0].folder, verb, "b"); code != 0 {
-					m.fail("%s: %s", verb, output)
+			tell := func(command string) {
+				if output, code := m.runCommand(places[0].folder, command, "b"); code != 0 {
+					m.fail("%s: %s", command, output)
 				}
 			}
 			tell("drain") // so that order gets no event about the new account
