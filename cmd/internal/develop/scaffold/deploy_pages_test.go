@@ -12,7 +12,7 @@ import (
 // blockOf returns the code block of a page of the docs that has these words.
 func blockOf(t *testing.T, page, words string) string {
 	t.Helper()
-	for _, found := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(textOf(t, "../../../docs", page), -1) {
+	for _, found := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(textOf(t, "../../../../docs", page), -1) {
 		if strings.Contains(found[1], words) {
 			return found[1]
 		}

@@ -17,7 +17,7 @@ import (
 )
 
 // examples is the folder of the shipped files.
-const examples = "../../../configs/examples"
+const examples = "../../../../configs/examples"
 
 const plainMain = "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n"
 
