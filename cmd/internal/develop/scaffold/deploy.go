@@ -76,7 +76,7 @@ func render(one, split layout) (map[string]string, error) {
 	templates, err := template.New("").Funcs(template.FuncMap{
 		"quote": strconv.Quote,
 		"sh":    shellPath,
-	}).ParseFS(patterns, "deploy/*.txt")
+	}).ParseFS(patterns, "templates/new-deploy/*.txt")
 	if err != nil {
 		return nil, err
 	}

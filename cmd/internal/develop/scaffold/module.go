@@ -19,11 +19,14 @@ import (
 	"holon/transport/contract"
 )
 
-//go:embed all:thing all:plain program deploy
+//go:embed all:templates
 var patterns embed.FS
 
-// here is where the patterns are imported from.
-const here = "holon/cmd/internal/develop/scaffold/"
+// The model modules are in modelsDir, and import their own packages from below modelsImportPath.
+const (
+	modelsDir        = "templates/new-module/"
+	modelsImportPath = "holon/cmd/internal/develop/scaffold/" + modelsDir
+)
 
 // Kind is the shape of a module.
 type Kind string
@@ -66,7 +69,7 @@ func Module(root, name string, kind Kind) (files []string, err error) {
 		return nil, err
 	}
 	w := renaming{of: string(kind), to: name, own: own}
-	err = fs.WalkDir(patterns, string(kind), func(from string, d fs.DirEntry, err error) error {
+	err = fs.WalkDir(patterns, modelsDir+string(kind), func(from string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
@@ -74,7 +77,7 @@ func Module(root, name string, kind Kind) (files []string, err error) {
 		if err != nil {
 			return err
 		}
-		to := filepath.Join(root, "modules", filepath.FromSlash(w.name(from)))
+		to := filepath.Join(root, "modules", filepath.FromSlash(w.name(strings.TrimPrefix(from, modelsDir))))
 		files = append(files, to)
 		return write(to, w.text(string(text)))
 	})

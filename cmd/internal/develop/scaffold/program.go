@@ -60,7 +60,7 @@ func Program(p Params) (files []string, err error) {
 		return nil, err
 	}
 	for from, to := range map[string]string{"main.go.txt": "main.go", "Makefile.txt": "Makefile", "gitignore.txt": ".gitignore"} {
-		text, err := fs.ReadFile(patterns, "program/"+from)
+		text, err := fs.ReadFile(patterns, "templates/new-program/"+from)
 		if err != nil {
 			return nil, err
 		}

@@ -56,5 +56,5 @@ func (w renaming) name(text string) string {
 }
 
 func (w renaming) text(text string) string {
-	return strings.ReplaceAll(w.name(text), here, path.Join(w.own, "modules")+"/")
+	return strings.ReplaceAll(w.name(text), modelsImportPath, path.Join(w.own, "modules")+"/")
 }

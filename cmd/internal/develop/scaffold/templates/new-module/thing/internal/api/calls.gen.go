@@ -5,7 +5,7 @@ package api
 import (
 	"context"
 
-	"holon/cmd/internal/develop/scaffold/thing"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing"
 	"holon/transport/rpc"
 )
 

@@ -6,7 +6,7 @@ import (
 	"strings"
 	"time"
 
-	"holon/cmd/internal/develop/scaffold/thing"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing"
 	"holon/transport/contract"
 	"holon/transport/status"
 )

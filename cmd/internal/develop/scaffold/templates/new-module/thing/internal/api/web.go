@@ -5,7 +5,7 @@ import (
 	"context"
 	"net/http"
 
-	"holon/cmd/internal/develop/scaffold/thing"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing"
 	"holon/transport/status"
 	"holon/transport/web"
 )

@@ -8,8 +8,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/develop/scaffold/thing"
-	"holon/cmd/internal/develop/scaffold/thing/thingfx"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing/thingfx"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"

@@ -1,8 +1,8 @@
 package api
 
 import (
-	"holon/cmd/internal/develop/scaffold/thing"
-	"holon/cmd/internal/develop/scaffold/thing/internal/core"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing/internal/core"
 	"holon/transport/contract"
 	"holon/transport/events"
 )

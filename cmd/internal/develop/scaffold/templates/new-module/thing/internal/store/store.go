@@ -6,9 +6,9 @@ import (
 	"embed"
 	"io/fs"
 
-	"holon/cmd/internal/develop/scaffold/thing"
-	"holon/cmd/internal/develop/scaffold/thing/internal/core"
-	"holon/cmd/internal/develop/scaffold/thing/internal/store/db"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing/internal/core"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing/internal/store/db"
 	"holon/modules/storage"
 )
 

@@ -9,7 +9,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/cmd/internal/develop/scaffold/plain"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/plain"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"

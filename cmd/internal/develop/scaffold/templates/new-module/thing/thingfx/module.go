@@ -4,10 +4,10 @@ package thingfx
 import (
 	"go.uber.org/fx"
 
-	"holon/cmd/internal/develop/scaffold/thing"
-	"holon/cmd/internal/develop/scaffold/thing/internal/api"
-	"holon/cmd/internal/develop/scaffold/thing/internal/core"
-	"holon/cmd/internal/develop/scaffold/thing/internal/store"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing/internal/api"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing/internal/core"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing/internal/store"
 	"holon/modules"
 	"holon/transport/contract"
 	"holon/transport/events"

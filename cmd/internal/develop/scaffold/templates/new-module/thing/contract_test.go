@@ -3,7 +3,7 @@ package thing_test
 import (
 	"testing"
 
-	"holon/cmd/internal/develop/scaffold/thing"
+	"holon/cmd/internal/develop/scaffold/templates/new-module/thing"
 	"holon/modules/modulestest"
 )
 
