@@ -10,31 +10,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 )
-
-// Source is where a program takes holon from: a folder, or a path and a version of a git repository.
-type Source struct{ Path, Version string }
-
-// remote is HOST/PATH@VERSION.
-var remote = regexp.MustCompile(`^([a-zA-Z0-9-]+(?:\.[a-zA-Z0-9-]+)+(?::\d+)?(?:/[\w.~-]+)+)@([\w.+/-]+)$`)
-
-// ReadSource understands what people give for it.
-func ReadSource(text string) (Source, error) {
-	if found := remote.FindStringSubmatch(text); found != nil {
-		return Source{found[1], found[2]}, nil
-	}
-	folder, err := filepath.Abs(text)
-	if err != nil {
-		return Source{}, err
-	}
-	own, err := modulePath(folder)
-	if err != nil || own != "holon" {
-		return Source{}, fmt.Errorf("%q is neither a folder with holon's source nor HOST/PATH@VERSION, such as git.example.com/team/holon@v1.2.0", text)
-	}
-	return Source{Path: folder}, nil
-}
 
 // Params say what Program writes.
 type Params struct {
@@ -77,9 +54,47 @@ func Program(p Params) (files []string, err error) {
 	return append(append(files, mod), module...), err
 }
 
-// language is that of this program. Without one Go would read the needs of everything that holon's needs ever had.
-func language() string {
-	return strings.Join(strings.SplitN(strings.TrimPrefix(runtime.Version(), "go"), ".", 3)[:2], ".")
+// Repository makes a program's folder a git repository, without a commit. A folder that is part of one already stays so.
+func Repository(ctx context.Context, dir string) error {
+	if _, err := exec.LookPath("git"); err != nil {
+		return ErrNoGit
+	}
+	within := exec.CommandContext(ctx, "git", "rev-parse", "--is-inside-work-tree")
+	within.Dir = dir
+	if within.Run() == nil {
+		return nil
+	}
+	made := exec.CommandContext(ctx, "git", "init", "-q")
+	made.Dir = dir
+	if said, err := made.CombinedOutput(); err != nil {
+		return fmt.Errorf("git init: %w: %s", err, said)
+	}
+	return nil
+}
+
+// ErrNoGit says that git is not installed.
+var ErrNoGit = errors.New("git is not installed")
+
+// Source is where a program takes holon from: a folder, or a path and a version of a git repository.
+type Source struct{ Path, Version string }
+
+// remote is HOST/PATH@VERSION.
+var remote = regexp.MustCompile(`^([a-zA-Z0-9-]+(?:\.[a-zA-Z0-9-]+)+(?::\d+)?(?:/[\w.~-]+)+)@([\w.+/-]+)$`)
+
+// ReadSource understands what people give for it.
+func ReadSource(text string) (Source, error) {
+	if found := remote.FindStringSubmatch(text); found != nil {
+		return Source{found[1], found[2]}, nil
+	}
+	folder, err := filepath.Abs(text)
+	if err != nil {
+		return Source{}, err
+	}
+	own, err := modulePath(folder)
+	if err != nil || own != "holon" {
+		return Source{}, fmt.Errorf("%q is neither a folder with holon's source nor HOST/PATH@VERSION, such as git.example.com/team/holon@v1.2.0", text)
+	}
+	return Source{Path: folder}, nil
 }
 
 // Require has Go write down what the program is made of. It fetches what is not on this machine yet, and says so to log.

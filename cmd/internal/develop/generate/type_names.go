@@ -21,6 +21,8 @@ type piece struct {
 // own stands for the contract's package.
 const own = "."
 
+func name(pkg, text string) typeName { return typeName{{pkg, text}} }
+
 // typeName reads a request or reply type.
 func (s *source) typeName(f *ast.File, e ast.Expr) (typeName, error) {
 	switch e := e.(type) {

@@ -16,79 +16,6 @@ import (
 	"holon/transport/contract"
 )
 
-// output is a Go file that is being written.
-type output struct {
-	// in is the package of the file.
-	in   *source
-	body strings.Builder
-	// imports are names by path; taken has these names and all others that an import must not have.
-	imports map[string]string
-	taken   []string
-	// own is the import path of the contract, and empty in the contract's package.
-	own string
-	// known are the real names of packages by path. Any other import gets an explicit name.
-	known map[string]string
-}
-
-func newOutput(in *source, own string, names ...string) *output {
-	return &output{
-		in: in, own: own, imports: make(map[string]string), taken: slices.AppendSeq(slices.Clone(names), maps.Keys(in.declared)),
-		known: map[string]string{"context": "context", contractPath: "contract", rpcPath: "rpc"},
-	}
-}
-
-// printf writes a line. It writes a typeName as this file has to spell it.
-func (o *output) printf(format string, args ...any) {
-	for i, arg := range args {
-		if t, ok := arg.(typeName); ok {
-			text := ""
-			for _, p := range t {
-				text += o.qualifier(p.pkg) + p.text
-			}
-			args[i] = text
-		}
-	}
-	fmt.Fprintf(&o.body, format+"\n", args...)
-}
-
-// qualifier imports a package, and returns what stands before its names.
-func (o *output) qualifier(pkg string) string {
-	if pkg == own {
-		pkg = o.own
-	}
-	if pkg == "" {
-		return ""
-	}
-	if o.imports[pkg] == "" {
-		base := cmp.Or(o.known[pkg], packageName(pkg), "pkg")
-		name := base
-		for n := 2; slices.Contains(o.taken, name) || token.IsKeyword(name) || doc.IsPredeclared(name); n++ {
-			name = base + strconv.Itoa(n)
-		}
-		o.imports[pkg], o.taken = name, append(o.taken, name)
-	}
-	return o.imports[pkg] + "."
-}
-
-// bytes returns the formatted file.
-func (o *output) bytes() ([]byte, error) {
-	var standard, others string
-	for pkg, name := range o.imports { // format.Source sorts them
-		line := strconv.Quote(pkg) + "\n"
-		if name != o.known[pkg] || name != path.Base(pkg) {
-			line = name + " " + line
-		}
-		if first, _, _ := strings.Cut(pkg, "/"); pkg == o.own || first == "holon" || strings.Contains(first, ".") {
-			others += line
-		} else {
-			standard += line
-		}
-	}
-	return format.Source(fmt.Appendf(nil, "%s\npackage %s\n\nimport (\n%s\n%s)\n\n%s", header, o.in.name, standard, others, o.body.String()))
-}
-
-func name(pkg, text string) typeName { return typeName{{pkg, text}} }
-
 const (
 	contractPath = "holon/transport/contract"
 	rpcPath      = "holon/transport/rpc"
@@ -179,4 +106,75 @@ func (c *model) callsFile(src, target *source) ([]byte, error) {
 		o.printf("\nfunc (c *generatedClient) %s(ctx %s, r %s) (%s, error) {\nreturn c.call%[1]s(ctx, r)\n}", m.ident, ctx, m.request, m.reply)
 	}
 	return o.bytes()
+}
+
+// output is a Go file that is being written.
+type output struct {
+	// in is the package of the file.
+	in   *source
+	body strings.Builder
+	// imports are names by path; taken has these names and all others that an import must not have.
+	imports map[string]string
+	taken   []string
+	// own is the import path of the contract, and empty in the contract's package.
+	own string
+	// known are the real names of packages by path. Any other import gets an explicit name.
+	known map[string]string
+}
+
+func newOutput(in *source, own string, names ...string) *output {
+	return &output{
+		in: in, own: own, imports: make(map[string]string), taken: slices.AppendSeq(slices.Clone(names), maps.Keys(in.declared)),
+		known: map[string]string{"context": "context", contractPath: "contract", rpcPath: "rpc"},
+	}
+}
+
+// printf writes a line. It writes a typeName as this file has to spell it.
+func (o *output) printf(format string, args ...any) {
+	for i, arg := range args {
+		if t, ok := arg.(typeName); ok {
+			text := ""
+			for _, p := range t {
+				text += o.qualifier(p.pkg) + p.text
+			}
+			args[i] = text
+		}
+	}
+	fmt.Fprintf(&o.body, format+"\n", args...)
+}
+
+// qualifier imports a package, and returns what stands before its names.
+func (o *output) qualifier(pkg string) string {
+	if pkg == own {
+		pkg = o.own
+	}
+	if pkg == "" {
+		return ""
+	}
+	if o.imports[pkg] == "" {
+		base := cmp.Or(o.known[pkg], packageName(pkg), "pkg")
+		name := base
+		for n := 2; slices.Contains(o.taken, name) || token.IsKeyword(name) || doc.IsPredeclared(name); n++ {
+			name = base + strconv.Itoa(n)
+		}
+		o.imports[pkg], o.taken = name, append(o.taken, name)
+	}
+	return o.imports[pkg] + "."
+}
+
+// bytes returns the formatted file.
+func (o *output) bytes() ([]byte, error) {
+	var standard, others string
+	for pkg, name := range o.imports { // format.Source sorts them
+		line := strconv.Quote(pkg) + "\n"
+		if name != o.known[pkg] || name != path.Base(pkg) {
+			line = name + " " + line
+		}
+		if first, _, _ := strings.Cut(pkg, "/"); pkg == o.own || first == "holon" || strings.Contains(first, ".") {
+			others += line
+		} else {
+			standard += line
+		}
+	}
+	return format.Source(fmt.Appendf(nil, "%s\npackage %s\n\nimport (\n%s\n%s)\n\n%s", header, o.in.name, standard, others, o.body.String()))
 }
