@@ -49,9 +49,13 @@ func main() {
 	if len(patterns) == 0 {
 		patterns = []string{"."}
 	}
+	action := generate.Write
+	if *check {
+		action = generate.Check
+	}
 	var err error
 	for _, pattern := range patterns {
-		err = errors.Join(err, run(pattern, *check))
+		err = errors.Join(err, run(pattern, action))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -59,7 +63,7 @@ func main() {
 	}
 }
 
-func run(pattern string, check bool) error {
+func run(pattern string, action func(dir string) error) error {
 	// go generate runs in each package's folder, so only a full path tells the user which file an error is in.
 	root, err := filepath.Abs(strings.TrimSuffix(pattern, "..."))
 	if err != nil {
@@ -70,11 +74,7 @@ func run(pattern string, check bool) error {
 		dirs, err = generate.Find(root)
 	}
 	for _, dir := range dirs {
-		do := generate.Write
-		if check {
-			do = generate.Check
-		}
-		err = errors.Join(err, do(dir))
+		err = errors.Join(err, action(dir))
 	}
 	return err
 }

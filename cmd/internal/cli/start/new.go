@@ -47,7 +47,7 @@ func newScaffoldProgramCommand() *cobra.Command {
 			if p.Dir, err = filepath.Abs(args[0]); err != nil {
 				return err
 			}
-			if _, err := scaffold.Program(p); err != nil {
+			if err := scaffold.Program(p); err != nil {
 				return exit.Errorf("", "%v", err)
 			}
 			if err := scaffold.Repository(c.Context(), p.Dir); err != nil {

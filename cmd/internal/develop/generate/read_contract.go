@@ -87,13 +87,7 @@ func (r *reader) readModule() {
 			r.name, r.name, listName)
 		return
 	}
-	listed := false
-	for n := range ast.Preorder(literal) {
-		if name, ok := n.(*ast.Ident); ok && name.Name == listName {
-			listed = true
-		}
-	}
-	if !listed {
+	if !slices.ContainsFunc(slices.Collect(ast.Preorder(literal)), func(n ast.Node) bool { return isName(n, listName) }) {
 		r.fail(literal, "Contract does not use the generated list of methods: write Methods: %s", listName)
 	}
 	for _, element := range literal.Elts {
@@ -117,8 +111,8 @@ func (r *reader) text(e ast.Expr) (text string) {
 	return text
 }
 
-func isName(e ast.Expr, name string) bool {
-	ident, ok := e.(*ast.Ident)
+func isName(n ast.Node, name string) bool {
+	ident, ok := n.(*ast.Ident)
 	return ok && ident.Name == name
 }
 

@@ -58,7 +58,9 @@ func readList(path string) (*list, error) {
 		var elements []ast.Expr
 		switch n := n.(type) {
 		case *ast.GenDecl:
-			l.alone = l.alone && n.Tok != token.IMPORT || n.Tok == token.IMPORT && !n.Lparen.IsValid()
+			if n.Tok == token.IMPORT {
+				l.alone = !n.Lparen.IsValid()
+			}
 		case *ast.ImportSpec:
 			l.imports = files.Position(n.End()).Offset
 		case *ast.CallExpr:

@@ -32,7 +32,7 @@ func TestLists(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct{ file, before, after string }{
 		"on one line": {
-			"main.go", "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n",
+			"main.go", plainMain,
 			"package main\n\nimport \"holon/cmd\"\nimport \"example.com/shop/modules/parcel\"\n\nfunc main() {\n\tcmd.Main(a.Module(),\n\t\tparcel.Module())\n}\n",
 		},
 		"in a command's list": {
@@ -54,10 +54,9 @@ func TestLists(t *testing.T) {
 // TestNames holds that every file of a new module bears its name, and nothing of the pattern's.
 func TestNames(t *testing.T) {
 	t.Parallel()
-	const main = "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n"
 	for _, name := range []string{"it", "invoice", "gift-card", "time_window", "abcdefghijklmnopqrstuvwxyz12345678901234"} {
 		for _, kind := range []Kind{Plain, Whole} {
-			dir := programIn(t, "main.go", main)
+			dir := programIn(t, "main.go", plainMain)
 			files, err := Module(dir, name, kind)
 			require.NoError(t, err)
 			if kind == Whole {
@@ -79,7 +78,7 @@ func TestNames(t *testing.T) {
 // TestNewThingsThatCannotBe are refused before a file is written.
 func TestNewThingsThatCannotBe(t *testing.T) {
 	t.Parallel()
-	dir := programIn(t, "main.go", "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n")
+	dir := programIn(t, "main.go", plainMain)
 	for name, says := range map[string]string{
 		"Invoice": "cannot be the name", "type": "cannot be the name", "user": "cannot be the name", "x": "cannot be the name", "pay.out": "cannot be the name",
 		"service": "something named service", "us-er": "something named user", "there": "already exists", "the_re": "both be the Go package there",
@@ -93,9 +92,9 @@ func TestNewThingsThatCannotBe(t *testing.T) {
 	_, err = Module(programIn(t, "x.go", "package x\n"), "invoice", Whole)
 	require.ErrorContains(t, err, "no list of modules found")
 
-	_, err = Program(Params{Dir: dir, Module: "note"})
+	err = Program(Params{Dir: dir, Module: "note"})
 	require.ErrorContains(t, err, "is not empty")
-	_, err = Program(Params{Dir: filepath.Join(dir, "a shop"), Module: "note"})
+	err = Program(Params{Dir: filepath.Join(dir, "a shop"), Module: "note"})
 	require.ErrorContains(t, err, "--path")
 	for text, ok := range map[string]bool{
 		"git.example.com/team/holon@v1.2.0": true, "git.example.com:8443/holon.git@main": true, "../../../..": true,
@@ -110,7 +109,7 @@ func TestNewThingsThatCannotBe(t *testing.T) {
 func TestTablesOfNewModules(t *testing.T) {
 	t.Parallel()
 	log := slog.New(slog.DiscardHandler)
-	dir := programIn(t, "main.go", "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n")
+	dir := programIn(t, "main.go", plainMain)
 	for name, table := range map[string]string{"event": "event", "desk-change": "desk_change", "value": "value", "gift-card": "gift_cards"} {
 		_, err := Module(dir, name, Plain)
 		require.NoError(t, err)

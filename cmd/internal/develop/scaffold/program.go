@@ -22,42 +22,40 @@ type Params struct {
 	From         Source
 }
 
-// Program writes a repository with a program of holon's and a first module. It returns the files that it wrote.
-func Program(p Params) (files []string, err error) {
+// Program writes a repository with a program of holon's and a first module.
+func Program(p Params) error {
 	name := filepath.Base(p.Dir)
 	if p.Path == "" {
 		p.Path = name
 	}
 	if p.Path == "holon" || !regexp.MustCompile(`^[\w.~-]+(/[\w.~-]+)*$`).MatchString(p.Path) {
-		return nil, fmt.Errorf("%q cannot be the path of a Go module: give one with --path, such as example.com/shop", p.Path)
+		return fmt.Errorf("%q cannot be the path of a Go module: give one with --path, such as example.com/shop", p.Path)
 	}
 	if there, err := os.ReadDir(p.Dir); err == nil && len(there) > 0 {
-		return nil, fmt.Errorf("%s is not empty: choose a new folder", p.Dir)
+		return fmt.Errorf("%s is not empty: choose a new folder", p.Dir)
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
-		return nil, err
+		return err
 	}
 	for from, to := range map[string]string{"main.go.txt": "main.go", "Makefile.txt": "Makefile", "gitignore.txt": ".gitignore"} {
 		text, err := fs.ReadFile(patterns, "templates/new-program/"+from)
 		if err != nil {
-			return nil, err
+			return err
 		}
 		if err := write(filepath.Join(p.Dir, to), strings.ReplaceAll(string(text), "PROGRAM", name)); err != nil {
-			return nil, err
+			return err
 		}
-		files = append(files, filepath.Join(p.Dir, to))
 	}
-	mod := filepath.Join(p.Dir, "go.mod")
-	if err := write(mod, "module "+p.Path+"\n\ngo "+language()+"\n"); err != nil {
-		return nil, err
+	if err := write(filepath.Join(p.Dir, "go.mod"), "module "+p.Path+"\n\ngo "+language()+"\n"); err != nil {
+		return err
 	}
-	module, err := Module(p.Dir, p.Module, Plain)
-	return append(append(files, mod), module...), err
+	_, err := Module(p.Dir, p.Module, Plain)
+	return err
 }
 
 // Repository makes a program's folder a git repository, without a commit. A folder that is part of one already stays so.
 func Repository(ctx context.Context, dir string) error {
 	if _, err := exec.LookPath("git"); err != nil {
-		return ErrNoGit
+		return errors.New("git is not installed")
 	}
 	within := exec.CommandContext(ctx, "git", "rev-parse", "--is-inside-work-tree")
 	within.Dir = dir
@@ -71,9 +69,6 @@ func Repository(ctx context.Context, dir string) error {
 	}
 	return nil
 }
-
-// ErrNoGit says that git is not installed.
-var ErrNoGit = errors.New("git is not installed")
 
 // Source is where a program takes holon from: a folder, or a path and a version of a git repository.
 type Source struct{ Path, Version string }
