@@ -96,6 +96,8 @@ func TestNewThingsThatCannotBe(t *testing.T) {
 	require.ErrorContains(t, err, "is not empty")
 	err = Program(Params{Dir: filepath.Join(dir, "a shop"), Module: "note"})
 	require.ErrorContains(t, err, "--path")
+	require.ErrorContains(t, Program(Params{Dir: filepath.Join(dir, "shop"), Module: "Note"}), "cannot be the name")
+	require.NoDirExists(t, filepath.Join(dir, "shop"))
 	for text, ok := range map[string]bool{
 		"git.example.com/team/holon@v1.2.0": true, "git.example.com:8443/holon.git@main": true, "../../../..": true,
 		"git.example.com/team/holon": false, "holon@v1.0.0": false, "https://git.example.com/holon@v1": false, "/": false,

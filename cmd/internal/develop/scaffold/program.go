@@ -36,6 +36,9 @@ func Program(p Params) error {
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
+	if err := checkName(p.Dir, p.Module, Plain); err != nil { // before the first write, so that the folder stays empty for another attempt
+		return err
+	}
 	for from, to := range map[string]string{"main.go.txt": "main.go", "Makefile.txt": "Makefile", "gitignore.txt": ".gitignore"} {
 		text, err := fs.ReadFile(patterns, "templates/new-program/"+from)
 		if err != nil {
