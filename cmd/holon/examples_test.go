@@ -12,6 +12,7 @@ import (
 	"holon/cmd/internal/cli"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
+	"holon/cmd/internal/terminal/exit"
 )
 
 // TestReferenceFile checks that configs/examples/holon.yaml matches the program's settings.
@@ -40,6 +41,20 @@ func TestDeployExamplesAreGenerated(t *testing.T) {
 	env := program.Environment{Program: program.Program{Name: "holon", Modules: all(), Brokers: brokers()}, Out: &out, Err: &out}
 	require.Zero(t, cli.Run(t.Context(), []string{"new", "deploy", dir}, env), "%s", &out)
 	require.Equal(t, readTree(t, dir), readTree(t, filepath.Join(repository, dir)), "write them anew with: make generate")
+
+	t.Run("--apart changes only the split files", func(t *testing.T) {
+		require.Equal(t, exit.Usage, cli.Run(t.Context(), []string{"new", "deploy", "--apart", "ordr"}, env))
+		require.Contains(t, out.String(), `unknown module "ordr"`)
+		require.NoDirExists(t, "deploy")
+
+		require.Zero(t, cli.Run(t.Context(), []string{"new", "deploy", "--apart", "user,order"}, env), "%s", &out)
+		files := readTree(t, "deploy")
+		require.Contains(t, files["compose.split.yaml"], `--modules, "order,user"`)
+		require.Contains(t, files["kubernetes/split/deployment-order.yaml"], `--modules, "order,user"`)
+		require.NotContains(t, files, "kubernetes/split/deployment-user.yaml")
+		const allInOne = "kubernetes/all-in-one/deployment.yaml"
+		require.Equal(t, readTree(t, dir)[allInOne], files[allInOne])
+	})
 }
 
 // readTree returns the content of each file below dir, by its relative path.

@@ -58,7 +58,7 @@ func (p Program) AssignModulesToNodes(apartValues []string) (nodes [][]string, e
 			case name == "gateway":
 				return nil, fmt.Errorf("--apart %q: name the modules that leave the gateway's node, not the gateway; all others stay with it", flag)
 			case at < 0:
-				return nil, fmt.Errorf("--apart names the module %s twice; replicas are not supported, so give each module one node", name)
+				return nil, fmt.Errorf("--apart names the module %s twice; put each module into one group only", name)
 			}
 			node, remaining = append(node, name), slices.Delete(remaining, at, at+1)
 		}

@@ -1,4 +1,4 @@
-# Each module has replicas of its own. README.md has the commands that make the secrets and start it.
+# Each service runs only the modules that its --modules flag names. README.md has the commands that make the secrets and start it.
 name: holon
 
 x-replica: &replica
@@ -38,7 +38,7 @@ services:
     environment:
       HOLON_DATA_DIR: /data
       HOLON_HEALTH_ADDR: ":8081"
-      HOLON_DATABASE_CONNECTIONS: "4" # 8 replicas of each module and an update need 90; PostgreSQL allows 100 by default
+      HOLON_DATABASE_CONNECTIONS: "4" # During an update, 8 replicas of each module group need 90 connections; PostgreSQL allows 100 by default
       HOLON_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
       HOLON_DATABASE_FILE: /run/secrets/database
     secrets: [cluster-secret, database]
@@ -55,7 +55,7 @@ services:
     environment:
       HOLON_DATA_DIR: /data
       HOLON_HEALTH_ADDR: ":8081"
-      HOLON_DATABASE_CONNECTIONS: "4" # 8 replicas of each module and an update need 90; PostgreSQL allows 100 by default
+      HOLON_DATABASE_CONNECTIONS: "4" # During an update, 8 replicas of each module group need 90 connections; PostgreSQL allows 100 by default
       HOLON_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
       HOLON_DATABASE_FILE: /run/secrets/database
     secrets: [cluster-secret, database]

@@ -25,7 +25,7 @@ services:
       # Only the proxy has a published port, and Docker takes its networks from these ranges.
       HOLON_GATEWAY_TRUSTED_PROXIES: 10.0.0.0/8,172.16.0.0/12,192.168.0.0/16
       HOLON_REGISTRY_ANONYMOUS_READ: "false"
-      HOLON_DATABASE_CONNECTIONS: "8" # 8 replicas and an update need 81; PostgreSQL allows 100 by default
+      HOLON_DATABASE_CONNECTIONS: "8" # During an update, 8 replicas need 81 connections; PostgreSQL allows 100 by default
       HOLON_CLUSTER_SECRET_FILE: /run/secrets/cluster-secret
       HOLON_DATABASE_FILE: /run/secrets/database
     secrets: [cluster-secret, database]

@@ -97,17 +97,23 @@ func newScaffoldModuleCommand() *cobra.Command {
 }
 
 func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
+	var apart []string
 	d := scaffold.Deployment{Root: ".", Dir: "deploy", Name: e.Program.Name, Brokers: len(e.Program.Brokers) > 0, StopTimeout: node.StopTimeout}
 	c := &cobra.Command{
 		Use: "deploy [DIR]", Short: "write a Dockerfile, compose files and Kubernetes manifests for this program",
-		Long: "deploy writes the files that run this program as identical replicas, into DIR (default ./deploy). There are two layouts: all modules " +
-			"in every replica, or replicas for each module. Modules with data keep it on PostgreSQL. No file holds a secret.\n\n" +
+		Long: "deploy writes the files that run this program as identical replicas, into DIR (default ./deploy). It writes two layouts. In the first, " +
+			"every replica runs all modules. In the split layout, --apart groups the modules into nodes, and each node becomes a compose service " +
+			"and a Kubernetes Deployment. Modules keep their data on PostgreSQL. No file holds a secret.\n\n" +
 			"Run it in the folder of the program's go.mod. It reads the modules from the running binary, so use go run.",
-		Example: "  go run . new deploy\n  go run . new deploy --force      after adding a module",
-		Args:    cmdutil.ArgsFromUsage,
+		Example: "  go run . new deploy\n  go run . new deploy --force      after adding a module\n" +
+			"  go run . new deploy --apart order --apart user,payment",
+		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if len(args) > 0 {
 				d.Dir = args[0]
+			}
+			if d.SplitGroups, err = e.Program.AssignModulesToNodes(apart); err != nil {
+				return exit.UsageError(c, err.Error())
 			}
 			if info, ok := debug.ReadBuildInfo(); ok && program.GoModulePath() != "" {
 				d.Module, d.Package = info.Main.Path, info.Path
@@ -128,6 +134,7 @@ func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
 			return err
 		},
 	}
+	c.Flags().StringArrayVar(&apart, "apart", nil, program.ApartFlagHelp)
 	c.Flags().BoolVar(&d.Force, "force", false, "replace files that exist")
 	return c
 }

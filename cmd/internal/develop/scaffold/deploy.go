@@ -24,6 +24,8 @@ type Deployment struct {
 	// Name is the program's. Module and Package are the paths of its Go module and its main package, "" where its build does not say.
 	Name, Module, Package string
 	Modules               []Deployed
+	// SplitGroups has the sorted module names of each workload in the split layout. Every module must be in exactly one group.
+	SplitGroups [][]string
 	// Brokers says that the program can have outlets and inlets.
 	Brokers bool
 	// StopTimeout is the longest time that a node takes to stop.

@@ -62,13 +62,13 @@ func plan(d Deployment, b build, split bool) layout {
 	cluster, database := secret{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}, secret{Name: "database", Variable: "HOLON_DATABASE_FILE"}
 	own := moduleSecrets(d.Modules, taking(cluster.Name, database.Name, "postgres-password", "data"))
 	components, pools := taking("peers"), 0
-	for _, group := range groups(d.Modules, split) {
+	for _, group := range d.workloadGroups(split) {
 		w := workload{Name: l.Name, Component: "all", File: "deployment.yaml", Peers: l.Name + "-peers", Replicas: 3, Secrets: []secret{cluster}}
+		w.Gateway, w.Registry = slices.Contains(group, "gateway"), slices.Contains(group, "registry")
 		if split {
-			w.Component, w.Modules, w.Replicas = components.label(group[0]), strings.Join(group, ","), 2
+			w.Component, w.Modules, w.Replicas = components.label(groupName(group)), strings.Join(group, ","), 2
 			w.Name, w.File = l.Name+"-"+w.Component, "deployment-"+w.Component+".yaml"
 		}
-		w.Gateway, w.Registry = slices.Contains(group, "gateway"), slices.Contains(group, "registry")
 		if w.Data = slices.ContainsFunc(d.Modules, func(m Deployed) bool { return m.Data && slices.Contains(group, m.Name) }); w.Data {
 			w.Secrets = append(w.Secrets, database)
 			pools++
@@ -111,28 +111,24 @@ func (layout) Topologies() []string {
 	return []string{"kubernetes.io/hostname", "topology.kubernetes.io/zone"}
 }
 
-// groups returns the names of the modules of each workload. The gateway comes first, and has the registry with it.
-func groups(all []Deployed, split bool) (groups [][]string) {
-	var names []string
-	for _, m := range all {
-		names = append(names, m.Name)
-	}
-	slices.Sort(names)
+// workloadGroups returns the module names of each workload. The gateway's group comes first, and the others follow by name, so that the order of the --apart flags does not change the files.
+func (d Deployment) workloadGroups(split bool) [][]string {
 	if !split {
-		return [][]string{names}
+		return [][]string{slices.Concat(d.SplitGroups...)}
 	}
-	var front []string
-	for _, name := range names {
-		if name == "gateway" || name == "registry" && len(front) > 0 {
-			front = append(front, name)
-		} else {
-			groups = append(groups, []string{name})
-		}
-	}
-	if len(front) > 0 {
-		groups = slices.Insert(groups, 0, front)
+	groups := slices.SortedFunc(slices.Values(d.SplitGroups), slices.Compare)
+	if i := slices.IndexFunc(groups, func(group []string) bool { return groupName(group) == "gateway" }); i > 0 {
+		return slices.Concat(groups[i:i+1], groups[:i], groups[i+1:])
 	}
 	return groups
+}
+
+// groupName returns the module after which a workload is named: the gateway if the group has it, or else the group's first module.
+func groupName(group []string) string {
+	if slices.Contains(group, "gateway") {
+		return "gateway"
+	}
+	return group[0]
 }
 
 // moduleSecrets returns the secrets of each module, by its name.

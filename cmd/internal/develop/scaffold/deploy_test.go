@@ -13,6 +13,8 @@ import (
 	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
+	"holon/cmd/internal/program"
+	"holon/modules"
 	"holon/modules/modulestest/testenv"
 )
 
@@ -32,6 +34,7 @@ func otherPrograms() map[string][]Deployed {
 		"pages":    {{Name: "gateway"}, {Name: "pages"}},
 		"postgres": {{Name: "registry"}, {Name: "worker", Data: true}},
 		"no":       many,
+		"grouped":  many,
 		"9 Lives_of.A-very-long-Name-that-goes-on-and-on-beyond-sixty-three-characters": {
 			{Name: "gateway"}, {Name: "peers"}, {Name: "off"}, {Name: "a-b"}, {Name: "x_"},
 			{Name: "a_b", Data: true, Secrets: map[string]string{"a_b.api_key": "HOLON_A_B_API_KEY"}},
@@ -41,12 +44,29 @@ func otherPrograms() map[string][]Deployed {
 	}
 }
 
+// apartFlags has the values of --apart for the test programs that use the flag.
+var apartFlags = map[string][]string{"grouped": {"m4,m1", "m2"}}
+
+// newDeployment returns the deployment of a program. The modules are grouped by the given values of --apart.
+func newDeployment(t *testing.T, name string, all []Deployed, apart ...string) Deployment {
+	t.Helper()
+	var p program.Program
+	for _, m := range all {
+		p.Modules = append(p.Modules, modules.Module{Name: m.Name})
+	}
+	groups, err := p.AssignModulesToNodes(apart)
+	require.NoError(t, err)
+	return Deployment{Name: name, Modules: all, SplitGroups: groups, StopTimeout: time.Minute}
+}
+
 // deployIn writes the files of one of otherPrograms into the folder deploy of a new repository, and returns the repository.
 func deployIn(t *testing.T, name string) (root string) {
 	t.Helper()
 	root = programIn(t, "main.go", plainMain)
 	require.NoError(t, write(filepath.Join(root, "go.mod"), "module example.com/shop\n\ngo 1.26.0\n\nreplace holon => ../holon\n"))
-	_, err := Deploy(Deployment{Root: root, Dir: filepath.Join(root, "deploy"), Name: name, Modules: otherPrograms()[name], StopTimeout: time.Minute})
+	d := newDeployment(t, name, otherPrograms()[name], apartFlags[name]...)
+	d.Root, d.Dir = root, filepath.Join(root, "deploy")
+	_, err := Deploy(d)
 	require.NoError(t, err)
 	return root
 }
@@ -69,7 +89,7 @@ func commandsIn(readme, words string) (commands []string) {
 func TestWhoGetsWhat(t *testing.T) {
 	t.Parallel()
 	placed := func(split bool, all ...Deployed) (lines []string) {
-		for _, w := range plan(Deployment{Name: "shop", Modules: all}, build{}, split).Workloads {
+		for _, w := range plan(newDeployment(t, "shop", all), build{}, split).Workloads {
 			line := w.Name + " " + w.Modules + ":"
 			for _, s := range w.Secrets {
 				line += " " + s.Name
@@ -87,6 +107,16 @@ func TestWhoGetsWhat(t *testing.T) {
 	}, placed(true, all...))
 	all[1].Required = true
 	require.Equal(t, []string{"shop-pay pay: cluster-secret database pay-key", "shop-registry registry: cluster-secret pay-key"}, placed(true, all[:2]...))
+}
+
+func TestSplitLayoutFollowsApart(t *testing.T) {
+	t.Parallel()
+	all := []Deployed{{Name: "gateway"}, {Name: "registry"}, {Name: "blog"}, {Name: "user", Data: true}, {Name: "pay"}, {Name: "cart"}}
+	var got []string
+	for _, w := range plan(newDeployment(t, "shop", all, "user,pay", "cart"), build{}, true).Workloads {
+		got = append(got, fmt.Sprint(w.Name, " ", w.Modules, " database=", w.Data))
+	}
+	require.Equal(t, []string{"shop-gateway blog,gateway,registry database=false", "shop-cart cart database=false", "shop-pay pay,user database=true"}, got)
 }
 
 func TestFilesLeaveOutWhatAProgramLacks(t *testing.T) {
@@ -109,7 +139,7 @@ func TestPoolsFitTheServer(t *testing.T) {
 	for n := 1; n <= 8; n++ {
 		all = append(all, Deployed{Name: fmt.Sprint("m", n), Data: true})
 		for _, split := range []bool{false, true} {
-			l := plan(Deployment{Modules: all}, build{}, split)
+			l := plan(newDeployment(t, "", all), build{}, split)
 			require.GreaterOrEqual(t, l.Connections, 2)
 			require.Equal(t, split && n > 3, l.ServerConnections() > 0)
 			require.LessOrEqual(t, len(l.Workloads)*9*(l.Connections+1), max(l.ServerConnections(), 100)-3)
@@ -135,7 +165,8 @@ func TestLabels(t *testing.T) {
 func TestDeployReplacesOnlyWhenAsked(t *testing.T) {
 	t.Parallel()
 	root := programIn(t, "main.go", plainMain)
-	d := Deployment{Root: root, Dir: filepath.Join(root, "deploy"), Name: "shop", Modules: otherPrograms()["shop"]}
+	d := newDeployment(t, "shop", otherPrograms()["shop"])
+	d.Root, d.Dir = root, filepath.Join(root, "deploy")
 	mine, secret := filepath.Join(d.Dir, "kubernetes/split/services.yaml"), filepath.Join(d.Dir, "secrets/database")
 	require.NoError(t, write(mine, "mine"))
 	require.NoError(t, write(secret, "mine"))

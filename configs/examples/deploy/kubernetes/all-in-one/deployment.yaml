@@ -42,7 +42,7 @@ spec:
             # Behind an ingress, name its network. Otherwise all anonymous clients have its address, and share one rate limit.
             # - {name: HOLON_GATEWAY_TRUSTED_PROXIES, value: 10.244.0.0/16}
             - {name: HOLON_REGISTRY_ANONYMOUS_READ, value: "false"}
-            # 8 replicas and an update need 81; PostgreSQL allows 100 by default.
+            # During an update, 8 replicas need 81 connections; PostgreSQL allows 100 by default.
             - {name: HOLON_DATABASE_CONNECTIONS, value: "8"}
             - {name: HOLON_CLUSTER_SECRET_FILE, value: /secrets/cluster-secret/value}
             - {name: HOLON_DATABASE_FILE, value: /secrets/database/value}

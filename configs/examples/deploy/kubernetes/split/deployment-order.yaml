@@ -36,7 +36,7 @@ spec:
           env:
             - {name: HOLON_DATA_DIR, value: /data}
             - {name: HOLON_HEALTH_ADDR, value: ":8081"}
-            # 8 replicas of each module and an update need 90; PostgreSQL allows 100 by default.
+            # During an update, 8 replicas of each module group need 90 connections; PostgreSQL allows 100 by default.
             - {name: HOLON_DATABASE_CONNECTIONS, value: "4"}
             - {name: HOLON_CLUSTER_SECRET_FILE, value: /secrets/cluster-secret/value}
             - {name: HOLON_DATABASE_FILE, value: /secrets/database/value}

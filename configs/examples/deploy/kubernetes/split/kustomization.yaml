@@ -1,4 +1,4 @@
-# Each module has replicas of its own. ../../README.md has the commands that make the secrets and start it.
+# Each Deployment runs only the modules that its --modules flag names. ../../README.md has the commands that make the secrets and start it.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holon
