@@ -55,7 +55,7 @@ func main() {
 	}
 	var err error
 	for _, pattern := range patterns {
-		err = errors.Join(err, run(pattern, action))
+		err = errors.Join(err, forEachContractDir(pattern, action))
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, err)
@@ -63,7 +63,7 @@ func main() {
 	}
 }
 
-func run(pattern string, action func(dir string) error) error {
+func forEachContractDir(pattern string, action func(dir string) error) error {
 	// go generate runs in each package's folder, so only a full path tells the user which file an error is in.
 	root, err := filepath.Abs(strings.TrimSuffix(pattern, "..."))
 	if err != nil {
@@ -71,7 +71,7 @@ func run(pattern string, action func(dir string) error) error {
 	}
 	dirs := []string{root}
 	if strings.HasSuffix(pattern, "...") {
-		dirs, err = generate.Find(root)
+		dirs, err = generate.FindContractDirs(root)
 	}
 	for _, dir := range dirs {
 		err = errors.Join(err, action(dir))

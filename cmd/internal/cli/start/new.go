@@ -27,7 +27,7 @@ func newScaffoldCommand(e program.Environment) *cobra.Command {
 
 func newScaffoldProgramCommand() *cobra.Command {
 	var from string
-	var p scaffold.Params
+	var p scaffold.ProgramOptions
 	c := &cobra.Command{
 		Use: "program DIR --from SOURCE", Short: "write a repository of your own, with a program that imports holon",
 		Long: "program writes a main.go with a list of modules, a first module with a table, routes and an event handler, its test, and go.mod.\n" +
@@ -41,35 +41,35 @@ func newScaffoldProgramCommand() *cobra.Command {
 				return exit.UsageError(c, "program needs --from: the folder with holon's source, or HOST/PATH@VERSION of its git repository")
 			}
 			var err error
-			if p.From, err = scaffold.ReadSource(from); err != nil {
+			if p.Source, err = scaffold.ParseHolonSource(from); err != nil {
 				return exit.UsageError(c, err.Error())
 			}
 			if p.Dir, err = filepath.Abs(args[0]); err != nil {
 				return err
 			}
-			if err := scaffold.Program(p); err != nil {
+			if err := scaffold.WriteProgram(p); err != nil {
 				return exit.Errorf("", "%v", err)
 			}
-			if err := scaffold.Repository(c.Context(), p.Dir); err != nil {
+			if err := scaffold.InitGitRepository(c.Context(), p.Dir); err != nil {
 				fmt.Fprintf(c.ErrOrStderr(), "%s is not a git repository: %v\n  → git init %s\n", args[0], err, args[0])
 			}
-			if err := scaffold.Require(c.Context(), p.Dir, p.From, c.ErrOrStderr()); err != nil {
+			if err := scaffold.AddHolonDependency(c.Context(), p.Dir, p.Source, c.ErrOrStderr()); err != nil {
 				return exit.Errorf("fix that, and then run in "+args[0]+": go mod tidy", "the program is written, but Go did not find all that it needs: %v", err)
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is written. To run it, and restart it whenever you save (the first build takes a few minutes):\n"+
 				"  cd %s && go run . dev\nThen, in another terminal:\n"+
-				"  curl -d '{\"name\":\"first\"}' http://localhost:8080/%ss/\nTo add a module: go run . new module NAME\n", args[0], args[0], p.Module)
+				"  curl -d '{\"name\":\"first\"}' http://localhost:8080/%ss/\nTo add a module: go run . new module NAME\n", args[0], args[0], p.FirstModule)
 			return err
 		},
 	}
 	c.Flags().StringVar(&from, "from", "", "folder with holon's source, or HOST/PATH@VERSION of its git repository")
-	c.Flags().StringVar(&p.Path, "path", "", "path of the Go module, such as example.com/shop (default the folder's name)")
-	c.Flags().StringVar(&p.Module, "module", "note", "name of the first module, a noun in the singular")
+	c.Flags().StringVar(&p.GoModulePath, "path", "", "path of the Go module, such as example.com/shop (default the folder's name)")
+	c.Flags().StringVar(&p.FirstModule, "module", "note", "name of the first module, a noun in the singular")
 	return c
 }
 
 func newScaffoldModuleCommand() *cobra.Command {
-	kind := scaffold.Whole
+	kind := scaffold.ContractModule
 	var plain bool
 	c := &cobra.Command{
 		Use: "module NAME", Short: "write a module into the program in this folder, and add it to the program's list",
@@ -79,9 +79,9 @@ func newScaffoldModuleCommand() *cobra.Command {
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			if plain {
-				kind = scaffold.Plain
+				kind = scaffold.PlainModule
 			}
-			files, err := scaffold.Module(".", args[0], kind)
+			files, err := scaffold.AddModule(".", args[0], kind)
 			if err != nil {
 				return exit.Errorf("", "%v", err)
 			}
@@ -98,7 +98,7 @@ func newScaffoldModuleCommand() *cobra.Command {
 
 func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
 	var apart []string
-	d := scaffold.Deployment{Root: ".", Dir: "deploy", Name: e.Program.Name, Brokers: len(e.Program.Brokers) > 0, StopTimeout: node.StopTimeout}
+	d := scaffold.DeployOptions{ProgramDir: ".", OutputDir: "deploy", ProgramName: e.Program.Name, HasBrokers: len(e.Program.Brokers) > 0, StopTimeout: node.StopTimeout}
 	c := &cobra.Command{
 		Use: "deploy [DIR]", Short: "write a Dockerfile, compose files and Kubernetes manifests for this program",
 		Long: "deploy writes the files that run this program as identical replicas, into DIR (default ./deploy). It writes two layouts. In the first, " +
@@ -110,19 +110,19 @@ func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
 		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) (err error) {
 			if len(args) > 0 {
-				d.Dir = args[0]
+				d.OutputDir = args[0]
 			}
 			if d.SplitGroups, err = e.Program.AssignModulesToNodes(apart); err != nil {
 				return exit.UsageError(c, err.Error())
 			}
 			if info, ok := debug.ReadBuildInfo(); ok && program.GoModulePath() != "" {
-				d.Module, d.Package = info.Main.Path, info.Path
+				d.GoModulePath, d.MainPackage = info.Main.Path, info.Path
 			}
 			if d.Modules, err = describeModulesForDeploy(e); err != nil {
 				return exit.Errorf("give the modules the settings that they need to be constructed, as variables or in holon.yaml",
 					"cannot find the modules that keep data: %v", err)
 			}
-			readme, err := scaffold.Deploy(d)
+			readme, err := scaffold.WriteDeployFiles(d)
 			if errors.Is(err, fs.ErrExist) {
 				return exit.Errorf("name another folder, or add --force, which replaces the files and your changes in them", "%v", err)
 			}
@@ -130,7 +130,7 @@ func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
 				return exit.Errorf("", "%v", err)
 			}
 			_, steps, _ := strings.Cut(readme, "\n")
-			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is written. Its README.md says:\n%s", d.Dir, steps)
+			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is written. Its README.md says:\n%s", d.OutputDir, steps)
 			return err
 		},
 	}
@@ -141,7 +141,7 @@ func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
 
 // describeModulesForDeploy reports for each module whether it needs a database, secrets or other settings. Invalid settings are
 // tolerated, because a required secret may be missing on the developer's machine.
-func describeModulesForDeploy(e program.Environment) ([]scaffold.Deployed, error) {
+func describeModulesForDeploy(e program.Environment) ([]scaffold.ModuleRequirements, error) {
 	s, err := settings.LoadFrom(e.Program, configs.Sources{Env: e.Env})
 	if s == nil {
 		return nil, err
@@ -150,17 +150,17 @@ func describeModulesForDeploy(e program.Environment) ([]scaffold.Deployed, error
 	if err != nil {
 		return nil, err
 	}
-	var all []scaffold.Deployed
+	var all []scaffold.ModuleRequirements
 	for _, m := range e.Program.Modules {
-		d := scaffold.Deployed{Name: m.Name, Data: slices.Contains(storing, m.Name), Secrets: make(map[string]string)}
+		d := scaffold.ModuleRequirements{Name: m.Name, HasDatabase: slices.Contains(storing, m.Name), SecretVariables: make(map[string]string)}
 		for _, entry := range s.Entries() {
 			if entry.Secret && !entry.Optional && entry.Env != "" && strings.HasPrefix(entry.Key, m.Name+".") {
-				d.Secrets[entry.Key] = entry.Env
+				d.SecretVariables[entry.Key] = entry.Env
 			}
 		}
 		if m.Settings != nil {
 			defaults, ok := m.Settings().(interface{ Validate() error })
-			d.Required = ok && defaults.Validate() != nil
+			d.HasRequiredSettings = ok && defaults.Validate() != nil
 		}
 		all = append(all, d)
 	}

@@ -14,13 +14,13 @@ import (
 	"strings"
 )
 
-// source is the syntax of a package, without its tests and without what this generator wrote.
-type source struct {
+// parsedPackage is the syntax of a package, without its tests and without what this generator wrote.
+type parsedPackage struct {
 	dir, name string
 	fset      *token.FileSet
 	files     []*ast.File
-	// declared are the package's top-level names.
-	declared map[string]declaration
+	// declarations are the package's top-level names.
+	declarations map[string]declaration
 }
 
 // declaration is a top-level name. Value is the type of a type, or the value of a constant or variable that has one.
@@ -32,17 +32,17 @@ type declaration struct {
 	value ast.Expr
 }
 
-func isSource(name string) bool {
-	return strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") && name != MethodsFile && name != CallsFile
+func isSourceFile(name string) bool {
+	return strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") && name != methodsFileName && name != callsFileName
 }
 
-// parseDir reads a package. With an error, it still returns all that it could read.
-func parseDir(dir string) (*source, error) {
-	s := &source{dir: dir, name: filepath.Base(dir), fset: token.NewFileSet(), declared: make(map[string]declaration)}
+// parsePackage reads a package. With an error, it still returns all that it could read.
+func parsePackage(dir string) (*parsedPackage, error) {
+	s := &parsedPackage{dir: dir, name: filepath.Base(dir), fset: token.NewFileSet(), declarations: make(map[string]declaration)}
 	entries, err := os.ReadDir(dir)
 	errs := []error{err}
 	for _, e := range entries {
-		if e.IsDir() || !isSource(e.Name()) {
+		if e.IsDir() || !isSourceFile(e.Name()) {
 			continue
 		}
 		if built, err := build.Default.MatchFile(dir, e.Name()); !built && err == nil {
@@ -51,7 +51,7 @@ func parseDir(dir string) (*source, error) {
 		f, err := parser.ParseFile(s.fset, filepath.Join(dir, e.Name()), nil, parser.ParseComments|parser.SkipObjectResolution)
 		errs = append(errs, err)
 		if f != nil && f.Name.Name != "" {
-			s.add(f)
+			s.addFile(f)
 		}
 	}
 	if err := errors.Join(errs...); err != nil || len(s.files) > 0 {
@@ -60,13 +60,13 @@ func parseDir(dir string) (*source, error) {
 	return s, fmt.Errorf("%s has no Go files: name the folder of a contract", dir)
 }
 
-func (s *source) add(f *ast.File) {
+func (s *parsedPackage) addFile(f *ast.File) {
 	s.name, s.files = f.Name.Name, append(s.files, f)
 	for _, decl := range f.Decls {
 		switch decl := decl.(type) {
 		case *ast.FuncDecl:
 			if decl.Recv == nil {
-				s.declared[decl.Name.Name] = declaration{name: decl.Name, file: f}
+				s.declarations[decl.Name.Name] = declaration{name: decl.Name, file: f}
 			}
 		case *ast.GenDecl:
 			for _, spec := range decl.Specs {
@@ -76,47 +76,47 @@ func (s *source) add(f *ast.File) {
 	}
 }
 
-func (s *source) addSpec(f *ast.File, decl *ast.GenDecl, spec ast.Spec) {
+func (s *parsedPackage) addSpec(f *ast.File, decl *ast.GenDecl, spec ast.Spec) {
 	switch spec := spec.(type) {
 	case *ast.TypeSpec:
 		doc := spec.Doc
 		if !decl.Lparen.IsValid() {
 			doc = decl.Doc
 		}
-		s.declared[spec.Name.Name] = declaration{name: spec.Name, file: f, spec: spec, doc: doc, value: spec.Type}
+		s.declarations[spec.Name.Name] = declaration{name: spec.Name, file: f, spec: spec, doc: doc, value: spec.Type}
 	case *ast.ValueSpec:
 		for i, name := range spec.Names {
 			d := declaration{name: name, file: f}
 			if i < len(spec.Values) {
 				d.value = spec.Values[i]
 			}
-			s.declared[name.Name] = d
+			s.declarations[name.Name] = d
 		}
 	}
 }
 
-// at returns the file and line of a node.
-func (s *source) at(n ast.Node) string {
+// position returns the file and line of a node.
+func (s *parsedPackage) position(n ast.Node) string {
 	p := s.fset.Position(n.Pos())
 	return fmt.Sprintf("%s:%d", p.Filename, p.Line)
 }
 
 // errorf returns an error that begins with the file and line of a node.
-func (s *source) errorf(n ast.Node, format string, args ...any) error {
-	return fmt.Errorf("%s: %s", s.at(n), fmt.Sprintf(format, args...))
+func (s *parsedPackage) errorf(n ast.Node, format string, args ...any) error {
+	return fmt.Errorf("%s: %s", s.position(n), fmt.Sprintf(format, args...))
 }
 
-var moduleLine = regexp.MustCompile(`(?m)^\s*module\s+"?([^\s"]+)`)
+var goModModulePattern = regexp.MustCompile(`(?m)^\s*module\s+"?([^\s"]+)`)
 
 // importPath derives the package's import path from the nearest go.mod.
-func (s *source) importPath() (string, error) {
+func (s *parsedPackage) importPath() (string, error) {
 	dir, err := filepath.Abs(s.dir)
 	if err != nil {
 		return "", err
 	}
 	for below := ""; ; dir, below = filepath.Dir(dir), path.Join(filepath.Base(dir), below) {
 		text, _ := os.ReadFile(filepath.Join(dir, "go.mod")) // most folders have none
-		if found := moduleLine.FindSubmatch(text); found != nil {
+		if found := goModModulePattern.FindSubmatch(text); found != nil {
 			return path.Join(string(found[1]), below), nil
 		}
 		if dir == filepath.Dir(dir) {

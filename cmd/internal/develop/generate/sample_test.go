@@ -26,16 +26,16 @@ import (
 
 //go:generate go run holon/cmd/generate testdata/gift_card
 
-const sample = "testdata/gift_card"
+const sampleDir = "testdata/gift_card"
 
 // TestRepositoryIsGenerated also proves that the other tests of the sample run what the generator writes today.
 func TestRepositoryIsGenerated(t *testing.T) {
 	t.Parallel()
 	root := filepath.Join("..", "..", "..", "..")
-	dirs, err := Find(root)
+	dirs, err := FindContractDirs(root)
 	require.NoError(t, err)
 	require.Subset(t, dirs, []string{filepath.Join(root, "modules", "user"), filepath.Join(root, "modules", "order")})
-	for _, dir := range append(dirs, sample) {
+	for _, dir := range append(dirs, sampleDir) {
 		require.NoError(t, Check(dir))
 	}
 }
@@ -60,7 +60,7 @@ func TestOptionsOfTheSample(t *testing.T) {
 	require.Equal(t, "gift_card.one", giftcard.CardMethod.Name)
 }
 
-func serve(t *testing.T, handlers []rpc.Handler) giftcard.Service {
+func newSampleClient(t *testing.T, handlers []rpc.Handler) giftcard.Service {
 	t.Helper()
 	d, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	require.NoError(t, err)
@@ -70,7 +70,7 @@ func serve(t *testing.T, handlers []rpc.Handler) giftcard.Service {
 }
 
 func TestCallsOfTheSample(t *testing.T) {
-	client, ctx := serve(t, giftcardfx.Handlers), t.Context()
+	client, ctx := newSampleClient(t, giftcardfx.Handlers), t.Context()
 	card, err := client.Issue(ctx, money.Amount{Cents: 5})
 	require.NoError(t, err)
 	require.EqualValues(t, 5, card.Worth.Cents)
@@ -84,7 +84,7 @@ func TestCallsOfTheSample(t *testing.T) {
 			return func(context.Context, any) (any, error) { return nil, errors.New("refused") }
 		}))
 	}
-	client = serve(t, limited)
+	client = newSampleClient(t, limited)
 	_, err = client.Issue(ctx, money.Amount{})
 	require.Error(t, err)
 	_, err = client.ListAPIKeyIDs(ctx, [2]int{})
@@ -95,18 +95,18 @@ func TestForgottenStepsFailTheBuild(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	for says, edit := range map[string]struct{ file, from, to string }{
+	for wantError, edit := range map[string]struct{ file, from, to string }{
 		`"run go generate ./...".*missing method Redeem`:  {"more.go", "Issuer interface {", "Issuer interface {\nRedeem(std.Context, Card) (Card, error)"},
 		`service\) does not satisfy.*missing method Void`: {"giftcardfx/cards.go", ") Void(", ") void("},
 	} {
-		path, err := filepath.Abs(filepath.Join(sample, edit.file))
+		path, err := filepath.Abs(filepath.Join(sampleDir, edit.file))
 		require.NoError(t, err)
-		dir := folder(t, map[string]string{"edited.go": strings.Replace(read(t, path), edit.from, edit.to, 1)})
+		dir := newGoModuleDir(t, map[string]string{"edited.go": strings.Replace(readText(t, path), edit.from, edit.to, 1)})
 		overlay, err := json.Marshal(map[string]any{"Replace": map[string]string{path: filepath.Join(dir, "edited.go")}})
 		require.NoError(t, err)
 		require.NoError(t, os.WriteFile(filepath.Join(dir, "overlay.json"), overlay, 0o600))
-		out, err := exec.CommandContext(t.Context(), "go", "build", "-overlay", filepath.Join(dir, "overlay.json"), "./"+sample+"/giftcardfx").CombinedOutput()
+		out, err := exec.CommandContext(t.Context(), "go", "build", "-overlay", filepath.Join(dir, "overlay.json"), "./"+sampleDir+"/giftcardfx").CombinedOutput()
 		require.Error(t, err)
-		require.Regexp(t, says, string(out))
+		require.Regexp(t, wantError, string(out))
 	}
 }

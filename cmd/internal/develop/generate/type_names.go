@@ -10,26 +10,26 @@ import (
 	"strings"
 )
 
-// typeName is a type in a form that any package can write: pieces of text, some of which are names in a package.
-type typeName []piece
+// readTypeName is a type in a form that any package can write: pieces of text, some of which are names in a package.
+type typeName []typeNamePart
 
-type piece struct {
+type typeNamePart struct {
 	// pkg is an import path, own for the contract's package, or empty.
 	pkg, text string
 }
 
-// own stands for the contract's package.
-const own = "."
+// contractPackage stands for the contract's package.
+const contractPackage = "."
 
-func name(pkg, text string) typeName { return typeName{{pkg, text}} }
+func qualifiedName(pkg, text string) typeName { return typeName{{pkg, text}} }
 
-// typeName reads a request or reply type.
-func (s *source) typeName(f *ast.File, e ast.Expr) (typeName, error) {
+// readTypeName reads a request or reply type.
+func (s *parsedPackage) readTypeName(f *ast.File, e ast.Expr) (typeName, error) {
 	switch e := e.(type) {
 	case *ast.Ident:
-		switch _, declared := s.declared[e.Name]; {
+		switch _, declared := s.declarations[e.Name]; {
 		case declared && e.IsExported():
-			return typeName{{own, e.Name}}, nil
+			return typeName{{contractPackage, e.Name}}, nil
 		case declared:
 			return nil, s.errorf(e, "callers cannot use the type %s: export it", e.Name)
 		case doc.IsPredeclared(e.Name):
@@ -37,26 +37,26 @@ func (s *source) typeName(f *ast.File, e ast.Expr) (typeName, error) {
 		}
 		return nil, s.errorf(e, "package %s has no type %s: declare it, such as type %[2]s struct{}", s.name, e.Name)
 	case *ast.SelectorExpr:
-		if pkg := imported(f, e.X); pkg != "" {
+		if pkg := importPathForName(f, e.X); pkg != "" {
 			return typeName{{pkg, e.Sel.Name}}, nil
 		}
 		return nil, s.errorf(e, "this file has no import named %s: add it, or write the name before its path", e.X)
 	case *ast.BasicLit:
 		return typeName{{text: e.Value}}, nil
 	case *ast.StarExpr:
-		return s.join(f, "*", e.X)
+		return s.joinTypeName(f, "*", e.X)
 	case *ast.ArrayType:
-		return s.join(f, "[", e.Len, "]", e.Elt)
+		return s.joinTypeName(f, "[", e.Len, "]", e.Elt)
 	case *ast.MapType:
-		return s.join(f, "map[", e.Key, "]", e.Value)
+		return s.joinTypeName(f, "map[", e.Key, "]", e.Value)
 	case *ast.IndexExpr:
-		return s.join(f, e.X, "[", e.Index, "]")
+		return s.joinTypeName(f, e.X, "[", e.Index, "]")
 	case *ast.IndexListExpr:
 		parts := []any{e.X, "["}
 		for _, index := range e.Indices {
 			parts = append(parts, index, ",")
 		}
-		return s.join(f, append(parts, "]")...)
+		return s.joinTypeName(f, append(parts, "]")...)
 	case *ast.StructType:
 		if e.Fields.NumFields() == 0 {
 			return typeName{{text: "struct{}"}}, nil
@@ -65,14 +65,14 @@ func (s *source) typeName(f *ast.File, e ast.Expr) (typeName, error) {
 	return nil, s.errorf(e, "this type cannot be a request or a reply: declare a struct of plain values, and use its name")
 }
 
-// join makes one type of texts and types.
-func (s *source) join(f *ast.File, parts ...any) (t typeName, err error) {
+// joinTypeName makes one type of texts and types.
+func (s *parsedPackage) joinTypeName(f *ast.File, parts ...any) (t typeName, err error) {
 	for _, part := range parts {
 		switch part := part.(type) {
 		case string:
-			t = append(t, piece{text: part})
+			t = append(t, typeNamePart{text: part})
 		case ast.Expr:
-			inner, err := s.typeName(f, part)
+			inner, err := s.readTypeName(f, part)
 			if err != nil {
 				return nil, err
 			}
@@ -84,18 +84,18 @@ func (s *source) join(f *ast.File, parts ...any) (t typeName, err error) {
 
 func isContext(f *ast.File, e ast.Expr) bool {
 	selector, ok := e.(*ast.SelectorExpr)
-	return ok && selector.Sel.Name == "Context" && imported(f, selector.X) == "context"
+	return ok && selector.Sel.Name == "Context" && importPathForName(f, selector.X) == "context"
 }
 
-// imported returns the path that a file imports under a name, or "".
-func imported(f *ast.File, name ast.Expr) string {
+// importPathForName returns the path that a file imports under a name, or "".
+func importPathForName(f *ast.File, name ast.Expr) string {
 	for _, spec := range f.Imports {
 		pkg, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
-		names := []string{packageName(pkg), path.Base(pkg)}
+		names := []string{guessPackageName(pkg), path.Base(pkg)}
 		if spec.Name != nil {
 			names = []string{spec.Name.Name}
 		}
-		if slices.ContainsFunc(names, func(n string) bool { return isName(name, n) }) {
+		if slices.ContainsFunc(names, func(n string) bool { return isIdent(name, n) }) {
 			return pkg
 		}
 	}
@@ -103,11 +103,11 @@ func imported(f *ast.File, name ast.Expr) string {
 }
 
 var (
-	majorVersion = regexp.MustCompile(`[/.]v[0-9]+$`)
-	notInName    = regexp.MustCompile(`^go-|[-.]go$|^[0-9]+|[\W_]`)
+	majorVersionSuffix = regexp.MustCompile(`[/.]v[0-9]+$`)
+	invalidNameParts   = regexp.MustCompile(`^go-|[-.]go$|^[0-9]+|[\W_]`)
 )
 
-// packageName returns the name that a package has by convention.
-func packageName(pkg string) string {
-	return notInName.ReplaceAllString(strings.ToLower(path.Base(majorVersion.ReplaceAllString(pkg, ""))), "")
+// guessPackageName returns the name that a package has by convention.
+func guessPackageName(pkg string) string {
+	return invalidNameParts.ReplaceAllString(strings.ToLower(path.Base(majorVersionSuffix.ReplaceAllString(pkg, ""))), "")
 }

@@ -21,16 +21,16 @@ import (
 
 // TestComposeAcceptsTheFiles has compose read the examples and the files of other programs, which needs no engine.
 func TestComposeAcceptsTheFiles(t *testing.T) {
-	needTools(t, "docker-compose")
+	requireTools(t, "docker-compose")
 	t.Parallel()
 	home := t.TempDir()
-	compose := tool{env: []string{"HOME=" + home, "DOCKER_HOST=unix://" + home + "/no-engine"}}
-	folders := []string{examples + "/deploy"}
-	for name := range otherPrograms() {
-		folders = append(folders, filepath.Join(deployIn(t, name), "deploy"))
+	compose := commandRunner{env: []string{"HOME=" + home, "DOCKER_HOST=unix://" + home + "/no-engine"}}
+	folders := []string{examplesDir + "/deploy"}
+	for name := range testPrograms() {
+		folders = append(folders, filepath.Join(writeTestDeployment(t, name), "deploy"))
 	}
 	for _, folder := range folders {
-		readme := textOf(t, folder, "README.md")
+		readme := readText(t, folder, "README.md")
 		for _, file := range []string{"compose.yaml", "compose.split.yaml"} {
 			var project struct {
 				Services map[string]struct {
@@ -39,7 +39,7 @@ func TestComposeAcceptsTheFiles(t *testing.T) {
 				}
 				Secrets map[string]struct{ File string }
 			}
-			out := compose.must(t, "", "docker-compose", "-f", filepath.Join(folder, file), "config", "--format", "json")
+			out := compose.mustRun(t, "", "docker-compose", "-f", filepath.Join(folder, file), "config", "--format", "json")
 			require.NoError(t, json.Unmarshal([]byte(out), &project))
 			builds := 0
 			for _, s := range project.Services {
@@ -61,39 +61,39 @@ func TestComposeAcceptsTheFiles(t *testing.T) {
 			}
 		}
 	}
-	broken := strings.Replace(textOf(t, examples, "deploy/compose.yaml"), "stop_grace_period", "stop_grace", 1)
+	broken := strings.Replace(readText(t, examplesDir, "deploy/compose.yaml"), "stop_grace_period", "stop_grace", 1)
 	_, err := compose.run(t, broken, "docker-compose", "-f", "-", "config", "-q")
 	require.ErrorContains(t, err, "stop_grace")
 }
 
 // TestProxyFollowsTheReplicas runs HAProxy with the shipped file, but for its ports and its name server.
 func TestProxyFollowsTheReplicas(t *testing.T) {
-	needTools(t, "haproxy")
+	requireTools(t, "haproxy")
 	t.Parallel()
 	ports := freePorts(t, 3)
 	var unready, listed atomic.Value
 	unready.Store("")
 	listed.Store([]string{})
 	for _, ip := range []string{"127.0.0.2", "127.0.0.3"} {
-		answer(t, ip+":"+ports[1], func(w http.ResponseWriter, r *http.Request) {
+		serveHTTP(t, ip+":"+ports[1], func(w http.ResponseWriter, r *http.Request) {
 			fmt.Fprint(w, ip, r.Header["X-Forwarded-For"], r.Header["X-Forwarded-Proto"])
 		})
-		answer(t, ip+":"+ports[2], func(w http.ResponseWriter, r *http.Request) {
+		serveHTTP(t, ip+":"+ports[2], func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Path == "/readyz" && unready.Load() == ip {
 				w.WriteHeader(http.StatusServiceUnavailable)
 			}
 		})
 	}
 	file := filepath.Join(t.TempDir(), "haproxy.cfg")
-	require.NoError(t, write(file, strings.NewReplacer(
-		"parse-resolv-conf", "nameserver test "+nameServer(t, "holon.", func() []string { return listed.Load().([]string) }),
+	require.NoError(t, writeFile(file, strings.NewReplacer(
+		"parse-resolv-conf", "nameserver test "+startDNSServer(t, "holon.", func() []string { return listed.Load().([]string) }),
 		"bind :8080", "bind 127.0.0.1:"+ports[0], "holon:8080", "holon:"+ports[1], "port 8081", "port "+ports[2],
-	).Replace(textOf(t, examples, "deploy/haproxy.cfg"))))
-	tool{}.must(t, "", "haproxy", "-c", "-f", file)
-	serve(t, "haproxy", "-db", "-f", file)
+	).Replace(readText(t, examplesDir, "deploy/haproxy.cfg"))))
+	commandRunner{}.mustRun(t, "", "haproxy", "-c", "-f", file)
+	startServerProcess(t, "haproxy", "-db", "-f", file)
 
 	client := &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
-	ask := func() string {
+	get := func() string {
 		r, _ := http.NewRequestWithContext(t.Context(), http.MethodGet, "http://127.0.0.1:"+ports[0], nil) // the address is valid
 		r.Header = http.Header{"X-Forwarded-For": {"192.0.2.1"}, "X-Forwarded-Proto": {"https"}}
 		response, err := client.Do(r)
@@ -105,7 +105,7 @@ func TestProxyFollowsTheReplicas(t *testing.T) {
 		return string(body)
 	}
 	// reaches waits until exactly these replicas answer, and are told the client's true address.
-	reaches := func(replicas ...string) {
+	awaitReplicas := func(replicas ...string) {
 		t.Helper()
 		want := map[string]bool{}
 		for _, ip := range replicas {
@@ -114,21 +114,21 @@ func TestProxyFollowsTheReplicas(t *testing.T) {
 		require.Eventually(t, func() bool {
 			got := map[string]bool{}
 			for range 6 {
-				got[ask()] = true
+				got[get()] = true
 			}
 			return maps.Equal(want, got)
 		}, time.Minute, 100*time.Millisecond, "%v", replicas)
 	}
 	listed.Store([]string{"127.0.0.2"})
-	reaches("127.0.0.2")
+	awaitReplicas("127.0.0.2")
 	listed.Store([]string{"127.0.0.2", "127.0.0.3"})
-	reaches("127.0.0.2", "127.0.0.3")
+	awaitReplicas("127.0.0.2", "127.0.0.3")
 	unready.Store("127.0.0.2")
-	reaches("127.0.0.3")
+	awaitReplicas("127.0.0.3")
 }
 
-// answer serves HTTP until the test ends.
-func answer(t *testing.T, addr string, handler http.HandlerFunc) {
+// serveHTTP serves HTTP until the test ends.
+func serveHTTP(t *testing.T, addr string, handler http.HandlerFunc) {
 	t.Helper()
 	l, err := net.Listen("tcp", addr)
 	require.NoError(t, err)
@@ -138,8 +138,8 @@ func answer(t *testing.T, addr string, handler http.HandlerFunc) {
 	t.Cleanup(func() { server.Close(); running.Wait() })
 }
 
-// nameServer answers for one name with IPv4 addresses until the test ends. It returns its own address.
-func nameServer(t *testing.T, name string, addresses func() []string) string {
+// startDNSServer answers for one name with IPv4 addresses until the test ends. It returns its own address.
+func startDNSServer(t *testing.T, name string, addresses func() []string) string {
 	t.Helper()
 	conn, err := net.ListenPacket("udp", "127.0.0.1:0")
 	require.NoError(t, err)

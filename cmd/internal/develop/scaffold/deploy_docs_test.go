@@ -9,41 +9,41 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// blockOf returns the code block of a page of the docs that has these words.
-func blockOf(t *testing.T, page, words string) string {
+// docsCodeBlock returns the code block of a page of the docs that has these words.
+func docsCodeBlock(t *testing.T, page, substring string) string {
 	t.Helper()
-	for _, found := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(textOf(t, "../../../../docs", page), -1) {
-		if strings.Contains(found[1], words) {
+	for _, found := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(readText(t, "../../../../docs", page), -1) {
+		if strings.Contains(found[1], substring) {
 			return found[1]
 		}
 	}
-	require.Fail(t, "no such code block", "%s: %s", page, words)
+	require.Fail(t, "no such code block", "%s: %s", page, substring)
 	return ""
 }
 
-// followPages gives the program shop the monitoring and each of the autoscalers, as the docs say.
-func (s *apiServer) followPages(t *testing.T, root string) {
+// applyDocsExamples gives the program shop the monitoring and each of the autoscalers, as the docs say.
+func (s *apiServer) applyDocsExamples(t *testing.T, root string) {
 	t.Helper()
-	all, err := filepath.Abs(examples)
+	all, err := filepath.Abs(examplesDir)
 	require.NoError(t, err)
-	here := tool{root, append([]string{"examples=" + all}, s.env...)}
-	here.must(t, "", "sh", "-ec", strings.SplitN(blockOf(t, "monitoring.md", "go list"), "\n", 2)[1]) // its first line finds the examples
-	here.must(t, "", "sh", "-ec", strings.ReplaceAll(blockOf(t, "monitoring.md", "PrometheusRule"), " apply ", " apply --validate=strict "))
+	here := commandRunner{root, append([]string{"examples=" + all}, s.env...)}
+	here.mustRun(t, "", "sh", "-ec", strings.SplitN(docsCodeBlock(t, "monitoring.md", "go list"), "\n", 2)[1]) // its first line finds the examples
+	here.mustRun(t, "", "sh", "-ec", strings.ReplaceAll(docsCodeBlock(t, "monitoring.md", "PrometheusRule"), " apply ", " apply --validate=strict "))
 	get := func(kind, path string) string {
-		return s.must(t, "", "kubectl", "-n", "shop", "get", kind, "-o", "jsonpath={.items[*].spec."+path+"}")
+		return s.mustRun(t, "", "kubectl", "-n", "shop", "get", kind, "-o", "jsonpath={.items[*].spec."+path+"}")
 	}
 	require.JSONEq(t, `{"app.kubernetes.io/name": "shop"}`, get("podmonitors", "selector.matchLabels"))
 	require.Contains(t, get("deployments", "template.metadata.labels"), `"app.kubernetes.io/name":"shop"`)
 	require.Contains(t, get("deployments", "template.spec.containers[*].ports[*].name"), get("podmonitors", "podMetricsEndpoints[*].port"))
-	require.Len(t, strings.Fields(get("prometheusrules", "groups[*].rules[*].alert")), strings.Count(textOf(t, all, "monitoring/alerts.yaml"), "- alert: "))
-	require.Contains(t, textOf(t, root, "deploy/monitoring/prometheus.yaml"), "names: [shop-peers]")
+	require.Len(t, strings.Fields(get("prometheusrules", "groups[*].rules[*].alert")), strings.Count(readText(t, all, "monitoring/alerts.yaml"), "- alert: "))
+	require.Contains(t, readText(t, root, "deploy/monitoring/prometheus.yaml"), "names: [shop-peers]")
 
 	overlay := filepath.Join(root, "deploy/kubernetes/scale")
-	require.NoError(t, write(filepath.Join(overlay, "kustomization.yaml"), blockOf(t, "scaling.md", "kind: Kustomization")))
+	require.NoError(t, writeFile(filepath.Join(overlay, "kustomization.yaml"), docsCodeBlock(t, "scaling.md", "kind: Kustomization")))
 	for _, file := range []string{"cpu/autoscalers.yaml", "orders/autoscaler.yaml", "backlog/scaled-object.yaml"} {
-		first, _, _ := strings.Cut(textOf(t, all, "scale", file), "---\n")
-		require.NoError(t, write(filepath.Join(overlay, "autoscaler.yaml"), regexp.MustCompile(`holon-\w+`).ReplaceAllString(first, "shop-note")))
-		objects := s.must(t, "", "kubectl", "kustomize", overlay)
+		first, _, _ := strings.Cut(readText(t, all, "scale", file), "---\n")
+		require.NoError(t, writeFile(filepath.Join(overlay, "autoscaler.yaml"), regexp.MustCompile(`holon-\w+`).ReplaceAllString(first, "shop-note")))
+		objects := s.mustRun(t, "", "kubectl", "kustomize", overlay)
 		require.NoError(t, s.dryRun(t, objects), file)
 		require.Equal(t, strings.Count(objects, "\nkind: Deployment\n")-1, strings.Count(objects, "\n  replicas: "), "only shop-note loses its replicas")
 	}

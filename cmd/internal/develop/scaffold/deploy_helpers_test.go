@@ -14,8 +14,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// needTools leaves a test out of make test and make race. It skips it where a program is missing, and fails it then in CI.
-func needTools(t *testing.T, programs ...string) {
+// requireTools leaves a test out of make test and make race. It skips it where a program is missing, and fails it then in CI.
+func requireTools(t *testing.T, programs ...string) {
 	t.Helper()
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -28,17 +28,17 @@ func needTools(t *testing.T, programs ...string) {
 	}
 }
 
-// tool runs programs in a folder. Of this process's variables they get only PATH, so that they know no server of the user's.
-type tool struct {
+// commandRunner runs programs in a folder. Of this process's variables they get only PATH, so that they know no server of the user's.
+type commandRunner struct {
 	dir string
 	env []string
 }
 
 // run returns what the program printed. The error has what it wrote to stderr, which is an error by itself.
-func (o tool) run(t *testing.T, input string, args ...string) (string, error) {
+func (r commandRunner) run(t *testing.T, input string, args ...string) (string, error) {
 	c := exec.CommandContext(t.Context(), args[0], args[1:]...)
 	var stderr strings.Builder
-	c.Dir, c.Env, c.Stdin, c.Stderr = o.dir, append([]string{"PATH=" + os.Getenv("PATH")}, o.env...), strings.NewReader(input), &stderr
+	c.Dir, c.Env, c.Stdin, c.Stderr = r.dir, append([]string{"PATH=" + os.Getenv("PATH")}, r.env...), strings.NewReader(input), &stderr
 	out, err := c.Output()
 	if err != nil || stderr.Len() > 0 {
 		return string(out), fmt.Errorf("%s: %s\n%s", strings.Join(args, " "), c.ProcessState, &stderr)
@@ -46,15 +46,15 @@ func (o tool) run(t *testing.T, input string, args ...string) (string, error) {
 	return string(out), nil
 }
 
-func (o tool) must(t *testing.T, input string, args ...string) string {
+func (r commandRunner) mustRun(t *testing.T, input string, args ...string) string {
 	t.Helper()
-	out, err := o.run(t, input, args...)
+	out, err := r.run(t, input, args...)
 	require.NoError(t, err)
 	return out
 }
 
-// serve runs a server until the test ends, and shows the end of its log if the test has failed.
-func serve(t *testing.T, args ...string) {
+// startServerProcess runs a server until the test ends, and shows the end of its log if the test has failed.
+func startServerProcess(t *testing.T, args ...string) {
 	t.Helper()
 	log, err := os.Create(filepath.Join(t.TempDir(), "log"))
 	require.NoError(t, err)
@@ -64,7 +64,7 @@ func serve(t *testing.T, args ...string) {
 	t.Cleanup(func() {
 		_ = c.Wait() // the end of the test has killed it
 		require.NoError(t, log.Close())
-		if text := textOf(t, log.Name()); t.Failed() {
+		if text := readText(t, log.Name()); t.Failed() {
 			t.Logf("%s:\n%s", args[0], text[max(0, len(text)-1500):])
 		}
 	})

@@ -20,8 +20,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// definitions are the custom resources that examples may use: files in the Go modules of their makers.
-var definitions = map[string][]string{
+// crdFilesByModule are the custom resources that examples may use: files in the Go modules of their makers.
+var crdFilesByModule = map[string][]string{
 	"github.com/cert-manager/cert-manager@v1.21.3": {
 		"deploy/crds/cert-manager.io_certificates.yaml", "deploy/crds/cert-manager.io_issuers.yaml", "deploy/crds/cert-manager.io_clusterissuers.yaml",
 	},
@@ -34,7 +34,7 @@ var definitions = map[string][]string{
 
 // apiServer is a kube-apiserver on etcd. No controller and no kubelet runs, so it only validates and stores.
 type apiServer struct {
-	tool
+	commandRunner
 	namespaces map[string]bool
 }
 
@@ -52,18 +52,18 @@ func startAPIServer(t *testing.T) *apiServer {
 "clusters": [{"name": "test", "cluster": {"server": "https://127.0.0.1:%s", "certificate-authority": "apiserver.crt"}}],
 "users": [{"name": "test", "user": {"token": %q}}]}`, ports[2], token),
 	} {
-		require.NoError(t, write(filepath.Join(dir, name), text))
+		require.NoError(t, writeFile(filepath.Join(dir, name), text))
 	}
 	etcd, peer := "http://127.0.0.1:"+ports[0], "http://127.0.0.1:"+ports[1]
-	serve(t, "etcd", "--data-dir", dir+"/etcd", "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
+	startServerProcess(t, "etcd", "--data-dir", dir+"/etcd", "--listen-client-urls", etcd, "--advertise-client-urls", etcd,
 		"--listen-peer-urls", peer, "--initial-advertise-peer-urls", peer, "--initial-cluster", "default="+peer)
-	serve(t, "kube-apiserver", "--etcd-servers", etcd, "--bind-address", "127.0.0.1", "--secure-port", ports[2], "--cert-dir", dir,
+	startServerProcess(t, "kube-apiserver", "--etcd-servers", etcd, "--bind-address", "127.0.0.1", "--secure-port", ports[2], "--cert-dir", dir,
 		"--advertise-address", "127.0.0.1", "--endpoint-reconciler-type", "none", "--service-cluster-ip-range", "10.96.0.0/24",
 		"--token-auth-file", dir+"/tokens", "--service-account-issuer", "test",
 		"--service-account-key-file", dir+"/key", "--service-account-signing-key-file", dir+"/key")
-	s := &apiServer{tool{env: []string{"HOME=" + dir, "KUBECONFIG=" + dir + "/config"}}, map[string]bool{}}
+	s := &apiServer{commandRunner{env: []string{"HOME=" + dir, "KUBECONFIG=" + dir + "/config"}}, map[string]bool{}}
 	crds := []string{"kubectl", "create"}
-	for module, files := range definitions {
+	for module, files := range crdFilesByModule {
 		download := exec.CommandContext(t.Context(), "go", "mod", "download", "-json", module)
 		download.Dir = dir // outside of this Go module, whose go.sum stays as it is
 		out, err := download.Output()
@@ -80,34 +80,34 @@ func startAPIServer(t *testing.T) *apiServer {
 	}, 3*time.Minute, 500*time.Millisecond)
 	out, err := s.run(t, "", crds...)
 	require.Equal(t, len(crds)/2-1, strings.Count(out, " created\n"), "%v", err) // warnings about the makers' files are theirs
-	s.must(t, "", "kubectl", "wait", "--for=condition=Established", "--timeout=2m", "crd", "--all")
+	s.mustRun(t, "", "kubectl", "wait", "--for=condition=Established", "--timeout=2m", "crd", "--all")
 	return s
 }
 
-var namespaceOf = regexp.MustCompile(`(?m)^  namespace: (\S+)$`)
+var namespacePattern = regexp.MustCompile(`(?m)^  namespace: (\S+)$`)
 
 // dryRun has the server check objects. Each namespace gets Pod Security "restricted", which warns of a Deployment that breaks it.
 func (s *apiServer) dryRun(t *testing.T, objects string) error {
-	for _, found := range append(namespaceOf.FindAllStringSubmatch(objects, -1), []string{"", "elsewhere"}) {
+	for _, found := range append(namespacePattern.FindAllStringSubmatch(objects, -1), []string{"", "elsewhere"}) {
 		if name := found[1]; !s.namespaces[name] {
 			s.namespaces[name] = true
-			s.must(t, "apiVersion: v1\nkind: Namespace\nmetadata: {name: "+name+", labels: {pod-security.kubernetes.io/warn: restricted}}\n",
+			s.mustRun(t, "apiVersion: v1\nkind: Namespace\nmetadata: {name: "+name+", labels: {pod-security.kubernetes.io/warn: restricted}}\n",
 				"kubectl", "apply", "-f", "-")
 		}
 	}
 	args := []string{"kubectl", "apply", "--dry-run=server", "--validate=strict", "--warnings-as-errors", "-f", "-"}
-	if !namespaceOf.MatchString(objects) {
+	if !namespacePattern.MatchString(objects) {
 		args = append(args, "-n", "elsewhere")
 	}
 	_, err := s.run(t, objects, args...)
 	return err
 }
 
-// kustomizations returns the folders below one that kubectl apply -k takes.
-func kustomizations(t *testing.T, below string) (folders []string) {
+// findKustomizations returns the folders below one that kubectl apply -k takes.
+func findKustomizations(t *testing.T, below string) (folders []string) {
 	t.Helper()
 	require.NoError(t, filepath.WalkDir(below, func(file string, d fs.DirEntry, err error) error {
-		if err == nil && d.Name() == "kustomization.yaml" && !strings.Contains(textOf(t, file), "\nkind: Component\n") {
+		if err == nil && d.Name() == "kustomization.yaml" && !strings.Contains(readText(t, file), "\nkind: Component\n") {
 			folders = append(folders, filepath.Dir(file))
 		}
 		return err
@@ -118,58 +118,58 @@ func kustomizations(t *testing.T, below string) (folders []string) {
 
 // TestKubernetesAcceptsTheFiles has a real API server check every example, and the files of other programs.
 func TestKubernetesAcceptsTheFiles(t *testing.T) {
-	needTools(t, "etcd", "kube-apiserver", "kubectl")
+	requireTools(t, "etcd", "kube-apiserver", "kubectl")
 	t.Parallel()
 	s := startAPIServer(t)
 	accepts := func(below string) {
-		for _, folder := range kustomizations(t, below) {
+		for _, folder := range findKustomizations(t, below) {
 			t.Log(folder)
-			require.NoError(t, s.dryRun(t, s.must(t, "", "kubectl", "kustomize", folder)), folder)
+			require.NoError(t, s.dryRun(t, s.mustRun(t, "", "kubectl", "kustomize", folder)), folder)
 		}
 	}
-	accepts(examples)
-	require.NoError(t, s.dryRun(t, textOf(t, examples, "kubernetes.yaml")))
-	for name, modules := range otherPrograms() {
-		root := deployIn(t, name)
+	accepts(examplesDir)
+	require.NoError(t, s.dryRun(t, readText(t, examplesDir, "kubernetes.yaml")))
+	for name, modules := range testPrograms() {
+		root := writeTestDeployment(t, name)
 		accepts(root)
-		if name == "shop" || slices.ContainsFunc(modules, func(m Deployed) bool { return m.Required }) {
-			s.followReadme(t, root)
+		if name == "shop" || slices.ContainsFunc(modules, func(m ModuleRequirements) bool { return m.HasRequiredSettings }) {
+			s.runReadmeCommands(t, root)
 		}
 		if name == "shop" {
-			s.followPages(t, root)
+			s.applyDocsExamples(t, root)
 		}
 	}
 
-	good := s.must(t, "", "kubectl", "kustomize", examples+"/deploy/kubernetes/all-in-one")
+	good := s.mustRun(t, "", "kubectl", "kustomize", examplesDir+"/deploy/kubernetes/all-in-one")
 	require.Contains(t, good, "pod-security.kubernetes.io/enforce: restricted")
 	const scaler = "---\napiVersion: keda.sh/v1alpha1\nkind: ScaledObject\nmetadata: {name: x, namespace: holon}\nspec: {scaleTargetRef: {name: x}}\n"
-	for says, broken := range map[string]string{
+	for wantError, broken := range map[string]string{
 		`unknown field`:           strings.Replace(good, "readinessProbe:", "readynessProbe:", 1),
 		`Not found: "data"`:       strings.Replace(good, "emptyDir: {}\n        name: data", "emptyDir: {}\n        name: other", 1),
 		`violate PodSecurity`:     strings.Replace(good, "runAsNonRoot: true", "runAsNonRoot: false", 1),
 		`spec.triggers: Required`: good + scaler,
 	} {
-		require.ErrorContains(t, s.dryRun(t, broken), says)
+		require.ErrorContains(t, s.dryRun(t, broken), wantError)
 	}
 }
 
-// followReadme types the README's commands that apply the files and make the secrets. Then every secret that a pod mounts must be there.
-func (s *apiServer) followReadme(t *testing.T, root string) {
+// runReadmeCommands types the README's commands that apply the files and make the secrets. Then every secret that a pod mounts must be there.
+func (s *apiServer) runReadmeCommands(t *testing.T, root string) {
 	t.Helper()
-	readme, here := textOf(t, root, "deploy/README.md"), tool{root, s.env}
+	readme, here := readText(t, root, "deploy/README.md"), commandRunner{root, s.env}
 	for _, file := range regexp.MustCompile(`> (deploy/secrets/\S+)`).FindAllStringSubmatch(readme, -1) {
-		require.NoError(t, write(filepath.Join(root, file[1]), "text"))
+		require.NoError(t, writeFile(filepath.Join(root, file[1]), "text"))
 	}
 	var namespace string
-	for _, command := range commandsIn(readme, "kubectl ") {
+	for _, command := range readmeCommands(readme, "kubectl ") {
 		if words := strings.Fields(command); strings.Contains(command, " rollout status ") {
 			namespace = words[2] // it would wait for a kubelet
 		} else {
-			here.must(t, "", words...)
+			here.mustRun(t, "", words...)
 		}
 	}
-	mounted := s.must(t, "", "kubectl", "-n", namespace, "get", "deployments", "-o", "jsonpath={..secretName}")
-	made := s.must(t, "", "kubectl", "-n", namespace, "get", "secrets", "-o", "jsonpath={.items[?(@.data.value)].metadata.name}")
+	mounted := s.mustRun(t, "", "kubectl", "-n", namespace, "get", "deployments", "-o", "jsonpath={..secretName}")
+	made := s.mustRun(t, "", "kubectl", "-n", namespace, "get", "secrets", "-o", "jsonpath={.items[?(@.data.value)].metadata.name}")
 	require.NotEmpty(t, made)
 	require.ElementsMatch(t, strings.Fields(mounted), strings.Fields(made))
 }

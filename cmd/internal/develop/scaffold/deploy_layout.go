@@ -10,87 +10,87 @@ import (
 	"time"
 )
 
-// layout is one way to place a program's modules: all in every replica, or split.
-type layout struct {
-	build
+// deployLayout is one way to place a program's modules: all in every replica, or split.
+type deployLayout struct {
+	dockerBuild
 	// Name is the program's, as Kubernetes and compose allow it.
-	Name          string
-	Split         bool
-	Gateway, Data bool
-	Brokers       bool
-	Workloads     []workload
+	Name                    string
+	Split                   bool
+	HasGateway, HasDatabase bool
+	HasBrokers              bool
+	Workloads               []workload
 	// Secrets are those of all workloads.
-	Secrets []secret
-	// Grace is lb_grace. StopTimeout is what a node takes beyond it, and StopSeconds what the platform allows for both.
-	Grace                    time.Duration
-	StopTimeout, StopSeconds int
-	// Connections is the pool of one replica, NeededConnections the sum for all.
-	Connections, NeededConnections int
+	Secrets []secretFile
+	// LBGrace is lb_grace. StopTimeoutSeconds is what a node takes beyond it, and TerminationSeconds what the platform allows for both.
+	LBGrace                                time.Duration
+	StopTimeoutSeconds, TerminationSeconds int
+	// PoolSize is the pool of one replica, NeededConnections the sum for all.
+	PoolSize, NeededConnections int
 }
 
 // workload is a set of identical replicas: a Deployment, or a service of compose.
 type workload struct {
 	Name, Component, File string
 	// Modules is the value of --modules, "" for all, and Peers that of --join.
-	Modules, Peers          string
-	Replicas                int
-	Gateway, Registry, Data bool
-	Secrets                 []secret
+	Modules, Peers                       string
+	Replicas                             int
+	HasGateway, HasRegistry, HasDatabase bool
+	Secrets                              []secretFile
 }
 
-// secret is a file whose path a variable names.
-type secret struct {
+// secretFile is a file whose path a variable names.
+type secretFile struct {
 	Name, Variable string
-	// Setting is the key of a module's own secret, "" for those of the node.
-	Setting string
+	// SettingKey is the key of a module's own secret, "" for those of the node.
+	SettingKey string
 }
 
 const (
-	// grace is longer than two failed probes, and than a change of endpoints usually takes to reach every kube-proxy.
-	grace = 5 * time.Second
-	// pods is how many of one workload the pools are sized for: 8 replicas, and one more during an update.
-	pods = 9
-	// serverConnections is PostgreSQL's default, of which spareConnections stay free for operators and for pods that are stopping.
-	serverConnections, spareConnections = 100, 10
+	// lbGrace is longer than two failed probes, and than a change of endpoints usually takes to reach every kube-proxy.
+	lbGrace = 5 * time.Second
+	// maxPodsPerWorkload is how many of one workload the pools are sized for: 8 replicas, and one more during an update.
+	maxPodsPerWorkload = 9
+	// defaultMaxConnections is PostgreSQL's default, of which spareConnections stay free for operators and for pods that are stopping.
+	defaultMaxConnections, spareConnections = 100, 10
 )
 
-func plan(d Deployment, b build, split bool) layout {
-	l := layout{
-		build: b, Name: taking("default", "postgres", "proxy").label(d.Name), Split: split, Brokers: d.Brokers, Grace: grace,
-		StopTimeout: int(d.StopTimeout.Seconds()), StopSeconds: int((d.StopTimeout + grace + 10*time.Second).Seconds()),
+func planLayout(d DeployOptions, b dockerBuild, split bool) deployLayout {
+	l := deployLayout{
+		dockerBuild: b, Name: newDNSLabelSet("default", "postgres", "proxy").allocate(d.ProgramName), Split: split, HasBrokers: d.HasBrokers, LBGrace: lbGrace,
+		StopTimeoutSeconds: int(d.StopTimeout.Seconds()), TerminationSeconds: int((d.StopTimeout + lbGrace + 10*time.Second).Seconds()),
 	}
-	cluster, database := secret{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}, secret{Name: "database", Variable: "HOLON_DATABASE_FILE"}
-	own := moduleSecrets(d.Modules, taking(cluster.Name, database.Name, "postgres-password", "data"))
-	components, pools := taking("peers"), 0
+	cluster, database := secretFile{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}, secretFile{Name: "database", Variable: "HOLON_DATABASE_FILE"}
+	secretsByModule := secretFilesByModule(d.Modules, newDNSLabelSet(cluster.Name, database.Name, "postgres-password", "data"))
+	components, databaseWorkloads := newDNSLabelSet("peers"), 0
 	for _, group := range d.workloadGroups(split) {
-		w := workload{Name: l.Name, Component: "all", File: "deployment.yaml", Peers: l.Name + "-peers", Replicas: 3, Secrets: []secret{cluster}}
-		w.Gateway, w.Registry = slices.Contains(group, "gateway"), slices.Contains(group, "registry")
+		w := workload{Name: l.Name, Component: "all", File: "deployment.yaml", Peers: l.Name + "-peers", Replicas: 3, Secrets: []secretFile{cluster}}
+		w.HasGateway, w.HasRegistry = slices.Contains(group, "gateway"), slices.Contains(group, "registry")
 		if split {
-			w.Component, w.Modules, w.Replicas = components.label(groupName(group)), strings.Join(group, ","), 2
+			w.Component, w.Modules, w.Replicas = components.allocate(groupName(group)), strings.Join(group, ","), 2
 			w.Name, w.File = l.Name+"-"+w.Component, "deployment-"+w.Component+".yaml"
 		}
-		if w.Data = slices.ContainsFunc(d.Modules, func(m Deployed) bool { return m.Data && slices.Contains(group, m.Name) }); w.Data {
+		if w.HasDatabase = slices.ContainsFunc(d.Modules, func(m ModuleRequirements) bool { return m.HasDatabase && slices.Contains(group, m.Name) }); w.HasDatabase {
 			w.Secrets = append(w.Secrets, database)
-			pools++
+			databaseWorkloads++
 		}
 		for _, m := range d.Modules {
-			if m.Required || slices.Contains(group, m.Name) {
-				w.Secrets = append(w.Secrets, own[m.Name]...)
+			if m.HasRequiredSettings || slices.Contains(group, m.Name) {
+				w.Secrets = append(w.Secrets, secretsByModule[m.Name]...)
 			}
 		}
-		l.add(w)
+		l.addWorkload(w)
 	}
-	if pools > 0 {
+	if databaseWorkloads > 0 {
 		// A node that starts opens one connection beside its pool.
-		l.Connections = min(max((serverConnections-spareConnections)/(pools*pods)-1, 2), 8)
-		l.NeededConnections = pools * pods * (l.Connections + 1)
+		l.PoolSize = min(max((defaultMaxConnections-spareConnections)/(databaseWorkloads*maxPodsPerWorkload)-1, 2), 8)
+		l.NeededConnections = databaseWorkloads * maxPodsPerWorkload * (l.PoolSize + 1)
 	}
 	return l
 }
 
-func (l *layout) add(w workload) {
+func (l *deployLayout) addWorkload(w workload) {
 	l.Workloads = append(l.Workloads, w)
-	l.Gateway, l.Data = l.Gateway || w.Gateway, l.Data || w.Data
+	l.HasGateway, l.HasDatabase = l.HasGateway || w.HasGateway, l.HasDatabase || w.HasDatabase
 	for _, s := range w.Secrets {
 		if !slices.Contains(l.Secrets, s) {
 			l.Secrets = append(l.Secrets, s)
@@ -98,21 +98,21 @@ func (l *layout) add(w workload) {
 	}
 }
 
-// ServerConnections is the max_connections that the layout needs, 0 where PostgreSQL's default is enough.
-func (l layout) ServerConnections() int {
-	if need := l.NeededConnections + spareConnections; need > serverConnections {
+// PostgresMaxConnections is the max_connections that the layout needs, 0 where PostgreSQL's default is enough.
+func (l deployLayout) PostgresMaxConnections() int {
+	if need := l.NeededConnections + spareConnections; need > defaultMaxConnections {
 		return need
 	}
 	return 0
 }
 
-// Topologies are what replicas are spread over.
-func (layout) Topologies() []string {
+// TopologyKeys are what replicas are spread over.
+func (deployLayout) TopologyKeys() []string {
 	return []string{"kubernetes.io/hostname", "topology.kubernetes.io/zone"}
 }
 
 // workloadGroups returns the module names of each workload. The gateway's group comes first, and the others follow by name, so that the order of the --apart flags does not change the files.
-func (d Deployment) workloadGroups(split bool) [][]string {
+func (d DeployOptions) workloadGroups(split bool) [][]string {
 	if !split {
 		return [][]string{slices.Concat(d.SplitGroups...)}
 	}
@@ -131,43 +131,43 @@ func groupName(group []string) string {
 	return group[0]
 }
 
-// moduleSecrets returns the secrets of each module, by its name.
-func moduleSecrets(all []Deployed, names labels) map[string][]secret {
-	secrets := make(map[string][]secret)
+// secretFilesByModule returns the secrets of each module, by its name.
+func secretFilesByModule(all []ModuleRequirements, names dnsLabelSet) map[string][]secretFile {
+	secrets := make(map[string][]secretFile)
 	for _, m := range all {
-		for _, key := range slices.Sorted(maps.Keys(m.Secrets)) {
-			secrets[m.Name] = append(secrets[m.Name], secret{Name: names.label(key), Variable: m.Secrets[key] + "_FILE", Setting: key})
+		for _, key := range slices.Sorted(maps.Keys(m.SecretVariables)) {
+			secrets[m.Name] = append(secrets[m.Name], secretFile{Name: names.allocate(key), Variable: m.SecretVariables[key] + "_FILE", SettingKey: key})
 		}
 	}
 	return secrets
 }
 
-// labels are DNS labels that are taken.
-type labels map[string]bool
+// dnsLabelSet are DNS labels that are taken.
+type dnsLabelSet map[string]bool
 
-// taking also takes the words that YAML does not read as text.
-func taking(names ...string) labels {
-	taken := labels{}
-	for _, name := range append(names, "y", "n", "yes", "no", "on", "off", "true", "false", "null") {
-		taken[name] = true
+// newDNSLabelSet also takes the words that YAML does not read as text.
+func newDNSLabelSet(reserved ...string) dnsLabelSet {
+	used := dnsLabelSet{}
+	for _, name := range append(reserved, "y", "n", "yes", "no", "on", "off", "true", "false", "null") {
+		used[name] = true
 	}
-	return taken
+	return used
 }
 
-// maxLabel keeps a pod's name, which has two labels and 17 characters of Kubernetes' own, within the 63 of a host name.
-const maxLabel = 22
+// maxDNSLabelLength keeps a pod's name, which has two labels and 17 characters of Kubernetes' own, within the 63 of a host name.
+const maxDNSLabelLength = 22
 
-var notInLabel = regexp.MustCompile(`[^a-z0-9]+`)
+var invalidLabelChars = regexp.MustCompile(`[^a-z0-9]+`)
 
-// label makes a name a DNS label that begins with a letter, and takes it. One that is too long or taken ends with a checksum of the name.
-func (taken labels) label(name string) string {
-	label := strings.Trim(notInLabel.ReplaceAllString(strings.ToLower(name), "-"), "-")
+// allocate makes a name a DNS label that begins with a letter, and takes it. One that is too long or taken ends with a checksum of the name.
+func (used dnsLabelSet) allocate(name string) string {
+	label := strings.Trim(invalidLabelChars.ReplaceAllString(strings.ToLower(name), "-"), "-")
 	if label == "" || label[0] < 'a' {
 		label = strings.TrimRight("app-"+label, "-")
 	}
-	for stem := strings.TrimRight(label[:min(len(label), maxLabel-5)], "-"); len(label) > maxLabel || taken[label]; name += "+" {
+	for stem := strings.TrimRight(label[:min(len(label), maxDNSLabelLength-5)], "-"); len(label) > maxDNSLabelLength || used[label]; name += "+" {
 		label = fmt.Sprintf("%s-%04x", stem, crc32.ChecksumIEEE([]byte(name))&0xffff)
 	}
-	taken[label] = true
+	used[label] = true
 	return label
 }

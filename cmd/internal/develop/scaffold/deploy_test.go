@@ -18,27 +18,27 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// examples is the folder of the shipped files.
-const examples = "../../../../configs/examples"
+// examplesDir is the folder of the shipped files.
+const examplesDir = "../../../../configs/examples"
 
-const plainMain = "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n"
+const minimalMainGo = "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n"
 
-// otherPrograms are not the shop of this repository, by their names.
-func otherPrograms() map[string][]Deployed {
-	many := []Deployed{{Name: "gateway"}}
+// testPrograms are not the shop of this repository, by their names.
+func testPrograms() map[string][]ModuleRequirements {
+	many := []ModuleRequirements{{Name: "gateway"}}
 	for i := range 6 {
-		many = append(many, Deployed{Name: fmt.Sprint("m", i), Data: true})
+		many = append(many, ModuleRequirements{Name: fmt.Sprint("m", i), HasDatabase: true})
 	}
-	return map[string][]Deployed{
-		"shop":     {{Name: "gateway"}, {Name: "registry"}, {Name: "user", Data: true}, {Name: "note", Data: true}},
+	return map[string][]ModuleRequirements{
+		"shop":     {{Name: "gateway"}, {Name: "registry"}, {Name: "user", HasDatabase: true}, {Name: "note", HasDatabase: true}},
 		"pages":    {{Name: "gateway"}, {Name: "pages"}},
-		"postgres": {{Name: "registry"}, {Name: "worker", Data: true}},
+		"postgres": {{Name: "registry"}, {Name: "worker", HasDatabase: true}},
 		"no":       many,
 		"grouped":  many,
 		"9 Lives_of.A-very-long-Name-that-goes-on-and-on-beyond-sixty-three-characters": {
 			{Name: "gateway"}, {Name: "peers"}, {Name: "off"}, {Name: "a-b"}, {Name: "x_"},
-			{Name: "a_b", Data: true, Secrets: map[string]string{"a_b.api_key": "HOLON_A_B_API_KEY"}},
-			{Name: "postgres", Required: true, Secrets: map[string]string{"postgres.password": "HOLON_POSTGRES_PASSWORD"}},
+			{Name: "a_b", HasDatabase: true, SecretVariables: map[string]string{"a_b.api_key": "HOLON_A_B_API_KEY"}},
+			{Name: "postgres", HasRequiredSettings: true, SecretVariables: map[string]string{"postgres.password": "HOLON_POSTGRES_PASSWORD"}},
 			{Name: strings.Repeat("long", 9) + "-one"}, {Name: strings.Repeat("long", 9) + "-two"},
 		},
 	}
@@ -47,8 +47,8 @@ func otherPrograms() map[string][]Deployed {
 // apartFlags has the values of --apart for the test programs that use the flag.
 var apartFlags = map[string][]string{"grouped": {"m4,m1", "m2"}}
 
-// newDeployment returns the deployment of a program. The modules are grouped by the given values of --apart.
-func newDeployment(t *testing.T, name string, all []Deployed, apart ...string) Deployment {
+// testDeployOptions returns the deployment of a program. The modules are grouped by the given values of --apart.
+func testDeployOptions(t *testing.T, name string, all []ModuleRequirements, apart ...string) DeployOptions {
 	t.Helper()
 	var p program.Program
 	for _, m := range all {
@@ -56,40 +56,40 @@ func newDeployment(t *testing.T, name string, all []Deployed, apart ...string) D
 	}
 	groups, err := p.AssignModulesToNodes(apart)
 	require.NoError(t, err)
-	return Deployment{Name: name, Modules: all, SplitGroups: groups, StopTimeout: time.Minute}
+	return DeployOptions{ProgramName: name, Modules: all, SplitGroups: groups, StopTimeout: time.Minute}
 }
 
-// deployIn writes the files of one of otherPrograms into the folder deploy of a new repository, and returns the repository.
-func deployIn(t *testing.T, name string) (root string) {
+// writeTestDeployment writes the files of one of testPrograms into the folder deploy of a new repository, and returns the repository.
+func writeTestDeployment(t *testing.T, name string) (root string) {
 	t.Helper()
-	root = programIn(t, "main.go", plainMain)
-	require.NoError(t, write(filepath.Join(root, "go.mod"), "module example.com/shop\n\ngo 1.26.0\n\nreplace holon => ../holon\n"))
-	d := newDeployment(t, name, otherPrograms()[name], apartFlags[name]...)
-	d.Root, d.Dir = root, filepath.Join(root, "deploy")
-	_, err := Deploy(d)
+	root = newProgramDir(t, "main.go", minimalMainGo)
+	require.NoError(t, writeFile(filepath.Join(root, "go.mod"), "module example.com/shop\n\ngo 1.26.0\n\nreplace holon => ../holon\n"))
+	d := testDeployOptions(t, name, testPrograms()[name], apartFlags[name]...)
+	d.ProgramDir, d.OutputDir = root, filepath.Join(root, "deploy")
+	_, err := WriteDeployFiles(d)
 	require.NoError(t, err)
 	return root
 }
 
-func textOf(t *testing.T, path ...string) string {
+func readText(t *testing.T, path ...string) string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join(path...))
 	require.NoError(t, err)
 	return string(text)
 }
 
-// commandsIn returns the commands of a generated README that begin with these words.
-func commandsIn(readme, words string) (commands []string) {
-	for _, found := range regexp.MustCompile(`(?m)^    (`+words+`.*)$`).FindAllStringSubmatch(readme, -1) {
+// readmeCommands returns the commands of a generated README that begin with these words.
+func readmeCommands(readme, prefix string) (commands []string) {
+	for _, found := range regexp.MustCompile(`(?m)^    (`+prefix+`.*)$`).FindAllStringSubmatch(readme, -1) {
 		commands = append(commands, found[1])
 	}
 	return commands
 }
 
-func TestWhoGetsWhat(t *testing.T) {
+func TestWorkloadModulesAndSecrets(t *testing.T) {
 	t.Parallel()
-	placed := func(split bool, all ...Deployed) (lines []string) {
-		for _, w := range plan(newDeployment(t, "shop", all), build{}, split).Workloads {
+	placed := func(split bool, all ...ModuleRequirements) (lines []string) {
+		for _, w := range planLayout(testDeployOptions(t, "shop", all), dockerBuild{}, split).Workloads {
 			line := w.Name + " " + w.Modules + ":"
 			for _, s := range w.Secrets {
 				line += " " + s.Name
@@ -98,23 +98,23 @@ func TestWhoGetsWhat(t *testing.T) {
 		}
 		return lines
 	}
-	all := []Deployed{
-		{Name: "registry"}, {Name: "pay", Data: true, Secrets: map[string]string{"pay.key": "HOLON_PAY_KEY"}}, {Name: "gateway"}, {Name: "blog"},
+	all := []ModuleRequirements{
+		{Name: "registry"}, {Name: "pay", HasDatabase: true, SecretVariables: map[string]string{"pay.key": "HOLON_PAY_KEY"}}, {Name: "gateway"}, {Name: "blog"},
 	}
 	require.Equal(t, []string{"shop : cluster-secret database pay-key"}, placed(false, all...))
 	require.Equal(t, []string{
 		"shop-gateway gateway,registry: cluster-secret", "shop-blog blog: cluster-secret", "shop-pay pay: cluster-secret database pay-key",
 	}, placed(true, all...))
-	all[1].Required = true
+	all[1].HasRequiredSettings = true
 	require.Equal(t, []string{"shop-pay pay: cluster-secret database pay-key", "shop-registry registry: cluster-secret pay-key"}, placed(true, all[:2]...))
 }
 
 func TestSplitLayoutFollowsApart(t *testing.T) {
 	t.Parallel()
-	all := []Deployed{{Name: "gateway"}, {Name: "registry"}, {Name: "blog"}, {Name: "user", Data: true}, {Name: "pay"}, {Name: "cart"}}
+	all := []ModuleRequirements{{Name: "gateway"}, {Name: "registry"}, {Name: "blog"}, {Name: "user", HasDatabase: true}, {Name: "pay"}, {Name: "cart"}}
 	var got []string
-	for _, w := range plan(newDeployment(t, "shop", all, "user,pay", "cart"), build{}, true).Workloads {
-		got = append(got, fmt.Sprint(w.Name, " ", w.Modules, " database=", w.Data))
+	for _, w := range planLayout(testDeployOptions(t, "shop", all, "user,pay", "cart"), dockerBuild{}, true).Workloads {
+		got = append(got, fmt.Sprint(w.Name, " ", w.Modules, " database=", w.HasDatabase))
 	}
 	require.Equal(t, []string{"shop-gateway blog,gateway,registry database=false", "shop-cart cart database=false", "shop-pay pay,user database=true"}, got)
 }
@@ -122,10 +122,10 @@ func TestSplitLayoutFollowsApart(t *testing.T) {
 func TestFilesLeaveOutWhatAProgramLacks(t *testing.T) {
 	t.Parallel()
 	for name, lacks := range map[string]string{"pages": `(?i)postgres|database|HOLON_REGISTRY`, "postgres": `8080|haproxy|HOLON_(GATEWAY|HTTP|LB_GRACE:)`} {
-		dir := filepath.Join(deployIn(t, name), "deploy")
+		dir := filepath.Join(writeTestDeployment(t, name), "deploy")
 		require.NoError(t, filepath.WalkDir(dir, func(file string, d fs.DirEntry, err error) error {
 			if err == nil && !d.IsDir() {
-				require.NotRegexp(t, lacks, d.Name()+textOf(t, file))
+				require.NotRegexp(t, lacks, d.Name()+readText(t, file))
 			}
 			return err
 		}))
@@ -135,26 +135,26 @@ func TestFilesLeaveOutWhatAProgramLacks(t *testing.T) {
 // TestPoolsFitTheServer holds that 8 replicas of each workload and one more fit into what PostgreSQL leaves to ordinary roles.
 func TestPoolsFitTheServer(t *testing.T) {
 	t.Parallel()
-	var all []Deployed
+	var all []ModuleRequirements
 	for n := 1; n <= 8; n++ {
-		all = append(all, Deployed{Name: fmt.Sprint("m", n), Data: true})
+		all = append(all, ModuleRequirements{Name: fmt.Sprint("m", n), HasDatabase: true})
 		for _, split := range []bool{false, true} {
-			l := plan(newDeployment(t, "", all), build{}, split)
-			require.GreaterOrEqual(t, l.Connections, 2)
-			require.Equal(t, split && n > 3, l.ServerConnections() > 0)
-			require.LessOrEqual(t, len(l.Workloads)*9*(l.Connections+1), max(l.ServerConnections(), 100)-3)
+			l := planLayout(testDeployOptions(t, "", all), dockerBuild{}, split)
+			require.GreaterOrEqual(t, l.PoolSize, 2)
+			require.Equal(t, split && n > 3, l.PostgresMaxConnections() > 0)
+			require.LessOrEqual(t, len(l.Workloads)*9*(l.PoolSize+1), max(l.PostgresMaxConnections(), 100)-3)
 		}
 	}
 }
 
-func TestLabels(t *testing.T) {
+func TestDNSLabelsAreValidAndUnique(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	valid := regexp.MustCompile(`^[a-z]([a-z0-9-]{0,20}[a-z0-9])?$`)
 	rapid.Check(t, func(t *rapid.T) {
-		taken, seen := taking(), map[string]bool{}
+		taken, seen := newDNSLabelSet(), map[string]bool{}
 		for _, name := range rapid.SliceOf(rapid.OneOf(rapid.String(), rapid.StringMatching(`[aB1_.-]{0,40}`))).Draw(t, "names") {
-			label := taken.label(name)
+			label := taken.allocate(name)
 			require.Regexp(t, valid, label)
 			require.False(t, seen[label], label)
 			seen[label] = true
@@ -162,64 +162,64 @@ func TestLabels(t *testing.T) {
 	})
 }
 
-func TestDeployReplacesOnlyWhenAsked(t *testing.T) {
+func TestDeployOverwritesOnlyWithForce(t *testing.T) {
 	t.Parallel()
-	root := programIn(t, "main.go", plainMain)
-	d := newDeployment(t, "shop", otherPrograms()["shop"])
-	d.Root, d.Dir = root, filepath.Join(root, "deploy")
-	mine, secret := filepath.Join(d.Dir, "kubernetes/split/services.yaml"), filepath.Join(d.Dir, "secrets/database")
-	require.NoError(t, write(mine, "mine"))
-	require.NoError(t, write(secret, "mine"))
-	_, err := Deploy(d)
+	root := newProgramDir(t, "main.go", minimalMainGo)
+	d := testDeployOptions(t, "shop", testPrograms()["shop"])
+	d.ProgramDir, d.OutputDir = root, filepath.Join(root, "deploy")
+	mine, secret := filepath.Join(d.OutputDir, "kubernetes/split/services.yaml"), filepath.Join(d.OutputDir, "secrets/database")
+	require.NoError(t, writeFile(mine, "mine"))
+	require.NoError(t, writeFile(secret, "mine"))
+	_, err := WriteDeployFiles(d)
 	require.ErrorIs(t, err, fs.ErrExist)
 	require.ErrorContains(t, err, mine)
-	require.Equal(t, "mine", textOf(t, mine))
-	require.NoFileExists(t, filepath.Join(d.Dir, "Dockerfile"))
+	require.Equal(t, "mine", readText(t, mine))
+	require.NoFileExists(t, filepath.Join(d.OutputDir, "Dockerfile"))
 	d.Force = true
-	_, err = Deploy(d)
+	_, err = WriteDeployFiles(d)
 	require.NoError(t, err)
-	require.Contains(t, textOf(t, mine), "kind: Service")
-	require.Equal(t, "mine", textOf(t, secret))
+	require.Contains(t, readText(t, mine), "kind: Service")
+	require.Equal(t, "mine", readText(t, secret))
 }
 
-func TestWhatTheDockerfileBuilds(t *testing.T) {
+func TestReadDockerBuild(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
 		mod, list, built, dir string
-		want                  build
+		want                  dockerBuild
 		ignored               string
 	}{
 		"a private repository": {
 			"go 1.27.2\nreplace holon => git.example.com/holon v1.0.0", "main.go", "example.com/shop", "deploy",
-			build{Go: "1.27", Main: ".", Dir: "deploy", Root: "..", Replaced: "holon"}, "deploy/secrets",
+			dockerBuild{GoVersion: "1.27", MainPackage: ".", OutputDir: "deploy", ProgramDir: "..", UnreachableModule: "holon"}, "deploy/secrets",
 		},
 		"a folder beside it, and two commands": {
 			"go 1.26\nreplace holon => ../holon", "cmd/a/main.go", "example.com/shop/cmd/b", "ops/[x]",
-			build{Go: "1.26", Main: "./cmd/b", Dir: "ops/[x]", Root: "../..", Replaced: "holon"}, `ops/\[x]/secrets`,
+			dockerBuild{GoVersion: "1.26", MainPackage: "./cmd/b", OutputDir: "ops/[x]", ProgramDir: "../..", UnreachableModule: "holon"}, `ops/\[x]/secrets`,
 		},
 		"a folder in it, and go run main.go": {
-			"go 1.26\nreplace holon => ./third/holon", "cmd/a/main.go", "", ".", build{Go: "1.26", Main: "./cmd/a", Dir: ".", Root: "."}, "secrets",
+			"go 1.26\nreplace holon => ./third/holon", "cmd/a/main.go", "", ".", dockerBuild{GoVersion: "1.26", MainPackage: "./cmd/a", OutputDir: ".", ProgramDir: "."}, "secrets",
 		},
 	} {
-		root := programIn(t, row.list, plainMain)
-		require.NoError(t, write(filepath.Join(root, "cmd/b/main.go"), plainMain))
-		require.NoError(t, write(filepath.Join(root, "go.mod"), "module example.com/shop\n"+row.mod+"\n"))
-		got, err := readBuild(Deployment{Root: root, Dir: filepath.Join(root, row.dir), Package: row.built})
+		root := newProgramDir(t, row.list, minimalMainGo)
+		require.NoError(t, writeFile(filepath.Join(root, "cmd/b/main.go"), minimalMainGo))
+		require.NoError(t, writeFile(filepath.Join(root, "go.mod"), "module example.com/shop\n"+row.mod+"\n"))
+		got, err := readDockerBuild(DeployOptions{ProgramDir: root, OutputDir: filepath.Join(root, row.dir), MainPackage: row.built})
 		require.NoError(t, err, name)
 		require.Equal(t, row.want, got, name)
-		require.Contains(t, got.Ignored(), row.ignored, name)
+		require.Contains(t, got.DockerignorePatterns(), row.ignored, name)
 	}
-	_, err := readBuild(Deployment{Root: programIn(t, "main.go", plainMain), Module: "holon"})
+	_, err := readDockerBuild(DeployOptions{ProgramDir: newProgramDir(t, "main.go", minimalMainGo), GoModulePath: "holon"})
 	require.ErrorContains(t, err, "type go run . new deploy")
-	_, err = readBuild(Deployment{Root: t.TempDir()})
+	_, err = readDockerBuild(DeployOptions{ProgramDir: t.TempDir()})
 	require.ErrorContains(t, err, "no go.mod here")
 }
 
-// TestDeployPage holds that the page has the commands of the README, which other tests run.
-func TestDeployPage(t *testing.T) {
+// TestDeployDocsHaveReadmeCommands holds that the page has the commands of the README, which other tests run.
+func TestDeployDocsHaveReadmeCommands(t *testing.T) {
 	t.Parallel()
-	page := textOf(t, "../../../../docs/deploy.md")
-	commands := commandsIn(textOf(t, deployIn(t, "shop"), "deploy/README.md"), "")
+	page := readText(t, "../../../../docs/deploy.md")
+	commands := readmeCommands(readText(t, writeTestDeployment(t, "shop"), "deploy/README.md"), "")
 	require.NotEmpty(t, commands)
 	for _, command := range commands {
 		require.Contains(t, page, "\n"+command+"\n")

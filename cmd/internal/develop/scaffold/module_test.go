@@ -18,21 +18,21 @@ import (
 	"holon/modules/storage/schedule"
 )
 
-// programIn makes a folder with a program whose list of modules stands in a file.
-func programIn(t *testing.T, file, text string) string {
+// newProgramDir makes a folder with a program whose list of modules stands in a file.
+func newProgramDir(t *testing.T, file, text string) string {
 	t.Helper()
 	dir := t.TempDir()
-	require.NoError(t, write(filepath.Join(dir, "go.mod"), "module example.com/shop\n"))
-	require.NoError(t, write(filepath.Join(dir, file), text))
+	require.NoError(t, writeFile(filepath.Join(dir, "go.mod"), "module example.com/shop\n"))
+	require.NoError(t, writeFile(filepath.Join(dir, file), text))
 	return dir
 }
 
-// TestLists adds a module to lists as people write them.
-func TestLists(t *testing.T) {
+// TestAddModuleEditsModuleList adds a module to lists as people write them.
+func TestAddModuleEditsModuleList(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct{ file, before, after string }{
 		"on one line": {
-			"main.go", plainMain,
+			"main.go", minimalMainGo,
 			"package main\n\nimport \"holon/cmd\"\nimport \"example.com/shop/modules/parcel\"\n\nfunc main() {\n\tcmd.Main(a.Module(),\n\t\tparcel.Module())\n}\n",
 		},
 		"in a command's list": {
@@ -41,8 +41,8 @@ func TestLists(t *testing.T) {
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
-			dir := programIn(t, row.file, row.before)
-			_, err := Module(dir, "parcel", Plain)
+			dir := newProgramDir(t, row.file, row.before)
+			_, err := AddModule(dir, "parcel", PlainModule)
 			require.NoError(t, err)
 			got, err := os.ReadFile(filepath.Join(dir, row.file))
 			require.NoError(t, err)
@@ -51,15 +51,15 @@ func TestLists(t *testing.T) {
 	}
 }
 
-// TestNames holds that every file of a new module bears its name, and nothing of the pattern's.
-func TestNames(t *testing.T) {
+// TestAddModuleReplacesModelName holds that every file of a new module bears its name, and nothing of the pattern's.
+func TestAddModuleReplacesModelName(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"it", "invoice", "gift-card", "time_window", "abcdefghijklmnopqrstuvwxyz12345678901234"} {
-		for _, kind := range []Kind{Plain, Whole} {
-			dir := programIn(t, "main.go", plainMain)
-			files, err := Module(dir, name, kind)
+		for _, kind := range []ModuleKind{PlainModule, ContractModule} {
+			dir := newProgramDir(t, "main.go", minimalMainGo)
+			files, err := AddModule(dir, name, kind)
 			require.NoError(t, err)
-			if kind == Whole {
+			if kind == ContractModule {
 				require.NoError(t, generate.Check(filepath.Join(dir, "modules", name)))
 			}
 			for _, file := range files {
@@ -75,34 +75,34 @@ func TestNames(t *testing.T) {
 	}
 }
 
-// TestNewThingsThatCannotBe are refused before a file is written.
-func TestNewThingsThatCannotBe(t *testing.T) {
+// TestInvalidInputIsRejected are refused before a file is written.
+func TestInvalidInputIsRejected(t *testing.T) {
 	t.Parallel()
-	dir := programIn(t, "main.go", plainMain)
-	for name, says := range map[string]string{
+	dir := newProgramDir(t, "main.go", minimalMainGo)
+	for name, wantError := range map[string]string{
 		"Invoice": "cannot be the name", "type": "cannot be the name", "user": "cannot be the name", "x": "cannot be the name", "pay.out": "cannot be the name",
 		"service": "something named service", "us-er": "something named user", "there": "already exists", "the_re": "both be the Go package there",
 	} {
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, "modules", "there"), 0o755))
-		_, err := Module(dir, name, Whole)
-		require.ErrorContains(t, err, says, name)
+		_, err := AddModule(dir, name, ContractModule)
+		require.ErrorContains(t, err, wantError, name)
 	}
-	_, err := Module(t.TempDir(), "invoice", Whole)
+	_, err := AddModule(t.TempDir(), "invoice", ContractModule)
 	require.ErrorContains(t, err, "no go.mod here")
-	_, err = Module(programIn(t, "x.go", "package x\n"), "invoice", Whole)
+	_, err = AddModule(newProgramDir(t, "x.go", "package x\n"), "invoice", ContractModule)
 	require.ErrorContains(t, err, "no list of modules found")
 
-	err = Program(Params{Dir: dir, Module: "note"})
+	err = WriteProgram(ProgramOptions{Dir: dir, FirstModule: "note"})
 	require.ErrorContains(t, err, "is not empty")
-	err = Program(Params{Dir: filepath.Join(dir, "a shop"), Module: "note"})
+	err = WriteProgram(ProgramOptions{Dir: filepath.Join(dir, "a shop"), FirstModule: "note"})
 	require.ErrorContains(t, err, "--path")
-	require.ErrorContains(t, Program(Params{Dir: filepath.Join(dir, "shop"), Module: "Note"}), "cannot be the name")
+	require.ErrorContains(t, WriteProgram(ProgramOptions{Dir: filepath.Join(dir, "shop"), FirstModule: "Note"}), "cannot be the name")
 	require.NoDirExists(t, filepath.Join(dir, "shop"))
 	for text, ok := range map[string]bool{
 		"git.example.com/team/holon@v1.2.0": true, "git.example.com:8443/holon.git@main": true, "../../../..": true,
 		"git.example.com/team/holon": false, "holon@v1.0.0": false, "https://git.example.com/holon@v1": false, "/": false,
 	} {
-		_, err := ReadSource(text)
+		_, err := ParseHolonSource(text)
 		require.Equal(t, ok, err == nil, "%s: %v", text, err)
 	}
 }
@@ -111,12 +111,12 @@ func TestNewThingsThatCannotBe(t *testing.T) {
 func TestTablesOfNewModules(t *testing.T) {
 	t.Parallel()
 	log := slog.New(slog.DiscardHandler)
-	dir := programIn(t, "main.go", plainMain)
+	dir := newProgramDir(t, "main.go", minimalMainGo)
 	for name, table := range map[string]string{"event": "event", "desk-change": "desk_change", "value": "value", "gift-card": "gift_cards"} {
-		_, err := Module(dir, name, Plain)
+		_, err := AddModule(dir, name, PlainModule)
 		require.NoError(t, err)
 		folder := filepath.Join(dir, "modules", name)
-		code, err := os.ReadFile(filepath.Join(folder, packageOf(name)+".go"))
+		code, err := os.ReadFile(filepath.Join(folder, goPackageName(name)+".go"))
 		require.NoError(t, err)
 		require.Contains(t, string(code), "INSERT INTO "+table+" (")
 		db, err := storage.New(storage.Params{Module: name, Dir: t.TempDir(), Migrations: os.DirFS(filepath.Join(folder, "migrations")), Log: log})
@@ -128,6 +128,6 @@ func TestTablesOfNewModules(t *testing.T) {
 		require.NoError(t, db.Close(t.Context()))
 		require.Empty(t, db.Problems())
 	}
-	_, err := Module(dir, "holon-claim", Plain)
+	_, err := AddModule(dir, "holon-claim", PlainModule)
 	require.ErrorContains(t, err, "are reserved")
 }

@@ -13,100 +13,100 @@ import (
 	"strings"
 )
 
-// Params say what Program writes.
-type Params struct {
+// ProgramOptions say what Program writes.
+type ProgramOptions struct {
 	// Dir must not be there yet, or be empty.
 	Dir string
-	// Path is the program's Go module, "" for the folder's name. Module is the name of its first module.
-	Path, Module string
-	From         Source
+	// GoModulePath is the program's Go module, "" for the folder's name. Module is the name of its first module.
+	GoModulePath, FirstModule string
+	Source                    HolonSource
 }
 
-// Program writes a repository with a program of holon's and a first module.
-func Program(p Params) error {
-	name := filepath.Base(p.Dir)
-	if p.Path == "" {
-		p.Path = name
+// WriteProgram writes a repository with a program of holon's and a first module.
+func WriteProgram(opts ProgramOptions) error {
+	name := filepath.Base(opts.Dir)
+	if opts.GoModulePath == "" {
+		opts.GoModulePath = name
 	}
-	if p.Path == "holon" || !regexp.MustCompile(`^[\w.~-]+(/[\w.~-]+)*$`).MatchString(p.Path) {
-		return fmt.Errorf("%q cannot be the path of a Go module: give one with --path, such as example.com/shop", p.Path)
+	if opts.GoModulePath == "holon" || !regexp.MustCompile(`^[\w.~-]+(/[\w.~-]+)*$`).MatchString(opts.GoModulePath) {
+		return fmt.Errorf("%q cannot be the path of a Go module: give one with --path, such as example.com/shop", opts.GoModulePath)
 	}
-	if there, err := os.ReadDir(p.Dir); err == nil && len(there) > 0 {
-		return fmt.Errorf("%s is not empty: choose a new folder", p.Dir)
+	if entries, err := os.ReadDir(opts.Dir); err == nil && len(entries) > 0 {
+		return fmt.Errorf("%s is not empty: choose a new folder", opts.Dir)
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := checkName(p.Dir, p.Module, Plain); err != nil { // before the first write, so that the folder stays empty for another attempt
+	if err := validateModuleName(opts.Dir, opts.FirstModule, PlainModule); err != nil { // before the first write, so that the folder stays empty for another attempt
 		return err
 	}
 	for from, to := range map[string]string{"main.go.txt": "main.go", "Makefile.txt": "Makefile", "gitignore.txt": ".gitignore"} {
-		text, err := fs.ReadFile(patterns, "templates/new-program/"+from)
+		text, err := fs.ReadFile(templateFS, "templates/new-program/"+from)
 		if err != nil {
 			return err
 		}
-		if err := write(filepath.Join(p.Dir, to), strings.ReplaceAll(string(text), "PROGRAM", name)); err != nil {
+		if err := writeFile(filepath.Join(opts.Dir, to), strings.ReplaceAll(string(text), "PROGRAM", name)); err != nil {
 			return err
 		}
 	}
-	if err := write(filepath.Join(p.Dir, "go.mod"), "module "+p.Path+"\n\ngo "+language()+"\n"); err != nil {
+	if err := writeFile(filepath.Join(opts.Dir, "go.mod"), "module "+opts.GoModulePath+"\n\ngo "+goLanguageVersion()+"\n"); err != nil {
 		return err
 	}
-	_, err := Module(p.Dir, p.Module, Plain)
+	_, err := AddModule(opts.Dir, opts.FirstModule, PlainModule)
 	return err
 }
 
-// Repository makes a program's folder a git repository, without a commit. A folder that is part of one already stays so.
-func Repository(ctx context.Context, dir string) error {
+// InitGitRepository makes a program's folder a git repository, without a commit. A folder that is part of one already stays so.
+func InitGitRepository(ctx context.Context, dir string) error {
 	if _, err := exec.LookPath("git"); err != nil {
 		return errors.New("git is not installed")
 	}
-	within := exec.CommandContext(ctx, "git", "rev-parse", "--is-inside-work-tree")
-	within.Dir = dir
-	if within.Run() == nil {
+	checkRepo := exec.CommandContext(ctx, "git", "rev-parse", "--is-inside-work-tree")
+	checkRepo.Dir = dir
+	if checkRepo.Run() == nil {
 		return nil
 	}
-	made := exec.CommandContext(ctx, "git", "init", "-q")
-	made.Dir = dir
-	if said, err := made.CombinedOutput(); err != nil {
-		return fmt.Errorf("git init: %w: %s", err, said)
+	initRepo := exec.CommandContext(ctx, "git", "init", "-q")
+	initRepo.Dir = dir
+	if output, err := initRepo.CombinedOutput(); err != nil {
+		return fmt.Errorf("git init: %w: %s", err, output)
 	}
 	return nil
 }
 
-// Source is where a program takes holon from: a folder, or a path and a version of a git repository.
-type Source struct{ Path, Version string }
+// HolonSource is where a program takes holon from: a folder, or a path and a version of a git repository.
+type HolonSource struct{ Path, Version string }
 
-// remote is HOST/PATH@VERSION.
-var remote = regexp.MustCompile(`^([a-zA-Z0-9-]+(?:\.[a-zA-Z0-9-]+)+(?::\d+)?(?:/[\w.~-]+)+)@([\w.+/-]+)$`)
+// remoteSourcePattern is HOST/PATH@VERSION.
+var remoteSourcePattern = regexp.MustCompile(`^([a-zA-Z0-9-]+(?:\.[a-zA-Z0-9-]+)+(?::\d+)?(?:/[\w.~-]+)+)@([\w.+/-]+)$`)
 
-// ReadSource understands what people give for it.
-func ReadSource(text string) (Source, error) {
-	if found := remote.FindStringSubmatch(text); found != nil {
-		return Source{found[1], found[2]}, nil
+// ParseHolonSource understands what people give for it.
+func ParseHolonSource(text string) (HolonSource, error) {
+	if found := remoteSourcePattern.FindStringSubmatch(text); found != nil {
+		return HolonSource{found[1], found[2]}, nil
 	}
 	folder, err := filepath.Abs(text)
 	if err != nil {
-		return Source{}, err
+		return HolonSource{}, err
 	}
-	own, err := modulePath(folder)
-	if err != nil || own != "holon" {
-		return Source{}, fmt.Errorf("%q is neither a folder with holon's source nor HOST/PATH@VERSION, such as git.example.com/team/holon@v1.2.0", text)
+	goModule, err := readGoModulePath(folder)
+	if err != nil || goModule != "holon" {
+		return HolonSource{}, fmt.Errorf("%q is neither a folder with holon's source nor HOST/PATH@VERSION, such as git.example.com/team/holon@v1.2.0", text)
 	}
-	return Source{Path: folder}, nil
+	return HolonSource{Path: folder}, nil
 }
 
-// Require has Go write down what the program is made of. It fetches what is not on this machine yet, and says so to log.
-func Require(ctx context.Context, dir string, from Source, log io.Writer) error {
-	source := from.Path
-	if from.Version != "" {
-		source += "@" + from.Version
-	} else if near, err := filepath.Rel(dir, source); err == nil {
-		if source = near; !strings.HasPrefix(source, ".") {
-			source = "./" + source
+// AddHolonDependency has Go write down what the program is made of. It fetches what is not on this machine yet, and says so to log.
+func AddHolonDependency(ctx context.Context, dir string, holon HolonSource, log io.Writer) error {
+	replacement := holon.Path
+	if holon.Version != "" {
+		replacement += "@" + holon.Version
+	} else if relativePath, err := filepath.Rel(dir, replacement); err == nil {
+		if replacement = relativePath; !strings.HasPrefix(replacement, ".") {
+			replacement = "./" + replacement
 		}
 	}
 	const tool = "-tool=holon/cmd/generate" // so that go mod vendor keeps it
-	for _, args := range [][]string{{"mod", "edit", "-require=holon@v0.0.0", "-replace=holon=" + source, tool}, {"mod", "tidy"}} {
+	for _, args := range [][]string{{"mod", "edit", "-require=holon@v0.0.0", "-replace=holon=" + replacement, tool}, {"mod", "tidy"}} {
 		c := exec.CommandContext(ctx, "go", args...)
 		c.Dir = dir
 		c.Stdout, c.Stderr = log, log

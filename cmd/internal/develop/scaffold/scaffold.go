@@ -17,10 +17,10 @@ import (
 )
 
 //go:embed all:templates
-var patterns embed.FS
+var templateFS embed.FS
 
-// write makes a file, and formats it where it is Go: names of other lengths need other blanks.
-func write(to, text string) error {
+// writeFile makes a file, and formats it where it is Go: names of other lengths need other blanks.
+func writeFile(to, text string) error {
 	out := []byte(text)
 	if strings.HasSuffix(to, ".go") {
 		var err error
@@ -34,8 +34,8 @@ func write(to, text string) error {
 	return os.WriteFile(to, out, 0o644) //nolint:gosec // source code is for everybody
 }
 
-// modulePath reads the name of the Go module in a folder.
-func modulePath(root string) (string, error) {
+// readGoModulePath reads the name of the Go module in a folder.
+func readGoModulePath(root string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(root, "go.mod"))
 	if errors.Is(err, fs.ErrNotExist) {
 		return "", fmt.Errorf("there is no go.mod here: change to the folder of a program, or create one first")
@@ -43,14 +43,14 @@ func modulePath(root string) (string, error) {
 	if err != nil {
 		return "", err
 	}
-	own := modfile.ModulePath(text)
-	if own == "" {
+	goModule := modfile.ModulePath(text)
+	if goModule == "" {
 		return "", fmt.Errorf("%s does not name its module", filepath.Join(root, "go.mod"))
 	}
-	return own, nil
+	return goModule, nil
 }
 
-// language is that of this program. Without one Go would read the needs of everything that holon's needs ever had.
-func language() string {
+// goLanguageVersion is that of this program. Without one Go would read the needs of everything that holon's needs ever had.
+func goLanguageVersion() string {
 	return strings.Join(strings.SplitN(strings.TrimPrefix(runtime.Version(), "go"), ".", 3)[:2], ".")
 }
