@@ -54,7 +54,7 @@ func newScaffoldProgramCommand() *cobra.Command {
 				fmt.Fprintf(c.ErrOrStderr(), "%s is not a git repository: %v\n  → git init %s\n", args[0], err, args[0])
 			}
 			if err := scaffold.AddHolonDependency(c.Context(), p.Dir, p.Source, c.ErrOrStderr()); err != nil {
-				return exit.Errorf("fix that, and then run in "+args[0]+": go mod tidy", "the program is written, but Go did not find all that it needs: %v", err)
+				return exit.Errorf("fix that, and then run in "+args[0]+": go mod tidy", "the program is written, but Go could not resolve its dependencies: %v", err)
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is written. To run it, and restart it whenever you save (the first build takes a few minutes):\n"+
 				"  cd %s && go run . dev\nThen, in another terminal:\n"+
@@ -73,7 +73,7 @@ func newScaffoldModuleCommand() *cobra.Command {
 	var plain bool
 	c := &cobra.Command{
 		Use: "module NAME", Short: "write a module into the program in this folder, and add it to the program's list",
-		Long: "module writes modules/NAME: a contract, rules, a database with a migration and queries, routes, an event handler and tests.\n" +
+		Long: "module writes modules/NAME: a contract, business logic, a database with a migration and queries, routes, an event handler and tests.\n" +
 			"With --plain it is one package around an http.Handler, with a database and events of its own.",
 		Example: "  holon new module invoice\n  holon new module invoice --plain",
 		Args:    cmdutil.ArgsFromUsage,
@@ -98,7 +98,8 @@ func newScaffoldModuleCommand() *cobra.Command {
 
 func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
 	var apart []string
-	d := scaffold.DeployOptions{ProgramDir: ".", OutputDir: "deploy", ProgramName: e.Program.Name, HasBrokers: len(e.Program.Brokers) > 0, StopTimeout: node.StopTimeout}
+	d := scaffold.DeployOptions{ProgramDir: ".", OutputDir: "deploy", ProgramName: e.Program.Name, HasBrokers: len(e.Program.Brokers) > 0,
+		StopTimeout: node.StopTimeout}
 	c := &cobra.Command{
 		Use: "deploy [DIR]", Short: "write a Dockerfile, compose files and Kubernetes manifests for this program",
 		Long: "deploy writes the files that run this program as identical replicas, into DIR (default ./deploy). It writes two layouts. In the first, " +
@@ -120,7 +121,7 @@ func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
 			}
 			if d.Modules, err = describeModulesForDeploy(e); err != nil {
 				return exit.Errorf("give the modules the settings that they need to be constructed, as variables or in holon.yaml",
-					"cannot find the modules that keep data: %v", err)
+					"cannot determine which modules have a database: %v", err)
 			}
 			readme, err := scaffold.WriteDeployFiles(d)
 			if errors.Is(err, fs.ErrExist) {

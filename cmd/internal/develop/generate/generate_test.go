@@ -89,7 +89,7 @@ func TestErrorsAroundTheInterfaces(t *testing.T) {
 	for wantError, row := range map[string]struct{ file, text string }{
 		`must declare: var Contract = contract.Contract{Module: "note"`: {"contract.go", "package note\ntype R int"},
 		"contract.go:2: Contract does not use the generated list":       {"contract.go", strings.Replace(contractSource, "methods", "nil", 1)},
-		"contract.go:2: Contract has no valid name of a module":         {"contract.go", strings.Replace(contractSource, `"note"`, "name()", 1)},
+		"contract.go:2: Contract has no valid module name":         {"contract.go", strings.Replace(contractSource, `"note"`, "name()", 1)},
 		"calls.go:2: NewClient is generated into this package":          {"internal/api/calls.go", "package api\nfunc NewClient() {}"},
 		"methods.gen.go is not generated, and would be overwritten":     {methodsFileName, "package note"},
 	} {

@@ -96,7 +96,7 @@ func (r *contractReader) readModuleName() {
 		}
 	}
 	if !contract.IsModuleName(r.module) {
-		r.addError(literal, "Contract has no valid name of a module: write it as a string or a constant of this package, such as Module: %q", r.name)
+		r.addError(literal, "Contract has no valid module name: write it as a string or a constant of this package, such as Module: %q", r.name)
 	}
 }
 
@@ -195,7 +195,8 @@ func (r *contractReader) readMethod(iface declaration, field *ast.Field) {
 	if i < 0 {
 		r.methods = append(r.methods, m)
 	} else if first := r.methods[i]; !reflect.DeepEqual([]any{m.methodOptions, m.request, m.reply}, []any{first.methodOptions, first.request, first.reply}) {
-		r.addError(field, "%s.%s differs in types or options from %s.%[2]s at %[4]s: make them equal, or rename one", m.interfaceName, name, first.interfaceName, r.position(first.ident))
+		r.addError(field, "%s.%s differs in types or options from %s.%[2]s at %[4]s: make them equal, or rename one",
+			m.interfaceName, name, first.interfaceName, r.position(first.ident))
 	}
 }
 
@@ -230,7 +231,7 @@ func (r *contractReader) checkUnusedOptionComments() {
 // checkNameConflicts refuses names that are taken, in Go or on the wire.
 func (r *contractReader) checkNameConflicts() {
 	if d, taken := r.declarations[methodListName]; taken {
-		r.addError(d.name, "%s is the name of the generated list of methods: rename or remove this one", methodListName)
+		r.addError(d.name, "%s is the name of the generated list of methods: rename or remove this declaration", methodListName)
 	}
 	for i, m := range r.methods {
 		if d, taken := r.declarations[m.variableName]; taken {
@@ -242,11 +243,11 @@ func (r *contractReader) checkNameConflicts() {
 		}
 		for _, other := range r.methods[:i] {
 			if other.wireName == m.wireName {
-				r.addError(m.ident, "%s and %s at %s are both %s.%s on the wire: give one another name with %sname=NAME",
+				r.addError(m.ident, "%s and %s at %s are both %s.%s on the wire: give one of them a different name with %sname=NAME",
 					m.ident, other.ident, r.position(other.ident), r.module, m.wireName, optionPrefix)
 			}
 			if other.variableName == m.variableName {
-				r.addError(m.ident, "%s and %s at %s both have the variable %s: give one another with %svar=NAME",
+				r.addError(m.ident, "%s and %s at %s both have the variable %s: give one of them a different variable with %svar=NAME",
 					m.ident, other.ident, r.position(other.ident), m.variableName, optionPrefix)
 			}
 		}

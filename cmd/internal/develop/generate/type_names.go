@@ -40,7 +40,7 @@ func (s *parsedPackage) readTypeName(f *ast.File, e ast.Expr) (typeName, error) 
 		if pkg := importPathForName(f, e.X); pkg != "" {
 			return typeName{{pkg, e.Sel.Name}}, nil
 		}
-		return nil, s.errorf(e, "this file has no import named %s: add it, or write the name before its path", e.X)
+		return nil, s.errorf(e, "this file has no import named %s: add it, or give the import that name explicitly", e.X)
 	case *ast.BasicLit:
 		return typeName{{text: e.Value}}, nil
 	case *ast.StarExpr:

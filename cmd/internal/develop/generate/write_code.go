@@ -60,7 +60,7 @@ func (c *contractModel) renderCallsFile(src, target *parsedPackage) ([]byte, err
 	pkg, err := src.importPath()
 	for _, name := range callsFileDeclarations {
 		if d, taken := target.declarations[name]; taken {
-			err = errors.Join(err, target.errorf(d.name, "%s is generated into this package: rename or remove this one", name))
+			err = errors.Join(err, target.errorf(d.name, "%s is generated into this package: rename or remove this declaration", name))
 		}
 	}
 	if err != nil {

@@ -27,7 +27,8 @@ func readDockerBuild(d DeployOptions) (b dockerBuild, err error) {
 		return b, err
 	}
 	if d.GoModulePath != "" && d.GoModulePath != goModule {
-		return b, fmt.Errorf("this binary is built from the Go module %s, and knows nothing of the modules of %s in this folder: type go run . new deploy", d.GoModulePath, goModule)
+		return b, fmt.Errorf("this binary is built from the Go module %s, but this folder contains %s; use that program instead: go run . new deploy",
+			d.GoModulePath, goModule)
 	}
 	if b.MainPackage, err = findMainPackage(d.ProgramDir, goModule, d.MainPackage); err != nil {
 		return b, err

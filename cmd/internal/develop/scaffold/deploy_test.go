@@ -210,7 +210,7 @@ func TestReadDockerBuild(t *testing.T) {
 		require.Contains(t, got.DockerignorePatterns(), row.ignored, name)
 	}
 	_, err := readDockerBuild(DeployOptions{ProgramDir: newProgramDir(t, "main.go", minimalMainGo), GoModulePath: "holon"})
-	require.ErrorContains(t, err, "type go run . new deploy")
+	require.ErrorContains(t, err, "instead: go run . new deploy")
 	_, err = readDockerBuild(DeployOptions{ProgramDir: t.TempDir()})
 	require.ErrorContains(t, err, "no go.mod here")
 }

@@ -39,7 +39,7 @@ func findModuleListFile(root string) (*moduleListFile, error) {
 			}
 		}
 	}
-	return nil, errors.New("no list of modules found: neither a call of cmd.Main nor a []modules.Module{…}, in this folder or below cmd")
+	return nil, errors.New("no list of modules found: pass the modules to cmd.Main, or list them in a []modules.Module{…}, in *.go or cmd/*/*.go")
 }
 
 // parseModuleListFile returns nil for a file without one.
@@ -51,7 +51,7 @@ func parseModuleListFile(path string) (*moduleListFile, error) {
 	fset := token.NewFileSet()
 	file, err := parser.ParseFile(fset, path, src, parser.SkipObjectResolution)
 	if err != nil {
-		return nil, fmt.Errorf("read the list of modules: %w", err)
+		return nil, fmt.Errorf("cannot search for the list of modules, because a Go file has a syntax error: %w", err)
 	}
 	l := &moduleListFile{path: path, src: src}
 	ast.Inspect(file, func(n ast.Node) bool {

@@ -39,7 +39,7 @@ func validateModuleName(root, name string, kind ModuleKind) error {
 	for _, other := range others {
 		switch folder := filepath.Join(root, "modules", other.Name()); {
 		case other.Name() == name:
-			return fmt.Errorf("%s already exists", folder)
+			return fmt.Errorf("%s already exists: choose another name for the new module", folder)
 		case goPackageName(other.Name()) == pkg:
 			return fmt.Errorf("%q cannot be the name of a new module: it and %s would both be the Go package %s; choose another one", name, folder, pkg)
 		}

@@ -38,14 +38,14 @@ func writeFile(to, text string) error {
 func readGoModulePath(root string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(root, "go.mod"))
 	if errors.Is(err, fs.ErrNotExist) {
-		return "", fmt.Errorf("there is no go.mod here: change to the folder of a program, or create one first")
+		return "", errors.New("there is no go.mod here: change to the folder of a program, or create one first")
 	}
 	if err != nil {
 		return "", err
 	}
 	goModule := modfile.ModulePath(text)
 	if goModule == "" {
-		return "", fmt.Errorf("%s does not name its module", filepath.Join(root, "go.mod"))
+		return "", fmt.Errorf("%s has no module directive: add one, such as module example.com/shop", filepath.Join(root, "go.mod"))
 	}
 	return goModule, nil
 }
