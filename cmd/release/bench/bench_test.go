@@ -7,41 +7,43 @@ import (
 	"time"
 )
 
-const users = 2000
+const userCount = 2000
 
 var clusterSizes = []int{1, 3, 6}
 
-// alone leaves out the systems that holon is compared with, to tune it.
-var alone = os.Getenv("HOLON_BENCH_ALONE") != ""
+// holonOnly leaves out the systems that holon is compared with, to tune it.
+var holonOnly = os.Getenv("HOLON_BENCH_ALONE") != ""
 
-// starter starts a system for one measurement.
-type starter func(t testing.TB, on *server) *system
+// systemStarter starts a system for one measurement.
+type systemStarter func(t testing.TB, pg *postgresServer) *system
 
-func holon(nodes int, via network) starter {
-	return func(t testing.TB, on *server) *system {
-		return startHolon(t, on, setup{nodes: nodes, users: users, via: via})
+func holonStarter(nodes int, newRoute routeFactory) systemStarter {
+	return func(t testing.TB, pg *postgresServer) *system {
+		return startHolon(t, pg, systemConfig{nodes: nodes, users: userCount, newRoute: newRoute})
 	}
 }
 
-func peer(via network) starter {
-	return func(t testing.TB, on *server) *system { return startPeer(t, on, setup{users: users, via: via}) }
+func peerStarter(newRoute routeFactory) systemStarter {
+	return func(t testing.TB, pg *postgresServer) *system {
+		return startPeer(t, pg, systemConfig{users: userCount, newRoute: newRoute})
+	}
 }
 
-func files(t testing.TB, _ *server) *system { return startFiles(t, users) }
+func sqliteStarter(t testing.TB, _ *postgresServer) *system { return startHolonOnSQLite(t, userCount) }
 
-// inTurns returns a round that measures one system, and then the others that its rate is compared with.
-func inTurns(b *testing.B, measure func(testing.TB, *system, time.Duration) figures, d time.Duration, operation string,
-	first starter, others map[string]starter,
+// comparisonRound returns a round that measures one system, and then the others that its rate is compared with.
+func comparisonRound(b *testing.B, measure func(testing.TB, *system, time.Duration) figures, d time.Duration, operation string,
+	first systemStarter, others map[string]systemStarter,
 ) func() figures {
-	on := startServer(b)
-	turn := func(start starter) figures {
-		return scoped(b, func(t testing.TB) figures { return measure(t, start(t, on), d) })
+	pg := startPostgres(b)
+	measureSystem := func(start systemStarter) figures {
+		return withOwnCleanups(b, func(t testing.TB) figures { return measure(t, start(t, pg), d) })
 	}
 	return func() figures {
-		f := turn(first)
-		if !alone {
+		f := measureSystem(first)
+		if !holonOnly {
 			for name, start := range others {
-				f.beside(name, operation, turn(start))
+				f.addComparison(name, operation, measureSystem(start))
 			}
 		}
 		return f
@@ -50,22 +52,22 @@ func inTurns(b *testing.B, measure func(testing.TB, *system, time.Duration) figu
 
 // BenchmarkOrders measures the finished orders of one node on PostgreSQL, beside the peer and beside one node on files.
 func BenchmarkOrders(b *testing.B) {
-	row := func(name string, via network, others map[string]starter) {
+	row := func(name string, newRoute routeFactory, others map[string]systemStarter) {
 		b.Run(name, func(b *testing.B) {
-			report(b, 5, inTurns(b, measureOrders, length(b, 5), "order", holon(1, via), others),
+			reportMedians(b, 5, comparisonRound(b, measureOrders, loadDuration(b, 5), "order", holonStarter(1, newRoute), others),
 				"orders/s", "peer-orders/s", "files-orders/s", "x-peer", "x-peer-by-cpu", "x-files", "x-direct", "delay-ms", "peer-delay-ms",
 				"round-trips/order", "peer-round-trips/order", "statements/order", "peer-statements/order", "runs/event",
 				"node-cpu-µs/order", "peer-node-cpu-µs/order", "server-cpu-µs/order", "peer-server-cpu-µs/order")
 		})
 	}
-	row("loopback", loopback, map[string]starter{"peer": peer(loopback), "files": files})
-	row("1ms", delayed, map[string]starter{"peer": peer(delayed), "files": files})
-	row("pgbouncer", pooled, map[string]starter{"direct": holon(1, loopback)})
+	row("loopback", loopbackRoute, map[string]systemStarter{"peer": peerStarter(loopbackRoute), "files": sqliteStarter})
+	row("1ms", delayedRoute, map[string]systemStarter{"peer": peerStarter(delayedRoute), "files": sqliteStarter})
+	row("pgbouncer", pgBouncerRoute, map[string]systemStarter{"direct": holonStarter(1, loopbackRoute)})
 }
 
 // BenchmarkReads reads users from one node and from the peer, with a delay to the server.
 func BenchmarkReads(b *testing.B) {
-	report(b, 5, inTurns(b, measureReads, length(b, 3), "read", holon(1, delayed), map[string]starter{"peer": peer(delayed)}),
+	reportMedians(b, 5, comparisonRound(b, measureReads, loadDuration(b, 3), "read", holonStarter(1, delayedRoute), map[string]systemStarter{"peer": peerStarter(delayedRoute)}),
 		"reads/s", "peer-reads/s", "x-peer", "x-peer-by-cpu", "delay-ms", "peer-delay-ms")
 }
 
@@ -73,7 +75,7 @@ func BenchmarkReads(b *testing.B) {
 func BenchmarkSustained(b *testing.B) {
 	for _, nodes := range clusterSizes {
 		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {
-			report(b, 1, inTurns(b, measureOrders, length(b, 60), "order", holon(nodes, delayed), nil),
+			reportMedians(b, 1, comparisonRound(b, measureOrders, loadDuration(b, 60), "order", holonStarter(nodes, delayedRoute), nil),
 				"orders/s", "backlog-start", "backlog-end", "%-within-1s", "delay-ms", "round-trips/order", "runs/event")
 		})
 	}
@@ -81,13 +83,13 @@ func BenchmarkSustained(b *testing.B) {
 
 // BenchmarkHandler has a handler that reads and then writes a row work off a backlog, with a delay to the server.
 func BenchmarkHandler(b *testing.B) {
-	for _, accounts := range []int{users, 1} {
+	for _, accounts := range []int{userCount, 1} {
 		for _, nodes := range []int{1, 3} {
 			b.Run(fmt.Sprintf("rows=%d/nodes=%d", accounts, nodes), func(b *testing.B) {
-				on, payments := startServer(b), 1000*int(length(b, 10).Seconds())
-				report(b, 1, func() figures {
-					return scoped(b, func(t testing.TB) figures {
-						return measureHandler(t, on, setup{nodes: nodes, users: users, via: delayed}, accounts, payments)
+				pg, payments := startPostgres(b), 1000*int(loadDuration(b, 10).Seconds())
+				reportMedians(b, 1, func() figures {
+					return withOwnCleanups(b, func(t testing.TB) figures {
+						return measureHandler(t, pg, systemConfig{nodes: nodes, users: userCount, newRoute: delayedRoute}, accounts, payments)
 					})
 				}, "events/s", "runs/event", "delay-ms")
 			})
@@ -99,10 +101,10 @@ func BenchmarkHandler(b *testing.B) {
 func BenchmarkIdle(b *testing.B) {
 	for _, nodes := range clusterSizes {
 		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {
-			on := startServer(b, "logging_collector=on", "log_statement=all")
-			report(b, 1, func() figures {
-				return scoped(b, func(t testing.TB) figures {
-					return measureIdle(t, startHolon(t, on, setup{nodes: nodes, users: connections, via: loopback}), length(t, 10))
+			pg := startPostgres(b, "logging_collector=on", "log_statement=all")
+			reportMedians(b, 1, func() figures {
+				return withOwnCleanups(b, func(t testing.TB) figures {
+					return measureIdle(t, startHolon(t, pg, systemConfig{nodes: nodes, users: loadConnections, newRoute: loopbackRoute}), loadDuration(t, 10))
 				})
 			}, "statements/s/node")
 		})

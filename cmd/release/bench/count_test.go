@@ -11,33 +11,33 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestCounting measures briefly, and checks the counts that do not depend on the machine's speed.
-func TestCounting(t *testing.T) {
+// TestMeasurementCounts measures briefly, and checks the counts that do not depend on the machine's speed.
+func TestMeasurementCounts(t *testing.T) {
 	testenv.SkipIfShort(t)
 	const brief = 200 * time.Millisecond
-	on, with := startServer(t), setup{nodes: 1, users: 50, via: delayed}
+	pg, cfg := startPostgres(t), systemConfig{nodes: 1, users: 50, newRoute: delayedRoute}
 
 	t.Run("peer", func(t *testing.T) {
 		t.Parallel()
-		checkPeer(t, startPeer(t, on, with))
+		checkPeer(t, startPeer(t, pg, cfg))
 	})
 	t.Run("files", func(t *testing.T) {
 		t.Parallel()
-		require.Positive(t, measureOrders(t, startFiles(t, with.users), brief)["orders/s"])
+		require.Positive(t, measureOrders(t, startHolonOnSQLite(t, cfg.users), brief)["orders/s"])
 	})
 	// The server counts the statements of all its databases together, so these take turns.
 	t.Run("peer's orders", func(t *testing.T) {
-		s := startPeer(t, on, with)
+		s := startPeer(t, pg, cfg)
 		f := measureOrders(t, s, brief)
-		require.InDelta(t, s.query(t, "SELECT count(*) FROM orders")(), s.effects(), 0)
+		require.InDelta(t, s.numberQuery(t, "SELECT count(*) FROM orders")(), s.countEffects(), 0)
 		// BEGIN, key, order, job, COMMIT and the effect; River adds a little for each batch.
 		require.GreaterOrEqual(t, f["statements/order"], 6.0)
 		require.GreaterOrEqual(t, f["round-trips/order"], 6.0)
 	})
 	t.Run("holon's orders", func(t *testing.T) {
-		s := startHolon(t, on, with)
+		s := startHolon(t, pg, cfg)
 		f := measureOrders(t, s, brief)
-		require.InDelta(t, s.query(t, `SELECT count(*) FROM "order".orders`)(), s.effects(), 0)
+		require.InDelta(t, s.numberQuery(t, `SELECT count(*) FROM "order".orders`)(), s.countEffects(), 0)
 		require.GreaterOrEqual(t, f["runs/event"], 1.0)
 		require.Positive(t, f["round-trips/order"])
 	})
@@ -45,11 +45,11 @@ func TestCounting(t *testing.T) {
 
 // checkPeer checks that the peer does the work that makes it a fair one, and that the benchmarks notice wrong sums.
 func checkPeer(t *testing.T, s *system) {
-	sh := warmUp(t, s)
+	driver := warmUp(t, s)
 	once := func(send func(*client) error) error {
-		return startLoad(t, s.nodes, times(1), func(c *client, _ int) error { return send(c) }).err()
+		return startLoad(t, s.nodes, forCount(1), func(c *client, _ int) error { return send(c) }).err()
 	}
-	ada, before := s.customers[0], s.effects()
+	ada, before := s.customers[0], s.countEffects()
 	place := func(body string, want int) (id string) {
 		var placed struct{ ID string }
 		require.NoError(t, once(func(c *client) error {
@@ -68,12 +68,12 @@ func checkPeer(t *testing.T, s *system) {
 		return c.getUser(customer{id: ada.id, token: ada.token[:len(ada.token)-4] + "AAAA"})
 	}), "401")
 
-	s.awaitSettled(t)
+	s.awaitNoPending(t)
 	execute(t, s.db.DB, "INSERT INTO river_job (kind, args, max_attempts) SELECT kind, args, max_attempts FROM river_job")
-	s.awaitSettled(t)
-	require.InDelta(t, before+1, s.effects(), 0, "a job that runs twice has one effect")
+	s.awaitNoPending(t)
+	require.InDelta(t, before+1, s.countEffects(), 0, "a job that runs twice has one effect")
 
-	require.ErrorContains(t, sh.checkSums(s.nodes[0]), "miscounted")
-	sh.placed[0].Add(1)
-	require.NoError(t, sh.checkSums(s.nodes[0]))
+	require.ErrorContains(t, driver.checkSums(s.nodes[0]), "miscounted")
+	driver.ordersByCustomer[0].Add(1)
+	require.NoError(t, driver.checkSums(s.nodes[0]))
 }

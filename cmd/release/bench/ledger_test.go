@@ -14,49 +14,49 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// paymentsAtOnce is how many payments a request announces.
-const paymentsAtOnce = 20
+// paymentsPerRequest is how many payments a request announces.
+const paymentsPerRequest = 20
 
 // measureHandler fills the backlog of drained nodes with payments to random ones of the first accounts. The clock runs from the
 // end of the drain to the last effect.
-func measureHandler(t testing.TB, on *server, with setup, accounts, payments int) figures {
+func measureHandler(t testing.TB, pg *postgresServer, cfg systemConfig, accounts, payments int) figures {
 	ledger, dir := nodetest.Build(t, "cmd/release/bench/ledger"), t.TempDir()
-	s := startOnServer(t, on, ledger, dir, with)
-	s.effects = s.query(t, "SELECT sum(balance) FROM ledger.balances")
-	s.unsettled = s.query(t, "SELECT count(*) FROM ledger.deliveries")
-	execute(t, s.db.DB, "INSERT INTO ledger.balances SELECT generate_series(0, $1 - 1), 0", with.users)
+	s := startOnPostgres(t, pg, ledger, dir, cfg)
+	s.countEffects = s.numberQuery(t, "SELECT sum(balance) FROM ledger.balances")
+	s.countPending = s.numberQuery(t, "SELECT count(*) FROM ledger.deliveries")
+	execute(t, s.db.DB, "INSERT INTO ledger.balances SELECT generate_series(0, $1 - 1), 0", cfg.users)
 	execute(t, s.db.DB, "VACUUM ANALYZE ledger.balances")
-	onAllNodes := func(verb string) {
+	onAllNodes := func(command string) {
 		for _, n := range s.nodes {
-			ledger.Run(t, verb, n.Name, "--config", "none", "--data-dir", dir)
+			ledger.Run(t, command, n.Name, "--config", "none", "--data-dir", dir)
 		}
 	}
 
 	onAllNodes("drain")
-	want := make([]int64, with.users)
+	want := make([]int64, cfg.users)
 	list := make([]string, payments)
 	for i := range list {
 		account := rand.N(accounts)
 		want[account]++
 		list[i] = fmt.Sprintf(`{"id":%q,"account":%d,"amount":1}`, uuid.Must(uuid.NewV7()), account)
 	}
-	startLoad(t, s.nodes, times(payments/paymentsAtOnce), func(c *client, i int) error {
-		return c.post("/payments/", "", "["+strings.Join(list[i*paymentsAtOnce:][:paymentsAtOnce], ",")+"]", http.StatusOK)
+	startLoad(t, s.nodes, forCount(payments/paymentsPerRequest), func(c *client, i int) error {
+		return c.post("/payments/", "", "["+strings.Join(list[i*paymentsPerRequest:][:paymentsPerRequest], ",")+"]", http.StatusOK)
 	}).wait(t)
-	require.Zero(t, s.effects(), "drained nodes have delivered events")
+	require.Zero(t, s.countEffects(), "drained nodes have delivered events")
 
-	m := startMeter(t, s, time.Second)
+	m := startUsageMeter(t, s, time.Second)
 	began := time.Now()
 	onAllNodes("undrain")
 	events := float64(payments)
 	s.awaitEffects(t, events)
 	took := time.Since(began)
-	s.awaitSettled(t)
+	s.awaitNoPending(t)
 
-	f := m.per(events, "event")
+	f := m.stopAndDivide(events, "event")
 	f["events/s"] = events / took.Seconds()
-	f["runs/event"] = scrape(t, s.nodes)["ledger_handler_runs_total"] / events
-	wrong := number(t, s.db.DB, "SELECT count(*) FROM ledger.balances WHERE balance <> ($1::bigint[])[account + 1]", want)
+	f["runs/event"] = scrapeMetrics(t, s.nodes)["ledger_handler_runs_total"] / events
+	wrong := queryNumber(t, s.db.DB, "SELECT count(*) FROM ledger.balances WHERE balance <> ($1::bigint[])[account + 1]", want)
 	require.Zero(t, wrong, "accounts with a wrong balance")
 	return f
 }

@@ -19,9 +19,9 @@ import (
 )
 
 const (
-	connections = 64
-	orderBody   = `{"currency":"EUR","items":[{"sku":"book-1","quantity":2,"unit_price":1999},{"sku":"pen-7","quantity":1,"unit_price":999}]}`
-	orderTotal  = 2*1999 + 999
+	loadConnections = 64
+	orderBody       = `{"currency":"EUR","items":[{"sku":"book-1","quantity":2,"unit_price":1999},{"sku":"pen-7","quantity":1,"unit_price":999}]}`
+	orderTotal      = 2*1999 + 999
 )
 
 // client sends requests over one connection. An http.Client would take more of the CPU time that the nodes need.
@@ -33,14 +33,14 @@ type client struct {
 	retries *atomic.Int64
 }
 
-func (c *client) getUser(who customer) error {
+func (c *client) getUser(cust customer) error {
 	c.request.Reset()
-	fmt.Fprintf(&c.request, "GET /users/%s HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n\r\n", who.id, who.token)
+	fmt.Fprintf(&c.request, "GET /users/%s HTTP/1.1\r\nHost: localhost\r\nAuthorization: Bearer %s\r\n\r\n", cust.id, cust.token)
 	return c.send(http.StatusOK)
 }
 
-func (c *client) placeOrder(who customer) error {
-	key := fmt.Sprintf("Authorization: Bearer %s\r\nIdempotency-Key: %016x%016x\r\n", who.token, rand.Uint64(), rand.Uint64())
+func (c *client) placeOrder(cust customer) error {
+	key := fmt.Sprintf("Authorization: Bearer %s\r\nIdempotency-Key: %016x%016x\r\n", cust.token, rand.Uint64(), rand.Uint64())
 	return c.post("/orders", key, orderBody, http.StatusCreated)
 }
 
@@ -81,11 +81,11 @@ func (c *client) send(want int) error {
 
 // load is requests over all connections, which are divided among the nodes.
 type load struct {
-	answered, retries atomic.Int64
+	completed, retries atomic.Int64
 	// done is closed after the last response; then took and failures are set.
 	done     chan struct{}
 	took     time.Duration
-	failures [connections]error
+	failures [loadConnections]error
 }
 
 // startLoad has each connection call send again and again, as long as more says so. Both get the number of the request.
@@ -95,7 +95,7 @@ func startLoad(t testing.TB, nodes []*nodetest.Node, more func(i int) bool, send
 	var clients sync.WaitGroup
 	t.Cleanup(clients.Wait)
 	began := time.Now()
-	for k := range connections {
+	for k := range loadConnections {
 		conn, err := net.Dial("tcp", nodes[k%len(nodes)].HTTPAddr())
 		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
@@ -106,7 +106,7 @@ func startLoad(t testing.TB, nodes []*nodetest.Node, more func(i int) bool, send
 				if l.failures[k] = send(c, i); l.failures[k] != nil {
 					return
 				}
-				l.answered.Add(1)
+				l.completed.Add(1)
 			}
 		})
 	}
@@ -122,7 +122,7 @@ func startLoad(t testing.TB, nodes []*nodetest.Node, more func(i int) bool, send
 func (l *load) wait(t testing.TB) float64 {
 	t.Helper()
 	require.NoError(t, l.err())
-	return float64(l.answered.Load())
+	return float64(l.completed.Load())
 }
 
 // err waits for the end of the load, and returns the error of one connection that failed.
@@ -131,9 +131,9 @@ func (l *load) err() error {
 	return cmp.Or(l.failures[:]...)
 }
 
-func times(n int) func(int) bool { return func(i int) bool { return i < n } }
+func forCount(n int) func(int) bool { return func(i int) bool { return i < n } }
 
-func during(d time.Duration) func(int) bool {
+func forDuration(d time.Duration) func(int) bool {
 	end := time.Now().Add(d)
 	return func(int) bool { return time.Now().Before(end) }
 }

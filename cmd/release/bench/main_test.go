@@ -13,26 +13,26 @@ import (
 
 func TestMain(m *testing.M) {
 	m.Run()
-	if err := printTable(os.Stdout); err != nil {
+	if err := printSummary(os.Stdout); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-// setting returns the positive number in an environment variable, or usual if it is not set.
-func setting(t testing.TB, name string, usual int) int {
+// intFromEnv returns the positive number in an environment variable, or usual if it is not set.
+func intFromEnv(t testing.TB, name string, fallback int) int {
 	text := os.Getenv(name)
 	if text == "" {
-		return usual
+		return fallback
 	}
 	n, err := strconv.Atoi(text)
 	require.True(t, err == nil && n > 0, "%s is %q: use a whole number above 0", name, text)
 	return n
 }
 
-// length is how long a load lasts.
-func length(t testing.TB, usualSeconds int) time.Duration {
-	return time.Duration(setting(t, "HOLON_BENCH_SECONDS", usualSeconds)) * time.Second
+// loadDuration is how long a load lasts.
+func loadDuration(t testing.TB, defaultSeconds int) time.Duration {
+	return time.Duration(intFromEnv(t, "HOLON_BENCH_SECONDS", defaultSeconds)) * time.Second
 }
 
 // await returns when done says so. It asks less often the longer it waits, so that asking costs little and is late by 2 % at most.
@@ -45,17 +45,17 @@ func await(t testing.TB, what string, limit time.Duration, done func() bool) {
 	}
 }
 
-// scope is a testing.TB with cleanups of its own.
-type scope struct {
+// cleanupScope is a testing.TB with cleanups of its own.
+type cleanupScope struct {
 	testing.TB
 	cleanups []func()
 }
 
-func (s *scope) Cleanup(f func()) { s.cleanups = append(s.cleanups, f) }
+func (s *cleanupScope) Cleanup(f func()) { s.cleanups = append(s.cleanups, f) }
 
-// scoped ends what measure has started before it returns, so that nothing of it runs during the next measurement.
-func scoped(t testing.TB, measure func(testing.TB) figures) figures {
-	s := &scope{TB: t}
+// withOwnCleanups ends what measure has started before it returns, so that nothing of it runs during the next measurement.
+func withOwnCleanups(t testing.TB, measure func(testing.TB) figures) figures {
+	s := &cleanupScope{TB: t}
 	defer func() {
 		for _, f := range slices.Backward(s.cleanups) {
 			f()

@@ -13,29 +13,29 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// meter measures what a system uses from one moment on.
-type meter struct {
+// usageMeter measures what a system uses from one moment on.
+type usageMeter struct {
 	t      testing.TB
 	system *system
 	before figures
 	began  time.Time
 	// stopProbe is nil without a link.
 	stopProbe func() (delay, pings float64)
-	// profile is the path of the profiles without their endings, or empty.
-	profile   string
-	profiling sync.WaitGroup
+	// profilePath is the path of the profiles without their endings, or empty.
+	profilePath string
+	profiling   sync.WaitGroup
 }
 
-// startMeter begins a measurement. With HOLON_BENCH_PROFILE it also profiles the first node for the given time.
-func startMeter(t testing.TB, s *system, d time.Duration) *meter {
-	m := &meter{t: t, system: s}
+// startUsageMeter begins a measurement. With HOLON_BENCH_PROFILE it also profiles the first node for the given time.
+func startUsageMeter(t testing.TB, s *system, d time.Duration) *usageMeter {
+	m := &usageMeter{t: t, system: s}
 	if s.db != nil {
 		execute(t, s.db.DB, "CHECKPOINT") // so that none is due in the middle
 		s.db.server.resetStatements(t)
 	}
 	if dir := os.Getenv("HOLON_BENCH_PROFILE"); dir != "" {
 		require.NoError(t, os.MkdirAll(dir, 0o750))
-		m.profile = filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(t.Name(), "Benchmark"), "/", "-")+"-"+s.name)
+		m.profilePath = filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(t.Name(), "Benchmark"), "/", "-")+"-"+s.name)
 		if s.nodes[0].Admin != "" {
 			m.profiling.Go(func() { m.profileCPU(d) })
 			t.Cleanup(m.profiling.Wait)
@@ -44,48 +44,48 @@ func startMeter(t testing.TB, s *system, d time.Duration) *meter {
 	if s.route.link != nil {
 		m.stopProbe = probeDelay(t, s.route.link, s.db.address)
 	}
-	m.before, m.began = m.totals(), time.Now()
+	m.before, m.began = m.readCounters(), time.Now()
 	return m
 }
 
-func (m *meter) profileCPU(d time.Duration) {
-	profile, err := adminPage(m.system.nodes[0], fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", d.Seconds()))
+func (m *usageMeter) profileCPU(d time.Duration) {
+	profile, err := getAdminPage(m.system.nodes[0], fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", d.Seconds()))
 	if err == nil {
-		err = os.WriteFile(m.profile+".pprof", profile, 0o600)
+		err = os.WriteFile(m.profilePath+".pprof", profile, 0o600)
 	}
 	if err != nil {
 		m.t.Errorf("profile a node: %v", err)
 	}
 }
 
-// totals are counters that only grow.
-func (m *meter) totals() figures {
+// readCounters are counters that only grow.
+func (m *usageMeter) readCounters() figures {
 	s := m.system
-	f := figures{"client-cpu-µs": cpu(m.t, os.Getpid()), "machine": cpuOfMachine(m.t)}
+	f := figures{"client-cpu-µs": processCPU(m.t, os.Getpid()), "machine": machineCPU(m.t)}
 	for _, n := range s.nodes {
-		f["node-cpu-µs"] += cpu(m.t, n.PID())
+		f["node-cpu-µs"] += processCPU(m.t, n.PID())
 	}
 	if s.db == nil {
 		return f
 	}
-	f["server-cpu-µs"] = cpuWithChildren(m.t, s.db.server.pid)
-	f["statements"] = s.db.server.statements(m.t, "%")
+	f["server-cpu-µs"] = processTreeCPU(m.t, s.db.server.pid)
+	f["statements"] = s.db.server.countStatements(m.t, "%")
 	if s.route.link != nil {
 		f["round-trips"] = float64(s.route.link.RoundTrips())
 	}
 	return f
 }
 
-// per ends the measurement, and returns what was used for each of n operations. other-cores is what the rest of the machine used
+// stopAndDivide ends the measurement, and returns what was used for each of n operations. other-cores is what the rest of the machine used
 // meanwhile, which shows a disturbed run.
-func (m *meter) per(n float64, operation string) figures {
+func (m *usageMeter) stopAndDivide(n float64, operation string) figures {
 	f := make(figures)
 	if m.stopProbe != nil {
 		delay, pings := m.stopProbe()
 		f["delay-ms"] = delay
 		m.before["round-trips"] += pings
 	}
-	used := m.totals()
+	used := m.readCounters()
 	for unit := range used {
 		used[unit] -= m.before[unit]
 	}
@@ -95,16 +95,16 @@ func (m *meter) per(n float64, operation string) figures {
 	for unit, amount := range used {
 		f[unit+"/"+operation] = amount / n
 	}
-	if db := m.system.db; db != nil && m.profile != "" {
-		list := db.server.dearest(m.t, n)
-		fmt.Fprintf(os.Stderr, "\n%s\n%s", m.profile, list) // the log of a benchmark is cut after ten lines
-		require.NoError(m.t, os.WriteFile(m.profile+".txt", []byte(list), 0o600))
+	if db := m.system.db; db != nil && m.profilePath != "" {
+		list := db.server.slowestStatements(m.t, n)
+		fmt.Fprintf(os.Stderr, "\n%s\n%s", m.profilePath, list) // the log of a benchmark is cut after ten lines
+		require.NoError(m.t, os.WriteFile(m.profilePath+".txt", []byte(list), 0o600))
 	}
 	return f
 }
 
-// cpu returns the CPU time of a process in microseconds.
-func cpu(t testing.TB, pid int) float64 {
+// processCPU returns the CPU time of a process in microseconds.
+func processCPU(t testing.TB, pid int) float64 {
 	p, err := procfs.NewProc(pid)
 	require.NoError(t, err)
 	stat, err := p.Stat()
@@ -112,8 +112,8 @@ func cpu(t testing.TB, pid int) float64 {
 	return stat.CPUTime() * 1e6
 }
 
-// cpuOfMachine returns how long all cores together have been busy, or taken by the hypervisor, in microseconds.
-func cpuOfMachine(t testing.TB) float64 {
+// machineCPU returns how long all cores together have been busy, or taken by the hypervisor, in microseconds.
+func machineCPU(t testing.TB) float64 {
 	fs, err := procfs.NewDefaultFS()
 	require.NoError(t, err)
 	stat, err := fs.Stat()
@@ -122,8 +122,8 @@ func cpuOfMachine(t testing.TB) float64 {
 	return (c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal) * 1e6
 }
 
-// cpuWithChildren adds the time of the children of a process, running and ended.
-func cpuWithChildren(t testing.TB, pid int) (micros float64) {
+// processTreeCPU adds the time of the children of a process, running and ended.
+func processTreeCPU(t testing.TB, pid int) (micros float64) {
 	const microsPerTick = 1e6 / 100 // USER_HZ is the same on every Linux
 	all, err := procfs.AllProcs()
 	require.NoError(t, err)

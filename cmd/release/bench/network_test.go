@@ -12,25 +12,27 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// route is the way from nodes to a database.
-type route struct {
+// databaseRoute is the way from nodes to a database.
+type databaseRoute struct {
 	address string
 	// link is nil without a delay.
 	link *postgrestest.Link
 }
 
-// network makes the route to a database.
-type network func(t testing.TB, database string) route
+// routeFactory makes the route to a database.
+type routeFactory func(t testing.TB, database string) databaseRoute
 
-func loopback(_ testing.TB, database string) route { return route{address: database} }
-
-func pooled(t testing.TB, database string) route {
-	return route{address: postgrestest.Pooler(t, database, "transaction")}
+func loopbackRoute(_ testing.TB, database string) databaseRoute {
+	return databaseRoute{address: database}
 }
 
-func delayed(t testing.TB, database string) route {
+func pgBouncerRoute(t testing.TB, database string) databaseRoute {
+	return databaseRoute{address: postgrestest.Pooler(t, database, "transaction")}
+}
+
+func delayedRoute(t testing.TB, database string) databaseRoute {
 	link := postgrestest.StartLink(t, database, time.Millisecond)
-	return route{address: link.Address, link: link}
+	return databaseRoute{address: link.Address, link: link}
 }
 
 // probeDelay pings a database through a link and directly, 20 times a second: on a busy machine a link adds more than it was told to.

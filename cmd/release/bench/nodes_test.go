@@ -19,8 +19,8 @@ func startNodes(t testing.TB, p nodetest.Program, dir string, count int, args ..
 	return p.StartCluster(t, dir, slices.Repeat([]string{"all"}, count), append(args, "--log-format", "json")...)
 }
 
-// adminPage returns a page of the admin port.
-func adminPage(n *nodetest.Node, path string) ([]byte, error) {
+// getAdminPage returns a page of the admin port.
+func getAdminPage(n *nodetest.Node, path string) ([]byte, error) {
 	r, err := http.NewRequest(http.MethodGet, "http://"+n.Admin+path, nil)
 	if err != nil {
 		return nil, err
@@ -38,14 +38,14 @@ func adminPage(n *nodetest.Node, path string) ([]byte, error) {
 	return io.ReadAll(response.Body)
 }
 
-// scrape returns the sum of each series over the nodes, by its name with labels and by its name alone.
-func scrape(t testing.TB, nodes []*nodetest.Node) figures {
+// scrapeMetrics returns the sum of each series over the nodes, by its name with labels and by its name alone.
+func scrapeMetrics(t testing.TB, nodes []*nodetest.Node) figures {
 	sums := make(figures)
 	for _, n := range nodes {
 		if n.Admin == "" { // the peer has no admin port
 			continue
 		}
-		page, err := adminPage(n, "/metrics")
+		page, err := getAdminPage(n, "/metrics")
 		require.NoError(t, err)
 		for line := range strings.Lines(string(page)) {
 			if strings.HasPrefix(line, "#") {

@@ -13,35 +13,35 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// shop places orders in a system, and knows how many each customer has placed.
-type shop struct {
+// orderDriver places orders in a system, and knows how many each customer has placed.
+type orderDriver struct {
 	*system
-	t      testing.TB
-	placed []atomic.Int64
+	t                testing.TB
+	ordersByCustomer []atomic.Int64
 }
 
 // warmUp has every node verify every token, open its connections and prepare its statements.
-func warmUp(t testing.TB, s *system) *shop {
-	sh := &shop{system: s, t: t, placed: make([]atomic.Int64, len(s.customers))}
+func warmUp(t testing.TB, s *system) *orderDriver {
+	driver := &orderDriver{system: s, t: t, ordersByCustomer: make([]atomic.Int64, len(s.customers))}
 	for _, n := range s.nodes {
-		require.NoError(t, sh.checkSums(n))
+		require.NoError(t, driver.checkSums(n))
 	}
-	s.awaitEffects(t, sh.placeOrders(times(2*connections)).wait(t))
-	s.awaitSettled(t)
-	return sh
+	s.awaitEffects(t, driver.placeOrders(forCount(2*loadConnections)).wait(t))
+	s.awaitNoPending(t)
+	return driver
 }
 
-func (s *shop) placeOrders(more func(int) bool) *load {
+func (s *orderDriver) placeOrders(more func(int) bool) *load {
 	return startLoad(s.t, s.nodes, more, func(c *client, _ int) error {
-		who := rand.N(len(s.customers))
-		s.placed[who].Add(1)
-		return c.placeOrder(s.customers[who])
+		index := rand.N(len(s.customers))
+		s.ordersByCustomer[index].Add(1)
+		return c.placeOrder(s.customers[index])
 	})
 }
 
 // checkSums reads every customer from a node, and compares the sums with the orders that were placed.
-func (s *shop) checkSums(at *nodetest.Node) error {
-	l := startLoad(s.t, []*nodetest.Node{at}, times(len(s.customers)), func(c *client, i int) error {
+func (s *orderDriver) checkSums(at *nodetest.Node) error {
+	l := startLoad(s.t, []*nodetest.Node{at}, forCount(len(s.customers)), func(c *client, i int) error {
 		if err := c.getUser(s.customers[i]); err != nil {
 			return err
 		}
@@ -52,7 +52,7 @@ func (s *shop) checkSums(at *nodetest.Node) error {
 		if err := json.Unmarshal(c.body.Bytes(), &got); err != nil {
 			return err
 		}
-		if want := s.placed[i].Load(); got.Count != want || got.Totals["EUR"] != want*orderTotal {
+		if want := s.ordersByCustomer[i].Load(); got.Count != want || got.Totals["EUR"] != want*orderTotal {
 			return fmt.Errorf("%s miscounted: a user placed %d orders and has %s", s.name, want, &c.body)
 		}
 		return nil
@@ -64,7 +64,7 @@ func (s *shop) checkSums(at *nodetest.Node) error {
 func (s *system) awaitEffects(t testing.TB, n float64) {
 	seen, at := 0.0, time.Now()
 	await(t, "the last effect", time.Hour, func() bool {
-		if now := s.effects(); now > seen {
+		if now := s.countEffects(); now > seen {
 			seen, at = now, time.Now()
 		}
 		require.Less(t, time.Since(at), time.Minute, "%s is stuck at %.0f of %.0f effects", s.name, seen, n)
@@ -72,44 +72,44 @@ func (s *system) awaitEffects(t testing.TB, n float64) {
 	})
 }
 
-func (s *system) awaitSettled(t testing.TB) {
-	await(t, "all work to be marked as done", time.Minute, func() bool { return s.unsettled() == 0 })
+func (s *system) awaitNoPending(t testing.TB) {
+	await(t, "all work to be marked as done", time.Minute, func() bool { return s.countPending() == 0 })
 }
 
 // measureOrders places orders at full load for some time. The clock stops at the last effect.
 func measureOrders(t testing.TB, s *system, d time.Duration) figures {
-	sh := warmUp(t, s)
-	earlier, before := s.effects(), scrape(t, s.nodes)
-	m := startMeter(t, s, d)
+	driver := warmUp(t, s)
+	earlier, before := s.countEffects(), scrapeMetrics(t, s.nodes)
+	m := startUsageMeter(t, s, d)
 	began := time.Now()
-	l := sh.placeOrders(during(d))
-	backlog := watchBacklog(l, d, func() float64 { return s.effects() - earlier })
+	l := driver.placeOrders(forDuration(d))
+	backlog := sampleBacklog(l, d, func() float64 { return s.countEffects() - earlier })
 	orders := l.wait(t)
 	s.awaitEffects(t, earlier+orders)
 	took := time.Since(began)
-	s.awaitSettled(t)
+	s.awaitNoPending(t)
 
-	f := m.per(orders, "order")
+	f := m.stopAndDivide(orders, "order")
 	f["orders/s"] = orders / took.Seconds()
 	f["answers/s"] = orders / l.took.Seconds()
 	f["refusals/order"] = float64(l.retries.Load()) / orders
 	if s.name == "holon" {
-		after := scrape(t, s.nodes)
+		after := scrapeMetrics(t, s.nodes)
 		grown := func(series string) float64 { return after[series] - before[series] }
-		require.GreaterOrEqual(t, grown(lagCount), orders, "the histogram of the lag lacks events")
+		require.GreaterOrEqual(t, grown(lagCountSeries), orders, "the histogram of the lag lacks events")
 		// An event that two nodes deliver is in the histogram twice. It counts as late if either delivery was.
-		f["%-within-1s"] = 100 * max(0, 1-(grown(lagCount)-grown(lagOneSecond))/orders)
-		f["mean-lag-ms"] = 1000 * grown(lagSum) / grown(lagCount)
-		f["runs/event"] = s.db.server.statements(t, "%INSERT INTO user_orders%") / orders
+		f["%-within-1s"] = 100 * max(0, 1-(grown(lagCountSeries)-grown(lagOneSecondSeries))/orders)
+		f["mean-lag-ms"] = 1000 * grown(lagSumSeries) / grown(lagCountSeries)
+		f["runs/event"] = s.db.server.countStatements(t, "%INSERT INTO user_orders%") / orders
 		f["retries/order"] = grown("holon_storage_retries_total") / orders
 		f["backlog-start"], f["backlog-end"] = median(backlog[:len(backlog)/4+1]), median(backlog[len(backlog)*3/4:])
 	}
-	require.NoError(t, sh.checkSums(s.nodes[0]))
+	require.NoError(t, driver.checkSums(s.nodes[0]))
 	return f
 }
 
-// watchBacklog returns how many answered orders lacked their effect, at 20 moments during a load.
-func watchBacklog(l *load, d time.Duration, effects func() float64) (backlog []float64) {
+// sampleBacklog returns how many answered orders lacked their effect, at 20 moments during a load.
+func sampleBacklog(l *load, d time.Duration, effects func() float64) (backlog []float64) {
 	tick := time.NewTicker(d / 20)
 	defer tick.Stop()
 	for {
@@ -121,17 +121,17 @@ func watchBacklog(l *load, d time.Duration, effects func() float64) (backlog []f
 			}
 		}
 		done := effects()
-		backlog = append(backlog, max(0, float64(l.answered.Load())-done))
+		backlog = append(backlog, max(0, float64(l.completed.Load())-done))
 	}
 }
 
 // measureReads reads random users at full load for some time.
 func measureReads(t testing.TB, s *system, d time.Duration) figures {
 	warmUp(t, s)
-	m := startMeter(t, s, d)
-	l := startLoad(t, s.nodes, during(d), func(c *client, _ int) error { return c.getUser(s.customers[rand.N(len(s.customers))]) })
+	m := startUsageMeter(t, s, d)
+	l := startLoad(t, s.nodes, forDuration(d), func(c *client, _ int) error { return c.getUser(s.customers[rand.N(len(s.customers))]) })
 	reads := l.wait(t)
-	f := m.per(reads, "read")
+	f := m.stopAndDivide(reads, "read")
 	f["reads/s"] = reads / l.took.Seconds()
 	return f
 }
@@ -140,10 +140,10 @@ func measureReads(t testing.TB, s *system, d time.Duration) figures {
 func measureIdle(t testing.TB, s *system, d time.Duration) figures {
 	warmUp(t, s)
 	<-time.After(d / 2)
-	m, before, began := startMeter(t, s, d), s.db.server.logged(t), time.Now()
+	m, before, began := startUsageMeter(t, s, d), s.db.server.countLoggedStatements(t), time.Now()
 	<-time.After(d)
 	nodeSeconds := time.Since(began).Seconds() * float64(len(s.nodes))
-	f := m.per(nodeSeconds, "s/node")
-	f["statements/s/node"] = (s.db.server.logged(t) - before) / nodeSeconds
+	f := m.stopAndDivide(nodeSeconds, "s/node")
+	f["statements/s/node"] = (s.db.server.countLoggedStatements(t) - before) / nodeSeconds
 	return f
 }

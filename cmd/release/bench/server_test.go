@@ -11,25 +11,25 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// server is a PostgreSQL server that syncs its commits and counts its statements.
-type server struct {
+// postgresServer is a PostgreSQL server that syncs its commits and counts its statements.
+type postgresServer struct {
 	*postgrestest.Server
 	pid int
 	// control is a session in a database that no system uses.
 	control *sql.DB
 }
 
-func startServer(t testing.TB, settings ...string) *server {
+func startPostgres(t testing.TB, settings ...string) *postgresServer {
 	settings = append(settings, "fsync=on", "shared_buffers=512MB", "max_wal_size=4GB", "shared_preload_libraries=pg_stat_statements")
-	s := &server{Server: postgrestest.Start(t, settings...)}
-	s.control = observe(t, s.Database(t))
+	s := &postgresServer{Server: postgrestest.Start(t, settings...)}
+	s.control = openUntracked(t, s.Database(t))
 	execute(t, s.control, "CREATE EXTENSION pg_stat_statements")
-	s.pid = int(number(t, s.control, `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)::int`))
+	s.pid = int(queryNumber(t, s.control, `SELECT split_part(pg_read_file('postmaster.pid'), E'\n', 1)::int`))
 	return s
 }
 
-// observe opens a database for the benchmark's own statements, which the server does not count.
-func observe(t testing.TB, address string) *sql.DB {
+// openUntracked opens a database for the benchmark's own statements, which the server does not count.
+func openUntracked(t testing.TB, address string) *sql.DB {
 	db, err := sql.Open("pgx", address+"?pg_stat_statements.track=none&log_statement=none")
 	require.NoError(t, err)
 	t.Cleanup(func() { db.Close() })
@@ -42,7 +42,7 @@ func execute(t testing.TB, db *sql.DB, statement string, args ...any) {
 	require.NoError(t, err, statement)
 }
 
-func number(t testing.TB, db *sql.DB, query string, args ...any) (n float64) {
+func queryNumber(t testing.TB, db *sql.DB, query string, args ...any) (n float64) {
 	t.Helper()
 	require.NoError(t, db.QueryRow(query, args...).Scan(&n), query)
 	return n
@@ -51,34 +51,34 @@ func number(t testing.TB, db *sql.DB, query string, args ...any) (n float64) {
 // database is a new database, which is dropped at the end so that autovacuum and checkpoints do not work on it later.
 type database struct {
 	*sql.DB
-	server  *server
+	server  *postgresServer
 	address string
 }
 
-func (s *server) database(t testing.TB) *database {
+func (s *postgresServer) newDatabase(t testing.TB) *database {
 	address := s.Database(t)
 	parsed, err := url.Parse(address)
 	require.NoError(t, err)
 	t.Cleanup(func() { execute(t, s.control, "DROP DATABASE "+parsed.Path[1:]+" (FORCE)") })
-	return &database{DB: observe(t, address), server: s, address: address}
+	return &database{DB: openUntracked(t, address), server: s, address: address}
 }
 
-func (s *server) resetStatements(t testing.TB) {
+func (s *postgresServer) resetStatements(t testing.TB) {
 	execute(t, s.control, "SELECT pg_stat_statements_reset()")
 }
 
-// statements returns how many statements that match a LIKE pattern have succeeded since the reset, committed or not.
-func (s *server) statements(t testing.TB, pattern string) float64 {
-	return number(t, s.control, "SELECT coalesce(sum(calls), 0) FROM pg_stat_statements WHERE query LIKE $1", pattern)
+// countStatements returns how many statements that match a LIKE pattern have succeeded since the reset, committed or not.
+func (s *postgresServer) countStatements(t testing.TB, pattern string) float64 {
+	return queryNumber(t, s.control, "SELECT coalesce(sum(calls), 0) FROM pg_stat_statements WHERE query LIKE $1", pattern)
 }
 
-// logged returns how many statements are in the log of a server that has one. Unlike pg_stat_statements, it has each BEGIN and COMMIT.
-func (s *server) logged(t testing.TB) float64 {
-	return number(t, s.control, `SELECT regexp_count(pg_read_file(pg_current_logfile()), 'LOG:  (statement|execute)')`)
+// countLoggedStatements returns how many statements are in the log of a server that has one. Unlike pg_stat_statements, it has each BEGIN and COMMIT.
+func (s *postgresServer) countLoggedStatements(t testing.TB) float64 {
+	return queryNumber(t, s.control, `SELECT regexp_count(pg_read_file(pg_current_logfile()), 'LOG:  (statement|execute)')`)
 }
 
-// dearest lists the statements that took the most time since the reset, with their costs for each of n operations.
-func (s *server) dearest(t testing.TB, n float64) string {
+// slowestStatements lists the statements that took the most time since the reset, with their costs for each of n operations.
+func (s *postgresServer) slowestStatements(t testing.TB, n float64) string {
 	rows, err := s.control.Query(`SELECT calls, total_exec_time * 1000, rows, shared_blks_hit + shared_blks_read, max_exec_time,
 		left(regexp_replace(regexp_replace(query, '^--[^\n]*', ''), '\s+', ' ', 'g'), 110) FROM pg_stat_statements ORDER BY total_exec_time DESC LIMIT 25`)
 	require.NoError(t, err)

@@ -19,80 +19,80 @@ type system struct {
 	nodes []*nodetest.Node
 	// db is nil with files.
 	db    *database
-	route route
-	// effects returns how many events or jobs have had their effect.
-	effects func() float64
-	// unsettled returns how many are not yet marked as done.
-	unsettled func() float64
+	route databaseRoute
+	// countEffects returns how many events or jobs have had their effect.
+	countEffects func() float64
+	// countPending returns how many are not yet marked as done.
+	countPending func() float64
 
 	customers []customer
 }
 
-// setup is the size of a system, and how it reaches the server.
-type setup struct {
+// systemConfig is the size of a system, and how it reaches the server.
+type systemConfig struct {
 	nodes, users int
-	via          network
+	newRoute     routeFactory
 }
 
 // The series of holon's histogram of the time from announcing an order to its effect.
 const (
-	lagCount     = `holon_event_lag_seconds_count{subscriber="user.orders"}`
-	lagSum       = `holon_event_lag_seconds_sum{subscriber="user.orders"}`
-	lagOneSecond = `holon_event_lag_seconds_bucket{subscriber="user.orders",le="1"}`
+	lagCountSeries     = `holon_event_lag_seconds_count{subscriber="user.orders"}`
+	lagSumSeries       = `holon_event_lag_seconds_sum{subscriber="user.orders"}`
+	lagOneSecondSeries = `holon_event_lag_seconds_bucket{subscriber="user.orders",le="1"}`
 )
 
-// startOnServer starts the nodes of one of holon's programs on a new database.
-func startOnServer(t testing.TB, on *server, p nodetest.Program, dir string, with setup) *system {
-	s := &system{name: "holon", db: on.database(t)}
+// startOnPostgres starts the nodes of one of holon's programs on a new database.
+func startOnPostgres(t testing.TB, pg *postgresServer, p nodetest.Program, dir string, cfg systemConfig) *system {
+	s := &system{name: "holon", db: pg.newDatabase(t)}
 	p.Run(t, "db", "init", s.db.address)
-	s.route = with.via(t, s.db.address)
-	s.nodes = startNodes(t, p, dir, with.nodes, "--database", s.route.address)
+	s.route = cfg.newRoute(t, s.db.address)
+	s.nodes = startNodes(t, p, dir, cfg.nodes, "--database", s.route.address)
 	return s
 }
 
-// query returns a function that asks the system's database for a number.
-func (s *system) query(t testing.TB, query string) func() float64 {
-	return func() float64 { return number(t, s.db.DB, query) }
+// numberQuery returns a function that asks the system's database for a number.
+func (s *system) numberQuery(t testing.TB, query string) func() float64 {
+	return func() float64 { return queryNumber(t, s.db.DB, query) }
 }
 
-func startHolon(t testing.TB, on *server, with setup) *system {
-	s := startOnServer(t, on, nodetest.Holon(t), t.TempDir(), with)
-	s.customers = addAccounts(t, with.users, tables{s.db.DB, `"user".`}, tables{s.db.DB, `"order".`})
+func startHolon(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
+	s := startOnPostgres(t, pg, nodetest.Holon(t), t.TempDir(), cfg)
+	s.customers = addAccounts(t, cfg.users, moduleTables{s.db.DB, `"user".`}, moduleTables{s.db.DB, `"order".`})
 	execute(t, s.db.DB, `VACUUM ANALYZE "user".accounts, "order".customers`)
-	s.effects = s.query(t, `SELECT coalesce(sum(split_part(order_sums, ' ', 2)::bigint), 0) FROM "user".accounts WHERE order_sums <> ''`)
-	s.unsettled = s.query(t, `SELECT count(*) FROM "order".deliveries`)
+	s.countEffects = s.numberQuery(t, `SELECT coalesce(sum(split_part(order_sums, ' ', 2)::bigint), 0) FROM "user".accounts WHERE order_sums <> ''`)
+	s.countPending = s.numberQuery(t, `SELECT count(*) FROM "order".deliveries`)
 	return s
 }
 
-func startFiles(t testing.TB, users int) *system {
+func startHolonOnSQLite(t testing.TB, users int) *system {
 	dir := t.TempDir()
 	startNodes(t, nodetest.Holon(t), dir, 1)[0].Stop()
-	open := func(file string) tables {
+	open := func(file string) moduleTables {
 		db, err := sql.Open("sqlite", filepath.Join(dir, file))
 		require.NoError(t, err)
 		db.SetMaxIdleConns(0) // the node gets the file back after each statement
 		t.Cleanup(func() { db.Close() })
-		return tables{db: db}
+		return moduleTables{db: db}
 	}
 	s := &system{name: "files", customers: addAccounts(t, users, open("user.db"), open("order.db"))}
 	s.nodes = startNodes(t, nodetest.Holon(t), dir, 1)
-	s.effects = func() float64 { return scrape(t, s.nodes)[lagCount] }
-	s.unsettled = func() float64 { return scrape(t, s.nodes)["holon_event_backlog"] }
+	s.countEffects = func() float64 { return scrapeMetrics(t, s.nodes)[lagCountSeries] }
+	s.countPending = func() float64 { return scrapeMetrics(t, s.nodes)["holon_event_backlog"] }
 	return s
 }
 
 // startPeer starts one process, whatever the setup says.
-func startPeer(t testing.TB, on *server, with setup) *system {
+func startPeer(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
 	public, private, err := ed25519.GenerateKey(nil)
 	require.NoError(t, err)
-	s := &system{name: "peer", db: on.database(t), customers: newCustomers(t, with.users, "peer", private)}
-	s.route = with.via(t, s.db.address)
+	s := &system{name: "peer", db: pg.newDatabase(t), customers: newCustomers(t, cfg.users, "peer", private)}
+	s.route = cfg.newRoute(t, s.db.address)
 	peer := nodetest.Spawn(t, nodetest.Build(t, "cmd/release/bench/peer").Command("-database", s.route.address, "-key", hex.EncodeToString(public)))
 	peer.URL = "http://" + peer.AwaitOutputMatch(`listening on (\S+)\n`)[1]
 	s.nodes = []*nodetest.Node{peer}
-	insert(t, s.db.DB, "users (id, name, email)", "('%[1]s', 'Ada Lovelace', '%[1]s@example.com')", s.customers)
+	insertCustomerRows(t, s.db.DB, "users (id, name, email)", "('%[1]s', 'Ada Lovelace', '%[1]s@example.com')", s.customers)
 	execute(t, s.db.DB, "VACUUM ANALYZE users")
-	s.effects = s.query(t, "SELECT sum(order_count) FROM users")
-	s.unsettled = s.query(t, "SELECT count(*) FROM river_job WHERE state IN ('available', 'running', 'retryable')")
+	s.countEffects = s.numberQuery(t, "SELECT sum(order_count) FROM users")
+	s.countPending = s.numberQuery(t, "SELECT count(*) FROM river_job WHERE state IN ('available', 'running', 'retryable')")
 	return s
 }

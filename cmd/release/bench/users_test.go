@@ -36,8 +36,8 @@ func newCustomers(t testing.TB, count int, keyID string, key ed25519.PrivateKey)
 	return customers
 }
 
-// insert adds a row for each customer. In row, %[1]s stands for the id.
-func insert(t testing.TB, db *sql.DB, into, row string, customers []customer) {
+// insertCustomerRows adds a row for each customer. In row, %[1]s stands for the id.
+func insertCustomerRows(t testing.TB, db *sql.DB, into, row string, customers []customer) {
 	rows := make([]string, len(customers))
 	for i, c := range customers {
 		rows[i] = fmt.Sprintf(row, c.id)
@@ -45,21 +45,21 @@ func insert(t testing.TB, db *sql.DB, into, row string, customers []customer) {
 	execute(t, db, "INSERT INTO "+into+" VALUES "+strings.Join(rows, ", "))
 }
 
-// tables is where a module has its data: a file, or a schema of a database.
-type tables struct {
+// moduleTables is where a module has its data: a file, or a schema of a database.
+type moduleTables struct {
 	db     *sql.DB
 	prefix string
 }
 
 // addAccounts writes what holon has of users after their sign-up.
-func addAccounts(t testing.TB, count int, users, orders tables) []customer {
+func addAccounts(t testing.TB, count int, users, orders moduleTables) []customer {
 	var keyID string
 	var key []byte
 	require.NoError(t, users.db.QueryRow("SELECT id, private_key FROM "+users.prefix+"signing_keys WHERE state = 'current'").Scan(&keyID, &key))
 	customers := newCustomers(t, count, keyID, key)
 	const hashLength = 97
-	insert(t, users.db, users.prefix+"accounts (id, name, email, email_key, password_hash, admin, version, created_at, updated_at)",
+	insertCustomerRows(t, users.db, users.prefix+"accounts (id, name, email, email_key, password_hash, admin, version, created_at, updated_at)",
 		"('%[1]s', 'Ada Lovelace', '%[1]s@example.com', '%[1]s@example.com', '"+strings.Repeat("-", hashLength)+"', false, 1, 1, 1)", customers)
-	insert(t, orders.db, orders.prefix+"customers (user_id, version, deleted)", "('%[1]s', 1, false)", customers)
+	insertCustomerRows(t, orders.db, orders.prefix+"customers (user_id, version, deleted)", "('%[1]s', 1, false)", customers)
 	return customers
 }

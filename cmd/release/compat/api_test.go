@@ -18,11 +18,11 @@ var update = flag.Bool("update", false, "record the present API as that of a new
 
 // TestAPI checks that programs which compiled with the latest release still compile.
 func TestAPI(t *testing.T) {
-	imports, err := holon()
+	imports, err := currentImporter()
 	require.NoError(t, err)
-	paths, err := importable()
+	paths, err := publicPackages()
 	require.NoError(t, err)
-	files, err := filepath.Glob(apiFile("*"))
+	files, err := filepath.Glob(releasedAPIFile("*"))
 	require.NoError(t, err)
 	require.NotEmpty(t, files)
 	released := make(map[string][]byte)
@@ -31,49 +31,49 @@ func TestAPI(t *testing.T) {
 		released[path], err = os.ReadFile(file)
 		require.NoError(t, err)
 	}
-	require.Empty(t, broken(t, released, imports, paths), `Programs written for the latest release would no longer compile.
+	require.Empty(t, incompatibleChanges(t, released, imports, paths), `Programs written for the latest release would no longer compile.
 Keep the names that they use, and add the new ones beside them. A type may move if it leaves an alias.`)
 	if *update {
 		for _, file := range files {
 			require.NoError(t, os.Remove(file))
 		}
-		for path, text := range declareAll(t, imports, paths, false) {
-			require.NoError(t, os.WriteFile(apiFile(path), text, 0o644))
+		for path, text := range renderAPI(t, imports, paths, false) {
+			require.NoError(t, os.WriteFile(releasedAPIFile(path), text, 0o644))
 		}
 	}
 }
 
-// apiFile is where the released API of a package is kept.
-func apiFile(path string) string {
+// releasedAPIFile is where the released API of a package is kept.
+func releasedAPIFile(path string) string {
 	return filepath.Join("testdata", "api", strings.ReplaceAll(strings.TrimPrefix(path, "holon/"), "/", "_")+".go")
 }
 
-// broken lists the incompatible changes from a released API to the present packages, which have these paths.
-func broken(t *testing.T, released map[string][]byte, now types.Importer, paths []string) (faults []string) {
+// incompatibleChanges lists the incompatible changes from a released API to the present packages, which have these paths.
+func incompatibleChanges(t *testing.T, released map[string][]byte, now types.Importer, paths []string) (changes []string) {
 	t.Helper()
-	before := parsed(t, released, now)
+	before := sourceImporter(t, released, now)
 	oldPaths := slices.DeleteFunc(slices.Collect(maps.Keys(released)), isInternal)
 	for _, path := range oldPaths {
 		if !slices.Contains(paths, path) {
-			faults = append(faults, "package "+path+": removed")
+			changes = append(changes, "package "+path+": removed")
 		}
 	}
-	for _, change := range apidiff.Changes(merged(t, before, oldPaths), merged(t, now, paths)).Changes {
+	for _, change := range apidiff.Changes(mergeIntoOnePackage(t, before, oldPaths), mergeIntoOnePackage(t, now, paths)).Changes {
 		if !change.Compatible {
-			faults = append(faults, change.Message)
+			changes = append(changes, change.Message)
 		}
 	}
-	return faults
+	return changes
 }
 
-// merged returns the API of several packages as one package, because apidiff follows aliases only within a package. The merged
+// mergeIntoOnePackage returns the API of several packages as one package, because apidiff follows aliases only within a package. The merged
 // declarations are unexported. Each name that programs can import gets an exported entry, such as "Exported holon/cmd.Main".
-func merged(t *testing.T, imports types.Importer, paths []string) *types.Package {
+func mergeIntoOnePackage(t *testing.T, imports types.Importer, paths []string) *types.Package {
 	t.Helper()
-	all, err := parsed(t, declareAll(t, imports, paths, true), imports).Import(mergedPath)
+	all, err := sourceImporter(t, renderAPI(t, imports, paths, true), imports).Import(mergedPath)
 	require.NoError(t, err)
 	for _, path := range paths {
-		for _, original := range exported(t, imports, path) {
+		for _, original := range exportedObjects(t, imports, path) {
 			name := "Exported " + path + "." + original.Name()
 			switch o := all.Scope().Lookup(mergedName(original)).(type) {
 			case *types.Const:

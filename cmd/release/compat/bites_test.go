@@ -10,8 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestAPIBites plants faults: a test that cannot fail holds nothing.
-func TestAPIBites(t *testing.T) {
+// TestAPICheckFindsBreakingChanges plants faults: a test that cannot fail holds nothing.
+func TestAPICheckFindsBreakingChanges(t *testing.T) {
 	const before = `package shop
 
 import "context"
@@ -72,8 +72,8 @@ type Kind string
 	}
 }
 
-// TestAliases moves types to other packages. The users of shop and till notice only if a member is missing.
-func TestAliases(t *testing.T) {
+// TestAPICheckFollowsAliases moves types to other packages. The users of shop and till notice only if a member is missing.
+func TestAPICheckFollowsAliases(t *testing.T) {
 	const (
 		moving = "type Cart struct{ Size int }\nfunc (Cart) Add(Cart) {}\ntype Box[T any] struct{}\nfunc (Box[T]) Put(T) {}\n"
 		till   = "package till\nimport \"holon/shop\"\ntype Till struct{ shop.Cart }\nfunc Pay(shop.Box[shop.Cart])\n"
@@ -101,19 +101,19 @@ func TestAliases(t *testing.T) {
 // requireChange records the packages before as a release, and compares them with those of now. If want is empty, nothing may break.
 func requireChange(t *testing.T, want string, before, now map[string]string) {
 	t.Helper()
-	rest, err := holon()
+	fallback, err := currentImporter()
 	require.NoError(t, err)
 	load := func(sources map[string]string) (types.Importer, []string) {
 		texts := make(map[string][]byte)
 		for path, text := range sources {
 			texts["holon/"+path] = []byte(text)
 		}
-		return parsed(t, texts, rest), slices.DeleteFunc(slices.Collect(maps.Keys(texts)), isInternal)
+		return sourceImporter(t, texts, fallback), slices.DeleteFunc(slices.Collect(maps.Keys(texts)), isInternal)
 	}
 	imports, paths := load(before)
-	released := declareAll(t, imports, paths, false)
+	released := renderAPI(t, imports, paths, false)
 	imports, paths = load(now)
-	if faults := broken(t, released, imports, paths); want == "" {
+	if faults := incompatibleChanges(t, released, imports, paths); want == "" {
 		require.Empty(t, faults)
 	} else {
 		require.Contains(t, strings.Join(faults, "\n"), want)

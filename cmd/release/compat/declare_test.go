@@ -15,19 +15,19 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// declarations are a package's exported API in Go, without bodies and without what is unexported: text that people can review
+// packageAPI are a package's exported API in Go, without bodies and without what is unexported: text that people can review
 // and the type checker can read.
-type declarations struct {
+type packageAPI struct {
 	name string
 	// texts has the declaration of each name.
 	texts   map[string]string
 	imports map[string]string
-	all     api
+	set     apiSet
 }
 
-// api has the declarations of several packages, by their paths.
-type api struct {
-	packages map[string]*declarations
+// apiSet has the declarations of several packages, by their paths.
+type apiSet struct {
+	packages map[string]*packageAPI
 	// merge puts the declarations of all of holon's packages into the one package mergedPath.
 	merge bool
 }
@@ -39,16 +39,16 @@ func mergedName(o types.Object) string {
 	return strings.ReplaceAll(o.Pkg().Path(), "/", "_") + "_" + o.Name()
 }
 
-// declareAll writes the API of these packages, by path. It adds the types of internal packages that this API hands out, because
+// renderAPI writes the API of these packages, by path. It adds the types of internal packages that this API hands out, because
 // programs can use their fields and methods too.
-func declareAll(t *testing.T, imports types.Importer, paths []string, merge bool) map[string][]byte {
+func renderAPI(t *testing.T, imports types.Importer, paths []string, merge bool) map[string][]byte {
 	t.Helper()
-	all := api{packages: make(map[string]*declarations), merge: merge}
+	all := apiSet{packages: make(map[string]*packageAPI), merge: merge}
 	for _, path := range paths {
 		p, err := imports.Import(path)
 		require.NoError(t, err)
-		all.of(p) // also if it exports nothing
-		for _, o := range exported(t, imports, path) {
+		all.forPackage(p) // also if it exports nothing
+		for _, o := range exportedObjects(t, imports, path) {
 			all.add(o)
 		}
 	}
@@ -61,7 +61,7 @@ func declareAll(t *testing.T, imports types.Importer, paths []string, merge bool
 	return texts
 }
 
-func exported(t *testing.T, imports types.Importer, path string) (objects []types.Object) {
+func exportedObjects(t *testing.T, imports types.Importer, path string) (objects []types.Object) {
 	t.Helper()
 	p, err := imports.Import(path)
 	require.NoError(t, err)
@@ -73,31 +73,31 @@ func exported(t *testing.T, imports types.Importer, path string) (objects []type
 	return objects
 }
 
-func (a api) of(p *types.Package) *declarations {
+func (a apiSet) forPackage(p *types.Package) *packageAPI {
 	path, name := p.Path(), p.Name()
 	if a.merge {
 		path, name = mergedPath, mergedPath
 	}
 	if a.packages[path] == nil {
-		a.packages[path] = &declarations{name: name, texts: make(map[string]string), imports: make(map[string]string), all: a}
+		a.packages[path] = &packageAPI{name: name, texts: make(map[string]string), imports: make(map[string]string), set: a}
 	}
 	return a.packages[path]
 }
 
 // add declares an object, and the types that its declaration names. It returns the declared name.
-func (a api) add(o types.Object) string {
-	d, name := a.of(o.Pkg()), o.Name()
+func (a apiSet) add(o types.Object) string {
+	d, name := a.forPackage(o.Pkg()), o.Name()
 	if a.merge {
 		name = mergedName(o)
 	}
 	if _, has := d.texts[name]; !has {
 		d.texts[name] = "" // a type may name itself
-		d.texts[name] = d.object(name, o)
+		d.texts[name] = d.renderObject(name, o)
 	}
 	return name
 }
 
-func (d *declarations) source() ([]byte, error) {
+func (d *packageAPI) source() ([]byte, error) {
 	text := new(strings.Builder)
 	fmt.Fprintf(text, "package %s\n\n", d.name)
 	for _, name := range slices.Sorted(maps.Keys(d.imports)) {
@@ -113,37 +113,37 @@ func (d *declarations) source() ([]byte, error) {
 	return format.Source([]byte(text.String()))
 }
 
-func (d *declarations) object(name string, o types.Object) string {
+func (d *packageAPI) renderObject(name string, o types.Object) string {
 	switch o := o.(type) {
 	case *types.Const:
 		if b, ok := o.Type().(*types.Basic); ok && b.Info()&types.IsUntyped != 0 {
 			return fmt.Sprintf("const %s = %s", name, o.Val().ExactString())
 		}
-		return fmt.Sprintf("const %s %s = %s", name, d.typ(o.Type()), o.Val().ExactString())
+		return fmt.Sprintf("const %s %s = %s", name, d.renderType(o.Type()), o.Val().ExactString())
 	case *types.Var:
-		return fmt.Sprintf("var %s %s", name, d.typ(o.Type()))
+		return fmt.Sprintf("var %s %s", name, d.renderType(o.Type()))
 	case *types.Func:
-		return "func " + name + d.signature(o)
+		return "func " + name + d.renderSignature(o)
 	case *types.TypeName:
 		if alias, ok := o.Type().(*types.Alias); ok {
-			return fmt.Sprintf("type %s%s = %s", name, d.typeParams(alias.TypeParams()), d.typ(alias.Rhs()))
+			return fmt.Sprintf("type %s%s = %s", name, d.renderTypeParams(alias.TypeParams()), d.renderType(alias.Rhs()))
 		}
-		return d.defined(name, o.Type().(*types.Named))
+		return d.renderDefinedType(name, o.Type().(*types.Named))
 	}
 	panic(fmt.Sprintf("what is %v?", o))
 }
 
-func (d *declarations) typeParams(list *types.TypeParamList) string {
+func (d *packageAPI) renderTypeParams(list *types.TypeParamList) string {
 	var parameters []string
 	for p := range list.TypeParams() {
-		parameters = append(parameters, p.Obj().Name()+" "+d.typ(p.Constraint()))
+		parameters = append(parameters, p.Obj().Name()+" "+d.renderType(p.Constraint()))
 	}
-	return brackets(parameters)
+	return bracketList(parameters)
 }
 
-func (d *declarations) defined(name string, t *types.Named) string {
+func (d *packageAPI) renderDefinedType(name string, t *types.Named) string {
 	text := new(strings.Builder)
-	fmt.Fprintf(text, "type %s%s %s", name, d.typeParams(t.TypeParams()), d.underlying(t))
+	fmt.Fprintf(text, "type %s%s %s", name, d.renderTypeParams(t.TypeParams()), d.renderUnderlying(t))
 	if types.IsInterface(t) {
 		return text.String()
 	}
@@ -153,21 +153,21 @@ func (d *declarations) defined(name string, t *types.Named) string {
 		if !m.Exported() {
 			continue
 		}
-		of, star := m.Signature(), ""
-		if _, pointer := of.Recv().Type().(*types.Pointer); pointer {
+		sig, star := m.Signature(), ""
+		if _, pointer := sig.Recv().Type().(*types.Pointer); pointer {
 			star = "*"
 		}
-		var own []string
-		for p := range of.RecvTypeParams().TypeParams() {
-			own = append(own, p.Obj().Name())
+		var typeParams []string
+		for p := range sig.RecvTypeParams().TypeParams() {
+			typeParams = append(typeParams, p.Obj().Name())
 		}
-		fmt.Fprintf(text, "\nfunc (%s%s%s) %s%s", star, name, brackets(own), m.Name(), d.signature(m))
+		fmt.Fprintf(text, "\nfunc (%s%s%s) %s%s", star, name, bracketList(typeParams), m.Name(), d.renderSignature(m))
 	}
 	return text.String()
 }
 
-// underlying writes what a type is made of, a field or method a line.
-func (d *declarations) underlying(t *types.Named) string {
+// renderUnderlying writes what a type is made of, a field or method a line.
+func (d *packageAPI) renderUnderlying(t *types.Named) string {
 	var lines []string
 	switch u := t.Underlying().(type) {
 	case *types.Struct:
@@ -177,12 +177,12 @@ func (d *declarations) underlying(t *types.Named) string {
 			case !f.Exported() && !f.Embedded():
 				continue
 			case f.Embedded():
-				lines = append(lines, d.typ(f.Type()))
-				if d.all.merge && f.Exported() && strings.HasPrefix(strings.TrimPrefix(d.typ(f.Type()), "*"), "holon_") { // merging has renamed the field
-					lines = append(lines, f.Name()+" "+d.typ(f.Type()))
+				lines = append(lines, d.renderType(f.Type()))
+				if d.set.merge && f.Exported() && strings.HasPrefix(strings.TrimPrefix(d.renderType(f.Type()), "*"), "holon_") { // merging has renamed the field
+					lines = append(lines, f.Name()+" "+d.renderType(f.Type()))
 				}
 			default:
-				lines = append(lines, f.Name()+" "+d.typ(f.Type()))
+				lines = append(lines, f.Name()+" "+d.renderType(f.Type()))
 			}
 			comparable = comparable && types.Comparable(f.Type())
 		}
@@ -195,30 +195,30 @@ func (d *declarations) underlying(t *types.Named) string {
 			break
 		}
 		for m := range u.Methods() {
-			lines = append(lines, m.Name()+d.signature(m))
+			lines = append(lines, m.Name()+d.renderSignature(m))
 		}
 		return "interface {\n" + strings.Join(lines, "\n") + "\n}"
 	}
-	return d.typ(t.Underlying())
+	return d.renderType(t.Underlying())
 }
 
-// signature writes a function's type as it stands behind its name.
-func (d *declarations) signature(f *types.Func) string {
-	return strings.TrimPrefix(d.typ(f.Type()), "func")
+// renderSignature writes a function's type as it stands behind its name.
+func (d *packageAPI) renderSignature(f *types.Func) string {
+	return strings.TrimPrefix(d.renderType(f.Type()), "func")
 }
 
-// typ writes a type, and has what it names declared or imported.
-func (d *declarations) typ(t types.Type) string {
+// renderType writes a type, and has what it names declared or imported.
+func (d *packageAPI) renderType(t types.Type) string {
 	named := make(map[string]*types.Package)
 	text := types.TypeString(t, func(p *types.Package) string {
 		named[p.Path()] = p
 		return "«" + p.Path() + "»"
 	})
-	return qualified.ReplaceAllStringFunc(invented.ReplaceAllString(text, ""), func(match string) string {
-		parts := qualified.FindStringSubmatch(match)
+	return qualifiedName.ReplaceAllStringFunc(syntheticResultName.ReplaceAllString(text, ""), func(match string) string {
+		parts := qualifiedName.FindStringSubmatch(match)
 		p, name := named[parts[1]], parts[2]
 		if strings.HasPrefix(p.Path(), "holon/") {
-			if name = d.all.add(p.Scope().Lookup(name)); d.all.of(p) == d {
+			if name = d.set.add(p.Scope().Lookup(name)); d.set.forPackage(p) == d {
 				return name
 			}
 		}
@@ -231,13 +231,13 @@ func (d *declarations) typ(t types.Type) string {
 	})
 }
 
-// invented is a name that the compiler gives to an unnamed result.
-var invented = regexp.MustCompile(`#rv\d+ `)
+// syntheticResultName is a name that the compiler gives to an unnamed result.
+var syntheticResultName = regexp.MustCompile(`#rv\d+ `)
 
-// qualified is a name with the path of its package, as typ writes it first.
-var qualified = regexp.MustCompile(`«([^»]+)»\.(\w+)`)
+// qualifiedName is a name with the path of its package, as typ writes it first.
+var qualifiedName = regexp.MustCompile(`«([^»]+)»\.(\w+)`)
 
-func brackets(list []string) string {
+func bracketList(list []string) string {
 	if len(list) == 0 {
 		return ""
 	}

@@ -21,11 +21,11 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// root is holon's own module.
-const root = "../../.."
+// repoRoot is holon's own module.
+const repoRoot = "../../.."
 
-// importable lists the packages that a program of another repository can import.
-var importable = sync.OnceValues(func() ([]string, error) {
+// publicPackages lists the packages that a program of another repository can import.
+var publicPackages = sync.OnceValues(func() ([]string, error) {
 	out, err := goList("-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...")
 	return slices.DeleteFunc(strings.Fields(string(out)), isInternal), err
 })
@@ -37,7 +37,7 @@ func isInternal(path string) bool {
 
 func goList(args ...string) ([]byte, error) {
 	cmd := exec.Command("go", append([]string{"list"}, args...)...)
-	cmd.Dir = root
+	cmd.Dir = repoRoot
 	var stderr bytes.Buffer
 	cmd.Stderr = &stderr
 	out, err := cmd.Output()
@@ -47,8 +47,8 @@ func goList(args ...string) ([]byte, error) {
 	return out, nil
 }
 
-// holon imports packages as holon is now, with those that they need.
-var holon = sync.OnceValues(func() (types.Importer, error) {
+// currentImporter imports packages as holon is now, with those that they need.
+var currentImporter = sync.OnceValues(func() (types.Importer, error) {
 	out, err := goList("-export", "-deps", "-json=ImportPath,Export", "./...")
 	if err != nil {
 		return nil, err
@@ -75,14 +75,14 @@ type importerFunc func(path string) (*types.Package, error)
 
 func (f importerFunc) Import(path string) (*types.Package, error) { return f(path) }
 
-// parsed imports packages from their declarations, which texts has by path. It leaves all other packages to rest.
-func parsed(t *testing.T, texts map[string][]byte, rest types.Importer) types.Importer {
+// sourceImporter imports packages from their declarations, which texts has by path. It leaves all other packages to rest.
+func sourceImporter(t *testing.T, texts map[string][]byte, fallback types.Importer) types.Importer {
 	t.Helper()
 	done := make(map[string]*types.Package)
 	var imports importerFunc
 	imports = func(path string) (*types.Package, error) {
 		if texts[path] == nil {
-			return rest.Import(path)
+			return fallback.Import(path)
 		}
 		if done[path] == nil {
 			files := token.NewFileSet()

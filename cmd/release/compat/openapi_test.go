@@ -20,36 +20,36 @@ import (
 // TestOpenAPI holds that requests which an earlier release took are taken, and that its answers are still as it described them.
 func TestOpenAPI(t *testing.T) {
 	file := filepath.Join("testdata", "openapi.json")
-	now := document(t)
+	now := currentOpenAPI(t)
 	before, err := os.ReadFile(file)
 	require.NoError(t, err)
-	require.Empty(t, refused(t, before, now), "Clients written for the latest release would break. Keep what they use, and add the new beside it.")
+	require.Empty(t, breakingOpenAPIChanges(t, before, now), "Clients written for the latest release would break. Keep what they use, and add the new beside it.")
 	if *update {
 		require.NoError(t, os.WriteFile(file, now, 0o644))
 	}
 }
 
-// document is what holon says of its public API, with no configuration of this machine.
-func document(t *testing.T) []byte {
+// currentOpenAPI is what holon says of its public API, with no configuration of this machine.
+func currentOpenAPI(t *testing.T) []byte {
 	t.Helper()
 	dir := t.TempDir()
-	ask := nodetest.Holon(t).Command("openapi")
-	ask.Dir, ask.Env = dir, []string{"HOME=" + dir}
-	out, err := ask.Output()
+	cmd := nodetest.Holon(t).Command("openapi")
+	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir}
+	out, err := cmd.Output()
 	require.NoError(t, err)
 	// The version of the build is not a change of the API.
 	return regexp.MustCompile(`(?m)^    "version": ".*"`).ReplaceAll(out, []byte(`    "version": "0.1.0-dev"`))
 }
 
-// strict are the rules that this API takes more seriously than the library does.
-var strict = []string{
+// extraErrorRules are the rules that this API takes more seriously than the library does.
+var extraErrorRules = []string{
 	"response-optional-property-removed", "optional-response-header-removed", // a client that was promised nothing reads them all the same
 	"response-non-success-status-removed", // clients tell failures apart by them
 	"api-operation-id-removed",            // generated clients call it by that name
 }
 
-// refused says what breaks clients that know the API as it was before.
-func refused(t *testing.T, before, now []byte) (breaks []string) {
+// breakingOpenAPIChanges says what breaks clients that know the API as it was before.
+func breakingOpenAPIChanges(t *testing.T, before, now []byte) (breaks []string) {
 	t.Helper()
 	var both [2]*load.SpecInfo
 	for i, text := range [][]byte{before, now} {
@@ -62,20 +62,20 @@ func refused(t *testing.T, before, now []byte) (breaks []string) {
 	levels := checker.GetCheckLevels()
 	for id, level := range levels {
 		// What its document called deprecated, a release kept no less.
-		if level == checker.WARN || strings.HasSuffix(id, "-with-deprecation") || slices.Contains(strict, id) {
+		if level == checker.WARN || strings.HasSuffix(id, "-with-deprecation") || slices.Contains(extraErrorRules, id) {
 			levels[id] = checker.ERR
 		}
 	}
 	rules := checker.NewConfig(checker.GetAllChecks(), checker.WithSeverityLevels(levels))
-	say := checker.NewDefaultLocalizer()
+	localizer := checker.NewDefaultLocalizer()
 	for _, c := range checker.CheckBackwardCompatibility(rules, differences, operations) {
-		breaks = append(breaks, c.GetOperation()+" "+c.GetPath()+": "+c.GetUncolorizedText(say))
+		breaks = append(breaks, c.GetOperation()+" "+c.GetPath()+": "+c.GetUncolorizedText(localizer))
 	}
 	return breaks
 }
 
-// TestOpenAPIBites plants faults in a small API.
-func TestOpenAPIBites(t *testing.T) {
+// TestOpenAPICheckFindsBreakingChanges plants faults in a small API.
+func TestOpenAPICheckFindsBreakingChanges(t *testing.T) {
 	const before = `
 openapi: 3.1.0
 info: {title: shop, version: "1"}
@@ -160,12 +160,12 @@ components:
 	} {
 		t.Run(what, func(t *testing.T) {
 			require.Contains(t, before, c.old)
-			said := refused(t, []byte(before), []byte(strings.Replace(before, c.old, c.now, 1)))
+			changes := breakingOpenAPIChanges(t, []byte(before), []byte(strings.Replace(before, c.old, c.now, 1)))
 			if c.says == "" {
-				require.Empty(t, said)
+				require.Empty(t, changes)
 				return
 			}
-			require.Contains(t, strings.Join(said, "\n"), c.says)
+			require.Contains(t, strings.Join(changes, "\n"), c.says)
 		})
 	}
 }

@@ -11,12 +11,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestProgram compiles modules that a team wrote for the first release, where they would stand in the team's tree, and runs
+// TestFirstReleaseProgramStillWorks compiles modules that a team wrote for the first release, where they would stand in the team's tree, and runs
 // their tests. It sees what signatures do not tell: that what is wired, called, announced, stored and asked works as it did.
-func TestProgram(t *testing.T) {
+func TestFirstReleaseProgramStillWorks(t *testing.T) {
 	program, err := filepath.Abs(filepath.Join("testdata", "program"))
 	require.NoError(t, err)
-	holon, err := filepath.Abs(root)
+	holon, err := filepath.Abs(repoRoot)
 	require.NoError(t, err)
 	replace := make(map[string]string)
 	require.NoError(t, fs.WalkDir(os.DirFS(program), ".", func(path string, d fs.DirEntry, err error) error {

@@ -23,36 +23,36 @@ func (r *release) writeImage(w io.Writer) error {
 	if err != nil {
 		return err
 	}
-	image, err := r.image()
+	image, err := r.buildImage()
 	if err != nil {
 		return err
 	}
-	files, err := archive(image, tag)
+	files, err := archiveFiles(image, tag)
 	if err != nil {
 		return err
 	}
 	tw := tar.NewWriter(w)
 	for _, name := range slices.Sorted(maps.Keys(files)) {
-		if err := r.put(tw, name, 0o644, files[name]); err != nil {
+		if err := r.writeTarFile(tw, name, 0o644, files[name]); err != nil {
 			return err
 		}
 	}
 	return tw.Close()
 }
 
-// archive returns the files of the archive by name.
-func archive(image v1.Image, tag name.Tag) (map[string][]byte, error) {
+// archiveFiles returns the files of the archive by name.
+func archiveFiles(image v1.Image, tag name.Tag) (map[string][]byte, error) {
 	files := map[string][]byte{"oci-layout": []byte(`{"imageLayoutVersion":"1.0.0"}`)}
 	manifest, err := image.RawManifest()
 	if err != nil {
 		return nil, err
 	}
-	put(files, manifest)
+	addBlob(files, manifest)
 	config, err := image.RawConfigFile()
 	if err != nil {
 		return nil, err
 	}
-	entry := tarball.Descriptor{Config: put(files, config), RepoTags: []string{"holon:" + tag.TagStr()}}
+	entry := tarball.Descriptor{Config: addBlob(files, config), RepoTags: []string{"holon:" + tag.TagStr()}}
 	layers, err := image.Layers()
 	if err != nil {
 		return nil, err
@@ -66,24 +66,24 @@ func archive(image v1.Image, tag name.Tag) (map[string][]byte, error) {
 		if err != nil {
 			return nil, err
 		}
-		entry.Layers = append(entry.Layers, put(files, blob))
+		entry.Layers = append(entry.Layers, addBlob(files, blob))
 	}
 	if files["manifest.json"], err = json.Marshal(tarball.Manifest{entry}); err != nil {
 		return nil, err
 	}
-	files["index.json"], err = index(image, tag)
+	files["index.json"], err = ociIndex(image, tag)
 	return files, err
 }
 
-// put adds a blob under the name of its digest and returns that name.
-func put(files map[string][]byte, blob []byte) string {
+// addBlob adds a blob under the name of its digest and returns that name.
+func addBlob(files map[string][]byte, blob []byte) string {
 	sum := sha256.Sum256(blob)
 	name := fmt.Sprintf("blobs/sha256/%x", sum)
 	files[name] = blob
 	return name
 }
 
-func index(image v1.Image, tag name.Tag) ([]byte, error) {
+func ociIndex(image v1.Image, tag name.Tag) ([]byte, error) {
 	d, err := partial.Descriptor(image)
 	if err != nil {
 		return nil, err

@@ -15,13 +15,13 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// nobody is the user and group of the process: none that any host has given to someone.
-const nobody = 65532
+// unprivilegedID is the user and group of the process: none that any host has given to someone.
+const unprivilegedID = 65532
 
-const licence = "Apache-2.0"
+const licenseID = "Apache-2.0"
 
-// config says the same as the Dockerfile; a test holds the two together.
-func (r *release) config() v1.Config {
+// imageConfig says the same as the Dockerfile; a test holds the two together.
+func (r *release) imageConfig() v1.Config {
 	return v1.Config{
 		User:         "65532:65532",
 		Env:          []string{"HOLON_DATA_DIR=/data", "HOLON_HTTP_ADDR=0.0.0.0:8080"},
@@ -40,16 +40,16 @@ func (r *release) config() v1.Config {
 			"org.opencontainers.image.description": "Modular monolith in one binary, on embedded storage",
 			"org.opencontainers.image.version":     r.version,
 			"org.opencontainers.image.revision":    r.revision,
-			"org.opencontainers.image.licenses":    licence,
+			"org.opencontainers.image.licenses":    licenseID,
 		},
 	}
 }
 
-func (r *release) image() (v1.Image, error) {
-	if r.setting("GOOS") != "linux" || r.setting("CGO_ENABLED") != "0" {
+func (r *release) buildImage() (v1.Image, error) {
+	if r.buildSetting("GOOS") != "linux" || r.buildSetting("CGO_ENABLED") != "0" {
 		return nil, errors.New("the binary is not for linux with CGO_ENABLED=0: there is no libc in the image to run it with")
 	}
-	files, err := r.files()
+	files, err := r.rootFilesystem()
 	if err != nil {
 		return nil, err
 	}
@@ -61,7 +61,7 @@ func (r *release) image() (v1.Image, error) {
 	image := mutate.ConfigMediaType(mutate.MediaType(empty.Image, types.OCIManifestSchema1), types.OCIConfigJSON)
 	image, err = mutate.Append(image, mutate.Addendum{
 		Layer: layer, MediaType: types.OCILayer,
-		History: v1.History{Created: v1.Time{Time: r.at}, CreatedBy: "holon/cmd/release/image"},
+		History: v1.History{Created: v1.Time{Time: r.sourceDate}, CreatedBy: "holon/cmd/release/image"},
 	})
 	if err != nil {
 		return nil, err
@@ -71,25 +71,25 @@ func (r *release) image() (v1.Image, error) {
 		return nil, err
 	}
 	file = file.DeepCopy()
-	file.OS, file.Architecture = r.setting("GOOS"), r.setting("GOARCH")
-	file.Created, file.Config = v1.Time{Time: r.at}, r.config()
+	file.OS, file.Architecture = r.buildSetting("GOOS"), r.buildSetting("GOARCH")
+	file.Created, file.Config = v1.Time{Time: r.sourceDate}, r.imageConfig()
 	return mutate.ConfigFile(image, file)
 }
 
-// files is the root file system. A new volume at /data takes over the owner that the folder has here.
-func (r *release) files() ([]byte, error) {
+// rootFilesystem is the root file system. A new volume at /data takes over the owner that the folder has here.
+func (r *release) rootFilesystem() ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)
 	err := errors.Join(
-		w.WriteHeader(&tar.Header{Name: "data/", Typeflag: tar.TypeDir, Mode: 0o755, Uid: nobody, Gid: nobody, ModTime: r.at}),
-		r.put(w, "holon", 0o755, r.binary),
+		w.WriteHeader(&tar.Header{Name: "data/", Typeflag: tar.TypeDir, Mode: 0o755, Uid: unprivilegedID, Gid: unprivilegedID, ModTime: r.sourceDate}),
+		r.writeTarFile(w, "holon", 0o755, r.binary),
 		w.Close(),
 	)
 	return b.Bytes(), err
 }
 
-func (r *release) put(w *tar.Writer, name string, mode int64, content []byte) error {
-	h := &tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: mode, Size: int64(len(content)), ModTime: r.at}
+func (r *release) writeTarFile(w *tar.Writer, name string, mode int64, content []byte) error {
+	h := &tar.Header{Name: name, Typeflag: tar.TypeReg, Mode: mode, Size: int64(len(content)), ModTime: r.sourceDate}
 	if err := w.WriteHeader(h); err != nil {
 		return err
 	}

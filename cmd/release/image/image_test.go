@@ -25,29 +25,29 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-const epoch = "1700000000"
+const testEpoch = "1700000000"
 
-// holon returns the binary that is released. An image is for Linux.
-func holon(t testing.TB) string {
+// holonBinary returns the binary that is released. An image is for Linux.
+func holonBinary(t testing.TB) string {
 	if runtime.GOOS != "linux" {
 		return nodetest.Build(t, "cmd/holon", "GOOS=linux").Path
 	}
 	return nodetest.Holon(t).Path
 }
 
-// small returns a binary that is quick to compress, for the tests that only read the archive.
-func small(t testing.TB) string { return nodetest.Build(t, "cmd/generate", "GOOS=linux").Path }
+// smallBinary returns a binary that is quick to compress, for the tests that only read the archive.
+func smallBinary(t testing.TB) string { return nodetest.Build(t, "cmd/generate", "GOOS=linux").Path }
 
-// packed runs the command and returns the files of its archive.
-func packed(t testing.TB, binary string) (raw []byte, files map[string][]byte) {
+// packImage runs the command and returns the files of its archive.
+func packImage(t testing.TB, binary string) (raw []byte, files map[string][]byte) {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "image.tar")
-	require.NoError(t, run([]string{"-binary", binary, "-version", "1.2.3", "-revision", "c0ffee", "-image", out}, epoch))
+	require.NoError(t, run([]string{"-binary", binary, "-version", "1.2.3", "-revision", "c0ffee", "-image", out}, testEpoch))
 	raw, err := os.ReadFile(out)
 	require.NoError(t, err)
 	files = map[string][]byte{}
 	var names []string
-	for h, content := range entries(t, bytes.NewReader(raw)) {
+	for h, content := range tarEntries(t, bytes.NewReader(raw)) {
 		names = append(names, h.Name)
 		files[h.Name] = content
 		require.EqualValues(t, 1700000000, h.ModTime.Unix(), h.Name)
@@ -56,8 +56,8 @@ func packed(t testing.TB, binary string) (raw []byte, files map[string][]byte) {
 	return raw, files
 }
 
-// entries goes through a tar archive.
-func entries(t testing.TB, from io.Reader) func(yield func(*tar.Header, []byte) bool) {
+// tarEntries goes through a tar archive.
+func tarEntries(t testing.TB, from io.Reader) func(yield func(*tar.Header, []byte) bool) {
 	return func(yield func(*tar.Header, []byte) bool) {
 		for r := tar.NewReader(from); ; {
 			h, err := r.Next()
@@ -74,14 +74,14 @@ func entries(t testing.TB, from io.Reader) func(yield func(*tar.Header, []byte) 
 	}
 }
 
-func TestEqualInputGivesEqualBytes(t *testing.T) {
-	first, _ := packed(t, small(t))
-	second, _ := packed(t, small(t))
+func TestImageIsReproducible(t *testing.T) {
+	first, _ := packImage(t, smallBinary(t))
+	second, _ := packImage(t, smallBinary(t))
 	require.True(t, bytes.Equal(first, second))
 }
 
-func TestBothReadingsLeadToTheSameBlobs(t *testing.T) {
-	_, files := packed(t, small(t))
+func TestOCIAndDockerManifestsShareBlobs(t *testing.T) {
+	_, files := packImage(t, smallBinary(t))
 	used := map[string]bool{"index.json": true, "manifest.json": true, "oci-layout": true}
 	blob := func(d v1.Descriptor) []byte {
 		name := "blobs/sha256/" + d.Digest.Hex
@@ -92,14 +92,14 @@ func TestBothReadingsLeadToTheSameBlobs(t *testing.T) {
 		return content
 	}
 
-	index := decode[v1.IndexManifest](t, files["index.json"])
+	index := decodeJSON[v1.IndexManifest](t, files["index.json"])
 	require.Len(t, index.Manifests, 1)
 	require.Equal(t, map[string]string{
 		"io.containerd.image.name": "docker.io/library/holon:1.2.3", "org.opencontainers.image.ref.name": "1.2.3",
 	}, index.Manifests[0].Annotations)
 	require.Equal(t, "linux", index.Manifests[0].Platform.OS)
 	require.Empty(t, index.Manifests[0].ArtifactType)
-	manifest := decode[v1.Manifest](t, blob(index.Manifests[0]))
+	manifest := decodeJSON[v1.Manifest](t, blob(index.Manifests[0]))
 	blob(manifest.Config)
 	require.Len(t, manifest.Layers, 1)
 	blob(manifest.Layers[0])
@@ -107,37 +107,37 @@ func TestBothReadingsLeadToTheSameBlobs(t *testing.T) {
 	require.Equal(t, tarball.Manifest{{
 		Config: "blobs/sha256/" + manifest.Config.Digest.Hex, RepoTags: []string{"holon:1.2.3"},
 		Layers: []string{"blobs/sha256/" + manifest.Layers[0].Digest.Hex},
-	}}, decode[tarball.Manifest](t, files["manifest.json"]))
+	}}, decodeJSON[tarball.Manifest](t, files["manifest.json"]))
 	require.ElementsMatch(t, slices.Collect(maps.Keys(used)), slices.Collect(maps.Keys(files)), "nothing lies around")
 }
 
-// rootOf returns the configuration of the image and its files, unpacked as an engine would.
-func rootOf(t testing.TB, binary string) (v1.ConfigFile, []byte) {
+// configAndLayer returns the configuration of the image and its files, unpacked as an engine would.
+func configAndLayer(t testing.TB, binary string) (v1.ConfigFile, []byte) {
 	t.Helper()
-	_, files := packed(t, binary)
-	entry := decode[tarball.Manifest](t, files["manifest.json"])[0]
+	_, files := packImage(t, binary)
+	entry := decodeJSON[tarball.Manifest](t, files["manifest.json"])[0]
 	r, err := gzip.NewReader(bytes.NewReader(files[entry.Layers[0]]))
 	require.NoError(t, err)
 	layer, err := io.ReadAll(r)
 	require.NoError(t, err)
-	config := decode[v1.ConfigFile](t, files[entry.Config])
+	config := decodeJSON[v1.ConfigFile](t, files[entry.Config])
 	require.Equal(t, fmt.Sprintf("sha256:%x", sha256.Sum256(layer)), config.RootFS.DiffIDs[0].String())
 	return config, layer
 }
 
-func TestRootHoldsTheBinaryAndAFolderOfNobody(t *testing.T) {
-	config, layer := rootOf(t, small(t))
+func TestLayerHasOnlyBinaryAndDataDir(t *testing.T) {
+	config, layer := configAndLayer(t, smallBinary(t))
 	require.Equal(t, "linux", config.OS)
-	info, err := buildinfo.ReadFile(small(t))
+	info, err := buildinfo.ReadFile(smallBinary(t))
 	require.NoError(t, err)
-	require.Equal(t, (&release{info: info}).setting("GOARCH"), config.Architecture)
+	require.Equal(t, (&release{info: info}).buildSetting("GOARCH"), config.Architecture)
 
 	var listing []string
-	for h, content := range entries(t, bytes.NewReader(layer)) {
+	for h, content := range tarEntries(t, bytes.NewReader(layer)) {
 		listing = append(listing, fmt.Sprintf("%c %o %d:%d %s", h.Typeflag, h.Mode, h.Uid, h.Gid, h.Name))
 		require.EqualValues(t, 1700000000, h.ModTime.Unix(), h.Name)
 		if h.Name == "holon" {
-			binary, err := os.ReadFile(small(t))
+			binary, err := os.ReadFile(smallBinary(t))
 			require.NoError(t, err)
 			require.True(t, bytes.Equal(binary, content))
 		}
@@ -145,15 +145,15 @@ func TestRootHoldsTheBinaryAndAFolderOfNobody(t *testing.T) {
 	require.Equal(t, []string{"5 755 65532:65532 data/", "0 755 0:0 holon"}, listing)
 }
 
-func TestDockerfileSaysTheSame(t *testing.T) {
-	c := (&release{version: "${VERSION}", revision: "${REVISION}"}).config()
+func TestConfigMatchesDockerfile(t *testing.T) {
+	c := (&release{version: "${VERSION}", revision: "${REVISION}"}).imageConfig()
 	check, list := c.Healthcheck, func(words []string) string {
 		text, err := json.Marshal(words)
 		require.NoError(t, err)
 		return string(text)
 	}
 	want := []string{
-		fmt.Sprintf("COPY --from=build --chown=%d:%d /data /data", nobody, nobody), "COPY --from=build /holon /holon",
+		fmt.Sprintf("COPY --from=build --chown=%d:%d /data /data", unprivilegedID, unprivilegedID), "COPY --from=build /holon /holon",
 		"USER " + c.User, "ENV " + strings.Join(c.Env, " "), "STOPSIGNAL " + c.StopSignal,
 		fmt.Sprintf("HEALTHCHECK --interval=%s --timeout=%s --start-period=%s CMD %s",
 			check.Interval, check.Timeout, check.StartPeriod, list(check.Test[1:])),
@@ -176,12 +176,12 @@ func TestDockerfileSaysTheSame(t *testing.T) {
 	require.ElementsMatch(t, want, lines)
 }
 
-func TestWhatCannotBePackedIsRefused(t *testing.T) {
-	args := []string{"-binary", holon(t), "-version", "1.2.3", "-image", filepath.Join(t.TempDir(), "x")}
+func TestBadInputIsRefused(t *testing.T) {
+	args := []string{"-binary", holonBinary(t), "-version", "1.2.3", "-image", filepath.Join(t.TempDir(), "x")}
 	require.ErrorContains(t, run(args, ""), "SOURCE_DATE_EPOCH")
-	require.ErrorContains(t, run(append(args, "-version", "not a tag"), epoch), "not a tag")
-	require.ErrorContains(t, run(append(args, "-binary", "main.go"), epoch), "main.go")
-	r, err := newRelease(holon(t), "1.2.3", "c0ffee", epoch)
+	require.ErrorContains(t, run(append(args, "-version", "not a tag"), testEpoch), "not a tag")
+	require.ErrorContains(t, run(append(args, "-binary", "main.go"), testEpoch), "main.go")
+	r, err := newRelease(holonBinary(t), "1.2.3", "c0ffee", testEpoch)
 	require.NoError(t, err)
 	for i, s := range r.info.Settings {
 		if s.Key == "CGO_ENABLED" {
@@ -191,7 +191,7 @@ func TestWhatCannotBePackedIsRefused(t *testing.T) {
 	require.ErrorContains(t, r.writeImage(io.Discard), "CGO_ENABLED=0")
 }
 
-func decode[T any](t testing.TB, text []byte) (v T) {
+func decodeJSON[T any](t testing.TB, text []byte) (v T) {
 	t.Helper()
 	require.NoError(t, json.Unmarshal(text, &v))
 	return v

@@ -19,8 +19,8 @@ type release struct {
 	binary            []byte
 	info              *buildinfo.BuildInfo
 	version, revision string
-	// at is the one time that anything in the outputs carries.
-	at time.Time
+	// sourceDate is the one time that anything in the outputs carries.
+	sourceDate time.Time
 }
 
 func main() {
@@ -45,10 +45,10 @@ func run(args []string, epoch string) error {
 		return err
 	}
 	if *image != "" {
-		err = write(*image, r.writeImage)
+		err = writeOutput(*image, r.writeImage)
 	}
 	if *sbom != "" {
-		err = errors.Join(err, write(*sbom, r.writeSBOM))
+		err = errors.Join(err, writeOutput(*sbom, r.writeSBOM))
 	}
 	return err
 }
@@ -58,7 +58,7 @@ func newRelease(path, version, revision, epoch string) (*release, error) {
 	if err != nil {
 		return nil, fmt.Errorf("SOURCE_DATE_EPOCH says when the source was made, in seconds since 1970: %w", err)
 	}
-	r := &release{version: version, revision: revision, at: time.Unix(seconds, 0).UTC()}
+	r := &release{version: version, revision: revision, sourceDate: time.Unix(seconds, 0).UTC()}
 	if r.binary, err = os.ReadFile(path); err != nil {
 		return nil, err
 	}
@@ -68,8 +68,8 @@ func newRelease(path, version, revision, epoch string) (*release, error) {
 	return r, nil
 }
 
-// setting returns what the toolchain wrote into the binary, such as GOARCH.
-func (r *release) setting(name string) string {
+// buildSetting returns what the toolchain wrote into the binary, such as GOARCH.
+func (r *release) buildSetting(name string) string {
 	for _, s := range r.info.Settings {
 		if s.Key == name {
 			return s.Value
@@ -78,9 +78,9 @@ func (r *release) setting(name string) string {
 	return ""
 }
 
-func write(path string, to func(io.Writer) error) error {
+func writeOutput(path string, generate func(io.Writer) error) error {
 	var b bytes.Buffer // whole or not at all
-	if err := to(&b); err != nil {
+	if err := generate(&b); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}
 	return os.WriteFile(path, b.Bytes(), 0o644)

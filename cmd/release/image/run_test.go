@@ -21,12 +21,12 @@ func TestImageRuns(t *testing.T) {
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
 		t.Skip("changing the root takes linux and root")
 	}
-	config, layer := rootOf(t, holon(t))
+	config, layer := configAndLayer(t, holonBinary(t))
 	root, err := os.MkdirTemp("", "root") // not below t.TempDir, which only its owner may enter
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
 	require.NoError(t, os.Chmod(root, 0o755))
-	for h, content := range entries(t, bytes.NewReader(layer)) {
+	for h, content := range tarEntries(t, bytes.NewReader(layer)) {
 		path := filepath.Join(root, h.Name)
 		if h.FileInfo().IsDir() {
 			require.NoError(t, os.Mkdir(path, h.FileInfo().Mode().Perm()))
@@ -35,17 +35,17 @@ func TestImageRuns(t *testing.T) {
 		}
 		require.NoError(t, os.Chown(path, h.Uid, h.Gid))
 	}
-	inside := func(args ...string) *exec.Cmd {
+	chrootCommand := func(args ...string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
 		// The ports are those of this machine, where something else may have them.
 		cmd.Env = slices.Concat(config.Config.Env, []string{"HOLON_HTTP_ADDR=127.0.0.1:0", "HOLON_ADMIN_ADDR=127.0.0.1:0"})
 		cmd.Dir = "/"
-		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: nobody, Gid: nobody}}
+		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: unprivilegedID, Gid: unprivilegedID}}
 		return cmd
 	}
 
-	node := nodetest.Spawn(t, inside(slices.Concat(config.Config.Entrypoint, config.Config.Cmd)...))
+	node := nodetest.Spawn(t, chrootCommand(slices.Concat(config.Config.Entrypoint, config.Config.Cmd)...))
 	probe := config.Config.Healthcheck.Test[1:]
-	require.Eventually(t, func() bool { return inside(probe...).Run() == nil }, 30*time.Second, 100*time.Millisecond)
+	require.Eventually(t, func() bool { return chrootCommand(probe...).Run() == nil }, 30*time.Second, 100*time.Millisecond)
 	node.Stop()
 }

@@ -18,44 +18,44 @@ func (r *release) writeSBOM(w io.Writer) error {
 	sum := sha256.Sum256(r.binary)
 	bom := cdx.NewBOM()
 	bom.Metadata = &cdx.Metadata{
-		Timestamp: r.at.Format(time.RFC3339),
+		Timestamp: r.sourceDate.Format(time.RFC3339),
 		Component: &cdx.Component{
 			BOMRef: "holon", Type: cdx.ComponentTypeApplication, Name: "holon", Version: r.version,
-			Licenses: &cdx.Licenses{{License: &cdx.License{ID: licence}}},
+			Licenses: &cdx.Licenses{{License: &cdx.License{ID: licenseID}}},
 			Hashes:   &[]cdx.Hash{{Algorithm: cdx.HashAlgoSHA256, Value: hex.EncodeToString(sum[:])}},
 			Properties: &[]cdx.Property{
 				{Name: "commit", Value: r.revision},
-				{Name: "platform", Value: r.setting("GOOS") + "/" + r.setting("GOARCH")},
+				{Name: "platform", Value: r.buildSetting("GOOS") + "/" + r.buildSetting("GOARCH")},
 			},
 		},
 	}
 	// Scanners look for the standard library under this name.
-	parts := []cdx.Component{library("stdlib", strings.TrimPrefix(r.info.GoVersion, "go"))}
+	components := []cdx.Component{goComponent("stdlib", strings.TrimPrefix(r.info.GoVersion, "go"))}
 	for _, m := range r.info.Deps { // the linker sorted them
 		if m.Replace != nil {
 			m = m.Replace
 		}
-		c := library(m.Path, m.Version)
+		c := goComponent(m.Path, m.Version)
 		// A property, because the hashes of CycloneDX are those of a file, which a line of go.sum is not.
 		c.Properties = &[]cdx.Property{{Name: "go.sum", Value: m.Sum}}
-		parts = append(parts, c)
+		components = append(components, c)
 	}
 	// The console's script is no module. It says its version itself.
-	if found := litHTML.FindSubmatch(r.binary); found != nil {
+	if found := litHTMLVersion.FindSubmatch(r.binary); found != nil {
 		purl := "pkg:npm/lit-html@" + string(found[1])
-		parts = append(parts, cdx.Component{
+		components = append(components, cdx.Component{
 			BOMRef: purl, Type: cdx.ComponentTypeLibrary, Name: "lit-html", Version: string(found[1]), PackageURL: purl,
 			Licenses: &cdx.Licenses{{License: &cdx.License{ID: "BSD-3-Clause"}}},
 		})
 	}
-	bom.Components = &parts
+	bom.Components = &components
 	// Not the newest version: scanners take a year or two to read one.
 	return cdx.NewBOMEncoder(w, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_6)
 }
 
-var litHTML = regexp.MustCompile(`litHtmlVersions\?\?=\[\]\)\.push\("([0-9.]+)"\)`)
+var litHTMLVersion = regexp.MustCompile(`litHtmlVersions\?\?=\[\]\)\.push\("([0-9.]+)"\)`)
 
-func library(path, version string) cdx.Component {
+func goComponent(path, version string) cdx.Component {
 	purl := "pkg:golang/" + path + "@" + url.QueryEscape(version) // v2.0.0+incompatible
 	return cdx.Component{BOMRef: purl, Type: cdx.ComponentTypeLibrary, Name: path, Version: version, PackageURL: purl}
 }

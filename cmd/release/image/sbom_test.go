@@ -12,11 +12,11 @@ import (
 
 func TestSBOMListsWhatIsLinked(t *testing.T) {
 	out := filepath.Join(t.TempDir(), "holon.cdx.json")
-	args := []string{"-binary", holon(t), "-version", "1.2.3", "-revision", "c0ffee", "-sbom", out}
-	require.NoError(t, run(args, epoch))
+	args := []string{"-binary", holonBinary(t), "-version", "1.2.3", "-revision", "c0ffee", "-sbom", out}
+	require.NoError(t, run(args, testEpoch))
 	first, err := os.ReadFile(out)
 	require.NoError(t, err)
-	require.NoError(t, run(args, epoch))
+	require.NoError(t, run(args, testEpoch))
 	second, err := os.ReadFile(out)
 	require.NoError(t, err)
 	require.Equal(t, string(first), string(second))

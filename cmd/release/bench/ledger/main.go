@@ -30,10 +30,10 @@ type payment struct {
 }
 
 // The key is the payment, so holon cannot tell which events change the same row.
-var paid = contract.Topic[payment]{Name: "ledger.paid", Schema: 1,
+var paidTopic = contract.Topic[payment]{Name: "ledger.paid", Schema: 1,
 	Key: func(p payment) string { return p.ID }, Version: func(payment) int64 { return 1 }}
 
-var balances = contract.Subscriber{Name: "ledger.balances", Topics: []contract.AnyTopic{paid}}
+var balancesSubscriber = contract.Subscriber{Name: "ledger.balances", Topics: []contract.AnyTopic{paidTopic}}
 
 //go:embed migrations
 var migrations embed.FS
@@ -42,32 +42,32 @@ func main() {
 	m := modules.FromHTTP(modules.HTTP{
 		Name: "ledger", About: "balances of accounts", Version: "1.0.0", Prefix: "/payments/", Access: web.Public, Handler: newHandler,
 	})
-	m.Contract.Topics = []contract.AnyTopic{paid}
-	m.Subscribers = []contract.Subscriber{balances}
+	m.Contract.Topics = []contract.AnyTopic{paidTopic}
+	m.Subscribers = []contract.Subscriber{balancesSubscriber}
 	m.Offer = fx.Options(m.Offer,
 		modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
 		modules.Subscriptions(func(l *ledger) []events.Subscription {
-			return []events.Subscription{events.Subscribe(balances, events.On(paid, l.book))}
+			return []events.Subscription{events.Subscribe(balancesSubscriber, events.On(paidTopic, l.applyPayment))}
 		}),
 		fx.Provide(newLedger, fx.Private))
 	os.Exit(cmd.Main(gatewayfx.Module(), m))
 }
 
 type ledger struct {
-	store *storage.Queries[storage.DBTX]
-	runs  prometheus.Counter
+	store       *storage.Queries[storage.DBTX]
+	handlerRuns prometheus.Counter
 }
 
 func newLedger(db *storage.DB, metrics prometheus.Registerer) (*ledger, error) {
 	l := &ledger{
-		store: storage.Bind(db, func(_ context.Context, sql storage.DBTX) (storage.DBTX, error) { return sql, nil }),
-		runs:  prometheus.NewCounter(prometheus.CounterOpts{Name: "ledger_handler_runs_total", Help: "Runs of the handler, also those that were rolled back."}),
+		store:       storage.Bind(db, func(_ context.Context, sql storage.DBTX) (storage.DBTX, error) { return sql, nil }),
+		handlerRuns: prometheus.NewCounter(prometheus.CounterOpts{Name: "ledger_handler_runs_total", Help: "Runs of the handler, also those that were rolled back."}),
 	}
-	return l, metrics.Register(l.runs)
+	return l, metrics.Register(l.handlerRuns)
 }
 
-func (l *ledger) book(ctx context.Context, p payment) error {
-	l.runs.Inc()
+func (l *ledger) applyPayment(ctx context.Context, p payment) error {
+	l.handlerRuns.Inc()
 	sql, err := l.store.Within(ctx)
 	if err != nil {
 		return err
@@ -90,7 +90,7 @@ func newHandler(l *ledger, outbox *events.Outbox) http.Handler {
 		}
 		err := l.store.Write(r.Context(), func(ctx context.Context, _ storage.DBTX) error {
 			for _, p := range payments {
-				if err := outbox.Publish(ctx, paid.Fact(p)); err != nil {
+				if err := outbox.Publish(ctx, paidTopic.Fact(p)); err != nil {
 					return err
 				}
 			}

@@ -16,8 +16,8 @@ type statusError int
 
 func (e statusError) Error() string { return http.StatusText(int(e)) }
 
-// route checks the token of a request, and responds with the JSON that handle returns.
-func (s *server) route(success int, handle func(r *http.Request, userID string) ([]byte, error)) http.HandlerFunc {
+// authenticated checks the token of a request, and responds with the JSON that handle returns.
+func (s *server) authenticated(successStatus int, handle func(r *http.Request, userID string) ([]byte, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		userID, err := s.tokens.subject(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
 		var body []byte
@@ -34,23 +34,23 @@ func (s *server) route(success int, handle func(r *http.Request, userID string) 
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		w.WriteHeader(success)
+		w.WriteHeader(successStatus)
 		_, _ = w.Write(body) // the client may be gone
 	}
 }
 
-// tokens verifies the signature of each token once, as holon's gateway does.
-type tokens struct {
-	key      ed25519.PublicKey
-	verified sync.Map // *jwt.RegisteredClaims by token
+// tokenVerifier verifies the signature of each token once, as holon's gateway does.
+type tokenVerifier struct {
+	key           ed25519.PublicKey
+	claimsByToken sync.Map // *jwt.RegisteredClaims by token
 }
 
-func (t *tokens) subject(token string) (string, error) {
-	if found, ok := t.verified.Load(token); ok {
+func (t *tokenVerifier) subject(token string) (string, error) {
+	if found, ok := t.claimsByToken.Load(token); ok {
 		if claims := found.(*jwt.RegisteredClaims); time.Now().Before(claims.ExpiresAt.Time) {
 			return claims.Subject, nil
 		}
-		t.verified.Delete(token)
+		t.claimsByToken.Delete(token)
 	}
 	claims := new(jwt.RegisteredClaims)
 	_, err := jwt.ParseWithClaims(token, claims, func(*jwt.Token) (any, error) { return t.key, nil },
@@ -58,6 +58,6 @@ func (t *tokens) subject(token string) (string, error) {
 	if err != nil {
 		return "", statusError(http.StatusUnauthorized)
 	}
-	t.verified.Store(token, claims)
+	t.claimsByToken.Store(token, claims)
 	return claims.Subject, nil
 }

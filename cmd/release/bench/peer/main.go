@@ -26,9 +26,9 @@ import (
 
 // With River's default pause of 100 ms between two fetches, 300 workers could not finish more than 3,000 jobs a second.
 const (
-	connections = 24
-	workers     = 300
-	fetchPause  = 20 * time.Millisecond
+	poolSize      = 24
+	maxWorkers    = 300
+	fetchCooldown = 20 * time.Millisecond
 )
 
 //go:embed schema.sql
@@ -37,7 +37,7 @@ var schema string
 type server struct {
 	pool   *pgxpool.Pool
 	jobs   *river.Client[pgx.Tx]
-	tokens *tokens
+	tokens *tokenVerifier
 	log    *slog.Logger
 }
 
@@ -50,20 +50,20 @@ func main() {
 }
 
 func run(ctx context.Context, database, key string) error {
-	public, err := hex.DecodeString(key)
-	if err != nil || len(public) != ed25519.PublicKeySize {
+	publicKey, err := hex.DecodeString(key)
+	if err != nil || len(publicKey) != ed25519.PublicKeySize {
 		return fmt.Errorf("-key must be %d bytes in hex", ed25519.PublicKeySize)
 	}
-	s := &server{tokens: &tokens{key: public}, log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))}
-	if err := s.open(ctx, database); err != nil {
+	s := &server{tokens: &tokenVerifier{key: publicKey}, log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	if err := s.openDatabase(ctx, database); err != nil {
 		return fmt.Errorf("open the database: %w", err)
 	}
-	if err := s.work(ctx); err != nil {
+	if err := s.startWorkers(ctx); err != nil {
 		return fmt.Errorf("start the workers: %w", err)
 	}
 	mux := http.NewServeMux()
-	mux.Handle("POST /orders", s.route(http.StatusCreated, s.placeOrder))
-	mux.Handle("GET /users/{id}", s.route(http.StatusOK, s.getUser))
+	mux.Handle("POST /orders", s.authenticated(http.StatusCreated, s.placeOrder))
+	mux.Handle("GET /users/{id}", s.authenticated(http.StatusOK, s.getUser))
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
@@ -72,12 +72,12 @@ func run(ctx context.Context, database, key string) error {
 	return (&http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}).Serve(listener)
 }
 
-func (s *server) open(ctx context.Context, database string) error {
+func (s *server) openDatabase(ctx context.Context, database string) error {
 	config, err := pgxpool.ParseConfig(database)
 	if err != nil {
 		return err
 	}
-	config.MinConns, config.MaxConns = connections, connections
+	config.MinConns, config.MaxConns = poolSize, poolSize
 	if s.pool, err = pgxpool.NewWithConfig(ctx, config); err != nil {
 		return err
 	}
@@ -92,12 +92,12 @@ func (s *server) open(ctx context.Context, database string) error {
 	return err
 }
 
-func (s *server) work(ctx context.Context) (err error) {
-	kinds := river.NewWorkers()
-	river.AddWorker(kinds, river.WorkFunc(s.countOrder))
+func (s *server) startWorkers(ctx context.Context) (err error) {
+	workers := river.NewWorkers()
+	river.AddWorker(workers, river.WorkFunc(s.countOrder))
 	s.jobs, err = river.NewClient(riverpgxv5.New(s.pool), &river.Config{
-		Workers: kinds, Logger: s.log, FetchCooldown: fetchPause,
-		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: workers}},
+		Workers: workers, Logger: s.log, FetchCooldown: fetchCooldown,
+		Queues: map[string]river.QueueConfig{river.QueueDefault: {MaxWorkers: maxWorkers}},
 	})
 	if err != nil {
 		return err

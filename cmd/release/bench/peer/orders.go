@@ -69,7 +69,7 @@ func (s *server) placeOrder(r *http.Request, userID string) ([]byte, error) {
 			return err
 		}
 		if claimed.RowsAffected() == 0 {
-			response, err = firstResponse(ctx, tx, userID, key, hash[:])
+			response, err = storedResponse(ctx, tx, userID, key, hash[:])
 			return err
 		}
 		return s.insertOrder(ctx, tx, o)
@@ -77,10 +77,10 @@ func (s *server) placeOrder(r *http.Request, userID string) ([]byte, error) {
 	return response, err
 }
 
-func firstResponse(ctx context.Context, tx pgx.Tx, userID, key string, hash []byte) (response []byte, err error) {
-	var first []byte
-	err = tx.QueryRow(ctx, `SELECT request_hash, response FROM idempotency_keys WHERE user_id = $1 AND key = $2`, userID, key).Scan(&first, &response)
-	if err == nil && !bytes.Equal(first, hash) {
+func storedResponse(ctx context.Context, tx pgx.Tx, userID, key string, hash []byte) (response []byte, err error) {
+	var storedHash []byte
+	err = tx.QueryRow(ctx, `SELECT request_hash, response FROM idempotency_keys WHERE user_id = $1 AND key = $2`, userID, key).Scan(&storedHash, &response)
+	if err == nil && !bytes.Equal(storedHash, hash) {
 		return nil, errInvalid
 	}
 	return response, err

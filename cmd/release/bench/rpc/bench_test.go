@@ -18,17 +18,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// mostCallers is how many call at once at the most.
-const mostCallers = 64
+// maxCallers is how many call at once at the most.
+const maxCallers = 64
 
-// TestAnswers: what is measured are calls that are answered.
-func TestAnswers(t *testing.T) {
-	for _, p := range all {
+// TestCallsSucceed: what is measured are calls that are answered.
+func TestCallsSucceed(t *testing.T) {
+	for _, p := range rpcStacks {
 		t.Run(p.name, func(t *testing.T) {
-			call, hangUp := p.dial(t, startServer(t, p.name).addr)
-			defer hangUp()
-			require.NoError(t, call(t.Context(), ada.ID))
-			require.ErrorIs(t, call(t.Context(), "nobody"), errOther)
+			call, closeClient := p.dial(t, startServer(t, p.name).addr)
+			defer closeClient()
+			require.NoError(t, call(t.Context(), testUser.ID))
+			require.ErrorIs(t, call(t.Context(), "nobody"), errWrongUser)
 		})
 	}
 }
@@ -36,50 +36,50 @@ func TestAnswers(t *testing.T) {
 // BenchmarkRemote makes one call over loopback, from 1, 16 and 64 callers, and reports the CPU time that both processes took
 // for it.
 func BenchmarkRemote(b *testing.B) {
-	servers := make([]server, len(all))
-	for i, p := range all {
+	servers := make([]serverProcess, len(rpcStacks))
+	for i, p := range rpcStacks {
 		servers[i] = startServer(b, p.name)
 	}
-	for _, callers := range []int{1, 16, mostCallers} {
-		for i, p := range all {
+	for _, callers := range []int{1, 16, maxCallers} {
+		for i, p := range rpcStacks {
 			b.Run(fmt.Sprintf("callers=%d/%s", callers, p.name), func(b *testing.B) { measure(b, p, servers[i], callers) })
 		}
 	}
 }
 
 // BenchmarkProof compares calls between nodes that prove who they are with those between others.
-func BenchmarkProof(b *testing.B) { compare(b, all[0], all[1]) }
+func BenchmarkProof(b *testing.B) { compare(b, rpcStacks[0], rpcStacks[1]) }
 
 // BenchmarkGRPC compares holon's calls with those of grpc-go, both without TLS.
-func BenchmarkGRPC(b *testing.B) { compare(b, all[2], all[0]) }
+func BenchmarkGRPC(b *testing.B) { compare(b, rpcStacks[2], rpcStacks[0]) }
 
 // compare reports the CPU time and the rate of other's calls as multiples of base's: medians of rounds in turn.
-func compare(b *testing.B, base, other peer) {
+func compare(b *testing.B, base, other rpcStack) {
 	const rounds = 11
-	for _, callers := range []int{1, 16, mostCallers} {
+	for _, callers := range []int{1, 16, maxCallers} {
 		calls := 4000 + 600*callers // some tenths of a second of CPU, which the system counts in hundredths
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
-			var servers [2]server
+			var servers [2]serverProcess
 			var run [2]func(int)
-			for i, p := range []peer{base, other} {
+			for i, p := range []rpcStack{base, other} {
 				servers[i] = startServer(b, p.name)
-				call, hangUp := p.dial(b, servers[i].addr)
-				defer hangUp()
-				run[i] = calling(b, call, callers)
+				call, closeClient := p.dial(b, servers[i].addr)
+				defer closeClient()
+				run[i] = newCallRunner(b, call, callers)
 				run[i](calls)
 			}
 			for range b.N {
 				var ratios, rates []float64
 				for range rounds {
-					var took, lasted [2]time.Duration
+					var cpuTime, wallTime [2]time.Duration
 					for i, s := range servers {
-						before, began := ownTime(b)+timeOf(b, s.pid), time.Now()
+						before, began := ownCPUTime(b)+processCPUTime(b, s.pid), time.Now()
 						run[i](calls)
-						lasted[i] = time.Since(began)
-						took[i] = ownTime(b) + timeOf(b, s.pid) - before
+						wallTime[i] = time.Since(began)
+						cpuTime[i] = ownCPUTime(b) + processCPUTime(b, s.pid) - before
 					}
-					ratios = append(ratios, float64(took[1])/float64(took[0]))
-					rates = append(rates, float64(lasted[0])/float64(lasted[1]))
+					ratios = append(ratios, float64(cpuTime[1])/float64(cpuTime[0]))
+					rates = append(rates, float64(wallTime[0])/float64(wallTime[1]))
 				}
 				slices.Sort(ratios)
 				b.ReportMetric(ratios[rounds/2], "x-cpu")
@@ -90,23 +90,23 @@ func compare(b *testing.B, base, other peer) {
 	}
 }
 
-func measure(b *testing.B, p peer, s server, callers int) {
-	call, hangUp := p.dial(b, s.addr)
-	defer hangUp()
-	run := calling(b, call, callers)
+func measure(b *testing.B, p rpcStack, s serverProcess, callers int) {
+	call, closeClient := p.dial(b, s.addr)
+	defer closeClient()
+	run := newCallRunner(b, call, callers)
 	run(100 * callers) // what is made once is made
-	before := ownTime(b) + timeOf(b, s.pid)
+	before := ownCPUTime(b) + processCPUTime(b, s.pid)
 	b.ReportAllocs()
 	b.ResetTimer()
 	run(b.N)
 	b.StopTimer()
-	took := ownTime(b) + timeOf(b, s.pid) - before
-	b.ReportMetric(float64(took.Nanoseconds())/1e3/float64(b.N), "cpu-µs/call")
+	cpuTime := ownCPUTime(b) + processCPUTime(b, s.pid) - before
+	b.ReportMetric(float64(cpuTime.Nanoseconds())/1e3/float64(b.N), "cpu-µs/call")
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "calls/s")
 }
 
-// calling returns what makes so many calls, from all callers together.
-func calling(b *testing.B, call func(context.Context, string) error, callers int) func(calls int) {
+// newCallRunner returns what makes so many calls, from all callers together.
+func newCallRunner(b *testing.B, call func(context.Context, string) error, callers int) func(calls int) {
 	ctx, cancel := context.WithTimeout(b.Context(), time.Hour)
 	b.Cleanup(cancel)
 	return func(calls int) {
@@ -116,7 +116,7 @@ func calling(b *testing.B, call func(context.Context, string) error, callers int
 		for range callers {
 			all.Go(func() {
 				for left.Add(-1) >= 0 {
-					if err := call(ctx, ada.ID); err != nil {
+					if err := call(ctx, testUser.ID); err != nil {
 						b.Error(err)
 						return
 					}
@@ -127,15 +127,15 @@ func calling(b *testing.B, call func(context.Context, string) error, callers int
 	}
 }
 
-// server is a process that answers.
-type server struct {
+// serverProcess is a process that answers.
+type serverProcess struct {
 	addr string
 	pid  int
 }
 
 // startServer runs this binary again, as the server of a kind, until the test is over.
-func startServer(t testing.TB, kind string) server {
-	_, err := authority()
+func startServer(t testing.TB, kind string) serverProcess {
+	_, err := sharedAuthority()
 	require.NoError(t, err)
 	cmd := exec.Command(os.Args[0])
 	cmd.Env = append(os.Environ(), serverVariable+"="+kind)
@@ -151,18 +151,18 @@ func startServer(t testing.TB, kind string) server {
 	})
 	line, err := bufio.NewReader(out).ReadString('\n')
 	require.NoError(t, err)
-	return server{addr: strings.TrimSpace(line), pid: cmd.Process.Pid}
+	return serverProcess{addr: strings.TrimSpace(line), pid: cmd.Process.Pid}
 }
 
-// ownTime is the CPU time of this process, user and system.
-func ownTime(b *testing.B) time.Duration {
+// ownCPUTime is the CPU time of this process, user and system.
+func ownCPUTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// timeOf is that of another process.
-func timeOf(b *testing.B, pid int) time.Duration {
+// processCPUTime is that of another process.
+func processCPUTime(b *testing.B, pid int) time.Duration {
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {
 		b.Skipf("the CPU time of a process is read from /proc: %v", err)

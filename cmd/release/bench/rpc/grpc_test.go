@@ -20,9 +20,9 @@ type usersServer struct {
 
 func (usersServer) Get(_ context.Context, r *userpb.GetRequest) (*userpb.User, error) {
 	return &userpb.User{
-		Id: r.GetId(), Name: ada.Name, Email: ada.Email,
-		CreatedAt: timestamppb.New(ada.CreatedAt), UpdatedAt: timestamppb.New(ada.UpdatedAt),
-		Version: ada.Version, OrderCount: ada.OrderCount, OrderTotals: ada.OrderTotals,
+		Id: r.GetId(), Name: testUser.Name, Email: testUser.Email,
+		CreatedAt: timestamppb.New(testUser.CreatedAt), UpdatedAt: timestamppb.New(testUser.UpdatedAt),
+		Version: testUser.Version, OrderCount: testUser.OrderCount, OrderTotals: testUser.OrderTotals,
 	}, nil
 }
 
@@ -41,6 +41,6 @@ func dialGRPC(b testing.TB, addr string) (func(context.Context, string) error, f
 		if err != nil {
 			return err
 		}
-		return check(u.GetId(), u.GetName(), u.GetEmail(), u.GetCreatedAt().AsTime(), u.GetUpdatedAt().AsTime(), u.GetOrderTotals())
+		return validateUser(u.GetId(), u.GetName(), u.GetEmail(), u.GetCreatedAt().AsTime(), u.GetUpdatedAt().AsTime(), u.GetOrderTotals())
 	}, func() { _ = conn.Close() }
 }

@@ -21,18 +21,18 @@ import (
 )
 
 var (
-	get = contract.Method[getRequest, user]{Name: "user.get", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
+	getUserMethod = contract.Method[getRequest, user]{Name: "user.get", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
 
-	users = contract.Contract{Module: "user", Major: 1, Methods: []contract.Described{get}}
+	userContract = contract.Contract{Module: "user", Major: 1, Methods: []contract.Described{getUserMethod}}
 
-	quiet = slog.New(slog.DiscardHandler)
+	discardLog = slog.New(slog.DiscardHandler)
 )
 
 // authorityVariable has both processes know the same authority.
 const authorityVariable = "HOLON_PEERS_AUTHORITY"
 
-// authority is made by the first process, and read by those that it starts.
-var authority = sync.OnceValues(func() (*trust.Authority, error) {
+// sharedAuthority is made by the first process, and read by those that it starts.
+var sharedAuthority = sync.OnceValues(func() (*trust.Authority, error) {
 	if text := os.Getenv(authorityVariable); text != "" {
 		return trust.ParseAuthority([]byte(text))
 	}
@@ -44,9 +44,9 @@ var authority = sync.OnceValues(func() (*trust.Authority, error) {
 	return a, errors.Join(err, os.Setenv(authorityVariable, string(text)))
 })
 
-// door is that of a node with one module.
-func door(node, module string) (*trust.PeerAuth, error) {
-	a, err := authority()
+// newPeerAuth is that of a node with one module.
+func newPeerAuth(node, module string) (*trust.PeerAuth, error) {
+	a, err := sharedAuthority()
 	if err != nil {
 		return nil, err
 	}
@@ -59,29 +59,29 @@ func dialHolon(b testing.TB, addr string) (func(context.Context, string) error, 
 	return dialNode(b, addr, new(net.Dialer).DialContext)
 }
 
-// serveProved and dialProved are what nodes do, who prove to each other who they are.
-func serveProved(ln net.Listener) error {
-	d, err := door("server", "user")
+// serveHolonMTLS and dialHolonMTLS are what nodes do, who prove to each other who they are.
+func serveHolonMTLS(ln net.Listener) error {
+	d, err := newPeerAuth("server", "user")
 	if err != nil {
 		return err
 	}
 	return serveNode(ln, d.Accept)
 }
 
-func dialProved(b testing.TB, addr string) (func(context.Context, string) error, func()) {
-	d, err := door("client", "gateway")
+func dialHolonMTLS(b testing.TB, addr string) (func(context.Context, string) error, func()) {
+	d, err := newPeerAuth("client", "gateway")
 	require.NoError(b, err)
 	return dialNode(b, addr, d.Dial(new(net.Dialer).DialContext))
 }
 
 func serveNode(ln net.Listener, secure func(net.Conn) (net.Conn, error)) error {
 	registry := prometheus.NewRegistry()
-	d, err := rpc.New(rpc.Params{Log: quiet, Metrics: registry})
+	d, err := rpc.New(rpc.Params{Log: discardLog, Metrics: registry})
 	if err != nil {
 		return err
 	}
-	if err := d.Register(users, rpc.Handle(get, func(_ context.Context, r getRequest) (user, error) {
-		u := ada
+	if err := d.Register(userContract, rpc.Handle(getUserMethod, func(_ context.Context, r getRequest) (user, error) {
+		u := testUser
 		u.ID = r.ID
 		return u, nil
 	})); err != nil {
@@ -93,9 +93,9 @@ func serveNode(ln net.Listener, secure func(net.Conn) (net.Conn, error)) error {
 		return err
 	}
 	s, err := wire.NewServer(wire.ServerParams{
-		Handler: d.HandleRequest, Secure: secure, Limits: wire.DefaultLimits(), Log: quiet, Metrics: m,
+		Handler: d.HandleRequest, Secure: secure, Limits: wire.DefaultLimits(), Log: discardLog, Metrics: m,
 		Hello: func() wire.Hello {
-			return wire.Hello{Node: "server", Boot: "boot", Modules: d.Offered([]contract.Contract{users})}
+			return wire.Hello{Node: "server", Boot: "boot", Modules: d.Offered([]contract.Contract{userContract})}
 		},
 	})
 	if err != nil {
@@ -111,7 +111,7 @@ func dialNode(b testing.TB, addr string, dial trust.DialFunc) (func(context.Cont
 	m, err := wire.NewMetrics(registry)
 	require.NoError(b, err)
 	remote, err := rpc.NewRemote(rpc.RemoteParams{
-		Self: "client~boot", Modules: []contract.Contract{users}, Log: quiet, Metrics: registry,
+		Self: "client~boot", Modules: []contract.Contract{userContract}, Log: discardLog, Metrics: registry,
 		Instancer: func(string) sd.Instancer {
 			return sd.FixedInstancer{balance.Instance{ID: "server~boot", Addr: addr}.String()}
 		},
@@ -119,20 +119,20 @@ func dialNode(b testing.TB, addr string, dial trust.DialFunc) (func(context.Cont
 			return wire.Dial(ctx, wire.DialParams{
 				Addr: in.Addr, Expect: wire.Expect{Node: in.Node(), Boot: in.Boot()}, Dial: dial,
 				Hello:  func() wire.Hello { return wire.Hello{Node: "client", Boot: "boot"} },
-				Limits: wire.DefaultLimits(), Log: quiet, Metrics: m,
+				Limits: wire.DefaultLimits(), Log: discardLog, Metrics: m,
 			})
 		},
 	})
 	require.NoError(b, err)
-	dispatcher, err := rpc.New(rpc.Params{Log: quiet, Metrics: registry, Remote: remote})
+	dispatcher, err := rpc.New(rpc.Params{Log: discardLog, Metrics: registry, Remote: remote})
 	require.NoError(b, err)
 	remote.Start()
-	ask := rpc.Bind(dispatcher.For(contract.Gateway), get)
+	getUser := rpc.Bind(dispatcher.For(contract.Gateway), getUserMethod)
 	return func(ctx context.Context, id string) error {
-		u, err := ask(ctx, getRequest{ID: id})
+		u, err := getUser(ctx, getRequest{ID: id})
 		if err != nil {
 			return err
 		}
-		return check(u.ID, u.Name, u.Email, u.CreatedAt, u.UpdatedAt, u.OrderTotals)
+		return validateUser(u.ID, u.Name, u.Email, u.CreatedAt, u.UpdatedAt, u.OrderTotals)
 	}, remote.Stop
 }

@@ -20,7 +20,7 @@ func serveHTTP(ln net.Listener) error {
 			http.Error(w, err.Error(), http.StatusBadRequest)
 			return
 		}
-		u := ada
+		u := testUser
 		u.ID = q.ID
 		w.Header().Set("Content-Type", "application/json")
 		_ = json.NewEncoder(w).Encode(&u)
@@ -30,7 +30,7 @@ func serveHTTP(ln net.Listener) error {
 
 // dialHTTP keeps a connection for each caller, which net/http by itself does for two.
 func dialHTTP(_ testing.TB, addr string) (func(context.Context, string) error, func()) {
-	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: mostCallers}}
+	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxCallers}}
 	return func(ctx context.Context, id string) error {
 		body, err := json.Marshal(getRequest{ID: id})
 		if err != nil {
@@ -54,6 +54,6 @@ func dialHTTP(_ testing.TB, addr string) (func(context.Context, string) error, f
 			return err
 		}
 		_, _ = io.Copy(io.Discard, resp.Body) // to the end, or the connection is not kept
-		return check(u.ID, u.Name, u.Email, u.CreatedAt, u.UpdatedAt, u.OrderTotals)
+		return validateUser(u.ID, u.Name, u.Email, u.CreatedAt, u.UpdatedAt, u.OrderTotals)
 	}, client.CloseIdleConnections
 }

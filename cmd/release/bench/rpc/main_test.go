@@ -18,30 +18,30 @@ func TestMain(m *testing.M) {
 	if kind == "" {
 		os.Exit(m.Run())
 	}
-	if err := serve(kind); err != nil && !errors.Is(err, net.ErrClosed) {
+	if err := runServer(kind); err != nil && !errors.Is(err, net.ErrClosed) {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
-// peer is one way to make the call.
-type peer struct {
+// rpcStack is one way to make the call.
+type rpcStack struct {
 	name string
 	// serve answers on a listener until it is closed.
 	serve func(net.Listener) error
 	// dial returns what makes the call, and what ends it.
-	dial func(testing.TB, string) (call func(context.Context, string) error, hangUp func())
+	dial func(testing.TB, string) (call func(context.Context, string) error, closeClient func())
 }
 
-var all = []peer{
+var rpcStacks = []rpcStack{
 	{name: "holon", serve: serveHolon, dial: dialHolon},
-	{name: "holon-mtls", serve: serveProved, dial: dialProved},
+	{name: "holon-mtls", serve: serveHolonMTLS, dial: dialHolonMTLS},
 	{name: "grpc", serve: serveGRPC, dial: dialGRPC},
 	{name: "http-json", serve: serveHTTP, dial: dialHTTP},
 }
 
-func serve(kind string) error {
-	for _, p := range all {
+func runServer(kind string) error {
+	for _, p := range rpcStacks {
 		if p.name != kind {
 			continue
 		}

@@ -21,20 +21,20 @@ type user struct {
 	OrderTotals map[string]int64 `json:"order_totals"`
 }
 
-// ada is the one account there is.
-var ada = user{
+// testUser is the one account there is.
+var testUser = user{
 	ID: "01a206c4-8c3d-7c81-9ad9-f950c66cf283", Name: "Ada Lovelace", Email: "ada.lovelace@example.com",
 	CreatedAt: time.Date(2026, 1, 2, 3, 4, 5, 678_901_000, time.UTC), UpdatedAt: time.Date(2026, 6, 7, 8, 9, 10, 111_213_000, time.UTC),
 	Version: 3, OrderCount: 12, OrderTotals: map[string]int64{"EUR": 129_900, "USD": 4_997},
 }
 
-var errOther = errors.New("the answer is not the account that was asked for")
+var errWrongUser = errors.New("the answer is not the account that was asked for")
 
-// check looks at all that was read, as much as costs nothing.
-func check(id, name, email string, created, updated time.Time, totals map[string]int64) error {
-	if id != ada.ID || name != ada.Name || email != ada.Email || !created.Equal(ada.CreatedAt) || !updated.Equal(ada.UpdatedAt) ||
-		totals["EUR"] != ada.OrderTotals["EUR"] || len(totals) != len(ada.OrderTotals) {
-		return errOther
+// validateUser looks at all that was read, as much as costs nothing.
+func validateUser(id, name, email string, created, updated time.Time, totals map[string]int64) error {
+	if id != testUser.ID || name != testUser.Name || email != testUser.Email || !created.Equal(testUser.CreatedAt) || !updated.Equal(testUser.UpdatedAt) ||
+		totals["EUR"] != testUser.OrderTotals["EUR"] || len(totals) != len(testUser.OrderTotals) {
+		return errWrongUser
 	}
 	return nil
 }

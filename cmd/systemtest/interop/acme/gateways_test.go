@@ -15,71 +15,71 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-const host = "shop.example.com"
+const testHost = "shop.example.com"
 
-// TestGateways: of two gateways behind one name the first orders, and the issuer finds its proof at the second. When the first has
+// TestGatewaysShareAccountAndCertificate: of two gateways behind one name the first orders, and the issuer finds its proof at the second. When the first has
 // died, the second replaces a revoked certificate with the same account.
-func TestGateways(t *testing.T) {
+func TestGatewaysShareAccountAndCertificate(t *testing.T) {
 	t.Parallel()
-	name := startName(t)
-	i := startIssuer(t, 90*24*60*60, name.port(), false)
+	proxy := startHostProxy(t)
+	i := startIssuer(t, 90*24*60*60, proxy.port(), false)
 	data, config := t.TempDir(), filepath.Join(t.TempDir(), "holon.yaml")
 	require.NoError(t, os.WriteFile(config, fmt.Appendf(nil, `
 ca_file: %s
 gateway: {acme: {hosts: [%s], accept_terms: true, email: ops@example.com, directory: "%s"}}
-`, i.file, host, i.directory), 0o600))
+`, i.caFile, testHost, i.directoryURL), 0o600))
 	one := nodetest.Holon(t).Start(t, data, "--config", config, "--name", "gw-1")
 	two := nodetest.Holon(t).Start(t, data, "--config", config, "--name", "gw-2", "--modules", "gateway", "--join", one.GossipAddr())
-	name.to <- two.HTTPAddr()
+	proxy.target <- two.HTTPAddr()
 
 	var first *x509.Certificate
 	require.Eventually(t, func() bool {
-		first = i.shown(one, host)
-		return first != nil && first.Equal(i.shown(two, host))
+		first = i.servedCertificate(one, testHost)
+		return first != nil && first.Equal(i.servedCertificate(two, testHost))
 	}, time.Minute, 100*time.Millisecond)
-	require.Nil(t, i.shown(two, "other.example.com"))
+	require.Nil(t, i.servedCertificate(two, "other.example.com"))
 
 	one.Kill()
 	i.revoke(first)
 	require.Eventually(t, func() bool {
-		hangUp(two) // or ten seconds pass between its rounds
-		next := i.shown(two, host)
+		sendSIGHUP(two) // or ten seconds pass between its rounds
+		next := i.servedCertificate(two, testHost)
 		return next != nil && !next.Equal(first)
 	}, 2*time.Minute, 250*time.Millisecond)
-	require.Equal(t, 1, i.count("sign-me-up 201"), "accounts")
+	require.Equal(t, 1, i.countResponses("sign-me-up 201"), "accounts")
 }
 
-// name is where a host name leads: to port 443 of one of the gateways, as it were.
-type name struct {
+// hostProxy is where a host name leads: to port 443 of one of the gateways, as it were.
+type hostProxy struct {
 	net.Listener
-	// to has that address. Until there is one, whoever comes waits.
-	to chan string
+	// target has that address. Until there is one, whoever comes waits.
+	target chan string
 }
 
-func startName(t *testing.T) *name {
+func startHostProxy(t *testing.T) *hostProxy {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	n := &name{Listener: ln, to: make(chan string, 1)}
+	n := &hostProxy{Listener: ln, target: make(chan string, 1)}
 	go func() {
 		for {
 			c, err := ln.Accept()
 			if err != nil {
 				return
 			}
-			go n.lead(c)
+			go n.forward(c)
 		}
 	}()
 	t.Cleanup(func() { _ = ln.Close() })
 	return n
 }
 
-func (n *name) port() int { return n.Addr().(*net.TCPAddr).Port }
+func (n *hostProxy) port() int { return n.Addr().(*net.TCPAddr).Port }
 
-func (n *name) lead(from net.Conn) {
+func (n *hostProxy) forward(from net.Conn) {
 	defer from.Close()
-	at := <-n.to
-	n.to <- at
+	at := <-n.target
+	n.target <- at
 	to, err := net.Dial("tcp", at)
 	if err != nil {
 		return
@@ -92,14 +92,14 @@ func (n *name) lead(from net.Conn) {
 	_, _ = io.Copy(to, from)
 }
 
-// TestSlowJoin: a new gateway orders nothing while it looks for its cluster, which may have the certificate.
-func TestSlowJoin(t *testing.T) {
+// TestNoOrderWhileJoining: a new gateway orders nothing while it looks for its cluster, which may have the certificate.
+func TestNoOrderWhileJoining(t *testing.T) {
 	t.Parallel()
 	seed, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	s := newSite(t, false)
-	s.start("", "--modules", "gateway", "--join", seed.Addr().String())
-	require.Never(t, func() bool { return s.issuer.count("order-plz 201") > 0 }, 2*time.Second, 100*time.Millisecond)
+	s.replaceNode("", "--modules", "gateway", "--join", seed.Addr().String())
+	require.Never(t, func() bool { return s.issuer.countResponses("order-plz 201") > 0 }, 2*time.Second, 100*time.Millisecond)
 	require.NoError(t, seed.Close())
-	s.certificate(nil)
+	s.awaitNewCertificate(nil)
 }

@@ -27,45 +27,45 @@ import (
 
 // issuer is a Pebble that finds every host on this machine.
 type issuer struct {
-	// directory is its address, and file has the authority that it proves itself by.
-	directory, file string
+	// directoryURL is its address, and file has the authority that it proves itself by.
+	directoryURL, caFile string
 	// roots are those of the certificates that it gives.
 	roots *x509.CertPool
 	store *db.MemoryStore
 
 	mu sync.Mutex
-	// responses counts them by the first part of the path and the status, such as "order-plz 201".
-	responses map[string]int
-	// change may alter each response.
-	change func(*http.Request, *httptest.ResponseRecorder)
+	// responseCounts counts them by the first part of the path and the status, such as "order-plz 201".
+	responseCounts map[string]int
+	// rewrite may alter each response.
+	rewrite func(*http.Request, *httptest.ResponseRecorder)
 }
 
-func (i *issuer) count(what string) int {
+func (i *issuer) countResponses(what string) int {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	return i.responses[what]
+	return i.responseCounts[what]
 }
 
-func (i *issuer) changes(change func(*http.Request, *httptest.ResponseRecorder)) {
+func (i *issuer) setRewrite(change func(*http.Request, *httptest.ResponseRecorder)) {
 	i.mu.Lock()
 	defer i.mu.Unlock()
-	i.change = change
+	i.rewrite = change
 }
 
 func (i *issuer) revoke(c *x509.Certificate) {
 	i.store.RevokeCertificate(&core.RevokedCertificate{Certificate: i.store.GetCertificateBySerial(c.SerialNumber)})
 }
 
-// watch counts and changes the responses of Pebble.
-func (i *issuer) watch(pebble http.Handler) http.Handler {
+// intercept counts and changes the responses of Pebble.
+func (i *issuer) intercept(pebble http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		what, response := strings.Split(r.URL.Path, "/")[1], httptest.NewRecorder()
 		pebble.ServeHTTP(response, r)
 		i.mu.Lock()
-		if i.change != nil {
-			i.change(r, response)
+		if i.rewrite != nil {
+			i.rewrite(r, response)
 		}
-		i.responses[fmt.Sprint(what, " ", response.Code)]++
+		i.responseCounts[fmt.Sprint(what, " ", response.Code)]++
 		i.mu.Unlock()
 		maps.Copy(w.Header(), response.Header())
 		w.WriteHeader(response.Code)
@@ -74,23 +74,23 @@ func (i *issuer) watch(pebble http.Handler) http.Handler {
 }
 
 // startIssuer starts one whose certificates last for so many seconds, and that looks for proofs at a port.
-func startIssuer(t *testing.T, lasts uint64, port int, binding bool) *issuer {
+func startIssuer(t *testing.T, validSeconds uint64, port int, requireEAB bool) *issuer {
 	t.Helper()
 	quiet := log.New(io.Discard, "", 0)
 	store := db.NewMemoryStore()
-	authority := ca.New(quiet, store, "", "ecdsa", 0, 1, map[string]ca.Profile{"default": {ValidityPeriod: lasts}})
-	front := wfe.New(quiet, store, va.New(quiet, 0, port, true, startNames(t), store), authority, []string{"issuer.example"}, true, binding, 0, 0)
-	i := &issuer{file: filepath.Join(t.TempDir(), "issuer.pem"), roots: x509.NewCertPool(), store: store, responses: make(map[string]int)}
-	server := httptest.NewTLSServer(i.watch(front.Handler()))
+	authority := ca.New(quiet, store, "", "ecdsa", 0, 1, map[string]ca.Profile{"default": {ValidityPeriod: validSeconds}})
+	front := wfe.New(quiet, store, va.New(quiet, 0, port, true, startDNSServer(t), store), authority, []string{"issuer.example"}, true, requireEAB, 0, 0)
+	i := &issuer{caFile: filepath.Join(t.TempDir(), "issuer.pem"), roots: x509.NewCertPool(), store: store, responseCounts: make(map[string]int)}
+	server := httptest.NewTLSServer(i.intercept(front.Handler()))
 	t.Cleanup(server.Close)
-	i.directory = server.URL + wfe.DirectoryPath
-	require.NoError(t, os.WriteFile(i.file, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
+	i.directoryURL = server.URL + wfe.DirectoryPath
+	require.NoError(t, os.WriteFile(i.caFile, pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: server.Certificate().Raw}), 0o600))
 	i.roots.AddCert(authority.GetRootCert(0).Cert)
 	return i
 }
 
-// startNames starts a name server that says 127.0.0.1 whatever it is asked, and returns its address.
-func startNames(t *testing.T) string {
+// startDNSServer starts a name server that says 127.0.0.1 whatever it is asked, and returns its address.
+func startDNSServer(t *testing.T) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)

@@ -24,11 +24,11 @@ func TestMain(m *testing.M) {
 	m.Run()
 }
 
-// hangUp makes the gateway order what is due at once.
-func hangUp(n *nodetest.Node) { n.Signal(syscall.SIGHUP) }
+// sendSIGHUP makes the gateway order what is due at once.
+func sendSIGHUP(n *nodetest.Node) { n.Signal(syscall.SIGHUP) }
 
-// shown returns the certificate that a gateway presents for a host, or nil while it has none from this issuer.
-func (i *issuer) shown(gateway *nodetest.Node, host string) *x509.Certificate {
+// servedCertificate returns the certificate that a gateway presents for a host, or nil while it has none from this issuer.
+func (i *issuer) servedCertificate(gateway *nodetest.Node, host string) *x509.Certificate {
 	c, err := tls.Dial("tcp", gateway.HTTPAddr(), &tls.Config{ServerName: host, RootCAs: i.roots})
 	if err != nil {
 		return nil

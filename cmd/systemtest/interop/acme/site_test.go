@@ -22,125 +22,125 @@ import (
 
 // site is one data dir, in which one container after another runs.
 type site struct {
-	t      *testing.T
-	name   *name
-	issuer *issuer
-	data   string
+	t       *testing.T
+	proxy   *hostProxy
+	issuer  *issuer
+	dataDir string
 	// node is the one that runs, and the last of so many.
 	node   *nodetest.Node
 	starts int
 }
 
-func newSite(t *testing.T, binding bool) *site {
+func newSite(t *testing.T, requireEAB bool) *site {
 	t.Helper()
-	name := startName(t)
-	return &site{t: t, name: name, issuer: startIssuer(t, 90*24*60*60, name.port(), binding), data: t.TempDir()}
+	proxy := startHostProxy(t)
+	return &site{t: t, proxy: proxy, issuer: startIssuer(t, 90*24*60*60, proxy.port(), requireEAB), dataDir: t.TempDir()}
 }
 
-// start kills the node, and starts one under a new name with further settings of gateway.acme.
-func (s *site) start(settings string, flags ...string) {
+// replaceNode kills the node, and starts one under a new name with further settings of gateway.acme.
+func (s *site) replaceNode(settings string, flags ...string) {
 	s.t.Helper()
 	if s.node != nil {
 		s.node.Kill()
-		<-s.name.to
+		<-s.proxy.target
 	}
 	config := filepath.Join(s.t.TempDir(), "holon.yaml")
 	require.NoError(s.t, os.WriteFile(config, fmt.Appendf(nil, "ca_file: %s\ngateway: {acme: {hosts: [%s], accept_terms: true, directory: %q, %s}}\n",
-		s.issuer.file, host, s.issuer.directory, settings), 0o600))
+		s.issuer.caFile, testHost, s.issuer.directoryURL, settings), 0o600))
 	s.starts++
-	s.node = nodetest.Holon(s.t).Start(s.t, s.data, append(flags, "--config", config, "--name", "container-"+strconv.Itoa(s.starts))...)
-	s.name.to <- s.node.HTTPAddr()
+	s.node = nodetest.Holon(s.t).Start(s.t, s.dataDir, append(flags, "--config", config, "--name", "container-"+strconv.Itoa(s.starts))...)
+	s.proxy.target <- s.node.HTTPAddr()
 }
 
-// certificate waits for one that is from the issuer, and is not the old one.
-func (s *site) certificate(old *x509.Certificate) (shown *x509.Certificate) {
+// awaitNewCertificate waits for one that is from the issuer, and is not the old one.
+func (s *site) awaitNewCertificate(old *x509.Certificate) (served *x509.Certificate) {
 	s.t.Helper()
 	require.Eventually(s.t, func() bool {
-		shown = s.issuer.shown(s.node, host)
-		return shown != nil && !shown.Equal(old)
+		served = s.issuer.servedCertificate(s.node, testHost)
+		return served != nil && !served.Equal(old)
 	}, time.Minute, 50*time.Millisecond)
-	return shown
+	return served
 }
 
-func (s *site) command(args ...string) string {
+func (s *site) runCommand(args ...string) string {
 	s.t.Helper()
-	return string(nodetest.Holon(s.t).Run(s.t, append(args, "--data-dir", s.data)...))
+	return string(nodetest.Holon(s.t).Run(s.t, append(args, "--data-dir", s.dataDir)...))
 }
 
-// TestContainers have one account and one certificate, also after a restore, until it is revoked or the issuer is another.
-func TestContainers(t *testing.T) {
+// TestCertificateSurvivesNewContainers have one account and one certificate, also after a restore, until it is revoked or the issuer is another.
+func TestCertificateSurvivesNewContainers(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, false)
-	s.start("")
-	first := s.certificate(nil)
+	s.replaceNode("")
+	first := s.awaitNewCertificate(nil)
 	backup := filepath.Join(t.TempDir(), "backup")
-	s.command("backup", "--to", backup)
-	s.start("")
-	require.Equal(t, first, s.certificate(nil))
+	s.runCommand("backup", "--to", backup)
+	s.replaceNode("")
+	require.Equal(t, first, s.awaitNewCertificate(nil))
 	s.node.Kill()
-	s.command("restore", "--from", backup, "--replace")
-	s.start("")
-	require.Equal(t, first, s.certificate(nil))
+	s.runCommand("restore", "--from", backup, "--replace")
+	s.replaceNode("")
+	require.Equal(t, first, s.awaitNewCertificate(nil))
 	s.node.AwaitOutput("the issuer has set the time to renew")
-	require.NotZero(t, s.issuer.count("draft-ietf-acme-ari-03 200"))
-	require.Equal(t, 1, s.issuer.count("order-plz 201"))
+	require.NotZero(t, s.issuer.countResponses("draft-ietf-acme-ari-03 200"))
+	require.Equal(t, 1, s.issuer.countResponses("order-plz 201"))
 
 	s.issuer.revoke(first)
-	s.start("")
-	hangUp(s.node) // or six hours pass
-	s.certificate(first)
-	require.Equal(t, 2, s.issuer.count("order-plz 201"))
-	require.Equal(t, 1, s.issuer.count("sign-me-up 201"))
+	s.replaceNode("")
+	sendSIGHUP(s.node) // or six hours pass
+	s.awaitNewCertificate(first)
+	require.Equal(t, 2, s.issuer.countResponses("order-plz 201"))
+	require.Equal(t, 1, s.issuer.countResponses("sign-me-up 201"))
 
-	s.issuer = startIssuer(t, 3600, s.name.port(), false)
-	s.issuer.changes(func(_ *http.Request, w *httptest.ResponseRecorder) {
+	s.issuer = startIssuer(t, 3600, s.proxy.port(), false)
+	s.issuer.setRewrite(func(_ *http.Request, w *httptest.ResponseRecorder) {
 		w.Body = bytes.NewBuffer(bytes.ReplaceAll(w.Body.Bytes(), []byte(`"renewalInfo"`), []byte(`"unknown"`)))
 	})
-	s.start("")
-	s.certificate(nil)
-	require.Eventually(t, func() bool { return s.issuer.count("dir 200") >= 2 }, time.Minute, 20*time.Millisecond)
-	require.Zero(t, s.issuer.count("draft-ietf-acme-ari-03 200"), "this issuer has no renewal information")
+	s.replaceNode("")
+	s.awaitNewCertificate(nil)
+	require.Eventually(t, func() bool { return s.issuer.countResponses("dir 200") >= 2 }, time.Minute, 20*time.Millisecond)
+	require.Zero(t, s.issuer.countResponses("draft-ietf-acme-ari-03 200"), "this issuer has no renewal information")
 }
 
-// TestBinding: the error names the settings. The backoff outlasts a restart, and a reload ends it.
-func TestBinding(t *testing.T) {
+// TestExternalAccountBinding: the error names the settings. The backoff outlasts a restart, and a reload ends it.
+func TestExternalAccountBinding(t *testing.T) {
 	t.Parallel()
 	const key = "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W"
 	s := newSite(t, true)
 	require.NoError(t, s.issuer.store.AddExternalAccountKeyByID("kid-1", key))
-	s.start("")
+	s.replaceNode("")
 	s.node.AwaitOutput("set gateway.acme.eab_key_id and gateway.acme.eab_hmac_key")
 
-	s.start("eab_key_id: kid-1, eab_hmac_key: d3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmc")
+	s.replaceNode("eab_key_id: kid-1, eab_hmac_key: d3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmcgd3Jvbmc")
 	s.node.AwaitOutput("the next order of a certificate waits")
-	s.command("routes", "reload")
+	s.runCommand("routes", "reload")
 	s.node.AwaitOutput("are from this issuer, and still valid")
 
 	file := filepath.Join(t.TempDir(), "key")
 	require.NoError(t, os.WriteFile(file, []byte(key+"\n"), 0o600))
-	s.start("eab_key_id: kid-1, eab_hmac_key_file: " + file)
-	hangUp(s.node)
-	first := s.certificate(nil)
+	s.replaceNode("eab_key_id: kid-1, eab_hmac_key_file: " + file)
+	sendSIGHUP(s.node)
+	first := s.awaitNewCertificate(nil)
 
 	s.issuer.revoke(first)
-	s.start("email: ops@example.com") // the account is bound now
-	hangUp(s.node)
-	s.certificate(first)
+	s.replaceNode("email: ops@example.com") // the account is bound now
+	sendSIGHUP(s.node)
+	s.awaitNewCertificate(first)
 }
 
 // TestRateLimited: nothing makes a gateway order before the issuer's Retry-After.
 func TestRateLimited(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, false)
-	s.issuer.changes(rateLimit)
-	s.start("")
+	s.issuer.setRewrite(rateLimit)
+	s.replaceNode("")
 	s.node.AwaitOutput("no new certificate")
-	s.start("")
+	s.replaceNode("")
 	s.node.AwaitOutput("the next order of a certificate waits")
-	s.command("routes", "reload")
+	s.runCommand("routes", "reload")
 	s.node.AwaitOutput("as soon as the issuer allows")
-	require.Regexp(t, "rateLimited.* the next attempt is at ", s.command("describe"))
-	require.Equal(t, 1, s.issuer.count("order-plz 429"))
+	require.Regexp(t, "rateLimited.* the next attempt is at ", s.runCommand("describe"))
+	require.Equal(t, 1, s.issuer.countResponses("order-plz 429"))
 }
 
 func rateLimit(_ *http.Request, w *httptest.ResponseRecorder) {
@@ -150,20 +150,20 @@ func rateLimit(_ *http.Request, w *httptest.ResponseRecorder) {
 	}
 }
 
-// TestBrowser types the host without a scheme, and ends up with HTTP/2.
-func TestBrowser(t *testing.T) {
+// TestRedirectToHTTPS types the host without a scheme, and ends up with HTTP/2.
+func TestRedirectToHTTPS(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, false)
-	s.start("", "--http-redirect-addr", "127.0.0.1:0")
-	s.certificate(nil)
+	s.replaceNode("", "--http-redirect-addr", "127.0.0.1:0")
+	s.awaitNewCertificate(nil)
 	redirect := s.node.Addr("http.redirect")
-	ports := map[string]string{host + ":80": redirect, host + ":443": s.node.HTTPAddr(), "other.example.com:80": redirect}
+	ports := map[string]string{testHost + ":80": redirect, testHost + ":443": s.node.HTTPAddr(), "other.example.com:80": redirect}
 	transport := &http.Transport{ForceAttemptHTTP2: true, TLSClientConfig: &tls.Config{RootCAs: s.issuer.roots},
 		DialContext: func(ctx context.Context, network, address string) (net.Conn, error) {
 			return new(net.Dialer).DialContext(ctx, network, ports[address])
 		}}
 	defer transport.CloseIdleConnections()
-	for address, want := range map[string]string{"http://" + host + "/health": "HTTP/2.0 200", "http://other.example.com/health": "HTTP/1.1 421"} {
+	for address, want := range map[string]string{"http://" + testHost + "/health": "HTTP/2.0 200", "http://other.example.com/health": "HTTP/1.1 421"} {
 		r, err := http.NewRequestWithContext(t.Context(), http.MethodGet, address, nil)
 		require.NoError(t, err)
 		response, err := (&http.Client{Transport: transport}).Do(r)

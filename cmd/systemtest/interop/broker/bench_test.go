@@ -29,8 +29,8 @@ const benchKeys, benchVersions = 5000, 4
 //
 // The aim is half of bare, or 0.8 of modules where that is lower. It is met where of-aim is 1 or more.
 func BenchmarkBrokers(b *testing.B) {
-	servers := map[string]server{}
-	for _, kind := range brokers() {
+	servers := map[string]brokerServer{}
+	for _, kind := range builtInBrokers() {
 		servers[kind.kind.Name] = kind.start(b)
 	}
 	for _, storage := range []string{"files", "postgres"} {
@@ -39,30 +39,30 @@ func BenchmarkBrokers(b *testing.B) {
 			if storage == "postgres" {
 				database = postgrestest.Start(b, "fsync=on").Database
 			}
-			delivering, announcing := betweenModules(b, newCluster(b, database(b), 1))
-			for _, kind := range brokers() {
-				start := func(b *testing.B) *link {
-					l := newLink(b, newCluster(b, database(b), 1), kind, servers[kind.kind.Name])
-					l.start(b, settingsOf(l))
+			delivering, publishing := measureBetweenModules(b, newCluster(b, database(b), 1))
+			for _, kind := range builtInBrokers() {
+				start := func(b *testing.B) *brokerLink {
+					l := newBrokerLink(b, newCluster(b, database(b), 1), kind, servers[kind.kind.Name])
+					l.start(b, linkSettings(l))
 					return l
 				}
 				b.Run(kind.kind.Name+"/out", func(b *testing.B) {
 					l := start(b)
-					compare(b, delivering, l.measureOut, func(b *testing.B, all []broker.Event) rate {
+					compareThroughput(b, delivering, l.measureOutlet, func(b *testing.B, all []broker.Event) throughput {
 						alone := servers[l.kind].target(b)
-						return timed(len(all), func() { require.NoError(b, alone.bare(b.Context(), all)) })
+						return timed(len(all), func() { require.NoError(b, alone.sendBare(b.Context(), all)) })
 					})
 				})
 				switch {
 				case kind.kind.Hook != nil:
-					b.Run(kind.kind.Name+"/in", func(b *testing.B) { compare(b, announcing, start(b).measureHook, bareHook) })
+					b.Run(kind.kind.Name+"/in", func(b *testing.B) { compareThroughput(b, publishing, start(b).measureHook, measureBareHook) })
 				case kind.kind.Source != nil:
 					b.Run(kind.kind.Name+"/in", func(b *testing.B) {
 						l := start(b)
-						compare(b, announcing, l.measureSource, func(b *testing.B, all []broker.Event) rate {
+						compareThroughput(b, publishing, l.measureSource, func(b *testing.B, all []broker.Event) throughput {
 							alone := servers[l.kind].(sourceServer).source(b)
 							fillSource(b, &alone, all)
-							return timed(len(all), func() { require.NoError(b, alone.bare(b.Context(), len(all))) })
+							return timed(len(all), func() { require.NoError(b, alone.receiveBare(b.Context(), len(all))) })
 						})
 					})
 				}
@@ -71,32 +71,36 @@ func BenchmarkBrokers(b *testing.B) {
 	}
 }
 
-// rate is a number of events, with the time that they took and the node's CPU time.
-type rate struct {
+// throughput is a number of events, with the time that they took and the node's CPU time.
+type throughput struct {
 	events    int
 	took, cpu time.Duration
 }
 
-func (r rate) plus(o rate) rate   { return rate{r.events + o.events, r.took + o.took, r.cpu + o.cpu} }
-func (r rate) perSecond() float64 { return float64(r.events) / r.took.Seconds() }
-func (r rate) cpuEach() float64   { return float64(r.cpu.Microseconds()) / float64(r.events) }
-
-func timed(events int, work func()) rate {
-	began := time.Now()
-	work()
-	return rate{events: events, took: time.Since(began)}
+func (r throughput) plus(o throughput) throughput {
+	return throughput{r.events + o.events, r.took + o.took, r.cpu + o.cpu}
+}
+func (r throughput) perSecond() float64 { return float64(r.events) / r.took.Seconds() }
+func (r throughput) cpuMicrosPerEvent() float64 {
+	return float64(r.cpu.Microseconds()) / float64(r.events)
 }
 
-func (c *cluster) timed(b *testing.B, events int, work func()) rate {
-	cpu := func() time.Duration { return time.Duration(c.metric(b, "process_cpu_seconds_total", "") * 1e9) }
+func timed(events int, work func()) throughput {
+	began := time.Now()
+	work()
+	return throughput{events: events, took: time.Since(began)}
+}
+
+func (c *cluster) timed(b *testing.B, events int, work func()) throughput {
+	cpu := func() time.Duration { return time.Duration(c.sumMetric(b, "process_cpu_seconds_total", "") * 1e9) }
 	before := cpu()
 	r := timed(events, work)
 	r.cpu = cpu() - before
 	return r
 }
 
-func compare(b *testing.B, modules rate, measure func(*testing.B, string, history, []change) rate, measureBare func(*testing.B, []broker.Event) rate) {
-	var own, bare rate
+func compareThroughput(b *testing.B, modules throughput, measure func(*testing.B, string, history, []change) throughput, measureBare func(*testing.B, []broker.Event) throughput) {
+	var own, bare throughput
 	for b.Loop() {
 		prefix, sent, changes := benchChanges()
 		own = own.plus(measure(b, prefix, sent, changes))
@@ -106,7 +110,7 @@ func compare(b *testing.B, modules rate, measure func(*testing.B, string, histor
 		"ns/op": 0, "events/s": own.perSecond(), "bare-events/s": bare.perSecond(), "modules-events/s": modules.perSecond(),
 		"of-bare": own.perSecond() / bare.perSecond(), "of-modules": own.perSecond() / modules.perSecond(),
 		"of-aim":       own.perSecond() / min(0.5*bare.perSecond(), 0.8*modules.perSecond()),
-		"cpu-µs/event": own.cpuEach(), "modules-cpu-µs/event": modules.cpuEach(),
+		"cpu-µs/event": own.cpuMicrosPerEvent(), "modules-cpu-µs/event": modules.cpuMicrosPerEvent(),
 	} {
 		b.ReportMetric(value, unit)
 	}
@@ -114,97 +118,97 @@ func compare(b *testing.B, modules rate, measure func(*testing.B, string, histor
 
 func benchChanges() (prefix string, sent history, changes []change) {
 	prefix, sent = uuid.NewString()[:8]+"/", history{}
-	return prefix, sent, sent.rounds(benchVersions, keysOf(prefix, benchKeys)...)
+	return prefix, sent, sent.nextN(benchVersions, numberedKeys(prefix, benchKeys)...)
 }
 
-// betweenModules measures the delivery of a backlog, and announcing with delivery.
-func betweenModules(b *testing.B, c *cluster) (delivering, announcing rate) {
+// measureBetweenModules measures the delivery of a backlog, and announcing with delivery.
+func measureBetweenModules(b *testing.B, c *cluster) (delivering, publishing throughput) {
 	c.start(b, "")
 	defer c.nodes[0].process.Kill()
 	_, _, changes := benchChanges()
 	_, _, more := benchChanges()
 	delivering = c.deliverBacklog(b, transferTopic, "books.transfers", changes)
-	announcing = c.timed(b, len(changes), func() {
-		c.announceAll(b, transferTopic, more)
-		c.finish(b, "books.transfers")
+	publishing = c.timed(b, len(changes), func() {
+		c.publishInBatches(b, transferTopic, more)
+		c.awaitEmptyBacklog(b, "books.transfers")
 	})
-	n, err := c.count(b.Context(), "books", "")
+	n, err := c.countEffects(b.Context(), "books", "")
 	require.NoError(b, err)
 	require.Equal(b, len(changes)+len(more), n)
-	return delivering, announcing
+	return delivering, publishing
 }
 
-func (c *cluster) announceAll(b *testing.B, topic string, changes []change) {
+func (c *cluster) publishInBatches(b *testing.B, topic string, changes []change) {
 	for batch := range slices.Chunk(changes, 500) {
-		c.announce(b, topic, batch...)
+		c.publish(b, topic, batch...)
 	}
 }
 
 // deliverBacklog fills the backlog of a drained node. The clock runs from the end of the drain until the backlog is empty.
-func (c *cluster) deliverBacklog(b *testing.B, topic, subscriber string, changes []change) rate {
+func (c *cluster) deliverBacklog(b *testing.B, topic, subscriber string, changes []change) throughput {
 	c.program.Run(b, "drain", "n0")
-	c.announceAll(b, topic, changes)
-	require.Contains(b, c.events(b, "ls").Backlog, backlogRow{Subscriber: subscriber, Open: len(changes)})
+	c.publishInBatches(b, topic, changes)
+	require.Contains(b, c.runEventsCommand(b, "ls").Backlog, backlogRow{Subscriber: subscriber, Open: len(changes)})
 	return c.timed(b, len(changes), func() {
 		c.program.Run(b, "undrain", "n0")
-		c.finish(b, subscriber)
+		c.awaitEmptyBacklog(b, subscriber)
 	})
 }
 
-func (c *cluster) finish(b *testing.B, subscriber string) {
-	countDown(b, func() int { return c.open(b, subscriber) })
+func (c *cluster) awaitEmptyBacklog(b *testing.B, subscriber string) {
+	pollUntilZero(b, func() int { return c.countOpenDeliveries(b, subscriber) })
 }
 
-// countDown is awaitNone for a measurement. Counting takes CPU time from the work, so it counts often only near the end.
-func countDown(b *testing.B, count func() int) {
+// pollUntilZero is awaitZero for a measurement. Counting takes CPU time from the work, so it counts often only near the end.
+func pollUntilZero(b *testing.B, count func() int) {
 	for began := time.Now(); ; {
 		left := count()
 		if left == 0 {
 			return
 		}
-		require.Less(b, time.Since(began), awaitLimit, "%d are left", left)
+		require.Less(b, time.Since(began), awaitTimeout, "%d are left", left)
 		<-time.After(10*time.Millisecond + time.Duration(left)*8*time.Microsecond)
 	}
 }
 
-func (l *link) measureOut(b *testing.B, prefix string, sent history, changes []change) rate {
+func (l *brokerLink) measureOutlet(b *testing.B, prefix string, sent history, changes []change) throughput {
 	r := l.deliverBacklog(b, l.topic, l.outlet, changes)
 	l.awaitArrival(b, prefix, sent)
 	return r
 }
 
 // measureSource fills the broker while the node is drained. The clock runs from the end of the drain to the last effect.
-func (l *link) measureSource(b *testing.B, prefix string, sent history, changes []change) rate {
+func (l *brokerLink) measureSource(b *testing.B, prefix string, sent history, changes []change) throughput {
 	l.program.Run(b, "drain", "n0")
 	fillSource(b, l.source, cloudEvents(changes))
 	require.Equal(b, len(changes), l.source.unacknowledged(b), "a drained node has taken messages")
 	r := l.timed(b, len(changes), func() {
 		l.program.Run(b, "undrain", "n0")
-		countDown(b, func() int { return l.source.unacknowledged(b) })
-		l.finish(b, "till.payments")
+		pollUntilZero(b, func() int { return l.source.unacknowledged(b) })
+		l.awaitEmptyBacklog(b, "till.payments")
 	})
-	require.NoError(b, l.effects(b.Context(), prefix, sent))
+	require.NoError(b, l.verifyEffects(b.Context(), prefix, sent))
 	return r
 }
 
-func fillSource(b *testing.B, s *source, all []broker.Event) {
+func fillSource(b *testing.B, s *inletSource, all []broker.Event) {
 	for batch := range slices.Chunk(all, 1000) {
 		require.NoError(b, s.send(b.Context(), batch))
 	}
 }
 
-func (l *link) measureHook(b *testing.B, prefix string, sent history, changes []change) rate {
+func (l *brokerLink) measureHook(b *testing.B, prefix string, sent history, changes []change) throughput {
 	all := cloudEvents(changes)
 	r := l.timed(b, len(changes), func() {
 		require.NoError(b, l.source.send(b.Context(), all))
-		l.finish(b, "till.payments")
+		l.awaitEmptyBacklog(b, "till.payments")
 	})
-	require.NoError(b, l.effects(b.Context(), prefix, sent))
+	require.NoError(b, l.verifyEffects(b.Context(), prefix, sent))
 	return r
 }
 
-// bareHook has the same sender post to a handler that verifies the signature and stores nothing.
-func bareHook(b *testing.B, all []broker.Event) rate {
+// measureBareHook has the same sender post to a handler that verifies the signature and stores nothing.
+func measureBareHook(b *testing.B, all []broker.Event) throughput {
 	verifier, err := standardwebhooks.NewWebhook(webhookSecret)
 	require.NoError(b, err)
 	plain := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {

@@ -27,8 +27,8 @@ type kindClient broker.Kind
 
 var clientEnv = broker.Env{Name: "test", Program: "shop", Node: "a", Log: slog.New(slog.DiscardHandler)}
 
-// load fills settings from their group in YAML, such as `rabbitmq: {queue: q}`.
-func (k kindClient) load(t *testing.T, into any, group string) error {
+// loadSettings fills settings from their group in YAML, such as `rabbitmq: {queue: q}`.
+func (k kindClient) loadSettings(t *testing.T, into any, group string) error {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "holon.yaml")
 	require.NoError(t, os.WriteFile(file, []byte(group), 0o600))
@@ -36,21 +36,21 @@ func (k kindClient) load(t *testing.T, into any, group string) error {
 	return err
 }
 
-func (k kindClient) sender(t *testing.T, group string) sending {
+func (k kindClient) openSender(t *testing.T, group string) testSender {
 	t.Helper()
 	settings := k.Target()
-	require.NoError(t, k.load(t, settings, group))
+	require.NoError(t, k.loadSettings(t, settings, group))
 	sender, err := settings.Open(clientEnv)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, sender.Close()) })
-	return sending{sender}
+	return testSender{sender}
 }
 
-// sending is a Sender with checks.
-type sending struct{ broker.Sender }
+// testSender is a Sender with checks.
+type testSender struct{ broker.Sender }
 
-// results returns the result of each event, and fails the test if Send runs into the deadline.
-func (s sending) results(t *testing.T, batch ...broker.Event) []error {
+// sendEach returns the result of each event, and fails the test if Send runs into the deadline.
+func (s testSender) sendEach(t *testing.T, batch ...broker.Event) []error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clientTimeout)
 	defer cancel()
@@ -63,26 +63,26 @@ func (s sending) results(t *testing.T, batch ...broker.Event) []error {
 	return slices.Repeat([]error{err}, len(batch))
 }
 
-func (s sending) delivers(t *testing.T, batch ...broker.Event) {
+func (s testSender) requireDelivered(t *testing.T, batch ...broker.Event) {
 	t.Helper()
-	require.NoError(t, errors.Join(s.results(t, batch...)...))
+	require.NoError(t, errors.Join(s.sendEach(t, batch...)...))
 }
 
-// deliversSoon retries as the relay does.
-func (s sending) deliversSoon(t *testing.T, batch ...broker.Event) {
+// requireDeliveredEventually retries as the relay does.
+func (s testSender) requireDeliveredEventually(t *testing.T, batch ...broker.Event) {
 	t.Helper()
 	require.Eventually(t, func() bool { return s.Send(t.Context(), batch) == nil }, clientTimeout, 10*time.Millisecond)
 }
 
-func (s sending) waits(t *testing.T, reason string, batch ...broker.Event) {
+func (s testSender) requireBrokerError(t *testing.T, reason string, batch ...broker.Event) {
 	t.Helper()
-	for _, err := range s.results(t, batch...) {
-		requireBrokerBlamed(t, err, reason)
+	for _, err := range s.sendEach(t, batch...) {
+		requireBrokerFault(t, err, reason)
 	}
 }
 
-// requireBrokerBlamed wants the reason within the part of the error that operators are shown.
-func requireBrokerBlamed(t *testing.T, err error, reason string) {
+// requireBrokerFault wants the reason within the part of the error that operators are shown.
+func requireBrokerFault(t *testing.T, err error, reason string) {
 	t.Helper()
 	require.Error(t, err)
 	require.Contains(t, fmt.Sprintf("%.200s", err), reason)
@@ -102,15 +102,15 @@ func numberedEvents(prefix string, n int) (all []broker.Event) {
 	return all
 }
 
-func idsOfEvents(all []broker.Event) (ids []string) {
+func eventIDs(all []broker.Event) (ids []string) {
 	for _, e := range all {
 		ids = append(ids, e.ID())
 	}
 	return ids
 }
 
-// receiving is a running Receive and its sink.
-type receiving struct {
+// testReceiver is a running Receive and its sink.
+type testReceiver struct {
 	connected, ended chan struct{}
 	cancel           context.CancelFunc
 	err              error
@@ -121,15 +121,15 @@ type receiving struct {
 	batches [][]broker.Message
 }
 
-func (k kindClient) receive(t *testing.T, group string, permits <-chan struct{}) *receiving {
+func (k kindClient) startReceiver(t *testing.T, group string, permits <-chan struct{}) *testReceiver {
 	t.Helper()
 	settings := k.Source()
-	require.NoError(t, k.load(t, settings, group))
+	require.NoError(t, k.loadSettings(t, settings, group))
 	receiver, err := settings.Open(clientEnv)
 	require.NoError(t, err)
 	require.False(t, receiver.Shared())
 	ctx, cancel := context.WithCancel(t.Context())
-	r := &receiving{connected: make(chan struct{}), ended: make(chan struct{}), cancel: cancel, permits: permits}
+	r := &testReceiver{connected: make(chan struct{}), ended: make(chan struct{}), cancel: cancel, permits: permits}
 	go func() {
 		defer close(r.ended)
 		r.err = receiver.Receive(ctx, r)
@@ -138,9 +138,9 @@ func (k kindClient) receive(t *testing.T, group string, permits <-chan struct{})
 	return r
 }
 
-func (r *receiving) Connected() { close(r.connected) }
+func (r *testReceiver) Connected() { close(r.connected) }
 
-func (r *receiving) Store(ctx context.Context, batch []broker.Message) error {
+func (r *testReceiver) Store(ctx context.Context, batch []broker.Message) error {
 	r.mu.Lock()
 	r.batches = append(r.batches, slices.Clone(batch))
 	r.mu.Unlock()
@@ -155,13 +155,13 @@ func (r *receiving) Store(ctx context.Context, batch []broker.Message) error {
 	}
 }
 
-func (r *receiving) stop() {
+func (r *testReceiver) stop() {
 	r.cancel()
 	<-r.ended
 }
 
-// outcome waits until the receiver is connected or has failed.
-func (r *receiving) outcome() error {
+// awaitConnection waits until the receiver is connected or has failed.
+func (r *testReceiver) awaitConnection() error {
 	select {
 	case <-r.connected:
 		return nil
@@ -170,8 +170,8 @@ func (r *receiving) outcome() error {
 	}
 }
 
-// failure waits until Receive returns by itself.
-func (r *receiving) failure(t *testing.T) error {
+// awaitFailure waits until Receive returns by itself.
+func (r *testReceiver) awaitFailure(t *testing.T) error {
 	t.Helper()
 	select {
 	case <-r.ended:
@@ -181,24 +181,24 @@ func (r *receiving) failure(t *testing.T) error {
 	return r.err
 }
 
-// offered returns the batches that Store has been called with.
-func (r *receiving) offered() [][]broker.Message {
+// storeCalls returns the batches that Store has been called with.
+func (r *testReceiver) storeCalls() [][]broker.Message {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.Clone(r.batches)
 }
 
-// messages waits until Store has been called with at least n messages, and returns them all.
-func (r *receiving) messages(t *testing.T, n int) []broker.Message {
+// awaitMessages waits until Store has been called with at least n messages, and returns them all.
+func (r *testReceiver) awaitMessages(t *testing.T, n int) []broker.Message {
 	t.Helper()
-	require.Eventually(t, func() bool { return len(slices.Concat(r.offered()...)) >= n }, clientTimeout, 2*time.Millisecond)
-	return slices.Concat(r.offered()...)
+	require.Eventually(t, func() bool { return len(slices.Concat(r.storeCalls()...)) >= n }, clientTimeout, 2*time.Millisecond)
+	return slices.Concat(r.storeCalls()...)
 }
 
-// events is messages for those that must be good.
-func (r *receiving) events(t *testing.T, n int) (all []broker.Event) {
+// awaitEvents is messages for those that must be good.
+func (r *testReceiver) awaitEvents(t *testing.T, n int) (all []broker.Event) {
 	t.Helper()
-	for _, m := range r.messages(t, n) {
+	for _, m := range r.awaitMessages(t, n) {
 		e, err := m.Event()
 		require.NoError(t, err)
 		all = append(all, e)

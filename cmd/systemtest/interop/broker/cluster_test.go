@@ -24,12 +24,12 @@ import (
 
 // cluster is the program on one node with files, or on several with PostgreSQL. Each node runs all modules.
 type cluster struct {
-	program  nodetest.Program
-	dir      string
-	database string
-	nodes    []*programNode
-	client   *http.Client
-	turn     atomic.Int64
+	program       nodetest.Program
+	dir           string
+	database      string
+	nodes         []*programNode
+	client        *http.Client
+	nextNodeIndex atomic.Int64
 }
 
 // programNode keeps its ports when it is started again.
@@ -42,7 +42,7 @@ type programNode struct {
 func newCluster(t testing.TB, database string, nodes int) *cluster {
 	c := &cluster{dir: t.TempDir(), database: database, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 128}}}
 	t.Cleanup(c.client.CloseIdleConnections)
-	child := childCommand(t, "program", "HOLON_CONFIG="+c.config())
+	child := childCommand(t, "program", "HOLON_CONFIG="+c.configFile())
 	c.program = nodetest.Program{Path: child.Path, Env: child.Env, Prepare: func(cmd *exec.Cmd) { cmd.ExtraFiles = child.ExtraFiles }}
 	for i := range nodes {
 		c.nodes = append(c.nodes, &programNode{name: fmt.Sprint("n", i),
@@ -54,31 +54,31 @@ func newCluster(t testing.TB, database string, nodes int) *cluster {
 // start writes the configuration file, and returns when all nodes are ready.
 func (c *cluster) start(t testing.TB, settings string) {
 	settings += fmt.Sprintf("data: {dir: %q}\ndatabase: %q\nlog: {level: warn}\n", c.dataDir(), c.database)
-	require.NoError(t, os.WriteFile(c.config(), []byte(settings), 0o600))
+	require.NoError(t, os.WriteFile(c.configFile(), []byte(settings), 0o600))
 	c.program.Run(t, "config", "validate")
 	for _, n := range c.nodes {
-		c.run(t, n)
+		c.startNode(t, n)
 	}
 }
 
-// run starts a node, which joins those that have been started before.
-func (c *cluster) run(t testing.TB, n *programNode) {
+// startNode starts a node, which joins those that have been started before.
+func (c *cluster) startNode(t testing.TB, n *programNode) {
 	var join []string
 	for _, other := range c.nodes {
 		if other != n && other.process != nil {
 			join = append(join, other.gossip)
 		}
 	}
-	n.process = c.program.Launch(t, c.dataDir(), "--config", c.config(), "--name", n.name, "--http-addr", n.http, "--admin-addr", n.admin,
+	n.process = c.program.Launch(t, c.dataDir(), "--config", c.configFile(), "--name", n.name, "--http-addr", n.http, "--admin-addr", n.admin,
 		"--node-addr", n.node, "--gossip-addr", n.gossip, "--join", strings.Join(join, ","))
 	n.process.AwaitReady()
 }
 
-func (c *cluster) config() string  { return filepath.Join(c.dir, "holon.yaml") }
-func (c *cluster) dataDir() string { return filepath.Join(c.dir, "data") }
+func (c *cluster) configFile() string { return filepath.Join(c.dir, "holon.yaml") }
+func (c *cluster) dataDir() string    { return filepath.Join(c.dir, "data") }
 
-// any returns the nodes in turn.
-func (c *cluster) any() *programNode { return c.nodes[int(c.turn.Add(1))%len(c.nodes)] }
+// nextNode returns the nodes in turn.
+func (c *cluster) nextNode() *programNode { return c.nodes[int(c.nextNodeIndex.Add(1))%len(c.nodes)] }
 
 // eventsReport is what the commands of the group events print as JSON.
 type eventsReport struct {
@@ -98,9 +98,9 @@ type deliveryRow struct {
 	Attempts                      int
 }
 
-func (c *cluster) events(t testing.TB, args ...string) (r eventsReport) {
+func (c *cluster) runEventsCommand(t testing.TB, args ...string) (r eventsReport) {
 	t.Helper()
-	out := c.program.Run(t, append(append([]string{"events"}, args...), "--node", c.any().name, "-o", "json")...)
+	out := c.program.Run(t, append(append([]string{"events"}, args...), "--node", c.nextNode().name, "-o", "json")...)
 	require.NoError(t, json.Unmarshal(out, &r), "%s", out)
 	return r
 }
@@ -109,15 +109,15 @@ func (c *cluster) events(t testing.TB, args ...string) (r eventsReport) {
 func (c *cluster) deliveries(t testing.TB, filter url.Values) []deliveryRow {
 	t.Helper()
 	var r eventsReport
-	require.NoError(t, c.get(t.Context(), c.any().admin+"/events?"+filter.Encode(), &r))
+	require.NoError(t, c.get(t.Context(), c.nextNode().admin+"/events?"+filter.Encode(), &r))
 	return r.Items
 }
 
-// open returns the number of a subscriber's open deliveries.
-func (c *cluster) open(t testing.TB, subscriber string) (n int) {
+// countOpenDeliveries returns the number of a subscriber's open deliveries.
+func (c *cluster) countOpenDeliveries(t testing.TB, subscriber string) (n int) {
 	t.Helper()
 	var backlog struct{ Items []backlogRow }
-	require.NoError(t, c.get(t.Context(), c.any().admin+"/events/backlog", &backlog))
+	require.NoError(t, c.get(t.Context(), c.nextNode().admin+"/events/backlog", &backlog))
 	for _, b := range backlog.Items {
 		if b.Subscriber == subscriber {
 			n += b.Open
@@ -126,17 +126,17 @@ func (c *cluster) open(t testing.TB, subscriber string) (n int) {
 	return n
 }
 
-// awaitNone returns when a count has gone down to 0.
-func awaitNone(t testing.TB, what string, count func() int) {
+// awaitZero returns when a count has gone down to 0.
+func awaitZero(t testing.TB, what string, count func() int) {
 	t.Helper()
 	await(t, "the last of the "+what, func() error {
 		n := count()
-		return unless(n == 0, "%d are left", n)
+		return errorUnless(n == 0, "%d are left", n)
 	})
 }
 
-// metric returns the sum of the series that have the name and a label with the value, over all nodes.
-func (c *cluster) metric(t testing.TB, name, value string) (sum float64) {
+// sumMetric returns the sum of the series that have the name and a label with the value, over all nodes.
+func (c *cluster) sumMetric(t testing.TB, name, value string) (sum float64) {
 	t.Helper()
 	for _, n := range c.nodes {
 		var page []byte
@@ -153,32 +153,32 @@ func (c *cluster) metric(t testing.TB, name, value string) (sum float64) {
 	return sum
 }
 
-// announce commits the changes in one transaction.
-func (c *cluster) announce(t testing.TB, topic string, changes ...change) {
+// publish commits the changes in one transaction.
+func (c *cluster) publish(t testing.TB, topic string, changes ...change) {
 	t.Helper()
-	require.NoError(t, c.post(t.Context(), announcement{ID: uuid.NewString(), Topic: topic, Changes: changes}))
+	require.NoError(t, c.postPublishRequest(t.Context(), publishRequest{ID: uuid.NewString(), Topic: topic, Changes: changes}))
 }
 
-func (c *cluster) post(ctx context.Context, a announcement) error {
+func (c *cluster) postPublishRequest(ctx context.Context, a publishRequest) error {
 	body, err := json.Marshal(a)
 	if err != nil {
 		return err
 	}
-	return c.do(ctx, http.MethodPost, c.any().http+"/till/announce", nil, body, nil)
+	return c.do(ctx, http.MethodPost, c.nextNode().http+"/till/announce", nil, body, nil)
 }
 
-// effects returns an error unless the payments of the keys with a prefix have had exactly these effects.
-func (c *cluster) effects(ctx context.Context, prefix string, want history) error {
+// verifyEffects returns an error unless the payments of the keys with a prefix have had exactly these effects.
+func (c *cluster) verifyEffects(ctx context.Context, prefix string, want history) error {
 	var got history
-	if err := c.get(ctx, c.any().http+"/till/effects?prefix="+prefix, &got); err != nil {
+	if err := c.get(ctx, c.nextNode().http+"/till/effects?prefix="+prefix, &got); err != nil {
 		return err
 	}
-	return want.differs(got)
+	return want.diff(got)
 }
 
-// count returns the number of effects that a module has recorded for the keys with a prefix.
-func (c *cluster) count(ctx context.Context, module, prefix string) (n int, err error) {
-	err = c.get(ctx, c.any().http+"/"+module+"/count?prefix="+prefix, &n)
+// countEffects returns the number of effects that a module has recorded for the keys with a prefix.
+func (c *cluster) countEffects(ctx context.Context, module, prefix string) (n int, err error) {
+	err = c.get(ctx, c.nextNode().http+"/"+module+"/count?prefix="+prefix, &n)
 	return n, err
 }
 
@@ -218,8 +218,8 @@ func (c *cluster) do(ctx context.Context, method, address string, header http.He
 	}
 }
 
-// awaitLimit only ends a test that would hang.
-const awaitLimit = 2 * time.Minute
+// awaitTimeout only ends a test that would hang.
+const awaitTimeout = 2 * time.Minute
 
 // await calls check until it returns nil, and fails with its last error. The pauses grow, so that a long wait costs little.
 func await(t testing.TB, what string, check func() error) {
@@ -229,15 +229,15 @@ func await(t testing.TB, what string, check func() error) {
 		if err == nil {
 			return
 		}
-		if time.Since(began) > awaitLimit {
+		if time.Since(began) > awaitTimeout {
 			require.NoError(t, err, "waited in vain for %s", what)
 		}
 		<-time.After(min(10*time.Millisecond+time.Since(began)/4, 300*time.Millisecond))
 	}
 }
 
-// unless returns an error for await, unless ok.
-func unless(ok bool, format string, args ...any) error {
+// errorUnless returns an error for await, unless ok.
+func errorUnless(ok bool, format string, args ...any) error {
 	if ok {
 		return nil
 	}

@@ -48,12 +48,12 @@ const (
 
 // eventbridgeServer has PutEvents and DescribeEventBus, as AWS's API reference describes them.
 type eventbridgeServer struct {
-	*revivableHTTP
+	*restartableHTTP
 
-	mu    sync.Mutex
-	buses map[string]*recordedEvents
-	calls map[string]int
-	last  eventbridgeEntry
+	mu        sync.Mutex
+	buses     map[string]*recordedEvents
+	calls     map[string]int
+	lastEntry eventbridgeEntry
 	// failCalls has an error code for all calls of an operation, and failEntries one for the entries of a key.
 	failCalls, failEntries map[string]string
 }
@@ -74,30 +74,30 @@ type eventbridgeResult struct {
 	ErrorMessage string `json:",omitempty"`
 }
 
-func startEventBridge(t testing.TB) server { return newEventBridge(t) }
+func startEventBridge(t testing.TB) brokerServer { return newEventBridge(t) }
 
 func newEventBridge(t testing.TB) *eventbridgeServer {
 	t.Helper()
 	s := &eventbridgeServer{buses: map[string]*recordedEvents{}, calls: map[string]int{}}
-	s.revivableHTTP = startRevivableHTTP(t, s)
+	s.restartableHTTP = startRestartableHTTP(t, s)
 	return s
 }
 
-// with changes or reads the server's state.
-func (s *eventbridgeServer) with(do func()) {
+// withLock changes or reads the server's state.
+func (s *eventbridgeServer) withLock(do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	do()
 }
 
-func (s *eventbridgeServer) count(operation string) (n int) {
-	s.with(func() { n = s.calls[operation] })
+func (s *eventbridgeServer) countCalls(operation string) (n int) {
+	s.withLock(func() { n = s.calls[operation] })
 	return n
 }
 
 func (s *eventbridgeServer) createBus(name string) *recordedEvents {
 	record := &recordedEvents{}
-	s.with(func() { s.buses[name] = record })
+	s.withLock(func() { s.buses[name] = record })
 	return record
 }
 
@@ -107,18 +107,18 @@ func (s *eventbridgeServer) settings(bus, more string) string {
 		bus, eventbridgeRegion, s.addr, eventbridgeKeyID, eventbridgeSecret, strings.TrimSuffix(", "+more, ", "))
 }
 
-func (s *eventbridgeServer) target(testing.TB) target {
+func (s *eventbridgeServer) target(testing.TB) outletTarget {
 	bus := "bus-" + rand.Text()
 	record := s.createBus(bus)
-	return target{
+	return outletTarget{
 		settings: s.settings(bus, ""),
 		received: record.received,
 		refuse:   record.refuse,
-		bare:     func(ctx context.Context, all []broker.Event) error { return s.bare(ctx, bus, all) },
+		sendBare: func(ctx context.Context, all []broker.Event) error { return s.sendBare(ctx, bus, all) },
 	}
 }
 
-func (s *eventbridgeServer) bare(ctx context.Context, bus string, all []broker.Event) error {
+func (s *eventbridgeServer) sendBare(ctx context.Context, bus string, all []broker.Event) error {
 	connections := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8}}
 	defer connections.CloseIdleConnections()
 	client := api.New(api.Options{
@@ -127,7 +127,7 @@ func (s *eventbridgeServer) bare(ctx context.Context, bus string, all []broker.E
 			return aws.Credentials{AccessKeyID: eventbridgeKeyID, SecretAccessKey: eventbridgeSecret}, nil
 		}),
 	})
-	return eightAtOnce((len(all)+9)/10, func(i int) error {
+	return runEightAtOnce((len(all)+9)/10, func(i int) error {
 		var input api.PutEventsInput
 		for _, e := range all[i*10 : min(i*10+10, len(all))] {
 			input.Entries = append(input.Entries, types.PutEventsRequestEntry{
@@ -212,7 +212,7 @@ func (s *eventbridgeServer) putEvents(entries []eventbridgeEntry) any {
 }
 
 func (s *eventbridgeServer) putEntry(entry eventbridgeEntry) (errorCode string) {
-	s.last = entry
+	s.lastEntry = entry
 	e, err := broker.Message{ContentType: broker.StructuredType, Body: []byte(entry.Detail)}.Event()
 	switch bus := s.buses[strings.TrimPrefix(entry.EventBusName, eventbridgeARN)]; {
 	case entry.Source == "" || entry.DetailType == "" || entry.Detail == "":
@@ -223,7 +223,7 @@ func (s *eventbridgeServer) putEntry(entry eventbridgeEntry) (errorCode string) 
 		return "MalformedDetail"
 	case s.failEntries[e.Key()] != "":
 		return s.failEntries[e.Key()]
-	case bus != nil && !bus.take(e):
+	case bus != nil && !bus.recordUnlessRefused(e):
 		return "InvalidArgument"
 	}
 	return "" // also without a bus: EventBridge drops the event

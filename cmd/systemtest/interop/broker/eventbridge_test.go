@@ -21,24 +21,24 @@ import (
 func eventbridgeSender(t *testing.T, more string) (*eventbridgeServer, *recordedEvents, broker.Sender) {
 	t.Helper()
 	s := newEventBridge(t)
-	return s, s.createBus("shop"), webhookOpen(t, eventbridge.Kind(), s.settings("shop", more))
+	return s, s.createBus("shop"), openSender(t, eventbridge.Kind(), s.settings("shop", more))
 }
 
-func eventbridgeVerdicts(errs []error) []string {
+func relayActions(errs []error) []string {
 	verdicts := make([]string, len(errs))
 	for i, err := range errs {
-		verdicts[i] = webhookVerdict(err)
+		verdicts[i] = relayAction(err)
 	}
 	return verdicts
 }
 
-// eventbridgeWaits requires that a whole batch waits, and returns the reason of its last event.
-func eventbridgeWaits(t *testing.T, sender broker.Sender, reason string) string {
+// requireBatchWaits requires that a whole batch waits, and returns the reason of its last event.
+func requireBatchWaits(t *testing.T, sender broker.Sender, reason string) string {
 	t.Helper()
-	errs := webhookResults(t.Context(), sender, webhookEvents(64))
+	errs := sendResults(t.Context(), sender, webhookEvents(64))
 	for _, err := range errs {
 		require.ErrorContains(t, err, reason)
-		require.Equal(t, "waits", webhookVerdict(err))
+		require.Equal(t, "waits", relayAction(err))
 	}
 	return errs[63].Error()
 }
@@ -46,25 +46,25 @@ func eventbridgeWaits(t *testing.T, sender broker.Sender, reason string) string 
 func TestEventBridgeEntries(t *testing.T) {
 	t.Parallel()
 	s, bus, sender := eventbridgeSender(t, "")
-	require.Zero(t, s.count("DescribeEventBus"), "Open uses no network")
+	require.Zero(t, s.countCalls("DescribeEventBus"), "Open uses no network")
 	batch := webhookEvents(64)
 	require.NoError(t, sender.Send(t.Context(), batch))
 	require.ElementsMatch(t, batch, bus.received(t))
-	require.Equal(t, 7, s.count("PutEvents"))
+	require.Equal(t, 7, s.countCalls("PutEvents"))
 
 	const trace = "4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7"
 	const xray = "Root=1-4bf92f35-77b34da6a3ce929d0e0e4736;Parent=00f067aa0ba902b7;Sampled="
 	for traceparent, want := range map[string]string{"00-" + trace + "-01": xray + "1", "00-" + trace + "-02": xray + "0", "00-short": "", "": ""} {
 		batch[0].Attributes["traceparent"] = traceparent
 		require.NoError(t, sender.Send(t.Context(), batch[:1]))
-		s.with(func() {
+		s.withLock(func() {
 			require.Equal(t, eventbridgeEntry{
 				EventBusName: "shop", Source: "shop/order", DetailType: "order.created", Detail: string(batch[0].Structured()),
 				TraceHeader: want, Time: 1767323045.678,
-			}, s.last)
+			}, s.lastEntry)
 		})
 	}
-	require.Equal(t, 1, s.count("DescribeEventBus"))
+	require.Equal(t, 1, s.countCalls("DescribeEventBus"))
 }
 
 func TestEventBridgeSizes(t *testing.T) {
@@ -76,11 +76,11 @@ func TestEventBridgeSizes(t *testing.T) {
 		rest := size - 14 - len("shop/order") - len("order.created") - len(batch[i].Structured())
 		batch[i].Data = []byte(`"` + strings.Repeat("x", rest-2) + `"`)
 	}
-	errs := webhookResults(t.Context(), sender, batch)
-	require.Equal(t, []string{"delivered", "delivered", "delivered", "parked", "delivered", "delivered"}, eventbridgeVerdicts(errs))
+	errs := sendResults(t.Context(), sender, batch)
+	require.Equal(t, []string{"delivered", "delivered", "delivered", "parked", "delivered", "delivered"}, relayActions(errs))
 	require.EqualError(t, errs[3], "the event has 1048576 bytes as an entry, and EventBridge takes less than 1048576")
 	require.Len(t, bus.received(t), 5)
-	require.Equal(t, 4, s.count("PutEvents"))
+	require.Equal(t, 4, s.countCalls("PutEvents"))
 }
 
 func TestEventBridgeFailsSingleEntries(t *testing.T) {
@@ -91,10 +91,10 @@ func TestEventBridgeFailsSingleEntries(t *testing.T) {
 		"NotAuthorizedForSourceException": "waits", "NotAuthorizedForDetailTypeException": "waits", "CodeOfTheFuture": "waits",
 		"MalformedDetail": "refused", "InvalidArgument": "refused", "RedactionFailure": "refused",
 	} {
-		s.with(func() { s.failEntries = map[string]string{"k11": code} })
+		s.withLock(func() { s.failEntries = map[string]string{"k11": code} })
 		before := len(bus.received(t))
-		errs := webhookResults(t.Context(), sender, webhookEvents(13))
-		require.Equal(t, []string{"delivered", want, "delivered"}, eventbridgeVerdicts(errs[10:]), code)
+		errs := sendResults(t.Context(), sender, webhookEvents(13))
+		require.Equal(t, []string{"delivered", want, "delivered"}, relayActions(errs[10:]), code)
 		require.ErrorContains(t, errs[11], code)
 		require.Len(t, bus.received(t), before+12)
 	}
@@ -105,7 +105,7 @@ func TestEventBridgeFindsTheEntryThatFailsACall(t *testing.T) {
 	_, bus, sender := eventbridgeSender(t, "")
 	batch := webhookEvents(3)
 	batch[1].Attributes["type"] = strings.Repeat("t", 129)
-	require.Equal(t, []string{"delivered", "refused", "delivered"}, eventbridgeVerdicts(webhookResults(t.Context(), sender, batch)))
+	require.Equal(t, []string{"delivered", "refused", "delivered"}, relayActions(sendResults(t.Context(), sender, batch)))
 	require.Equal(t, []broker.Event{batch[0], batch[2]}, bus.received(t))
 }
 
@@ -113,20 +113,20 @@ func TestEventBridgeCallsAreNotRetriedBySDK(t *testing.T) {
 	t.Parallel()
 	s, _, sender := eventbridgeSender(t, "concurrency: 1")
 	for i, code := range []string{"InternalException", "ServiceUnavailable", "AccessDeniedException", "ExpiredTokenException"} {
-		s.with(func() { s.failCalls = map[string]string{"PutEvents": code} })
-		eventbridgeWaits(t, sender, "EventBridge responded "+code)
-		require.Equal(t, i+1, s.count("PutEvents"), "the rest of the batch is not sent either")
+		s.withLock(func() { s.failCalls = map[string]string{"PutEvents": code} })
+		requireBatchWaits(t, sender, "EventBridge responded "+code)
+		require.Equal(t, i+1, s.countCalls("PutEvents"), "the rest of the batch is not sent either")
 	}
 }
 
 func TestEventBridgeSlowsDownForAThrottledCall(t *testing.T) {
 	t.Parallel()
 	s, _, sender := eventbridgeSender(t, "concurrency: 1")
-	s.with(func() { s.failCalls = map[string]string{"PutEvents": "ThrottlingException"} })
-	for _, err := range webhookResults(t.Context(), sender, webhookEvents(64)) {
+	s.withLock(func() { s.failCalls = map[string]string{"PutEvents": "ThrottlingException"} })
+	for _, err := range sendResults(t.Context(), sender, webhookEvents(64)) {
 		require.Equal(t, events.Throttled(err, 10), err)
 	}
-	require.Equal(t, 1, s.count("PutEvents"))
+	require.Equal(t, 1, s.countCalls("PutEvents"))
 }
 
 func TestEventBridgeWaitsForItsBus(t *testing.T) {
@@ -134,45 +134,45 @@ func TestEventBridgeWaitsForItsBus(t *testing.T) {
 	s := newEventBridge(t)
 	var logged bytes.Buffer
 	settings := eventbridge.Kind().Target()
-	require.NoError(t, webhookLoad(t, settings, s.settings(eventbridgeARN+"shop", "check_bus_every: 1ns")))
+	require.NoError(t, loadBrokerSettings(t, settings, s.settings(eventbridgeARN+"shop", "check_bus_every: 1ns")))
 	sender, err := settings.Open(broker.Env{Name: "aws", Log: slog.New(slog.NewTextHandler(&logged, nil))})
 	require.NoError(t, err)
 	defer sender.Close()
 
-	eventbridgeWaits(t, sender, "EventBridge has no bus "+eventbridgeARN+"shop in eu-central-1")
+	requireBatchWaits(t, sender, "EventBridge has no bus "+eventbridgeARN+"shop in eu-central-1")
 	require.Empty(t, logged.String())
 	bus := s.createBus("shop")
 	require.NoError(t, sender.Send(t.Context(), webhookEvents(1)))
 	require.Len(t, bus.received(t), 1)
 
-	s.with(func() { clear(s.buses) })
-	eventbridgeWaits(t, sender, "has no bus")
-	eventbridgeWaits(t, sender, "has no bus")
+	s.withLock(func() { clear(s.buses) })
+	requireBatchWaits(t, sender, "has no bus")
+	requireBatchWaits(t, sender, "has no bus")
 	require.Equal(t, 1, strings.Count(logged.String(), "replay the events that were sent since 20"))
 
-	s.with(func() { s.failCalls = map[string]string{"DescribeEventBus": "AccessDeniedException"} })
-	eventbridgeWaits(t, sender, "allow events:DescribeEventBus, or set check_bus_every: 0s")
-	require.Equal(t, 1, s.count("PutEvents"))
+	s.withLock(func() { s.failCalls = map[string]string{"DescribeEventBus": "AccessDeniedException"} })
+	requireBatchWaits(t, sender, "allow events:DescribeEventBus, or set check_bus_every: 0s")
+	require.Equal(t, 1, s.countCalls("PutEvents"))
 
-	unchecked := webhookOpen(t, eventbridge.Kind(), s.settings("shop", "check_bus_every: 0s"))
+	unchecked := openSender(t, eventbridge.Kind(), s.settings("shop", "check_bus_every: 0s"))
 	require.NoError(t, unchecked.Send(t.Context(), webhookEvents(1)), "without the check, the event is lost")
 }
 
-func TestEventBridgeFollowsItsKeyFiles(t *testing.T) {
+func TestEventBridgeRereadsKeyFiles(t *testing.T) {
 	t.Parallel()
 	s := newEventBridge(t)
 	s.createBus("shop")
-	id, secret, token := webhookFile(t, "ASIAUNKNOWN"), webhookFile(t, "mistyped"), webhookFile(t, eventbridgeToken)
-	sender := webhookOpen(t, eventbridge.Kind(), fmt.Sprintf(
+	id, secret, token := writeTempFile(t, "ASIAUNKNOWN"), writeTempFile(t, "mistyped"), writeTempFile(t, eventbridgeToken)
+	sender := openSender(t, eventbridge.Kind(), fmt.Sprintf(
 		`eventbridge: {bus: %q, endpoint: "http://%s", access_key_id_file: %s, secret_access_key_file: %s, session_token_file: %s}`,
 		eventbridgeARN+"shop", s.addr, id, secret, token))
-	eventbridgeWaits(t, sender, "UnrecognizedClientException (check the access key")
+	requireBatchWaits(t, sender, "UnrecognizedClientException (check the access key")
 	require.NoError(t, os.WriteFile(id, []byte(eventbridgeTemporaryID+"\n"), 0o600))
-	require.NotContains(t, eventbridgeWaits(t, sender, "InvalidSignatureException (check secret_access_key"), eventbridgeToken)
+	require.NotContains(t, requireBatchWaits(t, sender, "InvalidSignatureException (check secret_access_key"), eventbridgeToken)
 	require.NoError(t, os.WriteFile(secret, []byte(eventbridgeSecret+" \n "), 0o600))
 	require.NoError(t, sender.Send(t.Context(), webhookEvents(1)))
 	require.NoError(t, os.Remove(token))
-	eventbridgeWaits(t, sender, "session_token_file: there is no file")
+	requireBatchWaits(t, sender, "session_token_file: there is no file")
 }
 
 func TestEventBridgeDefaultCredentials(t *testing.T) {
@@ -180,25 +180,25 @@ func TestEventBridgeDefaultCredentials(t *testing.T) {
 	bus := s.createBus("shop")
 	group := fmt.Sprintf(`eventbridge: {bus: shop, endpoint: "http://%s"}`, s.addr)
 	t.Setenv("AWS_EC2_METADATA_DISABLED", "true")
-	t.Setenv("AWS_CONFIG_FILE", webhookFile(t, "[default]\nregion = "+eventbridgeRegion+"\nmax_attempts = 5\n"))
-	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", webhookFile(t, ""))
+	t.Setenv("AWS_CONFIG_FILE", writeTempFile(t, "[default]\nregion = "+eventbridgeRegion+"\nmax_attempts = 5\n"))
+	t.Setenv("AWS_SHARED_CREDENTIALS_FILE", writeTempFile(t, ""))
 	t.Setenv("AWS_ACCESS_KEY_ID", eventbridgeTemporaryID)
 	t.Setenv("AWS_SECRET_ACCESS_KEY", eventbridgeSecret)
 	t.Setenv("AWS_SESSION_TOKEN", eventbridgeToken)
-	sender := webhookOpen(t, eventbridge.Kind(), group)
+	sender := openSender(t, eventbridge.Kind(), group)
 	require.NoError(t, sender.Send(t.Context(), webhookEvents(1)))
 	require.Len(t, bus.received(t), 1)
 
-	s.with(func() { s.failCalls = map[string]string{"PutEvents": "InternalException"} })
+	s.withLock(func() { s.failCalls = map[string]string{"PutEvents": "InternalException"} })
 	require.Error(t, sender.Send(t.Context(), webhookEvents(1)))
-	require.Equal(t, 2, s.count("PutEvents"), "the profile brings no retries back")
+	require.Equal(t, 2, s.countCalls("PutEvents"), "the profile brings no retries back")
 
-	s.with(func() { s.failCalls = nil })
+	s.withLock(func() { s.failCalls = nil })
 	t.Setenv("AWS_SECRET_ACCESS_KEY", "wrong")
-	require.NoError(t, webhookOpen(t, eventbridge.Kind(), s.settings("shop", "")).Send(t.Context(), webhookEvents(1)), "the settings come first")
+	require.NoError(t, openSender(t, eventbridge.Kind(), s.settings("shop", "")).Send(t.Context(), webhookEvents(1)), "the settings come first")
 }
 
-func TestEventBridgeTrustsNoOtherResponse(t *testing.T) {
+func TestEventBridgeRejectsUnexpectedResponses(t *testing.T) {
 	t.Parallel()
 	for _, c := range []struct {
 		status             int
@@ -214,7 +214,7 @@ func TestEventBridgeTrustsNoOtherResponse(t *testing.T) {
 		{0, ``, "timeout: 50ms", "has not responded in time"},
 		{0, ``, "timeout: 50ms, check_bus_every: 0s", "has not responded in time"},
 	} {
-		s := &eventbridgeServer{revivableHTTP: startRevivableHTTP(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		s := &eventbridgeServer{restartableHTTP: startRestartableHTTP(t, http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			if _, _ = io.Copy(io.Discard, r.Body); c.status == 0 {
 				<-r.Context().Done()
 				return
@@ -223,22 +223,22 @@ func TestEventBridgeTrustsNoOtherResponse(t *testing.T) {
 			w.WriteHeader(c.status)
 			fmt.Fprint(w, c.body)
 		}))}
-		eventbridgeWaits(t, webhookOpen(t, eventbridge.Kind(), s.settings("shop", c.more)), c.reason)
+		requireBatchWaits(t, openSender(t, eventbridge.Kind(), s.settings("shop", c.more)), c.reason)
 	}
 }
 
-func TestEventBridgeServerComesBack(t *testing.T) {
+func TestEventBridgeRecoversAfterServerRestart(t *testing.T) {
 	t.Parallel()
 	server := startEventBridge(t)
 	to := server.target(t)
-	sender, batch := webhookOpen(t, eventbridge.Kind(), to.settings), webhookEvents(40)
-	require.NoError(t, to.bare(t.Context(), batch[:15]))
+	sender, batch := openSender(t, eventbridge.Kind(), to.settings), webhookEvents(40)
+	require.NoError(t, to.sendBare(t.Context(), batch[:15]))
 	require.NoError(t, sender.Send(t.Context(), batch[15:30]))
 	server.kill(t)
-	eventbridgeWaits(t, sender, "no response from EventBridge: ")
-	server.revive(t)
+	requireBatchWaits(t, sender, "no response from EventBridge: ")
+	server.restart(t)
 	accept := to.refuse(t, "k30")
-	require.Equal(t, "refused", webhookVerdict(webhookResults(t.Context(), sender, batch[30:])[0]))
+	require.Equal(t, "refused", relayAction(sendResults(t.Context(), sender, batch[30:])[0]))
 	accept()
 	require.NoError(t, sender.Send(t.Context(), batch[30:31]))
 	require.ElementsMatch(t, batch, to.received(t))
@@ -259,7 +259,7 @@ func TestEventBridgeRefusesBadSettings(t *testing.T) {
 		local + key + "bus: shop, region: eu-west-1, concurrency: 0":         "must be between 1 and 512",
 	} {
 		target := eventbridge.Kind().Target()
-		err := webhookLoad(t, target, "eventbridge: {"+settings+"}")
+		err := loadBrokerSettings(t, target, "eventbridge: {"+settings+"}")
 		if err == nil {
 			_, err = target.Open(broker.Env{})
 		}

@@ -17,27 +17,27 @@ import (
 const gatewaySenders = 64
 
 // gatewaySource posts signed webhooks to an inlet, through the cluster's gateways in turn. The response is the acknowledgement.
-func gatewaySource(c *cluster, inlet string) source {
+func gatewaySource(c *cluster, inlet string) inletSource {
 	var open atomic.Int64
 	post := func(ctx context.Context, id, contentType string, body []byte) error {
 		open.Add(1)
 		defer open.Add(-1)
-		header := webhookSigned(webhookSecret, id, time.Now(), body)
+		header := signedWebhookHeaders(webhookSecret, id, time.Now(), body)
 		header.Set("Content-Type", contentType)
-		return c.do(ctx, http.MethodPost, c.any().http+"/hooks/"+inlet, header, body, nil)
+		return c.do(ctx, http.MethodPost, c.nextNode().http+"/hooks/"+inlet, header, body, nil)
 	}
-	return source{
+	return inletSource{
 		settings: fmt.Sprintf("webhook: {secret: %q}", webhookSecret),
 		send: func(ctx context.Context, batch []broker.Event) error {
-			return inKeyOrder(batch, func(e broker.Event) error { return post(ctx, e.ID(), broker.StructuredType, e.Structured()) })
+			return sendInKeyOrder(batch, func(e broker.Event) error { return post(ctx, e.ID(), broker.StructuredType, e.Structured()) })
 		},
 		sendRaw:        func(ctx context.Context, id string, body []byte) error { return post(ctx, id, "text/plain", body) },
 		unacknowledged: func(testing.TB) int { return int(open.Load()) },
 	}
 }
 
-// inKeyOrder sends the events of different keys at once. A sender stops at its first error.
-func inKeyOrder(batch []broker.Event, send func(broker.Event) error) error {
+// sendInKeyOrder sends the events of different keys at once. A sender stops at its first error.
+func sendInKeyOrder(batch []broker.Event, send func(broker.Event) error) error {
 	queues, queueOf := make([][]broker.Event, gatewaySenders), map[string]int{}
 	for _, e := range batch {
 		i, known := queueOf[e.Key()]

@@ -25,15 +25,15 @@ func (h history) add(changes ...change) {
 // next adds and returns the next version of each key.
 func (h history) next(keys ...string) (changes []change) {
 	for _, key := range keys {
-		c := changeOf(key, int64(len(h[key])+1))
+		c := newChange(key, int64(len(h[key])+1))
 		h.add(c)
 		changes = append(changes, c)
 	}
 	return changes
 }
 
-// rounds is next, n times over.
-func (h history) rounds(n int, keys ...string) []change { return h.next(slices.Repeat(keys, n)...) }
+// nextN is next, n times over.
+func (h history) nextN(n int, keys ...string) []change { return h.next(slices.Repeat(keys, n)...) }
 
 func (h history) count() (n int) {
 	for _, versions := range h {
@@ -42,8 +42,8 @@ func (h history) count() (n int) {
 	return n
 }
 
-// differs returns the first way in which got is not this history.
-func (h history) differs(got history) error {
+// diff returns the first way in which got is not this history.
+func (h history) diff(got history) error {
 	for _, key := range slices.Sorted(maps.Keys(got)) {
 		times := make(map[int64]int)
 		for _, v := range h[key] {
@@ -68,7 +68,7 @@ func (h history) differs(got history) error {
 	return nil
 }
 
-func keysOf(prefix string, n int) (keys []string) {
+func numberedKeys(prefix string, n int) (keys []string) {
 	for i := range n {
 		keys = append(keys, fmt.Sprint(prefix, i))
 	}
@@ -85,7 +85,7 @@ func firstArrivals(received []broker.Event, prefix string) (h history, repeats i
 			continue
 		}
 		var c change
-		if err := json.Unmarshal(e.Data, &c); err != nil || c != changeOf(e.Key(), c.Version) {
+		if err := json.Unmarshal(e.Data, &c); err != nil || c != newChange(e.Key(), c.Version) {
 			return nil, 0, fmt.Errorf("event %s of key %s has damaged data: %s", e.ID(), e.Key(), e.Data)
 		}
 		id, repeated := ids[c]
@@ -119,7 +119,7 @@ func cloudEvents(changes []change) (all []broker.Event) {
 
 func TestHistoryFindsEachFault(t *testing.T) {
 	want := history{}
-	sent := cloudEvents(want.rounds(2, "a", "b"))
+	sent := cloudEvents(want.nextN(2, "a", "b"))
 	a1, b1, a2, b2 := sent[0], sent[1], sent[2], sent[3]
 	withID := func(e broker.Event, id string) broker.Event {
 		e.Attributes = maps.Clone(e.Attributes)
@@ -131,18 +131,18 @@ func TestHistoryFindsEachFault(t *testing.T) {
 		"key a is out of order":     {a2, b1, a1, a2, b2},
 		"came with the ids":         {a1, b1, a2, b2, withID(a1, "other")},
 		"with the same id":          {a1, b1, a2, withID(b2, a1.ID())},
-		"once too often":            append(cloudEvents([]change{changeOf("c", 1)}), sent...),
+		"once too often":            append(cloudEvents([]change{newChange("c", 1)}), sent...),
 		"damaged data":              {{Attributes: a1.Attributes, Data: b1.Data}},
 	} {
 		got, _, err := firstArrivals(received, "")
 		if err == nil {
-			err = want.differs(got)
+			err = want.diff(got)
 		}
 		require.ErrorContains(t, err, fault)
 	}
 	got, repeats, err := firstArrivals([]broker.Event{b1, a1, a2, a1, b2}, "")
 	require.NoError(t, err)
-	require.NoError(t, want.differs(got))
+	require.NoError(t, want.diff(got))
 	require.Equal(t, 1, repeats)
-	require.ErrorContains(t, want.differs(history{"a": {1, 1, 2}, "b": {1}}), "once too often")
+	require.ErrorContains(t, want.diff(history{"a": {1, 1, 2}, "b": {1}}), "once too often")
 }

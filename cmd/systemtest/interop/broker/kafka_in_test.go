@@ -18,7 +18,7 @@ import (
 	"holon/modules/broker/kafka"
 )
 
-const kafkaInlet = "topic: in, group: g, session_timeout: 2s"
+const kafkaInletSettings = "topic: in, group: g, session_timeout: 2s"
 
 // kafkaFill writes a record for each key to each partition of the topic "in". The client must have the manual partitioner.
 func kafkaFill(t *testing.T, c *kgo.Client, partitions int32, keys ...string) {
@@ -37,7 +37,7 @@ func kafkaWriter(t *testing.T, addr string, more ...kgo.Opt) *kgo.Client {
 	return kafkaClient(t, addr, append(more, kgo.RecordPartitioner(kgo.ManualPartitioner()))...)
 }
 
-func kafkaKeysOf(messages []broker.Message) (keys []string) {
+func messageKeys(messages []broker.Message) (keys []string) {
 	for _, m := range messages {
 		keys = append(keys, m.Key)
 	}
@@ -50,23 +50,23 @@ func TestKafkaCommitsOnlyWhatIsStored(t *testing.T) {
 	writer, keys := kafkaWriter(t, addr), kafkaKeys("k", 2000)
 	kafkaFill(t, writer, 1, keys...)
 
-	stuck := kafkaReceive(t, addr, kafkaInlet, make(chan struct{}))
-	first := stuck.await(t, 1)
+	stuck := kafkaReceive(t, addr, kafkaInletSettings, make(chan struct{}))
+	first := stuck.awaitMessages(t, 1)
 	stuck.stop()
 	require.Equal(t, len(keys), kafkaLag(t, writer, "in", "g"))
 
 	// The second Store begins only after the first has returned.
-	gate := make(chan struct{}, 1)
-	gate <- struct{}{}
-	once := kafkaReceive(t, addr, kafkaInlet, gate)
-	again := once.await(t, len(first)+1)
+	permits := make(chan struct{}, 1)
+	permits <- struct{}{}
+	once := kafkaReceive(t, addr, kafkaInletSettings, permits)
+	again := once.awaitMessages(t, len(first)+1)
 	require.Equal(t, first, again[:len(first)], "a repeat has the same id")
 	once.stop()
 	require.Equal(t, len(keys)-len(first), kafkaLag(t, writer, "in", "g"))
 
-	rest := kafkaReceive(t, addr, kafkaInlet, nil)
-	kafkaUntil(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 })
-	require.Equal(t, keys[len(first):], kafkaKeysOf(rest.messages()))
+	rest := kafkaReceive(t, addr, kafkaInletSettings, nil)
+	kafkaEventually(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 })
+	require.Equal(t, keys[len(first):], messageKeys(rest.messages()))
 }
 
 func TestKafkaRebalancesWhileStoreWaits(t *testing.T) {
@@ -74,29 +74,29 @@ func TestKafkaRebalancesWhileStoreWaits(t *testing.T) {
 	cluster, addr := kafkaCluster(t, kfake.SeedTopics(2, "in"))
 	writer := kafkaWriter(t, addr)
 	kafkaFill(t, writer, 2, "a")
-	gate := make(chan struct{})
-	slow := kafkaReceive(t, addr, kafkaInlet, gate)
-	slow.await(t, 2)
+	permits := make(chan struct{})
+	slow := kafkaReceive(t, addr, kafkaInletSettings, permits)
+	slow.awaitMessages(t, 2)
 
 	// The new member gets one partition, and goes further in it than the batch that the slow one holds.
-	fast := kafkaReceive(t, addr, kafkaInlet, nil)
+	fast := kafkaReceive(t, addr, kafkaInletSettings, nil)
 	kafkaFill(t, writer, 2, "b")
-	require.Equal(t, []string{"a", "b"}, kafkaKeysOf(fast.await(t, 2)))
-	kafkaUntil(t, func() bool { return kafkaLag(t, writer, "in", "g") == 2 })
+	require.Equal(t, []string{"a", "b"}, messageKeys(fast.awaitMessages(t, 2)))
+	kafkaEventually(t, func() bool { return kafkaLag(t, writer, "in", "g") == 2 })
 
-	close(gate)
-	slow.await(t, 3)
-	kafkaUntil(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 }) // stays 1 if the slow member moves the offset back
+	close(permits)
+	slow.awaitMessages(t, 3)
+	kafkaEventually(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 }) // stays 1 if the slow member moves the offset back
 
 	// A third member has no partition, and is connected all the same.
-	kafkaReceive(t, addr, kafkaInlet, nil).awaitConnected(t)
+	kafkaReceive(t, addr, kafkaInletSettings, nil).awaitConnected(t)
 	_, err := cluster.WaitGroupStable(t.Context(), "g", 3)
 	require.NoError(t, err)
 }
 
 func TestKafkaReadsTheOtherPartitionsWhileABrokerIsDown(t *testing.T) {
 	t.Parallel()
-	cluster, addr := kafkaWithOneDown(t, "in", 2)
+	cluster, addr := kafkaClusterWithBrokerDown(t, "in", 2)
 	group := "g"
 	for cluster.CoordinatorFor(group) != 0 {
 		group += "g"
@@ -107,44 +107,44 @@ func TestKafkaReadsTheOtherPartitionsWhileABrokerIsDown(t *testing.T) {
 		require.FailNow(t, "Receive has ended", "%v", member.err)
 	case line := <-member.logged:
 		require.Contains(t, line, "broker 1 cannot be reached")
-	case <-time.After(kafkaPatience):
+	case <-time.After(kafkaTimeout):
 		require.FailNow(t, "the inlet has not warned")
 	}
 	require.NoError(t, kafkaWriter(t, addr).ProduceSync(t.Context(), &kgo.Record{Topic: "in", Partition: 1, Value: []byte("{}")}).FirstErr())
-	member.await(t, 1)
+	member.awaitMessages(t, 1)
 
 	require.NoError(t, cluster.MoveTopicPartition("in", 1, 1))
-	kafkaWaits(t, member.failure(t), "broker 1 cannot be reached")
+	requireKafkaFault(t, member.awaitFailure(t), "broker 1 cannot be reached")
 }
 
-func TestKafkaGoesOnAfterTheGroupRefusesACommit(t *testing.T) {
+func TestKafkaContinuesAfterRefusedCommit(t *testing.T) {
 	t.Parallel()
 	cluster, addr := kafkaCluster(t, kfake.SeedTopics(1, "in"))
 	refusals := cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit}, Err: kerr.RebalanceInProgress, Count: 2})
 	writer := kafkaWriter(t, addr)
 	kafkaFill(t, writer, 1, "a")
-	member := kafkaReceive(t, addr, kafkaInlet, nil)
-	kafkaUntil(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 })
+	member := kafkaReceive(t, addr, kafkaInletSettings, nil)
+	kafkaEventually(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 })
 	require.Equal(t, 2, refusals.Hits())
 
 	cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.OffsetCommit}, Err: kerr.GroupAuthorizationFailed, Count: -1})
 	kafkaFill(t, writer, 1, "b")
-	kafkaWaits(t, member.failure(t), `not authorized for the group "g"`)
+	requireKafkaFault(t, member.awaitFailure(t), `not authorized for the group "g"`)
 }
 
-func init() { children["kafka-member"] = runKafkaMember }
+func init() { childPrograms["kafka-member"] = runKafkaMember }
 
 // runKafkaMember joins the group and stores nothing.
 func runKafkaMember() {
 	settings := kafka.Kind().Source()
-	if err := kafkaLoad(os.Getenv("KAFKA_SETTINGS"), settings); err != nil {
+	if err := kafkaLoadSettings(os.Getenv("KAFKA_SETTINGS"), settings); err != nil {
 		panic(err)
 	}
 	receiver, err := settings.Open(kafkaEnv)
 	if err != nil {
 		panic(err)
 	}
-	panic(receiver.Receive(context.Background(), &kafkaMember{connected: make(chan struct{}), gate: make(chan struct{})}))
+	panic(receiver.Receive(context.Background(), &kafkaMember{connected: make(chan struct{}), permits: make(chan struct{})}))
 }
 
 func TestKafkaMovesThePartitionsOfAKilledMember(t *testing.T) {
@@ -153,10 +153,10 @@ func TestKafkaMovesThePartitionsOfAKilledMember(t *testing.T) {
 	kafkaFill(t, kafkaWriter(t, addr), 2, "a")
 	const settings = "topic: in, group: g, session_timeout: 1s"
 	fetched := cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Observe: true, Count: -1})
-	child := nodetest.Spawn(t, childCommand(t, "kafka-member", "KAFKA_SETTINGS="+kafkaFile(t, fmt.Sprintf("brokers: [%q], %s", addr, settings))))
-	kafkaUntil(t, func() bool { return fetched.Hits() > 0 })
+	child := nodetest.Spawn(t, childCommand(t, "kafka-member", "KAFKA_SETTINGS="+kafkaConfigFile(t, fmt.Sprintf("brokers: [%q], %s", addr, settings))))
+	kafkaEventually(t, func() bool { return fetched.Hits() > 0 })
 	child.Kill()
-	kafkaReceive(t, addr, settings, nil).await(t, 2)
+	kafkaReceive(t, addr, settings, nil).awaitMessages(t, 2)
 }
 
 func TestKafkaStartsAtTheEndOnlyOnce(t *testing.T) {
@@ -164,16 +164,16 @@ func TestKafkaStartsAtTheEndOnlyOnce(t *testing.T) {
 	_, addr := kafkaCluster(t, kfake.SeedTopics(2, "in"))
 	writer := kafkaWriter(t, addr)
 	kafkaFill(t, writer, 1, "old") // the other partition is empty
-	first := kafkaReceive(t, addr, kafkaInlet+", start: latest", nil)
+	first := kafkaReceive(t, addr, kafkaInletSettings+", start: latest", nil)
 	first.awaitConnected(t)
 	first.stop()
 	require.Empty(t, first.messages())
 
 	kafkaFill(t, writer, 2, "new")
-	require.Equal(t, []string{"new", "new"}, kafkaKeysOf(kafkaReceive(t, addr, kafkaInlet+", start: latest", nil).await(t, 2)))
+	require.Equal(t, []string{"new", "new"}, messageKeys(kafkaReceive(t, addr, kafkaInletSettings+", start: latest", nil).awaitMessages(t, 2)))
 }
 
-func TestKafkaSkipsWhatIsNotAMessage(t *testing.T) {
+func TestKafkaSkipsTombstonesAndAbortedRecords(t *testing.T) {
 	t.Parallel()
 	_, addr := kafkaCluster(t, kfake.SeedTopics(1, "in"))
 	writer := kafkaWriter(t, addr)
@@ -189,13 +189,13 @@ func TestKafkaSkipsWhatIsNotAMessage(t *testing.T) {
 		kafkaFill(t, transactions, 1, key)
 		require.NoError(t, transactions.EndTransaction(t.Context(), end))
 	}
-	member := kafkaReceive(t, addr, kafkaInlet, nil)
-	kafkaUntil(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 })
-	require.Equal(t, []string{"empty", "event without data", "0000002a", "committed"}, kafkaKeysOf(member.messages()))
+	member := kafkaReceive(t, addr, kafkaInletSettings, nil)
+	kafkaEventually(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 })
+	require.Equal(t, []string{"empty", "event without data", "0000002a", "committed"}, messageKeys(member.messages()))
 }
 
 func TestKafkaNamesARefusedSessionTimeout(t *testing.T) {
 	t.Parallel()
-	_, addr := kafkaCluster(t, kfake.SeedTopics(1, "in"), kfake.GroupMinSessionTimeout(kafkaPatience))
-	kafkaWaits(t, kafkaReceive(t, addr, "topic: in, group: g", nil).failure(t), "the broker refused session_timeout 10s")
+	_, addr := kafkaCluster(t, kfake.SeedTopics(1, "in"), kfake.GroupMinSessionTimeout(kafkaTimeout))
+	requireKafkaFault(t, kafkaReceive(t, addr, "topic: in, group: g", nil).awaitFailure(t), "the broker refused session_timeout 10s")
 }

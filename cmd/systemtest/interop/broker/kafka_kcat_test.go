@@ -18,12 +18,12 @@ import (
 	"holon/modules/broker"
 )
 
-func kafkaCat(t *testing.T, addr, input string, args ...string) []byte {
+func runKcat(t *testing.T, addr, input string, args ...string) []byte {
 	t.Helper()
 	if _, err := exec.LookPath("kcat"); err != nil && os.Getenv("CI") == "" {
 		t.Skip("kcat is not installed")
 	}
-	ctx, cancel := context.WithTimeout(t.Context(), kafkaPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), kafkaTimeout)
 	defer cancel()
 	cmd := exec.CommandContext(ctx, "kcat", append([]string{"-b", addr, "-q"}, args...)...)
 	var stderr bytes.Buffer
@@ -34,18 +34,18 @@ func kafkaCat(t *testing.T, addr, input string, args ...string) []byte {
 	return out
 }
 
-type kafkaCatRecord struct {
+type kcatRecord struct {
 	Partition    int
 	Key, Payload string
 	// Headers has names and values in turns.
 	Headers []string
 }
 
-func kafkaCatRead(t *testing.T, addr, topic string) map[string]kafkaCatRecord {
+func readWithKcat(t *testing.T, addr, topic string) map[string]kcatRecord {
 	t.Helper()
-	byKey := map[string]kafkaCatRecord{}
-	for line := range bytes.Lines(kafkaCat(t, addr, "", "-C", "-t", topic, "-e", "-J", "-X", "check.crcs=true", "-X", "fetch.wait.max.ms=10")) {
-		var r kafkaCatRecord
+	byKey := map[string]kcatRecord{}
+	for line := range bytes.Lines(runKcat(t, addr, "", "-C", "-t", topic, "-e", "-J", "-X", "check.crcs=true", "-X", "fetch.wait.max.ms=10")) {
+		var r kcatRecord
 		require.NoError(t, json.Unmarshal(line, &r))
 		byKey[r.Key] = r
 	}
@@ -53,7 +53,7 @@ func kafkaCatRead(t *testing.T, addr, topic string) map[string]kafkaCatRecord {
 }
 
 // event reads the record with the CloudEvents SDK, as the binding for Kafka prescribes.
-func (r kafkaCatRecord) event(t *testing.T) event.Event {
+func (r kcatRecord) event(t *testing.T) event.Event {
 	t.Helper()
 	headers := map[string]string{}
 	for i := 0; i < len(r.Headers); i += 2 {
@@ -81,8 +81,8 @@ func TestKafkaIsReadByKcat(t *testing.T) {
 	t.Parallel()
 	_, addr := kafkaCluster(t, kfake.NumBrokers(3), kfake.SeedTopics(7, "java", "none", "gzip", "snappy", "lz4", "zstd"))
 	keys := append(kafkaKeys("order-", 40), "größe")
-	kafkaCat(t, addr, strings.Join(keys, ":x\n")+":x\n", "-P", "-t", "java", "-K", ":", "-X", "partitioner=murmur2")
-	java := kafkaCatRead(t, addr, "java")
+	runKcat(t, addr, strings.Join(keys, ":x\n")+":x\n", "-P", "-t", "java", "-K", ":", "-X", "partitioner=murmur2")
+	java := readWithKcat(t, addr, "java")
 	require.Len(t, java, len(keys))
 
 	for codec, mode := range map[string]broker.Mode{
@@ -92,7 +92,7 @@ func TestKafkaIsReadByKcat(t *testing.T) {
 			t.Parallel()
 			sent := kafkaEvents(keys...)
 			require.NoError(t, kafkaSender(t, addr, fmt.Sprintf("topic: %s, compression: %[1]s, mode: %s", codec, mode)).Send(t.Context(), sent))
-			read := kafkaCatRead(t, addr, codec)
+			read := readWithKcat(t, addr, codec)
 			require.Len(t, read, len(keys))
 			for _, want := range sent {
 				r := read[want.Key()]
@@ -110,7 +110,7 @@ func TestKafkaReadsWhatKcatWrites(t *testing.T) {
 	t.Parallel()
 	_, addr := kafkaCluster(t, kfake.SeedTopics(1, "in"))
 	write := func(line string, args ...string) {
-		kafkaCat(t, addr, line+"\n", append([]string{"-P", "-t", "in", "-K", "|"}, args...)...)
+		runKcat(t, addr, line+"\n", append([]string{"-P", "-t", "in", "-K", "|"}, args...)...)
 	}
 	const parent = "00-0af7651916cd43dd8448eb211c80319c-b7ad6b7169203331-01"
 	write(`a|{"n":1}`, "-H", "ce_specversion=1.0", "-H", "ce_id=1", "-H", "ce_source=bank", "-H", "ce_type=paid",
@@ -120,7 +120,7 @@ func TestKafkaReadsWhatKcatWrites(t *testing.T) {
 	write("tombstone|", "-Z")
 	write(`c|{"n":3}`)
 
-	messages := kafkaReceive(t, addr, kafkaInlet, nil).await(t, 3)
+	messages := kafkaReceive(t, addr, kafkaInletSettings, nil).awaitMessages(t, 3)
 	require.Equal(t, "application/json", messages[0].ContentType)
 	require.Regexp(t, `^in/0/3@\d+$`, messages[2].ID)
 	for i, want := range []map[string]string{

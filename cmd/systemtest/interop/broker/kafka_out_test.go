@@ -19,42 +19,42 @@ import (
 	"holon/transport/events"
 )
 
-func kafkaCount(cluster *kfake.Cluster, topic string) (n int) {
+func kafkaRecordCount(cluster *kfake.Cluster, topic string) (n int) {
 	for _, p := range cluster.PartitionInfos(topic) {
 		n += int(p.HighWatermark)
 	}
 	return n
 }
 
-func TestKafkaCreatesTopicsOnlyWhenAsked(t *testing.T) {
+func TestKafkaCreatesTopicsOnlyWithCreateSetting(t *testing.T) {
 	t.Parallel()
 	cluster, addr := kafkaCluster(t, kfake.NumBrokers(3), kfake.AllowAutoTopicCreation(), kfake.SeedTopics(1, "shop.order.created"))
 	batch := kafkaEvents("a", "b")
 	batch[0].Attributes["type"] = "order.cancelled"
 
 	errs := kafkaSend(t, kafkaSender(t, addr, `topic: "shop.{topic}"`), batch)
-	kafkaWaits(t, errs[0], `the broker has no topic "shop.order.cancelled": create it, or set create: true`)
+	requireKafkaFault(t, errs[0], `the broker has no topic "shop.order.cancelled": create it, or set create: true`)
 	require.NoError(t, errs[1])
-	kafkaWaits(t, kafkaReceive(t, addr, "topic: in, group: g", nil).failure(t), `the broker has no topic "in"`)
+	requireKafkaFault(t, kafkaReceive(t, addr, "topic: in, group: g", nil).awaitFailure(t), `the broker has no topic "in"`)
 	errs = kafkaSend(t, kafkaSender(t, addr, `topic: "shop.{topic}", create: true, replication_factor: 4`), batch[:1])
-	kafkaWaits(t, errs[0], "INVALID_REPLICATION_FACTOR")
+	requireKafkaFault(t, errs[0], "INVALID_REPLICATION_FACTOR")
 	require.Nil(t, cluster.TopicInfo("shop.order.cancelled"))
 	require.Nil(t, cluster.TopicInfo("in"))
 
 	require.NoError(t, kafkaSender(t, addr, `topic: "shop.{topic}", create: true, partitions: 5, replication_factor: 2`).Send(t.Context(), batch))
 	require.Len(t, cluster.PartitionInfos("shop.order.cancelled"), 5)
 	require.Equal(t, 2, cluster.TopicInfo("shop.order.cancelled").NumReplicas)
-	require.Equal(t, 1, kafkaCount(cluster, "shop.order.cancelled"))
+	require.Equal(t, 1, kafkaRecordCount(cluster, "shop.order.cancelled"))
 	kafkaReceive(t, addr, "topic: in, group: g, create: true, partitions: 2", nil).awaitConnected(t)
 	require.Len(t, cluster.PartitionInfos("in"), 2)
 }
 
-func TestKafkaBlamesOnlyTheBadRecord(t *testing.T) {
+func TestKafkaFailsOnlyTheBadRecord(t *testing.T) {
 	t.Parallel()
 	cluster, addr := kafkaCluster(t)
 	require.NoError(t, cluster.CreateTopic("out", 1, map[string]string{"max.message.bytes": "4000"}))
 	cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.InvalidRecord, Count: -1, When: func(r kmsg.Request) bool {
-		return kafkaHas(r, func(_ [16]byte, key string) bool { return strings.HasSuffix(key, "-7") })
+		return kafkaRequestHasRecord(r, func(_ [16]byte, key string) bool { return strings.HasSuffix(key, "-7") })
 	}})
 	sender := kafkaSender(t, addr, "topic: out, max_bytes: 64KiB")
 	results := make([]error, 4)
@@ -82,7 +82,7 @@ func TestKafkaBlamesOnlyTheBadRecord(t *testing.T) {
 			}
 		}
 	}
-	require.Equal(t, 4*7, kafkaCount(cluster, "out"))
+	require.Equal(t, 4*7, kafkaRecordCount(cluster, "out"))
 }
 
 func TestKafkaWritesOnceWhenItMustRetry(t *testing.T) {
@@ -97,7 +97,7 @@ func TestKafkaWritesOnceWhenItMustRetry(t *testing.T) {
 	require.NoError(t, sender.Send(t.Context(), kafkaEvents(kafkaKeys("a", 30)...)))
 	cluster.ShufflePartitionLeaders()
 	require.NoError(t, sender.Send(t.Context(), kafkaEvents(kafkaKeys("b", 30)...)))
-	require.Equal(t, 60, kafkaCount(cluster, "out"))
+	require.Equal(t, 60, kafkaRecordCount(cluster, "out"))
 	require.Equal(t, 1, lost.Hits())
 	require.Zero(t, weak.Hits(), "requests without acks=all")
 }
@@ -115,10 +115,10 @@ func TestKafkaSendNamesTheBrokersFaultAndRecovers(t *testing.T) {
 			fault.Count = -1
 			installed := cluster.Fault(fault)
 			sender := kafkaSender(t, addr, "topic: out")
-			kafkaWaits(t, kafkaSend(t, sender, kafkaEvents("a"))[0], text)
+			requireKafkaFault(t, kafkaSend(t, sender, kafkaEvents("a"))[0], text)
 			installed.Remove()
 			require.NoError(t, kafkaSend(t, sender, kafkaEvents("a"))[0])
-			require.Equal(t, 1, kafkaCount(cluster, "out"))
+			require.Equal(t, 1, kafkaRecordCount(cluster, "out"))
 		})
 	}
 }
@@ -128,15 +128,15 @@ func TestKafkaFollowsATopicThatIsCreatedAgain(t *testing.T) {
 	cluster, addr := kafkaCluster(t, kfake.SeedTopics(1, "t"))
 	sender, member := kafkaSender(t, addr, "topic: t"), kafkaReceive(t, addr, "topic: t, group: g", nil)
 	require.NoError(t, sender.Send(t.Context(), kafkaEvents("a")))
-	before := member.await(t, 1)[0]
+	before := member.awaitMessages(t, 1)[0]
 
 	require.NoError(t, cluster.DeleteTopic("t"))
 	require.NoError(t, cluster.CreateTopic("t", 1, nil))
-	kafkaWaits(t, kafkaSend(t, sender, kafkaEvents("b"))[0], `the topic "t" has just been deleted or created`)
-	kafkaWaits(t, member.failure(t), `the topic "t" has just been deleted or created`)
+	requireKafkaFault(t, kafkaSend(t, sender, kafkaEvents("b"))[0], `the topic "t" has just been deleted or created`)
+	requireKafkaFault(t, member.awaitFailure(t), `the topic "t" has just been deleted or created`)
 
 	require.NoError(t, sender.Send(t.Context(), kafkaEvents("b")))
-	after := kafkaReceive(t, addr, "topic: t, group: g", nil).await(t, 1)[0]
+	after := kafkaReceive(t, addr, "topic: t, group: g", nil).awaitMessages(t, 1)[0]
 	require.Regexp(t, `^t/0/0@\d+$`, before.ID)
 	require.Regexp(t, `^t/0/0@\d+$`, after.ID)
 	require.NotEqual(t, before.ID, after.ID)
@@ -160,15 +160,15 @@ func TestKafkaSendEndsWithItsContextAndLeavesNothingBehind(t *testing.T) {
 		go func() { result <- sender.Send(ctx, kafkaEvents("a")) }()
 		<-arrived
 		cancel()
-		kafkaWaits(t, <-result, "the broker has not confirmed the event: context canceled")
+		requireKafkaFault(t, <-result, "the broker has not confirmed the event: context canceled")
 	}
 	hanging.Store(false)
 	require.NoError(t, sender.Send(t.Context(), kafkaEvents("a")))
-	require.Equal(t, 1, kafkaCount(cluster, "out"))
+	require.Equal(t, 1, kafkaRecordCount(cluster, "out"))
 }
 
-// kafkaWithOneDown starts two brokers and stops the second, which leads the topic's partition 0. The cluster still lists it.
-func kafkaWithOneDown(t *testing.T, topic string, partitions int32) (cluster *kfake.Cluster, addr string) {
+// kafkaClusterWithBrokerDown starts two brokers and stops the second, which leads the topic's partition 0. The cluster still lists it.
+func kafkaClusterWithBrokerDown(t *testing.T, topic string, partitions int32) (cluster *kfake.Cluster, addr string) {
 	t.Helper()
 	var listeners []net.Listener
 	cluster, addr = kafkaCluster(t, kfake.NumBrokers(2), kfake.SeedTopics(partitions, topic), kfake.ListenFn(func(network, _ string) (net.Listener, error) {
@@ -186,16 +186,16 @@ func kafkaWithOneDown(t *testing.T, topic string, partitions int32) (cluster *kf
 
 func TestKafkaNamesALeaderThatCannotBeReached(t *testing.T) {
 	t.Parallel()
-	cluster, addr := kafkaWithOneDown(t, "t", 1)
+	cluster, addr := kafkaClusterWithBrokerDown(t, "t", 1)
 	sender := kafkaSender(t, addr, "topic: t")
-	kafkaWaits(t, kafkaSend(t, sender, kafkaEvents("a"))[0], "broker 1 cannot be reached")
+	requireKafkaFault(t, kafkaSend(t, sender, kafkaEvents("a"))[0], "broker 1 cannot be reached")
 
 	// The cluster elects another leader, and still lists the broker that is away.
 	require.NoError(t, cluster.MoveTopicPartition("t", 0, 0))
 	require.NoError(t, kafkaSend(t, sender, kafkaEvents("a"))[0])
 }
 
-func TestKafkaReportsAKilledBrokerAndGoesOn(t *testing.T) {
+func TestKafkaReportsKilledBrokerAndRecovers(t *testing.T) {
 	t.Parallel()
 	server := startKafka(t).(*kafkaServer)
 	out := server.target(t)
@@ -203,21 +203,21 @@ func TestKafkaReportsAKilledBrokerAndGoesOn(t *testing.T) {
 	sender, member := kafkaSender(t, server.addr(), "topic: t1"), kafkaReceive(t, server.addr(), reads, nil)
 	all := kafkaEvents("a", "b")
 	require.NoError(t, sender.Send(t.Context(), all[:1]))
-	member.await(t, 1)
+	member.awaitMessages(t, 1)
 	admin := kafkaClient(t, server.addr())
-	kafkaUntil(t, func() bool { return kafkaLag(t, admin, "t1", "g") == 0 })
+	kafkaEventually(t, func() bool { return kafkaLag(t, admin, "t1", "g") == 0 })
 
 	server.kill(t)
 	for range 20 {
-		kafkaWaits(t, kafkaSend(t, sender, all[1:])[0], "connection refused")
+		requireKafkaFault(t, kafkaSend(t, sender, all[1:])[0], "connection refused")
 	}
-	kafkaWaits(t, member.failure(t), "connection refused")
+	requireKafkaFault(t, member.awaitFailure(t), "connection refused")
 
-	server.revive(t)
+	server.restart(t)
 	accept := out.refuse(t, "b")
 	require.ErrorAs(t, kafkaSend(t, sender, all[1:])[0], new(*events.RefusedError))
 	accept()
 	require.NoError(t, sender.Send(t.Context(), all[1:]))
 	require.ElementsMatch(t, all, out.received(t))
-	require.Equal(t, "b", kafkaReceive(t, server.addr(), reads, nil).await(t, 1)[0].Key)
+	require.Equal(t, "b", kafkaReceive(t, server.addr(), reads, nil).awaitMessages(t, 1)[0].Key)
 }

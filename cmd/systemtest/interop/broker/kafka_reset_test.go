@@ -16,8 +16,8 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// resetStage is a node whose inlet reads the one partition of the topic "in", in the group "g".
-type resetStage struct {
+// offsetResetFixture is a node whose inlet reads the one partition of the topic "in", in the group "g".
+type offsetResetFixture struct {
 	*cluster
 	t      *testing.T
 	kafka  *kfake.Cluster
@@ -27,38 +27,38 @@ type resetStage struct {
 	want history
 }
 
-func newResetStage(t *testing.T) *resetStage {
+func newOffsetResetFixture(t *testing.T) *offsetResetFixture {
 	t.Parallel()
 	kafka, addr := kafkaCluster(t, kfake.SeedTopics(1, "in"))
-	return &resetStage{cluster: newCluster(t, "", 1), t: t, kafka: kafka, addr: addr, writer: kafkaClient(t, addr), want: history{}}
+	return &offsetResetFixture{cluster: newCluster(t, "", 1), t: t, kafka: kafka, addr: addr, writer: kafkaClient(t, addr), want: history{}}
 }
 
-func (s *resetStage) begin(start string) {
-	s.start(s.t, fmt.Sprintf("inlets: {bank: {topic: %s, kafka: {brokers: [%q], %s, start: %s}}}\n", inboundTopic, s.addr, kafkaInlet, start))
+func (s *offsetResetFixture) startNodeAt(start string) {
+	s.start(s.t, fmt.Sprintf("inlets: {bank: {topic: %s, kafka: {brokers: [%q], %s, start: %s}}}\n", inboundTopic, s.addr, kafkaInletSettings, start))
 }
 
-func (s *resetStage) node() *nodetest.Node { return s.nodes[0].process }
+func (s *offsetResetFixture) node() *nodetest.Node { return s.nodes[0].process }
 
-func (s *resetStage) produce(changes []change) {
+func (s *offsetResetFixture) produce(changes []change) {
 	require.NoError(s.t, kafkaProduce(s.t.Context(), s.writer, "in", cloudEvents(changes)))
 }
 
-func (s *resetStage) requireEffects() {
+func (s *offsetResetFixture) requireEffects() {
 	s.t.Helper()
-	awaitNone(s.t, "unacknowledged records", func() int { return kafkaLag(s.t, s.writer, "in", "g") })
-	awaitNone(s.t, "open payments", func() int { return s.open(s.t, "till.payments") })
-	require.NoError(s.t, s.effects(s.t.Context(), "k", s.want))
+	awaitZero(s.t, "unacknowledged records", func() int { return kafkaLag(s.t, s.writer, "in", "g") })
+	awaitZero(s.t, "open payments", func() int { return s.countOpenDeliveries(s.t, "till.payments") })
+	require.NoError(s.t, s.verifyEffects(s.t.Context(), "k", s.want))
 }
 
 // restart calls meanwhile while the node is stopped.
-func (s *resetStage) restart(meanwhile func()) {
+func (s *offsetResetFixture) restart(meanwhile func()) {
 	s.node().Stop()
 	meanwhile()
-	s.run(s.t, s.nodes[0])
+	s.startNode(s.t, s.nodes[0])
 }
 
 // expireReceipts does what the node does after delivery.keep and a day.
-func (s *resetStage) expireReceipts() {
+func (s *offsetResetFixture) expireReceipts() {
 	db, err := sql.Open("sqlite", filepath.Join(s.dataDir(), "till.db"))
 	require.NoError(s.t, err)
 	defer db.Close()
@@ -66,21 +66,21 @@ func (s *resetStage) expireReceipts() {
 	require.NoError(s.t, err)
 }
 
-func (s *resetStage) expireGroup() {
+func (s *offsetResetFixture) expireGroup() {
 	_, err := kadm.NewClient(s.writer).DeleteGroup(s.t.Context(), "g")
 	require.NoError(s.t, err)
 }
 
-func (s *resetStage) setOffset(offset int64) {
+func (s *offsetResetFixture) setOffset(offset int64) {
 	var offsets kadm.Offsets
 	offsets.AddOffset("in", 0, offset, -1)
 	require.NoError(s.t, kadm.NewClient(s.writer).CommitAllOffsets(s.t.Context(), "g", offsets))
 }
 
 func TestKafkaResetRepeatsNoOldEffect(t *testing.T) {
-	s := newResetStage(t)
-	s.produce(s.want.rounds(3, "k"))
-	s.begin("earliest")
+	s := newOffsetResetFixture(t)
+	s.produce(s.want.nextN(3, "k"))
+	s.startNodeAt("earliest")
 	s.requireEffects()
 
 	s.restart(func() {
@@ -104,15 +104,15 @@ func TestKafkaResetRepeatsNoOldEffect(t *testing.T) {
 		s.expireReceipts()
 		s.setOffset(4)
 	})
-	s.want.add(changeOf("k", 5))
+	s.want.add(newChange("k", 5))
 	s.requireEffects()
 	s.node().AwaitOutput("old records may have a second effect")
 }
 
-func TestKafkaResetKeepsToWhereLatestBegan(t *testing.T) {
-	s := newResetStage(t)
-	s.produce(history{}.rounds(3, "k-skipped"))
-	s.begin("latest")
+func TestKafkaResetRespectsStartLatest(t *testing.T) {
+	s := newOffsetResetFixture(t)
+	s.produce(history{}.nextN(3, "k-skipped"))
+	s.startNodeAt("latest")
 	s.requireEffects()
 	s.produce(s.want.next("k"))
 	s.requireEffects()

@@ -27,7 +27,7 @@ import (
 	"holon/modules/broker"
 )
 
-func init() { children["kfake"] = runKfake }
+func init() { childPrograms["kfake"] = runKfake }
 
 const kafkaPartitions = 6
 
@@ -44,20 +44,20 @@ func runKfake() {
 	}
 	cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.InvalidRecord, Count: -1, When: func(r kmsg.Request) bool {
 		refused, _ := os.ReadDir(filepath.Join(dir, "refused"))
-		return len(refused) > 0 && kafkaHas(r, func(topic [16]byte, key string) bool {
-			return slices.ContainsFunc(refused, func(e os.DirEntry) bool { return e.Name() == kafkaRefusal(topic, key) })
+		return len(refused) > 0 && kafkaRequestHasRecord(r, func(topic [16]byte, key string) bool {
+			return slices.ContainsFunc(refused, func(e os.DirEntry) bool { return e.Name() == kafkaRefusalFile(topic, key) })
 		})
 	}})
 	select {}
 }
 
-// kafkaRefusal is the name of the file that makes the server refuse a key.
-func kafkaRefusal(topic [16]byte, key string) string {
+// kafkaRefusalFile is the name of the file that makes the server refuse a key.
+func kafkaRefusalFile(topic [16]byte, key string) string {
 	return hex.EncodeToString(topic[:]) + "-" + hex.EncodeToString([]byte(key))
 }
 
-// kafkaHas reports whether a produce request has a record that matches.
-func kafkaHas(r kmsg.Request, match func(topic [16]byte, key string) bool) bool {
+// kafkaRequestHasRecord reports whether a produce request has a record that matches.
+func kafkaRequestHasRecord(r kmsg.Request, match func(topic [16]byte, key string) bool) bool {
 	for _, topic := range r.(*kmsg.ProduceRequest).Topics {
 		for _, p := range topic.Partitions {
 			read, _ := kgo.ProcessFetchPartition(kgo.ProcessFetchPartitionOpts{},
@@ -84,7 +84,7 @@ func startKafka(t testing.TB) sourceServer {
 	t.Helper()
 	s := &kafkaServer{owner: t, dir: t.TempDir(), port: freePort(t)}
 	require.NoError(t, os.Mkdir(filepath.Join(s.dir, "refused"), 0o700))
-	s.revive(t)
+	s.restart(t)
 	return s
 }
 
@@ -92,7 +92,7 @@ func (s *kafkaServer) addr() string { return fmt.Sprint("127.0.0.1:", s.port) }
 
 func (s *kafkaServer) kill(testing.TB) { s.child.Kill() }
 
-func (s *kafkaServer) revive(t testing.TB) {
+func (s *kafkaServer) restart(t testing.TB) {
 	t.Helper()
 	s.child = nodetest.Spawn(s.owner, childCommand(t, "kfake", "KFAKE_DIR="+s.dir, fmt.Sprint("KFAKE_PORT=", s.port)))
 	require.Eventually(t, func() bool {
@@ -126,34 +126,34 @@ func (s *kafkaServer) newTopic(t testing.TB) (*kgo.Client, kadm.CreateTopicRespo
 	return c, topic
 }
 
-func (s *kafkaServer) target(t testing.TB) target {
+func (s *kafkaServer) target(t testing.TB) outletTarget {
 	t.Helper()
 	c, topic := s.newTopic(t)
 	reader := &kafkaReader{client: c, topic: topic.Topic, id: topic.ID}
-	return target{
+	return outletTarget{
 		settings: fmt.Sprintf("kafka: {brokers: [%q], topic: %s}", s.addr(), topic.Topic),
 		received: reader.events,
 		refuse: func(t testing.TB, key string) func() {
-			file := filepath.Join(s.dir, "refused", kafkaRefusal(topic.ID, key))
+			file := filepath.Join(s.dir, "refused", kafkaRefusalFile(topic.ID, key))
 			require.NoError(t, os.WriteFile(file, nil, 0o600))
 			return func() { require.NoError(t, os.RemoveAll(file)) }
 		},
-		bare: func(ctx context.Context, all []broker.Event) error { return kafkaProduce(ctx, c, topic.Topic, all) },
+		sendBare: func(ctx context.Context, all []broker.Event) error { return kafkaProduce(ctx, c, topic.Topic, all) },
 	}
 }
 
-func (s *kafkaServer) source(t testing.TB) source {
+func (s *kafkaServer) source(t testing.TB) inletSource {
 	t.Helper()
 	c, created := s.newTopic(t)
 	topic := created.Topic
-	return source{
+	return inletSource{
 		settings: fmt.Sprintf("kafka: {brokers: [%q], topic: %s, group: %[2]s, session_timeout: 2s}", s.addr(), topic),
 		send:     func(ctx context.Context, batch []broker.Event) error { return kafkaProduce(ctx, c, topic, batch) },
 		sendRaw: func(ctx context.Context, id string, body []byte) error {
 			return c.ProduceSync(ctx, &kgo.Record{Topic: topic, Key: []byte(id), Value: body}).FirstErr()
 		},
 		unacknowledged: func(t testing.TB) int { return kafkaLag(t, c, topic, topic) },
-		bare:           func(ctx context.Context, n int) error { return kafkaConsume(ctx, s.addr(), topic, n) },
+		receiveBare:    func(ctx context.Context, n int) error { return kafkaConsume(ctx, s.addr(), topic, n) },
 	}
 }
 

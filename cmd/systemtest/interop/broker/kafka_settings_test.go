@@ -20,7 +20,7 @@ import (
 func TestKafkaRefusesBadSettings(t *testing.T) {
 	t.Parallel()
 	const at = `brokers: ["localhost:9092"], `
-	for members, text := range map[string]string{
+	for fields, text := range map[string]string{
 		"topic: t":                                        "must name at least one broker",
 		"brokers: [localhost], topic: t":                  `such as kafka-1:9092, not "localhost"`,
 		`brokers: [":9092"], topic: t`:                    `such as kafka-1:9092, not ":9092"`,
@@ -33,24 +33,24 @@ func TestKafkaRefusesBadSettings(t *testing.T) {
 		at + "topic: t, sasl: {user: u}":                  "plain, scram-sha-256, scram-sha-512",
 		at + "topic: t, sasl: {mechanism: scram-sha-256}": "sasl.user must be set",
 	} {
-		require.ErrorContains(t, kafkaLoad(kafkaFile(t, members), kafka.Kind().Target()), text, members)
+		require.ErrorContains(t, kafkaLoadSettings(kafkaConfigFile(t, fields), kafka.Kind().Target()), text, fields)
 	}
-	for members, text := range map[string]string{
+	for fields, text := range map[string]string{
 		at + "topic: t":                       "group must be set",
 		at + `topic: "{topic}", group: g`:     "an inlet takes no placeholders",
 		at + "topic: a/b, group: g":           "topic must be at most 249 letters",
 		at + "topic: t, group: g, start: now": "earliest, latest",
 	} {
-		require.ErrorContains(t, kafkaLoad(kafkaFile(t, members), kafka.Kind().Source()), text, members)
+		require.ErrorContains(t, kafkaLoadSettings(kafkaConfigFile(t, fields), kafka.Kind().Source()), text, fields)
 	}
 	// Only the nodes that connect need the files and the password.
-	for members, text := range map[string]string{
+	for fields, text := range map[string]string{
 		"sasl: {mechanism: plain, user: u}":                              `the user "u" has no password`,
 		"sasl: {mechanism: plain, user: u, password_file: /nonexistent}": "sasl.password_file",
 		"tls: {ca_file: /nonexistent}":                                   "tls.ca_file",
 	} {
 		settings := kafka.Kind().Target()
-		require.NoError(t, kafkaLoad(kafkaFile(t, at+"topic: t, "+members), settings))
+		require.NoError(t, kafkaLoadSettings(kafkaConfigFile(t, at+"topic: t, "+fields), settings))
 		_, err := settings.Open(kafkaEnv)
 		require.ErrorContains(t, err, text)
 	}
@@ -60,7 +60,7 @@ func TestKafkaRefusesBadSettings(t *testing.T) {
 func TestKafkaUsesTLSWhereAPasswordWouldLeaveTheMachine(t *testing.T) {
 	t.Parallel()
 	const sasl = ", sasl: {mechanism: plain, user: u, password: hunter2}"
-	for members, want := range map[string]string{
+	for fields, want := range map[string]string{
 		"brokers: ['k.invalid:1']":                        "k.invalid:1",
 		"brokers: ['k.invalid:1'], use_tls: true":         "k.invalid:1 (TLS)",
 		"brokers: ['k.invalid:1'], tls: {server_name: k}": "k.invalid:1 (TLS)",
@@ -71,15 +71,15 @@ func TestKafkaUsesTLSWhereAPasswordWouldLeaveTheMachine(t *testing.T) {
 		`brokers: ["127.0.0.1:1"], use_tls: true` + sasl:  "127.0.0.1:1 (TLS)",
 	} {
 		settings := kafka.Kind().Target()
-		require.NoError(t, kafkaLoad(kafkaFile(t, "topic: t, "+members), settings))
+		require.NoError(t, kafkaLoadSettings(kafkaConfigFile(t, "topic: t, "+fields), settings))
 		require.Equal(t, "topic t at "+want, settings.String())
 	}
 }
 
 func TestKafkaWithTLSAndSASL(t *testing.T) {
 	t.Parallel()
-	certs, strangers := certificates(t), certificates(t)
-	mutual := certs.server(t)
+	certs, strangers := newCertificates(t), newCertificates(t)
+	mutual := certs.serverConfig(t)
 	mutual.ClientAuth = tls.RequireAndVerifyClientCert
 	allow := func(resource kmsg.ACLResourceType, name string, operation kmsg.ACLOperation) kfake.ACL {
 		return kfake.ACL{Resource: resource, Name: name, Pattern: kmsg.ACLResourcePatternTypeLiteral, Operation: operation, Allow: true}
@@ -91,7 +91,7 @@ func TestKafkaWithTLSAndSASL(t *testing.T) {
 	}
 	topic := kfake.SeedTopics(1, "t")
 	_, byCertificate := kafkaCluster(t, topic, kfake.TLS(mutual))
-	_, byPassword := kafkaCluster(t, topic, kfake.TLS(certs.server(t)), kfake.EnableSASL(), kfake.EnableACLs(),
+	_, byPassword := kafkaCluster(t, topic, kfake.TLS(certs.serverConfig(t)), kfake.EnableSASL(), kfake.EnableACLs(),
 		kfake.User("PLAIN", "plain", "hunter2", acls...), kfake.User("SCRAM-SHA-256", "scram-sha-256", "hunter2", acls...),
 		kfake.User("SCRAM-SHA-512", "scram-sha-512", "hunter2", acls...), kfake.User("PLAIN", "nobody", "hunter2"))
 	trust := fmt.Sprintf("tls: {ca_file: %q}", certs.ca)
@@ -122,12 +122,12 @@ func TestKafkaWithTLSAndSASL(t *testing.T) {
 			member := kafkaReceive(t, c.addr, fmt.Sprintf("topic: t, group: %s, %s", strings.ReplaceAll(c.name, " ", "-"), c.members), nil)
 			if c.failure == "" {
 				require.NoError(t, sent)
-				member.await(t, 1)
+				member.awaitMessages(t, 1)
 				return
 			}
 			t.Log(sent)
-			for _, err := range []error{sent, member.failure(t)} {
-				kafkaWaits(t, err, c.failure)
+			for _, err := range []error{sent, member.awaitFailure(t)} {
+				requireKafkaFault(t, err, c.failure)
 				require.NotContains(t, err.Error(), "hunter")
 			}
 		})
@@ -139,7 +139,7 @@ func TestKafkaWithTLSToAPortWithout(t *testing.T) {
 	testenv.LongProof(t) // it waits for the dial timeout
 	t.Parallel()
 	_, addr := kafkaCluster(t)
-	kafkaWaits(t, kafkaSend(t, kafkaSender(t, addr, "topic: t, use_tls: true"), kafkaEvents("a"))[0], "check that the port has TLS")
+	requireKafkaFault(t, kafkaSend(t, kafkaSender(t, addr, "topic: t, use_tls: true"), kafkaEvents("a"))[0], "check that the port has TLS")
 }
 
 func TestKafkaReadsThePasswordFileAgain(t *testing.T) {
@@ -155,7 +155,7 @@ func TestKafkaReadsThePasswordFileAgain(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "password")
 	require.NoError(t, os.WriteFile(file, []byte("old\n"), 0o600))
 	sender := kafkaSender(t, addr, fmt.Sprintf("topic: t, sasl: {mechanism: plain, user: holon, password_file: %q}", file))
-	kafkaWaits(t, kafkaSend(t, sender, kafkaEvents("a"))[0], `the broker refused the user "holon"`)
+	requireKafkaFault(t, kafkaSend(t, sender, kafkaEvents("a"))[0], `the broker refused the user "holon"`)
 	require.NoError(t, os.WriteFile(file, []byte("new\n"), 0o600))
 	require.NoError(t, sender.Send(t.Context(), kafkaEvents("a")))
 }

@@ -21,8 +21,8 @@ import (
 	"holon/transport/events"
 )
 
-// kafkaPatience ends a test that hangs.
-const kafkaPatience = time.Minute
+// kafkaTimeout ends a test that hangs.
+const kafkaTimeout = time.Minute
 
 // kafkaCluster starts kfake in this process, with one broker unless the options say otherwise.
 func kafkaCluster(t *testing.T, options ...kfake.Opt) (cluster *kfake.Cluster, addr string) {
@@ -33,25 +33,25 @@ func kafkaCluster(t *testing.T, options ...kfake.Opt) (cluster *kfake.Cluster, a
 	return cluster, cluster.ListenAddrs()[0]
 }
 
-// kafkaFile writes a configuration from the members of a YAML flow mapping.
-func kafkaFile(t *testing.T, members string) string {
+// kafkaConfigFile writes a configuration from the members of a YAML flow mapping.
+func kafkaConfigFile(t *testing.T, fields string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "holon.yaml")
-	require.NoError(t, os.WriteFile(file, []byte("kafka: {"+members+"}\n"), 0o600))
+	require.NoError(t, os.WriteFile(file, []byte("kafka: {"+fields+"}\n"), 0o600))
 	return file
 }
 
-func kafkaLoad(file string, into any) error {
+func kafkaLoadSettings(file string, into any) error {
 	_, err := configs.Load(configs.Sources{File: file}, []string{"kafka"}, configs.Section{Key: "kafka", Into: into})
 	return err
 }
 
 var kafkaEnv = broker.Env{Name: "test", Program: "shop", Node: "a", Log: slog.New(slog.DiscardHandler)}
 
-func kafkaSender(t *testing.T, addr, members string) broker.Sender {
+func kafkaSender(t *testing.T, addr, fields string) broker.Sender {
 	t.Helper()
 	settings := kafka.Kind().Target()
-	require.NoError(t, kafkaLoad(kafkaFile(t, fmt.Sprintf("brokers: [%q], %s", addr, members)), settings))
+	require.NoError(t, kafkaLoadSettings(kafkaConfigFile(t, fmt.Sprintf("brokers: [%q], %s", addr, fields)), settings))
 	sender, err := settings.Open(kafkaEnv)
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, sender.Close()) })
@@ -80,7 +80,7 @@ func kafkaKeys(prefix string, n int) (keys []string) {
 // kafkaSend returns the result of each event, and fails the test if Send runs into the deadline.
 func kafkaSend(t *testing.T, sender broker.Sender, batch []broker.Event) []error {
 	t.Helper()
-	ctx, cancel := context.WithTimeout(t.Context(), kafkaPatience)
+	ctx, cancel := context.WithTimeout(t.Context(), kafkaTimeout)
 	defer cancel()
 	err := sender.Send(ctx, batch)
 	require.NoError(t, ctx.Err())
@@ -90,8 +90,8 @@ func kafkaSend(t *testing.T, sender broker.Sender, batch []broker.Event) []error
 	return slices.Repeat([]error{err}, len(batch))
 }
 
-// kafkaWaits requires an error that blames the broker, and that has the text within what operators are shown of a reason.
-func kafkaWaits(t *testing.T, err error, text string) {
+// requireKafkaFault requires an error that blames the broker, and that has the text within what operators are shown of a reason.
+func requireKafkaFault(t *testing.T, err error, text string) {
 	t.Helper()
 	require.Error(t, err)
 	require.Contains(t, fmt.Sprintf("%.200s", err), text)
@@ -114,25 +114,25 @@ type kafkaMember struct {
 	connected, ended chan struct{}
 	cancel           context.CancelFunc
 	err              error
-	// gate, unless nil, makes each Store wait until it can receive from it.
-	gate   chan struct{}
-	logged kafkaLog
+	// permits, unless nil, makes each Store wait until it can receive from it.
+	permits chan struct{}
+	logged  kafkaLog
 
 	mu      sync.Mutex
 	offered []broker.Message
 }
 
-func kafkaReceive(t *testing.T, addr, members string, gate chan struct{}) *kafkaMember {
+func kafkaReceive(t *testing.T, addr, fields string, permits chan struct{}) *kafkaMember {
 	t.Helper()
 	settings := kafka.Kind().Source()
-	require.NoError(t, kafkaLoad(kafkaFile(t, fmt.Sprintf("brokers: [%q], %s", addr, members)), settings))
+	require.NoError(t, kafkaLoadSettings(kafkaConfigFile(t, fmt.Sprintf("brokers: [%q], %s", addr, fields)), settings))
 	env, logged := kafkaEnv, make(kafkaLog, 1)
 	env.Log = slog.New(slog.NewTextHandler(logged, nil))
 	receiver, err := settings.Open(env)
 	require.NoError(t, err)
 	require.True(t, receiver.Shared())
 	ctx, cancel := context.WithCancel(t.Context())
-	m := &kafkaMember{connected: make(chan struct{}), ended: make(chan struct{}), cancel: cancel, gate: gate, logged: logged}
+	m := &kafkaMember{connected: make(chan struct{}), ended: make(chan struct{}), cancel: cancel, permits: permits, logged: logged}
 	go func() {
 		defer close(m.ended)
 		m.err = receiver.Receive(ctx, m)
@@ -147,11 +147,11 @@ func (m *kafkaMember) Store(ctx context.Context, batch []broker.Message) error {
 	m.mu.Lock()
 	m.offered = append(m.offered, batch...)
 	m.mu.Unlock()
-	if m.gate == nil {
+	if m.permits == nil {
 		return nil
 	}
 	select {
-	case <-m.gate:
+	case <-m.permits:
 		return nil
 	case <-ctx.Done():
 		return ctx.Err()
@@ -169,10 +169,10 @@ func (m *kafkaMember) messages() []broker.Message {
 	return slices.Clone(m.offered)
 }
 
-// await returns the messages when Store has been given at least n.
-func (m *kafkaMember) await(t *testing.T, n int) []broker.Message {
+// awaitMessages returns the messages when Store has been given at least n.
+func (m *kafkaMember) awaitMessages(t *testing.T, n int) []broker.Message {
 	t.Helper()
-	kafkaUntil(t, func() bool { return len(m.messages()) >= n })
+	kafkaEventually(t, func() bool { return len(m.messages()) >= n })
 	return m.messages()
 }
 
@@ -182,25 +182,25 @@ func (m *kafkaMember) awaitConnected(t *testing.T) {
 	case <-m.connected:
 	case <-m.ended:
 		require.FailNow(t, "Receive has ended", "%v", m.err)
-	case <-time.After(kafkaPatience):
+	case <-time.After(kafkaTimeout):
 		require.FailNow(t, "the receiver has not connected")
 	}
 }
 
-func (m *kafkaMember) failure(t *testing.T) error {
+func (m *kafkaMember) awaitFailure(t *testing.T) error {
 	t.Helper()
 	select {
 	case <-m.ended:
-	case <-time.After(kafkaPatience):
+	case <-time.After(kafkaTimeout):
 		require.FailNow(t, "Receive has not failed")
 	}
 	return m.err
 }
 
-// kafkaUntil calls done in the test's goroutine, so that it may use require.
-func kafkaUntil(t *testing.T, done func() bool) {
+// kafkaEventually calls done in the test's goroutine, so that it may use require.
+func kafkaEventually(t *testing.T, done func() bool) {
 	t.Helper()
-	tick, end := time.Tick(10*time.Millisecond), time.After(kafkaPatience)
+	tick, end := time.Tick(10*time.Millisecond), time.After(kafkaTimeout)
 	for !done() {
 		select {
 		case <-tick:

@@ -13,82 +13,82 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestKills sends SIGKILL to every node and every broker while events flow out and in, twice each.
+// TestDeliverySurvivesKills sends SIGKILL to every node and every broker while events flow out and in, twice each.
 // The servers for webhooks and EventBridge run in this process, and have their connections cut instead.
-func TestKills(t *testing.T) {
+func TestDeliverySurvivesKills(t *testing.T) {
 	testenv.LongProof(t)
-	s := startStage(t, "", false)
-	out, in := map[*link]*load{}, map[*link]*load{}
+	s := startBrokerFixture(t, "", false)
+	out, in := map[*brokerLink]*load{}, map[*brokerLink]*load{}
 	var all loads
 	for _, l := range s.links {
-		out[l] = l.loadOutlet(t)
+		out[l] = l.startOutletLoad(t)
 		all = append(all, out[l])
 		if l.source != nil {
-			in[l] = l.loadInlet(t)
+			in[l] = l.startInletLoad(t)
 			all = append(all, in[l])
 		}
 	}
 
 	for range 2 {
-		all.awaitFlow(t)
+		all.awaitProgress(t)
 		for _, c := range s.clusters {
 			for _, n := range c.nodes {
 				n.process.Kill()
-				c.run(t, n)
+				c.startNode(t, n)
 			}
 		}
-		all.awaitFlow(t)
+		all.awaitProgress(t)
 		for _, b := range s.servers {
 			b.kill(t)
 		}
-		all.pause(true) // on a busy machine, RabbitMQ takes minutes to start
-		t.Run("revive", func(t *testing.T) { sideBySide(t, s.servers, func(t *testing.T, b server) { b.revive(t) }) })
-		all.pause(false)
+		all.setPaused(true) // on a busy machine, RabbitMQ takes minutes to start
+		t.Run("revive", func(t *testing.T) { runConcurrently(t, s.servers, func(t *testing.T, b brokerServer) { b.restart(t) }) })
+		all.setPaused(false)
 	}
-	all.awaitFlow(t)
+	all.awaitProgress(t)
 	for _, l := range all {
 		l.stop()
 	}
 
-	s.eachLink(t, func(t *testing.T, l *link) {
-		sent := out[l].confirmed(t)
-		l.awaitSettled(t)
+	s.eachLink(t, func(t *testing.T, l *brokerLink) {
+		sent := out[l].awaitConfirmed(t)
+		l.awaitNoOpenDeliveries(t)
 		t.Logf("%s out: %d events, %d repeats", t.Name(), sent.count(), l.awaitArrival(t, "", sent))
 		if l.source != nil {
-			sent = in[l].confirmed(t)
+			sent = in[l].awaitConfirmed(t)
 			l.awaitEffects(t, l.kind+"/", sent)
 			t.Logf("%s in: %d messages and as many effects, %d sent again", t.Name(), sent.count(), in[l].resent)
 		}
 	})
 }
 
-// loadPace gives 120 events a second for each of the 14 loads. With much more, two busy cores fall ever further behind.
-const loadPace = 100 * time.Millisecond
+// loadInterval gives 120 events a second for each of the 14 loads. With much more, two busy cores fall ever further behind.
+const loadInterval = 100 * time.Millisecond
 
 // load sends one batch after the other. It repeats a batch until that is confirmed, as a client does whose request may have been lost.
 type load struct {
 	name, prefix string
 	send         func(ctx context.Context, id string, changes []change) error
-	// arrived counts the events that have reached the other end.
-	arrived func() int
+	// countArrived counts the events that have reached the other end.
+	countArrived func() int
 
 	stop   func()
 	paused atomic.Bool
-	// made counts the events, with those that are not confirmed yet.
-	made atomic.Int64
+	// generated counts the events, with those that are not confirmed yet.
+	generated atomic.Int64
 	// sent and resent may be read when done is closed.
 	done   chan struct{}
 	sent   history
 	resent int
 }
 
-func (l *link) loadOutlet(t *testing.T) *load {
+func (l *brokerLink) startOutletLoad(t *testing.T) *load {
 	return startLoad(t, &load{
 		name: l.outlet, prefix: "out/",
 		send: func(ctx context.Context, id string, changes []change) error {
-			return l.post(ctx, announcement{ID: id, Topic: l.topic, Changes: changes})
+			return l.postPublishRequest(ctx, publishRequest{ID: id, Topic: l.topic, Changes: changes})
 		},
-		arrived: func() int {
+		countArrived: func() int {
 			ids := map[string]bool{}
 			for _, e := range l.target.received(t) {
 				ids[e.ID()] = true
@@ -98,14 +98,14 @@ func (l *link) loadOutlet(t *testing.T) *load {
 	})
 }
 
-func (l *link) loadInlet(t *testing.T) *load {
+func (l *brokerLink) startInletLoad(t *testing.T) *load {
 	return startLoad(t, &load{
 		name: "inlet " + l.kind, prefix: l.kind + "/",
 		send: func(ctx context.Context, _ string, changes []change) error {
 			return l.source.send(ctx, cloudEvents(changes))
 		},
-		arrived: func() int {
-			n, _ := l.count(t.Context(), "till", l.kind+"/") // 0 while the gateway sheds load
+		countArrived: func() int {
+			n, _ := l.countEffects(t.Context(), "till", l.kind+"/") // 0 while the gateway sheds load
 			return n
 		},
 	})
@@ -120,7 +120,7 @@ func startLoad(t *testing.T, l *load) *load {
 	})
 	go func() {
 		defer close(l.done)
-		keys, tick := keysOf(l.prefix, 24), time.NewTicker(loadPace)
+		keys, tick := numberedKeys(l.prefix, 24), time.NewTicker(loadInterval)
 		defer tick.Stop()
 		for i := 0; ; i++ {
 			select {
@@ -131,8 +131,8 @@ func startLoad(t *testing.T, l *load) *load {
 			if l.paused.Load() {
 				continue
 			}
-			id, changes := uuid.NewString(), l.sent.rounds(3, keys[i%6*4:][:4]...)
-			l.made.Add(int64(len(changes)))
+			id, changes := uuid.NewString(), l.sent.nextN(3, keys[i%6*4:][:4]...)
+			l.generated.Add(int64(len(changes)))
 			for try := 0; l.send(t.Context(), id, changes) != nil && t.Context().Err() == nil; try++ {
 				if try == 0 {
 					l.resent += len(changes)
@@ -144,12 +144,12 @@ func startLoad(t *testing.T, l *load) *load {
 	return l
 }
 
-// confirmed waits for the last batch of a stopped load, and returns all that it has sent.
-func (l *load) confirmed(t *testing.T) history {
+// awaitConfirmed waits for the last batch of a stopped load, and returns all that it has sent.
+func (l *load) awaitConfirmed(t *testing.T) history {
 	t.Helper()
 	select {
 	case <-l.done:
-	case <-time.After(awaitLimit):
+	case <-time.After(awaitTimeout):
 		require.FailNow(t, "the last batch was never confirmed", l.name)
 	}
 	return l.sent
@@ -157,23 +157,23 @@ func (l *load) confirmed(t *testing.T) history {
 
 type loads []*load
 
-func (all loads) pause(paused bool) {
+func (all loads) setPaused(paused bool) {
 	for _, l := range all {
 		l.paused.Store(paused)
 	}
 }
 
-// awaitFlow returns when more events of each load have arrived than it had made before the call. So each kill hits links that are at work.
-func (all loads) awaitFlow(t *testing.T) {
+// awaitProgress returns when more events of each load have arrived than it had made before the call. So each kill hits links that are at work.
+func (all loads) awaitProgress(t *testing.T) {
 	t.Helper()
 	made := make([]int, len(all))
 	for i, l := range all {
-		made[i] = int(l.made.Load())
+		made[i] = int(l.generated.Load())
 	}
 	for i, l := range all {
 		await(t, "new events through "+l.name, func() error {
-			n := l.arrived()
-			return unless(n > made[i], "%d have arrived, and %d were made before", n, made[i])
+			n := l.countArrived()
+			return errorUnless(n > made[i], "%d have arrived, and %d were made before", n, made[i])
 		})
 	}
 }

@@ -23,13 +23,13 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// children are the programs that the test binary can run in place of the tests, by name. Register one in an init function.
-var children = map[string]func(){}
+// childPrograms are the programs that the test binary can run in place of the tests, by name. Register one in an init function.
+var childPrograms = map[string]func(){}
 
 const childVariable = "INTEROP_CHILD"
 
-// lifeline is a pipe that nobody writes to. Each child reads it as file 3, and so sees the tests end, even if they are killed.
-var lifeline struct{ read, write *os.File }
+// parentPipe is a pipe that nobody writes to. Each child reads it as file 3, and so sees the tests end, even if they are killed.
+var parentPipe struct{ read, write *os.File }
 
 func TestMain(m *testing.M) {
 	if name := os.Getenv(childVariable); name != "" {
@@ -39,11 +39,11 @@ func TestMain(m *testing.M) {
 				os.Exit(1)
 			}()
 		}
-		children[name]()
+		childPrograms[name]()
 		return
 	}
 	var err error
-	if lifeline.read, lifeline.write, err = os.Pipe(); err != nil {
+	if parentPipe.read, parentPipe.write, err = os.Pipe(); err != nil {
 		panic(err)
 	}
 	goleak.VerifyTestMain(m)
@@ -52,16 +52,16 @@ func TestMain(m *testing.M) {
 // childCommand returns the command of a child, not started. It has none of holon's variables but those in env.
 func childCommand(t testing.TB, name string, env ...string) *exec.Cmd {
 	t.Helper()
-	require.Contains(t, children, name)
+	require.Contains(t, childPrograms, name)
 	self, err := os.Executable()
 	require.NoError(t, err)
 	cmd := nodetest.Program{Path: self, Env: append(env, childVariable+"="+name)}.Command()
-	cmd.ExtraFiles = []*os.File{lifeline.read}
+	cmd.ExtraFiles = []*os.File{parentPipe.read}
 	return cmd
 }
 
-// missing skips a test that needs a program, and fails it in CI.
-func missing(t testing.TB, program, advice string) {
+// skipNotInstalled skips a test that needs a program, and fails it in CI.
+func skipNotInstalled(t testing.TB, program, advice string) {
 	t.Helper()
 	if os.Getenv("CI") != "" {
 		t.Fatalf("no %s is installed: %s", program, advice)
@@ -81,8 +81,8 @@ type certificateFiles struct {
 	clientCert, clientKey string
 }
 
-// certificates makes a new authority and its certificates.
-func certificates(t testing.TB) certificateFiles {
+// newCertificates makes a new authority and its certificates.
+func newCertificates(t testing.TB) certificateFiles {
 	t.Helper()
 	dir := t.TempDir()
 	write := func(name, kind string, der []byte) string {
@@ -127,8 +127,8 @@ func (f certificateFiles) pool(t testing.TB) *x509.CertPool {
 	return pool
 }
 
-// server returns the configuration of a server that verifies a client's certificate if it gets one.
-func (f certificateFiles) server(t testing.TB) *tls.Config {
+// serverConfig returns the configuration of a server that verifies a client's certificate if it gets one.
+func (f certificateFiles) serverConfig(t testing.TB) *tls.Config {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(f.serverCert, f.serverKey)
 	require.NoError(t, err)

@@ -28,7 +28,7 @@ type natsServer struct {
 	port         int
 	flags        []string
 	options      []nats.Option
-	names        atomic.Int64
+	nameCounter  atomic.Int64
 
 	process *nodetest.Node
 	conn    atomic.Pointer[nats.Conn]
@@ -42,17 +42,17 @@ func newNATS(t testing.TB, flags []string, options ...nats.Option) *natsServer {
 	program, err := exec.LookPath("nats-server")
 	if err != nil {
 		if program, err = exec.LookPath("/usr/sbin/nats-server"); err != nil {
-			missing(t, "NATS server", "apt-get install nats-server")
+			skipNotInstalled(t, "NATS server", "apt-get install nats-server")
 		}
 	}
 	n := &natsServer{owner: t, program: program, dir: t.TempDir(), port: freePort(t), flags: flags, options: options}
-	n.revive(t)
+	n.restart(t)
 	return n
 }
 
 func (n *natsServer) url() string { return fmt.Sprint("nats://127.0.0.1:", n.port) }
 
-func (n *natsServer) revive(t testing.TB) {
+func (n *natsServer) restart(t testing.TB) {
 	t.Helper()
 	// setpriv has the kernel kill the server if the tests end without their cleanups.
 	cmd := exec.Command("setpriv", append([]string{"--pdeathsig", "KILL",
@@ -75,22 +75,22 @@ func (n *natsServer) js() nats.JetStreamContext {
 	return js
 }
 
-// group returns the settings of the server's user, with further members.
-func (n *natsServer) group(format string, args ...any) string {
+// settings returns the settings of the server's user, with further members.
+func (n *natsServer) settings(format string, args ...any) string {
 	return fmt.Sprintf("nats: {url: %q, user: holon, password: %s, %s}", n.url(), natsPassword, fmt.Sprintf(format, args...))
 }
 
-// stream makes a stream for the subject of its name and those below it.
-func (n *natsServer) stream(t testing.TB) string {
+// newStream makes a stream for the subject of its name and those below it.
+func (n *natsServer) newStream(t testing.TB) string {
 	t.Helper()
-	name := fmt.Sprint("s", n.names.Add(1))
+	name := fmt.Sprint("s", n.nameCounter.Add(1))
 	_, err := n.js().AddStream(&nats.StreamConfig{Name: name, Subjects: []string{name, name + ".>"}})
 	require.NoError(t, err)
 	return name
 }
 
-// consumer makes the durable consumer holon as docs/brokers/other.md describes it, but with a short wait for acknowledgements.
-func (n *natsServer) consumer(t testing.TB, stream string) {
+// addConsumer makes the durable consumer holon as docs/brokers/other.md describes it, but with a short wait for acknowledgements.
+func (n *natsServer) addConsumer(t testing.TB, stream string) {
 	t.Helper()
 	_, err := n.js().AddConsumer(stream, &nats.ConsumerConfig{
 		Durable: "holon", DeliverSubject: "deliver." + stream, FilterSubject: stream,
@@ -124,16 +124,16 @@ func (n *natsServer) read(t testing.TB, stream string, skip int) (all []*nats.Ra
 }
 
 // target refuses all keys at once, by taking the subject from the stream. That blames no event.
-func (n *natsServer) target(t testing.TB) target {
-	stream := n.stream(t)
+func (n *natsServer) target(t testing.TB) outletTarget {
+	stream := n.newStream(t)
 	listen := func(t testing.TB, subject string) {
 		_, err := n.js().UpdateStream(&nats.StreamConfig{Name: stream, Subjects: []string{subject}})
 		require.NoError(t, err)
 	}
 	var mu sync.Mutex
 	var all []broker.Event
-	return target{
-		settings: n.group("topic: %s", stream),
+	return outletTarget{
+		settings: n.settings("topic: %s", stream),
 		received: func(t testing.TB) []broker.Event {
 			mu.Lock()
 			defer mu.Unlock()
@@ -148,15 +148,15 @@ func (n *natsServer) target(t testing.TB) target {
 			listen(t, stream+".other")
 			return func() { listen(t, stream) }
 		},
-		bare: func(ctx context.Context, all []broker.Event) error { return n.send(ctx, stream, all) },
+		sendBare: func(ctx context.Context, all []broker.Event) error { return n.send(ctx, stream, all) },
 	}
 }
 
-func (n *natsServer) source(t testing.TB) source {
-	stream := n.stream(t)
-	n.consumer(t, stream)
-	return source{
-		settings: n.group("topic: %s, group: holon", stream),
+func (n *natsServer) source(t testing.TB) inletSource {
+	stream := n.newStream(t)
+	n.addConsumer(t, stream)
+	return inletSource{
+		settings: n.settings("topic: %s, group: holon", stream),
 		send:     func(ctx context.Context, batch []broker.Event) error { return n.send(ctx, stream, batch) },
 		sendRaw: func(_ context.Context, id string, body []byte) error {
 			_, err := n.js().PublishMsg(&nats.Msg{Subject: stream, Data: body, Header: nats.Header{"_watermill_message_uuid": {id}}})
@@ -167,7 +167,7 @@ func (n *natsServer) source(t testing.TB) source {
 			require.NoError(t, err)
 			return int(info.NumPending) + info.NumAckPending
 		},
-		bare: func(ctx context.Context, count int) error {
+		receiveBare: func(ctx context.Context, count int) error {
 			sub, err := n.js().SubscribeSync(stream, nats.Bind(stream, "holon"))
 			if err != nil {
 				return err

@@ -26,9 +26,9 @@ import (
 // The child "program" is a team's program with all brokers. Its module till announces what it is told to, and records the payments that
 // inlets bring. Its module books records till's transfers in the same way, which gives the rate between two modules.
 func init() {
-	children["program"] = func() {
+	childPrograms["program"] = func() {
 		p := cmd.Program{Name: "program", Modules: []modules.Module{gatewayfx.Module(), tillModule(), booksModule()}}
-		for _, b := range brokers() {
+		for _, b := range builtInBrokers() {
 			p.Brokers = append(p.Brokers, b.kind)
 		}
 		os.Exit(p.Main()) //nolint:forbidigo // this is the main function of a child
@@ -39,19 +39,19 @@ func init() {
 type change struct {
 	Key     string `json:"key"`
 	Version int64  `json:"version"`
-	// Note gives the event a usual size, and has characters that an encoding can damage.
-	Note string `json:"note"`
+	// Padding gives the event a usual size, and has characters that an encoding can damage.
+	Padding string `json:"note"`
 }
 
-// largeNote is the size of the first event of a key that begins with large/.
-const largeNote = 100 << 10
+// largePaddingSize is the size of the first event of a key that begins with large/.
+const largePaddingSize = 100 << 10
 
-func changeOf(key string, version int64) change {
+func newChange(key string, version int64) change {
 	size := 200
 	if version == 1 && strings.HasPrefix(key, "large/") {
-		size = largeNote
+		size = largePaddingSize
 	}
-	return change{Key: key, Version: version, Note: `"größer" <&> 日本 \ ` + strings.Repeat("x", size)}
+	return change{Key: key, Version: version, Padding: `"größer" <&> 日本 \ ` + strings.Repeat("x", size)}
 }
 
 func tillTopic(name string) contract.Topic[change] {
@@ -70,10 +70,10 @@ const (
 func publicTopic(kind string) string { return "till.sold_by_" + kind }
 
 func tillModule() modules.Module {
-	m := recording("till", "till.payments", tillTopic(inboundTopic))
+	m := recordingModule("till", "till.payments", tillTopic(inboundTopic))
 	m.Inbound = []contract.AnyTopic{tillTopic(inboundTopic)}
 	m.Public = []contract.AnyTopic{tillTopic(unnamedTopic)}
-	for _, b := range brokers() {
+	for _, b := range builtInBrokers() {
 		m.Public = append(m.Public, tillTopic(publicTopic(b.kind.Name)))
 	}
 	m.Contract.Topics = slices.Concat(m.Public, m.Inbound, []contract.AnyTopic{tillTopic(privateTopic), tillTopic(transferTopic)})
@@ -81,7 +81,7 @@ func tillModule() modules.Module {
 }
 
 func booksModule() modules.Module {
-	return recording("books", "books.transfers", tillTopic(transferTopic))
+	return recordingModule("books", "books.transfers", tillTopic(transferTopic))
 }
 
 const recorderTables = `-- +goose Up
@@ -93,8 +93,8 @@ DROP TABLE effects;
 DROP TABLE requests;
 `
 
-// recording returns a module whose subscriber writes a row for each effect.
-func recording(name, subscriber string, topic contract.Topic[change]) modules.Module {
+// recordingModule returns a module whose subscriber writes a row for each effect.
+func recordingModule(name, subscriber string, topic contract.Topic[change]) modules.Module {
 	m := modules.FromHTTP(modules.HTTP{
 		Name: name, About: "announces and records changes", Version: "1.0.0", Prefix: "/" + name + "/", Strip: true, Access: web.Public,
 		Streams: true, Handler: (*recorder).routes,
@@ -118,7 +118,7 @@ type recorder struct {
 // recorderQueries has the handler's statement prepared, as generated queries do. A slow handler would lower the benchmarks' aim.
 type recorderQueries struct {
 	storage.DBTX
-	record *sql.Stmt
+	insertEffect *sql.Stmt
 }
 
 func newRecorder(db *storage.DB, outbox *events.Outbox) *recorder {
@@ -134,14 +134,14 @@ func (r *recorder) record(ctx context.Context, c change) error {
 	if err != nil {
 		return err
 	}
-	_, err = q.record.ExecContext(ctx, c.Key, c.Version)
+	_, err = q.insertEffect.ExecContext(ctx, c.Key, c.Version)
 	return err
 }
 
 func (r *recorder) routes() http.Handler {
 	mux := http.NewServeMux()
 	for pattern, serve := range map[string]func(http.ResponseWriter, *http.Request) error{
-		"POST /announce": r.announce, "GET /effects": r.effects, "GET /count": r.count, "GET /hold": r.hold,
+		"POST /announce": r.servePublish, "GET /effects": r.serveEffects, "GET /count": r.serveCount, "GET /hold": r.serveHold,
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, req *http.Request) {
 			if err := serve(w, req); err != nil {
@@ -152,8 +152,8 @@ func (r *recorder) routes() http.Handler {
 	return mux
 }
 
-// announcement is one transaction. A second one with its ID does nothing, so a client may repeat it after a crash.
-type announcement struct {
+// publishRequest is one transaction. A second one with its ID does nothing, so a client may repeat it after a crash.
+type publishRequest struct {
 	ID, Topic string
 	Changes   []change
 	RollBack  bool
@@ -161,8 +161,8 @@ type announcement struct {
 
 var errRolledBack = errors.New("rolled back as requested")
 
-func (r *recorder) announce(_ http.ResponseWriter, req *http.Request) error {
-	var a announcement
+func (r *recorder) servePublish(_ http.ResponseWriter, req *http.Request) error {
+	var a publishRequest
 	if err := json.NewDecoder(req.Body).Decode(&a); err != nil {
 		return err
 	}
@@ -186,14 +186,14 @@ func (r *recorder) announce(_ http.ResponseWriter, req *http.Request) error {
 	})
 }
 
-const withPrefix = " FROM effects WHERE substr(key, 1, length($1)) = $1"
+const fromEffectsWithPrefix = " FROM effects WHERE substr(key, 1, length($1)) = $1"
 
-// effects responds with the history of the keys that begin with the parameter prefix.
-func (r *recorder) effects(w http.ResponseWriter, req *http.Request) error {
+// serveEffects responds with the history of the keys that begin with the parameter prefix.
+func (r *recorder) serveEffects(w http.ResponseWriter, req *http.Request) error {
 	var h history
 	err := r.store.Read(req.Context(), func(ctx context.Context, q recorderQueries) error {
 		h = history{}
-		rows, err := q.QueryContext(ctx, "SELECT key, version"+withPrefix+" ORDER BY key, place", req.FormValue("prefix"))
+		rows, err := q.QueryContext(ctx, "SELECT key, version"+fromEffectsWithPrefix+" ORDER BY key, place", req.FormValue("prefix"))
 		if err != nil {
 			return err
 		}
@@ -213,10 +213,10 @@ func (r *recorder) effects(w http.ResponseWriter, req *http.Request) error {
 	return json.NewEncoder(w).Encode(h)
 }
 
-func (r *recorder) count(w http.ResponseWriter, req *http.Request) error {
+func (r *recorder) serveCount(w http.ResponseWriter, req *http.Request) error {
 	var n int
 	err := r.store.Read(req.Context(), func(ctx context.Context, q recorderQueries) error {
-		return q.QueryRowContext(ctx, "SELECT count(*)"+withPrefix, req.FormValue("prefix")).Scan(&n)
+		return q.QueryRowContext(ctx, "SELECT count(*)"+fromEffectsWithPrefix, req.FormValue("prefix")).Scan(&n)
 	})
 	if err != nil {
 		return err
@@ -224,8 +224,8 @@ func (r *recorder) count(w http.ResponseWriter, req *http.Request) error {
 	return json.NewEncoder(w).Encode(n)
 }
 
-// hold keeps a write transaction open from the response's header until the client leaves. With files, all other writes wait for it.
-func (r *recorder) hold(w http.ResponseWriter, req *http.Request) error {
+// serveHold keeps a write transaction open from the response's header until the client leaves. With files, all other writes wait for it.
+func (r *recorder) serveHold(w http.ResponseWriter, req *http.Request) error {
 	return r.store.Write(context.WithoutCancel(req.Context()), func(context.Context, recorderQueries) error {
 		w.Header().Set("Content-Type", "text/event-stream")
 		err := http.NewResponseController(w).Flush()

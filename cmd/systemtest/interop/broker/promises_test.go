@@ -20,50 +20,50 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// promiseAttempts is how often an event is tried before it is parked.
-const promiseAttempts = 11
+// maxAttempts is how often an event is tried before it is parked.
+const maxAttempts = 11
 
-// TestPromises holds what eventstest.Path promises of a subscriber for each outlet, and the promises of each inlet. It sees only what a
+// TestDeliveryGuarantees holds what eventstest.Path promises of a subscriber for each outlet, and the promises of each inlet. It sees only what a
 // user sees: the configuration file, HTTP, the commands and the brokers.
-func TestPromises(t *testing.T) {
+func TestDeliveryGuarantees(t *testing.T) {
 	testenv.SkipIfShort(t)
-	s := startStage(t, "delivery: {retry: '"+strings.Repeat("150ms, ", promiseAttempts-2)+"150ms'}\n", true)
+	s := startBrokerFixture(t, "delivery: {retry: '"+strings.Repeat("150ms, ", maxAttempts-2)+"150ms'}\n", true)
 	// RabbitMQ blames a message only for its size. This limit holds until the server is started again.
-	require.Equal(t, "ok", s.servers["rabbitmq"].(*rabbit).eval(t, fmt.Sprintf("application:set_env(rabbit, max_message_size, %d)", largeNote)))
+	require.Equal(t, "ok", s.servers["rabbitmq"].(*rabbitServer).eval(t, fmt.Sprintf("application:set_env(rabbit, max_message_size, %d)", largePaddingSize)))
 
 	t.Run("running", func(t *testing.T) {
-		s.eachLink(t, func(t *testing.T, l *link) {
+		s.eachLink(t, func(t *testing.T, l *brokerLink) {
 			checks := map[string]func(*testing.T){"out": func(t *testing.T) {
-				t.Run("arrives as a CloudEvent", l.arrives)
-				t.Run("what is not committed, named and public never leaves", l.staysInside)
-				t.Run("order of a key under refusals", l.orderUnderRefusals)
-				t.Run("replay", l.replay)
-				t.Run("drop", l.drop)
-				t.Run("a poison event is parked, and its key goes on", l.poison)
+				t.Run("arrives as a CloudEvent", l.checkArrivesAsCloudEvent)
+				t.Run("what is not committed, named and public never leaves", l.checkOnlyConfiguredTopicIsSent)
+				t.Run("order of a key under refusals", l.checkOrderUnderRefusals)
+				t.Run("replay", l.checkReplay)
+				t.Run("drop", l.checkDrop)
+				t.Run("a poison event is parked, and its key goes on", l.checkPoisonEventIsParked)
 			}}
 			if l.source != nil {
 				checks["in"] = func(t *testing.T) {
-					t.Run("one effect for repeats, in the order of the key", l.oneEffect)
-					t.Run("bad messages are parked", l.badMessages)
+					t.Run("one effect for repeats, in the order of the key", l.checkDeduplication)
+					t.Run("bad messages are parked", l.checkBadMessagesAreParked)
 				}
 			}
-			sideBySide(t, checks, func(t *testing.T, check func(*testing.T)) { check(t) })
+			runConcurrently(t, checks, func(t *testing.T, check func(*testing.T)) { check(t) })
 		})
 	})
-	t.Run("acknowledged only when stored", func(t *testing.T) { s.eachCluster(t, s.storedFirst) })
-	t.Run("the star sends public topics only", func(t *testing.T) { s.eachCluster(t, s.onlyPublic) })
-	t.Run("a broker that is away", func(t *testing.T) { sideBySide(t, s.servers, s.away) })
-	t.Run("a parked event can be retried", func(t *testing.T) { s.eachLink(t, func(t *testing.T, l *link) { l.retry(t) }) })
+	t.Run("acknowledged only when stored", func(t *testing.T) { s.eachCluster(t, s.checkAckAfterStore) })
+	t.Run("the star sends public topics only", func(t *testing.T) { s.eachCluster(t, s.checkWildcardSendsOnlyPublic) })
+	t.Run("a broker that is away", func(t *testing.T) { runConcurrently(t, s.servers, s.checkBrokerOutage) })
+	t.Run("a parked event can be retried", func(t *testing.T) { s.eachLink(t, func(t *testing.T, l *brokerLink) { l.checkRetry(t) }) })
 }
 
-func (l *link) arrives(t *testing.T) {
+func (l *brokerLink) checkArrivesAsCloudEvent(t *testing.T) {
 	const key = "first/é 1"
 	sent := history{}
-	l.announce(t, l.topic, sent.rounds(2, key)...)
+	l.publish(t, l.topic, sent.nextN(2, key)...)
 	l.awaitArrival(t, key, sent)
-	listed := l.events(t, "ls", "--subscriber", l.outlet, "--key", key).Items
+	listed := l.runEventsCommand(t, "ls", "--subscriber", l.outlet, "--key", key).Items
 	require.Len(t, listed, 2)
-	for _, e := range l.receivedOf(t, key) {
+	for _, e := range l.receivedForKey(t, key) {
 		var read event.Event
 		require.NoError(t, json.Unmarshal(e.Structured(), &read))
 		require.NoError(t, read.Validate())
@@ -77,154 +77,154 @@ func (l *link) arrives(t *testing.T) {
 	}
 }
 
-func (l *link) staysInside(t *testing.T) {
+func (l *brokerLink) checkOnlyConfiguredTopicIsSent(t *testing.T) {
 	const key = "inside"
-	undone := announcement{ID: uuid.NewString(), Topic: l.topic, Changes: []change{changeOf(key, 101)}, RollBack: true}
-	require.ErrorContains(t, l.post(t.Context(), undone), errRolledBack.Error())
-	l.announce(t, privateTopic, changeOf(key, 102))
-	l.announce(t, unnamedTopic, changeOf(key, 103))
+	undone := publishRequest{ID: uuid.NewString(), Topic: l.topic, Changes: []change{newChange(key, 101)}, RollBack: true}
+	require.ErrorContains(t, l.postPublishRequest(t.Context(), undone), errRolledBack.Error())
+	l.publish(t, privateTopic, newChange(key, 102))
+	l.publish(t, unnamedTopic, newChange(key, 103))
 	sent := history{}
-	l.announce(t, l.topic, sent.next(key)...) // the others would come before it
+	l.publish(t, l.topic, sent.next(key)...) // the others would come before it
 	l.awaitArrival(t, key, sent)
 	for _, e := range l.target.received(t) {
 		require.Equal(t, l.topic, e.Type())
 	}
 }
 
-// orderUnderRefusals has the broker take a key again while its first event waits for a retry, so the next ones could overtake.
-func (l *link) orderUnderRefusals(t *testing.T) {
-	keys, sent := keysOf("order/", 12), history{}
+// checkOrderUnderRefusals has the broker take a key again while its first event waits for a retry, so the next ones could overtake.
+func (l *brokerLink) checkOrderUnderRefusals(t *testing.T) {
+	keys, sent := numberedKeys("order/", 12), history{}
 	accept := l.target.refuse(t, keys[0])
-	l.announce(t, l.topic, sent.rounds(3, keys...)...)
+	l.publish(t, l.topic, sent.nextN(3, keys...)...)
 	if l.kind == "rabbitmq" {
-		l.awaitRest(t)
+		l.awaitOutletBackoff(t)
 	} else {
 		l.awaitRefusal(t, keys[0])
 	}
 	accept()
-	l.announce(t, l.topic, sent.rounds(3, keys...)...)
-	l.awaitSettled(t)
+	l.publish(t, l.topic, sent.nextN(3, keys...)...)
+	l.awaitNoOpenDeliveries(t)
 	// On a machine that stalls, an event can use up its attempts before accept. Its key then goes on without it.
 	for _, d := range l.deliveries(t, url.Values{"subscriber": {l.outlet}, "state": {"parked"}}) {
-		require.Equal(t, promiseAttempts, d.Attempts)
+		require.Equal(t, maxAttempts, d.Attempts)
 		sent[d.Key] = slices.DeleteFunc(sent[d.Key], func(v int64) bool { return v == d.Version })
-		l.events(t, "drop", d.ID)
+		l.runEventsCommand(t, "drop", d.ID)
 	}
 	l.awaitArrival(t, "order/", sent)
 }
 
 const poisonKey, droppedKey = "large/poison", "large/dropped"
 
-// blame has the broker blame the first event of a large key, and returns after how many attempts that is parked.
-func (l *link) blame(t *testing.T, key string) (accept func(), attempts int) {
+// refuseLargeEvent has the broker blame the first event of a large key, and returns after how many attempts that is parked.
+func (l *brokerLink) refuseLargeEvent(t *testing.T, key string) (accept func(), attempts int) {
 	if l.kind == "rabbitmq" {
 		return func() {}, 1
 	}
-	return l.target.refuse(t, key), promiseAttempts
+	return l.target.refuse(t, key), maxAttempts
 }
 
-func (l *link) poison(t *testing.T) {
-	accept, attempts := l.blame(t, poisonKey)
-	keys, others := keysOf("beside/", 20), history{}
-	l.announce(t, l.topic, slices.Concat(others.next(keys[:10]...), []change{changeOf(poisonKey, 1)}, others.rounds(2, keys...))...)
+func (l *brokerLink) checkPoisonEventIsParked(t *testing.T) {
+	accept, attempts := l.refuseLargeEvent(t, poisonKey)
+	keys, others := numberedKeys("beside/", 20), history{}
+	l.publish(t, l.topic, slices.Concat(others.next(keys[:10]...), []change{newChange(poisonKey, 1)}, others.nextN(2, keys...))...)
 	await(t, "the event to be parked", func() error {
-		d := l.deliveriesOf(t, poisonKey)[0]
-		return unless(d.State == "parked", "it is %+v", d)
+		d := l.deliveriesForKey(t, poisonKey)[0]
+		return errorUnless(d.State == "parked", "it is %+v", d)
 	})
 	accept()
 	l.awaitArrival(t, "beside/", others)
-	parked := l.events(t, "ls", "--subscriber", l.outlet, "--state", "parked").Items
+	parked := l.runEventsCommand(t, "ls", "--subscriber", l.outlet, "--state", "parked").Items
 	require.Len(t, parked, 1, "only the poison event is to blame")
 	require.Equal(t, attempts, parked[0].Attempts)
 	require.NotEmpty(t, parked[0].Reason)
 
-	l.announce(t, l.topic, changeOf(poisonKey, 2))
+	l.publish(t, l.topic, newChange(poisonKey, 2))
 	l.awaitArrival(t, poisonKey, history{poisonKey: {2}})
-	l.awaitSettled(t)
+	l.awaitNoOpenDeliveries(t)
 }
 
-func (l *link) retry(t *testing.T) {
-	require.Equal(t, 1, l.events(t, "retry", "--subscriber", l.outlet, "--state", "parked").Count)
+func (l *brokerLink) checkRetry(t *testing.T) {
+	require.Equal(t, 1, l.runEventsCommand(t, "retry", "--subscriber", l.outlet, "--state", "parked").Count)
 	l.awaitArrival(t, "large/", history{poisonKey: {2, 1}, droppedKey: {2}})
-	l.awaitSettled(t)
-	require.Zero(t, l.events(t, "retry", "--subscriber", l.outlet).Count)
+	l.awaitNoOpenDeliveries(t)
+	require.Zero(t, l.runEventsCommand(t, "retry", "--subscriber", l.outlet).Count)
 }
 
-func (l *link) replay(t *testing.T) {
+func (l *brokerLink) checkReplay(t *testing.T) {
 	sent := history{}
-	l.announce(t, l.topic, sent.rounds(2, "replay/a", "replay/b")...)
+	l.publish(t, l.topic, sent.nextN(2, "replay/a", "replay/b")...)
 	l.awaitArrival(t, "replay/", sent)
 	for range 2 {
-		l.awaitSettled(t)
-		a, b := len(l.receivedOf(t, "replay/a")), len(l.receivedOf(t, "replay/b"))
-		require.Equal(t, 2, l.events(t, "replay", "--subscriber", l.outlet, "--key", "replay/a").Count)
+		l.awaitNoOpenDeliveries(t)
+		a, b := len(l.receivedForKey(t, "replay/a")), len(l.receivedForKey(t, "replay/b"))
+		require.Equal(t, 2, l.runEventsCommand(t, "replay", "--subscriber", l.outlet, "--key", "replay/a").Count)
 		await(t, "the replay", func() error {
-			return unless(len(l.receivedOf(t, "replay/a")) >= a+2, "its two events have not arrived")
+			return errorUnless(len(l.receivedForKey(t, "replay/a")) >= a+2, "its two events have not arrived")
 		})
-		again, _, err := firstArrivals(l.receivedOf(t, "replay/a")[a:], "")
+		again, _, err := firstArrivals(l.receivedForKey(t, "replay/a")[a:], "")
 		require.NoError(t, err)
 		require.Equal(t, history{"replay/a": {1, 2}}, again)
-		require.Len(t, l.receivedOf(t, "replay/b"), b)
+		require.Len(t, l.receivedForKey(t, "replay/b"), b)
 	}
 	l.awaitArrival(t, "replay/", sent) // with the ids of the first time
 }
 
-func (l *link) drop(t *testing.T) {
-	accept, _ := l.blame(t, droppedKey)
-	l.announce(t, l.topic, changeOf(droppedKey, 1), changeOf(droppedKey, 2))
+func (l *brokerLink) checkDrop(t *testing.T) {
+	accept, _ := l.refuseLargeEvent(t, droppedKey)
+	l.publish(t, l.topic, newChange(droppedKey, 1), newChange(droppedKey, 2))
 	first := l.awaitRefusal(t, droppedKey)
-	require.Equal(t, 1, l.events(t, "drop", first.ID, "--subscriber", l.outlet).Count)
+	require.Equal(t, 1, l.runEventsCommand(t, "drop", first.ID, "--subscriber", l.outlet).Count)
 	await(t, "the key to go on", func() error {
-		second := l.deliveriesOf(t, droppedKey)[0]
-		return unless(second.State != "waiting", "its second event is %+v", second)
+		second := l.deliveriesForKey(t, droppedKey)[0]
+		return errorUnless(second.State != "waiting", "its second event is %+v", second)
 	})
 	accept()
-	l.events(t, "retry", "--subscriber", l.outlet, "--key", droppedKey)
-	l.awaitSettled(t)
+	l.runEventsCommand(t, "retry", "--subscriber", l.outlet, "--key", droppedKey)
+	l.awaitNoOpenDeliveries(t)
 	l.awaitArrival(t, droppedKey, history{droppedKey: {2}})
 }
 
-// away kills a broker for both clusters.
-func (s *stage) away(t *testing.T, b server) {
+// checkBrokerOutage kills a broker for both clusters.
+func (s *brokerFixture) checkBrokerOutage(t *testing.T, b brokerServer) {
 	links, sent := s.linksTo(b), history{}
-	changes := sent.rounds(3, keysOf("away/", 10)...)
+	changes := sent.nextN(3, numberedKeys("away/", 10)...)
 	b.kill(t)
 	for _, l := range links {
-		l.announce(t, l.topic, changes[:20]...)
+		l.publish(t, l.topic, changes[:20]...)
 	}
 	for _, l := range links {
-		l.awaitRest(t)
-		l.announce(t, l.topic, changes[20:]...)
-		require.Contains(t, l.events(t, "ls").Backlog, backlogRow{Subscriber: l.outlet, Open: len(changes), Parked: 1})
-		waiting := l.events(t, "ls", "--subscriber", l.outlet, "--state", "waiting").Items
+		l.awaitOutletBackoff(t)
+		l.publish(t, l.topic, changes[20:]...)
+		require.Contains(t, l.runEventsCommand(t, "ls").Backlog, backlogRow{Subscriber: l.outlet, Open: len(changes), Parked: 1})
+		waiting := l.runEventsCommand(t, "ls", "--subscriber", l.outlet, "--state", "waiting").Items
 		require.Len(t, waiting, len(changes))
 		for _, d := range waiting {
 			require.Zero(t, d.Attempts, d.Reason)
 		}
 	}
-	b.revive(t)
+	b.restart(t)
 	for _, l := range links {
-		l.awaitSettled(t)
+		l.awaitNoOpenDeliveries(t)
 		l.awaitArrival(t, "away/", sent)
 	}
 }
 
-func (s *stage) onlyPublic(t *testing.T, c *cluster) {
+func (s *brokerFixture) checkWildcardSendsOnlyPublic(t *testing.T, c *cluster) {
 	sent := history{}
 	for _, topic := range []string{privateTopic, inboundTopic, transferTopic} {
-		c.announce(t, topic, changeOf("star", 100))
+		c.publish(t, topic, newChange("star", 100))
 	}
-	c.announce(t, unnamedTopic, sent.next("star")...)
-	s.star[c].awaitArrival(t, "star", sent)
-	for _, e := range s.star[c].target.received(t) {
+	c.publish(t, unnamedTopic, sent.next("star")...)
+	s.wildcardOutlets[c].awaitArrival(t, "star", sent)
+	for _, e := range s.wildcardOutlets[c].target.received(t) {
 		require.True(t, strings.HasPrefix(e.Type(), publicTopic("")), e.Type())
 	}
 }
 
-func (l *link) oneEffect(t *testing.T) {
+func (l *brokerLink) checkDeduplication(t *testing.T) {
 	prefix, sent := l.kind+"/repeats/", history{}
-	keys := keysOf(prefix, 8)
-	first, second, last := sent.rounds(4, keys...), sent.rounds(4, keys...), sent.next(keys...)
+	keys := numberedKeys(prefix, 8)
+	first, second, last := sent.nextN(4, keys...), sent.nextN(4, keys...), sent.next(keys...)
 	for _, batch := range [][]change{slices.Concat(first, first), second, first, slices.Concat(second, last)} {
 		require.NoError(t, l.source.send(t.Context(), cloudEvents(batch)))
 	}
@@ -238,9 +238,9 @@ func (l *link) oneEffect(t *testing.T) {
 	l.awaitEffects(t, prefix, sent)
 }
 
-func (l *link) badMessages(t *testing.T) {
+func (l *brokerLink) checkBadMessagesAreParked(t *testing.T) {
 	key, sent := l.kind+"/bad", history{}
-	bad := cloudEvents([]change{changeOf(key, 101), changeOf(key, 102)})
+	bad := cloudEvents([]change{newChange(key, 101), newChange(key, 102)})
 	bad[0].Data = []byte(`{"key": "k", "version": "seven"}`)
 	delete(bad[1].Attributes, "type")
 	require.NoError(t, l.source.sendRaw(t.Context(), "raw", []byte("<not json\xff")))
@@ -250,30 +250,32 @@ func (l *link) badMessages(t *testing.T) {
 	var reasons []string
 	await(t, "three parked messages", func() error {
 		reasons = nil
-		for _, d := range l.events(t, "ls", "--subscriber", "till.payments", "--state", "parked").Items {
+		for _, d := range l.runEventsCommand(t, "ls", "--subscriber", "till.payments", "--state", "parked").Items {
 			if strings.HasPrefix(d.Cause, "inlet "+l.kind+":") {
 				reasons = append(reasons, d.Reason)
 			}
 		}
-		return unless(len(reasons) == 3, "the reasons are %q", reasons)
+		return errorUnless(len(reasons) == 3, "the reasons are %q", reasons)
 	})
 	for _, why := range []string{"not JSON", "version", "no type"} {
 		require.Contains(t, strings.Join(reasons, "\n"), why)
 	}
 }
 
-// storedFirst sends to all inlets of a cluster while its module can store nothing.
-func (s *stage) storedFirst(t *testing.T, c *cluster) {
+// checkAckAfterStore sends to all inlets of a cluster while its module can store nothing.
+func (s *brokerFixture) checkAckAfterStore(t *testing.T, c *cluster) {
 	release := c.blockWrites(t)
 	defer release()
-	links, sent, confirmed := s.inletsOf(c), map[*link]history{}, make(chan error, len(s.links))
+	links, sent, confirmed := s.inletsOf(c), map[*brokerLink]history{}, make(chan error, len(s.links))
 	for _, l := range links {
 		sent[l] = history{}
-		batch := cloudEvents(sent[l].next(keysOf(l.kind+"/held/", 3)...))
+		batch := cloudEvents(sent[l].next(numberedKeys(l.kind+"/held/", 3)...))
 		go func() { confirmed <- l.source.send(t.Context(), batch) }()
 	}
 	for _, l := range links {
-		await(t, l.kind+" to have the messages", func() error { return unless(l.source.unacknowledged(t) == 3, "it has not, or they were acknowledged") })
+		await(t, l.kind+" to have the messages", func() error {
+			return errorUnless(l.source.unacknowledged(t) == 3, "it has not, or they were acknowledged")
+		})
 	}
 	for range 6 { // an early acknowledgement gets this time to show
 		<-time.After(200 * time.Millisecond)
@@ -293,7 +295,7 @@ func (c *cluster) blockWrites(t *testing.T) (release func()) {
 	if c.database == "" {
 		ctx, cancel := context.WithCancel(t.Context())
 		t.Cleanup(cancel)
-		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.any().http+"/till/hold", nil)
+		r, err := http.NewRequestWithContext(ctx, http.MethodGet, "http://"+c.nextNode().http+"/till/hold", nil)
 		require.NoError(t, err)
 		response, err := c.client.Do(r)
 		require.NoError(t, err)
@@ -310,23 +312,23 @@ func (c *cluster) blockWrites(t *testing.T) (release func()) {
 	return func() { _ = tx.Rollback() }
 }
 
-// awaitRest returns when the outlet has found that the broker takes nothing.
-func (l *link) awaitRest(t *testing.T) {
+// awaitOutletBackoff returns when the outlet has found that the broker takes nothing.
+func (l *brokerLink) awaitOutletBackoff(t *testing.T) {
 	t.Helper()
 	await(t, l.outlet+" to rest", func() error {
-		return unless(l.metric(t, "holon_event_line_resting", `"`+l.outlet+`"`) > 0, "it does not")
+		return errorUnless(l.sumMetric(t, "holon_event_line_resting", `"`+l.outlet+`"`) > 0, "it does not")
 	})
 }
 
-func (l *link) deliveriesOf(t *testing.T, key string) []deliveryRow {
+func (l *brokerLink) deliveriesForKey(t *testing.T, key string) []deliveryRow {
 	return l.deliveries(t, url.Values{"subscriber": {l.outlet}, "key": {key}})
 }
 
 // awaitRefusal returns the key's oldest delivery that has failed.
-func (l *link) awaitRefusal(t *testing.T, key string) (refused deliveryRow) {
+func (l *brokerLink) awaitRefusal(t *testing.T, key string) (refused deliveryRow) {
 	t.Helper()
 	await(t, "a refusal of key "+key, func() error {
-		all := l.deliveriesOf(t, key)
+		all := l.deliveriesForKey(t, key)
 		for _, refused = range slices.Backward(all) {
 			if refused.State == "retrying" || refused.State == "parked" {
 				return nil
@@ -337,6 +339,6 @@ func (l *link) awaitRefusal(t *testing.T, key string) (refused deliveryRow) {
 	return refused
 }
 
-func (l *link) receivedOf(t *testing.T, key string) []broker.Event {
+func (l *brokerLink) receivedForKey(t *testing.T, key string) []broker.Event {
 	return slices.DeleteFunc(slices.Clone(l.target.received(t)), func(e broker.Event) bool { return e.Key() != key })
 }

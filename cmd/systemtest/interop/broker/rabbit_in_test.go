@@ -12,11 +12,11 @@ import (
 	"holon/modules/broker"
 )
 
-// rabbitCreated are the arguments of a queue that holon creates. Without a delivery limit of its own, it would have 20 in RabbitMQ 4.
-var rabbitCreated = amqp.Table{"x-queue-type": "quorum", "x-single-active-consumer": true, "x-delivery-limit": int32(math.MaxInt32)}
+// rabbitCreatedQueueArgs are the arguments of a queue that holon creates. Without a delivery limit of its own, it would have 20 in RabbitMQ 4.
+var rabbitCreatedQueueArgs = amqp.Table{"x-queue-type": "quorum", "x-single-active-consumer": true, "x-delivery-limit": int32(math.MaxInt32)}
 
-func rabbitForeignMessages(t *testing.T, r *rabbit) {
-	queue, e := r.queue(t, rabbitQuorum), numberedEvents("e", 1)[0]
+func checkRabbitForeignMessages(t *testing.T, r *rabbitServer) {
+	queue, e := r.newQueue(t, rabbitQuorumArgs), numberedEvents("e", 1)[0]
 	require.NoError(t, r.send(t.Context(), queue, []broker.Event{e}))
 	require.NoError(t, r.publish(t.Context(), queue, "paid",
 		amqp.Publishing{ContentType: broker.StructuredType, Body: e.Structured()},
@@ -26,69 +26,69 @@ func rabbitForeignMessages(t *testing.T, r *rabbit) {
 		}},
 		amqp.Publishing{MessageId: "plain", Body: []byte("2")},
 	))
-	in := rabbitClient.receive(t, r.group("queue: %s", queue), nil)
+	in := rabbitClient.startReceiver(t, r.settings("queue: %s", queue), nil)
 	require.Equal(t, []broker.Event{e, e, {Data: []byte("1"), Attributes: map[string]string{
 		"specversion": "1.0", "id": "c", "source": "bank", "type": "paid", "time": "1970-01-02T00:00:00Z", "tries": "3", "traceparent": "trace", "partitionkey": "paid",
-	}}, {Data: []byte("2"), Attributes: map[string]string{"id": "plain", "source": "", "partitionkey": "paid"}}}, in.events(t, 4))
+	}}, {Data: []byte("2"), Attributes: map[string]string{"id": "plain", "source": "", "partitionkey": "paid"}}}, in.awaitEvents(t, 4))
 
 	require.NoError(t, r.publish(t.Context(), queue, "paid", amqp.Publishing{Body: []byte("3")}))
-	_, err := in.messages(t, 5)[4].Event()
+	_, err := in.awaitMessages(t, 5)[4].Event()
 	require.ErrorContains(t, err, "has no id")
-	require.Eventually(t, func() bool { return r.depth(t, queue) == 0 }, clientTimeout, 5*time.Millisecond, "bad messages are acknowledged too")
+	require.Eventually(t, func() bool { return r.queueDepth(t, queue) == 0 }, clientTimeout, 5*time.Millisecond, "bad messages are acknowledged too")
 }
 
-func rabbitQueueTypes(t *testing.T, r *rabbit) {
+func checkRabbitQueueTypes(t *testing.T, r *rabbitServer) {
 	for name, args := range map[string]amqp.Table{
 		"classic": nil, "classic with a single active consumer": {"x-single-active-consumer": true},
-		"quorum": {"x-queue-type": "quorum"}, "quorum with a single active consumer": rabbitQuorum,
+		"quorum": {"x-queue-type": "quorum"}, "quorum with a single active consumer": rabbitQuorumArgs,
 	} {
 		t.Run(name, func(t *testing.T) {
-			queue, all := r.queue(t, args), numberedEvents("e", 200)
+			queue, all := r.newQueue(t, args), numberedEvents("e", 200)
 			require.NoError(t, r.send(t.Context(), queue, all))
 
 			// Two batches are stored, and the third is not.
 			permits := make(chan struct{})
-			first := r.receiveSoon(t, queue, permits)
-			first.messages(t, 1)
-			require.ErrorContains(t, rabbitClient.receive(t, r.group("queue: %s", queue), nil).outcome(), "it has another consumer")
+			first := r.receiveWhenFree(t, queue, permits)
+			first.awaitMessages(t, 1)
+			require.ErrorContains(t, rabbitClient.startReceiver(t, r.settings("queue: %s", queue), nil).awaitConnection(), "it has another consumer")
 			permits <- struct{}{}
 			permits <- struct{}{}
-			require.Eventually(t, func() bool { return len(first.offered()) == 3 }, clientTimeout, 2*time.Millisecond)
+			require.Eventually(t, func() bool { return len(first.storeCalls()) == 3 }, clientTimeout, 2*time.Millisecond)
 			first.stop()
-			stored := len(slices.Concat(first.offered()[:2]...))
+			stored := len(slices.Concat(first.storeCalls()[:2]...))
 			require.Greater(t, stored, 2, "messages are stored in batches")
-			require.Equal(t, idsOfEvents(all[:stored]), idsOfEvents(first.events(t, stored)[:stored]))
+			require.Equal(t, eventIDs(all[:stored]), eventIDs(first.awaitEvents(t, stored)[:stored]))
 
-			second := r.receiveSoon(t, queue, nil)
-			require.Equal(t, idsOfEvents(all[stored:]), idsOfEvents(second.events(t, len(all)-stored)))
-			r.must(t, func(ch *amqp.Channel) error {
+			second := r.receiveWhenFree(t, queue, nil)
+			require.Equal(t, eventIDs(all[stored:]), eventIDs(second.awaitEvents(t, len(all)-stored)))
+			r.mustWithChannel(t, func(ch *amqp.Channel) error {
 				_, err := ch.QueueDelete(queue, false, false, false)
 				return err
 			})
-			require.ErrorContains(t, second.failure(t), "RabbitMQ cancelled the consumer")
+			require.ErrorContains(t, second.awaitFailure(t), "RabbitMQ cancelled the consumer")
 		})
 	}
 }
 
-func rabbitInletCreates(t *testing.T, r *rabbit) {
-	queue, exchange := r.name(), r.queue(t, nil)
-	require.ErrorContains(t, rabbitClient.receive(t, r.group("queue: %s", queue), nil).outcome(), "create it in RabbitMQ, or set create to true")
-	require.ErrorContains(t, rabbitClient.receive(t, r.group("queue: %s, create: true, bindings: [none=a]", r.name()), nil).outcome(), "no exchange 'none'")
+func checkRabbitInletCreates(t *testing.T, r *rabbitServer) {
+	queue, exchange := r.newName(), r.newQueue(t, nil)
+	require.ErrorContains(t, rabbitClient.startReceiver(t, r.settings("queue: %s", queue), nil).awaitConnection(), "create it in RabbitMQ, or set create to true")
+	require.ErrorContains(t, rabbitClient.startReceiver(t, r.settings("queue: %s, create: true, bindings: [none=a]", r.newName()), nil).awaitConnection(), "no exchange 'none'")
 
-	in := rabbitClient.receive(t, r.group(`queue: %s, create: true, bindings: ["%s=user.*"]`, queue, exchange), nil)
-	require.NoError(t, in.outcome())
+	in := rabbitClient.startReceiver(t, r.settings(`queue: %s, create: true, bindings: ["%s=user.*"]`, queue, exchange), nil)
+	require.NoError(t, in.awaitConnection())
 	batch := numberedEvents("e", 2)
 	batch[1].Attributes["type"] = "user.created"
-	rabbitClient.sender(t, r.group("exchange: %s", exchange)).delivers(t, batch...)
-	require.Equal(t, []string{"e1"}, idsOfEvents(in.events(t, 1)))
-	r.must(t, func(ch *amqp.Channel) error {
-		_, differs := ch.QueueDeclare(queue, true, false, false, false, rabbitCreated)
+	rabbitClient.openSender(t, r.settings("exchange: %s", exchange)).requireDelivered(t, batch...)
+	require.Equal(t, []string{"e1"}, eventIDs(in.awaitEvents(t, 1)))
+	r.mustWithChannel(t, func(ch *amqp.Channel) error {
+		_, differs := ch.QueueDeclare(queue, true, false, false, false, rabbitCreatedQueueArgs)
 		return differs
 	})
 
 	// A classic queue is used as it is, and keeps other consumers out.
-	require.NoError(t, rabbitClient.receive(t, r.group("queue: %s, create: true", exchange), nil).outcome())
-	require.ErrorContains(t, r.with(func(ch *amqp.Channel) error {
+	require.NoError(t, rabbitClient.startReceiver(t, r.settings("queue: %s, create: true", exchange), nil).awaitConnection())
+	require.ErrorContains(t, r.withChannel(func(ch *amqp.Channel) error {
 		_, err := ch.Consume(exchange, "", false, false, false, false, nil)
 		return err
 	}), "exclusive use")

@@ -16,8 +16,8 @@ import (
 	"holon/transport/events"
 )
 
-// ids removes the messages of a queue, and returns their message ids.
-func (r *rabbit) ids(t *testing.T, queue string) (ids []string) {
+// takeIDs removes the messages of a queue, and returns their message ids.
+func (r *rabbitServer) takeIDs(t *testing.T, queue string) (ids []string) {
 	t.Helper()
 	for _, d := range r.take(t, queue) {
 		ids = append(ids, d.MessageId)
@@ -25,10 +25,10 @@ func (r *rabbit) ids(t *testing.T, queue string) (ids []string) {
 	return ids
 }
 
-func rabbitFormats(t *testing.T, r *rabbit) {
-	queue, e := r.queue(t, nil), numberedEvents("e", 1)[0]
-	rabbitClient.sender(t, r.group("exchange: %s", queue)).delivers(t, e)
-	rabbitClient.sender(t, r.group("routing_key: %s, mode: structured", queue)).delivers(t, e)
+func checkRabbitFormats(t *testing.T, r *rabbitServer) {
+	queue, e := r.newQueue(t, nil), numberedEvents("e", 1)[0]
+	rabbitClient.openSender(t, r.settings("exchange: %s", queue)).requireDelivered(t, e)
+	rabbitClient.openSender(t, r.settings("routing_key: %s, mode: structured", queue)).requireDelivered(t, e)
 	got := r.take(t, queue)
 	require.Len(t, got, 2)
 	for _, d := range got {
@@ -45,9 +45,9 @@ func rabbitFormats(t *testing.T, r *rabbit) {
 	require.Equal(t, []any{"e0", "shop/order", e.Data}, []any{read.ID(), read.Source(), read.Data()})
 }
 
-func rabbitConcurrentSends(t *testing.T, r *rabbit) {
-	queue := r.queue(t, rabbitQuorum)
-	s := rabbitClient.sender(t, r.group("exchange: %s", queue))
+func checkRabbitConcurrentSends(t *testing.T, r *rabbitServer) {
+	queue := r.newQueue(t, rabbitQuorumArgs)
+	s := rabbitClient.openSender(t, r.settings("exchange: %s", queue))
 	all := numberedEvents("e", 20*32)
 	results := make(chan error, 20)
 	for batch := range slices.Chunk(all, 32) {
@@ -56,27 +56,27 @@ func rabbitConcurrentSends(t *testing.T, r *rabbit) {
 	for range cap(results) {
 		require.NoError(t, <-results)
 	}
-	require.ElementsMatch(t, idsOfEvents(all), r.ids(t, queue))
+	require.ElementsMatch(t, eventIDs(all), r.takeIDs(t, queue))
 }
 
-func rabbitRoutingKeys(t *testing.T, r *rabbit) {
-	exchange, shards := r.name(), []string{r.queue(t, nil), r.queue(t, nil)}
-	s := rabbitClient.sender(t, r.group(`exchange: %s, exchange_type: x-consistent-hash, create: true, routing_key: "{key}"`, exchange))
+func checkRabbitRoutingKeys(t *testing.T, r *rabbitServer) {
+	exchange, shards := r.newName(), []string{r.newQueue(t, nil), r.newQueue(t, nil)}
+	s := rabbitClient.openSender(t, r.settings(`exchange: %s, exchange_type: x-consistent-hash, create: true, routing_key: "{key}"`, exchange))
 	batch := numberedEvents("e", 64)
-	s.waits(t, "no queue is bound", batch...)
-	r.must(t, func(ch *amqp.Channel) error {
+	s.requireBrokerError(t, "no queue is bound", batch...)
+	r.mustWithChannel(t, func(ch *amqp.Channel) error {
 		return errors.Join(ch.QueueBind(shards[0], "1", exchange, false, nil), ch.QueueBind(shards[1], "1", exchange, false, nil))
 	})
-	s.delivers(t, batch...)
-	first, second := r.ids(t, shards[0]), r.ids(t, shards[1])
+	s.requireDelivered(t, batch...)
+	first, second := r.takeIDs(t, shards[0]), r.takeIDs(t, shards[1])
 	require.NotEmpty(t, first)
 	require.NotEmpty(t, second)
-	require.ElementsMatch(t, idsOfEvents(batch), slices.Concat(first, second))
+	require.ElementsMatch(t, eventIDs(batch), slices.Concat(first, second))
 
 	batch = numberedEvents("e", 4)
 	batch[1].Attributes["partitionkey"] = strings.Repeat("k", 255-len("order.created/"))
 	batch[2].Attributes["partitionkey"] = batch[1].Key() + "k"
-	errs := rabbitClient.sender(t, r.group(`exchange: %s, routing_key: "{topic}/{key}"`, shards[0])).results(t, batch...)
+	errs := rabbitClient.openSender(t, r.settings(`exchange: %s, routing_key: "{topic}/{key}"`, shards[0])).sendEach(t, batch...)
 	require.ErrorAs(t, errs[2], new(*events.RefusedError))
 	require.ErrorContains(t, errs[2], "the routing key has 256 bytes")
 	require.NoError(t, errors.Join(errs[0], errs[1], errs[3]))
@@ -85,81 +85,81 @@ func rabbitRoutingKeys(t *testing.T, r *rabbit) {
 	require.Equal(t, "order.created/e0", got[0].RoutingKey)
 }
 
-// rabbitUnroutable sends more than a publisher has in flight, and more returns than it has room for.
-func rabbitUnroutable(t *testing.T, r *rabbit) {
-	exchange, queue := r.name(), r.queue(t, nil)
-	s := rabbitClient.sender(t, r.group("exchange: %s", exchange))
+// checkRabbitUnroutable sends more than a publisher has in flight, and more returns than it has room for.
+func checkRabbitUnroutable(t *testing.T, r *rabbitServer) {
+	exchange, queue := r.newName(), r.newQueue(t, nil)
+	s := rabbitClient.openSender(t, r.settings("exchange: %s", exchange))
 	batch := numberedEvents("e", 400)
-	s.waits(t, fmt.Sprintf("no exchange '%s' in vhost '/': create it in RabbitMQ, or set create to true", exchange), batch...)
-	r.must(t, func(ch *amqp.Channel) error {
+	s.requireBrokerError(t, fmt.Sprintf("no exchange '%s' in vhost '/': create it in RabbitMQ, or set create to true", exchange), batch...)
+	r.mustWithChannel(t, func(ch *amqp.Channel) error {
 		return errors.Join(ch.ExchangeDeclare(exchange, "topic", true, false, false, false, nil), ch.QueueBind(queue, "user.*", exchange, false, nil))
 	})
 	batch[7].Attributes["type"] = "user.created"
-	for i, err := range s.results(t, batch...) {
+	for i, err := range s.sendEach(t, batch...) {
 		if i == 7 {
 			require.NoError(t, err)
 		} else {
-			requireBrokerBlamed(t, err, `for the routing key "order.created": bind one`)
+			requireBrokerFault(t, err, `for the routing key "order.created": bind one`)
 		}
 	}
-	require.Equal(t, []string{"e7"}, r.ids(t, queue))
-	r.must(t, func(ch *amqp.Channel) error { return ch.QueueBind(queue, "order.*", exchange, false, nil) })
-	s.delivers(t, batch...)
-	require.Equal(t, idsOfEvents(batch), r.ids(t, queue))
+	require.Equal(t, []string{"e7"}, r.takeIDs(t, queue))
+	r.mustWithChannel(t, func(ch *amqp.Channel) error { return ch.QueueBind(queue, "order.*", exchange, false, nil) })
+	s.requireDelivered(t, batch...)
+	require.Equal(t, eventIDs(batch), r.takeIDs(t, queue))
 
-	rabbitClient.sender(t, r.group("routing_key: none")).waits(t, `RabbitMQ has no queue "none"`, batch[0])
+	rabbitClient.openSender(t, r.settings("routing_key: none")).requireBrokerError(t, `RabbitMQ has no queue "none"`, batch[0])
 }
 
-func rabbitFullQueue(t *testing.T, r *rabbit) {
-	queue := r.queue(t, amqp.Table{"x-max-length": 2, "x-overflow": "reject-publish"})
-	s := rabbitClient.sender(t, r.group("exchange: %s", queue))
+func checkRabbitFullQueue(t *testing.T, r *rabbitServer) {
+	queue := r.newQueue(t, amqp.Table{"x-max-length": 2, "x-overflow": "reject-publish"})
+	s := rabbitClient.openSender(t, r.settings("exchange: %s", queue))
 	batch := numberedEvents("e", 4)
-	errs := s.results(t, batch...)
+	errs := s.sendEach(t, batch...)
 	require.NoError(t, errors.Join(errs[:2]...))
-	requireBrokerBlamed(t, errs[2], "a queue is full")
-	requireBrokerBlamed(t, errs[3], "a queue is full")
-	require.Equal(t, []string{"e0", "e1"}, r.ids(t, queue))
-	s.delivers(t, batch[2:]...)
+	requireBrokerFault(t, errs[2], "a queue is full")
+	requireBrokerFault(t, errs[3], "a queue is full")
+	require.Equal(t, []string{"e0", "e1"}, r.takeIDs(t, queue))
+	s.requireDelivered(t, batch[2:]...)
 }
 
-func rabbitTooLarge(t *testing.T, r *rabbit) {
-	queue := r.queue(t, nil)
-	s := rabbitClient.sender(t, r.group("exchange: %s", queue))
+func checkRabbitTooLarge(t *testing.T, r *rabbitServer) {
+	queue := r.newQueue(t, nil)
+	s := rabbitClient.openSender(t, r.settings("exchange: %s", queue))
 	batch := numberedEvents("e", 7)
-	batch[1].Data, batch[3].Data, batch[5].Data = rabbitText(rabbitMaxSize+2), rabbitText(rabbitMaxSize), rabbitText(rabbitMaxSize+1)
+	batch[1].Data, batch[3].Data, batch[5].Data = jsonStringOfSize(rabbitMaxSize+2), jsonStringOfSize(rabbitMaxSize), jsonStringOfSize(rabbitMaxSize+1)
 	batch[2].Attributes["subject"] = strings.Repeat("s", 128<<10)
 	blamed := map[int]string{1: "raise its max_message_size", 2: "set mode to structured", 5: "raise its max_message_size"}
 	var again []broker.Event
-	for i, err := range s.results(t, batch...) {
+	for i, err := range s.sendEach(t, batch...) {
 		if reason, ok := blamed[i]; ok {
 			require.ErrorAs(t, err, new(*events.RefusedError))
 			require.ErrorContains(t, err, reason)
 		} else if err != nil {
-			requireBrokerBlamed(t, err, "another message was too large")
+			requireBrokerFault(t, err, "another message was too large")
 			again = append(again, batch[i])
 		}
 	}
-	s.delivers(t, again...)
-	require.Equal(t, []string{"e0", "e3", "e4", "e6"}, slices.Compact(slices.Sorted(slices.Values(r.ids(t, queue)))))
+	s.requireDelivered(t, again...)
+	require.Equal(t, []string{"e0", "e3", "e4", "e6"}, slices.Compact(slices.Sorted(slices.Values(r.takeIDs(t, queue)))))
 }
 
-func rabbitOutletCreates(t *testing.T, r *rabbit) {
-	queue, e := r.name(), numberedEvents("e", 1)
-	s := rabbitClient.sender(t, r.group("routing_key: %s, create: true", queue))
-	s.delivers(t, e...)
-	r.must(t, func(ch *amqp.Channel) error {
-		_, differs := ch.QueueDeclare(queue, true, false, false, false, rabbitCreated)
+func checkRabbitOutletCreates(t *testing.T, r *rabbitServer) {
+	queue, e := r.newName(), numberedEvents("e", 1)
+	s := rabbitClient.openSender(t, r.settings("routing_key: %s, create: true", queue))
+	s.requireDelivered(t, e...)
+	r.mustWithChannel(t, func(ch *amqp.Channel) error {
+		_, differs := ch.QueueDeclare(queue, true, false, false, false, rabbitCreatedQueueArgs)
 		_, err := ch.QueueDelete(queue, false, false, false)
 		return errors.Join(differs, err)
 	})
-	s.deliversSoon(t, e...)
-	require.Equal(t, []string{"e0"}, r.ids(t, queue))
+	s.requireDeliveredEventually(t, e...)
+	require.Equal(t, []string{"e0"}, r.takeIDs(t, queue))
 
-	exchange := r.name()
-	rabbitClient.sender(t, r.group("exchange: %s, create: true", exchange)).waits(t, "no queue is bound", e...)
-	r.must(t, func(ch *amqp.Channel) error {
+	exchange := r.newName()
+	rabbitClient.openSender(t, r.settings("exchange: %s, create: true", exchange)).requireBrokerError(t, "no queue is bound", e...)
+	r.mustWithChannel(t, func(ch *amqp.Channel) error {
 		return ch.ExchangeDeclare(exchange, "topic", true, false, false, false, nil)
 	})
-	rabbitClient.sender(t, r.group("exchange: %s, create: true, exchange_type: fanout", r.queue(t, nil))).delivers(t, e...)
-	rabbitClient.sender(t, r.group("exchange: %s, create: true, exchange_type: none", r.name())).waits(t, "exchange type 'none'", e...)
+	rabbitClient.openSender(t, r.settings("exchange: %s, create: true, exchange_type: fanout", r.newQueue(t, nil))).requireDelivered(t, e...)
+	rabbitClient.openSender(t, r.settings("exchange: %s, create: true, exchange_type: none", r.newName())).requireBrokerError(t, "exchange type 'none'", e...)
 }

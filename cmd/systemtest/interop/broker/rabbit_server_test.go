@@ -28,14 +28,14 @@ const (
 	rabbitMaxSize  = 1 << 20
 )
 
-// rabbit is Debian's RabbitMQ. It listens for AMQP with and without TLS, and has neither epmd nor a port for other Erlang nodes.
-type rabbit struct {
+// rabbitServer is Debian's RabbitMQ. It listens for AMQP with and without TLS, and has neither epmd nor a port for other Erlang nodes.
+type rabbitServer struct {
 	// owner is the test that the server ends with.
 	owner                     testing.TB
 	dir, plugins              string
 	port, tlsPort, unusedPort int
 	certs                     certificateFiles
-	names                     atomic.Int64
+	nameCounter               atomic.Int64
 
 	process *nodetest.Node
 	console io.Writer
@@ -46,13 +46,13 @@ type rabbit struct {
 
 func startRabbit(t testing.TB) sourceServer { return newRabbit(t) }
 
-func newRabbit(t testing.TB) *rabbit {
+func newRabbit(t testing.TB) *rabbitServer {
 	t.Helper()
 	found, _ := filepath.Glob("/usr/lib/rabbitmq/lib/rabbitmq_server-*/plugins")
 	if len(found) == 0 {
-		missing(t, "RabbitMQ", "apt-get install rabbitmq-server")
+		skipNotInstalled(t, "RabbitMQ", "apt-get install rabbitmq-server")
 	}
-	r := &rabbit{owner: t, dir: t.TempDir(), plugins: found[0], port: freePort(t), tlsPort: freePort(t), unusedPort: freePort(t), certs: certificates(t)}
+	r := &rabbitServer{owner: t, dir: t.TempDir(), plugins: found[0], port: freePort(t), tlsPort: freePort(t), unusedPort: freePort(t), certs: newCertificates(t)}
 	// Erlang's own format loads faster than rabbitmq.conf. The user holon is also the name in the client certificate.
 	config := fmt.Sprintf(`[{rabbit, [
 		{ssl_listeners, [{"127.0.0.1", %d}]},
@@ -64,7 +64,7 @@ func newRabbit(t testing.TB) *rabbit {
 		r.tlsPort, r.certs.ca, r.certs.serverCert, r.certs.serverKey, rabbitPassword, rabbitMaxSize)
 	require.NoError(t, os.WriteFile(filepath.Join(r.dir, "erlang.config"), []byte(config), 0o600))
 	require.NoError(t, os.WriteFile(filepath.Join(r.dir, "plugins"), []byte("[rabbitmq_auth_mechanism_ssl, rabbitmq_consistent_hash_exchange]."), 0o600))
-	r.revive(t)
+	r.restart(t)
 	t.Cleanup(func() {
 		if r.conn != nil {
 			_ = r.conn.Close()
@@ -76,7 +76,7 @@ func newRabbit(t testing.TB) *rabbit {
 // rabbitConsole evaluates the expressions on standard input, and ends the server with that input: so it cannot outlive the tests.
 const rabbitConsole = `spawn(fun Loop() -> case io:parse_erl_exprs('') of {ok, E, _} -> spawn(erl_eval, exprs, [E, []]), Loop(); _ -> halt() end end)`
 
-func (r *rabbit) revive(t testing.TB) {
+func (r *rabbitServer) restart(t testing.TB) {
 	t.Helper()
 	cmd := exec.Command("erl", "-noshell", "-sname", "rabbit@localhost", "-setcookie", "unused", "-boot", "start_sasl", "-config", "erlang.config",
 		"+S", "2:2", "+SDcpu", "1:1", "+sbwt", "none", "+sbwtdcpu", "none", "+sbwtdio", "none", "-eval", rabbitConsole, "-s", "rabbit", "boot")
@@ -101,16 +101,16 @@ func (r *rabbit) revive(t testing.TB) {
 	r.process = nodetest.Spawn(r.owner, cmd)
 	// The port without TLS is the last to listen.
 	require.Eventually(t, func() bool {
-		return r.with(func(*amqp.Channel) error { return nil }) == nil
+		return r.withChannel(func(*amqp.Channel) error { return nil }) == nil
 	}, 2*time.Minute, 50*time.Millisecond, "RabbitMQ has not started")
 }
 
-func (r *rabbit) kill(testing.TB) { r.process.Kill() }
+func (r *rabbitServer) kill(testing.TB) { r.process.Kill() }
 
 // eval has the server evaluate Erlang expressions, and returns the value of the last, or the exception.
-func (r *rabbit) eval(t testing.TB, expressions string) (value string) {
+func (r *rabbitServer) eval(t testing.TB, expressions string) (value string) {
 	t.Helper()
-	file := filepath.Join(r.dir, r.name())
+	file := filepath.Join(r.dir, r.newName())
 	_, err := fmt.Fprintf(r.console, "file:write_file(%q, io_lib:format(\"~p.\", [catch begin %s end])).\n", file, expressions)
 	require.NoError(t, err)
 	require.Eventually(t, func() (done bool) {
@@ -121,15 +121,15 @@ func (r *rabbit) eval(t testing.TB, expressions string) (value string) {
 	return value
 }
 
-// login returns the settings that outlets and inlets share, for a group in YAML's flow style.
-func (r *rabbit) login() string {
+// loginSettings returns the settings that outlets and inlets share, for a group in YAML's flow style.
+func (r *rabbitServer) loginSettings() string {
 	return fmt.Sprintf(`url: "amqp://127.0.0.1:%d", user: holon, password: %s`, r.port, rabbitPassword)
 }
 
-func (r *rabbit) name() string { return fmt.Sprint("n", r.names.Add(1)) }
+func (r *rabbitServer) newName() string { return fmt.Sprint("n", r.nameCounter.Add(1)) }
 
-// with runs f on a new channel of the tests' own connection.
-func (r *rabbit) with(f func(*amqp.Channel) error) (err error) {
+// withChannel runs f on a new channel of the tests' own connection.
+func (r *rabbitServer) withChannel(f func(*amqp.Channel) error) (err error) {
 	r.mu.Lock()
 	if r.conn == nil || r.conn.IsClosed() {
 		var conn *amqp.Connection
@@ -150,18 +150,18 @@ func (r *rabbit) with(f func(*amqp.Channel) error) (err error) {
 	return f(ch)
 }
 
-func (r *rabbit) must(t testing.TB, f func(*amqp.Channel) error) {
+func (r *rabbitServer) mustWithChannel(t testing.TB, f func(*amqp.Channel) error) {
 	t.Helper()
-	require.NoError(t, r.with(f))
+	require.NoError(t, r.withChannel(f))
 }
 
-var rabbitQuorum = amqp.Table{"x-queue-type": "quorum", "x-single-active-consumer": true}
+var rabbitQuorumArgs = amqp.Table{"x-queue-type": "quorum", "x-single-active-consumer": true}
 
-// queue makes a durable queue, and a topic exchange of the same name that sends everything to it.
-func (r *rabbit) queue(t testing.TB, args amqp.Table) string {
+// newQueue makes a durable queue, and a topic exchange of the same name that sends everything to it.
+func (r *rabbitServer) newQueue(t testing.TB, args amqp.Table) string {
 	t.Helper()
-	name := r.name()
-	r.must(t, func(ch *amqp.Channel) error {
+	name := r.newName()
+	r.mustWithChannel(t, func(ch *amqp.Channel) error {
 		_, err := ch.QueueDeclare(name, true, false, false, false, args)
 		return errors.Join(err, ch.ExchangeDeclare(name, "topic", true, false, false, false, nil), ch.QueueBind(name, "#", name, false, nil))
 	})
@@ -171,9 +171,9 @@ func (r *rabbit) queue(t testing.TB, args amqp.Table) string {
 }
 
 // take removes and returns the messages that a queue has.
-func (r *rabbit) take(t testing.TB, queue string) (all []amqp.Delivery) {
+func (r *rabbitServer) take(t testing.TB, queue string) (all []amqp.Delivery) {
 	t.Helper()
-	r.must(t, func(ch *amqp.Channel) error {
+	r.mustWithChannel(t, func(ch *amqp.Channel) error {
 		q, err := ch.QueueDeclarePassive(queue, true, false, false, false, nil)
 		if err != nil || q.Messages == 0 {
 			return err
@@ -206,8 +206,8 @@ func rabbitConsume(ctx context.Context, ch *amqp.Channel, queue string, n int, e
 }
 
 // publish sends persistent messages and waits for their confirms. It has as many in flight as an outlet can have.
-func (r *rabbit) publish(ctx context.Context, exchange, key string, all ...amqp.Publishing) error {
-	return r.with(func(ch *amqp.Channel) error {
+func (r *rabbitServer) publish(ctx context.Context, exchange, key string, all ...amqp.Publishing) error {
+	return r.withChannel(func(ch *amqp.Channel) error {
 		if err := ch.Confirm(false); err != nil {
 			return err
 		}
@@ -232,7 +232,7 @@ func (r *rabbit) publish(ctx context.Context, exchange, key string, all ...amqp.
 }
 
 // send publishes events in binary mode to the exchange of a queue.
-func (r *rabbit) send(ctx context.Context, queue string, batch []broker.Event) error {
+func (r *rabbitServer) send(ctx context.Context, queue string, batch []broker.Event) error {
 	all := make([]amqp.Publishing, len(batch))
 	for i, e := range batch {
 		all[i] = amqp.Publishing{ContentType: "application/json", MessageId: e.ID(), Body: e.Data, Headers: amqp.Table{}}
@@ -255,12 +255,12 @@ func rabbitEvent(d amqp.Delivery) broker.Event {
 }
 
 // target refuses all keys at once, by removing the queue's binding. That blames no event: RabbitMQ blames a message only for its size.
-func (r *rabbit) target(t testing.TB) target {
-	queue := r.queue(t, rabbitQuorum)
+func (r *rabbitServer) target(t testing.TB) outletTarget {
+	queue := r.newQueue(t, rabbitQuorumArgs)
 	var mu sync.Mutex
 	var all []broker.Event
-	return target{
-		settings: fmt.Sprintf("rabbitmq: {%s, exchange: %s}", r.login(), queue),
+	return outletTarget{
+		settings: fmt.Sprintf("rabbitmq: {%s, exchange: %s}", r.loginSettings(), queue),
 		received: func(t testing.TB) []broker.Event {
 			mu.Lock()
 			defer mu.Unlock()
@@ -270,31 +270,33 @@ func (r *rabbit) target(t testing.TB) target {
 			return slices.Clone(all)
 		},
 		refuse: func(t testing.TB, _ string) func() {
-			r.must(t, func(ch *amqp.Channel) error { return ch.QueueUnbind(queue, "#", queue, nil) })
-			return func() { r.must(t, func(ch *amqp.Channel) error { return ch.QueueBind(queue, "#", queue, false, nil) }) }
+			r.mustWithChannel(t, func(ch *amqp.Channel) error { return ch.QueueUnbind(queue, "#", queue, nil) })
+			return func() {
+				r.mustWithChannel(t, func(ch *amqp.Channel) error { return ch.QueueBind(queue, "#", queue, false, nil) })
+			}
 		},
-		bare: func(ctx context.Context, all []broker.Event) error { return r.send(ctx, queue, all) },
+		sendBare: func(ctx context.Context, all []broker.Event) error { return r.send(ctx, queue, all) },
 	}
 }
 
-func (r *rabbit) source(t testing.TB) source {
-	queue := r.queue(t, rabbitQuorum)
-	return source{
-		settings: fmt.Sprintf("rabbitmq: {%s, queue: %s}", r.login(), queue),
+func (r *rabbitServer) source(t testing.TB) inletSource {
+	queue := r.newQueue(t, rabbitQuorumArgs)
+	return inletSource{
+		settings: fmt.Sprintf("rabbitmq: {%s, queue: %s}", r.loginSettings(), queue),
 		send:     func(ctx context.Context, batch []broker.Event) error { return r.send(ctx, queue, batch) },
 		sendRaw: func(ctx context.Context, id string, body []byte) error {
 			return r.publish(ctx, queue, "raw", amqp.Publishing{MessageId: id, Body: body})
 		},
-		unacknowledged: func(t testing.TB) int { return r.depth(t, queue) },
-		bare: func(ctx context.Context, n int) error {
-			return r.with(func(ch *amqp.Channel) error { return rabbitConsume(ctx, ch, queue, n, func(amqp.Delivery) {}) })
+		unacknowledged: func(t testing.TB) int { return r.queueDepth(t, queue) },
+		receiveBare: func(ctx context.Context, n int) error {
+			return r.withChannel(func(ch *amqp.Channel) error { return rabbitConsume(ctx, ch, queue, n, func(amqp.Delivery) {}) })
 		},
 	}
 }
 
-// depth returns how many messages a quorum queue has, with those that a consumer has not acknowledged. AMQP does not tell that.
+// queueDepth returns how many messages a quorum queue has, with those that a consumer has not acknowledged. AMQP does not tell that.
 // The command makes the query wait until a revived queue has replayed its log.
-func (r *rabbit) depth(t testing.TB, queue string) int {
+func (r *rabbitServer) queueDepth(t testing.TB, queue string) int {
 	t.Helper()
 	n, err := strconv.Atoi(r.eval(t, fmt.Sprintf(`{ok, Q} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<%q>>)),
 		{ok, _, _} = ra:process_command(amqqueue:get_pid(Q), rabbit_fifo:make_garbage_collection(), 30000),

@@ -22,9 +22,9 @@ import (
 
 var rabbitClient = kindClient(rabbitmq.Kind())
 
-// group returns the settings of the server's user, with further members.
-func (r *rabbit) group(format string, args ...any) string {
-	return fmt.Sprintf("rabbitmq: {%s, %s}", r.login(), fmt.Sprintf(format, args...))
+// settings returns the settings of the server's user, with further members.
+func (r *rabbitServer) settings(format string, args ...any) string {
+	return fmt.Sprintf("rabbitmq: {%s, %s}", r.loginSettings(), fmt.Sprintf(format, args...))
 }
 
 // TestRabbit starts one server, which takes seconds, for all checks.
@@ -32,11 +32,11 @@ func TestRabbit(t *testing.T) {
 	t.Parallel()
 	r := newRabbit(t)
 	t.Run("together", func(t *testing.T) {
-		for name, check := range map[string]func(*testing.T, *rabbit){
-			"logins": rabbitLogins, "wrong password": rabbitWrongPassword, "permissions": rabbitPermissions,
-			"formats": rabbitFormats, "concurrent sends": rabbitConcurrentSends, "routing keys": rabbitRoutingKeys, "unroutable": rabbitUnroutable,
-			"full queue": rabbitFullQueue, "too large": rabbitTooLarge, "outlet creates": rabbitOutletCreates,
-			"foreign messages": rabbitForeignMessages, "queue types": rabbitQueueTypes, "inlet creates": rabbitInletCreates,
+		for name, check := range map[string]func(*testing.T, *rabbitServer){
+			"logins": checkRabbitLogins, "wrong password": checkRabbitWrongPassword, "permissions": checkRabbitPermissions,
+			"formats": checkRabbitFormats, "concurrent sends": checkRabbitConcurrentSends, "routing keys": checkRabbitRoutingKeys, "unroutable": checkRabbitUnroutable,
+			"full queue": checkRabbitFullQueue, "too large": checkRabbitTooLarge, "outlet creates": checkRabbitOutletCreates,
+			"foreign messages": checkRabbitForeignMessages, "queue types": checkRabbitQueueTypes, "inlet creates": checkRabbitInletCreates,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
@@ -44,83 +44,83 @@ func TestRabbit(t *testing.T) {
 			})
 		}
 	})
-	t.Run("alarm", func(t *testing.T) { rabbitAlarm(t, r) })
-	t.Run("connections closed", func(t *testing.T) { rabbitConnectionsClosed(t, r) })
+	t.Run("alarm", func(t *testing.T) { checkRabbitAlarm(t, r) })
+	t.Run("connections closed", func(t *testing.T) { checkRabbitConnectionsClosed(t, r) })
 }
 
-func rabbitLogins(t *testing.T, r *rabbit) {
-	queue, e := r.queue(t, nil), numberedEvents("e", 1)
-	secure := func(members string) string {
-		return fmt.Sprintf(`rabbitmq: {url: "amqps://127.0.0.1:%d", %s}`, r.tlsPort, members)
+func checkRabbitLogins(t *testing.T, r *rabbitServer) {
+	queue, e := r.newQueue(t, nil), numberedEvents("e", 1)
+	secure := func(fields string) string {
+		return fmt.Sprintf(`rabbitmq: {url: "amqps://127.0.0.1:%d", %s}`, r.tlsPort, fields)
 	}
 	password := fmt.Sprintf("exchange: %s, user: holon, password: %s", queue, rabbitPassword)
-	rabbitClient.sender(t, secure(fmt.Sprintf("%s, tls: {ca_file: %s}", password, r.certs.ca))).delivers(t, e...)
-	rabbitClient.sender(t, secure(password)).waits(t, "unknown authority", e...)
-	rabbitClient.sender(t, secure(fmt.Sprintf("%s, tls: {ca_file: %s, server_name: other}", password, r.certs.ca))).waits(t, "not other", e...)
+	rabbitClient.openSender(t, secure(fmt.Sprintf("%s, tls: {ca_file: %s}", password, r.certs.ca))).requireDelivered(t, e...)
+	rabbitClient.openSender(t, secure(password)).requireBrokerError(t, "unknown authority", e...)
+	rabbitClient.openSender(t, secure(fmt.Sprintf("%s, tls: {ca_file: %s, server_name: other}", password, r.certs.ca))).requireBrokerError(t, "not other", e...)
 
 	certificate := fmt.Sprintf("tls: {ca_file: %s, cert_file: %s, key_file: %s}", r.certs.ca, r.certs.clientCert, r.certs.clientKey)
-	rabbitClient.sender(t, secure(certificate+", exchange: "+queue)).delivers(t, e...)
-	rabbitClient.receive(t, secure(certificate+", queue: "+queue), nil).events(t, 2)
+	rabbitClient.openSender(t, secure(certificate+", exchange: "+queue)).requireDelivered(t, e...)
+	rabbitClient.startReceiver(t, secure(certificate+", queue: "+queue), nil).awaitEvents(t, 2)
 
-	rabbitClient.sender(t, fmt.Sprintf(`rabbitmq: {url: "amqp://127.0.0.1:%d/none", %s}`, r.port, password)).waits(t, "check the virtual host", e...)
-	rabbitClient.sender(t, fmt.Sprintf(`rabbitmq: {url: "amqp://127.0.0.1:%d", %s}`, r.tlsPort, password)).waits(t, "amqps://", e...)
+	rabbitClient.openSender(t, fmt.Sprintf(`rabbitmq: {url: "amqp://127.0.0.1:%d/none", %s}`, r.port, password)).requireBrokerError(t, "check the virtual host", e...)
+	rabbitClient.openSender(t, fmt.Sprintf(`rabbitmq: {url: "amqp://127.0.0.1:%d", %s}`, r.tlsPort, password)).requireBrokerError(t, "amqps://", e...)
 }
 
-func rabbitWrongPassword(t *testing.T, r *rabbit) {
+func checkRabbitWrongPassword(t *testing.T, r *rabbitServer) {
 	file, e := filepath.Join(t.TempDir(), "password"), numberedEvents("e", 1)
 	require.NoError(t, os.WriteFile(file, []byte("turnip\n"), 0o600))
-	s := rabbitClient.sender(t, fmt.Sprintf(`rabbitmq: {url: "amqp://127.0.0.1:%d", user: holon, password_file: %s, exchange: %s}`, r.port, file, r.queue(t, nil)))
-	err := s.results(t, e...)[0]
-	requireBrokerBlamed(t, err, "RabbitMQ refused the user holon: check user and the password")
+	s := rabbitClient.openSender(t, fmt.Sprintf(`rabbitmq: {url: "amqp://127.0.0.1:%d", user: holon, password_file: %s, exchange: %s}`, r.port, file, r.newQueue(t, nil)))
+	err := s.sendEach(t, e...)[0]
+	requireBrokerFault(t, err, "RabbitMQ refused the user holon: check user and the password")
 	require.NotContains(t, err.Error(), "turnip")
 	require.NoError(t, os.WriteFile(file, []byte(rabbitPassword+"\n"), 0o600))
-	s.delivers(t, e...)
+	s.requireDelivered(t, e...)
 }
 
-// rabbitPermissions shows that a user needs no right to configure what exists, even with create.
-func rabbitPermissions(t *testing.T, r *rabbit) {
-	mine, other, e := r.queue(t, rabbitQuorum), r.queue(t, nil), numberedEvents("e", 1)
+// checkRabbitPermissions shows that a user needs no right to configure what exists, even with create.
+func checkRabbitPermissions(t *testing.T, r *rabbitServer) {
+	mine, other, e := r.newQueue(t, rabbitQuorumArgs), r.newQueue(t, nil), numberedEvents("e", 1)
 	require.Equal(t, "ok", r.eval(t, fmt.Sprintf(`rabbit_auth_backend_internal:add_user(<<"few">>, <<"rights">>, <<"test">>),
 		rabbit_auth_backend_internal:set_permissions(<<"few">>, <<"/">>, <<"^$">>, <<"^%[1]s$">>, <<"^%[1]s$">>, <<"test">>)`, mine)))
 	few := fmt.Sprintf(`rabbitmq: {url: "amqp://127.0.0.1:%d", user: few, password: rights, create: true, `, r.port)
-	rabbitClient.sender(t, few+"exchange: "+mine+"}").delivers(t, e...)
-	rabbitClient.receive(t, few+"queue: "+mine+"}", nil).events(t, 1)
-	rabbitClient.sender(t, few+"exchange: "+other+"}").waits(t, "check the user's permissions", e...)
-	require.ErrorContains(t, rabbitClient.receive(t, few+"queue: "+other+"}", nil).outcome(), "check the user's permissions")
+	rabbitClient.openSender(t, few+"exchange: "+mine+"}").requireDelivered(t, e...)
+	rabbitClient.startReceiver(t, few+"queue: "+mine+"}", nil).awaitEvents(t, 1)
+	rabbitClient.openSender(t, few+"exchange: "+other+"}").requireBrokerError(t, "check the user's permissions", e...)
+	require.ErrorContains(t, rabbitClient.startReceiver(t, few+"queue: "+other+"}", nil).awaitConnection(), "check the user's permissions")
 }
 
-func rabbitAlarm(t *testing.T, r *rabbit) {
-	queue := r.queue(t, nil)
-	s := rabbitClient.sender(t, r.group("exchange: %s", queue))
-	s.delivers(t, numberedEvents("before", 1)...)
+func checkRabbitAlarm(t *testing.T, r *rabbitServer) {
+	queue := r.newQueue(t, nil)
+	s := rabbitClient.openSender(t, r.settings("exchange: %s", queue))
+	s.requireDelivered(t, numberedEvents("before", 1)...)
 	r.eval(t, "vm_memory_monitor:set_vm_memory_high_watermark(0)")
 	require.Eventually(t, func() bool { return r.eval(t, "rabbit_alarm:get_alarms()") != "[]" }, clientTimeout, 10*time.Millisecond)
 
 	// More than the sockets' buffers hold, so that the write hangs.
 	large := numberedEvents("large", 64)
 	for i := range large {
-		large[i].Data = rabbitText(256 << 10)
+		large[i].Data = jsonStringOfSize(256 << 10)
 	}
-	require.Eventually(t, func() bool { return s.results(t, large...)[63] != nil }, clientTimeout, time.Millisecond)
-	s.waits(t, "RabbitMQ blocks publishers because it is low on memory", numberedEvents("during", 1)...)
-	closing := rabbitClient.sender(t, r.group("exchange: %s", r.queue(t, nil)))
-	requireBrokerBlamed(t, closing.results(t, large...)[63], "low on memory")
+	require.Eventually(t, func() bool { return s.sendEach(t, large...)[63] != nil }, clientTimeout, time.Millisecond)
+	s.requireBrokerError(t, "RabbitMQ blocks publishers because it is low on memory", numberedEvents("during", 1)...)
+	closing := rabbitClient.openSender(t, r.settings("exchange: %s", r.newQueue(t, nil)))
+	requireBrokerFault(t, closing.sendEach(t, large...)[63], "low on memory")
 	require.NoError(t, closing.Close())
-	require.Equal(t, "before0", rabbitClient.receive(t, r.group("queue: %s, prefetch: 1", queue), nil).events(t, 1)[0].ID(), "inlets go on")
+	require.Equal(t, "before0", rabbitClient.startReceiver(t, r.settings("queue: %s, prefetch: 1", queue), nil).awaitEvents(t, 1)[0].ID(), "inlets go on")
 
 	r.eval(t, "vm_memory_monitor:set_vm_memory_high_watermark(0.9)")
-	s.deliversSoon(t, numberedEvents("after", 1)...)
+	s.requireDeliveredEventually(t, numberedEvents("after", 1)...)
 }
 
-func rabbitConnectionsClosed(t *testing.T, r *rabbit) {
-	queue, all := r.queue(t, rabbitQuorum), numberedEvents("e", 2)
-	s, in := rabbitClient.sender(t, r.group("exchange: %s", queue)), r.receiveSoon(t, queue, nil)
-	s.delivers(t, all[0])
-	require.Eventually(t, func() bool { return r.depth(t, queue) == 0 }, clientTimeout, 5*time.Millisecond)
+func checkRabbitConnectionsClosed(t *testing.T, r *rabbitServer) {
+	queue, all := r.newQueue(t, rabbitQuorumArgs), numberedEvents("e", 2)
+	s, in := rabbitClient.openSender(t, r.settings("exchange: %s", queue)), r.receiveWhenFree(t, queue, nil)
+	s.requireDelivered(t, all[0])
+	require.Eventually(t, func() bool { return r.queueDepth(t, queue) == 0 }, clientTimeout, 5*time.Millisecond)
 	require.Equal(t, "ok", r.eval(t, `[rabbit_networking:close_connection(C, "maintenance") || C <- rabbit_networking:local_connections()], ok`))
-	require.ErrorContains(t, in.failure(t), "CONNECTION_FORCED - maintenance")
-	s.deliversSoon(t, all[1])
-	require.Equal(t, "e1", r.receiveSoon(t, queue, nil).events(t, 1)[0].ID())
+	require.ErrorContains(t, in.awaitFailure(t), "CONNECTION_FORCED - maintenance")
+	s.requireDeliveredEventually(t, all[1])
+	require.Equal(t, "e1", r.receiveWhenFree(t, queue, nil).awaitEvents(t, 1)[0].ID())
 }
 
 func TestRabbitKill(t *testing.T) {
@@ -128,49 +128,49 @@ func TestRabbitKill(t *testing.T) {
 	r := newRabbit(t)
 	type flow struct {
 		queue string
-		out   sending
-		in    *receiving
+		out   testSender
+		in    *testReceiver
 	}
 	before, after := numberedEvents("before", 100), numberedEvents("after", 100)
 	var flows []flow
-	for _, args := range []amqp.Table{nil, rabbitQuorum} {
-		queue := r.queue(t, args)
-		f := flow{queue, rabbitClient.sender(t, r.group("exchange: %s", queue)), nil}
-		f.out.delivers(t, before...)
+	for _, args := range []amqp.Table{nil, rabbitQuorumArgs} {
+		queue := r.newQueue(t, args)
+		f := flow{queue, rabbitClient.openSender(t, r.settings("exchange: %s", queue)), nil}
+		f.out.requireDelivered(t, before...)
 		permits := make(chan struct{})
-		f.in = rabbitClient.receive(t, r.group("queue: %s", queue), permits)
-		f.in.messages(t, 1)
+		f.in = rabbitClient.startReceiver(t, r.settings("queue: %s", queue), permits)
+		f.in.awaitMessages(t, 1)
 		defer close(permits)
 		flows = append(flows, f)
 	}
-	idle := rabbitClient.receive(t, r.group("queue: %s", r.queue(t, nil)), nil)
-	require.NoError(t, idle.outcome())
+	idle := rabbitClient.startReceiver(t, r.settings("queue: %s", r.newQueue(t, nil)), nil)
+	require.NoError(t, idle.awaitConnection())
 
 	r.kill(t)
-	require.ErrorContains(t, idle.failure(t), "the connection to RabbitMQ was lost")
+	require.ErrorContains(t, idle.awaitFailure(t), "the connection to RabbitMQ was lost")
 	for _, f := range flows {
 		f.in.stop()
-		f.out.waits(t, "connect", after...) // the connection was lost, or the next one is refused
+		f.out.requireBrokerError(t, "connect", after...) // the connection was lost, or the next one is refused
 	}
-	r.revive(t)
+	r.restart(t)
 	for _, f := range flows {
-		f.out.deliversSoon(t, after...)
-		require.Equal(t, idsOfEvents(slices.Concat(before, after)), idsOfEvents(r.receiveSoon(t, f.queue, nil).events(t, 200)))
+		f.out.requireDeliveredEventually(t, after...)
+		require.Equal(t, eventIDs(slices.Concat(before, after)), eventIDs(r.receiveWhenFree(t, f.queue, nil).awaitEvents(t, 200)))
 	}
 }
 
-// receiveSoon retries as an inlet does, while RabbitMQ still counts the last consumer.
-func (r *rabbit) receiveSoon(t *testing.T, queue string, permits <-chan struct{}) (in *receiving) {
+// receiveWhenFree retries as an inlet does, while RabbitMQ still counts the last consumer.
+func (r *rabbitServer) receiveWhenFree(t *testing.T, queue string, permits <-chan struct{}) (in *testReceiver) {
 	t.Helper()
 	require.Eventually(t, func() bool {
-		in = rabbitClient.receive(t, r.group("queue: %s, prefetch: 40", queue), permits)
-		return in.outcome() == nil
+		in = rabbitClient.startReceiver(t, r.settings("queue: %s, prefetch: 40", queue), permits)
+		return in.awaitConnection() == nil
 	}, clientTimeout, 10*time.Millisecond)
 	return in
 }
 
-// rabbitText returns a JSON string of n bytes.
-func rabbitText(n int) []byte { return []byte(`"` + strings.Repeat("x", n-2) + `"`) }
+// jsonStringOfSize returns a JSON string of n bytes.
+func jsonStringOfSize(n int) []byte { return []byte(`"` + strings.Repeat("x", n-2) + `"`) }
 
 func TestRabbitDialThatHangs(t *testing.T) {
 	t.Parallel()
@@ -191,7 +191,7 @@ func TestRabbitDialThatHangs(t *testing.T) {
 	}
 	for _, scheme := range []string{"amqp", "amqps"} {
 		login := fmt.Sprintf(`rabbitmq: {url: "%s://%s", user: u, password: p, `, scheme, l.Addr())
-		s := rabbitClient.sender(t, login+"exchange: e}")
+		s := rabbitClient.openSender(t, login+"exchange: e}")
 		ctx, cancel := context.WithCancel(t.Context())
 		result := make(chan error)
 		go func() { result <- s.Send(ctx, numberedEvents("e", 1)) }()
@@ -202,14 +202,14 @@ func TestRabbitDialThatHangs(t *testing.T) {
 		hang(func() { require.NoError(t, s.Close()) })
 		require.Error(t, <-result)
 
-		hang(rabbitClient.receive(t, login+"queue: q}", nil).stop)
+		hang(rabbitClient.startReceiver(t, login+"queue: q}", nil).stop)
 	}
 }
 
 func TestRabbitSettings(t *testing.T) {
 	t.Parallel()
 	const url, long = `url: "amqp://127.0.0.1:1", `, 256
-	for members, want := range map[string]string{
+	for fields, want := range map[string]string{
 		`exchange: e`: "url is missing",
 		`url: "amqp://holon:turnip@localhost", exchange: e`:         "must have no user or password",
 		`url: "http://localhost", exchange: e`:                      "must have the form",
@@ -227,31 +227,31 @@ func TestRabbitSettings(t *testing.T) {
 		`url: "amqp://rabbit.invalid", insecure: true, exchange: e`: "",
 		`url: "amqps://rabbit.invalid/shop", routing_key: q`:        "",
 	} {
-		err := rabbitClient.load(t, rabbitClient.Target(), "rabbitmq: {"+members+"}")
+		err := rabbitClient.loadSettings(t, rabbitClient.Target(), "rabbitmq: {"+fields+"}")
 		if want == "" {
-			require.NoError(t, err, members)
+			require.NoError(t, err, fields)
 		} else {
-			require.ErrorContains(t, err, want, members)
+			require.ErrorContains(t, err, want, fields)
 		}
 	}
-	for members, want := range map[string]string{
+	for fields, want := range map[string]string{
 		`prefetch: 1`:                               "queue is missing",
 		`queue: q, prefetch: 0`:                     "between 1 and",
 		`queue: q, bindings: [e=k]`:                 "only with create",
 		`queue: q, create: true, bindings: [order]`: "EXCHANGE=ROUTING_KEY",
 	} {
-		require.ErrorContains(t, rabbitClient.load(t, rabbitClient.Source(), "rabbitmq: {"+url+members+"}"), want, members)
+		require.ErrorContains(t, rabbitClient.loadSettings(t, rabbitClient.Source(), "rabbitmq: {"+url+fields+"}"), want, fields)
 	}
-	for members, want := range map[string]string{
+	for fields, want := range map[string]string{
 		`mode: binary`:                           "user is missing",
 		`password: p`:                            "user is missing",
 		`user: u`:                                "has no password",
 		`user: u, password_file: /none/password`: "password_file",
 	} {
 		settings := rabbitClient.Target()
-		require.NoError(t, rabbitClient.load(t, settings, "rabbitmq: {"+url+"exchange: e, "+members+"}"), "only Open demands secrets")
+		require.NoError(t, rabbitClient.loadSettings(t, settings, "rabbitmq: {"+url+"exchange: e, "+fields+"}"), "only Open demands secrets")
 		require.Equal(t, "exchange e at amqp://127.0.0.1:1", settings.String())
 		_, err := settings.Open(broker.Env{})
-		require.ErrorContains(t, err, want, members)
+		require.ErrorContains(t, err, want, fields)
 	}
 }

@@ -46,7 +46,7 @@ func watermillPublishers(publish func(*watermillFake, *message.Message) error) (
 	}}.Kind()), made
 }
 
-func watermillClosed(c <-chan struct{}) bool {
+func isClosed(c <-chan struct{}) bool {
 	synctest.Wait()
 	select {
 	case <-c:
@@ -72,30 +72,30 @@ func TestWatermillReplacesAPublisherThatFails(t *testing.T) {
 			}
 			return nil
 		})
-		s, batch := k.sender(t, "w: {topic: t}"), numberedEvents("e", 100)
+		s, batch := k.openSender(t, "w: {topic: t}"), numberedEvents("e", 100)
 		synctest.Wait()
 		require.Empty(t, made, "Open does not connect")
-		errs := s.results(t, batch...)
-		requireBrokerBlamed(t, errs[1], "no room")
+		errs := s.sendEach(t, batch...)
+		requireBrokerFault(t, errs[1], "no room")
 		require.ErrorAs(t, errs[2], new(*events.RefusedError))
-		requireBrokerBlamed(t, errs[3], "panic: bug")
+		requireBrokerFault(t, errs[3], "panic: bug")
 		require.NoError(t, errors.Join(append(errs[4:], errs[0])...))
 		first := <-made
-		require.False(t, watermillClosed(first.closed), "a publisher that takes some events is kept")
+		require.False(t, isClosed(first.closed), "a publisher that takes some events is kept")
 
 		slow := make(chan error)
 		go func() { slow <- s.Send(t.Context(), numberedEvents("slow", 1)) }()
 		synctest.Wait()
-		s.waits(t, "no room", batch[1])
-		s.delivers(t, batch[0])
+		s.requireBrokerError(t, "no room", batch[1])
+		s.requireDelivered(t, batch[0])
 		require.Len(t, made, 1)
-		require.False(t, watermillClosed(first.closed), "another Send still uses it")
+		require.False(t, isClosed(first.closed), "another Send still uses it")
 		close(proceed)
 		require.NoError(t, <-slow)
-		require.True(t, watermillClosed(first.closed))
+		require.True(t, isClosed(first.closed))
 
 		require.NoError(t, s.Close())
-		require.True(t, watermillClosed((<-made).closed))
+		require.True(t, isClosed((<-made).closed))
 	})
 }
 
@@ -108,12 +108,12 @@ func TestWatermillPublishThatHangs(t *testing.T) {
 			<-proceed
 			return nil
 		})
-		s := k.sender(t, "w: {topic: t}")
+		s := k.openSender(t, "w: {topic: t}")
 		for range 3 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
-			requireBrokerBlamed(t, s.Send(ctx, numberedEvents("e", 20)), "has not confirmed")
+			requireBrokerFault(t, s.Send(ctx, numberedEvents("e", 20)), "has not confirmed")
 			cancel()
-			require.True(t, watermillClosed((<-made).closed))
+			require.True(t, isClosed((<-made).closed))
 		}
 		require.EqualValues(t, 32, hanging.Load())
 		require.ErrorContains(t, s.Close(), "has not stopped")
@@ -133,7 +133,7 @@ func TestWatermillConstructorThatHangsAndFails(t *testing.T) {
 		require.Nil(t, k.Source)
 		file, e := filepath.Join(t.TempDir(), "password"), numberedEvents("e", 1)
 		require.NoError(t, os.WriteFile(file, []byte("old\n"), 0o600))
-		s := k.sender(t, fmt.Sprintf("w: {topic: t, use_tls: true, password_file: %s}", file))
+		s := k.openSender(t, fmt.Sprintf("w: {topic: t, use_tls: true, password_file: %s}", file))
 		for range 2 {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			require.ErrorIs(t, s.Send(ctx, e), context.DeadlineExceeded)
@@ -141,9 +141,9 @@ func TestWatermillConstructorThatHangsAndFails(t *testing.T) {
 		}
 		require.EqualValues(t, 1, calls.Load())
 		close(proceed)
-		s.waits(t, "dial u:***@host with 3 bytes", e...)
+		s.requireBrokerError(t, "dial u:***@host with 3 bytes", e...)
 		require.NoError(t, os.WriteFile(file, []byte("newer\n"), 0o600))
-		s.waits(t, "dial u:***@host with 5 bytes", e...)
+		s.requireBrokerError(t, "dial u:***@host with 5 bytes", e...)
 	})
 }
 
@@ -154,7 +154,7 @@ func TestWatermillSubscriberWithManyInFlight(t *testing.T) {
 			return f, nil
 		}}.Kind())
 		permits := make(chan struct{})
-		in := k.receive(t, "w: {topic: t}", permits)
+		in := k.startReceiver(t, "w: {topic: t}", permits)
 		var sent []*message.Message
 		all := numberedEvents("e", 10)
 		for i, e := range all {
@@ -166,32 +166,32 @@ func TestWatermillSubscriberWithManyInFlight(t *testing.T) {
 			f.messages <- m
 			synctest.Wait()
 		}
-		require.False(t, watermillClosed(sent[0].Acked()), "it is not stored yet")
+		require.False(t, isClosed(sent[0].Acked()), "it is not stored yet")
 		permits <- struct{}{}
-		require.True(t, watermillClosed(sent[0].Acked()))
-		require.Len(t, in.offered(), 2)
-		require.Equal(t, all, in.events(t, 10))
+		require.True(t, isClosed(sent[0].Acked()))
+		require.Len(t, in.storeCalls(), 2)
+		require.Equal(t, all, in.awaitEvents(t, 10))
 
 		in.stop()
-		require.True(t, watermillClosed(f.closed))
+		require.True(t, isClosed(f.closed))
 		for _, m := range sent[1:] {
-			require.False(t, watermillClosed(m.Acked()) || watermillClosed(m.Nacked()))
+			require.False(t, isClosed(m.Acked()) || isClosed(m.Nacked()))
 		}
 	})
 }
 
 func TestWatermillSettings(t *testing.T) {
 	t.Parallel()
-	for members, want := range map[string]string{
+	for fields, want := range map[string]string{
 		`url: "nats://localhost"`:               "topic is missing",
 		`topic: t, mode: json`:                  "binary, structured",
 		`topic: t, url: "nats://u:p@localhost"`: "must have no user or password",
 		`topic: "shop.{key}"`:                   "unknown placeholder {key}: use {topic}",
 		`topic: "shop.{topic"`:                  "unknown placeholder {topic:",
 	} {
-		require.ErrorContains(t, natsClient.load(t, natsClient.Target(), "nats: {"+members+"}"), want, members)
+		require.ErrorContains(t, natsClient.loadSettings(t, natsClient.Target(), "nats: {"+fields+"}"), want, fields)
 	}
-	require.ErrorContains(t, natsClient.load(t, natsClient.Source(), `nats: {topic: "{topic}"}`), "an inlet takes no placeholders")
+	require.ErrorContains(t, natsClient.loadSettings(t, natsClient.Source(), `nats: {topic: "{topic}"}`), "an inlet takes no placeholders")
 }
 
 // The constructor only reports what it is given: nothing here dials.
@@ -200,7 +200,7 @@ func TestWatermillUsesTLSWhereCredentialsWouldLeaveTheMachine(t *testing.T) {
 	k := kindClient(broker.Watermill{Name: "w", Publisher: func(_ context.Context, c broker.WatermillConfig) (message.Publisher, error) {
 		return nil, fmt.Errorf("TLS is %t", c.TLS != nil)
 	}}.Kind())
-	for members, want := range map[string]bool{
+	for fields, want := range map[string]bool{
 		`url: "nats://nats.invalid"`:          false,
 		`url: "nats://nats.invalid", user: u`: true,
 		`user: u`:                             true,
@@ -210,11 +210,11 @@ func TestWatermillUsesTLSWhereCredentialsWouldLeaveTheMachine(t *testing.T) {
 		`url: localhost, tls: {server_name: n}`:                true,
 		`url: nats.invalid, user: u, insecure: true`:           false,
 	} {
-		k.sender(t, "w: {topic: t, "+members+"}").waits(t, fmt.Sprint("TLS is ", want), numberedEvents("e", 1)...)
+		k.openSender(t, "w: {topic: t, "+fields+"}").requireBrokerError(t, fmt.Sprint("TLS is ", want), numberedEvents("e", 1)...)
 	}
 }
 
-func TestWatermillReadsAMessageWithTwoPrefixesAlike(t *testing.T) {
+func TestWatermillResolvesDuplicateAttributesConsistently(t *testing.T) {
 	t.Parallel()
 	const n = 50
 	f := &watermillFake{messages: make(chan *message.Message, n), closed: make(chan struct{})}
@@ -226,7 +226,7 @@ func TestWatermillReadsAMessageWithTwoPrefixesAlike(t *testing.T) {
 	k := kindClient(broker.Watermill{Name: "w", Subscriber: func(context.Context, broker.WatermillConfig) (message.Subscriber, error) {
 		return f, nil
 	}}.Kind())
-	for _, m := range k.receive(t, "w: {topic: t}", nil).messages(t, n) {
+	for _, m := range k.startReceiver(t, "w: {topic: t}", nil).awaitMessages(t, n) {
 		require.Equal(t, map[string]string{"id": "b", "traceparent": "own"}, m.Attributes)
 	}
 }

@@ -18,7 +18,7 @@ import (
 func webhookVerifier(t testing.TB, settings string) broker.Verifier {
 	t.Helper()
 	hook := webhook.Kind().Hook()
-	require.NoError(t, webhookLoad(t, hook, "webhook: {"+settings+"}"))
+	require.NoError(t, loadBrokerSettings(t, hook, "webhook: {"+settings+"}"))
 	verify, err := hook.Open(broker.Env{Name: "payments"})
 	require.NoError(t, err)
 	return verify
@@ -29,17 +29,17 @@ func TestWebhookInletChecksSignatures(t *testing.T) {
 	verify := webhookVerifier(t, fmt.Sprintf("secret: %q", webhookOtherSecret+","+webhookSecret))
 	body, now := []byte(`{"type":"invoice.paid","data":{}}`), time.Now()
 	with := func(name, value string) http.Header {
-		header := webhookSigned(webhookSecret, "m1", now, body)
+		header := signedWebhookHeaders(webhookSecret, "m1", now, body)
 		header.Set(name, strings.ReplaceAll(value, "SAME", header.Get(name)))
 		return header
 	}
 	svix := http.Header{}
-	for name, values := range webhookSigned(webhookSecret, "m1", now, body) {
+	for name, values := range signedWebhookHeaders(webhookSecret, "m1", now, body) {
 		svix[strings.Replace(name, "Webhook", "Svix", 1)] = values
 	}
 	for name, header := range map[string]http.Header{
-		"the first secret":   webhookSigned(webhookOtherSecret, "m1", now, body),
-		"four minutes old":   webhookSigned(webhookSecret, "m1", now.Add(-4*time.Minute), body),
+		"the first secret":   signedWebhookHeaders(webhookOtherSecret, "m1", now, body),
+		"four minutes old":   signedWebhookHeaders(webhookSecret, "m1", now.Add(-4*time.Minute), body),
 		"several signatures": with("Webhook-Signature", "v1a,abcd v1,abcd SAME"),
 		"svix":               svix,
 	} {
@@ -56,11 +56,11 @@ func TestWebhookInletChecksSignatures(t *testing.T) {
 		{with("Webhook-Signature", "v1,"), "no signature in webhook-signature matches"},
 		{with("Webhook-Id", "m2"), "no signature in webhook-signature matches"},
 		{with("Webhook-Timestamp", fmt.Sprint(now.Unix()+1)), "no signature in webhook-signature matches"},
-		{webhookSigned(webhookSecret, "m1", now, []byte("{}")), "no signature in webhook-signature matches"},
-		{webhookSigned("whsec_YWJj", "m1", now, body), "no signature in webhook-signature matches"},
+		{signedWebhookHeaders(webhookSecret, "m1", now, []byte("{}")), "no signature in webhook-signature matches"},
+		{signedWebhookHeaders("whsec_YWJj", "m1", now, body), "no signature in webhook-signature matches"},
 		{with("Webhook-Timestamp", "today"), "is not a number"},
-		{webhookSigned(webhookSecret, "m1", now.Add(-6*time.Minute), body), "more than 5 minutes"},
-		{webhookSigned(webhookSecret, "m1", now.Add(10*time.Minute), body), "more than 5 minutes"},
+		{signedWebhookHeaders(webhookSecret, "m1", now.Add(-6*time.Minute), body), "more than 5 minutes"},
+		{signedWebhookHeaders(webhookSecret, "m1", now.Add(10*time.Minute), body), "more than 5 minutes"},
 	} {
 		_, err := verify(c.header, body)
 		require.ErrorContains(t, err, c.want, c.header)
@@ -71,7 +71,7 @@ func TestWebhookInletTakesTypeAndKeyFromWhatIsSigned(t *testing.T) {
 	t.Parallel()
 	verify := webhookVerifier(t, "secret: "+webhookSecret)
 	copied := func(body []byte, headers ...string) (broker.Message, error) {
-		header := webhookSigned(webhookSecret, "m1", time.Now(), body)
+		header := signedWebhookHeaders(webhookSecret, "m1", time.Now(), body)
 		for i := 0; i < len(headers); i += 2 {
 			header.Set(headers[i], headers[i+1])
 		}
@@ -95,7 +95,7 @@ func TestWebhookInletIdentifiesAMessageByWhatIsSigned(t *testing.T) {
 	verify := webhookVerifier(t, "trust_headers: true, secret: "+webhookSecret)
 	plain, structured := []byte(`{"type":"visa"}`), webhookEvents(1)[0].Structured()
 	for body, want := range map[string][2]string{string(plain): {"m1", ""}, string(structured): {"e0", "shop/order"}} {
-		header := webhookSigned(webhookSecret, "m1", time.Now(), []byte(body))
+		header := signedWebhookHeaders(webhookSecret, "m1", time.Now(), []byte(body))
 		for name, value := range map[string]string{
 			"ce-specversion": "1.0", "ce-id": "other", "ce-source": "other", "ce-type": "order.created", "ce-share": "100%", "traceparent": "00-1",
 		} {
@@ -110,12 +110,12 @@ func TestWebhookInletIdentifiesAMessageByWhatIsSigned(t *testing.T) {
 	}
 }
 
-func TestWebhookInletFollowsItsSecretFile(t *testing.T) {
+func TestWebhookInletRereadsSecretFile(t *testing.T) {
 	t.Parallel()
-	file := webhookFile(t, webhookOtherSecret)
+	file := writeTempFile(t, webhookOtherSecret)
 	verify := webhookVerifier(t, "secret_file: "+file)
 	try := func() error {
-		_, err := verify(webhookSigned(webhookSecret, "m1", time.Now(), nil), nil)
+		_, err := verify(signedWebhookHeaders(webhookSecret, "m1", time.Now(), nil), nil)
 		return err
 	}
 	require.ErrorContains(t, try(), "no signature")
@@ -129,7 +129,7 @@ func TestWebhookInletFollowsItsSecretFile(t *testing.T) {
 	require.ErrorContains(t, err, "neither secret nor secret_file is set")
 }
 
-func TestWebhookKeyGetsFromAnOutletToAnInlet(t *testing.T) {
+func TestWebhookKeySurvivesRoundTrip(t *testing.T) {
 	t.Parallel()
 	url, requests := webhookRecorder(t)
 	verify := webhookVerifier(t, "trust_headers: true, secret: "+webhookSecret)

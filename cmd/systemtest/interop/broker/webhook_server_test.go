@@ -25,25 +25,25 @@ import (
 	"holon/modules/broker"
 )
 
-// revivableHTTP serves a handler on one port. The handler's state is the test's, so it outlives a kill.
-type revivableHTTP struct {
+// restartableHTTP serves a handler on one port. The handler's state is the test's, so it outlives a kill.
+type restartableHTTP struct {
 	addr    string
 	handler http.Handler
 	stop    func()
 }
 
-func startRevivableHTTP(t testing.TB, handler http.Handler) *revivableHTTP {
+func startRestartableHTTP(t testing.TB, handler http.Handler) *restartableHTTP {
 	t.Helper()
-	s := &revivableHTTP{addr: nodetest.ReserveAddr(t), handler: handler}
-	s.revive(t)
+	s := &restartableHTTP{addr: nodetest.ReserveAddr(t), handler: handler}
+	s.restart(t)
 	t.Cleanup(func() { s.stop() })
 	return s
 }
 
 // kill cuts all connections, also those whose request has had its effect and not yet its response.
-func (s *revivableHTTP) kill(testing.TB) { s.stop() }
+func (s *restartableHTTP) kill(testing.TB) { s.stop() }
 
-func (s *revivableHTTP) revive(t testing.TB) {
+func (s *restartableHTTP) restart(t testing.TB) {
 	t.Helper()
 	l, err := net.Listen("tcp", s.addr)
 	require.NoError(t, err)
@@ -71,8 +71,8 @@ type recordedEvents struct {
 	refused map[string]bool
 }
 
-// take keeps an event, unless its key is refused.
-func (r *recordedEvents) take(e broker.Event) bool {
+// recordUnlessRefused keeps an event, unless its key is refused.
+func (r *recordedEvents) recordUnlessRefused(e broker.Event) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	if r.refused[e.Key()] {
@@ -101,8 +101,8 @@ func (r *recordedEvents) refuse(_ testing.TB, key string) (accept func()) {
 	return func() { set(false) }
 }
 
-// eightAtOnce calls do for 0 to n-1, with as many calls at once as an outlet has by default.
-func eightAtOnce(n int, do func(i int) error) error {
+// runEightAtOnce calls do for 0 to n-1, with as many calls at once as an outlet has by default.
+func runEightAtOnce(n int, do func(i int) error) error {
 	var next atomic.Int64
 	var wg sync.WaitGroup
 	errs := make([]error, 8)
@@ -130,8 +130,8 @@ func webhookSignature(secret, id, timestamp string, body []byte) string {
 	return "v1," + base64.StdEncoding.EncodeToString(mac.Sum(nil))
 }
 
-// webhookSigned returns the headers that sign a body.
-func webhookSigned(secret, id string, at time.Time, body []byte) http.Header {
+// signedWebhookHeaders returns the headers that sign a body.
+func signedWebhookHeaders(secret, id string, at time.Time, body []byte) http.Header {
 	timestamp := strconv.FormatInt(at.Unix(), 10)
 	return http.Header{"Webhook-Id": {id}, "Webhook-Timestamp": {timestamp}, "Webhook-Signature": {webhookSignature(secret, id, timestamp, body)}}
 }
@@ -144,18 +144,18 @@ func webhookIsSigned(secret string, header http.Header, body []byte) bool {
 
 // webhookServer receives structured events that are signed with webhookSecret.
 type webhookServer struct {
-	*revivableHTTP
+	*restartableHTTP
 	mux   *http.ServeMux
 	paths atomic.Int64
 }
 
-func startWebhooks(t testing.TB) server {
+func startWebhooks(t testing.TB) brokerServer {
 	t.Helper()
 	mux := http.NewServeMux()
-	return &webhookServer{revivableHTTP: startRevivableHTTP(t, mux), mux: mux}
+	return &webhookServer{restartableHTTP: startRestartableHTTP(t, mux), mux: mux}
 }
 
-func (s *webhookServer) target(testing.TB) target {
+func (s *webhookServer) target(testing.TB) outletTarget {
 	path, record := fmt.Sprint("/hooks/", s.paths.Add(1)), &recordedEvents{}
 	s.mux.HandleFunc("POST "+path, func(w http.ResponseWriter, r *http.Request) {
 		body, err := io.ReadAll(r.Body)
@@ -166,31 +166,31 @@ func (s *webhookServer) target(testing.TB) target {
 		switch e, err := (broker.Message{ContentType: r.Header.Get("Content-Type"), Body: body}).Event(); {
 		case err != nil:
 			http.Error(w, err.Error(), http.StatusBadRequest)
-		case !record.take(e):
+		case !record.recordUnlessRefused(e):
 			http.Error(w, "the test refuses this key", http.StatusUnprocessableEntity)
 		default:
 			w.WriteHeader(http.StatusNoContent)
 		}
 	})
 	url := "http://" + s.addr + path
-	return target{
+	return outletTarget{
 		settings: fmt.Sprintf("webhook: {url: %q, secret: %q}", url, webhookSecret),
 		received: record.received,
 		refuse:   record.refuse,
-		bare:     func(ctx context.Context, all []broker.Event) error { return webhookBare(ctx, url, all) },
+		sendBare: func(ctx context.Context, all []broker.Event) error { return webhookSendBare(ctx, url, all) },
 	}
 }
 
-func webhookBare(ctx context.Context, url string, all []broker.Event) error {
+func webhookSendBare(ctx context.Context, url string, all []broker.Event) error {
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 8}}
 	defer client.CloseIdleConnections()
-	return eightAtOnce(len(all), func(i int) error {
+	return runEightAtOnce(len(all), func(i int) error {
 		body := all[i].Structured()
 		request, err := http.NewRequestWithContext(ctx, http.MethodPost, url, bytes.NewReader(body))
 		if err != nil {
 			return err
 		}
-		request.Header = webhookSigned(webhookSecret, all[i].ID(), time.Now(), body)
+		request.Header = signedWebhookHeaders(webhookSecret, all[i].ID(), time.Now(), body)
 		request.Header.Set("Content-Type", broker.StructuredType)
 		response, err := client.Do(request)
 		if err != nil {

@@ -30,26 +30,26 @@ import (
 	"holon/transport/events"
 )
 
-// webhookLoad fills the settings of a broker from its group in YAML, such as `webhook: {url: …}`.
-func webhookLoad(t testing.TB, into any, group string) error {
+// loadBrokerSettings fills the settings of a broker from its group in YAML, such as `webhook: {url: …}`.
+func loadBrokerSettings(t testing.TB, into any, group string) error {
 	t.Helper()
 	key, _, _ := strings.Cut(group, ":")
-	_, err := configs.Load(configs.Sources{File: webhookFile(t, group)}, nil, configs.Section{Key: key, Into: into})
+	_, err := configs.Load(configs.Sources{File: writeTempFile(t, group)}, nil, configs.Section{Key: key, Into: into})
 	return err
 }
 
-func webhookFile(t testing.TB, text string) string {
+func writeTempFile(t testing.TB, text string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "file.yaml")
 	require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	return path
 }
 
-// webhookOpen opens a sender of any Kind.
-func webhookOpen(t testing.TB, kind broker.Kind, group string) broker.Sender {
+// openSender opens a sender of any Kind.
+func openSender(t testing.TB, kind broker.Kind, group string) broker.Sender {
 	t.Helper()
 	settings := kind.Target()
-	require.NoError(t, webhookLoad(t, settings, group))
+	require.NoError(t, loadBrokerSettings(t, settings, group))
 	sender, err := settings.Open(broker.Env{Name: "partner", Program: "shop", Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
 	t.Cleanup(func() { require.NoError(t, sender.Close()) })
@@ -59,10 +59,10 @@ func webhookOpen(t testing.TB, kind broker.Kind, group string) broker.Sender {
 // webhookSender opens a sender to url, with webhookSecret and more settings.
 func webhookSender(t testing.TB, url, more string) broker.Sender {
 	t.Helper()
-	return webhookOpen(t, webhook.Kind(), fmt.Sprintf("webhook: {url: %q, secret: %q, %s}", url, webhookSecret, more))
+	return openSender(t, webhook.Kind(), fmt.Sprintf("webhook: {url: %q, secret: %q, %s}", url, webhookSecret, more))
 }
 
-func webhookServe(t testing.TB, handler http.HandlerFunc) string {
+func startHTTPServer(t testing.TB, handler http.HandlerFunc) string {
 	t.Helper()
 	server := httptest.NewServer(handler)
 	t.Cleanup(server.Close)
@@ -82,8 +82,8 @@ func webhookEvents(n int) []broker.Event {
 	return batch
 }
 
-// webhookResults sends a batch, and returns the result of each event.
-func webhookResults(ctx context.Context, sender broker.Sender, batch []broker.Event) []error {
+// sendResults sends a batch, and returns the result of each event.
+func sendResults(ctx context.Context, sender broker.Sender, batch []broker.Event) []error {
 	err := sender.Send(ctx, batch)
 	if partial, ok := errors.AsType[*events.PartialError](err); ok {
 		return partial.Errs
@@ -95,8 +95,8 @@ func webhookResults(ctx context.Context, sender broker.Sender, batch []broker.Ev
 	return errs
 }
 
-// webhookVerdict says what the relay would do with an event.
-func webhookVerdict(err error) string {
+// relayAction says what the relay would do with an event.
+func relayAction(err error) string {
 	refusal, ok := errors.AsType[*events.RefusedError](err)
 	switch {
 	case err == nil:
@@ -121,7 +121,7 @@ type webhookRequest struct {
 // webhookRecorder answers 200, and passes on each request.
 func webhookRecorder(t testing.TB) (url string, requests <-chan webhookRequest) {
 	got := make(chan webhookRequest, 16)
-	return webhookServe(t, func(_ http.ResponseWriter, r *http.Request) {
+	return startHTTPServer(t, func(_ http.ResponseWriter, r *http.Request) {
 		body, _ := io.ReadAll(r.Body)
 		got <- webhookRequest{r.Header, body}
 	}), got
@@ -175,8 +175,8 @@ func TestWebhookIDChangesOnlyForAReplay(t *testing.T) {
 func TestWebhookSecretsRotateWhileItRuns(t *testing.T) {
 	t.Parallel()
 	url, requests := webhookRecorder(t)
-	file := webhookFile(t, webhookSecret)
-	sender := webhookOpen(t, webhook.Kind(), fmt.Sprintf("webhook: {url: %q, secret_file: %q}", url, file))
+	file := writeTempFile(t, webhookSecret)
+	sender := openSender(t, webhook.Kind(), fmt.Sprintf("webhook: {url: %q, secret_file: %q}", url, file))
 	for text, want := range map[string][2]bool{
 		webhookSecret: {true, false},
 		webhookOtherSecret + "\r\n" + webhookSecret: {true, true},
@@ -191,13 +191,13 @@ func TestWebhookSecretsRotateWhileItRuns(t *testing.T) {
 	require.NoError(t, os.Remove(file))
 	err := sender.Send(t.Context(), webhookEvents(1))
 	require.ErrorContains(t, err, "secret_file: there is no file")
-	require.Equal(t, "waits", webhookVerdict(err))
+	require.Equal(t, "waits", relayAction(err))
 }
 
 func TestWebhookURLChangesWhileItRuns(t *testing.T) {
 	t.Parallel()
-	file := webhookFile(t, "http://127.0.0.1:1")
-	sender := webhookOpen(t, webhook.Kind(), fmt.Sprintf("webhook: {url_file: %q, secret: %q}", file, webhookSecret))
+	file := writeTempFile(t, "http://127.0.0.1:1")
+	sender := openSender(t, webhook.Kind(), fmt.Sprintf("webhook: {url_file: %q, secret: %q}", file, webhookSecret))
 	url, requests := webhookRecorder(t)
 	require.NoError(t, os.WriteFile(file, []byte(url+" \r\n"), 0o600))
 	require.NoError(t, sender.Send(t.Context(), webhookEvents(1)))
@@ -207,7 +207,7 @@ func TestWebhookURLChangesWhileItRuns(t *testing.T) {
 func TestWebhookStatuses(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int64
-	url := webhookServe(t, func(w http.ResponseWriter, r *http.Request) {
+	url := startHTTPServer(t, func(w http.ResponseWriter, r *http.Request) {
 		requests.Add(1)
 		code, _ := strconv.Atoi(r.URL.Path[1:])
 		w.Header().Set("Location", "/200")
@@ -228,8 +228,8 @@ func TestWebhookStatuses(t *testing.T) {
 	} {
 		for _, code := range c.codes {
 			requests.Store(0)
-			for _, err := range webhookResults(t.Context(), webhookSender(t, fmt.Sprint(url, "/", code), "concurrency: 1"), webhookEvents(3)) {
-				require.Equal(t, c.verdict, webhookVerdict(err), code)
+			for _, err := range sendResults(t.Context(), webhookSender(t, fmt.Sprint(url, "/", code), "concurrency: 1"), webhookEvents(3)) {
+				require.Equal(t, c.verdict, relayAction(err), code)
 				if err != nil {
 					require.Regexp(t, fmt.Sprintf(`^127\.0\.0\.1:\d+ responded %d %s.*: first line$`, code, http.StatusText(code)), err.Error())
 				}
@@ -256,14 +256,14 @@ func TestWebhookRetryAfter(t *testing.T) {
 		{503, "-5", 0},
 		{503, "soon", 0},
 	} {
-		url := webhookServe(t, func(w http.ResponseWriter, _ *http.Request) {
+		url := startHTTPServer(t, func(w http.ResponseWriter, _ *http.Request) {
 			w.Header().Set("Date", "Mon, 02 Jan 2006 15:04:05 GMT")
 			w.Header().Set("Retry-After", c.header)
 			w.WriteHeader(c.code)
 		})
-		for _, err := range webhookResults(t.Context(), webhookSender(t, url, "concurrency: 1"), webhookEvents(2)) {
+		for _, err := range sendResults(t.Context(), webhookSender(t, url, "concurrency: 1"), webhookEvents(2)) {
 			if c.want == 0 {
-				require.Equal(t, "waits", webhookVerdict(err), c.header)
+				require.Equal(t, "waits", relayAction(err), c.header)
 				continue
 			}
 			require.Equal(t, events.RetryAfter(err, c.want), err, c.header)
@@ -271,7 +271,7 @@ func TestWebhookRetryAfter(t *testing.T) {
 	}
 }
 
-func TestWebhookKeepsItsConnectionsAndItsLimit(t *testing.T) {
+func TestWebhookReusesConnectionsAndLimitsConcurrency(t *testing.T) {
 	t.Parallel()
 	var connections, arrived, active atomic.Int64
 	var tooMany atomic.Bool
@@ -295,7 +295,7 @@ func TestWebhookKeepsItsConnectionsAndItsLimit(t *testing.T) {
 	server.Start()
 	defer server.Close()
 	sender := webhookSender(t, server.URL, "concurrency: 3")
-	require.NoError(t, eightAtOnce(8, func(int) error { return sender.Send(t.Context(), webhookEvents(32)) }))
+	require.NoError(t, runEightAtOnce(8, func(int) error { return sender.Send(t.Context(), webhookEvents(32)) }))
 	require.False(t, tooMany.Load())
 	require.EqualValues(t, 8*32, arrived.Load())
 	require.Less(t, connections.Load(), int64(16))
@@ -305,7 +305,7 @@ func TestWebhookGivesUpOnAReceiverThatHangs(t *testing.T) {
 	t.Parallel()
 	var requests atomic.Int64
 	arrived := make(chan struct{}, 128)
-	url := webhookServe(t, func(_ http.ResponseWriter, r *http.Request) {
+	url := startHTTPServer(t, func(_ http.ResponseWriter, r *http.Request) {
 		_, _ = io.Copy(io.Discard, r.Body)
 		requests.Add(1)
 		arrived <- struct{}{}
@@ -314,33 +314,33 @@ func TestWebhookGivesUpOnAReceiverThatHangs(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	var wg sync.WaitGroup
 	wg.Go(func() { <-arrived; cancel() })
-	for _, err := range webhookResults(ctx, webhookSender(t, url, "concurrency: 2, timeout: 10m"), webhookEvents(64)) {
-		require.Equal(t, "waits", webhookVerdict(err))
+	for _, err := range sendResults(ctx, webhookSender(t, url, "concurrency: 2, timeout: 10m"), webhookEvents(64)) {
+		require.Equal(t, "waits", relayAction(err))
 	}
 	wg.Wait()
-	for _, err := range webhookResults(t.Context(), webhookSender(t, url, "concurrency: 2, timeout: 50ms"), webhookEvents(64)) {
-		require.Equal(t, "waits", webhookVerdict(err))
+	for _, err := range sendResults(t.Context(), webhookSender(t, url, "concurrency: 2, timeout: 50ms"), webhookEvents(64)) {
+		require.Equal(t, "waits", relayAction(err))
 		require.ErrorContains(t, err, "has not responded in time (timeout is 50ms)")
 	}
 	require.LessOrEqual(t, requests.Load(), int64(4))
 }
 
-func TestWebhookReadsLittleOfAResponse(t *testing.T) {
+func TestWebhookTruncatesLongResponse(t *testing.T) {
 	t.Parallel()
-	url := webhookServe(t, func(w http.ResponseWriter, _ *http.Request) {
+	url := startHTTPServer(t, func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusBadRequest)
 		for err := error(nil); err == nil; {
 			_, err = w.Write(bytes.Repeat([]byte("€"), 1024))
 		}
 	})
-	err := webhookResults(t.Context(), webhookSender(t, url, "timeout: 10m"), webhookEvents(1))[0]
+	err := sendResults(t.Context(), webhookSender(t, url, "timeout: 10m"), webhookEvents(1))[0]
 	require.Regexp(t, `400 Bad Request: €{66}$`, err.Error())
 }
 
 func TestWebhookShowsNoSecretOfItsURL(t *testing.T) {
 	t.Parallel()
 	const private = "/hooks/hunter2-path?token=hunter2%2Fquery"
-	url := webhookServe(t, func(w http.ResponseWriter, r *http.Request) {
+	url := startHTTPServer(t, func(w http.ResponseWriter, r *http.Request) {
 		http.Error(w, fmt.Sprint("Cannot POST ", r.RequestURI, " ", r.URL.Query(), " as ", r.Header.Get("Authorization")), http.StatusNotFound)
 	})
 	closed := fmt.Sprint("http://127.0.0.1:", freePort(t))
@@ -349,41 +349,41 @@ func TestWebhookShowsNoSecretOfItsURL(t *testing.T) {
 		require.ErrorContains(t, err, want)
 		require.NotContains(t, err.Error(), "hunter2")
 		settings := webhook.Kind().Target()
-		require.NoError(t, webhookLoad(t, settings, fmt.Sprintf("webhook: {url: %q}", base+private)))
+		require.NoError(t, loadBrokerSettings(t, settings, fmt.Sprintf("webhook: {url: %q}", base+private)))
 		require.Equal(t, base, settings.String())
 	}
 }
 
 func TestWebhookOverTLS(t *testing.T) {
 	t.Parallel()
-	files := certificates(t)
+	files := newCertificates(t)
 	server := httptest.NewUnstartedServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
-	server.TLS, server.EnableHTTP2, server.Config.ErrorLog = files.server(t), true, log.New(io.Discard, "", 0)
+	server.TLS, server.EnableHTTP2, server.Config.ErrorLog = files.serverConfig(t), true, log.New(io.Discard, "", 0)
 	server.TLS.ClientAuth = tls.RequireAndVerifyClientCert
 	server.StartTLS()
 	defer server.Close()
 	send := func(settings string) error {
-		return webhookResults(t.Context(), webhookSender(t, server.URL, settings), webhookEvents(1))[0]
+		return sendResults(t.Context(), webhookSender(t, server.URL, settings), webhookEvents(1))[0]
 	}
 	require.ErrorContains(t, send("insecure: true"), "unknown authority")
-	require.Equal(t, "waits", webhookVerdict(send(fmt.Sprintf("tls: {ca_file: %q}", files.ca))))
+	require.Equal(t, "waits", relayAction(send(fmt.Sprintf("tls: {ca_file: %q}", files.ca))))
 	require.NoError(t, send(fmt.Sprintf("tls: {ca_file: %q, cert_file: %q, key_file: %q}", files.ca, files.clientCert, files.clientKey)))
 }
 
-func TestWebhookServerComesBack(t *testing.T) {
+func TestWebhookRecoversAfterServerRestart(t *testing.T) {
 	t.Parallel()
 	server := startWebhooks(t)
 	to := server.target(t)
-	sender, batch := webhookOpen(t, webhook.Kind(), to.settings), webhookEvents(20)
-	require.NoError(t, to.bare(t.Context(), batch[:5]))
+	sender, batch := openSender(t, webhook.Kind(), to.settings), webhookEvents(20)
+	require.NoError(t, to.sendBare(t.Context(), batch[:5]))
 	require.NoError(t, sender.Send(t.Context(), batch[5:10]))
 	server.kill(t)
-	for _, err := range webhookResults(t.Context(), sender, batch[10:]) {
-		require.Equal(t, "waits", webhookVerdict(err))
+	for _, err := range sendResults(t.Context(), sender, batch[10:]) {
+		require.Equal(t, "waits", relayAction(err))
 	}
-	server.revive(t)
+	server.restart(t)
 	accept := to.refuse(t, "k10")
-	require.Equal(t, "refused", webhookVerdict(webhookResults(t.Context(), sender, batch[10:])[0]))
+	require.Equal(t, "refused", relayAction(sendResults(t.Context(), sender, batch[10:])[0]))
 	accept()
 	require.NoError(t, sender.Send(t.Context(), batch[10:11]))
 	require.ElementsMatch(t, batch, to.received(t))
@@ -397,26 +397,26 @@ func TestWebhookRefusesBadSettings(t *testing.T) {
 	for settings, want := range map[string]string{
 		secret:                        "neither url nor url_file is set",
 		url + secret + "url_file: /x": "url and url_file are both set",
-		secret + `url_file: "https://partner.invalid/hunter2"`:                   "takes the path of a file",
-		secret + "url_file: " + webhookFile(t, "http://partner.invalid/hunter2"): "url_file: the content would send credentials and events to partner.invalid without TLS",
+		secret + `url_file: "https://partner.invalid/hunter2"`:                     "takes the path of a file",
+		secret + "url_file: " + writeTempFile(t, "http://partner.invalid/hunter2"): "url_file: the content would send credentials and events to partner.invalid without TLS",
 		url: "neither secret nor secret_file is set",
-		secret + `url: "partner.invalid/hunter2"`:                                "must be a URL that begins with https://",
-		secret + `url: "https://partner.invalid/hunter2%zz"`:                     "must be a URL that begins with https://",
-		secret + `url: "https://me:hunter2@partner.invalid"`:                     "must not have a user or a password",
-		secret + `url: "http://partner.invalid/hunter2"`:                         "without TLS: use https://, or set insecure: true",
-		url + "secret: hunter2hunter2hunter2hunter2hunter2h":                     "is not whsec_ followed by base64",
-		url + "secret: whsec_hunter2h":                                           "of 6 bytes, and the minimum is 24",
-		url + `secret: ","`:                                                      "has no secret",
-		url + "secret_file: " + webhookFile(t, webhookSecret+"\nwhsec_hunter2!"): "has a secret (number 2) that is not whsec_",
-		url + secret + "secret_file: /x":                                         "both set",
-		url + secret + `authorization: "Bearer hunter2\nHost: x"`:                "it must be one line",
-		url + secret + "mode: binery":                                            `did you mean "binary"`,
-		url + secret + "tls: {server_name: a}":                                   "the tls settings have no effect",
-		url + secret + "concurrency: 0":                                          "must be between 1 and 512",
-		url + secret + "timeout: 0s":                                             "must be between 10ms and 10m",
+		secret + `url: "partner.invalid/hunter2"`:                                  "must be a URL that begins with https://",
+		secret + `url: "https://partner.invalid/hunter2%zz"`:                       "must be a URL that begins with https://",
+		secret + `url: "https://me:hunter2@partner.invalid"`:                       "must not have a user or a password",
+		secret + `url: "http://partner.invalid/hunter2"`:                           "without TLS: use https://, or set insecure: true",
+		url + "secret: hunter2hunter2hunter2hunter2hunter2h":                       "is not whsec_ followed by base64",
+		url + "secret: whsec_hunter2h":                                             "of 6 bytes, and the minimum is 24",
+		url + `secret: ","`:                                                        "has no secret",
+		url + "secret_file: " + writeTempFile(t, webhookSecret+"\nwhsec_hunter2!"): "has a secret (number 2) that is not whsec_",
+		url + secret + "secret_file: /x":                                           "both set",
+		url + secret + `authorization: "Bearer hunter2\nHost: x"`:                  "it must be one line",
+		url + secret + "mode: binery":                                              `did you mean "binary"`,
+		url + secret + "tls: {server_name: a}":                                     "the tls settings have no effect",
+		url + secret + "concurrency: 0":                                            "must be between 1 and 512",
+		url + secret + "timeout: 0s":                                               "must be between 10ms and 10m",
 	} {
 		target := webhook.Kind().Target()
-		err := webhookLoad(t, target, "webhook: {"+settings+"}")
+		err := loadBrokerSettings(t, target, "webhook: {"+settings+"}")
 		if err == nil {
 			_, err = target.Open(broker.Env{})
 		}

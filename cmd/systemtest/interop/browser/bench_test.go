@@ -16,22 +16,22 @@ import (
 // most of the first for itself, as plain text with the same headers shows: they have it start a process. A reload starts none.
 func BenchmarkOpen(b *testing.B) {
 	const painted = `new Promise(done => new PerformanceObserver(l => done(l.getEntries()[0].startTime)).observe({type: 'paint', buffered: true}))`
-	n := plainNode(b)
+	n := startPlainNode(b)
 	var plain, paint, data, again float64
 	for b.Loop() {
 		tab := newTab(b, 1280, false)
 		tab.do(chromedp.Navigate(n.admin + "/console/vendor/lit-html/LICENSE"))
-		plain += value[float64](tab, painted)
+		plain += evalJS[float64](tab, painted)
 		tab.close()
 		tab = newTab(b, 1280, false)
 		tab.open(n.admin + "/console/")
-		data += value[float64](tab, `new Promise(done => {
+		data += evalJS[float64](tab, `new Promise(done => {
 			const look = () => document.querySelector('.chip') ? done(performance.now()) : requestAnimationFrame(look)
 			look()
 		})`)
-		paint += value[float64](tab, painted)
+		paint += evalJS[float64](tab, painted)
 		tab.do(chromedp.Reload())
-		again += value[float64](tab, painted)
+		again += evalJS[float64](tab, painted)
 		tab.close()
 	}
 	b.ReportMetric(plain/float64(b.N), "ms-to-plain-text")
@@ -40,9 +40,9 @@ func BenchmarkOpen(b *testing.B) {
 	b.ReportMetric(data/float64(b.N), "ms-to-map")
 }
 
-// worked is how long the tab has worked so far, in seconds: in all, and in scripts, styles and layout.
-func worked(tab *tab) (all, drawing float64) {
-	for _, m := range order(tab, performance.GetMetrics, cdp.Empty{}).Metrics {
+// busySeconds is how long the tab has worked so far, in seconds: in all, and in scripts, styles and layout.
+func busySeconds(tab *tab) (all, drawing float64) {
+	for _, m := range callCDP(tab, performance.GetMetrics, cdp.Empty{}).Metrics {
 		switch m.Name {
 		case "TaskDuration":
 			all = m.Value
@@ -55,28 +55,28 @@ func worked(tab *tab) (all, drawing float64) {
 
 // BenchmarkWatch leaves the map of a hundred nodes open for 30 s. All numbers change every 2 s, as often as the feed tells of them.
 func BenchmarkWatch(b *testing.B) {
-	p := hundred()
-	s := invent(b, p, desks())
+	p := hundredNodeMap()
+	s := startFakeAdmin(b, p, adminResponses())
 	tab := newTab(b, 1280, false)
-	order(tab, performance.Enable, performance.EnableParams{})
+	callCDP(tab, performance.Enable, performance.EnableParams{})
 	tab.open(s.URL + "/console/")
-	tab.sees(".map", "96 nodes")
+	tab.awaitText(".map", "96 nodes")
 	const beats, every = 15, 2 * time.Second
 	for b.Loop() {
-		all, drawing := worked(tab)
+		all, drawing := busySeconds(tab)
 		for range beats {
 			<-time.After(every)
-			p.Lines = slices.Clone(p.Lines) // the server may still read the last ones
-			for i := range p.Lines {
-				p.Lines[i].PerSecond++
+			p.Edges = slices.Clone(p.Edges) // the server may still read the last ones
+			for i := range p.Edges {
+				p.Edges[i].PerSecond++
 			}
-			s.show(p)
+			s.setMap(p)
 		}
-		allAfter, drawingAfter := worked(tab)
+		allAfter, drawingAfter := busySeconds(tab)
 		b.ReportMetric((allAfter-all)/(beats*every).Seconds()*100, "%-of-a-core")
 		b.ReportMetric((drawingAfter-drawing)*1000/beats, "ms-to-draw")
 	}
-	b.ReportMetric(value[float64](tab, "document.querySelectorAll('*').length"), "elements")
+	b.ReportMetric(evalJS[float64](tab, "document.querySelectorAll('*').length"), "elements")
 	raw, err := json.Marshal(p)
 	require.NoError(b, err)
 	b.ReportMetric(float64(len(raw)), "bytes")

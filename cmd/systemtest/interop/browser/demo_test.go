@@ -13,47 +13,47 @@ import (
 
 // The README's picture is that wide, and no larger in bytes: everybody who reads the page loads it.
 const (
-	readmeWidth      = 1280
-	maxReadmePicture = 150 << 10
+	readmeWidth              = 1280
+	maxReadmeScreenshotBytes = 150 << 10
 )
 
 // TestDemo opens the console as holon demo has it opened, and finds its nodes and its customers there. `make picture` has it write what it
 // sees into the file that HOLON_README_PICTURE names.
 func TestDemo(t *testing.T) {
 	t.Parallel()
-	cmd := holon(t).Command("demo")
+	cmd := holonProgram(t).Command("demo")
 	cmd.Env = append(cmd.Env, "TMPDIR="+t.TempDir())
 	demo := nodetest.Spawn(t, cmd)
 	address := demo.AwaitOutputMatch(`(http://\S+/console/#code=\S+)\s`)[1]
 
 	b := newTab(t, readmeWidth, false)
 	b.open(address)
-	b.sees("#notice", "You can change things from here now.")
+	b.awaitText("#notice", "You can change things from here now.")
 	b.do(chromedp.Click("#notice button"))
-	b.gone("#notice button")
-	b.sees(".verdict", "All is well.")
+	b.awaitAbsent("#notice button")
+	b.awaitText(".verdict", "All is well.")
 	for _, name := range []string{"edge", "order", "user"} {
-		b.sees(".map", name)
+		b.awaitText(".map", name)
 	}
-	b.sees("aside", "gateway → order")
+	b.awaitText("aside", "gateway → order")
 	if into := os.Getenv("HOLON_README_PICTURE"); into != "" {
-		require.NoError(t, os.WriteFile(into, b.forReadme(), 0o644))
+		require.NoError(t, os.WriteFile(into, b.readmeScreenshot(), 0o644))
 	}
-	require.Empty(t, b.heard())
+	require.Empty(t, b.takeErrors())
 	demo.Signal(os.Interrupt)
 	demo.AwaitOutput("none lost, none doubled")
 	require.Zero(t, demo.Wait())
 }
 
-// forReadme is a picture of the tab, as high as what is in it, once the page has a minute of requests to draw.
-func (b *tab) forReadme() []byte {
+// readmeScreenshot is a picture of the tab, as high as what is in it, once the page has a minute of requests to draw.
+func (b *tab) readmeScreenshot() []byte {
 	b.t.Helper()
 	require.Eventually(b.t, func() bool {
-		return value[int](b, "document.querySelector('.spark polyline:last-child').points.numberOfItems") > 60
+		return evalJS[int](b, "document.querySelector('.spark polyline:last-child').points.numberOfItems") > 60
 	}, 3*time.Minute, time.Second)
-	height := value[float64](b, "Math.max(...[...document.querySelectorAll('main *')].map(e => e.getBoundingClientRect().bottom))")
+	height := evalJS[float64](b, "Math.max(...[...document.querySelectorAll('main *')].map(e => e.getBoundingClientRect().bottom))")
 	b.do(chromedp.EmulateViewport(readmeWidth, int64(height)+24))
-	raw := got(b, chromedp.FullScreenshot(100))
-	require.Less(b.t, len(raw), maxReadmePicture)
+	raw := runAction(b, chromedp.FullScreenshot(100))
+	require.Less(b.t, len(raw), maxReadmeScreenshotBytes)
 	return raw
 }

@@ -10,10 +10,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestOtherPages has a page of another port of this machine try what it can. It may link to the console, and nothing else.
-func TestOtherPages(t *testing.T) {
+// TestOtherOriginsAreRefused has a page of another port of this machine try what it can. It may link to the console, and nothing else.
+func TestOtherOriginsAreRefused(t *testing.T) {
 	t.Parallel()
-	at := plainNode(t).admin
+	at := startPlainNode(t).admin
 	other := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		w.Header().Set("Content-Type", "text/html")
 		fmt.Fprintf(w, `<main><a href="%s/console/">the console</a><iframe src="%[1]s/console/?framed"></iframe></main>`, at)
@@ -21,29 +21,29 @@ func TestOtherPages(t *testing.T) {
 	defer other.Close()
 	b := newTab(t, 1280, false)
 	b.open(other.URL)
-	require.Equal(t, "refused", value[string](b, fmt.Sprintf(`fetch('%s/status').then(() => 'read', () => 'refused')`, at)))
-	value[any](b, fmt.Sprintf(`fetch('%s/log-level', {method: 'POST', mode: 'no-cors', body: '{"level":"debug"}'}).then(() => 0)`, at))
+	require.Equal(t, "refused", evalJS[string](b, fmt.Sprintf(`fetch('%s/status').then(() => 'read', () => 'refused')`, at)))
+	evalJS[any](b, fmt.Sprintf(`fetch('%s/log-level', {method: 'POST', mode: 'no-cors', body: '{"level":"debug"}'}).then(() => 0)`, at))
 	for _, path := range []string{"/status", "/log-level", "/console/?framed"} {
-		require.Equal(t, int64(http.StatusForbidden), b.answered(at+path), path)
+		require.Equal(t, int64(http.StatusForbidden), b.awaitStatus(at+path), path)
 	}
-	value[any](b, "document.querySelector('a').click()")
-	b.sees(".map", "gateway")
-	require.Equal(t, at+"/console/", value[string](b, "location.href.split('#')[0]"))
+	evalJS[any](b, "document.querySelector('a').click()")
+	b.awaitText(".map", "gateway")
+	require.Equal(t, at+"/console/", evalJS[string](b, "location.href.split('#')[0]"))
 }
 
 // TestCommandsAreQuoted holds that what a client or a link says is one word in a command that the page offers to copy.
 func TestCommandsAreQuoted(t *testing.T) {
 	t.Parallel()
-	answers := desks()
-	answers["/nodes/b/requests"].(object)["items"].([]object)[0]["method"] = "A|B"
-	s := invent(t, three(), answers)
+	responses := adminResponses()
+	responses["/nodes/b/requests"].(object)["items"].([]object)[0]["method"] = "A|B"
+	s := startFakeAdmin(t, threeNodeMap(), responses)
 	b := newTab(t, 1280, false)
-	b.open(s.URL + "/console/#/requests?trace_id=" + trace)
-	b.sees(".command", "curl -i -X 'A|B' ")
-	b.open(s.behind.admin + "/console/#/requests?trace_id=" + trace)
-	b.sees(".command", "grep "+trace)
-	value[any](b, "location.hash = '#/services?name=a|b'")
-	b.sees(".command", "holon why-not-ready 'a|b'")
+	b.open(s.URL + "/console/#/requests?trace_id=" + testTraceID)
+	b.awaitText(".command", "curl -i -X 'A|B' ")
+	b.open(s.realNode.admin + "/console/#/requests?trace_id=" + testTraceID)
+	b.awaitText(".command", "grep "+testTraceID)
+	evalJS[any](b, "location.hash = '#/services?name=a|b'")
+	b.awaitText(".command", "holon why-not-ready 'a|b'")
 }
 
 // TestManyConsoles opens as many consoles as a node feeds, and one more. All show the map, and commands get through.
@@ -53,7 +53,7 @@ func TestManyConsoles(t *testing.T) {
 	for range 9 {
 		b := newTab(t, 800, false, chromedp.WithNewBrowserContext()) // with connections of its own, as another browser
 		b.open(n.admin + "/console/")
-		b.sees(".map", "gateway")
+		b.awaitText(".map", "gateway")
 	}
 	require.Contains(t, string(n.Run("members")), "watched")
 }
@@ -61,20 +61,22 @@ func TestManyConsoles(t *testing.T) {
 // TestHiddenTab holds that a tab that nobody sees costs nothing.
 func TestHiddenTab(t *testing.T) {
 	t.Parallel()
-	s := invent(t, three(), nil)
+	s := startFakeAdmin(t, threeNodeMap(), nil)
 	b := newTab(t, 1280, false)
 	b.open(s.URL + "/console/")
-	b.sees(".map", "gateway")
-	feeds := func(n int) { require.Eventually(t, func() bool { return s.watched() == n }, patience, tick) }
+	b.awaitText(".map", "gateway")
+	feeds := func(n int) {
+		require.Eventually(t, func() bool { return s.countFeeds() == n }, pageTimeout, pollInterval)
+	}
 	feeds(1)
 	hide := func(hidden bool) {
-		value[any](b, fmt.Sprintf(`Object.defineProperty(document, 'hidden', {value: %t, configurable: true}); document.dispatchEvent(new Event('visibilitychange')); 0`, hidden))
+		evalJS[any](b, fmt.Sprintf(`Object.defineProperty(document, 'hidden', {value: %t, configurable: true}); document.dispatchEvent(new Event('visibilitychange')); 0`, hidden))
 	}
 	hide(true)
 	feeds(0)
-	s.show(together())
+	s.setMap(singleNodeMap())
 	hide(false)
 	feeds(1)
-	b.sees(".map", "laptop")
-	require.Empty(t, b.heard())
+	b.awaitText(".map", "laptop")
+	require.Empty(t, b.takeErrors())
 }

@@ -6,35 +6,35 @@ import (
 )
 
 const (
-	trace = "4f1d6f0c53f3a1c7a1c9f0f4c3b2a190"
-	event = "01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e"
-	// markup is what somebody may write where a name is expected, with a character that turns the direction of text.
-	markup = "<img src=x onerror=alert(1)>\u202e\x1b[31m"
+	testTraceID = "4f1d6f0c53f3a1c7a1c9f0f4c3b2a190"
+	testEventID = "01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e"
+	// hostileMarkup is what somebody may write where a name is expected, with a character that turns the direction of text.
+	hostileMarkup = "<img src=x onerror=alert(1)>\u202e\x1b[31m"
 )
 
-// hundred is the map of a hundred nodes, of which one is lost: at most twelve rows, with lines between all that call each other.
-func hundred() picture {
-	p := three()
+// hundredNodeMap is the map of a hundred nodes, of which one is lost: at most twelve rows, with lines between all that call each other.
+func hundredNodeMap() clusterMap {
+	p := threeNodeMap()
 	p.Modules = []string{"gateway", "shop", "order", "user", "registry"}
-	ready := func(names ...string) (all []module) {
+	ready := func(names ...string) (all []mapModule) {
 		for _, name := range names {
-			all = append(all, module{Name: name, State: "ready"})
+			all = append(all, mapModule{Name: name, State: "ready"})
 		}
 		return all
 	}
-	p.Rows = []row{
-		{ID: "b", Nodes: 1, State: "ready", Modules: []module{{Name: "order", State: "failing", Home: true}}},
-		{ID: "c", Nodes: 1, State: "lost", Since: time.Now().Add(-3 * time.Second).Format(time.RFC3339), Modules: []module{{Name: "shop", State: "lost"}}},
+	p.Rows = []mapRow{
+		{ID: "b", Nodes: 1, State: "ready", Modules: []mapModule{{Name: "order", State: "failing", Home: true}}},
+		{ID: "c", Nodes: 1, State: "lost", Since: time.Now().Add(-3 * time.Second).Format(time.RFC3339), Modules: []mapModule{{Name: "shop", State: "lost"}}},
 		{ID: "d", Nodes: 1, State: "silent", Since: time.Now().Add(-time.Second).Format(time.RFC3339), Why: "no answer within 800ms", Modules: ready("user")},
 		{ID: "gateway, registry nodes", Nodes: 96, State: "ready", Modules: ready("gateway", "registry")},
 		{ID: "user nodes", Nodes: 8, State: "ready", Modules: ready("user")},
 	}
-	p.Troubles = []trouble{
+	p.Problems = []mapProblem{
 		{Text: "shop runs nowhere", Since: p.Rows[1].Since, Command: "holon run -m shop --join 127.0.0.1:7946"},
 		{Text: "52 events are parked for user.orders", Command: "holon events ls --state parked --subscriber user.orders"},
 	}
 	const gates = "gateway, registry nodes/gateway"
-	p.Lines = []line{
+	p.Edges = []mapEdge{
 		{Kind: "http", To: gates, PerSecond: 4100, Failed: 3},
 		{Kind: "call", From: gates, To: "b/order", Place: "remote", PerSecond: 1250, Failed: 3, Mean: 1.8},
 		{Kind: "call", From: gates, To: "user nodes/user", Place: "remote", PerSecond: 2810, Mean: .7},
@@ -49,15 +49,15 @@ func hundred() picture {
 
 type object = map[string]any
 
-// desks are answers of the other pages' endpoints.
-func desks() map[string]any {
+// adminResponses are answers of the other pages' endpoints.
+func adminResponses() map[string]any {
 	now := time.Now().UTC().Format(time.RFC3339Nano)
 	nodes := []object{
-		{"node": "b", "address": "127.0.0.1:7947", "state": "ready", "status": statusOf("b", "order", "its events have been waiting for user.orders: "+markup)},
-		{"node": "c", "address": "127.0.0.1:7949", "state": "lost", "fault": "no answer on 127.0.0.1:7949 within 3s " + markup},
+		{"node": "b", "address": "127.0.0.1:7947", "state": "ready", "status": statusResponse("b", "order", "its events have been waiting for user.orders: "+hostileMarkup)},
+		{"node": "c", "address": "127.0.0.1:7949", "state": "lost", "fault": "no answer on 127.0.0.1:7949 within 3s " + hostileMarkup},
 	}
 	for i := range 98 {
-		nodes = append(nodes, object{"node": fmt.Sprintf("node-%03d", i+1), "address": "10.0.0.1:7947", "state": "ready", "status": statusOf("node", "gateway", "")})
+		nodes = append(nodes, object{"node": fmt.Sprintf("node-%03d", i+1), "address": "10.0.0.1:7947", "state": "ready", "status": statusResponse("node", "gateway", "")})
 	}
 	calls := []object{
 		{"method": "user.check", "place": "remote", "start_ns": 200_000, "took_ns": 900_000, "code": "ok"},
@@ -65,52 +65,52 @@ func desks() map[string]any {
 		{"method": "order.quote", "place": "local", "start_ns": 1_702_000_000, "took_ns": 90_000_000, "code": "ok"},
 	}
 	requests := []object{
-		{"time": now, "kind": "failed", "method": "POST", "route": "/orders", "path": "/orders", "status": 507, "code": "storage_full", "why": "the disk is full " + markup, "took_ns": 1_800_000_000, "trace_id": trace, "request_id": "r1", "calls": calls},
-		{"time": now, "kind": "slow", "method": "GET", "route": "shop", "path": "/shop/" + markup, "status": 200, "took_ns": 2_100_000_000, "waited_ns": 1_900_000_000, "trace_id": trace, "request_id": "r2"},
-		{"time": now, "kind": "failed", "method": "GET", "route": "shop", "path": "/shop/books?", "status": 0, "code": "upstream_timeout", "took_ns": 10_000_000_000, "trace_id": trace, "request_id": "r2"},
+		{"time": now, "kind": "failed", "method": "POST", "route": "/orders", "path": "/orders", "status": 507, "code": "storage_full", "why": "the disk is full " + hostileMarkup, "took_ns": 1_800_000_000, "trace_id": testTraceID, "request_id": "r1", "calls": calls},
+		{"time": now, "kind": "slow", "method": "GET", "route": "shop", "path": "/shop/" + hostileMarkup, "status": 200, "took_ns": 2_100_000_000, "waited_ns": 1_900_000_000, "trace_id": testTraceID, "request_id": "r2"},
+		{"time": now, "kind": "failed", "method": "GET", "route": "shop", "path": "/shop/books?", "status": 0, "code": "upstream_timeout", "took_ns": 10_000_000_000, "trace_id": testTraceID, "request_id": "r2"},
 	}
 	parked := []object{}
 	for i := range 52 {
 		reason := "not_found: no such customer"
 		if i%10 == 0 {
-			reason = "conflict: " + markup
+			reason = "conflict: " + hostileMarkup
 		}
 		parked = append(parked, object{"node": "b", "id": fmt.Sprintf("01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b%02x", i), "topic": "order.created", "key": "01a206c4-8b3c-70b2-9f2f-0d8a3d8f6b7e",
 			"time": now, "subscriber": "user.orders", "state": "parked", "attempts": 6, "reason": reason})
 	}
 	return object{
-		"/livez": object{"status": "alive", "node": "b"}, "/cluster": object{"asked": "b", "nodes": nodes}, "/status": statusOf("b", "order", ""),
+		"/livez": object{"status": "alive", "node": "b"}, "/cluster": object{"asked": "b", "nodes": nodes}, "/status": statusResponse("b", "order", ""),
 		"/nodes/b/requests": object{"items": requests},
 		"/candidates": object{"node": "b", "module": "order", "candidates": []object{
 			{"node": "b", "place": "local", "state": "ready", "verdict": "first"}, {"node": "e", "place": "remote", "state": "draining", "verdict": "last", "why": []string{"it is draining"}},
 		}},
-		"/events/cluster": object{"items": parked, "next": event, "asked": []string{"b"}, "missing": []string{"node c: no answer"}, "backlog": []object{
+		"/events/cluster": object{"items": parked, "next": testEventID, "asked": []string{"b"}, "missing": []string{"node c: no answer"}, "backlog": []object{
 			{"node": "b", "module": "order", "subscriber": "user.orders", "open": 7, "oldest": now, "parked": 52}, {"node": "e", "module": "user", "subscriber": "order.customers", "open": 0, "parked": 1},
 		}},
-		"/nodes/b/events/" + event: object{"id": event, "topic": "order.created", "key": markup, "time": now, "trace": "00-" + trace + "-c1834e7ddf671e77-00", "cause": event,
-			"data": object{"name": markup}, "deliveries": []object{{"subscriber": "user.orders", "state": "parked", "attempts": 6, "reason": markup}, {"subscriber": "clerk.books", "state": "delivered", "attempts": 0}}},
+		"/nodes/b/events/" + testEventID: object{"id": testEventID, "topic": "order.created", "key": hostileMarkup, "time": now, "trace": "00-" + testTraceID + "-c1834e7ddf671e77-00", "cause": testEventID,
+			"data": object{"name": hostileMarkup}, "deliveries": []object{{"subscriber": "user.orders", "state": "parked", "attempts": 6, "reason": hostileMarkup}, {"subscriber": "clerk.books", "state": "delivered", "attempts": 0}}},
 		"/nodes/b/routes": object{
 			"items": []object{
 				{"name": "shop", "path": "/shop/", "auth": "token", "priority": "normal", "retried": 4, "limited": 120, "instances": []object{
-					{"address": "10.0.0.7:9000", "version": "1.4.0", "breaker": "closed", "in_flight": 3}, {"address": "10.0.0.8:9000", "version": markup, "breaker": "open", "failures": 5},
+					{"address": "10.0.0.7:9000", "version": "1.4.0", "breaker": "closed", "in_flight": 3}, {"address": "10.0.0.8:9000", "version": hostileMarkup, "breaker": "open", "failures": 5},
 				}},
-				{"name": "blog", "path": "/blog/", "auth": "none", "why": "no instance has a lease " + markup},
+				{"name": "blog", "path": "/blog/", "auth": "none", "why": "no instance has a lease " + hostileMarkup},
 			},
 			"crowds": []object{{"target": "order", "limit": 64, "in_flight": 12, "queued": 3, "shed": 17}},
 		},
-		"/catalogue": catalogue(now), "/meter": metered(),
+		"/catalogue": catalogueResponse(now), "/meter": meterResponse(),
 	}
 }
 
-func catalogue(now string) object {
+func catalogueResponse(now string) object {
 	instance := func(id, kind, status, reason string) object {
 		return object{"id": id, "kind": kind, "node": "", "address": "10.0.0.7:9000", "version": "1.4.0", "state": "ready", "health": object{"status": status, "reason": reason, "since": now}, "ttl_seconds": 30, "since": now}
 	}
 	return object{
 		"services": []object{
 			{"name": "order", "instances": []object{instance("b~1", "module", "failing", "the disk is full")}},
-			{"name": "shop", "instances": []object{instance("shop-1", "lease", "passing", ""), instance(markup, "lease", "failing", markup)}},
-			{"name": markup, "instances": []object{instance("x", "lease", "passing", "")}},
+			{"name": "shop", "instances": []object{instance("shop-1", "lease", "passing", ""), instance(hostileMarkup, "lease", "failing", hostileMarkup)}},
+			{"name": hostileMarkup, "instances": []object{instance("x", "lease", "passing", "")}},
 		},
 		"graph": []object{
 			{"name": "order", "depends_on": []string{"user"}, "needed_by": []string{"shop"}}, {"name": "shop", "depends_on": []string{"order"}, "needed_by": []string{}},
@@ -119,7 +119,7 @@ func catalogue(now string) object {
 	}
 }
 
-func statusOf(node, module, why string) object {
+func statusResponse(node, module, why string) object {
 	now := time.Now().UTC().Format(time.RFC3339Nano)
 	m := object{"name": module, "state": "ready", "since": now, "well": why == "", "store": object{"id": "1", "file_bytes": 734003200, "journal_bytes": 4 << 20, "queued_writes": 2}}
 	if why != "" {

@@ -19,33 +19,33 @@ import (
 
 // Types of /pulse, as far as the tests invent it.
 type (
-	picture struct {
-		Asked    string    `json:"asked"`
-		Version  string    `json:"version"`
-		Cluster  string    `json:"cluster"`
-		Every    int       `json:"every_ms"`
-		Modules  []string  `json:"modules"`
-		Rows     []row     `json:"rows"`
-		Lines    []line    `json:"lines"`
-		Troubles []trouble `json:"troubles,omitempty"`
-		Moves    []string  `json:"moves,omitempty"`
-		Outlets  []object  `json:"outlets,omitempty"`
-		Inlets   []object  `json:"inlets,omitempty"`
+	clusterMap struct {
+		ServedBy       string       `json:"asked"`
+		Version        string       `json:"version"`
+		Cluster        string       `json:"cluster"`
+		IntervalMillis int          `json:"every_ms"`
+		Modules        []string     `json:"modules"`
+		Rows           []mapRow     `json:"rows"`
+		Edges          []mapEdge    `json:"lines"`
+		Problems       []mapProblem `json:"troubles,omitempty"`
+		Moves          []string     `json:"moves,omitempty"`
+		Outlets        []object     `json:"outlets,omitempty"`
+		Inlets         []object     `json:"inlets,omitempty"`
 	}
-	row struct {
-		ID      string   `json:"id"`
-		Nodes   int      `json:"nodes"`
-		State   string   `json:"state"`
-		Since   string   `json:"since,omitempty"`
-		Why     string   `json:"why,omitempty"`
-		Modules []module `json:"modules"`
+	mapRow struct {
+		ID      string      `json:"id"`
+		Nodes   int         `json:"nodes"`
+		State   string      `json:"state"`
+		Since   string      `json:"since,omitempty"`
+		Why     string      `json:"why,omitempty"`
+		Modules []mapModule `json:"modules"`
 	}
-	module struct {
+	mapModule struct {
 		Name  string `json:"name"`
 		State string `json:"state"`
 		Home  bool   `json:"home,omitempty"`
 	}
-	line struct {
+	mapEdge struct {
 		Kind       string  `json:"kind"`
 		From       string  `json:"from,omitempty"`
 		To         string  `json:"to"`
@@ -58,48 +58,48 @@ type (
 		Open       int     `json:"open,omitempty"`
 		Parked     int     `json:"parked,omitempty"`
 	}
-	trouble struct {
+	mapProblem struct {
 		Text    string `json:"text"`
 		Since   string `json:"since,omitempty"`
 		Command string `json:"command,omitempty"`
 	}
 )
 
-// invented stands before a real node and answers some paths by itself, so that the page can be shown what no test could bring about.
-type invented struct {
+// fakeAdmin stands before a real node and answers some paths by itself, so that the page can be shown what no test could bring about.
+type fakeAdmin struct {
 	*httptest.Server
-	behind  *node
-	mu      sync.Mutex
-	answers map[string]any
-	// turned is closed when the picture changes.
-	turned chan struct{}
-	feeds  int
-	// ordered are the paths and bodies of what was ordered with a key, of those orders that have an answer.
-	ordered []string
+	realNode  *node
+	mu        sync.Mutex
+	responses map[string]any
+	// mapChanged is closed when the picture changes.
+	mapChanged chan struct{}
+	openFeeds  int
+	// posts are the paths and bodies of what was ordered with a key, of those orders that have an answer.
+	posts []string
 }
 
-// invent serves the console of a real node with these answers.
-func invent(t testing.TB, first picture, answers map[string]any) *invented {
+// startFakeAdmin serves the console of a real node with these answers.
+func startFakeAdmin(t testing.TB, first clusterMap, responses map[string]any) *fakeAdmin {
 	t.Helper()
-	behind := plainNode(t)
-	at, err := url.Parse(behind.admin)
+	realNode := startPlainNode(t)
+	at, err := url.Parse(realNode.admin)
 	require.NoError(t, err)
 	proxy := &httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(at) }}
-	s := &invented{behind: behind, answers: map[string]any{}, turned: make(chan struct{})}
-	for path, answer := range answers {
-		s.answers[path] = answer
+	s := &fakeAdmin{realNode: realNode, responses: map[string]any{}, mapChanged: make(chan struct{})}
+	for path, response := range responses {
+		s.responses[path] = response
 	}
-	s.answers["/pulse"] = first
+	s.responses["/pulse"] = first
 	s.Server = httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Path == "/pulse/feed" {
-			s.feed(w, r)
+			s.serveFeed(w, r)
 			return
 		}
 		s.mu.Lock()
-		answer, ok := s.answers[r.URL.Path]
+		response, ok := s.responses[r.URL.Path]
 		if ok && r.Method == http.MethodPost && strings.HasPrefix(r.Header.Get("Authorization"), "Bearer console-") {
 			body, _ := io.ReadAll(r.Body)
-			s.ordered = append(s.ordered, r.URL.Path+" "+string(body))
+			s.posts = append(s.posts, r.URL.Path+" "+string(body))
 		}
 		s.mu.Unlock()
 		if !ok {
@@ -107,7 +107,7 @@ func invent(t testing.TB, first picture, answers map[string]any) *invented {
 			return
 		}
 		w.Header().Set("Content-Type", "application/json")
-		_ = json.NewEncoder(w).Encode(answer)
+		_ = json.NewEncoder(w).Encode(response)
 	}))
 	t.Cleanup(func() {
 		s.CloseClientConnections() // a feed never ends by itself
@@ -116,65 +116,65 @@ func invent(t testing.TB, first picture, answers map[string]any) *invented {
 	return s
 }
 
-// show has every open page get another picture.
-func (s *invented) show(p picture) {
+// setMap has every open page get another picture.
+func (s *fakeAdmin) setMap(p clusterMap) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.answers["/pulse"] = p
-	close(s.turned)
-	s.turned = make(chan struct{})
+	s.responses["/pulse"] = p
+	close(s.mapChanged)
+	s.mapChanged = make(chan struct{})
 }
 
-// watched is how many pages the feed has.
-func (s *invented) watched() int {
+// countFeeds is how many pages the feed has.
+func (s *fakeAdmin) countFeeds() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return s.feeds
+	return s.openFeeds
 }
 
-// orders are what was ordered with a key.
-func (s *invented) orders() []string {
+// authorizedPosts are what was ordered with a key.
+func (s *fakeAdmin) authorizedPosts() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	return slices.Clone(s.ordered)
+	return slices.Clone(s.posts)
 }
 
-func (s *invented) feed(w http.ResponseWriter, r *http.Request) {
+func (s *fakeAdmin) serveFeed(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	s.mu.Lock()
-	s.feeds++
+	s.openFeeds++
 	s.mu.Unlock()
 	defer func() {
 		s.mu.Lock()
-		s.feeds--
+		s.openFeeds--
 		s.mu.Unlock()
 	}()
 	for {
 		s.mu.Lock()
-		text, _ := json.Marshal(s.answers["/pulse"])
-		turned := s.turned
+		text, _ := json.Marshal(s.responses["/pulse"])
+		mapChanged := s.mapChanged
 		s.mu.Unlock()
 		if _, err := fmt.Fprintf(w, "event: map\ndata: %s\n\n", text); err != nil || http.NewResponseController(w).Flush() != nil {
 			return
 		}
 		select {
-		case <-turned:
+		case <-mapChanged:
 		case <-r.Context().Done():
 			return
 		}
 	}
 }
 
-// three are the nodes of the tutorial, with some traffic.
-func three() picture {
-	return picture{
-		Asked: "edge", Version: "0.1.0", Cluster: "byyqdh7j", Every: 1000, Modules: []string{"gateway", "order", "user", "registry"},
-		Rows: []row{
-			{ID: "edge", Nodes: 1, State: "ready", Modules: []module{{Name: "gateway", State: "ready"}, {Name: "registry", State: "ready"}}},
-			{ID: "orders", Nodes: 1, State: "ready", Modules: []module{{Name: "order", State: "ready", Home: true}}},
-			{ID: "users", Nodes: 1, State: "ready", Modules: []module{{Name: "user", State: "ready", Home: true}}},
+// threeNodeMap are the nodes of the tutorial, with some traffic.
+func threeNodeMap() clusterMap {
+	return clusterMap{
+		ServedBy: "edge", Version: "0.1.0", Cluster: "byyqdh7j", IntervalMillis: 1000, Modules: []string{"gateway", "order", "user", "registry"},
+		Rows: []mapRow{
+			{ID: "edge", Nodes: 1, State: "ready", Modules: []mapModule{{Name: "gateway", State: "ready"}, {Name: "registry", State: "ready"}}},
+			{ID: "orders", Nodes: 1, State: "ready", Modules: []mapModule{{Name: "order", State: "ready", Home: true}}},
+			{ID: "users", Nodes: 1, State: "ready", Modules: []mapModule{{Name: "user", State: "ready", Home: true}}},
 		},
-		Lines: []line{
+		Edges: []mapEdge{
 			{Kind: "http", To: "edge/gateway", PerSecond: 41},
 			{Kind: "call", From: "edge/gateway", To: "orders/order", Place: "remote", PerSecond: 12.5, Mean: 1.8},
 			{Kind: "call", From: "edge/gateway", To: "users/user", Place: "remote", PerSecond: 28.1, Mean: 0.7},
@@ -185,36 +185,36 @@ func three() picture {
 	}
 }
 
-// withBrokers is three with an outlet whose broker is away, one that works, and an inlet.
-func withBrokers() picture {
-	p := three()
+// mapWithBrokers is three with an outlet whose broker is away, one that works, and an inlet.
+func mapWithBrokers() clusterMap {
+	p := threeNodeMap()
 	const away = "dial tcp 127.0.0.1:9093: connection refused"
 	since := time.Now().Add(-time.Minute).Format(time.RFC3339)
 	p.Outlets = []object{
 		{"name": "partner", "module": "order", "kind": "webhook", "to": "https://partner.example/hooks", "topics": []string{"order.confirmed"}},
 		{"name": "warehouse", "module": "order", "kind": "kafka", "to": "shop.orders at kafka-1:9093", "topics": []string{"order.created"}},
 		{"name": "warehouse", "module": "user", "kind": "kafka", "to": "shop.orders at kafka-1:9093", "topics": []string{"user.created"},
-			"since": since, "reason": away + markup, "dropped": 3},
+			"since": since, "reason": away + hostileMarkup, "dropped": 3},
 	}
 	p.Inlets = []object{{"name": "payments", "module": "order", "kind": "rabbitmq", "from": "queue payments", "topics": []string{"order.paid"},
 		"state": "receiving", "stored": 1200, "repeated": 2, "parked": 1, "ignored": 0}}
-	p.Lines = append(p.Lines,
-		line{Kind: "event", From: "/inlet.payments", To: "orders/order", Place: "remote", PerSecond: 4},
-		line{Kind: "event", From: "orders/order", To: "/outlet.partner", Subscriber: "outlet.partner", Place: "remote", PerSecond: 9, Parked: 2},
-		line{Kind: "event", From: "orders/order", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote", PerSecond: 12},
-		line{Kind: "event", From: "users/user", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote", Open: 52})
-	p.Troubles = []trouble{{Text: "outlet warehouse cannot send: " + away, Since: since, Command: "holon events ls --subscriber outlet.warehouse"}}
+	p.Edges = append(p.Edges,
+		mapEdge{Kind: "event", From: "/inlet.payments", To: "orders/order", Place: "remote", PerSecond: 4},
+		mapEdge{Kind: "event", From: "orders/order", To: "/outlet.partner", Subscriber: "outlet.partner", Place: "remote", PerSecond: 9, Parked: 2},
+		mapEdge{Kind: "event", From: "orders/order", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote", PerSecond: 12},
+		mapEdge{Kind: "event", From: "users/user", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote", Open: 52})
+	p.Problems = []mapProblem{{Text: "outlet warehouse cannot send: " + away, Since: since, Command: "holon events ls --subscriber outlet.warehouse"}}
 	return p
 }
 
-// together is the same on one node.
-func together() picture {
-	p := three()
-	p.Asked = "laptop"
-	p.Rows = []row{{ID: "laptop", Nodes: 1, State: "ready", Modules: []module{
+// singleNodeMap is the same on one node.
+func singleNodeMap() clusterMap {
+	p := threeNodeMap()
+	p.ServedBy = "laptop"
+	p.Rows = []mapRow{{ID: "laptop", Nodes: 1, State: "ready", Modules: []mapModule{
 		{Name: "gateway", State: "ready"}, {Name: "order", State: "ready", Home: true}, {Name: "user", State: "ready", Home: true}, {Name: "registry", State: "ready"},
 	}}}
-	for i, l := range p.Lines {
+	for i, l := range p.Edges {
 		for _, end := range []*string{&l.From, &l.To} {
 			if *end != "" {
 				*end = "laptop/" + (*end)[lastSlash(*end)+1:]
@@ -223,7 +223,7 @@ func together() picture {
 		if l.Place != "" {
 			l.Place = "local"
 		}
-		p.Lines[i] = l
+		p.Edges[i] = l
 	}
 	return p
 }

@@ -16,48 +16,48 @@ import (
 // TestMap shows the same modules on one node and on three. Only the second map has lines that cross the network.
 func TestMap(t *testing.T) {
 	t.Parallel()
-	for name, p := range map[string]picture{"together": together(), "three": three()} {
-		s := invent(t, p, nil)
+	for name, p := range map[string]clusterMap{"together": singleNodeMap(), "three": threeNodeMap()} {
+		s := startFakeAdmin(t, p, nil)
 		b := newTab(t, 1280, name == "together")
 		b.open(s.URL + "/console/")
-		b.sees(".verdict", "All is well.")
-		b.until("() => document.querySelectorAll('.map .line').length === 6")
-		require.Equal(t, name == "three", value[int](b, "document.querySelectorAll('.map .pipe').length") == 5)
-		b.picture(name)
-		require.Empty(t, b.heard())
+		b.awaitText(".verdict", "All is well.")
+		b.awaitTrue("() => document.querySelectorAll('.map .line').length === 6")
+		require.Equal(t, name == "three", evalJS[int](b, "document.querySelectorAll('.map .pipe').length") == 5)
+		b.saveScreenshot(name)
+		require.Empty(t, b.takeErrors())
 	}
 }
 
 // TestMapOfBrokers shows outlets and inlets on the map, in its side panel and on the page of events.
 func TestMapOfBrokers(t *testing.T) {
 	t.Parallel()
-	p := withBrokers()
-	s := invent(t, p, map[string]any{"/events/cluster": object{"items": []object{}, "outlets": p.Outlets, "inlets": p.Inlets,
+	p := mapWithBrokers()
+	s := startFakeAdmin(t, p, map[string]any{"/events/cluster": object{"items": []object{}, "outlets": p.Outlets, "inlets": p.Inlets,
 		"backlog": []object{{"node": "users", "module": "user", "subscriber": "outlet.warehouse", "open": 52, "parked": 0}}}})
 	b := newTab(t, 1280, false)
 	b.open(s.URL + "/console/")
-	b.until("() => document.querySelectorAll('.map .line').length === 10")
-	b.sees("[data-chip='/outlet.warehouse'].failing", "cannot send")
-	b.sees("[data-chip='/inlet.payments']", "receiving")
-	require.Subset(t, value[[]string](b, "[...document.querySelectorAll('.map text')].map(t => t.textContent)"), []string{"52 waiting", "× 2 parked", "4/s"})
-	b.picture("brokers")
+	b.awaitTrue("() => document.querySelectorAll('.map .line').length === 10")
+	b.awaitText("[data-chip='/outlet.warehouse'].failing", "cannot send")
+	b.awaitText("[data-chip='/inlet.payments']", "receiving")
+	require.Subset(t, evalJS[[]string](b, "[...document.querySelectorAll('.map text')].map(t => t.textContent)"), []string{"52 waiting", "× 2 parked", "4/s"})
+	b.saveScreenshot("brokers")
 
-	value[any](b, "document.querySelector('[data-chip=\"/outlet.warehouse\"]').click()")
-	b.sees("aside", "connection refused")
-	b.sees("aside", "52 events waiting")
-	b.picture("brokers-outlet")
+	evalJS[any](b, "document.querySelector('[data-chip=\"/outlet.warehouse\"]').click()")
+	b.awaitText("aside", "connection refused")
+	b.awaitText("aside", "52 events waiting")
+	b.saveScreenshot("brokers-outlet")
 
 	p.Modules = p.Modules[:3] // user is the last module now
-	s.show(p)
-	b.sees(".map thead", "Outlets")
-	b.picture("brokers-beyond")
+	s.setMap(p)
+	b.awaitText(".map thead", "Outlets")
+	b.saveScreenshot("brokers-beyond")
 
-	value[any](b, "location.hash = '#/events'")
-	b.sees("main", "3 events dropped")
-	b.sees("main", "1,200")
-	b.picture("brokers-events")
-	require.Zero(t, value[int](b, "document.querySelectorAll('main img').length"))
-	require.Empty(t, b.heard())
+	evalJS[any](b, "location.hash = '#/events'")
+	b.awaitText("main", "3 events dropped")
+	b.awaitText("main", "1,200")
+	b.saveScreenshot("brokers-events")
+	require.Zero(t, evalJS[int](b, "document.querySelectorAll('main img').length"))
+	require.Empty(t, b.takeErrors())
 }
 
 // TestMapOfAnOutlet has a real node whose webhook takes nothing.
@@ -69,36 +69,36 @@ func TestMapOfAnOutlet(t *testing.T) {
 	config := fmt.Sprintf(`outlets: {partner: {topics: ["*"], webhook: {url: %q, secret: whsec_%s}}}`, busy.URL, strings.Repeat("abcd", 8))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "holon.yaml"), []byte(config), 0o600))
 	n := startNode(t, dir, "laptop", "--config", "holon.yaml")
-	user(t, n)
+	signUp(t, n)
 	b := newTab(t, 1280, false)
 	b.open(n.admin + "/console/#/?at=%2Foutlet.partner")
-	b.sees(".verdict", "outlet partner cannot send")
-	b.sees("aside", "1 event waiting")
-	b.picture("real-outlet")
-	require.Empty(t, b.heard())
+	b.awaitText(".verdict", "outlet partner cannot send")
+	b.awaitText("aside", "1 event waiting")
+	b.saveScreenshot("real-outlet")
+	require.Empty(t, b.takeErrors())
 }
 
-// user makes an account and returns its token.
-func user(t *testing.T, n *node) string {
+// signUp makes an account and returns its token.
+func signUp(t *testing.T, n *node) string {
 	t.Helper()
 	require.Equal(t, 201, n.post(t, "/users", "", `{"name":"Ada Lovelace","email":"ada@example.com","password":"correct horse"}`)["status"])
 	return n.post(t, "/sessions", "", `{"email":"ada@example.com","password":"correct horse"}`)["access_token"].(string)
 }
 
-// orders places orders until the page shows what is waited for.
-func orders(t *testing.T, n *node, token string, done func() bool) {
+// placeOrdersUntil places orders until the page shows what is waited for.
+func placeOrdersUntil(t *testing.T, n *node, token string, done func() bool) {
 	t.Helper()
 	require.Eventually(t, func() bool {
 		n.post(t, "/orders", token, `{"currency":"EUR","items":[{"sku":"book-1","quantity":2,"unit_price":1999}]}`)
 		return done()
-	}, patience, 50*time.Millisecond)
+	}, pageTimeout, 50*time.Millisecond)
 }
 
-// between is what the page says goes between modules, each with its place.
-const between = `[...document.querySelectorAll('aside tbody tr')].map(r => r.cells[0].innerText.replace(/\s+/g, ' ').trim()).sort()`
+// listEdgesJS is what the page says goes between modules, each with its place.
+const listEdgesJS = `[...document.querySelectorAll('aside tbody tr')].map(r => r.cells[0].innerText.replace(/\s+/g, ' ').trim()).sort()`
 
-// TestMapOfOneAndOfThree sends the same requests to one process and to three. There are the same lines; only their place differs.
-func TestMapOfOneAndOfThree(t *testing.T) {
+// TestMapOfOneAndThreeNodes sends the same requests to one process and to three. There are the same lines; only their place differs.
+func TestMapOfOneAndThreeNodes(t *testing.T) {
 	t.Parallel()
 	one := startNode(t, t.TempDir(), "laptop")
 	dir := t.TempDir()
@@ -111,31 +111,31 @@ func TestMapOfOneAndOfThree(t *testing.T) {
 	for _, n := range []*node{one, edge} {
 		b := newTab(t, 1280, false)
 		b.open(n.admin + "/console/")
-		tokens[n], tabs[n] = user(t, n), b
+		tokens[n], tabs[n] = signUp(t, n), b
 		place := ""
 		if n == edge {
 			place = " network"
 		}
-		orders(t, n, tokens[n], func() bool {
-			lines := value[[]string](b, between)
+		placeOrdersUntil(t, n, tokens[n], func() bool {
+			lines := evalJS[[]string](b, listEdgesJS)
 			return len(lines) == len(want) && strings.Join(lines, ";") == strings.Join(want, place+";")+place
 		})
-		b.sees(".verdict", "All is well.")
-		b.picture("real-" + n.Name)
-		require.Empty(t, b.heard())
+		b.awaitText(".verdict", "All is well.")
+		b.saveScreenshot("real-" + n.Name)
+		require.Empty(t, b.takeErrors())
 	}
 
 	// The node with order is killed, and its work done elsewhere.
 	b := tabs[edge]
 	order.Kill()
-	b.sees("tr.silent, tr.lost", "b ")
-	b.sees(".verdict", "order runs nowhere")
-	b.sees("tr.lost", "lost")
-	b.sees(".nowhere", "runs nowhere")
-	b.picture("real-lost")
+	b.awaitText("tr.silent, tr.lost", "b ")
+	b.awaitText(".verdict", "order runs nowhere")
+	b.awaitText("tr.lost", "lost")
+	b.awaitText(".nowhere", "runs nowhere")
+	b.saveScreenshot("real-lost")
 	startNode(t, dir, "d", "-m", "order", "--join", edge.GossipAddr())
-	b.sees("tr.ready:has([data-chip='d/order'])", "ready")
-	b.sees(".verdict", "All is well.")
-	b.picture("real-again")
-	require.Empty(t, b.heard())
+	b.awaitText("tr.ready:has([data-chip='d/order'])", "ready")
+	b.awaitText(".verdict", "All is well.")
+	b.saveScreenshot("real-again")
+	require.Empty(t, b.takeErrors())
 }

@@ -16,38 +16,38 @@ func TestMapFollowsAMove(t *testing.T) {
 	startNode(t, dir, "b", "-m", "none", "--join", a.GossipAddr())
 	b := newTab(t, 1280, false)
 	b.open(a.admin + "/console/#/nodes?node=b")
-	b.sees("main", "Writes waiting")
-	value[any](b, "location.hash = '#/'")
-	b.sees(".map", "ready, no modules")
-	b.picture("move-before")
-	token := user(t, a)
-	orders(t, a, token, func() bool { return slices.Contains(value[[]string](b, between), "order ⇢ user") })
+	b.awaitText("main", "Writes waiting")
+	evalJS[any](b, "location.hash = '#/'")
+	b.awaitText(".map", "ready, no modules")
+	b.saveScreenshot("move-before")
+	token := signUp(t, a)
+	placeOrdersUntil(t, a, token, func() bool { return slices.Contains(evalJS[[]string](b, listEdgesJS), "order ⇢ user") })
 
 	a.Run("move", "order", "--to", "b")
-	b.sees("[data-chip='b/order']", "data")
-	b.gone("[data-chip='a/order']")
-	orders(t, a, token, func() bool {
-		lines := slices.DeleteFunc(value[[]string](b, between), func(l string) bool { return !strings.Contains(l, "order") })
+	b.awaitText("[data-chip='b/order']", "data")
+	b.awaitAbsent("[data-chip='a/order']")
+	placeOrdersUntil(t, a, token, func() bool {
+		lines := slices.DeleteFunc(evalJS[[]string](b, listEdgesJS), func(l string) bool { return !strings.Contains(l, "order") })
 		return strings.Join(lines, ";") == "gateway → order network;order ⇢ user network;user ⇢ order network"
 	})
-	b.sees(".verdict", "All is well.")
-	b.picture("move-after")
-	require.Empty(t, b.heard())
+	b.awaitText(".verdict", "All is well.")
+	b.saveScreenshot("move-after")
+	require.Empty(t, b.takeErrors())
 }
 
 func TestMovesAreShown(t *testing.T) {
 	t.Parallel()
-	p := three()
+	p := threeNodeMap()
 	p.Moves = []string{"order is moving from node b to node c: copied 1 MiB of 4 MiB (25%)"}
 	stalled := object{"module": "order", "from": "b", "to": "c", "step": "given", "error": "node c does not answer", "next": "start node c"}
-	s := invent(t, p, map[string]any{"/cluster": object{"nodes": []object{
+	s := startFakeAdmin(t, p, map[string]any{"/cluster": object{"nodes": []object{
 		{"node": "b", "state": "ready", "status": object{"modules": []object{}, "log": object{"level": "info"}, "moves": []object{stalled}}},
 	}}})
 	b := newTab(t, 1280, false)
 	b.open(s.URL + "/console/")
-	b.sees(".verdict", p.Moves[0])
-	b.picture("move-copying")
-	value[any](b, "location.hash = '#/nodes?node=b'")
-	b.sees(".refusal", "node c does not answer → start node c")
-	require.Empty(t, b.heard())
+	b.awaitText(".verdict", p.Moves[0])
+	b.saveScreenshot("move-copying")
+	evalJS[any](b, "location.hash = '#/nodes?node=b'")
+	b.awaitText(".refusal", "node c does not answer → start node c")
+	require.Empty(t, b.takeErrors())
 }

@@ -19,8 +19,8 @@ type node struct {
 	admin string
 }
 
-// holon returns the binary. Without a display, its commands print the console's address and open no browser.
-func holon(t testing.TB) nodetest.Program {
+// holonProgram returns the binary. Without a display, its commands print the console's address and open no browser.
+func holonProgram(t testing.TB) nodetest.Program {
 	p := nodetest.Holon(t)
 	p.Env = []string{"DISPLAY=", "WAYLAND_DISPLAY="}
 	return p
@@ -29,15 +29,15 @@ func holon(t testing.TB) nodetest.Program {
 // startNode returns when the node is ready. Relative paths in its settings begin at dir.
 func startNode(t testing.TB, dir, name string, args ...string) *node {
 	t.Helper()
-	p := holon(t)
+	p := holonProgram(t)
 	p.Prepare = func(cmd *exec.Cmd) { cmd.Dir = dir }
 	n := p.Launch(t, dir, append([]string{"--name", name}, args...)...)
 	n.AwaitReady()
 	return &node{Node: n, admin: "http://" + n.Admin}
 }
 
-// plainNode starts a node that a test only looks at, or whose responses it replaces.
-func plainNode(t testing.TB) *node { return startNode(t, t.TempDir(), "plain") }
+// startPlainNode starts a node that a test only looks at, or whose responses it replaces.
+func startPlainNode(t testing.TB) *node { return startNode(t, t.TempDir(), "plain") }
 
 // post sends JSON to the public API and reads the answer.
 func (n *node) post(t *testing.T, path, token, body string) map[string]any {
@@ -48,10 +48,10 @@ func (n *node) post(t *testing.T, path, token, body string) map[string]any {
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
-	answer, err := http.DefaultClient.Do(r)
+	response, err := http.DefaultClient.Do(r)
 	require.NoError(t, err)
-	defer answer.Body.Close()
-	out := map[string]any{"status": answer.StatusCode}
-	require.NoError(t, json.NewDecoder(answer.Body).Decode(&out))
+	defer response.Body.Close()
+	out := map[string]any{"status": response.StatusCode}
+	require.NoError(t, json.NewDecoder(response.Body).Decode(&out))
 	return out
 }

@@ -12,15 +12,15 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// pages are all of the console, each with what must be seen on it when the answers are those of hundred().
-var pages = []struct{ name, address, selector, text string }{
+// consolePages are all of the console, each with what must be seen on it when the answers are those of hundred().
+var consolePages = []struct{ name, address, selector, text string }{
 	{"map", "", ".map", "96 nodes"},
 	{"module", "?at=b%2Forder", "aside", "Called by"},
 	{"requests", "requests", "main", "/orders"},
-	{"request", "requests?trace_id=" + trace, "main", "the longest"},
+	{"request", "requests?trace_id=" + testTraceID, "main", "the longest"},
 	{"meter", "meter", "main", "calls user.get 40 times"},
 	{"events", "events", "main", "Retry 52"},
-	{"event", "events?id=" + event, "main", "Caused by"},
+	{"event", "events?id=" + testEventID, "main", "Caused by"},
 	{"routes", "routes", "main", "breaker open"},
 	{"services", "services", "main", "1 of 2 work"},
 	{"service", "services?name=shop", "aside", "Why is it not ready?"},
@@ -32,7 +32,7 @@ var pages = []struct{ name, address, selector, text string }{
 func TestPages(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
-	s := invent(t, hundred(), desks())
+	s := startFakeAdmin(t, hundredNodeMap(), adminResponses())
 	axe, err := os.ReadFile("testdata/axe-core/axe.min.js")
 	require.NoError(t, err)
 	for i, screen := range []struct {
@@ -46,35 +46,35 @@ func TestPages(t *testing.T) {
 		t.Run(screen.name, func(t *testing.T) {
 			b := newTab(t, screen.width, screen.dark)
 			b.open(s.URL + "/console/")
-			value[any](b, string(axe)+"; 0")
-			for _, p := range pages {
-				value[any](b, fmt.Sprintf("location.hash = '#/%s'", p.address))
-				b.sees(p.selector, p.text)
-				b.picture(p.name + "-" + screen.name)
-				require.Empty(t, b.heard(), p.name)
-				require.Empty(t, value[[]string](b, accessible), p.name)
+			evalJS[any](b, string(axe)+"; 0")
+			for _, p := range consolePages {
+				evalJS[any](b, fmt.Sprintf("location.hash = '#/%s'", p.address))
+				b.awaitText(p.selector, p.text)
+				b.saveScreenshot(p.name + "-" + screen.name)
+				require.Empty(t, b.takeErrors(), p.name)
+				require.Empty(t, evalJS[[]string](b, accessibilityViolationsJS), p.name)
 				// What clients wrote is text.
-				require.Zero(t, value[int](b, "document.querySelectorAll('main img, main script, main b').length - document.querySelectorAll('.legend b').length"), p.name)
-				require.LessOrEqual(t, value[int](b, "document.documentElement.scrollWidth - innerWidth"), 0, "%s is wider than the screen", p.name)
+				require.Zero(t, evalJS[int](b, "document.querySelectorAll('main img, main script, main b').length - document.querySelectorAll('.legend b').length"), p.name)
+				require.LessOrEqual(t, evalJS[int](b, "document.documentElement.scrollWidth - innerWidth"), 0, "%s is wider than the screen", p.name)
 			}
 			own, err := url.Parse(s.URL)
 			require.NoError(t, err)
-			require.Equal(t, map[string]bool{own.Host: true}, b.asked())
+			require.Equal(t, map[string]bool{own.Host: true}, b.requestedHosts())
 		})
 	}
 }
 
-// accessible lists what axe finds against WCAG 2 A and AA.
-const accessible = `axe.run(document, {runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa']}).then(r => r.violations.flatMap(v =>
+// accessibilityViolationsJS lists what axe finds against WCAG 2 A and AA.
+const accessibilityViolationsJS = `axe.run(document, {runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa']}).then(r => r.violations.flatMap(v =>
 	v.nodes.map(n => v.id + ': ' + n.target.join(' ') + ' ' + n.failureSummary)))`
 
-// TestLines holds where the lines of the map go.
-func TestLines(t *testing.T) {
+// TestMapEdgePaths holds where the lines of the map go.
+func TestMapEdgePaths(t *testing.T) {
 	t.Parallel()
 	b := newTab(t, 1280, false)
-	b.open(plainNode(t).admin + "/console/")
+	b.open(startPlainNode(t).admin + "/console/")
 	lines := func(from, to, kind string) string {
-		return value[string](b, fmt.Sprintf("import('/console/lines.js').then(m => m.path(%s, %s, '%s').d)", from, to, kind))
+		return evalJS[string](b, fmt.Sprintf("import('/console/lines.js').then(m => m.path(%s, %s, '%s').d)", from, to, kind))
 	}
 	const (
 		gateway = `{row: 0, column: 1, left: 100, right: 200, top: 20, bottom: 60}`

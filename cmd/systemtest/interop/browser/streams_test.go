@@ -75,21 +75,21 @@ gateway:
 	tabs := make([]*tab, 20)
 	for i := range tabs {
 		b := newTab(t, 400, false)
-		order(b, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true})
+		callCDP(b, security.SetIgnoreCertificateErrors, security.SetIgnoreCertificateErrorsParams{Ignore: true})
 		b.do(chromedp.Navigate(strings.Replace(n.URL, "http:", "https:", 1) + "/site/page"))
-		b.sees("p", "first,")
+		b.awaitText("p", "first,")
 		tabs[i] = b
 	}
 	for _, b := range tabs {
-		require.Equal(t, http.StatusOK, value[int](b, "fetch('/health').then(response => response.status)"))
+		require.Equal(t, http.StatusOK, evalJS[int](b, "fetch('/health').then(response => response.status)"))
 	}
-	require.Equal(t, "hello", value[string](tabs[0], `new Promise(done => {
+	require.Equal(t, "hello", evalJS[string](tabs[0], `new Promise(done => {
 		const socket = new WebSocket("wss://" + location.host + "/site/socket")
 		socket.onmessage = socket.onclose = event => done(event.data ?? "closed")
 	})`), "a WebSocket beside HTTP/2")
 	close(publish)
 	for _, b := range tabs {
-		b.sees("p", "second")
-		require.Equal(t, "first,second", value[string](b, "document.querySelector('p').innerText"), "the stream was opened again")
+		b.awaitText("p", "second")
+		require.Equal(t, "first,second", evalJS[string](b, "document.querySelector('p').innerText"), "the stream was opened again")
 	}
 }

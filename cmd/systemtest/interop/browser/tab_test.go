@@ -29,24 +29,24 @@ type tab struct {
 	close context.CancelFunc
 
 	mu         sync.Mutex
-	complaints []string
+	pageErrors []string
 	hosts      map[string]bool
-	// requests are the addresses that were asked for, answers the statuses that came. Either may be told first.
-	requests map[network.RequestID]string
-	answers  map[network.RequestID]int64
+	// requestURLs are the addresses that were asked for, answers the statuses that came. Either may be told first.
+	requestURLs map[network.RequestID]string
+	statusCodes map[network.RequestID]int64
 }
 
-// patience is how long a page may take to show something, on a machine that does much else.
+// pageTimeout is how long a page may take to show something, on a machine that does much else.
 const (
-	patience = 20 * time.Second
-	tick     = 20 * time.Millisecond
+	pageTimeout  = 20 * time.Second
+	pollInterval = 20 * time.Millisecond
 )
 
 // newTab opens a tab that looks like a screen of that width.
 func newTab(t testing.TB, width int64, dark bool, options ...chromedp.ContextOption) *tab {
 	t.Helper()
-	b := &tab{t: t, hosts: make(map[string]bool), answers: make(map[network.RequestID]int64), requests: make(map[network.RequestID]string)}
-	b.ctx, b.close = chromedp.NewContext(chromium, append(options, chromedp.WithListener(b.hear))...)
+	b := &tab{t: t, hosts: make(map[string]bool), statusCodes: make(map[network.RequestID]int64), requestURLs: make(map[network.RequestID]string)}
+	b.ctx, b.close = chromedp.NewContext(chromium, append(options, chromedp.WithListener(b.recordEvent))...)
 	t.Cleanup(b.close)
 	scheme := "light"
 	if dark {
@@ -54,56 +54,56 @@ func newTab(t testing.TB, width int64, dark bool, options ...chromedp.ContextOpt
 	}
 	require.NoError(t, chromedp.Do(b.ctx)) // the tab lives as long as the first context that it is used with
 	b.do(chromedp.EmulateViewport(width, 900))
-	order(b, network.Enable, network.EnableParams{})
-	order(b, log.Enable, cdp.Empty{})
-	order(b, emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true})
-	order(b, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
+	callCDP(b, network.Enable, network.EnableParams{})
+	callCDP(b, log.Enable, cdp.Empty{})
+	callCDP(b, emulation.SetFocusEmulationEnabled, emulation.SetFocusEmulationEnabledParams{Enabled: true})
+	callCDP(b, emulation.SetEmulatedMedia, emulation.SetEmulatedMediaParams{Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}}})
 	return b
 }
 
-// order has the browser do something with the tab that has no action of its own.
-func order[P, R any](b *tab, command cdp.Command[P, R], params P) R {
+// callCDP has the browser do something with the tab that has no action of its own.
+func callCDP[P, R any](b *tab, command cdp.Command[P, R], params P) R {
 	b.t.Helper()
-	ctx, end := context.WithTimeout(b.ctx, patience)
+	ctx, end := context.WithTimeout(b.ctx, pageTimeout)
 	defer end()
-	answer, err := chromedp.Call(ctx, command, params)
+	response, err := chromedp.Call(ctx, command, params)
 	require.NoError(b.t, err)
-	return answer
+	return response
 }
 
-func (b *tab) hear(event any) {
+func (b *tab) recordEvent(event any) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	switch e := event.(type) {
 	case *runtime.EventExceptionThrown:
-		b.complaints = append(b.complaints, (&chromedp.ExceptionError{ExceptionDetails: e.ExceptionDetails}).Error())
+		b.pageErrors = append(b.pageErrors, (&chromedp.ExceptionError{ExceptionDetails: e.ExceptionDetails}).Error())
 	case *runtime.EventConsoleAPICalled:
 		for _, arg := range e.Args {
-			b.complaints = append(b.complaints, string(e.Type)+" "+string(arg.Value)+arg.Description)
+			b.pageErrors = append(b.pageErrors, string(e.Type)+" "+string(arg.Value)+arg.Description)
 		}
 	case *log.EventEntryAdded:
-		b.complaints = append(b.complaints, e.Entry.Text+" "+e.Entry.URL)
+		b.pageErrors = append(b.pageErrors, e.Entry.Text+" "+e.Entry.URL)
 	case *network.EventResponseReceivedExtraInfo: // which also tells of answers that the page may not read
-		b.answers[e.RequestID] = e.StatusCode
+		b.statusCodes[e.RequestID] = e.StatusCode
 	case *network.EventRequestWillBeSent:
-		b.requests[e.RequestID] = e.Request.URL
+		b.requestURLs[e.RequestID] = e.Request.URL
 		if u, err := url.Parse(e.Request.URL); err == nil {
 			b.hosts[u.Host] = true
 		}
 	}
 }
 
-// heard returns the complaints since the last call.
-func (b *tab) heard() []string {
+// takeErrors returns the complaints since the last call.
+func (b *tab) takeErrors() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
-	out := b.complaints
-	b.complaints = nil
+	out := b.pageErrors
+	b.pageErrors = nil
 	return out
 }
 
-// asked are the hosts that the tab has asked for something.
-func (b *tab) asked() map[string]bool {
+// requestedHosts are the hosts that the tab has asked for something.
+func (b *tab) requestedHosts() map[string]bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
 	return maps.Clone(b.hosts)
@@ -111,13 +111,13 @@ func (b *tab) asked() map[string]bool {
 
 func (b *tab) do(actions ...chromedp.Action[chromedp.Void]) {
 	b.t.Helper()
-	ctx, end := context.WithTimeout(b.ctx, patience)
+	ctx, end := context.WithTimeout(b.ctx, pageTimeout)
 	defer end()
 	if err := chromedp.Do(ctx, actions...); err != nil {
 		ctx, end := context.WithTimeout(b.ctx, time.Second)
 		defer end()
 		text, _ := chromedp.Run(ctx, chromedp.Evaluate[string]("document.body.innerText")) // it only explains the failure
-		require.NoError(b.t, err, "complaints: %q\nthe page says:\n%s", b.heard(), text)
+		require.NoError(b.t, err, "complaints: %q\nthe page says:\n%s", b.takeErrors(), text)
 	}
 }
 
@@ -127,49 +127,49 @@ func (b *tab) open(address string) {
 	b.do(chromedp.Navigate(address), chromedp.Poll[chromedp.Void]("document.querySelector('main').childElementCount > 0"))
 }
 
-// until waits for a function of the page to return true. The page may be another one when it ends.
-func (b *tab) until(function string, args ...any) {
+// awaitTrue waits for a function of the page to return true. The page may be another one when it ends.
+func (b *tab) awaitTrue(function string, args ...any) {
 	b.t.Helper()
-	ctx, end := context.WithTimeout(b.ctx, patience)
+	ctx, end := context.WithTimeout(b.ctx, pageTimeout)
 	defer end()
 	for {
-		_, err := chromedp.Run(ctx, chromedp.PollFunction[chromedp.Void](function, chromedp.WithPollingArgs(args...), chromedp.WithPollingTimeout(patience)))
+		_, err := chromedp.Run(ctx, chromedp.PollFunction[chromedp.Void](function, chromedp.WithPollingArgs(args...), chromedp.WithPollingTimeout(pageTimeout)))
 		if err == nil {
 			return
 		}
 		select {
-		case <-time.After(tick): // the browser has several errors for a page that has gone
+		case <-time.After(pollInterval): // the browser has several errors for a page that has gone
 		case <-ctx.Done():
-			require.NoError(b.t, err, "%v; complaints: %q\nthe page says:\n%s", args, b.heard(), value[string](b, "document.body.innerText"))
+			require.NoError(b.t, err, "%v; complaints: %q\nthe page says:\n%s", args, b.takeErrors(), evalJS[string](b, "document.body.innerText"))
 		}
 	}
 }
 
-// sees waits until an element that a selector takes contains a text.
-func (b *tab) sees(selector, text string) {
+// awaitText waits until an element that a selector takes contains a text.
+func (b *tab) awaitText(selector, text string) {
 	b.t.Helper()
-	b.until(`(selector, text) => [...document.querySelectorAll(selector)].some(e => e.innerText.replaceAll(/\s+/g, ' ').includes(text))`, selector, text)
+	b.awaitTrue(`(selector, text) => [...document.querySelectorAll(selector)].some(e => e.innerText.replaceAll(/\s+/g, ' ').includes(text))`, selector, text)
 }
 
-// gone waits until a selector takes nothing.
-func (b *tab) gone(selector string) {
+// awaitAbsent waits until a selector takes nothing.
+func (b *tab) awaitAbsent(selector string) {
 	b.t.Helper()
-	b.until("selector => !document.querySelector(selector)", selector)
+	b.awaitTrue("selector => !document.querySelector(selector)", selector)
 }
 
-// answered is the status that an address was answered with, as soon as it was.
-func (b *tab) answered(address string) (status int64) {
+// awaitStatus is the status that an address was answered with, as soon as it was.
+func (b *tab) awaitStatus(address string) (status int64) {
 	b.t.Helper()
 	require.Eventually(b.t, func() bool {
 		b.mu.Lock()
 		defer b.mu.Unlock()
-		for id, asked := range b.requests {
-			if asked == address {
-				status = max(status, b.answers[id])
+		for id, requested := range b.requestURLs {
+			if requested == address {
+				status = max(status, b.statusCodes[id])
 			}
 		}
 		return status != 0
-	}, patience, tick, address)
+	}, pageTimeout, pollInterval, address)
 	return status
 }
 
@@ -179,41 +179,41 @@ func (b *tab) press(key string) {
 	b.do(chromedp.KeyEvent(key))
 }
 
-// reach presses Tab until what has the focus contains a text.
-func (b *tab) reach(text string) {
+// tabTo presses Tab until what has the focus contains a text.
+func (b *tab) tabTo(text string) {
 	b.t.Helper()
 	for range 80 {
 		b.press(kb.Tab)
-		if strings.Contains(value[string](b, "document.activeElement.innerText || ''"), text) {
+		if strings.Contains(evalJS[string](b, "document.activeElement.innerText || ''"), text) {
 			return
 		}
 	}
 	require.Fail(b.t, "the keyboard does not reach it", text)
 }
 
-// got is what an action gives.
-func got[T any](b *tab, action chromedp.Action[T]) T {
+// runAction is what an action gives.
+func runAction[T any](b *tab, action chromedp.Action[T]) T {
 	b.t.Helper()
-	ctx, end := context.WithTimeout(b.ctx, patience)
+	ctx, end := context.WithTimeout(b.ctx, pageTimeout)
 	defer end()
 	out, err := chromedp.Run(ctx, action)
 	require.NoError(b.t, err)
 	return out
 }
 
-// value is what an expression gives.
-func value[T any](b *tab, expression string) T {
+// evalJS is what an expression gives.
+func evalJS[T any](b *tab, expression string) T {
 	b.t.Helper()
-	return got(b, chromedp.Evaluate[T](expression, chromedp.EvalAwaitPromise))
+	return runAction(b, chromedp.Evaluate[T](expression, chromedp.EvalAwaitPromise))
 }
 
-// picture writes what the tab shows into the folder that HOLON_PICTURES names.
-func (b *tab) picture(name string) {
+// saveScreenshot writes what the tab shows into the folder that HOLON_PICTURES names.
+func (b *tab) saveScreenshot(name string) {
 	b.t.Helper()
 	dir := os.Getenv("HOLON_PICTURES")
 	if dir == "" {
 		return
 	}
-	png := got(b, chromedp.FullScreenshot(100))
+	png := runAction(b, chromedp.FullScreenshot(100))
 	require.NoError(b.t, os.WriteFile(filepath.Join(dir, strings.ReplaceAll(name, "/", "-")+".png"), png, 0o644))
 }

@@ -15,25 +15,25 @@ import (
 	"time"
 )
 
-// domain holds the host names that routes match. Nothing looks them up: all clients dial 127.0.0.1.
-const domain = ".holon.test"
+// testDomain holds the host names that routes match. Nothing looks them up: all clients dial 127.0.0.1.
+const testDomain = ".holon.test"
 
-// certificate serves all gateways and services.
-var certificate selfSigned
+// testCertificate serves all gateways and services.
+var testCertificate selfSignedCert
 
-type selfSigned struct {
+type selfSignedCert struct {
 	certFile, keyFile string
 	pair              tls.Certificate
 }
 
-// certify writes a certificate for 127.0.0.1 and the hosts of the domain.
-func certify(dir string) (selfSigned, error) {
-	s := selfSigned{certFile: filepath.Join(dir, "tls.crt"), keyFile: filepath.Join(dir, "tls.key")}
+// newSelfSignedCert writes a certificate for 127.0.0.1 and the hosts of the domain.
+func newSelfSignedCert(dir string) (selfSignedCert, error) {
+	s := selfSignedCert{certFile: filepath.Join(dir, "tls.crt"), keyFile: filepath.Join(dir, "tls.key")}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
 	if err != nil {
 		return s, err
 	}
-	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"*" + domain}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
+	template := &x509.Certificate{SerialNumber: big.NewInt(1), DNSNames: []string{"*" + testDomain}, IPAddresses: []net.IP{net.IPv4(127, 0, 0, 1)},
 		NotBefore: time.Now().Add(-time.Hour), NotAfter: time.Now().AddDate(1, 0, 0), IsCA: true, BasicConstraintsValid: true}
 	public, certErr := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
 	private, keyErr := x509.MarshalPKCS8PrivateKey(key)
@@ -46,9 +46,11 @@ func certify(dir string) (selfSigned, error) {
 	return s, err
 }
 
-func (s selfSigned) server() *tls.Config { return &tls.Config{Certificates: []tls.Certificate{s.pair}} }
+func (s selfSignedCert) serverConfig() *tls.Config {
+	return &tls.Config{Certificates: []tls.Certificate{s.pair}}
+}
 
-func (s selfSigned) client() *tls.Config {
+func (s selfSignedCert) clientConfig() *tls.Config {
 	roots := x509.NewCertPool()
 	roots.AddCert(s.pair.Leaf)
 	return &tls.Config{RootCAs: roots}

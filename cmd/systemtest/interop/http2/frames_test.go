@@ -14,20 +14,20 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// fields are the names and values of a HEADERS frame, in turns.
-type fields []string
+// headerFields are the names and values of a HEADERS frame, in turns.
+type headerFields []string
 
 // add appends fields, also those that are there already.
-func (f fields) add(more ...string) fields { return slices.Concat(f, more) }
+func (f headerFields) add(more ...string) headerFields { return slices.Concat(f, more) }
 
 // set replaces the value of a field that is there.
-func (f fields) set(name, value string) fields {
+func (f headerFields) set(name, value string) headerFields {
 	f = slices.Clone(f)
 	f[slices.Index(f, name)+1] = value
 	return f
 }
 
-func (f fields) without(name string) fields {
+func (f headerFields) without(name string) headerFields {
 	i := slices.Index(f, name)
 	return slices.Concat(f[:i], f[i+2:])
 }
@@ -40,20 +40,20 @@ type frameClient struct {
 	block   bytes.Buffer
 	encoder *hpack.Encoder
 	stream  uint32
-	// gone says that the gateway has sent GOAWAY.
-	gone bool
+	// gotGoAway says that the gateway has sent GOAWAY.
+	gotGoAway bool
 }
 
 func dialFrames(t *testing.T, g *gateway) *frameClient {
 	t.Helper()
 	conn, err := net.Dial("tcp", g.addr)
 	require.NoError(t, err)
-	if g.security == withTLS {
-		settings := certificate.client()
+	if g.tlsMode == withTLS {
+		settings := testCertificate.clientConfig()
 		settings.ServerName, settings.NextProtos = "127.0.0.1", []string{"h2"}
 		conn = tls.Client(conn, settings)
 	}
-	require.NoError(t, conn.SetDeadline(time.Now().Add(limit)))
+	require.NoError(t, conn.SetDeadline(time.Now().Add(waitTimeout)))
 	c := &frameClient{conn: conn, framer: http2.NewFramer(conn, conn)}
 	c.encoder, c.framer.ReadMetaHeaders = hpack.NewEncoder(&c.block), hpack.NewDecoder(4096, nil)
 	t.Cleanup(func() { _ = conn.Close() })
@@ -63,13 +63,13 @@ func dialFrames(t *testing.T, g *gateway) *frameClient {
 	return c
 }
 
-// open begins the next stream.
-func (c *frameClient) open(f fields, end bool) {
+// openStream begins the next stream.
+func (c *frameClient) openStream(f headerFields, end bool) {
 	c.stream = (c.stream + 1) | 1
-	c.headers(f, end)
+	c.writeHeaders(f, end)
 }
 
-func (c *frameClient) headers(f fields, end bool) {
+func (c *frameClient) writeHeaders(f headerFields, end bool) {
 	c.block.Reset()
 	for pair := range slices.Chunk(f, 2) {
 		_ = c.encoder.WriteField(hpack.HeaderField{Name: pair[0], Value: pair[1]})
@@ -77,15 +77,15 @@ func (c *frameClient) headers(f fields, end bool) {
 	_ = c.framer.WriteHeaders(http2.HeadersFrameParam{StreamID: c.stream, BlockFragment: c.block.Bytes(), EndHeaders: true, EndStream: end})
 }
 
-func (c *frameClient) data(text string, end bool) {
+func (c *frameClient) writeData(text string, end bool) {
 	_ = c.framer.WriteData(c.stream, end, []byte(text))
 }
 
-func (c *frameClient) reset(code http2.ErrCode) { _ = c.framer.WriteRSTStream(c.stream, code) }
+func (c *frameClient) resetStream(code http2.ErrCode) { _ = c.framer.WriteRSTStream(c.stream, code) }
 
-// response returns the status and the X-Case header of the final response. The status is empty if the gateway resets the stream or
+// readResponse returns the status and the X-Case header of the final response. The status is empty if the gateway resets the stream or
 // the connection.
-func (c *frameClient) response(t *testing.T) (status, id string) {
+func (c *frameClient) readResponse(t *testing.T) (status, id string) {
 	t.Helper()
 	for {
 		frame, err := c.framer.ReadFrame()
@@ -96,7 +96,7 @@ func (c *frameClient) response(t *testing.T) (status, id string) {
 				_ = c.framer.WriteSettingsAck()
 			}
 		case *http2.GoAwayFrame:
-			if c.gone = true; f.ErrCode != http2.ErrCodeNo || f.LastStreamID < c.stream {
+			if c.gotGoAway = true; f.ErrCode != http2.ErrCodeNo || f.LastStreamID < c.stream {
 				return "", ""
 			}
 		case *http2.RSTStreamFrame:

@@ -16,22 +16,22 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// security says whether a server speaks TLS.
-type security bool
+// tlsMode says whether a server speaks TLS.
+type tlsMode bool
 
 const (
-	withTLS   security = true
-	cleartext security = false
+	withTLS   tlsMode = true
+	cleartext tlsMode = false
 )
 
-func (s security) String() string {
+func (s tlsMode) String() string {
 	if s {
 		return "tls"
 	}
 	return "cleartext"
 }
 
-func (s security) scheme() string {
+func (s tlsMode) scheme() string {
 	if s {
 		return "https"
 	}
@@ -39,7 +39,7 @@ func (s security) scheme() string {
 }
 
 // protocols is HTTP/2 alone, so that no test passes by falling back to HTTP/1.1.
-func (s security) protocols() *http.Protocols {
+func (s tlsMode) protocols() *http.Protocols {
 	var p http.Protocols
 	p.SetHTTP2(bool(s))
 	p.SetUnencryptedHTTP2(!bool(s))
@@ -47,8 +47,8 @@ func (s security) protocols() *http.Protocols {
 }
 
 // withAndWithoutTLS runs a test for both at once.
-func withAndWithoutTLS(t *testing.T, test func(*testing.T, security)) {
-	together(t, map[string]func(*testing.T){
+func withAndWithoutTLS(t *testing.T, test func(*testing.T, tlsMode)) {
+	runConcurrently(t, map[string]func(*testing.T){
 		withTLS.String():   func(t *testing.T) { test(t, withTLS) },
 		cleartext.String(): func(t *testing.T) { test(t, cleartext) },
 	})
@@ -66,7 +66,7 @@ func listen(t *testing.T) *net.TCPListener {
 // gateway is a node of the real binary. The test holds its public socket, as systemd does, so the address survives a restart.
 type gateway struct {
 	*nodetest.Node
-	security
+	tlsMode
 	addr   string
 	client *http.Client
 	// start runs the node, and returns when it is ready.
@@ -74,21 +74,21 @@ type gateway struct {
 }
 
 // startGateway runs a node with these routes, each a YAML mapping, until the test ends.
-func startGateway(t *testing.T, s security, routes []string, args ...string) *gateway {
+func startGateway(t *testing.T, s tlsMode, routes []string, args ...string) *gateway {
 	t.Helper()
 	ln := listen(t)
 	socket, err := ln.File()
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = socket.Close() })
-	g := &gateway{security: s, addr: ln.Addr().String(),
-		client: &http.Client{Timeout: limit, Transport: &http.Transport{Protocols: s.protocols(), TLSClientConfig: certificate.client()}}}
+	g := &gateway{tlsMode: s, addr: ln.Addr().String(),
+		client: &http.Client{Timeout: waitTimeout, Transport: &http.Transport{Protocols: s.protocols(), TLSClientConfig: testCertificate.clientConfig()}}}
 	port := "http2: always"
 	if s == withTLS {
-		port = fmt.Sprintf("tls: {cert_file: %q, key_file: %q}", certificate.certFile, certificate.keyFile)
+		port = fmt.Sprintf("tls: {cert_file: %q, key_file: %q}", testCertificate.certFile, testCertificate.keyFile)
 	}
 	dir := t.TempDir()
 	config := filepath.Join(dir, "holon.yaml")
-	text := fmt.Sprintf("ca_file: %q\ngateway:\n  %s\n  routes:\n    - %s\n", certificate.certFile, port, strings.Join(routes, "\n    - "))
+	text := fmt.Sprintf("ca_file: %q\ngateway:\n  %s\n  routes:\n    - %s\n", testCertificate.certFile, port, strings.Join(routes, "\n    - "))
 	require.NoError(t, os.WriteFile(config, []byte(text), 0o600))
 	holon := nodetest.Holon(t)
 	holon.Prepare = func(cmd *exec.Cmd) {
@@ -132,8 +132,8 @@ func (g *gateway) send(method, path, token, body string) (string, error) {
 	return string(text), err
 }
 
-// leaseKey returns an API key that may register every service.
-func (g *gateway) leaseKey(t *testing.T) string {
+// createRegistryKey returns an API key that may register every service.
+func (g *gateway) createRegistryKey(t *testing.T) string {
 	t.Helper()
 	_, err := g.send(http.MethodPost, "/users", "", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`)
 	require.NoError(t, err)

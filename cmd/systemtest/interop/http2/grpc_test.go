@@ -29,13 +29,13 @@ import (
 func TestGRPCInterop(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
-	withAndWithoutTLS(t, func(t *testing.T, front security) {
+	withAndWithoutTLS(t, func(t *testing.T, front tlsMode) {
 		var routes, names []string
 		leases := make(map[string]string)
-		for _, back := range []security{withTLS, cleartext} {
+		for _, back := range []tlsMode{withTLS, cleartext} {
 			route := func(name, target string) {
 				names = append(names, name)
-				routes = append(routes, fmt.Sprintf("{name: %s, hosts: [%[1]s%s], path: '/{rest...}', grpc: true, auth: none, %s}", name, domain, target))
+				routes = append(routes, fmt.Sprintf("{name: %s, hosts: [%[1]s%s], path: '/{rest...}', grpc: true, auth: none, %s}", name, testDomain, target))
 			}
 			route("route-"+back.String(), fmt.Sprintf("upstreams: [{url: '%s://%s', check: {grpc: true}}]", back.scheme(), startGRPCService(t, back)))
 			name := "lease-" + back.String()
@@ -43,23 +43,23 @@ func TestGRPCInterop(t *testing.T) {
 			leases[name] = fmt.Sprintf(`{"address":%q,"ttl_seconds":600,"metadata":{"scheme":%q},"check":{"grpc":true}}`, startGRPCService(t, back), back.scheme())
 		}
 		g := startGateway(t, front, routes)
-		key := g.leaseKey(t)
+		key := g.createRegistryKey(t)
 		for name, lease := range leases {
 			_, err := g.send(http.MethodPut, "/registry/services/"+name+"/instances/one", key, lease)
 			require.NoError(t, err)
 		}
 		tests := make(map[string]func(*testing.T))
 		for _, name := range names {
-			tests[name] = func(t *testing.T) { runInteropCases(t, g, name+domain) }
+			tests[name] = func(t *testing.T) { runInteropCases(t, g, name+testDomain) }
 		}
-		together(t, tests)
+		runConcurrently(t, tests)
 	})
 }
 
 func runInteropCases(t *testing.T, g *gateway, host string) {
 	conn := g.dialGRPC(t, host)
 	client := testpb.NewTestServiceClient(conn)
-	for until := time.Now().Add(limit); ; <-time.After(20 * time.Millisecond) { // a lease takes a moment to reach the gateway
+	for until := time.Now().Add(waitTimeout); ; <-time.After(20 * time.Millisecond) { // a lease takes a moment to reach the gateway
 		if _, err := client.EmptyCall(t.Context(), &testpb.Empty{}); err == nil || time.Now().After(until) {
 			require.NoError(t, err)
 			break
@@ -75,7 +75,7 @@ func runInteropCases(t *testing.T, g *gateway, host string) {
 		}
 		return func(ctx context.Context) {
 			interop.DoSoakTest(ctx, interop.SoakTestConfig{RequestSize: 271828, ResponseSize: 314159, NumWorkers: 1, Iterations: iterations, ServerAddr: host,
-				PerIterationMaxAcceptableLatency: limit, OverallTimeout: limit, ChannelForTest: func() (*grpc.ClientConn, func()) { return channel(), func() {} }})
+				PerIterationMaxAcceptableLatency: waitTimeout, OverallTimeout: waitTimeout, ChannelForTest: func() (*grpc.ClientConn, func()) { return channel(), func() {} }})
 		}
 	}
 	reporting := testpb.NewTestServiceClient(g.dialGRPC(t, host, grpc.WithDefaultServiceConfig(`{"loadBalancingConfig":[{"test_backend_metrics_load_balancer":{}}]}`)))
@@ -106,25 +106,27 @@ func runInteropCases(t *testing.T, g *gateway, host string) {
 		{"orca_oob", func(ctx context.Context) { interop.DoORCAOOBTest(ctx, reporting) }},
 	} {
 		t.Run(c.name, func(t *testing.T) {
-			ctx, cancel := context.WithTimeout(t.Context(), limit)
+			ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 			defer cancel()
 			require.NotPanics(t, func() { c.run(ctx) })
 		})
 	}
 }
 
-// panicking is grpc-go's logger. An interop case fails by a fatal log line, which would otherwise end the process.
-type panicking struct{ grpclog.LoggerV2 }
+// panicLogger is grpc-go's logger. An interop case fails by a fatal log line, which would otherwise end the process.
+type panicLogger struct{ grpclog.LoggerV2 }
 
-func (panicking) Fatalln(args ...any) { panic(fmt.Sprint(args...)) }
+func (panicLogger) Fatalln(args ...any) { panic(fmt.Sprint(args...)) }
 
-func init() { grpclog.SetLoggerV2(panicking{grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard)}) }
+func init() {
+	grpclog.SetLoggerV2(panicLogger{grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard)})
+}
 
 // dialGRPC returns a channel to the gateway, whose calls name a host.
 func (g *gateway) dialGRPC(t *testing.T, host string, options ...grpc.DialOption) *grpc.ClientConn {
 	creds := insecure.NewCredentials()
-	if g.security == withTLS {
-		creds = credentials.NewTLS(certificate.client())
+	if g.tlsMode == withTLS {
+		creds = credentials.NewTLS(testCertificate.clientConfig())
 	}
 	conn, err := grpc.NewClient("passthrough:///"+g.addr, append(options, grpc.WithTransportCredentials(creds), grpc.WithAuthority(host), grpc.WithNoProxy())...)
 	require.NoError(t, err)
@@ -133,11 +135,11 @@ func (g *gateway) dialGRPC(t *testing.T, host string, options ...grpc.DialOption
 }
 
 // startGRPCService runs grpc-go's interop service, with health checks and load reports, and returns its address.
-func startGRPCService(t *testing.T, s security, options ...grpc.ServerOption) string {
+func startGRPCService(t *testing.T, s tlsMode, options ...grpc.ServerOption) string {
 	ln := listen(t)
 	options = append(options, orca.CallMetricsServerOption(nil), grpc.ChainUnaryInterceptor(fillServerID), grpc.ChainStreamInterceptor(shortenLoadReports))
 	if s == withTLS {
-		options = append(options, grpc.Creds(credentials.NewTLS(certificate.server())))
+		options = append(options, grpc.Creds(credentials.NewTLS(testCertificate.serverConfig())))
 	}
 	server, load := grpc.NewServer(options...), orca.NewServerMetricsRecorder()
 	require.NoError(t, orca.Register(server, orca.ServiceOptions{ServerMetricsProvider: load}))
@@ -169,13 +171,13 @@ func shortenLoadReports(service any, stream grpc.ServerStream, info *grpc.Stream
 	}
 	ctx, cancel := context.WithTimeout(stream.Context(), 300*time.Millisecond)
 	defer cancel()
-	_ = next(service, shortened{stream, ctx}) // it reports that the context has ended
+	_ = next(service, streamWithContext{stream, ctx}) // it reports that the context has ended
 	return nil
 }
 
-type shortened struct {
+type streamWithContext struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
-func (s shortened) Context() context.Context { return s.ctx }
+func (s streamWithContext) Context() context.Context { return s.ctx }

@@ -33,9 +33,9 @@ func TestH2spec(t *testing.T) {
 	service := httptest.NewServer(handler)
 	t.Cleanup(service.Close)
 	cases := make(map[string]*spec.TestCase)
-	collect(cases, generic.Spec(), http2.Spec(), hpack.Spec())
+	collectCases(cases, generic.Spec(), http2.Spec(), hpack.Spec())
 
-	withAndWithoutTLS(t, func(t *testing.T, s security) {
+	withAndWithoutTLS(t, func(t *testing.T, s tlsMode) {
 		g := startGateway(t, s, []string{"{name: spec, path: /spec, auth: none, upstreams: [{url: '" + service.URL + "'}]}"})
 		bare := httptest.NewUnstartedServer(handler)
 		bare.Config.Protocols, bare.Config.ErrorLog = s.protocols(), log.New(io.Discard, "", 0)
@@ -48,18 +48,18 @@ func TestH2spec(t *testing.T) {
 
 		// Some cases race with the response, at both servers, and a busy machine can miss any time limit. So a case has passed if one try
 		// passes. Those that net/http has passed get so many tries at the gateway that chance does not fail the test.
-		ofBare := failures(cases, s, bare.Listener.Addr().String(), func(string) int { return 3 })
-		ofGateway := failures(cases, s, g.addr, func(id string) int {
-			if ofBare[id] == nil {
+		bareFailures := failedCases(cases, s, bare.Listener.Addr().String(), func(string) int { return 3 })
+		gatewayFailures := failedCases(cases, s, g.addr, func(id string) int {
+			if bareFailures[id] == nil {
 				return 20
 			}
 			return 3
 		})
-		t.Logf("of %d cases the gateway passes %d, and net/http %d", len(cases), len(cases)-len(ofGateway), len(cases)-len(ofBare))
-		require.Less(t, len(ofBare), 10, "h2spec does not work with net/http: %v", ofBare)
-		for _, id := range slices.Sorted(maps.Keys(ofGateway)) {
-			if ofBare[id] == nil {
-				t.Errorf("only the gateway fails %s: %s\n%v", id, cases[id].Desc, ofGateway[id])
+		t.Logf("of %d cases the gateway passes %d, and net/http %d", len(cases), len(cases)-len(gatewayFailures), len(cases)-len(bareFailures))
+		require.Less(t, len(bareFailures), 10, "h2spec does not work with net/http: %v", bareFailures)
+		for _, id := range slices.Sorted(maps.Keys(gatewayFailures)) {
+			if bareFailures[id] == nil {
+				t.Errorf("only the gateway fails %s: %s\n%v", id, cases[id].Desc, gatewayFailures[id])
 			} else {
 				t.Logf("both fail %s: %s", id, cases[id].Desc)
 			}
@@ -67,18 +67,18 @@ func TestH2spec(t *testing.T) {
 	})
 }
 
-// collect names the cases as h2spec's command does.
-func collect(into map[string]*spec.TestCase, groups ...*spec.TestGroup) {
+// collectCases names the cases as h2spec's command does.
+func collectCases(into map[string]*spec.TestCase, groups ...*spec.TestGroup) {
 	for _, group := range groups {
 		for i, c := range slices.Concat(group.Tests, group.StrictTests) {
 			into[fmt.Sprintf("%s/%d", group.ID(), i+1)] = c
 		}
-		collect(into, group.Groups...)
+		collectCases(into, group.Groups...)
 	}
 }
 
-// failures returns the cases that a server passes in none of their tries. A skipped case has not passed.
-func failures(cases map[string]*spec.TestCase, s security, addr string, tries func(id string) int) map[string]error {
+// failedCases returns the cases that a server passes in none of their tries. A skipped case has not passed.
+func failedCases(cases map[string]*spec.TestCase, s tlsMode, addr string, tries func(id string) int) map[string]error {
 	at := netip.MustParseAddrPort(addr)
 	settings := &config.Config{Host: at.Addr().String(), Port: int(at.Port()), Path: "/spec", Timeout: time.Second, MaxHeaderLen: 4000, TLS: bool(s), Insecure: true}
 	ids := slices.Collect(maps.Keys(cases))
@@ -88,7 +88,7 @@ func failures(cases map[string]*spec.TestCase, s security, addr string, tries fu
 	for i, id := range ids {
 		running.Go(func() error {
 			for range tries(id) {
-				if results[i] = try(cases[id], settings); results[i] == nil || errors.Is(results[i], spec.ErrSkipped) {
+				if results[i] = runCase(cases[id], settings); results[i] == nil || errors.Is(results[i], spec.ErrSkipped) {
 					break
 				}
 			}
@@ -105,7 +105,7 @@ func failures(cases map[string]*spec.TestCase, s security, addr string, tries fu
 	return failed
 }
 
-func try(c *spec.TestCase, settings *config.Config) error {
+func runCase(c *spec.TestCase, settings *config.Config) error {
 	conn, err := spec.Dial(settings)
 	if err != nil {
 		return err

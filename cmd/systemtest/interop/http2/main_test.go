@@ -10,8 +10,8 @@ import (
 	"go.uber.org/goleak"
 )
 
-// limit is how long a test waits for anything, on a busy machine.
-const limit = 30 * time.Second
+// waitTimeout is how long a test waits for anything, on a busy machine.
+const waitTimeout = 30 * time.Second
 
 func TestMain(m *testing.M) {
 	code, err := run(m)
@@ -28,7 +28,7 @@ func run(m *testing.M) (int, error) {
 		return 0, err
 	}
 	defer func() { _ = os.RemoveAll(dir) }() // a temporary folder
-	if certificate, err = certify(dir); err != nil {
+	if testCertificate, err = newSelfSignedCert(dir); err != nil {
 		return 0, err
 	}
 	if code := m.Run(); code != 0 {
@@ -37,8 +37,8 @@ func run(m *testing.M) (int, error) {
 	return 0, goleak.Find()
 }
 
-// together runs subtests all at once. They mostly wait, and t.Parallel would run only one for each core.
-func together(t *testing.T, tests map[string]func(*testing.T)) {
+// runConcurrently runs subtests all at once. They mostly wait, and t.Parallel would run only one for each core.
+func runConcurrently(t *testing.T, tests map[string]func(*testing.T)) {
 	var all sync.WaitGroup
 	for name, test := range tests {
 		all.Go(func() { t.Run(name, test) })

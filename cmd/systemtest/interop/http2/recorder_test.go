@@ -12,19 +12,19 @@ import (
 	"testing"
 )
 
-// recorder is an HTTP/1.1 service that keeps every byte it gets. It answers each request with that request's X-Case header.
-type recorder struct {
+// recordingService is an HTTP/1.1 service that keeps every byte it gets. It answers each request with that request's X-Case header.
+type recordingService struct {
 	ln      net.Listener
 	serving sync.WaitGroup
-	// began has an event for each X-Case.
-	began sync.Map
+	// arrivals has an event for each X-Case.
+	arrivals sync.Map
 
 	mu      sync.Mutex
-	records []record
+	records []recordedRequest
 }
 
-// record is a request as it arrived, or the bytes that a connection ended with.
-type record struct {
+// recordedRequest is a request as it arrived, or the bytes that a connection ended with.
+type recordedRequest struct {
 	conn int
 	raw  string
 	// request is nil if the bytes do not begin with whole headers.
@@ -34,8 +34,8 @@ type record struct {
 	err error
 }
 
-func startRecorder(t *testing.T) *recorder {
-	r := &recorder{ln: listen(t)}
+func startRecordingService(t *testing.T) *recordingService {
+	r := &recordingService{ln: listen(t)}
 	r.serving.Go(func() {
 		for n := 0; ; n++ {
 			conn, err := r.ln.Accept()
@@ -49,7 +49,7 @@ func startRecorder(t *testing.T) *recorder {
 	return r
 }
 
-func (r *recorder) serve(n int, conn net.Conn) {
+func (r *recordingService) serve(n int, conn net.Conn) {
 	defer conn.Close()
 	var raw bytes.Buffer
 	in := bufio.NewReader(io.TeeReader(conn, &raw))
@@ -57,7 +57,7 @@ func (r *recorder) serve(n int, conn net.Conn) {
 		if _, err := in.Peek(1); err != nil {
 			return
 		}
-		got := record{conn: n}
+		got := recordedRequest{conn: n}
 		if got.request, got.err = http.ReadRequest(in); got.err == nil {
 			r.arrival(got.request.Header.Get("X-Case")).signal()
 			var body []byte
@@ -79,10 +79,10 @@ func (r *recorder) serve(n int, conn net.Conn) {
 	}
 }
 
-// event has happened if it can be received from.
-type event chan struct{}
+// notification has happened if it can be received from.
+type notification chan struct{}
 
-func (e event) signal() {
+func (e notification) signal() {
 	select {
 	case e <- struct{}{}:
 	default:
@@ -90,16 +90,16 @@ func (e event) signal() {
 }
 
 // arrival is the event that the headers of a case have arrived.
-func (r *recorder) arrival(id string) event {
-	e, _ := r.began.LoadOrStore(id, make(event, 1))
-	return e.(event)
+func (r *recordingService) arrival(id string) notification {
+	e, _ := r.arrivals.LoadOrStore(id, make(notification, 1))
+	return e.(notification)
 }
 
 // finish returns all records, when the gateway has closed its connections.
-func (r *recorder) finish() []record {
+func (r *recordingService) finish() []recordedRequest {
 	_ = r.ln.Close() // it may be closed
 	r.serving.Wait()
 	return r.records
 }
 
-func (r record) String() string { return strconv.Quote(r.raw) }
+func (r recordedRequest) String() string { return strconv.Quote(r.raw) }

@@ -30,7 +30,7 @@ func TestRestartUnderLoad(t *testing.T) {
 	if testenv.Proving() {
 		restarts = 10
 	}
-	withAndWithoutTLS(t, func(t *testing.T, front security) {
+	withAndWithoutTLS(t, func(t *testing.T, front tlsMode) {
 		// During lb_grace the gateway both sends clients away and accepts them again.
 		for _, grace := range []string{"0s", "200ms"} {
 			t.Run("lb_grace="+grace, func(t *testing.T) { restartUnderLoad(t, front, grace, restarts) })
@@ -38,8 +38,8 @@ func TestRestartUnderLoad(t *testing.T) {
 	})
 }
 
-func restartUnderLoad(t *testing.T, front security, grace string, restarts int) {
-	var unary, streams, posts load
+func restartUnderLoad(t *testing.T, front tlsMode, grace string, restarts int) {
+	var unary, streams, posts callCounter
 	service := startGRPCService(t, cleartext,
 		grpc.ChainUnaryInterceptor(func(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 			unary.served.Add(1)
@@ -60,7 +60,7 @@ func restartUnderLoad(t *testing.T, front security, grace string, restarts int) 
 		"{name: grpc, path: '/grpc.testing.TestService/{rest...}', grpc: true, auth: none, upstreams: [{url: 'http://" + service + "'}]}",
 		"{name: web, path: /echo, auth: none, upstreams: [{url: '" + web.URL + "'}]}",
 	}, "--lb-grace", grace)
-	client := testpb.NewTestServiceClient(g.dialGRPC(t, "load"+domain))
+	client := testpb.NewTestServiceClient(g.dialGRPC(t, "load"+testDomain))
 
 	running, stop := context.WithCancel(t.Context())
 	var clients sync.WaitGroup
@@ -68,14 +68,16 @@ func restartUnderLoad(t *testing.T, front security, grace string, restarts int) 
 	defer stop()
 	for range 3 {
 		clients.Go(func() {
-			unary.repeat(running, func(ctx context.Context) error {
+			unary.callRepeatedly(running, func(ctx context.Context) error {
 				_, err := client.UnaryCall(ctx, &testpb.SimpleRequest{ResponseSize: 100})
 				return err
 			})
 		})
-		clients.Go(func() { streams.repeat(running, func(ctx context.Context) error { return receiveThree(ctx, client) }) })
 		clients.Go(func() {
-			posts.repeat(running, func(context.Context) error {
+			streams.callRepeatedly(running, func(ctx context.Context) error { return receiveThreeMessages(ctx, client) })
+		})
+		clients.Go(func() {
+			posts.callRepeatedly(running, func(context.Context) error {
 				body, err := g.send(http.MethodPost, "/echo", "", "{}")
 				if err == nil && body != "{}" {
 					err = fmt.Errorf("the response is %q", body)
@@ -84,11 +86,11 @@ func restartUnderLoad(t *testing.T, front security, grace string, restarts int) 
 			})
 		})
 	}
-	all := map[string]*load{"unary calls": &unary, "streams": &streams, "POST requests": &posts}
+	all := map[string]*callCounter{"unary calls": &unary, "streams": &streams, "POST requests": &posts}
 	progress := func() {
 		for name, l := range all {
 			goal := l.succeeded.Load() + 20
-			require.Eventually(t, func() bool { return l.succeeded.Load() >= goal }, limit, 5*time.Millisecond, "%s make no progress", name)
+			require.Eventually(t, func() bool { return l.succeeded.Load() >= goal }, waitTimeout, 5*time.Millisecond, "%s make no progress", name)
 		}
 	}
 	for range restarts {
@@ -107,8 +109,8 @@ func restartUnderLoad(t *testing.T, front security, grace string, restarts int) 
 	}
 }
 
-// load counts the calls of one kind.
-type load struct {
+// callCounter counts the calls of one kind.
+type callCounter struct {
 	succeeded, served atomic.Int64
 
 	mu sync.Mutex
@@ -116,10 +118,10 @@ type load struct {
 	failed map[string]int
 }
 
-// repeat calls until running ends, and cancels no call.
-func (l *load) repeat(running context.Context, call func(context.Context) error) {
+// callRepeatedly calls until running ends, and cancels no call.
+func (l *callCounter) callRepeatedly(running context.Context, call func(context.Context) error) {
 	for running.Err() == nil {
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(running), limit)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(running), waitTimeout)
 		err := call(ctx)
 		cancel()
 		if err == nil {
@@ -135,7 +137,7 @@ func (l *load) repeat(running context.Context, call func(context.Context) error)
 	}
 }
 
-func receiveThree(ctx context.Context, client testpb.TestServiceClient) error {
+func receiveThreeMessages(ctx context.Context, client testpb.TestServiceClient) error {
 	message := &testpb.ResponseParameters{Size: 100, IntervalUs: 2000}
 	stream, err := client.StreamingOutputCall(ctx, &testpb.StreamingOutputCallRequest{ResponseParameters: []*testpb.ResponseParameters{message, message, message}})
 	for received := 0; err == nil; received++ {
@@ -148,9 +150,9 @@ func receiveThree(ctx context.Context, client testpb.TestServiceClient) error {
 
 // terminateDuringStream sends the signal in the middle of a bidirectional call, and goes on with the call after the GOAWAY.
 func terminateDuringStream(t *testing.T, g *gateway) {
-	ctx, cancel := context.WithTimeout(t.Context(), limit)
+	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()
-	conn := g.dialGRPC(t, "stream"+domain)
+	conn := g.dialGRPC(t, "stream"+testDomain)
 	stream, err := testpb.NewTestServiceClient(conn).FullDuplexCall(ctx)
 	require.NoError(t, err)
 	exchange := func() {

@@ -18,14 +18,14 @@ import (
 // TestCorpusOfRequests in cmd/systemtest does the same for clients of HTTP/1.1.
 func TestSmuggling(t *testing.T) {
 	t.Parallel()
-	withAndWithoutTLS(t, func(t *testing.T, front security) {
-		all := []*smuggledRoute{
+	withAndWithoutTLS(t, func(t *testing.T, front tlsMode) {
+		all := []*routeUnderTest{
 			{name: "lean"},                   // the gateway writes most of these requests itself
 			{name: "streams", streams: true}, // httputil.ReverseProxy writes these
 		}
 		var routes []string
 		for _, r := range all {
-			r.service = startRecorder(t)
+			r.service = startRecordingService(t)
 			routes = append(routes, fmt.Sprintf("{name: %s, path: '/%[1]s/{rest...}', streams: %t, keep_host: true, idle_timeout: 1m, auth: none, upstreams: [{url: 'http://%s'}]}",
 				r.name, r.streams, r.service.ln.Addr()))
 		}
@@ -40,71 +40,71 @@ func TestSmuggling(t *testing.T) {
 	})
 }
 
-// smuggledRoute is a route, and what its client and its service have seen.
-type smuggledRoute struct {
+// routeUnderTest is a route, and what its client and its service have seen.
+type routeUnderTest struct {
 	name    string
 	streams bool
-	service *recorder
-	cases   []smuggle
+	service *recordingService
+	cases   []smugglingCase
 	// statuses has the status of each case, empty for a reset.
 	statuses []string
 }
 
 // send sends each case with its index in X-Case, and an ordinary request behind it.
-func (r *smuggledRoute) send(t *testing.T, g *gateway) {
-	r.cases = smuggles("/" + r.name + "/x")
+func (r *routeUnderTest) send(t *testing.T, g *gateway) {
+	r.cases = smugglingCases("/" + r.name + "/x")
 
 	for i, s := range r.cases {
 		id := strconv.Itoa(i)
 		c := dialFrames(t, g)
-		c.open(s.headers.add("x-case", id), s.data == nil)
+		c.openStream(s.headers.add("x-case", id), s.data == nil)
 		for j, piece := range s.data {
-			c.data(piece, j == len(s.data)-1 && s.trailers == nil && s.reset == nil)
+			c.writeData(piece, j == len(s.data)-1 && s.trailers == nil && s.reset == nil)
 		}
 		if s.trailers != nil {
-			c.headers(s.trailers, true)
+			c.writeHeaders(s.trailers, true)
 		}
-		status, answered := "", ""
+		status, responseID := "", ""
 		if s.reset == nil {
-			status, answered = c.response(t)
+			status, responseID = c.readResponse(t)
 		} else {
 			r.awaitHeaders(t, id)
-			c.reset(*s.reset)
+			c.resetStream(*s.reset)
 		}
-		require.True(t, status != "200" || answered == id, "%s got the response to %q", s.name, answered)
+		require.True(t, status != "200" || responseID == id, "%s got the response to %q", s.name, responseID)
 		r.statuses = append(r.statuses, status)
 
 		// The gateway may close the connection after a malformed request. Then the next request takes a new one.
-		next := fields{":method", "GET", ":scheme", g.scheme(), ":authority", host, ":path", "/" + r.name + "/next", "x-case", "after-" + id}
-		if !c.gone {
-			c.open(next, true)
-			status, answered = c.response(t)
+		next := headerFields{":method", "GET", ":scheme", g.scheme(), ":authority", testHost, ":path", "/" + r.name + "/next", "x-case", "after-" + id}
+		if !c.gotGoAway {
+			c.openStream(next, true)
+			status, responseID = c.readResponse(t)
 		}
-		if c.gone {
+		if c.gotGoAway {
 			_ = c.conn.Close() // the gateway may have closed it
 			c = dialFrames(t, g)
-			c.open(next, true)
-			status, answered = c.response(t)
+			c.openStream(next, true)
+			status, responseID = c.readResponse(t)
 		}
-		require.Equal(t, "200 after-"+id, status+" "+answered, "the request after %s", s.name)
+		require.Equal(t, "200 after-"+id, status+" "+responseID, "the request after %s", s.name)
 		_ = c.conn.Close() // the gateway may have closed it
 	}
 }
 
 // awaitHeaders waits until the service is reading the body. A route without streams sends nothing of a short body before its end.
-func (r *smuggledRoute) awaitHeaders(t *testing.T, id string) {
+func (r *routeUnderTest) awaitHeaders(t *testing.T, id string) {
 	if !r.streams {
 		return
 	}
 	select {
 	case <-r.service.arrival(id):
-	case <-time.After(limit):
+	case <-time.After(waitTimeout):
 		require.Fail(t, "the service did not get the beginning of the request")
 	}
 }
 
-func (r *smuggledRoute) check(t *testing.T, front security) {
-	byCase, reused, conns := make(map[string][]record), 0, make(map[int]bool)
+func (r *routeUnderTest) check(t *testing.T, front tlsMode) {
+	byCase, reused, conns := make(map[string][]recordedRequest), 0, make(map[int]bool)
 	for _, got := range r.service.finish() {
 		if got.request == nil {
 			t.Errorf("the service got bytes that are not a request: %v", got)
@@ -125,7 +125,7 @@ func (r *smuggledRoute) check(t *testing.T, front security) {
 		delete(byCase, "after-"+id)
 		t.Run(s.name, func(t *testing.T) {
 			for _, one := range slices.Concat(got, next) {
-				requireOneMeaning(t, one, front)
+				requireUnambiguous(t, one, front)
 			}
 			requireOutcome(t, s, r.statuses[i], got)
 			require.Len(t, next, 1)
@@ -141,7 +141,7 @@ func (r *smuggledRoute) check(t *testing.T, front security) {
 }
 
 // requireOutcome compares the client's status with what the service got.
-func requireOutcome(t *testing.T, s smuggle, status string, got []record) {
+func requireOutcome(t *testing.T, s smugglingCase, status string, got []recordedRequest) {
 	require.LessOrEqual(t, len(got), 1, "one stream became several requests")
 	require.Regexp(t, `^(200|4..|)$`, status)
 	whole := len(got) == 1 && got[0].err == nil
@@ -152,27 +152,27 @@ func requireOutcome(t *testing.T, s smuggle, status string, got []record) {
 	if s.want == admitted || status == "200" {
 		require.True(t, whole && status == "200", "status %q, and the service got %.400v", status, got)
 	}
-	if s.want == harmless && whole {
+	if s.want == refusedOrSanitized && whole {
 		require.Equal(t, "200", status, "the service got a request that the gateway refused")
 	}
 }
 
 var (
 	// strictHead is the request line and the headers, in the one form that all servers read alike.
-	strictHead = regexp.MustCompile(`^[A-Z]+ /[!-~]* HTTP/1\.1(\r\n[A-Za-z0-9-]+: [ -~]*)+$`)
-	bodyEnd    = regexp.MustCompile(`(?im)^(content-length|transfer-encoding):`)
-	hopByHop   = regexp.MustCompile(`(?im)^(connection|keep-alive|proxy-connection|upgrade|trailer):`)
-	hostLine   = regexp.MustCompile(`(?im)^host: [^\r]*`)
+	strictHead     = regexp.MustCompile(`^[A-Z]+ /[!-~]* HTTP/1\.1(\r\n[A-Za-z0-9-]+: [ -~]*)+$`)
+	framingHeader  = regexp.MustCompile(`(?im)^(content-length|transfer-encoding):`)
+	hopByHopHeader = regexp.MustCompile(`(?im)^(connection|keep-alive|proxy-connection|upgrade|trailer):`)
+	hostHeader     = regexp.MustCompile(`(?im)^host: [^\r]*`)
 )
 
-// requireOneMeaning checks the bytes of a request, without trusting the parser that found it.
-func requireOneMeaning(t *testing.T, got record, front security) {
+// requireUnambiguous checks the bytes of a request, without trusting the parser that found it.
+func requireUnambiguous(t *testing.T, got recordedRequest, front tlsMode) {
 	head, _, _ := strings.Cut(got.raw, "\r\n\r\n")
 	require.Regexp(t, strictHead, head)
-	require.Equal(t, []string{"Host: " + host}, hostLine.FindAllString(head, -1))
-	require.LessOrEqual(t, len(bodyEnd.FindAllString(head, -1)), 1, "the body has two ends: %q", head)
-	require.NotRegexp(t, hopByHop, head)
-	require.NotContains(t, got.raw, forged)
+	require.Equal(t, []string{"Host: " + testHost}, hostHeader.FindAllString(head, -1))
+	require.LessOrEqual(t, len(framingHeader.FindAllString(head, -1)), 1, "the body has two ends: %q", head)
+	require.NotRegexp(t, hopByHopHeader, head)
+	require.NotContains(t, got.raw, forgedMarker)
 	require.Empty(t, got.request.Trailer)
 	require.Equal(t, []string{front.scheme()}, got.request.Header["X-Forwarded-Proto"], "the connection decides this, and not :scheme")
 	if got.err != nil {

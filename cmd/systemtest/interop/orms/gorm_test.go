@@ -16,7 +16,7 @@ import (
 )
 
 func TestGORMQueries(t *testing.T) {
-	onBoth(t, func(t *testing.T, l *library) {
+	onBothEngines(t, func(t *testing.T, l *library) {
 		db := l.gorm.WithContext(t.Context())
 		ada := Author{Name: "ada", Books: []Book{{Title: "Notes", Price: "123456789012345678.91"}, {Title: "Letters", Price: "2.50"}}}
 		require.NoError(t, db.Create(&ada).Error)
@@ -43,50 +43,50 @@ func TestGORMQueries(t *testing.T) {
 	})
 }
 
-// join stores and announces an author in a transaction of GORM, which ends with a verdict.
-func (l *library) join(db *gorm.DB, name string, then func(tx *gorm.DB) error) error {
+// addAuthor stores and announces an author in a transaction of GORM, which ends with a verdict.
+func (l *library) addAuthor(db *gorm.DB, name string, then func(tx *gorm.DB) error) error {
 	return db.Transaction(func(tx *gorm.DB) error {
 		if err := tx.Create(&Author{Name: name}).Error; err != nil {
 			return err
 		}
-		if err := storage.InTx(tx.Statement.Context, tx.Statement.ConnPool, l.announce(name)); err != nil {
+		if err := storage.InTx(tx.Statement.Context, tx.Statement.ConnPool, l.publishJoined(name)); err != nil {
 			return err
 		}
 		return then(tx)
 	})
 }
 
-func keep(*gorm.DB) error   { return nil }
-func refuse(*gorm.DB) error { return errRefused }
+func commitTx(*gorm.DB) error   { return nil }
+func rollBackTx(*gorm.DB) error { return errRefused }
 
 func TestGORMTransactions(t *testing.T) {
-	onBoth(t, func(t *testing.T, l *library) {
+	onBothEngines(t, func(t *testing.T, l *library) {
 		for prefix, prepare := range map[string]bool{"": false, "prepared-": true} {
 			db := l.gorm.Session(&gorm.Session{Context: t.Context(), PrepareStmt: prepare})
-			require.ErrorIs(t, l.join(db, "rolled back", refuse), errRefused)
-			require.NoError(t, l.join(db, prefix+"a", func(tx *gorm.DB) error {
-				require.ErrorIs(t, l.join(tx, "rolled back inside", refuse), errRefused)
-				require.True(t, storage.IsUnique(l.join(tx, prefix+"a", keep)), "and the outer transaction goes on")
-				return l.join(tx, prefix+"b", keep)
+			require.ErrorIs(t, l.addAuthor(db, "rolled back", rollBackTx), errRefused)
+			require.NoError(t, l.addAuthor(db, prefix+"a", func(tx *gorm.DB) error {
+				require.ErrorIs(t, l.addAuthor(tx, "rolled back inside", rollBackTx), errRefused)
+				require.True(t, storage.IsUnique(l.addAuthor(tx, prefix+"a", commitTx)), "and the outer transaction goes on")
+				return l.addAuthor(tx, prefix+"b", commitTx)
 			}))
 		}
 
-		for _, verdict := range []error{errRefused, nil} {
+		for _, result := range []error{errRefused, nil} {
 			require.ErrorIs(t, storage.Transact(t.Context(), l.sql, func(ctx context.Context) error {
 				db := l.gorm.WithContext(ctx)
-				if err := l.join(db, "rolled back inside", refuse); !errors.Is(err, errRefused) {
+				if err := l.addAuthor(db, "rolled back inside", rollBackTx); !errors.Is(err, errRefused) {
 					return err
 				}
-				return errors.Join(db.Create(&Author{Name: "c"}).Error, l.announce("c")(ctx), l.join(db, "d", keep), verdict)
-			}), verdict)
+				return errors.Join(db.Create(&Author{Name: "c"}).Error, l.publishJoined("c")(ctx), l.addAuthor(db, "d", commitTx), result)
+			}), result)
 		}
 		l.requireJoined(t, "a", "b", "c", "d", "prepared-a", "prepared-b")
 	})
 }
 
-// TestGORMWritesAtOnce has no retry of its own. GORM gives each write a transaction of BeginTx, and on PostgreSQL these conflict.
-func TestGORMWritesAtOnce(t *testing.T) {
-	onBoth(t, func(t *testing.T, l *library) {
+// TestGORMConcurrentWrites has no retry of its own. GORM gives each write a transaction of BeginTx, and on PostgreSQL these conflict.
+func TestGORMConcurrentWrites(t *testing.T) {
+	onBothEngines(t, func(t *testing.T, l *library) {
 		db := l.gorm.WithContext(t.Context())
 		ada := Author{Name: "ada", Books: []Book{{Title: "Notes", Price: "0"}}}
 		require.NoError(t, db.Create(&ada).Error)

@@ -49,9 +49,9 @@ type Book struct {
 }
 
 var (
-	hasJoined = contract.Topic[string]{Name: "library.joined", Schema: 1,
+	joinedTopic = contract.Topic[string]{Name: "library.joined", Schema: 1,
 		Key: func(name string) string { return name }, Version: func(string) int64 { return 1 }}
-	greets = contract.Subscriber{Name: "library.greets", Topics: []contract.AnyTopic{hasJoined}}
+	greetingSubscriber = contract.Subscriber{Name: "library.greets", Topics: []contract.AnyTopic{joinedTopic}}
 
 	errRefused = errors.New("refused")
 )
@@ -64,22 +64,22 @@ type library struct {
 	sqlx   *sqlx.DB
 	outbox *events.Outbox
 
-	mu    sync.Mutex
-	heard []string
+	mu           sync.Mutex
+	handledNames []string
 }
 
 func (l *library) subscriptions(db *storage.DB, g *gorm.DB, x *sqlx.DB, outbox *events.Outbox) []events.Subscription {
 	l.sql, l.gorm, l.sqlx, l.outbox = storage.SQL(db), g, x, outbox
-	return []events.Subscription{events.Subscribe(greets, events.On(hasJoined, func(ctx context.Context, name string) error {
+	return []events.Subscription{events.Subscribe(greetingSubscriber, events.On(joinedTopic, func(ctx context.Context, name string) error {
 		l.mu.Lock()
 		defer l.mu.Unlock()
-		l.heard = append(l.heard, name)
+		l.handledNames = append(l.handledNames, name)
 		return g.WithContext(ctx).Model(&Author{}).Where("name = ?", name).Update("greeted", true).Error
 	}))}
 }
 
-// onBoth runs a test on a file, where write functions run twice, and on PostgreSQL.
-func onBoth(t *testing.T, test func(*testing.T, *library)) {
+// onBothEngines runs a test on a file, where write functions run twice, and on PostgreSQL.
+func onBothEngines(t *testing.T, test func(*testing.T, *library)) {
 	t.Helper()
 	t.Parallel()
 	strict := modulestest.Modes()[1]
@@ -88,8 +88,8 @@ func onBoth(t *testing.T, test func(*testing.T, *library)) {
 			t.Parallel()
 			l := &library{}
 			l.node = modulestest.Start(t, mode, []modules.Module{{
-				Name: "library", Subscribers: []contract.Subscriber{greets},
-				Contract: contract.Contract{Module: "library", Topics: []contract.AnyTopic{hasJoined}},
+				Name: "library", Subscribers: []contract.Subscriber{greetingSubscriber},
+				Contract: contract.Contract{Module: "library", Topics: []contract.AnyTopic{joinedTopic}},
 				Offer: fx.Options(
 					modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
 					fx.Provide(newGORM, newSQLX, fx.Private),
@@ -100,9 +100,9 @@ func onBoth(t *testing.T, test func(*testing.T, *library)) {
 	}
 }
 
-// announce returns a function that announces an author.
-func (l *library) announce(name string) func(context.Context) error {
-	return func(ctx context.Context) error { return l.outbox.Publish(ctx, hasJoined.Fact(name)) }
+// publishJoined returns a function that announces an author.
+func (l *library) publishJoined(name string) func(context.Context) error {
+	return func(ctx context.Context) error { return l.outbox.Publish(ctx, joinedTopic.Fact(name)) }
 }
 
 // requireJoined requires that exactly these authors were stored, announced and greeted.
@@ -116,5 +116,5 @@ func (l *library) requireJoined(t *testing.T, names ...string) {
 	defer l.mu.Unlock()
 	require.Equal(t, names, stored)
 	require.Equal(t, names, greeted)
-	require.Equal(t, names, slices.Compact(slices.Sorted(slices.Values(l.heard)))) // a handler may run again
+	require.Equal(t, names, slices.Compact(slices.Sorted(slices.Values(l.handledNames)))) // a handler may run again
 }

@@ -14,7 +14,7 @@ import (
 )
 
 func TestSQLXQueries(t *testing.T) {
-	onBoth(t, func(t *testing.T, l *library) {
+	onBothEngines(t, func(t *testing.T, l *library) {
 		ctx, db := t.Context(), l.sqlx
 		at := time.Date(1843, 9, 1, 12, 0, 0, 123456000, time.FixedZone("", 3600))
 		res, err := db.NamedExecContext(ctx, `INSERT INTO authors (name, created_at) VALUES (:name, :created_at)`,
@@ -48,10 +48,10 @@ func TestSQLXQueries(t *testing.T) {
 }
 
 func TestSQLXTransactions(t *testing.T) {
-	onBoth(t, func(t *testing.T, l *library) {
+	onBothEngines(t, func(t *testing.T, l *library) {
 		join := func(ctx context.Context, tx *sqlx.Tx, name string, end func(*sqlx.Tx) error) error {
 			_, err := tx.NamedExec(`INSERT INTO authors (name) VALUES (:name)`, Author{Name: name})
-			return errors.Join(err, storage.InTx(ctx, tx, l.announce(name)), end(tx))
+			return errors.Join(err, storage.InTx(ctx, tx, l.publishJoined(name)), end(tx))
 		}
 		for name, end := range map[string]func(*sqlx.Tx) error{"a": (*sqlx.Tx).Commit, "rolled back": (*sqlx.Tx).Rollback} {
 			tx, err := l.sqlx.Beginx()

@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// retryFor is how long a customer retries a request. On a busy machine, several outages in a row take more than a minute.
-const retryFor = 5 * time.Minute
+// retryTimeout is how long a customer retries a request. On a busy machine, several outages in a row take more than a minute.
+const retryTimeout = 5 * time.Minute
 
 // customer orders from a shop, parts of which may be down.
 type customer struct {
@@ -21,8 +21,8 @@ type customer struct {
 	url, token string
 }
 
-// placed is an order as a customer sees it.
-type placed struct {
+// placedOrder is an order as a customer sees it.
+type placedOrder struct {
 	ID, Status string
 	Total      int64
 }
@@ -32,18 +32,18 @@ func signUp(t *testing.T, url string) *customer {
 	t.Helper()
 	c := &customer{t: t, url: url}
 	account := map[string]string{"name": "Ada", "email": "ada@example.com", "password": "correct horse"}
-	require.Equal(t, http.StatusCreated, c.ask("POST", "/users", "", account, nil))
+	require.Equal(t, http.StatusCreated, c.request("POST", "/users", "", account, nil))
 	var session struct {
 		Token string `json:"access_token"`
 	}
 	delete(account, "name")
-	require.Equal(t, http.StatusCreated, c.ask("POST", "/sessions", "", account, &session))
+	require.Equal(t, http.StatusCreated, c.request("POST", "/sessions", "", account, &session))
 	c.token = session.Token
 	return c
 }
 
-// ask returns 0 where the shop does not answer. key may be empty.
-func (c *customer) ask(method, path, key string, body, out any) int {
+// request returns 0 where the shop does not answer. key may be empty.
+func (c *customer) request(method, path, key string, body, out any) int {
 	c.t.Helper()
 	text, err := json.Marshal(body)
 	require.NoError(c.t, err)
@@ -68,20 +68,20 @@ func (c *customer) ask(method, path, key string, body, out any) int {
 	return resp.StatusCode
 }
 
-// order places an order, and repeats it until it is answered.
-func (c *customer) order(key string, price int) placed {
+// placeOrder places an order, and repeats it until it is answered.
+func (c *customer) placeOrder(key string, price int) placedOrder {
 	c.t.Helper()
-	var o placed
+	var o placedOrder
 	item := map[string]any{"sku": "book", "quantity": 1, "unit_price": price}
 	body := map[string]any{"currency": "EUR", "items": []any{item}}
-	require.Eventually(c.t, func() bool { return c.ask("POST", "/orders", key, body, &o) == http.StatusCreated }, retryFor, 5*time.Millisecond)
+	require.Eventually(c.t, func() bool { return c.request("POST", "/orders", key, body, &o) == http.StatusCreated }, retryTimeout, 5*time.Millisecond)
 	return o
 }
 
-// orders returns the first 200 orders of the customer.
-func (c *customer) orders() []placed {
+// listOrders returns the first 200 orders of the customer.
+func (c *customer) listOrders() []placedOrder {
 	c.t.Helper()
-	var page struct{ Items []placed }
-	require.Eventually(c.t, func() bool { return c.ask("GET", "/orders?limit=200", "", nil, &page) == http.StatusOK }, retryFor, 5*time.Millisecond)
+	var page struct{ Items []placedOrder }
+	require.Eventually(c.t, func() bool { return c.request("GET", "/orders?limit=200", "", nil, &page) == http.StatusOK }, retryTimeout, 5*time.Millisecond)
 	return page.Items
 }

@@ -16,9 +16,9 @@ import (
 	"shop/bank"
 )
 
-// steps are where a payment can be cut off: before and after each request to the bank, and while the module order is asked to change the
+// paymentSteps are where a payment can be cut off: before and after each request to the bank, and while the module order is asked to change the
 // order.
-var steps = []string{
+var paymentSteps = []string{
 	"before reserve", "after reserve", "confirm or cancel", "before capture", "after capture", "before release", "after release",
 }
 
@@ -27,14 +27,14 @@ var steps = []string{
 func TestKilledWhilePaying(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
-	kills, where := len(steps), placements()
+	kills, where := len(paymentSteps), placements()
 	if testenv.Proving() {
 		kills *= 2 // the second kill at each step hits any node
 	} else {
 		where = [][][]string{where[0], where[2]}
 	}
 	for _, groups := range where {
-		t.Run(nameOf(groups), func(t *testing.T) {
+		t.Run(placementName(groups), func(t *testing.T) {
 			t.Parallel()
 			killWhilePaying(t, groups, kills)
 		})
@@ -42,40 +42,40 @@ func TestKilledWhilePaying(t *testing.T) {
 }
 
 func killWhilePaying(t *testing.T, groups [][]string, kills int) {
-	a := &assassin{}
-	b := &bank.Bank{MaxAmount: most, InjectFault: a.watch}
+	a := &nodeKiller{}
+	b := &bank.Bank{MaxAmount: bankLimit, InjectFault: a.onBankRequest}
 	server := httptest.NewServer(b)
 	defer server.Close()
-	shop := open(t, server.URL, groups)
-	me := signUp(t, shop.url)
+	shop := startShop(t, server.URL, groups)
+	buyer := signUp(t, shop.url)
 	payment := slices.IndexFunc(groups, func(g []string) bool { return slices.Contains(g, "payment") })
 	began := time.Now()
 	for i := range kills {
 		victim := payment
-		if i/len(steps)%2 == 1 {
+		if i/len(paymentSteps)%2 == 1 {
 			victim = rand.IntN(len(groups))
 		}
-		struck := a.wait(steps[i%len(steps)], shop.nodes[victim].Kill)
+		killed := a.arm(paymentSteps[i%len(paymentSteps)], shop.nodes[victim].Kill)
 		var shopping sync.WaitGroup
 		shopping.Go(func() {
-			me.order(fmt.Sprintf("paid-%d", i), rand.IntN(most))
-			me.order(fmt.Sprintf("refused-%d", i), most+1)
-			o := me.order(fmt.Sprintf("cancelled-%d", i), rand.IntN(most))
-			me.ask("POST", "/orders/"+o.ID+"/cancel", "", nil, nil) // it may be too late
+			buyer.placeOrder(fmt.Sprintf("paid-%d", i), rand.IntN(bankLimit))
+			buyer.placeOrder(fmt.Sprintf("refused-%d", i), bankLimit+1)
+			o := buyer.placeOrder(fmt.Sprintf("cancelled-%d", i), rand.IntN(bankLimit))
+			buyer.request("POST", "/orders/"+o.ID+"/cancel", "", nil, nil) // it may be too late
 		})
 		select {
-		case <-struck:
+		case <-killed:
 		case <-time.After(time.Minute):
-			require.FailNow(t, "no payment comes to this step", steps[i%len(steps)])
+			require.FailNow(t, "no payment comes to this step", paymentSteps[i%len(paymentSteps)])
 		}
 		shop.launch(victim)
 		shopping.Wait()
 	}
 	took := time.Since(began)
-	shop.settled()
+	shop.awaitAllEffects()
 
 	charged := 0
-	orders := me.orders()
+	orders := buyer.listOrders()
 	payments := b.Payments()
 	for _, o := range orders {
 		p := payments[o.ID]
@@ -93,38 +93,38 @@ func killWhilePaying(t *testing.T, groups [][]string, kills int) {
 	require.Len(t, orders, 3*kills)
 	require.Len(t, payments, len(orders), "the bank has money of no order")
 	t.Logf("%d orders over %d kills in %s: %d paid once, %d cancelled and not paid", len(orders), kills, took.Round(time.Second), charged, len(orders)-charged)
-	shop.close()
+	shop.stop()
 }
 
-// assassin kills a node when a payment comes to a step.
-type assassin struct {
+// nodeKiller kills a node when a payment comes to a step.
+type nodeKiller struct {
 	mu     sync.Mutex
 	step   string
 	kill   func()
-	struck chan struct{}
+	killed chan struct{}
 }
 
-// wait has the next payment that comes to a step be the signal.
-func (a *assassin) wait(step string, kill func()) (struck <-chan struct{}) {
+// arm has the next payment that comes to a step be the signal.
+func (a *nodeKiller) arm(step string, kill func()) (killed <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	a.step, a.kill, a.struck = step, kill, make(chan struct{})
-	return a.struck
+	a.step, a.kill, a.killed = step, kill, make(chan struct{})
+	return a.killed
 }
 
-func (a *assassin) watch(when, what, _ string) int {
+func (a *nodeKiller) onBankRequest(when, what, _ string) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	switch {
 	case a.step == when+" "+what:
 		a.kill()
-		close(a.struck)
+		close(a.killed)
 		a.step = ""
 	case a.step == "confirm or cancel" && when == "after" && what == "reserve":
-		kill, struck := a.kill, a.struck
+		kill, killed := a.kill, a.killed
 		time.AfterFunc(time.Duration(rand.IntN(5000))*time.Microsecond, func() { // it has the answer by then
 			kill()
-			close(struck)
+			close(killed)
 		})
 		a.step = ""
 	}

@@ -15,13 +15,13 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// groupings are all ways to put the names into groups.
-func groupings(names []string) [][][]string {
+// partitions are all ways to put the names into groups.
+func partitions(names []string) [][][]string {
 	if len(names) == 0 {
 		return [][][]string{nil}
 	}
 	var out [][][]string
-	for _, rest := range groupings(names[1:]) {
+	for _, rest := range partitions(names[1:]) {
 		out = append(out, append([][]string{{names[0]}}, rest...))
 		for i := range rest {
 			with := slices.Clone(rest)
@@ -44,7 +44,7 @@ func placements() [][][]string {
 			apart,
 		}
 	}
-	all := groupings([]string{"gateway", "order", "payment", "user"})
+	all := partitions([]string{"gateway", "order", "payment", "user"})
 	for _, groups := range all {
 		for i, group := range groups {
 			if slices.Contains(group, "gateway") {
@@ -55,7 +55,7 @@ func placements() [][][]string {
 	return append(all, apart)
 }
 
-func nameOf(groups [][]string) string {
+func placementName(groups [][]string) string {
 	var parts []string
 	for _, g := range groups {
 		parts = append(parts, strings.Join(g, "+"))
@@ -64,8 +64,8 @@ func nameOf(groups [][]string) string {
 	return strings.Join(parts, " ")
 }
 
-// fleet is a shop on one or several nodes. Each node keeps its ports when it is started again.
-type fleet struct {
+// shopCluster is a shop on one or several nodes. Each node keeps its ports when it is started again.
+type shopCluster struct {
 	t       *testing.T
 	program nodetest.Program
 	dir     string
@@ -74,10 +74,10 @@ type fleet struct {
 	url     string
 }
 
-// open starts a node for each group of modules, beside a bank.
-func open(t *testing.T, bank string, groups [][]string) *fleet {
+// startShop starts a node for each group of modules, beside a bank.
+func startShop(t *testing.T, bank string, groups [][]string) *shopCluster {
 	t.Helper()
-	f := &fleet{t: t, program: nodetest.Build(t, "docs/examples/shop"), dir: t.TempDir(), nodes: make([]*nodetest.Node, len(groups))}
+	f := &shopCluster{t: t, program: nodetest.Build(t, "docs/examples/shop"), dir: t.TempDir(), nodes: make([]*nodetest.Node, len(groups))}
 	file := filepath.Join(t.TempDir(), "shop.yaml")
 	settings := fmt.Sprintf("payment: {bank: '%s'}\ndelivery: {retry: '10ms, 20ms, 50ms, 100ms, 200ms, 500ms'}\n", bank)
 	require.NoError(t, os.WriteFile(file, []byte(settings), 0o600))
@@ -102,19 +102,19 @@ func open(t *testing.T, bank string, groups [][]string) *fleet {
 	return f
 }
 
-func (f *fleet) launch(i int) *nodetest.Node {
+func (f *shopCluster) launch(i int) *nodetest.Node {
 	f.nodes[i] = f.program.Launch(f.t, f.dir, f.args[i]...)
 	return f.nodes[i]
 }
 
-func (f *fleet) awaitReady() {
+func (f *shopCluster) awaitReady() {
 	for _, n := range f.nodes {
 		n.AwaitReady()
 	}
 }
 
-// close requires that all nodes stop without an error.
-func (f *fleet) close() {
+// stop requires that all nodes stop without an error.
+func (f *shopCluster) stop() {
 	f.t.Helper()
 	for _, n := range f.nodes {
 		n.Signal(os.Interrupt)
@@ -124,24 +124,24 @@ func (f *fleet) close() {
 	}
 }
 
-// settled returns when every event has had its effect. An effect on one node can be an event on another, so it repeats until the
+// awaitAllEffects returns when every event has had its effect. An effect on one node can be an event on another, so it repeats until the
 // counts of events stay the same.
-func (f *fleet) settled() {
+func (f *shopCluster) awaitAllEffects() {
 	f.t.Helper()
 	f.awaitReady()
 	for {
-		before := f.announced()
+		before := f.countEvents()
 		for _, n := range f.nodes {
 			n.AwaitEventsDelivered()
 		}
-		if maps.Equal(before, f.announced()) {
+		if maps.Equal(before, f.countEvents()) {
 			return
 		}
 	}
 }
 
-// announced counts the events of all nodes by topic, subscriber and state.
-func (f *fleet) announced() map[string]int {
+// countEvents counts the events of all nodes by topic, subscriber and state.
+func (f *shopCluster) countEvents() map[string]int {
 	f.t.Helper()
 	counts := make(map[string]int)
 	for _, n := range f.nodes {

@@ -16,11 +16,11 @@ import (
 	"shop/bank"
 )
 
-// most is what the tests' banks pay for an order.
-const most = 900
+// bankLimit is what the tests' banks pay for an order.
+const bankLimit = 900
 
-// story is what came of a journey: what the customer was told in the end, the events by topic, and what the bank knows.
-type story struct {
+// scenarioResult is what came of a journey: what the customer was told in the end, the events by topic, and what the bank knows.
+type scenarioResult struct {
 	orders   []string
 	events   map[string]int
 	payments []bank.Payment
@@ -31,32 +31,32 @@ func TestPlacements(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
 	var mu sync.Mutex
-	stories := make(map[string]story)
+	results := make(map[string]scenarioResult)
 	t.Run("all", func(t *testing.T) {
 		for _, groups := range placements() {
-			t.Run(nameOf(groups), func(t *testing.T) {
+			t.Run(placementName(groups), func(t *testing.T) {
 				t.Parallel()
-				s := travel(t, groups)
+				s := runScenario(t, groups)
 				mu.Lock()
 				defer mu.Unlock()
-				stories[nameOf(groups)] = s
+				results[placementName(groups)] = s
 			})
 		}
 	})
-	want := stories["gateway+order+payment+registry+user"]
+	want := results["gateway+order+payment+registry+user"]
 	require.Len(t, want.orders, 4)
-	for name, s := range stories {
+	for name, s := range results {
 		require.Equal(t, want, s, name)
 	}
 }
 
-func travel(t *testing.T, groups [][]string) (s story) {
-	m := &mood{}
-	b := &bank.Bank{MaxAmount: most, InjectFault: m.answer}
+func runScenario(t *testing.T, groups [][]string) (s scenarioResult) {
+	m := &bankDelays{}
+	b := &bank.Bank{MaxAmount: bankLimit, InjectFault: m.onBankRequest}
 	server := httptest.NewServer(b)
 	defer server.Close()
-	shop := open(t, server.URL, groups)
-	me := signUp(t, shop.url)
+	shop := startShop(t, server.URL, groups)
+	buyer := signUp(t, shop.url)
 
 	var ids []string
 	for i, change := range []struct {
@@ -66,28 +66,28 @@ func travel(t *testing.T, groups [][]string) (s story) {
 		begin func()
 		end   func(id string)
 	}{
-		{price: most, state: "confirmed"},
-		{price: most + 1, state: "cancelled"},
-		{price: 200, state: "cancelled", begin: m.close, end: func(id string) {
-			require.Equal(t, http.StatusOK, me.ask("POST", "/orders/"+id+"/cancel", "", nil, nil))
-			m.open()
+		{price: bankLimit, state: "confirmed"},
+		{price: bankLimit + 1, state: "cancelled"},
+		{price: 200, state: "cancelled", begin: m.blockReservations, end: func(id string) {
+			require.Equal(t, http.StatusOK, buyer.request("POST", "/orders/"+id+"/cancel", "", nil, nil))
+			m.unblockReservations()
 		}},
-		{price: 300, state: "confirmed", begin: m.hang},
+		{price: 300, state: "confirmed", begin: m.holdResponsesUntilRetry},
 	} {
 		if change.begin != nil {
 			change.begin()
 		}
-		id := me.order(fmt.Sprint(i), change.price).ID
+		id := buyer.placeOrder(fmt.Sprint(i), change.price).ID
 		if change.end != nil {
 			change.end(id)
 		}
-		shop.settled()
+		shop.awaitAllEffects()
 		var o map[string]any
-		require.Equal(t, http.StatusOK, me.ask("GET", "/orders/"+id, "", nil, &o))
+		require.Equal(t, http.StatusOK, buyer.request("GET", "/orders/"+id, "", nil, &o))
 		require.Equal(t, change.state, o["status"])
 		text, err := json.Marshal(o)
 		require.NoError(t, err)
-		s.orders = append(s.orders, varying.ReplaceAllString(string(text), "…"))
+		s.orders = append(s.orders, idsAndTimes.ReplaceAllString(string(text), "…"))
 		ids = append(ids, id)
 	}
 	for _, id := range ids {
@@ -95,64 +95,64 @@ func travel(t *testing.T, groups [][]string) (s story) {
 	}
 	require.Len(t, b.Payments(), len(ids), "the bank knows of nothing else")
 	require.Equal(t, []int{1, 0, 0, 1}, []int{s.payments[0].Charges, s.payments[1].Charges, s.payments[2].Charges, s.payments[3].Charges})
-	s.events = shop.announced()
-	shop.close()
+	s.events = shop.countEvents()
+	shop.stop()
 	return s
 }
 
-// varying are ids and times.
-var varying = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d{4}-\d\d-\d\dT[0-9:.]+Z`)
+// idsAndTimes are ids and times.
+var idsAndTimes = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d{4}-\d\d-\d\dT[0-9:.]+Z`)
 
-// mood is how a bank behaves for a time.
-type mood struct {
+// bankDelays is how a bank behaves for a time.
+type bankDelays struct {
 	mu sync.Mutex
-	// closed is there while the bank takes its time with reservations.
-	closed chan struct{}
-	// hangs says that a request is answered when it comes again: then both are. first are those that came once.
-	hangs bool
-	first map[string]chan struct{}
+	// reservationsBlocked is there while the bank takes its time with reservations.
+	reservationsBlocked chan struct{}
+	// holdUntilRetry says that a request is answered when it comes again: then both are. first are those that came once.
+	holdUntilRetry bool
+	heldRequests   map[string]chan struct{}
 }
 
-func (m *mood) close() {
+func (m *bankDelays) blockReservations() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.closed = make(chan struct{})
+	m.reservationsBlocked = make(chan struct{})
 }
 
-func (m *mood) open() {
+func (m *bankDelays) unblockReservations() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	close(m.closed)
-	m.closed = nil
+	close(m.reservationsBlocked)
+	m.reservationsBlocked = nil
 }
 
-func (m *mood) hang() {
+func (m *bankDelays) holdResponsesUntilRetry() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	m.hangs, m.first = true, make(map[string]chan struct{})
+	m.holdUntilRetry, m.heldRequests = true, make(map[string]chan struct{})
 }
 
-func (m *mood) answer(when, what, order string) int {
-	if wait := m.waits(when, what, order); wait != nil {
+func (m *bankDelays) onBankRequest(when, what, order string) int {
+	if wait := m.waitChannel(when, what, order); wait != nil {
 		<-wait
 	}
 	return 0
 }
 
-// waits returns what a request waits for, nil for nothing.
-func (m *mood) waits(when, what, order string) <-chan struct{} {
+// waitChannel returns what a request waits for, nil for nothing.
+func (m *bankDelays) waitChannel(when, what, order string) <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if when == "before" && what == "reserve" && m.closed != nil {
-		return m.closed
+	if when == "before" && what == "reserve" && m.reservationsBlocked != nil {
+		return m.reservationsBlocked
 	}
-	if when == "before" || !m.hangs {
+	if when == "before" || !m.holdUntilRetry {
 		return nil
 	}
-	again := m.first[what+order]
+	again := m.heldRequests[what+order]
 	if again == nil {
 		again = make(chan struct{})
-		m.first[what+order] = again
+		m.heldRequests[what+order] = again
 		return again
 	}
 	select {

@@ -13,28 +13,28 @@ import (
 	"shop/bank"
 )
 
-// TestRestoreNamesPayment restores order from before ten orders that the bank has charged. The operator is told so, also beforehand.
-func TestRestoreNamesPayment(t *testing.T) {
+// TestRestoreWarnsAboutCharges restores order from before ten orders that the bank has charged. The operator is told so, also beforehand.
+func TestRestoreWarnsAboutCharges(t *testing.T) {
 	t.Parallel()
-	server := httptest.NewServer(&bank.Bank{MaxAmount: most})
+	server := httptest.NewServer(&bank.Bank{MaxAmount: bankLimit})
 	defer server.Close()
-	shop := open(t, server.URL, [][]string{{"gateway", "order", "payment", "registry", "user"}})
+	shop := startShop(t, server.URL, [][]string{{"gateway", "order", "payment", "registry", "user"}})
 	dir, early, late := shop.dir, filepath.Join(t.TempDir(), "early"), filepath.Join(t.TempDir(), "late")
-	enter := func(dir string, args ...string) string {
+	runCommand := func(dir string, args ...string) string {
 		t.Helper()
 		out, err := shop.program.Command(append(args, "--config", "none", "--data-dir", dir)...).CombinedOutput()
 		require.NoError(t, err, "%s", out)
 		return string(out)
 	}
-	me := signUp(t, shop.url)
-	me.order("first", 100)
-	shop.settled()
-	enter(dir, "backup", "--to", early)
+	buyer := signUp(t, shop.url)
+	buyer.placeOrder("first", 100)
+	shop.awaitAllEffects()
+	runCommand(dir, "backup", "--to", early)
 	for i := range 10 {
-		me.order(strconv.Itoa(i), 100)
+		buyer.placeOrder(strconv.Itoa(i), 100)
 	}
-	shop.settled()
-	enter(dir, "backup", "--to", late)
+	shop.awaitAllEffects()
+	runCommand(dir, "backup", "--to", late)
 	shop.nodes[0].Kill()
 
 	page, err := os.ReadFile(filepath.Join("..", "..", "..", "..", "docs", "backups.md"))
@@ -43,10 +43,10 @@ func TestRestoreNamesPayment(t *testing.T) {
 	const stays = charged + "  It CANNOT be corrected: the effects of such events stay, in its data and outside the program. Check them yourself.\n"
 	require.Contains(t, string(page), stays)
 
-	require.Contains(t, enter(dir, "restore", "--from", early, "--only", "order", "--dry-run"), "payment.limits has handled up to 10 events of order")
-	require.NotContains(t, enter(dir, "restore", "--from", late, "--only", "order", "--dry-run"), "has handled")
-	require.Contains(t, enter(dir, "restore", "--from", early, "--dry-run"), charged+"  Its own data goes back with the backup. What it did outside")
-	elsewhere := enter(t.TempDir(), "restore", "--from", early, "--only", "order")
+	require.Contains(t, runCommand(dir, "restore", "--from", early, "--only", "order", "--dry-run"), "payment.limits has handled up to 10 events of order")
+	require.NotContains(t, runCommand(dir, "restore", "--from", late, "--only", "order", "--dry-run"), "has handled")
+	require.Contains(t, runCommand(dir, "restore", "--from", early, "--dry-run"), charged+"  Its own data goes back with the backup. What it did outside")
+	elsewhere := runCommand(t.TempDir(), "restore", "--from", early, "--only", "order")
 	require.Regexp(t, `payment.charges may have handled .* has no file of payment; .* on a database server.\n  It CANNOT be corrected`, elsewhere)
 	require.Regexp(t, `user.orders may have handled .*\n  It will be corrected`, elsewhere)
 
@@ -55,12 +55,12 @@ func TestRestoreNamesPayment(t *testing.T) {
 		Events     int
 		Corrected  bool
 	}
-	var told struct {
+	var report struct {
 		Ahead []subscriber `json:"subscribers_ahead"`
 	}
-	require.NoError(t, json.Unmarshal([]byte(enter(dir, "restore", "--from", early, "--only", "order", "--dry-run", "-o", "json")), &told))
-	require.ElementsMatch(t, []subscriber{{"payment.charges", 10, false}, {"payment.limits", 10, false}, {"user.orders", 20, true}}, told.Ahead)
+	require.NoError(t, json.Unmarshal([]byte(runCommand(dir, "restore", "--from", early, "--only", "order", "--dry-run", "-o", "json")), &report))
+	require.ElementsMatch(t, []subscriber{{"payment.charges", 10, false}, {"payment.limits", 10, false}, {"user.orders", 20, true}}, report.Ahead)
 	for _, how := range []string{"--dry-run", "--replace"} {
-		require.Contains(t, enter(dir, "restore", "--from", early, "--only", "order", how), stays)
+		require.Contains(t, runCommand(dir, "restore", "--from", early, "--only", "order", how), stays)
 	}
 }
