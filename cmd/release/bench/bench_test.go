@@ -7,11 +7,12 @@ import (
 	"time"
 )
 
+// userCount is the number of users in each measured system.
 const userCount = 2000
 
 var clusterSizes = []int{1, 3, 6}
 
-// holonOnly leaves out the systems that holon is compared with, to tune it.
+// holonOnly skips the systems that holon is compared with. This saves time while tuning holon.
 var holonOnly = os.Getenv("HOLON_BENCH_ALONE") != ""
 
 // systemStarter starts a system for one measurement.
@@ -31,7 +32,8 @@ func peerStarter(newRoute routeFactory) systemStarter {
 
 func sqliteStarter(t testing.TB, _ *postgresServer) *system { return startHolonOnSQLite(t, userCount) }
 
-// comparisonRound returns a round that measures one system, and then the others that its rate is compared with.
+// comparisonRound returns a function that runs one round of a benchmark. A round measures the first system, then each of the others,
+// and adds the ratios between them.
 func comparisonRound(b *testing.B, measure func(testing.TB, *system, time.Duration) figures, d time.Duration, operation string,
 	first systemStarter, others map[string]systemStarter,
 ) func() figures {
@@ -50,7 +52,8 @@ func comparisonRound(b *testing.B, measure func(testing.TB, *system, time.Durati
 	}
 }
 
-// BenchmarkOrders measures the finished orders of one node on PostgreSQL, beside the peer and beside one node on files.
+// BenchmarkOrders measures finished orders per second for one node on PostgreSQL. It compares them with the peer program and with one
+// node on SQLite.
 func BenchmarkOrders(b *testing.B) {
 	row := func(name string, newRoute routeFactory, others map[string]systemStarter) {
 		b.Run(name, func(b *testing.B) {
@@ -65,13 +68,13 @@ func BenchmarkOrders(b *testing.B) {
 	row("pgbouncer", pgBouncerRoute, map[string]systemStarter{"direct": holonStarter(1, loopbackRoute)})
 }
 
-// BenchmarkReads reads users from one node and from the peer, with a delay to the server.
+// BenchmarkReads compares how many users per second one node and the peer program can read, with network delay to PostgreSQL.
 func BenchmarkReads(b *testing.B) {
 	reportMedians(b, 5, comparisonRound(b, measureReads, loadDuration(b, 3), "read", holonStarter(1, delayedRoute), map[string]systemStarter{"peer": peerStarter(delayedRoute)}),
 		"reads/s", "peer-reads/s", "x-peer", "x-peer-by-cpu", "delay-ms", "peer-delay-ms")
 }
 
-// BenchmarkSustained keeps clusters at full load for a minute, with a delay to the server.
+// BenchmarkSustained keeps clusters at full load for a minute, with network delay to PostgreSQL.
 func BenchmarkSustained(b *testing.B) {
 	for _, nodes := range clusterSizes {
 		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {
@@ -81,7 +84,7 @@ func BenchmarkSustained(b *testing.B) {
 	}
 }
 
-// BenchmarkHandler has a handler that reads and then writes a row work off a backlog, with a delay to the server.
+// BenchmarkHandler measures how fast a read-then-write event handler processes a backlog, with network delay to PostgreSQL.
 func BenchmarkHandler(b *testing.B) {
 	for _, accounts := range []int{userCount, 1} {
 		for _, nodes := range []int{1, 3} {
@@ -97,7 +100,7 @@ func BenchmarkHandler(b *testing.B) {
 	}
 }
 
-// BenchmarkIdle counts the statements of clusters that get no requests.
+// BenchmarkIdle counts the SQL statements of clusters that receive no requests.
 func BenchmarkIdle(b *testing.B) {
 	for _, nodes := range clusterSizes {
 		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {

@@ -11,7 +11,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestMeasurementCounts measures briefly, and checks the counts that do not depend on the machine's speed.
+// TestMeasurementCounts runs short measurements, and checks the counts that do not depend on the machine's speed.
 func TestMeasurementCounts(t *testing.T) {
 	testenv.SkipIfShort(t)
 	const brief = 200 * time.Millisecond
@@ -25,12 +25,13 @@ func TestMeasurementCounts(t *testing.T) {
 		t.Parallel()
 		require.Positive(t, measureOrders(t, startHolonOnSQLite(t, cfg.users), brief)["orders/s"])
 	})
-	// The server counts the statements of all its databases together, so these take turns.
+	// PostgreSQL counts the statements of all its databases together, so these subtests cannot run in parallel.
 	t.Run("peer's orders", func(t *testing.T) {
 		s := startPeer(t, pg, cfg)
 		f := measureOrders(t, s, brief)
 		require.InDelta(t, s.numberQuery(t, "SELECT count(*) FROM orders")(), s.countEffects(), 0)
-		// BEGIN, key, order, job, COMMIT and the effect; River adds a little for each batch.
+		// The six statements are BEGIN, the idempotency key, the order, the job, COMMIT and the job's update. River adds a few for
+		// each batch.
 		require.GreaterOrEqual(t, f["statements/order"], 6.0)
 		require.GreaterOrEqual(t, f["round-trips/order"], 6.0)
 	})
@@ -43,7 +44,8 @@ func TestMeasurementCounts(t *testing.T) {
 	})
 }
 
-// checkPeer checks that the peer does the work that makes it a fair one, and that the benchmarks notice wrong sums.
+// checkPeer checks that the comparison is fair: the peer program verifies tokens, honours idempotency keys and counts each order once.
+// It also checks that checkSums detects wrong totals.
 func checkPeer(t *testing.T, s *system) {
 	driver := warmUp(t, s)
 	once := func(send func(*client) error) error {
@@ -54,7 +56,7 @@ func checkPeer(t *testing.T, s *system) {
 		var placed struct{ ID string }
 		require.NoError(t, once(func(c *client) error {
 			err := c.post("/orders", "Authorization: Bearer "+ada.token+"\r\nIdempotency-Key: 1\r\n", body, want)
-			_ = json.Unmarshal(c.body.Bytes(), &placed) // a refusal has no id
+			_ = json.Unmarshal(c.body.Bytes(), &placed) // an error response has no ID
 			return err
 		}))
 		return placed.ID

@@ -1,5 +1,10 @@
-// Package bench holds no code but benchmarks: the real binary on a PostgreSQL server, beside itself on files and beside the
-// program in ./peer. It runs on Linux.
+// Package bench measures the throughput of the real holon binary on PostgreSQL. It compares the result with holon on SQLite, and with
+// the program in ./peer, which does the same work without holon. The package has only benchmarks and their test, and needs Linux and
+// an installed PostgreSQL. Run it in this folder:
 //
+//	go test -run '^$' -bench . -timeout 1h
+//
+// The benchmarks are in bench_test.go. Each starts a system (systems_test.go), puts load on it (load_generator_test.go), and records
+// the CPU time and SQL statements that it uses (resource_usage_test.go). A summary table is printed at the end (report_test.go).
 // docs/performance.md describes the method and the environment variables.
 package bench

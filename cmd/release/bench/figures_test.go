@@ -12,8 +12,8 @@ import (
 // figures are the results of a measurement, by unit.
 type figures map[string]float64
 
-// addComparison adds the figures of another system under its name, and how many times as many operations these figures have: in a second,
-// and in a second of the CPU time of nodes and server. The second ratio leaves out what the client and the delay cost.
+// addComparison adds another system's figures, prefixed with its name, and two speed ratios. "x-NAME" compares operations per second.
+// "x-NAME-by-cpu" compares operations per CPU second of the nodes and PostgreSQL, which excludes the client and the network delay.
 func (f figures) addComparison(name, operation string, other figures) {
 	rate := operation + "s/s"
 	cpu := func(f figures) float64 { return f["node-cpu-µs/"+operation] + f["server-cpu-µs/"+operation] }
@@ -29,10 +29,11 @@ func median(values []float64) float64 {
 	return (sorted[(len(sorted)-1)/2] + sorted[len(sorted)/2]) / 2
 }
 
-// summaryRows has the main figures of each benchmark that has run.
+// summaryRows has the rows of the table that is printed after all benchmarks.
 var summaryRows []string
 
-// reportMedians runs rounds of a measurement and reports the median of each figure. Those that headline names go into the table too.
+// reportMedians runs several rounds of a measurement, and reports the median of each figure. The figures named in summaryUnits also go
+// into the summary table.
 func reportMedians(b *testing.B, defaultRounds int, round func() figures, summaryUnits ...string) {
 	all := make(map[string][]float64)
 	for range b.N * intFromEnv(b, "HOLON_BENCH_ROUNDS", defaultRounds) {

@@ -14,11 +14,11 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// paymentsPerRequest is how many payments a request announces.
+// paymentsPerRequest is the number of events that one request publishes.
 const paymentsPerRequest = 20
 
-// measureHandler fills the backlog of drained nodes with payments to random ones of the first accounts. The clock runs from the
-// end of the drain to the last effect.
+// measureHandler measures how fast the ledger program processes a backlog. It drains the nodes, and publishes payments to random
+// accounts from 0 to accounts-1. The measured time runs from the end of the drain until the last payment is applied.
 func measureHandler(t testing.TB, pg *postgresServer, cfg systemConfig, accounts, payments int) figures {
 	ledger, dir := nodetest.Build(t, "cmd/release/bench/ledger"), t.TempDir()
 	s := startOnPostgres(t, pg, ledger, dir, cfg)

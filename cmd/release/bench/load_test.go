@@ -24,12 +24,12 @@ const (
 	orderTotal      = 2*1999 + 999
 )
 
-// client sends requests over one connection. An http.Client would take more of the CPU time that the nodes need.
+// client sends requests over one connection. It avoids http.Client, which would take more CPU time away from the nodes.
 type client struct {
 	conn          net.Conn
 	in            *bufio.Reader
 	request, body bytes.Buffer
-	// retries counts the responses 503 and 504.
+	// retries counts the responses with status 503 or 504.
 	retries *atomic.Int64
 }
 
@@ -50,7 +50,7 @@ func (c *client) post(path, headers, body string, want int) error {
 	return c.send(want)
 }
 
-// send sends the request, and again after 503 or 504, for a minute at most. It leaves the response in body.
+// send sends the request, and retries after status 503 or 504 for at most a minute. It leaves the response body in c.body.
 func (c *client) send(want int) error {
 	if err := c.conn.SetDeadline(time.Now().Add(time.Minute)); err != nil {
 		return err
@@ -79,16 +79,17 @@ func (c *client) send(want int) error {
 	}
 }
 
-// load is requests over all connections, which are divided among the nodes.
+// load is a running stream of requests. Its connections are divided evenly among the nodes.
 type load struct {
 	completed, retries atomic.Int64
-	// done is closed after the last response; then took and failures are set.
+	// done is closed after the last response. Read took and failures only after that.
 	done     chan struct{}
 	took     time.Duration
 	failures [loadConnections]error
 }
 
-// startLoad has each connection call send again and again, as long as more says so. Both get the number of the request.
+// startLoad opens the connections, and calls send repeatedly on each while more returns true. Both functions receive the number of the
+// request.
 func startLoad(t testing.TB, nodes []*nodetest.Node, more func(i int) bool, send func(c *client, i int) error) *load {
 	l := &load{done: make(chan struct{})}
 	var next atomic.Int64
@@ -118,7 +119,7 @@ func startLoad(t testing.TB, nodes []*nodetest.Node, more func(i int) bool, send
 	return l
 }
 
-// wait returns the number of requests that were answered.
+// wait waits for the load to end, and returns the number of completed requests.
 func (l *load) wait(t testing.TB) float64 {
 	t.Helper()
 	require.NoError(t, l.err())

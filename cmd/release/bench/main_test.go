@@ -19,7 +19,7 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// intFromEnv returns the positive number in an environment variable, or usual if it is not set.
+// intFromEnv returns the positive number in an environment variable, or fallback if the variable is not set.
 func intFromEnv(t testing.TB, name string, fallback int) int {
 	text := os.Getenv(name)
 	if text == "" {
@@ -30,12 +30,13 @@ func intFromEnv(t testing.TB, name string, fallback int) int {
 	return n
 }
 
-// loadDuration is how long a load lasts.
+// loadDuration returns how long a load lasts: HOLON_BENCH_SECONDS, or else the default.
 func loadDuration(t testing.TB, defaultSeconds int) time.Duration {
 	return time.Duration(intFromEnv(t, "HOLON_BENCH_SECONDS", defaultSeconds)) * time.Second
 }
 
-// await returns when done says so. It asks less often the longer it waits, so that asking costs little and is late by 2 % at most.
+// await polls done until it returns true. The interval grows to 2 % of the time waited, so that polling is cheap and adds little to a
+// measured time.
 func await(t testing.TB, what string, limit time.Duration, done func() bool) {
 	t.Helper()
 	for began := time.Now(); !done(); {
@@ -45,7 +46,7 @@ func await(t testing.TB, what string, limit time.Duration, done func() bool) {
 	}
 }
 
-// cleanupScope is a testing.TB with cleanups of its own.
+// cleanupScope is a testing.TB that collects cleanup functions instead of running them at the end of the test.
 type cleanupScope struct {
 	testing.TB
 	cleanups []func()
@@ -53,7 +54,7 @@ type cleanupScope struct {
 
 func (s *cleanupScope) Cleanup(f func()) { s.cleanups = append(s.cleanups, f) }
 
-// withOwnCleanups ends what measure has started before it returns, so that nothing of it runs during the next measurement.
+// withOwnCleanups runs measure and then its cleanups, so that no process of one measurement still runs during the next.
 func withOwnCleanups(t testing.TB, measure func(testing.TB) figures) figures {
 	s := &cleanupScope{TB: t}
 	defer func() {

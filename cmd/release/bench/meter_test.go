@@ -13,24 +13,24 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// usageMeter measures what a system uses from one moment on.
+// usageMeter measures the CPU time, SQL statements and round trips that a system uses during one measurement.
 type usageMeter struct {
 	t      testing.TB
 	system *system
 	before figures
 	began  time.Time
-	// stopProbe is nil without a link.
+	// stopProbe ends probeDelay. It is nil if the route to the database adds no delay.
 	stopProbe func() (delay, pings float64)
-	// profilePath is the path of the profiles without their endings, or empty.
+	// profilePath is the path of the profile files without an extension. It is empty if profiling is off.
 	profilePath string
 	profiling   sync.WaitGroup
 }
 
-// startUsageMeter begins a measurement. With HOLON_BENCH_PROFILE it also profiles the first node for the given time.
+// startUsageMeter begins a measurement. If HOLON_BENCH_PROFILE is set, it also profiles the first node for the duration d.
 func startUsageMeter(t testing.TB, s *system, d time.Duration) *usageMeter {
 	m := &usageMeter{t: t, system: s}
 	if s.db != nil {
-		execute(t, s.db.DB, "CHECKPOINT") // so that none is due in the middle
+		execute(t, s.db.DB, "CHECKPOINT") // so that no checkpoint falls due during the measurement
 		s.db.server.resetStatements(t)
 	}
 	if dir := os.Getenv("HOLON_BENCH_PROFILE"); dir != "" {
@@ -58,7 +58,7 @@ func (m *usageMeter) profileCPU(d time.Duration) {
 	}
 }
 
-// readCounters are counters that only grow.
+// readCounters returns the current values of the cumulative counters.
 func (m *usageMeter) readCounters() figures {
 	s := m.system
 	f := figures{"client-cpu-µs": processCPU(m.t, os.Getpid()), "machine": machineCPU(m.t)}
@@ -76,8 +76,8 @@ func (m *usageMeter) readCounters() figures {
 	return f
 }
 
-// stopAndDivide ends the measurement, and returns what was used for each of n operations. other-cores is what the rest of the machine used
-// meanwhile, which shows a disturbed run.
+// stopAndDivide ends the measurement, and returns the usage per operation for n operations. The figure "other-cores" is the CPU use of
+// all other processes; a high value means that the run was disturbed.
 func (m *usageMeter) stopAndDivide(n float64, operation string) figures {
 	f := make(figures)
 	if m.stopProbe != nil {
@@ -97,7 +97,7 @@ func (m *usageMeter) stopAndDivide(n float64, operation string) figures {
 	}
 	if db := m.system.db; db != nil && m.profilePath != "" {
 		list := db.server.slowestStatements(m.t, n)
-		fmt.Fprintf(os.Stderr, "\n%s\n%s", m.profilePath, list) // the log of a benchmark is cut after ten lines
+		fmt.Fprintf(os.Stderr, "\n%s\n%s", m.profilePath, list) // not t.Log, which cuts a benchmark's output after ten lines
 		require.NoError(m.t, os.WriteFile(m.profilePath+".txt", []byte(list), 0o600))
 	}
 	return f
@@ -112,7 +112,7 @@ func processCPU(t testing.TB, pid int) float64 {
 	return stat.CPUTime() * 1e6
 }
 
-// machineCPU returns how long all cores together have been busy, or taken by the hypervisor, in microseconds.
+// machineCPU returns the busy time of all cores in microseconds, including time taken by the hypervisor.
 func machineCPU(t testing.TB) float64 {
 	fs, err := procfs.NewDefaultFS()
 	require.NoError(t, err)
@@ -122,13 +122,13 @@ func machineCPU(t testing.TB) float64 {
 	return (c.User + c.Nice + c.System + c.IRQ + c.SoftIRQ + c.Steal) * 1e6
 }
 
-// processTreeCPU adds the time of the children of a process, running and ended.
+// processTreeCPU returns the CPU time of a process and of its running and exited children, in microseconds.
 func processTreeCPU(t testing.TB, pid int) (micros float64) {
 	const microsPerTick = 1e6 / 100 // USER_HZ is the same on every Linux
 	all, err := procfs.AllProcs()
 	require.NoError(t, err)
 	for _, p := range all {
-		// A child that has just ended has no stat: its time is with its parent.
+		// Stat fails for a child that has just exited. Its time is then included in the parent's.
 		if stat, err := p.Stat(); err == nil && (stat.PID == pid || stat.PPID == pid) {
 			micros += stat.CPUTime()*1e6 + float64(stat.CUTime+stat.CSTime)*microsPerTick
 		}

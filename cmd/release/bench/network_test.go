@@ -12,14 +12,14 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// databaseRoute is the way from nodes to a database.
+// databaseRoute is how nodes reach a database: directly, through PgBouncer, or through a proxy that adds delay.
 type databaseRoute struct {
 	address string
-	// link is nil without a delay.
+	// link is the proxy that adds delay, or nil.
 	link *postgrestest.Link
 }
 
-// routeFactory makes the route to a database.
+// routeFactory creates the route to a database.
 type routeFactory func(t testing.TB, database string) databaseRoute
 
 func loopbackRoute(_ testing.TB, database string) databaseRoute {
@@ -35,8 +35,9 @@ func delayedRoute(t testing.TB, database string) databaseRoute {
 	return databaseRoute{address: link.Address, link: link}
 }
 
-// probeDelay pings a database through a link and directly, 20 times a second: on a busy machine a link adds more than it was told to.
-// stop returns the difference of the medians in milliseconds, and the number of pings through the link.
+// probeDelay measures the delay that a link really adds, which on a busy machine is more than configured. It pings the database
+// through the link and directly, 20 times a second. stop returns the difference of the medians in milliseconds, and the number of
+// pings through the link.
 func probeDelay(t testing.TB, link *postgrestest.Link, database string) (stop func() (delay, pings float64)) {
 	var conns [2]*pgconn.PgConn
 	for i, address := range []string{link.Address, database} {

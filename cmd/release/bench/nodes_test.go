@@ -19,7 +19,7 @@ func startNodes(t testing.TB, p nodetest.Program, dir string, count int, args ..
 	return p.StartCluster(t, dir, slices.Repeat([]string{"all"}, count), append(args, "--log-format", "json")...)
 }
 
-// getAdminPage returns a page of the admin port.
+// getAdminPage returns the response body for a path on a node's admin port.
 func getAdminPage(n *nodetest.Node, path string) ([]byte, error) {
 	r, err := http.NewRequest(http.MethodGet, "http://"+n.Admin+path, nil)
 	if err != nil {
@@ -38,11 +38,11 @@ func getAdminPage(n *nodetest.Node, path string) ([]byte, error) {
 	return io.ReadAll(response.Body)
 }
 
-// scrapeMetrics returns the sum of each series over the nodes, by its name with labels and by its name alone.
+// scrapeMetrics sums each metric over the nodes. The result has an entry for each series with its labels, and one for the name alone.
 func scrapeMetrics(t testing.TB, nodes []*nodetest.Node) figures {
 	sums := make(figures)
 	for _, n := range nodes {
-		if n.Admin == "" { // the peer has no admin port
+		if n.Admin == "" { // the peer program has no admin port
 			continue
 		}
 		page, err := getAdminPage(n, "/metrics")

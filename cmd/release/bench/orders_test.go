@@ -13,14 +13,14 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// orderDriver places orders in a system, and knows how many each customer has placed.
+// orderDriver places orders in a system, and counts them for each customer.
 type orderDriver struct {
 	*system
 	t                testing.TB
 	ordersByCustomer []atomic.Int64
 }
 
-// warmUp has every node verify every token, open its connections and prepare its statements.
+// warmUp sends initial requests, so that every node has verified every token, opened its connections and prepared its statements.
 func warmUp(t testing.TB, s *system) *orderDriver {
 	driver := &orderDriver{system: s, t: t, ordersByCustomer: make([]atomic.Int64, len(s.customers))}
 	for _, n := range s.nodes {
@@ -39,7 +39,7 @@ func (s *orderDriver) placeOrders(more func(int) bool) *load {
 	})
 }
 
-// checkSums reads every customer from a node, and compares the sums with the orders that were placed.
+// checkSums reads every customer from a node, and compares the customer's totals with the orders that were placed.
 func (s *orderDriver) checkSums(at *nodetest.Node) error {
 	l := startLoad(s.t, []*nodetest.Node{at}, forCount(len(s.customers)), func(c *client, i int) error {
 		if err := c.getUser(s.customers[i]); err != nil {
@@ -60,7 +60,7 @@ func (s *orderDriver) checkSums(at *nodetest.Node) error {
 	return l.err()
 }
 
-// awaitEffects returns when there have been n effects in all. It fails when there is none for a minute.
+// awaitEffects waits until the system has handled n events or jobs in total. It fails after a minute without progress.
 func (s *system) awaitEffects(t testing.TB, n float64) {
 	seen, at := 0.0, time.Now()
 	await(t, "the last effect", time.Hour, func() bool {
@@ -76,7 +76,7 @@ func (s *system) awaitNoPending(t testing.TB) {
 	await(t, "all work to be marked as done", time.Minute, func() bool { return s.countPending() == 0 })
 }
 
-// measureOrders places orders at full load for some time. The clock stops at the last effect.
+// measureOrders places orders at full load for the duration d. The measured time ends when the last order is in its user's totals.
 func measureOrders(t testing.TB, s *system, d time.Duration) figures {
 	driver := warmUp(t, s)
 	earlier, before := s.countEffects(), scrapeMetrics(t, s.nodes)
@@ -97,7 +97,7 @@ func measureOrders(t testing.TB, s *system, d time.Duration) figures {
 		after := scrapeMetrics(t, s.nodes)
 		grown := func(series string) float64 { return after[series] - before[series] }
 		require.GreaterOrEqual(t, grown(lagCountSeries), orders, "the histogram of the lag lacks events")
-		// An event that two nodes deliver is in the histogram twice. It counts as late if either delivery was.
+		// If two nodes deliver an event, the histogram counts it twice. The event counts as late if either delivery was late.
 		f["%-within-1s"] = 100 * max(0, 1-(grown(lagCountSeries)-grown(lagOneSecondSeries))/orders)
 		f["mean-lag-ms"] = 1000 * grown(lagSumSeries) / grown(lagCountSeries)
 		f["runs/event"] = s.db.server.countStatements(t, "%INSERT INTO user_orders%") / orders
@@ -108,7 +108,7 @@ func measureOrders(t testing.TB, s *system, d time.Duration) figures {
 	return f
 }
 
-// sampleBacklog returns how many answered orders lacked their effect, at 20 moments during a load.
+// sampleBacklog samples, 20 times during a load, how many accepted orders are not yet in their user's totals.
 func sampleBacklog(l *load, d time.Duration, effects func() float64) (backlog []float64) {
 	tick := time.NewTicker(d / 20)
 	defer tick.Stop()
@@ -125,7 +125,7 @@ func sampleBacklog(l *load, d time.Duration, effects func() float64) (backlog []
 	}
 }
 
-// measureReads reads random users at full load for some time.
+// measureReads reads random users at full load for the duration d.
 func measureReads(t testing.TB, s *system, d time.Duration) figures {
 	warmUp(t, s)
 	m := startUsageMeter(t, s, d)
@@ -136,7 +136,7 @@ func measureReads(t testing.TB, s *system, d time.Duration) figures {
 	return f
 }
 
-// measureIdle counts what nodes do without requests, from half of d after the last order.
+// measureIdle measures what nodes use when they receive no requests. It starts d/2 after the last order, and lasts for d.
 func measureIdle(t testing.TB, s *system, d time.Duration) figures {
 	warmUp(t, s)
 	<-time.After(d / 2)

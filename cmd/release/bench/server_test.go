@@ -11,11 +11,11 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// postgresServer is a PostgreSQL server that syncs its commits and counts its statements.
+// postgresServer is a PostgreSQL server with fsync and pg_stat_statements turned on.
 type postgresServer struct {
 	*postgrestest.Server
 	pid int
-	// control is a session in a database that no system uses.
+	// control is connected to a database that no measured system uses.
 	control *sql.DB
 }
 
@@ -28,7 +28,7 @@ func startPostgres(t testing.TB, settings ...string) *postgresServer {
 	return s
 }
 
-// openUntracked opens a database for the benchmark's own statements, which the server does not count.
+// openUntracked opens a database for the benchmark's own statements, which the server neither counts nor logs.
 func openUntracked(t testing.TB, address string) *sql.DB {
 	db, err := sql.Open("pgx", address+"?pg_stat_statements.track=none&log_statement=none")
 	require.NoError(t, err)
@@ -48,7 +48,8 @@ func queryNumber(t testing.TB, db *sql.DB, query string, args ...any) (n float64
 	return n
 }
 
-// database is a new database, which is dropped at the end so that autovacuum and checkpoints do not work on it later.
+// database is the database of one measurement. It is dropped afterwards, so that autovacuum and checkpoints do not disturb later
+// measurements.
 type database struct {
 	*sql.DB
 	server  *postgresServer
@@ -67,17 +68,20 @@ func (s *postgresServer) resetStatements(t testing.TB) {
 	execute(t, s.control, "SELECT pg_stat_statements_reset()")
 }
 
-// countStatements returns how many statements that match a LIKE pattern have succeeded since the reset, committed or not.
+// countStatements returns how many statements matching a LIKE pattern have succeeded since resetStatements. Statements that were later
+// rolled back count too.
 func (s *postgresServer) countStatements(t testing.TB, pattern string) float64 {
 	return queryNumber(t, s.control, "SELECT coalesce(sum(calls), 0) FROM pg_stat_statements WHERE query LIKE $1", pattern)
 }
 
-// countLoggedStatements returns how many statements are in the log of a server that has one. Unlike pg_stat_statements, it has each BEGIN and COMMIT.
+// countLoggedStatements returns the number of statements in the server's log, which must be turned on. Unlike pg_stat_statements, the
+// log has every BEGIN and COMMIT.
 func (s *postgresServer) countLoggedStatements(t testing.TB) float64 {
 	return queryNumber(t, s.control, `SELECT regexp_count(pg_read_file(pg_current_logfile()), 'LOG:  (statement|execute)')`)
 }
 
-// slowestStatements lists the statements that took the most time since the reset, with their costs for each of n operations.
+// slowestStatements returns a table of the statements with the highest total time since resetStatements. Costs are divided by n
+// operations.
 func (s *postgresServer) slowestStatements(t testing.TB, n float64) string {
 	rows, err := s.control.Query(`SELECT calls, total_exec_time * 1000, rows, shared_blks_hit + shared_blks_read, max_exec_time,
 		left(regexp_replace(regexp_replace(query, '^--[^\n]*', ''), '\s+', ' ', 'g'), 110) FROM pg_stat_statements ORDER BY total_exec_time DESC LIMIT 25`)

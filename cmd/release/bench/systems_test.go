@@ -13,35 +13,35 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// system is a running program with its data.
+// system is a running program under measurement, with its database.
 type system struct {
 	name  string
 	nodes []*nodetest.Node
-	// db is nil with files.
+	// db is nil if the system uses SQLite.
 	db    *database
 	route databaseRoute
-	// countEffects returns how many events or jobs have had their effect.
+	// countEffects returns how many events or jobs have been applied to the data.
 	countEffects func() float64
-	// countPending returns how many are not yet marked as done.
+	// countPending returns how many events or jobs are not yet marked as done.
 	countPending func() float64
 
 	customers []customer
 }
 
-// systemConfig is the size of a system, and how it reaches the server.
+// systemConfig is the size of a system, and its route to PostgreSQL.
 type systemConfig struct {
 	nodes, users int
 	newRoute     routeFactory
 }
 
-// The series of holon's histogram of the time from announcing an order to its effect.
+// The series of holon's histogram of event lag: the time from publishing an order's event until it is handled.
 const (
 	lagCountSeries     = `holon_event_lag_seconds_count{subscriber="user.orders"}`
 	lagSumSeries       = `holon_event_lag_seconds_sum{subscriber="user.orders"}`
 	lagOneSecondSeries = `holon_event_lag_seconds_bucket{subscriber="user.orders",le="1"}`
 )
 
-// startOnPostgres starts the nodes of one of holon's programs on a new database.
+// startOnPostgres starts the nodes of a holon program on a new database.
 func startOnPostgres(t testing.TB, pg *postgresServer, p nodetest.Program, dir string, cfg systemConfig) *system {
 	s := &system{name: "holon", db: pg.newDatabase(t)}
 	p.Run(t, "db", "init", s.db.address)
@@ -50,7 +50,7 @@ func startOnPostgres(t testing.TB, pg *postgresServer, p nodetest.Program, dir s
 	return s
 }
 
-// numberQuery returns a function that asks the system's database for a number.
+// numberQuery returns a function that runs a query with one numeric result on the system's database.
 func (s *system) numberQuery(t testing.TB, query string) func() float64 {
 	return func() float64 { return queryNumber(t, s.db.DB, query) }
 }
@@ -70,7 +70,7 @@ func startHolonOnSQLite(t testing.TB, users int) *system {
 	open := func(file string) moduleTables {
 		db, err := sql.Open("sqlite", filepath.Join(dir, file))
 		require.NoError(t, err)
-		db.SetMaxIdleConns(0) // the node gets the file back after each statement
+		db.SetMaxIdleConns(0) // close the file after each statement, because the node will open it
 		t.Cleanup(func() { db.Close() })
 		return moduleTables{db: db}
 	}
@@ -81,7 +81,7 @@ func startHolonOnSQLite(t testing.TB, users int) *system {
 	return s
 }
 
-// startPeer starts one process, whatever the setup says.
+// startPeer starts the peer program. It always starts one process, and ignores cfg.nodes.
 func startPeer(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
 	public, private, err := ed25519.GenerateKey(nil)
 	require.NoError(t, err)

@@ -18,7 +18,8 @@ import (
 // customer is a user who has signed in.
 type customer struct{ id, token string }
 
-// newCustomers makes tokens as the module user does. Signing up and in would hash two passwords for each, which takes minutes.
+// newCustomers signs tokens directly, in the format of the user module. Signing up and signing in would hash two passwords per
+// customer, which takes minutes.
 func newCustomers(t testing.TB, count int, keyID string, key ed25519.PrivateKey) []customer {
 	customers := make([]customer, count)
 	now := time.Now()
@@ -36,7 +37,7 @@ func newCustomers(t testing.TB, count int, keyID string, key ed25519.PrivateKey)
 	return customers
 }
 
-// insertCustomerRows adds a row for each customer. In row, %[1]s stands for the id.
+// insertCustomerRows inserts a row for each customer. In row, %[1]s stands for the customer's ID.
 func insertCustomerRows(t testing.TB, db *sql.DB, into, row string, customers []customer) {
 	rows := make([]string, len(customers))
 	for i, c := range customers {
@@ -45,13 +46,13 @@ func insertCustomerRows(t testing.TB, db *sql.DB, into, row string, customers []
 	execute(t, db, "INSERT INTO "+into+" VALUES "+strings.Join(rows, ", "))
 }
 
-// moduleTables is where a module has its data: a file, or a schema of a database.
+// moduleTables locates a module's tables: an SQLite file, or a PostgreSQL schema named by prefix.
 type moduleTables struct {
 	db     *sql.DB
 	prefix string
 }
 
-// addAccounts writes what holon has of users after their sign-up.
+// addAccounts inserts the rows that a sign-up would create in the modules user and order.
 func addAccounts(t testing.TB, count int, users, orders moduleTables) []customer {
 	var keyID string
 	var key []byte

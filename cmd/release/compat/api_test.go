@@ -43,12 +43,12 @@ Keep the names that they use, and add the new ones beside them. A type may move 
 	}
 }
 
-// releasedAPIFile is where the released API of a package is kept.
+// releasedAPIFile returns the file that records the released API of a package.
 func releasedAPIFile(path string) string {
 	return filepath.Join("testdata", "api", strings.ReplaceAll(strings.TrimPrefix(path, "holon/"), "/", "_")+".go")
 }
 
-// incompatibleChanges lists the incompatible changes from a released API to the present packages, which have these paths.
+// incompatibleChanges lists the breaking changes from the released API to the current packages, which paths lists.
 func incompatibleChanges(t *testing.T, released map[string][]byte, now types.Importer, paths []string) (changes []string) {
 	t.Helper()
 	before := sourceImporter(t, released, now)
@@ -66,8 +66,8 @@ func incompatibleChanges(t *testing.T, released map[string][]byte, now types.Imp
 	return changes
 }
 
-// mergeIntoOnePackage returns the API of several packages as one package, because apidiff follows aliases only within a package. The merged
-// declarations are unexported. Each name that programs can import gets an exported entry, such as "Exported holon/cmd.Main".
+// mergeIntoOnePackage returns the API of several packages as one package, because apidiff follows aliases only within a package. The
+// merged declarations are unexported. Each name that programs can import gets an exported entry, such as "Exported holon/cmd.Main".
 func mergeIntoOnePackage(t *testing.T, imports types.Importer, paths []string) *types.Package {
 	t.Helper()
 	all, err := sourceImporter(t, renderAPI(t, imports, paths, true), imports).Import(mergedPath)

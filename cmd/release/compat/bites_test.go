@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestAPICheckFindsBreakingChanges plants faults: a test that cannot fail holds nothing.
+// TestAPICheckFindsBreakingChanges changes a sample package in many ways, and checks that exactly the breaking changes are reported.
 func TestAPICheckFindsBreakingChanges(t *testing.T) {
 	const before = `package shop
 
@@ -72,7 +72,8 @@ type Kind string
 	}
 }
 
-// TestAPICheckFollowsAliases moves types to other packages. The users of shop and till notice only if a member is missing.
+// TestAPICheckFollowsAliases moves types to other packages and leaves aliases behind. Such a move is breaking only if a field or
+// method is lost.
 func TestAPICheckFollowsAliases(t *testing.T) {
 	const (
 		moving = "type Cart struct{ Size int }\nfunc (Cart) Add(Cart) {}\ntype Box[T any] struct{}\nfunc (Box[T]) Put(T) {}\n"
@@ -93,12 +94,13 @@ func TestAPICheckFollowsAliases(t *testing.T) {
 		copied := at("goods", moving)
 		copied["till"] = strings.NewReplacer("holon/shop", "holon/goods", "shop.", "goods.").Replace(till)
 		requireChange(t, "", before, copied)
-		copied["shop"] = "package shop\n" + moving // a copy is another type, which Pay does not take
+		copied["shop"] = "package shop\n" + moving // a copy is a different type, which Pay does not accept
 		requireChange(t, "till.Pay: changed from", before, copied)
 	}
 }
 
-// requireChange records the packages before as a release, and compares them with those of now. If want is empty, nothing may break.
+// requireChange records the packages in before as a release, and requires that comparing them with now reports want. If want is empty,
+// it requires that no breaking change is reported.
 func requireChange(t *testing.T, want string, before, now map[string]string) {
 	t.Helper()
 	fallback, err := currentImporter()

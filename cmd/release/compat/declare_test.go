@@ -15,17 +15,17 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// packageAPI are a package's exported API in Go, without bodies and without what is unexported: text that people can review
-// and the type checker can read.
+// packageAPI renders a package's exported API as Go source, without function bodies. People can review this text, and the type checker
+// can read it.
 type packageAPI struct {
 	name string
-	// texts has the declaration of each name.
+	// texts maps each name to its declaration.
 	texts   map[string]string
 	imports map[string]string
 	set     apiSet
 }
 
-// apiSet has the declarations of several packages, by their paths.
+// apiSet has the API of several packages, by import path.
 type apiSet struct {
 	packages map[string]*packageAPI
 	// merge puts the declarations of all of holon's packages into the one package mergedPath.
@@ -34,20 +34,20 @@ type apiSet struct {
 
 const mergedPath = "merged"
 
-// mergedName is unique among all of holon's packages, and unexported.
+// mergedName returns an unexported name for o that is unique among all of holon's packages.
 func mergedName(o types.Object) string {
 	return strings.ReplaceAll(o.Pkg().Path(), "/", "_") + "_" + o.Name()
 }
 
-// renderAPI writes the API of these packages, by path. It adds the types of internal packages that this API hands out, because
-// programs can use their fields and methods too.
+// renderAPI returns the API of the packages as Go source, by import path. It includes the internal types that appear in this API,
+// because programs can use their fields and methods too.
 func renderAPI(t *testing.T, imports types.Importer, paths []string, merge bool) map[string][]byte {
 	t.Helper()
 	all := apiSet{packages: make(map[string]*packageAPI), merge: merge}
 	for _, path := range paths {
 		p, err := imports.Import(path)
 		require.NoError(t, err)
-		all.forPackage(p) // also if it exports nothing
+		all.forPackage(p) // include a package even if it exports nothing
 		for _, o := range exportedObjects(t, imports, path) {
 			all.add(o)
 		}
@@ -73,6 +73,7 @@ func exportedObjects(t *testing.T, imports types.Importer, path string) (objects
 	return objects
 }
 
+// forPackage returns the packageAPI for p's declarations, and creates it on first use.
 func (a apiSet) forPackage(p *types.Package) *packageAPI {
 	path, name := p.Path(), p.Name()
 	if a.merge {
@@ -84,14 +85,14 @@ func (a apiSet) forPackage(p *types.Package) *packageAPI {
 	return a.packages[path]
 }
 
-// add declares an object, and the types that its declaration names. It returns the declared name.
+// add declares an object, and the types that its declaration refers to. It returns the declared name.
 func (a apiSet) add(o types.Object) string {
 	d, name := a.forPackage(o.Pkg()), o.Name()
 	if a.merge {
 		name = mergedName(o)
 	}
 	if _, has := d.texts[name]; !has {
-		d.texts[name] = "" // a type may name itself
+		d.texts[name] = "" // ends the recursion for a type that refers to itself
 		d.texts[name] = d.renderObject(name, o)
 	}
 	return name
@@ -147,7 +148,7 @@ func (d *packageAPI) renderDefinedType(name string, t *types.Named) string {
 	if types.IsInterface(t) {
 		return text.String()
 	}
-	// The method set has what embedded types bring along as well; those are declared in their own place.
+	// Promoted methods are left out here. They are declared with the embedded type.
 	methods := slices.SortedFunc(t.Methods(), func(a, b *types.Func) int { return strings.Compare(a.Name(), b.Name()) })
 	for _, m := range methods {
 		if !m.Exported() {
@@ -166,7 +167,7 @@ func (d *packageAPI) renderDefinedType(name string, t *types.Named) string {
 	return text.String()
 }
 
-// renderUnderlying writes what a type is made of, a field or method a line.
+// renderUnderlying renders the underlying type of t, with one field or method per line.
 func (d *packageAPI) renderUnderlying(t *types.Named) string {
 	var lines []string
 	switch u := t.Underlying().(type) {
@@ -202,12 +203,12 @@ func (d *packageAPI) renderUnderlying(t *types.Named) string {
 	return d.renderType(t.Underlying())
 }
 
-// renderSignature writes a function's type as it stands behind its name.
+// renderSignature renders the part of a function declaration that follows the name.
 func (d *packageAPI) renderSignature(f *types.Func) string {
 	return strings.TrimPrefix(d.renderType(f.Type()), "func")
 }
 
-// renderType writes a type, and has what it names declared or imported.
+// renderType renders a type. It also declares the holon types that t refers to, and adds the necessary imports.
 func (d *packageAPI) renderType(t types.Type) string {
 	named := make(map[string]*types.Package)
 	text := types.TypeString(t, func(p *types.Package) string {
@@ -231,10 +232,10 @@ func (d *packageAPI) renderType(t types.Type) string {
 	})
 }
 
-// syntheticResultName is a name that the compiler gives to an unnamed result.
+// syntheticResultName matches the name that the compiler gives to an unnamed result.
 var syntheticResultName = regexp.MustCompile(`#rv\d+ `)
 
-// qualifiedName is a name with the path of its package, as typ writes it first.
+// qualifiedName matches «path».Name, the intermediate form that renderType uses for a qualified name.
 var qualifiedName = regexp.MustCompile(`«([^»]+)»\.(\w+)`)
 
 func bracketList(list []string) string {

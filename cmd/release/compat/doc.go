@@ -1,5 +1,8 @@
-// Package compat tests that programs and clients written for the latest release still work. testdata/api is that release's Go API,
-// testdata/openapi.json is its public HTTP API, and testdata/program has a team's modules as they were written for release 0.1.
+// Package compat tests that programs and clients written for the latest release still work. Run it with `make compat`.
 //
-// Names that were added since the release may change or vanish. `make keep` records them when the next release is made.
+//   - TestAPI compares the current Go API with the released one in testdata/api.
+//   - TestOpenAPI compares the current public HTTP API with the released one in testdata/openapi.json.
+//   - TestFirstReleaseProgramStillWorks builds and tests testdata/program, a team's modules as written for release 0.1.
+//
+// Names that were added since the release may still change or be removed. `make keep` records them when the next release is made.
 package compat

@@ -21,10 +21,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// repoRoot is holon's own module.
+// repoRoot is the folder of holon's main Go module.
 const repoRoot = "../../.."
 
-// publicPackages lists the packages that a program of another repository can import.
+// publicPackages lists the packages that a program in another repository can import.
 var publicPackages = sync.OnceValues(func() ([]string, error) {
 	out, err := goList("-f", `{{if and .GoFiles (ne .Name "main")}}{{.ImportPath}}{{end}}`, "./...")
 	return slices.DeleteFunc(strings.Fields(string(out)), isInternal), err
@@ -47,7 +47,7 @@ func goList(args ...string) ([]byte, error) {
 	return out, nil
 }
 
-// currentImporter imports packages as holon is now, with those that they need.
+// currentImporter returns an importer for holon's current packages and their dependencies.
 var currentImporter = sync.OnceValues(func() (types.Importer, error) {
 	out, err := goList("-export", "-deps", "-json=ImportPath,Export", "./...")
 	if err != nil {
@@ -75,7 +75,7 @@ type importerFunc func(path string) (*types.Package, error)
 
 func (f importerFunc) Import(path string) (*types.Package, error) { return f(path) }
 
-// sourceImporter imports packages from their declarations, which texts has by path. It leaves all other packages to rest.
+// sourceImporter returns an importer that type-checks the Go source in texts, by import path. It passes all other paths to fallback.
 func sourceImporter(t *testing.T, texts map[string][]byte, fallback types.Importer) types.Importer {
 	t.Helper()
 	done := make(map[string]*types.Package)
@@ -90,7 +90,7 @@ func sourceImporter(t *testing.T, texts map[string][]byte, fallback types.Import
 			require.NoError(t, err)
 			for _, d := range f.Decls {
 				if f, ok := d.(*ast.FuncDecl); ok {
-					f.Body = &ast.BlockStmt{} // generic ones must have one
+					f.Body = &ast.BlockStmt{} // a generic function must have a body
 				}
 			}
 			done[path], err = (&types.Config{Importer: imports, IgnoreFuncBodies: true}).Check(path, files, []*ast.File{f}, nil)

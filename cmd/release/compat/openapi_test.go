@@ -17,7 +17,8 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// TestOpenAPI holds that requests which an earlier release took are taken, and that its answers are still as it described them.
+// TestOpenAPI checks that the public HTTP API still accepts the requests of the latest release, and still responds as that release
+// documented.
 func TestOpenAPI(t *testing.T) {
 	file := filepath.Join("testdata", "openapi.json")
 	now := currentOpenAPI(t)
@@ -29,7 +30,7 @@ func TestOpenAPI(t *testing.T) {
 	}
 }
 
-// currentOpenAPI is what holon says of its public API, with no configuration of this machine.
+// currentOpenAPI returns the output of `holon openapi`, unaffected by any configuration on this machine.
 func currentOpenAPI(t *testing.T) []byte {
 	t.Helper()
 	dir := t.TempDir()
@@ -37,18 +38,18 @@ func currentOpenAPI(t *testing.T) []byte {
 	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir}
 	out, err := cmd.Output()
 	require.NoError(t, err)
-	// The version of the build is not a change of the API.
+	// Replace the build's version, so that it does not count as a change of the API.
 	return regexp.MustCompile(`(?m)^    "version": ".*"`).ReplaceAll(out, []byte(`    "version": "0.1.0-dev"`))
 }
 
-// extraErrorRules are the rules that this API takes more seriously than the library does.
+// extraErrorRules lists oasdiff rules that count as errors here, although oasdiff rates them lower.
 var extraErrorRules = []string{
-	"response-optional-property-removed", "optional-response-header-removed", // a client that was promised nothing reads them all the same
-	"response-non-success-status-removed", // clients tell failures apart by them
-	"api-operation-id-removed",            // generated clients call it by that name
+	"response-optional-property-removed", "optional-response-header-removed", // clients read optional values too
+	"response-non-success-status-removed", // clients distinguish failures by status
+	"api-operation-id-removed",            // generated clients use the ID as a method name
 }
 
-// breakingOpenAPIChanges says what breaks clients that know the API as it was before.
+// breakingOpenAPIChanges lists the differences between two OpenAPI documents that break clients of the earlier one.
 func breakingOpenAPIChanges(t *testing.T, before, now []byte) (breaks []string) {
 	t.Helper()
 	var both [2]*load.SpecInfo
@@ -61,7 +62,7 @@ func breakingOpenAPIChanges(t *testing.T, before, now []byte) (breaks []string) 
 	require.NoError(t, err)
 	levels := checker.GetCheckLevels()
 	for id, level := range levels {
-		// What its document called deprecated, a release kept no less.
+		// Removing something deprecated is an error too, because the release still supported it.
 		if level == checker.WARN || strings.HasSuffix(id, "-with-deprecation") || slices.Contains(extraErrorRules, id) {
 			levels[id] = checker.ERR
 		}
@@ -74,7 +75,7 @@ func breakingOpenAPIChanges(t *testing.T, before, now []byte) (breaks []string) 
 	return breaks
 }
 
-// TestOpenAPICheckFindsBreakingChanges plants faults in a small API.
+// TestOpenAPICheckFindsBreakingChanges changes a sample API in many ways, and checks that exactly the breaking changes are reported.
 func TestOpenAPICheckFindsBreakingChanges(t *testing.T) {
 	const before = `
 openapi: 3.1.0

@@ -11,8 +11,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestFirstReleaseProgramStillWorks compiles modules that a team wrote for the first release, where they would stand in the team's tree, and runs
-// their tests. It sees what signatures do not tell: that what is wired, called, announced, stored and asked works as it did.
+// TestFirstReleaseProgramStillWorks compiles modules written for the first release, and runs their tests. A build overlay places them
+// in holon's tree, as in a team's copy. This catches changes that signatures do not show: in wiring, calls, events, storage and
+// requests.
 func TestFirstReleaseProgramStillWorks(t *testing.T) {
 	program, err := filepath.Abs(filepath.Join("testdata", "program"))
 	require.NoError(t, err)
@@ -32,7 +33,7 @@ func TestFirstReleaseProgramStillWorks(t *testing.T) {
 	require.NoError(t, os.WriteFile(file, overlay, 0o600))
 
 	tested := map[string]string{"market": "modules/market", "review": "modules/review", "store": "modules/review/internal/store"}
-	// Vet would look for the folders themselves.
+	// Vet is off, because it needs the folders to exist on disk.
 	build := []string{"test", "-c", "-vet=off", "-overlay", file, "-o", dir + string(filepath.Separator)}
 	for _, path := range tested {
 		require.NoDirExists(t, filepath.Join(holon, path), "holon has a module of that name now: give the team's another")

@@ -16,8 +16,8 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// writeImage writes one archive that is two things at once, as `docker save` does: index.json makes it an OCI layout,
-// and manifest.json makes it what `docker load` has always read. Both point to the same blobs.
+// writeImage writes the image as a tar archive that is valid in two formats, as `docker save` does. index.json makes it an OCI layout,
+// and manifest.json makes it a classic archive for `docker load`. Both refer to the same blobs.
 func (r *release) writeImage(w io.Writer) error {
 	tag, err := name.NewTag("holon:" + r.version)
 	if err != nil {
@@ -40,7 +40,7 @@ func (r *release) writeImage(w io.Writer) error {
 	return tw.Close()
 }
 
-// archiveFiles returns the files of the archive by name.
+// archiveFiles returns the contents of the archive's files, by name.
 func archiveFiles(image v1.Image, tag name.Tag) (map[string][]byte, error) {
 	files := map[string][]byte{"oci-layout": []byte(`{"imageLayoutVersion":"1.0.0"}`)}
 	manifest, err := image.RawManifest()
@@ -75,7 +75,7 @@ func archiveFiles(image v1.Image, tag name.Tag) (map[string][]byte, error) {
 	return files, err
 }
 
-// addBlob adds a blob under the name of its digest and returns that name.
+// addBlob adds a blob to files, named by its digest, and returns the name.
 func addBlob(files map[string][]byte, blob []byte) string {
 	sum := sha256.Sum256(blob)
 	name := fmt.Sprintf("blobs/sha256/%x", sum)
@@ -83,6 +83,7 @@ func addBlob(files map[string][]byte, blob []byte) string {
 	return name
 }
 
+// ociIndex returns the content of index.json.
 func ociIndex(image v1.Image, tag name.Tag) ([]byte, error) {
 	d, err := partial.Descriptor(image)
 	if err != nil {
@@ -92,10 +93,10 @@ func ociIndex(image v1.Image, tag name.Tag) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
-	d.ArtifactType = "" // it is an image and no other artifact
+	d.ArtifactType = "" // an image has no artifact type
 	d.Platform = file.Platform()
 	d.Annotations = map[string]string{
-		"io.containerd.image.name":          "docker.io/library/holon:" + tag.TagStr(), // what "holon" is short for
+		"io.containerd.image.name":          "docker.io/library/holon:" + tag.TagStr(), // the full form of the name "holon"
 		"org.opencontainers.image.ref.name": tag.TagStr(),
 	}
 	return json.Marshal(v1.IndexManifest{SchemaVersion: 2, MediaType: types.OCIImageIndex, Manifests: []v1.Descriptor{*d}})

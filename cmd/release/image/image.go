@@ -15,19 +15,19 @@ import (
 	"github.com/google/go-containerregistry/pkg/v1/types"
 )
 
-// unprivilegedID is the user and group of the process: none that any host has given to someone.
+// unprivilegedID is the user and group ID of the process in the container. Hosts do not normally assign it to an account.
 const unprivilegedID = 65532
 
 const licenseID = "Apache-2.0"
 
-// imageConfig says the same as the Dockerfile; a test holds the two together.
+// imageConfig returns the same settings as the Dockerfile. TestConfigMatchesDockerfile checks that.
 func (r *release) imageConfig() v1.Config {
 	return v1.Config{
 		User:         "65532:65532",
 		Env:          []string{"HOLON_DATA_DIR=/data", "HOLON_HTTP_ADDR=0.0.0.0:8080"},
 		Volumes:      map[string]struct{}{"/data": {}},
 		ExposedPorts: map[string]struct{}{"8080/tcp": {}},
-		// Docker's own: the OCI format knows none, and engines that follow it to the letter skip this.
+		// The health check is a Docker extension. Engines that follow the OCI format strictly ignore it.
 		Healthcheck: &v1.HealthConfig{
 			Test: []string{"CMD", "/holon", "health"}, Interval: 10 * time.Second, Timeout: 3 * time.Second,
 			StartPeriod: 10 * time.Second,
@@ -45,6 +45,7 @@ func (r *release) imageConfig() v1.Config {
 	}
 }
 
+// buildImage returns the image, which has one layer.
 func (r *release) buildImage() (v1.Image, error) {
 	if r.buildSetting("GOOS") != "linux" || r.buildSetting("CGO_ENABLED") != "0" {
 		return nil, errors.New("the binary is not for linux with CGO_ENABLED=0: there is no libc in the image to run it with")
@@ -76,7 +77,7 @@ func (r *release) buildImage() (v1.Image, error) {
 	return mutate.ConfigFile(image, file)
 }
 
-// rootFilesystem is the root file system. A new volume at /data takes over the owner that the folder has here.
+// rootFilesystem returns the image's files as a tar archive. A new volume at /data inherits the owner of the folder in this archive.
 func (r *release) rootFilesystem() ([]byte, error) {
 	var b bytes.Buffer
 	w := tar.NewWriter(&b)

@@ -27,7 +27,7 @@ import (
 
 const testEpoch = "1700000000"
 
-// holonBinary returns the binary that is released. An image is for Linux.
+// holonBinary returns the path of a holon binary for Linux.
 func holonBinary(t testing.TB) string {
 	if runtime.GOOS != "linux" {
 		return nodetest.Build(t, "cmd/holon", "GOOS=linux").Path
@@ -38,7 +38,7 @@ func holonBinary(t testing.TB) string {
 // smallBinary returns a binary that is quick to compress, for the tests that only read the archive.
 func smallBinary(t testing.TB) string { return nodetest.Build(t, "cmd/generate", "GOOS=linux").Path }
 
-// packImage runs the command and returns the files of its archive.
+// packImage runs the command, and returns the image archive and the files in it.
 func packImage(t testing.TB, binary string) (raw []byte, files map[string][]byte) {
 	t.Helper()
 	out := filepath.Join(t.TempDir(), "image.tar")
@@ -56,7 +56,7 @@ func packImage(t testing.TB, binary string) (raw []byte, files map[string][]byte
 	return raw, files
 }
 
-// tarEntries goes through a tar archive.
+// tarEntries iterates over the headers and contents of a tar archive.
 func tarEntries(t testing.TB, from io.Reader) func(yield func(*tar.Header, []byte) bool) {
 	return func(yield func(*tar.Header, []byte) bool) {
 		for r := tar.NewReader(from); ; {
@@ -111,7 +111,7 @@ func TestOCIAndDockerManifestsShareBlobs(t *testing.T) {
 	require.ElementsMatch(t, slices.Collect(maps.Keys(used)), slices.Collect(maps.Keys(files)), "nothing lies around")
 }
 
-// configAndLayer returns the configuration of the image and its files, unpacked as an engine would.
+// configAndLayer returns the image's configuration and its uncompressed layer.
 func configAndLayer(t testing.TB, binary string) (v1.ConfigFile, []byte) {
 	t.Helper()
 	_, files := packImage(t, binary)

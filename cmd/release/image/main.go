@@ -1,5 +1,5 @@
-// Command image packs a holon binary into a container image and lists what the binary was built from. It needs neither
-// an engine nor a registry, and equal input gives equal bytes.
+// Command image packs a holon binary into a container image, and writes its software bill of materials (SBOM). It needs no container
+// engine and no registry. The output is reproducible: the same input gives the same bytes. Run it with `make image` or `make sbom`.
 package main
 
 import (
@@ -14,12 +14,12 @@ import (
 	"time"
 )
 
-// release is what goes out.
+// release is a holon binary with the metadata that goes into its image and its SBOM.
 type release struct {
 	binary            []byte
 	info              *buildinfo.BuildInfo
 	version, revision string
-	// sourceDate is the one time that anything in the outputs carries.
+	// sourceDate is used for every timestamp in the output, which keeps the output reproducible.
 	sourceDate time.Time
 }
 
@@ -68,7 +68,7 @@ func newRelease(path, version, revision, epoch string) (*release, error) {
 	return r, nil
 }
 
-// buildSetting returns what the toolchain wrote into the binary, such as GOARCH.
+// buildSetting returns a setting that the Go toolchain recorded in the binary, such as GOARCH.
 func (r *release) buildSetting(name string) string {
 	for _, s := range r.info.Settings {
 		if s.Key == name {
@@ -78,8 +78,9 @@ func (r *release) buildSetting(name string) string {
 	return ""
 }
 
+// writeOutput writes the output of generate to a file.
 func writeOutput(path string, generate func(io.Writer) error) error {
-	var b bytes.Buffer // whole or not at all
+	var b bytes.Buffer // so that a failure of generate leaves no partial file
 	if err := generate(&b); err != nil {
 		return fmt.Errorf("write %s: %w", path, err)
 	}

@@ -16,13 +16,13 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// TestImageRuns does what an engine would: it unpacks the image and runs its command on that root, as its user.
+// TestImageRuns imitates a container engine. It unpacks the image, and runs the image's command in a chroot as the image's user.
 func TestImageRuns(t *testing.T) {
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
 		t.Skip("changing the root takes linux and root")
 	}
 	config, layer := configAndLayer(t, holonBinary(t))
-	root, err := os.MkdirTemp("", "root") // not below t.TempDir, which only its owner may enter
+	root, err := os.MkdirTemp("", "root") // not in t.TempDir, which only its owner may enter
 	require.NoError(t, err)
 	t.Cleanup(func() { _ = os.RemoveAll(root) })
 	require.NoError(t, os.Chmod(root, 0o755))
@@ -37,7 +37,7 @@ func TestImageRuns(t *testing.T) {
 	}
 	chrootCommand := func(args ...string) *exec.Cmd {
 		cmd := exec.CommandContext(t.Context(), args[0], args[1:]...)
-		// The ports are those of this machine, where something else may have them.
+		// The process shares this machine's network, where the default ports may be in use.
 		cmd.Env = slices.Concat(config.Config.Env, []string{"HOLON_HTTP_ADDR=127.0.0.1:0", "HOLON_ADMIN_ADDR=127.0.0.1:0"})
 		cmd.Dir = "/"
 		cmd.SysProcAttr = &syscall.SysProcAttr{Chroot: root, Credential: &syscall.Credential{Uid: unprivilegedID, Gid: unprivilegedID}}

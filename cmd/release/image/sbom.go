@@ -12,8 +12,8 @@ import (
 	cdx "github.com/CycloneDX/cyclonedx-go"
 )
 
-// writeSBOM lists, as CycloneDX, what the linker put into the binary; go.mod names more than that. It says nothing of
-// who needs whom, for the binary does not know.
+// writeSBOM writes a CycloneDX list of the modules that are linked into the binary, which are fewer than those in go.mod. The list has
+// no dependency graph, because the binary does not record one.
 func (r *release) writeSBOM(w io.Writer) error {
 	sum := sha256.Sum256(r.binary)
 	bom := cdx.NewBOM()
@@ -29,18 +29,18 @@ func (r *release) writeSBOM(w io.Writer) error {
 			},
 		},
 	}
-	// Scanners look for the standard library under this name.
+	// Vulnerability scanners expect the standard library under the name "stdlib".
 	components := []cdx.Component{goComponent("stdlib", strings.TrimPrefix(r.info.GoVersion, "go"))}
-	for _, m := range r.info.Deps { // the linker sorted them
+	for _, m := range r.info.Deps { // already sorted by the linker
 		if m.Replace != nil {
 			m = m.Replace
 		}
 		c := goComponent(m.Path, m.Version)
-		// A property, because the hashes of CycloneDX are those of a file, which a line of go.sum is not.
+		// The sum is stored as a property. A CycloneDX hash is the hash of a file, and a go.sum hash is not.
 		c.Properties = &[]cdx.Property{{Name: "go.sum", Value: m.Sum}}
 		components = append(components, c)
 	}
-	// The console's script is no module. It says its version itself.
+	// The console's lit-html library is not a Go module. Its version is read from the embedded script.
 	if found := litHTMLVersion.FindSubmatch(r.binary); found != nil {
 		purl := "pkg:npm/lit-html@" + string(found[1])
 		components = append(components, cdx.Component{
@@ -49,13 +49,13 @@ func (r *release) writeSBOM(w io.Writer) error {
 		})
 	}
 	bom.Components = &components
-	// Not the newest version: scanners take a year or two to read one.
+	// Use an older version of the format, because scanners take a year or two to support a new one.
 	return cdx.NewBOMEncoder(w, cdx.BOMFileFormatJSON).SetPretty(true).EncodeVersion(bom, cdx.SpecVersion1_6)
 }
 
 var litHTMLVersion = regexp.MustCompile(`litHtmlVersions\?\?=\[\]\)\.push\("([0-9.]+)"\)`)
 
 func goComponent(path, version string) cdx.Component {
-	purl := "pkg:golang/" + path + "@" + url.QueryEscape(version) // v2.0.0+incompatible
+	purl := "pkg:golang/" + path + "@" + url.QueryEscape(version) // a version may contain "+", as in v2.0.0+incompatible
 	return cdx.Component{BOMRef: purl, Type: cdx.ComponentTypeLibrary, Name: path, Version: version, PackageURL: purl}
 }

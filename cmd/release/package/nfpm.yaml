@@ -1,4 +1,5 @@
-# What .deb and .rpm are made of, for nfpm. `make package` sets the variables; TREE is what `make install` installs.
+# The nfpm configuration for the .deb and .rpm packages. Build them with `make package`, which sets the variables.
+# TREE is a folder with the files that `make install` installs.
 name: holon
 version: ${PACKAGE_VERSION}
 version_schema: none
@@ -18,7 +19,7 @@ contents:
   - {src: "${TREE}/share/zsh/site-functions/_holon", dst: /usr/share/zsh/vendor-completions/_holon, expand: true, packager: deb}
   - {src: LICENSE, dst: /usr/share/doc/holon/copyright}
   - {src: cmd/release/package/sysusers.conf, dst: /usr/lib/sysusers.d/holon.conf}
-  # It changes nothing until a line is uncommented, and an upgrade leaves it as it is.
+  # All settings in this file are commented out. An upgrade does not overwrite it.
   - {src: configs/examples/holon.yaml, dst: /etc/holon/holon.yaml, type: config|noreplace}
 
 scripts:

@@ -1,9 +1,9 @@
 #!/bin/sh
-# After an installation and after an upgrade. A new node is started by whoever has configured it; one that runs changes to the
-# new release, while connections wait in its socket.
+# Runs after an installation and after an upgrade. It starts no new node, because the operator must configure one first.
+# It restarts running nodes with the new release. New connections wait in the systemd socket during the restart.
 set -e
 command -v systemd-sysusers >/dev/null && systemd-sysusers holon.conf
 if [ -d /run/systemd/system ]; then
   systemctl daemon-reload
-  systemctl try-restart holon.service 'holon@*.service' || : # systemctl has said why
+  systemctl try-restart holon.service 'holon@*.service' || : # systemctl prints the reason for a failure
 fi

@@ -1,5 +1,6 @@
 #!/bin/sh
-# Only dpkg knows "purge", which removes configuration and data. Backups stay, for they may be all that is left.
+# Runs after a removal. "purge", which only dpkg has, also deletes the configuration and the data.
+# Backups are kept, because they may be the last copy.
 set -e
 if [ "$1" = purge ]; then
   rm -rf /etc/holon /var/lib/holon /var/lib/private/holon

@@ -1,5 +1,5 @@
-// Command ledger is a team's program with the plainest handler of events: it reads a row, and writes it back changed. The module uses
-// nothing that makes handlers faster, such as storage.Tally or MayRepeat.
+// Command ledger is the holon program that BenchmarkHandler builds and measures. Its event handler is as simple as possible: it reads
+// a row, and then updates the row. The module uses none of the features that make handlers faster, such as storage.Tally or MayRepeat.
 package main
 
 import (
@@ -29,7 +29,8 @@ type payment struct {
 	Amount  int64  `json:"amount"`
 }
 
-// The key is the payment, so holon cannot tell which events change the same row.
+// paidTopic uses the payment's ID as the key. Events that change the same account therefore have different keys, and may be handled
+// concurrently.
 var paidTopic = contract.Topic[payment]{Name: "ledger.paid", Schema: 1,
 	Key: func(p payment) string { return p.ID }, Version: func(payment) int64 { return 1 }}
 
@@ -53,6 +54,7 @@ func main() {
 	os.Exit(cmd.Main(gatewayfx.Module(), m))
 }
 
+// ledger keeps the balance of each account.
 type ledger struct {
 	store       *storage.Queries[storage.DBTX]
 	handlerRuns prometheus.Counter
@@ -66,6 +68,7 @@ func newLedger(db *storage.DB, metrics prometheus.Registerer) (*ledger, error) {
 	return l, metrics.Register(l.handlerRuns)
 }
 
+// applyPayment is the event handler. It adds the payment to the account's balance.
 func (l *ledger) applyPayment(ctx context.Context, p payment) error {
 	l.handlerRuns.Inc()
 	sql, err := l.store.Within(ctx)
@@ -80,7 +83,7 @@ func (l *ledger) applyPayment(ctx context.Context, p payment) error {
 	return err
 }
 
-// newHandler announces the list of payments in a request.
+// newHandler returns an HTTP handler that publishes an event for each payment in the request, all in one transaction.
 func newHandler(l *ledger, outbox *events.Outbox) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		var payments []payment

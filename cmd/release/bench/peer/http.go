@@ -11,12 +11,12 @@ import (
 	"github.com/golang-jwt/jwt/v5"
 )
 
-// statusError is an error that is the client's fault.
+// statusError is the HTTP status of an error that the client caused.
 type statusError int
 
 func (e statusError) Error() string { return http.StatusText(int(e)) }
 
-// authenticated checks the token of a request, and responds with the JSON that handle returns.
+// authenticated returns a handler that verifies the bearer token, calls handle, and responds with the JSON that handle returns.
 func (s *server) authenticated(successStatus int, handle func(r *http.Request, userID string) ([]byte, error)) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		userID, err := s.tokens.subject(strings.TrimPrefix(r.Header.Get("Authorization"), "Bearer "))
@@ -39,12 +39,13 @@ func (s *server) authenticated(successStatus int, handle func(r *http.Request, u
 	}
 }
 
-// tokenVerifier verifies the signature of each token once, as holon's gateway does.
+// tokenVerifier verifies bearer tokens. Like holon's gateway, it caches the result, and so checks each signature only once.
 type tokenVerifier struct {
 	key           ed25519.PublicKey
 	claimsByToken sync.Map // *jwt.RegisteredClaims by token
 }
 
+// subject returns the user ID in a valid token.
 func (t *tokenVerifier) subject(token string) (string, error) {
 	if found, ok := t.claimsByToken.Load(token); ok {
 		if claims := found.(*jwt.RegisteredClaims); time.Now().Before(claims.ExpiresAt.Time) {

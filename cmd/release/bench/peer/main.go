@@ -1,7 +1,9 @@
-// Command peer takes orders and counts them for their users, as a team would write it with net/http, pgx and River. The benchmarks
-// compare holon with it. It promises less than holon: READ COMMITTED, jobs in any order, no limits and no metrics.
+// Command peer is the baseline for the benchmarks: an order service written with net/http, pgx and River instead of holon. It stores
+// each order, and a background job adds the order to the user's totals. It guarantees less than holon: it uses READ COMMITTED, runs
+// jobs in any order, and has no limits or metrics.
 //
-// It makes its tables in an empty database, prints the address where it listens, and serves until it is killed.
+// The benchmarks in the parent folder build and start it. It creates its tables in an empty database, prints its listening address,
+// and serves until it is killed.
 package main
 
 import (
@@ -24,7 +26,8 @@ import (
 	"github.com/riverqueue/river/rivermigrate"
 )
 
-// With River's default pause of 100 ms between two fetches, 300 workers could not finish more than 3,000 jobs a second.
+// The sizes of the connection pool and of River's worker pool, and the pause between two fetches of jobs. With River's default pause
+// of 100 ms, 300 workers could finish at most 3,000 jobs a second.
 const (
 	poolSize      = 24
 	maxWorkers    = 300
@@ -34,6 +37,7 @@ const (
 //go:embed schema.sql
 var schema string
 
+// server has the HTTP handlers and the job worker.
 type server struct {
 	pool   *pgxpool.Pool
 	jobs   *river.Client[pgx.Tx]
@@ -72,6 +76,7 @@ func run(ctx context.Context, database, key string) error {
 	return (&http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}).Serve(listener)
 }
 
+// openDatabase connects to the database, and creates River's tables and the program's own.
 func (s *server) openDatabase(ctx context.Context, database string) error {
 	config, err := pgxpool.ParseConfig(database)
 	if err != nil {

@@ -31,6 +31,7 @@ type order struct {
 	CreatedAt time.Time `json:"created_at"`
 }
 
+// parseOrder validates a request body, and fills in the fields that the server sets.
 func parseOrder(body []byte, userID string) (o order, err error) {
 	if json.Unmarshal(body, &o) != nil || o.Currency != "EUR" || len(o.Items) == 0 {
 		return order{}, errInvalid
@@ -77,6 +78,7 @@ func (s *server) placeOrder(r *http.Request, userID string) ([]byte, error) {
 	return response, err
 }
 
+// storedResponse returns the response that was stored for an idempotency key. It fails if the key was used with another request body.
 func storedResponse(ctx context.Context, tx pgx.Tx, userID, key string, hash []byte) (response []byte, err error) {
 	var storedHash []byte
 	err = tx.QueryRow(ctx, `SELECT request_hash, response FROM idempotency_keys WHERE user_id = $1 AND key = $2`, userID, key).Scan(&storedHash, &response)
@@ -86,7 +88,7 @@ func storedResponse(ctx context.Context, tx pgx.Tx, userID, key string, hash []b
 	return response, err
 }
 
-// insertOrder checks in the same statement that the user still exists.
+// insertOrder stores the order and enqueues its job. The INSERT also checks that the user still exists.
 func (s *server) insertOrder(ctx context.Context, tx pgx.Tx, o order) error {
 	inserted, err := tx.Exec(ctx, `INSERT INTO orders (id, user_id, status, currency, items, total, created_at)
 		SELECT $1, id, $3, $4, $5, $6, $7 FROM users WHERE id = $2`, o.ID, o.UserID, o.Status, o.Currency, o.Items, o.Total, o.CreatedAt)

@@ -29,7 +29,7 @@ CREATE TABLE idempotency_keys (
 );
 CREATE INDEX idempotency_keys_by_age ON idempotency_keys (created_at);
 
--- The orders that are in their user's sums.
+-- The orders that are already counted in their user's totals.
 CREATE TABLE counted_orders (
   user_id  uuid NOT NULL,
   order_id uuid NOT NULL,

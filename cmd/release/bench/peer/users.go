@@ -11,6 +11,7 @@ import (
 	"github.com/riverqueue/river"
 )
 
+// orderPlaced has the arguments of the job that countOrder runs.
 type orderPlaced struct {
 	OrderID uuid.UUID `json:"order_id"`
 	UserID  string    `json:"user_id"`
@@ -19,7 +20,7 @@ type orderPlaced struct {
 
 func (orderPlaced) Kind() string { return "order_placed" }
 
-// countOrder adds an order to its user's sums in one statement, once, however often River runs the job.
+// countOrder adds an order to its user's totals in one statement. The order is counted once, even if River runs the job again.
 func (s *server) countOrder(ctx context.Context, job *river.Job[orderPlaced]) error {
 	_, err := s.pool.Exec(ctx, `WITH first AS (INSERT INTO counted_orders (user_id, order_id) VALUES ($1, $2) ON CONFLICT DO NOTHING RETURNING user_id)
 		UPDATE users SET order_count = order_count + 1, order_total = order_total + $3 WHERE id = (SELECT user_id FROM first)`,

@@ -18,10 +18,10 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// maxCallers is how many call at once at the most.
+// maxCallers is the highest number of concurrent callers.
 const maxCallers = 64
 
-// TestCallsSucceed: what is measured are calls that are answered.
+// TestCallsSucceed checks that each RPC stack returns the requested user, and that a wrong user is detected.
 func TestCallsSucceed(t *testing.T) {
 	for _, p := range rpcStacks {
 		t.Run(p.name, func(t *testing.T) {
@@ -33,8 +33,8 @@ func TestCallsSucceed(t *testing.T) {
 	}
 }
 
-// BenchmarkRemote makes one call over loopback, from 1, 16 and 64 callers, and reports the CPU time that both processes took
-// for it.
+// BenchmarkRemote measures a call over loopback with 1, 16 and 64 concurrent callers. It reports the CPU time of client and server
+// together.
 func BenchmarkRemote(b *testing.B) {
 	servers := make([]serverProcess, len(rpcStacks))
 	for i, p := range rpcStacks {
@@ -47,17 +47,18 @@ func BenchmarkRemote(b *testing.B) {
 	}
 }
 
-// BenchmarkProof compares calls between nodes that prove who they are with those between others.
+// BenchmarkProof compares holon's calls with and without mutual TLS.
 func BenchmarkProof(b *testing.B) { compare(b, rpcStacks[0], rpcStacks[1]) }
 
 // BenchmarkGRPC compares holon's calls with those of grpc-go, both without TLS.
 func BenchmarkGRPC(b *testing.B) { compare(b, rpcStacks[2], rpcStacks[0]) }
 
-// compare reports the CPU time and the rate of other's calls as multiples of base's: medians of rounds in turn.
+// compare reports the CPU time and the call rate of other as multiples of base. It alternates between the two, and reports the
+// medians.
 func compare(b *testing.B, base, other rpcStack) {
 	const rounds = 11
 	for _, callers := range []int{1, 16, maxCallers} {
-		calls := 4000 + 600*callers // some tenths of a second of CPU, which the system counts in hundredths
+		calls := 4000 + 600*callers // enough for some tenths of a CPU second, because /proc counts in hundredths
 		b.Run(fmt.Sprintf("callers=%d", callers), func(b *testing.B) {
 			var servers [2]serverProcess
 			var run [2]func(int)
@@ -94,7 +95,7 @@ func measure(b *testing.B, p rpcStack, s serverProcess, callers int) {
 	call, closeClient := p.dial(b, s.addr)
 	defer closeClient()
 	run := newCallRunner(b, call, callers)
-	run(100 * callers) // what is made once is made
+	run(100 * callers) // warm up connections and buffers
 	before := ownCPUTime(b) + processCPUTime(b, s.pid)
 	b.ReportAllocs()
 	b.ResetTimer()
@@ -105,7 +106,7 @@ func measure(b *testing.B, p rpcStack, s serverProcess, callers int) {
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "calls/s")
 }
 
-// newCallRunner returns what makes so many calls, from all callers together.
+// newCallRunner returns a function that makes a given number of calls, shared among concurrent callers.
 func newCallRunner(b *testing.B, call func(context.Context, string) error, callers int) func(calls int) {
 	ctx, cancel := context.WithTimeout(b.Context(), time.Hour)
 	b.Cleanup(cancel)
@@ -127,13 +128,13 @@ func newCallRunner(b *testing.B, call func(context.Context, string) error, calle
 	}
 }
 
-// serverProcess is a process that answers.
+// serverProcess is a child process that serves the call.
 type serverProcess struct {
 	addr string
 	pid  int
 }
 
-// startServer runs this binary again, as the server of a kind, until the test is over.
+// startServer runs the test binary as the server of the named RPC stack, until the test ends.
 func startServer(t testing.TB, kind string) serverProcess {
 	_, err := sharedAuthority()
 	require.NoError(t, err)
@@ -154,14 +155,14 @@ func startServer(t testing.TB, kind string) serverProcess {
 	return serverProcess{addr: strings.TrimSpace(line), pid: cmd.Process.Pid}
 }
 
-// ownCPUTime is the CPU time of this process, user and system.
+// ownCPUTime returns the user and system CPU time of this process.
 func ownCPUTime(b *testing.B) time.Duration {
 	var u syscall.Rusage
 	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &u))
 	return time.Duration(u.Utime.Nano() + u.Stime.Nano())
 }
 
-// processCPUTime is that of another process.
+// processCPUTime returns the user and system CPU time of another process.
 func processCPUTime(b *testing.B, pid int) time.Duration {
 	raw, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
 	if err != nil {

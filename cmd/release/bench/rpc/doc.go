@@ -1,5 +1,8 @@
-// Package rpc holds no code but benchmarks: a call of transport/rpc beside the same call of grpc-go and of net/http with
-// encoding/json, each with its server in another process, and what mutual TLS adds to it.
+// Package rpc compares the cost of one remote call with transport/rpc, with grpc-go, and with net/http and encoding/json. It also
+// measures what mutual TLS adds to transport/rpc. Each server runs in a separate process. The package has only benchmarks and their
+// test. Run it in this folder:
 //
-// What userpb holds beside user.proto is what protoc makes of it with --go_out and --go-grpc_out.
+//	go test -run '^$' -bench . -benchmem
+//
+// The code in userpb is generated from user.proto by protoc, with --go_out and --go-grpc_out.
 package rpc

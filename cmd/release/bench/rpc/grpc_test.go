@@ -13,7 +13,7 @@ import (
 	"holon/cmd/release/bench/rpc/userpb"
 )
 
-// usersServer makes a fresh message for each answer, as a server does that has its accounts in its own type.
+// usersServer builds a new message for each response, like a real server that stores users in its own type.
 type usersServer struct {
 	userpb.UnimplementedUsersServer
 }

@@ -28,10 +28,11 @@ var (
 	discardLog = slog.New(slog.DiscardHandler)
 )
 
-// authorityVariable has both processes know the same authority.
+// authorityVariable names the environment variable that passes the certificate authority to the server process.
 const authorityVariable = "HOLON_PEERS_AUTHORITY"
 
-// sharedAuthority is made by the first process, and read by those that it starts.
+// sharedAuthority returns the certificate authority. The test process creates it, and the server processes read it from the
+// environment.
 var sharedAuthority = sync.OnceValues(func() (*trust.Authority, error) {
 	if text := os.Getenv(authorityVariable); text != "" {
 		return trust.ParseAuthority([]byte(text))
@@ -44,7 +45,7 @@ var sharedAuthority = sync.OnceValues(func() (*trust.Authority, error) {
 	return a, errors.Join(err, os.Setenv(authorityVariable, string(text)))
 })
 
-// newPeerAuth is that of a node with one module.
+// newPeerAuth returns the mutual TLS authentication for a node that runs one module.
 func newPeerAuth(node, module string) (*trust.PeerAuth, error) {
 	a, err := sharedAuthority()
 	if err != nil {
@@ -59,7 +60,7 @@ func dialHolon(b testing.TB, addr string) (func(context.Context, string) error, 
 	return dialNode(b, addr, new(net.Dialer).DialContext)
 }
 
-// serveHolonMTLS and dialHolonMTLS are what nodes do, who prove to each other who they are.
+// serveHolonMTLS serves with mutual TLS, as nodes of a cluster do.
 func serveHolonMTLS(ln net.Listener) error {
 	d, err := newPeerAuth("server", "user")
 	if err != nil {

@@ -28,7 +28,7 @@ func serveHTTP(ln net.Listener) error {
 	return (&http.Server{Handler: mux, ReadHeaderTimeout: time.Second}).Serve(ln)
 }
 
-// dialHTTP keeps a connection for each caller, which net/http by itself does for two.
+// dialHTTP keeps an idle connection for each caller. By default, net/http keeps only two.
 func dialHTTP(_ testing.TB, addr string) (func(context.Context, string) error, func()) {
 	client := &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: maxCallers}}
 	return func(ctx context.Context, id string) error {
@@ -53,7 +53,7 @@ func dialHTTP(_ testing.TB, addr string) (func(context.Context, string) error, f
 		if err := json.NewDecoder(resp.Body).Decode(&u); err != nil {
 			return err
 		}
-		_, _ = io.Copy(io.Discard, resp.Body) // to the end, or the connection is not kept
+		_, _ = io.Copy(io.Discard, resp.Body) // the connection is reused only after the whole body is read
 		return validateUser(u.ID, u.Name, u.Email, u.CreatedAt, u.UpdatedAt, u.OrderTotals)
 	}, client.CloseIdleConnections
 }

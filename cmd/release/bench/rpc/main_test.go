@@ -10,7 +10,8 @@ import (
 	"testing"
 )
 
-// serverVariable makes the test binary be the server of one kind. It prints its address and ends with its standard input.
+// serverVariable names the environment variable that makes the test binary run as the server of one RPC stack. The server prints its
+// address, and exits when its standard input is closed.
 const serverVariable = "HOLON_PEERS_SERVER"
 
 func TestMain(m *testing.M) {
@@ -24,12 +25,12 @@ func TestMain(m *testing.M) {
 	}
 }
 
-// rpcStack is one way to make the call.
+// rpcStack is one implementation of the call, with its server and its client.
 type rpcStack struct {
 	name string
-	// serve answers on a listener until it is closed.
+	// serve serves calls until the listener is closed.
 	serve func(net.Listener) error
-	// dial returns what makes the call, and what ends it.
+	// dial returns a function that makes the call, and a function that closes the client.
 	dial func(testing.TB, string) (call func(context.Context, string) error, closeClient func())
 }
 

@@ -5,7 +5,7 @@ import (
 	"time"
 )
 
-// getRequest and user are the call as holon and JSON carry it; userpb has them as gRPC does.
+// getRequest and user are the request and the response for holon and for HTTP with JSON. Package userpb has the gRPC equivalents.
 type getRequest struct {
 	ID string `json:"id"`
 }
@@ -21,7 +21,7 @@ type user struct {
 	OrderTotals map[string]int64 `json:"order_totals"`
 }
 
-// testUser is the one account there is.
+// testUser is the user that every server returns.
 var testUser = user{
 	ID: "01a206c4-8c3d-7c81-9ad9-f950c66cf283", Name: "Ada Lovelace", Email: "ada.lovelace@example.com",
 	CreatedAt: time.Date(2026, 1, 2, 3, 4, 5, 678_901_000, time.UTC), UpdatedAt: time.Date(2026, 6, 7, 8, 9, 10, 111_213_000, time.UTC),
@@ -30,7 +30,7 @@ var testUser = user{
 
 var errWrongUser = errors.New("the answer is not the account that was asked for")
 
-// validateUser looks at all that was read, as much as costs nothing.
+// validateUser compares a response with testUser. It checks only what is cheap enough not to affect the measurement.
 func validateUser(id, name, email string, created, updated time.Time, totals map[string]int64) error {
 	if id != testUser.ID || name != testUser.Name || email != testUser.Email || !created.Equal(testUser.CreatedAt) || !updated.Equal(testUser.UpdatedAt) ||
 		totals["EUR"] != testUser.OrderTotals["EUR"] || len(totals) != len(testUser.OrderTotals) {

@@ -17,8 +17,8 @@ import (
 
 const testHost = "shop.example.com"
 
-// TestGatewaysShareAccountAndCertificate: of two gateways behind one name the first orders, and the issuer finds its proof at the second. When the first has
-// died, the second replaces a revoked certificate with the same account.
+// TestGatewaysShareAccountAndCertificate runs two gateways for one host name. The first orders the certificate, and the second serves
+// the issuer's challenge. After the first is killed, the second replaces a revoked certificate, using the same account.
 func TestGatewaysShareAccountAndCertificate(t *testing.T) {
 	t.Parallel()
 	proxy := startHostProxy(t)
@@ -42,17 +42,17 @@ gateway: {acme: {hosts: [%s], accept_terms: true, email: ops@example.com, direct
 	one.Kill()
 	i.revoke(first)
 	require.Eventually(t, func() bool {
-		sendSIGHUP(two) // or ten seconds pass between its rounds
+		sendSIGHUP(two) // otherwise the gateway checks only every ten seconds
 		next := i.servedCertificate(two, testHost)
 		return next != nil && !next.Equal(first)
 	}, 2*time.Minute, 250*time.Millisecond)
 	require.Equal(t, 1, i.countResponses("sign-me-up 201"), "accounts")
 }
 
-// hostProxy is where a host name leads: to port 443 of one of the gateways, as it were.
+// hostProxy stands in for port 443 of the host name. It forwards each connection to one gateway.
 type hostProxy struct {
 	net.Listener
-	// target has that address. Until there is one, whoever comes waits.
+	// target holds the gateway's address. Connections wait while it is empty.
 	target chan string
 }
 
@@ -92,7 +92,7 @@ func (n *hostProxy) forward(from net.Conn) {
 	_, _ = io.Copy(to, from)
 }
 
-// TestNoOrderWhileJoining: a new gateway orders nothing while it looks for its cluster, which may have the certificate.
+// TestNoOrderWhileJoining checks that a new gateway orders no certificate while it joins its cluster, which may already have one.
 func TestNoOrderWhileJoining(t *testing.T) {
 	t.Parallel()
 	seed, err := net.Listen("tcp", "127.0.0.1:0")

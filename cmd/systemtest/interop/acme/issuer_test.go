@@ -25,18 +25,18 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// issuer is a Pebble that finds every host on this machine.
+// issuer is a Pebble ACME server that resolves every host name to 127.0.0.1.
 type issuer struct {
-	// directoryURL is its address, and file has the authority that it proves itself by.
+	// directoryURL is the ACME directory. caFile has the certificate that clients must trust to connect to it.
 	directoryURL, caFile string
-	// roots are those of the certificates that it gives.
+	// roots verifies the certificates that Pebble issues.
 	roots *x509.CertPool
 	store *db.MemoryStore
 
 	mu sync.Mutex
-	// responseCounts counts them by the first part of the path and the status, such as "order-plz 201".
+	// responseCounts counts responses by first path segment and status, such as "order-plz 201".
 	responseCounts map[string]int
-	// rewrite may alter each response.
+	// rewrite, if set, may alter each response.
 	rewrite func(*http.Request, *httptest.ResponseRecorder)
 }
 
@@ -56,7 +56,7 @@ func (i *issuer) revoke(c *x509.Certificate) {
 	i.store.RevokeCertificate(&core.RevokedCertificate{Certificate: i.store.GetCertificateBySerial(c.SerialNumber)})
 }
 
-// intercept counts and changes the responses of Pebble.
+// intercept wraps Pebble's handler, to rewrite and count its responses.
 func (i *issuer) intercept(pebble http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		what, response := strings.Split(r.URL.Path, "/")[1], httptest.NewRecorder()
@@ -69,11 +69,12 @@ func (i *issuer) intercept(pebble http.Handler) http.Handler {
 		i.mu.Unlock()
 		maps.Copy(w.Header(), response.Header())
 		w.WriteHeader(response.Code)
-		_, _ = response.Body.WriteTo(w) // a gateway that was killed
+		_, _ = response.Body.WriteTo(w) // fails if the gateway was killed
 	})
 }
 
-// startIssuer starts one whose certificates last for so many seconds, and that looks for proofs at a port.
+// startIssuer starts Pebble, which validates challenges at the given port. With requireEAB, a new account needs an external account
+// binding.
 func startIssuer(t *testing.T, validSeconds uint64, port int, requireEAB bool) *issuer {
 	t.Helper()
 	quiet := log.New(io.Discard, "", 0)
@@ -89,7 +90,7 @@ func startIssuer(t *testing.T, validSeconds uint64, port int, requireEAB bool) *
 	return i
 }
 
-// startDNSServer starts a name server that says 127.0.0.1 whatever it is asked, and returns its address.
+// startDNSServer starts a DNS server that resolves every name to 127.0.0.1, and returns its address.
 func startDNSServer(t *testing.T) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
@@ -99,9 +100,9 @@ func startDNSServer(t *testing.T) string {
 		if q.Question[0].Qtype == dns.TypeA {
 			reply.Answer = append(reply.Answer, &dns.A{Hdr: dns.RR_Header{Name: q.Question[0].Name, Rrtype: dns.TypeA, Class: dns.ClassINET}, A: net.IPv4(127, 0, 0, 1)})
 		}
-		_ = w.WriteMsg(reply) // who has gone asks again
+		_ = w.WriteMsg(reply) // fails only if the client has disconnected
 	})}
-	go func() { _ = server.ActivateAndServe() }() // until the test has ended
+	go func() { _ = server.ActivateAndServe() }() // returns when the test closes the listener
 	t.Cleanup(func() { _ = ln.Close() })
 	return ln.Addr().String()
 }

@@ -20,13 +20,13 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// site is one data dir, in which one container after another runs.
+// site simulates a container that is replaced repeatedly: a series of nodes with different names use the same data dir.
 type site struct {
 	t       *testing.T
 	proxy   *hostProxy
 	issuer  *issuer
 	dataDir string
-	// node is the one that runs, and the last of so many.
+	// node is the running node. starts counts the nodes that were started so far.
 	node   *nodetest.Node
 	starts int
 }
@@ -37,7 +37,7 @@ func newSite(t *testing.T, requireEAB bool) *site {
 	return &site{t: t, proxy: proxy, issuer: startIssuer(t, 90*24*60*60, proxy.port(), requireEAB), dataDir: t.TempDir()}
 }
 
-// replaceNode kills the node, and starts one under a new name with further settings of gateway.acme.
+// replaceNode kills the running node, and starts one with a new name. It adds settings to gateway.acme.
 func (s *site) replaceNode(settings string, flags ...string) {
 	s.t.Helper()
 	if s.node != nil {
@@ -52,7 +52,7 @@ func (s *site) replaceNode(settings string, flags ...string) {
 	s.proxy.target <- s.node.HTTPAddr()
 }
 
-// awaitNewCertificate waits for one that is from the issuer, and is not the old one.
+// awaitNewCertificate waits until the node serves a certificate from the issuer that differs from old.
 func (s *site) awaitNewCertificate(old *x509.Certificate) (served *x509.Certificate) {
 	s.t.Helper()
 	require.Eventually(s.t, func() bool {
@@ -67,7 +67,8 @@ func (s *site) runCommand(args ...string) string {
 	return string(nodetest.Holon(s.t).Run(s.t, append(args, "--data-dir", s.dataDir)...))
 }
 
-// TestCertificateSurvivesNewContainers have one account and one certificate, also after a restore, until it is revoked or the issuer is another.
+// TestCertificateSurvivesNewContainers checks that successive nodes reuse the account and the certificate, also after a restore. They
+// order a new certificate only after a revocation or a change of issuer.
 func TestCertificateSurvivesNewContainers(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, false)
@@ -87,7 +88,7 @@ func TestCertificateSurvivesNewContainers(t *testing.T) {
 
 	s.issuer.revoke(first)
 	s.replaceNode("")
-	sendSIGHUP(s.node) // or six hours pass
+	sendSIGHUP(s.node) // otherwise the next check is in six hours
 	s.awaitNewCertificate(first)
 	require.Equal(t, 2, s.issuer.countResponses("order-plz 201"))
 	require.Equal(t, 1, s.issuer.countResponses("sign-me-up 201"))
@@ -102,7 +103,8 @@ func TestCertificateSurvivesNewContainers(t *testing.T) {
 	require.Zero(t, s.issuer.countResponses("draft-ietf-acme-ari-03 200"), "this issuer has no renewal information")
 }
 
-// TestExternalAccountBinding: the error names the settings. The backoff outlasts a restart, and a reload ends it.
+// TestExternalAccountBinding checks that the error for a missing or wrong binding names the settings. It also checks that the backoff
+// survives a restart, and that a reload ends it.
 func TestExternalAccountBinding(t *testing.T) {
 	t.Parallel()
 	const key = "zWNDZM6eQGHWpSRTPal5eIUYFTu7EajVIoguysqZ9wG44nMEtx3MUAsUDkMTQ12W"
@@ -123,12 +125,12 @@ func TestExternalAccountBinding(t *testing.T) {
 	first := s.awaitNewCertificate(nil)
 
 	s.issuer.revoke(first)
-	s.replaceNode("email: ops@example.com") // the account is bound now
+	s.replaceNode("email: ops@example.com") // the account exists now, so the binding is no longer needed
 	sendSIGHUP(s.node)
 	s.awaitNewCertificate(first)
 }
 
-// TestRateLimited: nothing makes a gateway order before the issuer's Retry-After.
+// TestRateLimited checks that neither a restart nor a reload makes a gateway order before the issuer's Retry-After time.
 func TestRateLimited(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, false)
@@ -150,7 +152,7 @@ func rateLimit(_ *http.Request, w *httptest.ResponseRecorder) {
 	}
 }
 
-// TestRedirectToHTTPS types the host without a scheme, and ends up with HTTP/2.
+// TestRedirectToHTTPS checks that a plain HTTP request for the host is redirected and ends on HTTP/2. Other hosts get status 421.
 func TestRedirectToHTTPS(t *testing.T) {
 	t.Parallel()
 	s := newSite(t, false)

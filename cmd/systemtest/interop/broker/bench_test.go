@@ -19,15 +19,15 @@ import (
 // Each measurement moves benchKeys × benchVersions events.
 const benchKeys, benchVersions = 5000, 4
 
-// BenchmarkBrokers measures finished work on one node, in events a second, beside two other rates:
+// BenchmarkBrokers measures the events per second of each outlet and inlet on one node. It compares them with two baselines:
 //
-//   - bare is the broker's client alone, with the same acknowledgements.
-//   - modules is holon between two modules. An outlet is compared with the delivery of a backlog. An inlet writes its events first, so it is
-//     compared with announcing and delivering.
+//   - "bare" is the broker's client library alone, with the same acknowledgements.
+//   - "modules" is delivery between two holon modules. An outlet is compared with the delivery of a backlog. An inlet stores its
+//     events first, so it is compared with publishing plus delivery.
 //
-// For webhooks that come in, bare is a handler that stores nothing, and senders share the machine with the node.
+// For incoming webhooks, "bare" is a handler that stores nothing, and the senders share the machine with the node.
 //
-// The aim is half of bare, or 0.8 of modules where that is lower. It is met where of-aim is 1 or more.
+// The goal is half of "bare" or 0.8 of "modules", whichever is lower. The goal is met if the metric "of-aim" is at least 1.
 func BenchmarkBrokers(b *testing.B) {
 	servers := map[string]brokerServer{}
 	for _, kind := range builtInBrokers() {
@@ -71,7 +71,7 @@ func BenchmarkBrokers(b *testing.B) {
 	}
 }
 
-// throughput is a number of events, with the time that they took and the node's CPU time.
+// throughput is a number of events, with their elapsed time and the node's CPU time.
 type throughput struct {
 	events    int
 	took, cpu time.Duration
@@ -121,7 +121,7 @@ func benchChanges() (prefix string, sent history, changes []change) {
 	return prefix, sent, sent.nextN(benchVersions, numberedKeys(prefix, benchKeys)...)
 }
 
-// measureBetweenModules measures the delivery of a backlog, and announcing with delivery.
+// measureBetweenModules measures the "modules" baseline: the delivery of a backlog, and publishing plus delivery.
 func measureBetweenModules(b *testing.B, c *cluster) (delivering, publishing throughput) {
 	c.start(b, "")
 	defer c.nodes[0].process.Kill()
@@ -144,7 +144,7 @@ func (c *cluster) publishInBatches(b *testing.B, topic string, changes []change)
 	}
 }
 
-// deliverBacklog fills the backlog of a drained node. The clock runs from the end of the drain until the backlog is empty.
+// deliverBacklog fills the backlog of a drained node. It measures the time from the end of the drain until the backlog is empty.
 func (c *cluster) deliverBacklog(b *testing.B, topic, subscriber string, changes []change) throughput {
 	c.program.Run(b, "drain", "n0")
 	c.publishInBatches(b, topic, changes)
@@ -159,7 +159,7 @@ func (c *cluster) awaitEmptyBacklog(b *testing.B, subscriber string) {
 	pollUntilZero(b, func() int { return c.countOpenDeliveries(b, subscriber) })
 }
 
-// pollUntilZero is awaitZero for a measurement. Counting takes CPU time from the work, so it counts often only near the end.
+// pollUntilZero is like awaitZero, but for measurements. Counting takes CPU time from the node, so it polls often only near the end.
 func pollUntilZero(b *testing.B, count func() int) {
 	for began := time.Now(); ; {
 		left := count()
@@ -177,7 +177,8 @@ func (l *brokerLink) measureOutlet(b *testing.B, prefix string, sent history, ch
 	return r
 }
 
-// measureSource fills the broker while the node is drained. The clock runs from the end of the drain to the last effect.
+// measureSource fills the broker while the node is drained. It measures the time from the end of the drain until the last event is
+// handled.
 func (l *brokerLink) measureSource(b *testing.B, prefix string, sent history, changes []change) throughput {
 	l.program.Run(b, "drain", "n0")
 	fillSource(b, l.source, cloudEvents(changes))
@@ -207,7 +208,7 @@ func (l *brokerLink) measureHook(b *testing.B, prefix string, sent history, chan
 	return r
 }
 
-// measureBareHook has the same sender post to a handler that verifies the signature and stores nothing.
+// measureBareHook measures the "bare" baseline for incoming webhooks: a handler that verifies the signature and stores nothing.
 func measureBareHook(b *testing.B, all []broker.Event) throughput {
 	verifier, err := standardwebhooks.NewWebhook(webhookSecret)
 	require.NoError(b, err)

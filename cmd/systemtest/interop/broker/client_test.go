@@ -22,12 +22,12 @@ import (
 // clientTimeout ends a test that hangs.
 const clientTimeout = time.Minute
 
-// kindClient uses a Kind as a node does, without a node.
+// kindClient opens the senders and receivers of a broker.Kind directly, without a node.
 type kindClient broker.Kind
 
 var clientEnv = broker.Env{Name: "test", Program: "shop", Node: "a", Log: slog.New(slog.DiscardHandler)}
 
-// loadSettings fills settings from their group in YAML, such as `rabbitmq: {queue: q}`.
+// loadSettings fills into from a YAML group, such as `rabbitmq: {queue: q}`.
 func (k kindClient) loadSettings(t *testing.T, into any, group string) error {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "holon.yaml")
@@ -46,10 +46,10 @@ func (k kindClient) openSender(t *testing.T, group string) testSender {
 	return testSender{sender}
 }
 
-// testSender is a Sender with checks.
+// testSender adds assertions to a broker.Sender.
 type testSender struct{ broker.Sender }
 
-// sendEach returns the result of each event, and fails the test if Send runs into the deadline.
+// sendEach sends a batch, and returns the result of each event. It fails the test if Send times out.
 func (s testSender) sendEach(t *testing.T, batch ...broker.Event) []error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), clientTimeout)
@@ -68,12 +68,13 @@ func (s testSender) requireDelivered(t *testing.T, batch ...broker.Event) {
 	require.NoError(t, errors.Join(s.sendEach(t, batch...)...))
 }
 
-// requireDeliveredEventually retries as the relay does.
+// requireDeliveredEventually retries the batch until it is delivered, as a node would.
 func (s testSender) requireDeliveredEventually(t *testing.T, batch ...broker.Event) {
 	t.Helper()
 	require.Eventually(t, func() bool { return s.Send(t.Context(), batch) == nil }, clientTimeout, 10*time.Millisecond)
 }
 
+// requireBrokerError sends a batch, and requires that each event fails with a fault of the broker.
 func (s testSender) requireBrokerError(t *testing.T, reason string, batch ...broker.Event) {
 	t.Helper()
 	for _, err := range s.sendEach(t, batch...) {
@@ -81,7 +82,8 @@ func (s testSender) requireBrokerError(t *testing.T, reason string, batch ...bro
 	}
 }
 
-// requireBrokerFault wants the reason within the part of the error that operators are shown.
+// requireBrokerFault requires an error that does not count against the event. The reason must be in the first 200 characters, which
+// operators see.
 func requireBrokerFault(t *testing.T, err error, reason string) {
 	t.Helper()
 	require.Error(t, err)
@@ -109,7 +111,7 @@ func eventIDs(all []broker.Event) (ids []string) {
 	return ids
 }
 
-// testReceiver is a running Receive and its sink.
+// testReceiver runs a broker's Receive, and records the batches that Receive stores.
 type testReceiver struct {
 	connected, ended chan struct{}
 	cancel           context.CancelFunc
@@ -160,7 +162,7 @@ func (r *testReceiver) stop() {
 	<-r.ended
 }
 
-// awaitConnection waits until the receiver is connected or has failed.
+// awaitConnection waits until the receiver is connected, or returns the error with which it ended.
 func (r *testReceiver) awaitConnection() error {
 	select {
 	case <-r.connected:
@@ -170,7 +172,7 @@ func (r *testReceiver) awaitConnection() error {
 	}
 }
 
-// awaitFailure waits until Receive returns by itself.
+// awaitFailure waits until Receive returns without being cancelled, and returns its error.
 func (r *testReceiver) awaitFailure(t *testing.T) error {
 	t.Helper()
 	select {
@@ -195,7 +197,7 @@ func (r *testReceiver) awaitMessages(t *testing.T, n int) []broker.Message {
 	return slices.Concat(r.storeCalls()...)
 }
 
-// awaitEvents is messages for those that must be good.
+// awaitEvents is like awaitMessages, but requires that each message is a valid event.
 func (r *testReceiver) awaitEvents(t *testing.T, n int) (all []broker.Event) {
 	t.Helper()
 	for _, m := range r.awaitMessages(t, n) {

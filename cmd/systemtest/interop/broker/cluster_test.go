@@ -22,7 +22,7 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// cluster is the program on one node with files, or on several with PostgreSQL. Each node runs all modules.
+// cluster is the test program, on one node with SQLite or on several with PostgreSQL. Each node runs all modules.
 type cluster struct {
 	program       nodetest.Program
 	dir           string
@@ -32,13 +32,13 @@ type cluster struct {
 	nextNodeIndex atomic.Int64
 }
 
-// programNode keeps its ports when it is started again.
+// programNode is a node of the cluster. It keeps its ports across restarts.
 type programNode struct {
 	name, http, admin, node, gossip string
 	process                         *nodetest.Node
 }
 
-// newCluster starts no node yet. An empty database means files.
+// newCluster prepares a cluster without starting it. An empty database means SQLite.
 func newCluster(t testing.TB, database string, nodes int) *cluster {
 	c := &cluster{dir: t.TempDir(), database: database, client: &http.Client{Transport: &http.Transport{MaxIdleConnsPerHost: 128}}}
 	t.Cleanup(c.client.CloseIdleConnections)
@@ -61,7 +61,7 @@ func (c *cluster) start(t testing.TB, settings string) {
 	}
 }
 
-// startNode starts a node, which joins those that have been started before.
+// startNode starts a node, which joins the nodes that were started before.
 func (c *cluster) startNode(t testing.TB, n *programNode) {
 	var join []string
 	for _, other := range c.nodes {
@@ -77,10 +77,10 @@ func (c *cluster) startNode(t testing.TB, n *programNode) {
 func (c *cluster) configFile() string { return filepath.Join(c.dir, "holon.yaml") }
 func (c *cluster) dataDir() string    { return filepath.Join(c.dir, "data") }
 
-// nextNode returns the nodes in turn.
+// nextNode returns the nodes in round-robin order.
 func (c *cluster) nextNode() *programNode { return c.nodes[int(c.nextNodeIndex.Add(1))%len(c.nodes)] }
 
-// eventsReport is what the commands of the group events print as JSON.
+// eventsReport is the JSON output of the `events` commands.
 type eventsReport struct {
 	Count   int
 	Backlog []backlogRow
@@ -105,7 +105,7 @@ func (c *cluster) runEventsCommand(t testing.TB, args ...string) (r eventsReport
 	return r
 }
 
-// deliveries returns what events ls lists, newest first. It is cheap enough for polling.
+// deliveries returns the same list as `events ls`, newest first. It uses the admin port, and so is cheap enough for polling.
 func (c *cluster) deliveries(t testing.TB, filter url.Values) []deliveryRow {
 	t.Helper()
 	var r eventsReport
@@ -126,7 +126,7 @@ func (c *cluster) countOpenDeliveries(t testing.TB, subscriber string) (n int) {
 	return n
 }
 
-// awaitZero returns when a count has gone down to 0.
+// awaitZero waits until count returns 0.
 func awaitZero(t testing.TB, what string, count func() int) {
 	t.Helper()
 	await(t, "the last of the "+what, func() error {
@@ -135,7 +135,7 @@ func awaitZero(t testing.TB, what string, count func() int) {
 	})
 }
 
-// sumMetric returns the sum of the series that have the name and a label with the value, over all nodes.
+// sumMetric sums a metric over all nodes. It includes only the series whose name and labels contain value.
 func (c *cluster) sumMetric(t testing.TB, name, value string) (sum float64) {
 	t.Helper()
 	for _, n := range c.nodes {
@@ -153,7 +153,7 @@ func (c *cluster) sumMetric(t testing.TB, name, value string) (sum float64) {
 	return sum
 }
 
-// publish commits the changes in one transaction.
+// publish publishes an event for each change, all in one transaction.
 func (c *cluster) publish(t testing.TB, topic string, changes ...change) {
 	t.Helper()
 	require.NoError(t, c.postPublishRequest(t.Context(), publishRequest{ID: uuid.NewString(), Topic: topic, Changes: changes}))
@@ -167,7 +167,7 @@ func (c *cluster) postPublishRequest(ctx context.Context, a publishRequest) erro
 	return c.do(ctx, http.MethodPost, c.nextNode().http+"/till/announce", nil, body, nil)
 }
 
-// verifyEffects returns an error unless the payments of the keys with a prefix have had exactly these effects.
+// verifyEffects returns an error unless the module till has recorded exactly the wanted history for the keys with a prefix.
 func (c *cluster) verifyEffects(ctx context.Context, prefix string, want history) error {
 	var got history
 	if err := c.get(ctx, c.nextNode().http+"/till/effects?prefix="+prefix, &got); err != nil {
@@ -186,7 +186,8 @@ func (c *cluster) get(ctx context.Context, address string, out any) error {
 	return c.do(ctx, http.MethodGet, address, nil, nil, out)
 }
 
-// do returns an error for every status but 2xx. It reads the response into out: as it is for a *[]byte, and otherwise as JSON.
+// do sends a request, and returns an error unless the status is 2xx. If out is a *[]byte, it receives the raw body; otherwise the body
+// is decoded as JSON.
 func (c *cluster) do(ctx context.Context, method, address string, header http.Header, body []byte, out any) error {
 	r, err := http.NewRequestWithContext(ctx, method, "http://"+address, bytes.NewReader(body))
 	if err != nil {
@@ -218,7 +219,7 @@ func (c *cluster) do(ctx context.Context, method, address string, header http.He
 	}
 }
 
-// awaitTimeout only ends a test that would hang.
+// awaitTimeout ends a test that hangs.
 const awaitTimeout = 2 * time.Minute
 
 // await calls check until it returns nil, and fails with its last error. The pauses grow, so that a long wait costs little.
@@ -236,7 +237,7 @@ func await(t testing.TB, what string, check func() error) {
 	}
 }
 
-// errorUnless returns an error for await, unless ok.
+// errorUnless returns nil if ok is true, and otherwise the formatted error.
 func errorUnless(ok bool, format string, args ...any) error {
 	if ok {
 		return nil

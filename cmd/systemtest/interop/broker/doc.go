@@ -1,2 +1,11 @@
-// Package broker tests the kinds of broker against servers that it starts, and measures them.
+// Package broker tests outlets, which send events to a broker, and inlets, which receive events from one. It covers Kafka, RabbitMQ,
+// EventBridge, webhooks, and NATS through Watermill. The tests start all servers themselves, on loopback. Kafka is franz-go's kfake,
+// and EventBridge is a mock.
+//
+// The files that are named after a broker mostly test its client without a node. delivery_guarantees_test.go, crash_test.go and
+// bench_test.go run real nodes against all built-in brokers; fixture_test.go sets them up.
+//
+// Run `go test` in this folder. It needs rabbitmq-server, nats-server, kcat and PostgreSQL. A test whose program is missing is
+// skipped, or fails if CI is set. HOLON_TEST_LONG=1 adds the slowest tests, and `go test -run '^$' -bench . -timeout 1h` runs the
+// benchmarks.
 package broker

@@ -24,7 +24,7 @@ import (
 	"holon/modules/broker"
 )
 
-// No test and no child uses this machine's AWS settings, or looks up instance metadata.
+// init keeps the tests and their child processes from using this machine's AWS settings or instance metadata.
 func init() {
 	for _, v := range os.Environ() {
 		if name, _, _ := strings.Cut(v, "="); strings.HasPrefix(name, "AWS_") {
@@ -40,13 +40,13 @@ const (
 	eventbridgeRegion = "eu-central-1"
 	eventbridgeKeyID  = "AKIDOFTHETESTS"
 	eventbridgeSecret = "the-secret-of-the-tests"
-	// eventbridgeTemporaryID has the same secret, and needs the token.
+	// eventbridgeTemporaryID has the same secret, and also requires eventbridgeToken.
 	eventbridgeTemporaryID = "ASIAOFTHETESTS"
 	eventbridgeToken       = "the-token-of-the-tests"
 	eventbridgeARN         = "arn:aws:events:" + eventbridgeRegion + ":123456789012:event-bus/"
 )
 
-// eventbridgeServer has PutEvents and DescribeEventBus, as AWS's API reference describes them.
+// eventbridgeServer is a mock of PutEvents and DescribeEventBus, as AWS's API reference describes them.
 type eventbridgeServer struct {
 	*restartableHTTP
 
@@ -54,7 +54,7 @@ type eventbridgeServer struct {
 	buses     map[string]*recordedEvents
 	calls     map[string]int
 	lastEntry eventbridgeEntry
-	// failCalls has an error code for all calls of an operation, and failEntries one for the entries of a key.
+	// failCalls maps an operation to the error code for all its calls. failEntries does the same for the entries of an event key.
 	failCalls, failEntries map[string]string
 }
 
@@ -83,7 +83,7 @@ func newEventBridge(t testing.TB) *eventbridgeServer {
 	return s
 }
 
-// withLock changes or reads the server's state.
+// withLock calls do while holding the lock on the server's state.
 func (s *eventbridgeServer) withLock(do func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -101,7 +101,7 @@ func (s *eventbridgeServer) createBus(name string) *recordedEvents {
 	return record
 }
 
-// settings returns the group of an outlet, with the fixed credentials and more settings.
+// settings returns an outlet's YAML group with the test credentials, followed by the settings in more.
 func (s *eventbridgeServer) settings(bus, more string) string {
 	return fmt.Sprintf(`eventbridge: {bus: %q, region: %s, endpoint: "http://%s", access_key_id: %s, secret_access_key: %s%s}`,
 		bus, eventbridgeRegion, s.addr, eventbridgeKeyID, eventbridgeSecret, strings.TrimSuffix(", "+more, ", "))
@@ -226,7 +226,7 @@ func (s *eventbridgeServer) putEntry(entry eventbridgeEntry) (errorCode string) 
 	case bus != nil && !bus.recordUnlessRefused(e):
 		return "InvalidArgument"
 	}
-	return "" // also without a bus: EventBridge drops the event
+	return "" // EventBridge also reports success for an unknown bus, and drops the event
 }
 
 var eventbridgeAuthorization = regexp.MustCompile(`^AWS4-HMAC-SHA256 Credential=(\w+)/\S+, SignedHeaders=(\S+), Signature=(\w+)$`)

@@ -17,7 +17,7 @@ import (
 	"holon/transport/events"
 )
 
-// eventbridgeSender starts a server with the bus shop, and opens a sender to it.
+// eventbridgeSender starts a server with a bus named "shop", and opens a sender to it.
 func eventbridgeSender(t *testing.T, more string) (*eventbridgeServer, *recordedEvents, broker.Sender) {
 	t.Helper()
 	s := newEventBridge(t)
@@ -32,7 +32,8 @@ func relayActions(errs []error) []string {
 	return verdicts
 }
 
-// requireBatchWaits requires that a whole batch waits, and returns the reason of its last event.
+// requireBatchWaits sends a batch, and requires that every event fails with the reason and stays queued. It returns the last event's
+// error text.
 func requireBatchWaits(t *testing.T, sender broker.Sender, reason string) string {
 	t.Helper()
 	errs := sendResults(t.Context(), sender, webhookEvents(64))
@@ -244,7 +245,7 @@ func TestEventBridgeRecoversAfterServerRestart(t *testing.T) {
 	require.ElementsMatch(t, batch, to.received(t))
 }
 
-// Nothing is sent in this test: Open uses no network.
+// TestEventBridgeRefusesBadSettings sends nothing, because Open does not use the network.
 func TestEventBridgeRefusesBadSettings(t *testing.T) {
 	t.Parallel()
 	const local, key = `endpoint: "http://127.0.0.1:1", `, "access_key_id: a, secret_access_key: hunter2, "

@@ -13,10 +13,11 @@ import (
 	"holon/modules/broker"
 )
 
-// gatewaySenders is how many requests a sender of webhooks has open at once.
+// gatewaySenders is the number of concurrent requests of the webhook sender.
 const gatewaySenders = 64
 
-// gatewaySource posts signed webhooks to an inlet, through the cluster's gateways in turn. The response is the acknowledgement.
+// gatewaySource returns a source that posts signed webhooks to an inlet, through each gateway in turn. The HTTP response is the
+// acknowledgement.
 func gatewaySource(c *cluster, inlet string) inletSource {
 	var open atomic.Int64
 	post := func(ctx context.Context, id, contentType string, body []byte) error {
@@ -36,7 +37,7 @@ func gatewaySource(c *cluster, inlet string) inletSource {
 	}
 }
 
-// sendInKeyOrder sends the events of different keys at once. A sender stops at its first error.
+// sendInKeyOrder sends the events of each key in order, and different keys concurrently. Each goroutine stops at its first error.
 func sendInKeyOrder(batch []broker.Event, send func(broker.Event) error) error {
 	queues, queueOf := make([][]broker.Event, gatewaySenders), map[string]int{}
 	for _, e := range batch {

@@ -13,7 +13,7 @@ import (
 	"holon/modules/broker"
 )
 
-// history has the versions of each key, in the order in which they were sent, arrived or had their effect.
+// history maps each key to its versions, in the order in which they were sent, received or handled.
 type history map[string][]int64
 
 func (h history) add(changes ...change) {
@@ -32,7 +32,7 @@ func (h history) next(keys ...string) (changes []change) {
 	return changes
 }
 
-// nextN is next, n times over.
+// nextN calls next n times, and returns all the changes.
 func (h history) nextN(n int, keys ...string) []change { return h.next(slices.Repeat(keys, n)...) }
 
 func (h history) count() (n int) {
@@ -42,7 +42,7 @@ func (h history) count() (n int) {
 	return n
 }
 
-// diff returns the first way in which got is not this history.
+// diff returns an error that describes the first difference between h and got, or nil if they are equal.
 func (h history) diff(got history) error {
 	for _, key := range slices.Sorted(maps.Keys(got)) {
 		times := make(map[int64]int)
@@ -75,8 +75,8 @@ func numberedKeys(prefix string, n int) (keys []string) {
 	return keys
 }
 
-// firstArrivals returns the history of the keys with a prefix, and the number of repeats. A repeat with another id is an error, and so is
-// one id for two events.
+// firstArrivals returns the history of the keys with a prefix without duplicates, and the number of duplicates. It returns an error if
+// a duplicate has a new ID, or if two different events share an ID.
 func firstArrivals(received []broker.Event, prefix string) (h history, repeats int, err error) {
 	h = history{}
 	ids, changes := map[change]string{}, map[string]change{}
@@ -105,7 +105,7 @@ func firstArrivals(received []broker.Event, prefix string) (h history, repeats i
 	return h, repeats, nil
 }
 
-// cloudEvents returns changes as another system would send them. The id follows from key and version.
+// cloudEvents returns the changes as an external system would send them. Each ID is derived from the key and the version.
 func cloudEvents(changes []change) (all []broker.Event) {
 	for _, c := range changes {
 		data, _ := json.Marshal(c) // strings and a number always encode

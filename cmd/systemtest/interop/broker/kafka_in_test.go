@@ -78,7 +78,7 @@ func TestKafkaRebalancesWhileStoreWaits(t *testing.T) {
 	slow := kafkaReceive(t, addr, kafkaInletSettings, permits)
 	slow.awaitMessages(t, 2)
 
-	// The new member gets one partition, and goes further in it than the batch that the slow one holds.
+	// The new member gets one partition, and reads past the batch that the slow member still holds.
 	fast := kafkaReceive(t, addr, kafkaInletSettings, nil)
 	kafkaFill(t, writer, 2, "b")
 	require.Equal(t, []string{"a", "b"}, messageKeys(fast.awaitMessages(t, 2)))
@@ -88,7 +88,7 @@ func TestKafkaRebalancesWhileStoreWaits(t *testing.T) {
 	slow.awaitMessages(t, 3)
 	kafkaEventually(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 }) // stays 1 if the slow member moves the offset back
 
-	// A third member has no partition, and is connected all the same.
+	// A third member gets no partition, but still reports that it is connected.
 	kafkaReceive(t, addr, kafkaInletSettings, nil).awaitConnected(t)
 	_, err := cluster.WaitGroupStable(t.Context(), "g", 3)
 	require.NoError(t, err)

@@ -28,7 +28,7 @@ func runKcat(t *testing.T, addr, input string, args ...string) []byte {
 	cmd := exec.CommandContext(ctx, "kcat", append([]string{"-b", addr, "-q"}, args...)...)
 	var stderr bytes.Buffer
 	cmd.Stdin, cmd.Stderr = strings.NewReader(input), &stderr
-	cmd.Env = append(os.Environ(), "KCAT_CONFIG="+os.DevNull) // not the user's own settings
+	cmd.Env = append(os.Environ(), "KCAT_CONFIG="+os.DevNull) // ignore the user's own settings
 	out, err := cmd.Output()
 	require.NoError(t, err, stderr.String())
 	return out
@@ -37,7 +37,7 @@ func runKcat(t *testing.T, addr, input string, args ...string) []byte {
 type kcatRecord struct {
 	Partition    int
 	Key, Payload string
-	// Headers has names and values in turns.
+	// Headers has alternating names and values.
 	Headers []string
 }
 
@@ -52,7 +52,7 @@ func readWithKcat(t *testing.T, addr, topic string) map[string]kcatRecord {
 	return byKey
 }
 
-// event reads the record with the CloudEvents SDK, as the binding for Kafka prescribes.
+// event decodes the record with the CloudEvents SDK, following the Kafka protocol binding.
 func (r kcatRecord) event(t *testing.T) event.Event {
 	t.Helper()
 	headers := map[string]string{}

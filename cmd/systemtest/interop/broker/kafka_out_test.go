@@ -91,7 +91,7 @@ func TestKafkaWritesOnceWhenItMustRetry(t *testing.T) {
 	weak := cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Observe: true, Count: -1, When: func(r kmsg.Request) bool {
 		return r.(*kmsg.ProduceRequest).Acks != -1
 	}})
-	// The broker appends the records, and says that it has timed out.
+	// The broker appends the records, but responds with a timeout.
 	lost := cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Produce}, Err: kerr.RequestTimedOut})
 	sender := kafkaSender(t, addr, "topic: out")
 	require.NoError(t, sender.Send(t.Context(), kafkaEvents(kafkaKeys("a", 30)...)))
@@ -167,7 +167,8 @@ func TestKafkaSendEndsWithItsContextAndLeavesNothingBehind(t *testing.T) {
 	require.Equal(t, 1, kafkaRecordCount(cluster, "out"))
 }
 
-// kafkaClusterWithBrokerDown starts two brokers and stops the second, which leads the topic's partition 0. The cluster still lists it.
+// kafkaClusterWithBrokerDown starts two brokers, and stops the one that leads partition 0 of the topic. The cluster's metadata still
+// lists that broker.
 func kafkaClusterWithBrokerDown(t *testing.T, topic string, partitions int32) (cluster *kfake.Cluster, addr string) {
 	t.Helper()
 	var listeners []net.Listener
@@ -190,7 +191,7 @@ func TestKafkaNamesALeaderThatCannotBeReached(t *testing.T) {
 	sender := kafkaSender(t, addr, "topic: t")
 	requireKafkaFault(t, kafkaSend(t, sender, kafkaEvents("a"))[0], "broker 1 cannot be reached")
 
-	// The cluster elects another leader, and still lists the broker that is away.
+	// The cluster elects another leader, and still lists the stopped broker.
 	require.NoError(t, cluster.MoveTopicPartition("t", 0, 0))
 	require.NoError(t, kafkaSend(t, sender, kafkaEvents("a"))[0])
 }

@@ -16,14 +16,14 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// offsetResetFixture is a node whose inlet reads the one partition of the topic "in", in the group "g".
+// offsetResetFixture is a node whose inlet reads the single partition of the topic "in", in the consumer group "g".
 type offsetResetFixture struct {
 	*cluster
 	t      *testing.T
 	kafka  *kfake.Cluster
 	addr   string
 	writer *kgo.Client
-	// want has the effects that the records should have.
+	// want is the history that the inlet's subscriber should have recorded.
 	want history
 }
 
@@ -33,6 +33,7 @@ func newOffsetResetFixture(t *testing.T) *offsetResetFixture {
 	return &offsetResetFixture{cluster: newCluster(t, "", 1), t: t, kafka: kafka, addr: addr, writer: kafkaClient(t, addr), want: history{}}
 }
 
+// startNodeAt starts the node with the inlet's start setting: "earliest" or "latest".
 func (s *offsetResetFixture) startNodeAt(start string) {
 	s.start(s.t, fmt.Sprintf("inlets: {bank: {topic: %s, kafka: {brokers: [%q], %s, start: %s}}}\n", inboundTopic, s.addr, kafkaInletSettings, start))
 }
@@ -50,14 +51,14 @@ func (s *offsetResetFixture) requireEffects() {
 	require.NoError(s.t, s.verifyEffects(s.t.Context(), "k", s.want))
 }
 
-// restart calls meanwhile while the node is stopped.
+// restart stops the node, calls meanwhile, and starts the node again.
 func (s *offsetResetFixture) restart(meanwhile func()) {
 	s.node().Stop()
 	meanwhile()
 	s.startNode(s.t, s.nodes[0])
 }
 
-// expireReceipts does what the node does after delivery.keep and a day.
+// expireReceipts deletes the inlet's deduplication records. The node does that itself after delivery.keep plus one day.
 func (s *offsetResetFixture) expireReceipts() {
 	db, err := sql.Open("sqlite", filepath.Join(s.dataDir(), "till.db"))
 	require.NoError(s.t, err)
@@ -99,7 +100,7 @@ func TestKafkaResetRepeatsNoOldEffect(t *testing.T) {
 	s.node().AwaitOutput("the Kafka client has reset an offset")
 	s.requireEffects()
 
-	// An operator who sets the offset back gets what they ask for.
+	// If an operator moves the offset back on purpose, the records are handled again.
 	s.restart(func() {
 		s.expireReceipts()
 		s.setOffset(4)

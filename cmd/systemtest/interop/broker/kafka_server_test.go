@@ -31,7 +31,7 @@ func init() { childPrograms["kfake"] = runKfake }
 
 const kafkaPartitions = 6
 
-// runKfake serves with its data on disk. Like Kafka it does not sync each write: what it has written survives SIGKILL all the same.
+// runKfake runs a fake Kafka broker with its data on disk. Like Kafka, it does not sync each write, but written data survives SIGKILL.
 func runKfake() {
 	dir := os.Getenv("KFAKE_DIR")
 	port, err := strconv.Atoi(os.Getenv("KFAKE_PORT"))
@@ -51,7 +51,7 @@ func runKfake() {
 	select {}
 }
 
-// kafkaRefusalFile is the name of the file that makes the server refuse a key.
+// kafkaRefusalFile returns the name of the file whose existence makes the server refuse a key.
 func kafkaRefusalFile(topic [16]byte, key string) string {
 	return hex.EncodeToString(topic[:]) + "-" + hex.EncodeToString([]byte(key))
 }
@@ -72,7 +72,7 @@ func kafkaRequestHasRecord(r kmsg.Request, match func(topic [16]byte, key string
 
 // kafkaServer is kfake in a child process.
 type kafkaServer struct {
-	// owner is the test that the server lives for, also when a subtest has revived it.
+	// owner is the test whose end stops the server, even if a subtest has restarted it.
 	owner  testing.TB
 	dir    string
 	port   int
@@ -208,7 +208,8 @@ func kafkaLag(t testing.TB, c *kgo.Client, topic, group string) (lag int) {
 	return lag
 }
 
-// kafkaReader reads a topic of a cluster with one broker by plain fetch requests, so that it knows when it has everything.
+// kafkaReader reads a topic from a single broker. It uses raw fetch requests, whose high watermark shows when all records have been
+// read.
 type kafkaReader struct {
 	client *kgo.Client
 	topic  string
@@ -248,7 +249,7 @@ func (r *kafkaReader) events(t testing.TB) []broker.Event {
 	return slices.Clip(r.read)
 }
 
-// kafkaEvent reads a record in binary mode.
+// kafkaEvent decodes a record in the binary mode of CloudEvents.
 func kafkaEvent(t testing.TB, r *kgo.Record) broker.Event {
 	e := broker.Event{Attributes: map[string]string{}, Data: r.Value}
 	for _, h := range r.Headers {

@@ -43,7 +43,7 @@ func TestKafkaRefusesBadSettings(t *testing.T) {
 	} {
 		require.ErrorContains(t, kafkaLoadSettings(kafkaConfigFile(t, fields), kafka.Kind().Source()), text, fields)
 	}
-	// Only the nodes that connect need the files and the password.
+	// Files and passwords are checked only by Open, because only the nodes that connect need them.
 	for fields, text := range map[string]string{
 		"sasl: {mechanism: plain, user: u}":                              `the user "u" has no password`,
 		"sasl: {mechanism: plain, user: u, password_file: /nonexistent}": "sasl.password_file",
@@ -56,7 +56,7 @@ func TestKafkaRefusesBadSettings(t *testing.T) {
 	}
 }
 
-// This test opens nothing: the settings say whether they would use TLS.
+// This test opens no connection. The description of the settings shows whether TLS would be used.
 func TestKafkaUsesTLSWhereAPasswordWouldLeaveTheMachine(t *testing.T) {
 	t.Parallel()
 	const sasl = ", sasl: {mechanism: plain, user: u, password: hunter2}"
@@ -134,9 +134,9 @@ func TestKafkaWithTLSAndSASL(t *testing.T) {
 	}
 }
 
-// kfake takes the start of a handshake for the length of a request, and waits for the rest.
+// kfake reads the start of the TLS handshake as the length of a request, and waits for the rest.
 func TestKafkaWithTLSToAPortWithout(t *testing.T) {
-	testenv.LongProof(t) // it waits for the dial timeout
+	testenv.LongProof(t) // slow, because it waits for the dial timeout
 	t.Parallel()
 	_, addr := kafkaCluster(t)
 	requireKafkaFault(t, kafkaSend(t, kafkaSender(t, addr, "topic: t, use_tls: true"), kafkaEvents("a"))[0], "check that the port has TLS")

@@ -24,7 +24,7 @@ import (
 // kafkaTimeout ends a test that hangs.
 const kafkaTimeout = time.Minute
 
-// kafkaCluster starts kfake in this process, with one broker unless the options say otherwise.
+// kafkaCluster starts kfake in this process, with one broker by default.
 func kafkaCluster(t *testing.T, options ...kfake.Opt) (cluster *kfake.Cluster, addr string) {
 	t.Helper()
 	cluster, err := kfake.NewCluster(append([]kfake.Opt{kfake.NumBrokers(1), kfake.GroupMinSessionTimeout(time.Millisecond)}, options...)...)
@@ -33,7 +33,7 @@ func kafkaCluster(t *testing.T, options ...kfake.Opt) (cluster *kfake.Cluster, a
 	return cluster, cluster.ListenAddrs()[0]
 }
 
-// kafkaConfigFile writes a configuration from the members of a YAML flow mapping.
+// kafkaConfigFile writes a configuration file whose group kafka has the given YAML fields, and returns its path.
 func kafkaConfigFile(t *testing.T, fields string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "holon.yaml")
@@ -77,7 +77,7 @@ func kafkaKeys(prefix string, n int) (keys []string) {
 	return keys
 }
 
-// kafkaSend returns the result of each event, and fails the test if Send runs into the deadline.
+// kafkaSend sends a batch, and returns the result of each event. It fails the test if Send times out.
 func kafkaSend(t *testing.T, sender broker.Sender, batch []broker.Event) []error {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(t.Context(), kafkaTimeout)
@@ -90,7 +90,8 @@ func kafkaSend(t *testing.T, sender broker.Sender, batch []broker.Event) []error
 	return slices.Repeat([]error{err}, len(batch))
 }
 
-// requireKafkaFault requires an error that blames the broker, and that has the text within what operators are shown of a reason.
+// requireKafkaFault requires an error that does not count against the event. The text must be in the first 200 characters, which
+// operators see.
 func requireKafkaFault(t *testing.T, err error, text string) {
 	t.Helper()
 	require.Error(t, err)
@@ -98,7 +99,7 @@ func requireKafkaFault(t *testing.T, err error, text string) {
 	require.NotErrorAs(t, err, new(*events.RefusedError))
 }
 
-// kafkaLog keeps the lines that it has room for.
+// kafkaLog is a log destination that buffers lines, and drops them when it is full.
 type kafkaLog chan string
 
 func (l kafkaLog) Write(line []byte) (int, error) {
@@ -109,12 +110,12 @@ func (l kafkaLog) Write(line []byte) (int, error) {
 	return len(line), nil
 }
 
-// kafkaMember is a running Receive and its sink.
+// kafkaMember runs Receive as a member of a consumer group, and records the messages that Receive stores.
 type kafkaMember struct {
 	connected, ended chan struct{}
 	cancel           context.CancelFunc
 	err              error
-	// permits, unless nil, makes each Store wait until it can receive from it.
+	// permits, unless nil, makes each Store wait for a value.
 	permits chan struct{}
 	logged  kafkaLog
 
@@ -169,7 +170,7 @@ func (m *kafkaMember) messages() []broker.Message {
 	return slices.Clone(m.offered)
 }
 
-// awaitMessages returns the messages when Store has been given at least n.
+// awaitMessages waits until Store has been called with at least n messages, and returns them all.
 func (m *kafkaMember) awaitMessages(t *testing.T, n int) []broker.Message {
 	t.Helper()
 	kafkaEventually(t, func() bool { return len(m.messages()) >= n })
@@ -197,7 +198,7 @@ func (m *kafkaMember) awaitFailure(t *testing.T) error {
 	return m.err
 }
 
-// kafkaEventually calls done in the test's goroutine, so that it may use require.
+// kafkaEventually polls done until it returns true. It calls done in the test's goroutine, so done may use require.
 func kafkaEventually(t *testing.T, done func() bool) {
 	t.Helper()
 	tick, end := time.Tick(10*time.Millisecond), time.After(kafkaTimeout)

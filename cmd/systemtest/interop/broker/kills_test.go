@@ -13,8 +13,9 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestDeliverySurvivesKills sends SIGKILL to every node and every broker while events flow out and in, twice each.
-// The servers for webhooks and EventBridge run in this process, and have their connections cut instead.
+// TestDeliverySurvivesKills kills every node and every broker twice with SIGKILL, while events flow in both directions. No event may
+// be lost or reordered within its key, and no incoming event may be applied twice. The webhook and EventBridge servers run in this
+// process, so their connections are cut instead.
 func TestDeliverySurvivesKills(t *testing.T) {
 	testenv.LongProof(t)
 	s := startBrokerFixture(t, "", false)
@@ -62,21 +63,23 @@ func TestDeliverySurvivesKills(t *testing.T) {
 	})
 }
 
-// loadInterval gives 120 events a second for each of the 14 loads. With much more, two busy cores fall ever further behind.
+// loadInterval is the time between two batches. It gives 120 events a second for each of the 14 loads. Two busy cores cannot keep up
+// with much more.
 const loadInterval = 100 * time.Millisecond
 
-// load sends one batch after the other. It repeats a batch until that is confirmed, as a client does whose request may have been lost.
+// load sends batches of events continuously. It retries each batch until it is confirmed, like a client whose request may have been
+// lost.
 type load struct {
 	name, prefix string
 	send         func(ctx context.Context, id string, changes []change) error
-	// countArrived counts the events that have reached the other end.
+	// countArrived returns how many events have reached their destination.
 	countArrived func() int
 
 	stop   func()
 	paused atomic.Bool
-	// generated counts the events, with those that are not confirmed yet.
+	// generated counts all events, including those that are not confirmed yet.
 	generated atomic.Int64
-	// sent and resent may be read when done is closed.
+	// Read sent and resent only after done is closed.
 	done   chan struct{}
 	sent   history
 	resent int
@@ -144,7 +147,7 @@ func startLoad(t *testing.T, l *load) *load {
 	return l
 }
 
-// awaitConfirmed waits for the last batch of a stopped load, and returns all that it has sent.
+// awaitConfirmed waits until the last batch of a stopped load is confirmed, and returns everything that was sent.
 func (l *load) awaitConfirmed(t *testing.T) history {
 	t.Helper()
 	select {
@@ -163,7 +166,8 @@ func (all loads) setPaused(paused bool) {
 	}
 }
 
-// awaitProgress returns when more events of each load have arrived than it had made before the call. So each kill hits links that are at work.
+// awaitProgress waits until more events of each load have arrived than were generated before the call. This ensures that each kill
+// interrupts active traffic.
 func (all loads) awaitProgress(t *testing.T) {
 	t.Helper()
 	made := make([]int, len(all))

@@ -23,17 +23,18 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// childPrograms are the programs that the test binary can run in place of the tests, by name. Register one in an init function.
+// childPrograms has the programs that the test binary can run instead of the tests, by name. Register them in an init function.
 var childPrograms = map[string]func(){}
 
 const childVariable = "INTEROP_CHILD"
 
-// parentPipe is a pipe that nobody writes to. Each child reads it as file 3, and so sees the tests end, even if they are killed.
+// parentPipe is a pipe that is never written to. Each child reads it as file descriptor 3, and exits at EOF. So the children end even
+// if the test process is killed.
 var parentPipe struct{ read, write *os.File }
 
 func TestMain(m *testing.M) {
 	if name := os.Getenv(childVariable); name != "" {
-		if len(os.Args) == 1 || os.Args[1] == "run" { // the program's other commands end by themselves
+		if len(os.Args) == 1 || os.Args[1] == "run" { // the program's other commands exit by themselves
 			go func() {
 				_, _ = io.Copy(io.Discard, os.NewFile(3, "lifeline"))
 				os.Exit(1)
@@ -49,7 +50,7 @@ func TestMain(m *testing.M) {
 	goleak.VerifyTestMain(m)
 }
 
-// childCommand returns the command of a child, not started. It has none of holon's variables but those in env.
+// childCommand returns the unstarted command for a child program. Its environment has no holon variables except those in env.
 func childCommand(t testing.TB, name string, env ...string) *exec.Cmd {
 	t.Helper()
 	require.Contains(t, childPrograms, name)
@@ -60,7 +61,7 @@ func childCommand(t testing.TB, name string, env ...string) *exec.Cmd {
 	return cmd
 }
 
-// skipNotInstalled skips a test that needs a program, and fails it in CI.
+// skipNotInstalled skips a test because a required program is missing. In CI it fails the test instead.
 func skipNotInstalled(t testing.TB, program, advice string) {
 	t.Helper()
 	if os.Getenv("CI") != "" {
@@ -69,10 +70,10 @@ func skipNotInstalled(t testing.TB, program, advice string) {
 	t.Skipf("skipped: no %s is installed: %s", program, advice)
 }
 
-// freePort returns a port of 127.0.0.1 that stays free while its server is down.
+// freePort returns a port on 127.0.0.1 that stays reserved while its server is down.
 func freePort(t testing.TB) int { return int(netip.MustParseAddrPort(nodetest.ReserveAddr(t)).Port()) }
 
-// certificateFiles are PEM files. The authority has signed both certificates.
+// certificateFiles has the paths of PEM files: a certificate authority, and two certificates that it signed.
 type certificateFiles struct {
 	ca string
 	// serverCert is for 127.0.0.1 and localhost.
@@ -81,7 +82,7 @@ type certificateFiles struct {
 	clientCert, clientKey string
 }
 
-// newCertificates makes a new authority and its certificates.
+// newCertificates creates a certificate authority, a server certificate and a client certificate.
 func newCertificates(t testing.TB) certificateFiles {
 	t.Helper()
 	dir := t.TempDir()
@@ -127,7 +128,7 @@ func (f certificateFiles) pool(t testing.TB) *x509.CertPool {
 	return pool
 }
 
-// serverConfig returns the configuration of a server that verifies a client's certificate if it gets one.
+// serverConfig returns the TLS configuration of a server that verifies a client certificate if one is presented.
 func (f certificateFiles) serverConfig(t testing.TB) *tls.Config {
 	t.Helper()
 	pair, err := tls.LoadX509KeyPair(f.serverCert, f.serverKey)

@@ -22,7 +22,7 @@ const natsPassword = "acorn-51c9"
 
 // natsServer is Debian's nats-server with JetStream.
 type natsServer struct {
-	// owner is the test that the server ends with.
+	// owner is the test whose end stops the server.
 	owner        testing.TB
 	program, dir string
 	port         int
@@ -36,7 +36,7 @@ type natsServer struct {
 
 func startNATS(t testing.TB) sourceServer { return newNATS(t, nil) }
 
-// newNATS starts a server with further flags. The options are for the tests' own connection.
+// newNATS starts a server with additional flags. The options apply to the tests' own connection.
 func newNATS(t testing.TB, flags []string, options ...nats.Option) *natsServer {
 	t.Helper()
 	program, err := exec.LookPath("nats-server")
@@ -54,7 +54,7 @@ func (n *natsServer) url() string { return fmt.Sprint("nats://127.0.0.1:", n.por
 
 func (n *natsServer) restart(t testing.TB) {
 	t.Helper()
-	// setpriv has the kernel kill the server if the tests end without their cleanups.
+	// setpriv makes the kernel kill the server if the test process exits without running its cleanups.
 	cmd := exec.Command("setpriv", append([]string{"--pdeathsig", "KILL",
 		n.program, "-js", "-a", "127.0.0.1", "-p", fmt.Sprint(n.port), "-sd", n.dir, "--user", "holon", "--pass", natsPassword}, n.flags...)...)
 	n.process = nodetest.Spawn(n.owner, cmd)
@@ -75,12 +75,12 @@ func (n *natsServer) js() nats.JetStreamContext {
 	return js
 }
 
-// settings returns the settings of the server's user, with further members.
+// settings returns a YAML group with the server's address and credentials, followed by the formatted fields.
 func (n *natsServer) settings(format string, args ...any) string {
 	return fmt.Sprintf("nats: {url: %q, user: holon, password: %s, %s}", n.url(), natsPassword, fmt.Sprintf(format, args...))
 }
 
-// newStream makes a stream for the subject of its name and those below it.
+// newStream creates a stream and returns its name. The stream receives the subject of that name, and all subjects below it.
 func (n *natsServer) newStream(t testing.TB) string {
 	t.Helper()
 	name := fmt.Sprint("s", n.nameCounter.Add(1))
@@ -89,7 +89,7 @@ func (n *natsServer) newStream(t testing.TB) string {
 	return name
 }
 
-// addConsumer makes the durable consumer holon as docs/brokers/other.md describes it, but with a short wait for acknowledgements.
+// addConsumer creates the durable consumer "holon" as docs/brokers/other.md describes it, but with a short acknowledgement timeout.
 func (n *natsServer) addConsumer(t testing.TB, stream string) {
 	t.Helper()
 	_, err := n.js().AddConsumer(stream, &nats.ConsumerConfig{
@@ -110,7 +110,7 @@ func (n *natsServer) send(ctx context.Context, subject string, batch []broker.Ev
 	return nil
 }
 
-// read returns the messages of a stream after the first skip.
+// read returns the messages of a stream, except for the first skip messages.
 func (n *natsServer) read(t testing.TB, stream string, skip int) (all []*nats.RawStreamMsg) {
 	t.Helper()
 	for js := n.js(); ; {
@@ -123,7 +123,8 @@ func (n *natsServer) read(t testing.TB, stream string, skip int) (all []*nats.Ra
 	}
 }
 
-// target refuses all keys at once, by taking the subject from the stream. That blames no event.
+// target creates a stream for an outlet. Its refuse function removes the subject from the stream, which affects all keys and counts as
+// a fault of the broker.
 func (n *natsServer) target(t testing.TB) outletTarget {
 	stream := n.newStream(t)
 	listen := func(t testing.TB, subject string) {

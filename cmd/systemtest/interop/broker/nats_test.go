@@ -18,7 +18,7 @@ import (
 
 var natsClient = kindClient(jetstream.Kind())
 
-// natsReceiveWhenFree retries as an inlet does. It waits first until the server has noticed that the last subscriber is gone.
+// natsReceiveWhenFree starts a receiver, after waiting until the server has released the consumer's previous subscriber.
 func natsReceiveWhenFree(t *testing.T, n *natsServer, settings string, permits <-chan struct{}) *testReceiver {
 	t.Helper()
 	stream := regexp.MustCompile(`topic: (\w+)`).FindStringSubmatch(settings)[1]
@@ -40,7 +40,7 @@ func TestNATSOutlet(t *testing.T) {
 	require.ElementsMatch(t, batch, to.received(t))
 
 	n.kill(t)
-	s.requireBrokerError(t, "nats: ", batch[0]) // the old connection
+	s.requireBrokerError(t, "nats: ", batch[0]) // fails on the old connection
 	s.requireBrokerError(t, "no servers available", batch[0])
 	n.restart(t)
 	s.requireDelivered(t, batch[0])
@@ -79,7 +79,8 @@ func TestNATSInlet(t *testing.T) {
 	first.awaitMessages(t, 2)
 	first.stop()
 
-	// ids waits until all is acknowledged. It leaves out repeats, which come if an acknowledgement takes long.
+	// ids waits until all messages are acknowledged, and returns their IDs. It drops duplicates, which a slow acknowledgement can
+	// cause.
 	ids := func(in *testReceiver) []string {
 		require.Eventually(t, func() bool { return from.unacknowledged(t) == 0 }, clientTimeout, 2*time.Millisecond)
 		return slices.Compact(eventIDs(in.awaitEvents(t, 1)))

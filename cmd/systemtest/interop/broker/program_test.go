@@ -23,8 +23,9 @@ import (
 	"holon/transport/web"
 )
 
-// The child "program" is a team's program with all brokers. Its module till announces what it is told to, and records the payments that
-// inlets bring. Its module books records till's transfers in the same way, which gives the rate between two modules.
+// init registers the child "program", a holon program with all built-in brokers. Its module till publishes events on request, and
+// records the payments that arrive through inlets. Its module books records till's transfers, which gives the benchmarks a baseline
+// between two modules.
 func init() {
 	childPrograms["program"] = func() {
 		p := cmd.Program{Name: "program", Modules: []modules.Module{gatewayfx.Module(), tillModule(), booksModule()}}
@@ -39,11 +40,11 @@ func init() {
 type change struct {
 	Key     string `json:"key"`
 	Version int64  `json:"version"`
-	// Padding gives the event a usual size, and has characters that an encoding can damage.
+	// Padding gives the event a realistic size, and has characters that a wrong encoding would damage.
 	Padding string `json:"note"`
 }
 
-// largePaddingSize is the size of the first event of a key that begins with large/.
+// largePaddingSize is the padding of the first event of each key that begins with "large/".
 const largePaddingSize = 100 << 10
 
 func newChange(key string, version int64) change {
@@ -66,7 +67,7 @@ const (
 	unnamedTopic = "till.sold_by_hand"
 )
 
-// publicTopic is the topic of one broker's outlet, so that the checks of the brokers can run side by side.
+// publicTopic returns the topic of one broker's outlet. Separate topics let the checks of all brokers run concurrently.
 func publicTopic(kind string) string { return "till.sold_by_" + kind }
 
 func tillModule() modules.Module {
@@ -93,7 +94,7 @@ DROP TABLE effects;
 DROP TABLE requests;
 `
 
-// recordingModule returns a module whose subscriber writes a row for each effect.
+// recordingModule returns a module whose subscriber inserts a row, called an effect, for each event that it handles.
 func recordingModule(name, subscriber string, topic contract.Topic[change]) modules.Module {
 	m := modules.FromHTTP(modules.HTTP{
 		Name: name, About: "announces and records changes", Version: "1.0.0", Prefix: "/" + name + "/", Strip: true, Access: web.Public,
@@ -110,12 +111,13 @@ func recordingModule(name, subscriber string, topic contract.Topic[change]) modu
 	return m
 }
 
+// recorder has the event handler and the HTTP handlers of a recording module.
 type recorder struct {
 	store  *storage.Queries[recorderQueries]
 	outbox *events.Outbox
 }
 
-// recorderQueries has the handler's statement prepared, as generated queries do. A slow handler would lower the benchmarks' aim.
+// recorderQueries prepares the handler's statement, as generated queries do. A slow handler would lower the benchmarks' baseline.
 type recorderQueries struct {
 	storage.DBTX
 	insertEffect *sql.Stmt
@@ -128,7 +130,7 @@ func newRecorder(db *storage.DB, outbox *events.Outbox) *recorder {
 	})}
 }
 
-// record appends to the key's effects. It does not look at the version, so a repeat or a wrong order shows.
+// record appends the version to the key's effects. It does not check the version, so duplicates and wrong order stay visible.
 func (r *recorder) record(ctx context.Context, c change) error {
 	q, err := r.store.Within(ctx)
 	if err != nil {
@@ -152,7 +154,8 @@ func (r *recorder) routes() http.Handler {
 	return mux
 }
 
-// publishRequest is one transaction. A second one with its ID does nothing, so a client may repeat it after a crash.
+// publishRequest lists the events to publish in one transaction. A second request with the same ID does nothing, so a client may retry
+// after a crash.
 type publishRequest struct {
 	ID, Topic string
 	Changes   []change
@@ -188,7 +191,7 @@ func (r *recorder) servePublish(_ http.ResponseWriter, req *http.Request) error 
 
 const fromEffectsWithPrefix = " FROM effects WHERE substr(key, 1, length($1)) = $1"
 
-// serveEffects responds with the history of the keys that begin with the parameter prefix.
+// serveEffects responds with the history of the keys that begin with the parameter "prefix".
 func (r *recorder) serveEffects(w http.ResponseWriter, req *http.Request) error {
 	var h history
 	err := r.store.Read(req.Context(), func(ctx context.Context, q recorderQueries) error {
@@ -224,7 +227,8 @@ func (r *recorder) serveCount(w http.ResponseWriter, req *http.Request) error {
 	return json.NewEncoder(w).Encode(n)
 }
 
-// serveHold keeps a write transaction open from the response's header until the client leaves. With files, all other writes wait for it.
+// serveHold sends the response header, and keeps a write transaction open until the client disconnects. On SQLite, this blocks all
+// other writes.
 func (r *recorder) serveHold(w http.ResponseWriter, req *http.Request) error {
 	return r.store.Write(context.WithoutCancel(req.Context()), func(context.Context, recorderQueries) error {
 		w.Header().Set("Content-Type", "text/event-stream")

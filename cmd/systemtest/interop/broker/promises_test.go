@@ -23,12 +23,13 @@ import (
 // maxAttempts is how often an event is tried before it is parked.
 const maxAttempts = 11
 
-// TestDeliveryGuarantees holds what eventstest.Path promises of a subscriber for each outlet, and the promises of each inlet. It sees only what a
-// user sees: the configuration file, HTTP, the commands and the brokers.
+// TestDeliveryGuarantees checks the delivery guarantees of every outlet and inlet. For outlets, these are the guarantees that
+// eventstest.Path checks for subscribers. The test uses only what a user can: the configuration file, HTTP, the commands and the
+// brokers.
 func TestDeliveryGuarantees(t *testing.T) {
 	testenv.SkipIfShort(t)
 	s := startBrokerFixture(t, "delivery: {retry: '"+strings.Repeat("150ms, ", maxAttempts-2)+"150ms'}\n", true)
-	// RabbitMQ blames a message only for its size. This limit holds until the server is started again.
+	// RabbitMQ refuses a single message only for its size, so lower the limit. It applies until the server restarts.
 	require.Equal(t, "ok", s.servers["rabbitmq"].(*rabbitServer).eval(t, fmt.Sprintf("application:set_env(rabbit, max_message_size, %d)", largePaddingSize)))
 
 	t.Run("running", func(t *testing.T) {
@@ -84,14 +85,15 @@ func (l *brokerLink) checkOnlyConfiguredTopicIsSent(t *testing.T) {
 	l.publish(t, privateTopic, newChange(key, 102))
 	l.publish(t, unnamedTopic, newChange(key, 103))
 	sent := history{}
-	l.publish(t, l.topic, sent.next(key)...) // the others would come before it
+	l.publish(t, l.topic, sent.next(key)...) // the other events, if sent, would arrive before this one
 	l.awaitArrival(t, key, sent)
 	for _, e := range l.target.received(t) {
 		require.Equal(t, l.topic, e.Type())
 	}
 }
 
-// checkOrderUnderRefusals has the broker take a key again while its first event waits for a retry, so the next ones could overtake.
+// checkOrderUnderRefusals checks that later events of a key do not overtake a refused one. The broker accepts the key again while the
+// first event still waits for its retry.
 func (l *brokerLink) checkOrderUnderRefusals(t *testing.T) {
 	keys, sent := numberedKeys("order/", 12), history{}
 	accept := l.target.refuse(t, keys[0])
@@ -104,7 +106,8 @@ func (l *brokerLink) checkOrderUnderRefusals(t *testing.T) {
 	accept()
 	l.publish(t, l.topic, sent.nextN(3, keys...)...)
 	l.awaitNoOpenDeliveries(t)
-	// On a machine that stalls, an event can use up its attempts before accept. Its key then goes on without it.
+	// On a stalled machine, an event can use up its attempts before accept is called. The event is then parked, and its key continues
+	// without it.
 	for _, d := range l.deliveries(t, url.Values{"subscriber": {l.outlet}, "state": {"parked"}}) {
 		require.Equal(t, maxAttempts, d.Attempts)
 		sent[d.Key] = slices.DeleteFunc(sent[d.Key], func(v int64) bool { return v == d.Version })
@@ -115,7 +118,8 @@ func (l *brokerLink) checkOrderUnderRefusals(t *testing.T) {
 
 const poisonKey, droppedKey = "large/poison", "large/dropped"
 
-// refuseLargeEvent has the broker blame the first event of a large key, and returns after how many attempts that is parked.
+// refuseLargeEvent makes the broker refuse the first event of a key that begins with "large/". It returns the number of attempts after
+// which that event is parked.
 func (l *brokerLink) refuseLargeEvent(t *testing.T, key string) (accept func(), attempts int) {
 	if l.kind == "rabbitmq" {
 		return func() {}, 1
@@ -166,7 +170,7 @@ func (l *brokerLink) checkReplay(t *testing.T) {
 		require.Equal(t, history{"replay/a": {1, 2}}, again)
 		require.Len(t, l.receivedForKey(t, "replay/b"), b)
 	}
-	l.awaitArrival(t, "replay/", sent) // with the ids of the first time
+	l.awaitArrival(t, "replay/", sent) // the replayed events must keep their original IDs
 }
 
 func (l *brokerLink) checkDrop(t *testing.T) {
@@ -184,7 +188,7 @@ func (l *brokerLink) checkDrop(t *testing.T) {
 	l.awaitArrival(t, droppedKey, history{droppedKey: {2}})
 }
 
-// checkBrokerOutage kills a broker for both clusters.
+// checkBrokerOutage kills a broker that both clusters use. Events must wait without using up attempts, and arrive after the restart.
 func (s *brokerFixture) checkBrokerOutage(t *testing.T, b brokerServer) {
 	links, sent := s.linksTo(b), history{}
 	changes := sent.nextN(3, numberedKeys("away/", 10)...)
@@ -230,7 +234,7 @@ func (l *brokerLink) checkDeduplication(t *testing.T) {
 	}
 	l.awaitEffects(t, prefix, sent)
 
-	// The id is unique within its source only.
+	// An ID is unique only within its source, so the same ID from another source is a new event.
 	other := cloudEvents(first[:1])
 	other[0].Attributes["source"] = "another-bank"
 	sent.add(first[0])
@@ -262,7 +266,7 @@ func (l *brokerLink) checkBadMessagesAreParked(t *testing.T) {
 	}
 }
 
-// checkAckAfterStore sends to all inlets of a cluster while its module can store nothing.
+// checkAckAfterStore checks that inlets acknowledge no message while the module's storage is blocked.
 func (s *brokerFixture) checkAckAfterStore(t *testing.T, c *cluster) {
 	release := c.blockWrites(t)
 	defer release()
@@ -277,7 +281,7 @@ func (s *brokerFixture) checkAckAfterStore(t *testing.T, c *cluster) {
 			return errorUnless(l.source.unacknowledged(t) == 3, "it has not, or they were acknowledged")
 		})
 	}
-	for range 6 { // an early acknowledgement gets this time to show
+	for range 6 { // leave time for a premature acknowledgement to appear
 		<-time.After(200 * time.Millisecond)
 		for _, l := range links {
 			require.Equal(t, 3, l.source.unacknowledged(t), l.kind)
@@ -290,7 +294,7 @@ func (s *brokerFixture) checkAckAfterStore(t *testing.T, c *cluster) {
 	}
 }
 
-// blockWrites has till's events wait for a lock, until release is called.
+// blockWrites blocks the module till from storing events, until release is called.
 func (c *cluster) blockWrites(t *testing.T) (release func()) {
 	if c.database == "" {
 		ctx, cancel := context.WithCancel(t.Context())
@@ -312,7 +316,7 @@ func (c *cluster) blockWrites(t *testing.T) (release func()) {
 	return func() { _ = tx.Rollback() }
 }
 
-// awaitOutletBackoff returns when the outlet has found that the broker takes nothing.
+// awaitOutletBackoff waits until the outlet has paused because the broker accepts no events.
 func (l *brokerLink) awaitOutletBackoff(t *testing.T) {
 	t.Helper()
 	await(t, l.outlet+" to rest", func() error {
@@ -324,7 +328,7 @@ func (l *brokerLink) deliveriesForKey(t *testing.T, key string) []deliveryRow {
 	return l.deliveries(t, url.Values{"subscriber": {l.outlet}, "key": {key}})
 }
 
-// awaitRefusal returns the key's oldest delivery that has failed.
+// awaitRefusal waits until a delivery of the key has failed, and returns the oldest failed one.
 func (l *brokerLink) awaitRefusal(t *testing.T, key string) (refused deliveryRow) {
 	t.Helper()
 	await(t, "a refusal of key "+key, func() error {

@@ -12,7 +12,8 @@ import (
 	"holon/modules/broker"
 )
 
-// rabbitCreatedQueueArgs are the arguments of a queue that holon creates. Without a delivery limit of its own, it would have 20 in RabbitMQ 4.
+// rabbitCreatedQueueArgs are the arguments of a queue that holon creates. They set a delivery limit, because RabbitMQ 4 defaults to
+// 20.
 var rabbitCreatedQueueArgs = amqp.Table{"x-queue-type": "quorum", "x-single-active-consumer": true, "x-delivery-limit": int32(math.MaxInt32)}
 
 func checkRabbitForeignMessages(t *testing.T, r *rabbitServer) {
@@ -86,7 +87,7 @@ func checkRabbitInletCreates(t *testing.T, r *rabbitServer) {
 		return differs
 	})
 
-	// A classic queue is used as it is, and keeps other consumers out.
+	// An existing classic queue is used unchanged, and the inlet consumes it exclusively.
 	require.NoError(t, rabbitClient.startReceiver(t, r.settings("queue: %s, create: true", exchange), nil).awaitConnection())
 	require.ErrorContains(t, r.withChannel(func(ch *amqp.Channel) error {
 		_, err := ch.Consume(exchange, "", false, false, false, false, nil)

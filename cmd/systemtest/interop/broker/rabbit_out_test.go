@@ -85,7 +85,7 @@ func checkRabbitRoutingKeys(t *testing.T, r *rabbitServer) {
 	require.Equal(t, "order.created/e0", got[0].RoutingKey)
 }
 
-// checkRabbitUnroutable sends more than a publisher has in flight, and more returns than it has room for.
+// checkRabbitUnroutable sends more messages than a publisher keeps in flight, and causes more returns than it can buffer.
 func checkRabbitUnroutable(t *testing.T, r *rabbitServer) {
 	exchange, queue := r.newName(), r.newQueue(t, nil)
 	s := rabbitClient.openSender(t, r.settings("exchange: %s", exchange))

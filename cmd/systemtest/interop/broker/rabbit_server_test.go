@@ -30,7 +30,7 @@ const (
 
 // rabbitServer is Debian's RabbitMQ. It listens for AMQP with and without TLS, and has neither epmd nor a port for other Erlang nodes.
 type rabbitServer struct {
-	// owner is the test that the server ends with.
+	// owner is the test whose end stops the server.
 	owner                     testing.TB
 	dir, plugins              string
 	port, tlsPort, unusedPort int
@@ -73,7 +73,8 @@ func newRabbit(t testing.TB) *rabbitServer {
 	return r
 }
 
-// rabbitConsole evaluates the expressions on standard input, and ends the server with that input: so it cannot outlive the tests.
+// rabbitConsole is Erlang code that evaluates expressions from standard input. It halts the server at EOF, so the server cannot
+// outlive the tests.
 const rabbitConsole = `spawn(fun Loop() -> case io:parse_erl_exprs('') of {ok, E, _} -> spawn(erl_eval, exprs, [E, []]), Loop(); _ -> halt() end end)`
 
 func (r *rabbitServer) restart(t testing.TB) {
@@ -83,9 +84,9 @@ func (r *rabbitServer) restart(t testing.TB) {
 	cmd.Dir = r.dir
 	cmd.Env = []string{
 		"PATH=" + os.Getenv("PATH"), "HOME=" + r.dir, "LANG=C.UTF-8", "ERL_LIBS=" + r.plugins, "ERL_CRASH_DUMP_SECONDS=0",
-		// In a variable, because RabbitMQ runs erl once a minute to start epmd.
+		// These flags are in a variable so that they also apply to the erl process that RabbitMQ runs every minute to start epmd.
 		fmt.Sprint("ERL_AFLAGS=-start_epmd false -dist_listen false -erl_epmd_port ", r.unusedPort), fmt.Sprint("ERL_EPMD_PORT=", r.unusedPort),
-		// The defaults of these two, port 5672 of all addresses, would override tcp_listeners in erlang.config.
+		// These two variables default to port 5672 on all addresses, and override tcp_listeners in erlang.config.
 		"RABBITMQ_NODE_IP_ADDRESS=127.0.0.1", fmt.Sprint("RABBITMQ_NODE_PORT=", r.port),
 		"RABBITMQ_NODENAME=rabbit@localhost", "RABBITMQ_PLUGINS_DIR=" + r.plugins,
 	}
@@ -99,7 +100,7 @@ func (r *rabbitServer) restart(t testing.TB) {
 	r.console, err = cmd.StdinPipe()
 	require.NoError(t, err)
 	r.process = nodetest.Spawn(r.owner, cmd)
-	// The port without TLS is the last to listen.
+	// RabbitMQ opens the port without TLS last, so a connection to it means that the server is ready.
 	require.Eventually(t, func() bool {
 		return r.withChannel(func(*amqp.Channel) error { return nil }) == nil
 	}, 2*time.Minute, 50*time.Millisecond, "RabbitMQ has not started")
@@ -107,7 +108,7 @@ func (r *rabbitServer) restart(t testing.TB) {
 
 func (r *rabbitServer) kill(testing.TB) { r.process.Kill() }
 
-// eval has the server evaluate Erlang expressions, and returns the value of the last, or the exception.
+// eval evaluates Erlang expressions in the server, and returns the last value or the exception.
 func (r *rabbitServer) eval(t testing.TB, expressions string) (value string) {
 	t.Helper()
 	file := filepath.Join(r.dir, r.newName())
@@ -121,7 +122,7 @@ func (r *rabbitServer) eval(t testing.TB, expressions string) (value string) {
 	return value
 }
 
-// loginSettings returns the settings that outlets and inlets share, for a group in YAML's flow style.
+// loginSettings returns the YAML fields for the address and the credentials, which outlets and inlets share.
 func (r *rabbitServer) loginSettings() string {
 	return fmt.Sprintf(`url: "amqp://127.0.0.1:%d", user: holon, password: %s`, r.port, rabbitPassword)
 }
@@ -157,7 +158,7 @@ func (r *rabbitServer) mustWithChannel(t testing.TB, f func(*amqp.Channel) error
 
 var rabbitQuorumArgs = amqp.Table{"x-queue-type": "quorum", "x-single-active-consumer": true}
 
-// newQueue makes a durable queue, and a topic exchange of the same name that sends everything to it.
+// newQueue creates a durable queue, and a topic exchange of the same name that routes everything to it. It returns the name.
 func (r *rabbitServer) newQueue(t testing.TB, args amqp.Table) string {
 	t.Helper()
 	name := r.newName()
@@ -170,7 +171,7 @@ func (r *rabbitServer) newQueue(t testing.TB, args amqp.Table) string {
 	return name
 }
 
-// take removes and returns the messages that a queue has.
+// take removes and returns all messages in a queue.
 func (r *rabbitServer) take(t testing.TB, queue string) (all []amqp.Delivery) {
 	t.Helper()
 	r.mustWithChannel(t, func(ch *amqp.Channel) error {
@@ -183,7 +184,7 @@ func (r *rabbitServer) take(t testing.TB, queue string) (all []amqp.Delivery) {
 	return all
 }
 
-// rabbitConsume reads and acknowledges n messages, with the prefetch and the batches of an inlet.
+// rabbitConsume reads and acknowledges n messages, with the same prefetch and batch size as an inlet.
 func rabbitConsume(ctx context.Context, ch *amqp.Channel, queue string, n int, each func(amqp.Delivery)) error {
 	if err := ch.Qos(512, 0, false); err != nil {
 		return err
@@ -205,7 +206,7 @@ func rabbitConsume(ctx context.Context, ch *amqp.Channel, queue string, n int, e
 	return err
 }
 
-// publish sends persistent messages and waits for their confirms. It has as many in flight as an outlet can have.
+// publish sends persistent messages and waits for their confirms. It keeps as many in flight as an outlet can.
 func (r *rabbitServer) publish(ctx context.Context, exchange, key string, all ...amqp.Publishing) error {
 	return r.withChannel(func(ch *amqp.Channel) error {
 		if err := ch.Confirm(false); err != nil {
@@ -243,7 +244,7 @@ func (r *rabbitServer) send(ctx context.Context, queue string, batch []broker.Ev
 	return r.publish(ctx, queue, "sent", all...)
 }
 
-// rabbitEvent reads a message in binary mode.
+// rabbitEvent decodes a message in the binary mode of CloudEvents.
 func rabbitEvent(d amqp.Delivery) broker.Event {
 	e := broker.Event{Attributes: map[string]string{"datacontenttype": d.ContentType}, Data: d.Body}
 	for header, value := range d.Headers {
@@ -254,7 +255,8 @@ func rabbitEvent(d amqp.Delivery) broker.Event {
 	return e
 }
 
-// target refuses all keys at once, by removing the queue's binding. That blames no event: RabbitMQ blames a message only for its size.
+// target creates a queue for an outlet. Its refuse function removes the queue's binding, which affects all keys and counts as a fault
+// of the broker. RabbitMQ refuses a single message only for its size.
 func (r *rabbitServer) target(t testing.TB) outletTarget {
 	queue := r.newQueue(t, rabbitQuorumArgs)
 	var mu sync.Mutex
@@ -294,8 +296,8 @@ func (r *rabbitServer) source(t testing.TB) inletSource {
 	}
 }
 
-// queueDepth returns how many messages a quorum queue has, with those that a consumer has not acknowledged. AMQP does not tell that.
-// The command makes the query wait until a revived queue has replayed its log.
+// queueDepth returns the number of messages in a quorum queue, including unacknowledged ones. AMQP does not report this number. The
+// call of ra:process_command makes the query wait until a restarted queue has replayed its log.
 func (r *rabbitServer) queueDepth(t testing.TB, queue string) int {
 	t.Helper()
 	n, err := strconv.Atoi(r.eval(t, fmt.Sprintf(`{ok, Q} = rabbit_amqqueue:lookup(rabbit_misc:r(<<"/">>, queue, <<%q>>)),

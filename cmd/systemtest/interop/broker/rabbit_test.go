@@ -22,12 +22,12 @@ import (
 
 var rabbitClient = kindClient(rabbitmq.Kind())
 
-// settings returns the settings of the server's user, with further members.
+// settings returns a YAML group with the server's address and credentials, followed by the formatted fields.
 func (r *rabbitServer) settings(format string, args ...any) string {
 	return fmt.Sprintf("rabbitmq: {%s, %s}", r.loginSettings(), fmt.Sprintf(format, args...))
 }
 
-// TestRabbit starts one server, which takes seconds, for all checks.
+// TestRabbit shares one server among all its checks, because a start takes seconds.
 func TestRabbit(t *testing.T) {
 	t.Parallel()
 	r := newRabbit(t)
@@ -77,7 +77,7 @@ func checkRabbitWrongPassword(t *testing.T, r *rabbitServer) {
 	s.requireDelivered(t, e...)
 }
 
-// checkRabbitPermissions shows that a user needs no right to configure what exists, even with create.
+// checkRabbitPermissions checks that a user needs no configure permission for existing queues and exchanges, even with create: true.
 func checkRabbitPermissions(t *testing.T, r *rabbitServer) {
 	mine, other, e := r.newQueue(t, rabbitQuorumArgs), r.newQueue(t, nil), numberedEvents("e", 1)
 	require.Equal(t, "ok", r.eval(t, fmt.Sprintf(`rabbit_auth_backend_internal:add_user(<<"few">>, <<"rights">>, <<"test">>),
@@ -96,7 +96,7 @@ func checkRabbitAlarm(t *testing.T, r *rabbitServer) {
 	r.eval(t, "vm_memory_monitor:set_vm_memory_high_watermark(0)")
 	require.Eventually(t, func() bool { return r.eval(t, "rabbit_alarm:get_alarms()") != "[]" }, clientTimeout, 10*time.Millisecond)
 
-	// More than the sockets' buffers hold, so that the write hangs.
+	// Send more than the socket buffers hold, so that the write blocks.
 	large := numberedEvents("large", 64)
 	for i := range large {
 		large[i].Data = jsonStringOfSize(256 << 10)
@@ -159,7 +159,7 @@ func TestRabbitKill(t *testing.T) {
 	}
 }
 
-// receiveWhenFree retries as an inlet does, while RabbitMQ still counts the last consumer.
+// receiveWhenFree starts a receiver. Like an inlet, it retries while RabbitMQ still has the previous consumer registered.
 func (r *rabbitServer) receiveWhenFree(t *testing.T, queue string, permits <-chan struct{}) (in *testReceiver) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -177,12 +177,12 @@ func TestRabbitDialThatHangs(t *testing.T) {
 	l, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
 	defer l.Close()
-	// hang lets a client connect, ends it without an answer, and waits until it has closed its socket.
+	// hang accepts a connection and never responds. It calls end, and requires that the client then closes its socket.
 	hang := func(end func()) {
 		conn, err := l.Accept()
 		require.NoError(t, err)
 		defer conn.Close()
-		require.NoError(t, conn.SetDeadline(time.Now().Add(5*time.Second))) // before the dial's own timeout
+		require.NoError(t, conn.SetDeadline(time.Now().Add(5*time.Second))) // shorter than the dial's own timeout
 		_, err = conn.Read(make([]byte, 1))
 		require.NoError(t, err)
 		end()

@@ -16,12 +16,13 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
+// builtInBroker is a kind of broker that holon ships, and the function that starts a test server for it.
 type builtInBroker struct {
 	kind  broker.Kind
 	start func(testing.TB) brokerServer
 }
 
-// builtInBrokers are those that the promises, the kills and the benchmarks cover.
+// builtInBrokers returns the brokers that the tests with real nodes and the benchmarks cover.
 func builtInBrokers() []builtInBroker {
 	return []builtInBroker{
 		{eventbridge.Kind(), startEventBridge},
@@ -31,11 +32,11 @@ func builtInBrokers() []builtInBroker {
 	}
 }
 
-// brokerLink is a cluster's outlet to one broker, and its inlet from there. Both have the name of the kind.
+// brokerLink is a cluster's outlet to one broker, and its inlet from that broker. Both are named after the broker's kind.
 type brokerLink struct {
 	*cluster
 	kind, topic string
-	// outlet is the name of the subscriber.
+	// outlet is the outlet's subscriber name.
 	outlet string
 	target outletTarget
 	// source is nil for a broker without inlets.
@@ -53,7 +54,7 @@ func newBrokerLink(t testing.TB, c *cluster, b builtInBroker, s brokerServer) *b
 	return l
 }
 
-// linkSettings returns the groups outlets and inlets of a configuration file.
+// linkSettings returns the "outlets" and "inlets" sections of a configuration file.
 func linkSettings(links ...*brokerLink) string {
 	outlets, inlets := "outlets:\n", ""
 	for _, l := range links {
@@ -68,7 +69,7 @@ func linkSettings(links ...*brokerLink) string {
 	return outlets + "inlets:\n" + inlets
 }
 
-// awaitArrival requires that the keys with a prefix have this history at the broker. It returns the number of repeats.
+// awaitArrival waits until the broker has the wanted history for the keys with a prefix. It returns the number of duplicates.
 func (l *brokerLink) awaitArrival(t testing.TB, prefix string, want history) (repeats int) {
 	t.Helper()
 	var got history
@@ -86,7 +87,8 @@ func (l *brokerLink) awaitNoOpenDeliveries(t testing.TB) {
 	awaitZero(t, "open deliveries", func() int { return l.countOpenDeliveries(t, l.outlet) })
 }
 
-// awaitEffects requires that the keys with a prefix have these effects when the inlet has acknowledged everything.
+// awaitEffects waits until all incoming messages are acknowledged and handled. It then requires the wanted history for the keys with a
+// prefix.
 func (l *brokerLink) awaitEffects(t testing.TB, prefix string, want history) {
 	t.Helper()
 	awaitZero(t, "unacknowledged messages", func() int { return l.source.unacknowledged(t) })
@@ -94,12 +96,13 @@ func (l *brokerLink) awaitEffects(t testing.TB, prefix string, want history) {
 	require.NoError(t, l.verifyEffects(t.Context(), prefix, want))
 }
 
-// brokerFixture has all brokers, a node on files and three nodes on PostgreSQL. Each cluster has a link to each broker.
+// brokerFixture has all built-in brokers and two clusters: one node on SQLite, and three nodes on PostgreSQL. Each cluster has a link
+// to each broker.
 type brokerFixture struct {
 	servers  map[string]brokerServer
 	clusters map[string]*cluster
 	links    []*brokerLink
-	// wildcardOutlets is each cluster's outlet of all public topics.
+	// wildcardOutlets has each cluster's outlet for the topic "*", which means all public topics.
 	wildcardOutlets map[*cluster]*brokerLink
 }
 
@@ -152,7 +155,8 @@ func (s *brokerFixture) eachLink(t *testing.T, check func(*testing.T, *brokerLin
 	})
 }
 
-// runConcurrently runs a subtest for each entry, all at once whatever -parallel says: they mostly wait. It ends the test if one fails.
+// runConcurrently runs a subtest for each entry, and ends the test if one fails. The subtests mostly wait, so they all run at once,
+// regardless of -parallel.
 func runConcurrently[T any](t *testing.T, entries map[string]T, check func(*testing.T, T)) {
 	var all sync.WaitGroup
 	for name, entry := range entries {

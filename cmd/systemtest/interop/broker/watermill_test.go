@@ -18,7 +18,7 @@ import (
 	"holon/transport/events"
 )
 
-// watermillFake is a Publisher and a Subscriber that ignores contexts, as stock packages do.
+// watermillFake is a Publisher and a Subscriber that ignores contexts, as Watermill's own packages do.
 type watermillFake struct {
 	publish  func(*watermillFake, *message.Message) error
 	messages chan *message.Message
@@ -36,7 +36,7 @@ func (f *watermillFake) Close() error {
 	return nil
 }
 
-// watermillPublishers returns a kind, and the publishers that it has constructed.
+// watermillPublishers returns a broker kind with fake publishers, and a channel that receives each publisher that it creates.
 func watermillPublishers(publish func(*watermillFake, *message.Message) error) (kindClient, chan *watermillFake) {
 	made := make(chan *watermillFake, 100)
 	return kindClient(broker.Watermill{Name: "w", Publisher: func(context.Context, broker.WatermillConfig) (message.Publisher, error) {
@@ -194,7 +194,7 @@ func TestWatermillSettings(t *testing.T) {
 	require.ErrorContains(t, natsClient.loadSettings(t, natsClient.Source(), `nats: {topic: "{topic}"}`), "an inlet takes no placeholders")
 }
 
-// The constructor only reports what it is given: nothing here dials.
+// This test opens no connection. The constructor only reports whether it was given a TLS configuration.
 func TestWatermillUsesTLSWhereCredentialsWouldLeaveTheMachine(t *testing.T) {
 	t.Parallel()
 	k := kindClient(broker.Watermill{Name: "w", Publisher: func(_ context.Context, c broker.WatermillConfig) (message.Publisher, error) {

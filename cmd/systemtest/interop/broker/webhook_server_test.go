@@ -25,7 +25,7 @@ import (
 	"holon/modules/broker"
 )
 
-// restartableHTTP serves a handler on one port. The handler's state is the test's, so it outlives a kill.
+// restartableHTTP is an HTTP server that can be killed and restarted on the same port. The handler and its state survive the kill.
 type restartableHTTP struct {
 	addr    string
 	handler http.Handler
@@ -40,7 +40,7 @@ func startRestartableHTTP(t testing.TB, handler http.Handler) *restartableHTTP {
 	return s
 }
 
-// kill cuts all connections, also those whose request has had its effect and not yet its response.
+// kill closes all connections, including those whose request was handled but has no response yet.
 func (s *restartableHTTP) kill(testing.TB) { s.stop() }
 
 func (s *restartableHTTP) restart(t testing.TB) {
@@ -64,14 +64,14 @@ func (s *restartableHTTP) restart(t testing.TB) {
 	}
 }
 
-// recordedEvents is what a path or a bus has taken, and which keys it refuses.
+// recordedEvents has the events that a webhook path or an event bus has accepted, and the keys that it refuses.
 type recordedEvents struct {
 	mu      sync.Mutex
 	events  []broker.Event
 	refused map[string]bool
 }
 
-// recordUnlessRefused keeps an event, unless its key is refused.
+// recordUnlessRefused records an event and returns true, unless its key is refused.
 func (r *recordedEvents) recordUnlessRefused(e broker.Event) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -101,7 +101,7 @@ func (r *recordedEvents) refuse(_ testing.TB, key string) (accept func()) {
 	return func() { set(false) }
 }
 
-// runEightAtOnce calls do for 0 to n-1, with as many calls at once as an outlet has by default.
+// runEightAtOnce calls do for 0 to n-1, in eight goroutines. That is the default concurrency of an outlet.
 func runEightAtOnce(n int, do func(i int) error) error {
 	var next atomic.Int64
 	var wg sync.WaitGroup
@@ -122,7 +122,7 @@ var (
 	webhookOtherSecret = "whsec_" + base64.StdEncoding.EncodeToString([]byte("another one, of 24 bytes"))
 )
 
-// webhookSignature follows the specification, without the library that holon uses.
+// webhookSignature computes a signature by the Standard Webhooks specification, independently of the library that holon uses.
 func webhookSignature(secret, id, timestamp string, body []byte) string {
 	key, _ := base64.StdEncoding.DecodeString(strings.TrimPrefix(secret, "whsec_"))
 	mac := hmac.New(sha256.New, key)

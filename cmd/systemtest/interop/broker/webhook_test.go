@@ -30,7 +30,7 @@ import (
 	"holon/transport/events"
 )
 
-// loadBrokerSettings fills the settings of a broker from its group in YAML, such as `webhook: {url: …}`.
+// loadBrokerSettings fills into from a broker's YAML group, such as `webhook: {url: …}`.
 func loadBrokerSettings(t testing.TB, into any, group string) error {
 	t.Helper()
 	key, _, _ := strings.Cut(group, ":")
@@ -45,7 +45,7 @@ func writeTempFile(t testing.TB, text string) string {
 	return path
 }
 
-// openSender opens a sender of any Kind.
+// openSender opens a sender for any kind of broker, and closes it when the test ends.
 func openSender(t testing.TB, kind broker.Kind, group string) broker.Sender {
 	t.Helper()
 	settings := kind.Target()
@@ -56,7 +56,7 @@ func openSender(t testing.TB, kind broker.Kind, group string) broker.Sender {
 	return sender
 }
 
-// webhookSender opens a sender to url, with webhookSecret and more settings.
+// webhookSender opens a sender to url, with webhookSecret and the settings in more.
 func webhookSender(t testing.TB, url, more string) broker.Sender {
 	t.Helper()
 	return openSender(t, webhook.Kind(), fmt.Sprintf("webhook: {url: %q, secret: %q, %s}", url, webhookSecret, more))
@@ -95,7 +95,7 @@ func sendResults(ctx context.Context, sender broker.Sender, batch []broker.Event
 	return errs
 }
 
-// relayAction says what the relay would do with an event.
+// relayAction names what a node would do with an event whose Send returned err.
 func relayAction(err error) string {
 	refusal, ok := errors.AsType[*events.RefusedError](err)
 	switch {
@@ -118,7 +118,7 @@ type webhookRequest struct {
 	body   []byte
 }
 
-// webhookRecorder answers 200, and passes on each request.
+// webhookRecorder starts a server that responds with status 200, and sends each request to the returned channel.
 func webhookRecorder(t testing.TB) (url string, requests <-chan webhookRequest) {
 	got := make(chan webhookRequest, 16)
 	return startHTTPServer(t, func(_ http.ResponseWriter, r *http.Request) {
@@ -389,7 +389,7 @@ func TestWebhookRecoversAfterServerRestart(t *testing.T) {
 	require.ElementsMatch(t, batch, to.received(t))
 }
 
-// Nothing is sent in this test: Open uses no network.
+// TestWebhookRefusesBadSettings sends nothing, because Open does not use the network.
 func TestWebhookRefusesBadSettings(t *testing.T) {
 	t.Parallel()
 	const url = `url: "http://127.0.0.1:1/hunter2", `

@@ -12,8 +12,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// BenchmarkOpen opens the console of a real node in a new tab: until something is painted, and until the map has its data. The browser needs
-// most of the first for itself, as plain text with the same headers shows: they have it start a process. A reload starts none.
+// BenchmarkOpen measures how long the console of a real node takes in a new tab: until the first paint, and until the map has data.
+// Most of the time to the first paint is the browser's own, because the response headers make it start a new process. A plain text
+// file with the same headers is the baseline. A reload starts no process.
 func BenchmarkOpen(b *testing.B) {
 	const painted = `new Promise(done => new PerformanceObserver(l => done(l.getEntries()[0].startTime)).observe({type: 'paint', buffered: true}))`
 	n := startPlainNode(b)
@@ -40,7 +41,7 @@ func BenchmarkOpen(b *testing.B) {
 	b.ReportMetric(data/float64(b.N), "ms-to-map")
 }
 
-// busySeconds is how long the tab has worked so far, in seconds: in all, and in scripts, styles and layout.
+// busySeconds returns how long the tab has been busy so far: in total, and in scripts, styles and layout.
 func busySeconds(tab *tab) (all, drawing float64) {
 	for _, m := range callCDP(tab, performance.GetMetrics, cdp.Empty{}).Metrics {
 		switch m.Name {
@@ -53,7 +54,7 @@ func busySeconds(tab *tab) (all, drawing float64) {
 	return all, drawing
 }
 
-// BenchmarkWatch leaves the map of a hundred nodes open for 30 s. All numbers change every 2 s, as often as the feed tells of them.
+// BenchmarkWatch measures the CPU use of an open map of a hundred nodes for 30 s. All rates change every 2 s, as with a real feed.
 func BenchmarkWatch(b *testing.B) {
 	p := hundredNodeMap()
 	s := startFakeAdmin(b, p, adminResponses())
@@ -66,7 +67,7 @@ func BenchmarkWatch(b *testing.B) {
 		all, drawing := busySeconds(tab)
 		for range beats {
 			<-time.After(every)
-			p.Edges = slices.Clone(p.Edges) // the server may still read the last ones
+			p.Edges = slices.Clone(p.Edges) // the server may still be reading the previous slice
 			for i := range p.Edges {
 				p.Edges[i].PerSecond++
 			}

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// consoleLoginURL is the address that `holon console` prints for a node.
+// consoleLoginURL returns the address, with its one-time code, that `holon console` prints for a node.
 func consoleLoginURL(t *testing.T, n *node) string {
 	t.Helper()
 	out := string(n.Run("console"))
@@ -22,7 +22,7 @@ func consoleLoginURL(t *testing.T, n *node) string {
 	return ""
 }
 
-// TestRetryAndDropByKeyboard retries what is parked with the keyboard alone.
+// TestRetryAndDropByKeyboard retries and drops parked deliveries, using only the keyboard.
 func TestRetryAndDropByKeyboard(t *testing.T) {
 	t.Parallel()
 	responses := adminResponses()
@@ -49,7 +49,7 @@ func TestRetryAndDropByKeyboard(t *testing.T) {
 	b.press(kb.Escape)
 	b.awaitAbsent("dialog")
 
-	// What cannot be undone wants its number typed.
+	// A drop cannot be undone, so the user must type the number of deliveries.
 	b.tabTo("Drop")
 	b.press(kb.Enter)
 	b.awaitText("dialog", "Type 52 to go on")
@@ -65,7 +65,7 @@ func TestRetryAndDropByKeyboard(t *testing.T) {
 	require.Empty(t, b.takeErrors())
 }
 
-// TestSkipLink holds that the first link leads past the navigation, and to no other page.
+// TestSkipLink checks that the first link moves the focus past the navigation, and stays on the same page.
 func TestSkipLink(t *testing.T) {
 	t.Parallel()
 	b := newTab(t, 1280, false)
@@ -76,7 +76,8 @@ func TestSkipLink(t *testing.T) {
 	require.Equal(t, "#/nodes", evalJS[string](b, "location.hash"))
 }
 
-// TestDropCountsAll holds that the number to type is all that will be dropped, also for a subscriber that hears two modules of one node.
+// TestDropCountsAll checks that the number to type includes all deliveries that will be dropped. Here the subscriber has parked
+// deliveries from two modules of one node.
 func TestDropCountsAll(t *testing.T) {
 	t.Parallel()
 	s := startFakeAdmin(t, threeNodeMap(), object{"/events/cluster": object{"items": []object{}, "backlog": []object{
@@ -93,7 +94,8 @@ func TestDropCountsAll(t *testing.T) {
 	b.awaitText("dialog", "Type 7 to go on")
 }
 
-// TestOnlyLoggedInTabsCanChange holds who may change something: the tab that `holon console` opened, the tabs beside it, and nobody after the node has ended.
+// TestOnlyLoggedInTabsCanChange checks which tabs may make changes: the tab that used the code from `holon console`, and further tabs
+// of that browser.
 func TestOnlyLoggedInTabsCanChange(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
@@ -103,7 +105,7 @@ func TestOnlyLoggedInTabsCanChange(t *testing.T) {
 	first.awaitText("main", "To change something, open this page with")
 	require.True(t, evalJS[bool](first, "[...document.querySelectorAll('main button')].find(b => b.innerText === 'Log at debug').disabled"))
 
-	// The page is open already, so only its fragment changes.
+	// The page is already open, so only the URL's fragment changes.
 	loginURL := consoleLoginURL(t, n)
 	evalJS[any](first, "location.hash = new URL('"+loginURL+"').hash")
 	first.awaitText("#notice", "You can change things from here now.")
@@ -114,7 +116,7 @@ func TestOnlyLoggedInTabsCanChange(t *testing.T) {
 	first.awaitText("dialog", "It logs at debug until")
 	require.Contains(t, string(n.Run("log-level")), "logs at debug")
 
-	// A request is sent as a client would send it, and its answer comes with its calls.
+	// The page can send a request as a client would, and shows the response and the calls that it caused.
 	evalJS[any](first, "document.querySelector('dialog').close(); location.hash = '#/requests'")
 	first.awaitText("main h2", "Try a request")
 	evalJS[any](first, "document.querySelector('.ask button').click()")
@@ -131,7 +133,7 @@ func TestOnlyLoggedInTabsCanChange(t *testing.T) {
 	second.saveScreenshot("drain")
 	require.Empty(t, second.takeErrors())
 
-	// A code is good once, and the refusal says what to do.
+	// A code is valid only once, and the error explains how to get a new one.
 	third := newTab(t, 1280, false)
 	third.open(loginURL)
 	third.awaitText("#notice", "in a terminal on this machine: holon console")

@@ -11,14 +11,14 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// The README's picture is that wide, and no larger in bytes: everybody who reads the page loads it.
+// The width of the README's screenshot, and its maximum size. Every reader of the README downloads it.
 const (
 	readmeWidth              = 1280
 	maxReadmeScreenshotBytes = 150 << 10
 )
 
-// TestDemo opens the console as holon demo has it opened, and finds its nodes and its customers there. `make picture` has it write what it
-// sees into the file that HOLON_README_PICTURE names.
+// TestDemo opens the console at the address that `holon demo` prints, and checks that it shows the demo's nodes and traffic. If
+// HOLON_README_PICTURE names a file, as in `make picture`, the test saves a screenshot there.
 func TestDemo(t *testing.T) {
 	t.Parallel()
 	cmd := holonProgram(t).Command("demo")
@@ -45,7 +45,7 @@ func TestDemo(t *testing.T) {
 	require.Zero(t, demo.Wait())
 }
 
-// readmeScreenshot is a picture of the tab, as high as what is in it, once the page has a minute of requests to draw.
+// readmeScreenshot waits until the page's chart has a minute of data, and returns a screenshot that is as tall as the content.
 func (b *tab) readmeScreenshot() []byte {
 	b.t.Helper()
 	require.Eventually(b.t, func() bool {

@@ -10,7 +10,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestOtherOriginsAreRefused has a page of another port of this machine try what it can. It may link to the console, and nothing else.
+// TestOtherOriginsAreRefused checks that a page from another local port can link to the console, but cannot read from it, post to it
+// or frame it.
 func TestOtherOriginsAreRefused(t *testing.T) {
 	t.Parallel()
 	at := startPlainNode(t).admin
@@ -31,7 +32,7 @@ func TestOtherOriginsAreRefused(t *testing.T) {
 	require.Equal(t, at+"/console/", evalJS[string](b, "location.href.split('#')[0]"))
 }
 
-// TestCommandsAreQuoted holds that what a client or a link says is one word in a command that the page offers to copy.
+// TestCommandsAreQuoted checks that text from a request or a link is shell-quoted in the commands that the page offers for copying.
 func TestCommandsAreQuoted(t *testing.T) {
 	t.Parallel()
 	responses := adminResponses()
@@ -46,19 +47,19 @@ func TestCommandsAreQuoted(t *testing.T) {
 	b.awaitText(".command", "holon why-not-ready 'a|b'")
 }
 
-// TestManyConsoles opens as many consoles as a node feeds, and one more. All show the map, and commands get through.
+// TestManyConsoles opens one console more than a node has live feeds for. All must show the map, and commands must still work.
 func TestManyConsoles(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, t.TempDir(), "watched")
 	for range 9 {
-		b := newTab(t, 800, false, chromedp.WithNewBrowserContext()) // with connections of its own, as another browser
+		b := newTab(t, 800, false, chromedp.WithNewBrowserContext()) // has its own connections, like a separate browser
 		b.open(n.admin + "/console/")
 		b.awaitText(".map", "gateway")
 	}
 	require.Contains(t, string(n.Run("members")), "watched")
 }
 
-// TestHiddenTab holds that a tab that nobody sees costs nothing.
+// TestHiddenTab checks that a hidden tab closes its feed, and opens it again when it becomes visible.
 func TestHiddenTab(t *testing.T) {
 	t.Parallel()
 	s := startFakeAdmin(t, threeNodeMap(), nil)

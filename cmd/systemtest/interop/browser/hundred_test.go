@@ -8,11 +8,11 @@ import (
 const (
 	testTraceID = "4f1d6f0c53f3a1c7a1c9f0f4c3b2a190"
 	testEventID = "01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e"
-	// hostileMarkup is what somebody may write where a name is expected, with a character that turns the direction of text.
+	// hostileMarkup is text that a client could send as a name: HTML, a right-to-left override and a terminal escape sequence.
 	hostileMarkup = "<img src=x onerror=alert(1)>\u202e\x1b[31m"
 )
 
-// hundredNodeMap is the map of a hundred nodes, of which one is lost: at most twelve rows, with lines between all that call each other.
+// hundredNodeMap returns the map of a cluster of about a hundred nodes, of which one is lost. Similar nodes share a row.
 func hundredNodeMap() clusterMap {
 	p := threeNodeMap()
 	p.Modules = []string{"gateway", "shop", "order", "user", "registry"}
@@ -47,9 +47,10 @@ func hundredNodeMap() clusterMap {
 	return p
 }
 
+// object is a JSON object.
 type object = map[string]any
 
-// adminResponses are answers of the other pages' endpoints.
+// adminResponses returns fake responses, by path, for the admin endpoints that the pages other than the map use.
 func adminResponses() map[string]any {
 	now := time.Now().UTC().Format(time.RFC3339Nano)
 	nodes := []object{

@@ -17,7 +17,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Types of /pulse, as far as the tests invent it.
+// These types mirror the response of the admin endpoint /pulse, with only the fields that the tests set.
 type (
 	clusterMap struct {
 		ServedBy       string       `json:"asked"`
@@ -65,20 +65,21 @@ type (
 	}
 )
 
-// fakeAdmin stands before a real node and answers some paths by itself, so that the page can be shown what no test could bring about.
+// fakeAdmin is a proxy in front of a real node's admin port. It serves fixed responses for some paths, so that tests can show the
+// console states that are hard to produce.
 type fakeAdmin struct {
 	*httptest.Server
 	realNode  *node
 	mu        sync.Mutex
 	responses map[string]any
-	// mapChanged is closed when the picture changes.
+	// mapChanged is closed and replaced when the map changes.
 	mapChanged chan struct{}
 	openFeeds  int
-	// posts are the paths and bodies of what was ordered with a key, of those orders that have an answer.
+	// posts has the path and body of each POST that had a console key and got a fixed response.
 	posts []string
 }
 
-// startFakeAdmin serves the console of a real node with these answers.
+// startFakeAdmin starts a real node and a fakeAdmin in front of it. first is the initial map.
 func startFakeAdmin(t testing.TB, first clusterMap, responses map[string]any) *fakeAdmin {
 	t.Helper()
 	realNode := startPlainNode(t)
@@ -110,13 +111,13 @@ func startFakeAdmin(t testing.TB, first clusterMap, responses map[string]any) *f
 		_ = json.NewEncoder(w).Encode(response)
 	}))
 	t.Cleanup(func() {
-		s.CloseClientConnections() // a feed never ends by itself
+		s.CloseClientConnections() // Close would wait forever for an open feed
 		s.Close()
 	})
 	return s
 }
 
-// setMap has every open page get another picture.
+// setMap sends a new map to every open page.
 func (s *fakeAdmin) setMap(p clusterMap) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
@@ -125,20 +126,21 @@ func (s *fakeAdmin) setMap(p clusterMap) {
 	s.mapChanged = make(chan struct{})
 }
 
-// countFeeds is how many pages the feed has.
+// countFeeds returns the number of pages that are connected to the map's feed.
 func (s *fakeAdmin) countFeeds() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return s.openFeeds
 }
 
-// authorizedPosts are what was ordered with a key.
+// authorizedPosts returns the recorded POST requests.
 func (s *fakeAdmin) authorizedPosts() []string {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return slices.Clone(s.posts)
 }
 
+// serveFeed streams the map as server-sent events, once at the start and then after each change.
 func (s *fakeAdmin) serveFeed(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "text/event-stream")
 	s.mu.Lock()
@@ -165,7 +167,7 @@ func (s *fakeAdmin) serveFeed(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// threeNodeMap are the nodes of the tutorial, with some traffic.
+// threeNodeMap returns the map of the tutorial's three nodes, with some traffic.
 func threeNodeMap() clusterMap {
 	return clusterMap{
 		ServedBy: "edge", Version: "0.1.0", Cluster: "byyqdh7j", IntervalMillis: 1000, Modules: []string{"gateway", "order", "user", "registry"},
@@ -185,7 +187,7 @@ func threeNodeMap() clusterMap {
 	}
 }
 
-// mapWithBrokers is three with an outlet whose broker is away, one that works, and an inlet.
+// mapWithBrokers returns threeNodeMap with a working outlet, an outlet whose broker is down, and an inlet.
 func mapWithBrokers() clusterMap {
 	p := threeNodeMap()
 	const away = "dial tcp 127.0.0.1:9093: connection refused"
@@ -207,7 +209,7 @@ func mapWithBrokers() clusterMap {
 	return p
 }
 
-// singleNodeMap is the same on one node.
+// singleNodeMap returns the modules and traffic of threeNodeMap on one node.
 func singleNodeMap() clusterMap {
 	p := threeNodeMap()
 	p.ServedBy = "laptop"

@@ -1,4 +1,8 @@
-// Package browser tests the console in a real Chromium, against real nodes and against invented answers.
+// Package browser tests the web console in headless Chromium. Some tests use real nodes. Others put fakeAdmin in front of a node, to
+// show states that are hard to produce, such as a cluster of a hundred nodes. The type tab has the helpers that drive a page.
+//
+// Run `go test` in this folder, with chromium on PATH. Without chromium the tests are skipped, or fail if CI is set. If HOLON_PICTURES
+// names a folder, the tests save screenshots there.
 package browser
 
 import (
@@ -13,7 +17,7 @@ import (
 	"github.com/chromedp/chromedp"
 )
 
-// chromium is the browser that all tests share. Each opens tabs of its own.
+// chromium is the browser that all tests share. Each test opens its own tabs.
 var chromium context.Context
 
 func TestMain(m *testing.M) {
@@ -38,7 +42,7 @@ func run(m *testing.M) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = os.RemoveAll(dir) }() // a temporary folder
+	defer func() { _ = os.RemoveAll(dir) }() // a leftover temporary folder is harmless
 
 	flags := []chromedp.ExecAllocatorOption{
 		chromedp.ExecPath(path), chromedp.UserDataDir(filepath.Join(dir, "profile")), chromedp.WSURLReadTimeout(time.Minute),
@@ -46,7 +50,7 @@ func run(m *testing.M) (int, error) {
 		chromedp.Flag("disable-background-networking", true), chromedp.Flag("disable-component-update", true), chromedp.Flag("disable-sync", true),
 	}
 	if os.Geteuid() == 0 {
-		flags = append(flags, chromedp.NoSandbox) // as root it does not start with one
+		flags = append(flags, chromedp.NoSandbox) // Chromium cannot use its sandbox as root
 	}
 	allocator, end := chromedp.NewExecAllocator(context.Background(), flags...)
 	defer end()

@@ -13,7 +13,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestMap shows the same modules on one node and on three. Only the second map has lines that cross the network.
+// TestMap shows the same modules on one node and on three. Only the second map may have edges that cross the network.
 func TestMap(t *testing.T) {
 	t.Parallel()
 	for name, p := range map[string]clusterMap{"together": singleNodeMap(), "three": threeNodeMap()} {
@@ -28,7 +28,7 @@ func TestMap(t *testing.T) {
 	}
 }
 
-// TestMapOfBrokers shows outlets and inlets on the map, in its side panel and on the page of events.
+// TestMapOfBrokers checks that outlets and inlets appear on the map, in its side panel and on the events page.
 func TestMapOfBrokers(t *testing.T) {
 	t.Parallel()
 	p := mapWithBrokers()
@@ -60,7 +60,7 @@ func TestMapOfBrokers(t *testing.T) {
 	require.Empty(t, b.takeErrors())
 }
 
-// TestMapOfAnOutlet has a real node whose webhook takes nothing.
+// TestMapOfAnOutlet checks the map of a real node whose webhook receiver always fails.
 func TestMapOfAnOutlet(t *testing.T) {
 	t.Parallel()
 	busy := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusServiceUnavailable) }))
@@ -78,14 +78,14 @@ func TestMapOfAnOutlet(t *testing.T) {
 	require.Empty(t, b.takeErrors())
 }
 
-// signUp makes an account and returns its token.
+// signUp creates an account, signs in, and returns the access token.
 func signUp(t *testing.T, n *node) string {
 	t.Helper()
 	require.Equal(t, 201, n.post(t, "/users", "", `{"name":"Ada Lovelace","email":"ada@example.com","password":"correct horse"}`)["status"])
 	return n.post(t, "/sessions", "", `{"email":"ada@example.com","password":"correct horse"}`)["access_token"].(string)
 }
 
-// placeOrdersUntil places orders until the page shows what is waited for.
+// placeOrdersUntil keeps placing orders until done returns true.
 func placeOrdersUntil(t *testing.T, n *node, token string, done func() bool) {
 	t.Helper()
 	require.Eventually(t, func() bool {
@@ -94,10 +94,11 @@ func placeOrdersUntil(t *testing.T, n *node, token string, done func() bool) {
 	}, pageTimeout, 50*time.Millisecond)
 }
 
-// listEdgesJS is what the page says goes between modules, each with its place.
+// listEdgesJS is a script that lists the traffic between modules from the side panel. Remote traffic has the suffix "network".
 const listEdgesJS = `[...document.querySelectorAll('aside tbody tr')].map(r => r.cells[0].innerText.replace(/\s+/g, ' ').trim()).sort()`
 
-// TestMapOfOneAndThreeNodes sends the same requests to one process and to three. There are the same lines; only their place differs.
+// TestMapOfOneAndThreeNodes sends the same requests to one real node and to three. The maps must have the same edges, local in the
+// first and remote in the second.
 func TestMapOfOneAndThreeNodes(t *testing.T) {
 	t.Parallel()
 	one := startNode(t, t.TempDir(), "laptop")
@@ -125,7 +126,7 @@ func TestMapOfOneAndThreeNodes(t *testing.T) {
 		require.Empty(t, b.takeErrors())
 	}
 
-	// The node with order is killed, and its work done elsewhere.
+	// Kill the node that runs order, and then start order on a new node.
 	b := tabs[edge]
 	order.Kill()
 	b.awaitText("tr.silent, tr.lost", "b ")

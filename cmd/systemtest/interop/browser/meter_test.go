@@ -7,7 +7,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// meterResponse is an answer of /meter with everything that the page can show.
+// meterResponse returns a fake response of /meter that uses every feature of the meter page.
 func meterResponse() object {
 	count := func(median, most int) object { return object{"median": median, "most": most} }
 	need := func(module, when string) object { return object{"module": module, "when": when} }
@@ -29,7 +29,7 @@ func meterResponse() object {
 	}
 }
 
-// TestMeterPage signs in on a real node, and asks what that would take with other placements.
+// TestMeterPage signs in on a real node, and checks the page's latency forecast for that request under other placements.
 func TestMeterPage(t *testing.T) {
 	t.Parallel()
 	n := startNode(t, t.TempDir(), "metered")
@@ -47,7 +47,8 @@ func TestMeterPage(t *testing.T) {
 	b.press("\r")
 	b.awaitText(".time", "user.login from gateway")
 
-	// change sets a field, waits for the command that the page then shows, and returns the choices and the call's place.
+	// change sets a form field, and waits until the page shows the matching command. It returns the selected placements, and whether
+	// the call is local or remote.
 	change := func(field, to, flags string) string {
 		t.Helper()
 		evalJS[any](b, fmt.Sprintf(`{ const e = document.querySelector('[name=%s]'); e.value = %q; e.dispatchEvent(new Event('change')) }`, field, to))

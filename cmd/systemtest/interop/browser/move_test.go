@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestMapFollowsAMove shows a node without modules, moves order to it, and finds no line left where order was.
+// TestMapFollowsAMove moves the module order to an empty node, and checks that the map has no edge left at the old node.
 func TestMapFollowsAMove(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()

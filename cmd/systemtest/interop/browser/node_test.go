@@ -12,21 +12,22 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// node is a real process. It runs until the test ends.
+// node is a process of the real binary. It runs until the test ends.
 type node struct {
 	*nodetest.Node
 	// admin is the base URL of the admin port.
 	admin string
 }
 
-// holonProgram returns the binary. Without a display, its commands print the console's address and open no browser.
+// holonProgram returns the binary with the display variables cleared, so that its commands print the console's address and open no
+// browser.
 func holonProgram(t testing.TB) nodetest.Program {
 	p := nodetest.Holon(t)
 	p.Env = []string{"DISPLAY=", "WAYLAND_DISPLAY="}
 	return p
 }
 
-// startNode returns when the node is ready. Relative paths in its settings begin at dir.
+// startNode starts a node, and waits until it is ready. Relative paths in its settings are relative to dir.
 func startNode(t testing.TB, dir, name string, args ...string) *node {
 	t.Helper()
 	p := holonProgram(t)
@@ -36,10 +37,11 @@ func startNode(t testing.TB, dir, name string, args ...string) *node {
 	return &node{Node: n, admin: "http://" + n.Admin}
 }
 
-// startPlainNode starts a node that a test only looks at, or whose responses it replaces.
+// startPlainNode starts a node with default settings.
 func startPlainNode(t testing.TB) *node { return startNode(t, t.TempDir(), "plain") }
 
-// post sends JSON to the public API and reads the answer.
+// post sends JSON to the public API, and returns the decoded response. The key "status" has the HTTP status, unless the body has that
+// key too.
 func (n *node) post(t *testing.T, path, token, body string) map[string]any {
 	t.Helper()
 	r, err := http.NewRequestWithContext(t.Context(), http.MethodPost, n.URL+path, strings.NewReader(body))

@@ -12,7 +12,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// consolePages are all of the console, each with what must be seen on it when the answers are those of hundred().
+// consolePages lists every page of the console, with a text that it must show for hundredNodeMap and adminResponses.
 var consolePages = []struct{ name, address, selector, text string }{
 	{"map", "", ".map", "96 nodes"},
 	{"module", "?at=b%2Forder", "aside", "Called by"},
@@ -28,7 +28,8 @@ var consolePages = []struct{ name, address, selector, text string }{
 	{"node", "nodes?node=b", "main", "Writes waiting"},
 }
 
-// TestPages looks at each page with a hundred nodes behind it and with names that clients have chosen: in light and dark, wide and narrow.
+// TestPages opens each page with a hundred nodes and with hostile names, in both themes and two widths. It checks for script errors,
+// accessibility violations, injected markup, overflow, and requests to other hosts.
 func TestPages(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
@@ -41,7 +42,7 @@ func TestPages(t *testing.T) {
 		dark  bool
 	}{{"light-wide", 1280, false}, {"dark-small", 390, true}, {"dark-wide", 1280, true}, {"light-small", 390, false}} {
 		if i >= 2 && !testenv.Proving() && os.Getenv("HOLON_PICTURES") == "" {
-			break // the first two have each theme and each width
+			break // the first two already cover both themes and both widths
 		}
 		t.Run(screen.name, func(t *testing.T) {
 			b := newTab(t, screen.width, screen.dark)
@@ -53,7 +54,7 @@ func TestPages(t *testing.T) {
 				b.saveScreenshot(p.name + "-" + screen.name)
 				require.Empty(t, b.takeErrors(), p.name)
 				require.Empty(t, evalJS[[]string](b, accessibilityViolationsJS), p.name)
-				// What clients wrote is text.
+				// Markup from clients must appear as text, and create no elements.
 				require.Zero(t, evalJS[int](b, "document.querySelectorAll('main img, main script, main b').length - document.querySelectorAll('.legend b').length"), p.name)
 				require.LessOrEqual(t, evalJS[int](b, "document.documentElement.scrollWidth - innerWidth"), 0, "%s is wider than the screen", p.name)
 			}
@@ -64,11 +65,11 @@ func TestPages(t *testing.T) {
 	}
 }
 
-// accessibilityViolationsJS lists what axe finds against WCAG 2 A and AA.
+// accessibilityViolationsJS is a script that lists the violations of WCAG 2 A and AA that axe finds.
 const accessibilityViolationsJS = `axe.run(document, {runOnly: ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa']}).then(r => r.violations.flatMap(v =>
 	v.nodes.map(n => v.id + ': ' + n.target.join(' ') + ' ' + n.failureSummary)))`
 
-// TestMapEdgePaths holds where the lines of the map go.
+// TestMapEdgePaths checks the SVG paths that the console computes for the edges of the map.
 func TestMapEdgePaths(t *testing.T) {
 	t.Parallel()
 	b := newTab(t, 1280, false)

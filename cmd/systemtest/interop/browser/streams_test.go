@@ -18,8 +18,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestTwentyTabsWithEvents opens a site behind a gateway with TLS in 20 tabs, each with an EventSource. Each tab can still fetch, and
-// gets the next event. By HTTP/1.1 a browser has six connections to a site, and the seventh tab does not load.
+// TestTwentyTabsWithEvents opens a site behind a TLS gateway in 20 tabs, each with an EventSource. Each tab must still be able to
+// fetch, and must receive the next event. This needs HTTP/2: with HTTP/1.1, a browser opens only six connections to a site, and the
+// seventh tab would not load.
 func TestTwentyTabsWithEvents(t *testing.T) {
 	t.Parallel()
 	publish := make(chan struct{})
@@ -31,7 +32,7 @@ func TestTwentyTabsWithEvents(t *testing.T) {
 	mux.HandleFunc("/site/events", func(w http.ResponseWriter, r *http.Request) {
 		send := func(data string) {
 			fmt.Fprintf(w, "data: %s\n\n", data)
-			_ = http.NewResponseController(w).Flush() // the tab would show a failure
+			_ = http.NewResponseController(w).Flush() // a failure shows as missing text in the tab
 		}
 		w.Header().Set("Content-Type", "text/event-stream")
 		send("first,")
@@ -45,7 +46,7 @@ func TestTwentyTabsWithEvents(t *testing.T) {
 	mux.HandleFunc("/site/socket", func(w http.ResponseWriter, r *http.Request) {
 		c, _, err := http.NewResponseController(w).Hijack()
 		if err != nil {
-			return // the tab shows the failure
+			return // the check in the tab then fails
 		}
 		defer c.Close()
 		accept := sha1.Sum([]byte(r.Header.Get("Sec-WebSocket-Key") + "258EAFA5-E914-47DA-95CA-C5AB0DC85B11"))

@@ -21,28 +21,28 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// tab is a tab of the browser. What a page complains of is kept: no test ends well with a complaint that it did not expect.
+// tab is a browser tab. It records the page's exceptions, console messages and network requests for the test to check.
 type tab struct {
 	t   testing.TB
 	ctx context.Context
-	// close closes it. A browser has six connections to a host, so seven open tabs are too many.
+	// close closes the tab. A browser opens at most six connections to a host, so a seventh open tab would hang.
 	close context.CancelFunc
 
 	mu         sync.Mutex
 	pageErrors []string
 	hosts      map[string]bool
-	// requestURLs are the addresses that were asked for, answers the statuses that came. Either may be told first.
+	// requestURLs and statusCodes are separate maps, because the browser may report a request's status before its URL.
 	requestURLs map[network.RequestID]string
 	statusCodes map[network.RequestID]int64
 }
 
-// pageTimeout is how long a page may take to show something, on a machine that does much else.
+// pageTimeout is how long a page may take to show something on a busy machine. pollInterval is the pause between two checks.
 const (
 	pageTimeout  = 20 * time.Second
 	pollInterval = 20 * time.Millisecond
 )
 
-// newTab opens a tab that looks like a screen of that width.
+// newTab opens a tab with the given viewport width and colour scheme.
 func newTab(t testing.TB, width int64, dark bool, options ...chromedp.ContextOption) *tab {
 	t.Helper()
 	b := &tab{t: t, hosts: make(map[string]bool), statusCodes: make(map[network.RequestID]int64), requestURLs: make(map[network.RequestID]string)}
@@ -52,7 +52,7 @@ func newTab(t testing.TB, width int64, dark bool, options ...chromedp.ContextOpt
 	if dark {
 		scheme = "dark"
 	}
-	require.NoError(t, chromedp.Do(b.ctx)) // the tab lives as long as the first context that it is used with
+	require.NoError(t, chromedp.Do(b.ctx)) // no timeout here: the tab lives as long as the first context that it is used with
 	b.do(chromedp.EmulateViewport(width, 900))
 	callCDP(b, network.Enable, network.EnableParams{})
 	callCDP(b, log.Enable, cdp.Empty{})
@@ -61,7 +61,7 @@ func newTab(t testing.TB, width int64, dark bool, options ...chromedp.ContextOpt
 	return b
 }
 
-// callCDP has the browser do something with the tab that has no action of its own.
+// callCDP sends a DevTools protocol command for which chromedp has no action.
 func callCDP[P, R any](b *tab, command cdp.Command[P, R], params P) R {
 	b.t.Helper()
 	ctx, end := context.WithTimeout(b.ctx, pageTimeout)
@@ -71,6 +71,7 @@ func callCDP[P, R any](b *tab, command cdp.Command[P, R], params P) R {
 	return response
 }
 
+// recordEvent receives the tab's DevTools events.
 func (b *tab) recordEvent(event any) {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -83,7 +84,7 @@ func (b *tab) recordEvent(event any) {
 		}
 	case *log.EventEntryAdded:
 		b.pageErrors = append(b.pageErrors, e.Entry.Text+" "+e.Entry.URL)
-	case *network.EventResponseReceivedExtraInfo: // which also tells of answers that the page may not read
+	case *network.EventResponseReceivedExtraInfo: // also sent for responses that the page may not read
 		b.statusCodes[e.RequestID] = e.StatusCode
 	case *network.EventRequestWillBeSent:
 		b.requestURLs[e.RequestID] = e.Request.URL
@@ -93,7 +94,7 @@ func (b *tab) recordEvent(event any) {
 	}
 }
 
-// takeErrors returns the complaints since the last call.
+// takeErrors returns the exceptions and console messages since the last call.
 func (b *tab) takeErrors() []string {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -102,7 +103,7 @@ func (b *tab) takeErrors() []string {
 	return out
 }
 
-// requestedHosts are the hosts that the tab has asked for something.
+// requestedHosts returns the hosts to which the tab has sent requests.
 func (b *tab) requestedHosts() map[string]bool {
 	b.mu.Lock()
 	defer b.mu.Unlock()
@@ -116,18 +117,18 @@ func (b *tab) do(actions ...chromedp.Action[chromedp.Void]) {
 	if err := chromedp.Do(ctx, actions...); err != nil {
 		ctx, end := context.WithTimeout(b.ctx, time.Second)
 		defer end()
-		text, _ := chromedp.Run(ctx, chromedp.Evaluate[string]("document.body.innerText")) // it only explains the failure
+		text, _ := chromedp.Run(ctx, chromedp.Evaluate[string]("document.body.innerText")) // the text is only for the failure message
 		require.NoError(b.t, err, "complaints: %q\nthe page says:\n%s", b.takeErrors(), text)
 	}
 }
 
-// open goes to an address and waits until the page has drawn itself.
+// open navigates to an address, and waits until the page has rendered.
 func (b *tab) open(address string) {
 	b.t.Helper()
 	b.do(chromedp.Navigate(address), chromedp.Poll[chromedp.Void]("document.querySelector('main').childElementCount > 0"))
 }
 
-// awaitTrue waits for a function of the page to return true. The page may be another one when it ends.
+// awaitTrue waits until a JavaScript function returns true. The tab may navigate to another page meanwhile.
 func (b *tab) awaitTrue(function string, args ...any) {
 	b.t.Helper()
 	ctx, end := context.WithTimeout(b.ctx, pageTimeout)
@@ -138,26 +139,26 @@ func (b *tab) awaitTrue(function string, args ...any) {
 			return
 		}
 		select {
-		case <-time.After(pollInterval): // the browser has several errors for a page that has gone
+		case <-time.After(pollInterval): // retry after any error, because a navigation can cause several different ones
 		case <-ctx.Done():
 			require.NoError(b.t, err, "%v; complaints: %q\nthe page says:\n%s", args, b.takeErrors(), evalJS[string](b, "document.body.innerText"))
 		}
 	}
 }
 
-// awaitText waits until an element that a selector takes contains a text.
+// awaitText waits until an element that matches the selector contains the text.
 func (b *tab) awaitText(selector, text string) {
 	b.t.Helper()
 	b.awaitTrue(`(selector, text) => [...document.querySelectorAll(selector)].some(e => e.innerText.replaceAll(/\s+/g, ' ').includes(text))`, selector, text)
 }
 
-// awaitAbsent waits until a selector takes nothing.
+// awaitAbsent waits until no element matches the selector.
 func (b *tab) awaitAbsent(selector string) {
 	b.t.Helper()
 	b.awaitTrue("selector => !document.querySelector(selector)", selector)
 }
 
-// awaitStatus is the status that an address was answered with, as soon as it was.
+// awaitStatus waits for the response to a request for address, and returns its status.
 func (b *tab) awaitStatus(address string) (status int64) {
 	b.t.Helper()
 	require.Eventually(b.t, func() bool {
@@ -173,13 +174,13 @@ func (b *tab) awaitStatus(address string) (status int64) {
 	return status
 }
 
-// press presses a key.
+// press sends keystrokes to the page.
 func (b *tab) press(key string) {
 	b.t.Helper()
 	b.do(chromedp.KeyEvent(key))
 }
 
-// tabTo presses Tab until what has the focus contains a text.
+// tabTo presses Tab until the focused element contains the text.
 func (b *tab) tabTo(text string) {
 	b.t.Helper()
 	for range 80 {
@@ -191,7 +192,7 @@ func (b *tab) tabTo(text string) {
 	require.Fail(b.t, "the keyboard does not reach it", text)
 }
 
-// runAction is what an action gives.
+// runAction runs a chromedp action, and returns its result.
 func runAction[T any](b *tab, action chromedp.Action[T]) T {
 	b.t.Helper()
 	ctx, end := context.WithTimeout(b.ctx, pageTimeout)
@@ -201,13 +202,13 @@ func runAction[T any](b *tab, action chromedp.Action[T]) T {
 	return out
 }
 
-// evalJS is what an expression gives.
+// evalJS evaluates a JavaScript expression in the page, and returns its value. It waits for a promise to resolve.
 func evalJS[T any](b *tab, expression string) T {
 	b.t.Helper()
 	return runAction(b, chromedp.Evaluate[T](expression, chromedp.EvalAwaitPromise))
 }
 
-// saveScreenshot writes what the tab shows into the folder that HOLON_PICTURES names.
+// saveScreenshot saves a screenshot in the folder that HOLON_PICTURES names, if that variable is set.
 func (b *tab) saveScreenshot(name string) {
 	b.t.Helper()
 	dir := os.Getenv("HOLON_PICTURES")

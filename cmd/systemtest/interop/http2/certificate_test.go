@@ -15,10 +15,10 @@ import (
 	"time"
 )
 
-// testDomain holds the host names that routes match. Nothing looks them up: all clients dial 127.0.0.1.
+// testDomain is the suffix of the host names that routes match. These names are never resolved: all clients dial 127.0.0.1.
 const testDomain = ".holon.test"
 
-// testCertificate serves all gateways and services.
+// testCertificate is used by all gateways and services.
 var testCertificate selfSignedCert
 
 type selfSignedCert struct {
@@ -26,7 +26,7 @@ type selfSignedCert struct {
 	pair              tls.Certificate
 }
 
-// newSelfSignedCert writes a certificate for 127.0.0.1 and the hosts of the domain.
+// newSelfSignedCert creates a certificate for 127.0.0.1 and the hosts in testDomain, and writes it to dir.
 func newSelfSignedCert(dir string) (selfSignedCert, error) {
 	s := selfSignedCert{certFile: filepath.Join(dir, "tls.crt"), keyFile: filepath.Join(dir, "tls.key")}
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)

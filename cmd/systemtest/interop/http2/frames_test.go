@@ -14,13 +14,13 @@ import (
 	"golang.org/x/net/http2/hpack"
 )
 
-// headerFields are the names and values of a HEADERS frame, in turns.
+// headerFields has the fields of a HEADERS frame, as alternating names and values.
 type headerFields []string
 
-// add appends fields, also those that are there already.
+// add appends fields, even if a field of the same name exists.
 func (f headerFields) add(more ...string) headerFields { return slices.Concat(f, more) }
 
-// set replaces the value of a field that is there.
+// set replaces the value of an existing field.
 func (f headerFields) set(name, value string) headerFields {
 	f = slices.Clone(f)
 	f[slices.Index(f, name)+1] = value
@@ -32,15 +32,15 @@ func (f headerFields) without(name string) headerFields {
 	return slices.Concat(f[:i], f[i+2:])
 }
 
-// frameClient writes HTTP/2 frames that no HTTP client would write, for one stream at a time. It ignores errors of writes: the
-// gateway may close the connection at any time, and the next read shows that.
+// frameClient writes raw HTTP/2 frames, including invalid ones, for one stream at a time. It ignores write errors: the gateway may
+// close the connection at any time, and the next read reports that.
 type frameClient struct {
 	conn    net.Conn
 	framer  *http2.Framer
 	block   bytes.Buffer
 	encoder *hpack.Encoder
 	stream  uint32
-	// gotGoAway says that the gateway has sent GOAWAY.
+	// gotGoAway is true after the gateway has sent GOAWAY.
 	gotGoAway bool
 }
 

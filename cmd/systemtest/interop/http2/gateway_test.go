@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/process/nodetest"
 )
 
-// tlsMode says whether a server speaks TLS.
+// tlsMode is true if a server uses TLS.
 type tlsMode bool
 
 const (
@@ -38,7 +38,7 @@ func (s tlsMode) scheme() string {
 	return "http"
 }
 
-// protocols is HTTP/2 alone, so that no test passes by falling back to HTTP/1.1.
+// protocols allows only HTTP/2, so that no test passes by falling back to HTTP/1.1.
 func (s tlsMode) protocols() *http.Protocols {
 	var p http.Protocols
 	p.SetHTTP2(bool(s))
@@ -46,7 +46,7 @@ func (s tlsMode) protocols() *http.Protocols {
 	return &p
 }
 
-// withAndWithoutTLS runs a test for both at once.
+// withAndWithoutTLS runs a test in both modes concurrently.
 func withAndWithoutTLS(t *testing.T, test func(*testing.T, tlsMode)) {
 	runConcurrently(t, map[string]func(*testing.T){
 		withTLS.String():   func(t *testing.T) { test(t, withTLS) },
@@ -54,7 +54,7 @@ func withAndWithoutTLS(t *testing.T, test func(*testing.T, tlsMode)) {
 	})
 }
 
-// listen opens a free port until the test ends.
+// listen listens on a free port until the test ends.
 func listen(t *testing.T) *net.TCPListener {
 	t.Helper()
 	ln, err := net.ListenTCP("tcp", &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1)})
@@ -93,7 +93,7 @@ func startGateway(t *testing.T, s tlsMode, routes []string, args ...string) *gat
 	holon := nodetest.Holon(t)
 	holon.Prepare = func(cmd *exec.Cmd) {
 		nodetest.RemoveFlags(cmd, "--http-addr")
-		// LISTEN_PID must be the id of the new process, which only that process knows.
+		// LISTEN_PID must be the PID of the new process, so a shell sets it and then execs the node.
 		cmd.Path, cmd.Args = "/bin/sh", append([]string{"sh", "-c", `LISTEN_PID=$$ exec "$0" "$@"`}, cmd.Args...)
 		cmd.Env, cmd.ExtraFiles = append(cmd.Env, "LISTEN_FDS=1", "LISTEN_FDNAMES=http"), []*os.File{socket}
 	}

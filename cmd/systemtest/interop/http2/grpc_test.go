@@ -24,8 +24,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestGRPCInterop runs all cases of grpc-go's interop client that need no cloud credentials. It runs them with and without TLS
-// on each side of the gateway, to an upstream of the route and to a leased instance.
+// TestGRPCInterop runs all cases of grpc-go's interop client that need no cloud credentials. It runs them with and without TLS on each
+// side of the gateway. The service is either a fixed upstream of the route, or an instance in the registry.
 func TestGRPCInterop(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
@@ -59,7 +59,7 @@ func TestGRPCInterop(t *testing.T) {
 func runInteropCases(t *testing.T, g *gateway, host string) {
 	conn := g.dialGRPC(t, host)
 	client := testpb.NewTestServiceClient(conn)
-	for until := time.Now().Add(waitTimeout); ; <-time.After(20 * time.Millisecond) { // a lease takes a moment to reach the gateway
+	for until := time.Now().Add(waitTimeout); ; <-time.After(20 * time.Millisecond) { // the gateway sees a new lease only after a moment
 		if _, err := client.EmptyCall(t.Context(), &testpb.Empty{}); err == nil || time.Now().After(until) {
 			require.NoError(t, err)
 			break
@@ -113,7 +113,8 @@ func runInteropCases(t *testing.T, g *gateway, host string) {
 	}
 }
 
-// panicLogger is grpc-go's logger. An interop case fails by a fatal log line, which would otherwise end the process.
+// panicLogger is a grpc-go logger that panics on a fatal message. Interop cases report failure by such a message, which would
+// otherwise exit the process.
 type panicLogger struct{ grpclog.LoggerV2 }
 
 func (panicLogger) Fatalln(args ...any) { panic(fmt.Sprint(args...)) }
@@ -122,7 +123,7 @@ func init() {
 	grpclog.SetLoggerV2(panicLogger{grpclog.NewLoggerV2(io.Discard, io.Discard, io.Discard)})
 }
 
-// dialGRPC returns a channel to the gateway, whose calls name a host.
+// dialGRPC returns a channel to the gateway that sends host as the :authority of its calls.
 func (g *gateway) dialGRPC(t *testing.T, host string, options ...grpc.DialOption) *grpc.ClientConn {
 	creds := insecure.NewCredentials()
 	if g.tlsMode == withTLS {
@@ -146,7 +147,7 @@ func startGRPCService(t *testing.T, s tlsMode, options ...grpc.ServerOption) str
 	testpb.RegisterTestServiceServer(server, interop.NewTestServer(interop.NewTestServerOptions{MetricsRecorder: load}))
 	grpc_health_v1.RegisterHealthServer(server, health.NewServer())
 	var serving sync.WaitGroup
-	serving.Go(func() { _ = server.Serve(ln) }) // it ends with Stop
+	serving.Go(func() { _ = server.Serve(ln) }) // returns after Stop
 	t.Cleanup(func() {
 		server.Stop()
 		serving.Wait()
@@ -154,7 +155,7 @@ func startGRPCService(t *testing.T, s tlsMode, options ...grpc.ServerOption) str
 	return ln.Addr().String()
 }
 
-// fillServerID adds what pick_first_unary needs and grpc-go's service leaves out.
+// fillServerID sets the ServerId that pick_first_unary needs. grpc-go's test service leaves it empty.
 func fillServerID(ctx context.Context, request any, _ *grpc.UnaryServerInfo, next grpc.UnaryHandler) (any, error) {
 	response, err := next(ctx, request)
 	if simple, ok := response.(*testpb.SimpleResponse); ok && err == nil {
@@ -163,15 +164,15 @@ func fillServerID(ctx context.Context, request any, _ *grpc.UnaryServerInfo, nex
 	return response, err
 }
 
-// shortenLoadReports ends each stream of load reports early, so that the client opens another and gets a fresh report. Only grpc-go's
-// own programs may report more often than every 30 s, and orca_oob does not wait so long.
+// shortenLoadReports ends each stream of load reports early, so that the client opens another and gets a fresh report. Outside its own
+// programs, grpc-go reports at most every 30 s, and the case orca_oob does not wait that long.
 func shortenLoadReports(service any, stream grpc.ServerStream, info *grpc.StreamServerInfo, next grpc.StreamHandler) error {
 	if !strings.HasSuffix(info.FullMethod, "/StreamCoreMetrics") {
 		return next(service, stream)
 	}
 	ctx, cancel := context.WithTimeout(stream.Context(), 300*time.Millisecond)
 	defer cancel()
-	_ = next(service, streamWithContext{stream, ctx}) // it reports that the context has ended
+	_ = next(service, streamWithContext{stream, ctx}) // the error is only the timeout above
 	return nil
 }
 

@@ -22,8 +22,8 @@ import (
 	"golang.org/x/sync/errgroup"
 )
 
-// TestH2spec runs all cases of h2spec, the strict one too, against a route of the gateway and against a bare net/http server with
-// the handler of that route's service. The gateway passes every case that the bare server passes.
+// TestH2spec checks that the gateway passes every h2spec case that a bare net/http server passes, including the strict one. The bare
+// server has the same handler as the service behind the gateway.
 func TestH2spec(t *testing.T) {
 	t.Parallel()
 	handler := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -46,8 +46,8 @@ func TestH2spec(t *testing.T) {
 		}
 		t.Cleanup(bare.Close)
 
-		// Some cases race with the response, at both servers, and a busy machine can miss any time limit. So a case has passed if one try
-		// passes. Those that net/http has passed get so many tries at the gateway that chance does not fail the test.
+		// Some cases race with the response on both servers, and a busy machine can miss any time limit. So a case passes if one try
+		// passes. A case that net/http passed gets enough tries at the gateway that it cannot fail by chance.
 		bareFailures := failedCases(cases, s, bare.Listener.Addr().String(), func(string) int { return 3 })
 		gatewayFailures := failedCases(cases, s, g.addr, func(id string) int {
 			if bareFailures[id] == nil {
@@ -67,7 +67,7 @@ func TestH2spec(t *testing.T) {
 	})
 }
 
-// collectCases names the cases as h2spec's command does.
+// collectCases adds the cases of the groups to a map, under the IDs that the h2spec command uses.
 func collectCases(into map[string]*spec.TestCase, groups ...*spec.TestGroup) {
 	for _, group := range groups {
 		for i, c := range slices.Concat(group.Tests, group.StrictTests) {
@@ -77,7 +77,7 @@ func collectCases(into map[string]*spec.TestCase, groups ...*spec.TestGroup) {
 	}
 }
 
-// failedCases returns the cases that a server passes in none of their tries. A skipped case has not passed.
+// failedCases runs the cases against a server, and returns those that failed in every try. A skipped case counts as failed.
 func failedCases(cases map[string]*spec.TestCase, s tlsMode, addr string, tries func(id string) int) map[string]error {
 	at := netip.MustParseAddrPort(addr)
 	settings := &config.Config{Host: at.Addr().String(), Port: int(at.Port()), Path: "/spec", Timeout: time.Second, MaxHeaderLen: 4000, TLS: bool(s), Insecure: true}

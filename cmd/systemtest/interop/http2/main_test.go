@@ -10,7 +10,7 @@ import (
 	"go.uber.org/goleak"
 )
 
-// waitTimeout is how long a test waits for anything, on a busy machine.
+// waitTimeout limits every wait in these tests. It is long enough for a busy machine.
 const waitTimeout = 30 * time.Second
 
 func TestMain(m *testing.M) {
@@ -27,7 +27,7 @@ func run(m *testing.M) (int, error) {
 	if err != nil {
 		return 0, err
 	}
-	defer func() { _ = os.RemoveAll(dir) }() // a temporary folder
+	defer func() { _ = os.RemoveAll(dir) }() // a leftover temporary folder is harmless
 	if testCertificate, err = newSelfSignedCert(dir); err != nil {
 		return 0, err
 	}
@@ -37,7 +37,7 @@ func run(m *testing.M) (int, error) {
 	return 0, goleak.Find()
 }
 
-// runConcurrently runs subtests all at once. They mostly wait, and t.Parallel would run only one for each core.
+// runConcurrently runs all subtests at once. They mostly wait, and t.Parallel would run only one per core.
 func runConcurrently(t *testing.T, tests map[string]func(*testing.T)) {
 	var all sync.WaitGroup
 	for name, test := range tests {

@@ -12,25 +12,25 @@ import (
 	"testing"
 )
 
-// recordingService is an HTTP/1.1 service that keeps every byte it gets. It answers each request with that request's X-Case header.
+// recordingService is an HTTP/1.1 service that records every byte that it receives. Each response echoes the request's X-Case header.
 type recordingService struct {
 	ln      net.Listener
 	serving sync.WaitGroup
-	// arrivals has an event for each X-Case.
+	// arrivals maps each X-Case value to its notification.
 	arrivals sync.Map
 
 	mu      sync.Mutex
 	records []recordedRequest
 }
 
-// recordedRequest is a request as it arrived, or the bytes that a connection ended with.
+// recordedRequest is a request as it arrived, or the incomplete bytes at the end of a connection.
 type recordedRequest struct {
 	conn int
 	raw  string
-	// request is nil if the bytes do not begin with whole headers.
+	// request is nil if the bytes do not begin with complete headers.
 	request *http.Request
 	body    string
-	// err says why the bytes are not a whole request.
+	// err is the reason why the bytes are not a complete request.
 	err error
 }
 
@@ -79,7 +79,7 @@ func (r *recordingService) serve(n int, conn net.Conn) {
 	}
 }
 
-// notification has happened if it can be received from.
+// notification is a channel that holds at most one pending signal.
 type notification chan struct{}
 
 func (e notification) signal() {
@@ -89,15 +89,15 @@ func (e notification) signal() {
 	}
 }
 
-// arrival is the event that the headers of a case have arrived.
+// arrival returns the notification that is signalled when the headers of a case arrive.
 func (r *recordingService) arrival(id string) notification {
 	e, _ := r.arrivals.LoadOrStore(id, make(notification, 1))
 	return e.(notification)
 }
 
-// finish returns all records, when the gateway has closed its connections.
+// finish waits until the gateway has closed its connections, and returns all recorded requests.
 func (r *recordingService) finish() []recordedRequest {
-	_ = r.ln.Close() // it may be closed
+	_ = r.ln.Close() // may already be closed
 	r.serving.Wait()
 	return r.records
 }

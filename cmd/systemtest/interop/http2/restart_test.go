@@ -21,8 +21,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestRestartUnderLoad stops and starts a gateway while clients make gRPC calls and POST by HTTP/2. The clients have no retry policy.
-// No call fails, each reaches its service once, and a stream that is open at the signal goes on to its end.
+// TestRestartUnderLoad restarts a gateway while clients send gRPC calls and HTTP/2 POST requests, without a retry policy. No call may
+// fail, and each must reach its service once. A stream that is open at the signal must run to its end.
 func TestRestartUnderLoad(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
@@ -31,7 +31,7 @@ func TestRestartUnderLoad(t *testing.T) {
 		restarts = 10
 	}
 	withAndWithoutTLS(t, func(t *testing.T, front tlsMode) {
-		// During lb_grace the gateway both sends clients away and accepts them again.
+		// During lb_grace, the gateway sends GOAWAY but still accepts new connections.
 		for _, grace := range []string{"0s", "200ms"} {
 			t.Run("lb_grace="+grace, func(t *testing.T) { restartUnderLoad(t, front, grace, restarts) })
 		}
@@ -109,16 +109,16 @@ func restartUnderLoad(t *testing.T, front tlsMode, grace string, restarts int) {
 	}
 }
 
-// callCounter counts the calls of one kind.
+// callCounter counts the calls of one kind, at the client and at the service.
 type callCounter struct {
 	succeeded, served atomic.Int64
 
 	mu sync.Mutex
-	// failed counts by the text of the error.
+	// failed counts the failed calls by error text.
 	failed map[string]int
 }
 
-// callRepeatedly calls until running ends, and cancels no call.
+// callRepeatedly makes calls until running is cancelled. The call in progress is allowed to finish.
 func (l *callCounter) callRepeatedly(running context.Context, call func(context.Context) error) {
 	for running.Err() == nil {
 		ctx, cancel := context.WithTimeout(context.WithoutCancel(running), waitTimeout)
@@ -148,7 +148,7 @@ func receiveThreeMessages(ctx context.Context, client testpb.TestServiceClient) 
 	return err
 }
 
-// terminateDuringStream sends the signal in the middle of a bidirectional call, and goes on with the call after the GOAWAY.
+// terminateDuringStream sends SIGTERM during a bidirectional call, and checks that the call continues after the GOAWAY.
 func terminateDuringStream(t *testing.T, g *gateway) {
 	ctx, cancel := context.WithTimeout(t.Context(), waitTimeout)
 	defer cancel()

@@ -9,21 +9,23 @@ import (
 	"golang.org/x/net/http2"
 )
 
-// outcome is what must become of a request.
+// outcome is how the gateway must treat a request.
 type outcome int
 
 const (
-	// refused: the client gets a 4xx status or a reset, and the service gets no whole request.
+	// refused means that the client gets a 4xx status or a reset, and the service gets no complete request.
 	refused outcome = iota
-	// admitted: the service gets one whole request, and the client its response.
+	// admitted means that the service gets one complete request, and the client gets its response.
 	admitted
-	// harmless: the gateway may refuse it, or admit it without the part that is wrong.
+	// refusedOrSanitized means that the gateway may refuse the request, or forward it without the invalid part.
 	refusedOrSanitized
-	// overrun: the fault comes after a whole body. The service may get that request, whatever the client is told.
+	// faultAfterBody means that the invalid part follows a complete body. The service may get that request, even if the client gets an
+	// error.
 	faultAfterBody
 )
 
-// smugglingCase is one stream. It ends with its last frame, or with the reset.
+// smugglingCase describes one HTTP/2 stream and its expected outcome. The stream ends with its last frame, or with reset if that is
+// set.
 type smugglingCase struct {
 	name     string
 	want     outcome
@@ -31,19 +33,19 @@ type smugglingCase struct {
 	data     []string
 	trailers headerFields
 	reset    *http2.ErrCode
-	// body is what the service must get, if it gets the request.
+	// body is the body that the service must receive, if the request is forwarded.
 	body string
 }
 
 const (
 	testHost = "shop" + testDomain
-	// smuggledRequest is the request that a client wants the service to find in another.
+	// smuggledRequest is the request that the cases try to hide inside another.
 	smuggledRequest = "GET /smuggled HTTP/1.1\r\nHost: " + testHost + "\r\n\r\n"
-	// forgedMarker marks what must not reach the service in a request line, a header or a trailer.
+	// forgedMarker is a text that must not reach the service in a request line, a header or a trailer.
 	forgedMarker = "forged"
 )
 
-// smugglingCases returns the corpus for a route's path.
+// smugglingCases returns all cases, with path as the request path.
 func smugglingCases(path string) []smugglingCase {
 	get := headerFields{":method", "GET", ":scheme", "https", ":authority", testHost, ":path", path}
 	post := get.set(":method", "POST")
@@ -186,7 +188,7 @@ func trailerCases(post headerFields) (all []smugglingCase) {
 	return append(all, smugglingCase{name: "a trailer before the length is reached", headers: post.add("content-length", "500"), data: []string{"hello"}, trailers: headerFields{"x-note", "a"}})
 }
 
-// ambiguousNameCases have names that CGI and similar servers take for others.
+// ambiguousNameCases uses header names that CGI and similar servers confuse with other names, such as x_real_ip.
 func ambiguousNameCases(get, post headerFields) (all []smugglingCase) {
 	for _, name := range []string{"x-holon-subject", "x_holon_subject", "x-holon_roles", "x.holon.subject", "x-forwarded-for", "x_forwarded_for", "x_forwarded-host", "x_real_ip"} {
 		all = append(all, smugglingCase{name: name, want: refusedOrSanitized, headers: get.add(name, forgedMarker)})
@@ -198,7 +200,7 @@ func ambiguousNameCases(get, post headerFields) (all []smugglingCase) {
 	return all
 }
 
-// resetCases leave the service waiting for the rest of a body, where the next request could take its place.
+// resetCases resets streams in the middle of the body. The service must not read the next request as the rest of that body.
 func resetCases(post headerFields) (all []smugglingCase) {
 	part := []string{strings.Repeat("x", 10_000)}
 	for _, code := range []http2.ErrCode{http2.ErrCodeCancel, http2.ErrCodeNo} {

@@ -13,9 +13,9 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// TestSmuggling sends streams that could become two requests, or another request, when the gateway writes them as HTTP/1.1. An
-// ordinary request follows each. The service must get exactly the requests that the gateway admitted, and the ordinary ones unchanged.
-// TestCorpusOfRequests in cmd/systemtest does the same for clients of HTTP/1.1.
+// TestSmuggling sends HTTP/2 streams that could turn into two requests, or a different one, when the gateway forwards them as
+// HTTP/1.1. An ordinary request follows each stream. The service must receive exactly the requests that the gateway admitted, and the
+// ordinary ones unchanged. TestCorpusOfRequests in cmd/systemtest does the same for HTTP/1.1 clients.
 func TestSmuggling(t *testing.T) {
 	t.Parallel()
 	withAndWithoutTLS(t, func(t *testing.T, front tlsMode) {
@@ -40,7 +40,7 @@ func TestSmuggling(t *testing.T) {
 	})
 }
 
-// routeUnderTest is a route, and what its client and its service have seen.
+// routeUnderTest is a gateway route, with the results at its client and at its service.
 type routeUnderTest struct {
 	name    string
 	streams bool
@@ -50,7 +50,7 @@ type routeUnderTest struct {
 	statuses []string
 }
 
-// send sends each case with its index in X-Case, and an ordinary request behind it.
+// send sends each case with its index in the X-Case header, followed by an ordinary request.
 func (r *routeUnderTest) send(t *testing.T, g *gateway) {
 	r.cases = smugglingCases("/" + r.name + "/x")
 
@@ -74,7 +74,7 @@ func (r *routeUnderTest) send(t *testing.T, g *gateway) {
 		require.True(t, status != "200" || responseID == id, "%s got the response to %q", s.name, responseID)
 		r.statuses = append(r.statuses, status)
 
-		// The gateway may close the connection after a malformed request. Then the next request takes a new one.
+		// The gateway may close the connection after a malformed request. The next request then uses a new connection.
 		next := headerFields{":method", "GET", ":scheme", g.scheme(), ":authority", testHost, ":path", "/" + r.name + "/next", "x-case", "after-" + id}
 		if !c.gotGoAway {
 			c.openStream(next, true)
@@ -91,7 +91,8 @@ func (r *routeUnderTest) send(t *testing.T, g *gateway) {
 	}
 }
 
-// awaitHeaders waits until the service is reading the body. A route without streams sends nothing of a short body before its end.
+// awaitHeaders waits until the service has received the headers of a case. It returns at once for a route without streams, which
+// forwards nothing until a short body is complete.
 func (r *routeUnderTest) awaitHeaders(t *testing.T, id string) {
 	if !r.streams {
 		return
@@ -140,7 +141,7 @@ func (r *routeUnderTest) check(t *testing.T, front tlsMode) {
 	t.Logf("%d cases, %d admitted; %d of the ordinary requests met a used connection", len(r.cases), passed, reused)
 }
 
-// requireOutcome compares the client's status with what the service got.
+// requireOutcome checks the client's status and the service's requests against the expected outcome.
 func requireOutcome(t *testing.T, s smugglingCase, status string, got []recordedRequest) {
 	require.LessOrEqual(t, len(got), 1, "one stream became several requests")
 	require.Regexp(t, `^(200|4..|)$`, status)
@@ -158,14 +159,14 @@ func requireOutcome(t *testing.T, s smugglingCase, status string, got []recorded
 }
 
 var (
-	// strictHead is the request line and the headers, in the one form that all servers read alike.
+	// strictHead matches a request line and headers in the strict form that all servers parse alike.
 	strictHead     = regexp.MustCompile(`^[A-Z]+ /[!-~]* HTTP/1\.1(\r\n[A-Za-z0-9-]+: [ -~]*)+$`)
 	framingHeader  = regexp.MustCompile(`(?im)^(content-length|transfer-encoding):`)
 	hopByHopHeader = regexp.MustCompile(`(?im)^(connection|keep-alive|proxy-connection|upgrade|trailer):`)
 	hostHeader     = regexp.MustCompile(`(?im)^host: [^\r]*`)
 )
 
-// requireUnambiguous checks the bytes of a request, without trusting the parser that found it.
+// requireUnambiguous checks that the raw bytes of a request can be parsed in only one way. It does not rely on Go's HTTP parser.
 func requireUnambiguous(t *testing.T, got recordedRequest, front tlsMode) {
 	head, _, _ := strings.Cut(got.raw, "\r\n\r\n")
 	require.Regexp(t, strictHead, head)

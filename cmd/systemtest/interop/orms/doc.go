@@ -1,2 +1,4 @@
-// Package orms tests storage.SQL with GORM and sqlx, on SQLite and on PostgreSQL. docs/sql.md shows the code of open_test.go.
+// Package orms tests that GORM and sqlx work on storage.SQL, with SQLite and with PostgreSQL. It covers queries, transactions, and
+// events that are published in those transactions. Run `go test` in this folder; PostgreSQL must be installed. docs/sql.md shows the
+// code of open_test.go.
 package orms

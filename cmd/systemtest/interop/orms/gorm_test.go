@@ -43,7 +43,7 @@ func TestGORMQueries(t *testing.T) {
 	})
 }
 
-// addAuthor stores and announces an author in a transaction of GORM, which ends with a verdict.
+// addAuthor stores an author and publishes the event in one GORM transaction. The result of then decides whether it commits.
 func (l *library) addAuthor(db *gorm.DB, name string, then func(tx *gorm.DB) error) error {
 	return db.Transaction(func(tx *gorm.DB) error {
 		if err := tx.Create(&Author{Name: name}).Error; err != nil {
@@ -84,7 +84,8 @@ func TestGORMTransactions(t *testing.T) {
 	})
 }
 
-// TestGORMConcurrentWrites has no retry of its own. GORM gives each write a transaction of BeginTx, and on PostgreSQL these conflict.
+// TestGORMConcurrentWrites checks that concurrent writes succeed without retries by the caller. GORM wraps each write in a BeginTx
+// transaction, and on PostgreSQL these transactions conflict.
 func TestGORMConcurrentWrites(t *testing.T) {
 	onBothEngines(t, func(t *testing.T, l *library) {
 		db := l.gorm.WithContext(t.Context())

@@ -25,7 +25,8 @@ import (
 )
 
 func TestMain(m *testing.M) {
-	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("gorm.io/gorm/internal/lru.NewLRU[...].func1")) // PrepareStmt starts it for good
+	// PrepareStmt starts this goroutine and never stops it
+	goleak.VerifyTestMain(m, goleak.IgnoreTopFunction("gorm.io/gorm/internal/lru.NewLRU[...].func1"))
 }
 
 //go:embed migrations
@@ -56,7 +57,7 @@ var (
 	errRefused = errors.New("refused")
 )
 
-// library is a module that greets each author who has joined.
+// library is the test module. Its subscriber marks each new author as greeted.
 type library struct {
 	node   *modulestest.Node
 	sql    *sql.DB
@@ -78,7 +79,7 @@ func (l *library) subscriptions(db *storage.DB, g *gorm.DB, x *sqlx.DB, outbox *
 	}))}
 }
 
-// onBothEngines runs a test on a file, where write functions run twice, and on PostgreSQL.
+// onBothEngines runs a test on SQLite, in a mode that runs write functions twice, and on PostgreSQL.
 func onBothEngines(t *testing.T, test func(*testing.T, *library)) {
 	t.Helper()
 	t.Parallel()
@@ -100,12 +101,12 @@ func onBothEngines(t *testing.T, test func(*testing.T, *library)) {
 	}
 }
 
-// publishJoined returns a function that announces an author.
+// publishJoined returns a function that publishes the event for a new author.
 func (l *library) publishJoined(name string) func(context.Context) error {
 	return func(ctx context.Context) error { return l.outbox.Publish(ctx, joinedTopic.Fact(name)) }
 }
 
-// requireJoined requires that exactly these authors were stored, announced and greeted.
+// requireJoined requires that exactly these authors were stored, and that their events were handled.
 func (l *library) requireJoined(t *testing.T, names ...string) {
 	t.Helper()
 	l.node.AwaitEvents(t)

@@ -15,13 +15,13 @@ import (
 // retryTimeout is how long a customer retries a request. On a busy machine, several outages in a row take more than a minute.
 const retryTimeout = 5 * time.Minute
 
-// customer orders from a shop, parts of which may be down.
+// customer is an HTTP client of the shop. It tolerates nodes that are down.
 type customer struct {
 	t          *testing.T
 	url, token string
 }
 
-// placedOrder is an order as a customer sees it.
+// placedOrder is an order as the public API returns it.
 type placedOrder struct {
 	ID, Status string
 	Total      int64
@@ -42,7 +42,7 @@ func signUp(t *testing.T, url string) *customer {
 	return c
 }
 
-// request returns 0 where the shop does not answer. key may be empty.
+// request sends a request and returns its status, or 0 if no complete response arrives. key is an optional idempotency key.
 func (c *customer) request(method, path, key string, body, out any) int {
 	c.t.Helper()
 	text, err := json.Marshal(body)
@@ -68,7 +68,7 @@ func (c *customer) request(method, path, key string, body, out any) int {
 	return resp.StatusCode
 }
 
-// placeOrder places an order, and repeats it until it is answered.
+// placeOrder places an order, and retries with the same idempotency key until it succeeds.
 func (c *customer) placeOrder(key string, price int) placedOrder {
 	c.t.Helper()
 	var o placedOrder

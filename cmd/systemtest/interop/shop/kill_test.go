@@ -16,20 +16,20 @@ import (
 	"shop/bank"
 )
 
-// paymentSteps are where a payment can be cut off: before and after each request to the bank, and while the module order is asked to change the
-// order.
+// paymentSteps lists the points at which the test interrupts a payment: before and after each request to the bank, and during the call
+// that confirms or cancels the order.
 var paymentSteps = []string{
 	"before reserve", "after reserve", "confirm or cancel", "before capture", "after capture", "before release", "after release",
 }
 
-// TestKilledWhilePaying kills a node at each step of a payment, in several placements. In the end each confirmed order is paid once, no
-// cancelled one is, and the bank has no money of an order that is not there.
+// TestKilledWhilePaying kills a node at each step of a payment, in several placements. Afterwards, each confirmed order must be
+// charged once, no cancelled order may be charged, and every payment at the bank must belong to an order.
 func TestKilledWhilePaying(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
 	kills, where := len(paymentSteps), placements()
 	if testenv.Proving() {
-		kills *= 2 // the second kill at each step hits any node
+		kills *= 2 // the second kill at each step hits a random node
 	} else {
 		where = [][][]string{where[0], where[2]}
 	}
@@ -61,7 +61,7 @@ func killWhilePaying(t *testing.T, groups [][]string, kills int) {
 			buyer.placeOrder(fmt.Sprintf("paid-%d", i), rand.IntN(bankLimit))
 			buyer.placeOrder(fmt.Sprintf("refused-%d", i), bankLimit+1)
 			o := buyer.placeOrder(fmt.Sprintf("cancelled-%d", i), rand.IntN(bankLimit))
-			buyer.request("POST", "/orders/"+o.ID+"/cancel", "", nil, nil) // it may be too late
+			buyer.request("POST", "/orders/"+o.ID+"/cancel", "", nil, nil) // may fail, if the order is already confirmed
 		})
 		select {
 		case <-killed:
@@ -96,7 +96,7 @@ func killWhilePaying(t *testing.T, groups [][]string, kills int) {
 	shop.stop()
 }
 
-// nodeKiller kills a node when a payment comes to a step.
+// nodeKiller kills a node when a payment reaches a chosen step.
 type nodeKiller struct {
 	mu     sync.Mutex
 	step   string
@@ -104,7 +104,7 @@ type nodeKiller struct {
 	killed chan struct{}
 }
 
-// arm has the next payment that comes to a step be the signal.
+// arm arranges for kill to be called when the next payment reaches the step. The channel is closed after the kill.
 func (a *nodeKiller) arm(step string, kill func()) (killed <-chan struct{}) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -112,6 +112,7 @@ func (a *nodeKiller) arm(step string, kill func()) (killed <-chan struct{}) {
 	return a.killed
 }
 
+// onBankRequest is the hook that the bank calls before and after each request.
 func (a *nodeKiller) onBankRequest(when, what, _ string) int {
 	a.mu.Lock()
 	defer a.mu.Unlock()
@@ -122,7 +123,7 @@ func (a *nodeKiller) onBankRequest(when, what, _ string) int {
 		a.step = ""
 	case a.step == "confirm or cancel" && when == "after" && what == "reserve":
 		kill, killed := a.kill, a.killed
-		time.AfterFunc(time.Duration(rand.IntN(5000))*time.Microsecond, func() { // it has the answer by then
+		time.AfterFunc(time.Duration(rand.IntN(5000))*time.Microsecond, func() { // the node should have the bank's response by then
 			kill()
 			close(killed)
 		})

@@ -15,7 +15,7 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// partitions are all ways to put the names into groups.
+// partitions returns all ways to divide the names into groups.
 func partitions(names []string) [][][]string {
 	if len(names) == 0 {
 		return [][][]string{nil}
@@ -32,8 +32,8 @@ func partitions(names []string) [][][]string {
 	return out
 }
 
-// placements are where the tests put the modules: a handful, or in make prove all that there are. The registry takes no part in a
-// payment and goes with the gateway, but for one placement in which every module has a node of its own.
+// placements returns the distributions of modules over nodes that the tests use: four normally, and all of them under `make prove`.
+// The registry is not involved in payments, so it runs with the gateway, except where every module has its own node.
 func placements() [][][]string {
 	apart := [][]string{{"gateway"}, {"order"}, {"payment"}, {"registry"}, {"user"}}
 	if !testenv.Proving() {
@@ -64,7 +64,7 @@ func placementName(groups [][]string) string {
 	return strings.Join(parts, " ")
 }
 
-// shopCluster is a shop on one or several nodes. Each node keeps its ports when it is started again.
+// shopCluster is the shop program on one or several nodes. Each node keeps its ports across restarts.
 type shopCluster struct {
 	t       *testing.T
 	program nodetest.Program
@@ -74,7 +74,7 @@ type shopCluster struct {
 	url     string
 }
 
-// startShop starts a node for each group of modules, beside a bank.
+// startShop starts a node for each group of modules. bank is the URL of the bank.
 func startShop(t *testing.T, bank string, groups [][]string) *shopCluster {
 	t.Helper()
 	f := &shopCluster{t: t, program: nodetest.Build(t, "docs/examples/shop"), dir: t.TempDir(), nodes: make([]*nodetest.Node, len(groups))}
@@ -91,7 +91,7 @@ func startShop(t *testing.T, bank string, groups [][]string) *shopCluster {
 		f.args = append(f.args, []string{"--config", file, "--name", fmt.Sprint("n", i+1), "-m", strings.Join(group, ","),
 			"--http-addr", public, "--node-addr", nodetest.ReserveAddr(t), "--gossip-addr", gossip[i]})
 	}
-	f.launch(0).AwaitStarted() // it begins the cluster, and joins the others when it is started again
+	f.launch(0).AwaitStarted() // the first node creates the cluster, and needs --join only after a restart
 	for i := range groups {
 		f.args[i] = append(f.args[i], "--join", strings.Join(slices.Delete(slices.Clone(gossip), i, i+1), ","))
 		if i > 0 {
@@ -113,7 +113,7 @@ func (f *shopCluster) awaitReady() {
 	}
 }
 
-// stop requires that all nodes stop without an error.
+// stop interrupts all nodes, and requires that they exit without an error.
 func (f *shopCluster) stop() {
 	f.t.Helper()
 	for _, n := range f.nodes {
@@ -124,8 +124,8 @@ func (f *shopCluster) stop() {
 	}
 }
 
-// awaitAllEffects returns when every event has had its effect. An effect on one node can be an event on another, so it repeats until the
-// counts of events stay the same.
+// awaitAllEffects waits until all events are handled. A handler on one node can publish an event for another, so it repeats until the
+// event counts stop changing.
 func (f *shopCluster) awaitAllEffects() {
 	f.t.Helper()
 	f.awaitReady()

@@ -16,17 +16,17 @@ import (
 	"shop/bank"
 )
 
-// bankLimit is what the tests' banks pay for an order.
+// bankLimit is the highest amount that the test bank accepts for an order.
 const bankLimit = 900
 
-// scenarioResult is what came of a journey: what the customer was told in the end, the events by topic, and what the bank knows.
+// scenarioResult is the outcome of runScenario: the final orders, the event counts, and the bank's payments.
 type scenarioResult struct {
 	orders   []string
 	events   map[string]int
 	payments []bank.Payment
 }
 
-// TestPlacements pays, refuses and cancels the same orders on one node and on several. What comes of them is the same.
+// TestPlacements checks that paid, refused and cancelled orders have the same outcome on one node and on several.
 func TestPlacements(t *testing.T) {
 	testenv.Proof(t)
 	t.Parallel()
@@ -50,6 +50,7 @@ func TestPlacements(t *testing.T) {
 	}
 }
 
+// runScenario places four orders: one is paid, one refused, one cancelled, and one paid after the bank's responses time out.
 func runScenario(t *testing.T, groups [][]string) (s scenarioResult) {
 	m := &bankDelays{}
 	b := &bank.Bank{MaxAmount: bankLimit, InjectFault: m.onBankRequest}
@@ -62,7 +63,7 @@ func runScenario(t *testing.T, groups [][]string) (s scenarioResult) {
 	for i, change := range []struct {
 		price int
 		state string
-		// begin comes before the order, and end after it.
+		// begin runs before the order is placed, and end after it.
 		begin func()
 		end   func(id string)
 	}{
@@ -100,15 +101,16 @@ func runScenario(t *testing.T, groups [][]string) (s scenarioResult) {
 	return s
 }
 
-// idsAndTimes are ids and times.
+// idsAndTimes matches the values that differ between runs.
 var idsAndTimes = regexp.MustCompile(`[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}|\d{4}-\d\d-\d\dT[0-9:.]+Z`)
 
-// bankDelays is how a bank behaves for a time.
+// bankDelays makes the bank delay its responses.
 type bankDelays struct {
 	mu sync.Mutex
-	// reservationsBlocked is there while the bank takes its time with reservations.
+	// reservationsBlocked, if not nil, delays all reservations until it is closed.
 	reservationsBlocked chan struct{}
-	// holdUntilRetry says that a request is answered when it comes again: then both are. first are those that came once.
+	// holdUntilRetry delays each response until the same request arrives again. heldRequests has a channel for each request, which the
+	// retry closes.
 	holdUntilRetry bool
 	heldRequests   map[string]chan struct{}
 }
@@ -132,6 +134,7 @@ func (m *bankDelays) holdResponsesUntilRetry() {
 	m.holdUntilRetry, m.heldRequests = true, make(map[string]chan struct{})
 }
 
+// onBankRequest is the hook that the bank calls before and after each request.
 func (m *bankDelays) onBankRequest(when, what, order string) int {
 	if wait := m.waitChannel(when, what, order); wait != nil {
 		<-wait
@@ -139,7 +142,7 @@ func (m *bankDelays) onBankRequest(when, what, order string) int {
 	return 0
 }
 
-// waitChannel returns what a request waits for, nil for nothing.
+// waitChannel returns the channel that a request must wait for, or nil if it need not wait.
 func (m *bankDelays) waitChannel(when, what, order string) <-chan struct{} {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -156,7 +159,7 @@ func (m *bankDelays) waitChannel(when, what, order string) <-chan struct{} {
 		return again
 	}
 	select {
-	case <-again: // a third time
+	case <-again: // an earlier retry has closed it
 	default:
 		close(again)
 	}

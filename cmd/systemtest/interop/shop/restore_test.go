@@ -13,7 +13,8 @@ import (
 	"shop/bank"
 )
 
-// TestRestoreWarnsAboutCharges restores order from before ten orders that the bank has charged. The operator is told so, also beforehand.
+// TestRestoreWarnsAboutCharges restores the module order from a backup that lacks ten charged orders. The restore must warn the
+// operator about these charges, also with --dry-run.
 func TestRestoreWarnsAboutCharges(t *testing.T) {
 	t.Parallel()
 	server := httptest.NewServer(&bank.Bank{MaxAmount: bankLimit})

@@ -1,2 +1,2 @@
-// Package userpb is the account that every peer answers with, as grpc-go has it: generated from user.proto.
+// Package userpb has the gRPC service and messages of the benchmarked call. It is generated from user.proto.
 package userpb

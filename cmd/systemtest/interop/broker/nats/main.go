@@ -1,4 +1,4 @@
-// Command nats is the shop with outlets and inlets for NATS JetStream. docs/brokers/other.md quotes it.
+// Command nats is an example program with outlets and inlets for NATS JetStream. docs/brokers/other.md quotes it.
 package main
 
 import (
