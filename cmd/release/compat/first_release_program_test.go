@@ -36,20 +36,20 @@ func TestFirstReleaseProgramStillWorks(t *testing.T) {
 	// Vet is off, because it needs the folders to exist on disk.
 	build := []string{"test", "-c", "-vet=off", "-overlay", file, "-o", dir + string(filepath.Separator)}
 	for _, path := range tested {
-		require.NoDirExists(t, filepath.Join(holon, path), "holon has a module of that name now: give the team's another")
+		require.NoDirExists(t, filepath.Join(holon, path), "holon now has a module of that name: rename the one in testdata/program")
 		build = append(build, "holon/"+path)
 	}
 	compile := exec.Command("go", build...)
 	compile.Dir = holon
 	out, err := compile.CombinedOutput()
-	require.NoError(t, err, "what was written for the first release no longer compiles:\n%s", out)
+	require.NoError(t, err, "the modules written for the first release no longer compile:\n%s", out)
 	for name, path := range tested {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			run := exec.Command(filepath.Join(dir, name+".test"))
 			run.Dir = filepath.Join(program, path)
 			out, err := run.CombinedOutput()
-			require.NoError(t, err, "what was written for the first release no longer works:\n%s", out)
+			require.NoError(t, err, "the modules written for the first release no longer work:\n%s", out)
 		})
 	}
 }

@@ -131,7 +131,7 @@ func (d *packageAPI) renderObject(name string, o types.Object) string {
 		}
 		return d.renderDefinedType(name, o.Type().(*types.Named))
 	}
-	panic(fmt.Sprintf("what is %v?", o))
+	panic(fmt.Sprintf("unexpected kind of object: %v", o))
 }
 
 func (d *packageAPI) renderTypeParams(list *types.TypeParamList) string {

@@ -55,7 +55,7 @@ func (r *release) imageConfig() v1.Config {
 // buildImage returns the image, which has one layer.
 func (r *release) buildImage() (v1.Image, error) {
 	if r.buildSetting("GOOS") != "linux" || r.buildSetting("CGO_ENABLED") != "0" {
-		return nil, errors.New("the binary is not for linux with CGO_ENABLED=0: there is no libc in the image to run it with")
+		return nil, errors.New("build the binary with GOOS=linux and CGO_ENABLED=0, because the image has no libc")
 	}
 	files, err := r.rootFilesystem()
 	if err != nil {

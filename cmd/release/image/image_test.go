@@ -108,7 +108,7 @@ func TestOCIAndDockerManifestsShareBlobs(t *testing.T) {
 		Config: "blobs/sha256/" + manifest.Config.Digest.Hex, RepoTags: []string{"holon:1.2.3"},
 		Layers: []string{"blobs/sha256/" + manifest.Layers[0].Digest.Hex},
 	}}, decodeJSON[tarball.Manifest](t, files["manifest.json"]))
-	require.ElementsMatch(t, slices.Collect(maps.Keys(used)), slices.Collect(maps.Keys(files)), "nothing lies around")
+	require.ElementsMatch(t, slices.Collect(maps.Keys(used)), slices.Collect(maps.Keys(files)), "the archive has unreferenced files")
 }
 
 // configAndLayer returns the image's configuration and its uncompressed layer.

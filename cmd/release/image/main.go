@@ -32,11 +32,11 @@ func main() {
 
 func run(args []string, epoch string) error {
 	flags := flag.NewFlagSet("image", flag.ContinueOnError)
-	binary := flags.String("binary", "", "the holon `file`; it also says which platform the image is for")
-	version := flags.String("version", "", "what the binary calls itself; becomes the tag")
-	revision := flags.String("revision", "", "the commit it was built from")
+	binary := flags.String("binary", "", "the holon binary `file`; the image is for this binary's platform")
+	version := flags.String("version", "", "the binary's version, which is also the image's tag")
+	revision := flags.String("revision", "", "the commit that the binary was built from")
 	image := flags.String("image", "", "`file` to write the image to, if any")
-	sbom := flags.String("sbom", "", "`file` to write the list of modules to, if any")
+	sbom := flags.String("sbom", "", "`file` to write the SBOM to, if any")
 	if err := flags.Parse(args); err != nil {
 		return err
 	}
@@ -56,14 +56,14 @@ func run(args []string, epoch string) error {
 func newRelease(path, version, revision, epoch string) (*release, error) {
 	seconds, err := strconv.ParseInt(epoch, 10, 64)
 	if err != nil {
-		return nil, fmt.Errorf("SOURCE_DATE_EPOCH says when the source was made, in seconds since 1970: %w", err)
+		return nil, fmt.Errorf("set SOURCE_DATE_EPOCH to the time of the commit, in seconds since 1970: %w", err)
 	}
 	r := &release{version: version, revision: revision, sourceDate: time.Unix(seconds, 0).UTC()}
 	if r.binary, err = os.ReadFile(path); err != nil {
 		return nil, err
 	}
 	if r.info, err = buildinfo.Read(bytes.NewReader(r.binary)); err != nil {
-		return nil, fmt.Errorf("read what %s was built from: %w", path, err)
+		return nil, fmt.Errorf("read the Go build information of %s: %w", path, err)
 	}
 	return r, nil
 }

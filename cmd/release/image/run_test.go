@@ -19,7 +19,7 @@ import (
 // TestImageRuns imitates a container engine. It unpacks the image, and runs the image's command in a chroot as the image's user.
 func TestImageRuns(t *testing.T) {
 	if runtime.GOOS != "linux" || os.Geteuid() != 0 {
-		t.Skip("changing the root takes linux and root")
+		t.Skip("chroot needs Linux and the root user")
 	}
 	config, layer := configAndLayer(t, holonBinary(t))
 	root, err := os.MkdirTemp("", "root") // not in t.TempDir, which only its owner may enter

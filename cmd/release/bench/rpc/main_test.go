@@ -57,5 +57,5 @@ func runServer(kind string) error {
 		}()
 		return p.serve(ln)
 	}
-	return fmt.Errorf("there is no peer %q", kind)
+	return fmt.Errorf("unknown RPC stack %q", kind)
 }

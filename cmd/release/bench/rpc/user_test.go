@@ -28,7 +28,7 @@ var testUser = user{
 	Version: 3, OrderCount: 12, OrderTotals: map[string]int64{"EUR": 129_900, "USD": 4_997},
 }
 
-var errWrongUser = errors.New("the answer is not the account that was asked for")
+var errWrongUser = errors.New("the response is not the requested user")
 
 // validateUser compares a response with testUser. It checks only what is cheap enough not to affect the measurement.
 func validateUser(id, name, email string, created, updated time.Time, totals map[string]int64) error {

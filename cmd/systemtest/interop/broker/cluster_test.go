@@ -164,7 +164,7 @@ func (c *cluster) postPublishRequest(ctx context.Context, a publishRequest) erro
 	if err != nil {
 		return err
 	}
-	return c.do(ctx, http.MethodPost, c.nextNode().http+"/till/announce", nil, body, nil)
+	return c.do(ctx, http.MethodPost, c.nextNode().http+"/till/publish", nil, body, nil)
 }
 
 // verifyEffects returns an error unless the module till has recorded exactly the wanted history for the keys with a prefix.
@@ -231,7 +231,7 @@ func await(t testing.TB, what string, check func() error) {
 			return
 		}
 		if time.Since(began) > awaitTimeout {
-			require.NoError(t, err, "waited in vain for %s", what)
+			require.NoError(t, err, "timed out waiting for %s", what)
 		}
 		<-time.After(min(10*time.Millisecond+time.Since(began)/4, 300*time.Millisecond))
 	}

@@ -36,7 +36,7 @@ func TestDeliveryGuarantees(t *testing.T) {
 		s.eachLink(t, func(t *testing.T, l *brokerLink) {
 			checks := map[string]func(*testing.T){"out": func(t *testing.T) {
 				t.Run("arrives as a CloudEvent", l.checkArrivesAsCloudEvent)
-				t.Run("what is not committed, named and public never leaves", l.checkOnlyConfiguredTopicIsSent)
+				t.Run("only committed events of the configured topic are sent", l.checkOnlyConfiguredTopicIsSent)
 				t.Run("order of a key under refusals", l.checkOrderUnderRefusals)
 				t.Run("replay", l.checkReplay)
 				t.Run("drop", l.checkDrop)
@@ -52,8 +52,8 @@ func TestDeliveryGuarantees(t *testing.T) {
 		})
 	})
 	t.Run("acknowledged only when stored", func(t *testing.T) { s.eachCluster(t, s.checkAckAfterStore) })
-	t.Run("the star sends public topics only", func(t *testing.T) { s.eachCluster(t, s.checkWildcardSendsOnlyPublic) })
-	t.Run("a broker that is away", func(t *testing.T) { runConcurrently(t, s.servers, s.checkBrokerOutage) })
+	t.Run("the wildcard outlet sends public topics only", func(t *testing.T) { s.eachCluster(t, s.checkWildcardSendsOnlyPublic) })
+	t.Run("broker outage", func(t *testing.T) { runConcurrently(t, s.servers, s.checkBrokerOutage) })
 	t.Run("a parked event can be retried", func(t *testing.T) { s.eachLink(t, func(t *testing.T, l *brokerLink) { l.checkRetry(t) }) })
 }
 
@@ -319,7 +319,7 @@ func (c *cluster) blockWrites(t *testing.T) (release func()) {
 // awaitOutletBackoff waits until the outlet has paused because the broker accepts no events.
 func (l *brokerLink) awaitOutletBackoff(t *testing.T) {
 	t.Helper()
-	await(t, l.outlet+" to rest", func() error {
+	await(t, l.outlet+" to back off", func() error {
 		return errorUnless(l.sumMetric(t, "holon_event_line_resting", `"`+l.outlet+`"`) > 0, "it does not")
 	})
 }

@@ -97,7 +97,7 @@ DROP TABLE requests;
 // recordingModule returns a module whose subscriber inserts a row, called an effect, for each event that it handles.
 func recordingModule(name, subscriber string, topic contract.Topic[change]) modules.Module {
 	m := modules.FromHTTP(modules.HTTP{
-		Name: name, About: "announces and records changes", Version: "1.0.0", Prefix: "/" + name + "/", Strip: true, Access: web.Public,
+		Name: name, About: "publishes and records changes", Version: "1.0.0", Prefix: "/" + name + "/", Strip: true, Access: web.Public,
 		Streams: true, Handler: (*recorder).routes,
 	})
 	s := contract.Subscriber{Name: subscriber, Topics: []contract.AnyTopic{topic}}
@@ -143,7 +143,7 @@ func (r *recorder) record(ctx context.Context, c change) error {
 func (r *recorder) routes() http.Handler {
 	mux := http.NewServeMux()
 	for pattern, serve := range map[string]func(http.ResponseWriter, *http.Request) error{
-		"POST /announce": r.servePublish, "GET /effects": r.serveEffects, "GET /count": r.serveCount, "GET /hold": r.serveHold,
+		"POST /publish": r.servePublish, "GET /effects": r.serveEffects, "GET /count": r.serveCount, "GET /hold": r.serveHold,
 	} {
 		mux.HandleFunc(pattern, func(w http.ResponseWriter, req *http.Request) {
 			if err := serve(w, req); err != nil {

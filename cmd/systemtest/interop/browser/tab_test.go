@@ -118,7 +118,7 @@ func (b *tab) do(actions ...chromedp.Action[chromedp.Void]) {
 		ctx, end := context.WithTimeout(b.ctx, time.Second)
 		defer end()
 		text, _ := chromedp.Run(ctx, chromedp.Evaluate[string]("document.body.innerText")) // the text is only for the failure message
-		require.NoError(b.t, err, "complaints: %q\nthe page says:\n%s", b.takeErrors(), text)
+		require.NoError(b.t, err, "page errors: %q\npage text:\n%s", b.takeErrors(), text)
 	}
 }
 
@@ -141,7 +141,7 @@ func (b *tab) awaitTrue(function string, args ...any) {
 		select {
 		case <-time.After(pollInterval): // retry after any error, because a navigation can cause several different ones
 		case <-ctx.Done():
-			require.NoError(b.t, err, "%v; complaints: %q\nthe page says:\n%s", args, b.takeErrors(), evalJS[string](b, "document.body.innerText"))
+			require.NoError(b.t, err, "%v; page errors: %q\npage text:\n%s", args, b.takeErrors(), evalJS[string](b, "document.body.innerText"))
 		}
 	}
 }

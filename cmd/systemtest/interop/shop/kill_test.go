@@ -86,12 +86,12 @@ func killWhilePaying(t *testing.T, groups [][]string, kills int) {
 			require.Zero(t, p.Charges)
 			require.True(t, p.Released)
 		default:
-			require.Fail(t, "forgotten", "%+v, and its payment %+v", o, p)
+			require.Fail(t, "an order is neither confirmed nor cancelled", "%+v, and its payment %+v", o, p)
 		}
 		charged += p.Charges
 	}
 	require.Len(t, orders, 3*kills)
-	require.Len(t, payments, len(orders), "the bank has money of no order")
+	require.Len(t, payments, len(orders), "the bank has a payment without an order")
 	t.Logf("%d orders over %d kills in %s: %d paid once, %d cancelled and not paid", len(orders), kills, took.Round(time.Second), charged, len(orders)-charged)
 	shop.stop()
 }
