@@ -34,7 +34,7 @@ func (r *release) imageConfig() v1.Config {
 		Env:          []string{"HOLON_DATA_DIR=/data", "HOLON_HTTP_ADDR=0.0.0.0:8080"},
 		Volumes:      map[string]struct{}{"/data": {}},
 		ExposedPorts: map[string]struct{}{"8080/tcp": {}},
-		// The health check is a Docker extension. Engines that follow the OCI format strictly ignore it.
+		// The health check is a Docker extension. An engine that supports only the OCI format ignores it.
 		Healthcheck: &v1.HealthConfig{
 			Test: []string{"CMD", "/holon", "health"}, Interval: 10 * time.Second, Timeout: 3 * time.Second,
 			StartPeriod: 10 * time.Second,

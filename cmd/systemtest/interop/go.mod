@@ -7,7 +7,7 @@ replace (
 	shop => ../../../docs/examples/shop
 )
 
-// The CloudEvents SDK asks for a later version than holon has. With that, Go would compile holon a second time for this module.
+// The CloudEvents SDK requires a later version than holon uses. With that version, Go would compile holon a second time for this module.
 exclude go.uber.org/zap v1.27.0
 
 require (

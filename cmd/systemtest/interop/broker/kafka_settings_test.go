@@ -134,7 +134,7 @@ func TestKafkaWithTLSAndSASL(t *testing.T) {
 	}
 }
 
-// kfake reads the start of the TLS handshake as the length of a request, and waits for the rest.
+// This dial hangs, because kfake reads the start of the TLS handshake as the length of a request, and waits for the rest.
 func TestKafkaWithTLSToAPortWithout(t *testing.T) {
 	testenv.LongProof(t) // slow, because it waits for the dial timeout
 	t.Parallel()
