@@ -1,10 +1,11 @@
-// Generate writes the code that follows from the interfaces of a module's contract. Put this line into the contract's package:
+// Generate writes the method descriptors, the client and the handlers for the interfaces of a module's contract. Put this line into
+// the contract's package:
 //
 //	//go:generate go run holon/cmd/generate
 //
 // It reads every exported interface of the package that is not marked //holon:skip, and writes two files:
 //
-//   - methods.gen.go in the package has a contract.Method variable for each method, and their list, methods.
+//   - methods.gen.go in the package has a contract.Method variable for each method, and the variable methods that lists them.
 //   - calls.gen.go has NewClient and Methods, for the module's declaration. It goes into the folder internal/api if there is one,
 //     and otherwise into the folder NAMEfx, where NAME is the package's name.
 //
@@ -15,9 +16,9 @@
 // The options are:
 //
 //	idempotent    a second call has no further effect, so a call may be retried
-//	callers=A,B   who may call: modules, gateway (routes) and node (commands), or none; by default gateway
-//	name=NAME     the name on the wire, after the module's; by default the method's name in snake_case
-//	var=NAME      the name of the variable; by default the method's name
+//	callers=A,B   who may call the method: module names, gateway (for routes), node (for commands), or none; by default gateway
+//	name=NAME     the name on the wire, without the module prefix; by default the method's name in snake_case
+//	var=NAME      the name of the contract.Method variable; by default the method's name
 //	nomiddleware  no middleware wraps the handler
 //
 // Usage:
@@ -63,8 +64,10 @@ func main() {
 	}
 }
 
+// forEachContractDir calls action for the folder that pattern names. If pattern ends in "...", it calls action for each contract in or
+// below that folder.
 func forEachContractDir(pattern string, action func(dir string) error) error {
-	// go generate runs in each package's folder, so only a full path tells the user which file an error is in.
+	// Errors must show absolute paths, because go generate runs this command in each package's folder.
 	root, err := filepath.Abs(strings.TrimSuffix(pattern, "..."))
 	if err != nil {
 		return err

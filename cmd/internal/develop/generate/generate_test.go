@@ -10,7 +10,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// newGoModuleDir writes files into a new folder that is a Go module.
+// newGoModuleDir creates a temporary folder with a go.mod and the given files.
 func newGoModuleDir(t *testing.T, files map[string]string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -30,7 +30,7 @@ func readText(t *testing.T, path ...string) string {
 
 const (
 	contractSource = "package note\nvar Contract = contract.Contract{Module: \"note\", Methods: methods}\ntype R struct{}\n"
-	// fileHeader is the first line of a file, so that the lines of a test's text count from 2.
+	// fileHeader takes exactly one line, so the source text of a test case begins at line 2.
 	fileHeader = "package note; import \"context\"\n"
 	getMethod  = "Get(context.Context, R) (R, error)\n"
 )
@@ -89,7 +89,7 @@ func TestErrorsAroundTheInterfaces(t *testing.T) {
 	for wantError, row := range map[string]struct{ file, text string }{
 		`must declare: var Contract = contract.Contract{Module: "note"`: {"contract.go", "package note\ntype R int"},
 		"contract.go:2: Contract does not use the generated list":       {"contract.go", strings.Replace(contractSource, "methods", "nil", 1)},
-		"contract.go:2: Contract has no valid module name":         {"contract.go", strings.Replace(contractSource, `"note"`, "name()", 1)},
+		"contract.go:2: Contract has no valid module name":              {"contract.go", strings.Replace(contractSource, `"note"`, "name()", 1)},
 		"calls.go:2: NewClient is generated into this package":          {"internal/api/calls.go", "package api\nfunc NewClient() {}"},
 		"methods.gen.go is not generated, and would be overwritten":     {methodsFileName, "package note"},
 	} {
@@ -122,7 +122,7 @@ func TestCheckAndWrite(t *testing.T) {
 	require.NoError(t, generatedFile{filepath.Join(note, "a.go"), []byte(fileHeader + serviceInterface("//holon:callers=node\n"+getMethod))}.write())
 	require.ErrorContains(t, Check(note), methodsFileName+" does not match")
 
-	// The calls move to internal/api when there is one, even if its code is half written.
+	// calls.gen.go moves to internal/api once that folder exists, even if the code there does not parse.
 	require.NoError(t, generatedFile{filepath.Join(note, "internal", "api", "web.go"), []byte("package edge\nfunc routes( {")}.write())
 	require.NoError(t, Write(note))
 	require.Contains(t, readText(t, note, "internal", "api", callsFileName), "package edge\n")
@@ -139,7 +139,7 @@ func TestWireNames(t *testing.T) {
 	}
 }
 
-// FuzzOptions holds that options are either refused, or give code that parses and says what they say.
+// FuzzOptions checks that an option comment is either rejected, or produces valid Go code that reflects the options.
 func FuzzOptions(f *testing.F) {
 	for _, seed := range []string{"idempotent nomiddleware", "callers=a,node name=x_1 var=X // why", "callers=none", "callers=", "name=a name=b", `var=X"`} {
 		f.Add(seed)

@@ -10,23 +10,24 @@ import (
 	"holon/transport/contract"
 )
 
-// optionPrefix begins a comment with options.
+// optionPrefix begins a comment that sets generator options, such as //holon:idempotent.
 const optionPrefix = "//holon:"
 
-// methodOptions are what the //holon: comments of a method say.
+// methodOptions holds the options that the //holon: comments of a method set.
 type methodOptions struct {
 	idempotent, noMiddleware bool
-	// callers is nil by default, and empty for callers=none.
+	// callers lists the modules that may call the method. It is nil if the option is absent, and empty but not nil for callers=none.
 	callers []string
-	// wireName is the method's name on the wire without the module, and variable the name of its contract.Method.
+	// wireName is the method's name in calls between nodes, without the module prefix. variableName is the name of the generated
+	// contract.Method variable.
 	wireName, variableName string
 }
 
 var snakeCasePattern = regexp.MustCompile(`^[a-z][a-z0-9_]*$`)
 
-// parseComment adds the options of one comment, given without the prefix.
+// parseComment sets the options that one comment lists. text is the part after "//holon:".
 func (o *methodOptions) parseComment(text string) error {
-	text, _, _ = strings.Cut(text, "//") // the rest is for readers
+	text, _, _ = strings.Cut(text, "//") // a second // starts an ordinary comment
 	fields := strings.Fields(text)
 	if len(fields) == 0 {
 		return fmt.Errorf("%s has no option: add one, such as %sidempotent, or remove the comment", optionPrefix, optionPrefix)
@@ -39,6 +40,7 @@ func (o *methodOptions) parseComment(text string) error {
 	return nil
 }
 
+// setOption sets one option, such as "idempotent" or "name=get". It fails if the option is unknown, invalid or already set.
 func (o *methodOptions) setOption(option string) (err error) {
 	var duplicate bool
 	switch key, value, _ := strings.Cut(option, "="); {
@@ -66,6 +68,7 @@ func (o *methodOptions) setOption(option string) (err error) {
 	return err
 }
 
+// parseCallers parses the value of the option callers, which is "none" or a comma-separated list of module names.
 func parseCallers(list string) ([]string, error) {
 	callers := []string{}
 	if list == "none" {
@@ -81,7 +84,8 @@ func parseCallers(list string) ([]string, error) {
 	return callers, nil
 }
 
-// camelCaseWordPattern matches capitals with the small letters and digits after them.
+// camelCaseWordPattern matches a run of capital letters with the lower-case letters and digits that follow it, or a word without
+// capitals.
 var camelCaseWordPattern = regexp.MustCompile(`[A-Z]+[^A-Z_]*|[^A-Z_]+`)
 
 // toSnakeCase turns ListAPIKeys into list_api_keys, and GetIDs into get_ids.

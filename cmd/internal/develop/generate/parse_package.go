@@ -14,16 +14,17 @@ import (
 	"strings"
 )
 
-// parsedPackage is the syntax of a package, without its tests and without what this generator wrote.
+// parsedPackage holds the syntax trees of a Go package, without its test files and without the files that this generator wrote.
 type parsedPackage struct {
 	dir, name string
 	fset      *token.FileSet
 	files     []*ast.File
-	// declarations are the package's top-level names.
+	// declarations holds the package's top-level types, functions, constants and variables by name.
 	declarations map[string]declaration
 }
 
-// declaration is a top-level name. Value is the type of a type, or the value of a constant or variable that has one.
+// declaration is a top-level declaration in a Go file. For a type, value is the type's definition. For a constant or variable, value
+// is the initial value, if there is one.
 type declaration struct {
 	name  *ast.Ident
 	file  *ast.File
@@ -32,11 +33,12 @@ type declaration struct {
 	value ast.Expr
 }
 
+// isSourceFile reports whether name is a Go file that is neither a test nor written by this generator.
 func isSourceFile(name string) bool {
 	return strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") && name != methodsFileName && name != callsFileName
 }
 
-// parsePackage reads a package. With an error, it still returns all that it could read.
+// parsePackage parses the Go package in dir. Even if it returns an error, the result contains everything that could be parsed.
 func parsePackage(dir string) (*parsedPackage, error) {
 	s := &parsedPackage{dir: dir, name: filepath.Base(dir), fset: token.NewFileSet(), declarations: make(map[string]declaration)}
 	entries, err := os.ReadDir(dir)
@@ -60,6 +62,7 @@ func parsePackage(dir string) (*parsedPackage, error) {
 	return s, fmt.Errorf("%s has no Go files: name the folder of a contract", dir)
 }
 
+// addFile adds a parsed file to the package, and records the file's top-level declarations.
 func (s *parsedPackage) addFile(f *ast.File) {
 	s.name, s.files = f.Name.Name, append(s.files, f)
 	for _, decl := range f.Decls {
@@ -95,13 +98,13 @@ func (s *parsedPackage) addSpec(f *ast.File, decl *ast.GenDecl, spec ast.Spec) {
 	}
 }
 
-// position returns the file and line of a node.
+// position returns the location of a syntax node as "file:line".
 func (s *parsedPackage) position(n ast.Node) string {
 	p := s.fset.Position(n.Pos())
 	return fmt.Sprintf("%s:%d", p.Filename, p.Line)
 }
 
-// errorf returns an error that begins with the file and line of a node.
+// errorf returns an error that begins with the "file:line" of the syntax node n.
 func (s *parsedPackage) errorf(n ast.Node, format string, args ...any) error {
 	return fmt.Errorf("%s: %s", s.position(n), fmt.Sprintf(format, args...))
 }
@@ -115,7 +118,7 @@ func (s *parsedPackage) importPath() (string, error) {
 		return "", err
 	}
 	for below := ""; ; dir, below = filepath.Dir(dir), path.Join(filepath.Base(dir), below) {
-		text, _ := os.ReadFile(filepath.Join(dir, "go.mod")) // most folders have none
+		text, _ := os.ReadFile(filepath.Join(dir, "go.mod")) // most folders have no go.mod
 		if found := goModModulePattern.FindSubmatch(text); found != nil {
 			return path.Join(string(found[1]), below), nil
 		}

@@ -15,23 +15,23 @@ import (
 	"holon/transport/contract"
 )
 
-// methodListName is the generated variable that lists the methods.
+// methodListName is the name of the generated variable that lists all methods of a contract.
 const methodListName = "methods"
 
-// contractModel is a contract as its source declares it.
+// contractModel holds the module name, interfaces and methods that were read from a contract's source code.
 type contractModel struct {
 	module string
-	// interfaces are the exported ones. The first is the result type of the client's constructor.
+	// interfaces lists the contract's exported interfaces. The generated NewClient returns the first interface in this list.
 	interfaces []string
 	methods    []*contractMethod
 }
 
-// contractMethod is a method of an interface, with the defaults of its options filled in.
+// contractMethod is a method of one of the contract's interfaces, together with its //holon: options.
 type contractMethod struct {
 	methodOptions
 
 	ident *ast.Ident
-	// interfaceName is the interface that declares it.
+	// interfaceName is the name of the interface that declares the method.
 	interfaceName  string
 	request, reply typeName
 }
@@ -43,17 +43,20 @@ func (m *contractMethod) setDefaults() {
 	}
 }
 
-// contractReader builds a model, and collects every error on the way.
+// contractReader builds a contractModel from a parsed package. It collects all errors instead of stopping at the first.
 type contractReader struct {
 	*parsedPackage
 	contractModel
 
 	errs []error
-	// visitedInterfaces are the interfaces that have been visited, and used the //holon: comments that belong to something.
+	// visitedInterfaces keeps an embedded interface from being read twice. usedComments holds the //holon: comments that were found on
+	// an interface or a method, so that misplaced comments can be reported.
 	visitedInterfaces map[string]bool
 	usedComments      map[*ast.Comment]bool
 }
 
+// readContract reads the exported interfaces of a package, except those marked //holon:skip. An interface named Service is listed
+// first. The error includes every problem that was found.
 func readContract(s *parsedPackage) (*contractModel, error) {
 	r := &contractReader{parsedPackage: s, visitedInterfaces: make(map[string]bool), usedComments: make(map[*ast.Comment]bool)}
 	r.readModuleName()
@@ -78,7 +81,8 @@ func (r *contractReader) addError(n ast.Node, format string, args ...any) {
 	r.errs = append(r.errs, r.errorf(n, format, args...))
 }
 
-// readModuleName takes the module's name from the variable Contract.
+// readModuleName reads the module's name from the package's variable Contract. It also checks that Contract uses the generated list of
+// methods.
 func (r *contractReader) readModuleName() {
 	d := r.declarations["Contract"]
 	literal, ok := d.value.(*ast.CompositeLit)
@@ -100,13 +104,14 @@ func (r *contractReader) readModuleName() {
 	}
 }
 
-// stringValue returns the value of a string literal, or of a constant that is one.
+// stringValue returns the value of e if e is a string literal, or the name of a constant that is set to a string literal. Otherwise it
+// returns "".
 func (r *contractReader) stringValue(e ast.Expr) (text string) {
 	if name, ok := e.(*ast.Ident); ok {
 		e = r.declarations[name.Name].value
 	}
 	if literal, ok := e.(*ast.BasicLit); ok && literal.Kind == token.STRING {
-		text, _ = strconv.Unquote(literal.Value) // the parser has checked it
+		text, _ = strconv.Unquote(literal.Value) // the parser has validated the literal
 	}
 	return text
 }
@@ -116,7 +121,7 @@ func isIdent(n ast.Node, name string) bool {
 	return ok && ident.Name == name
 }
 
-// takeOptionComments returns the //holon: comments of some groups, and marks them as used.
+// takeOptionComments returns the //holon: comments in the given comment groups, and records them in usedComments.
 func (r *contractReader) takeOptionComments(groups ...*ast.CommentGroup) (found []*ast.Comment) {
 	for _, g := range groups {
 		for _, c := range cmp.Or(g, new(ast.CommentGroup)).List {
@@ -128,7 +133,7 @@ func (r *contractReader) takeOptionComments(groups ...*ast.CommentGroup) (found 
 	return found
 }
 
-// hasSkipOption reports whether an interface has //holon:skip.
+// hasSkipOption reports whether the interface d is marked //holon:skip. It records an error for any other option on the interface.
 func (r *contractReader) hasSkipOption(d declaration) (skip bool) {
 	for _, c := range r.takeOptionComments(d.doc) {
 		if text, _, _ := strings.Cut(c.Text[len(optionPrefix):], "//"); strings.TrimSpace(text) == "skip" {
@@ -140,9 +145,10 @@ func (r *contractReader) hasSkipOption(d declaration) (skip bool) {
 	return skip
 }
 
-// skipHint ends the errors that an interface causes which is not meant for calls.
+// skipHint is appended to errors about an interface. It tells the user how to exclude an interface that is not part of the contract.
 const skipHint = "If other modules do not call %[1]s, write " + optionPrefix + "skip above it"
 
+// readInterface adds the methods of the interface d to the model, including those of embedded interfaces.
 func (r *contractReader) readInterface(d declaration) {
 	name := d.name.Name
 	if r.visitedInterfaces[name] {
@@ -170,6 +176,8 @@ func (r *contractReader) readInterface(d declaration) {
 	}
 }
 
+// readMethod validates the options and the signature of a method, and adds the method to the model. Several interfaces may declare the
+// same method, if its types and options are identical.
 func (r *contractReader) readMethod(iface declaration, field *ast.Field) {
 	m := &contractMethod{ident: field.Names[0], interfaceName: iface.name.Name}
 	for _, c := range r.takeOptionComments(field.Doc, field.Comment) {
@@ -200,7 +208,7 @@ func (r *contractReader) readMethod(iface declaration, field *ast.Field) {
 	}
 }
 
-// fieldTypes returns one type for each parameter or result.
+// fieldTypes returns the type of each parameter or result in list. For "a, b int" it returns int twice.
 func fieldTypes(list *ast.FieldList) (types []ast.Expr) {
 	for _, field := range cmp.Or(list, new(ast.FieldList)).List {
 		types = append(types, slices.Repeat([]ast.Expr{field.Type}, max(len(field.Names), 1))...)
@@ -208,10 +216,10 @@ func fieldTypes(list *ast.FieldList) (types []ast.Expr) {
 	return types
 }
 
-// misspelledOptionPattern matches comments that are meant as options.
+// misspelledOptionPattern matches comments that were probably meant as options, such as "// holon:idempotent" with a space.
 var misspelledOptionPattern = regexp.MustCompile(`(?i)^/[/*]\s*holon:(\S|\s+(idempotent|nomiddleware|skip|callers=|name=|var=))`)
 
-// checkUnusedOptionComments refuses options that would have no effect.
+// checkUnusedOptionComments records an error for each option comment that is misplaced or misspelled, and so would have no effect.
 func (r *contractReader) checkUnusedOptionComments() {
 	for _, f := range r.files {
 		for _, g := range f.Comments {
@@ -228,7 +236,8 @@ func (r *contractReader) checkUnusedOptionComments() {
 	}
 }
 
-// checkNameConflicts refuses names that are taken, in Go or on the wire.
+// checkNameConflicts records an error for each generated variable whose name is already in use. It also checks that the methods' names
+// on the wire are valid and unique.
 func (r *contractReader) checkNameConflicts() {
 	if d, taken := r.declarations[methodListName]; taken {
 		r.addError(d.name, "%s is the name of the generated list of methods: rename or remove this declaration", methodListName)

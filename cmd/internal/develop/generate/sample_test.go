@@ -28,7 +28,8 @@ import (
 
 const sampleDir = "testdata/gift_card"
 
-// TestRepositoryIsGenerated also proves that the other tests of the sample run what the generator writes today.
+// TestRepositoryIsGenerated checks that all generated files in the repository are up to date. This includes the sample contract, which
+// the other tests in this file run.
 func TestRepositoryIsGenerated(t *testing.T) {
 	t.Parallel()
 	root := filepath.Join("..", "..", "..", "..")

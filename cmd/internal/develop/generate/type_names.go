@@ -10,20 +10,23 @@ import (
 	"strings"
 )
 
-// readTypeName is a type in a form that any package can write: pieces of text, some of which are names in a package.
+// typeName is a Go type expression that can be printed in any package. It is split into parts, so that each package qualifier can be
+// chosen when the type is printed. For example, []money.Amount has the parts "[", "]" and "Amount".
 type typeName []typeNamePart
 
+// typeNamePart is a piece of a type expression: either a name in a package, or literal text such as "*".
 type typeNamePart struct {
-	// pkg is an import path, own for the contract's package, or empty.
+	// pkg is the import path of the package that declares the name in text, or the constant contractPackage. It is empty for literal
+	// text.
 	pkg, text string
 }
 
-// contractPackage stands for the contract's package.
+// contractPackage is a placeholder for the import path of the package that declares the contract.
 const contractPackage = "."
 
 func qualifiedName(pkg, text string) typeName { return typeName{{pkg, text}} }
 
-// readTypeName reads a request or reply type.
+// readTypeName converts the type expression of a request or a reply to a typeName. It fails for a type that other packages cannot use.
 func (s *parsedPackage) readTypeName(f *ast.File, e ast.Expr) (typeName, error) {
 	switch e := e.(type) {
 	case *ast.Ident:
@@ -65,7 +68,7 @@ func (s *parsedPackage) readTypeName(f *ast.File, e ast.Expr) (typeName, error) 
 	return nil, s.errorf(e, "this type cannot be a request or a reply: declare a struct of plain values, and use its name")
 }
 
-// joinTypeName makes one type of texts and types.
+// joinTypeName concatenates parts into one typeName. Each part is a string, which is copied, or a type expression, which is converted.
 func (s *parsedPackage) joinTypeName(f *ast.File, parts ...any) (t typeName, err error) {
 	for _, part := range parts {
 		switch part := part.(type) {
@@ -82,15 +85,16 @@ func (s *parsedPackage) joinTypeName(f *ast.File, parts ...any) (t typeName, err
 	return t, nil
 }
 
+// isContext reports whether e is the type context.Context, under whichever name f imports the package.
 func isContext(f *ast.File, e ast.Expr) bool {
 	selector, ok := e.(*ast.SelectorExpr)
 	return ok && selector.Sel.Name == "Context" && importPathForName(f, selector.X) == "context"
 }
 
-// importPathForName returns the path that a file imports under a name, or "".
+// importPathForName returns the path of the package that f imports under the given name, or "" if there is no such import.
 func importPathForName(f *ast.File, name ast.Expr) string {
 	for _, spec := range f.Imports {
-		pkg, _ := strconv.Unquote(spec.Path.Value) // the parser has checked it
+		pkg, _ := strconv.Unquote(spec.Path.Value) // the parser has validated the literal
 		names := []string{guessPackageName(pkg), path.Base(pkg)}
 		if spec.Name != nil {
 			names = []string{spec.Name.Name}
@@ -107,7 +111,7 @@ var (
 	invalidNameParts   = regexp.MustCompile(`^go-|[-.]go$|^[0-9]+|[\W_]`)
 )
 
-// guessPackageName returns the name that a package has by convention.
+// guessPackageName derives a package's conventional name from its import path, such as yaml from gopkg.in/yaml.v3.
 func guessPackageName(pkg string) string {
 	return invalidNameParts.ReplaceAllString(strings.ToLower(path.Base(majorVersionSuffix.ReplaceAllString(pkg, ""))), "")
 }

@@ -21,7 +21,8 @@ const (
 	rpcPath      = "holon/transport/rpc"
 )
 
-// renderMethodsFile writes a contract.Method for each method, and their list.
+// renderMethodsFile returns the text of methods.gen.go, which has a contract.Method variable for each method, and a list of these
+// variables.
 func (c *contractModel) renderMethodsFile(src *parsedPackage) ([]byte, error) {
 	w := newFileWriter(src, "", methodListName)
 	for _, m := range c.methods {
@@ -52,10 +53,12 @@ func (c *contractModel) renderMethodsFile(src *parsedPackage) ([]byte, error) {
 	return w.formattedSource()
 }
 
-// callsFileDeclarations are the top-level names of renderCallsFile. The compiler prints the last two when a step was forgotten.
+// callsFileDeclarations are the top-level names that calls.gen.go declares. The last two names are worded as hints, because they
+// appear in the compiler's error when a method is not implemented or the file is outdated.
 var callsFileDeclarations = []string{"NewClient", "Methods", "generatedHandlers", "generatedClient", "everyMethodOfTheContract", "outdatedClient"}
 
-// renderCallsFile writes the client and the handlers into another package.
+// renderCallsFile returns the text of calls.gen.go, which has the client and the handlers. src is the contract's package, and target
+// is the package that gets the file.
 func (c *contractModel) renderCallsFile(src, target *parsedPackage) ([]byte, error) {
 	pkg, err := src.importPath()
 	for _, name := range callsFileDeclarations {
@@ -108,17 +111,18 @@ func (c *contractModel) renderCallsFile(src, target *parsedPackage) ([]byte, err
 	return w.formattedSource()
 }
 
-// fileWriter is a Go file that is being written.
+// fileWriter builds the text of a generated Go file, and tracks the imports that the file needs.
 type fileWriter struct {
-	// pkg is the package of the file.
+	// pkg is the package that the generated file belongs to.
 	pkg  *parsedPackage
 	body strings.Builder
-	// imports are names by path; taken has these names and all others that an import must not have.
+	// imports maps each import path to its name in the file. usedNames lists the names that a new import must not have.
 	imports   map[string]string
 	usedNames []string
-	// contractImportPath is the import path of the contract, and empty in the contract's package.
+	// contractImportPath is the import path of the contract's package. It is empty if the generated file is in that package.
 	contractImportPath string
-	// knownPackageNames are the real names of packages by path. Any other import gets an explicit name.
+	// knownPackageNames maps an import path to the name that the package declares. Any other package is imported under an explicit
+	// name, because its declared name is unknown.
 	knownPackageNames map[string]string
 }
 
@@ -129,7 +133,8 @@ func newFileWriter(pkg *parsedPackage, contractImportPath string, reservedNames 
 	}
 }
 
-// printf writes a line. It writes a readTypeName as this file has to spell it.
+// printf appends a formatted line to the file. It prints each typeName argument with the package qualifiers that are valid in this
+// file.
 func (w *fileWriter) printf(format string, args ...any) {
 	for i, arg := range args {
 		if t, ok := arg.(typeName); ok {
@@ -143,7 +148,8 @@ func (w *fileWriter) printf(format string, args ...any) {
 	fmt.Fprintf(&w.body, format+"\n", args...)
 }
 
-// qualifier imports a package, and returns what stands before its names.
+// qualifier returns the prefix for names from the package pkg, such as "contract.", and adds the import if needed. It returns "" if
+// the names need no prefix.
 func (w *fileWriter) qualifier(pkg string) string {
 	if pkg == contractPackage {
 		pkg = w.contractImportPath
@@ -162,10 +168,10 @@ func (w *fileWriter) qualifier(pkg string) string {
 	return w.imports[pkg] + "."
 }
 
-// formattedSource returns the formatted file.
+// formattedSource returns the complete file with its header and imports, formatted as by gofmt.
 func (w *fileWriter) formattedSource() ([]byte, error) {
 	var standard, others string
-	for pkg, name := range w.imports { // format.Source sorts them
+	for pkg, name := range w.imports { // format.Source sorts the imports
 		line := strconv.Quote(pkg) + "\n"
 		if name != w.knownPackageNames[pkg] || name != path.Base(pkg) {
 			line = name + " " + line

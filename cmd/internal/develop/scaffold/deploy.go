@@ -17,36 +17,41 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// DeployOptions says what Deploy writes files for.
+// DeployOptions describes the program for which WriteDeployFiles writes a Dockerfile, compose files and Kubernetes manifests.
 type DeployOptions struct {
-	// ProgramDir is the folder with the program's go.mod, and Dir gets the files.
+	// ProgramDir is the folder with the program's go.mod. OutputDir is the folder to write the files to.
 	ProgramDir, OutputDir string
-	// ProgramName is the program's. Module and Package are the paths of its Go module and its main package, "" where its build does not say.
+	// ProgramName names the image and the Kubernetes objects. GoModulePath and MainPackage are import paths from the running binary's
+	// build information. Both are empty if the binary has no such information.
 	ProgramName, GoModulePath, MainPackage string
 	Modules                                []ModuleRequirements
-	// SplitGroups has the sorted module names of each workload in the split layout. Every module must be in exactly one group.
+	// SplitGroups defines the split layout, in which each group of modules runs as a separate Deployment or compose service. Each
+	// group is a sorted list of module names. Every module must be in exactly one group.
 	SplitGroups [][]string
-	// HasBrokers says that the program can have outlets and inlets.
+	// HasBrokers is true if the program can exchange events with a message broker. The README then explains the broker settings.
 	HasBrokers bool
-	// StopTimeoutSeconds is the longest time that a node takes to stop.
+	// StopTimeout is the longest time that a node takes to stop.
 	StopTimeout time.Duration
-	// Force replaces files that exist.
+	// Force allows existing files to be overwritten.
 	Force bool
 }
 
-// ModuleRequirements is what the files must know of a module.
+// ModuleRequirements describes the database and the secrets that a module needs when it is deployed.
 type ModuleRequirements struct {
 	Name string
-	// HasDatabase says that the module has a database.
+	// HasDatabase is true if the module stores data, so its replicas need the address of PostgreSQL.
 	HasDatabase bool
-	// SecretVariables are the module's secret settings: the variable of each, by its key.
+	// SecretVariables maps the key of each secret setting of the module to the setting's environment variable.
 	SecretVariables map[string]string
-	// HasRequiredSettings says that the module's settings are invalid by default. Every node checks them, so every node needs its secrets.
+	// HasRequiredSettings is true if the module's default settings are invalid. Every node validates the settings of all modules, so
+	// every node then needs this module's secrets.
 	HasRequiredSettings bool
 }
 
-// WriteDeployFiles writes a Dockerfile, compose files and Kubernetes manifests. It returns the text of their README, which says what to type
-// next. Where one of the files exists, it writes none and returns an error that wraps fs.ErrExist.
+// WriteDeployFiles writes a Dockerfile, compose files, Kubernetes manifests and a README with the next steps. It returns the README's
+// text.
+//
+// If one of the files exists and d.Force is false, it writes nothing and returns an error that wraps fs.ErrExist.
 func WriteDeployFiles(d DeployOptions) (readme string, err error) {
 	b, err := readDockerBuild(d)
 	if err != nil {
@@ -73,7 +78,7 @@ func WriteDeployFiles(d DeployOptions) (readme string, err error) {
 	return files["README.md"], nil
 }
 
-// renderDeployFiles returns the text of each file by its path.
+// renderDeployFiles executes the templates for both layouts. It returns the text of each file, keyed by its path in the output folder.
 func renderDeployFiles(allInOne, split deployLayout) (map[string]string, error) {
 	templates, err := template.New("").Funcs(template.FuncMap{
 		"quote": strconv.Quote,
@@ -108,7 +113,8 @@ func renderDeployFiles(allInOne, split deployLayout) (map[string]string, error) 
 	return files, err
 }
 
-// shellQuotePath is a path as one word of a command line. A single part stays as it is, because Go needs the ./ of a package.
+// shellQuotePath joins its arguments into a path, and quotes the path for a shell. A single argument is not cleaned, because the go
+// command needs the leading "./" of a package path.
 func shellQuotePath(first string, more ...string) string {
 	if len(more) > 0 {
 		first = path.Join(first, path.Join(more...))

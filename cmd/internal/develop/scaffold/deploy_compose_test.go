@@ -19,7 +19,8 @@ import (
 	"golang.org/x/net/dns/dnsmessage"
 )
 
-// TestComposeAcceptsTheFiles has compose read the examples and the files of other programs, which needs no engine.
+// TestComposeAcceptsTheFiles validates the shipped compose files and those of the test programs with docker-compose config. That
+// command needs no container engine.
 func TestComposeAcceptsTheFiles(t *testing.T) {
 	requireTools(t, "docker-compose")
 	t.Parallel()
@@ -66,7 +67,8 @@ func TestComposeAcceptsTheFiles(t *testing.T) {
 	require.ErrorContains(t, err, "stop_grace")
 }
 
-// TestProxyFollowsTheReplicas runs HAProxy with the shipped file, but for its ports and its name server.
+// TestProxyFollowsTheReplicas checks that HAProxy sends requests only to replicas that are in DNS and ready. It uses the shipped
+// haproxy.cfg with other ports and a test DNS server.
 func TestProxyFollowsTheReplicas(t *testing.T) {
 	requireTools(t, "haproxy")
 	t.Parallel()
@@ -101,10 +103,11 @@ func TestProxyFollowsTheReplicas(t *testing.T) {
 			return err.Error()
 		}
 		defer response.Body.Close()
-		body, _ := io.ReadAll(response.Body) // a part of it is a wrong answer too
+		body, _ := io.ReadAll(response.Body) // a truncated body fails the comparison
 		return string(body)
 	}
-	// reaches waits until exactly these replicas answer, and are told the client's true address.
+	// awaitReplicas waits until exactly these replicas respond, and each receives the client's real address instead of the forged
+	// header.
 	awaitReplicas := func(replicas ...string) {
 		t.Helper()
 		want := map[string]bool{}
@@ -138,7 +141,8 @@ func serveHTTP(t *testing.T, addr string, handler http.HandlerFunc) {
 	t.Cleanup(func() { server.Close(); running.Wait() })
 }
 
-// startDNSServer answers for one name with IPv4 addresses until the test ends. It returns its own address.
+// startDNSServer runs a DNS server that resolves name to the given IPv4 addresses, until the test ends. It returns the server's
+// address.
 func startDNSServer(t *testing.T, name string, addresses func() []string) string {
 	t.Helper()
 	conn, err := net.ListenPacket("udp", "127.0.0.1:0")
@@ -164,7 +168,7 @@ func startDNSServer(t *testing.T, name string, addresses func() []string) string
 				}
 			}
 			if out, err := m.Pack(); err == nil {
-				_, _ = conn.WriteTo(out, from) // the proxy asks again
+				_, _ = conn.WriteTo(out, from) // HAProxy repeats a lost query
 			}
 		}
 	})

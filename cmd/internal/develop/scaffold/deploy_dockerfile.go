@@ -11,16 +11,20 @@ import (
 	"golang.org/x/mod/modfile"
 )
 
-// dockerBuild is what the Dockerfile must know of a program's source. Its paths have slashes.
+// dockerBuild holds the facts about a program's source that the Dockerfile template needs. All paths use forward slashes.
 type dockerBuild struct {
-	// GoVersion is the version of the language, and Main the main package, as in ./cmd/shop.
+	// GoVersion is the Go version without its patch number, such as 1.26. MainPackage is the package to build, such as ./cmd/shop.
 	GoVersion, MainPackage string
-	// OutputDir leads from the folder of go.mod to the files, and Root leads back.
+	// OutputDir is the folder of the written files, relative to the folder of go.mod. ProgramDir is the folder of go.mod, relative to
+	// OutputDir.
 	OutputDir, ProgramDir string
-	// UnreachableModule is a module that a build in a container may be unable to fetch, "" if there is none.
+	// UnreachableModule is the first Go module that go.mod replaces with a source that a Docker build may be unable to fetch. It is
+	// empty if there is no such module.
 	UnreachableModule string
 }
 
+// readDockerBuild reads the program's go.mod and finds its main package. It fails if the running binary was built from a different Go
+// module, because the files would then describe the wrong program.
 func readDockerBuild(d DeployOptions) (b dockerBuild, err error) {
 	goModule, err := readGoModulePath(d.ProgramDir)
 	if err != nil {
@@ -52,7 +56,7 @@ func readDockerBuild(d DeployOptions) (b dockerBuild, err error) {
 		b.GoVersion = minorVersionPattern.FindString(mod.Go.Version)
 	}
 	for _, r := range mod.Replace {
-		// A repository may be private, and the build sees only the folders below go.mod.
+		// A git repository may be private, and a Docker build cannot read folders outside the folder of go.mod.
 		if r.New.Version != "" || !filepath.IsLocal(r.New.Path) {
 			b.UnreachableModule = r.Old.Path
 			break
@@ -63,7 +67,8 @@ func readDockerBuild(d DeployOptions) (b dockerBuild, err error) {
 
 var minorVersionPattern = regexp.MustCompile(`^\d+\.\d+`)
 
-// findMainPackage is the package that the running program was built from, or else the one that has the list of modules.
+// findMainPackage returns the package that the Dockerfile must build, such as ./cmd/shop. It prefers builtFrom, the import path of the
+// running binary. If root has no such package, it returns the package that contains the list of modules.
 func findMainPackage(root, goModule, builtFrom string) (string, error) {
 	if below, ok := strings.CutPrefix(builtFrom, goModule); ok {
 		if info, err := os.Stat(filepath.Join(root, below)); err == nil && info.IsDir() {
@@ -93,7 +98,8 @@ func relativeSlashPath(from, to string) (string, error) {
 	return filepath.ToSlash(rel), err
 }
 
-// VendorDir is the folder for a copy of the modules that the program needs. Beside go.mod, every go command would use that copy.
+// VendorDir returns the folder in which the user is told to vendor the dependencies for the Docker build. The folder is inside
+// OutputDir where possible, because a vendor folder beside go.mod would affect every go command.
 func (b dockerBuild) VendorDir() string {
 	if !filepath.IsLocal(b.OutputDir) {
 		return "vendor"
@@ -101,7 +107,8 @@ func (b dockerBuild) VendorDir() string {
 	return path.Join(b.OutputDir, "vendor")
 }
 
-// DockerignorePatterns are the patterns that keep the written files and their secrets out of the build. Their folder may have source too.
+// DockerignorePatterns returns patterns that exclude the secrets, manifests and compose files from the Docker build context. The
+// patterns do not exclude all of OutputDir, because that folder may contain source code too.
 func (b dockerBuild) DockerignorePatterns() (patterns []string) {
 	if !filepath.IsLocal(b.OutputDir) {
 		return nil

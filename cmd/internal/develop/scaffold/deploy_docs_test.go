@@ -9,7 +9,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// docsCodeBlock returns the code block of a page of the docs that has these words.
+// docsCodeBlock returns the first code block of a docs page that contains substring.
 func docsCodeBlock(t *testing.T, page, substring string) string {
 	t.Helper()
 	for _, found := range regexp.MustCompile("(?s)```\\w+\n(.*?)```").FindAllStringSubmatch(readText(t, "../../../../docs", page), -1) {
@@ -21,13 +21,14 @@ func docsCodeBlock(t *testing.T, page, substring string) string {
 	return ""
 }
 
-// applyDocsExamples gives the program shop the monitoring and each of the autoscalers, as the docs say.
+// applyDocsExamples follows the docs on monitoring and scaling for the test program shop, and checks that the API server accepts the
+// results.
 func (s *apiServer) applyDocsExamples(t *testing.T, root string) {
 	t.Helper()
 	all, err := filepath.Abs(examplesDir)
 	require.NoError(t, err)
 	here := commandRunner{root, append([]string{"examples=" + all}, s.env...)}
-	here.mustRun(t, "", "sh", "-ec", strings.SplitN(docsCodeBlock(t, "monitoring.md", "go list"), "\n", 2)[1]) // its first line finds the examples
+	here.mustRun(t, "", "sh", "-ec", strings.SplitN(docsCodeBlock(t, "monitoring.md", "go list"), "\n", 2)[1]) // skip the line that sets $examples
 	here.mustRun(t, "", "sh", "-ec", strings.ReplaceAll(docsCodeBlock(t, "monitoring.md", "PrometheusRule"), " apply ", " apply --validate=strict "))
 	get := func(kind, path string) string {
 		return s.mustRun(t, "", "kubectl", "-n", "shop", "get", kind, "-o", "jsonpath={.items[*].spec."+path+"}")

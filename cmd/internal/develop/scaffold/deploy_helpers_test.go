@@ -14,7 +14,8 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// requireTools leaves a test out of make test and make race. It skips it where a program is missing, and fails it then in CI.
+// requireTools skips the test in short mode, under the race detector, or if one of the programs is not installed. In CI, a missing
+// program fails the test instead.
 func requireTools(t *testing.T, programs ...string) {
 	t.Helper()
 	testenv.SkipIfShort(t)
@@ -28,13 +29,14 @@ func requireTools(t *testing.T, programs ...string) {
 	}
 }
 
-// commandRunner runs programs in a folder. Of this process's variables they get only PATH, so that they know no server of the user's.
+// commandRunner runs programs in a folder. They inherit only PATH from the environment, so that they cannot find the user's own Docker
+// or Kubernetes servers.
 type commandRunner struct {
 	dir string
 	env []string
 }
 
-// run returns what the program printed. The error has what it wrote to stderr, which is an error by itself.
+// run runs a program and returns its stdout. Any output on stderr counts as a failure, and is included in the error.
 func (r commandRunner) run(t *testing.T, input string, args ...string) (string, error) {
 	c := exec.CommandContext(t.Context(), args[0], args[1:]...)
 	var stderr strings.Builder
@@ -62,7 +64,7 @@ func startServerProcess(t *testing.T, args ...string) {
 	c.Env, c.Stdout, c.Stderr = []string{}, log, log
 	require.NoError(t, c.Start())
 	t.Cleanup(func() {
-		_ = c.Wait() // the end of the test has killed it
+		_ = c.Wait() // the test's context has killed the process
 		require.NoError(t, log.Close())
 		if text := readText(t, log.Name()); t.Failed() {
 			t.Logf("%s:\n%s", args[0], text[max(0, len(text)-1500):])

@@ -20,7 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// crdFilesByModule are the custom resources that examples may use: files in the Go modules of their makers.
+// crdFilesByModule lists the custom resource definitions that the examples may use. Each key is the Go module that contains the files.
 var crdFilesByModule = map[string][]string{
 	"github.com/cert-manager/cert-manager@v1.21.3": {
 		"deploy/crds/cert-manager.io_certificates.yaml", "deploy/crds/cert-manager.io_issuers.yaml", "deploy/crds/cert-manager.io_clusterissuers.yaml",
@@ -32,7 +32,7 @@ var crdFilesByModule = map[string][]string{
 	},
 }
 
-// apiServer is a kube-apiserver on etcd. No controller and no kubelet runs, so it only validates and stores.
+// apiServer is a kube-apiserver with its etcd. It only validates and stores objects, because no controller or kubelet runs.
 type apiServer struct {
 	commandRunner
 	namespaces map[string]bool
@@ -65,7 +65,7 @@ func startAPIServer(t *testing.T) *apiServer {
 	crds := []string{"kubectl", "create"}
 	for module, files := range crdFilesByModule {
 		download := exec.CommandContext(t.Context(), "go", "mod", "download", "-json", module)
-		download.Dir = dir // outside of this Go module, whose go.sum stays as it is
+		download.Dir = dir // run outside holon's Go module, so that go.sum does not change
 		out, err := download.Output()
 		require.NoError(t, err, "%s", out)
 		var source struct{ Dir string }
@@ -79,14 +79,15 @@ func startAPIServer(t *testing.T) *apiServer {
 		return err == nil
 	}, 3*time.Minute, 500*time.Millisecond)
 	out, err := s.run(t, "", crds...)
-	require.Equal(t, len(crds)/2-1, strings.Count(out, " created\n"), "%v", err) // warnings about the makers' files are theirs
+	require.Equal(t, len(crds)/2-1, strings.Count(out, " created\n"), "%v", err) // ignore warnings about these third-party files
 	s.mustRun(t, "", "kubectl", "wait", "--for=condition=Established", "--timeout=2m", "crd", "--all")
 	return s
 }
 
 var namespacePattern = regexp.MustCompile(`(?m)^  namespace: (\S+)$`)
 
-// dryRun has the server check objects. Each namespace gets Pod Security "restricted", which warns of a Deployment that breaks it.
+// dryRun validates objects with a server-side dry run. It first creates their namespaces with Pod Security "restricted", so that a
+// Deployment that violates this policy causes an error.
 func (s *apiServer) dryRun(t *testing.T, objects string) error {
 	for _, found := range append(namespacePattern.FindAllStringSubmatch(objects, -1), []string{"", "elsewhere"}) {
 		if name := found[1]; !s.namespaces[name] {
@@ -103,7 +104,7 @@ func (s *apiServer) dryRun(t *testing.T, objects string) error {
 	return err
 }
 
-// findKustomizations returns the folders below one that kubectl apply -k takes.
+// findKustomizations returns the folders in a tree that kubectl apply -k accepts.
 func findKustomizations(t *testing.T, below string) (folders []string) {
 	t.Helper()
 	require.NoError(t, filepath.WalkDir(below, func(file string, d fs.DirEntry, err error) error {
@@ -116,7 +117,7 @@ func findKustomizations(t *testing.T, below string) (folders []string) {
 	return folders
 }
 
-// TestKubernetesAcceptsTheFiles has a real API server check every example, and the files of other programs.
+// TestKubernetesAcceptsTheFiles validates the shipped manifests and those of the test programs with a real API server.
 func TestKubernetesAcceptsTheFiles(t *testing.T) {
 	requireTools(t, "etcd", "kube-apiserver", "kubectl")
 	t.Parallel()
@@ -153,7 +154,8 @@ func TestKubernetesAcceptsTheFiles(t *testing.T) {
 	}
 }
 
-// runReadmeCommands types the README's commands that apply the files and make the secrets. Then every secret that a pod mounts must be there.
+// runReadmeCommands runs the kubectl commands of a generated README. It then checks that these commands created every secret that a
+// pod mounts.
 func (s *apiServer) runReadmeCommands(t *testing.T, root string) {
 	t.Helper()
 	readme, here := readText(t, root, "deploy/README.md"), commandRunner{root, s.env}
@@ -163,7 +165,7 @@ func (s *apiServer) runReadmeCommands(t *testing.T, root string) {
 	var namespace string
 	for _, command := range readmeCommands(readme, "kubectl ") {
 		if words := strings.Fields(command); strings.Contains(command, " rollout status ") {
-			namespace = words[2] // it would wait for a kubelet
+			namespace = words[2] // do not run this command, which would wait for a kubelet
 		} else {
 			here.mustRun(t, "", words...)
 		}

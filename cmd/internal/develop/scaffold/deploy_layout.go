@@ -10,50 +10,57 @@ import (
 	"time"
 )
 
-// deployLayout is one way to place a program's modules: all in every replica, or split.
+// deployLayout is the data for the compose and Kubernetes templates. There are two layouts. In the all-in-one layout, every replica
+// runs all modules. In the split layout, each group of modules has its own replicas.
 type deployLayout struct {
 	dockerBuild
-	// Name is the program's, as Kubernetes and compose allow it.
+	// Name is the program's name, converted to a DNS label so that Kubernetes and compose accept it.
 	Name                    string
 	Split                   bool
 	HasGateway, HasDatabase bool
 	HasBrokers              bool
 	Workloads               []workload
-	// Secrets are those of all workloads.
+	// Secrets lists the secret files of all workloads, without duplicates.
 	Secrets []secretFile
-	// LBGrace is lb_grace. StopTimeoutSeconds is what a node takes beyond it, and TerminationSeconds what the platform allows for both.
+	// LBGrace is the setting lb_grace: how long a stopping gateway keeps serving while load balancers remove it. StopTimeoutSeconds is
+	// how long a node may take to stop after that. TerminationSeconds is how long the platform waits before it kills the container.
 	LBGrace                                time.Duration
 	StopTimeoutSeconds, TerminationSeconds int
-	// PoolSize is the pool of one replica, NeededConnections the sum for all.
+	// PoolSize limits the PostgreSQL connections of one replica. NeededConnections is the total for all replicas during a rolling
+	// update.
 	PoolSize, NeededConnections int
 }
 
-// workload is a set of identical replicas: a Deployment, or a service of compose.
+// workload is a set of identical replicas. It becomes one Kubernetes Deployment and one compose service.
 type workload struct {
 	Name, Component, File string
-	// Modules is the value of --modules, "" for all, and Peers that of --join.
+	// Modules is the value of the flag --modules, or empty to run all modules. Peers is the value of the flag --join.
 	Modules, Peers                       string
 	Replicas                             int
 	HasGateway, HasRegistry, HasDatabase bool
 	Secrets                              []secretFile
 }
 
-// secretFile is a file whose path a variable names.
+// secretFile is a secret that is mounted into a container as a file. The environment variable named by Variable holds the file's path.
 type secretFile struct {
 	Name, Variable string
-	// SettingKey is the key of a module's own secret, "" for those of the node.
+	// SettingKey is the key of the module setting that the file provides. It is empty for the cluster secret and the database address.
 	SettingKey string
 }
 
 const (
-	// lbGrace is longer than two failed probes, and than a change of endpoints usually takes to reach every kube-proxy.
+	// lbGrace is how long a stopping gateway keeps serving requests. It must outlast two failed readiness probes. It must also outlast
+	// the usual delay until every kube-proxy has removed the pod.
 	lbGrace = 5 * time.Second
-	// maxPodsPerWorkload is how many of one workload the pools are sized for: 8 replicas, and one more during an update.
+	// maxPodsPerWorkload is the number of pods that the connection pools are sized for: 8 replicas, and one more during a rolling
+	// update.
 	maxPodsPerWorkload = 9
-	// defaultMaxConnections is PostgreSQL's default, of which spareConnections stay free for operators and for pods that are stopping.
+	// defaultMaxConnections is PostgreSQL's default for max_connections. spareConnections of these connections stay free for operators
+	// and for pods that are stopping.
 	defaultMaxConnections, spareConnections = 100, 10
 )
 
+// planLayout computes the workloads, secrets and connection pool size of the split layout or of the all-in-one layout.
 func planLayout(d DeployOptions, b dockerBuild, split bool) deployLayout {
 	l := deployLayout{
 		dockerBuild: b, Name: newDNSLabelSet("default", "postgres", "proxy").allocate(d.ProgramName), Split: split, HasBrokers: d.HasBrokers, LBGrace: lbGrace,
@@ -81,7 +88,7 @@ func planLayout(d DeployOptions, b dockerBuild, split bool) deployLayout {
 		l.addWorkload(w)
 	}
 	if databaseWorkloads > 0 {
-		// A node that starts opens one connection beside its pool.
+		// A starting node opens one connection in addition to its pool.
 		l.PoolSize = min(max((defaultMaxConnections-spareConnections)/(databaseWorkloads*maxPodsPerWorkload)-1, 2), 8)
 		l.NeededConnections = databaseWorkloads * maxPodsPerWorkload * (l.PoolSize + 1)
 	}
@@ -98,7 +105,7 @@ func (l *deployLayout) addWorkload(w workload) {
 	}
 }
 
-// PostgresMaxConnections is the max_connections that the layout needs, 0 where PostgreSQL's default is enough.
+// PostgresMaxConnections returns the value of max_connections that the layout needs, or 0 if PostgreSQL's default is enough.
 func (l deployLayout) PostgresMaxConnections() int {
 	if need := l.NeededConnections + spareConnections; need > defaultMaxConnections {
 		return need
@@ -106,12 +113,13 @@ func (l deployLayout) PostgresMaxConnections() int {
 	return 0
 }
 
-// TopologyKeys are what replicas are spread over.
+// TopologyKeys returns the node labels by which Kubernetes spreads the replicas over machines and zones.
 func (deployLayout) TopologyKeys() []string {
 	return []string{"kubernetes.io/hostname", "topology.kubernetes.io/zone"}
 }
 
-// workloadGroups returns the module names of each workload. The gateway's group comes first, and the others follow by name, so that the order of the --apart flags does not change the files.
+// workloadGroups returns the module names of each workload. In the split layout, the gateway's group comes first and the other groups
+// are sorted by name. So the order of the --apart flags does not change the files.
 func (d DeployOptions) workloadGroups(split bool) [][]string {
 	if !split {
 		return [][]string{slices.Concat(d.SplitGroups...)}
@@ -123,7 +131,8 @@ func (d DeployOptions) workloadGroups(split bool) [][]string {
 	return groups
 }
 
-// groupName returns the module after which a workload is named: the gateway if the group has it, or else the group's first module.
+// groupName returns the name for a group of modules: "gateway" if the group contains the gateway, and otherwise the name of its first
+// module.
 func groupName(group []string) string {
 	if slices.Contains(group, "gateway") {
 		return "gateway"
@@ -131,7 +140,7 @@ func groupName(group []string) string {
 	return group[0]
 }
 
-// secretFilesByModule returns the secrets of each module, by its name.
+// secretFilesByModule returns a file for each secret setting, keyed by module name. It allocates each file's name from names.
 func secretFilesByModule(all []ModuleRequirements, names dnsLabelSet) map[string][]secretFile {
 	secrets := make(map[string][]secretFile)
 	for _, m := range all {
@@ -142,10 +151,11 @@ func secretFilesByModule(all []ModuleRequirements, names dnsLabelSet) map[string
 	return secrets
 }
 
-// dnsLabelSet are DNS labels that are taken.
+// dnsLabelSet holds the DNS labels that are already in use, so that each Kubernetes or compose object gets a unique name.
 type dnsLabelSet map[string]bool
 
-// newDNSLabelSet also takes the words that YAML does not read as text.
+// newDNSLabelSet returns a set in which the reserved labels are already in use. It also reserves the words that YAML would parse as a
+// boolean or as null.
 func newDNSLabelSet(reserved ...string) dnsLabelSet {
 	used := dnsLabelSet{}
 	for _, name := range append(reserved, "y", "n", "yes", "no", "on", "off", "true", "false", "null") {
@@ -154,12 +164,14 @@ func newDNSLabelSet(reserved ...string) dnsLabelSet {
 	return used
 }
 
-// maxDNSLabelLength keeps a pod's name, which has two labels and 17 characters of Kubernetes' own, within the 63 of a host name.
+// maxDNSLabelLength keeps a pod's name within the 63 characters of a host name. A pod's name consists of two labels and a suffix of 17
+// characters that Kubernetes adds.
 const maxDNSLabelLength = 22
 
 var invalidLabelChars = regexp.MustCompile(`[^a-z0-9]+`)
 
-// allocate makes a name a DNS label that begins with a letter, and takes it. One that is too long or taken ends with a checksum of the name.
+// allocate converts name to an unused DNS label that begins with a letter, and adds the label to the set. If the label is too long or
+// already in use, allocate shortens it and appends a checksum of name.
 func (used dnsLabelSet) allocate(name string) string {
 	label := strings.Trim(invalidLabelChars.ReplaceAllString(strings.ToLower(name), "-"), "-")
 	if label == "" || label[0] < 'a' {

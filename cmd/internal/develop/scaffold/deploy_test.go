@@ -18,12 +18,12 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// examplesDir is the folder of the shipped files.
+// examplesDir is the folder of the example configurations that holon ships.
 const examplesDir = "../../../../configs/examples"
 
 const minimalMainGo = "package main\n\nimport \"holon/cmd\"\n\nfunc main() { cmd.Main(a.Module()) }\n"
 
-// testPrograms are not the shop of this repository, by their names.
+// testPrograms returns the modules of several made-up programs, keyed by program name.
 func testPrograms() map[string][]ModuleRequirements {
 	many := []ModuleRequirements{{Name: "gateway"}}
 	for i := range 6 {
@@ -47,7 +47,7 @@ func testPrograms() map[string][]ModuleRequirements {
 // apartFlags has the values of --apart for the test programs that use the flag.
 var apartFlags = map[string][]string{"grouped": {"m4,m1", "m2"}}
 
-// testDeployOptions returns the deployment of a program. The modules are grouped by the given values of --apart.
+// testDeployOptions returns the DeployOptions for a program, with its modules grouped by the given values of --apart.
 func testDeployOptions(t *testing.T, name string, all []ModuleRequirements, apart ...string) DeployOptions {
 	t.Helper()
 	var p program.Program
@@ -59,7 +59,8 @@ func testDeployOptions(t *testing.T, name string, all []ModuleRequirements, apar
 	return DeployOptions{ProgramName: name, Modules: all, SplitGroups: groups, StopTimeout: time.Minute}
 }
 
-// writeTestDeployment writes the files of one of testPrograms into the folder deploy of a new repository, and returns the repository.
+// writeTestDeployment creates a temporary program folder, and writes the deploy files of the named test program into its subfolder
+// deploy. It returns the program folder.
 func writeTestDeployment(t *testing.T, name string) (root string) {
 	t.Helper()
 	root = newProgramDir(t, "main.go", minimalMainGo)
@@ -78,7 +79,7 @@ func readText(t *testing.T, path ...string) string {
 	return string(text)
 }
 
-// readmeCommands returns the commands of a generated README that begin with these words.
+// readmeCommands returns the commands in a generated README that begin with prefix.
 func readmeCommands(readme, prefix string) (commands []string) {
 	for _, found := range regexp.MustCompile(`(?m)^    (`+prefix+`.*)$`).FindAllStringSubmatch(readme, -1) {
 		commands = append(commands, found[1])
@@ -132,7 +133,7 @@ func TestFilesLeaveOutWhatAProgramLacks(t *testing.T) {
 	}
 }
 
-// TestPoolsFitTheServer holds that 8 replicas of each workload and one more fit into what PostgreSQL leaves to ordinary roles.
+// TestPoolsFitTheServer checks that the connection pools of 9 pods per workload fit within PostgreSQL's limit for ordinary roles.
 func TestPoolsFitTheServer(t *testing.T) {
 	t.Parallel()
 	var all []ModuleRequirements
@@ -215,7 +216,8 @@ func TestReadDockerBuild(t *testing.T) {
 	require.ErrorContains(t, err, "no go.mod here")
 }
 
-// TestDeployDocsHaveReadmeCommands holds that the page has the commands of the README, which other tests run.
+// TestDeployDocsHaveReadmeCommands checks that docs/deploy.md shows the same commands as the generated README, whose commands other
+// tests run.
 func TestDeployDocsHaveReadmeCommands(t *testing.T) {
 	t.Parallel()
 	page := readText(t, "../../../../docs/deploy.md")

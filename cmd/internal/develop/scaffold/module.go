@@ -11,22 +11,25 @@ import (
 	"holon/cmd/internal/develop/generate"
 )
 
-// The model modules are in modelsDir, and import their own packages from below modelsImportPath.
+// A model module is a working module that AddModule copies under a new name. modelsDir is the folder of the model modules in
+// templateFS. modelsImportPath is the prefix of their import paths, which AddModule replaces in the copy.
 const (
 	modelsDir        = "templates/new-module/"
 	modelsImportPath = "holon/cmd/internal/develop/scaffold/" + modelsDir
 )
 
-// ModuleKind is the shape of a module.
+// ModuleKind selects the structure of a new module. Its value is the name of the example module that AddModule copies.
 type ModuleKind string
 
-// The shapes: one package around an http.Handler, or a contract with rules, a store and routes of its own.
+// A PlainModule is one package around an http.Handler. A ContractModule has a contract that other modules can call, and separate
+// packages for its business logic, store and routes.
 const (
 	PlainModule    ModuleKind = "plain"
 	ContractModule ModuleKind = "thing"
 )
 
-// AddModule adds a module to the program whose go.mod is in a folder, and to its list of modules. It returns the files that it wrote.
+// AddModule writes a new module to root/modules/name, and adds it to the program's list of modules. root is the folder with the
+// program's go.mod. AddModule returns the paths of the files that it wrote.
 func AddModule(root, name string, kind ModuleKind) (files []string, err error) {
 	if err := validateModuleName(root, name, kind); err != nil {
 		return nil, err
@@ -61,10 +64,10 @@ func AddModule(root, name string, kind ModuleKind) (files []string, err error) {
 		return writeFile(to, renamer.rewriteFile(string(text)))
 	})
 	if err == nil && kind == ContractModule {
-		err = generate.Write(filepath.Join(root, "modules", name)) // renaming alone would not give what go generate gives
+		err = generate.Write(filepath.Join(root, "modules", name)) // the renamed copies differ from the generator's output
 	}
 	if err != nil {
 		return nil, fmt.Errorf("write module %s: %w", name, err)
 	}
-	return append(files, list.path), os.WriteFile(list.path, updatedSource, 0o644) //nolint:gosec // source code is for everybody
+	return append(files, list.path), os.WriteFile(list.path, updatedSource, 0o644) //nolint:gosec // source code may be world-readable
 }

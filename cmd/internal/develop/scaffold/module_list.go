@@ -13,17 +13,18 @@ import (
 	"strings"
 )
 
-// moduleListFile is where a program names its modules: the arguments of cmd.Main, or a []modules.Module.
+// moduleListFile is the Go file in which a program lists its modules, either as the arguments of cmd.Main or in a []modules.Module
+// literal.
 type moduleListFile struct {
 	path string
 	src  []byte
-	// lastImportEnd and last are where a line may be added: after the last import, and after the last module.
+	// lastImportEnd and lastModuleEnd are the byte offsets in src of the end of the last import and of the last listed module.
 	lastImportEnd, lastModuleEnd int
-	// importLacksParens says that the last import stands without brackets.
+	// importLacksParens is true if the last import declaration has no parentheses, so a new import needs its own keyword.
 	importLacksParens bool
 }
 
-// findModuleListFile looks in the program's folder, and in its commands.
+// findModuleListFile returns the first Go file that lists the program's modules. It searches root, and then the folders in root/cmd.
 func findModuleListFile(root string) (*moduleListFile, error) {
 	for _, pattern := range []string{"*.go", "cmd/*/*.go"} {
 		paths, err := filepath.Glob(filepath.Join(root, pattern))
@@ -42,7 +43,7 @@ func findModuleListFile(root string) (*moduleListFile, error) {
 	return nil, errors.New("no list of modules found: pass the modules to cmd.Main, or list them in a []modules.Module{…}, in *.go or cmd/*/*.go")
 }
 
-// parseModuleListFile returns nil for a file without one.
+// parseModuleListFile finds the list of modules in a Go file. It returns nil and no error if the file has no such list.
 func parseModuleListFile(path string) (*moduleListFile, error) {
 	src, err := os.ReadFile(path)
 	if err != nil {
@@ -78,11 +79,12 @@ func parseModuleListFile(path string) (*moduleListFile, error) {
 		return true
 	})
 	if l.lastModuleEnd == 0 || l.lastImportEnd == 0 {
-		return nil, nil //nolint:nilnil // most files have none
+		return nil, nil //nolint:nilnil // most files have no list of modules
 	}
 	return l, nil
 }
 
+// isQualifiedName reports whether e is the expression pkg.name.
 func isQualifiedName(e ast.Expr, pkg, name string) bool {
 	s, ok := e.(*ast.SelectorExpr)
 	if !ok {
@@ -92,12 +94,13 @@ func isQualifiedName(e ast.Expr, pkg, name string) bool {
 	return ok && x.Name == pkg && s.Sel.Name == name
 }
 
-// sourceWithModule returns the file with a module more.
+// sourceWithModule returns the file's formatted source with importPath added to the imports, and element appended to the list of
+// modules.
 func (l *moduleListFile) sourceWithModule(importPath, element string) ([]byte, error) {
 	before, after := string(l.src[:l.lastModuleEnd]), string(l.src[l.lastModuleEnd:])
 	line, rest, _ := strings.Cut(after, "\n")
 	if comma, comment, _ := strings.Cut(line, "//"); strings.TrimSpace(comma) == "," && len(comment) < len(line) {
-		before, after = before+line+"\n"+element+",\n", rest // a comment stays with its module
+		before, after = before+line+"\n"+element+",\n", rest // keep a trailing comment on the previous module's line
 	} else {
 		before += ",\n" + element
 	}

@@ -13,21 +13,22 @@ import (
 	"holon/transport/contract"
 )
 
-// reservedNames are names that the code of a new module uses for something else.
+// reservedNames cannot be the package name of a new module, because the module's code or holon already uses these names.
 var reservedNames = []string{
 	"api", "bool", "context", "contract", "core", "db", "embed", "error", "errors", "events", "fmt", "fs", "fx", "http", "json", "list", "made",
 	"modules", "modulestest", "mux", "order", "outbox", "registry", "gateway", "user", "node", "all", "require", "rows", "rpc", "sql",
 	"status", "storage", "store", "string", "strings", "table", "testing", "time", "uuid", "web",
 }
 
-// reservedNamesWithContract are further such names in a module with a contract.
+// reservedNamesWithContract are additional names that the code of a ContractModule uses, so such a module cannot have them as its
+// package name.
 var reservedNamesWithContract = []string{"add", "body", "found", "in", "limit", "name", "out", "respond", "row", "service"}
 
-// validateModuleName refuses a name that no module may have, or with which the program would not compile.
+// validateModuleName returns an error if name is invalid, reserved or already used in the program at root.
 func validateModuleName(root, name string, kind ModuleKind) error {
 	pkg := goPackageName(name)
 	switch {
-	case !contract.IsModuleName(name) || len(pkg) < 2: // one letter may be a variable's name
+	case !contract.IsModuleName(name) || len(pkg) < 2: // a one-letter package could clash with a variable
 		return fmt.Errorf("%q cannot be the name of a new module: choose a noun in the singular, of 2 to 40 lower-case letters, digits, "+
 			"dashes and underscores, such as invoice or gift-card", name)
 	case slices.Contains(reservedNames, pkg) || kind == ContractModule && slices.Contains(reservedNamesWithContract, pkg) || token.IsKeyword(pkg):
@@ -35,7 +36,7 @@ func validateModuleName(root, name string, kind ModuleKind) error {
 	case strings.HasPrefix(tableName(name), "holon_") || strings.HasPrefix(tableName(name), "sqlite_"):
 		return fmt.Errorf("%q cannot be the name of a new module: tables whose names begin with holon_ or sqlite_ are reserved; choose another one", name)
 	}
-	others, _ := os.ReadDir(filepath.Join(root, "modules")) // a new program has no such folder
+	others, _ := os.ReadDir(filepath.Join(root, "modules")) // a new program has no modules folder yet
 	for _, other := range others {
 		switch folder := filepath.Join(root, "modules", other.Name()); {
 		case other.Name() == name:
@@ -52,13 +53,15 @@ func splitModuleName(name string) []string {
 	return strings.FieldsFunc(name, func(r rune) bool { return r == '-' || r == '_' })
 }
 
-// goPackageName returns the name of a module's Go package.
+// goPackageName returns the Go package name for a module, such as giftcard for gift-card.
 func goPackageName(name string) string { return strings.Join(splitModuleName(name), "") }
 
-// reservedTableNames are the plurals that holon uses for tables in a module's database, and those that are keywords of SQL.
+// reservedTableNames are plurals that cannot name a module's table. They are SQL keywords, or tables that holon itself creates in a
+// module's database.
 var reservedTableNames = []string{"deliveries", "desk_changes", "events", "relays", "schedule_keepers", "schedules", "timers", "cross", "exists", "references", "values"}
 
-// tableName returns the name of a module's table: the plural, unless that is taken. sqlc gives the rows of both the same Go type.
+// tableName returns the name of a new module's SQL table. This is the plural of the module's name, or the singular if the plural is
+// reserved. sqlc derives the same Go type name from either form.
 func tableName(name string) string {
 	singular := strings.ReplaceAll(name, "-", "_")
 	if slices.Contains(reservedTableNames, singular+"s") {
@@ -67,6 +70,7 @@ func tableName(name string) string {
 	return singular + "s"
 }
 
+// exportedGoName returns a module's name in CamelCase, such as GiftCard for gift-card.
 func exportedGoName(name string) (camel string) {
 	for _, word := range splitModuleName(name) {
 		camel += strings.ToUpper(word[:1]) + word[1:]
@@ -74,11 +78,12 @@ func exportedGoName(name string) (camel string) {
 	return camel
 }
 
-// modelRenamer turns a pattern into a module of another name. The name gift-card is giftcard in Go packages and file names, GiftCard in
-// exported names and gift_card in SQL.
+// modelRenamer rewrites the files of an example module (the model) so that they belong to a new module. The new name takes several
+// forms. For example, gift-card becomes giftcard in package and file names, GiftCard in exported names, and gift_card in SQL.
 type modelRenamer struct{ modelName, newName, goModule string }
 
-// replaceName replaces in one pass, because the new name may contain the pattern's. What stands around a name tells which form it takes.
+// replaceName replaces the example module's name in text with the new module's name. The text around each match determines the form:
+// Go, SQL or unchanged. All matches are replaced in one pass, because the new name may contain the old name.
 func (r modelRenamer) replaceName(text string) string {
 	inGo := regexp.MustCompile(`[Pp]ackage ` + r.modelName + `|(\b|_)` + r.modelName + `(fx|_test|\.[A-Z]\w*|s?\.(go|sql)\b)`)
 	inSQL := regexp.MustCompile(`(INTO|FROM|UPDATE|TABLE) ` + r.modelName + `s|\b` + r.modelName + `s\.id\b`)
@@ -95,6 +100,7 @@ func (r modelRenamer) replaceName(text string) string {
 	})
 }
 
+// rewriteFile replaces the module's name in a file's text, and changes the import paths to those of the new module.
 func (r modelRenamer) rewriteFile(text string) string {
 	return strings.ReplaceAll(r.replaceName(text), modelsImportPath, path.Join(r.goModule, "modules")+"/")
 }

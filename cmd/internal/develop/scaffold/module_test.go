@@ -18,7 +18,7 @@ import (
 	"holon/modules/storage/schedule"
 )
 
-// newProgramDir makes a folder with a program whose list of modules stands in a file.
+// newProgramDir creates a temporary folder with a go.mod and one Go file with the given text.
 func newProgramDir(t *testing.T, file, text string) string {
 	t.Helper()
 	dir := t.TempDir()
@@ -27,7 +27,7 @@ func newProgramDir(t *testing.T, file, text string) string {
 	return dir
 }
 
-// TestAddModuleEditsModuleList adds a module to lists as people write them.
+// TestAddModuleEditsModuleList adds a module to lists of modules that are formatted in different ways.
 func TestAddModuleEditsModuleList(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct{ file, before, after string }{
@@ -51,7 +51,7 @@ func TestAddModuleEditsModuleList(t *testing.T) {
 	}
 }
 
-// TestAddModuleReplacesModelName holds that every file of a new module bears its name, and nothing of the pattern's.
+// TestAddModuleReplacesModelName checks that no file of a new module still mentions the example module from which it was copied.
 func TestAddModuleReplacesModelName(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"it", "invoice", "gift-card", "time_window", "abcdefghijklmnopqrstuvwxyz12345678901234"} {
@@ -75,7 +75,7 @@ func TestAddModuleReplacesModelName(t *testing.T) {
 	}
 }
 
-// TestInvalidInputIsRejected are refused before a file is written.
+// TestInvalidInputIsRejected checks the errors for invalid module names, folders and values of --from.
 func TestInvalidInputIsRejected(t *testing.T) {
 	t.Parallel()
 	dir := newProgramDir(t, "main.go", minimalMainGo)
@@ -107,7 +107,7 @@ func TestInvalidInputIsRejected(t *testing.T) {
 	}
 }
 
-// TestTablesOfNewModules runs the migrations of modules whose plural is one of holon's tables, or a keyword.
+// TestTablesOfNewModules runs the migrations of new modules whose plural name is an SQL keyword or the name of one of holon's tables.
 func TestTablesOfNewModules(t *testing.T) {
 	t.Parallel()
 	log := slog.New(slog.DiscardHandler)

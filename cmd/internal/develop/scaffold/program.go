@@ -13,16 +13,17 @@ import (
 	"strings"
 )
 
-// ProgramOptions say what Program writes.
+// ProgramOptions describes the new program that WriteProgram creates.
 type ProgramOptions struct {
-	// Dir must not be there yet, or be empty.
+	// Dir is the folder to create the program in. It must be empty if it exists.
 	Dir string
-	// GoModulePath is the program's Go module, "" for the folder's name. Module is the name of its first module.
+	// GoModulePath is the module path for go.mod. It defaults to the folder's name. FirstModule is the name of the holon module that
+	// the program starts with.
 	GoModulePath, FirstModule string
 	Source                    HolonSource
 }
 
-// WriteProgram writes a repository with a program of holon's and a first module.
+// WriteProgram writes the files of a new program: main.go, go.mod, a Makefile, a .gitignore and a first module.
 func WriteProgram(opts ProgramOptions) error {
 	name := filepath.Base(opts.Dir)
 	if opts.GoModulePath == "" {
@@ -36,7 +37,7 @@ func WriteProgram(opts ProgramOptions) error {
 	} else if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return err
 	}
-	if err := validateModuleName(opts.Dir, opts.FirstModule, PlainModule); err != nil { // before the first write, so that the folder stays empty for another attempt
+	if err := validateModuleName(opts.Dir, opts.FirstModule, PlainModule); err != nil { // fail before writing any file
 		return err
 	}
 	for from, to := range map[string]string{"main.go.txt": "main.go", "Makefile.txt": "Makefile", "gitignore.txt": ".gitignore"} {
@@ -55,7 +56,7 @@ func WriteProgram(opts ProgramOptions) error {
 	return err
 }
 
-// InitGitRepository makes a program's folder a git repository, without a commit. A folder that is part of one already stays so.
+// InitGitRepository runs git init in dir, unless dir is already inside a git repository. It makes no commit.
 func InitGitRepository(ctx context.Context, dir string) error {
 	if _, err := exec.LookPath("git"); err != nil {
 		return errors.New("git is not installed")
@@ -73,13 +74,14 @@ func InitGitRepository(ctx context.Context, dir string) error {
 	return nil
 }
 
-// HolonSource is where a program takes holon from: a folder, or a path and a version of a git repository.
+// HolonSource is the location of holon's source code, for the replace directive in a program's go.mod. If Version is empty, Path is a
+// local folder. Otherwise Path is a git repository.
 type HolonSource struct{ Path, Version string }
 
-// remoteSourcePattern is HOST/PATH@VERSION.
+// remoteSourcePattern matches a git repository with a version, in the form HOST/PATH@VERSION.
 var remoteSourcePattern = regexp.MustCompile(`^([a-zA-Z0-9-]+(?:\.[a-zA-Z0-9-]+)+(?::\d+)?(?:/[\w.~-]+)+)@([\w.+/-]+)$`)
 
-// ParseHolonSource understands what people give for it.
+// ParseHolonSource parses the value of the flag --from, which is either HOST/PATH@VERSION or a folder with holon's source.
 func ParseHolonSource(text string) (HolonSource, error) {
 	if found := remoteSourcePattern.FindStringSubmatch(text); found != nil {
 		return HolonSource{found[1], found[2]}, nil
@@ -95,7 +97,8 @@ func ParseHolonSource(text string) (HolonSource, error) {
 	return HolonSource{Path: folder}, nil
 }
 
-// AddHolonDependency has Go write down what the program is made of. It fetches what is not on this machine yet, and says so to log.
+// AddHolonDependency adds holon to the go.mod in dir, and runs go mod tidy, which may download dependencies. The output of the go
+// command is written to log.
 func AddHolonDependency(ctx context.Context, dir string, holon HolonSource, log io.Writer) error {
 	replacement := holon.Path
 	if holon.Version != "" {
@@ -105,7 +108,7 @@ func AddHolonDependency(ctx context.Context, dir string, holon HolonSource, log 
 			replacement = "./" + replacement
 		}
 	}
-	const tool = "-tool=holon/cmd/generate" // so that go mod vendor keeps it
+	const tool = "-tool=holon/cmd/generate" // without this, go mod vendor would leave out the generator
 	for _, args := range [][]string{{"mod", "edit", "-require=holon@v0.0.0", "-replace=holon=" + replacement, tool}, {"mod", "tidy"}} {
 		c := exec.CommandContext(ctx, "go", args...)
 		c.Dir = dir

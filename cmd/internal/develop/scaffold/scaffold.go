@@ -1,5 +1,12 @@
-// Package scaffold writes new programs, modules, and the files that deploy a program. thing and plain are modules that work: they are copied
-// under another name, so that what people begin with is compiled and tested here.
+// Package scaffold writes the files for the commands "holon new program", "holon new module" and "holon new deploy". The folder
+// templates has a subfolder for each command.
+//
+//   - program.go creates a program from templates/new-program.
+//   - module.go copies a model module from templates/new-module: thing by default, or plain for the flag --plain. The models are real
+//     packages, so that they are compiled and tested with holon. module_names.go renames the copy, and module_list.go adds it to the
+//     program's list of modules.
+//   - deploy.go renders templates/new-deploy. deploy_layout.go computes the replicas, secrets and connection pools for these
+//     templates, and deploy_dockerfile.go the inputs of the Docker build.
 package scaffold
 
 import (
@@ -19,7 +26,8 @@ import (
 //go:embed all:templates
 var templateFS embed.FS
 
-// writeFile makes a file, and formats it where it is Go: names of other lengths need other blanks.
+// writeFile writes text to a file, and creates the file's folder if needed. It formats Go files, because replacing a name changes the
+// alignment of the code.
 func writeFile(to, text string) error {
 	out := []byte(text)
 	if strings.HasSuffix(to, ".go") {
@@ -28,13 +36,13 @@ func writeFile(to, text string) error {
 			return fmt.Errorf("format %s: %w", to, err)
 		}
 	}
-	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil { //nolint:gosec // source code is for everybody
+	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil { //nolint:gosec // source code may be world-readable
 		return err
 	}
-	return os.WriteFile(to, out, 0o644) //nolint:gosec // source code is for everybody
+	return os.WriteFile(to, out, 0o644) //nolint:gosec // source code may be world-readable
 }
 
-// readGoModulePath reads the name of the Go module in a folder.
+// readGoModulePath returns the module path that root/go.mod declares.
 func readGoModulePath(root string) (string, error) {
 	text, err := os.ReadFile(filepath.Join(root, "go.mod"))
 	if errors.Is(err, fs.ErrNotExist) {
@@ -50,7 +58,8 @@ func readGoModulePath(root string) (string, error) {
 	return goModule, nil
 }
 
-// goLanguageVersion is that of this program. Without one Go would read the needs of everything that holon's needs ever had.
+// goLanguageVersion returns the Go version of the running binary without its patch number, such as 1.26. A new go.mod needs this
+// version in its go directive. Without the directive, the go command would load the requirements of every transitive dependency.
 func goLanguageVersion() string {
 	return strings.Join(strings.SplitN(strings.TrimPrefix(runtime.Version(), "go"), ".", 3)[:2], ".")
 }
