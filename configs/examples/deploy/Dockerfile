@@ -1,4 +1,4 @@
-# Build it with BuildKit, in the folder of go.mod: docker build -f configs/examples/deploy/Dockerfile -t holon .
+# Build the image with BuildKit, in the folder of go.mod: docker build -f configs/examples/deploy/Dockerfile -t holon .
 FROM --platform=$BUILDPLATFORM golang:1.26 AS build
 ARG TARGETARCH
 ARG VERSION

@@ -1,4 +1,4 @@
-# Every replica runs all modules. README.md has the commands that make the secrets and start it.
+# Every replica runs all modules. README.md explains how to create the secrets and start the program.
 name: holon
 
 x-replica: &replica
@@ -7,7 +7,7 @@ x-replica: &replica
   restart: unless-stopped
   stop_grace_period: 75s # a stop takes up to 60 s after HOLON_LB_GRACE
   read_only: true
-  tmpfs: ["/data:uid=65532,gid=65532,mode=0700"] # only a gateway with acme.hosts needs a volume that lasts
+  tmpfs: ["/data:uid=65532,gid=65532,mode=0700"] # only a gateway with acme.hosts needs a persistent volume
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
 
@@ -22,7 +22,7 @@ services:
       HOLON_HEALTH_ADDR: ":8081"
       HOLON_HTTP_ADDR: ":8080"
       HOLON_LB_GRACE: 5s
-      # Only the proxy has a published port, and Docker takes its networks from these ranges.
+      # Docker's networks use these private ranges. They can be trusted, because only the proxy publishes a port.
       HOLON_GATEWAY_TRUSTED_PROXIES: 10.0.0.0/8,172.16.0.0/12,192.168.0.0/16
       HOLON_REGISTRY_ANONYMOUS_READ: "false"
       HOLON_DATABASE_CONNECTIONS: "8" # During an update, 8 replicas need 81 connections; PostgreSQL allows 100 by default
@@ -57,7 +57,7 @@ services:
 volumes:
   postgres:
 
-# Compose mounts these files with their mode, so user 65532 must be able to read them. The mode of their folder protects them.
+# Compose keeps the permissions of these files, so user 65532 must be able to read them. Their folder's permissions keep other users out.
 secrets:
   cluster-secret: {file: secrets/cluster-secret}
   database: {file: secrets/database}

@@ -37,9 +37,9 @@ spec:
             - {name: HOLON_DATA_DIR, value: /data}
             - {name: HOLON_HEALTH_ADDR, value: ":8081"}
             - {name: HOLON_HTTP_ADDR, value: ":8080"}
-            # A pod that stops still gets requests until every proxy has dropped it.
+            # A stopping pod keeps serving for this long, because it gets requests until every proxy has removed it.
             - {name: HOLON_LB_GRACE, value: 5s}
-            # Behind an ingress, name its network. Otherwise all anonymous clients have its address, and share one rate limit.
+            # Behind an ingress, set this to the ingress's network. Otherwise all anonymous clients share its address and one rate limit.
             # - {name: HOLON_GATEWAY_TRUSTED_PROXIES, value: 10.244.0.0/16}
             - {name: HOLON_REGISTRY_ANONYMOUS_READ, value: "false"}
             # During an update, 8 replicas need 81 connections; PostgreSQL allows 100 by default.
@@ -49,7 +49,7 @@ spec:
           ports:
             - {name: http, containerPort: 8080}
             - {name: health, containerPort: 8081}
-          # /livez answers during a long migration too.
+          # /livez also succeeds during a long schema migration.
           startupProbe:
             httpGet: {path: /livez, port: health}
             periodSeconds: 1
@@ -64,7 +64,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 2
-          # The CPU limit also bounds what runs at once, and so the memory that it takes.
+          # The CPU limit also limits how much work runs in parallel, and therefore the memory use.
           resources:
             requests: {cpu: 250m, memory: 256Mi}
             limits: {cpu: "2", memory: 512Mi}
@@ -77,7 +77,7 @@ spec:
             - {name: cluster-secret, mountPath: /secrets/cluster-secret, readOnly: true}
             - {name: database, mountPath: /secrets/database, readOnly: true}
       volumes:
-        - {name: data, emptyDir: {}} # only a gateway with acme.hosts needs a volume that lasts
+        - {name: data, emptyDir: {}} # only a gateway with acme.hosts needs a persistent volume
         - {name: cluster-secret, secret: {secretName: holon-cluster-secret}}
         - {name: database, secret: {secretName: holon-database}}
       topologySpreadConstraints:

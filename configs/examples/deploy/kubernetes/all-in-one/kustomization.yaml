@@ -1,4 +1,4 @@
-# Every replica runs all modules. ../../README.md has the commands that make the secrets and start it.
+# Every replica runs all modules. ../../README.md explains how to create the secrets and start the program.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holon

@@ -42,7 +42,7 @@ spec:
             - {name: HOLON_DATABASE_FILE, value: /secrets/database/value}
           ports:
             - {name: health, containerPort: 8081}
-          # /livez answers during a long migration too.
+          # /livez also succeeds during a long schema migration.
           startupProbe:
             httpGet: {path: /livez, port: health}
             periodSeconds: 1
@@ -57,7 +57,7 @@ spec:
             periodSeconds: 2
             timeoutSeconds: 3
             failureThreshold: 2
-          # The CPU limit also bounds what runs at once, and so the memory that it takes.
+          # The CPU limit also limits how much work runs in parallel, and therefore the memory use.
           resources:
             requests: {cpu: 250m, memory: 256Mi}
             limits: {cpu: "2", memory: 512Mi}
@@ -70,7 +70,7 @@ spec:
             - {name: cluster-secret, mountPath: /secrets/cluster-secret, readOnly: true}
             - {name: database, mountPath: /secrets/database, readOnly: true}
       volumes:
-        - {name: data, emptyDir: {}} # only a gateway with acme.hosts needs a volume that lasts
+        - {name: data, emptyDir: {}} # only a gateway with acme.hosts needs a persistent volume
         - {name: cluster-secret, secret: {secretName: holon-cluster-secret}}
         - {name: database, secret: {secretName: holon-database}}
       topologySpreadConstraints:

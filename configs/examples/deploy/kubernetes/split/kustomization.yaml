@@ -1,4 +1,4 @@
-# Each Deployment runs only the modules that its --modules flag names. ../../README.md has the commands that make the secrets and start it.
+# Each Deployment runs only the modules that its --modules flag names. ../../README.md explains how to create the secrets and start the program.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: holon

@@ -8,7 +8,7 @@ spec:
       app.kubernetes.io/name: holon
   policyTypes: [Ingress]
   ingress:
-    # Gossip and calls, among these pods only.
+    # Allow gossip and calls between nodes, but only from this program's pods.
     - from:
         - podSelector:
             matchLabels:
@@ -17,13 +17,13 @@ spec:
         - {port: 7946, protocol: TCP}
         - {port: 7946, protocol: UDP}
         - {port: 7947, protocol: TCP}
-    # /metrics, for a Prometheus in the namespace monitoring. The kubelet's probes need no rule.
+    # Allow a Prometheus in the namespace "monitoring" to scrape /metrics. The kubelet's probes need no rule.
     - from:
         - namespaceSelector:
             matchLabels:
               kubernetes.io/metadata.name: monitoring
       ports:
         - {port: 8081, protocol: TCP}
-    # The public API, from anywhere.
+    # Allow requests to the public API from anywhere.
     - ports:
         - {port: 8080, protocol: TCP}

@@ -1,4 +1,4 @@
-# The public API: point an Ingress or a Gateway at it.
+# This Service exposes the public API. Point an Ingress or a Gateway at it.
 apiVersion: v1
 kind: Service
 metadata:
@@ -12,7 +12,7 @@ spec:
   ports:
     - {name: http, port: 8080, targetPort: http}
 ---
-# The name that --join resolves to the address of every pod.
+# The nodes find each other through this headless Service: --join resolves its name to the address of every pod.
 apiVersion: v1
 kind: Service
 metadata:

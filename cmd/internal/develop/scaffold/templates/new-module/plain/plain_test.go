@@ -15,13 +15,13 @@ import (
 	"holon/modules/modulestest"
 )
 
-// TestPlains runs the module beside a gateway, on a database of its own.
+// TestPlains starts the module and a gateway with a temporary database, and tests the routes and events.
 func TestPlains(t *testing.T) {
 	t.Parallel()
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), plain.Module()})
 	made := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/plains/", Body: `{"name":"first"}`})
 	require.Equal(t, http.StatusCreated, made.Status, "%s", made.Body)
-	n.AwaitEvents(t) // every event is handled
+	n.AwaitEvents(t) // wait until every event is handled
 	list := func() string {
 		return string(n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/plains/"}).Body)
 	}
@@ -33,7 +33,7 @@ func TestPlains(t *testing.T) {
 	require.Eventually(t, func() bool { return strings.Contains(list(), `"reminded":true`) }, 10*time.Second, time.Millisecond)
 }
 
-// TestPortable names the columns that would go wrong in a file, on PostgreSQL or in db copy.
+// TestPortable fails if a column would not work on both SQLite and PostgreSQL, or in the command db copy.
 func TestPortable(t *testing.T) {
 	t.Parallel()
 	modulestest.Portable(t, plain.Module())

@@ -9,5 +9,6 @@ import (
 
 //go:generate go test contract_test.go -update
 
-// TestContract fails when the contract loses something that other nodes may still ask for. go generate records what was added.
+// TestContract compares the contract with testdata/contract.golden. It fails if a method or field was removed,
+// because nodes of an older version may still use it. Run go generate to record additions.
 func TestContract(t *testing.T) { modulestest.Golden(t, thing.Contract) }

@@ -15,7 +15,7 @@ import (
 	"holon/modules/modulestest"
 )
 
-// TestThings runs in every way that a call can travel: in one process, and between several.
+// TestThings tests the routes and events in each mode: with all modules on one node, and split over several nodes.
 func TestThings(t *testing.T) {
 	t.Parallel()
 	modulestest.Each(t, []modules.Module{gatewayfx.Module(), thingfx.Module()}, func(t *testing.T, n *modulestest.Node) {
@@ -24,7 +24,7 @@ func TestThings(t *testing.T) {
 			OK(t, http.StatusCreated, "id", "name", "noticed", "reminded", "created_at", "version")
 		require.Equal(t, "first", made["name"])
 
-		n.AwaitEvents(t) // every event is handled
+		n.AwaitEvents(t) // wait until every event is handled
 		list := n.Do(t, modulestest.Request{Method: http.MethodGet, Path: "/things"}).OK(t, http.StatusOK, "items")
 		made["noticed"] = true
 		require.Equal(t, []any{made}, list["items"])
@@ -37,10 +37,10 @@ func TestThings(t *testing.T) {
 // TestGenerated fails when the contract has changed since the last go generate.
 func TestGenerated(t *testing.T) { modulestest.Generated(t) }
 
-// TestPortable fails for a column that would go wrong in a file or on PostgreSQL.
+// TestPortable fails if a column would not work on both SQLite and PostgreSQL, or in the command db copy.
 func TestPortable(t *testing.T) { modulestest.Portable(t, thingfx.Module()) }
 
-// TestReminder has the event come at once that is due a day later.
+// TestReminder checks the handler of IsDue. It moves the timer, so that it need not wait a day for the event.
 func TestReminder(t *testing.T) {
 	t.Parallel()
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), thingfx.Module()})

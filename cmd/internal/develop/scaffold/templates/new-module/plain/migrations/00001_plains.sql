@@ -1,5 +1,5 @@
--- To change a table later, add a file 00002_….sql: one that has run does not run again.
--- Write PostgreSQL's types. The next line makes them work in a file too.
+-- To change a table later, add a file 00002_….sql. A migration that has run does not run again.
+-- Use PostgreSQL's column types. The next line makes holon translate them for SQLite.
 -- +holon portable
 -- +goose Up
 CREATE TABLE plains (

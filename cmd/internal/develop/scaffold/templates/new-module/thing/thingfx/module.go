@@ -1,4 +1,4 @@
-// Package thingfx declares the thing module. It holds no logic.
+// Package thingfx wires the packages of the thing module together. It contains no business logic.
 package thingfx
 
 import (
@@ -13,7 +13,7 @@ import (
 	"holon/transport/events"
 )
 
-// Module is the thing module, for the list of a program.
+// Module declares the thing module. Add the result to the program's list of modules.
 func Module() modules.Module {
 	return modules.Module{
 		Name:        "thing",

@@ -7,10 +7,10 @@ import (
 	"holon/transport/events"
 )
 
-// Notices is the module's interest in events: here its own, and just as well those of other modules, such as user.WasCreated.
+// Notices subscribes the module to its own events. It may list the topics of other modules too, such as user.WasCreated.
 var Notices = contract.Subscriber{Name: "thing.notices", Topics: []contract.AnyTopic{thing.WasAdded, thing.IsDue}, Replayable: true}
 
-// Subscriptions ties the events to the rules.
+// Subscriptions connects each topic to its handler in package core.
 func Subscriptions(c *core.Core) []events.Subscription {
 	return []events.Subscription{events.Subscribe(Notices, events.On(thing.WasAdded, c.Added), events.On(thing.IsDue, c.Due))}
 }

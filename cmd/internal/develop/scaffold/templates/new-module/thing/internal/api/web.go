@@ -1,4 +1,4 @@
-// Package api brings calls, requests and events to the rules of the thing module.
+// Package api connects HTTP routes, calls and events to the business logic of the thing module.
 package api
 
 import (
@@ -17,8 +17,10 @@ type listQuery struct {
 	Limit int `query:"limit" minimum:"1" maximum:"100" default:"20"`
 }
 
-// NewSurface returns the module's routes. They call the service, which may run on another node. Without Access: web.Public a route
-// is for those who have signed in, and contract.PrincipalOf(ctx) tells the rules who that is.
+// NewSurface returns the module's HTTP routes. They call the service, which may run on another node.
+//
+// Remove "Access: web.Public" from a route to require a signed-in user.
+// The business logic can then get that user from contract.PrincipalOf(ctx).
 func NewSurface(s thing.Service) web.Surface {
 	return web.Surface{Module: "thing", Routes: func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodPost, Path: "/things", ID: "add-thing", Summary: "Add a new thing", Access: web.Public,

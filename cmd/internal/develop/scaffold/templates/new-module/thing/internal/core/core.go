@@ -1,4 +1,4 @@
-// Package core has the rules of the thing module. It knows neither HTTP nor SQL.
+// Package core has the business logic of the thing module. It depends on neither HTTP nor SQL.
 package core
 
 import (
@@ -11,14 +11,15 @@ import (
 	"holon/transport/status"
 )
 
-// Store keeps the rows. View reads, Update writes, and Join writes in the transaction that an event is handled in.
+// Store runs a function in a database transaction. View only reads, and Update may write.
+// Join is for event handlers: it uses the transaction in which the event is being handled.
 type Store interface {
 	View(ctx context.Context, fn func(context.Context, Rows) error) error
 	Update(ctx context.Context, fn func(context.Context, Rows) error) error
 	Join(ctx context.Context, fn func(context.Context, Rows) error) error
 }
 
-// Rows are the operations inside those.
+// Rows has the queries that are available inside a transaction.
 type Rows interface {
 	Insert(ctx context.Context, name string) (thing.Thing, error)
 	Newest(ctx context.Context, limit int) ([]thing.Thing, error)
@@ -26,22 +27,22 @@ type Rows interface {
 	Remind(ctx context.Context, id int64) error
 }
 
-// Publisher adds an event to the transaction that ctx belongs to, for now or for a time.
+// Publisher publishes events as part of the transaction in ctx. PublishAt delays the event until the given time.
 type Publisher interface {
 	Publish(ctx context.Context, f contract.Fact) error
 	PublishAt(ctx context.Context, at time.Time, f contract.Fact) error
 }
 
-// Core is the module.
+// Core implements the contract's methods and the module's event handlers.
 type Core struct {
 	store Store
 	facts Publisher
 }
 
-// New returns the rules over a store.
+// New returns a Core that stores its data in store, and publishes its events through facts.
 func New(store Store, facts Publisher) *Core { return &Core{store: store, facts: facts} }
 
-// Add keeps a new thing and announces it, both or neither.
+// Add stores a new thing and publishes WasAdded, both in one transaction.
 func (c *Core) Add(ctx context.Context, r thing.AddRequest) (t thing.Thing, err error) {
 	name := strings.TrimSpace(r.Name)
 	if name == "" {
@@ -56,7 +57,7 @@ func (c *Core) Add(ctx context.Context, r thing.AddRequest) (t thing.Thing, err 
 	return t, err
 }
 
-// maxList is how many things a list has at most.
+// maxList is the maximum number of things that List returns.
 const maxList = 100
 
 // List returns the newest things.
@@ -68,8 +69,11 @@ func (c *Core) List(ctx context.Context, r thing.ListRequest) (out thing.Things,
 	return out, err
 }
 
-// Added handles the event of a new thing, which may come late or twice. Its steps are kept together or not at all. One that asks another
-// module or a service belongs before them: give events.OnPrepared a function for that, which runs again from the top after a crash.
+// Added handles WasAdded. It sets Noticed and schedules IsDue, both in one transaction.
+// The event may arrive late or more than once.
+//
+// Do not call another module or an external service here. Put such calls into the prepare function of
+// events.OnPrepared, which runs before the transaction and may run again after a crash.
 func (c *Core) Added(ctx context.Context, t thing.Thing) error {
 	return c.store.Join(ctx, func(ctx context.Context, rows Rows) error {
 		if err := rows.Notice(ctx, t.ID); err != nil {
@@ -79,7 +83,7 @@ func (c *Core) Added(ctx context.Context, t thing.Thing) error {
 	})
 }
 
-// Due handles the event of a day later.
+// Due handles IsDue by setting Reminded.
 func (c *Core) Due(ctx context.Context, t thing.Thing) error {
 	return c.store.Join(ctx, func(ctx context.Context, rows Rows) error { return rows.Remind(ctx, t.ID) })
 }

@@ -1,4 +1,4 @@
-// Package store keeps the rows of the thing module in its database.
+// Package store implements the database access of the thing module.
 package store
 
 import (
@@ -20,13 +20,14 @@ var embedded embed.FS
 // Migrations returns the module's goose migrations.
 func Migrations() (fs.FS, error) { return fs.Sub(embedded, "migrations") }
 
-// New returns the store of a database that is not open yet.
+// New returns the module's store. It runs no query, because the database is opened later.
 func New(d *storage.DB) core.Store {
 	prepare := func(ctx context.Context, c storage.DBTX) (*db.Queries, error) { return db.Prepare(ctx, c) }
 	return storage.As(storage.Bind(d, prepare), func(q *db.Queries) core.Rows { return rows{q} })
 }
 
-// rows are core.Rows over the generated queries. A row converts to the type Thing as long as both have the same fields.
+// rows implements core.Rows with the queries that sqlc generates.
+// It converts sqlc's row type directly to the contract's type Thing, so both must have the same fields.
 type rows struct{ q *db.Queries }
 
 func (r rows) Insert(ctx context.Context, name string) (thing.Thing, error) {
@@ -35,7 +36,7 @@ func (r rows) Insert(ctx context.Context, name string) (thing.Thing, error) {
 }
 
 func (r rows) Newest(ctx context.Context, limit int) ([]thing.Thing, error) {
-	found, err := r.q.NewestThings(ctx, int32(limit)) //nolint:gosec // the core bounds it
+	found, err := r.q.NewestThings(ctx, int32(limit)) //nolint:gosec // package core limits the value
 	out := make([]thing.Thing, len(found))
 	for i, row := range found {
 		out[i] = thing.Thing(row)
