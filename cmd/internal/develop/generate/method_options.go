@@ -92,7 +92,7 @@ var camelCaseWordPattern = regexp.MustCompile(`[A-Z]+[^A-Z_]*|[^A-Z_]+`)
 func toSnakeCase(name string) string {
 	var words []string
 	for _, w := range camelCaseWordPattern.FindAllString(name, -1) {
-		// In APIKeys, the last capital begins the next word.
+		// Split an acronym from the word after it: APIKeys becomes API and Keys. A plural such as IDs stays one word.
 		if i := strings.IndexFunc(w, func(r rune) bool { return r < 'A' || r > 'Z' }); i > 1 && w[i] >= 'a' && w[i:] != "s" {
 			words, w = append(words, w[:i-1]), w[i-1:]
 		}

@@ -148,7 +148,7 @@ func (r *contractReader) hasSkipOption(d declaration) (skip bool) {
 // skipHint is appended to errors about an interface. It tells the user how to exclude an interface that is not part of the contract.
 const skipHint = "If other modules do not call %[1]s, write " + optionPrefix + "skip above it"
 
-// readInterface adds the methods of the interface d to the model, including those of embedded interfaces.
+// readInterface reads the methods of the interface d, including the methods of the interfaces that d embeds.
 func (r *contractReader) readInterface(d declaration) {
 	name := d.name.Name
 	if r.visitedInterfaces[name] {
@@ -176,8 +176,8 @@ func (r *contractReader) readInterface(d declaration) {
 	}
 }
 
-// readMethod validates the options and the signature of a method, and adds the method to the model. Several interfaces may declare the
-// same method, if its types and options are identical.
+// readMethod validates the options and the signature of a method, and appends the method to r.methods. Several interfaces may declare
+// the same method, if its types and options are identical.
 func (r *contractReader) readMethod(iface declaration, field *ast.Field) {
 	m := &contractMethod{ident: field.Names[0], interfaceName: iface.name.Name}
 	for _, c := range r.takeOptionComments(field.Doc, field.Comment) {

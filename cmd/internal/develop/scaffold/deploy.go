@@ -25,8 +25,8 @@ type DeployOptions struct {
 	// build information. Both are empty if the binary has no such information.
 	ProgramName, GoModulePath, MainPackage string
 	Modules                                []ModuleRequirements
-	// SplitGroups defines the split layout, in which each group of modules runs as a separate Deployment or compose service. Each
-	// group is a sorted list of module names. Every module must be in exactly one group.
+	// SplitGroups lists the groups of modules for compose.split.yaml and kubernetes/split. Each group runs as a separate compose
+	// service or Deployment. A group is a sorted list of module names, and every module must be in exactly one group.
 	SplitGroups [][]string
 	// HasBrokers is true if the program can exchange events with a message broker. The README then explains the broker settings.
 	HasBrokers bool
@@ -78,7 +78,8 @@ func WriteDeployFiles(d DeployOptions) (readme string, err error) {
 	return files["README.md"], nil
 }
 
-// renderDeployFiles executes the templates for both layouts. It returns the text of each file, keyed by its path in the output folder.
+// renderDeployFiles executes the templates of holon new deploy. It returns the text of each file, keyed by its path in the output
+// folder.
 func renderDeployFiles(allInOne, split deployLayout) (map[string]string, error) {
 	templates, err := template.New("").Funcs(template.FuncMap{
 		"quote": strconv.Quote,

@@ -60,7 +60,8 @@ const (
 	defaultMaxConnections, spareConnections = 100, 10
 )
 
-// planLayout computes the workloads, secrets and connection pool size of the split layout or of the all-in-one layout.
+// planLayout computes the Deployments, secrets and connection pool size for the templates. If split is true, each group of modules
+// gets its own Deployment. Otherwise one Deployment runs all modules.
 func planLayout(d DeployOptions, b dockerBuild, split bool) deployLayout {
 	l := deployLayout{
 		dockerBuild: b, Name: newDNSLabelSet("default", "postgres", "proxy").allocate(d.ProgramName), Split: split, HasBrokers: d.HasBrokers, LBGrace: lbGrace,
@@ -118,8 +119,8 @@ func (deployLayout) TopologyKeys() []string {
 	return []string{"kubernetes.io/hostname", "topology.kubernetes.io/zone"}
 }
 
-// workloadGroups returns the module names of each workload. In the split layout, the gateway's group comes first and the other groups
-// are sorted by name. So the order of the --apart flags does not change the files.
+// workloadGroups returns the module names for each Deployment or compose service. The gateway's group comes first, and the other
+// groups are sorted by name. So the order of the --apart flags does not change the files.
 func (d DeployOptions) workloadGroups(split bool) [][]string {
 	if !split {
 		return [][]string{slices.Concat(d.SplitGroups...)}
@@ -140,7 +141,8 @@ func groupName(group []string) string {
 	return group[0]
 }
 
-// secretFilesByModule returns a file for each secret setting, keyed by module name. It allocates each file's name from names.
+// secretFilesByModule returns a mounted file for each secret setting, keyed by module name. Each file gets a unique name, which is
+// added to the set names.
 func secretFilesByModule(all []ModuleRequirements, names dnsLabelSet) map[string][]secretFile {
 	secrets := make(map[string][]secretFile)
 	for _, m := range all {

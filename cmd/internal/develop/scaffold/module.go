@@ -11,14 +11,14 @@ import (
 	"holon/cmd/internal/develop/generate"
 )
 
-// A model module is a working module that AddModule copies under a new name. modelsDir is the folder of the model modules in
+// A template module is a working module that AddModule copies under a new name. modelsDir is the folder of these modules in
 // templateFS. modelsImportPath is the prefix of their import paths, which AddModule replaces in the copy.
 const (
 	modelsDir        = "templates/new-module/"
 	modelsImportPath = "holon/cmd/internal/develop/scaffold/" + modelsDir
 )
 
-// ModuleKind selects the structure of a new module. Its value is the name of the example module that AddModule copies.
+// ModuleKind selects the structure of a new module. Its value is the name of the template that AddModule copies.
 type ModuleKind string
 
 // A PlainModule is one package around an http.Handler. A ContractModule has a contract that other modules can call, and separate

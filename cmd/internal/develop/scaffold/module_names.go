@@ -78,12 +78,12 @@ func exportedGoName(name string) (camel string) {
 	return camel
 }
 
-// modelRenamer rewrites the files of an example module (the model) so that they belong to a new module. The new name takes several
-// forms. For example, gift-card becomes giftcard in package and file names, GiftCard in exported names, and gift_card in SQL.
+// modelRenamer turns the files of a template module into the files of a new module. The new name takes several forms. For example,
+// gift-card becomes giftcard in package and file names, GiftCard in exported names, and gift_card in SQL.
 type modelRenamer struct{ modelName, newName, goModule string }
 
-// replaceName replaces the example module's name in text with the new module's name. The text around each match determines the form:
-// Go, SQL or unchanged. All matches are replaced in one pass, because the new name may contain the old name.
+// replaceName replaces the template module's name in text with the new module's name. Go identifiers and SQL table names get their own
+// spelling of the name. All matches are replaced in one pass, because the new name may contain the old name.
 func (r modelRenamer) replaceName(text string) string {
 	inGo := regexp.MustCompile(`[Pp]ackage ` + r.modelName + `|(\b|_)` + r.modelName + `(fx|_test|\.[A-Z]\w*|s?\.(go|sql)\b)`)
 	inSQL := regexp.MustCompile(`(INTO|FROM|UPDATE|TABLE) ` + r.modelName + `s|\b` + r.modelName + `s\.id\b`)
@@ -100,7 +100,7 @@ func (r modelRenamer) replaceName(text string) string {
 	})
 }
 
-// rewriteFile replaces the module's name in a file's text, and changes the import paths to those of the new module.
+// rewriteFile converts the text of a template file for the new module. It replaces the module's name and the import paths.
 func (r modelRenamer) rewriteFile(text string) string {
 	return strings.ReplaceAll(r.replaceName(text), modelsImportPath, path.Join(r.goModule, "modules")+"/")
 }

@@ -2,7 +2,7 @@
 // templates has a subfolder for each command.
 //
 //   - program.go creates a program from templates/new-program.
-//   - module.go copies a model module from templates/new-module: thing by default, or plain for the flag --plain. The models are real
+//   - module.go copies a template module from templates/new-module: thing by default, or plain for the flag --plain. These templates are real
 //     packages, so that they are compiled and tested with holon. module_names.go renames the copy, and module_list.go adds it to the
 //     program's list of modules.
 //   - deploy.go renders templates/new-deploy. deploy_layout.go computes the replicas, secrets and connection pools for these
