@@ -35,7 +35,7 @@ const goGenerateDirective = "//go:generate go run holon/cmd/generate"
 
 // Write generates the code for the contract in dir. It does not touch files that are up to date.
 func Write(dir string) error {
-	files, err := outdatedFiles(dir)
+	files, err := findOutdatedFiles(dir)
 	for _, f := range files {
 		err = errors.Join(err, f.write())
 	}
@@ -44,7 +44,7 @@ func Write(dir string) error {
 
 // Check returns an error if Write would change a file.
 func Check(dir string) error {
-	files, err := outdatedFiles(dir)
+	files, err := findOutdatedFiles(dir)
 	for _, f := range files {
 		err = errors.Join(err, fmt.Errorf("%s does not match the contract: run go generate ./... in the program's folder", f.path))
 	}
@@ -89,9 +89,9 @@ func (f generatedFile) write() error {
 	return os.WriteFile(f.path, f.text, 0o644)
 }
 
-// outdatedFiles returns the generated files that differ from the files on disk. It returns an error if a file to be generated would
+// findOutdatedFiles returns the generated files that differ from the files on disk. It returns an error if a file to be generated would
 // overwrite a hand-written file.
-func outdatedFiles(dir string) (stale []generatedFile, err error) {
+func findOutdatedFiles(dir string) (stale []generatedFile, err error) {
 	files, err := renderFiles(dir)
 	if err != nil {
 		return nil, err

@@ -24,7 +24,7 @@ const (
 // renderMethodsFile returns the text of methods.gen.go, which has a contract.Method variable for each method, and a list of these
 // variables.
 func (c *contractModel) renderMethodsFile(src *parsedPackage) ([]byte, error) {
-	w := newFileWriter(src, "", methodListName)
+	w := newGoFileBuilder(src, "", methodListName)
 	for _, m := range c.methods {
 		fields := fmt.Sprintf("Name: %q", c.module+"."+m.wireName)
 		if m.idempotent {
@@ -69,7 +69,7 @@ func (c *contractModel) renderCallsFile(src, target *parsedPackage) ([]byte, err
 	if err != nil {
 		return nil, err
 	}
-	w := newFileWriter(target, pkg, append([]string{"link", "impl"}, callsFileDeclarations...)...)
+	w := newGoFileBuilder(target, pkg, append([]string{"link", "impl"}, callsFileDeclarations...)...)
 	w.knownPackageNames[pkg] = src.name
 	ctx := qualifiedName("context", "Context")
 
@@ -111,8 +111,8 @@ func (c *contractModel) renderCallsFile(src, target *parsedPackage) ([]byte, err
 	return w.formattedSource()
 }
 
-// fileWriter builds the text of a generated Go file, and tracks the imports that the file needs.
-type fileWriter struct {
+// goFileBuilder builds the text of a generated Go file, and tracks the imports that the file needs.
+type goFileBuilder struct {
 	// pkg is the package that the generated file belongs to.
 	pkg  *parsedPackage
 	body strings.Builder
@@ -126,8 +126,8 @@ type fileWriter struct {
 	knownPackageNames map[string]string
 }
 
-func newFileWriter(pkg *parsedPackage, contractImportPath string, reservedNames ...string) *fileWriter {
-	return &fileWriter{
+func newGoFileBuilder(pkg *parsedPackage, contractImportPath string, reservedNames ...string) *goFileBuilder {
+	return &goFileBuilder{
 		pkg: pkg, contractImportPath: contractImportPath, imports: make(map[string]string), usedNames: slices.AppendSeq(slices.Clone(reservedNames), maps.Keys(pkg.declarations)),
 		knownPackageNames: map[string]string{"context": "context", contractPath: "contract", rpcPath: "rpc"},
 	}
@@ -135,7 +135,7 @@ func newFileWriter(pkg *parsedPackage, contractImportPath string, reservedNames 
 
 // printf appends a formatted line to the file. It prints each typeName argument with the package qualifiers that are valid in this
 // file.
-func (w *fileWriter) printf(format string, args ...any) {
+func (w *goFileBuilder) printf(format string, args ...any) {
 	for i, arg := range args {
 		if t, ok := arg.(typeName); ok {
 			text := ""
@@ -150,7 +150,7 @@ func (w *fileWriter) printf(format string, args ...any) {
 
 // qualifier returns the prefix for names from the package pkg, such as "contract.", and adds the import if needed. It returns "" if
 // the names need no prefix.
-func (w *fileWriter) qualifier(pkg string) string {
+func (w *goFileBuilder) qualifier(pkg string) string {
 	if pkg == contractPackage {
 		pkg = w.contractImportPath
 	}
@@ -169,7 +169,7 @@ func (w *fileWriter) qualifier(pkg string) string {
 }
 
 // formattedSource returns the complete file with its header and imports, formatted as by gofmt.
-func (w *fileWriter) formattedSource() ([]byte, error) {
+func (w *goFileBuilder) formattedSource() ([]byte, error) {
 	var standard, others string
 	for pkg, name := range w.imports { // format.Source sorts the imports
 		line := strconv.Quote(pkg) + "\n"

@@ -53,7 +53,7 @@ type ModuleRequirements struct {
 //
 // If one of the files exists and d.Force is false, it writes nothing and returns an error that wraps fs.ErrExist.
 func WriteDeployFiles(d DeployOptions) (readme string, err error) {
-	b, err := readDockerBuild(d)
+	b, err := readDockerBuildInfo(d)
 	if err != nil {
 		return "", err
 	}

@@ -11,8 +11,8 @@ import (
 	"golang.org/x/mod/modfile"
 )
 
-// dockerBuild holds the facts about a program's source that the Dockerfile template needs. All paths use forward slashes.
-type dockerBuild struct {
+// dockerBuildInfo holds the facts about a program's source that the Dockerfile template needs. All paths use forward slashes.
+type dockerBuildInfo struct {
 	// GoVersion is the Go version without its patch number, such as 1.26. MainPackage is the package to build, such as ./cmd/shop.
 	GoVersion, MainPackage string
 	// OutputDir is the folder of the written files, relative to the folder of go.mod. ProgramDir is the folder of go.mod, relative to
@@ -23,9 +23,9 @@ type dockerBuild struct {
 	UnreachableModule string
 }
 
-// readDockerBuild reads the program's go.mod and finds its main package. It fails if the running binary was built from a different Go
+// readDockerBuildInfo reads the program's go.mod and finds its main package. It fails if the running binary was built from a different Go
 // module, because the files would then describe the wrong program.
-func readDockerBuild(d DeployOptions) (b dockerBuild, err error) {
+func readDockerBuildInfo(d DeployOptions) (b dockerBuildInfo, err error) {
 	goModule, err := readGoModulePath(d.ProgramDir)
 	if err != nil {
 		return b, err
@@ -100,7 +100,7 @@ func relativeSlashPath(from, to string) (string, error) {
 
 // VendorDir returns the folder in which the user is told to vendor the dependencies for the Docker build. The folder is inside
 // OutputDir where possible, because a vendor folder beside go.mod would affect every go command.
-func (b dockerBuild) VendorDir() string {
+func (b dockerBuildInfo) VendorDir() string {
 	if !filepath.IsLocal(b.OutputDir) {
 		return "vendor"
 	}
@@ -109,7 +109,7 @@ func (b dockerBuild) VendorDir() string {
 
 // DockerignorePatterns returns patterns that exclude the secrets, manifests and compose files from the Docker build context. The
 // patterns do not exclude all of OutputDir, because that folder may contain source code too.
-func (b dockerBuild) DockerignorePatterns() (patterns []string) {
+func (b dockerBuildInfo) DockerignorePatterns() (patterns []string) {
 	if !filepath.IsLocal(b.OutputDir) {
 		return nil
 	}

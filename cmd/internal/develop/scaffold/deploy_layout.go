@@ -13,7 +13,7 @@ import (
 // deployLayout is the data for the compose and Kubernetes templates. There are two layouts. In the all-in-one layout, every replica
 // runs all modules. In the split layout, each group of modules has its own replicas.
 type deployLayout struct {
-	dockerBuild
+	dockerBuildInfo
 	// Name is the program's name, converted to a DNS label so that Kubernetes and compose accept it.
 	Name                    string
 	Split                   bool
@@ -62,9 +62,9 @@ const (
 
 // planLayout computes the Deployments, secrets and connection pool size for the templates. If split is true, each group of modules
 // gets its own Deployment. Otherwise one Deployment runs all modules.
-func planLayout(d DeployOptions, b dockerBuild, split bool) deployLayout {
+func planLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayout {
 	l := deployLayout{
-		dockerBuild: b, Name: newDNSLabelSet("default", "postgres", "proxy").allocate(d.ProgramName), Split: split, HasBrokers: d.HasBrokers, LBGrace: lbGrace,
+		dockerBuildInfo: b, Name: newDNSLabelSet("default", "postgres", "proxy").allocate(d.ProgramName), Split: split, HasBrokers: d.HasBrokers, LBGrace: lbGrace,
 		StopTimeoutSeconds: int(d.StopTimeout.Seconds()), TerminationSeconds: int((d.StopTimeout + lbGrace + 10*time.Second).Seconds()),
 	}
 	cluster, database := secretFile{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}, secretFile{Name: "database", Variable: "HOLON_DATABASE_FILE"}
@@ -74,7 +74,7 @@ func planLayout(d DeployOptions, b dockerBuild, split bool) deployLayout {
 		w := workload{Name: l.Name, Component: "all", File: "deployment.yaml", Peers: l.Name + "-peers", Replicas: 3, Secrets: []secretFile{cluster}}
 		w.HasGateway, w.HasRegistry = slices.Contains(group, "gateway"), slices.Contains(group, "registry")
 		if split {
-			w.Component, w.Modules, w.Replicas = components.allocate(groupName(group)), strings.Join(group, ","), 2
+			w.Component, w.Modules, w.Replicas = components.allocate(moduleGroupName(group)), strings.Join(group, ","), 2
 			w.Name, w.File = l.Name+"-"+w.Component, "deployment-"+w.Component+".yaml"
 		}
 		if w.HasDatabase = slices.ContainsFunc(d.Modules, func(m ModuleRequirements) bool { return m.HasDatabase && slices.Contains(group, m.Name) }); w.HasDatabase {
@@ -126,15 +126,15 @@ func (d DeployOptions) workloadGroups(split bool) [][]string {
 		return [][]string{slices.Concat(d.SplitGroups...)}
 	}
 	groups := slices.SortedFunc(slices.Values(d.SplitGroups), slices.Compare)
-	if i := slices.IndexFunc(groups, func(group []string) bool { return groupName(group) == "gateway" }); i > 0 {
+	if i := slices.IndexFunc(groups, func(group []string) bool { return moduleGroupName(group) == "gateway" }); i > 0 {
 		return slices.Concat(groups[i:i+1], groups[:i], groups[i+1:])
 	}
 	return groups
 }
 
-// groupName returns the name for a group of modules: "gateway" if the group contains the gateway, and otherwise the name of its first
+// moduleGroupName returns the name for a group of modules: "gateway" if the group contains the gateway, and otherwise the name of its first
 // module.
-func groupName(group []string) string {
+func moduleGroupName(group []string) string {
 	if slices.Contains(group, "gateway") {
 		return "gateway"
 	}
@@ -143,9 +143,9 @@ func groupName(group []string) string {
 
 // secretFilesByModule returns a mounted file for each secret setting, keyed by module name. Each file gets a unique name, which is
 // added to the set names.
-func secretFilesByModule(all []ModuleRequirements, names dnsLabelSet) map[string][]secretFile {
+func secretFilesByModule(modules []ModuleRequirements, names dnsLabelSet) map[string][]secretFile {
 	secrets := make(map[string][]secretFile)
-	for _, m := range all {
+	for _, m := range modules {
 		for _, key := range slices.Sorted(maps.Keys(m.SecretVariables)) {
 			secrets[m.Name] = append(secrets[m.Name], secretFile{Name: names.allocate(key), Variable: m.SecretVariables[key] + "_FILE", SettingKey: key})
 		}

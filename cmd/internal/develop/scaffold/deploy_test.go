@@ -90,7 +90,7 @@ func readmeCommands(readme, prefix string) (commands []string) {
 func TestWorkloadModulesAndSecrets(t *testing.T) {
 	t.Parallel()
 	placed := func(split bool, all ...ModuleRequirements) (lines []string) {
-		for _, w := range planLayout(testDeployOptions(t, "shop", all), dockerBuild{}, split).Workloads {
+		for _, w := range planLayout(testDeployOptions(t, "shop", all), dockerBuildInfo{}, split).Workloads {
 			line := w.Name + " " + w.Modules + ":"
 			for _, s := range w.Secrets {
 				line += " " + s.Name
@@ -114,7 +114,7 @@ func TestSplitLayoutFollowsApart(t *testing.T) {
 	t.Parallel()
 	all := []ModuleRequirements{{Name: "gateway"}, {Name: "registry"}, {Name: "blog"}, {Name: "user", HasDatabase: true}, {Name: "pay"}, {Name: "cart"}}
 	var got []string
-	for _, w := range planLayout(testDeployOptions(t, "shop", all, "user,pay", "cart"), dockerBuild{}, true).Workloads {
+	for _, w := range planLayout(testDeployOptions(t, "shop", all, "user,pay", "cart"), dockerBuildInfo{}, true).Workloads {
 		got = append(got, fmt.Sprint(w.Name, " ", w.Modules, " database=", w.HasDatabase))
 	}
 	require.Equal(t, []string{"shop-gateway blog,gateway,registry database=false", "shop-cart cart database=false", "shop-pay pay,user database=true"}, got)
@@ -140,7 +140,7 @@ func TestPoolsFitTheServer(t *testing.T) {
 	for n := 1; n <= 8; n++ {
 		all = append(all, ModuleRequirements{Name: fmt.Sprint("m", n), HasDatabase: true})
 		for _, split := range []bool{false, true} {
-			l := planLayout(testDeployOptions(t, "", all), dockerBuild{}, split)
+			l := planLayout(testDeployOptions(t, "", all), dockerBuildInfo{}, split)
 			require.GreaterOrEqual(t, l.PoolSize, 2)
 			require.Equal(t, split && n > 3, l.PostgresMaxConnections() > 0)
 			require.LessOrEqual(t, len(l.Workloads)*9*(l.PoolSize+1), max(l.PostgresMaxConnections(), 100)-3)
@@ -187,32 +187,32 @@ func TestReadDockerBuild(t *testing.T) {
 	t.Parallel()
 	for name, row := range map[string]struct {
 		mod, list, built, dir string
-		want                  dockerBuild
+		want                  dockerBuildInfo
 		ignored               string
 	}{
 		"a private repository": {
 			"go 1.27.2\nreplace holon => git.example.com/holon v1.0.0", "main.go", "example.com/shop", "deploy",
-			dockerBuild{GoVersion: "1.27", MainPackage: ".", OutputDir: "deploy", ProgramDir: "..", UnreachableModule: "holon"}, "deploy/secrets",
+			dockerBuildInfo{GoVersion: "1.27", MainPackage: ".", OutputDir: "deploy", ProgramDir: "..", UnreachableModule: "holon"}, "deploy/secrets",
 		},
 		"a folder beside it, and two commands": {
 			"go 1.26\nreplace holon => ../holon", "cmd/a/main.go", "example.com/shop/cmd/b", "ops/[x]",
-			dockerBuild{GoVersion: "1.26", MainPackage: "./cmd/b", OutputDir: "ops/[x]", ProgramDir: "../..", UnreachableModule: "holon"}, `ops/\[x]/secrets`,
+			dockerBuildInfo{GoVersion: "1.26", MainPackage: "./cmd/b", OutputDir: "ops/[x]", ProgramDir: "../..", UnreachableModule: "holon"}, `ops/\[x]/secrets`,
 		},
 		"a folder in it, and go run main.go": {
-			"go 1.26\nreplace holon => ./third/holon", "cmd/a/main.go", "", ".", dockerBuild{GoVersion: "1.26", MainPackage: "./cmd/a", OutputDir: ".", ProgramDir: "."}, "secrets",
+			"go 1.26\nreplace holon => ./third/holon", "cmd/a/main.go", "", ".", dockerBuildInfo{GoVersion: "1.26", MainPackage: "./cmd/a", OutputDir: ".", ProgramDir: "."}, "secrets",
 		},
 	} {
 		root := newProgramDir(t, row.list, minimalMainGo)
 		require.NoError(t, writeFile(filepath.Join(root, "cmd/b/main.go"), minimalMainGo))
 		require.NoError(t, writeFile(filepath.Join(root, "go.mod"), "module example.com/shop\n"+row.mod+"\n"))
-		got, err := readDockerBuild(DeployOptions{ProgramDir: root, OutputDir: filepath.Join(root, row.dir), MainPackage: row.built})
+		got, err := readDockerBuildInfo(DeployOptions{ProgramDir: root, OutputDir: filepath.Join(root, row.dir), MainPackage: row.built})
 		require.NoError(t, err, name)
 		require.Equal(t, row.want, got, name)
 		require.Contains(t, got.DockerignorePatterns(), row.ignored, name)
 	}
-	_, err := readDockerBuild(DeployOptions{ProgramDir: newProgramDir(t, "main.go", minimalMainGo), GoModulePath: "holon"})
+	_, err := readDockerBuildInfo(DeployOptions{ProgramDir: newProgramDir(t, "main.go", minimalMainGo), GoModulePath: "holon"})
 	require.ErrorContains(t, err, "instead: go run . new deploy")
-	_, err = readDockerBuild(DeployOptions{ProgramDir: t.TempDir()})
+	_, err = readDockerBuildInfo(DeployOptions{ProgramDir: t.TempDir()})
 	require.ErrorContains(t, err, "no go.mod here")
 }
 

@@ -11,11 +11,11 @@ import (
 	"holon/cmd/internal/develop/generate"
 )
 
-// A template module is a working module that AddModule copies under a new name. modelsDir is the folder of these modules in
-// templateFS. modelsImportPath is the prefix of their import paths, which AddModule replaces in the copy.
+// A template module is a working module that AddModule copies under a new name. moduleTemplatesDir is the folder of these modules in
+// templateFS. moduleTemplatesImportPath is the prefix of their import paths, which AddModule replaces in the copy.
 const (
-	modelsDir        = "templates/new-module/"
-	modelsImportPath = "holon/cmd/internal/develop/scaffold/" + modelsDir
+	moduleTemplatesDir        = "templates/new-module/"
+	moduleTemplatesImportPath = "holon/cmd/internal/develop/scaffold/" + moduleTemplatesDir
 )
 
 // ModuleKind selects the structure of a new module. Its value is the name of the template that AddModule copies.
@@ -50,8 +50,8 @@ func AddModule(root, name string, kind ModuleKind) (files []string, err error) {
 	if err != nil {
 		return nil, err
 	}
-	renamer := modelRenamer{modelName: string(kind), newName: name, goModule: goModule}
-	err = fs.WalkDir(templateFS, modelsDir+string(kind), func(from string, d fs.DirEntry, err error) error {
+	renamer := templateRenamer{templateName: string(kind), newName: name, goModule: goModule}
+	err = fs.WalkDir(templateFS, moduleTemplatesDir+string(kind), func(from string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
 		}
@@ -59,7 +59,7 @@ func AddModule(root, name string, kind ModuleKind) (files []string, err error) {
 		if err != nil {
 			return err
 		}
-		to := filepath.Join(root, "modules", filepath.FromSlash(renamer.replaceName(strings.TrimPrefix(from, modelsDir))))
+		to := filepath.Join(root, "modules", filepath.FromSlash(renamer.replaceName(strings.TrimPrefix(from, moduleTemplatesDir))))
 		files = append(files, to)
 		return writeFile(to, renamer.rewriteFile(string(text)))
 	})

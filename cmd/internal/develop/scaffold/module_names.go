@@ -33,7 +33,7 @@ func validateModuleName(root, name string, kind ModuleKind) error {
 			"dashes and underscores, such as invoice or gift-card", name)
 	case slices.Contains(reservedNames, pkg) || kind == ContractModule && slices.Contains(reservedNamesWithContract, pkg) || token.IsKeyword(pkg):
 		return fmt.Errorf("%q cannot be the name of a new module: holon or Go has something named %s already; choose another one", name, pkg)
-	case strings.HasPrefix(tableName(name), "holon_") || strings.HasPrefix(tableName(name), "sqlite_"):
+	case strings.HasPrefix(sqlTableName(name), "holon_") || strings.HasPrefix(sqlTableName(name), "sqlite_"):
 		return fmt.Errorf("%q cannot be the name of a new module: tables whose names begin with holon_ or sqlite_ are reserved; choose another one", name)
 	}
 	others, _ := os.ReadDir(filepath.Join(root, "modules")) // a new program has no modules folder yet
@@ -60,9 +60,9 @@ func goPackageName(name string) string { return strings.Join(splitModuleName(nam
 // module's database.
 var reservedTableNames = []string{"deliveries", "desk_changes", "events", "relays", "schedule_keepers", "schedules", "timers", "cross", "exists", "references", "values"}
 
-// tableName returns the name of a new module's SQL table. This is the plural of the module's name, or the singular if the plural is
+// sqlTableName returns the name of a new module's SQL table. This is the plural of the module's name, or the singular if the plural is
 // reserved. sqlc derives the same Go type name from either form.
-func tableName(name string) string {
+func sqlTableName(name string) string {
 	singular := strings.ReplaceAll(name, "-", "_")
 	if slices.Contains(reservedTableNames, singular+"s") {
 		return singular
@@ -78,29 +78,29 @@ func exportedGoName(name string) (camel string) {
 	return camel
 }
 
-// modelRenamer turns the files of a template module into the files of a new module. The new name takes several forms. For example,
+// templateRenamer turns the files of a template module into the files of a new module. The new name takes several forms. For example,
 // gift-card becomes giftcard in package and file names, GiftCard in exported names, and gift_card in SQL.
-type modelRenamer struct{ modelName, newName, goModule string }
+type templateRenamer struct{ templateName, newName, goModule string }
 
 // replaceName replaces the template module's name in text with the new module's name. Go identifiers and SQL table names get their own
 // spelling of the name. All matches are replaced in one pass, because the new name may contain the old name.
-func (r modelRenamer) replaceName(text string) string {
-	inGo := regexp.MustCompile(`[Pp]ackage ` + r.modelName + `|(\b|_)` + r.modelName + `(fx|_test|\.[A-Z]\w*|s?\.(go|sql)\b)`)
-	inSQL := regexp.MustCompile(`(INTO|FROM|UPDATE|TABLE) ` + r.modelName + `s|\b` + r.modelName + `s\.id\b`)
-	anywhere := regexp.MustCompile(inGo.String() + `|` + inSQL.String() + `|\b` + r.modelName + `|` + exportedGoName(r.modelName))
+func (r templateRenamer) replaceName(text string) string {
+	inGo := regexp.MustCompile(`[Pp]ackage ` + r.templateName + `|(\b|_)` + r.templateName + `(fx|_test|\.[A-Z]\w*|s?\.(go|sql)\b)`)
+	inSQL := regexp.MustCompile(`(INTO|FROM|UPDATE|TABLE) ` + r.templateName + `s|\b` + r.templateName + `s\.id\b`)
+	anywhere := regexp.MustCompile(inGo.String() + `|` + inSQL.String() + `|\b` + r.templateName + `|` + exportedGoName(r.templateName))
 	return anywhere.ReplaceAllStringFunc(text, func(found string) string {
 		to := r.newName
 		switch {
 		case inGo.MatchString(found):
 			to = goPackageName(to)
 		case inSQL.MatchString(found):
-			return strings.Replace(found, r.modelName+"s", tableName(to), 1)
+			return strings.Replace(found, r.templateName+"s", sqlTableName(to), 1)
 		}
-		return strings.NewReplacer(r.modelName, to, exportedGoName(r.modelName), exportedGoName(r.newName)).Replace(found)
+		return strings.NewReplacer(r.templateName, to, exportedGoName(r.templateName), exportedGoName(r.newName)).Replace(found)
 	})
 }
 
 // rewriteFile converts the text of a template file for the new module. It replaces the module's name and the import paths.
-func (r modelRenamer) rewriteFile(text string) string {
-	return strings.ReplaceAll(r.replaceName(text), modelsImportPath, path.Join(r.goModule, "modules")+"/")
+func (r templateRenamer) rewriteFile(text string) string {
+	return strings.ReplaceAll(r.replaceName(text), moduleTemplatesImportPath, path.Join(r.goModule, "modules")+"/")
 }

@@ -51,8 +51,8 @@ func TestAddModuleEditsModuleList(t *testing.T) {
 	}
 }
 
-// TestAddModuleReplacesModelName checks that no file of a new module still mentions the template module from which it was copied.
-func TestAddModuleReplacesModelName(t *testing.T) {
+// TestAddModuleReplacesTemplateName checks that no file of a new module still mentions the template module from which it was copied.
+func TestAddModuleReplacesTemplateName(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"it", "invoice", "gift-card", "time_window", "abcdefghijklmnopqrstuvwxyz12345678901234"} {
 		for _, kind := range []ModuleKind{PlainModule, ContractModule} {

@@ -28,18 +28,18 @@ var templateFS embed.FS
 
 // writeFile writes text to a file, and creates the file's folder if needed. It formats Go files, because replacing a name changes the
 // alignment of the code.
-func writeFile(to, text string) error {
+func writeFile(path, text string) error {
 	out := []byte(text)
-	if strings.HasSuffix(to, ".go") {
+	if strings.HasSuffix(path, ".go") {
 		var err error
 		if out, err = format.Source(out); err != nil {
-			return fmt.Errorf("format %s: %w", to, err)
+			return fmt.Errorf("format %s: %w", path, err)
 		}
 	}
-	if err := os.MkdirAll(filepath.Dir(to), 0o755); err != nil { //nolint:gosec // source code may be world-readable
+	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil { //nolint:gosec // source code may be world-readable
 		return err
 	}
-	return os.WriteFile(to, out, 0o644) //nolint:gosec // source code may be world-readable
+	return os.WriteFile(path, out, 0o644) //nolint:gosec // source code may be world-readable
 }
 
 // readGoModulePath returns the module path that root/go.mod declares.
