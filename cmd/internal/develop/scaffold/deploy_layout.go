@@ -35,10 +35,13 @@ type deployLayout struct {
 type workload struct {
 	Name, Component, File string
 	// Modules is the value of the flag --modules, or empty to run all modules. Peers is the value of the flag --join.
-	Modules, Peers                       string
-	Replicas                             int
-	HasGateway, HasRegistry, HasDatabase bool
-	Secrets                              []secretFile
+	Modules, Peers          string
+	Replicas                int
+	HasGateway, HasDatabase bool
+	// ServesRegistry is true if the workload runs the registry, or the gateway that has the registry's routes. Both check the setting
+	// registry.anonymous_read.
+	ServesRegistry bool
+	Secrets        []secretFile
 }
 
 // secretFile is a secret that is mounted into a container as a file. The environment variable named by Variable holds the file's path.
@@ -72,7 +75,8 @@ func planLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayout {
 	components, databaseWorkloads := newDNSLabelSet("peers"), 0
 	for _, group := range d.workloadGroups(split) {
 		w := workload{Name: l.Name, Component: "all", File: "deployment.yaml", Peers: l.Name + "-peers", Replicas: 3, Secrets: []secretFile{cluster}}
-		w.HasGateway, w.HasRegistry = slices.Contains(group, "gateway"), slices.Contains(group, "registry")
+		w.HasGateway = slices.Contains(group, "gateway")
+		w.ServesRegistry = slices.Contains(group, "registry") || w.HasGateway && slices.Contains(slices.Concat(d.SplitGroups...), "registry")
 		if split {
 			w.Component, w.Modules, w.Replicas = components.allocate(moduleGroupName(group)), strings.Join(group, ","), 2
 			w.Name, w.File = l.Name+"-"+w.Component, "deployment-"+w.Component+".yaml"
