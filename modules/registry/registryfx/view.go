@@ -110,7 +110,7 @@ func moduleHealth(state string, since time.Time) registry.Health {
 	}
 	reason := "it is " + state
 	if state == cluster.Failing.String() {
-		reason = "its own health check fails: run holon health on its node for details"
+		reason = "its own health check fails"
 	}
 	return registry.Health{Status: registry.Failing, Reason: reason, Since: since}
 }
