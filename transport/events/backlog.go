@@ -115,7 +115,8 @@ func (c *backlogCounter) warnOfUnknownSubscribers() {
 	}
 }
 
-// errBacklogAdvice is a cause and not a hint, so that the operator sees it and the client does not.
+// errBacklogAdvice is a cause and not a hint, so that no client sees it. Only code in the refusing module gets the cause,
+// because a call from another module returns the error without it.
 var errBacklogAdvice = errors.New("see which subscriber they wait for: holon events ls --state retrying, or --state waiting")
 
 func backlogFullError(format string, args ...any) error {

@@ -99,16 +99,14 @@ func (fr *failureReporter) write(w http.ResponseWriter, r *http.Request, err err
 }
 
 // unavailableError returns the 503 for a request that reached no instance. lastErr is the error of the last attempt, or nil if there
-// was no instance to try. Advice for the operator goes into the error's cause, which the client does not see.
+// was no instance to try.
 func (fr *failureReporter) unavailableError(lastErr error) error {
 	detail := fr.service.noInstanceReason()
 	switch {
 	case lastErr != nil:
 		detail = "none of its instances can be reached: " + connectFailureReason(lastErr)
 	case fr.route.ToHandler && detail == reasonNoInstance:
-		return status.New(status.Unavailable, "service_unavailable", "no node runs module %s", fr.route.Service).
-			With(status.DetailRetryAfter, "1").
-			WithCause(fmt.Errorf("holon why-not-ready %s prints the command that starts one", fr.route.Service))
+		return status.New(status.Unavailable, "service_unavailable", "no node runs module %s", fr.route.Service).With(status.DetailRetryAfter, "1")
 	case fr.route.Service != "" && detail == reasonNoInstance:
 		detail += " (none is registered under the route's service)"
 	}
