@@ -6,8 +6,8 @@
 // of method_options.go and type_names.go. write_code.go renders that model as Go code, and generate.go compares the code with the
 // files on disk.
 //
-// [Check] compares the files byte for byte, including their comments. So any change to the generated text makes the build of every
-// existing program fail until its files are generated again.
+// [Check] compares the files byte for byte, including their comments. So any change to the generated text makes `make build` fail in
+// every existing program, until its files are generated again.
 package generate
 
 import (

@@ -29,8 +29,8 @@ type payment struct {
 	Amount  int64  `json:"amount"`
 }
 
-// paidTopic uses the payment's ID as the key. Events that change the same account therefore have different keys, and may be handled
-// concurrently.
+// paidTopic uses the payment's ID as the key. Events that change the same account therefore have different keys, so holon cannot
+// tell that they conflict, and may handle them concurrently.
 var paidTopic = contract.Topic[payment]{Name: "ledger.paid", Schema: 1,
 	Key: func(p payment) string { return p.ID }, Version: func(payment) int64 { return 1 }}
 

@@ -29,7 +29,7 @@ type Service interface {
 	// ListTags returns the 100 most used tags.
 	//holon:idempotent
 	ListTags(ctx context.Context, r Empty) (Tags, error)
-	// ListComments returns the comments of an article, the oldest first.
+	// ListComments returns up to 1,000 comments of an article, the oldest first.
 	//holon:idempotent
 	ListComments(ctx context.Context, r Ref) (Comments, error)
 	AddComment(ctx context.Context, r NewComment) (Comment, error)
