@@ -38,7 +38,6 @@ func TestBacklogIsFull(t *testing.T) {
 		require.Equal(t, "event_backlog_full", refusal.Reason)
 		require.Equal(t, "module shop refuses writes: 3 of its deliveries are waiting (delivery.max_backlog)", refusal.Message)
 		require.Equal(t, "5", refusal.Details[status.DetailRetryAfter])
-		require.ErrorContains(t, refusal, "holon events ls")
 		require.Empty(t, refusal.Details[status.DetailHint], "the client must not get an operator's command")
 
 		// A handler may still publish, because that is how a backlog shrinks.

@@ -2,7 +2,6 @@ package events
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"log/slog"
 	"slices"
@@ -115,10 +114,6 @@ func (c *backlogCounter) warnOfUnknownSubscribers() {
 	}
 }
 
-// errBacklogAdvice is a cause and not a hint, so that no client sees it. Only code in the refusing module gets the cause,
-// because a call from another module returns the error without it.
-var errBacklogAdvice = errors.New("see which subscriber they wait for: holon events ls --state retrying, or --state waiting")
-
 func backlogFullError(format string, args ...any) error {
-	return status.New(status.Unavailable, "event_backlog_full", format, args...).With(status.DetailRetryAfter, "5").WithCause(errBacklogAdvice)
+	return status.New(status.Unavailable, "event_backlog_full", format, args...).With(status.DetailRetryAfter, "5")
 }
