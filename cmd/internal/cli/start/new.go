@@ -153,7 +153,8 @@ func describeModulesForDeploy(e program.Environment) ([]scaffold.ModuleRequireme
 	}
 	var all []scaffold.ModuleRequirements
 	for _, m := range e.Program.Modules {
-		d := scaffold.ModuleRequirements{Name: m.Name, HasDatabase: slices.Contains(storing, m.Name), SecretVariables: make(map[string]string)}
+		d := scaffold.ModuleRequirements{Name: m.Name, HasDatabase: slices.Contains(storing, m.Name), HasSurface: m.Surface != nil,
+			SecretVariables: make(map[string]string)}
 		for _, entry := range s.Entries() {
 			if entry.Secret && !entry.Optional && entry.Env != "" && strings.HasPrefix(entry.Key, m.Name+".") {
 				d.SecretVariables[entry.Key] = entry.Env

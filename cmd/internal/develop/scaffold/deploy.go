@@ -46,6 +46,9 @@ type ModuleRequirements struct {
 	// HasRequiredSettings is true if the module's default settings are invalid. Every node validates the settings of all modules, so
 	// every node then needs this module's secrets.
 	HasRequiredSettings bool
+	// HasSurface is true if the module has typed routes. They run on the gateway's node and may read the module's settings, so the
+	// gateway needs this module's secrets too.
+	HasSurface bool
 }
 
 // WriteDeployFiles writes a Dockerfile, compose files, Kubernetes manifests and a README with the next steps. It returns the README's

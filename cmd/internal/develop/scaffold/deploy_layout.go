@@ -86,7 +86,7 @@ func planLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayout {
 			databaseWorkloads++
 		}
 		for _, m := range d.Modules {
-			if m.HasRequiredSettings || slices.Contains(group, m.Name) {
+			if m.HasRequiredSettings || m.HasSurface && w.HasGateway || slices.Contains(group, m.Name) {
 				w.Secrets = append(w.Secrets, secretsByModule[m.Name]...)
 			}
 		}

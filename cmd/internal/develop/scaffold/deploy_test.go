@@ -108,6 +108,11 @@ func TestWorkloadModulesAndSecrets(t *testing.T) {
 	}, placed(true, all...))
 	all[1].HasRequiredSettings = true
 	require.Equal(t, []string{"shop-pay pay: cluster-secret database pay-key", "shop-registry registry: cluster-secret pay-key"}, placed(true, all[:2]...))
+
+	all[1].HasRequiredSettings, all[1].HasSurface = false, true
+	require.Equal(t, []string{
+		"shop-gateway gateway,registry: cluster-secret pay-key", "shop-blog blog: cluster-secret", "shop-pay pay: cluster-secret database pay-key",
+	}, placed(true, all...), "the routes of pay run on the gateway")
 }
 
 func TestSplitLayoutFollowsApart(t *testing.T) {
