@@ -63,7 +63,7 @@ func (d *demoProcess) dir() string {
 // console returns a client of the demo's console that may send commands.
 func (d *demoProcess) console() *apiClient {
 	d.t.Helper()
-	_, after, _ := strings.Cut(d.AwaitOutput("console, good for"), "console, good for")
+	_, after, _ := strings.Cut(d.AwaitOutput("console, valid for"), "console, valid for")
 	address := parseConsoleURL(d.t, after)
 	in, err := url.ParseQuery(address.Fragment)
 	require.NoError(d.t, err)
