@@ -157,8 +157,10 @@ func addHintToCallError(err error) error {
 type moduleClientConnector struct {
 	env    program.Environment
 	finder cmdutil.NodeFinder
-	// flagHolder is a command that never runs. It only holds the flags that select a node, such as --admin. Keeping these flags apart
-	// prevents a custom flag such as --name from being read as a setting.
+	// flagHolder is a command that never runs, and only holds the flags that select a node, such as --admin.
+	//
+	// These flags are kept apart from the custom command's own flags. Otherwise a custom flag such as --name would be read as the node
+	// setting of the same name.
 	flagHolder cobra.Command
 }
 
@@ -168,8 +170,8 @@ func newModuleClientConnector(e program.Environment) *moduleClientConnector {
 	return c
 }
 
-// connect finds a running node, and creates a module client that calls through that node. client must point to a variable of the
-// client's interface type, which connect sets.
+// connect finds a running node, and creates a module client that sends its calls through that node. The result is stored in *client,
+// so the argument must be a pointer to a variable of the client's interface type.
 func (c *moduleClientConnector) connect(ctx context.Context, client any) error {
 	log := slog.New(slog.DiscardHandler)
 	calls, err := rpc.New(rpc.Params{Log: log, Metrics: prometheus.NewRegistry()})
@@ -190,8 +192,8 @@ func (c *moduleClientConnector) connect(ctx context.Context, client any) error {
 	return nil
 }
 
-// injectModuleClient uses dependency injection to set the variable that client points to. It tries each module until one provides a value
-// of that type, and reports whether any module did.
+// injectModuleClient builds a module's client with dependency injection, and stores it in *client. It tries each module until one
+// provides a value of the right type, and reports whether any module did.
 func injectModuleClient(allModules []modules.Module, baseOptions fx.Option, client any) bool {
 	for _, m := range allModules {
 		part, err := modules.Part(allModules, string(contract.Node), contract.Node, []string{m.Name}, fx.Populate(client))

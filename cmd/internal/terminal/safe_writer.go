@@ -17,8 +17,8 @@ type SafeWriter struct {
 	// Colours allows ANSI colour sequences, by leaving the character ESC unescaped. Set it only if ESC has already been removed from
 	// the untrusted parts of the text.
 	Colours bool
-	// Program replaces "holon" in the commands that the output suggests. Leave it empty if the output is user data, which must not be
-	// changed.
+	// Program is the program's name, which replaces "holon" in the commands that the output suggests. Leave it empty if the output is
+	// user data, which must not be changed.
 	Program string
 	// partialRune holds an incomplete UTF-8 sequence until the next Write.
 	partialRune []byte

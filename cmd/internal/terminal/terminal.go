@@ -24,7 +24,7 @@ func EnableSingleKeyInput(in io.Reader) (restore func(), err error) {
 	if !ok || !IsTerminal(f) {
 		return func() {}, nil
 	}
-	// These signals would stop a background command that reads or configures the terminal.
+	// Ignore the signals that would suspend this process if it reads or configures the terminal while in the background.
 	signal.Ignore(syscall.SIGTTIN, syscall.SIGTTOU)
 	before, err := unix.IoctlGetTermios(int(f.Fd()), getTermios)
 	if err != nil {

@@ -27,7 +27,7 @@ type ClusterClient struct {
 	Cmd    *cobra.Command
 	Env    program.Environment
 	Finder *NodeFinder
-	// FoundNodes are the nodes that Finder returned last, which the client connects to directly. The list is never empty.
+	// FoundNodes are the running nodes from the latest search. The client connects to them directly. The list is never empty.
 	FoundNodes []admin.Client
 }
 
@@ -92,8 +92,10 @@ type NodeResponse[T any] struct {
 	Err   error
 }
 
-// SendToAllNodes calls send concurrently for every node of the cluster, and returns the responses sorted by node name. Nodes that
-// finder finds are contacted directly. The first of them is the proxy for all other nodes, so send must put prefix before its path.
+// SendToAllNodes sends a request to every node of the cluster concurrently, and returns the responses sorted by node name.
+//
+// The callback send makes the request for one node. A node that the finder cannot reach directly is reached through the first found
+// node, as a proxy. For that to work, the callback must begin its URL path with the given prefix.
 func SendToAllNodes[T any](c *cobra.Command, e program.Environment, finder *NodeFinder, send func(n admin.Client, prefix string, reply *T) error) ([]NodeResponse[T], error) {
 	found, err := finder.FindAll(c, e, true)
 	if err != nil {

@@ -74,8 +74,8 @@ func ArgsFromUsage(c *cobra.Command, args []string) error {
 	return ArgsMatching(usage)(c, args)
 }
 
-// ArgsMatching returns a check of the number of arguments, derived from their names. For example, "FROM [TO...]" requires at least one
-// argument.
+// ArgsMatching returns a validator that checks the number of a command's arguments against a usage text. For example, "FROM [TO...]"
+// requires at least one argument.
 func ArgsMatching(usage string) cobra.PositionalArgs {
 	names := strings.Fields(usage)
 	required, _, _ := strings.Cut(usage, "[")
@@ -91,8 +91,10 @@ func ArgsMatching(usage string) cobra.PositionalArgs {
 	}
 }
 
-// WithVerbatimOutput turns off the renaming in c's output, and returns c. Control characters are still escaped. By default, "holon" in the
-// output is replaced with the program's name. That would corrupt user data such as payloads, names and settings.
+// WithVerbatimOutput makes the command c print the word "holon" unchanged, and returns c. Control characters are still escaped.
+//
+// By default, "holon" in the output is replaced with the program's name. That would corrupt user data such as payloads, names and
+// settings.
 func WithVerbatimOutput(e program.Environment, c *cobra.Command) *cobra.Command {
 	c.SetOut(&terminal.SafeWriter{To: e.Out})
 	return c

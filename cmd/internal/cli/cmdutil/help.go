@@ -33,8 +33,10 @@ func AddSubcommands(parent *cobra.Command, subcommands ...*cobra.Command) {
 	}
 }
 
-// SortSubcommands puts c.Commands() into the order of the help, until the next subcommand is added. Cobra sorts by name, and its switch
-// for that is global: it would also affect a program that imports holon and has cobra commands of its own.
+// SortSubcommands sorts the subcommands of c as the help should list them. Adding another subcommand undoes the sorting.
+//
+// Cobra sorts by name by default. Turning that off is a global setting, which would also affect other cobra commands in a program that
+// imports holon.
 func SortSubcommands(c *cobra.Command) {
 	position := func(child *cobra.Command) int {
 		return strings.LastIndex(c.Annotations[commandOrderKey], " "+child.Name()+" ")
@@ -102,9 +104,9 @@ func PrintHelp(c *cobra.Command, _ []string) {
 }
 
 // wrapText wraps help text at [HelpWidth] columns. It treats three kinds of lines differently:
-//   - Prose is refilled up to the end of its paragraph.
+//   - Prose is rewrapped as a whole paragraph.
 //   - An indented line with two columns continues in its right column.
-//   - Any other indented line gets continuation at each break, such as the backslash that a shell command needs.
+//   - Any other indented line gets the continuation string at each break, such as a backslash for a shell command.
 func wrapText(text, continuation string) string {
 	isProse := func(line string) bool { return !notProseLine.MatchString(line) }
 	var wrapped []string

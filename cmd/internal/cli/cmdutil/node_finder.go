@@ -20,7 +20,8 @@ import (
 // NodeFinder finds the running node that a command is sent to. It holds the values of --admin and --node.
 type NodeFinder struct {
 	AdminAddr, NodeName string
-	// AnyNode lets Post choose freely among several running nodes. Set it for requests that any node can forward to the right module.
+	// AnyNode lets [NodeFinder.Post] pick any running node, instead of failing if there are several. Set it for requests that any node
+	// can forward to the right module.
 	AnyNode bool
 	// Modules optionally lists modules that the command is about. If several nodes run, Find prefers a node with one of these modules.
 	Modules []string
@@ -38,8 +39,10 @@ func (f *NodeFinder) AddFlags(c *cobra.Command, visibleFlags ...string) {
 	AddSettingFlags(c, append(visibleFlags, "data-dir")...)
 }
 
-// Find returns the node that a command should be sent to. A node named by a flag comes first, then one named by the environment, then
-// the running nodes of the data dir. If that leaves several nodes, Find returns the first if readOnly is set, and an error otherwise.
+// Find returns the node that a command should be sent to. It looks at the flags first, then at the environment variables, and then for
+// running nodes in the data dir.
+//
+// If several nodes qualify, a read-only command gets the first node, and any other command gets an error.
 func (f *NodeFinder) Find(c *cobra.Command, e program.Environment, readOnly bool) (admin.Client, error) {
 	all, err := f.FindAll(c, e, readOnly)
 	if err != nil {
@@ -127,7 +130,7 @@ func (f *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDi
 	return nil, exit.Errorf(next, "no node %q runs in %s", f.NodeName, dataDir)
 }
 
-// Get finds a node, and reads a path of its admin port into reply. It returns the node.
+// Get finds a node, sends a GET request to its admin port, and decodes the response into reply. It returns the node.
 func (f *NodeFinder) Get(c *cobra.Command, e program.Environment, path string, reply any) (admin.Client, error) {
 	n, err := f.Find(c, e, true)
 	if err != nil {

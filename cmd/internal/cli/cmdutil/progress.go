@@ -16,8 +16,8 @@ type ProgressPrinter struct {
 	out        io.Writer
 	onTerminal bool
 	status     string
-	// statusCount counts the calls of SetStatus. printEvery thins out the status lines if the output is not a terminal: 5 prints every
-	// fifth line.
+	// statusCount counts the calls of SetStatus. printEvery applies if the output is not a terminal: a value of 5 prints only every
+	// fifth status.
 	statusCount, printEvery int
 }
 

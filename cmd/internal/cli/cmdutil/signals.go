@@ -16,8 +16,8 @@ func CancelOnInterrupt(ctx context.Context) (context.Context, context.CancelFunc
 	return ctx, stop
 }
 
-// OnExitSignal handles the signals that end `holon demo` and `holon chaos`, until stop is called. Each signal calls shutDown. abort is
-// called too after a second signal, after SIGHUP, or when the output pipe is closed.
+// OnExitSignal handles the signals that end `holon demo` and `holon chaos`. Every such signal calls shutDown(). A second signal,
+// SIGHUP or a closed output pipe also calls abort(). The returned function ends the handling.
 func OnExitSignal(shutDown, abort func()) (stop func()) {
 	signals, done, ended := make(chan os.Signal, 4), make(chan struct{}), make(chan struct{})
 	signal.Notify(signals, os.Interrupt, syscall.SIGTERM, syscall.SIGPIPE)

@@ -7,8 +7,8 @@ import (
 	"holon/transport/contract"
 )
 
-// WatchedTopics returns the topics whose events a module watches, which means that it receives them live and without storage. The
-// first list is received by every node that runs the module. The second is received by the module's HTTP routes on every gateway.
+// WatchedTopics returns the topics whose events a module receives live, without storage. The first list has the topics received on
+// every node that runs the module. The second has the topics that the module's HTTP routes receive on every gateway.
 func WatchedTopics(m modules.Module) (onModuleNodes, onGateways []string) {
 	if m.Surface != nil {
 		onGateways = TopicNames(m.SurfaceWatches)

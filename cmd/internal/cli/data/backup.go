@@ -176,7 +176,8 @@ func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 	if len(names) == 0 {
 		return "", ""
 	}
-	// The host may be the folder of a Unix socket, and the database name may contain a colon.
+	// Split the address with a regular expression, because the host may be a Unix socket's folder, and the database name may contain a
+	// colon.
 	if at := postgresAddressPattern.FindStringSubmatch(server); at != nil {
 		server = fmt.Sprintf("-h %s -p %s -d %s", terminal.ShellQuote(at[1]), at[2], terminal.ShellQuote(at[3]))
 	}

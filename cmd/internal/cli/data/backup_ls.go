@@ -13,14 +13,15 @@ import (
 	"holon/modules/storage/backup"
 )
 
-// backupListRow is one row of `holon backup ls`. A generation is a full copy of a node's databases, and the changes after it.
+// backupListRow is one row of `holon backup ls`. It describes one full copy of a node's databases, together with the changes backed up
+// after that copy.
 type backupListRow struct {
 	ID      archive.ID `json:"id"`
 	Node    string     `json:"node"`
 	Address string     `json:"address"`
 	Release string     `json:"release,omitempty"`
 	archive.RestorableRange
-	// Current is true if no later generation of the same data has replaced this one.
+	// Current is true if this row is the latest full copy of its data, so that no later copy has replaced it.
 	Current bool `json:"current"`
 	// Replicas maps each module to the URL from which the tool Litestream can restore its database. Left maps each module that has
 	// moved to another node to that node's name.
@@ -72,7 +73,8 @@ func listOneTimeBackup(b *backupReader, output terminal.OutputFormat) error {
 	return writeDatabaseTable(b.cmd.OutOrStdout(), m)
 }
 
-// listContinuousBackup prints a table of the generations in a continuous backup. It then prints a restore command for each node's data.
+// listContinuousBackup prints a table of a continuous backup, with one row for each full copy of a node's databases. It then prints a
+// restore command for each node's data.
 func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 	s, err := b.openCatalog()
 	if err != nil {

@@ -66,7 +66,7 @@ func writeVerifiedBackup(w io.Writer, from string, c *archive.RestorePoint, m ba
 }
 
 // writeRestorePoint prints the moment to which a continuous backup is restored, compared with the time that the user requested. It
-// also names the modules that ran on other nodes at that moment. It prints nothing if c is nil.
+// also names the modules that ran on other nodes at that moment. It prints nothing for a nil restore point.
 func writeRestorePoint(w io.Writer, c *archive.RestorePoint, requested time.Time) {
 	if c == nil {
 		return

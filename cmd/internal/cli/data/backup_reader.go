@@ -44,7 +44,7 @@ import (
 type backupReader struct {
 	cmd      *cobra.Command
 	settings *settings.Settings
-	// from, at and only hold the flags --from, --at and --only. --from defaults to the setting backup.to, and --only defaults to all
+	// These three fields hold the flags --from, --at and --only. --from defaults to the setting backup.to, and --only defaults to all
 	// modules.
 	from        string
 	at          restoreTimeFlag
@@ -52,7 +52,8 @@ type backupReader struct {
 	openTargets []*target.Target
 }
 
-// withBackupReader adds --from and the data dir flags to c. When c runs, it loads the settings into b, calls run, and closes b.
+// withBackupReader sets up the command c to read a backup through b. It adds --from and the data dir flags. When the command runs, it
+// loads the settings, calls the function run, and closes the reader.
 func withBackupReader(e program.Environment, c *cobra.Command, b *backupReader, run func() error) *cobra.Command {
 	c.Args = cmdutil.ArgsFromUsage
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
@@ -126,19 +127,19 @@ func (b *backupReader) checkAtFlagUnset() error {
 type backupCatalog struct {
 	*archive.Catalog
 	address string
-	// ownGenerations lists the generations that were made from the local data dir. It is empty if --from is set.
+	// ownGenerations identifies the full copies in the backup that were made from the local data dir. It is empty if --from is set.
 	ownGenerations []archive.ID
 	// skippedNodes are the nodes whose backups findBackupHistories has ignored, because they do not belong to the local data dir. It is
 	// empty if --from is set.
 	skippedNodes []string
 }
 
-// isFromLocalDataDir reports whether the history h was made from the local data dir.
+// isFromLocalDataDir reports whether the series of backups h was made from the local data dir.
 func (s *backupCatalog) isFromLocalDataDir(h *archive.History) bool {
 	return slices.ContainsFunc(h.Generations, func(g *archive.Generation) bool { return slices.Contains(s.ownGenerations, g.ID) })
 }
 
-// openCatalog opens the continuous backup, and lists its generations.
+// openCatalog opens the continuous backup, and lists the full copies of databases that it holds.
 func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	t, err := b.openBackupStorage(b.from)
 	if err != nil {
@@ -162,8 +163,8 @@ func (b *backupReader) openCatalog() (*backupCatalog, error) {
 	return s, nil
 }
 
-// findBackupHistories returns the histories that match the flags, or an error if there are none. A history is a series of generations of
-// the same data, each continuing the previous one.
+// findBackupHistories returns the backup histories that match the flags, or an error if there are none. A history is the series of
+// backups of one node's data over time.
 //
 // Without --from, it considers only the nodes that have backed up the local data dir. If there are none, it uses the node name in the
 // settings.
@@ -231,7 +232,8 @@ func (b *backupReader) selectBackupToRestore(replace bool) (*archive.RestorePoin
 	return point, nil
 }
 
-// chooseRestorePoint returns the latest moment to which h can be restored. If --at is set, that moment is no later than --at.
+// chooseRestorePoint returns the latest moment to which the series of backups h can be restored. If --at is set, that moment is no
+// later than --at.
 func (b *backupReader) chooseRestorePoint(h *archive.History) (*archive.RestorePoint, error) {
 	point, err := h.FindRestorePoint(b.cmd.Context(), b.at.Time)
 	// Reject an --at in the future, which is probably a typo or in the wrong time zone.
@@ -244,8 +246,8 @@ func (b *backupReader) chooseRestorePoint(h *archive.History) (*archive.RestoreP
 	return point, b.explainError(err, nil)
 }
 
-// verify checks all files of a backup, and then calls use with the folder that holds them. A continuous backup is first downloaded to
-// a temporary folder, which is removed afterwards.
+// verify checks all files of a backup, and then passes their folder to the callback. A continuous backup is first downloaded to a
+// temporary folder, which is removed afterwards.
 func (b *backupReader) verify(point *archive.RestorePoint, use func(folder string, m backup.Manifest) error) error {
 	if point == nil {
 		m, err := backup.Verify(b.cmd.Context(), b.from)
@@ -357,8 +359,8 @@ func (b *backupReader) suggestedCommandLine(from string, at time.Time) string {
 // secret.
 var repeatedHiddenFlags = []string{"backup-s3-endpoint", "backup-s3-region", "backup-s3-insecure", "ca-file"}
 
-// describeBackupHistory summarizes a history in one line: its node, modules, size and time range. The line helps the operator to choose
-// which one to restore.
+// describeBackupHistory summarizes a series of backups in one line: its node, modules, size and time range. The line helps the
+// operator to choose which series to restore.
 func (b *backupReader) describeBackupHistory(h *archive.History) string {
 	head := h.NewestGeneration()
 	span, err := head.RestorableRange(b.cmd.Context())
@@ -380,15 +382,15 @@ func (b *backupReader) describeBackupHistory(h *archive.History) string {
 const sameNodeNameAdvice = "A node that starts on an empty disk begins a backup of its own, under the same name. After a loss, choose the backup that ends at the loss.\n" +
 	"    It is usually the older and larger one. The other is never deleted automatically: delete its generations yourself when you are sure."
 
-// hasDuplicateNodeName reports whether any other history in all was written under the same node name as h.
+// hasDuplicateNodeName reports whether another series of backups in the list has the same node name as h.
 func hasDuplicateNodeName(h *archive.History, all []*archive.History) bool {
 	return slices.ContainsFunc(all, func(other *archive.History) bool {
 		return other != h && other.NewestGeneration().ID.Node() == h.NewestGeneration().ID.Node()
 	})
 }
 
-// uniqueBackupAddress returns a value for --from that selects h and no other history in all. It prefers the short address of h's node. If
-// that is ambiguous, it returns the address of h's newest generation.
+// uniqueBackupAddress returns a value for --from that selects only h among the given series of backups. It prefers the short address,
+// which ends in the node's name. If that is ambiguous, it returns the address of the newest full copy in h.
 func uniqueBackupAddress(h *archive.History, all []*archive.History) string {
 	address := h.NewestGeneration().Address()
 	if hasDuplicateNodeName(h, all) || !strings.HasSuffix(address, string(h.NewestGeneration().ID)) {
@@ -397,7 +399,7 @@ func uniqueBackupAddress(h *archive.History, all []*archive.History) string {
 	return strings.TrimSuffix(address, "/"+path.Base(address))
 }
 
-// describeModules lists the modules in the generation g, such as "order (moved to b), user".
+// describeModules lists the modules whose databases are in the backup g, such as "order (moved to b), user".
 func describeModules(g *archive.Generation, departures map[string]archive.Departure) string {
 	names := g.Modules()
 	for i, module := range names {
@@ -410,11 +412,11 @@ func describeModules(g *archive.Generation, departures map[string]archive.Depart
 
 var errInterrupted = exit.Errorf("", "the command was interrupted, and has removed its temporary copy of the data")
 
-// runInterruptible runs work so that it can delete its temporary files if the user interrupts the command. Ctrl-C, SIGTERM and a
-// closed terminal cancel work's context instead of ending the process. A closed pipe is ignored.
+// runInterruptible runs a function that must delete its temporary files even if the user interrupts the command. Ctrl-C, SIGTERM and a
+// closed terminal cancel the function's context instead of ending the process. A closed pipe is ignored.
 //
-// After a cancellation it returns errInterrupted. The exception is an error which says that the data dir has already changed: that
-// error is returned as it is.
+// If the function fails after a cancellation, the result is errInterrupted. Only an error which says that the data dir has already
+// changed is returned as it is.
 func runInterruptible(ctx context.Context, work func(context.Context) error) error {
 	ctx, stop := cmdutil.CancelOnInterrupt(ctx)
 	defer stop()

@@ -93,7 +93,7 @@ func (v *verifyCommand) run() error {
 	return v.reportResults(outcomes)
 }
 
-// verifyBackup verifies one backup, and appends the result to v.results. h is nil unless the backup is continuous.
+// verifyBackup verifies one backup, and appends the result to v.results. The argument h is set only for a continuous backup.
 func (v *verifyCommand) verifyBackup(address string, h *archive.History) (err error) {
 	b, result := &v.reader, verifyResult{Address: address}
 	defer func() {

@@ -36,8 +36,8 @@ type dbCopyCommand struct {
 	checkOnly bool
 	output    terminal.OutputFormat
 
-	// dir is the data dir with the SQLite files, and url is the address of the PostgreSQL database. Either can be the source. server
-	// is url in parsed form.
+	// dir is the data dir with the SQLite files, and url is the address of the PostgreSQL database. Either can be the source. The
+	// field server holds the parsed address.
 	dir, url string
 	server   postgres.Config
 }
@@ -84,7 +84,8 @@ func newDBCopyCommand(e program.Environment) *cobra.Command {
 // addresses too, such as "user:x@db". If these were taken for folder names, error messages would reveal the password.
 var isDatabaseAddress = regexp.MustCompile(`://|(?i:password)\s*=|(^|\s)(host|hostaddr|port|dbname|user|service)\s*=|^(postgres(ql)?:/)?[^/]*:.*@`).MatchString
 
-// parseSourceAndDestination checks that exactly one of --from and --to is a database, and sets dir, url and server.
+// parseSourceAndDestination checks that exactly one of --from and --to is a database address. It stores that address and the data dir
+// in cp.
 func (cp *dbCopyCommand) parseSourceAndDestination(c *cobra.Command) (err error) {
 	switch {
 	case cp.from == "" || cp.to == "":
@@ -179,11 +180,11 @@ func (cp *dbCopyCommand) noDataError(modules []string) error {
 	return exit.Errorf("check --from", "%s has no data of %s", from, cmp.Or(strings.Join(modules, ", "), "any module"))
 }
 
-// checkModules checks that all columns of all modules can be copied, and returns one error that names every column that cannot.
-// Checking first avoids copying only some of the modules.
+// checkModules checks that every column of the modules' tables can be copied. One error names all columns that cannot. Checking first
+// avoids copying only some of the modules.
 //
-// Without --check, most other errors are ignored here. The copy runs pending migrations, which may fix such an error, and reports it
-// otherwise. A cancellation or an unreachable server is always returned.
+// With --check, any other error is returned too. Without it, only a cancellation or an unreachable server is. The other errors are
+// left to the copy, whose schema migrations may fix them.
 func (cp *dbCopyCommand) checkModules(ctx context.Context, check func(context.Context, string) (move.Result, error), modules []string, s *settings.Settings) (
 	checked []move.Result, err error) {
 	var incompatible []error

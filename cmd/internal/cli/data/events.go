@@ -57,7 +57,7 @@ func addFilterFlags(s *admin.Selection, c *cobra.Command, e program.Environment,
 	})
 }
 
-// filterFlag is a string flag that rejects an empty value. validate may be nil.
+// filterFlag is a string flag that rejects an empty value. It can have a function that validates the value further.
 type filterFlag struct {
 	value    *string
 	validate func(string) error

@@ -55,8 +55,8 @@ func newEventsListCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-// listEvents fetches the events of the whole cluster through node n. If ownOnly is set, it fetches only n's events. It also does so if
-// the cluster-wide request fails, which older releases do not support.
+// listEvents fetches the events of the whole cluster through node n. If ownOnly is set, it fetches only that node's events. It also
+// falls back to that node's events if the cluster-wide request fails, as it does on older releases.
 func listEvents(n admin.Client, c *cobra.Command, req admin.EventsRequest, ownOnly bool) (admin.EventList, error) {
 	l := admin.EventList{Items: []admin.NodeEvent{}}
 	if !ownOnly && cmdutil.GetWithToken(n, c, "/events/cluster?"+req.Query().Encode(), &l) == nil {
@@ -79,8 +79,8 @@ func listEvents(n admin.Client, c *cobra.Command, req admin.EventsRequest, ownOn
 	return l, nil
 }
 
-// writeEvents prints the output of `holon events ls`. The table of events follows the counts of undelivered events and the state of
-// the connections to brokers. nextPage is the command that shows the next page, or "".
+// writeEvents prints the output of `holon events ls`: the counts of undelivered events, the state of the connections to brokers, and a
+// table of events. nextPage is the command that shows the next page, or "".
 func writeEvents(l admin.EventList, w io.Writer, now time.Time, programName, nextPage string) error {
 	nodesText, singleNode := "node "+strings.Join(l.RespondingNodes, ""), len(l.RespondingNodes) == 1
 	if !singleNode {
@@ -150,8 +150,8 @@ func nextPageCommand(c *cobra.Command, next string) string {
 	return line + " --before " + next
 }
 
-// formatOutletWarnings returns a warning for each outlet that cannot send or has dropped events. An outlet forwards events to an external
-// broker or webhook.
+// formatOutletWarnings returns a warning for each connection to an external broker or webhook that cannot send events, or has dropped
+// some.
 func formatOutletWarnings(outlets []admin.OutletStatus, now time.Time, programName string) string {
 	w := new(strings.Builder)
 	for _, o := range outlets {
@@ -167,8 +167,8 @@ func formatOutletWarnings(outlets []admin.OutletStatus, now time.Time, programNa
 	return w.String()
 }
 
-// writeInletStatusTable prints a table of the inlets, which receive events from an external broker or webhook. Each row has an inlet's state,
-// and its message counts since its node started.
+// writeInletStatusTable prints a table of the connections that receive events from an external broker or webhook. Each row has a
+// connection's state, and its message counts since its node started.
 func writeInletStatusTable(w io.Writer, inlets []admin.InletStatus, now time.Time) error {
 	if len(inlets) == 0 {
 		return nil

@@ -145,8 +145,7 @@ type eventChangeSender struct {
 	// a module's nodes share its stored events.
 	everyReplica bool
 
-	// EventChangeReply is the sum of all nodes' replies. Each node gives a replay its own ID, so its field Replay is a comma-separated
-	// list.
+	// EventChangeReply is the sum of all nodes' replies. Its field Replay holds the replay IDs of all nodes, separated by commas.
 	admin.EventChangeReply
 	// Missing describes the nodes and modules that the request has not reached.
 	Missing []string `json:"missing,omitempty"`
@@ -248,13 +247,14 @@ func findPublisherNodes(ctx context.Context, nodes []admin.Client, s admin.Selec
 	return publishers
 }
 
-// selectionMatchesBacklog reports whether the delivery queue b can hold events for the subscriber and topic in s.
+// selectionMatchesBacklog reports whether the delivery queue b can hold events for the subscriber and topic that the user has
+// selected.
 func selectionMatchesBacklog(s admin.Selection, b admin.BacklogStatus) bool {
 	return b.Subscriber == s.Subscriber && (s.Topic == "" || contract.TopicInfo{Name: s.Topic}.Module() == b.Module)
 }
 
-// printResult prints the outcome of ch.send, and returns sendErr, which is send's error. The text output is line, followed by a
-// warning for each node or module that was not reached. Nothing is printed if send failed before changing anything.
+// printResult prints the given result line, and a warning for each node or module that the request did not reach. It returns sendErr,
+// the error from sending the request. It prints nothing if the request failed before changing anything.
 func (ch *eventChangeSender) printResult(c *cobra.Command, output terminal.OutputFormat, line string, sendErr error) error {
 	if sendErr != nil && ch.Count == 0 {
 		return sendErr

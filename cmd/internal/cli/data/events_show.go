@@ -75,11 +75,11 @@ func findNodeWithEvent(c *cobra.Command, e program.Environment, finder *cmdutil.
 }
 
 // inletCausePrefix begins the Cause field of an event that was received from an external broker or webhook. The rest of the field
-// names the receiving inlet and the message.
+// names the connection that received it, and the message.
 const inletCausePrefix = "inlet "
 
-// writeEvent prints the event d with its deliveries and payload. cause is the earlier event that triggered d, and may be empty. hint
-// is printed if the node has withheld the payload.
+// writeEvent prints the event d with its deliveries and payload. The argument cause is the earlier event that triggered d, and may be
+// empty. The hint is printed if the node has withheld the payload.
 func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hint string, now time.Time) error {
 	t := terminal.NewTable()
 	t.Row("event", d.ID)

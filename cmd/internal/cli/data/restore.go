@@ -30,8 +30,8 @@ import (
 // restoreCommand holds the flags of `holon restore`, and runs the restore or its dry run.
 type restoreCommand struct {
 	reader backupReader
-	// onlyFlagSet is true if the operator typed --only. Checking reader.only is not enough, because run also sets that field to skip
-	// modules that have moved to another node.
+	// onlyFlagSet is true if the operator typed --only. The list reader.only does not show this, because the command also fills that
+	// list itself, to skip modules that have moved to another node.
 	onlyFlagSet     bool
 	replace, dryRun bool
 	redeliver       bool
@@ -163,11 +163,11 @@ func (r *restoreCommand) restore(e program.Environment) error {
 	return nil
 }
 
-// setBackupSource fills in p with the location of the backup's files. It returns the chosen moment of a continuous backup. It returns nil
-// for a one-time backup, and when resuming an interrupted restore.
+// setBackupSource stores the location of the backup's files in the restore parameters p. It returns the chosen moment of a continuous
+// backup. It returns nil for a one-time backup, and when resuming an interrupted restore.
 //
-// review is called as soon as the backup's files are available locally, before any data is replaced. An error from review stops the
-// restore.
+// The callback review runs as soon as the backup's files are available locally, before any data is replaced. An error from it stops
+// the restore.
 func (r *restoreCommand) setBackupSource(p *backup.RestoreParams, review func(folder string, m backup.Manifest) error) (*archive.RestorePoint, error) {
 	b := &r.reader
 	if swap, ok := b.findInterruptedRestore(); ok {
@@ -234,7 +234,8 @@ func (r *restoreCommand) checkBeforeRestore(folder string, m backup.Manifest, no
 	return unrestored.subscribersAheadOfBackup(b.cmd.Context(), folder, m, b.settings.Config.Data.Dir, now), nil
 }
 
-// restoreEffectsReport is the part of the JSON output that a restore and its dry run have in common.
+// restoreEffectsReport describes the side effects of a restore, such as revoked access that becomes valid again. It is part of the
+// JSON output of both a restore and its dry run.
 type restoreEffectsReport struct {
 	Ahead      []subscriberAheadOfBackup `json:"subscribers_ahead,omitempty"`
 	Continuous *restorePointJSON         `json:"continuous,omitempty"`

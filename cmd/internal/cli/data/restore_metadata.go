@@ -20,14 +20,15 @@ import (
 // run. A restore saves it on disk, so that it can finish after a crash without reading the backup again.
 type restoreMetadata struct {
 	topology.Record
-	// Follows identifies the generations of a continuous backup from which the restored data descends. It is empty for a one-time backup.
+	// Follows identifies the full copies in a continuous backup that the restored data was built from. It is empty for a one-time
+	// backup.
 	Follows []archive.ID `json:"follows"`
 	// Named is true if the operator selected the modules with --only.
 	Named bool `json:"named,omitempty"`
 }
 
-// parseRestoreMetadata reads a backup's information about its node and cluster. For a continuous backup it reads c. For a one-time
-// backup, c is nil and it reads m.
+// parseRestoreMetadata reads a backup's information about its node and cluster. The source is the restore point c of a continuous
+// backup, or the manifest m if c is nil.
 func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata restoreMetadata, err error) {
 	if c == nil {
 		if metadata.Record, err = topology.Parse(m.Topology); m.Node != "" {
@@ -60,11 +61,11 @@ func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata 
 	return metadata, nil
 }
 
-// newMetadataWriter returns the function that runs as the last step of a restore. The function writes a restoreMetadata, given as JSON,
-// into the data dir's bookkeeping files.
+// newMetadataWriter returns the last step of a restore: a function that writes the backup's [restoreMetadata], given as JSON, into the
+// data dir. With that information, the node starts the right modules even if its flags are unchanged.
 //
-// As a result, the node starts the right modules with its old flags. Also, the next generation of its continuous backup is marked as the
-// successor of both the restored and the replaced data.
+// The function also records which backups the restored and the replaced data belong to. The node's continuous backup then continues
+// both.
 func newMetadataWriter(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
 	return func(done backup.RestoreResult, raw json.RawMessage) error {
 		var metadata restoreMetadata

@@ -23,7 +23,7 @@ import (
 )
 
 // unrestoredModules are the modules that keep their current data while others are restored from a backup. They may run on any node.
-// The methods work out how this time gap affects the events between the restored and the unrestored modules.
+// The methods find the events that are lost or repeated because the restored modules go back in time.
 type unrestoredModules struct {
 	program program.Program
 	modules []string
@@ -81,11 +81,11 @@ type subscriberAheadOfBackup struct {
 	Restored  bool `json:"restored,omitempty"`
 }
 
-// subscribersAheadOfBackup returns the subscribers that have already handled events which the backup lacks. The backup's files are in the
-// folder backupDir. The events can be counted only for a subscriber whose database is in dataDir.
+// subscribersAheadOfBackup returns the subscribers that have already handled events which the backup lacks. The backup's files are in
+// the folder backupDir. The events can be counted only for a subscriber whose database is in dataDir.
 //
-// A subscriber is left out if it is restored too and allows replays. Such a subscriber affects only its own data, which the restore
-// resets.
+// The result omits a restored subscriber to which events can safely be replayed. Such a subscriber changes only its own data, which
+// the restore resets.
 func (o unrestoredModules) subscribersAheadOfBackup(ctx context.Context, backupDir string, m backup.Manifest, dataDir string, now time.Time) (found []subscriberAheadOfBackup) {
 	for _, module := range o.program.Modules {
 		for _, s := range module.Subscribers {
@@ -114,9 +114,8 @@ func (o unrestoredModules) subscribersAheadOfBackup(ctx context.Context, backupD
 	return found
 }
 
-// countEventsAfterBackup counts the events that the subscriber has handled and the backup lacks, and stores the number in a.Events. These
-// are the events after the publisher's last event in the backup. With several publishers, counting starts at the earliest of their
-// last events.
+// countEventsAfterBackup sets a.Events to the number of events that the subscriber has handled and the backup lacks. It counts from
+// the publisher's last event in the backup. With several publishers, it counts from the earliest such event.
 func (a *subscriberAheadOfBackup) countEventsAfterBackup(ctx context.Context, backupDir, dataDir, module string) error {
 	ends := make([]string, len(a.Publishers))
 	for i, source := range a.Publishers {
@@ -136,9 +135,11 @@ func (a *subscriberAheadOfBackup) countEventsAfterBackup(ctx context.Context, ba
 
 // writeCatchUpAdvice prints how to make the restored modules consistent with the other modules again.
 //
-// The running nodes automatically correct a subscriber that supports forgetting events. For any other restored subscriber, the advice
-// is to replay the events since the backup. The replay starts one minute before the backup, or before its oldest undelivered event if
-// that is earlier. Repeating some events is harmless, because a replayable handler skips an event whose version it already has.
+// Some subscribers can forget events that a restore has undone, and the running nodes correct those automatically. For any other
+// restored subscriber, the advice is to replay the events since the backup.
+//
+// The replay starts one minute before the backup, or before its oldest undelivered event if that is earlier. Repeating some events is
+// harmless, because a handler that allows replays skips the events that it already has.
 func (o unrestoredModules) writeCatchUpAdvice(w io.Writer, m backup.Manifest, restored []string, now time.Time) {
 	since := m.TakenAt
 	for _, s := range m.Stores {

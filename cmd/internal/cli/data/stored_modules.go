@@ -11,8 +11,8 @@ import (
 	"holon/modules/storage"
 )
 
-// modulesWithSQLiteFiles returns the modules that have an SQLite file in the data dir. If the flag --only selects modules, it returns just
-// those, and fails if one of them has no file. The error then suggests command, followed by a valid --only.
+// modulesWithSQLiteFiles returns the modules that have an SQLite file in the data dir. If the flag --only selects modules, it returns
+// just those, and fails if one of them has no file. The error then suggests the given command with a valid --only.
 func modulesWithSQLiteFiles(ctx context.Context, dir string, only []string, command string) ([]string, error) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
@@ -41,9 +41,8 @@ func modulesWithSQLiteFiles(ctx context.Context, dir string, only []string, comm
 	return stored, nil
 }
 
-// isCopyOfOtherModuleDB reports whether a database file is just a copy of another module's, such as order-old.db. Such a name looks like a
-// module name with a dash, such as gift-card, so the file is opened to check its owner. A name without a dash is never taken for a
-// copy.
+// isCopyOfOtherModuleDB reports whether a database file is just a copy of another module's file, such as order-old.db. Module names
+// can contain a dash too, so the file is opened to see which module it belongs to. A name without a dash never counts as a copy.
 func isCopyOfOtherModuleDB(ctx context.Context, dir, name string) bool {
 	if !strings.Contains(name, "-") {
 		return false

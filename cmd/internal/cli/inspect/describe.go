@@ -23,7 +23,7 @@ import (
 	"holon/transport/web"
 )
 
-// moduleDescription is one module in the output of `describe -o json`.
+// moduleDescription is one module in the output of `holon describe -o json`.
 type moduleDescription struct {
 	Name  string `json:"name"`
 	About string `json:"about"`
@@ -44,7 +44,7 @@ type moduleDescription struct {
 	Watches        []string `json:"watches,omitempty"`
 	SurfaceWatches []string `json:"surface_watches,omitempty"`
 	// Brokers lists the module's connections to external brokers and webhooks. BrokerKinds lists the kinds of broker that the program
-	// supports. It is set only if the module has a topic that may use a broker.
+	// supports, but only for a module with a topic that may use a broker.
 	admin.Brokers
 	BrokerKinds []string `json:"broker_kinds,omitempty"`
 }
@@ -53,8 +53,8 @@ type methodDescription struct {
 	Name       string   `json:"name"`
 	Idempotent bool     `json:"idempotent"`
 	Callers    []string `json:"callers"`
-	// Granted and Allowed list the extra modules that the program permits to call the method. A granted module calls with an admin's
-	// rights, and an allowed module with the rights of the request's user.
+	// Granted and Allowed list the extra modules that the program permits to call the method. A module in Granted calls with an
+	// admin's rights. A module in Allowed calls with the rights of the user who made the request.
 	Granted []string `json:"granted,omitempty"`
 	Allowed []string `json:"allowed,omitempty"`
 }
@@ -128,8 +128,8 @@ func newDescribeCommand(e program.Environment) *cobra.Command {
 			return writeModuleDescriptions(c.OutOrStdout(), list)
 		},
 	}
-	// Here --cluster is a boolean, and hides the setting of the same name. That setting holds the cluster's name, which describe does
-	// not need.
+	// Here --cluster is a boolean, and replaces the usual flag --cluster, which sets the cluster's name. `holon describe` does not
+	// need that name.
 	c.Flags().BoolVar(&wholeCluster, "cluster", false, "show a summary of every node of the cluster")
 	finder.AddFlags(c, "modules")
 	output.AddFlag(c)
@@ -191,7 +191,7 @@ func describeMethods(m modules.Module) []methodDescription {
 	return out
 }
 
-// callersGrantedMethod returns the modules that the permissions in list allow to call a method.
+// callersGrantedMethod returns the modules that the given permissions allow to call a method.
 func callersGrantedMethod(list []modules.Grant, method string) (callers []string) {
 	for _, g := range list {
 		if g.Method.Info().Name == method {

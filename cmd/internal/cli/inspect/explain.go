@@ -25,7 +25,7 @@ import (
 	"holon/transport/web"
 )
 
-// routeExplanation is the output of `explain -o json`.
+// routeExplanation is the output of `holon explain -o json`.
 type routeExplanation struct {
 	routeMatch
 	// Candidates lists the nodes that could serve the request. It is nil if no node is running, or if the request matches no route of
@@ -34,8 +34,8 @@ type routeExplanation struct {
 	// ProxyRoute is set if the gateway would proxy the request, either by a route in its configuration or to a module that is a plain
 	// http.Handler.
 	ProxyRoute *proxyRoute `json:"outside,omitempty"`
-	// UnconfiguredRoutes names routes that the running gateway has but the local configuration lacks. It is a hint for a request that
-	// matches no route. It is needed only for a gateway of an older release, which cannot report its own match.
+	// UnconfiguredRoutes is a hint for a request that matches no route: it names routes that only the running gateway has, and not the
+	// local configuration. It is set only for a gateway of an older release, which cannot report the route that it would choose.
 	UnconfiguredRoutes string `json:"elsewhere,omitempty"`
 }
 
@@ -98,7 +98,7 @@ func newExplainCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-// parseMethodAndPath validates and normalizes the arguments of explain. The path may be a whole URL.
+// parseMethodAndPath validates and normalizes the arguments of `holon explain`. The path may be a whole URL.
 func parseMethodAndPath(method, path string) (string, string, error) {
 	method = strings.ToUpper(method)
 	if !slices.Contains(cmdutil.HTTPMethods, method) {
@@ -213,7 +213,7 @@ type routeMatch struct {
 	Needs  []string `json:"needs,omitempty"`
 }
 
-// maxSimilarRoutes limits the number of routes that explain suggests for an unknown path.
+// maxSimilarRoutes limits the number of routes that `holon explain` suggests for an unknown path.
 const maxSimilarRoutes = 5
 
 // matchRoute finds the route for a request. It uses an http.ServeMux, so that the rules are those of the gateway.

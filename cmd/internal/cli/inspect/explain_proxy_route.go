@@ -22,8 +22,8 @@ import (
 // proxyRoute is a route on which the gateway acts as a reverse proxy, with the current state of the route's backends.
 type proxyRoute struct {
 	gatewayfx.RouteState
-	// Node names the gateway that reported the route's state. It is empty if no gateway runs, and then the backends' state is only a
-	// default.
+	// Node names the gateway that reported the route's state. It is empty if no gateway runs. The backends are then shown with default
+	// values, not with their real state.
 	Node string `json:"node,omitempty"`
 	// Stale is true if the gateway has no route with this name and path, because it has not reloaded a changed configuration.
 	Stale bool `json:"stale,omitempty"`
@@ -139,7 +139,7 @@ func (r *proxyRoute) formatAccess() string {
 	return who
 }
 
-// formatInstancePriority says whether the gateway chooses an instance first, last or never, and why.
+// formatInstancePriority says whether the gateway chooses this backend of the route first, last or never, and why.
 func (r *proxyRoute) formatInstancePriority(in gatewayfx.Instance, now time.Time) string {
 	direct := slices.ContainsFunc(r.Instances, func(own gatewayfx.Instance) bool { return own.Here && !own.Last })
 	switch {

@@ -54,8 +54,8 @@ func newMembersCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-// fetchUnfinishedModuleMoves returns the moves of modules between nodes that have not finished. It queries all nodes concurrently, and skips those
-// that are cut off, do not respond or run an older release.
+// fetchUnfinishedModuleMoves returns the unfinished moves of modules between nodes. It queries all nodes concurrently. It skips nodes
+// that are unreachable or run an older release.
 func fetchUnfinishedModuleMoves(nodes *cmdutil.ClusterClient, l admin.MemberList) (all []admin.Move) {
 	reported := make([][]admin.Move, len(l.Nodes))
 	var requests sync.WaitGroup

@@ -34,8 +34,8 @@ func newMeterCommand(e program.Environment) *cobra.Command {
 		Args:    cmdutil.ArgsFromUsage, // A route in quotes is one argument.
 		RunE: func(c *cobra.Command, args []string) error {
 			route := strings.Join(args, " ")
-			// Catch "--apart order user", where the second module would be read as a route. A module's name is a valid route if the module
-			// is an http.Handler.
+			// Reject "--apart order user", a mistake for "--apart order,user". Otherwise "user" would be read as the route argument,
+			// which can be a module's name if the module is an http.Handler.
 			if len(apart) > 0 && len(args) > 0 && e.Program.HasModule(args[0]) {
 				return exit.UsageError(c, fmt.Sprintf("%s is a module: join the modules of --apart with commas, or name a route with its method", args[0]))
 			}

@@ -15,7 +15,7 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// moduleInstancesList is the output of `services -o json`.
+// moduleInstancesList is the output of `holon services -o json`.
 type moduleInstancesList struct {
 	ServedBy string            `json:"asked"`
 	Services []moduleInstances `json:"services"`

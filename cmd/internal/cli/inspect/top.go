@@ -73,8 +73,8 @@ func newTopCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-// pollClusterMap fetches the cluster's current nodes and traffic rates. If no node responds, it returns last with a message that says so.
-// The nodes and rates are then removed, so that they are not mistaken for current values.
+// pollClusterMap fetches the cluster's current nodes and traffic rates. If no node responds, it returns the previous result with an
+// error message. That result has no nodes or rates, so that old values are not mistaken for current ones.
 func pollClusterMap(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n *admin.Client, last admin.LiveMap) (current admin.LiveMap) {
 	if finder.Poll(c, e, n, "/pulse", &current) == nil {
 		return current
@@ -211,7 +211,7 @@ func newRefreshingScreen(to, out io.Writer, program string) *refreshingScreen {
 	return &refreshingScreen{terminal: to.(*os.File), out: &terminal.SafeWriter{To: to, Colours: true, Program: program}}
 }
 
-// draw refreshes the screen. It calls lines with the window's width to get the content, and on a terminal it cuts the content to fit
+// draw refreshes the screen with the lines that the callback returns for the window's width. On a terminal, it cuts the lines to fit
 // the window.
 func (s *refreshingScreen) draw(lines func(width int) []string) error {
 	var b strings.Builder

@@ -29,8 +29,8 @@ type canaryList struct {
 	Missing []cmdutil.MissingNode `json:"missing,omitempty"`
 }
 
-// nodeCanaryState is the state of one canary guard on one node. A canary guard compares the failure rates of the versions of a route or
-// module. It stops sending traffic to a version that fails clearly more often, which is called pulling the version.
+// nodeCanaryState is one node's comparison of the failure rates of a route's or module's versions. The node stops sending traffic to a
+// version that fails clearly more often than the others.
 type nodeCanaryState struct {
 	Node string `json:"node"`
 	balance.GuardState
@@ -112,7 +112,7 @@ type canaryRetryResult struct {
 	Missing []cmdutil.MissingNode `json:"missing,omitempty"`
 }
 
-// pulledVersionOnNode names a node, and a version of a route or module that the node had stopped using because it failed too often.
+// pulledVersionOnNode is a version of a route or module that one node had taken out of use, because the version failed too often.
 type pulledVersionOnNode struct {
 	Node string `json:"node"`
 	balance.Pull

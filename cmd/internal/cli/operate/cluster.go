@@ -82,8 +82,8 @@ const (
 		"    A node that has only the old secret is then locked out"
 )
 
-// loadSettingsForCA loads the settings for a command that needs the cluster's certificate authority. It fails if the cluster uses
-// a shared secret instead. reason and hint become part of that error.
+// loadSettingsForCA loads the settings for a command that needs the cluster's certificate authority. It fails if the cluster uses a
+// shared secret instead. That error includes the given reason and hint.
 func loadSettingsForCA(c *cobra.Command, e program.Environment, reason, hint string) (*settings.Settings, error) {
 	s, err := settings.Load(c, e)
 	if err != nil {
@@ -93,7 +93,7 @@ func loadSettingsForCA(c *cobra.Command, e program.Environment, reason, hint str
 }
 
 // checkNoClusterSecret returns an error if the nodes authenticate with a shared secret instead of certificates. Commands that manage
-// certificates would have no effect then. reason completes the sentence "a cluster with a secret ...".
+// certificates would have no effect then. The argument reason completes the error text "a cluster with a secret ...".
 //
 // It checks the data dir's running nodes as well as the settings, because the secret may be set only in the nodes' environment.
 func checkNoClusterSecret(c *cobra.Command, s *settings.Settings, reason, hint string) error {

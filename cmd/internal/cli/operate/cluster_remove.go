@@ -76,7 +76,8 @@ func newClusterRemoveCommand(e program.Environment) *cobra.Command {
 // other names, so that a typo does not look like a successful removal.
 type knownNodeNames struct {
 	dir string
-	// remote has the nodes that use another data dir, each with its gossip address. The address is empty if the node is not running.
+	// remote maps the name of each node that uses another data dir to its gossip address. The address is empty if the node is not
+	// running.
 	remote map[string]string
 	// local lists the nodes of this data dir. insecure lists the local nodes that run with --insecure-network.
 	local, insecure []string

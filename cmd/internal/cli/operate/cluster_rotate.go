@@ -27,7 +27,7 @@ import (
 const (
 	defaultRotationTTL = 24 * time.Hour
 	defaultRemovalTTL  = 10 * time.Minute
-	// minRotationTTL is long enough for a few nodes to get new certificates.
+	// minRotationTTL is the smallest allowed --ttl. It gives a few nodes enough time to get new certificates.
 	minRotationTTL = 40 * time.Second
 )
 

@@ -86,10 +86,10 @@ func newUndrainCommand(e program.Environment) *cobra.Command {
 }
 
 // findNamedNode chooses where to send a command that has an optional NODE argument, such as `holon drain`. It stores that argument, if
-// present, in *targetName.
-//
-// Without the argument, finder must find exactly one node. With the argument, the named node is contacted directly if it runs in the
-// local data dir. If it runs elsewhere, or if --admin or --node is set, finder chooses a node that forwards the request.
+// present, in *targetName. There are three cases:
+//   - Without the argument, there must be exactly one node to choose.
+//   - A named node that runs in the local data dir is contacted directly, unless --admin or --node is set.
+//   - Otherwise the finder chooses a node that forwards the request.
 func findNamedNode(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, args []string, targetName *string) (admin.Client, error) {
 	if len(args) == 0 {
 		return finder.Find(c, e, false)
@@ -182,11 +182,9 @@ func waitForStop(client admin.Client, c *cobra.Command, r admin.DrainReply, quie
 // node.
 const maxLBGrace = 10 * time.Minute
 
-// hasStopped reports whether the drained node r.Node has stopped.
-//
-// If client connects to that node itself, hasStopped checks that the process has exited. If the process ID is unknown, it checks that
-// the admin port no longer responds. If client connects to another node, it checks that the drained node has left the cluster or has
-// restarted.
+// hasStopped reports whether the drained node r.Node has stopped. The check depends on the node that the client connects to:
+//   - The drained node itself: its process has exited. If the process ID is unknown, its admin port no longer responds.
+//   - Another node: the drained node has left the cluster or has restarted.
 func hasStopped(ctx context.Context, client admin.Client, r admin.DrainReply) bool {
 	if client.Name == r.Node {
 		return client.PID > 0 && !admin.ProcessExists(client.PID) || client.PID <= 0 && client.Get(ctx, "/livez", &admin.LivenessReply{}) != nil

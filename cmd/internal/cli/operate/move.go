@@ -98,7 +98,7 @@ func addMoveCompletions(c *cobra.Command, e program.Environment, finder *cmdutil
 	}
 	for flag, running := range map[string]bool{"from": true, "to": false} {
 		_ = c.RegisterFlagCompletionFunc(flag, func(c *cobra.Command, args []string, _ string) (names []string, _ cobra.ShellCompDirective) {
-			// The ignored error above occurs only for an unknown flag.
+			// The error of RegisterFlagCompletionFunc is ignored, because it occurs only for an unknown flag.
 			var l admin.MemberList
 			_, _ = finder.Get(c, e, "/members", &l) // if no node responds, there is nothing to complete
 			for _, n := range l.Nodes {
@@ -214,7 +214,8 @@ func runMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output termina
 	return err
 }
 
-// moveHeadline returns the first line that `holon move` prints. If the request is already complete, this line states the result.
+// moveHeadline returns the first line that `holon move` prints. If there is no data to transfer and so nothing to wait for, this line
+// states the result.
 func moveHeadline(p admin.MovePlan) string {
 	switch {
 	case p.Kind == admin.MoveNothing:

@@ -37,8 +37,8 @@ func dryRunMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output term
 	return writeMovePlan(nodes.Cmd.OutOrStdout(), report, moveCommandLine(nodes.Cmd, req), cmdutil.NodeFlagsAsTyped(nodes.Cmd))
 }
 
-// writeMovePlan prints the output of `holon move --dry-run`. command is the suggested command line for the real move. flags holds
-// flags such as --data-dir, to append to other suggested commands.
+// writeMovePlan prints the output of `holon move --dry-run`. It suggests the given command line for the real move. It appends the
+// given flags, such as --data-dir, to the other commands that it suggests.
 func writeMovePlan(w io.Writer, r moveReport, command, flags string) error {
 	t := terminal.NewTable()
 	switch r.Kind {
@@ -130,9 +130,8 @@ func newNodesByModule(l admin.MemberList) nodesByModule {
 	return p
 }
 
-// crossesNetwork reports whether any of the calls or events in x go from one node to another. Calls and subscribed events stay local
-// if the sending node also runs the receiving module. Events without a subscriber are broadcast to every node that runs the receiving
-// module.
+// crossesNetwork reports whether any of the calls or events in x go from one node to another. They stay local if the sending node also
+// runs the receiving module. The exception is events that a module only watches live, which go to every node that runs the module.
 func (p nodesByModule) crossesNetwork(x trafficFlow) bool {
 	from, to := p[x.From], p[x.To]
 	if len(from) == 0 || len(to) == 0 {

@@ -33,7 +33,7 @@ type moveWatcher struct {
 	req      admin.MoveRequest
 	plan     admin.MovePlan
 	progress *cmdutil.ProgressPrinter
-	// stallTimeout is moveStallTimeout, except in tests.
+	// stallTimeout is how long to wait without progress before giving up. Only tests change it from moveStallTimeout.
 	stallTimeout time.Duration
 	// state is the latest state of the move that a node has reported.
 	state admin.Move
@@ -86,7 +86,8 @@ func (w *moveWatcher) watch(interrupt <-chan struct{}) error {
 	}
 }
 
-// cancel sends the source node a request to cancel the move. If that fails, cancelPending stays set, and watch calls cancel again.
+// cancel sends the source node a request to cancel the move. If the request fails, cancelPending stays set, so that the next poll
+// tries again.
 func (w *moveWatcher) cancel() {
 	var m admin.Move
 	if w.nodes.Post(w.plan.From, admin.MoveCancelPath, admin.MoveCancelRequest{ID: w.plan.ID}, &m) != nil {
@@ -124,9 +125,8 @@ func (w *moveWatcher) poll() *exit.Error {
 	case sourceErr != nil:
 		return w.sourceUnreachableError(target)
 	}
-	// The source node responds but has no record of the move, so it must have restarted. If it had been in the middle of passing the
-	// module to the target, it would have kept that record on disk. So the move has ended, and the module's current node shows whether
-	// it succeeded.
+	// The move has ended, so check which node runs the module to see whether it succeeded. The source node has no record of the move,
+	// which means that it has restarted. A move that was still passing the module to the target would have left a record on disk.
 	l, _ := w.nodes.Members() // after an error the list is empty, and the outcome stays open
 	switch running := newNodesByModule(l)[w.plan.Module]; {
 	case slices.Contains(running, w.plan.From):
@@ -148,7 +148,7 @@ func (w *moveWatcher) errorFromMoveState(m admin.Move) *exit.Error {
 }
 
 // sourceUnreachableError returns the error for a module's old node that stops responding during a move. The error says how far the
-// move got. target is the new node's progress report, and may be empty.
+// move got, according to the new node's progress report. That report may be empty.
 func (w *moveWatcher) sourceUnreachableError(target admin.Move) *exit.Error {
 	p, force := w.plan, admin.MoveRequest{Module: w.plan.Module, To: w.plan.To, Force: w.plan.Kind != admin.MoveNoFiles}
 	unreachable := fmt.Sprintf("node %s does not answer", p.From)

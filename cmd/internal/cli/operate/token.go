@@ -138,7 +138,7 @@ type TokenList struct {
 	Items []TokenItem `json:"items"`
 }
 
-// TokenItem describes a token. It does not contain the token's secret.
+// TokenItem describes a join token, with which a new node enters the cluster. It does not contain the token's secret.
 type TokenItem struct {
 	trust.TokenInfo
 	// Warning is set if a long-lived token will soon stop working, or has recently done so.
@@ -295,8 +295,8 @@ func auditTokenAction(dir, action string, ids ...string) error {
 	return chownCADir(dir)
 }
 
-// auditInvalidatedTokens writes an audit record for each join token that became invalid when the certificate authority was replaced. before
-// lists the tokens as they were before the replacement. The result is a message that lists the invalidated tokens, or "".
+// auditInvalidatedTokens writes an audit record for each join token that became invalid when the certificate authority was replaced.
+// Pass it the tokens as they were before the replacement. It returns a message that lists the invalidated tokens, or "".
 func auditInvalidatedTokens(dir string, before []trust.TokenInfo) (string, error) {
 	after, err := listTokens(dir)
 	if err != nil {

@@ -44,8 +44,8 @@ func newDevCommand(e program.Environment) *cobra.Command {
 			if plan && err == nil {
 				return dev.NewStartupPlan(s).Print(e.Out)
 			}
-			// Of the errors in the settings, only an invalid flag is fatal. An unknown module is not, because the source code may have
-			// modules that this binary lacks. Nor is an invalid file, because the user can fix it while `holon dev` keeps running.
+			// `holon dev` starts despite most errors in the settings, except an invalid flag. A module that this binary lacks may
+			// exist in the source code. An invalid file can be fixed while the command keeps running.
 			if configErr, ok := errors.AsType[*configs.Error](err); plan || ok && configErr.Origin.Layer == configs.FromFlag && configErr.Key != "modules" {
 				return err
 			}
@@ -80,8 +80,8 @@ func changedFlags(c *cobra.Command, runFlags *pflag.FlagSet) dev.Flags {
 	return flags
 }
 
-// runDev fills in the remaining options, and then rebuilds and restarts the program at each change. s is nil if this binary cannot
-// load the settings.
+// runDev runs `holon dev`, which rebuilds and restarts the program whenever its source changes. The settings s are nil if this binary
+// cannot load them.
 func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev.Options) (err error) {
 	for name := range o.Flags {
 		if _, set := dev.FlagsSetBySplit[name]; o.Split && (set || name == "token") {

@@ -50,8 +50,8 @@ func newRunCommand(e program.Environment) *cobra.Command {
 		},
 	}
 	cmdutil.AddAllSettingFlags(c)
-	// --new-store is only a flag and not a setting, because it is needed for one start only. From then on, the data dir remembers the
-	// module's new database.
+	// --new-store lets a module start without its old data. It is a flag and not a setting, because it is needed for one start only.
+	// After that, the data dir records the module's new database.
 	c.Flags().StringSliceVar(&newStores, "new-store", nil,
 		"let these modules start although their old data is missing here, with the current data or none, or let them take over another program's schema (only as a flag)")
 	c.Flags().StringVar(&token, "token", "",

@@ -168,7 +168,7 @@ func (s *mcpStream) Write(line []byte) (int, error) {
 	return s.out.Write(line)
 }
 
-// Close ends the wait for responses. It does not close the input or the output.
+// Close stops waiting for responses to the agent's pending requests. It does not close the input or the output.
 func (s *mcpStream) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()

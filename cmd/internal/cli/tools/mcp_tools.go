@@ -17,8 +17,8 @@ type mcpTool struct {
 	name, title, description string
 	// commandLine is the command with its fixed flags, such as "top --once".
 	commandLine []string
-	// args and flags list the command's positional arguments and flags that an agent may set. required names those that the agent must
-	// set.
+	// args and flags list the positional arguments and flags that an agent may set. The field required names the ones that are
+	// mandatory.
 	args            []positionalArg
 	flags, required []string
 	// listFlag names a flag that may repeat. An agent passes its values as an array.
@@ -30,7 +30,8 @@ type mcpTool struct {
 	mutating, nonDestructive bool
 }
 
-// positionalArg describes a positional argument of a tool's command. values lists the allowed values, if they are fixed.
+// positionalArg describes a positional argument of a command that is offered to an agent as a tool. The field values lists the allowed
+// values, if they are fixed.
 type positionalArg struct {
 	name, description string
 	values            []string

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// versionInfo is the output of `version -o json`.
+// versionInfo is the output of `holon version -o json`.
 type versionInfo struct {
 	Version  string `json:"version"`
 	Follows  string `json:"follows"`

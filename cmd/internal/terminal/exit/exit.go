@@ -21,8 +21,8 @@ const (
 	Corrupt = 65
 	InUse   = 75
 	Config  = 78
-	// Only holon chaos uses Unavailable and Interrupted. It needs them because it reserves the code Failed for defects that it has
-	// found.
+	// Only `holon chaos` uses the exit codes Unavailable and Interrupted. In that command, the usual code Failed means that the test
+	// has found defects.
 	Unavailable = 69
 	Interrupted = 130
 )
@@ -35,7 +35,7 @@ type Error struct {
 
 func (e *Error) Error() string { return e.Text }
 
-// Errorf returns an Error with the exit code 1. The argument next advises the user what to do, and may be empty.
+// Errorf returns an Error with the exit code 1. The first argument advises the user what to do next, and may be empty.
 func Errorf(next, format string, args ...any) error {
 	return &Error{Code: Failed, Text: fmt.Sprintf(format, args...), Next: next}
 }
