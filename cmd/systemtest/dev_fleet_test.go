@@ -197,7 +197,7 @@ user:
 		c.from.File = settingsFile(t, c.file)
 		var got string
 		if s, err := nodefleet.LoadSettings(p, c.from); err != nil {
-			got, _ = exit.Explain(err)
+			got, _ = exit.MessageAndCode(err)
 		} else {
 			got = s.OmittedSettingsMessage()
 		}

@@ -83,7 +83,7 @@ func TestReplacedHomeListsItsEvents(t *testing.T) {
 		Lost:   cluster.Home{Module: "order", StoreID: "s1", Node: "n1", Addr: "10.0.0.1:7947"},
 	}
 	err := homecheck.ExplainTakeover(t.Context(), taken, []*cluster.TakenError{taken}, dir)
-	text, code := exit.Explain(err)
+	text, code := exit.MessageAndCode(err)
 	require.Equal(t, exit.InUse, code)
 	for _, wantText := range []string{
 		"node second at 10.0.0.2:7947 now runs module order, in place of this node", "store s2, which replaced the one here at ", "keeps its own data, in ",

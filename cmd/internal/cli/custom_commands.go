@@ -99,7 +99,7 @@ func newCustomCommand(e program.Environment, custom program.Command, name string
 	short, _, _ := strings.Cut(help, "\n")
 	connector := newModuleClientConnector(e)
 	c := &cobra.Command{
-		Use: strings.TrimSpace(name + " " + custom.Args), Short: short, Long: help, Args: cmdutil.ArgsMatching(custom.Args),
+		Use: strings.TrimSpace(name + " " + custom.Args), Short: short, Long: help, Args: cmdutil.ArgCountValidator(custom.Args),
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, stop := cmdutil.CancelOnInterrupt(c.Context())
 			defer stop()

@@ -42,7 +42,7 @@ func TestArgsOfCustomCommands(t *testing.T) {
 	// Each digit is a number of arguments that is accepted.
 	for usage, accepted := range map[string]string{"": "0", "A": "1", "A [B]": "12", "[A [B]]": "012", "A B...": "23", "A ...": "123", "[A...]": "0123"} {
 		for n, digit := range "0123" {
-			require.Equal(t, strings.ContainsRune(accepted, digit), cmdutil.ArgsMatching(usage)(new(cobra.Command), make([]string, n)) == nil, "%q with %d", usage, n)
+			require.Equal(t, strings.ContainsRune(accepted, digit), cmdutil.ArgCountValidator(usage)(new(cobra.Command), make([]string, n)) == nil, "%q with %d", usage, n)
 		}
 	}
 }
@@ -50,9 +50,9 @@ func TestArgsOfCustomCommands(t *testing.T) {
 func FuzzArgsOfCustomCommands(f *testing.F) {
 	f.Add("A [B...]", uint8(2))
 	f.Fuzz(func(t *testing.T, usage string, n uint8) {
-		_ = cmdutil.ArgsMatching(usage)(new(cobra.Command), make([]string, n))
+		_ = cmdutil.ArgCountValidator(usage)(new(cobra.Command), make([]string, n))
 		if !strings.Contains(usage, "...") {
-			require.NoError(t, cmdutil.ArgsMatching(usage)(new(cobra.Command), strings.Fields(usage)))
+			require.NoError(t, cmdutil.ArgCountValidator(usage)(new(cobra.Command), strings.Fields(usage)))
 		}
 	})
 }

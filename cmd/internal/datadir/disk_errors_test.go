@@ -22,7 +22,7 @@ func TestUnusableDataDirGetsAHint(t *testing.T) {
 		"give a folder as --data-dir": err,
 		"mount a writable volume, or": ExplainDirError(&fs.PathError{Op: "mkdir", Path: "/data/nodes", Err: syscall.EROFS}, "/data"),
 	} {
-		text, code := exit.Explain(err)
+		text, code := exit.MessageAndCode(err)
 		require.Equal(t, exit.Config, code)
 		require.Contains(t, text, want)
 	}

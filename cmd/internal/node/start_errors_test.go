@@ -27,7 +27,7 @@ func TestSecondNodeNamesTheNodeThatUsesTheDataDir(t *testing.T) {
 
 	steps := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, log: slog.New(slog.DiscardHandler)}
 	_, err = steps.start(t.Context(), []step{{name: "locks", start: (&nodeSetup{settings: config}).withDataDirAdvice(store.Claim)}})
-	text, code := exit.Explain(err)
+	text, code := exit.MessageAndCode(err)
 	require.Equal(t, exit.InUse, code)
 	require.Contains(t, text, "holon: node dev is using the data dir "+dir+"\n")
 	require.Contains(t, text, "stop node dev, or use another data dir")

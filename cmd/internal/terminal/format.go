@@ -47,8 +47,8 @@ func Plural(count int, singular, plural string) string {
 // maxCellWidth is the maximum length of an abbreviated text, in characters.
 const maxCellWidth = 60
 
-// Abbreviate shortens text to fit into a table cell.
-func Abbreviate(text string) string {
+// TruncateForCell shortens text to fit into a table cell.
+func TruncateForCell(text string) string {
 	if utf8.RuneCountInString(text) <= maxCellWidth {
 		return text
 	}

@@ -27,9 +27,9 @@ func ModuleStartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir str
 	}
 }
 
-// ModuleStartAdviceFunc returns a function that suggests a command to start a given module. The function fetches the cluster's addresses from a
+// ModuleStartAdviser returns a function that suggests a command to start a given module. The function fetches the cluster's addresses from a
 // running node, if there is one.
-func (f *NodeFinder) ModuleStartAdviceFunc(c *cobra.Command, e program.Environment) func(module string) string {
+func (f *NodeFinder) ModuleStartAdviser(c *cobra.Command, e program.Environment) func(module string) string {
 	return func(module string) string {
 		var l admin.MemberList
 		all, err := f.FindAll(c, e, true)
@@ -40,10 +40,10 @@ func (f *NodeFinder) ModuleStartAdviceFunc(c *cobra.Command, e program.Environme
 	}
 }
 
-// RevokedAccessWarning returns a warning for an operator who restores older data of the module "user". Such data can make revoked
+// RestoredCredentialsWarning returns a warning for an operator who restores older data of the module "user". Such data can make revoked
 // sessions and keys valid again, so the warning lists the commands that revoke them. The result is "" if modules does not include
 // "user".
-func RevokedAccessWarning(c *cobra.Command, p program.Program, modules ...string) string {
+func RestoredCredentialsWarning(c *cobra.Command, p program.Program, modules ...string) string {
 	return TextIf(p.HasModule("user") && slices.Contains(modules, "user"), fmt.Sprintf(`
 Access that has ended since the time of this data can come back: sessions, revoked API keys, deleted accounts, removed roles, old
 passwords and unexpired links. A gateway refuses only the tokens and keys whose end it remembers.
@@ -68,16 +68,16 @@ func NodeFlagsAsTyped(c *cobra.Command) (line string) {
 	return line
 }
 
-// WritePulledVersions prints the versions of routes and modules that a node has stopped using because they failed too often. For each
+// WriteFailingVersions prints the versions of routes and modules that a node has stopped using because they failed too often. For each
 // version, it prints the command that sends traffic to it again.
-func WritePulledVersions(w io.Writer, node string, all admin.PulledVersions) {
+func WriteFailingVersions(w io.Writer, node string, all admin.PulledVersions) {
 	for _, p := range all {
-		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(FormatPulledVersion(p)), terminal.Printable(admin.CanaryRetryCommand("holon", p)))
+		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(FormatFailingVersion(p)), terminal.Printable(admin.CanaryRetryCommand("holon", p)))
 	}
 }
 
-// FormatPulledVersion describes a version that a node has stopped using because it failed too often. The text has the version, the time
+// FormatFailingVersion describes a version that a node has stopped using because it failed too often. The text has the version, the time
 // and the reason.
-func FormatPulledVersion(p balance.Pull) string {
+func FormatFailingVersion(p balance.Pull) string {
 	return fmt.Sprintf("%s at %s: %s", admin.DescribePulledVersion(p), p.At.UTC().Format(time.RFC3339), p.Why)
 }

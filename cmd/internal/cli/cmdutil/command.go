@@ -71,12 +71,12 @@ func RejectUnknownCommand(c *cobra.Command, args []string) error {
 // ArgsFromUsage checks the number of a command's arguments against its usage line, up to the first flag in that line.
 func ArgsFromUsage(c *cobra.Command, args []string) error {
 	usage, _, _ := strings.Cut(strings.TrimPrefix(c.Use, c.Name()), " -")
-	return ArgsMatching(usage)(c, args)
+	return ArgCountValidator(usage)(c, args)
 }
 
-// ArgsMatching returns a validator that checks the number of a command's arguments against a usage text. For example, "FROM [TO...]"
+// ArgCountValidator returns a validator that checks the number of a command's arguments against a usage text. For example, "FROM [TO...]"
 // requires at least one argument.
-func ArgsMatching(usage string) cobra.PositionalArgs {
+func ArgCountValidator(usage string) cobra.PositionalArgs {
 	names := strings.Fields(usage)
 	required, _, _ := strings.Cut(usage, "[")
 	needed := slices.DeleteFunc(strings.Fields(required), func(name string) bool { return name == "..." })
@@ -103,7 +103,7 @@ func WithVerbatimOutput(e program.Environment, c *cobra.Command) *cobra.Command 
 // ExplainError converts an error into the message for the user and the process's exit code. The message uses the program's name
 // instead of "holon".
 func ExplainError(p program.Program, err error) (string, int) {
-	message, code := exit.Explain(err)
+	message, code := exit.MessageAndCode(err)
 	if text, ok := strings.CutPrefix(message, "holon: "); ok {
 		message = p.Name + ": " + strings.ReplaceAll(text, "\nholon: config error", "\n"+p.Name+": config error")
 	}

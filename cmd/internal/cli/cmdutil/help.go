@@ -33,11 +33,11 @@ func AddSubcommands(parent *cobra.Command, subcommands ...*cobra.Command) {
 	}
 }
 
-// SortSubcommands sorts the subcommands of c as the help should list them. Adding another subcommand undoes the sorting.
+// SortSubcommandsForHelp sorts the subcommands of c as the help should list them. Adding another subcommand undoes the sorting.
 //
 // Cobra sorts by name by default. Turning that off is a global setting, which would also affect other cobra commands in a program that
 // imports holon.
-func SortSubcommands(c *cobra.Command) {
+func SortSubcommandsForHelp(c *cobra.Command) {
 	position := func(child *cobra.Command) int {
 		return strings.LastIndex(c.Annotations[commandOrderKey], " "+child.Name()+" ")
 	}
@@ -93,7 +93,7 @@ func PrintHelp(c *cobra.Command, _ []string) {
 	for _, s := range FlagSections(c) {
 		flags = append(flags, s.Title+":\n"+s.Flags.FlagUsagesWrapped(HelpWidth))
 	}
-	SortSubcommands(c)
+	SortSubcommandsForHelp(c)
 	usage := emptyHeading.ReplaceAllString(c.UsageString(), "")
 	usage = strings.Replace(usage, "Flags:\n"+c.LocalFlags().FlagUsages(), strings.Join(flags, "\n"), 1)
 	usage = strings.Replace(usage, c.Example, wrapText(c.Example, ` \`), 1)

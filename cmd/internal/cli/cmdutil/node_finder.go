@@ -54,7 +54,7 @@ func (f *NodeFinder) Find(c *cobra.Command, e program.Environment, readOnly bool
 	if readOnly {
 		return all.Nodes[0], nil
 	}
-	return all.Single()
+	return all.OnlyNode()
 }
 
 // FoundNodes holds the running nodes that a command may use. It has at least one node.
@@ -63,16 +63,16 @@ type FoundNodes struct {
 	DataDir string
 }
 
-// Single returns the only node, or an error if there are several.
-func (found FoundNodes) Single() (admin.Client, error) {
+// OnlyNode returns the only node, or an error if there are several.
+func (found FoundNodes) OnlyNode() (admin.Client, error) {
 	if len(found.Nodes) > 1 {
-		return admin.Client{}, found.AmbiguousError()
+		return admin.Client{}, found.MultipleNodesError()
 	}
 	return found.Nodes[0], nil
 }
 
-// AmbiguousError returns the error that tells the user to choose one of the nodes.
-func (found FoundNodes) AmbiguousError() error {
+// MultipleNodesError returns the error that tells the user to choose one of the nodes.
+func (found FoundNodes) MultipleNodesError() error {
 	return exit.Errorf("choose one with --node NAME", "several nodes run in %s: %s", found.DataDir, strings.Join(NodeNames(found.Nodes), ", "))
 }
 
@@ -217,9 +217,9 @@ func clientForAddress(c *cobra.Command, p program.Program, addr string, dataDirN
 	return n, nil
 }
 
-// GetWithToken sends a GET request that includes the node's admin token, which gives access to private data such as event payloads.
+// GetWithAdminToken sends a GET request that includes the node's admin token, which gives access to private data such as event payloads.
 // The node must come from a [NodeFinder]. The finder has verified the node's name, so the token does not leak to another process.
-func GetWithToken(node admin.Client, c *cobra.Command, path string, out any) error {
+func GetWithAdminToken(node admin.Client, c *cobra.Command, path string, out any) error {
 	_, err := node.Do(c.Context(), admin.RequestTimeout, http.MethodGet, path, nil, out, node.Token)
 	return err
 }

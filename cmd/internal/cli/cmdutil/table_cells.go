@@ -73,7 +73,7 @@ func FormatScheduleOutcome(s schedule.State) string {
 	case s.Ended.IsZero():
 		return "running"
 	case s.Fault != "":
-		return "failed: " + terminal.Abbreviate(s.Fault)
+		return "failed: " + terminal.TruncateForCell(s.Fault)
 	default:
 		return "done in " + s.Ended.Sub(s.Began).Round(time.Millisecond).String()
 	}

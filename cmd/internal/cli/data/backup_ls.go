@@ -92,7 +92,7 @@ func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 	slices.SortStableFunc(s.Generations, func(a, b *archive.Generation) int { return strings.Compare(a.ID.Node(), b.ID.Node()) })
 	table := terminal.NewTable("NODE", "GENERATION", "FROM", "TO", "SIZE", "MODULES")
 	for _, g := range s.Generations {
-		row := backupListRow{ID: g.ID, Node: g.ID.Node(), Address: g.Address(), Release: g.Release, Replicas: map[string]string{}, Left: newNodeByModule(g.Departures)}
+		row := backupListRow{ID: g.ID, Node: g.ID.Node(), Address: g.Address(), Release: g.Release, Replicas: map[string]string{}, Left: moveDestinations(g.Departures)}
 		row.Current = slices.ContainsFunc(histories, func(h *archive.History) bool { return h.NewestGeneration().ID == g.ID })
 		for _, module := range g.Modules() {
 			row.Replicas[module] = g.ModuleFolder(module).LitestreamURL()
@@ -103,9 +103,9 @@ func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 			row.Error = "files are missing"
 		}
 		if row.Error != "" {
-			table.Row(row.Node, g.ID.Name(), terminal.Dash, terminal.Dash, terminal.Dash, describeModules(g, g.Departures)+": "+row.Error)
+			table.Row(row.Node, g.ID.Name(), terminal.Dash, terminal.Dash, terminal.Dash, formatBackupModules(g, g.Departures)+": "+row.Error)
 		} else {
-			table.Row(row.Node, g.ID.Name(), terminal.Timestamp(row.First.At), terminal.Timestamp(row.Last.At), terminal.FormatBytes(row.Bytes), describeModules(g, g.Departures))
+			table.Row(row.Node, g.ID.Name(), terminal.Timestamp(row.First.At), terminal.Timestamp(row.Last.At), terminal.FormatBytes(row.Bytes), formatBackupModules(g, g.Departures))
 		}
 		l.Generations = append(l.Generations, row)
 	}

@@ -114,8 +114,8 @@ func (b *backupReader) lacksManifest() bool {
 	return b.from != "" && errors.Is(err, fs.ErrNotExist)
 }
 
-// checkAtFlagUnset returns a usage error if --at is set. Call it for a one-time backup, which holds only one point in time.
-func (b *backupReader) checkAtFlagUnset() error {
+// checkNoRestoreTimeGiven returns a usage error if --at is set. Call it for a one-time backup, which holds only one point in time.
+func (b *backupReader) checkNoRestoreTimeGiven() error {
 	if b.at.IsZero() {
 		return nil
 	}
@@ -206,9 +206,9 @@ func (b *backupReader) findBackupHistories() (*backupCatalog, []*archive.History
 
 // selectBackupToRestore returns the moment of a continuous backup that the flags select, or nil for a one-time backup. If the flags match
 // several independent backups, the error lists them.
-func (b *backupReader) selectBackupToRestore(replace bool) (*archive.RestorePoint, error) {
+func (b *backupReader) selectBackupToRestore(replaceExisting bool) (*archive.RestorePoint, error) {
 	if b.isOneTimeBackup() {
-		return nil, b.checkAtFlagUnset()
+		return nil, b.checkNoRestoreTimeGiven()
 	}
 	s, found, err := b.findBackupHistories()
 	switch {
@@ -216,7 +216,7 @@ func (b *backupReader) selectBackupToRestore(replace bool) (*archive.RestorePoin
 		return nil, err
 	case len(found) > 1:
 		return nil, b.ambiguousBackupError(fmt.Sprintf("%s has %d backups, and restore does not choose between them", s.address, len(found)), found)
-	case b.from == "" && replace && !s.isFromLocalDataDir(found[0]):
+	case b.from == "" && replaceExisting && !s.isFromLocalDataDir(found[0]):
 		return nil, b.ambiguousBackupError(fmt.Sprintf("the backup in %s is not of the data in %s, so --replace needs --from", s.address, b.settings.Config.Data.Dir), found)
 	}
 	point, err := b.chooseRestorePoint(found[0])
@@ -248,13 +248,13 @@ func (b *backupReader) chooseRestorePoint(h *archive.History) (*archive.RestoreP
 
 // verify checks all files of a backup, and then passes their folder to the callback. A continuous backup is first downloaded to a
 // temporary folder, which is removed afterwards.
-func (b *backupReader) verify(point *archive.RestorePoint, use func(folder string, m backup.Manifest) error) error {
+func (b *backupReader) verify(point *archive.RestorePoint, onVerified func(folder string, m backup.Manifest) error) error {
 	if point == nil {
 		m, err := backup.Verify(b.cmd.Context(), b.from)
 		if err != nil {
 			return b.explainError(err, nil)
 		}
-		return use(b.from, m)
+		return onVerified(b.from, m)
 	}
 	if len(point.Modules) == 0 {
 		return b.explainError(&archive.AllModulesMovedError{RestorePoint: point}, point)
@@ -271,14 +271,14 @@ func (b *backupReader) verify(point *archive.RestorePoint, use func(folder strin
 		} else if err != nil {
 			return b.explainError(err, point)
 		}
-		return use(dir, m)
+		return onVerified(dir, m)
 	})
 }
 
 // explainError adds an exit code and the operator's next step to an error from reading or restoring a backup. It returns nil for nil.
 func (b *backupReader) explainError(err error, point *archive.RestorePoint) error {
 	if finished, ok := errors.AsType[*backup.PriorRestoreFinishedError](err); ok {
-		text, code := exit.Explain(b.explainError(finished.Err, point))
+		text, code := exit.MessageAndCode(b.explainError(finished.Err, point))
 		_, next, _ := strings.Cut(text, "\n  → ")
 		return &exit.Error{Code: code, Text: err.Error(), Next: next}
 	}
@@ -287,7 +287,7 @@ func (b *backupReader) explainError(err error, point *archive.RestorePoint) erro
 	unreadable, isUnreadable := errors.AsType[*archive.UnreadableGenerationError](err)
 	switch {
 	case hasErrorType[*formats.NewerError](err), hasErrorType[*storage.NewerStoreError](err):
-		return err // exit.Explain has the advice for these errors
+		return err // exit.MessageAndCode has the advice for these errors
 	case hasErrorType[*backup.ExistsError](err) && point != nil:
 		return exit.Errorf(b.suggestedCommandLine(point.Generation.Address(), b.at.Time)+" --replace"+moved, "%v", err)
 	case hasErrorType[*backup.ExistsError](err):
@@ -368,7 +368,7 @@ func (b *backupReader) describeBackupHistory(h *archive.History) string {
 	if err == nil {
 		first, _, err = h.TimeRange(b.cmd.Context())
 	}
-	what := fmt.Sprintf("node %s with %s", head.ID.Node(), describeModules(head, h.Departures(head)))
+	what := fmt.Sprintf("node %s with %s", head.ID.Node(), formatBackupModules(head, h.Departures(head)))
 	switch {
 	case err != nil:
 		return fmt.Sprintf("%s: %v", what, err)
@@ -399,8 +399,8 @@ func uniqueBackupAddress(h *archive.History, all []*archive.History) string {
 	return strings.TrimSuffix(address, "/"+path.Base(address))
 }
 
-// describeModules lists the modules whose databases are in the backup g, such as "order (moved to b), user".
-func describeModules(g *archive.Generation, departures map[string]archive.Departure) string {
+// formatBackupModules lists the modules whose databases are in the backup g, such as "order (moved to b), user".
+func formatBackupModules(g *archive.Generation, departures map[string]archive.Departure) string {
 	names := g.Modules()
 	for i, module := range names {
 		if l, ok := departures[module]; ok {

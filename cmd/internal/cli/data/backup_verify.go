@@ -64,7 +64,7 @@ func newBackupVerifyCommand(e program.Environment) *cobra.Command {
 func (v *verifyCommand) run() error {
 	b := &v.reader
 	if b.isOneTimeBackup() {
-		if err := b.checkAtFlagUnset(); err != nil {
+		if err := b.checkNoRestoreTimeGiven(); err != nil {
 			return err
 		}
 		return v.reportResults([]error{v.verifyBackup(b.from, nil)})
@@ -147,10 +147,10 @@ func (v *verifyCommand) reportResults(outcomes []error) error {
 	if len(failures) == 0 {
 		return nil
 	}
-	code := func(err error) int { _, code := exit.Explain(err); return code }
+	code := func(err error) int { _, code := exit.MessageAndCode(err); return code }
 	slices.SortStableFunc(failures, func(a, b error) int { return cmp.Compare(code(b), code(a)) })
 	for _, err := range failures[1:] {
-		line, _ := exit.Explain(err)
+		line, _ := exit.MessageAndCode(err)
 		fmt.Fprintln(v.reader.cmd.ErrOrStderr(), configs.HideSecrets(line))
 	}
 	return failures[0]

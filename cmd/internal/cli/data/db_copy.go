@@ -290,7 +290,7 @@ func (cp *dbCopyCommand) skipMovedModules(c *cobra.Command, modules []string) ([
 	if !cp.copiesToPostgres() {
 		return modules, nil
 	}
-	if err := refuseMovedModules(cp.dir, cp.only); err != nil {
+	if err := checkModulesNotMoved(cp.dir, cp.only); err != nil {
 		return nil, err
 	}
 	records, err := moves.Read(cp.dir)

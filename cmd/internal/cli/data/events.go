@@ -40,8 +40,8 @@ var eventFilters = map[string]struct {
 	"key":        {"only events with this key, such as the ID of an order", nil},
 	"subscriber": {"only deliveries to this subscriber, such as user.orders or outlet.NAME", nil},
 	"state":      {"only deliveries that are waiting, retrying, parked or delivered", nil},
-	"since":      {"only events from this time on: RFC 3339, or an age such as 90s, 2h or 3d", validateTime},
-	"until":      {"only events before this time, in the format of --since", validateTime},
+	"since":      {"only events from this time on: RFC 3339, or an age such as 90s, 2h or 3d", validateTimeFilter},
+	"until":      {"only events before this time, in the format of --since", validateTimeFilter},
 }
 
 // addFilterFlags adds the named filter flags to c, with shell completion. Their values are stored in s.
@@ -89,7 +89,7 @@ func validateEventID(text string) error {
 	return nil
 }
 
-func validateTime(text string) error {
+func validateTimeFilter(text string) error {
 	_, err := admin.ParseTimeOrAge(text, time.Now())
 	return err
 }

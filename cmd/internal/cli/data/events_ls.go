@@ -59,16 +59,16 @@ func newEventsListCommand(e program.Environment) *cobra.Command {
 // falls back to that node's events if the cluster-wide request fails, as it does on older releases.
 func listEvents(n admin.Client, c *cobra.Command, req admin.EventsRequest, ownOnly bool) (admin.EventList, error) {
 	l := admin.EventList{Items: []admin.NodeEvent{}}
-	if !ownOnly && cmdutil.GetWithToken(n, c, "/events/cluster?"+req.Query().Encode(), &l) == nil {
+	if !ownOnly && cmdutil.GetWithAdminToken(n, c, "/events/cluster?"+req.Query().Encode(), &l) == nil {
 		return l, nil
 	}
 	var own admin.EventsReply
-	if err := cmdutil.GetWithToken(n, c, "/events?"+req.Query().Encode(), &own.EventPage); err != nil {
+	if err := cmdutil.GetWithAdminToken(n, c, "/events?"+req.Query().Encode(), &own.EventPage); err != nil {
 		return l, err
 	}
 	if req.IncludesBacklog() || strings.HasPrefix(req.Subscriber, admin.OutletPrefix) {
 		var b admin.BacklogList
-		if err := cmdutil.GetWithToken(n, c, "/events/backlog", &b); err != nil {
+		if err := cmdutil.GetWithAdminToken(n, c, "/events/backlog", &b); err != nil {
 			return l, err
 		}
 		if own.Brokers = req.SelectBrokers(b.Brokers); req.IncludesBacklog() {
@@ -103,11 +103,11 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, programName, nex
 			return err
 		}
 	}
-	problems := formatOutletWarnings(l.Outlets, now, programName)
+	problems := formatBrokerSendWarnings(l.Outlets, now, programName)
 	if len(l.Backlog) > 0 || problems != "" {
 		fmt.Fprintln(w, problems)
 	}
-	if err := writeInletStatusTable(w, l.Inlets, now); err != nil {
+	if err := writeBrokerReceiveTable(w, l.Inlets, now); err != nil {
 		return err
 	}
 	switch {
@@ -118,7 +118,7 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, programName, nex
 	default:
 		t := terminal.NewTable(cells("NODE", "TIME", "EVENT", "TOPIC", "KEY", "SUBSCRIBER", "STATE", "REFUSED", "NEXT", "REASON")...)
 		for _, i := range l.Items {
-			t.Row(cells(i.Node, terminal.Timestamp(i.Time), i.ID, i.Topic, i.Key, i.FormatSubscriber(), string(i.State), strconv.Itoa(i.Attempts), i.FormatNextAttempt(now), terminal.Abbreviate(i.Reason))...)
+			t.Row(cells(i.Node, terminal.Timestamp(i.Time), i.ID, i.Topic, i.Key, i.FormatSubscriber(), string(i.State), strconv.Itoa(i.Attempts), i.FormatNextAttempt(now), terminal.TruncateForCell(i.Reason))...)
 		}
 		if err := t.Print(w); err != nil {
 			return err
@@ -150,9 +150,9 @@ func nextPageCommand(c *cobra.Command, next string) string {
 	return line + " --before " + next
 }
 
-// formatOutletWarnings returns a warning for each connection to an external broker or webhook that cannot send events, or has dropped
+// formatBrokerSendWarnings returns a warning for each connection to an external broker or webhook that cannot send events, or has dropped
 // some.
-func formatOutletWarnings(outlets []admin.OutletStatus, now time.Time, programName string) string {
+func formatBrokerSendWarnings(outlets []admin.OutletStatus, now time.Time, programName string) string {
 	w := new(strings.Builder)
 	for _, o := range outlets {
 		if o.Reason != "" {
@@ -167,9 +167,9 @@ func formatOutletWarnings(outlets []admin.OutletStatus, now time.Time, programNa
 	return w.String()
 }
 
-// writeInletStatusTable prints a table of the connections that receive events from an external broker or webhook. Each row has a
+// writeBrokerReceiveTable prints a table of the connections that receive events from an external broker or webhook. Each row has a
 // connection's state, and its message counts since its node started.
-func writeInletStatusTable(w io.Writer, inlets []admin.InletStatus, now time.Time) error {
+func writeBrokerReceiveTable(w io.Writer, inlets []admin.InletStatus, now time.Time) error {
 	if len(inlets) == 0 {
 		return nil
 	}

@@ -22,5 +22,5 @@ func TestEventsOfNoNodeAreNotCalledAbsent(t *testing.T) {
 func TestAdviceForAnOutletUsesTheProgramsName(t *testing.T) {
 	t.Parallel()
 	outlets := []admin.OutletStatus{{Name: "warehouse", Module: "order", Dropped: 1}}
-	require.Contains(t, formatOutletWarnings(outlets, time.Now(), "shop"), "→ shop events replay")
+	require.Contains(t, formatBrokerSendWarnings(outlets, time.Now(), "shop"), "→ shop events replay")
 }

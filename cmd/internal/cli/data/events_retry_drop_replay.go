@@ -19,7 +19,7 @@ import (
 )
 
 func newEventsRetryCommand(e program.Environment) *cobra.Command {
-	return newRetryOrDropCommand(e, retryOrDropSpec{
+	return newRetryOrDropCommand(e, retryOrDropCommandSpec{
 		name:  "retry",
 		short: "retry failed deliveries now",
 		long: "retry attempts retrying or parked deliveries again now, and resets their attempt count. To repeat events that were delivered " +
@@ -33,7 +33,7 @@ func newEventsRetryCommand(e program.Environment) *cobra.Command {
 }
 
 func newEventsDropCommand(e program.Environment) *cobra.Command {
-	return newRetryOrDropCommand(e, retryOrDropSpec{
+	return newRetryOrDropCommand(e, retryOrDropCommandSpec{
 		name:  "drop",
 		short: "discard undelivered events for a subscriber",
 		long: "drop removes deliveries that are waiting, retrying or parked. Their subscribers do not get these events, so their data may stay " +
@@ -45,9 +45,9 @@ func newEventsDropCommand(e program.Environment) *cobra.Command {
 	})
 }
 
-// retryOrDropSpec holds the texts and options that differ between `holon events retry` and `holon events drop`. The command posts to
+// retryOrDropCommandSpec holds the texts and options that differ between `holon events retry` and `holon events drop`. The command posts to
 // the admin endpoint /events/NAME.
-type retryOrDropSpec struct {
+type retryOrDropCommandSpec struct {
 	name, short, long, example string
 	// These texts report the result. doneText completes the sentence "N deliveries are ...". noMatchText is printed instead if no
 	// delivery matches. noMatchOutletText follows noMatchText if the subscriber forwards events to a broker or webhook.
@@ -57,7 +57,7 @@ type retryOrDropSpec struct {
 
 // newRetryOrDropCommand builds `holon events retry` or `holon events drop`. Both select deliveries by event IDs, by filters or with
 // --all.
-func newRetryOrDropCommand(e program.Environment, v retryOrDropSpec) *cobra.Command {
+func newRetryOrDropCommand(e program.Environment, v retryOrDropCommandSpec) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.EventChangeRequest
 	var output terminal.OutputFormat
@@ -90,7 +90,7 @@ func newRetryOrDropCommand(e program.Environment, v retryOrDropSpec) *cobra.Comm
 	return c
 }
 
-func (v retryOrDropSpec) resultText(subscriber string, count int) string {
+func (v retryOrDropCommandSpec) resultText(subscriber string, count int) string {
 	if count == 0 {
 		return v.noMatchText + cmdutil.TextIf(strings.HasPrefix(subscriber, admin.OutletPrefix), v.noMatchOutletText)
 	}
@@ -188,7 +188,7 @@ func (ch *eventChangeSender) chooseNodes(ctx context.Context, all cmdutil.FoundN
 		})
 		return []admin.Client{all.Nodes[max(at, 0)]}, nil // if no node has the event, the first node returns that error
 	case s.ID != "" || s.Subscriber == "":
-		n, err := all.Single()
+		n, err := all.OnlyNode()
 		return []admin.Client{n}, err
 	}
 	publishers := findPublisherNodes(ctx, all.Nodes, s)
@@ -197,7 +197,7 @@ func (ch *eventChangeSender) chooseNodes(ctx context.Context, all cmdutil.FoundN
 		cluster.Missing = []string{"the other nodes: " + err.Error()}
 	}
 	if len(publishers) > 1 && slices.ContainsFunc(publishers, func(l publisherNode) bool { return !slices.Contains(cluster.RespondingNodes, l.Name) }) {
-		return nil, all.AmbiguousError() // the nodes may belong to different clusters
+		return nil, all.MultipleNodesError() // the nodes may belong to different clusters
 	}
 	var nodes []admin.Client
 	var reached []string
@@ -208,7 +208,7 @@ func (ch *eventChangeSender) chooseNodes(ctx context.Context, all cmdutil.FoundN
 	}
 	ch.Missing = cluster.Missing
 	for _, b := range cluster.Backlog {
-		if selectionMatchesBacklog(s, b.BacklogStatus) && !slices.Contains(reached, b.Module) {
+		if queueMatchesEventFilter(s, b.BacklogStatus) && !slices.Contains(reached, b.Module) {
 			ch.Missing = append(ch.Missing, fmt.Sprintf("module %s: repeat the command on node %[2]s, with --node %[2]s", b.Module, b.Node))
 		}
 	}
@@ -232,7 +232,7 @@ func findPublisherNodes(ctx context.Context, nodes []admin.Client, s admin.Selec
 		}
 		l := publisherNode{Client: n}
 		for _, b := range backlog.Items {
-			if selectionMatchesBacklog(s, b) {
+			if queueMatchesEventFilter(s, b) {
 				l.modules = append(l.modules, b.Module)
 			}
 		}
@@ -247,9 +247,9 @@ func findPublisherNodes(ctx context.Context, nodes []admin.Client, s admin.Selec
 	return publishers
 }
 
-// selectionMatchesBacklog reports whether the delivery queue b can hold events for the subscriber and topic that the user has
+// queueMatchesEventFilter reports whether the delivery queue b can hold events for the subscriber and topic that the user has
 // selected.
-func selectionMatchesBacklog(s admin.Selection, b admin.BacklogStatus) bool {
+func queueMatchesEventFilter(s admin.Selection, b admin.BacklogStatus) bool {
 	return b.Subscriber == s.Subscriber && (s.Topic == "" || contract.TopicInfo{Name: s.Topic}.Module() == b.Module)
 }
 

@@ -38,13 +38,13 @@ func newEventsShowCommand(e program.Environment) *cobra.Command {
 				}
 			}
 			var d, cause admin.EventDetails
-			if err := cmdutil.GetWithToken(n, c, "/events/"+args[0], &d); err != nil {
+			if err := cmdutil.GetWithAdminToken(n, c, "/events/"+args[0], &d); err != nil {
 				return err
 			}
 			if output == "json" {
 				return terminal.PrintJSON(c, d)
 			}
-			if validateEventID(d.Cause) == nil && cmdutil.GetWithToken(n, c, "/events/"+d.Cause, &cause) != nil {
+			if validateEventID(d.Cause) == nil && cmdutil.GetWithAdminToken(n, c, "/events/"+d.Cause, &cause) != nil {
 				cause = admin.EventDetails{} // the cause has expired from the log, or is on another node
 			}
 			hint := payloadAccessHint

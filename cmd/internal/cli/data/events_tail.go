@@ -66,7 +66,7 @@ func newEventsTailCommand(e program.Environment) *cobra.Command {
 func followEvents(client admin.Client, c *cobra.Command, q url.Values, asJSON bool) error {
 	for first := true; ; first = false {
 		var tail admin.EventTail
-		if err := cmdutil.GetWithToken(client, c, "/events/tail?"+q.Encode(), &tail); err != nil {
+		if err := cmdutil.GetWithAdminToken(client, c, "/events/tail?"+q.Encode(), &tail); err != nil {
 			return err
 		}
 		if first && asJSON && tail.DataWithheld != "" {

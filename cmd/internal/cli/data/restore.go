@@ -94,18 +94,18 @@ func (r *restoreCommand) reportDryRun(point *archive.RestorePoint, folder string
 	if err != nil {
 		return err
 	}
-	effects := r.buildEffectsReport(point, m, ahead)
+	effects := r.collectSideEffects(point, m, ahead)
 	if r.output == "json" {
 		return terminal.PrintJSON(b.cmd, struct {
 			backup.Manifest
-			restoreEffectsReport
+			restoreSideEffects
 		}{m, effects})
 	}
 	w := b.cmd.OutOrStdout()
 	if err := writeVerifiedBackup(w, b.from, point, m, b.at.Time); err != nil {
 		return err
 	}
-	r.writeEffectsReport(w, effects, m, point != nil, now)
+	r.writeSideEffects(w, effects, m, point != nil, now)
 	fmt.Fprintln(w, "\nThis was a dry run: nothing has changed.")
 	return nil
 }
@@ -119,7 +119,7 @@ func (r *restoreCommand) restore(e program.Environment) error {
 	}
 	dir, now := b.settings.Config.Data.Dir, time.Now()
 	p := backup.RestoreParams{
-		From: b.from, DataDir: dir, Only: b.only, Replace: r.replace, Log: log, Placed: newMetadataWriter(dir, b.settings.Program.Version),
+		From: b.from, DataDir: dir, Only: b.only, Replace: r.replace, Log: log, Placed: newRestoreMetadataWriter(dir, b.settings.Program.Version),
 		Prepare: func(ctx context.Context, _ string, db storage.DBTX) (map[string]int64, error) {
 			return eventlog.PrepareRestoredLog(ctx, db, now)
 		},
@@ -147,19 +147,19 @@ func (r *restoreCommand) restore(e program.Environment) error {
 		point = nil                                              // the restore point is the one that the interrupted restore chose
 		r.metadata, _ = parseRestoreMetadata(nil, done.Manifest) // the interrupted restore has validated it
 	}
-	effects := r.buildEffectsReport(point, done.Manifest, ahead)
+	effects := r.collectSideEffects(point, done.Manifest, ahead)
 	if r.output == "json" {
 		return terminal.PrintJSON(b.cmd, struct {
 			backup.RestoreResult
-			restoreEffectsReport
+			restoreSideEffects
 		}{done, effects})
 	}
 	w := b.cmd.OutOrStdout()
 	if err := r.writeRestoreResult(w, done, p.From, point); err != nil {
 		return err
 	}
-	r.writeEffectsReport(w, effects, done.Manifest, p.Fetch != nil, now)
-	r.metadata.writeClusterAdvice(w, dir)
+	r.writeSideEffects(w, effects, done.Manifest, p.Fetch != nil, now)
+	r.metadata.writeClusterMismatchWarning(w, dir)
 	return nil
 }
 
@@ -227,31 +227,31 @@ func (r *restoreCommand) checkBeforeRestore(folder string, m backup.Manifest, no
 		}
 	}
 	unrestored := newUnrestoredModules(b.settings.Program, restored, b.settings.Config.Delivery.Keep)
-	if err := unrestored.checkRedelivery(m, restored, now); err != nil && !r.redeliver && !r.dryRun {
+	if err := unrestored.checkNoDuplicateDeliveries(m, restored, now); err != nil && !r.redeliver && !r.dryRun {
 		return nil, err
 	}
 	warnOfMovedModules(b.cmd, b.settings.Config.Data.Dir, restored)
 	return unrestored.subscribersAheadOfBackup(b.cmd.Context(), folder, m, b.settings.Config.Data.Dir, now), nil
 }
 
-// restoreEffectsReport describes the side effects of a restore, such as revoked access that becomes valid again. It is part of the
+// restoreSideEffects describes the side effects of a restore, such as revoked access that becomes valid again. It is part of the
 // JSON output of both a restore and its dry run.
-type restoreEffectsReport struct {
+type restoreSideEffects struct {
 	Ahead      []subscriberAheadOfBackup `json:"subscribers_ahead,omitempty"`
 	Continuous *restorePointJSON         `json:"continuous,omitempty"`
 	Access     string                    `json:"access_advice,omitempty"`
 }
 
-func (r *restoreCommand) buildEffectsReport(point *archive.RestorePoint, m backup.Manifest, ahead []subscriberAheadOfBackup) restoreEffectsReport {
-	return restoreEffectsReport{ahead, newRestorePointJSON(point), cmdutil.RevokedAccessWarning(r.reader.cmd, r.reader.settings.Program, r.restoredModules(m)...)}
+func (r *restoreCommand) collectSideEffects(point *archive.RestorePoint, m backup.Manifest, ahead []subscriberAheadOfBackup) restoreSideEffects {
+	return restoreSideEffects{ahead, newRestorePointJSON(point), cmdutil.RestoredCredentialsWarning(r.reader.cmd, r.reader.settings.Program, r.restoredModules(m)...)}
 }
 
-// writeEffectsReport prints what the restore loses, and what the operator must do about subscribers, brokers and revoked access.
-func (r *restoreCommand) writeEffectsReport(w io.Writer, effects restoreEffectsReport, m backup.Manifest, continuous bool, now time.Time) {
+// writeSideEffects prints what the restore loses, and what the operator must do about subscribers, brokers and revoked access.
+func (r *restoreCommand) writeSideEffects(w io.Writer, effects restoreSideEffects, m backup.Manifest, continuous bool, now time.Time) {
 	s, restored := r.reader.settings, r.restoredModules(m)
 	writeDataLossWarning(w, m, continuous, effects.Ahead)
 	writeBrokerWarnings(w, admin.ConfiguredBrokers(s.Placement(), restored), m.TakenAt)
-	newUnrestoredModules(s.Program, restored, s.Config.Delivery.Keep).writeCatchUpAdvice(w, m, restored, now)
+	newUnrestoredModules(s.Program, restored, s.Config.Delivery.Keep).writeEventReplayAdvice(w, m, restored, now)
 	fmt.Fprint(w, effects.Access)
 }
 
@@ -272,7 +272,7 @@ func (r *restoreCommand) restoreNodeWithoutModules(p backup.RestoreParams, point
 	}
 	fmt.Fprintf(c.OutOrStdout(), "node %s had no data left, so data dir %s gets only the records of its moves\n", point.Node(), p.DataDir)
 	r.metadata.writeMissingModules(c.OutOrStdout(), point, backup.Manifest{})
-	r.metadata.writeClusterAdvice(c.OutOrStdout(), p.DataDir)
+	r.metadata.writeClusterMismatchWarning(c.OutOrStdout(), p.DataDir)
 	fmt.Fprint(c.OutOrStdout(), cmdutil.TextIf(r.dryRun, "\nThis was a dry run: nothing has changed.\n"))
 	return nil
 }

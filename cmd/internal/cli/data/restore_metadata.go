@@ -27,46 +27,46 @@ type restoreMetadata struct {
 	Named bool `json:"named,omitempty"`
 }
 
-// parseRestoreMetadata reads a backup's information about its node and cluster. The source is the restore point c of a continuous
-// backup, or the manifest m if c is nil.
-func parseRestoreMetadata(c *archive.RestorePoint, m backup.Manifest) (metadata restoreMetadata, err error) {
-	if c == nil {
+// parseRestoreMetadata reads a backup's information about its node and cluster. The source is the restore point of a continuous
+// backup, or the manifest m if point is nil.
+func parseRestoreMetadata(point *archive.RestorePoint, m backup.Manifest) (metadata restoreMetadata, err error) {
+	if point == nil {
 		if metadata.Record, err = topology.Parse(m.Topology); m.Node != "" {
 			metadata.Nodes = append(metadata.Nodes, m.Node)
 		}
 		return metadata, err
 	}
-	if metadata.Record, err = topology.Parse(c.Topology()); err == nil && len(c.Moves()) > 0 {
+	if metadata.Record, err = topology.Parse(point.Topology()); err == nil && len(point.Moves()) > 0 {
 		metadata.Moves = nil
-		err = json.Unmarshal(c.Moves(), &metadata.Moves)
+		err = json.Unmarshal(point.Moves(), &metadata.Moves)
 	}
 	if err != nil {
 		return metadata, err
 	}
-	node := moves.Node{Name: c.Node()}
-	metadata.Cluster, metadata.Follows, metadata.Nodes = c.Generation.Cluster, c.Predecessors(), append(metadata.Nodes, node.Name, c.Generation.ID.Node())
-	for module, id := range c.StoreIDs() {
+	node := moves.Node{Name: point.Node()}
+	metadata.Cluster, metadata.Follows, metadata.Nodes = point.Generation.Cluster, point.Predecessors(), append(metadata.Nodes, node.Name, point.Generation.ID.Node())
+	for module, id := range point.StoreIDs() {
 		metadata.Stores[module] = cmp.Or(metadata.Stores[module], topology.Store{ID: id})
 	}
 	// Make sure that each module which moved to another node has a record of that move. The node may have crashed before saving the
 	// record. Without it, the node would try to start a module whose data is gone.
-	for _, module := range slices.Sorted(maps.Keys(c.Departures)) {
+	for _, module := range slices.Sorted(maps.Keys(point.Departures)) {
 		if last, ok := metadata.Moves.LastOfModule(module); !ok || last.State != moves.StateHandedOver {
 			metadata.Moves = append(slices.DeleteFunc(metadata.Moves, func(r moves.Record) bool { return r.Module == module }), moves.Record{
-				ID: "restore-" + c.Generation.ID.Name() + "-" + module, Module: module, From: node.Name, To: c.Departures[module].To, RecordedAt: c.Departures[module].At,
-				StoreID: c.Generation.Stores[module], Kind: moves.KindCopy, State: moves.StateHandedOver, Confirmed: true, Node: node,
+				ID: "restore-" + point.Generation.ID.Name() + "-" + module, Module: module, From: node.Name, To: point.Departures[module].To, RecordedAt: point.Departures[module].At,
+				StoreID: point.Generation.Stores[module], Kind: moves.KindCopy, State: moves.StateHandedOver, Confirmed: true, Node: node,
 			})
 		}
 	}
 	return metadata, nil
 }
 
-// newMetadataWriter returns the last step of a restore: a function that writes the backup's [restoreMetadata], given as JSON, into the
+// newRestoreMetadataWriter returns the last step of a restore: a function that writes the backup's [restoreMetadata], given as JSON, into the
 // data dir. With that information, the node starts the right modules even if its flags are unchanged.
 //
 // The function also records which backups the restored and the replaced data belong to. The node's continuous backup then continues
 // both.
-func newMetadataWriter(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
+func newRestoreMetadataWriter(dataDir, release string) func(backup.RestoreResult, json.RawMessage) error {
 	return func(done backup.RestoreResult, raw json.RawMessage) error {
 		var metadata restoreMetadata
 		if len(raw) > 0 {
@@ -94,18 +94,18 @@ func newMetadataWriter(dataDir, release string) func(backup.RestoreResult, json.
 	}
 }
 
-// writeMissingModules lists the modules that the node once ran but the backup lacks, and says where to find their data. c is nil
-// unless the backup is continuous.
-func (metadata restoreMetadata) writeMissingModules(w io.Writer, c *archive.RestorePoint, m backup.Manifest) {
+// writeMissingModules lists the modules that the node once ran but the backup lacks, and says where to find their data. Only a
+// continuous backup has a restore point.
+func (metadata restoreMetadata) writeMissingModules(w io.Writer, point *archive.RestorePoint, m backup.Manifest) {
 	for _, module := range metadata.OmittedModules(m.Modules()) {
 		move, _ := metadata.Moves.LastOfModule(module)
 		switch server := metadata.Stores[module].Server; {
-		case c != nil && (slices.Contains(c.ArrivedLater, module) || slices.Contains(c.Generation.RemainingModules(), module) && move.State != moves.StateHandedOver):
+		case point != nil && (slices.Contains(point.ArrivedLater, module) || slices.Contains(point.Generation.RemainingModules(), module) && move.State != moves.StateHandedOver):
 			// Print nothing: either writeRestorePoint has already mentioned this module, or --only excludes it.
 		case server != "":
 			fmt.Fprintf(w, "not in the backup: %s, whose data is on the database server at %s\n", module, server)
 		case move.State == moves.StateHandedOver:
-			fmt.Fprintf(w, "not in the backup: %s, which has moved to node %s. %s\n", module, move.To, movedModuleAdvice(c, module, move.To))
+			fmt.Fprintf(w, "not in the backup: %s, which has moved to node %s. %s\n", module, move.To, movedModuleAdvice(point, module, move.To))
 		default:
 			fmt.Fprintf(w, "not in the backup: %[1]s. A restored node refuses to start it empty. If no other node has it, take it from another backup "+
 				"or an earlier generation with holon restore --only %[1]s\n", module)
@@ -114,19 +114,19 @@ func (metadata restoreMetadata) writeMissingModules(w io.Writer, c *archive.Rest
 }
 
 // movedModuleAdvice returns a sentence on where to find the backup of a module that has moved to another node.
-func movedModuleAdvice(c *archive.RestorePoint, module, to string) string {
-	if c == nil {
+func movedModuleAdvice(point *archive.RestorePoint, module, newNode string) string {
+	if point == nil {
 		return "It needs a backup of that node"
 	}
-	if address := c.BackupAddress(to, module); address != "" {
+	if address := point.BackupAddress(newNode, module); address != "" {
 		return "If that node is lost too, restore its backup: " + address
 	}
 	return "That node has NO backup of it at this address"
 }
 
-// writeClusterAdvice prints a warning if the backup was made in another cluster than the one that the data dir belongs to. A backup
+// writeClusterMismatchWarning prints a warning if the backup was made in another cluster than the one that the data dir belongs to. A backup
 // contains no certificates, so the backup's cluster would refuse the restored node.
-func (metadata restoreMetadata) writeClusterAdvice(w io.Writer, dataDir string) {
+func (metadata restoreMetadata) writeClusterMismatchWarning(w io.Writer, dataDir string) {
 	id, err := datadir.ClusterIDFile{DataDir: dataDir}.Get()
 	if err != nil || metadata.Cluster == "" || metadata.Cluster == trust.SecretCluster || metadata.Cluster == id {
 		return

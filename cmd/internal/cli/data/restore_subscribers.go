@@ -41,11 +41,11 @@ func newUnrestoredModules(p program.Program, restored []string, eventRetention t
 // event.
 const extraReceiptRetention = 24 * time.Hour
 
-// checkRedelivery returns an error if the restore could make a subscriber handle an event twice.
+// checkNoDuplicateDeliveries returns an error if the restore could make a subscriber handle an event twice.
 //
 // Events that were undelivered at the time of the backup are sent again after a restore. A subscriber normally skips the duplicates,
 // because it remembers which events it has handled. But it remembers them only for a limited time, and the backup may be older.
-func (o unrestoredModules) checkRedelivery(m backup.Manifest, restored []string, now time.Time) error {
+func (o unrestoredModules) checkNoDuplicateDeliveries(m backup.Manifest, restored []string, now time.Time) error {
 	if now.Sub(m.TakenAt) < o.eventRetention+extraReceiptRetention {
 		return nil
 	}
@@ -133,14 +133,14 @@ func (a *subscriberAheadOfBackup) countEventsAfterBackup(ctx context.Context, ba
 	})
 }
 
-// writeCatchUpAdvice prints how to make the restored modules consistent with the other modules again.
+// writeEventReplayAdvice prints how to make the restored modules consistent with the other modules again.
 //
 // Some subscribers can forget events that a restore has undone, and the running nodes correct those automatically. For any other
 // restored subscriber, the advice is to replay the events since the backup.
 //
 // The replay starts one minute before the backup, or before its oldest undelivered event if that is earlier. Repeating some events is
 // harmless, because a handler that allows replays skips the events that it already has.
-func (o unrestoredModules) writeCatchUpAdvice(w io.Writer, m backup.Manifest, restored []string, now time.Time) {
+func (o unrestoredModules) writeEventReplayAdvice(w io.Writer, m backup.Manifest, restored []string, now time.Time) {
 	since := m.TakenAt
 	for _, s := range m.Stores {
 		if oldest, ok := s.Summary["oldest_open_us"]; ok && time.UnixMicro(oldest).Before(since) {

@@ -28,7 +28,7 @@ func TestRestoreOfSomeModules(t *testing.T) {
 	advice := func(m backup.Manifest, restored ...string) string {
 		t.Helper()
 		var out strings.Builder
-		newUnrestoredModules(testProgram, restored, keep).writeCatchUpAdvice(&out, m, restored, now)
+		newUnrestoredModules(testProgram, restored, keep).writeEventReplayAdvice(&out, m, restored, now)
 		return out.String()
 	}
 	require.Equal(t, "\nThe data of order is from another time than the backup.\n"+
@@ -48,7 +48,7 @@ func TestRestoreOfSomeModules(t *testing.T) {
 	advice = func(m backup.Manifest, restored ...string) string {
 		t.Helper()
 		var out strings.Builder
-		newUnrestoredModules(tested, restored, keep).writeCatchUpAdvice(&out, m, restored, now)
+		newUnrestoredModules(tested, restored, keep).writeEventReplayAdvice(&out, m, restored, now)
 		return out.String()
 	}
 	require.Contains(t, advice(taken(time.Hour, 1, 10*time.Minute), "user"),
@@ -57,9 +57,9 @@ func TestRestoreOfSomeModules(t *testing.T) {
 	require.Empty(t, advice(taken(time.Hour, 1, 0), "order", "user"))
 
 	check := func(m backup.Manifest, restored ...string) error {
-		err := newUnrestoredModules(tested, restored, keep).checkRedelivery(m, restored, now)
+		err := newUnrestoredModules(tested, restored, keep).checkNoDuplicateDeliveries(m, restored, now)
 		if err != nil {
-			text, _ := exit.Explain(err)
+			text, _ := exit.MessageAndCode(err)
 			return errors.New(text)
 		}
 		return nil

@@ -229,7 +229,7 @@ func TestRestoreIsFinishedWithoutTheBackup(t *testing.T) {
 	require.NoError(t, os.WriteFile(filepath.Join(storage.RestoreDir(r.dir), "user.db.tmp"), []byte("left by kill -9"), 0o600))
 	command := "restore --at 1m --from " + root.String()
 	require.Contains(t, r.run(exit.Corrupt, command), "repeat the command")
-	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: "other", DataDir: r.dir, Only: []string{"user"}, Placed: newMetadataWriter(r.dir, ""),
+	_, err := backup.Restore(t.Context(), backup.RestoreParams{From: "other", DataDir: r.dir, Only: []string{"user"}, Placed: newRestoreMetadataWriter(r.dir, ""),
 		Fetch: func(context.Context, string) (backup.Manifest, error) { return backup.Manifest{}, nil }})
 	require.True(t, hasErrorType[*storage.UnfinishedRestoreError](err), "no other restore goes ahead: %v", err)
 

@@ -20,11 +20,11 @@ func modulesWithSQLiteFiles(ctx context.Context, dir string, only []string, comm
 	}
 	var stored []string
 	for _, e := range entries {
-		if module, ok := strings.CutSuffix(e.Name(), storage.FileOf("")); ok && storage.IsModule(module) && !isCopyOfOtherModuleDB(ctx, dir, module) {
+		if module, ok := strings.CutSuffix(e.Name(), storage.FileOf("")); ok && storage.IsModule(module) && !isStrayDatabaseCopy(ctx, dir, module) {
 			stored = append(stored, module)
 		}
 	}
-	if err := refuseMovedModules(dir, only); err != nil {
+	if err := checkModulesNotMoved(dir, only); err != nil {
 		return nil, err
 	}
 	if len(stored) == 0 {
@@ -41,9 +41,9 @@ func modulesWithSQLiteFiles(ctx context.Context, dir string, only []string, comm
 	return stored, nil
 }
 
-// isCopyOfOtherModuleDB reports whether a database file is just a copy of another module's file, such as order-old.db. Module names
+// isStrayDatabaseCopy reports whether a database file is just a copy of another module's file, such as order-old.db. Module names
 // can contain a dash too, so the file is opened to see which module it belongs to. A name without a dash never counts as a copy.
-func isCopyOfOtherModuleDB(ctx context.Context, dir, name string) bool {
+func isStrayDatabaseCopy(ctx context.Context, dir, name string) bool {
 	if !strings.Contains(name, "-") {
 		return false
 	}
@@ -51,8 +51,8 @@ func isCopyOfOtherModuleDB(ctx context.Context, dir, name string) bool {
 	return hasErrorType[*storage.ForeignError](err)
 }
 
-// refuseMovedModules returns an error if any of the modules has moved to another node, so that its data is no longer in dir.
-func refuseMovedModules(dir string, modules []string) error {
+// checkModulesNotMoved returns an error if any of the modules has moved to another node, so that its data is no longer in dir.
+func checkModulesNotMoved(dir string, modules []string) error {
 	if len(modules) == 0 {
 		return nil
 	}

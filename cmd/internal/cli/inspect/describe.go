@@ -110,7 +110,7 @@ func newDescribeCommand(e program.Environment) *cobra.Command {
 				return err
 			}
 			if nodeStatus != nil {
-				s.Placed, _ = splitKnownModules(nodeStatus, e.Program)
+				s.Placed, _ = partitionModulesByBinary(nodeStatus, e.Program)
 			} else {
 				s = cmdutil.SettingsWithMovedModules(c, s)
 			}
@@ -185,14 +185,14 @@ func describeMethods(m modules.Module) []methodDescription {
 		for _, caller := range info.Callers {
 			d.Callers = append(d.Callers, string(caller))
 		}
-		d.Granted, d.Allowed = callersGrantedMethod(m.Grants, info.Name), callersGrantedMethod(m.Allows, info.Name)
+		d.Granted, d.Allowed = modulesAllowedToCall(m.Grants, info.Name), modulesAllowedToCall(m.Allows, info.Name)
 		out = append(out, d)
 	}
 	return out
 }
 
-// callersGrantedMethod returns the modules that the given permissions allow to call a method.
-func callersGrantedMethod(list []modules.Grant, method string) (callers []string) {
+// modulesAllowedToCall returns the modules that the given permissions allow to call a method.
+func modulesAllowedToCall(list []modules.Grant, method string) (callers []string) {
 	for _, g := range list {
 		if g.Method.Info().Name == method {
 			callers = append(callers, g.To...)
@@ -304,7 +304,7 @@ func writeModuleDescriptions(w io.Writer, list []moduleDescription) error {
 		for _, topic := range d.SurfaceWatches {
 			fmt.Fprintf(t, "  watches\t%s\ton every gateway\t\n", topic)
 		}
-		writeBrokers(t, d)
+		writeBrokerConnections(t, d)
 		if d.Status != nil {
 			writeSchedulesAndTimers(t, d.Status)
 		}
@@ -319,8 +319,8 @@ func writeModuleDescriptions(w io.Writer, list []moduleDescription) error {
 	return nil
 }
 
-// writeBrokers prints a module's connections to external brokers and webhooks, and the kinds of broker that the program supports.
-func writeBrokers(w io.Writer, d moduleDescription) {
+// writeBrokerConnections prints a module's connections to external brokers and webhooks, and the kinds of broker that the program supports.
+func writeBrokerConnections(w io.Writer, d moduleDescription) {
 	for _, o := range d.Outlets {
 		fmt.Fprintf(w, "  outlet\t%s\t%s\tto %s\n", o.Name, o.Kind, terminal.Printable(o.To))
 	}

@@ -29,8 +29,8 @@ func fetchNodeStatus(c *cobra.Command, e program.Environment, finder *cmdutil.No
 	return nodeStatus, nodes[0].Get(c.Context(), "/status", nodeStatus)
 }
 
-// splitKnownModules splits the modules that a node runs into those that this binary has and those that it does not have.
-func splitKnownModules(s *admin.NodeStatus, p program.Program) (known, unknown []string) {
+// partitionModulesByBinary splits the modules that a node runs into those that this binary has and those that it does not have.
+func partitionModulesByBinary(s *admin.NodeStatus, p program.Program) (known, unknown []string) {
 	for _, m := range s.Modules {
 		if slices.Contains(p.ModuleNames(), m.Name) {
 			known = append(known, m.Name)
@@ -160,9 +160,9 @@ func nodeProblems(s *admin.NodeStatus, p program.Program) []string {
 	}
 	out = slices.Concat(out, continuousBackupProblems(s.ContinuousBackup), gatewayProblems(s), registryProblems(s), s.TokenWarnings)
 	for _, pull := range s.Pulled {
-		out = append(out, fmt.Sprintf("the node pulled %s (when it is fixed: %s)", cmdutil.FormatPulledVersion(pull), admin.CanaryRetryCommand("holon", pull)))
+		out = append(out, fmt.Sprintf("the node pulled %s (when it is fixed: %s)", cmdutil.FormatFailingVersion(pull), admin.CanaryRetryCommand("holon", pull)))
 	}
-	if _, unknown := splitKnownModules(s, p); len(unknown) > 0 {
+	if _, unknown := partitionModulesByBinary(s, p); len(unknown) > 0 {
 		out = append(out, fmt.Sprintf("the node runs modules that this binary does not have: %s", strings.Join(unknown, ", ")))
 	}
 	return out
@@ -268,7 +268,7 @@ func continuousBackupLines(s *admin.NodeStatus) []string {
 	if c.SameDisk {
 		to += " (on the disk of the data, and lost with it)"
 	}
-	lines := []string{to, "would be lost now: " + formatDataAtRisk(c)}
+	lines := []string{to, "would be lost now: " + formatDataNotBackedUp(c)}
 	switch {
 	case len(c.Modules) == 0 && usesSQLite:
 		lines[1] = "it begins when the node has started"
@@ -283,8 +283,8 @@ func continuousBackupLines(s *admin.NodeStatus) []string {
 	return lines
 }
 
-// formatDataAtRisk says which data is not yet in the continuous backup.
-func formatDataAtRisk(c *admin.ContinuousBackup) string {
+// formatDataNotBackedUp says which data is not yet in the continuous backup.
+func formatDataNotBackedUp(c *admin.ContinuousBackup) string {
 	var lost []string
 	if len(c.UnsavedModules) > 0 {
 		lost = append(lost, "ALL DATA of "+strings.Join(c.UnsavedModules, ", ")+" (the node knows no copy there yet)")
@@ -310,9 +310,9 @@ func continuousBackupProblems(c *admin.ContinuousBackup) (out []string) {
 		return nil
 	case c.Fault != "":
 		out = append(out, fmt.Sprintf("the continuous backup has been failing since %s: %s; would be lost now: %s",
-			c.FaultSince.Format(time.RFC3339), c.Fault, formatDataAtRisk(c)))
+			c.FaultSince.Format(time.RFC3339), c.Fault, formatDataNotBackedUp(c)))
 	case len(c.UnsavedModules) > 0 || c.LagSeconds > c.IntervalSeconds+backupLagTolerance.Seconds():
-		out = append(out, "the continuous backup is behind; would be lost now: "+formatDataAtRisk(c))
+		out = append(out, "the continuous backup is behind; would be lost now: "+formatDataNotBackedUp(c))
 	}
 	if c.ConflictingGeneration != "" {
 		out = append(out, fmt.Sprintf("another node with this name has written to %s in %s, so this node has started a new generation with a full copy: "+

@@ -15,7 +15,7 @@ import (
 func TestNodeOfAnotherBinary(t *testing.T) {
 	t.Parallel()
 	s := &admin.NodeStatus{Modules: []admin.ModuleStatus{{Name: "order"}, {Name: "billing"}}}
-	known, unknown := splitKnownModules(s, testProgram)
+	known, unknown := partitionModulesByBinary(s, testProgram)
 	require.Equal(t, []string{"order"}, known)
 	require.Equal(t, []string{"billing"}, unknown)
 	var out strings.Builder

@@ -82,14 +82,14 @@ func newExplainCommand(e program.Environment) *cobra.Command {
 				x.UnconfiguredRoutes = describeRoutesMissingFromConfig(c, e, &finder, configured.Routes.List())
 			}
 			if x.Route != nil {
-				if x.Candidates, err = fetchCandidateNodes(c, e, &finder, s.Config.Data.Dir, x.Module); err != nil {
+				if x.Candidates, err = fetchNodesServingModule(c, e, &finder, s.Config.Data.Dir, x.Module); err != nil {
 					return err
 				}
 			}
 			if output == "json" {
 				return terminal.PrintJSON(c, x)
 			}
-			return x.writeTo(c.OutOrStdout(), s.Config.Data.Dir, time.Now(), finder.ModuleStartAdviceFunc(c, e))
+			return x.writeTo(c.OutOrStdout(), s.Config.Data.Dir, time.Now(), finder.ModuleStartAdviser(c, e))
 		},
 	}
 	finder.AddFlags(c)
@@ -120,9 +120,9 @@ func allRoutes(api *web.API) []web.RouteInfo {
 	return routes
 }
 
-// fetchCandidateNodes returns the nodes that could serve a call to the module. It gets the list from a running gateway if there is one,
+// fetchNodesServingModule returns the nodes that could serve a call to the module. It gets the list from a running gateway if there is one,
 // and otherwise from the first running node. It returns nil if no node runs.
-func fetchCandidateNodes(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateNodeList, error) {
+func fetchNodesServingModule(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateNodeList, error) {
 	nodes, err := finder.FindRunning(c, e, dataDir)
 	if err != nil {
 		return nil, err
@@ -171,12 +171,12 @@ func (x routeExplanation) writeTo(w io.Writer, dataDir string, now time.Time, st
 		_, err := fmt.Fprintf(w, "\nno node runs in %s, so it is unknown which node would get the request\n", dataDir)
 		return err
 	}
-	defer cmdutil.WritePulledVersions(w, x.Candidates.Node, x.Candidates.Pulled)
-	return writeCandidateNodes(*x.Candidates, w, now, startAdvice)
+	defer cmdutil.WriteFailingVersions(w, x.Candidates.Node, x.Candidates.Pulled)
+	return writeNodesServingModule(*x.Candidates, w, now, startAdvice)
 }
 
-// writeCandidateNodes prints the nodes that could get a call of a module, and why each is chosen or not.
-func writeCandidateNodes(l admin.CandidateNodeList, w io.Writer, now time.Time, startAdvice func(module string) string) error {
+// writeNodesServingModule prints the nodes that could get a call of a module, and why each is chosen or not.
+func writeNodesServingModule(l admin.CandidateNodeList, w io.Writer, now time.Time, startAdvice func(module string) string) error {
 	by := "a gateway"
 	if !l.RunsGateway {
 		by = "not a gateway: name one with --node or --admin"

@@ -108,7 +108,7 @@ func (r *proxyRoute) writeTo(w io.Writer, request, dataDir string, now time.Time
 	default:
 		fmt.Fprintf(w, "\ninstances, as node %s (a gateway) sees them\n", r.Node)
 	}
-	defer cmdutil.WritePulledVersions(w, r.Node, r.Pulled)
+	defer cmdutil.WriteFailingVersions(w, r.Node, r.Pulled)
 	if len(r.Instances) == 0 {
 		_, err := fmt.Fprintf(w, "  nobody: %s\n", r.Why)
 		return err
@@ -116,7 +116,7 @@ func (r *proxyRoute) writeTo(w io.Writer, request, dataDir string, now time.Time
 	i := terminal.NewTable("  INSTANCE", "VERSION", "SHARE", "IN FLIGHT", "FAILURES", "BREAKER", "TAKEN")
 	for _, in := range r.Instances {
 		i.Row("  "+in.Address, cmdutil.OrDash(in.Version), strconv.Itoa(in.Weight), strconv.Itoa(in.InFlight), strconv.Itoa(in.Failures),
-			cmdutil.FormatBreakerState(in.Breaker, in.Until, now), r.formatInstancePriority(in, now))
+			cmdutil.FormatBreakerState(in.Breaker, in.Until, now), r.formatBackendPriority(in, now))
 	}
 	return i.Print(w)
 }
@@ -139,8 +139,8 @@ func (r *proxyRoute) formatAccess() string {
 	return who
 }
 
-// formatInstancePriority says whether the gateway chooses this backend of the route first, last or never, and why.
-func (r *proxyRoute) formatInstancePriority(in gatewayfx.Instance, now time.Time) string {
+// formatBackendPriority says whether the gateway chooses this backend of the route first, last or never, and why.
+func (r *proxyRoute) formatBackendPriority(in gatewayfx.Instance, now time.Time) string {
 	direct := slices.ContainsFunc(r.Instances, func(own gatewayfx.Instance) bool { return own.Here && !own.Last })
 	switch {
 	case in.Here && !in.Last:

@@ -67,6 +67,6 @@ nodes for calls of order v1, as node g (a gateway) sees it
 `, out.String())
 	x.Candidates.Candidates = nil
 	out.Reset()
-	require.NoError(t, writeCandidateNodes(*x.Candidates, &out, now, func(module string) string { return "run " + module }))
+	require.NoError(t, writeNodesServingModule(*x.Candidates, &out, now, func(module string) string { return "run " + module }))
 	require.Contains(t, out.String(), "none: the response would be 503 module_unavailable\n  → run order\n")
 }

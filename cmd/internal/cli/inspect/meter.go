@@ -56,7 +56,7 @@ func newMeterCommand(e program.Environment) *cobra.Command {
 			case output == "json":
 				err = terminal.PrintJSON(c, m)
 			default:
-				err = writeCallMeterReport(c.OutOrStdout(), m, route != "")
+				err = writeRouteCallReport(c.OutOrStdout(), m, route != "")
 			}
 			if err == nil && len(m.Routes) == 0 && len(m.Missing) > 0 {
 				return exit.Errorf("holon members lists the nodes, their state and their release", "there is nothing to show, because the gateways above did not report")
@@ -71,9 +71,9 @@ func newMeterCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-// writeCallMeterReport prints the output of `holon meter`: a table of routes, then calls made in a loop, then cycles between modules. If
+// writeRouteCallReport prints the output of `holon meter`: a table of routes, then calls made in a loop, then cycles between modules. If
 // showCallTrees is set, it also prints each route's call tree.
-func writeCallMeterReport(w io.Writer, m admin.RouteCallReport, showCallTrees bool) error {
+func writeRouteCallReport(w io.Writer, m admin.RouteCallReport, showCallTrees bool) error {
 	for _, g := range m.Missing {
 		cmdutil.WriteMissingNodes(w, []cmdutil.MissingNode{{Node: g.Node, Reason: g.Reason}})
 	}

@@ -59,7 +59,7 @@ func newRequestsCommand(e program.Environment) *cobra.Command {
 				return err
 			}
 			var l admin.RequestList
-			if err := cmdutil.GetWithToken(n, c, "/requests?"+q.Encode(), &l); err != nil {
+			if err := cmdutil.GetWithAdminToken(n, c, "/requests?"+q.Encode(), &l); err != nil {
 				return err
 			}
 			switch {
@@ -91,14 +91,14 @@ func newRequestsCommand(e program.Environment) *cobra.Command {
 func writeRequests(w io.Writer, list []web.Request) error {
 	t := terminal.NewTable("TIME", "METHOD", "ROUTE", "STATUS", "CODE", "TOOK", "MOST OF IT IN", "TRACE")
 	for _, r := range list {
-		t.Row(terminal.Timestamp(r.Time), r.Method, r.Route, formatStatusCode(r.Status), cmdutil.OrDash(r.Code), cmdutil.FormatShortDuration(r.Took), describeMainDelay(r), r.TraceID)
+		t.Row(terminal.Timestamp(r.Time), r.Method, r.Route, formatStatusCode(r.Status), cmdutil.OrDash(r.Code), cmdutil.FormatShortDuration(r.Took), describeSlowestPart(r), r.TraceID)
 	}
 	return t.Print(w)
 }
 
-// describeMainDelay says where most of a request's time went. That is "the client" if waiting for the HTTP client took more than half, and
+// describeSlowestPart says where most of a request's time went. That is "the client" if waiting for the HTTP client took more than half, and
 // otherwise the slowest call to a module.
-func describeMainDelay(r web.Request) string {
+func describeSlowestPart(r web.Request) string {
 	if client := r.Waited + r.Read; client > r.Took/2 {
 		return "the client " + cmdutil.FormatShortDuration(client)
 	}

@@ -23,7 +23,7 @@ func TestSlowClientsAreNamed(t *testing.T) {
 	require.NoError(t, writeRequest(&out, r))
 	require.Contains(t, out.String(), "19s, of which 1s until the body had arrived, and 17s until the client had received the response\n")
 	r.Read = 0
-	require.Equal(t, "user.exists 1s", describeMainDelay(r))
+	require.Equal(t, "user.exists 1s", describeSlowestPart(r))
 }
 
 func TestWriteRequest(t *testing.T) {

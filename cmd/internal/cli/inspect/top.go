@@ -50,7 +50,7 @@ func newTopCommand(e program.Environment) *cobra.Command {
 				if output == "json" {
 					err = json.NewEncoder(c.OutOrStdout()).Encode(liveMap)
 				} else {
-					err = screen.draw(func(width int) []string { return topScreenLines(liveMap, time.Now(), width) })
+					err = screen.draw(func(width int) []string { return renderTopScreen(liveMap, time.Now(), width) })
 				}
 				if err != nil || once {
 					return err
@@ -84,9 +84,9 @@ func pollClusterMap(c *cobra.Command, e program.Environment, finder *cmdutil.Nod
 	return last
 }
 
-// topScreenLines renders one screen of `holon top`. It shows totals, problems and moving modules, then a table of nodes and a table of
+// renderTopScreen renders one screen of `holon top`. It shows totals, problems and moving modules, then a table of nodes and a table of
 // traffic. The tables are side by side if they fit into width, where 0 means no limit.
-func topScreenLines(p admin.LiveMap, now time.Time, width int) []string {
+func renderTopScreen(p admin.LiveMap, now time.Time, width int) []string {
 	nodes, requests, failed := 0, 0.0, 0.0
 	for _, r := range p.Rows {
 		if r.State != admin.StateLost {

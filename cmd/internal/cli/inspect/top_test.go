@@ -37,8 +37,8 @@ func TestTopScreen(t *testing.T) {
 b                 lost 3s               order            user ⇢ order.customers  remote  0      0       -      52 events, 1 parked
 c                 ready                 user (failing)   gateway → order         remote  0.2/s  0.2/s   4s     12
 gateway nodes ×2  ready, older release  gateway          gateway → user          remote  40/s   0       3.5ms  0`
-	require.Equal(t, beside, strings.Join(topScreenLines(p, now, 0), "\n"))
-	require.Equal(t, beside, strings.Join(topScreenLines(p, now, 132), "\n"))
+	require.Equal(t, beside, strings.Join(renderTopScreen(p, now, 0), "\n"))
+	require.Equal(t, beside, strings.Join(renderTopScreen(p, now, 132), "\n"))
 	require.Equal(t, head+`NODE              STATE                 MODULES
 b                 lost 3s               order
 c                 ready                 user (failing)
@@ -47,13 +47,13 @@ gateway nodes ×2  ready, older release  gateway
 FROM → TO               PLACE   RATE   FAILED  MEAN   WAITING
 user ⇢ order.customers  remote  0      0       -      52 events, 1 parked
 gateway → order         remote  0.2/s  0.2/s   4s     12
-gateway → user          remote  40/s   0       3.5ms  0`, strings.Join(topScreenLines(p, now, 80), "\n"))
+gateway → user          remote  40/s   0       3.5ms  0`, strings.Join(renderTopScreen(p, now, 80), "\n"))
 
-	require.Equal(t, []string{"! order runs nowhere (3s)   holon run -m order", "  --name b --join 127.0.0.1:7946"}, topScreenLines(p, now, 50)[1:3])
+	require.Equal(t, []string{"! order runs nowhere (3s)   holon run -m order", "  --name b --join 127.0.0.1:7946"}, renderTopScreen(p, now, 50)[1:3])
 	p.Edges[0].PerSecond = 21_500.3
-	require.Contains(t, topScreenLines(p, now, 0)[0], " 21500 requests/s")
-	require.Equal(t, "cluster -   17:48:03", topScreenLines(admin.LiveMap{}, now, 0)[0], "no figures while no node answers")
+	require.Contains(t, renderTopScreen(p, now, 0)[0], " 21500 requests/s")
+	require.Equal(t, "cluster -   17:48:03", renderTopScreen(admin.LiveMap{}, now, 0)[0], "no figures while no node answers")
 
 	alone := admin.LiveMap{Cluster: "", Rows: []admin.MapRow{{ID: "a", Nodes: 1, State: "ready"}}}
-	require.Equal(t, "cluster -   1 node   0 requests/s   0 failed/s   17:48:03\n\nNODE  STATE  MODULES\na     ready  -", strings.Join(topScreenLines(alone, now, 80), "\n"))
+	require.Equal(t, "cluster -   1 node   0 requests/s   0 failed/s   17:48:03\n\nNODE  STATE  MODULES\na     ready  -", strings.Join(renderTopScreen(alone, now, 80), "\n"))
 }

@@ -40,8 +40,8 @@ func newWhyNotReadyCommand(e program.Environment) *cobra.Command {
 				return err
 			}
 			missing := firstUnreadyDependency(tree)
-			next := adviceForUnready(missing, e.Program, finder.ModuleStartAdviceFunc(c, e))
-			if !isKnownName(tree.Name, e.Program, l) { // The name is mistyped, or the service has not registered yet.
+			next := adviceForUnreadyDependency(missing, e.Program, finder.ModuleStartAdviser(c, e))
+			if !isKnownModuleOrService(tree.Name, e.Program, l) { // The name is mistyped, or the service has not registered yet.
 				return exit.Errorf("check the name with holon registry ls, or "+next, "there is no module or registered service %q", tree.Name)
 			}
 			if tree.Healthy > 0 && missing.Name != tree.Name {
@@ -55,8 +55,8 @@ func newWhyNotReadyCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-// isKnownName reports whether name is a module of the program, is in the registry, or is a dependency of a registered service.
-func isKnownName(name string, p program.Program, catalogue admin.ServiceCatalogue) bool {
+// isKnownModuleOrService reports whether name is a module of the program, is in the registry, or is a dependency of a registered service.
+func isKnownModuleOrService(name string, p program.Program, catalogue admin.ServiceCatalogue) bool {
 	return p.HasModule(name) || catalogue.StatusWithoutDependencies(name).Instances > 0 ||
 		slices.ContainsFunc(catalogue.Graph, func(v registry.Vertex) bool { return v.Name == name })
 }
@@ -72,9 +72,9 @@ func firstUnreadyDependency(s admin.DependencyStatus) admin.DependencyStatus {
 	return s
 }
 
-// adviceForUnready returns the next step for a module or service that is not ready. startAdvice returns advice on how to start a
+// adviceForUnreadyDependency returns the next step for a module or service that is not ready. startAdvice returns advice on how to start a
 // module.
-func adviceForUnready(s admin.DependencyStatus, p program.Program, startAdvice func(module string) string) string {
+func adviceForUnreadyDependency(s admin.DependencyStatus, p program.Program, startAdvice func(module string) string) string {
 	switch {
 	case s.Instances > 0:
 		return "check the logs of its instances"

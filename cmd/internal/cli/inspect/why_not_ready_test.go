@@ -52,9 +52,9 @@ func TestWhyNotReady(t *testing.T) {
 `, out.String())
 	require.Equal(t, "stock", firstUnreadyDependency(why).Name)
 	startAdvice := func(module string) string { return "run " + module }
-	require.Equal(t, "check the logs of its instances", adviceForUnready(firstUnreadyDependency(why), testProgram, startAdvice))
-	require.Equal(t, "register an instance: PUT /registry/services/price/instances/ID on the gateway", adviceForUnready(l.StatusWithoutDependencies("price"), testProgram, startAdvice))
-	require.Equal(t, "run user", adviceForUnready(l.StatusWithoutDependencies("user"), testProgram, startAdvice))
+	require.Equal(t, "check the logs of its instances", adviceForUnreadyDependency(firstUnreadyDependency(why), testProgram, startAdvice))
+	require.Equal(t, "register an instance: PUT /registry/services/price/instances/ID on the gateway", adviceForUnreadyDependency(l.StatusWithoutDependencies("price"), testProgram, startAdvice))
+	require.Equal(t, "run user", adviceForUnreadyDependency(l.StatusWithoutDependencies("user"), testProgram, startAdvice))
 	require.Contains(t, l.StatusWithoutDependencies("stok").Problems[0], "did you mean stock?")
 	require.True(t, admin.ServiceCatalogue{Services: l.Services}.DependencyTree("cart").Ready)
 }

@@ -101,19 +101,19 @@ func (l canaryList) print(w io.Writer) error {
 		return err
 	}
 	for _, g := range l.Items {
-		cmdutil.WritePulledVersions(w, g.Node, admin.CurrentPulledVersions([]balance.GuardState{g.GuardState}))
+		cmdutil.WriteFailingVersions(w, g.Node, admin.CurrentPulledVersions([]balance.GuardState{g.GuardState}))
 	}
 	return nil
 }
 
 // canaryRetryResult is the result of `holon canary retry`, and its JSON output.
 type canaryRetryResult struct {
-	Ended   []pulledVersionOnNode `json:"ended"`
-	Missing []cmdutil.MissingNode `json:"missing,omitempty"`
+	Ended   []failingVersionOnNode `json:"ended"`
+	Missing []cmdutil.MissingNode  `json:"missing,omitempty"`
 }
 
-// pulledVersionOnNode is a version of a route or module that one node had taken out of use, because the version failed too often.
-type pulledVersionOnNode struct {
+// failingVersionOnNode is a version of a route or module that one node had taken out of use, because the version failed too often.
+type failingVersionOnNode struct {
 	Node string `json:"node"`
 	balance.Pull
 }
@@ -162,7 +162,7 @@ func newCanaryRetryCommand(e program.Environment) *cobra.Command {
 // An unknown route, module or version is an error only if every node reports it as unknown. A node whose release lacks the canary
 // feature does not count as a failure.
 func mergeCanaryRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil.NodeResponse[admin.CanaryRetryReply]) (canaryRetryResult, error) {
-	r := canaryRetryResult{Ended: []pulledVersionOnNode{}}
+	r := canaryRetryResult{Ended: []failingVersionOnNode{}}
 	notFoundErr := exit.Errorf("holon canary ls", "no node guards a route or module named %q", req.Name)
 	var found bool
 	var failed []string
@@ -171,7 +171,7 @@ func mergeCanaryRetryResponses(req admin.CanaryRetryRequest, responses []cmdutil
 		case a.Err == nil:
 			found = true
 			for _, p := range a.Reply.EndedPulls {
-				r.Ended = append(r.Ended, pulledVersionOnNode{a.Node, p})
+				r.Ended = append(r.Ended, failingVersionOnNode{a.Node, p})
 			}
 		case responseErr != nil && responseErr.Code == "no_such_guard":
 		case responseErr != nil && responseErr.Code == "no_such_version":

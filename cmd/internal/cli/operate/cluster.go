@@ -48,7 +48,7 @@ func newClusterInitCommand(e program.Environment) *cobra.Command {
 			"The first node of a data dir does this by itself. Use init to keep the authority on a machine where no node runs.",
 		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := loadSettingsForCA(c, e, "needs no authority", hintMoveToCertificates)
+			s, err := loadSettingsRequiringCA(c, e, "needs no authority", hintMoveToCertificates)
 			if err != nil {
 				return err
 			}
@@ -82,9 +82,9 @@ const (
 		"    A node that has only the old secret is then locked out"
 )
 
-// loadSettingsForCA loads the settings for a command that needs the cluster's certificate authority. It fails if the cluster uses a
+// loadSettingsRequiringCA loads the settings for a command that needs the cluster's certificate authority. It fails if the cluster uses a
 // shared secret instead. That error includes the given reason and hint.
-func loadSettingsForCA(c *cobra.Command, e program.Environment, reason, hint string) (*settings.Settings, error) {
+func loadSettingsRequiringCA(c *cobra.Command, e program.Environment, reason, hint string) (*settings.Settings, error) {
 	s, err := settings.Load(c, e)
 	if err != nil {
 		return nil, err
@@ -140,9 +140,9 @@ func readCAWithPrivateKey(dataDir string) (*trust.Authority, error) {
 	return a, err
 }
 
-// chownCADir makes the data dir's owner the owner of the certificate authority's files. It acts only if the command runs as
+// chownCAFilesToDataDirOwner makes the data dir's owner the owner of the certificate authority's files. It acts only if the command runs as
 // root. A node that runs as an ordinary user could not read files that root has written.
-func chownCADir(dir string) error {
+func chownCAFilesToDataDirOwner(dir string) error {
 	owner, err := storage.FileOwnerOf(dir)
 	if err != nil || owner == (storage.FileOwner{}) {
 		return err

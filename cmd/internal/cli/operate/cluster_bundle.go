@@ -39,7 +39,7 @@ func newClusterBundleCommand(e program.Environment) *cobra.Command {
 			"  xargs holon cluster bundle --to bundles < nodes.txt",
 		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
-			s, err := loadSettingsForCA(c, e, "takes no bundles", hintMoveToCertificates)
+			s, err := loadSettingsRequiringCA(c, e, "takes no bundles", hintMoveToCertificates)
 			if err != nil {
 				return err
 			}
@@ -114,7 +114,7 @@ func parseModuleList(p program.Program, list string) ([]string, error) {
 func recordIssuedCertificate(c *cobra.Command, dir string, b *trust.Bundle) {
 	err := credentials.RecordIssuedCertificate(dir, credentials.CertificateRecord{Node: b.Node, How: credentials.IssuedAsBundle, Until: b.Until})
 	if err == nil {
-		err = chownCADir(dir)
+		err = chownCAFilesToDataDirOwner(dir)
 	}
 	if err != nil {
 		fmt.Fprintf(c.ErrOrStderr(), "!! %v; holon cluster remove %s may need --force\n", err, b.Node)

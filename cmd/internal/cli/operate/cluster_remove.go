@@ -58,7 +58,7 @@ func newClusterRemoveCommand(e program.Environment) *cobra.Command {
 					return err
 				}
 			}
-			if err := rotateCertificateAuthority(c, dir, ttl, names); err != nil {
+			if err := runClusterRotate(c, dir, ttl, names); err != nil {
 				return err
 			}
 			_, err = fmt.Fprint(c.ErrOrStderr(), known.removalWarnings(names))
@@ -92,7 +92,7 @@ func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*kno
 		return nil, err
 	}
 	for _, n := range admin.RespondingNodes(ctx, recorded) {
-		k.addFromNode(ctx, n)
+		k.addMembersReportedBy(ctx, n)
 	}
 	folders, _ := os.ReadDir(filepath.Join(dir, admin.NodesDir)) // LocalNodeClients has already reported any error
 	for _, f := range folders {
@@ -101,13 +101,13 @@ func collectKnownNodes(ctx context.Context, p program.Program, dir string) (*kno
 	}
 	issued, err := credentials.ReadIssuedCertificates(dir)
 	for name := range issued {
-		k.addName(name) // includes a node that once ran in this data dir, and now runs elsewhere
+		k.addRemoteNode(name) // includes a node that once ran in this data dir, and now runs elsewhere
 	}
 	return k, err
 }
 
-// addName adds a node to k.remote without an address. An existing entry is left unchanged.
-func (k *knownNodeNames) addName(name string) {
+// addRemoteNode adds a node to k.remote without an address. An existing entry is left unchanged.
+func (k *knownNodeNames) addRemoteNode(name string) {
 	if _, known := k.remote[name]; !known {
 		k.remote[name] = ""
 	}
@@ -122,16 +122,16 @@ func certificateName(node string) string {
 	return node
 }
 
-// addFromNode adds the cluster members that the running node n reports. This finds nodes that are missing from the list of issued
+// addMembersReportedBy adds the cluster members that the running node n reports. This finds nodes that are missing from the list of issued
 // certificates, which older releases did not keep. It also notes whether n runs with --insecure-network.
-func (k *knownNodeNames) addFromNode(ctx context.Context, n admin.Client) {
+func (k *knownNodeNames) addMembersReportedBy(ctx context.Context, n admin.Client) {
 	var members admin.MemberList
 	if n.Get(ctx, "/members", &members) == nil {
 		for _, m := range members.Nodes {
 			k.remote[certificateName(m.Node)] = m.Gossip
 		}
 		for _, h := range members.Homes {
-			k.addName(certificateName(h.Node))
+			k.addRemoteNode(certificateName(h.Node))
 		}
 	}
 	var status admin.NodeStatus
@@ -179,12 +179,12 @@ func (k *knownNodeNames) similarNames(name string) (near []string) {
 }
 
 // removalWarnings returns a warning for each way in which a removed node can still connect.
-func (k *knownNodeNames) removalWarnings(removed []string) string {
+func (k *knownNodeNames) removalWarnings(removedNodes []string) string {
 	var out strings.Builder
 	for _, name := range k.insecure {
 		fmt.Fprintf(&out, "!! node %s runs with --insecure-network and accepts any node: restart it without that flag\n", name)
 	}
-	for _, name := range removed {
+	for _, name := range removedNodes {
 		if slices.Contains(k.local, name) {
 			fmt.Fprintf(&out, "!! node %s is not locked out while it runs in %s, where it can read the authority's key\n", name, k.dir)
 		}

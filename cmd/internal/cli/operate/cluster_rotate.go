@@ -44,7 +44,7 @@ func newClusterRotateCommand(e program.Environment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return rotateCertificateAuthority(c, dir, ttl, nil)
+			return runClusterRotate(c, dir, ttl, nil)
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
@@ -58,7 +58,7 @@ func validateCARotation(c *cobra.Command, e program.Environment, ttl cmdutil.Dur
 	if time.Duration(ttl) < minRotationTTL {
 		return "", exit.UsageError(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", minRotationTTL))
 	}
-	s, err := loadSettingsForCA(c, e, "has no authority to replace", hintRotateSecret)
+	s, err := loadSettingsRequiringCA(c, e, "has no authority to replace", hintRotateSecret)
 	if err != nil {
 		return "", err
 	}
@@ -66,18 +66,18 @@ func validateCARotation(c *cobra.Command, e program.Environment, ttl cmdutil.Dur
 	return s.Config.Data.Dir, err
 }
 
-// rotateCertificateAuthority replaces the data dir's certificate authority, and locks the removed nodes out. It then prints the result and what
+// runClusterRotate replaces the data dir's certificate authority, and locks the removed nodes out. It then prints the result and what
 // the operator still has to do.
-func rotateCertificateAuthority(c *cobra.Command, dir string, ttl cmdutil.DurationFlag, removed []string) error {
+func runClusterRotate(c *cobra.Command, dir string, ttl cmdutil.DurationFlag, removedNodes []string) error {
 	tokens, err := listTokens(dir)
 	if err != nil {
 		return err
 	}
-	next, end, err := replaceCertificateAuthority(c.Context(), dir, time.Duration(ttl), removed)
+	next, end, err := replaceCertificateAuthority(c.Context(), dir, time.Duration(ttl), removedNodes)
 	if err != nil {
 		return err
 	}
-	if len(removed) > 0 { // otherwise a removed node could join again with its token
+	if len(removedNodes) > 0 { // otherwise a removed node could join again with its token
 		if err := credentials.JoinTokenStore(dir).InvalidateAll(time.Now()); err != nil {
 			return fmt.Errorf("the authority is replaced, but the join tokens could not be revoked: %w", err)
 		}
@@ -93,7 +93,7 @@ func rotateCertificateAuthority(c *cobra.Command, dir string, ttl cmdutil.Durati
 	var removedEarlier, bundles []string
 	for _, name := range slices.Sorted(maps.Keys(issued)) {
 		switch record := issued[name]; {
-		case record.How == credentials.IssuedRemoved && !slices.Contains(removed, name):
+		case record.How == credentials.IssuedRemoved && !slices.Contains(removedNodes, name):
 			removedEarlier = append(removedEarlier, name)
 		case record.How == credentials.IssuedAsBundle && record.Until.After(end):
 			bundles = append(bundles, name)
@@ -102,10 +102,10 @@ func rotateCertificateAuthority(c *cobra.Command, dir string, ttl cmdutil.Durati
 	var out strings.Builder
 	until := end.UTC().Format(time.RFC3339)
 	fmt.Fprintf(&out, "cluster %s has a new authority; certificates of older ones are valid until %s at most\n", next.Cluster(), until)
-	if len(removed) > 0 {
-		fmt.Fprintf(&out, "Locked out from then on: %s\n", strings.Join(removed, ", "))
+	if len(removedNodes) > 0 {
+		fmt.Fprintf(&out, "Locked out from then on: %s\n", strings.Join(removedNodes, ", "))
 	}
-	if len(removed) > 0 && len(removedEarlier) > 0 {
+	if len(removedNodes) > 0 && len(removedEarlier) > 0 {
 		fmt.Fprintf(&out, "Removed earlier: %s\n", strings.Join(removedEarlier, ", "))
 	}
 	out.WriteString(ended)
@@ -113,7 +113,7 @@ func rotateCertificateAuthority(c *cobra.Command, dir string, ttl cmdutil.Durati
 		fmt.Fprintf(&out, "These nodes need a new file from holon cluster bundle before then, or sooner if an earlier rotation or removal said so: %s\n",
 			strings.Join(bundles, ", "))
 	}
-	if slices.ContainsFunc(slices.Concat(removed, bundles), func(name string) bool { return trust.Subject{Node: name}.Group() != "" }) {
+	if slices.ContainsFunc(slices.Concat(removedNodes, bundles), func(name string) bool { return trust.Subject{Node: name}.Group() != "" }) {
 		out.WriteString("NAME+* stands for all replicas of a group: holon cluster bundle --group NAME=MODULES writes their file.\n")
 	}
 	_, err = fmt.Fprintf(c.OutOrStdout(), "%sReplace your copy of %s.\n", &out, credentials.AuthorityPath(dir))
@@ -125,7 +125,7 @@ const authorityLockTimeout = 30 * time.Second
 
 // replaceCertificateAuthority creates a new certificate authority, and writes it to the data dir. It also returns the time by which all older
 // certificates stop being valid.
-func replaceCertificateAuthority(ctx context.Context, dir string, ttl time.Duration, removed []string) (_ *trust.Authority, until time.Time, err error) {
+func replaceCertificateAuthority(ctx context.Context, dir string, ttl time.Duration, removedNodes []string) (_ *trust.Authority, until time.Time, err error) {
 	lock, err := lockCertificateAuthority(ctx, dir) // without the lock, one of two concurrent removals would be lost
 	if err != nil {
 		return nil, until, err
@@ -136,7 +136,7 @@ func replaceCertificateAuthority(ctx context.Context, dir string, ttl time.Durat
 		return nil, until, err
 	}
 	now := time.Now()
-	next, err := a.Next(now, now.Add(ttl), removed...)
+	next, err := a.Next(now, now.Add(ttl), removedNodes...)
 	if err != nil {
 		return nil, until, err
 	}
@@ -150,10 +150,10 @@ func replaceCertificateAuthority(ctx context.Context, dir string, ttl time.Durat
 	if err != nil {
 		return nil, until, fmt.Errorf("cannot write the authority: %w", err)
 	}
-	for _, name := range removed {
+	for _, name := range removedNodes {
 		err = errors.Join(err, credentials.RecordIssuedCertificate(dir, credentials.CertificateRecord{Node: name, How: credentials.IssuedRemoved}))
 	}
-	return next, now.Add(ttl), errors.Join(err, chownCADir(dir))
+	return next, now.Add(ttl), errors.Join(err, chownCAFilesToDataDirOwner(dir))
 }
 
 // lockCertificateAuthority takes the file lock that protects the data dir's certificate authority. It waits up to authorityLockTimeout.

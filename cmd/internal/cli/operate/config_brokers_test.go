@@ -182,7 +182,7 @@ func TestWrongOutletsAndInlets(t *testing.T) {
 		p := cmp.Or(row.program, new(brokerProgram()))
 		_, err := settings.LoadFrom(*p, configs.Sources{File: configFile(t, row.file)})
 		require.ErrorContains(t, err, row.says, row.file)
-		text, code := exit.Explain(err)
+		text, code := exit.MessageAndCode(err)
 		require.Equal(t, exit.Config, code, text)
 		require.NotContains(t, text, "hunter2")
 	}

@@ -33,7 +33,7 @@ func newDrainCommand(e program.Environment) *cobra.Command {
 		Example: "  holon drain vm-order --dry-run\n  holon drain vm-order --exit",
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
-			n, err := findNamedNode(c, e, &finder, args, &req.Node)
+			n, err := chooseNodeToContact(c, e, &finder, args, &req.Node)
 			if err != nil {
 				return err
 			}
@@ -65,7 +65,7 @@ func newUndrainCommand(e program.Environment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "undrain [NODE]", Short: "put a drained node back in service", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
-			n, err := findNamedNode(c, e, &finder, args, &req.Node)
+			n, err := chooseNodeToContact(c, e, &finder, args, &req.Node)
 			if err != nil {
 				return err
 			}
@@ -85,12 +85,12 @@ func newUndrainCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-// findNamedNode chooses where to send a command that has an optional NODE argument, such as `holon drain`. It stores that argument, if
+// chooseNodeToContact chooses where to send a command that has an optional NODE argument, such as `holon drain`. It stores that argument, if
 // present, in *targetName. There are three cases:
 //   - Without the argument, there must be exactly one node to choose.
 //   - A named node that runs in the local data dir is contacted directly, unless --admin or --node is set.
 //   - Otherwise the finder chooses a node that forwards the request.
-func findNamedNode(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, args []string, targetName *string) (admin.Client, error) {
+func chooseNodeToContact(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, args []string, targetName *string) (admin.Client, error) {
 	if len(args) == 0 {
 		return finder.Find(c, e, false)
 	}
@@ -132,7 +132,7 @@ func writeDrainReport(r admin.DrainReply, w io.Writer, req admin.DrainRequest) e
 			t.Row("  "+m.Module, "goes on with "+strings.Join(m.OtherNodes, ", "))
 			continue
 		}
-		text := "is ready on no other node: " + describeDrainOfLastInstance(req)
+		text := "is ready on no other node: " + lastInstanceDrainNotice(req)
 		if len(m.NeededBy) > 0 {
 			text += "; " + strings.Join(m.NeededBy, ", ") + " need" + cmdutil.TextIf(len(m.NeededBy) == 1, "s") + " it"
 		}
@@ -153,8 +153,8 @@ func writeDrainReport(r admin.DrainReply, w io.Writer, req admin.DrainRequest) e
 	return err
 }
 
-// describeDrainOfLastInstance says what draining a node means for a module that is available only on that node.
-func describeDrainOfLastInstance(req admin.DrainRequest) string {
+// lastInstanceDrainNotice says what draining a node means for a module that is available only on that node.
+func lastInstanceDrainNotice(req admin.DrainRequest) string {
 	switch {
 	case req.Exit && req.DryRun:
 		return "it would be unavailable until this node, or another, runs it again"

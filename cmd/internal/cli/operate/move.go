@@ -123,7 +123,7 @@ func requestMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest) (plan admi
 		case !refused:
 			return plan, exit.Errorf("repeat the command: it watches the move if one has begun", "%v", err)
 		case responseErr.Code != "":
-			return plan, explainUnknownName(nodes, req, err)
+			return plan, suggestModuleOrNodeName(nodes, req, err)
 		case responseErr.FromOlderRelease():
 			err = exit.Errorf("upgrade it, or use another node with --node or --admin", "node %s runs an older release, which cannot move modules", n.Name)
 		}
@@ -151,15 +151,15 @@ func waitForTargetNode(nodes *cmdutil.ClusterClient, name string) {
 	}
 }
 
-// explainUnknownName improves the error of a refused move request. If the request names an unknown module or node, the new error
+// suggestModuleOrNodeName improves the error of a refused move request. If the request names an unknown module or node, the new error
 // suggests valid names. Otherwise it returns responseErr unchanged.
-func explainUnknownName(nodes *cmdutil.ClusterClient, req admin.MoveRequest, responseErr error) error {
+func suggestModuleOrNodeName(nodes *cmdutil.ClusterClient, req admin.MoveRequest, responseErr error) error {
 	l, err := nodes.Members()
 	if err != nil {
 		return responseErr
 	}
 	if p := nodes.Env.Program; !p.HasModule(req.Module) && newNodesByModule(l)[req.Module] == nil {
-		return exit.UsageError(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", req.Module, strings.Join(movableModules(p), ", "), didYouMean(req.Module, p.ModuleNames())))
+		return exit.UsageError(nodes.Cmd, fmt.Sprintf("unknown module %q: use %s%s", req.Module, strings.Join(movableModules(p), ", "), formatSpellingSuggestion(req.Module, p.ModuleNames())))
 	}
 	var running []string
 	for _, n := range l.Nodes {
@@ -176,12 +176,12 @@ func explainUnknownName(nodes *cmdutil.ClusterClient, req admin.MoveRequest, res
 		} else if name == req.To {
 			next = fmt.Sprintf("start it, or a new node that waits for modules: holon run --name %s -m none --join %s", terminal.ShellQuote(name), contacted.Gossip)
 		}
-		return exit.Errorf(next, "no node %q runs in the cluster, which has %s%s", name, strings.Join(running, ", "), didYouMean(name, running))
+		return exit.Errorf(next, "no node %q runs in the cluster, which has %s%s", name, strings.Join(running, ", "), formatSpellingSuggestion(name, running))
 	}
 	return responseErr
 }
 
-func didYouMean(word string, names []string) string {
+func formatSpellingSuggestion(word string, names []string) string {
 	near := configs.Nearest(word, names)
 	return cmdutil.TextIf(near != "", "  (did you mean "+near+"?)")
 }
@@ -202,7 +202,7 @@ func runMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output termina
 	for _, warning := range plan.Warnings {
 		w.progress.Println("  !! " + terminal.Printable(warning))
 	}
-	report := moveReport{MovePlan: plan, Access: cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RevokedAccessWarning(nodes.Cmd, nodes.Env.Program, plan.Module))}
+	report := moveReport{MovePlan: plan, Access: cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredCredentialsWarning(nodes.Cmd, nodes.Env.Program, plan.Module))}
 	if plan.ID != "" {
 		err = w.watch(interrupt.Done())
 		report.Move = &w.state

@@ -25,7 +25,7 @@ func dryRunMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output term
 		return err
 	}
 	report := moveReport{MovePlan: plan, DryRun: true, Crossings: flowsCrossingNetwork(nodes.Env.Program.Modules, newNodesByModule(l), plan)}
-	report.Access = cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RevokedAccessWarning(nodes.Cmd, nodes.Env.Program, plan.Module))
+	report.Access = cmdutil.TextIf(plan.Kind == admin.MoveForce, cmdutil.RestoredCredentialsWarning(nodes.Cmd, nodes.Env.Program, plan.Module))
 	if len(report.Crossings) > 0 {
 		var p admin.LiveMap
 		_ = nodes.FoundNodes[0].Get(nodes.Cmd.Context(), "/pulse", &p) // the plan is still useful without rates

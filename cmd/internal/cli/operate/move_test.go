@@ -131,7 +131,7 @@ func TestMoveWatcher(t *testing.T) {
 			code := exit.OK
 			if err := w.watch(interrupts); err != nil {
 				var line string
-				line, code = exit.Explain(err)
+				line, code = exit.MessageAndCode(err)
 				out.WriteString(line)
 			}
 			require.Equal(t, c.code, code, out.String())

@@ -27,7 +27,7 @@ func newRestartCommand(e program.Environment) *cobra.Command {
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			name, path := "", "/restart"
-			n, err := findNamedNode(c, e, &finder, args[1:], &name)
+			n, err := chooseNodeToContact(c, e, &finder, args[1:], &name)
 			if err != nil {
 				return err
 			}

@@ -43,7 +43,7 @@ func newRoutesListCommand(e program.Environment) *cobra.Command {
 			if output == "json" {
 				return terminal.PrintJSON(c, l)
 			}
-			defer cmdutil.WritePulledVersions(c.OutOrStdout(), n.Name, l.Pulled)
+			defer cmdutil.WriteFailingVersions(c.OutOrStdout(), n.Name, l.Pulled)
 			return writeRoutes(l, c.OutOrStdout(), time.Now())
 		},
 	}

@@ -54,7 +54,7 @@ func newTokenCreateCommand(e program.Environment) *cobra.Command {
 			"  holon token create -m gateway --uses 18 --ttl 2h    # one token for many machines",
 		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
-			s, err := loadSettingsForCA(c, e, "needs no tokens", hintJoinWithSecret)
+			s, err := loadSettingsRequiringCA(c, e, "needs no tokens", hintJoinWithSecret)
 			if err != nil {
 				return err
 			}
@@ -166,7 +166,7 @@ func listTokens(dir string) ([]trust.TokenInfo, error) {
 
 // loadTokens loads the settings, and returns the data dir and the join tokens that were created in it.
 func loadTokens(c *cobra.Command, e program.Environment) (dir string, tokens []trust.TokenInfo, err error) {
-	s, err := loadSettingsForCA(c, e, "needs no tokens", hintJoinWithSecret)
+	s, err := loadSettingsRequiringCA(c, e, "needs no tokens", hintJoinWithSecret)
 	if err != nil {
 		return "", nil, err
 	}
@@ -292,18 +292,18 @@ func auditTokenAction(dir, action string, ids ...string) error {
 			return fmt.Errorf("%s, but not recorded: %w", action, err)
 		}
 	}
-	return chownCADir(dir)
+	return chownCAFilesToDataDirOwner(dir)
 }
 
 // auditInvalidatedTokens writes an audit record for each join token that became invalid when the certificate authority was replaced.
 // Pass it the tokens as they were before the replacement. It returns a message that lists the invalidated tokens, or "".
-func auditInvalidatedTokens(dir string, before []trust.TokenInfo) (string, error) {
+func auditInvalidatedTokens(dir string, tokensBeforeRotation []trust.TokenInfo) (string, error) {
 	after, err := listTokens(dir)
 	if err != nil {
 		return "", err
 	}
 	var lines strings.Builder
-	for _, t := range before {
+	for _, t := range tokensBeforeRotation {
 		gone := func(now trust.TokenInfo) bool { return now.ID == t.ID && now.State != trust.TokenValid }
 		if t.State != trust.TokenValid || !slices.ContainsFunc(after, gone) {
 			continue

@@ -10,6 +10,6 @@ import (
 // Commands returns the commands under the heading "Start here", in the order of the help.
 func Commands(e program.Environment) []*cobra.Command {
 	return []*cobra.Command{
-		newRunCommand(e), newDevCommand(e), newScaffoldCommand(e), cmdutil.RequireModules(e, newDemoCommand(e), "gateway", "order", "user"), newFleetNodeCommand(e),
+		newRunCommand(e), newDevCommand(e), newScaffoldCommand(e), cmdutil.RequireModules(e, newDemoCommand(e), "gateway", "order", "user"), newChildNodeCommand(e),
 	}
 }

@@ -10,9 +10,9 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// newFleetNodeCommand returns the hidden command that `holon demo` and `holon chaos` use to start their nodes. It works like `holon run`, but
+// newChildNodeCommand returns the hidden command that `holon demo` and `holon chaos` use to start their nodes. It works like `holon run`, but
 // stops when its standard input is closed. So the node does not outlive its parent process.
-func newFleetNodeCommand(e program.Environment) *cobra.Command {
+func newChildNodeCommand(e program.Environment) *cobra.Command {
 	var withLinks bool
 	var faults string
 	c := &cobra.Command{

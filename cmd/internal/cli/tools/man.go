@@ -44,7 +44,7 @@ func writeManPages(c *cobra.Command, dir string) error {
 }
 
 func visibleSubcommands(c *cobra.Command) []*cobra.Command {
-	cmdutil.SortSubcommands(c)
+	cmdutil.SortSubcommandsForHelp(c)
 	return slices.DeleteFunc(slices.Clone(c.Commands()), func(child *cobra.Command) bool { return !child.IsAvailableCommand() })
 }
 

@@ -46,7 +46,7 @@ func newMCPCommand(e program.Environment, newRoot func(program.Environment) *cob
 					t.flags = slices.DeleteFunc(slices.Clone(t.flags), func(name string) bool { return name == "node" })
 				}
 				t.newRoot = newRoot
-				t.register(s, e, nodeFlagArgs(c))
+				t.register(s, e, nodeSelectionFlags(c))
 			}
 			stream := newMCPStream(e.In, e.Out)
 			return s.Run(c.Context(), &mcp.IOTransport{Reader: stream, Writer: stream})
@@ -57,9 +57,9 @@ func newMCPCommand(e program.Environment, newRoot func(program.Environment) *cob
 	return c
 }
 
-// nodeFlagArgs returns the flags of `holon mcp` that select a node, such as --data-dir. Every tool call passes them on to the command
+// nodeSelectionFlags returns the flags of `holon mcp` that select a node, such as --data-dir. Every tool call passes them on to the command
 // that it runs.
-func nodeFlagArgs(c *cobra.Command) (args []string) {
+func nodeSelectionFlags(c *cobra.Command) (args []string) {
 	c.Flags().Visit(func(f *pflag.Flag) {
 		if f.Name != "act" {
 			args = append(args, "--"+f.Name+"="+f.Value.String())

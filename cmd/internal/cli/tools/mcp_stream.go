@@ -50,7 +50,7 @@ func (s *mcpStream) Read(p []byte) (int, error) {
 		if len(line) == 0 {
 			continue
 		}
-		if refusal := s.acceptLine(line); refusal == nil {
+		if refusal := s.validateAndTrackRequests(line); refusal == nil {
 			line = append(line, '\n')
 			s.unread = line
 		} else if err := s.writeError(refusal); err != nil {
@@ -76,9 +76,9 @@ func (s *mcpStream) readLine() (line []byte, err error) {
 	return bytes.TrimSpace(line), err
 }
 
-// acceptLine validates one line of JSON-RPC input, and marks the requests in it as awaiting a response. If the line is invalid, it
+// validateAndTrackRequests validates one line of JSON-RPC input, and marks the requests in it as awaiting a response. If the line is invalid, it
 // returns the error to send to the agent.
-func (s *mcpStream) acceptLine(line []byte) *jsonrpc.Error {
+func (s *mcpStream) validateAndTrackRequests(line []byte) *jsonrpc.Error {
 	invalid := func(format string, args ...any) *jsonrpc.Error {
 		return &jsonrpc.Error{Code: jsonrpc.CodeInvalidRequest, Message: fmt.Sprintf(format, args...)}
 	}

@@ -79,7 +79,7 @@ func TestBadOptions(t *testing.T) {
 	} {
 		_, err := prepareInitialTest(o)
 		require.ErrorContains(t, err, want)
-		_, code := exit.Explain(err)
+		_, code := exit.MessageAndCode(err)
 		require.Equal(t, exit.Usage, code, want)
 	}
 }

@@ -37,7 +37,7 @@ func TestTakeSockets(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := socketsFromFiles(c.files)
 			require.ErrorContains(t, err, c.want)
-			_, code := exit.Explain(err)
+			_, code := exit.MessageAndCode(err)
 			require.Equal(t, exit.Config, code)
 		})
 	}

@@ -36,8 +36,8 @@ type Error struct {
 func (e *Error) Error() string { return e.Text }
 
 // Errorf returns an Error with the exit code 1. The first argument advises the user what to do next, and may be empty.
-func Errorf(next, format string, args ...any) error {
-	return &Error{Code: Failed, Text: fmt.Sprintf(format, args...), Next: next}
+func Errorf(advice, format string, args ...any) error {
+	return &Error{Code: Failed, Text: fmt.Sprintf(format, args...), Next: advice}
 }
 
 // UsageError returns the error for wrong arguments or flags. It refers the user to the command's help.
@@ -45,8 +45,8 @@ func UsageError(c *cobra.Command, text string) error {
 	return &Error{Code: Usage, Text: strings.TrimSpace(text), Next: c.CommandPath() + " --help"}
 }
 
-// Explain returns the message to print for err, and the exit code.
-func Explain(err error) (string, int) {
+// MessageAndCode returns the message to print for err, and the exit code.
+func MessageAndCode(err error) (string, int) {
 	if _, ok := errors.AsType[*configs.Error](err); ok {
 		return err.Error(), Config // a configs.Error already has its position and next step
 	}
