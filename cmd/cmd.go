@@ -34,8 +34,8 @@ type Program struct {
 	Middleware modules.Middleware
 	// Commands are custom commands, in addition to built-in commands such as run and backup.
 	Commands []Command
-	// Brokers are the kinds of message brokers that the program can be configured to exchange events with, such as kafka.Kind(). The
-	// settings outlets (sending) and inlets (receiving) choose among them.
+	// Brokers are the kinds of message brokers that the program supports, such as kafka.Kind(). The configuration chooses among them,
+	// under "outlets" for sending events and under "inlets" for receiving events.
 	Brokers []broker.Kind
 }
 

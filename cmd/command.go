@@ -17,7 +17,8 @@ type Command struct {
 	Args string
 	// Help describes the command. The list of commands shows its first line.
 	Help string
-	// Flags defines the command's flags, and may be nil. It is called at every start of the program, even for other commands.
+	// Flags defines the command's flags, and may be nil. The function is called at every start of the program, even if the user runs
+	// another command.
 	Flags func(*flag.FlagSet)
 	// Run executes the command. Ctrl-C cancels ctx. If Run returns an error, the program prints it and exits with 1.
 	Run func(ctx context.Context, in *Invocation) error

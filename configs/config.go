@@ -38,15 +38,15 @@ type Config struct {
 	Advertise string `yaml:"advertise" help:"host or IP address that other nodes use to reach this node; empty means the hosts of gossip.addr and node.addr"`
 	// InsecureNetwork makes the node also accept peers without a certificate, over unencrypted connections.
 	InsecureNetwork bool `yaml:"insecure_network" help:"also accept nodes without a certificate, over unencrypted connections; use it only if you trust every machine in the network"`
-	// Strict exposes code that would fail on several nodes or on PostgreSQL. Calls within the process are encoded as if they crossed
-	// the network. The function of each write transaction runs twice, as after a retry.
+	// Strict is a testing mode that reveals code which would fail on several nodes or on PostgreSQL. Calls within the process are
+	// encoded as if they crossed the network. The function of each write transaction runs twice, as after a retry.
 	Strict bool `yaml:"strict" help:"find code that would fail on several nodes or on PostgreSQL; it encodes calls within this process too, and runs each write function twice"`
 	// CAFile is a PEM file with certificate authorities to trust in addition to the system's.
 	CAFile string `yaml:"ca_file" help:"PEM file with your own certificate authorities; used for HTTPS to services, health checks and token issuers; the system's authorities are trusted too"`
 	// LBGrace is how long a stopping node keeps serving after /readyz begins to fail, so that a load balancer can notice.
 	LBGrace time.Duration `yaml:"lb_grace" help:"how long a stopping node keeps serving, so that a load balancer can notice; /readyz returns 503 meanwhile; up to 10m"`
-	// GuardedModules protects this node from a bad release of the named modules. If two versions of such a module are running, the
-	// node compares how often its calls to each version fail. It stops calling a version that fails clearly more often.
+	// GuardedModules lists modules whose faulty releases this node avoids automatically. While two versions of such a module are
+	// running, the node compares the failure rates of its calls to them. It stops calling a version that fails clearly more often.
 	GuardedModules []string `yaml:"guarded_modules" help:"modules with a canary guard; this node stops calling a version of them that fails clearly more often than another; a comma or YAML list; see holon canary ls"`
 	// PlatformVariables enables two environment variables that hosting platforms set. PORT becomes the default for HTTP.Addr, and
 	// DATABASE_URL the default for Database.
@@ -124,8 +124,8 @@ type Health struct {
 type Data struct {
 	// Dir is the data dir, which the nodes of one machine share. A relative path starts at the working directory.
 	Dir string `yaml:"dir" help:"folder for the data; the nodes of one machine share it"`
-	// MinFree is the free disk space below which the modules refuse writes for new work. Work that was already accepted can thus
-	// finish. Zero disables the check.
+	// MinFree is the minimum free disk space. Below it, the modules refuse new writes, but may still finish work that they have
+	// already accepted. Zero disables the check.
 	MinFree Bytes `yaml:"min_free" help:"minimum free space on the data dir's disk; below it business writes are refused, so that accepted work can still finish; 0 means off"`
 }
 

@@ -107,8 +107,8 @@ func validateJoinAddress(seed string) error {
 	return nil
 }
 
-// databasePrefixPattern matches a valid prefix for PostgreSQL schema names. PostgreSQL limits the length of such a name, so the prefix
-// must be short. It must leave space for the module's name, and for the text that is added when the module's data moves to SQLite.
+// databasePrefixPattern matches a valid prefix for PostgreSQL schema names. The prefix must be short, because PostgreSQL limits the
+// length of names. A schema's name also holds the module's name, and gets longer when the module's data is moved to SQLite.
 var databasePrefixPattern = regexp.MustCompile(`^([a-z][a-z0-9_]{0,23})?$`)
 
 func (c *Config) validateDatabase() (errs []error) {

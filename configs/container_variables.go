@@ -14,8 +14,9 @@ var (
 	// linkPortPattern matches a variable that Kubernetes or Docker generates for one port of a service, such as
 	// HOLON_PORT_80_TCP_ADDR. No setting has such a name.
 	linkPortPattern = regexp.MustCompile(`^(\w+)_PORT_\d+_(?:TCP|UDP|SCTP)(?:_(ADDR|PORT|PROTO|START|END|PORT_START|PORT_END))?=(.*)$`)
-	// linkSummaryPatterns match further variables that Kubernetes or Docker generates for a service, such as HOLON_SERVICE_HOST. Each
-	// repeats the value of a per-port variable, such as HOLON_PORT_80_TCP_ADDR. The map's key is the suffix of the per-port variable.
+	// linkSummaryPatterns match the service variables of Kubernetes and Docker that have no port number in their name. For example,
+	// HOLON_SERVICE_HOST repeats the value of HOLON_PORT_80_TCP_ADDR. The map's key is the suffix of the repeated variable, here
+	// "ADDR".
 	linkSummaryPatterns = map[string]*regexp.Regexp{
 		"":     regexp.MustCompile(`^(\w+)_PORT=((?:tcp|udp|sctp)://[\[\]0-9a-f.:]+:\d+)$`),
 		"ADDR": regexp.MustCompile(`^(\w+)_SERVICE_HOST=([0-9a-f]*[.:][0-9a-f.:]+)$`),
@@ -28,8 +29,8 @@ var (
 // containerVariables recognises the environment variables that Kubernetes and Docker generate for services, so that they are not mistaken
 // for settings.
 type containerVariables struct {
-	// ports is the set of generated per-port variables, as service, suffix and value. HOLON_PORT_80_TCP_ADDR=10.0.0.1 is {"HOLON",
-	// "ADDR", "10.0.0.1"}.
+	// ports holds the variables that Kubernetes or Docker has generated for the ports of services. Each entry is {service, suffix,
+	// value}: HOLON_PORT_80_TCP_ADDR=10.0.0.1 is {"HOLON", "ADDR", "10.0.0.1"}.
 	ports map[[3]string]bool
 	// containerPrefixes are the prefixes of the variables that docker run --link has generated, one for each linked container.
 	containerPrefixes []string
@@ -63,8 +64,8 @@ func (cv containerVariables) isGenerated(kv string) bool {
 	})
 }
 
-// mayBeGenerated reports whether a variable looks like those that Kubernetes or Docker generates for a service. The variable of a real
-// setting can look like that too.
+// mayBeGenerated reports whether a variable has the form of a service variable of Kubernetes or Docker, such as HOLON_SERVICE_HOST.
+// This is not proof, because the variable of a real setting can have the same form.
 func (cv containerVariables) mayBeGenerated(kv string) bool {
 	for _, form := range linkSummaryPatterns {
 		if form.MatchString(kv) {

@@ -97,8 +97,8 @@ func (ld *loader) missingFeatureHint(variable string) string {
 	return ""
 }
 
-// onlyResemblesFileVariable reports whether an unknown variable only looks like a typo of a secret's _FILE variable. For example,
-// HOLON_DATABASE_ROLE is not a mistyped HOLON_DATABASE_FILE: two edits turn the short suffix into another word.
+// onlyResemblesFileVariable reports whether an unknown variable would wrongly be taken for a typo of a secret's _FILE variable. For
+// example, HOLON_DATABASE_ROLE is only two edits from HOLON_DATABASE_FILE, but ROLE is a different word.
 func onlyResemblesFileVariable(name, nearest string, known []string) bool {
 	secret, forFile := strings.CutSuffix(nearest, fileSuffix)
 	return forFile && slices.Contains(known, secret) && strings.HasPrefix(name, secret+"_") && editDistance([]rune(name), []rune(nearest)) > 1
@@ -144,9 +144,9 @@ func (s Sources) lookupEnv(name string) (string, bool) {
 	return "", false
 }
 
-// applyPlatformVariables applies the variables PORT and DATABASE_URL, which hosting platforms set. Unless the user opts in with the
-// setting platform_variables, it only warns that they are ignored. Otherwise a program that has DATABASE_URL for another purpose would
-// switch databases.
+// applyPlatformVariables applies the variables PORT and DATABASE_URL, which hosting platforms set. The user must opt in with the
+// setting platform_variables, because DATABASE_URL may be meant for another purpose. If that setting is absent, the user gets a
+// warning that the variables are ignored.
 func (l *Loaded) applyPlatformVariables(s Sources) {
 	c := &l.Config
 	if !c.PlatformVariables && l.Origin("platform_variables").Layer != FromDefault {
@@ -165,9 +165,8 @@ func (l *Loaded) applyPlatformVariables(s Sources) {
 	}
 }
 
-// applyPlatformVariable copies a hosting platform's variable, such as PORT, into the setting key. This requires that the user has
-// enabled platform_variables, and has not set the key. If the variable is ignored and differs from the setting, the user gets a
-// warning.
+// applyPlatformVariable copies a hosting platform's variable, such as PORT, into a setting. It does so only if platform_variables is
+// enabled and the user has not set that setting. An ignored variable causes a warning, unless the setting has the same value.
 func (l *Loaded) applyPlatformVariable(variable, key, text string, isUnset, hasSameValue bool) {
 	field := l.schema.byKey[key]
 	switch {

@@ -71,14 +71,16 @@ var keyPattern = regexp.MustCompile(`["']?([\pL\pN_.-]+)["']?[ \t]*:`)
 // has no setting, such as those of a broker that it does not include.
 var secretKeyPattern = regexp.MustCompile(`(?i)(^|[_-])(secrets?|password|authorization|secret_access_key|session_token|api[_-]?key)$`)
 
-// anchorPattern matches a YAML anchor (&name), unless a mapping in braces follows. Error messages hide the anchored value, because an
-// alias may use it for a secret setting.
+// anchorPattern matches a YAML anchor (&name) that is not followed by "{". Error messages hide the value after such an anchor, because
+// a secret setting may refer to that value.
 var anchorPattern = regexp.MustCompile(`(?:^|[\s\[{,])(&[^\s\[\]{},]+)(?:\s*$|\s+[^\s{])`)
 
-// lineWithoutSecrets returns a line of the configuration file, cut off before any secret. The argument line counts from 0.
+// lineWithoutSecrets returns a line of the configuration file, cut off before any secret. Lines count from 0.
 //
-// The file may be invalid YAML, so lineWithoutSecrets works on the plain text, and cuts when in doubt. It hides the text after a secret's key,
-// the lines indented below that key, and following lines that have no key.
+// The file may be invalid YAML, so the function works on the plain text, and hides too much rather than too little. It hides:
+//   - the text after a secret's key
+//   - the lines that are indented below that key
+//   - following lines that have no key
 func (p *excerptPrinter) lineWithoutSecrets(line int) (text string, masked bool) {
 	text = p.lines[line]
 	section := p.topLevelKeyAt(line)
@@ -107,7 +109,7 @@ func (p *excerptPrinter) lineWithoutSecrets(line int) (text string, masked bool)
 		text, _, _ = strings.Cut(safe, secretMask)
 		masked = true
 	}
-	// a webhook's URL is a secret even under a mistyped key
+	// Hide the rest of any URL in a broker's or webhook's settings. A webhook's URL is a secret, and its key may be mistyped.
 	if at := strings.Index(text, "://"); at >= 0 && p.schema.namedSectionForKey(section) != nil {
 		return text[:at+len("://")], true
 	}

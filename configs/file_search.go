@@ -80,7 +80,7 @@ func (s Sources) canStat(path string) bool {
 	return !errors.Is(err, fs.ErrPermission)
 }
 
-// resolvePath applies s.Dir to a relative path.
+// resolvePath joins a relative path to the base folder s.Dir.
 func (s Sources) resolvePath(path string) string {
 	if filepath.IsAbs(path) {
 		return path

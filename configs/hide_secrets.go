@@ -57,11 +57,11 @@ var (
 	hostWithoutUserPattern = regexp.MustCompile(`^(?:\[[^\]@]*\]|[^:@/?#\s]*)(?::\d*)?(?:[/?#\s]|…?$)`)
 	// secretParameterPattern matches a query parameter that holds a secret.
 	secretParameterPattern = queryParameterPattern("key|token|secret|password|auth|credential|signature|sig", "&#")
-	// databaseParameterPattern matches a secret query parameter in a PostgreSQL URL. Unlike secretParameterPattern, it spares sslkey
-	// and require_auth, and does not treat # as the start of a fragment.
+	// databaseParameterPattern matches a secret query parameter in a PostgreSQL URL. It does not match sslkey and require_auth, which
+	// hold no secrets. A # in the value counts as part of the secret.
 	databaseParameterPattern = queryParameterPattern(`secret|password|scram_\w+_key`, "&")
-	// databaseUserPattern matches a database URL that contains credentials, as opposed to an @ in a query parameter. It accepts an @
-	// before the query, and an @ that is followed by host:port or host/database.
+	// databaseUserPattern matches a database URL that contains credentials. An @ counts as the end of credentials if it comes before
+	// the query, or if host:port or host/database follows it. Any other @ belongs to a query parameter.
 	databaseUserPattern = regexp.MustCompile(`^[^?]*@|^[^/]*@[^&]*[:/]`)
 )
 

@@ -24,8 +24,8 @@ type Sources struct {
 	// such a setting with a warning, instead of rejecting it as unknown. The map gives the release for each key, and the keys have the
 	// form that [Loaded.Known] returns.
 	Later map[string]string
-	// Absent holds hints for features that this program lacks, such as a Kafka broker. A user who configures such a feature gets its
-	// hint. The map's keys have the form that [Loaded.Known] returns, such as outlets[].kafka.
+	// Absent maps the key of a feature that this program lacks, such as outlets[].kafka, to a hint. The hint is shown to a user who
+	// configures that feature. The keys have the form that [Loaded.Known] returns.
 	Absent map[string]string
 	// Etc is the folder of the system's configuration. Empty means /etc.
 	Etc string
@@ -71,8 +71,8 @@ func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
 	for _, n := range sch.namedSections {
 		n.removeUnsetGroups(sch)
 	}
-	// If listen is an IP address, apply it now. The node resolves other values at its start, because Load uses neither the network
-	// interfaces nor DNS.
+	// If the setting "listen" is an IP address, apply it now. Other values, such as a host name, are resolved when the node starts,
+	// because Load does not use the network.
 	if ip, err := netip.ParseAddr(l.Config.Listen); err == nil {
 		l.ListenOn(ip, ip)
 	}
@@ -112,9 +112,9 @@ func (l *Loaded) Origin(key string) Origin {
 	return l.schema.groupOrigins[key]
 }
 
-// ListenOn sets the node's cluster addresses, once the caller has resolved Config.Listen to IP addresses. The gossip port and the node
-// port listen on bind. The address public is advertised to other nodes, unless it is a wildcard. Settings that the user has set keep
-// their values.
+// ListenOn sets the addresses for traffic between nodes. Call it after resolving Config.Listen to IP addresses. The node listens for
+// gossip and calls on the first address. It advertises the second address to other nodes, unless that address is a wildcard. Settings
+// that the user has set keep their values.
 func (l *Loaded) ListenOn(bind, public netip.Addr) {
 	c, from := &l.Config, l.Origin("listen")
 	for key, addr := range map[string]*string{"gossip.addr": &c.Gossip.Addr, "node.addr": &c.Node.Addr} {
@@ -138,10 +138,10 @@ type Entry struct {
 	Source string
 	// Env is the setting's environment variable. Flag is its flag, with the dashes. A module's settings have no flags.
 	Env, Flag string
-	// Help is the text of the help tag.
+	// Help is the setting's description, from the struct tag "help".
 	Help   string
 	Secret bool
-	// Optional reports that the setting is tagged secret:"optional": most deployments do not need it.
+	// Optional is true for a secret that most deployments do not need. Such a setting has the struct tag secret:"optional".
 	Optional bool
 }
 

@@ -18,12 +18,12 @@ import (
 type Named struct {
 	// Help describes these settings in the documented configuration file that [Reference] generates.
 	Help string
-	// Common returns the settings that every user-named group has. Kinds holds the further settings of each kind of group, such as
-	// "kafka". Each function returns a pointer to a new struct with defaults.
+	// Common returns the settings that all groups share, whatever their kind. Kinds maps each kind, such as "kafka", to a function
+	// that returns its additional settings. Each function returns a pointer to a new struct with defaults.
 	Common func() any
 	Kinds  map[string]func() any
-	// Add receives the loaded settings of each valid user-named group, in alphabetical order. kind.Key is the kind that the user
-	// chose, such as "kafka".
+	// Add is called once for each valid group of settings that the user has named, such as outlets.shop, in alphabetical order.
+	// kind.Key is the group's type, such as "kafka".
 	Add func(name string, common any, kind Section)
 }
 
@@ -41,8 +41,8 @@ type userNamedSection struct {
 	*Named
 	key    string
 	groups map[string]*userNamedGroup
-	// sample holds the settings of one made-up group. It is used to document and list the possible keys, even if the user has set no
-	// group.
+	// sample holds the settings of one example group, such as outlets.NAME. It lets holon document and list the possible keys, even if
+	// the user has configured no group.
 	sample *schema
 }
 
@@ -54,8 +54,8 @@ type userNamedGroup struct {
 	kinds  []Section
 }
 
-// newUserNamedSection returns a userNamedSection without groups. It checks the settings structs at once, so that a bad struct fails even if
-// the user configures nothing.
+// newUserNamedSection returns an empty section for settings under user-chosen names, such as outlets.shop. It checks the settings
+// structs at once, so that a bad struct fails even if the user configures nothing.
 func newUserNamedSection(key string, named *Named) (*userNamedSection, error) {
 	n := &userNamedSection{Named: named, key: key, groups: map[string]*userNamedGroup{}, sample: emptySchema()}
 	if _, err := n.addGroup(n.sample, placeholderName); err != nil {

@@ -35,8 +35,9 @@ func Reference(sections ...Section) (string, error) {
 	return b.String(), nil
 }
 
-// writeDocumentedYAML writes each setting as commented-out YAML, with its help text and default. openKeys is nil, or holds the key of
-// a [Named] section that the caller has already written. In that case the parent keys are commented out too.
+// writeDocumentedYAML writes each setting as commented-out YAML, with its help text and default. The argument openKeys is nil, or
+// holds a top-level key that the caller has already written, such as "outlets". Below such a key, the parent keys of the settings are
+// commented out too.
 func (s *schema) writeDocumentedYAML(b *strings.Builder, openKeys []string) error {
 	commentPrefix := strings.Repeat("#", len(openKeys))
 	for _, field := range s.settings {

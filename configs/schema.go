@@ -49,8 +49,8 @@ func emptySchema() *schema {
 // has no continuous backup.
 const backupKey = "backup"
 
-// newSchema indexes the node's settings in core, and the modules' settings in sections. An error is a bug in the program, not a
-// mistake of the user.
+// newSchema builds the index of all settings, from the node's Config and the modules' sections. An error is a bug in the program, not
+// a mistake of the user.
 func newSchema(core *Config, sections []Section) (*schema, error) {
 	sch := emptySchema()
 	if slices.ContainsFunc(sections, func(section Section) bool { return section.Key == backupKey }) {
@@ -230,8 +230,8 @@ func (s *schema) namedSectionForVariable(variable string) *userNamedSection {
 	return nil
 }
 
-// isSecret reports whether a key in the file names a secret, or is a likely typo of a secret's name. The result depends on the
-// top-level key, section: a webhook's url under outlets is a secret, but a route's url under gateway is not.
+// isSecret reports whether a key in the file names a secret, or is a likely typo of a secret's name. The argument section is the
+// enclosing top-level key. For example, "url" is a secret in a webhook's settings, but not in the gateway's routes.
 func (s *schema) isSecret(name, section string) bool {
 	secrets := slices.Clone(s.secretNames)
 	if section == "" || s.namedSectionForKey(section) != nil {
@@ -242,8 +242,8 @@ func (s *schema) isSecret(name, section string) bool {
 	return Nearest(lastKeySegment(name), secrets) != ""
 }
 
-// originOf returns the file position, variable or flag to blame for an error in a key. If the user has not set the key, it falls back
-// to the enclosing list item or user-named group.
+// originOf returns the file position, variable or flag to blame for an error in a key. If the user has not set the key, the result
+// points to the enclosing entry, such as routes[0] or outlets.shop.
 func (s *schema) originOf(key string) Origin {
 	from := s.groupOrigins[key]
 	if field := s.byKey[key]; field != nil {
@@ -261,10 +261,11 @@ func (s *schema) originOf(key string) Origin {
 	return s.originOf(key[:end])
 }
 
-// removeGroupUnlessSet removes all settings below the key group, unless the user has set that group. It reports whether the settings remain.
+// removeGroupUnlessSet removes the settings under a parent key, such as outlets.shop.kafka, if the user has configured nothing there.
+// It reports whether the settings remain.
 //
-// A group is set if the file has its key, or if a variable gives one of its settings a value. Empty variables do not count, because
-// templates often produce them.
+// The parent key counts as configured if the file has it, or if a variable gives one of its settings a value. Empty variables do not
+// count, because templates often produce them.
 func (s *schema) removeGroupUnlessSet(group string) (groupRemains bool) {
 	inside := func(field *setting) bool { return strings.HasPrefix(field.key, group+".") }
 	for _, field := range s.settings {

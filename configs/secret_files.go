@@ -14,8 +14,9 @@ import (
 // as files, and Docker images use this convention.
 const fileSuffix = "_FILE"
 
-// Secret returns a secret that is not a setting. It reads the variable, or the file named by the same variable with the suffix _FILE.
-// The result is empty if neither is set. An error is an *[Error], and never contains the secret.
+// Secret reads a secret that is not part of the configuration, such as HOLON_TOKEN, from an environment variable. Alternatively, the
+// same name with the suffix _FILE may give the path of a file with the secret. The result is empty if neither variable is set. An
+// error is an *[Error], and never contains the secret.
 func (s Sources) Secret(variable string) (string, error) {
 	text, _, e := s.lookupSecret(variable)
 	if e != nil {

@@ -80,7 +80,7 @@ func isValidHost(host string) bool {
 			return false
 		}
 	}
-	// No top-level domain is a number, so such a name is a mistyped IP address.
+	// Reject a host name whose last label is a number. No top-level domain is a number, so the name is a mistyped IP address.
 	_, err := strconv.ParseUint(labels[len(labels)-1], 10, 64)
 	return err != nil && len(host) <= 253
 }
@@ -90,8 +90,8 @@ type invalidSettingError struct {
 	key     string
 	message string
 	hint    string
-	// given is a value that was rejected only for its upper or lower case, and corrected is its allowed spelling. Both are empty for
-	// any other error.
+	// given is a value that was rejected only for its upper or lower case, such as "JSON". The field corrected is its allowed
+	// spelling, such as "json". Both are empty for any other error.
 	given, corrected string
 }
 
@@ -188,8 +188,8 @@ func (v *validator) validateNamedSection(n *userNamedSection) {
 	}
 }
 
-// validateGroup calls the Validate method of the settings struct into, if there is such a method, and records the errors. The argument
-// group is the struct's key.
+// validateGroup calls the Validate method of a settings struct, if it has one, and records the errors. The argument group is the
+// struct's key in the configuration file.
 func (v *validator) validateGroup(group string, into any) {
 	target, ok := into.(interface{ Validate() error })
 	if !ok {

@@ -65,7 +65,8 @@ func parseSettingValue(v reflect.Value, text string) error {
 	return nil
 }
 
-// expectedFormatError describes the format that a value must have. Its text follows the words "must be" in a message.
+// expectedFormatError is the error for a value that cannot be parsed. It describes the valid format, in words that can follow "must
+// be" in a message.
 type expectedFormatError string
 
 func (w expectedFormatError) Error() string { return "want " + string(w) }

@@ -26,8 +26,8 @@ func decodeFile(ld *loader, file *configFile) {
 	}
 }
 
-// decodeGroup applies a YAML mapping to the settings below the key group, which stands on the given line. For the whole file, group is
-// "" and line is 0. An empty mapping is valid, because all its keys may be commented out.
+// decodeGroup applies a YAML mapping to the settings under one parent key, such as "http". The arguments group and line are that key
+// and its line number, or "" and 0 for the whole file. An empty mapping is valid, because all its keys may be commented out.
 func (d *fileDecoder) decodeGroup(node ast.Node, group string, line int) {
 	mapping, ok := node.(ast.MapNode)
 	switch {
@@ -111,7 +111,7 @@ func inParentKeyText(group string) string {
 	return " in " + group
 }
 
-// decodeSetting applies the value v to a setting. The argument key is the position of the setting's key.
+// decodeSetting applies the YAML value v to a setting. The argument key is the place in the file where the setting's key is written.
 func (d *fileDecoder) decodeSetting(field *setting, v ast.Node, key Origin) *Error {
 	if isStructSlice(field.value.Type()) {
 		return d.decodeStructList(field, v, key)

@@ -21,7 +21,7 @@ type configFile struct {
 	path  string
 	text  string
 	lines []string
-	// anchoredNodes are the values that have an anchor. The method parse fills it.
+	// anchoredNodes is the set of YAML values that have an anchor (&name). It is filled when the file is parsed.
 	anchoredNodes map[ast.Node]bool
 }
 
@@ -141,8 +141,8 @@ func (f *configFile) errorAt(tk *token.Token, message string) *Error {
 	return &Error{Origin: f.tokenOrigin(tk, 0), Message: message}
 }
 
-// These limits bound the parser's work, and are far above what real files need: thousands of routes parse in about a second. The
-// parser's time is quadratic in a mapping's length and in the depth, so these two have their own limits.
+// These limits keep a huge file from taking too long to parse. Real files stay far below them: thousands of routes parse in about a
+// second. A mapping's length and the nesting depth have their own limits, because the parser's time is quadratic in both.
 const (
 	maxFileLines   = 100_000
 	maxTokens      = 500_000 // comments not counted

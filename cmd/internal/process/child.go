@@ -116,7 +116,8 @@ func (c *Child) Stop(ctx context.Context, timeout time.Duration) error {
 	}
 }
 
-// Kill sends SIGKILL, and waits until the process has exited. It reports whether the process was Running before.
+// Kill sends SIGKILL, and waits until the process has exited. It returns false if the process had already exited or was already being
+// stopped.
 func (c *Child) Kill() (wasRunning bool) {
 	wasRunning = !c.ending.Swap(true)
 	_ = c.Cmd.Process.Kill() // the process may have exited already

@@ -66,7 +66,7 @@ func (g *Group) Close() error {
 	if os.RemoveAll(g.Dir) == nil {
 		return nil
 	}
-	// A command may have left read-only folders, as Go's module cache has.
+	// Make all folders writable, so that they can be removed. A command may have created read-only folders, such as Go's module cache.
 	_ = filepath.WalkDir(g.Dir, func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.IsDir() {
 			_ = os.Chmod(path, 0o700) //nolint:gosec // it is a folder; RemoveAll reports what stays

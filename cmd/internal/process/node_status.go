@@ -29,7 +29,7 @@ type NodeStatus struct {
 	Addresses map[string]string
 }
 
-// Started reports whether the node is ready, or needs only other nodes to become ready.
+// Started reports whether the node has finished its own start-up. Such a node is either ready, or is only waiting for other nodes.
 func (s NodeStatus) Started() bool { return s.Ready || s.WaitsFor != "" && len(s.Faults) == 1 }
 
 // AwaitNodeStatus polls the status of the node in the child process, until wanted returns true for it. dataDir is the node's data dir. It

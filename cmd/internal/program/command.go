@@ -19,7 +19,8 @@ type Session struct {
 	Args     []string
 	In       io.Reader
 	Out, Err io.Writer
-	// Connect stores a module's client in *client. The type of *client must be an interface of the module's contract.
+	// Connect creates a client for calling a module, and stores it in *client. The argument must point to a variable whose type is an
+	// interface of the module's contract.
 	Connect func(client any) error
 	// UsageError returns an error for a wrong argument or flag.
 	UsageError func(message string) error

@@ -14,17 +14,18 @@ type Environment struct {
 	In       io.Reader
 	Out, Err io.Writer
 	Env      []string
-	// HidePayloads keeps commands from showing the payloads of events. The commands then run without the node's admin token, which
-	// access to payloads requires.
+	// HidePayloads keeps commands from showing the payloads of events. The commands then omit the admin token from their requests, and
+	// a node returns no payloads without that token.
 	HidePayloads bool
-	// OwnsProcess reports that the program is alone in its process. A node may then set the globals of slog, log and otel, and export
-	// the default metrics. It is false in tests, which run several nodes in one process.
+	// OwnsProcess is true if the program may change process-wide state: the globals of slog, log and otel, and the default metrics. It
+	// is false in tests, which run several nodes in one process.
 	OwnsProcess bool
-	// Links injects network faults. It is nil except in a node that holon chaos runs.
+	// Links injects network faults. It is nil unless the command "holon chaos" has started this node.
 	Links Links
 }
 
-// Links delays or cuts a node's traffic with other nodes, for holon chaos. Package trust declares the same interface.
+// Links simulates delays and partitions in a node's traffic with other nodes. The command "holon chaos" uses it to inject network
+// faults. Package trust declares the same interface.
 type Links interface {
 	// Connect opens a connection to another node by calling dial, and applies the current faults to it.
 	Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error)

@@ -30,7 +30,7 @@ func (p Program) ModuleNames() []string { return modules.Names(p.Modules) }
 // HasModule reports whether the program has a module of this name.
 func (p Program) HasModule(module string) bool { return slices.Contains(p.ModuleNames(), module) }
 
-// ApartFlagHelp is the help text of the flag --apart.
+// ApartFlagHelp is the help text of the flag --apart, which lists modules to run on a separate node.
 const ApartFlagHelp = "modules to run on a separate node, such as order or user,payment; repeat the flag for more nodes; other modules stay " +
 	"with the gateway; none runs all on one node (default: a node for each module)"
 
@@ -71,8 +71,8 @@ func (p Program) AssignModulesToNodes(apartValues []string) (nodes [][]string, e
 	return slices.Insert(nodes, 0, remaining), nil
 }
 
-// version is the program's version, if it was set at link time. The Dockerfile that holon new deploy writes sets it, because a Docker
-// build has no Git repository from which Go could take a version.
+// version is the program's version, if it was set at link time. The generated Dockerfile sets it, because a Docker build has no Git
+// repository from which Go could take a version.
 var version string
 
 // Release is the latest release of holon that this source includes. The Makefile reads this line.

@@ -33,7 +33,8 @@ func OpenBackupTarget(s *Settings, address string) (*target.Target, error) {
 	return t, nil
 }
 
-// CheckBackup returns an error for an invalid backup.to, and adds likely mistakes to s.Warnings. It does not use the network.
+// CheckBackup validates the backup's destination, the setting backup.to, without using the network. It adds likely mistakes to
+// s.Warnings.
 func CheckBackup(ctx context.Context, s *Settings) error {
 	t, err := OpenBackupTarget(s, "")
 	if t == nil {

@@ -29,8 +29,9 @@ type Brokers struct {
 	Inlets  []broker.Inlet
 }
 
-// configSections declares the broker settings "outlets" and "inlets" for configs.Load, which then fills b. The result absent holds a hint
-// for each kind of broker that the program lacks.
+// configSections returns the parts of the configuration for sending events to brokers ("outlets") and receiving events from them
+// ("inlets"). configs.Load later writes their values into b. The map absent holds an error hint for each kind of broker that the
+// program does not include.
 func (b *Brokers) configSections(p program.Program) (sections []configs.Section, absent map[string]string, err error) {
 	if err := validateBrokerKinds(p); err != nil {
 		return nil, nil, err
@@ -159,8 +160,8 @@ func CheckBrokers(s *Settings) error {
 	return errors.Join(errs...)
 }
 
-// brokerConfigError converts an error from opening a message broker into a configuration error, which shows where the cause was set. If the
-// error's text begins with a setting's name, the result points to that setting. Otherwise it points to the broker's key, group.
+// brokerConfigError turns a failure to open a message broker into an error that points to the faulty configuration. The argument group
+// is the key of the broker's settings. If the text of err begins with the name of one such setting, the result points to that setting.
 func (s *Settings) brokerConfigError(group string, err error) error {
 	if err == nil {
 		return nil

@@ -46,8 +46,9 @@ func HasStartedBefore(f *datadir.NodeDir) bool {
 	return err == nil
 }
 
-// laterReleaseSettings returns the settings that another release has recorded in dataDir, but that are not in known. The map gives the
-// release for each key. Unreadable files are skipped, so their settings are later rejected as unknown.
+// laterReleaseSettings returns the setting keys that other releases have recorded in dataDir, and that this release does not have. The
+// argument known lists this release's keys. The result maps each key to its release. Unreadable files are skipped, so their settings
+// are later rejected as unknown.
 func laterReleaseSettings(dataDir string, known []string) map[string]string {
 	later := map[string]string{}
 	paths, _ := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", KnownSettingsFile)) // Glob fails only for a bad pattern

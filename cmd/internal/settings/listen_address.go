@@ -21,8 +21,8 @@ import (
 // ListenHint is the advice that the user gets if a node cannot choose its own network address.
 const ListenHint = "name the interface, network or address that the other nodes reach: --listen eth0, --listen 10.0.0.0/8 or --listen 10.0.0.5"
 
-// ChooseNodeAddress sets gossip.addr, node.addr and advertise if they depend on the machine's network. It may query DNS, so only commands
-// that start a node or show its settings call it.
+// ChooseNodeAddress fills in the address settings that depend on the machine's network: "gossip.addr", "node.addr" and "advertise". It
+// may query DNS, so only commands that start a node or show its settings call it.
 func (s *Settings) ChooseNodeAddress(ctx context.Context) error {
 	c := &s.Config
 	ip, notIP := netip.ParseAddr(c.Listen)
@@ -76,9 +76,9 @@ func (f *addressFinder) resolveListenSetting(ctx context.Context) (err error) {
 	return nil
 }
 
-// chooseAddressForRemoteSeeds moves a node without --listen off loopback, if a node in --join may be on another machine. It chooses the
-// address as --listen auto would, and never changes an address that the user has set. With insecure_network it does nothing, because
-// the node would expose an unauthenticated port.
+// chooseAddressForRemoteSeeds picks a non-loopback address, so that the nodes in --join can reach this node from other machines. It
+// applies when --listen is not set, and chooses as "--listen auto" would. It never changes an address that the user has set. It does
+// nothing if insecure_network is set, because the node would expose an unauthenticated port.
 func (f *addressFinder) chooseAddressForRemoteSeeds(ctx context.Context) error {
 	s, m, seeds := f.settings, f.machine, f.seeds
 	hasRemoteSeed := slices.ContainsFunc(seeds, func(seed advertise.Seed) bool {
@@ -99,15 +99,17 @@ func (f *addressFinder) chooseAddressForRemoteSeeds(ctx context.Context) error {
 		s.ChosenAddress = found
 		s.ListenOn(found.Addr, found.Addr)
 	case errors.Is(err, advertise.ErrIsolated) && !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return len(seed.Addrs) > 0 }):
-		// No host in --join resolves yet. They may still resolve to loopback, the only address that can work on this machine.
+		// No host in --join resolves yet, and this machine has only loopback. Stay on loopback, because the hosts may still resolve to
+		// it.
 	case !slices.ContainsFunc(seeds, func(seed advertise.Seed) bool { return slices.ContainsFunc(seed.Addrs, m.HasAddr) }):
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("this node needs an address that seed %s can reach, but %v", seeds[0].Host, err), Next: ListenHint}
 	}
 	return nil
 }
 
-// checkReachableBySeeds returns an error if this node advertises loopback, but all nodes in --join are on other machines. A host that
-// is on this machine, or does not resolve yet, is enough to allow the start. The cluster then skips the remote hosts.
+// checkReachableBySeeds returns an error if no node in --join could connect back to this node. That is the case if this node
+// advertises a loopback address and they are all on other machines. A host name that does not resolve yet counts as local. If any host
+// is local, the node starts, and skips the remote hosts.
 func (f *addressFinder) checkReachableBySeeds() error {
 	s, m, seeds := f.settings, f.machine, f.seeds
 	maybeHere := func(seed advertise.Seed) bool {
@@ -134,7 +136,8 @@ func (s *Settings) advertisesLoopback() bool {
 	return terminal.IsLoopback(s.Config.Gossip.Addr) || terminal.IsLoopback(s.Config.Node.Addr)
 }
 
-// settingSetToLoopback returns the first of the settings gossip.addr, node.addr and advertise that the user has set to loopback, or "".
+// settingSetToLoopback returns the key of the first address setting that the user has set to loopback, or "" if there is none. It
+// checks "gossip.addr", "node.addr" and "advertise".
 func (f *addressFinder) settingSetToLoopback() string {
 	s, c := f.settings, f.settings.Config
 	for _, set := range [][2]string{{"gossip.addr", c.Gossip.Addr}, {"node.addr", c.Node.Addr}, {"advertise", net.JoinHostPort(c.Advertise, "0")}} {
@@ -145,8 +148,8 @@ func (f *addressFinder) settingSetToLoopback() string {
 	return ""
 }
 
-// AdvertisedGossipAddr returns the address that other nodes should use for gossip with this node. It is host:port if gossip.advertise_port
-// is set. Otherwise it is the setting advertise, a host that may be empty.
+// AdvertisedGossipAddr returns the address that other nodes should use for gossip with this node. The host comes from the setting
+// "advertise", and may be empty. A port is included only if gossip.advertise_port is set.
 func (s *Settings) AdvertisedGossipAddr() string {
 	c := s.Config
 	if c.Gossip.AdvertisePort == 0 {

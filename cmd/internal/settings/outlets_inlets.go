@@ -102,7 +102,8 @@ type inletSettings struct {
 	modules []modules.Module
 }
 
-// ignoreTopic takes the place of a topic in the setting "types": TYPE=ignore drops incoming messages of that type.
+// ignoreTopic is a special topic name for dropping a broker's incoming messages. The entry TYPE=ignore in the setting "types" drops
+// all messages of that type.
 const ignoreTopic = "ignore"
 
 // parseTypeToTopic splits TYPE=TOPIC at the last equals sign, because a type may contain one and a topic cannot.
@@ -115,8 +116,8 @@ func parseTypeToTopic(item string) (eventType, topic string, ok bool) {
 	return eventType, topic, eventType != "" && topic != ""
 }
 
-// Validate checks the topics on which incoming messages are published. Each must be declared inbound and have a subscriber, and all
-// must belong to one module. configs.Load calls it.
+// Validate checks the topics on which a broker's incoming messages are published. Each topic must be listed in the Inbound field of
+// its module, and must have a subscriber. All topics must belong to the same module. configs.Load calls Validate.
 func (in *inletSettings) Validate() error {
 	var errs []error
 	var first string // the first valid topic decides the module
@@ -184,8 +185,8 @@ func (in *inletSettings) toBrokerInlet(name, kind string) broker.Inlet {
 
 // topicCategory selects one category of the modules' topics, such as the public topics, and validates topic names against it.
 type topicCategory struct {
-	// field is the field of modules.Module that lists the topics, such as "Public". adjective describes them, such as "public". Both
-	// appear in error messages.
+	// field names the field of modules.Module that lists this category's topics, such as "Public". adjective is the category's name in
+	// error messages, such as "public".
 	field, adjective string
 	topics           func(modules.Module) []contract.AnyTopic
 }

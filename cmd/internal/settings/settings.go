@@ -34,14 +34,14 @@ type Settings struct {
 	Brokers
 	// Sources are the inputs that the settings were loaded from.
 	Sources configs.Sources
-	// NewStores are the modules given with --new-store. A node normally refuses a module's database if the data dir has recorded a
-	// different database. For these modules, this start accepts it.
+	// NewStores lists the modules named in the flag --new-store. A node normally refuses to start if a module's database is not the
+	// database that the module used before. The listed modules skip that check for this start.
 	NewStores []string
 	// JoinToken lets the node join a cluster at its first start.
 	JoinToken string
 	// DevConsoleDir is a folder to serve the console's files from, during work on the console. Empty means the embedded files.
 	DevConsoleDir string
-	// Links injects network faults between nodes. It is nil except in a node that holon chaos runs.
+	// Links injects network faults between nodes. It is nil unless the command "holon chaos" has started this node.
 	Links program.Links
 	// ChosenAddress is the address that ChooseNodeAddress chose. It is zero if the settings specify the address.
 	ChosenAddress advertise.AddressChoice
@@ -54,8 +54,8 @@ func Load(c *cobra.Command, e program.Environment) (*Settings, error) {
 	return LoadFrom(e.Program, configs.Sources{Flags: flags, Env: e.Env, KnownEnv: []string{AdminVariable, TokenVariable, TokenVariable + "_FILE"}, File: file})
 }
 
-// LoadFrom loads the settings from the given sources. It ignores settings that only a newer release has, if that release has used the
-// data dir. A rollback thus needs no change to the configuration.
+// LoadFrom loads the settings from the given sources. After a rollback, it ignores settings that only the newer release has, so the
+// configuration needs no change. This works only if the newer release has run in the same data dir.
 func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
 	out, err := loadWithoutRetry(p, s)
 	if out == nil || err == nil {
@@ -67,8 +67,8 @@ func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
 	return loadWithoutRetry(p, s)
 }
 
-// loadWithoutRetry loads the settings from the given sources. Unlike LoadFrom, it does not try again with the settings of newer releases
-// ignored.
+// loadWithoutRetry makes one attempt to load the settings from the given sources. After a failure, LoadFrom may make a second attempt
+// that ignores the settings of newer releases.
 func loadWithoutRetry(p program.Program, s configs.Sources) (*Settings, error) {
 	out := &Settings{Program: p, Sections: make(map[string]any), Sources: s}
 	sections, absent, err := out.configSections()
@@ -96,8 +96,8 @@ func loadWithoutRetry(p program.Program, s configs.Sources) (*Settings, error) {
 	return out, err
 }
 
-// configSections declares the settings of the program's modules and brokers for configs.Load, which then fills s. The map holds a hint for
-// each kind of broker that the program lacks.
+// configSections returns the parts of the configuration that belong to the program's modules and message brokers. configs.Load later
+// writes their values into s. The returned map holds an error hint for each kind of broker that the program does not include.
 func (s *Settings) configSections() ([]configs.Section, map[string]string, error) {
 	var sections []configs.Section
 	for _, m := range s.Program.Modules {
@@ -112,9 +112,10 @@ func (s *Settings) configSections() ([]configs.Section, map[string]string, error
 	return append(sections, named...), absent, err
 }
 
-// ineffectiveCanaryWarnings warns about each module for which the setting guarded_modules has no effect. That setting stops calls to a failing
-// version of a module, so it needs calls that cross the network. A node that runs the module without calling it gets no warning,
-// because all nodes may share one configuration file.
+// ineffectiveCanaryWarnings returns a warning for each module that the setting guarded_modules lists to no effect. That setting stops
+// calls to a failing version of a module. It has no effect if nothing calls the module, or if this node calls it in process.
+//
+// A node that runs the module without calling it gets no warning, because all nodes may share one configuration file.
 func (s *Settings) ineffectiveCanaryWarnings() (all []string) {
 	for _, m := range s.Program.Modules {
 		calls := func(c modules.Module) bool {
@@ -152,7 +153,7 @@ func (s *Settings) HasFileSettings() bool {
 // Runs reports whether this node is configured to run the module.
 func (s *Settings) Runs(module string) bool { return slices.Contains(s.Placed, module) }
 
-// Placement returns the modules to run and their settings, in the form that package modules takes.
+// Placement returns the list of modules that this node runs, together with their settings.
 func (s *Settings) Placement() modules.Placement {
 	d := s.Config.Delivery
 	delivery := events.Settings{
@@ -164,7 +165,8 @@ func (s *Settings) Placement() modules.Placement {
 	}
 }
 
-// IdentityForModuleMoves describes this node for package moves, which records the modules that have moved between nodes.
+// IdentityForModuleMoves returns this node's name, host and configured modules. They identify the node in the log of modules that were
+// moved between nodes.
 func (s *Settings) IdentityForModuleMoves(name string) moves.Node {
 	host, _ := os.Hostname() // without a host name, the node's name alone identifies it
 	return moves.Node{Name: name, Host: host, FlagModules: s.Placed}

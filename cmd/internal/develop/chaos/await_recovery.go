@@ -18,8 +18,9 @@ const (
 	// recoveryTimeout limits the wait for nodes to find each other again, or for a backlog of events to shrink. It is generous, for a
 	// busy machine.
 	recoveryTimeout = time.Minute
-	// parkedBacklogTimeout is a shorter wait for undelivered events, used if every affected subscriber has parked (given up on) an
-	// event. A parked event may block later events, so a long wait would not help.
+	// parkedBacklogTimeout shortens the wait for undelivered events when the wait is unlikely to help. It applies if every subscriber
+	// with waiting events also has a parked event, which is an event whose retries have all failed. A parked event may block the later
+	// events.
 	parkedBacklogTimeout = 3 * time.Second
 	// deliveryRetryDelays are the pauses between attempts to deliver an event during a chaos test. They are short, so a node gives up
 	// on (parks) a failing event within two seconds.
@@ -110,8 +111,8 @@ func reportUndeliveredEvents(ctx context.Context, nodes []admin.Client, r *Repor
 	return nil
 }
 
-// awaitEventDelivery waits until each event is delivered or parked, or until the number of waiting events stops falling. It returns
-// the counts for each subscriber that still has waiting or parked events.
+// awaitEventDelivery waits until no event is waiting for delivery, or until the backlog stops shrinking. It returns the backlog of
+// each subscriber that still has undelivered events. This includes events whose retries have all failed (parked events).
 func awaitEventDelivery(ctx context.Context, gateway admin.Client) ([]admin.NodeBacklog, error) {
 	fewestOpen, lastShrink, emptyPolls := math.MaxInt, time.Now(), 0
 	for {

@@ -21,7 +21,7 @@ import (
 // defaultCustomersDuration is how long the simulated customers send requests, if the user gives neither a load command nor --for.
 const defaultCustomersDuration = time.Minute
 
-// Options are the flags and arguments of holon chaos.
+// Options are the flags and arguments of the command "holon chaos".
 type Options struct {
 	Program program.Program
 	Env     []string
@@ -122,8 +122,8 @@ func prepareInitialTest(o Options) (r *chaosTest, err error) {
 	return r, nil
 }
 
-// loadCommandRequiredError returns the error for a program that the simulated customers cannot use. The error advises the user to give a
-// command that sends requests.
+// loadCommandRequiredError reports that the built-in traffic generator, which simulates shop customers, does not fit this program. The
+// error advises the user to give a command that sends requests.
 func loadCommandRequiredError(reason string) error {
 	return &exit.Error{Code: exit.Usage, Text: "the demo's customers cannot use this program: " + reason,
 		Next: "name a command that sends requests to $CHAOS_URL: holon chaos -- COMMAND"}

@@ -21,7 +21,7 @@ const gatewayRequestCapacity = 200
 // failureCollector polls the gateway for the requests that fail during a chaos test.
 type failureCollector struct {
 	gateway admin.Client
-	// seenIDs holds the request IDs of the previous poll.
+	// seenIDs holds the IDs of the failed requests that the previous poll returned, so that no request is counted twice.
 	seenIDs  map[string]bool
 	requests []failedRequest
 	// mayHaveMissed is true if so many requests failed between two polls that the gateway may have forgotten some.
@@ -56,8 +56,8 @@ func (f *failureCollector) poll(ctx context.Context) error {
 // newFailedRequest finds the calls that made a request fail, from the gateway's record of the request.
 func newFailedRequest(q web.Request) failedRequest {
 	f := failedRequest{Failure: Failure{Route: q.Method + " " + q.Route, Status: q.Status, Code: q.Code}, began: q.Time, ended: q.Time.Add(q.Took), reason: q.Why}
-	// Follow the failure from the gateway down through the nested calls, which are sorted by their end time. At each level, the cause
-	// is the caller's last call, if that call failed. Canceled calls are skipped.
+	// Find the call that caused the failure, starting at the gateway. If a caller's last call failed, that call is the cause, and the
+	// search continues in the called module. Canceled calls are skipped. The calls are sorted by their end time.
 	caller := contract.Gateway
 	for _, c := range slices.Backward(q.Calls) {
 		if c.Caller != caller || c.Code == "canceled" {
@@ -86,8 +86,8 @@ func moduleOfMethod(method string) string {
 var unreachableCodes = []string{"module_unavailable", "service_unavailable", "peer_unavailable", "reply_lost", "outcome_unknown", "deadline_exceeded",
 	"node_unreachable", "circuit_open"}
 
-// failureAnalyzer determines which injected fault was active when each request failed. It also finds defects in these requests, and in
-// the gateway's statistics of calls between modules (the meter).
+// failureAnalyzer matches each failed request to the fault that was injected at the time. It also looks for defects of the program,
+// both in these requests and in the gateway's statistics of calls between modules.
 type failureAnalyzer struct {
 	modules   []modules.Module
 	placement modulesByNode
@@ -175,8 +175,8 @@ func (a failureAnalyzer) findNeedlessDependency(f failedRequest, activeFault str
 	return contract.Call{}, ""
 }
 
-// whyCallIsOptional explains why an HTTP route of routeModule should keep working when the call c fails. The result is "" if the route
-// may depend on the call.
+// whyCallIsOptional returns the reason why an HTTP route should still succeed when the call c fails. The argument routeModule is the
+// module that serves the route. The result is "" if the route is allowed to fail with the call.
 func (a failureAnalyzer) whyCallIsOptional(c contract.Call, routeModule string) string {
 	caller, called := string(c.Caller), moduleOfMethod(c.Method)
 	// A call from a module's HTTP handler is recorded with the gateway as its caller. Attribute it to the module that serves the

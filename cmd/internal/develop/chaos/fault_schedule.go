@@ -17,9 +17,9 @@ const (
 	minDelay, maxDelay = 20 * time.Millisecond, 200 * time.Millisecond
 )
 
-// minDurationByKind is the shortest duration of each kind of outage. A kill, freeze or cut must outlast the timeouts of calls to show
-// which routes fail: 4 s for a node that is gone, and 10 s for a silent node. A restart and a delay are shorter, because no request
-// should fail under them.
+// minDurationByKind is the shortest duration of each kind of injected outage. Killing a node, freezing it or cutting its network must
+// last until calls time out, to show which routes fail. Calls time out after 4 s if the node is gone, and after 10 s if it is silent.
+// Restarts and delays are shorter, because they should fail no request.
 var minDurationByKind = map[string]time.Duration{restartFault: time.Second, killFault: 5 * time.Second, freezeFault: 11 * time.Second, cutFault: 11 * time.Second, delayFault: 2 * time.Second}
 
 // scheduledFault is a temporary fault to inject, with its duration and the pause before it.
@@ -30,10 +30,9 @@ type scheduledFault struct {
 	rtt time.Duration
 }
 
-// scheduleOutages returns the outages to inject, in order. If testDuration is 0, the sequence is endless.
-//
-// The time that nodes take to recover does not count, so the schedule is the same on a slow machine. The test ends with a pause, in
-// which the load can reveal damage from the last fault.
+// scheduleOutages returns the outages to inject, in order. If testDuration is 0, the sequence is endless. The schedule ignores the
+// time that nodes take to recover, so it is the same on a slow machine. It ends with a pause, in which requests can reveal damage from
+// the last outage.
 func scheduleOutages(seed uint64, outages []fault, testDuration time.Duration) iter.Seq[scheduledFault] {
 	return func(yield func(scheduledFault) bool) {
 		random := rand.New(rand.NewPCG(seed, 0))
@@ -66,8 +65,8 @@ func pauseAfterLastOutage(testDuration time.Duration) time.Duration {
 	return min(2*minPause, testDuration/4)
 }
 
-// shuffleFaults returns the outages in a random order, but with the most revealing first, in case the test is short. These are all
-// kills of nodes, and one outage of each other kind.
+// shuffleFaults returns the outages in a random order, except that the most important come first. Even a short test then injects every
+// node kill and one outage of each other kind.
 func shuffleFaults(random *rand.Rand, outages []fault) []fault {
 	shuffled := slices.SortedFunc(slices.Values(outages), func(a, b fault) int { return cmp.Compare(a.String(), b.String()) })
 	random.Shuffle(len(shuffled), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })

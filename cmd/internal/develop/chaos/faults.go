@@ -55,8 +55,8 @@ func (p modulesByNode) spansNodes(modules ...string) bool {
 	return slices.ContainsFunc(modules, func(m string) bool { return p.nodeIndex(m) != p.nodeIndex(modules[0]) })
 }
 
-// nodeName returns the name that faults use for a module's node: "gateway", or else the node's first module. It returns "" for an
-// unknown module.
+// nodeName returns the name of the node that runs a module, as written in the flag --faults. A node is named "gateway" if it runs the
+// gateway, and otherwise after its first module. The result is "" for an unknown module.
 func (p modulesByNode) nodeName(module string) string {
 	switch at := p.nodeIndex(module); at {
 	case -1:
@@ -68,8 +68,8 @@ func (p modulesByNode) nodeName(module string) string {
 	}
 }
 
-// faultsOfKind returns all possible faults of one kind, such as a kill for each node. No fault stops the gateway's node: without that
-// node every request would fail, and no failure would be recorded.
+// faultsOfKind returns all possible faults of one kind, such as one "kill" fault for each node. The gateway's node is never stopped,
+// because every request would then fail and no failure would be recorded.
 func (p modulesByNode) faultsOfKind(all []modules.Module, kind string) (out []fault) {
 	if (fault{kind: kind}).isMiddleware() {
 		for _, target := range inject.FaultTargets(all, kind) {

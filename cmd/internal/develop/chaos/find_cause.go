@@ -11,12 +11,12 @@ import (
 	"holon/cmd/internal/develop/chaos/inject"
 )
 
-// These are the minimum durations of a trial, a repetition of a failed test with fewer faults. The minimum gives the load time to hit
-// a fault that has no immediate effect. Long trials are used if the short trials find no clear cause.
+// A failed test is repeated with fewer faults to find the cause. These constants are the minimum lengths of such a repetition, since a
+// fault may take time to have an effect. The long duration is used if the short repetitions find no clear cause.
 const shortTrialDuration, longTrialDuration = 6 * time.Second, 20 * time.Second
 
-// likelyCauseByKind names the likely defect of a program that fails under one kind of fault. Each text assumes that the program passed
-// under the kinds that are earlier in faultKinds.
+// likelyCauseByKind maps a kind of fault to the defect that most likely makes a program fail under it. The kinds are tried in the
+// order of faultKinds, so each text assumes that the program survived the earlier kinds.
 var likelyCauseByKind = map[string]string{
 	inject.Repeat:  "a side effect that is not safe to repeat",
 	inject.Reorder: "a handler needs events of different keys in order",
@@ -65,7 +65,7 @@ func unexplainedFailures(r Report) (out []string) {
 }
 
 // findCause repeats a failed test with fewer faults, to find the fault that causes the failure. It tries short tests first, and longer
-// tests if the result is not clear. selected are the faults that were enabled in the failed test.
+// tests if the result is not clear. The argument selected lists the faults that were enabled in the failed test.
 func (s failureCauseSearch) findCause(ctx context.Context, selected []fault) (*Cause, error) {
 	suspects := s.candidateFaults(selected)
 	if len(suspects) == 0 {
@@ -112,8 +112,9 @@ func (s failureCauseSearch) findMinimalFaults(ctx context.Context, suspects []fa
 	return found, err
 }
 
-// candidateFaults returns the faults that may have caused the failure: those that were injected in the failed test. For each kill of a node
-// it adds a graceful restart. A restart also loses the node's memory, but fails no request, so it separates these two causes.
+// candidateFaults returns the faults that may have caused the failure, which are the faults injected in the failed test. For each kill
+// of a node, it also adds a graceful restart of that node. If the restart alone reproduces the failure, the cause is lost in-memory
+// state, not an interrupted request.
 func (s failureCauseSearch) candidateFaults(selected []fault) (out []fault) {
 	for _, f := range selected {
 		if slices.Contains(s.firstReport.UntriedFaults, f.String()) {

@@ -19,7 +19,8 @@ type Report struct {
 	Nodes [][]string `json:"nodes"`
 	// Rounds is how many times the user's load command ran.
 	Rounds int `json:"rounds"`
-	// InNodeFaults are the faults that repeated or reordered work during the whole test, such as repeat:order.Place.
+	// InNodeFaults are the faults that made nodes repeat calls, or repeat or reorder events, such as "repeat:order.Place". They are
+	// active during the whole test.
 	InNodeFaults []string `json:"inside"`
 	// Outages are the temporary faults of nodes and the network, in the order in which they happened. FailedBetweenOutages counts the
 	// requests that failed while no outage was active.
@@ -27,7 +28,7 @@ type Report struct {
 	FailedBetweenOutages []Failure `json:"calm"`
 	// Incomplete is true if some failed requests may be missing, because the gateway forgot them before they were collected.
 	Incomplete bool `json:"incomplete"`
-	// Unproved is true if the test proves nothing: it found no defect, but no request or event was exposed to a fault.
+	// Unproved is true if the test passed without proving anything, because no request or event was exposed to a fault.
 	Unproved bool `json:"unproved"`
 	// UntriedFaults are the selected faults that were never injected, because the test ended first.
 	UntriedFaults []string  `json:"untried"`
@@ -42,7 +43,8 @@ type Report struct {
 type Outage struct {
 	// Fault is the kind and target of the fault, such as kill:order, in the syntax of --faults.
 	Fault string `json:"fault"`
-	// StartedAfter is measured from the start of the load. Duration includes the time that the nodes took to recover.
+	// StartedAfter is the time from the start of the test's traffic to the start of the outage. Duration is the outage's length,
+	// including the time that the nodes took to recover.
 	StartedAfter time.Duration `json:"at_ns"`
 	Duration     time.Duration `json:"lasted_ns"`
 	// Requests is the number of requests that the gateway responded to during the outage.
@@ -93,8 +95,8 @@ type Cause struct {
 	RepeatCommand string `json:"repeat,omitempty"`
 }
 
-// addFinding adds a defect to the report, unless the report already has that kind and subject. A defect about parked events (whose
-// retries have all failed) is always added, because a subscriber has one for each publishing module.
+// addFinding adds a defect to the report, unless the report already has a defect of that kind and subject. Defects about undeliverable
+// (parked) events are always added, because one subscriber can have such events from several modules.
 func (r *Report) addFinding(kind, subject, format string, args ...any) {
 	if kind == eventsParked || !slices.ContainsFunc(r.Findings, func(f Finding) bool { return f.Kind == kind && f.Subject == subject }) {
 		r.Findings = append(r.Findings, Finding{Kind: kind, Subject: subject, Text: fmt.Sprintf(format, args...)})
@@ -145,8 +147,8 @@ func (r Report) Print(w io.Writer) error {
 	return err
 }
 
-// addFailureRows adds a table row for each group of failed requests, or a row of dashes if no request failed. head fills the first
-// columns of the first row.
+// addFailureRows adds a table row for each group of failed requests, or a row of dashes if no request failed. The cells in head are
+// put in front of the first row.
 func addFailureRows(table *terminal.Table, head []string, failed []Failure) {
 	if len(failed) == 0 {
 		table.Row(append(head, "0", terminal.Dash, terminal.Dash, terminal.Dash)...)

@@ -23,8 +23,8 @@ type chaosTest struct {
 	placement modulesByNode
 	settings  *fleet.Settings
 	faults    []fault
-	// warnings receives the errors of the cleanup. It is separate from Log, which is discarded when a test is repeated to find a
-	// cause.
+	// warnings receives errors from removing the test's nodes and files. They do not go to Options.Log, because that output is
+	// discarded when a test is repeated.
 	warnings io.Writer
 
 	fleet *fleet.Fleet
@@ -103,8 +103,8 @@ func (r *chaosTest) readTraffic(ctx context.Context) (t trafficSnapshot, _ error
 	return t, err
 }
 
-// measureTraffic runs work, and returns how many requests the gateway responded to meanwhile. It sets hadTraffic if there was any
-// request or event.
+// measureTraffic calls the function work, and returns how many requests the gateway responded to meanwhile. It sets hadTraffic if
+// there was any request or event.
 func (r *chaosTest) measureTraffic(ctx context.Context, work func() error) (requests uint64, _ error) {
 	before, err := r.readTraffic(ctx)
 	if err == nil {
@@ -118,7 +118,8 @@ func (r *chaosTest) measureTraffic(ctx context.Context, work func() error) (requ
 	return after.requests - before.requests, err
 }
 
-// monitor collects failed requests while work runs. If a node crashes, monitor cancels the work and returns a nodeError.
+// monitor calls the function work, and meanwhile collects the requests that fail. If a node crashes, monitor cancels that call and
+// returns a nodeError.
 func (r *chaosTest) monitor(ctx context.Context, collector *failureCollector, work func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup

@@ -32,7 +32,8 @@ const (
 var (
 	// retryableCodes are the HTTP statuses after which the same request may soon succeed. 0 stands for no response.
 	retryableCodes = []int{0, http.StatusTooManyRequests, http.StatusBadGateway, http.StatusServiceUnavailable, http.StatusGatewayTimeout}
-	// retryBackoff is the delay before a retry if the response has no Retry-After. Its maximum also limits Retry-After.
+	// retryBackoff is the delay before a retry if the response has no Retry-After header. A delay from that header is capped at
+	// retryBackoff.Max.
 	retryBackoff = wake.Backoff{Min: 100 * time.Millisecond, Max: 5 * time.Second}
 )
 
@@ -147,8 +148,8 @@ func (c *Customers) Wait() {
 	c.client.CloseIdleConnections()
 }
 
-// sendPeriodically calls do once per interval until ctx ends, and counts each result in the stats. The first wait is longer by offset. If
-// a call is slow, the missed intervals are skipped.
+// sendPeriodically calls the function do once per interval until ctx ends, and counts each result in the statistics. The argument
+// offset delays the first call further. If a call is slow, the missed intervals are skipped.
 func (c *Customers) sendPeriodically(ctx context.Context, offset, interval time.Duration, do func() error) {
 	_ = wake.Sleep(ctx, offset) // if ctx has ended, Every returns at once
 	wake.Every(ctx, interval, func(context.Context) {
@@ -197,7 +198,8 @@ func (c *Customers) CountOrders(ctx context.Context) (total int64, err error) {
 	return total, nil
 }
 
-// sendWithRetries sends a request, and retries it until it succeeds, fails permanently, or ctx ends. caller is nil for an anonymous request.
+// sendWithRetries sends a request, and retries it until it succeeds, fails permanently, or ctx ends. The argument caller is the
+// signed-in customer, or nil for an anonymous request.
 func (c *Customers) sendWithRetries(ctx context.Context, caller *customer, method, path string, body, out any) error {
 	var raw []byte
 	if body != nil {

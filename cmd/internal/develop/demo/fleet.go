@@ -24,7 +24,7 @@ type Fleet struct {
 	InitialNodes []*fleet.Node
 
 	report func(string)
-	// startNode starts a node, and keeps restarting it until Close. Start sets this field.
+	// startNode starts a node, and restarts it after each exit until the fleet is closed. It is nil until Fleet.Start is called.
 	startNode func(*fleet.Node) error
 	// restartNow has a channel for each node. A send restarts the exited node at once, without waiting for RestartDelay.
 	restartNow map[*fleet.Node]chan struct{}
@@ -44,9 +44,9 @@ func NewFleet(e program.Environment, report func(string)) (*Fleet, error) {
 	return newFleet(nodes, len(placement), report), nil
 }
 
-// NewMonolithFleet creates a temporary cluster that begins with all modules on one node, and starts no node. Two more nodes have no
-// modules, so that modules can move to them later. Each node has its own data dir, as on separate machines, so the nodes need a shared
-// cluster secret.
+// NewMonolithFleet creates a temporary cluster in which one node has all modules. It does not start the nodes. Two more nodes have no
+// modules, so that modules can move to them later. Each node has its own data dir, as on separate machines, so the nodes authenticate
+// with a common secret.
 func NewMonolithFleet(e program.Environment, report func(string)) (*Fleet, error) {
 	s, err := fleet.LoadSettings(e.Program, fleet.Sources{Defaults: map[string]string{"cluster_secret": trust.NewSecret()}})
 	if err != nil {

@@ -14,17 +14,17 @@ import (
 )
 
 const (
-	// AutoSplitDelay is how long demo --split waits before it moves the modules to separate nodes. The user can act earlier with a
-	// key.
+	// AutoSplitDelay is how long "holon demo --split" waits before it moves the modules to separate nodes. The user can press a key to
+	// start earlier.
 	AutoSplitDelay = 8 * time.Second
 	// pauseBetweenMoves gives the user time to watch each module move to another node.
 	pauseBetweenMoves = time.Second
 )
 
-// movedModules are the modules that demo --split moves between nodes, in this order.
+// movedModules are the modules that "holon demo --split" moves between nodes, in this order.
 var movedModules = []string{"order", "user"}
 
-// ModuleMover moves the modules order and user to nodes of their own, and back. It runs "holon move", as an operator would.
+// ModuleMover moves the demo's "order" and "user" modules to nodes of their own, and back. It runs "holon move", as an operator would.
 type ModuleMover struct {
 	fleet *Fleet
 	// requests holds the user's pending request: true to move the modules to separate nodes, false to move them back to one node.
@@ -38,8 +38,8 @@ func NewModuleMover(f *Fleet) *ModuleMover {
 	return &ModuleMover{fleet: f, requests: make(chan bool, 1), started: make(map[*fleet.Node]bool)}
 }
 
-// RequestSplitOrMerge schedules moving the modules to separate nodes if split is true, and back to one node otherwise. Run does this after any
-// moves in progress. A new request replaces a request that is still waiting. Only one goroutine may call it.
+// RequestSplitOrMerge requests moving the modules to separate nodes if split is true, and back to one node otherwise. The moves begin
+// after any moves in progress. A new request replaces a request that is still waiting. Only one goroutine may call this method.
 func (s *ModuleMover) RequestSplitOrMerge(split bool) {
 	select {
 	case <-s.requests:

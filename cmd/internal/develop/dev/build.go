@@ -33,10 +33,10 @@ type builder struct {
 	// pkg is the import path of the program's main package. flags are the flags for go build.
 	pkg   string
 	flags []string
-	// binary is the path of the built program. Every run of holon dev uses the same path, so that go does not link an unchanged
-	// program again.
+	// binary is the path of the built program. The path is the same in every run of "holon dev", so that "go build" can skip linking
+	// an unchanged program.
 	binary string
-	// binaryDir is the folder of binary. It is empty until the main package is known.
+	// binaryDir is the folder that holds the built program. It is empty until the main package is known.
 	binaryDir string
 }
 
@@ -87,8 +87,9 @@ func recordedBuildFlags(info *debug.BuildInfo) (flags []string) {
 	return flags
 }
 
-// findMainPackage finds the main package to build, and stores its import path in b.pkg. If requested is empty, it tries the package of the
-// running binary, and then the working directory. The package must be in the user's own Go module or workspace, not in a dependency.
+// findMainPackage finds the main package to build, and stores its import path in b.pkg. If the user has requested no package, it tries
+// the running binary's package, and then the working directory. The package must be in the user's own Go module or workspace, not in a
+// dependency.
 func (b *builder) findMainPackage(ctx context.Context, requested, ownPackage string) error {
 	candidates := []string{ownPackage, "."}
 	if requested != "" {
@@ -127,8 +128,8 @@ func (b *builder) build(ctx context.Context) (os.FileInfo, error) {
 	return os.Stat(b.binary)
 }
 
-// readStartupPlan runs the new binary with dev --plan, to read which modules and addresses it would use. It fails if the binary rejects the
-// configuration.
+// readStartupPlan runs the new binary with the arguments "dev --plan", which print the modules and addresses that it would use. It
+// fails if the binary rejects the configuration.
 func (b *builder) readStartupPlan(ctx context.Context, flags Flags) (p StartupPlan, err error) {
 	out, err := b.run(ctx, b.binary, flags.commandArgs("dev", "--plan")...)
 	if err != nil {

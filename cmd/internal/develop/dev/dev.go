@@ -19,7 +19,7 @@ import (
 
 // Options configure one run of the command holon dev.
 type Options struct {
-	// Name is the name of the program whose dev command is running, such as "holon".
+	// Name is the name of the running program, such as "holon" in "holon dev".
 	Name string
 	// Dir is the working directory, as an absolute path. Package is the main package to build, or empty to detect it.
 	Dir, Package string
@@ -31,7 +31,8 @@ type Options struct {
 	Flags    Flags
 	Env      []string
 	Out, Err io.Writer
-	// InitialPlan supplies the HTTP address, data dir and configuration file until the first build has finished. It may be zero.
+	// InitialPlan holds the HTTP address, data dir and configuration file to use until the first build reports its own. It may be the
+	// zero value.
 	InitialPlan StartupPlan
 	// ConfigFiles are paths at which a configuration file may appear. They are watched in addition to the file in use.
 	ConfigFiles []string
@@ -146,8 +147,8 @@ func (s *session) generateContracts(ctx context.Context) (current sourceSnapshot
 	}
 }
 
-// buildAndRestart builds the program, and restarts its nodes if the binary or the configuration has changed. After an error, summary
-// names the step that failed.
+// buildAndRestart builds the program, and restarts its nodes if the binary or the configuration has changed. On an error, the first
+// result says which step failed, such as "the build failed".
 func (s *session) buildAndRestart(ctx context.Context, config map[string]fileVersion, began time.Time) (summary string, err error) {
 	binary, err := s.builder.build(ctx)
 	if err != nil {

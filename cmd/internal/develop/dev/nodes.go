@@ -13,7 +13,8 @@ import (
 	"holon/cmd/internal/process"
 )
 
-// FlagsSetBySplit are the flags that --split overrides for each node, so that the nodes form a separate cluster on loopback.
+// FlagsSetBySplit are the node flags that "holon dev --split" overrides. That mode runs each module on its own node, and these values
+// keep the nodes in a private cluster on loopback.
 var FlagsSetBySplit = Flags{
 	"name": "", "join": "", "listen": "", "advertise": "", "bundle": "", "start-alone": "false",
 	"node-addr": anyPort, "gossip-addr": anyPort, "node-advertise-port": "0", "gossip-advertise-port": "0",
@@ -121,7 +122,8 @@ func (ns *nodeSet) launch(p StartupPlan, flags Flags, publicSocket *os.File) (*n
 		return nil, err
 	}
 	c := group.Command(context.Background(), ns.binary, flags.commandArgs("run")...) // nodeSet.stop ends the process
-	// If a service manager runs dev, it must not take the stop of a node at each rebuild for the stop of dev.
+	// Hide NOTIFY_SOCKET from the node. Otherwise the node would report each restart to systemd as if "holon dev" itself were
+	// stopping.
 	c.Dir, c.Env, c.Stdout, c.Stderr = ns.Dir, process.EnvWithout(ns.Env, "NOTIFY_SOCKET="), ns.Out, ns.Err
 	n, flush := &node{displayName: "the program", servesAPI: publicSocket != nil}, func() {}
 	if ns.Split {

@@ -16,15 +16,15 @@ import (
 // apiSocket is the listening socket of the public API. The command holon dev keeps it open across restarts, so connections queue up
 // while no node accepts them. The zero value is a closed socket, as for a program without a gateway.
 type apiSocket struct {
-	// setting is the value of http.addr, and addr is the address that was actually opened.
+	// setting is the configured value of http.addr, which may have port 0. addr is the address that was actually opened.
 	setting, addr string
 	file          *os.File
 	// fallbackServer responds with 503 while no node runs. It is nil otherwise.
 	fallbackServer *web.Server
 }
 
-// open listens on the address in setting, a value of http.addr, and closes the previous socket. An empty value only closes the socket.
-// After an error, the previous socket stays open.
+// open listens on a new address, and closes the previous socket. The argument setting is the configured value of http.addr. If it is
+// empty, open only closes the socket. After an error, the previous socket stays open.
 func (s *apiSocket) open(setting string, listen func(addr string) (net.Listener, error)) error {
 	if setting == s.setting || setting == s.addr {
 		return nil

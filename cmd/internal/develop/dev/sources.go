@@ -74,7 +74,7 @@ type sourceScanner struct {
 	packages map[string]goPackage
 }
 
-// goPackage is what the scanner has read from the Go files of one folder.
+// goPackage holds the file versions, source hash and go: directives of the Go package in one folder.
 type goPackage struct {
 	files         map[string]fileVersion
 	embedPatterns []string

@@ -13,9 +13,9 @@ import (
 
 const gatewayModule = string(contract.Gateway)
 
-// StartupPlan lists the modules, addresses and files that a newly built binary would use. The command holon dev reads it from each build,
-// because the source may have gained modules and settings since the command itself was built. An older command must be able to read a
-// newer plan, so fields may be added but not removed.
+// StartupPlan lists the modules, addresses and files that a newly built binary would use. The running "holon dev" process reads it
+// from each new build, because a build may add modules and settings. That process may be older than the build, so fields may be added
+// but never removed.
 type StartupPlan struct {
 	// Modules are the modules to run. A module with fewer dependencies comes earlier, and the gateway comes last.
 	Modules []string `json:"modules"`
@@ -41,10 +41,11 @@ func NewStartupPlan(s *settings.Settings) StartupPlan {
 	return p
 }
 
-// planPrefix precedes the JSON that dev --plan prints. It lets the reader skip any other text that the program's main function prints.
+// planPrefix precedes the JSON that "holon dev --plan" prints. The parent process searches for it, to skip any other text that the
+// program's main function prints.
 const planPrefix = "holon dev plan: "
 
-// Print writes the plan as JSON, for the holon dev process that has built this binary.
+// Print writes the plan as JSON. The reader is the "holon dev" process that has built and started this binary.
 func (p StartupPlan) Print(w io.Writer) error {
 	if _, err := io.WriteString(w, planPrefix); err != nil {
 		return err

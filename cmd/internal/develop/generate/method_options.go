@@ -13,7 +13,7 @@ import (
 // optionPrefix begins a comment that sets generator options, such as //holon:idempotent.
 const optionPrefix = "//holon:"
 
-// methodOptions holds the options that the //holon: comments of a method set.
+// methodOptions holds the generator options of one method. They come from comments such as //holon:idempotent.
 type methodOptions struct {
 	idempotent, noMiddleware bool
 	// callers lists the modules that may call the method. It is nil if the option is absent, and empty but not nil for callers=none.
@@ -68,7 +68,7 @@ func (o *methodOptions) setOption(option string) (err error) {
 	return err
 }
 
-// parseCallers parses the value of the option callers, which is "none" or a comma-separated list of module names.
+// parseCallers parses the value of the method option "callers=". The value is "none" or a comma-separated list of module names.
 func parseCallers(list string) ([]string, error) {
 	callers := []string{}
 	if list == "none" {

@@ -81,8 +81,8 @@ func (r *contractReader) addError(n ast.Node, format string, args ...any) {
 	r.errs = append(r.errs, r.errorf(n, format, args...))
 }
 
-// readModuleName reads the module's name from the package's variable Contract. It also checks that Contract uses the generated list of
-// methods.
+// readModuleName reads the module's name from the variable named Contract in the parsed package. It also checks that this variable
+// refers to the generated list of methods.
 func (r *contractReader) readModuleName() {
 	d := r.declarations["Contract"]
 	literal, ok := d.value.(*ast.CompositeLit)

@@ -16,8 +16,8 @@ type typeName []typeNamePart
 
 // typeNamePart is a piece of a type expression: either a name in a package, or literal text such as "*".
 type typeNamePart struct {
-	// pkg is the import path of the package that declares the name in text, or the constant contractPackage. It is empty for literal
-	// text.
+	// text is a declared name, such as "Amount", or literal text, such as "*". pkg is the import path of the name's package, and is
+	// empty for literal text. The constant contractPackage stands for the contract's own package.
 	pkg, text string
 }
 

@@ -53,8 +53,8 @@ func (c *contractModel) renderMethodsFile(src *parsedPackage) ([]byte, error) {
 	return w.formattedSource()
 }
 
-// callsFileDeclarations are the top-level names that calls.gen.go declares. The last two names are worded as hints, because they
-// appear in the compiler's error when a method is not implemented or the file is outdated.
+// callsFileDeclarations are the top-level names that the generated file calls.gen.go declares. The names everyMethodOfTheContract and
+// outdatedClient are chosen to make compiler errors helpful. They appear when a method is not implemented or the file is outdated.
 var callsFileDeclarations = []string{"NewClient", "Methods", "generatedHandlers", "generatedClient", "everyMethodOfTheContract", "outdatedClient"}
 
 // renderCallsFile returns the text of calls.gen.go, which has the client and the handlers. src is the contract's package, and target

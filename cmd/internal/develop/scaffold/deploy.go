@@ -43,11 +43,11 @@ type ModuleRequirements struct {
 	HasDatabase bool
 	// SecretVariables maps the key of each secret setting of the module to the setting's environment variable.
 	SecretVariables map[string]string
-	// HasRequiredSettings is true if the module's default settings are invalid. Every node validates the settings of all modules, so
-	// every node then needs this module's secrets.
+	// HasRequiredSettings is true if the module cannot start with its default settings. Every node then needs this module's secrets,
+	// because each node validates the settings of all modules.
 	HasRequiredSettings bool
-	// HasSurface is true if the module has typed routes. They run on the gateway's node and may read the module's settings, so the
-	// gateway needs this module's secrets too.
+	// HasSurface is true if the module defines HTTP routes (a web.Surface) that run on the gateway's node. These routes may read the
+	// module's settings, so the gateway needs this module's secrets too.
 	HasSurface bool
 }
 
@@ -81,8 +81,8 @@ func WriteDeployFiles(d DeployOptions) (readme string, err error) {
 	return files["README.md"], nil
 }
 
-// renderDeployFiles executes the templates of holon new deploy. It returns the text of each file, keyed by its path in the output
-// folder.
+// renderDeployFiles executes the templates of the command "holon new deploy". It returns the text of each file, keyed by its path in
+// the output folder.
 func renderDeployFiles(allInOne, split deployLayout) (map[string]string, error) {
 	templates, err := template.New("").Funcs(template.FuncMap{
 		"quote": strconv.Quote,

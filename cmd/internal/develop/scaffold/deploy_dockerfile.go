@@ -18,8 +18,8 @@ type dockerBuildInfo struct {
 	// OutputDir is the folder of the written files, relative to the folder of go.mod. ProgramDir is the folder of go.mod, relative to
 	// OutputDir.
 	OutputDir, ProgramDir string
-	// UnreachableModule is the first Go module that go.mod replaces with a source that a Docker build may be unable to fetch. It is
-	// empty if there is no such module.
+	// UnreachableModule is the path of a dependency that a Docker build may be unable to fetch, or empty. It is the first Go module
+	// that go.mod replaces with a git repository or an outside folder.
 	UnreachableModule string
 }
 

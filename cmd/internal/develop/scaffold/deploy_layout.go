@@ -38,8 +38,8 @@ type workload struct {
 	Modules, Peers          string
 	Replicas                int
 	HasGateway, HasDatabase bool
-	// ServesRegistry is true if the workload runs the registry, or the gateway that has the registry's routes. Both check the setting
-	// registry.anonymous_read.
+	// ServesRegistry is true if these replicas need the setting registry.anonymous_read. That is the case if they run the registry
+	// module, or a gateway that serves the registry's routes.
 	ServesRegistry bool
 	Secrets        []secretFile
 }
@@ -145,8 +145,8 @@ func moduleGroupName(group []string) string {
 	return group[0]
 }
 
-// secretFilesByModule returns a mounted file for each secret setting, keyed by module name. Each file gets a unique name, which is
-// added to the set names.
+// secretFilesByModule returns the files to mount for each module's secret settings, keyed by module name. Each file gets a name that
+// is not yet in the given set, and that name is added to the set.
 func secretFilesByModule(modules []ModuleRequirements, names dnsLabelSet) map[string][]secretFile {
 	secrets := make(map[string][]secretFile)
 	for _, m := range modules {

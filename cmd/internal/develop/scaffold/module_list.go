@@ -94,8 +94,8 @@ func isQualifiedName(e ast.Expr, pkg, name string) bool {
 	return ok && x.Name == pkg && s.Sel.Name == name
 }
 
-// sourceWithModule returns the file's formatted source with importPath added to the imports, and element appended to the list of
-// modules.
+// sourceWithModule returns the file's formatted source with one more module. It adds importPath to the imports, and appends the Go
+// expression in element to the list of modules.
 func (l *moduleListFile) sourceWithModule(importPath, element string) ([]byte, error) {
 	before, after := string(l.src[:l.lastModuleEnd]), string(l.src[l.lastModuleEnd:])
 	line, rest, _ := strings.Cut(after, "\n")

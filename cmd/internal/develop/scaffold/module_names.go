@@ -20,8 +20,8 @@ var reservedNames = []string{
 	"status", "storage", "store", "string", "strings", "table", "testing", "time", "uuid", "web",
 }
 
-// reservedNamesWithContract are additional names that the code of a ContractModule uses, so such a module cannot have them as its
-// package name.
+// reservedNamesWithContract are further names that a new module with a contract cannot have. The module's own code uses them as
+// identifiers, which would clash with the package name.
 var reservedNamesWithContract = []string{"add", "body", "found", "in", "limit", "name", "out", "respond", "row", "service"}
 
 // validateModuleName returns an error if name is invalid, reserved or already used in the program at root.

@@ -22,9 +22,9 @@ const ignoredKeyPrefix = "x-left-out-"
 // external system. This is an allowlist, so a setting that holon gains later is omitted by default.
 var harmlessKeys = []string{"strict", "ca_file", "guarded_modules", "delivery", "log"}
 
-// readConfigFile copies the user's configuration file for the temporary cluster, without the settings that could reach external
-// systems. The keys in usedKeys are kept even so. A key is disabled by renaming it, so the copy keeps the file's anchors, line numbers
-// and spelling of values.
+// readConfigFile copies the user's configuration file for the temporary cluster. It disables settings that could reach external
+// systems, unless usedKeys lists them. It disables a key by renaming it, which preserves the file's YAML anchors, line numbers and
+// spelling of values.
 func (s *Settings) readConfigFile(p program.Program, path string, usedKeys []string) error {
 	original, err := settings.LoadFrom(p, configs.Sources{File: path, Flags: map[string]string{"data.dir": os.DevNull}})
 	if configErr, ok := errors.AsType[*configs.Error](err); original == nil || ok && configErr.Key == "" {

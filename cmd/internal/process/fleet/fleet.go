@@ -46,8 +46,8 @@ type Options struct {
 	Settings *Settings
 	// Placement lists the modules of each node, the gateway's node first.
 	Placement [][]string
-	// LinkFaults lets the caller delay and cut the network between nodes. RTT is the simulated round-trip time while no such fault is
-	// active, and requires LinkFaults.
+	// LinkFaults enables DelayNetwork and CutNetwork. RTT is the normal simulated round-trip time between nodes. It applies only if
+	// LinkFaults is true.
 	LinkFaults bool
 	RTT        time.Duration
 	// NodeArgs are additional flags for the process of each node.
@@ -66,7 +66,7 @@ type Fleet struct {
 	group   *process.Group
 	schemas temporarySchemas
 
-	// mu guards the fields below, and the changing fields of each Node.
+	// mu guards the fields below. It also guards the fields of each Node that change when the node starts or exits.
 	mu         sync.Mutex
 	linkFaults map[[2]*Node]networkState
 	crashes    []Crash
@@ -182,7 +182,7 @@ func (f *Fleet) RunCommand(ctx context.Context, argv, env []string, stdout, stde
 	return nil
 }
 
-// environment returns the environment variables that point a process to the cluster's settings and to the data dir of n.
+// environment returns the environment variables that make a process use the temporary cluster's settings and the data dir of node n.
 func (f *Fleet) environment(n *Node) []string {
 	return append(f.options.Settings.environment(f.schemas.prefix),
 		"HOLON_CONFIG="+filepath.Join(f.Dir, configFile), "HOLON_DATA_DIR="+n.dataDir, "TMPDIR="+f.tempDir())

@@ -22,18 +22,19 @@ const (
 	// read.
 	maxBufferedChunks = 1024
 	maxChunkBytes     = 32 << 10
-	// minOutboundDelay is the shortest simulated delay for outgoing data. If half the round-trip time is shorter, the whole delay is
-	// applied to the incoming data. At such short times, a second timer would mostly add inaccuracy.
+	// minOutboundDelay is the shortest delay that is simulated for outgoing data. A delay is normally split evenly between outgoing
+	// and incoming data. If each half would be below this limit, the incoming data gets the whole delay, because very short timers are
+	// inaccurate.
 	minOutboundDelay = 5 * time.Millisecond
 )
 
-// NetworkSimulator simulates network delays and partitions inside a node. The node that dials a connection delays or blocks both of its
-// directions. It implements program.Links.
+// NetworkSimulator simulates network delays and partitions inside a node. For each connection, the node that dialed it delays or
+// blocks the data in both directions.
 type NetworkSimulator struct {
 	table atomic.Pointer[networkFaultTable]
 	// tableChanged wakes the waiting connections whenever the simulated faults in table change.
 	tableChanged wake.Signal
-	// ctx is canceled by Close. mu keeps Connect from starting a goroutine during or after Close.
+	// ctx is canceled when the simulator is closed. The mutex mu ensures that no connection starts a goroutine after that.
 	ctx    context.Context
 	cancel context.CancelFunc
 	mu     sync.Mutex
@@ -144,8 +145,8 @@ func outboundDelay(rtt time.Duration) time.Duration {
 // inboundDelay returns the part of a round-trip time that applies to data toward the dialing node.
 func inboundDelay(rtt time.Duration) time.Duration { return rtt - outboundDelay(rtt) }
 
-// copyWithFaults copies data in both directions between the pipe inner and the socket, and applies the simulated delays and partitions. It
-// returns when one side has closed and that side's last bytes are delivered.
+// copyWithFaults copies data both ways between an in-memory pipe and a socket, with the simulated delays and partitions. It returns
+// when one side has closed and that side's last bytes are delivered.
 func (sim *NetworkSimulator) copyWithFaults(addr string, inner, socket net.Conn, outTimer, backTimer preciseTimer) {
 	ctx, cancel := context.WithCancel(sim.ctx)
 	var running sync.WaitGroup

@@ -107,8 +107,8 @@ func (n *Node) launch() (*process.Child, error) {
 	return child, err
 }
 
-// args returns the arguments of the node's process. The first start uses free ports, and later starts use the same ports again. The
-// caller holds the fleet's mu.
+// args returns the command-line arguments for the node's process. The first start uses free ports, and later starts reuse these ports.
+// The caller must hold Fleet.mu.
 func (n *Node) args() []string {
 	o := n.fleet.options
 	args := slices.Concat([]string{NodeCommand, fmt.Sprint("--links=", o.LinkFaults)}, o.NodeArgs,
@@ -183,8 +183,8 @@ func (n *Node) Kill() bool {
 	return child != nil && child.Kill()
 }
 
-// Stop sends SIGTERM, and waits until the node has exited. After startStopTimeout it kills the node, and returns an error. An exit
-// code other than 0 is an error too. Start must have succeeded once.
+// Stop shuts the node down with SIGTERM, and waits until it has exited. It kills a node that takes longer than startStopTimeout. A
+// kill or an exit code other than 0 is an error. Do not call Stop on a node that has never started.
 func (n *Node) Stop(ctx context.Context) error {
 	child := n.Process()
 	if !child.Running() {

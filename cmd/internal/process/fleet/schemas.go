@@ -29,8 +29,8 @@ type temporarySchemas struct {
 	mayCreate bool
 }
 
-// checkCreatePermission returns an error unless the database is reachable and its role may create schemas. The nodes would handle both cases
-// badly: they would keep waiting for the server, or advise the user to create the temporary schemas by hand.
+// checkCreatePermission returns an error unless the database is reachable and its role may create schemas. Without this early check,
+// the nodes would keep waiting for the server, or advise the user to create the temporary schemas by hand.
 func (s *temporarySchemas) checkCreatePermission(ctx context.Context) error {
 	if s.database == nil {
 		return nil

@@ -51,13 +51,14 @@ var (
 		"WATCHDOG_USEC=", "WATCHDOG_PID=", "JOURNAL_STREAM=", "STATE_DIRECTORY=", "CREDENTIALS_DIRECTORY="}
 )
 
-// Sources are the inputs for the settings of a temporary cluster. Set overrides Defaults, which overrides File.
+// Sources are the inputs for the settings of a temporary cluster. The field Set has the highest precedence, then Defaults, then File.
 type Sources struct {
-	// File is the path of a configuration file, or "" or "none" for no file. Its settings for external systems are ignored, except for
-	// the systems that Use names, such as "database".
+	// File is the path of a configuration file. The values "" and "none" mean no file. The file's settings for an external system,
+	// such as "database", apply only if the field Use lists that system.
 	File string
 	Use  []string
-	// Defaults are setting values that the calling command chooses, by key. The user can override them only with Set.
+	// Defaults maps setting keys to values that a command such as "holon chaos" chooses. The user can override them only with the flag
+	// --set.
 	Defaults map[string]string
 	// Set holds the values of --set, each of the form key=value.
 	Set []string
@@ -162,8 +163,9 @@ func (s *Settings) applySetFlags(p program.Program, sources Sources) error {
 	return nil
 }
 
-// loadAsNode loads a copy of the settings as a node would, to validate them. If a setting is invalid, it returns both a result and an error.
-// Errors name the user's file, originalPath, which has the same line numbers as the nodes' copy.
+// loadAsNode validates the settings by loading them in the same way as a node. If a setting is invalid, it returns both a result and
+// an error. Error messages name the user's own file, originalPath, instead of its temporary copy. Both files have the same line
+// numbers.
 func (s *Settings) loadAsNode(p program.Program, originalPath string) (*settings.Settings, error) {
 	dir, err := os.MkdirTemp("", p.Name+"-settings-")
 	if err != nil {
@@ -189,7 +191,8 @@ func (s *Settings) OmittedSettingsMessage() string {
 	return "the nodes do not get these settings: " + strings.Join(s.OmittedKeys, ", ") + " (see --use and --set)"
 }
 
-// environment returns the settings as environment variables. prefix is the prefix of the cluster's PostgreSQL schemas.
+// environment returns the settings as environment variables. The argument prefix begins the name of each PostgreSQL schema of the
+// cluster.
 func (s *Settings) environment(prefix string) (env []string) {
 	if s.database != nil {
 		env = append(env, "HOLON_DATABASE_PREFIX="+prefix)

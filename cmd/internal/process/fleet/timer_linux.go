@@ -19,7 +19,7 @@ func newPreciseTimer() (preciseTimer, error) {
 	return preciseTimer{os.NewFile(uintptr(fd), "timer")}, nil
 }
 
-// sleep waits for d, which must be positive. It returns an error after close.
+// sleep waits for the given duration, which must be positive. It returns an error if the timer has been closed.
 func (t preciseTimer) sleep(d time.Duration) error {
 	raw, err := t.file.SyscallConn()
 	if err != nil {

@@ -18,8 +18,8 @@ import (
 // waitTimeout limits every wait. On a busy machine, the migrations of a new node can take most of a minute.
 const waitTimeout = time.Minute
 
-// Node is a child process that a test has started. After an error its methods fail the test, but the methods of the embedded Child do
-// not. To show the process's output in a failure message, format the Node with %s.
+// Node is a child process that a test has started. Node's own methods fail the test on any error. The methods of the embedded Child
+// leave errors to the caller. Formatting a Node with %s prints the process's output.
 type Node struct {
 	*process.Child
 	// Name is the node's name, and Dir its data directory.
@@ -32,8 +32,8 @@ type Node struct {
 	output  outputBuffer
 }
 
-// Spawn starts a command that need not be a node. It captures stdout and stderr, unless cmd already sets them. On the result, use only
-// the methods for signals and output. If the test fails, the end of the output is logged.
+// Spawn starts any command, not necessarily a holon node, and captures its output. A stdout or stderr that cmd already sets is not
+// captured. The returned Node supports only the methods for signals and output. If the test fails, the end of the output is logged.
 func Spawn(t testing.TB, cmd *exec.Cmd) *Node {
 	t.Helper()
 	n := &Node{t: t}
@@ -64,7 +64,7 @@ func (n *Node) await(check func() error) {
 	require.NoError(n.t, n.Await(ctx, check), "%s", n)
 }
 
-// AwaitStarted waits until the node is ready, or needs only other nodes to become ready.
+// AwaitStarted waits until the node has finished its own start-up. The node is then either ready, or is only waiting for other nodes.
 func (n *Node) AwaitStarted() {
 	n.t.Helper()
 	n.awaitStatus(process.NodeStatus.Started)
@@ -147,7 +147,7 @@ func (n *Node) GossipAddr() string { return n.Addr("gossip") }
 // NodeAddr returns the address at which this node receives calls from other nodes.
 func (n *Node) NodeAddr() string { return n.Addr("node") }
 
-// Run runs a command of the node's program against the node, and returns its standard output. The command must succeed.
+// Run runs a CLI command, such as "status", against this node, and returns its standard output. The test fails if the command fails.
 func (n *Node) Run(args ...string) []byte {
 	n.t.Helper()
 	return n.program.Run(n.t, append(args, "--config", "none", "--data-dir", n.Dir, "--node", n.Name)...)

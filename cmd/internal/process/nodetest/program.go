@@ -55,8 +55,8 @@ func (p Program) Run(t testing.TB, args ...string) []byte {
 	return out
 }
 
-// Start runs a node in the data directory dir, with the defaults of Launch. It waits until the node is ready, or needs only other
-// nodes to become ready.
+// Start starts a node in the data directory dir, and waits for its start-up. The node is then either ready, or is only waiting for
+// other nodes. It gets the same default flags as with [Program.Launch].
 func (p Program) Start(t testing.TB, dir string, args ...string) *Node {
 	t.Helper()
 	n := p.Launch(t, dir, args...)

@@ -14,8 +14,8 @@ import (
 // system may give it to another socket.
 func ReserveAddr(t testing.TB) string {
 	t.Helper()
-	// These ports are below the system's range of ephemeral ports. To reserve a port, a test listens on port+count. That lock also
-	// works against tests in other processes.
+	// Tests take ports from this range, which is below the system's ephemeral ports. A test reserves port p by listening on port
+	// p+count. That listener acts as a lock, even between test processes.
 	const first, count = 10000, 5000
 	listen := func(port int) (net.Listener, error) {
 		return new(net.ListenConfig).Listen(t.Context(), "tcp", fmt.Sprint("127.0.0.1:", port))

@@ -16,7 +16,8 @@ const Auto = "auto"
 type AddressChoice struct {
 	Addr   netip.Addr
 	Reason string
-	// Alternatives are addresses on other interfaces that might be right too. It is empty unless Addr is a guess.
+	// Alternatives are the other interfaces' addresses that could have been chosen instead. The list is empty unless the choice of
+	// Addr was a guess.
 	Alternatives []InterfaceAddr
 }
 

@@ -27,8 +27,8 @@ import (
 )
 
 const (
-	// Repeat is the fault that does work twice. An event's handler and its preparation step run twice, but only one transaction
-	// commits. An idempotent method is called twice.
+	// Repeat is the fault that runs event handlers and idempotent methods twice. For an event, the step that prepares the handler also
+	// runs twice, but only one transaction commits.
 	Repeat = "repeat"
 	// Reorder is the fault that delays some events, so that events with other ordering keys overtake them.
 	Reorder = "reorder"
@@ -135,8 +135,8 @@ func delayEvents(seed uint64) message.HandlerMiddleware {
 	}
 }
 
-// repeatCalls returns middleware that calls the given methods again after they have succeeded, as if the reply had been lost. The
-// caller gets the second reply. If that reply is an error in harmlessCodes, the caller gets the first reply.
+// repeatCalls returns middleware that repeats each successful call of the given methods, as if the reply had been lost. The caller
+// normally gets the second reply. It gets the first reply if the repetition fails with one of harmlessCodes.
 func repeatCalls(methods []string) endpoint.Middleware {
 	return func(next endpoint.Endpoint) endpoint.Endpoint {
 		return func(ctx context.Context, request any) (any, error) {
@@ -155,6 +155,6 @@ func repeatCalls(methods []string) endpoint.Middleware {
 	}
 }
 
-// harmlessCodes are the errors that a repeated call may return without showing a defect. For example, the first call has deleted the
-// object, or another injected fault or a limit has failed the second call.
+// harmlessCodes are the errors of a repeated call that do not indicate a defect. For example, a repeated delete returns NotFound. The
+// other codes can come from another injected fault or from a limit.
 var harmlessCodes = []status.Code{status.NotFound, status.Unavailable, status.DeadlineExceeded, status.Canceled, status.Exhausted}
