@@ -53,14 +53,14 @@ type ContinuousBackup struct {
 	Generation string `json:"generation,omitempty"`
 	// Copying is true while a full copy is being made.
 	Copying bool `json:"copying,omitempty"`
-	// LagSeconds is the age of the oldest commit that is not backed up yet, or 0 if there is none. It does not cover UnsavedModules,
-	// which are the modules with no known copy in the backup.
+	// LagSeconds is the age of the oldest commit that is not backed up yet, or 0 if there is none. UnsavedModules lists the modules
+	// that have no known copy in the backup. LagSeconds ignores those modules.
 	LagSeconds     float64  `json:"lag_seconds"`
 	UnsavedModules []string `json:"unsaved,omitempty"`
 	// Fault is the error of the last attempt, if that failed.
 	Fault      string    `json:"fault,omitempty"`
 	FaultSince time.Time `json:"fault_since,omitzero"`
-	// ConflictingGeneration names a backup folder that another node has written to, using this node's name.
+	// ConflictingGeneration names a folder of this node's backup into which a second node with the same name has written.
 	ConflictingGeneration string `json:"rival,omitempty"`
 	// SameDisk is true if the backup is on the same disk as the data, so that a disk failure would destroy both.
 	SameDisk bool `json:"same_disk,omitempty"`

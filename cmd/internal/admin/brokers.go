@@ -31,7 +31,8 @@ type OutletStatus struct {
 	To         string   `json:"to"`
 	Topics     []string `json:"topics"`
 	MaxBacklog int      `json:"max_backlog"`
-	// Node is the node that reported the outlet's runtime state. It is empty if the status was built from the configuration alone.
+	// Node is the node that reported the state of this broker connection. It is empty if the status was built from the configuration
+	// alone.
 	Node string `json:"node,omitempty"`
 	// Since is when the broker stopped accepting events, and Reason says why. Both are empty while the broker accepts events.
 	Since  time.Time `json:"since,omitzero"`
@@ -53,7 +54,8 @@ type InletStatus struct {
 	Kind   string   `json:"kind"`
 	From   string   `json:"from"`
 	Topics []string `json:"topics"`
-	// Node is the node that reported the inlet's runtime state. It is empty if the status was built from the configuration alone.
+	// Node is the node that reported the state of this broker connection. It is empty if the status was built from the configuration
+	// alone.
 	Node     string    `json:"node,omitempty"`
 	State    string    `json:"state,omitempty"`
 	Since    time.Time `json:"since,omitzero"`
@@ -64,15 +66,15 @@ type InletStatus struct {
 	Ignored  int64     `json:"ignored"`
 }
 
-// OutletPrefix begins the subscriber name of an outlet. InletPrefix begins the name of an inlet in a [LiveMap]. No module's name has
-// either prefix.
+// OutletPrefix begins the subscriber name of a connection that sends events to a broker. InletPrefix begins the name, in a [LiveMap],
+// of a connection that receives events from a broker. No module's name has either prefix.
 const (
 	OutletPrefix = "outlet."
 	InletPrefix  = "inlet."
 )
 
-// inletStatesByPriority ranks the states of an inlet, lowest first. If nodes report different states for the same inlet, the highest
-// is shown.
+// inletStatesByPriority ranks the states of a connection that receives events from a broker, lowest first. If nodes report different
+// states for the same connection, the highest is shown.
 var inletStatesByPriority = []string{"standby", "paused", "connecting", "receiving", inletFailing}
 
 const inletFailing = "failing"
@@ -152,11 +154,11 @@ func (b *Brokers) sort() {
 	slices.SortFunc(b.Inlets, func(x, y InletStatus) int { return strings.Compare(x.Name, y.Name) })
 }
 
-// SubscriberName returns the name under which the outlet subscribes to events, such as "outlet.billing".
+// SubscriberName returns the name under which this broker connection subscribes to events, such as "outlet.billing".
 func (o OutletStatus) SubscriberName() string { return OutletPrefix + o.Name }
 
-// DescribeDroppedEvents returns a sentence about the events that were dropped because the outlet's backlog was full. It also returns
-// the arguments of the command that replays these events.
+// DescribeDroppedEvents returns a sentence about the events that were dropped because too many were waiting for the broker. It also
+// returns the arguments of the command that replays these events.
 func (o OutletStatus) DescribeDroppedEvents() (description, replayArgs string) {
 	description = fmt.Sprintf("outlet %s has dropped %s of %s, because its backlog was full (max_backlog)",
 		o.Name, terminal.Plural(int(o.Dropped), "event", "events"), o.Module)

@@ -86,8 +86,8 @@ func (c Client) CallMethod(ctx context.Context, method string, request []byte) (
 	return out.Reply, nil
 }
 
-// Do sends one HTTP request with the JSON body in, and decodes the response into out. It returns the HTTP status. An error response,
-// or a response that is not JSON, becomes a [ResponseError].
+// Do sends one HTTP request with a JSON body, and returns the HTTP status. It decodes the response into the argument out. An error
+// response, or a response that is not JSON, becomes a [ResponseError].
 func (c Client) Do(
 	ctx context.Context, timeout time.Duration, method, path string, in, out any, token string,
 ) (code int, err error) {

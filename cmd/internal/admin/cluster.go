@@ -27,7 +27,7 @@ type MemberList struct {
 	JoinFault string   `json:"join_fault,omitempty"`
 }
 
-// Member is a node of the cluster. Its State is a cluster.State or StateLost.
+// Member describes one node of the cluster. The field State holds a cluster.State, or the constant StateLost.
 type Member struct {
 	Node    string         `json:"node"`
 	Boot    string         `json:"boot"`
@@ -57,8 +57,8 @@ type ModuleDataLocation struct {
 	Starting bool `json:"starting,omitempty"`
 }
 
-// StateLost is the state of a node that vanished from the cluster together with all other peers. Such a node may still be running,
-// because the fault may be in the reporting node's own network.
+// StateLost is the state that a node reports for its peers when it has lost contact with all of them at once. The peers may still be
+// running, because the reporting node's own network may have failed.
 const StateLost = "lost"
 
 // MemberChange is one change of a member, as `holon members --watch` reports it.
@@ -74,8 +74,8 @@ type ClusterStatus struct {
 	Nodes    []NodeReport `json:"nodes"`
 	// MissingModules lists the modules that the cluster had or needs, but that no node runs.
 	MissingModules []ClusterProblem `json:"nowhere,omitempty"`
-	// Warnings names the nodes that lack a continuous backup or an outlet to a broker, although the reporting node has it configured. That
-	// can happen after a module has moved to another node.
+	// Warnings names the nodes that lack a continuous backup or an outgoing broker connection that the reporting node has. That can
+	// happen after a module has moved to another node.
 	Warnings []string `json:"warnings,omitempty"`
 }
 
@@ -100,8 +100,8 @@ type NodeReport struct {
 
 // StartCommandSuggestion says how to start a module that no node runs.
 type StartCommandSuggestion struct {
-	// Command is the command line that starts the module. If OnOtherMachine is true, running Command only prints the start command,
-	// which must then be run on another machine.
+	// Command is the command line that starts the module. If OnOtherMachine is true, the module must start on another machine. Command
+	// then only prints the command line to run there.
 	Command        string
 	OnOtherMachine bool
 	// Home is the node that has the module's data, or "" if there is none.

@@ -27,7 +27,7 @@ type Selection struct {
 	Until string `json:"until,omitempty"`
 }
 
-// Fields returns pointers to the selection's fields, by parameter name.
+// Fields maps each query parameter's name to a pointer to the field that stores its value.
 func (s *Selection) Fields() map[string]*string {
 	return map[string]*string{
 		"id": &s.ID, "topic": &s.Topic, "key": &s.Key, "subscriber": &s.Subscriber, "state": &s.State,
@@ -51,7 +51,7 @@ func (s Selection) Filter(now time.Time) (events.Filter, error) {
 	return f, nil
 }
 
-// Query encodes the selection as query parameters.
+// Query encodes the event filter as query parameters.
 func (s Selection) Query() url.Values {
 	q := make(url.Values)
 	for name, value := range s.Fields() {
@@ -109,7 +109,7 @@ type EventHead struct {
 type DeliveryStatus struct {
 	Subscriber string       `json:"subscriber,omitempty"`
 	State      events.State `json:"state"`
-	// Replay is the ID of the replay with which an operator had the event sent again. It is empty for the original delivery.
+	// Replay is set if an operator had the event sent again, and identifies that action. It is empty for the original delivery.
 	Replay   string    `json:"replay,omitempty"`
 	Attempts int       `json:"attempts"`
 	Due      time.Time `json:"due,omitzero"`
@@ -177,8 +177,8 @@ func (r EventsRequest) Query() url.Values {
 // IncludesBacklog reports whether the reply includes the backlog. Only the first page of an unfiltered list does.
 func (r EventsRequest) IncludesBacklog() bool { return !r.HasFilter() && r.Before == "" }
 
-// SelectBrokers returns the outlets and inlets to include in the reply. The first page of an unfiltered list includes all of them. Any
-// other page includes only the outlet that the subscriber filter names.
+// SelectBrokers returns the broker connections to include in the reply. The first page of an unfiltered list includes all connections.
+// Any other page includes a connection only if the request filters by that connection's subscriber name.
 func (r EventsRequest) SelectBrokers(b Brokers) Brokers {
 	if r.IncludesBacklog() {
 		return b
@@ -195,15 +195,15 @@ type EventsReply struct {
 
 // EventList is one page of the events of all nodes. GET /events/cluster returns it, and `holon events ls -o json` prints it.
 type EventList struct {
-	// Backlog and Brokers are set on the first page of an unfiltered list. Brokers also has an entry if the subscriber filter names an
-	// outlet.
+	// Backlog and Brokers are set on the first page of an unfiltered list. If the list is filtered by the subscriber name of a broker
+	// connection, Brokers has that connection.
 	Backlog []NodeBacklog `json:"backlog,omitempty"`
 	Brokers
 	Items []NodeEvent `json:"items"`
 	// Next is the value of the parameter "before" for the next page. It is empty on the last page.
 	Next string `json:"next"`
-	// RespondingNodes lists the nodes whose events are included. Missing explains, in one sentence each, why a node's or a module's
-	// events are absent.
+	// RespondingNodes lists the nodes whose events are included. Missing has one sentence for each node or module whose events are
+	// absent, with the reason.
 	RespondingNodes []string `json:"asked"`
 	Missing         []string `json:"missing,omitempty"`
 }

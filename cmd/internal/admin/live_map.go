@@ -87,7 +87,8 @@ type MapRow struct {
 	// node name.
 	ID    string `json:"id"`
 	Nodes int    `json:"nodes"`
-	// State is starting, ready, draining, StateUnresponsive or StateLost. For the last two, Since is when the state began.
+	// State is the node's state: starting, ready, draining, StateUnresponsive or StateLost. If the node is unresponsive or lost, Since
+	// is when that began.
 	State string    `json:"state"`
 	Since time.Time `json:"since,omitzero"`
 	// NoDataReason says why the node's counters are missing.
@@ -112,9 +113,10 @@ const (
 	EdgeEvent = "event"
 )
 
-// MapEdge is the traffic from one module to another in a [LiveMap]. From and To have the form "<row ID>/<module>", such as
-// "node1/order". The row ID is empty if no node runs the module. A connection to a broker is "/outlet.NAME" if it sends events, and
-// "/inlet.NAME" if it receives them.
+// MapEdge is the traffic from one module to another in a [LiveMap].
+//
+// The fields From and To have the form "<row ID>/<module>", such as "node1/order". The row ID is empty if no node runs the module. A
+// connection to a broker is "/outlet.NAME" if it sends events, and "/inlet.NAME" if it receives them.
 type MapEdge struct {
 	Kind string `json:"kind"`
 	From string `json:"from"`

@@ -76,8 +76,8 @@ func RespondingNodes(ctx context.Context, nodes []Client) []Client {
 // livenessTimeout is how long RespondingNodes waits for the nodes.
 const livenessTimeout = 2 * time.Second
 
-// CheckForHungNodes checks whether a node that did not respond is hung rather than stopped. It returns an error if any of the nodes
-// still has a process. The error keeps the operator from starting a second process beside the hung process.
+// CheckForHungNodes returns an error if any of these unresponsive nodes still has a process, and so is hung rather than stopped. The
+// error keeps the operator from starting a second process beside the hung process.
 func CheckForHungNodes(nodes []Client) error {
 	for _, n := range nodes {
 		if n.PID > 0 && n.PID != os.Getpid() && ProcessExists(n.PID) {

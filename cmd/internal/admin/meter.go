@@ -20,13 +20,15 @@ const CodeBadForecast = "bad_forecast"
 //   - rtt is the round-trip time between nodes, such as 5ms.
 //   - route keeps only the named route, and adds its call tree. Give "GET /orders/{id}", or /orders/{id} for all methods.
 type RouteCallReport struct {
-	// Placement lists the modules that the latency forecast assumes on each node. The gateway's node is first.
+	// Placement is the distribution of modules that the latency forecast assumes: one list of modules for each node. The gateway's
+	// node is first.
 	Placement [][]string `json:"placement"`
 	// RTT is the network round-trip time that the latency forecast assumes. RemoteCallOverhead is the additional cost of each call to
 	// another node.
 	RTT                time.Duration `json:"rtt_ns"`
 	RemoteCallOverhead time.Duration `json:"crossing_ns"`
-	// Gateways lists the nodes whose requests are included, and Missing those whose requests could not be fetched.
+	// Gateways names the gateway nodes whose requests the report includes. Missing lists the gateway nodes whose requests could not be
+	// fetched.
 	Gateways []string             `json:"gateways"`
 	Missing  []UnavailableGateway `json:"missing,omitempty"`
 	// Routes are sorted by path and method.
@@ -59,7 +61,8 @@ type RouteCallSummary struct {
 	Needs []RouteDependency `json:"needs"`
 	// UnreportedModules are the modules that did not report their own calls, because they run an older release.
 	UnreportedModules []string `json:"unseen,omitempty"`
-	// Took is the measured median latency. Forecast is the expected median if the modules ran on the nodes in RouteCallReport.Placement.
+	// Took is the route's measured median latency. Forecast is the median to expect if the modules were distributed over nodes as in
+	// RouteCallReport.Placement.
 	Took     time.Duration `json:"took_ns"`
 	Forecast time.Duration `json:"forecast_ns"`
 	// Tree lists the calls of the sampled request with the most calls, depth first. It is set only if the query parameter "route" is
@@ -67,7 +70,8 @@ type RouteCallSummary struct {
 	Tree []CallTreeRow `json:"tree,omitempty"`
 }
 
-// CallsPerRequest is a number of calls per request. Median covers recent requests, and Max covers all requests.
+// CallsPerRequest says how many calls between modules an HTTP request causes. Median covers recent requests, and Max covers all
+// requests.
 type CallsPerRequest struct {
 	Median int `json:"median"`
 	Max    int `json:"most"`
@@ -92,25 +96,25 @@ type RouteDependency struct {
 	Calls []MeterEdge `json:"by"`
 }
 
-// MeterEdge is a pair of a calling module and a called method.
+// MeterEdge is an edge of the call graph: a calling module and the method that it calls.
 type MeterEdge struct {
 	Caller string `json:"caller"`
-	// Method is the called method's full name, such as user.get. It begins with the module's name also for a plain module, which is only
-	// an http.Handler.
+	// Method is the full name of the called method, such as user.get. The name always begins with the module's name, even if that
+	// module is only an http.Handler.
 	Method string `json:"method"`
 }
 
-// RepeatedCall is a method that one module calls many times while it handles a single call.
+// RepeatedCall reports that a module calls the same method many times while it handles a single call, as in an N+1 query.
 type RepeatedCall struct {
 	Route string `json:"route"`
 	MeterEdge
-	// Times is the most calls of the method that the caller made while handling one call, in any sampled request.
+	// Times is how often the call was repeated. It is the highest count in any sampled request.
 	Times int `json:"times"`
 	// Parallel is true if the calls do not wait for each other.
 	Parallel bool `json:"parallel,omitempty"`
 	// Site is the file and line of the call, if known.
 	Site string `json:"site,omitempty"`
-	// Text describes the loop in a sentence, and Advice says how to remove it.
+	// Text describes the repeated calls in a sentence. Advice says how to avoid them.
 	Text   string `json:"text"`
 	Advice string `json:"advice"`
 }
@@ -141,8 +145,8 @@ type CallTreeRow struct {
 	Code string `json:"code"`
 	// Parallel is true if the call does not wait for the previous call.
 	Parallel bool `json:"parallel,omitempty"`
-	// Remote is true if the call went to another node. RemoteInForecast is true if the call would go to another node under
-	// RouteCallReport.Placement.
+	// Remote is true if the call went to another node. RemoteInForecast is true if the call would go to another node in the
+	// distribution of modules that the latency forecast assumes.
 	Remote           bool   `json:"remote,omitempty"`
 	RemoteInForecast bool   `json:"crosses,omitempty"`
 	Site             string `json:"site,omitempty"`

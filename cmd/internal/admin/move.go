@@ -15,11 +15,11 @@ const (
 	// MovePath starts moving a module to another node. It takes a MoveRequest and returns a MovePlan. If the move is refused, the
 	// error has a hint.
 	MovePath = "/move"
-	// MovesPath lists the moves of modules to and from a node, as a []Move, newest first. The list has all unfinished moves, and each
-	// module's last move since the node started.
+	// MovesPath lists the moves of modules to and from a node, as a []Move, newest first. The list has all unfinished moves. It also
+	// has each module's last move since the node started.
 	MovesPath = "/moves"
-	// MoveCancelPath cancels the move of a module. It takes a MoveCancelRequest, at the source node. It returns the Move once that has
-	// ended, or once the target node owns the module.
+	// MoveCancelPath cancels the move of a module. Post a MoveCancelRequest to the source node. The reply is a Move. It is sent once
+	// the move has ended, or once the target node owns the module.
 	MoveCancelPath = "/move/cancel"
 )
 
@@ -31,8 +31,8 @@ type MoveRequest struct {
 	From string `json:"from,omitempty"`
 	// DryRun checks both nodes and changes nothing.
 	DryRun bool `json:"dry_run,omitempty"`
-	// Force starts the module from a complete copy of its database that the target node already has. The copy gets a new store ID. Force
-	// is refused while any node serves the module.
+	// Force starts the module from a complete copy of its database that the target node already has. The copy gets a new store ID, so
+	// it counts as a different database. Force is refused while any node serves the module.
 	Force bool `json:"force,omitempty"`
 }
 
@@ -45,8 +45,8 @@ type MoveCancelRequest struct {
 // MoveKind says what happens to a module's data when the module moves to another node.
 type MoveKind string
 
-// The ways to move a module to another node. MoveStart, MoveForce and MoveNothing have no progress to poll, because the module already
-// runs when the reply arrives.
+// The ways to move a module to another node. With MoveStart, MoveForce and MoveNothing, the module already runs when the reply
+// arrives. So these three have no progress to poll.
 const (
 	MoveCopy    MoveKind = "copy"     // the SQLite file is copied to another data dir
 	MoveLock    MoveKind = "lock"     // both nodes share a data dir, so only the file's lock is transferred
@@ -66,7 +66,8 @@ type MovePlan struct {
 	Kind   MoveKind `json:"kind"`
 	// Engine is "file" for SQLite, "none" for a module without data, or the address of the PostgreSQL server.
 	Engine string `json:"engine"`
-	// Bytes is the size of the SQLite file. FreeBytes is the free space on the target's disk beyond data.min_free.
+	// Bytes is the size of the SQLite file. FreeBytes is the free space on the target node's disk, minus the reserve that the setting
+	// data.min_free keeps.
 	Bytes     int64 `json:"bytes"`
 	FreeBytes int64 `json:"room_bytes"`
 	// PauseMS is how long calls are expected to wait while the module switches nodes. PauseBasis is a phrase that explains the
@@ -158,8 +159,8 @@ func (m Move) DescribeWithHint() string {
 	return m.Describe() + " → " + m.Hint
 }
 
-// MovedModule is a module that was moved to or from a node. The move overrides the node's -m flag, which lists the modules to run. To
-// is set if the module was moved away.
+// MovedModule is a module that was moved to or from a node. The move overrides the node's -m flag, which lists the modules to run. The
+// field To is set if the module was moved away.
 type MovedModule struct {
 	Module string `json:"module"`
 	From   string `json:"from,omitempty"`
@@ -177,8 +178,8 @@ func (m MovedModule) Describe() string {
 	return fmt.Sprintf("%s was moved here from node %s, and starts here without -m", m.Module, m.From)
 }
 
-// MergeUnfinishedMoves adds one node's unfinished module moves to the list all, without duplicates. Both the source and the target node may
-// report a move. The source's report is preferred, except when only the target reports an error.
+// MergeUnfinishedMoves adds the unfinished module moves that one node has reported to a list, without duplicates. Both the source and
+// the target node may report a move. The source's report is preferred, except when only the target reports an error.
 func MergeUnfinishedMoves(all []Move, node string, reported []Move) []Move {
 	for _, m := range reported {
 		i := slices.IndexFunc(all, func(o Move) bool { return o.ID == m.ID })

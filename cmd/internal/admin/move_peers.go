@@ -61,8 +61,8 @@ type MoveOffer struct {
 	Running *MovePlan `json:"running,omitempty"`
 }
 
-// PrepareMoveRequest prepares the target node for a module that will move there. The target checks that it can run the module in Offer.
-// If ID is set, the target then accepts the messages of that move.
+// PrepareMoveRequest prepares the target node for a module that will move there. The target checks that it can run the offered module.
+// If the request has a move ID, the target then accepts the messages of that move.
 type PrepareMoveRequest struct {
 	ID    string    `json:"id,omitempty"`
 	Offer MoveOffer `json:"offer"`
@@ -111,8 +111,8 @@ type MoveOutcomeRequest struct {
 	Module string `json:"module"`
 }
 
-// MoveOutcomeReply says how a module's move ended, according to the queried node. At most one of its booleans is true. All are false if
-// the node has no record of the move and does not run the module.
+// MoveOutcomeReply says how a module's move ended, according to the queried node. At most one of its booleans is true. A node that
+// neither has a record of the move nor runs the module sets none.
 type MoveOutcomeReply struct {
 	// Pending is true if the node is the source of the move, and has not decided yet whether to give up the module.
 	Pending bool `json:"pending,omitempty"`

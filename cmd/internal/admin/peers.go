@@ -16,8 +16,8 @@ var NodeContract = contract.Contract{Module: string(contract.Node), Major: 1, Me
 	MethodStatus, MethodCounters, MethodEvents, MethodDrain, MethodUndrain, MethodForwardRead, MethodForwardCommand, MethodMoveMessage, MethodMoveQuery,
 }}
 
-// The methods that nodes call on each other for an operator. Looks marks a method that any node may call. The other methods need a
-// certificate with the right to command other nodes.
+// The methods that nodes call on each other for an operator. Any node may call a method whose field Looks is true. The other methods
+// need a certificate with the right to command other nodes.
 var (
 	MethodStatus         = contract.Method[StatusRequest, NodeStatus]{Name: "node.status", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}
 	MethodCounters       = contract.Method[CountersRequest, NodeCounters]{Name: "node.pulse", Idempotent: true, Looks: true, Callers: []contract.Caller{contract.Node}}

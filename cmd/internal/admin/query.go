@@ -30,8 +30,8 @@ func ParseQuery(q url.Values, fields map[string]*string) error {
 	return nil
 }
 
-// ParseListQuery parses the query parameters of a paged list into fields. It also returns the page size from the parameter "limit", or
-// DefaultRows if that is absent.
+// ParseListQuery parses the query of a request for one page of a list. It stores each parameter in the entry of fields that has its
+// name. It returns the page size, which is the parameter "limit" or else DefaultRows.
 func ParseListQuery(q url.Values, fields map[string]*string) (limit int, err error) {
 	fields["limit"] = new(string)
 	if err := ParseQuery(q, fields); err != nil {

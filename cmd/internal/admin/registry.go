@@ -20,7 +20,8 @@ type DependencyStatus struct {
 	Kind string `json:"kind,omitempty"`
 	// Ready is true if the module or service has a healthy instance, and all its dependencies are ready.
 	Ready bool `json:"ready"`
-	// Instances counts all instances, and Healthy those that get requests. Problems describes missing or unhealthy instances.
+	// Instances counts all instances. Healthy counts the instances that get requests. Problems describes missing or unhealthy
+	// instances.
 	Instances int      `json:"instances"`
 	Healthy   int      `json:"healthy"`
 	Problems  []string `json:"troubles,omitempty"`

@@ -55,8 +55,8 @@ type NodeStatus struct {
 	Moves []Move `json:"moves,omitempty"`
 	// MovedModules lists the modules that were moved to or from this node, overriding its -m flag.
 	MovedModules []MovedModule `json:"moved,omitempty"`
-	// ClockJump is the size of a sudden change of the wall clock. It stays set until the node accepts the new time. Until then, the
-	// jump does not make any stored data expire.
+	// ClockJump is the size of a sudden change of the wall clock. It stays set until the node accepts the new time. Meanwhile, the
+	// jump cannot make stored data expire early.
 	ClockJump string `json:"clock_jump,omitempty"`
 }
 
@@ -112,7 +112,7 @@ type StoreStatus struct {
 	QueuedWrites int    `json:"queued_writes"`
 	// Postgres is nil for a module on SQLite.
 	Postgres *PostgresStatus `json:"server,omitempty"`
-	// Problems names the columns of an SQLite database that are not portable, and says what to declare instead.
+	// Problems names the columns of an SQLite database that are not portable to PostgreSQL, and says how to declare them instead.
 	Problems []string `json:"problems,omitempty"`
 }
 

@@ -10,8 +10,8 @@ import (
 	"holon/modules/storage"
 )
 
-// FirstStartCleanup empties a new data dir again, if the cluster refuses the empty databases that the node has just created there.
-// Otherwise those databases would be refused again, or later be mistaken for the modules' real data.
+// FirstStartCleanup empties a new data dir again after the cluster has refused a node's first start. That start has created empty
+// databases. If they stayed, they would be refused again, or later be mistaken for the modules' real data.
 type FirstStartCleanup struct {
 	dir string
 	// wasMissing is true if the data dir did not exist before the start. wasEmpty is true if it was missing or empty.
@@ -25,7 +25,7 @@ func NewFirstStartCleanup(dir string) FirstStartCleanup {
 	return FirstStartCleanup{dir: dir, wasMissing: missing, wasEmpty: missing || err == nil && len(entries) == 0}
 }
 
-// RemoveRefusedData deletes the new databases of the modules that the cluster has refused. The databases must be closed. It does
+// RemoveRefusedData deletes the newly created databases that the cluster has refused to accept. The databases must be closed. It does
 // nothing unless the data dir was empty before the start.
 //
 // If no database remains and no other node has used the data dir, it also deletes the node's other files.

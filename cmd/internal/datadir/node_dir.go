@@ -29,11 +29,11 @@ const (
 	maxNameNumber = 100
 )
 
-// LockNodeDir locks the folder of the node with the given name. If name is empty, it uses the first default name that no running node
-// has.
+// LockNodeDir locks the folder of the node with the given name. If the name is empty, it uses the first default name that no running
+// node has.
 //
-// prefix is put before the name. It is set if several replicas share one certificate. A default name normally lists the node's
-// modules, but omits them after a prefix, which already identifies the modules.
+// The prefix is put before the name. It is set if several replicas share one certificate. A default name normally lists the node's
+// modules. With a prefix it does not, because the prefix already identifies them.
 func LockNodeDir(dataDir, prefix, name string, nodeModules []string, runsAllModules bool) (*NodeDir, error) {
 	if name != "" {
 		return LockNamedNodeDir(dataDir, prefix+name)

@@ -26,8 +26,8 @@ type compactionLevel struct {
 	// roundsPerFile is how many rounds (batches of changed pages) are merged into each file of this level. It is a multiple of
 	// roundsPerFile of the level below.
 	roundsPerFile ltx.TXID
-	// keepSourceRounds is how long the smaller files stay after they were merged, counted in rounds. While those files exist, a restore
-	// can choose among more points in time.
+	// keepSourceRounds delays the deletion of merged source files by this many rounds (uploads of changes). While those files exist, a
+	// restore can choose among more points in time.
 	keepSourceRounds ltx.TXID
 }
 
@@ -53,10 +53,10 @@ type compactor struct {
 	mergedUpTo [2]ltx.TXID
 }
 
-// run merges backup files until ctx ends, and periodically checks that the generation has not been deleted. A failure of any task after
-// checkedAt causes an extra check.
+// run merges backup files until ctx ends. It also checks periodically that the backup has not been deleted. It checks early if any
+// backup task has failed since the last check, which was at checkedAt.
 //
-// If files are damaged, or another node writes to the same generation, run cancels the generationWriter.
+// If files are damaged, or another node writes to the same folder, run cancels the generationWriter.
 func (c *compactor) run(ctx context.Context, checkedAt time.Time) {
 	defer c.shared.failures.recordResult(taskCompaction, nil)
 	limits, checkedTXID := c.shared.limits, ltx.TXID(0)
@@ -103,7 +103,8 @@ func (c *compactor) checkGenerationExists(ctx context.Context, modules []*module
 	return nil
 }
 
-// compact merges the backup files up to transaction last, at every level. It then deletes the merged source files that are old enough.
+// compact merges the backup files up to the given transaction, at every level. It then deletes the merged source files that are old
+// enough.
 func (c *compactor) compact(ctx context.Context, modules []*moduleBackup, last ltx.TXID) error {
 	for i, l := range c.shared.limits.compactionLevels {
 		if last = l.roundDownToFileEnd(last); last <= max(c.mergedUpTo[i], 1) {

@@ -86,8 +86,8 @@ type permanentError struct{ error }
 
 func (e permanentError) Unwrap() error { return e.error }
 
-// retry calls do until it succeeds or returns a permanentError, or until ctx ends. Each temporary failure is recorded as the task's
-// error. A success does not clear that error, because do may be only one step of the task.
+// retry repeats an operation until it succeeds or returns a permanentError, or until ctx ends. Each temporary failure is recorded as
+// the task's error. A success does not clear that error, because the operation may be only one step of the task.
 func (f *failureTracker) retry(ctx context.Context, t backupTask, do func(context.Context) error) error {
 	backoff := wake.Backoff{Min: 50 * time.Millisecond, Max: 2 * time.Second}
 	for attempt := 0; ctx.Err() == nil; attempt++ {

@@ -30,7 +30,8 @@ var (
 // restorable. Normally it is published after the first round that takes less than the interval backup.every.
 const maxCatchUpRounds = 8
 
-// generationWriter writes one generation: first a full copy of all modules, and then a round of changes at regular intervals.
+// generationWriter writes one generation of the backup: first a full copy of all modules, and then their changed pages at regular
+// intervals.
 type generationWriter struct {
 	shared      *writerDependencies
 	moves       *moveRecorder
@@ -41,16 +42,16 @@ type generationWriter struct {
 	rounds     *roundWriter
 	// cancel stops this writer. The method run then returns the given cause.
 	cancel context.CancelCauseFunc
-	// beganUnixMilli is when the generation began. It is 0 until the writer has prepared the full copy, or has checked the existing
-	// generation that it continues.
+	// beganUnixMilli is when the full copy of this backup began. It is 0 until the writer has prepared a new full copy, or has checked
+	// the existing copy that it continues.
 	beganUnixMilli atomic.Int64
-	// mayBePublished is true if a restore may already find this generation. It is set before generation.json is written, because a write
-	// that reports a failure may still have succeeded.
+	// mayBePublished is true if a restore may already find this backup. It is set before the marker file generation.json is written,
+	// because a write that reports a failure may still have succeeded.
 	mayBePublished atomic.Bool
 }
 
-// run writes the full copy, or continues an existing generation, and then uploads rounds until it fails or is canceled. It returns nil
-// after the final round of a clean stop, or when all modules have moved away.
+// run writes a full copy, or continues an existing backup. It then uploads changes at regular intervals, until it fails or is
+// canceled. It returns nil after the last upload of a clean stop, or when all modules have moved away.
 func (s *generationWriter) run(ctx context.Context) error {
 	start, startedAt := s.writeFullCopy, time.Now()
 	if s.mayBePublished.Load() {
@@ -87,7 +88,7 @@ func (s *generationWriter) run(ctx context.Context) error {
 	}
 }
 
-// writeFullCopy uploads all database pages, and then the changes made meanwhile. Finally it publishes the generation.
+// writeFullCopy uploads all database pages, and then the changes made meanwhile. Finally it marks the copy as restorable.
 func (s *generationWriter) writeFullCopy(ctx context.Context) error {
 	if err := s.shared.failures.retry(ctx, taskFullCopy, s.prepareFullCopy); err != nil {
 		return err
@@ -118,8 +119,8 @@ func (s *generationWriter) writeFullCopy(ctx context.Context) error {
 	return nil
 }
 
-// prepareFullCopy deletes unfinished copies, and records the new generation in the data dir. It fails while the backup storage is
-// unreachable, so that no buffered copy occupies the local disk during an outage.
+// prepareFullCopy deletes unfinished copies, and records the ID of the new copy in the data dir. It fails while the backup storage is
+// unreachable. Otherwise the buffered copy would occupy the local disk during the outage.
 func (s *generationWriter) prepareFullCopy(ctx context.Context) error {
 	if s.shared.Replaced() {
 		return permanentError{errReplaced}
@@ -140,7 +141,8 @@ func (s *generationWriter) prepareFullCopy(ctx context.Context) error {
 	return err
 }
 
-// resumeExistingGeneration checks that the generation is unchanged since the node's last clean stop, so that the writer can continue it.
+// resumeExistingGeneration prepares to continue the backup without a new full copy. It checks that the stored backup is unchanged
+// since the node's last clean stop.
 func (s *generationWriter) resumeExistingGeneration(ctx context.Context) error {
 	return s.shared.failures.retry(ctx, taskRounds, func(ctx context.Context) error {
 		g, err := readUsableGeneration(ctx, s.shared.Target, s.generation.ID)
@@ -168,7 +170,7 @@ func (s *generationWriter) detectSharedDisk(ctx context.Context) error {
 	return err
 }
 
-// checkEndsAtLastRound checks that the generation g ends with the last round that this node has uploaded.
+// checkEndsAtLastRound checks that the stored backup g ends with the last batch of changes that this node has uploaded.
 func (s *generationWriter) checkEndsAtLastRound(ctx context.Context, g *archive.Generation) error {
 	span, err := g.RestorableRange(ctx)
 	switch _, last := s.rounds.snapshot(); {
@@ -182,7 +184,7 @@ func (s *generationWriter) checkEndsAtLastRound(ctx context.Context, g *archive.
 	return nil
 }
 
-// backUpChanges writes one round: it reads the changed pages and uploads them. It retries each of the two steps until it succeeds or
+// backUpChanges reads the changed database pages, and uploads them as one batch. Each of the two steps is retried until it succeeds or
 // fails permanently.
 func (s *generationWriter) backUpChanges(ctx context.Context, t backupTask) error {
 	modules, last := s.rounds.snapshot()
@@ -210,7 +212,8 @@ func (s *generationWriter) backUpChanges(ctx context.Context, t backupTask) erro
 		if s.shared.Replaced() {
 			return permanentError{errReplaced}
 		}
-		// Record moved modules first. Otherwise a restore would stop at the last round of a module that has moved away.
+		// Record moved modules first. Otherwise a restore of all modules would stop at the last upload of a module that has moved
+		// away.
 		err := s.moves.writeDepartures(ctx)
 		if err == nil {
 			err = s.checkTargetSpace(modules)
@@ -243,8 +246,8 @@ func (s *generationWriter) checkTargetSpace(modules []*moduleBackup) error {
 	return nil
 }
 
-// backUpFinalChanges uploads the final changes of the closed stores. It then records in the data dir where the generation ends, so that
-// the next start can continue it.
+// backUpFinalChanges uploads the last changes of the closed stores when the node stops. It then records in the data dir where the
+// backup ends, so that the next start can continue from there.
 func (s *generationWriter) backUpFinalChanges(ctx context.Context) error {
 	if err := s.backUpChanges(ctx, taskRounds); err != nil {
 		return err
@@ -274,7 +277,8 @@ func (s *generationWriter) hasAllModules(stores map[string]*storage.DB) bool {
 	return true
 }
 
-// reasonForNewGeneration returns why a new generation should follow this one, or "" if there is no reason.
+// reasonForNewGeneration returns why the node should start a new generation (a full copy plus later changes), or "" if there is no
+// reason.
 func (s *generationWriter) reasonForNewGeneration() string {
 	_, last := s.rounds.snapshot()
 	now, began := time.Now(), s.beganUnixMilli.Load()
@@ -286,7 +290,7 @@ func (s *generationWriter) reasonForNewGeneration() string {
 	case last.TXID > s.shared.limits.maxGenerationRounds:
 		return fmt.Sprintf("the current generation has more than %d rounds", s.shared.limits.maxGenerationRounds)
 	case last.At.Sub(time.UnixMilli(began)) > s.shared.limits.maxGenerationAge:
-		// The age is measured at the last round, so that an idle node keeps its generation.
+		// The age is measured up to the last upload, so that an idle node makes no new full copy.
 		return "the current generation has reached its maximum age"
 	}
 	return ""

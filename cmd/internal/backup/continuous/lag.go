@@ -25,14 +25,15 @@ type lagTracker struct {
 	// current writes the published generation (a full copy plus later changes), which can be restored. next writes the full copy of the
 	// generation that will follow it. Each may be nil.
 	current, next *generationWriter
-	// backedUpUntil holds a time for modules that the current writer does not back up. An earlier generation has all of the module's
-	// commits before that time. A zero time means that the earlier generation has every commit.
+	// backedUpUntil says how far a module is backed up while no running writer covers it. The backup has all of the module's commits
+	// before that time. A zero time means that the backup has every commit.
 	backedUpUntil map[string]time.Time
-	// conflictingGeneration identifies the last generation to which a second node has also written. It is empty if that has not happened.
+	// conflictingGeneration identifies the last folder of this node's backup into which a second node has also written. It is empty if
+	// that has not happened.
 	conflictingGeneration archive.ID
 }
 
-// fillStatus copies the lag and the state of the backup into the status out.
+// fillStatus fills the given status with the backup's lag and state.
 func (t *lagTracker) fillStatus(out *admin.ContinuousBackup) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -79,8 +80,8 @@ func (t *lagTracker) addStore(db *storage.DB) (current, next *generationWriter, 
 	return t.current, t.next, sameStore
 }
 
-// removeStore stops backing up a module that has moved to another node. It calls queueDeparture for each generation that has the module.
-// That call comes before any round (batch of changed pages) that lacks the module.
+// removeStore stops backing up a module that has moved to another node. It calls queueDeparture for each backup generation that has
+// the module. So the move is queued before any changes are uploaded without the module.
 func (t *lagTracker) removeStore(module string, queueDeparture func(archive.ID)) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -97,8 +98,8 @@ func (t *lagTracker) removeStore(module string, queueDeparture func(archive.ID))
 	}
 }
 
-// addWriter registers a writer: as current if it continues a published generation, and as next if it begins a new one. stores are the
-// stores that the writer was created for.
+// addWriter registers the writer of a generation (a full copy plus later changes). A writer that continues a restorable generation
+// becomes t.current. A writer that begins a full copy becomes t.next. Pass the stores for which the writer was created.
 func (t *lagTracker) addWriter(s *generationWriter, stores map[string]*storage.DB) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -112,7 +113,7 @@ func (t *lagTracker) addWriter(s *generationWriter, stores map[string]*storage.D
 	}
 }
 
-// setCurrentWriter makes s the current writer after its generation is published, and cancels the previous writer.
+// setCurrentWriter makes s the current writer once its full copy is restorable, and cancels the previous writer.
 func (t *lagTracker) setCurrentWriter(s *generationWriter) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -122,7 +123,7 @@ func (t *lagTracker) setCurrentWriter(s *generationWriter) {
 	t.current, t.next = s, nil
 }
 
-// cancelUnneededFullCopy cancels a running full copy if the current generation already has all modules.
+// cancelUnneededFullCopy cancels a running full copy if the existing backup already covers all modules.
 func (t *lagTracker) cancelUnneededFullCopy() {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -131,8 +132,8 @@ func (t *lagTracker) cancelUnneededFullCopy() {
 	}
 }
 
-// removeWriter removes a writer that has ended with err, and records how far its modules are backed up. wasCopying is true if the writer
-// had not published its generation.
+// removeWriter removes a writer that has ended with err, and records how far its modules are backed up. wasCopying is true if the
+// writer had not finished its full copy.
 func (t *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -158,8 +159,8 @@ func (t *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bo
 		if t.next = nil; !s.mayBePublished.Load() {
 			return true
 		}
-		// The new generation may already be visible to a restore, which would prefer it. So changes that the current writer uploads later
-		// do not count as backed up.
+		// A restore may already find the new full copy, and would prefer it to the old backup. So changes that the current writer adds
+		// to the old backup from now on do not count as backed up.
 		for module, at := range t.backedUpUntil {
 			t.backedUpUntil[module] = earliestNonZero(at, missingSince)
 		}
@@ -171,8 +172,8 @@ func (t *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bo
 	return false
 }
 
-// loadEarlierGenerations reads how far each module was backed up before this process started, and stores the times in backedUpUntil. The
-// lag is computed from these times until a new generation is published.
+// loadEarlierGenerations reads how far each module was backed up before this process started, and stores the times in backedUpUntil.
+// The lag is computed from these times until a new full copy is restorable.
 func (t *lagTracker) loadEarlierGenerations(ctx context.Context) error {
 	backedUp, states := map[string]time.Time{}, t.shared.states.snapshot()
 	for _, id := range t.shared.states.publishedGenerationIDs() {
@@ -193,7 +194,7 @@ func (t *lagTracker) loadEarlierGenerations(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for module, at := range backedUp {
-		// A backup time after createdAt means that the clock was set back, so that time is ignored.
+		// The last backup cannot be newer than this process, unless the clock was set back. Such a time is ignored.
 		if _, known := t.backedUpUntil[module]; !known && t.stores[module] != nil && at.Before(t.createdAt) {
 			t.backedUpUntil[module] = at
 		}

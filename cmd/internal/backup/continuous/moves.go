@@ -61,8 +61,8 @@ func (r *moveRecorder) run(ctx context.Context) {
 	}
 }
 
-// queueDeparture queues a module's move to be recorded in its generation. It ignores a duplicate, and a move whose generation field is
-// empty.
+// queueDeparture queues a module's move to another node, to be recorded in the backup. It ignores a duplicate, and a move with an
+// empty d.generation.
 func (r *moveRecorder) queueDeparture(d moduleDeparture) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -71,7 +71,7 @@ func (r *moveRecorder) queueDeparture(d moduleDeparture) {
 	}
 }
 
-// writeDepartures records the queued moves of modules in their generations. A nil error means that every move queued before the call is
+// writeDepartures records the queued moves of modules in the backup. A nil error means that every move queued before the call is
 // recorded.
 func (r *moveRecorder) writeDepartures(ctx context.Context) error {
 	r.mu.Lock()
@@ -92,7 +92,8 @@ func (r *moveRecorder) writeDepartures(ctx context.Context) error {
 	return nil
 }
 
-// writeMoveRecords stores the node's list of module moves in the generation id, unless that generation already has the same list.
+// writeMoveRecords stores the node's list of module moves in the backup with the given ID, unless that backup already has the same
+// list.
 func (r *moveRecorder) writeMoveRecords(ctx context.Context, id archive.ID, records []byte) error {
 	g, err := readUsableGeneration(ctx, r.shared.Target, id)
 	if g == nil || bytes.Equal(bytes.Join(bytes.Fields(g.Moves), nil), bytes.Join(bytes.Fields(records), nil)) {

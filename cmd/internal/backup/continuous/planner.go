@@ -30,16 +30,16 @@ type generationPlanner struct {
 	mu sync.Mutex
 	// cancelAll ends all goroutines of the Writer. It is nil before start, and never changes afterwards.
 	cancelAll context.CancelCauseFunc
-	// resumableFollowers holds a storage.Follower for each store that is unchanged since the last clean stop. If all stores have one, the
-	// last generation can continue. The method start empties the map.
+	// resumableFollowers holds a reader of changed pages for each store that is unchanged since the last clean stop. If every store
+	// has a reader, the backup continues without a new full copy. The method start empties the map.
 	resumableFollowers map[string]*storage.Follower
 	// nextCopyAt is the earliest time at which a failed full copy is tried again.
 	nextCopyAt time.Time
 	stopped    bool
 }
 
-// addStore adds a newly opened store to the backup. If the module has only restarted, the current generation continues. A full copy that
-// is in progress has to begin again.
+// addStore adds a newly opened store to the backup. If the module has only restarted with the same database, the existing backup
+// continues. In any case, a full copy that is in progress is canceled, and has to begin again.
 func (p *generationPlanner) addStore(ctx context.Context, db *storage.DB) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -61,7 +61,8 @@ func (p *generationPlanner) addStore(ctx context.Context, db *storage.DB) {
 	}
 }
 
-// keepFollowerIfUnchanged adds a follower to resumableFollowers, if the store's file is unchanged since the last clean stop.
+// keepFollowerIfUnchanged prepares to back up a store without a new full copy. If the store's file is unchanged since the last clean
+// stop, it adds a reader of changed pages to resumableFollowers.
 func (p *generationPlanner) keepFollowerIfUnchanged(ctx context.Context, db *storage.DB, closedState string) {
 	f, err := db.Follow(ctx, closedState)
 	if err != nil {
@@ -74,8 +75,10 @@ func (p *generationPlanner) keepFollowerIfUnchanged(ctx context.Context, db *sto
 	p.resumableFollowers[db.Module()] = f
 }
 
-// start returns the context for all goroutines of the Writer, and tries to continue the generation of the last clean stop. That requires
-// that no store has changed since, and that all MODULE.backup files name the same generation and transaction.
+// start returns the context for all goroutines of the Writer. It also tries to continue the backup from the last clean stop, without a
+// new full copy.
+//
+// That works only if no store has changed since the stop. All MODULE.backup files must also name the same generation and transaction.
 func (p *generationPlanner) start(ctx context.Context) (_ context.Context, resumed bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -102,7 +105,7 @@ func (p *generationPlanner) start(ctx context.Context) (_ context.Context, resum
 	return ctx, true
 }
 
-// stop makes the writers upload their final changes, and prevents new generations. It reports whether start was called.
+// stop makes the writers upload their final changes, and prevents new full copies. It reports whether the method start was called.
 func (p *generationPlanner) stop() (started bool) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -120,7 +123,7 @@ func closeFollowers(followers map[string]*storage.Follower) {
 	clear(followers)
 }
 
-// run starts a new generation whenever one is due, until ctx ends.
+// run starts a new generation (a full copy plus later changes) whenever that is due, until ctx ends.
 func (p *generationPlanner) run(ctx context.Context) {
 	for {
 		changed := p.shared.changed.Next()
@@ -131,8 +134,8 @@ func (p *generationPlanner) run(ctx context.Context) {
 	}
 }
 
-// startGenerationIfDue starts a new generation if there is none, or if the current one lacks a module or has reached a limit such as its
-// maximum age.
+// startGenerationIfDue starts a new generation (a full copy plus later changes) if necessary. That is the case if there is no current
+// generation, or if it lacks a module or has reached a limit such as its maximum age.
 func (p *generationPlanner) startGenerationIfDue(ctx context.Context) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -199,7 +202,7 @@ func (p *generationPlanner) newGenerationWriter(id archive.ID, stores map[string
 	return s
 }
 
-// startGenerationWriter registers the writer s and runs it in a new goroutine. stores are the stores that s was created for.
+// startGenerationWriter registers a writer, and runs it in a new goroutine. Pass the stores for which the writer was created.
 func (p *generationPlanner) startGenerationWriter(ctx context.Context, s *generationWriter, stores map[string]*storage.DB) {
 	ctx, s.cancel = context.WithCancelCause(ctx)
 	p.lag.addWriter(s, stores)
@@ -211,10 +214,11 @@ func (p *generationPlanner) startGenerationWriter(ctx context.Context, s *genera
 	})
 }
 
-// handleGenerationPublished is called when the generation of s is published, and so can be restored. It records that in the data dir, and
+// handleGenerationPublished is called when the full copy that s writes has become restorable. It records that in the data dir, and
 // makes s the current writer.
 func (p *generationPlanner) handleGenerationPublished(s *generationWriter) {
-	// A failure is harmless. The MODULE.backup files still list this generation as unfinished, so the next one follows it anyway.
+	// A failure is harmless. The MODULE.backup files still list this backup generation as unfinished, so the next generation still
+	// names it as a predecessor.
 	if err := p.shared.states.recordPublishedGeneration(s.generation); err != nil {
 		p.shared.Log.Warn("the generation of the continuous backup is valid, but could not be recorded in the data dir", "err", err)
 	}

@@ -13,8 +13,8 @@ import (
 // retentionWorker deletes expired and unfinished generations from the backup storage. A generation is a full copy plus later changes.
 type retentionWorker struct{ shared *writerDependencies }
 
-// run deletes generations that are older than the setting backup.keep. It does so periodically, and whenever a new generation is
-// published.
+// run deletes the backup generations that are older than the setting backup.keep. It does so periodically, and whenever a new full
+// copy becomes restorable.
 func (r *retentionWorker) run(ctx context.Context) {
 	var lastPublished []archive.ID
 	for due := time.Now(); ; {
@@ -39,8 +39,8 @@ func (r *retentionWorker) run(ctx context.Context) {
 	}
 }
 
-// deleteExpiredGenerations deletes the generations that no restore to a time after cutoff needs. It also marks the generations that were
-// written while the clock was ahead.
+// deleteExpiredGenerations deletes the backup generations that are not needed to restore any moment since the cutoff. It also marks
+// the generations that were written while the node's clock was ahead.
 func (r *retentionWorker) deleteExpiredGenerations(ctx context.Context, cutoff time.Time) error {
 	published := r.shared.states.publishedGenerationIDs()
 	if len(published) == 0 {

@@ -27,8 +27,8 @@ type moduleBackup struct {
 	follower *storage.Follower
 	client   litestream.ReplicaClient
 
-	// buffer holds the module's changes until they are uploaded, and uploaded is true afterwards. closedState is the fingerprint of the
-	// database file if the last read found the store closed.
+	// buffer holds the module's changes until they are uploaded. The field uploaded is true afterwards. closedState is the fingerprint
+	// of the database file, and is set if the store was closed at the last read.
 	//
 	// Only the generationWriter's goroutine, and the uploads that it waits for, use these three fields.
 	buffer      uploadBuffer
@@ -45,24 +45,24 @@ type roundWriter struct {
 	// writerID is a random number in each file's header, so that the files of two nodes always differ.
 	writerID     uint64
 	writtenBytes prometheus.Counter
-	// bufferedRound identifies the round that waits for its upload, or is zero.
+	// bufferedRound identifies the batch of changed pages that waits for its upload, or is zero.
 	//
-	// mayConflict is true in a continued generation until its first file is uploaded. A node with a copy of the data dir could be
-	// continuing the same generation.
+	// mayConflict is true from the moment that a restarted node continues its backup until the first file is uploaded. A second node
+	// with a copy of the data dir could be continuing the same backup.
 	bufferedRound archive.Instant
 	mayConflict   bool
 
 	mu      sync.Mutex
 	modules []*moduleBackup
-	// lastRound identifies the newest round that is completely uploaded.
+	// lastRound identifies the newest batch of changed pages that is completely uploaded.
 	lastRound archive.Instant
 	// oldestBufferedCommit is the time of the oldest commit that is buffered but not uploaded yet, or zero.
 	oldestBufferedCommit time.Time
-	// abandonedSince is set when this writer is given up. Commits from that time on count as not backed up.
+	// abandonedSince is set when this writer is canceled early. Commits from that time on count as not backed up.
 	abandonedSince time.Time
 }
 
-// snapshot returns the modules that are still on this node, and the last round that is completely uploaded.
+// snapshot returns the modules that are still on this node, and the last batch of changes that is completely uploaded.
 func (r *roundWriter) snapshot() ([]*moduleBackup, archive.Instant) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -86,8 +86,8 @@ func (r *roundWriter) markModuleMovedAway(module string) {
 	}
 }
 
-// closeMovedModules releases the followers and buffers of modules that have moved to other nodes. Do not call it while a round is being
-// read or uploaded.
+// closeMovedModules releases the page readers and upload buffers of modules that have moved to other nodes. Do not call it while
+// changes are being read or uploaded.
 func (r *roundWriter) closeMovedModules() {
 	r.mu.Lock()
 	defer r.mu.Unlock()

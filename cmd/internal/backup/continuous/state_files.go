@@ -14,8 +14,8 @@ import (
 // changes, and is unfinished until it is published. The list grows while the backup storage refuses deletions.
 const maxUnfinishedGenerations = 100
 
-// moduleStateFiles caches and updates the MODULE.backup files in the data dir. Each file is an [archive.ModuleState], which names the
-// module's generations.
+// moduleStateFiles caches and updates the MODULE.backup files in the data dir. Each file holds an [archive.ModuleState], which records
+// where a module is backed up.
 type moduleStateFiles struct {
 	dataDir, address, node string
 	log                    *slog.Logger
@@ -49,8 +49,8 @@ func (f *moduleStateFiles) read(module string) archive.ModuleState {
 	return state
 }
 
-// markModuleMovedAway stops the updates of a module's MODULE.backup file. It returns the ID of the last generation that this node has
-// published for the module, or "".
+// markModuleMovedAway stops the updates of a module's MODULE.backup file. It returns the ID of the module's last restorable backup by
+// this node, or "".
 func (f *moduleStateFiles) markModuleMovedAway(module string) archive.ID {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -65,13 +65,13 @@ func (f *moduleStateFiles) markModuleMovedAway(module string) archive.ID {
 	return state.Generation
 }
 
-// isOwnGeneration reports whether the generation named in state was written by this node, at the address that is configured now.
+// isOwnGeneration reports whether the backup that the state refers to was written by this node, to the address that is configured now.
 func (f *moduleStateFiles) isOwnGeneration(state archive.ModuleState) bool {
 	return state.To == f.address && state.Generation != "" && state.Generation.Node() == f.node
 }
 
-// update applies change to the MODULE.backup file of each given module, and writes the files durably. It skips modules that have moved
-// away.
+// update modifies the MODULE.backup file of each given module with the function change, and writes the files durably. It skips modules
+// that have moved away.
 func (f *moduleStateFiles) update(modules []string, change func(module string, state *archive.ModuleState)) (err error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
@@ -91,8 +91,10 @@ func (f *moduleStateFiles) snapshot() map[string]archive.ModuleState {
 	return maps.Clone(f.byModule)
 }
 
-// recordUnfinishedGeneration records a new generation before its first file is written, so that it can be deleted after a crash. It
-// removes the IDs in deleted from the list of unfinished generations. It returns the IDs of the earlier generations of the same data.
+// recordUnfinishedGeneration records a new generation (a full copy plus later changes) before its first file is written. So its files
+// can be found and deleted after a crash.
+//
+// The generations in the argument deleted are dropped from the record. The result lists the earlier generations of the same data.
 func (f *moduleStateFiles) recordUnfinishedGeneration(modules []string, id archive.ID, deleted []archive.ID) ([]archive.ID, error) {
 	err := f.update(modules, func(_ string, state *archive.ModuleState) {
 		unfinished := withoutIDs(withoutIDs(state.Unfinished, deleted...), id)
@@ -101,15 +103,15 @@ func (f *moduleStateFiles) recordUnfinishedGeneration(modules []string, id archi
 	return withoutIDs(archive.Predecessors(slices.Collect(maps.Values(f.snapshot()))...), id), err
 }
 
-// recordPublishedGeneration records g as the last published generation in the MODULE.backup file of each of its modules.
+// recordPublishedGeneration records g as the newest restorable backup in the MODULE.backup file of each of its modules.
 func (f *moduleStateFiles) recordPublishedGeneration(g *archive.Generation) error {
 	return f.update(g.Modules(), func(_ string, state *archive.ModuleState) {
 		*state = archive.ModuleState{StoreID: state.StoreID, To: f.address, Generation: g.ID, Follows: g.Follows}
 	})
 }
 
-// forgetGeneration removes a generation's ID from the MODULE.backup files, because another node writes to it. This node then neither
-// supersedes nor deletes that generation.
+// forgetGeneration removes a backup generation's ID from the MODULE.backup files, because a second node writes to that generation.
+// This node then neither replaces nor deletes that generation.
 func (f *moduleStateFiles) forgetGeneration(id archive.ID) error {
 	return f.update(slices.Collect(maps.Keys(f.snapshot())), func(_ string, state *archive.ModuleState) {
 		if state.Generation == id {
@@ -122,7 +124,7 @@ func withoutIDs(ids []archive.ID, drop ...archive.ID) []archive.ID {
 	return slices.DeleteFunc(slices.Clone(ids), func(id archive.ID) bool { return slices.Contains(drop, id) })
 }
 
-// publishedGenerationIDs returns the ID of each module's last published generation at the configured address, without duplicates.
+// publishedGenerationIDs returns the ID of each module's newest restorable backup at the configured address, without duplicates.
 func (f *moduleStateFiles) publishedGenerationIDs() (ids []archive.ID) {
 	for _, state := range f.snapshot() {
 		if state.To == f.address && state.Generation != "" && !slices.Contains(ids, state.Generation) {

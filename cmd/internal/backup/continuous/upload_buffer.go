@@ -50,7 +50,8 @@ func (b *uploadBuffer) flush() (err error) {
 		return err
 	}
 	if b.file == nil {
-		// If the node crashes before the file is unlinked, the next start removes it because of this name prefix.
+		// The name prefix is that of SQLite's temporary files. So if the node crashes before it unlinks the file, the next start
+		// removes the file.
 		if b.file, err = os.CreateTemp(filepath.Join(b.dataDir, "tmp"), "etilqs_backup"); err != nil {
 			return err
 		}

@@ -60,8 +60,8 @@ type writerLimits struct {
 	// pollInterval is how often the background goroutines check for work that is due. These checks send no request to the backup
 	// storage.
 	pollInterval time.Duration
-	// checkInterval is how often the node checks that its generation has not been deleted. idleCheckInterval applies instead while
-	// nothing is uploaded. retentionInterval is how often the node searches for expired generations.
+	// checkInterval is how often the node checks that its backup has not been deleted. idleCheckInterval applies instead while nothing
+	// is uploaded. retentionInterval is how often the node searches for expired backups.
 	checkInterval, idleCheckInterval, retentionInterval time.Duration
 }
 
@@ -88,7 +88,7 @@ type writerDependencies struct {
 	stopping chan struct{}
 }
 
-// waitForChange waits until changed is closed, for at most pollInterval. It returns false if ctx has ended.
+// waitForChange waits until the given channel is closed, for at most pollInterval. It returns false if ctx has ended.
 func (s *writerDependencies) waitForChange(ctx context.Context, changed <-chan struct{}) bool {
 	select {
 	case <-changed:

@@ -15,7 +15,8 @@ import (
 // stopped modules writes it at the top of the data dir.
 const lastBackupFile = "backup.json"
 
-// writeLastBackup passes the JSON of last to writeFile. A failure is only logged, because the backup itself is valid.
+// writeLastBackup encodes the description of a backup as JSON, and passes it to writeFile. A failure is only logged, because the
+// backup itself is valid.
 func writeLastBackup(last *admin.LastBackup, log *slog.Logger, writeFile func(text []byte) error) {
 	text, err := json.Marshal(last)
 	if err == nil {

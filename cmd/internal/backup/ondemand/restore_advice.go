@@ -44,8 +44,8 @@ func AddRestoreAdvice(err error, dir string, stores []string) error {
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + fileAdvice + adviceForNewStoreFlag(err)}
 }
 
-// ExplainMovedStoreError explains the error about a missing database, if "holon backup --move" has moved that database away. The new
-// error states how to continue. Other errors are returned unchanged.
+// ExplainMovedStoreError adds advice to the error about a missing database, if the command "holon backup --move" has moved that
+// database away. Other errors are returned unchanged.
 func ExplainMovedStoreError(err error, s *settings.Settings) error {
 	lost, ok := errors.AsType[*storage.LostStoreError](err)
 	if !ok || lost.Server != "" {
@@ -66,8 +66,8 @@ func ExplainMovedStoreError(err error, s *settings.Settings) error {
 	}
 }
 
-// modulesForOnlyFlag returns the value of --only for restoring the modules from the backup in dir. It returns nil if the backup has
-// exactly these modules.
+// modulesForOnlyFlag returns the modules to pass to "holon restore --only" for the backup in dir. It returns nil if the backup has
+// exactly the given modules, so that the flag is not needed.
 func modulesForOnlyFlag(dir string, modules []string) []string {
 	m, err := backup.Read(dir)
 	if err == nil && slices.Equal(m.Modules(), slices.Sorted(slices.Values(modules))) {
@@ -92,7 +92,7 @@ func adviceForNewStoreFlag(err error) string {
 	return ""
 }
 
-// RestoreCommand returns the command line that replaces the data in dir with the backup at from.
+// RestoreCommand returns the command line that replaces the data in dir with the backup at the given address.
 func RestoreCommand(from, dir string, onlyModules []string) string {
 	command := fmt.Sprintf("holon restore --from %s --replace --data-dir %s", terminal.ShellQuote(from), terminal.ShellQuote(dir))
 	if len(onlyModules) > 0 {

@@ -21,7 +21,8 @@ const originFormat = 1
 // restore.
 type RestoreOrigin struct {
 	formats.Mark
-	// StoreID is the ID that the restore gave the store. If the module has another store now, the RestoreOrigin does not apply.
+	// StoreID is the ID that the restore gave the module's database. If the module has another database now, this RestoreOrigin does
+	// not apply.
 	StoreID string    `json:"store_id"`
 	TakenAt time.Time `json:"taken_at"`
 	// Nodes names the nodes that had used the backed-up data dir. Peers are the gossip addresses of the other nodes at that time.
@@ -54,7 +55,7 @@ func (o RestoreOrigin) Write(dataDir, module string) error {
 // ReadOrigins returns, for each newly restored module, which backup its data comes from. It omits modules that have started since
 // their restore.
 //
-// The data dir's own nodes are added to a non-empty RestoreOrigin.Nodes, because the restore has replaced their data too.
+// If a RestoreOrigin names any nodes, ReadOrigins adds the nodes of this data dir, because the restore has replaced their data too.
 func ReadOrigins(dataDir string, modules []string) (map[string]RestoreOrigin, error) {
 	origins := map[string]RestoreOrigin{}
 	for _, module := range modules {

@@ -96,7 +96,7 @@ func (d dataDir) reconcileWithFiles(stored Records) Records {
 	return all
 }
 
-// wasMovedByBackup reports whether holon backup --stopped --move has taken a store out of the data dir.
+// wasMovedByBackup reports whether the command "holon backup --stopped --move" has taken a database out of the data dir.
 func (d dataDir) wasMovedByBackup(storeID string) bool {
 	_, aside := backup.FindMovedStore(d.path, storeID)
 	return aside != ""
@@ -206,8 +206,8 @@ func (d dataDir) moveStore(from, to string) error {
 	return nil
 }
 
-// recordStoreID saves a module's store ID in the data dir. Unlike storage.RecordStore, it does not make the cluster prefer this database
-// to other databases of the module.
+// recordStoreID saves the ID of a module's database in the data dir. Unlike storage.RecordStore, it gives this database no priority if
+// the cluster finds a second database of the module.
 func (d dataDir) recordStoreID(module, storeID string) error {
 	return d.callOnChangeIfOK(storage.RecordServerStore(d.path, module, storeID, ""))
 }
@@ -234,7 +234,11 @@ func (d dataDir) readRecords() (Records, error) {
 // previousNodeName returns the name that this node had before its host name changed, or "" if there is none. The host name changes
 // when a container is recreated on the same volume.
 //
-// The previous name belongs to a recorded node that has another host name, is configured with the same modules, and is not running.
+// A recorded node is taken to be this node if it:
+//
+//   - has another host name,
+//   - is configured with the same modules, and
+//   - is not running.
 func (d dataDir) previousNodeName(all Records, self Node) string {
 	if len(all.OfNode(self.Name)) > 0 {
 		return ""
@@ -255,8 +259,8 @@ func (d dataDir) removeOldCopy(all Records, module string) error {
 	return d.removeStore(d.movedCopyPath(module))
 }
 
-// clearMovedCopyPath makes room for the copy that a module leaves behind when it moves away. An older copy with the same store ID is
-// deleted. A copy with another ID is moved to a folder for replaced files.
+// clearMovedCopyPath frees the path at which a module's database is kept after the module moves away. An older copy of the same
+// database at that path is deleted. A copy of a different database is moved to a folder for replaced files.
 func (d dataDir) clearMovedCopyPath(module, storeID string) error {
 	moved := d.movedCopyPath(module)
 	if err := d.mkdir(filepath.Dir(moved)); err != nil {
@@ -272,8 +276,8 @@ func (d dataDir) clearMovedCopyPath(module, storeID string) error {
 	return d.moveStore(moved, filepath.Join(d.path, replacedDir, storage.FileOf(module)))
 }
 
-// hasCopyOfOtherStore reports whether the copy that a module left behind in MovedDir is of another database than storeID. A copy whose
-// ID cannot be read counts as another database.
+// hasCopyOfOtherStore reports whether the folder MovedDir holds a database of the module whose ID differs from storeID. An ID that
+// cannot be read counts as different.
 func (d dataDir) hasCopyOfOtherStore(module, storeID string) bool {
 	if !exists(d.movedCopyPath(module)) {
 		return false

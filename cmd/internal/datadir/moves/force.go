@@ -54,8 +54,8 @@ func (j *Journal) findSpareCopy(all Records, module string) (SpareCopy, error) {
 
 // ForceTakeOver records that this node runs a module from now on, without the consent of the module's previous node.
 //
-// For KindCopy it installs the spare copy from FindSpareCopy under a new store ID. As after a restore, the cluster then prefers that
-// store to the previous store. For the other kinds it changes only the records.
+// For KindCopy, the unused copy that FindSpareCopy returns becomes the module's database, with a new ID. As after a restore, the
+// cluster then prefers that database to the previous database. For the other kinds, only the records change.
 func (j *Journal) ForceTakeOver(ctx context.Context, move Record) error {
 	move.Forced, move.To = true, j.self.Name
 	move = j.recordForThisNode(move, stateForcing)

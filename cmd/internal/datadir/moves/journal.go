@@ -46,8 +46,8 @@ type Journal struct {
 	mu      sync.Mutex
 }
 
-// Open returns the Journal of the node self, without accessing any file. release is the program's version, which is written into the
-// file.
+// Open returns the Journal of the given node, without accessing any file. The argument release is the program's version, which the
+// Journal writes into moves.json.
 func Open(dir string, self Node, release string) *Journal {
 	return &Journal{dir: dataDir{path: dir}, self: self, release: release}
 }
@@ -204,7 +204,7 @@ func (j *Journal) recordForThisNode(r Record, state State) Record {
 	return r
 }
 
-// updateOwnRecords calls change for each record of this node, and writes the result.
+// updateOwnRecords applies the given function to each record of this node, and writes the result.
 func (j *Journal) updateOwnRecords(change func(*Record)) error {
 	return j.update(func(all Records) (Records, error) {
 		for i := range all {
@@ -216,8 +216,8 @@ func (j *Journal) updateOwnRecords(change func(*Record)) error {
 	})
 }
 
-// update changes moves.json under its lock. change receives the records after they were corrected to match the database files. The
-// result is written if it differs from the file.
+// update changes moves.json under its lock. The function change receives the records, already corrected to match the database files.
+// Its result is written if it differs from the file.
 func (j *Journal) update(change func(Records) (Records, error)) error {
 	return j.withLock(func(stored Records) error {
 		all, err := change(j.dir.reconcileWithFiles(stored))
@@ -228,7 +228,8 @@ func (j *Journal) update(change func(Records) (Records, error)) error {
 	})
 }
 
-// withLock calls step with the uncorrected content of moves.json. Meanwhile no other goroutine or process can change that file.
+// withLock locks moves.json against all other goroutines and processes, and calls the function step. That function receives the
+// records as stored, without corrections for interrupted moves.
 func (j *Journal) withLock(step func(stored Records) error) (err error) {
 	j.mu.Lock()
 	defer j.mu.Unlock()

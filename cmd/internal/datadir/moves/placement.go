@@ -19,12 +19,12 @@ type Placement struct {
 	Refused Records
 	// Unfinished holds this node's moves that still need a reply from the other node.
 	Unfinished Records
-	// NotRunning holds the moves of modules whose data came into this data dir, but that this node does not run. Journal.Start leaves
-	// out the modules of other nodes that are running.
+	// NotRunning holds the moves of modules whose data came into this data dir, but that this node does not run. In the result of
+	// Journal.Start, it omits the modules that belong to another running node.
 	NotRunning Records
 }
 
-// Placement returns the modules that the node self runs once these moves are taken into account. programModules lists all modules of
+// Placement returns the modules that the given node runs once these moves are taken into account. programModules lists all modules of
 // the program.
 func (rs Records) Placement(self Node, programModules []string) Placement {
 	own := rs.OfNode(self.Name)

@@ -6,7 +6,7 @@ import (
 )
 
 // Restore merges the module moves saved in a backup into a data dir. The restored node then runs the right modules with its old -m
-// flag. Call Restore after the databases are in place, and list their modules in restored. It is idempotent.
+// flag. Call Restore after the databases are in place, and pass their modules as the argument restored. It is idempotent.
 //
 // A saved record replaces an existing record for the same node and module only if the saved record is newer. A restored module no
 // longer counts as moved away, unless it has moved to another node of the same data dir.

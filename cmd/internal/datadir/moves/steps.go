@@ -46,8 +46,8 @@ func (j *Journal) HandOver(move Record) error {
 		if err := j.dir.rename(live, moved); err != nil {
 			return wrapUnsyncedRenameError(fmt.Errorf("cannot set the data of %s aside: %w", move.Module, err))
 		}
-		// With the rename, this node has given the module up. Readers infer that from the record written above and the file's new
-		// place. So errors are ignored from here on, and the next start repeats any step that fails.
+		// The rename has given the module up: after a crash, the record written above and the file's new path prove it. So errors are
+		// ignored from here on. The next start repeats any step that fails.
 		if j.dir.moveStore(live, moved) == nil {
 			_ = j.writeRecords(all.withMoveOutcome(move, StateHandedOver))
 		}
@@ -55,8 +55,8 @@ func (j *Journal) HandOver(move Record) error {
 	})
 }
 
-// HandOverRestoredStore gives up a module like [Journal.HandOver], when its database was restored but never used. The copy that stays
-// behind gets the backup's time as its modification time, so that FindSpareCopy reports the true age of the data.
+// HandOverRestoredStore gives up a module whose database was restored from a backup but never used. It calls [Journal.HandOver], and
+// then sets the modification time of the remaining copy to the backup's time. So FindSpareCopy reports the true age of the data.
 func (j *Journal) HandOverRestoredStore(move Record, takenAt time.Time) error {
 	if err := j.HandOver(move); err != nil {
 		return err
@@ -122,7 +122,7 @@ func (j *Journal) CheckCanReceive(module string) error {
 	if !hasCopy {
 		return j.checkNoDatabaseFiles(module)
 	}
-	// The copy belongs to a node that is not running, or that has another name by now.
+	// The copy was received by a node that is not running now, or that has been renamed since.
 	return &exit.Error{
 		Code: exit.InUse, Text: fmt.Sprintf("the data dir of node %s has a complete copy of %s from an earlier move to node %s", j.self.Name, module, r.Node.Name),
 		Next: fmt.Sprintf("start or restart node %s, which then ends that move; if nobody needs the copy, delete %s", r.Node.Name, j.dir.incomingCopyPath(module)),
@@ -152,8 +152,8 @@ func (j *Journal) CreateIncomingFile(module string) (*IncomingFile, error) {
 	}
 	in := &IncomingFile{journal: j, module: module, lock: lock}
 	if err = j.CheckCanReceive(module); err == nil {
-		// This update changes nothing itself, but drops obsolete records from moves.json. So no record of an earlier copy can be taken
-		// to describe the new file.
+		// This empty update drops obsolete records from moves.json. Otherwise the record of an earlier copy could be mistaken for a
+		// record of the new file.
 		err = j.update(func(all Records) (Records, error) { return all, nil })
 	}
 	if err == nil {
@@ -238,8 +238,8 @@ func (j *Journal) TakeOver(moveID string) error {
 	})
 }
 
-// installFile makes the file at from the module's database, by renaming it. It saves the store ID first, so that after a crash in between
-// no release creates an empty database.
+// installFile renames a file so that it becomes the module's database. It saves the database's ID first. After a crash between the two
+// steps, that ID keeps any release from creating an empty database.
 func (j *Journal) installFile(module, from string, recordStoreID func() error) error {
 	lock, err := j.acquireLock(storage.LockFile(j.dir.path, module), 0)
 	if err != nil {
@@ -264,8 +264,8 @@ func (j *Journal) DiscardCopy(moveID string) error {
 	return j.abandonMove(moveID, func(move Record) error { return j.dir.removeStore(j.dir.incomingCopyPath(move.Module)) })
 }
 
-// SetCopyAside cancels a move on the target node, but keeps the received copy in MovedDir. Use it instead of DiscardCopy if the module
-// has another database by now, because no other copy of the old database may exist.
+// SetCopyAside cancels a move on the target node, but keeps the received copy in the folder MovedDir. Use it instead of DiscardCopy if
+// the module has another database by now. The received copy may then be the last copy of the old database.
 func (j *Journal) SetCopyAside(moveID string) error {
 	return j.abandonMove(moveID, func(move Record) error {
 		if err := j.dir.clearMovedCopyPath(move.Module, move.StoreID); err != nil {
@@ -275,8 +275,8 @@ func (j *Journal) SetCopyAside(moveID string) error {
 	})
 }
 
-// abandonMove forgets a move whose data was completely received but never used. If a database was copied, abandonMove first calls
-// dispose to get rid of the file.
+// abandonMove forgets a move whose data was completely received but never used. If a database was copied, the function dispose is
+// called first, to delete or move the file.
 func (j *Journal) abandonMove(moveID string, dispose func(Record) error) error {
 	return j.update(func(all Records) (Records, error) {
 		move, ok := all.OfNode(j.self.Name).FindByID(moveID)

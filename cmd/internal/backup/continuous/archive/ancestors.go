@@ -7,8 +7,8 @@ import (
 
 func compareByAge(a, b ID) int { return cmp.Or(cmp.Compare(a.Name(), b.Name()), cmp.Compare(a, b)) }
 
-// ancestors returns the earlier generations (full copies with their later changes) of the same data as g, oldest first. It finds them in
-// all by following the Follows links transitively.
+// ancestors returns the earlier generations (full copies with their later changes) of the same data as g, oldest first. It searches
+// the given list, and follows the links in Generation.Follows transitively.
 func ancestors(all []*Generation, g *Generation) (found []*Generation) {
 	byID := make(map[ID]*Generation, len(all))
 	for _, other := range all {
@@ -25,7 +25,7 @@ func ancestors(all []*Generation, g *Generation) (found []*Generation) {
 	return found
 }
 
-// successorsByID maps the ID of each generation to the later generations of the same data. It follows the Follows links transitively.
+// successorsByID maps the ID of each backup generation to all later generations of the same data, including indirect successors.
 func successorsByID(all []*Generation) map[ID][]*Generation {
 	successors := map[ID][]*Generation{}
 	for _, g := range all {
@@ -36,8 +36,8 @@ func successorsByID(all []*Generation) map[ID][]*Generation {
 	return successors
 }
 
-// allModulesCoveredBy reports whether the generations in later together have every module of g. Modules that have moved to another node
-// are ignored.
+// allModulesCoveredBy reports whether each module of g is also backed up in at least one of the later generations. Modules that have
+// moved to another node are ignored.
 func allModulesCoveredBy(g *Generation, later []*Generation) bool {
 	return !slices.ContainsFunc(g.RemainingModules(), func(module string) bool {
 		return !slices.ContainsFunc(later, func(l *Generation) bool { return l.Stores[module] != "" })

@@ -32,7 +32,7 @@ func (e *UnreadableGenerationError) Unwrap() error { return e.Err }
 type GenerationListing struct {
 	// Generations holds the published generations, whose full copy is complete, oldest first.
 	Generations []*Generation
-	// Unfinished holds the addresses of the generations whose folders have no generation.json.
+	// Unfinished holds the addresses of backups whose full copy is not complete, so that their folders have no generation.json.
 	Unfinished []string
 	Unreadable []*UnreadableGenerationError
 }
@@ -141,16 +141,16 @@ func readGeneration(ctx context.Context, dir *target.Target, entries []target.Di
 	return g, nil
 }
 
-// HasGenerationFile reports whether a folder's entries include generation.json, which marks a published generation.
+// HasGenerationFile reports whether a folder's entries include generation.json, the file that marks a backup as restorable.
 func HasGenerationFile(entries []target.DirEntry) bool {
 	return slices.ContainsFunc(entries, func(e target.DirEntry) bool { return !e.Dir && e.Name == GenerationFile })
 }
 
-// Catalog lists the generations below an address, from which a restore can choose. It also has the generations of the other nodes, to
-// detect modules that have moved and generations that were superseded.
+// Catalog lists the generations (full copies with their later changes) below an address, from which a restore can choose. It also has
+// the generations of the other nodes. These show which modules have moved, and which generations were replaced by newer generations.
 type Catalog struct {
 	GenerationListing
-	// allGenerations holds the generations of all nodes, even if the address selects only one node or one generation.
+	// allGenerations holds the backup generations of all nodes, even if the address selects only one node or one generation.
 	allGenerations []*Generation
 }
 

@@ -11,12 +11,12 @@ import (
 // file, that generation would appear newer than its successor, and a restore would offer it.
 const clockCorrectionFile = "ahead.json"
 
-// clockCorrection records when a generation really ended, if the node's clock was ahead while the generation was written. It is stored in
+// clockCorrection records when a backup generation really ended, if the node's clock was ahead while writing it. It is the content of
 // clockCorrectionFile.
 type clockCorrection struct {
 	formats.Mark
-	// Until is a time on the clock that was ahead. All changes with a timestamp up to Until were really written before Ended, which is
-	// a time on the corrected clock.
+	// Until is the last timestamp that needs correcting, as read from the clock that was ahead. Ended is a time on the corrected
+	// clock. All changes with a timestamp up to Until were really written before Ended.
 	Until time.Time `json:"until"`
 	Ended time.Time `json:"ended"`
 }
@@ -24,8 +24,8 @@ type clockCorrection struct {
 // lateUploadMargin allows for an upload that was still in progress when its generation ended.
 const lateUploadMargin = time.Second
 
-// RecordClockCorrections marks the generations that were written while the clock was ahead. It adds a clockCorrectionFile to each
-// generation that precedes g and ends in the future. all is the result of [ListGenerations].
+// RecordClockCorrections marks the backup generations that were written while the clock was ahead. It checks each predecessor of g,
+// and adds a clockCorrectionFile if the last upload has a time in the future. The argument all is the result of [ListGenerations].
 func RecordClockCorrections(ctx context.Context, all []*Generation, g *Generation) error {
 	for _, old := range ancestors(all, g) {
 		if last := lastUploadTime(ctx, old); old.clockCorrection.Until.IsZero() && time.Until(last) > lateUploadMargin {
@@ -37,8 +37,8 @@ func RecordClockCorrections(ctx context.Context, all []*Generation, g *Generatio
 	return nil
 }
 
-// correctTime converts the time of a generation's last upload to the corrected clock. It returns last unchanged if last is after Until,
-// or if the correction is zero.
+// correctTime corrects the time of a backup's last upload, which may come from a clock that was ahead. A time after c.Until needs no
+// correction, and is returned unchanged. The zero clockCorrection changes no time.
 func (c clockCorrection) correctTime(last time.Time) time.Time {
 	if last.After(c.Until) {
 		return last

@@ -51,16 +51,17 @@ type Generation struct {
 	formats.Mark
 	ID    ID        `json:"id"`
 	Began time.Time `json:"began"`
-	// Published is when generation.json was written. If it is zero, Publish writes the current time to the file.
+	// Published is when this backup became restorable, through the writing of generation.json. If it is zero, the method Publish
+	// writes the current time to that file.
 	Published time.Time `json:"published,omitzero"`
 	// Cluster is the id of the node's cluster.
 	Cluster string `json:"cluster,omitempty"`
-	// Stores maps each module to its store ID.
+	// Stores maps each module to the ID of its database.
 	Stores map[string]string `json:"stores"`
-	// Follows lists the IDs of the earlier generations of the same data. [Predecessors] computes the list.
+	// Follows lists the IDs of the earlier backup generations of the same data. [Predecessors] computes the list.
 	Follows []ID `json:"follows,omitempty"`
-	// Moves lists the modules that have moved to or from the node, in the format of package moves. [Read] fills it with the newest
-	// version of the list in the generation.
+	// Moves lists the modules that have moved to or from the node, as the JSON of moves.Records. [Read] fills the field with the
+	// newest version of that list in this backup's folder.
 	Moves json.RawMessage `json:"moves,omitempty"`
 	// Topology describes the cluster's nodes and stores, as the JSON of a topology.Record. It is updated together with Moves.
 	Topology json.RawMessage `json:"topology,omitempty"`
@@ -68,7 +69,7 @@ type Generation struct {
 	// Departures has an entry for each module that has moved to another node. The entries are read from the left.MODULE.json files.
 	Departures map[string]Departure `json:"-"`
 
-	// clockCorrection is zero unless this generation was marked as written while the node's clock was ahead.
+	// clockCorrection says when this backup really ended, if it was written while the node's clock was ahead. Otherwise it is zero.
 	clockCorrection clockCorrection
 	// dir is the folder that holds this generation's files.
 	dir *target.Target
@@ -89,16 +90,17 @@ type movesFile struct {
 	Topology json.RawMessage `json:"topology,omitempty"`
 }
 
-// NewGeneration returns a copy of g whose files will be stored below root. It writes nothing. g must have an ID. Set Began and Stores
-// before you call Publish.
+// NewGeneration returns a copy of g whose files will be stored below the folder root. It writes nothing. g must have an ID. Set the
+// fields Began and Stores before you call Publish.
 func NewGeneration(root *target.Target, g Generation) *Generation {
 	g.Format, g.dir = Format, root.Sub(string(g.ID))
 	return &g
 }
 
-// Publish makes the generation available to restores by writing generation.json. It is safe to retry.
+// Publish makes this generation (a full copy plus later changes) restorable, by writing generation.json. It is safe to retry.
 //
-// A restore then prefers this generation to those that it follows. So call Publish only when this generation has all their commits.
+// A restore then prefers this generation to the earlier generations of the same data. So call Publish only when this generation has
+// all commits of the earlier generations.
 func (g *Generation) Publish(ctx context.Context) error {
 	if err := g.validate(); err != nil {
 		return fmt.Errorf("publish generation %s: %w", g.ID, err)
@@ -129,8 +131,8 @@ func (g *Generation) RecordDeparture(ctx context.Context, module, toNode string,
 	return g.createFile(ctx, "left."+module+".json", Departure{Mark: g.Mark, To: toNode, At: at})
 }
 
-// RecordMoves stores a new version of the list of module moves in the generation, together with the description of the cluster. It does
-// not update g.
+// RecordMoves writes a new version of the list of module moves to this backup's folder, together with the description of the cluster.
+// It does not update g.
 func (g *Generation) RecordMoves(ctx context.Context, moves, topology json.RawMessage, at time.Time) error {
 	return g.createFile(ctx, "moves."+at.UTC().Format(nameTimeLayout)+".json", movesFile{Mark: g.Mark, Moves: moves, Topology: topology})
 }

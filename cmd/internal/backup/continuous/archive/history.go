@@ -9,17 +9,16 @@ import (
 	"time"
 )
 
-// History is the backup of one node's data: a generation that no other one in the listing supersedes, and those that it follows. A
-// [Generation] is a full copy plus later changes.
+// History is the backup of one node's data over time. It consists of the newest generation (a full copy plus later changes) in a
+// listing, and the earlier generations of the same data.
 type History struct {
 	// Generations are sorted newest first.
 	Generations    []*Generation
 	allGenerations []*Generation
-	// successors holds newer generations of the same data that are outside the address to restore from. They exist if that address names
-	// an old generation, or a node's old name.
+	// successors holds newer backup generations of the same data that lie outside the address that the restore reads from. For
+	// example, that address may be the folder of an old generation, or of a node's old name.
 	successors []*Generation
-	// unfinishedCopy is the address of an unfinished generation that the node began after the newest generation of this history, or
-	// empty.
+	// unfinishedCopy is the address of a newer full copy that the node began but did not finish. It is empty if there is none.
 	unfinishedCopy string
 	// onlyModules holds the modules that the operator has selected. It is empty for all modules.
 	onlyModules []string
@@ -27,13 +26,13 @@ type History struct {
 	lastUploadAt time.Time
 }
 
-// NewestGeneration returns the generation that follows all others of the history.
+// NewestGeneration returns the most recent generation (a full copy plus later changes) of this history.
 func (h *History) NewestGeneration() *Generation { return h.Generations[0] }
 
-// Histories groups the generations into one History for each node's data, from which a restore can choose. The result is sorted by node.
-// If onlyModules is not empty, only the generations that have all those modules count.
+// Histories returns the backups from which a restore can choose: one History for each node's data, sorted by node. If onlyModules is
+// not empty, only the generations (full copies with their later changes) that have all those modules count.
 //
-// A history whose modules have all moved away is left out, with two exceptions:
+// A history whose modules have all moved to other nodes is left out, with two exceptions:
 //
 //   - No history has modules left.
 //   - The same node has an older history that still seems to have modules. That older history was abandoned.
@@ -84,18 +83,21 @@ func (c *Catalog) Histories(ctx context.Context, onlyModules []string) ([]*Histo
 	return live, ctx.Err()
 }
 
-// maxOverlap is how long a generation may still receive changes after its successor was published.
+// maxOverlap is how long a node may keep uploading changes to an old backup generation after the next generation has become
+// restorable.
 const maxOverlap = time.Minute
 
-// isSuperseded reports whether the newer generations in later replace g. They do in each of these cases:
+// isSuperseded reports whether newer backup generations replace the generation g. Any one of these conditions is enough:
 //
 //   - The same node has written one of the newer generations.
 //   - The newer generations together have all modules of g.
 //   - The operator has selected modules, so onlyModules is not empty.
 //
-// A newer generation is ignored if it belongs to a second copy of the data, as in a restore drill. That is assumed if g still received
-// changes long after the newer generation was published. If the newer generation has restored data, any change to g after that generation
-// began is enough.
+// A newer generation does not count if it backs up a second copy of the data, as in a restore drill. There are two signs of a second
+// copy:
+//
+//   - g still received changes long after the newer generation became restorable.
+//   - The newer generation holds restored data, and g received any change after that generation began.
 func isSuperseded(ctx context.Context, g *Generation, later []*Generation, onlyModules []string) bool {
 	if len(later) == 0 {
 		return false
@@ -109,8 +111,8 @@ func isSuperseded(ctx context.Context, g *Generation, later []*Generation, onlyM
 	return len(later) > 0 && (len(onlyModules) > 0 || slices.ContainsFunc(later, sameNode) || allModulesCoveredBy(g, later))
 }
 
-// lastUploadTime returns the time of the newest changes in g, or zero if that time cannot be read. It returns no error, because a damaged
-// or deleted old generation must not prevent the restore of a newer one.
+// lastUploadTime returns the time of the newest changes in a backup generation, or zero if that time cannot be read. Errors are
+// ignored, because a damaged or deleted old generation must not prevent the restore of a newer generation.
 func lastUploadTime(ctx context.Context, g *Generation) time.Time {
 	modules := g.RemainingModules()
 	x, err := g.listFiles(ctx, modules[:min(1, len(modules))])
@@ -130,15 +132,15 @@ func (h *History) allModulesMoved() bool {
 	return !slices.ContainsFunc(wanted, func(m string) bool { _, gone := left[m]; return !gone })
 }
 
-// withLaterGenerations returns the history's generations, plus the same node's later generations of that data, newest first. Later ones
-// exist if the restore's address names an old generation, or if a selected module has moved away.
+// withLaterGenerations returns this history's backup generations, plus any newer generations of the same node and data, newest first.
+// Newer generations exist if the restore reads from the address of an old generation, or if a selected module has moved away.
 func (h *History) withLaterGenerations() []*Generation {
 	later := slices.DeleteFunc(successorsByID(h.allGenerations)[h.NewestGeneration().ID], func(g *Generation) bool { return g.ID.Node() != h.NewestGeneration().ID.Node() })
 	slices.Reverse(later)
 	return append(later, h.Generations...)
 }
 
-// Departures returns the modules of the generation g that are on another node now. g must be in h.Generations.
+// Departures returns the modules that are backed up in g, but run on another node now. g must be in h.Generations.
 func (h *History) Departures(g *Generation) map[string]Departure {
 	left, generations, successors := map[string]Departure{}, h.withLaterGenerations(), successorsByID(h.allGenerations)
 	for _, module := range g.Modules() {
@@ -148,16 +150,18 @@ func (h *History) Departures(g *Generation) map[string]Departure {
 		} else if last.ID.Node() != h.NewestGeneration().ID.Node() { // this node took over only other modules from that node's generation
 			left[module] = Departure{To: last.ID.Node(), At: last.Began}
 		}
-		// Check the generations of the other nodes too. This node may have crashed before it recorded the move, or the module may have
+		// Check the backups of the other nodes too. This node may have crashed before it recorded the move, or the module may have
 		// moved again.
 		_, hasDeparture := left[module]
 		for _, other := range h.allGenerations {
 			tookOver := other.Stores[module] == last.Stores[module] && other.Began.After(last.Began) && slices.Contains(other.RemainingModules(), module) &&
 				other.ID.Node() != last.ID.Node() && other.ID.Node() != left[module].To && !slices.ContainsFunc(generations, other.sameAs)
-			// isCopy means that the other node has a copy of the store: this node recorded no move, and kept writing.
+			// isCopy is true if the other node only runs a copy of the module's database. The sign is that this node recorded no move,
+			// and kept uploading changes.
 			isCopy := !hasDeparture && last == generations[0] && h.lastUploadAt.After(other.Began.Add(maxOverlap))
 			passedOn := slices.ContainsFunc(successors[other.ID], func(successor *Generation) bool {
-				// A node records a module's move only in its newest generation, so check the later generations of the other node.
+				// The other node may have passed the module on. It would have recorded that move only in its newest backup generation
+				// at the time.
 				_, gone := successor.Departures[module]
 				return gone && successor.ID.Node() == other.ID.Node()
 			})

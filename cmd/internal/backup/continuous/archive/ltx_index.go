@@ -96,8 +96,8 @@ func (x *ltxIndex) listModule(ctx context.Context, module string) error {
 	return nil
 }
 
-// restorableFiles returns one file for each transaction that the module can be restored to, in ascending order. Each file ends with
-// that transaction.
+// restorableFiles returns the backup files that end at a transaction to which the module can be restored. There is one file for each
+// such transaction, in ascending order.
 func (x *ltxIndex) restorableFiles(module string) (ends []*ltx.FileInfo) {
 	var last ltx.TXID
 	for _, f := range x.files[module] {

@@ -19,18 +19,19 @@ type RestorePoint struct {
 	Instant    Instant
 	// IsNewest is true if the backup has no later state of this data.
 	IsNewest bool
-	// ContinuedIn identifies a newer generation of the same data that may be closer to the requested time, or is empty. That generation
-	// was not chosen because it is outside the address to restore from.
+	// ContinuedIn identifies a newer backup generation of the same data, which may be closer to the requested time. The restore did
+	// not choose that generation, because it lies outside the address that the restore reads from. The field is empty if there is
+	// none.
 	ContinuedIn ID
 	// Modules holds the modules to restore.
 	Modules []string
 	// Departures holds the backed-up modules that are on another node now. Such a module is restored only if the operator has selected
 	// it.
 	Departures map[string]Departure
-	// ArrivedLater holds the modules that moved to the node after the requested time.
+	// ArrivedLater holds the modules that moved to the node after the requested time, including modules that had left and came back.
 	//
-	// That includes a module that had left and came back. Such a module is restored only if the operator has selected it, or if the
-	// node had no other module.
+	// These modules are normally not restored. The exceptions are a module that the operator has selected, and a node that had no
+	// other module.
 	ArrivedLater []string
 	// SkippedFiles describes the damaged files that Fetch found, and replaced with other files.
 	SkippedFiles []string
@@ -47,7 +48,7 @@ func (e *TimeOutOfRangeError) Error() string {
 	return fmt.Sprintf("the backup has nothing for %s: it reaches from %s to %s", formatTime(e.Requested), formatTime(e.First), formatTime(e.Last))
 }
 
-// AllModulesMovedError means that there is nothing to restore, because all modules of the generation are on other nodes now. The fields
+// AllModulesMovedError means that there is nothing to restore, because all backed-up modules are on other nodes now. The fields
 // Modules and Instant of its RestorePoint are empty.
 type AllModulesMovedError struct{ *RestorePoint }
 
@@ -116,7 +117,7 @@ func (h *History) OutOfRangeError(ctx context.Context, requested time.Time) erro
 	return &TimeOutOfRangeError{Requested: requested, First: first, Last: last}
 }
 
-// newRestorePoint decides which modules are restored from the generation g, and lists their files.
+// newRestorePoint decides which modules to restore from one backup generation, and lists their files.
 func (h *History) newRestorePoint(ctx context.Context, g *Generation, notAfter time.Time) (point *RestorePoint, err error) {
 	point = &RestorePoint{Generation: g, history: h, notAfter: notAfter, Departures: h.Departures(g), Modules: slices.Compact(slices.Sorted(slices.Values(h.onlyModules)))}
 	if len(h.onlyModules) == 0 {
@@ -147,8 +148,8 @@ func (h *History) newRestorePoint(ctx context.Context, g *Generation, notAfter t
 	return point, err
 }
 
-// findInstant chooses the point in time to restore, and sets p.Instant and p.IsNewest. p.Instant stays zero if the generation begins
-// after the requested time.
+// findInstant chooses the point in time to restore, and sets p.Instant and p.IsNewest. p.Instant stays zero if the requested time is
+// before the full copy in p.Generation.
 func (p *RestorePoint) findInstant(ctx context.Context) error {
 	module, missingTXID, err := p.index.findMissingTXID(ctx)
 	if err != nil {
@@ -166,8 +167,8 @@ func (p *RestorePoint) findInstant(ctx context.Context) error {
 	return p.newDamagedError(ctx, fmt.Sprintf("module %s has no file with transaction %s", module, missingTXID))
 }
 
-// Predecessors returns the IDs of the generations that the next generation of the restored data will follow. These are the generations of
-// the restored history, and the same node's later generations of that data.
+// Predecessors returns the IDs of the backup generations that the next backup of the restored data will name as its predecessors.
+// These are the restored history's generations, and any newer generations of the same node and data.
 func (p *RestorePoint) Predecessors() (ids []ID) {
 	for _, g := range p.history.withLaterGenerations() {
 		ids = append(ids, g.ID)
@@ -175,16 +176,16 @@ func (p *RestorePoint) Predecessors() (ids []ID) {
 	return ids
 }
 
-// Moves returns the newest list of module moves in the node's generations. The list shows where the modules are now, regardless of the
-// time that is restored.
+// Moves returns the newest list of module moves in the node's backup. The list shows where the modules are now, regardless of the time
+// that is restored.
 func (p *RestorePoint) Moves() json.RawMessage { return p.history.withLaterGenerations()[0].Moves }
 
-// Topology returns the newest description of the cluster in the node's generations, as the JSON of a topology.Record.
+// Topology returns the newest description of the cluster in the node's backup, as the JSON of a topology.Record.
 func (p *RestorePoint) Topology() json.RawMessage {
 	return p.history.withLaterGenerations()[0].Topology
 }
 
-// StoreIDs returns the newest store ID of every module in the node's generations. A restore needs this for generations of release 0.3,
+// StoreIDs maps every module in the node's backup to the ID of its newest database. A restore needs this for backups of release 0.3,
 // which have no other list of the modules that are not restored.
 func (p *RestorePoint) StoreIDs() map[string]string {
 	stores := map[string]string{}
@@ -204,9 +205,9 @@ func (p *RestorePoint) BackupAddress(node, module string) string {
 	return ""
 }
 
-// UnfinishedCopyAddress returns the address of a newer generation whose full copy the node did not finish, or "".
+// UnfinishedCopyAddress returns the address of a newer full copy that the node began but did not finish, or "" if there is none.
 func (p *RestorePoint) UnfinishedCopyAddress() string { return p.history.unfinishedCopy }
 
-// Node returns the name of the node that wrote the newest generation of this data. Older generations may have another name, if the node
-// was renamed.
+// Node returns the name of the node that wrote the newest backup of this data. Older backups may carry another name, if the node was
+// renamed.
 func (p *RestorePoint) Node() string { return p.history.NewestGeneration().ID.Node() }

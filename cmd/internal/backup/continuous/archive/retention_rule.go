@@ -7,12 +7,12 @@ import (
 )
 
 // ExpiredGenerations returns the generations (full copies with their later changes) that precede g and may be deleted, oldest first.
-// Every moment since cutoff can still be restored without them. all is the result of [ListGenerations].
+// Every moment since the cutoff can still be restored without them. The argument all is the result of [ListGenerations].
 //
 // A generation has expired if both conditions hold:
 //
-//   - It has no changes after cutoff.
-//   - Newer generations that began before cutoff have all its modules, apart from modules that have moved away.
+//   - It has no changes after the cutoff.
+//   - Newer generations that began before the cutoff have all its modules, apart from modules that have moved away.
 func ExpiredGenerations(ctx context.Context, all []*Generation, g *Generation, cutoff time.Time) (expired []*Generation, err error) {
 	successors := successorsByID(all)
 	for _, old := range ancestors(all, g) {

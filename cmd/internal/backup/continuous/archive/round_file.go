@@ -29,7 +29,8 @@ func EncodeChanges(w io.Writer, changes storage.Changes, round Instant, writerID
 	return e.Close()
 }
 
-// WriteChangesFile uploads a module's file of one round. Transaction 1 is the full copy, and goes to Litestream's snapshot level.
+// WriteChangesFile uploads a file with one batch of a module's changed pages. The file of transaction 1 is the full copy, and goes to
+// Litestream's snapshot level.
 func WriteChangesFile(ctx context.Context, replica litestream.ReplicaClient, id ltx.TXID, file io.Reader) (*ltx.FileInfo, error) {
 	level := 0
 	if id == 1 {

@@ -24,10 +24,11 @@ type ModuleState struct {
 	Generation ID     `json:"generation,omitempty"`
 	// Follows lists the IDs of the earlier generations of this data.
 	Follows []ID `json:"follows,omitempty"`
-	// Unfinished lists the generations that a node has begun, but may not have published.
+	// Unfinished lists the backup generations that a node has begun, but that may never have become restorable.
 	Unfinished []ID `json:"unfinished,omitempty"`
-	// TXID, At and Closed are set by a clean stop, so that the next start can continue the generation. TXID and At identify the last
-	// uploaded transaction. Closed is a fingerprint of the closed database file (storage.Changes.Closed).
+	// The fields TXID, At and Closed are set by a clean stop, so that the next start can continue the backup without a new full copy.
+	// TXID and At identify the last uploaded transaction. Closed is a fingerprint of the closed database file
+	// (storage.Changes.Closed).
 	TXID   ltx.TXID  `json:"txid,omitempty"`
 	At     time.Time `json:"at,omitzero"`
 	Closed string    `json:"closed,omitempty"`
@@ -63,14 +64,14 @@ func WriteModuleState(dataDir, module string, state ModuleState) error {
 	return nil
 }
 
-// maxPredecessors limits how many earlier generations a generation links to. Links are followed transitively, so the list only has to
-// bridge generations that are missing.
+// maxPredecessors limits how many earlier generations (full copies with their later changes) a new generation lists as its
+// predecessors. A short list is enough, because each predecessor has its own list. The extra entries only bridge missing generations.
 const maxPredecessors = 100
 
-// Predecessors returns the IDs of the earlier generations that a new generation follows, according to the modules' MODULE.backup files.
-// The caller must leave out a state whose StoreID is not the module's current store.
+// Predecessors returns the IDs of the earlier backup generations of the modules' data, according to their MODULE.backup files. The
+// caller must leave out a state whose StoreID is not that of the module's current database.
 //
-// Generations that are listed as unfinished are included, because the node may have crashed just after it published one.
+// Generations that are listed as unfinished are included. The node may have crashed just after such a generation became restorable.
 func Predecessors(states ...ModuleState) (ids []ID) {
 	for _, state := range states {
 		ids = slices.Concat(ids, []ID{state.Generation}, state.Follows, state.Unfinished)

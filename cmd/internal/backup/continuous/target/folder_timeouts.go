@@ -24,8 +24,8 @@ var errStalled = fmt.Errorf("the folder has not responded for %s: check its disk
 type diskOperation struct {
 	abandoned *wake.InFlight
 	ctx       context.Context
-	// abandonedResult is set when a file system call timed out or was canceled, and later receives that call's result. err is the
-	// reason why the call was abandoned. The operation then makes no further calls.
+	// abandonedResult receives the late result of a file system call that timed out or was canceled. It is nil until a call is
+	// abandoned in this way, and err then holds the reason. After that, the operation makes no further calls.
 	abandonedResult chan error
 	err             error
 }

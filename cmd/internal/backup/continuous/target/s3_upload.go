@@ -142,8 +142,9 @@ func (u *upload) putInParts(ctx context.Context) error {
 	return err
 }
 
-// createIfAbsent calls send to create the file on the server, unless the file already exists. If skipCheck is true, createIfAbsent does
-// not first look for the file, and relies on the header If-None-Match. sent reports whether send succeeded.
+// createIfAbsent creates the file on the server by calling the function send, unless the file already exists. The result sent is true
+// if that call succeeded. If skipCheck is true, only the header If-None-Match protects an existing file, and no request checks for the
+// file first.
 func (u *upload) createIfAbsent(ctx context.Context, skipCheck bool, o minio.PutObjectOptions, send func(minio.PutObjectOptions) error) (sent bool, err error) {
 	if !skipCheck {
 		if err := u.compareWithStored(ctx); !errors.Is(err, fs.ErrNotExist) {

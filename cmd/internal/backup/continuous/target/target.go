@@ -38,7 +38,7 @@ type DirEntry struct {
 // backend stores files, either in a folder or in an S3 bucket. File names are clean, slash-separated paths relative to the backup's
 // root. The name "" is the root itself.
 type backend interface {
-	// list returns the entries of dir whose names are greater than after. Their order is unspecified.
+	// list returns the entries of dir whose names sort after the given name. Their order is unspecified.
 	list(ctx context.Context, dir, after string) ([]DirEntry, error)
 	read(ctx context.Context, name string, offset, size int64) (io.ReadCloser, error)
 	// create writes a new file. A nonzero time is stored as the file's timestamp, in the place where Litestream expects it.

@@ -60,7 +60,7 @@ type Writer struct {
 	lastTXID  ltx.TXID
 }
 
-// BeginGeneration publishes a generation with a full copy of the stores, and returns a Writer that adds rounds. A store can be in only
+// BeginGeneration writes a restorable full copy of the stores, and returns a Writer that adds later changes. A store can be in only
 // one Writer at a time, so call Close before you pass the store to another Writer.
 func BeginGeneration(t testing.TB, root *target.Target, node string, began time.Time, follows []archive.ID, stores ...*Store) *Writer {
 	t.Helper()
@@ -91,7 +91,7 @@ func (w *Writer) TransactionTime(id ltx.TXID) time.Time {
 	return w.Began.Add(time.Duration(id-1) * time.Second)
 }
 
-// WriteRounds uploads the given number of rounds. Each round adds one row to every store.
+// WriteRounds uploads the given number of rounds (batches of changed pages). Each round adds one row to every store.
 func (w *Writer) WriteRounds(count int) {
 	w.t.Helper()
 	for range count {
