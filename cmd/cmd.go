@@ -54,7 +54,7 @@ func (p Program) Main() int {
 	for _, c := range p.Commands {
 		prog.Commands = append(prog.Commands, c.toInternal())
 	}
-	return cli.Run(context.Background(), os.Args[1:], program.Environment{
+	return cli.Run(context.Background(), os.Args[1:], program.CommandEnvironment{
 		Program: prog, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(), OwnsProcess: true,
 	})
 }

@@ -32,7 +32,7 @@ type Invocation struct {
 	Stdin          io.Reader
 	Stdout, Stderr io.Writer
 
-	session program.Session
+	session program.CommandInvocation
 }
 
 // UsageError returns an error for a wrong argument or flag. If Run returns it, the program prints it, refers to the command's help and
@@ -53,7 +53,7 @@ func Client[S any](in *Invocation) (client S, err error) {
 func (c Command) toInternal() program.Command {
 	out := program.Command{Name: c.Name, Args: c.Args, Help: c.Help, Flags: c.Flags}
 	if c.Run != nil {
-		out.Run = func(ctx context.Context, s program.Session) error {
+		out.Run = func(ctx context.Context, s program.CommandInvocation) error {
 			return c.Run(ctx, &Invocation{Args: s.Args, Stdin: s.In, Stdout: s.Out, Stderr: s.Err, session: s})
 		}
 	}

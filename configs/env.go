@@ -18,7 +18,7 @@ import (
 //   - A variable that Kubernetes or Docker has generated for a service is ignored.
 func (ld *loader) applyEnv() (warnings []string) {
 	sch, s := ld.schema, ld.sources
-	links := findContainerVariables(s.Env)
+	links := newServiceLinkDetector(s.Env)
 	ld.addNamedGroupsFromEnv(links)
 	known := append([]string{configVariable}, s.KnownEnv...)
 	byEnv := map[string]*setting{}
@@ -30,7 +30,7 @@ func (ld *loader) applyEnv() (warnings []string) {
 			}
 		}
 	}
-	later := ld.laterReleaseVariables()
+	later := ld.laterReleaseEnvNames()
 	unprefixed := make([]string, len(known))
 	for i, name := range known {
 		unprefixed[i] = strings.TrimPrefix(name, envPrefix) // the shared prefix would make short names seem similar
@@ -38,7 +38,7 @@ func (ld *loader) applyEnv() (warnings []string) {
 	slices.Sort(unprefixed)
 	for _, kv := range slices.Sorted(slices.Values(s.Env)) {
 		name, value, ok := strings.Cut(kv, "=")
-		if !ok || !strings.HasPrefix(name, envPrefix) || links.isGenerated(kv) {
+		if !ok || !strings.HasPrefix(name, envPrefix) || links.isServiceLink(kv) {
 			continue
 		}
 		from := Origin{Layer: FromEnv, Name: name}
@@ -53,11 +53,11 @@ func (ld *loader) applyEnv() (warnings []string) {
 		if slices.Contains(known, name) || later[name] != "" && ld.skipIfFromLaterRelease(later[name], from) {
 			continue
 		}
-		if best := Nearest(strings.TrimPrefix(name, envPrefix), unprefixed); best != "" && !onlyResemblesFileVariable(name, envPrefix+best, known) {
+		if best := Nearest(strings.TrimPrefix(name, envPrefix), unprefixed); best != "" && !isMisleadingTypoSuggestion(name, envPrefix+best, known) {
 			ld.problems.add(&Error{Origin: from, Message: "unknown variable", Hint: didYouMean(envPrefix + best)})
 			continue
 		}
-		if links.mayBeGenerated(kv) {
+		if links.looksLikeServiceLink(kv) {
 			continue
 		}
 		switch n, hint := sch.namedSectionForVariable(name), ld.missingFeatureHint(name); {
@@ -76,10 +76,10 @@ func (ld *loader) applyEnv() (warnings []string) {
 
 // addNamedGroupsFromEnv adds to the schema the user-named groups of settings that occur in environment variables. For example,
 // HOLON_OUTLETS_SHOP_TOPICS adds the group outlets.shop. applyEnv can then find the group's settings.
-func (ld *loader) addNamedGroupsFromEnv(links containerVariables) {
+func (ld *loader) addNamedGroupsFromEnv(links serviceLinkDetector) {
 	for _, kv := range slices.Sorted(slices.Values(ld.sources.Env)) {
 		variable, _, _ := strings.Cut(kv, "=")
-		if n := ld.schema.namedSectionForVariable(variable); n != nil && !links.mayBeGenerated(kv) {
+		if n := ld.schema.namedSectionForVariable(variable); n != nil && !links.looksLikeServiceLink(kv) {
 			name, _ := n.groupNameInVariable(variable)
 			_ = n.ensureGroup(ld.schema, name, Origin{}) // on an error the variable stays unknown, and applyEnv rejects it
 		}
@@ -97,9 +97,9 @@ func (ld *loader) missingFeatureHint(variable string) string {
 	return ""
 }
 
-// onlyResemblesFileVariable reports whether an unknown variable would wrongly be taken for a typo of a secret's _FILE variable. For
+// isMisleadingTypoSuggestion reports whether an unknown variable would wrongly be taken for a typo of a secret's _FILE variable. For
 // example, HOLON_DATABASE_ROLE is only two edits from HOLON_DATABASE_FILE, but ROLE is a different word.
-func onlyResemblesFileVariable(name, nearest string, known []string) bool {
+func isMisleadingTypoSuggestion(name, nearest string, known []string) bool {
 	secret, forFile := strings.CutSuffix(nearest, fileSuffix)
 	return forFile && slices.Contains(known, secret) && strings.HasPrefix(name, secret+"_") && editDistance([]rune(name), []rune(nearest)) > 1
 }

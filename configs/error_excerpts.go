@@ -84,7 +84,7 @@ var anchorPattern = regexp.MustCompile(`(?:^|[\s\[{,])(&[^\s\[\]{},]+)(?:\s*$|\s
 func (p *excerptPrinter) lineWithoutSecrets(line int) (text string, masked bool) {
 	text = p.lines[line]
 	section := p.topLevelKeyAt(line)
-	end := p.secretKeyEnd(text, section)
+	end := p.offsetAfterSecretKey(text, section)
 	if m := anchorPattern.FindStringSubmatchIndex(text); m != nil && strings.TrimSpace(text[m[3]:]) != "" && (end == 0 || m[3] < end) {
 		text, masked = text[:m[3]]+" ", true
 	} else if end > 0 {
@@ -100,7 +100,7 @@ func (p *excerptPrinter) lineWithoutSecrets(line int) (text string, masked bool)
 		if !lacksKey && indentWidth(above) >= depth || !containsYAMLKey(above) {
 			continue
 		}
-		if p.secretKeyEnd(above, section) > 0 || (lacksKey || isBareValue) && anchorPattern.MatchString(above) {
+		if p.offsetAfterSecretKey(above, section) > 0 || (lacksKey || isBareValue) && anchorPattern.MatchString(above) {
 			return "", true
 		}
 		lacksKey, isBareValue, depth = false, false, min(depth, indentWidth(above))
@@ -133,8 +133,8 @@ func (p *excerptPrinter) topLevelKeyAt(line int) string {
 // maxKeySearchBytes limits how much of a line is searched for keys. It is more than an excerpt shows.
 const maxKeySearchBytes = 1 << 10
 
-// secretKeyEnd returns the offset after the colon of the first secret key in text, or 0 if there is none.
-func (p *excerptPrinter) secretKeyEnd(text, section string) int {
+// offsetAfterSecretKey returns the offset after the colon of the first secret key in text, or 0 if there is none.
+func (p *excerptPrinter) offsetAfterSecretKey(text, section string) int {
 	for _, m := range keyPattern.FindAllStringSubmatchIndex(text[:min(len(text), maxKeySearchBytes)], -1) {
 		if key := text[m[2]:m[3]]; p.schema.isSecret(key, section) || secretKeyPattern.MatchString(key) {
 			return m[1]

@@ -85,9 +85,9 @@ func (ld *loader) skipIfFromLaterRelease(key string, from Origin) bool {
 	return later
 }
 
-// laterReleaseVariables returns the environment variables of settings that only newer releases have. The map gives the setting's key
+// laterReleaseEnvNames returns the environment variables of settings that only newer releases have. The map gives the setting's key
 // for each variable.
-func (ld *loader) laterReleaseVariables() map[string]string {
+func (ld *loader) laterReleaseEnvNames() map[string]string {
 	out := map[string]string{}
 	for general := range ld.sources.Later {
 		for _, key := range ld.schema.expandKeyPlaceholders(general) {

@@ -84,7 +84,7 @@ func (n *userNamedSection) addGroup(sch *schema, name string) (*userNamedGroup, 
 		sch.children[g.key], g.kinds = append(sch.children[g.key], kind), append(g.kinds, s)
 	}
 	slices.Sort(sch.children[g.key])
-	sch.assignSecretFileVariables()
+	sch.addFileEnvNamesToSecrets()
 	return g, nil
 }
 
@@ -125,7 +125,7 @@ func (n *userNamedSection) groupNameInVariable(variable string) (string, bool) {
 // such as both outlets.shop.kafka and outlets.shop.webhook.
 func (n *userNamedSection) removeUnsetGroups(sch *schema) {
 	maps.DeleteFunc(n.groups, func(_ string, g *userNamedGroup) bool {
-		g.kinds = slices.DeleteFunc(g.kinds, func(kind Section) bool { return !sch.removeGroupUnlessSet(joinKey(g.key, kind.Key)) })
-		return !sch.removeGroupUnlessSet(g.key)
+		g.kinds = slices.DeleteFunc(g.kinds, func(kind Section) bool { return !sch.removeGroupIfUnconfigured(joinKey(g.key, kind.Key)) })
+		return !sch.removeGroupIfUnconfigured(g.key)
 	})
 }

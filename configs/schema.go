@@ -79,7 +79,7 @@ func newSchema(core *Config, sections []Section) (*schema, error) {
 	for _, names := range sch.children {
 		slices.Sort(names)
 	}
-	sch.assignSecretFileVariables()
+	sch.addFileEnvNamesToSecrets()
 	return sch, sch.checkUniqueEnvNames()
 }
 
@@ -175,9 +175,9 @@ func (s *schema) addSetting(field *setting) {
 	s.byKey[field.key] = field
 }
 
-// assignSecretFileVariables lets each secret be read from a file, by giving it a second environment variable with the suffix _FILE. It skips
+// addFileEnvNamesToSecrets lets each secret be read from a file, by giving it a second environment variable with the suffix _FILE. It skips
 // a secret if another setting already has that variable.
-func (s *schema) assignSecretFileVariables() {
+func (s *schema) addFileEnvNamesToSecrets() {
 	taken := map[string]bool{}
 	for _, field := range s.settings {
 		taken[field.env] = true
@@ -261,12 +261,12 @@ func (s *schema) originOf(key string) Origin {
 	return s.originOf(key[:end])
 }
 
-// removeGroupUnlessSet removes the settings under a parent key, such as outlets.shop.kafka, if the user has configured nothing there.
+// removeGroupIfUnconfigured removes the settings under a parent key, such as outlets.shop.kafka, if the user has configured nothing there.
 // It reports whether the settings remain.
 //
 // The parent key counts as configured if the file has it, or if a variable gives one of its settings a value. Empty variables do not
 // count, because templates often produce them.
-func (s *schema) removeGroupUnlessSet(group string) (groupRemains bool) {
+func (s *schema) removeGroupIfUnconfigured(group string) (groupRemains bool) {
 	inside := func(field *setting) bool { return strings.HasPrefix(field.key, group+".") }
 	for _, field := range s.settings {
 		if inside(field) && field.origin.Layer == FromEnv && !field.isEmpty() {

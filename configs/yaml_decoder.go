@@ -67,10 +67,10 @@ func (d *fileDecoder) decodeKeyValue(k ast.MapKeyNode, v ast.Node, group string,
 	case isTagAnchorOrAlias(k):
 		e.Message = "a key cannot have an anchor or a tag, or be an alias; write a plain key"
 	case seen[name].Line > 0:
-		e.Message = "key " + quoteUserInput(name) + inParentKeyText(group) + " is given twice, first at " + seen[name].position()
+		e.Message = "key " + quoteUserInput(name) + formatInParentKey(group) + " is given twice, first at " + seen[name].position()
 	case strings.Contains(name, ".") && (isSetting || d.schema.isGroup(key)):
 		dot := strings.LastIndexByte(name, '.')
-		e.Message = "unknown key " + quoteUserInput(name) + inParentKeyText(group)
+		e.Message = "unknown key " + quoteUserInput(name) + formatInParentKey(group)
 		e.Hint = "did you mean " + quoteUserInput(name[dot+1:]) + " in a group " + quoteUserInput(name[:dot]) + "?"
 	case isSetting:
 		seen[name] = at
@@ -85,7 +85,7 @@ func (d *fileDecoder) decodeKeyValue(k ast.MapKeyNode, v ast.Node, group string,
 		e.Message, e.Hint = "this program has no setting "+key, d.loader.sources.Absent[d.schema.keyWithPlaceholders(key)]
 		d.schema.secretNames = append(d.schema.secretNames, name) // any of its settings may be a secret, so mask them all
 	default:
-		e.Message = "unknown key " + quoteUserInput(name) + inParentKeyText(group)
+		e.Message = "unknown key " + quoteUserInput(name) + formatInParentKey(group)
 		e.Hint = suggestionHint(name, d.schema.children[group], "valid keys")
 		if inner, innerName, ok := strings.Cut(name, "_"); ok && slices.Contains(d.schema.children[joinKey(group, inner)], innerName) {
 			e.Hint = "did you mean " + quoteUserInput(innerName) + " in a group " + quoteUserInput(inner) + "?" // the user wrote the key like its flag or variable
@@ -103,8 +103,8 @@ func (d *fileDecoder) decodeKeyValue(k ast.MapKeyNode, v ast.Node, group string,
 	return e
 }
 
-// inParentKeyText returns text such as " in http", which names the parent key in an error message. For a top-level key it returns "".
-func inParentKeyText(group string) string {
+// formatInParentKey returns text such as " in http", which names the parent key in an error message. For a top-level key it returns "".
+func formatInParentKey(group string) string {
 	if group == "" {
 		return ""
 	}

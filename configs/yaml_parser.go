@@ -264,9 +264,9 @@ func (a *aliasResolver) resolveAlias(alias *ast.AliasNode) ast.Node {
 	a.nodeCount, a.repeatedCount = a.nodeCount+to.nodeCount, a.repeatedCount+to.nodeCount
 	switch text, single := scalarText(to.value); {
 	case !known:
-		a.fail(alias, "this alias has no anchor", "write &NAME before a value that ends above *NAME, or put a value that begins with * in quotes")
+		a.recordError(alias, "this alias has no anchor", "write &NAME before a value that ends above *NAME, or put a value that begins with * in quotes")
 	case a.repeatedCount > maxRepeatedNodes:
-		a.fail(alias, fmt.Sprintf("the aliases up to here repeat more than %d keys and values", maxRepeatedNodes), "share less, or use fewer aliases")
+		a.recordError(alias, fmt.Sprintf("the aliases up to here repeat more than %d keys and values", maxRepeatedNodes), "share less, or use fewer aliases")
 	case single: // a scalar's validity depends on the setting, so errors point to the alias
 		return &ast.StringNode{BaseNode: &ast.BaseNode{}, Token: alias.Start, Value: text}
 	default:
@@ -287,7 +287,7 @@ func (a *aliasResolver) resolveMapping(m *ast.MappingNode) {
 		case pair.Key.Type() != ast.MergeKeyType:
 			own = append(own, pair)
 		case merge != nil:
-			a.fail(pair.Key, "<< is given twice in this group", "write <<: [*ONE, *OTHER], where the first wins")
+			a.recordError(pair.Key, "<< is given twice in this group", "write <<: [*ONE, *OTHER], where the first wins")
 		default:
 			merge = pair
 		}
@@ -316,7 +316,7 @@ func (a *aliasResolver) mappingsToMerge(merge *ast.MappingValueNode) (all [][]*a
 	for _, group := range groups {
 		m, ok := group.(*ast.MappingNode)
 		if !ok {
-			a.fail(merge.Key, "<< must have a group of keys or a list of such groups, not "+describeYAMLNode(group), "write <<: *NAME or <<: [*ONE, *OTHER]")
+			a.recordError(merge.Key, "<< must have a group of keys or a list of such groups, not "+describeYAMLNode(group), "write <<: *NAME or <<: [*ONE, *OTHER]")
 			return nil
 		}
 		all = append(all, m.Values)
@@ -324,8 +324,8 @@ func (a *aliasResolver) mappingsToMerge(merge *ast.MappingValueNode) (all [][]*a
 	return all
 }
 
-// fail records an error, unless one is recorded already.
-func (a *aliasResolver) fail(at ast.Node, message, hint string) {
+// recordError records an error, unless one is recorded already.
+func (a *aliasResolver) recordError(at ast.Node, message, hint string) {
 	if a.err == nil {
 		a.err = &Error{Origin: a.file.tokenOrigin(at.GetToken(), 0), Message: message, Hint: hint}
 	}

@@ -38,7 +38,7 @@ func TestDeployExamplesAreGenerated(t *testing.T) {
 		require.NoError(t, os.WriteFile(name, source, 0o600))
 	}
 	var out strings.Builder
-	env := program.Environment{Program: program.Program{Name: "holon", Modules: all(), Brokers: brokers()}, Out: &out, Err: &out}
+	env := program.CommandEnvironment{Program: program.Program{Name: "holon", Modules: all(), Brokers: brokers()}, Out: &out, Err: &out}
 	require.Zero(t, cli.Run(t.Context(), []string{"new", "deploy", dir}, env), "%s", &out)
 	require.Equal(t, readTree(t, dir), readTree(t, filepath.Join(repository, dir)), "write them anew with: make generate")
 

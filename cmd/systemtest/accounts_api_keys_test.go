@@ -23,7 +23,7 @@ func createAPIKey(t *testing.T, dir string, args ...string) string {
 	t.Helper()
 	var out, beside lockedBuffer
 	args = append([]string{"apikey", "create", "--owner", "ada@example.com", "--config", "none", "--data-dir", dir}, args...)
-	require.Zero(t, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &beside}), "%s%s", &out, &beside)
+	require.Zero(t, cli.Run(t.Context(), args, program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &beside}), "%s%s", &out, &beside)
 	text := strings.TrimSuffix(out.String(), "\n")
 	id, _, ok := user.ParseAPIKey(text)
 	require.True(t, ok, "%q", text)

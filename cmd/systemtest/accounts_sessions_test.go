@@ -61,7 +61,7 @@ func TestOperatorEndsAccess(t *testing.T) {
 	ada.expect(201, "POST", "/sessions", `{"email":"ada@example.com","password":" battery staple"}`)
 	var out lockedBuffer
 	require.Equal(t, exit.OK, cli.Run(t.Context(), []string{"user", "set-password", "ada@example.com", "--config", "none", "--data-dir", dir},
-		program.Environment{Program: testedProgram, In: strings.NewReader("correct horse"), Out: &out, Err: &out}), "%s", &out)
+		program.CommandEnvironment{Program: testedProgram, In: strings.NewReader("correct horse"), Out: &out, Err: &out}), "%s", &out)
 	require.Contains(t, runCLIInDir(t, dir, exit.OK, "user", "sessions", "ada@example.com"), "has no sessions")
 
 	require.Contains(t, runCLIInDir(t, dir, exit.OK, "user", "roles", "ada@example.com"), ": none")

@@ -38,7 +38,7 @@ func TestRequestsCommand(t *testing.T) {
 		t.Helper()
 		var out lockedBuffer
 		args = append([]string{"requests"}, append(args, "--config", "none", "--data-dir", dir)...)
-		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	out := command(0, "--node", "n1", "--slow", "--route", "/orders")
@@ -115,7 +115,7 @@ func TestLogLevelCommand(t *testing.T) {
 		t.Helper()
 		var out lockedBuffer
 		args = append([]string{"log-level"}, append(args, "--config", "none", "--data-dir", dir)...)
-		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	require.Equal(t, "node n1 logs at warn\n", command(0))
@@ -141,7 +141,7 @@ func TestFrozenNodeIsReported(t *testing.T) {
 	defer func() { node.Signal(syscall.SIGCONT) }()
 	for _, command := range []string{"describe", "health"} {
 		var out lockedBuffer
-		require.Equal(t, exit.Failed, cli.Run(t.Context(), []string{command, "--config", "none", "--data-dir", dir}, program.Environment{Program: testedProgram, Out: &out, Err: &out}))
+		require.Equal(t, exit.Failed, cli.Run(t.Context(), []string{command, "--config", "none", "--data-dir", dir}, program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out}))
 		require.Contains(t, out.String(), "node n1 does not answer")
 		require.Contains(t, out.String(), "is still there")
 	}
@@ -161,7 +161,7 @@ func TestCompactCommand(t *testing.T) {
 		t.Helper()
 		var out lockedBuffer
 		args = append([]string{"compact", "--data-dir", dir, "--config", "none"}, args...)
-		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	require.Contains(t, try(exit.InUse), "stop node n1")

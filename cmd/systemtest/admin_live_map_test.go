@@ -23,7 +23,7 @@ import (
 func (p *process) liveMap() admin.LiveMap {
 	p.t.Helper()
 	var now admin.LiveMap
-	p.Get("/pulse", &now)
+	p.GetAdminJSON("/pulse", &now)
 	return now
 }
 
@@ -233,7 +233,7 @@ func TestLiveMapWithOldRelease(t *testing.T) {
 	require.Equal(t, "remote", findEdge(now, "n1/gateway", "old/user").Place)
 
 	var m admin.RouteCallReport
-	node.Get("/meter?route=POST+/users", &m)
+	node.GetAdminJSON("/meter?route=POST+/users", &m)
 	require.Len(t, m.Routes, 1)
 	require.Equal(t, []any{1, []string{"user"}}, []any{m.Routes[0].Calls.Max, m.Routes[0].UnreportedModules}, "it answers a measured call, without a report")
 }

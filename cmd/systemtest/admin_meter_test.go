@@ -41,7 +41,7 @@ func TestMeter(t *testing.T) {
 	path, dir := shapesBinary(t), t.TempDir()
 	first := startBinary(t, path, dir, "-m", "gateway,back")
 	var status admin.NodeStatus
-	first.Get("/status", &status)
+	first.GetAdminJSON("/status", &status)
 	asked := startBinary(t, path, dir, "-m", "front,deep", "--name", "n2", "--join", status.Addresses["gossip"])
 	second := startBinary(t, path, dir, "-m", "gateway", "--name", "n3", "--join", status.Addresses["gossip"])
 	require.Eventually(t, func() bool {

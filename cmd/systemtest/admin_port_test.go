@@ -95,7 +95,7 @@ func TestCommandsSelectTheirNode(t *testing.T) {
 		t.Helper()
 		var out, errs lockedBuffer
 		args = append(args, "--config", "none", "--data-dir", dir)
-		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &errs, Env: env}), "%v: %s%s", args, &out, &errs)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &errs, Env: env}), "%v: %s%s", args, &out, &errs)
 		return out.String() + errs.String()
 	}
 	require.Contains(t, command(1, nil, "log-level", "debug"), "several nodes run")

@@ -54,7 +54,7 @@ func TestExitCodes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			var out lockedBuffer
-			code := cli.Run(t.Context(), row.args, program.Environment{Program: testedProgram, Out: &out, Err: &out})
+			code := cli.Run(t.Context(), row.args, program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out})
 			require.Equal(t, row.code, code, out.String())
 			require.Contains(t, out.String(), row.says)
 		})

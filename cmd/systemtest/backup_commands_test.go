@@ -69,7 +69,7 @@ func TestRestoreCommand(t *testing.T) {
 	try := func(code int, args ...string) string {
 		t.Helper()
 		var out lockedBuffer
-		require.Equal(t, code, cli.Run(t.Context(), append(args, "--config", "none"), program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), append(args, "--config", "none"), program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	require.Contains(t, try(exit.Usage, "backup", "--data-dir", dir), "needs --to DIR")

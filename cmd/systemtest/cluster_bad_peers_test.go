@@ -241,7 +241,7 @@ func TestOtherLocalUsersAreRefused(t *testing.T) {
 		t.Skip("only root can run a program as another user")
 	}
 	node := start(t, t.TempDir())
-	host, port, err := net.SplitHostPort(node.NodeAddr())
+	host, port, err := net.SplitHostPort(node.RPCAddr())
 	require.NoError(t, err)
 	say := func(who uint32, script string) string {
 		c := exec.CommandContext(t.Context(), "bash", "-c", script, host, port)

@@ -68,7 +68,7 @@ func TestCallPermissionsInAllPlacements(t *testing.T) {
 	dir := t.TempDir()
 	node := start(t, dir)
 	for _, a := range callingPeers(t, dir) {
-		conn := a.connect(t, node.NodeAddr())
+		conn := a.connect(t, node.RPCAddr())
 		for _, c := range callers {
 			for _, m := range methods {
 				err := conn.Call(t.Context(), &wire.Request{Method: m.Name, Caller: string(c), Body: []byte{0xff}}, func([]byte) error { return nil })

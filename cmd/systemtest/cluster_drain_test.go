@@ -42,7 +42,7 @@ func TestDrain(t *testing.T) {
 	var watched lockedBuffer
 	watch := make(chan int, 1)
 	go func() {
-		watch <- cli.Run(ctx, []string{"members", "-w", "--node", "g", "--config", "none", "--data-dir", s.dir}, program.Environment{Program: testedProgram, Out: &watched, Err: &watched})
+		watch <- cli.Run(ctx, []string{"members", "-w", "--node", "g", "--config", "none", "--data-dir", s.dir}, program.CommandEnvironment{Program: testedProgram, Out: &watched, Err: &watched})
 	}()
 	require.Eventually(t, func() bool { return strings.Contains(watched.String(), "HOME OF") }, 10*time.Second, time.Millisecond)
 

@@ -31,7 +31,7 @@ func TestMistypedSecrets(t *testing.T) {
 	output := func(args ...string) string {
 		var out lockedBuffer
 		args = append(args, "--data-dir", t.TempDir())
-		cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out})
+		cli.Run(t.Context(), args, program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out})
 		require.NotContains(t, out.String(), secretMarker, args)
 		return out.String()
 	}
@@ -117,7 +117,7 @@ func TestValidateSeesTheToken(t *testing.T) {
 	var out lockedBuffer
 	env := []string{"HOLON_CLUSTER_SECRET=" + trust.NewSecret(), "HOLON_TOKEN=" + secretMarker}
 	code := cli.Run(t.Context(), []string{"config", "validate", "--config", "none", "--data-dir", t.TempDir()},
-		program.Environment{Program: testedProgram, Out: &out, Err: &out, Env: env})
+		program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out, Env: env})
 	require.Equal(t, exit.Config, code, out.String())
 	require.Contains(t, out.String(), "are both set")
 }

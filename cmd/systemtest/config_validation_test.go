@@ -29,7 +29,7 @@ func TestValidateRunsOnlyWhatModulesInvoke(t *testing.T) {
 		var out bytes.Buffer
 		p := program.Program{Name: "shop", Modules: []modules.Module{gatewayfx.Module(), {Name: "a", Offer: offer}}}
 		code := cli.Run(t.Context(), []string{"config", "validate", "--config", "none", "--data-dir", t.TempDir()},
-			program.Environment{Program: p, Out: &out, Err: &out})
+			program.CommandEnvironment{Program: p, Out: &out, Err: &out})
 		return code, out.String()
 	}
 	code, out := validate(modules.Run(func(*cluster.Cluster) (modules.Runner, error) { return nil, errors.New("no key on this machine") }))

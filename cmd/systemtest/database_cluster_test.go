@@ -148,9 +148,9 @@ func TestDrainedNodeStopsDelivering(t *testing.T) {
 		b.AwaitEventsDelivered()
 		ada.requireCounted(id)
 	}
-	a.Run("drain")
+	a.RunCommand("drain")
 	order()
-	a.Run("undrain")
-	b.Run("drain")
+	a.RunCommand("undrain")
+	b.RunCommand("drain")
 	order()
 }

@@ -27,7 +27,7 @@ func TestDatabaseCopy(t *testing.T) {
 		t.Helper()
 		var out lockedBuffer
 		args := append([]string{"db", "copy", "--from", from, "--to", to, "--config", "none"}, flags...)
-		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
+		require.Equal(t, code, cli.Run(t.Context(), args, program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 		return out.String()
 	}
 	node := start(t, dir)

@@ -73,7 +73,7 @@ func TestChaos(t *testing.T) {
 	require.NoError(t, json.Unmarshal([]byte(stdout.String()), &report), "%s", d)
 	require.Equal(t, []chaos.Finding{{Kind: "check", Text: "the check failed (exit status 3)"}}, report.Findings, "%s", d)
 	require.True(t, slices.ContainsFunc(report.Outages, func(o chaos.Outage) bool {
-		return o.Fault == "kill:order" && slices.ContainsFunc(o.Failed, func(f chaos.Failure) bool {
+		return o.Fault == "kill:order" && slices.ContainsFunc(o.Failed, func(f chaos.FailedRequestGroup) bool {
 			return f.Route == "POST /users" && f.Status == 503 && f.Call == "user.register"
 		})
 	}), "%s", stdout)

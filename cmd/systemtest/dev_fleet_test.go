@@ -31,7 +31,7 @@ import (
 )
 
 // startNodeFleet starts nodes of this test binary. The test may call end before its cleanup does.
-func startNodeFleet(t *testing.T, o nodefleet.Options, from nodefleet.Sources, apart ...string) (f *nodefleet.Fleet, end func() error) {
+func startNodeFleet(t *testing.T, o nodefleet.Options, from nodefleet.SettingsSources, apart ...string) (f *nodefleet.Fleet, end func() error) {
 	t.Helper()
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -61,7 +61,7 @@ func nodePID(t *testing.T, n *nodefleet.Node) int {
 func TestFleetFaults(t *testing.T) {
 	t.Parallel()
 	file := settingsFile(t, "database: not a database\nmodules: [nothing]\nuser:\n  guesses: 3\n")
-	f, end := startNodeFleet(t, nodefleet.Options{LinkFaults: true, Env: []string{"HOLON_BACKUP_EVERY=never"}}, nodefleet.Sources{File: file}, "user,order")
+	f, end := startNodeFleet(t, nodefleet.Options{LinkFaults: true, Env: []string{"HOLON_BACKUP_EVERY=never"}}, nodefleet.SettingsSources{File: file}, "user,order")
 	edge, other := f.Nodes[0], f.Nodes[1]
 	require.Equal(t, []string{"edge", "order-user"}, []string{edge.Name, other.Name})
 	sees := func(n *nodefleet.Node) bool {
@@ -129,7 +129,7 @@ func TestFleetOnADatabase(t *testing.T) {
 		return names
 	}
 	file := settingsFile(t, "database: "+strconv.Quote(address)+"\ndatabase_prefix: shop_\n")
-	_, end := startNodeFleet(t, nodefleet.Options{}, nodefleet.Sources{File: file, Use: []string{"database"}}, "none")
+	_, end := startNodeFleet(t, nodefleet.Options{}, nodefleet.SettingsSources{File: file, Use: []string{"database"}}, "none")
 	require.Regexp(t, `^chaos_\w{8}_order chaos_\w{8}_user shop_user$`, schemas())
 	require.NoError(t, end())
 	require.Equal(t, "shop_user", schemas())
@@ -176,23 +176,23 @@ user:
 `
 	for _, c := range []struct {
 		file string
-		from nodefleet.Sources
+		from nodefleet.SettingsSources
 		want string
 	}{
-		{production, nodefleet.Sources{}, "settings: backup, database, http, outlets, gateway.acme.hosts, user.mail.smtp ("},
-		{production, nodefleet.Sources{Use: []string{"database", "mail"}}, "settings: backup, http, outlets, gateway.acme.hosts ("},
-		{production, nodefleet.Sources{Use: []string{"outlets"}}, "shop.yaml:7:"}, // it has no URL
-		{production, nodefleet.Sources{Use: []string{"http"}}, "use one of backup, database"},
-		{`{"name": "a", "strict": true, "join": ["b.invalid"]}`, nodefleet.Sources{}, "settings: name, join ("},
-		{"\uFEFFname: a\r\ncluster: b\r\n", nodefleet.Sources{}, "settings: name, cluster ("},
-		{"n\x00a\x00m\x00e\x00:\x00 \x00a\x00", nodefleet.Sources{}, "save the file as UTF-8"},
-		{"name: a\nuser: {gueses: 1}", nodefleet.Sources{}, "shop.yaml:2:8"},
-		{"name: [", nodefleet.Sources{}, "not valid YAML"},
-		{"", nodefleet.Sources{Set: []string{"delivery.timeout=soon"}}, "delivery.timeout must be"},
-		{"", nodefleet.Sources{Set: []string{"delivery.timeot=1s"}}, "did you mean delivery.timeout?"},
-		{"", nodefleet.Sources{Set: []string{"join=b.invalid"}}, "--set join: chaos chooses"},
-		{"", nodefleet.Sources{Set: []string{"strict"}}, "key=value"},
-		{"", nodefleet.Sources{Defaults: map[string]string{"delivery.timeout": "soon"}, Set: []string{"delivery.timeout=1s", "user.guesses=-1"}}, "user.guesses must"},
+		{production, nodefleet.SettingsSources{}, "settings: backup, database, http, outlets, gateway.acme.hosts, user.mail.smtp ("},
+		{production, nodefleet.SettingsSources{Use: []string{"database", "mail"}}, "settings: backup, http, outlets, gateway.acme.hosts ("},
+		{production, nodefleet.SettingsSources{Use: []string{"outlets"}}, "shop.yaml:7:"}, // it has no URL
+		{production, nodefleet.SettingsSources{Use: []string{"http"}}, "use one of backup, database"},
+		{`{"name": "a", "strict": true, "join": ["b.invalid"]}`, nodefleet.SettingsSources{}, "settings: name, join ("},
+		{"\uFEFFname: a\r\ncluster: b\r\n", nodefleet.SettingsSources{}, "settings: name, cluster ("},
+		{"n\x00a\x00m\x00e\x00:\x00 \x00a\x00", nodefleet.SettingsSources{}, "save the file as UTF-8"},
+		{"name: a\nuser: {gueses: 1}", nodefleet.SettingsSources{}, "shop.yaml:2:8"},
+		{"name: [", nodefleet.SettingsSources{}, "not valid YAML"},
+		{"", nodefleet.SettingsSources{Set: []string{"delivery.timeout=soon"}}, "delivery.timeout must be"},
+		{"", nodefleet.SettingsSources{Set: []string{"delivery.timeot=1s"}}, "did you mean delivery.timeout?"},
+		{"", nodefleet.SettingsSources{Set: []string{"join=b.invalid"}}, "--set join: chaos chooses"},
+		{"", nodefleet.SettingsSources{Set: []string{"strict"}}, "key=value"},
+		{"", nodefleet.SettingsSources{Defaults: map[string]string{"delivery.timeout": "soon"}, Set: []string{"delivery.timeout=1s", "user.guesses=-1"}}, "user.guesses must"},
 	} {
 		c.from.File = settingsFile(t, c.file)
 		var got string
@@ -211,7 +211,7 @@ user:
 		s.Mail.SMTP = "mail.invalid:587"
 		return s
 	}
-	s, err := nodefleet.LoadSettings(p, nodefleet.Sources{})
+	s, err := nodefleet.LoadSettings(p, nodefleet.SettingsSources{})
 	require.NoError(t, err)
 	require.Equal(t, []string{"user.mail.smtp"}, s.OmittedKeys, "a default in the program's code")
 }

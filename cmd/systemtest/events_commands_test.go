@@ -260,7 +260,7 @@ func TestEventsTail(t *testing.T) {
 		code := make(chan int, 1)
 		args = append(args, "--config", "none", "--data-dir", o.dir)
 		go func() {
-			code <- cli.Run(ctx, append([]string{"events", "tail"}, args...), program.Environment{Program: testedProgram, Out: out, Err: out})
+			code <- cli.Run(ctx, append([]string{"events", "tail"}, args...), program.CommandEnvironment{Program: testedProgram, Out: out, Err: out})
 		}()
 		return out, func() int { cancel(); return <-code }
 	}

@@ -98,9 +98,9 @@ func TestStreamsOfAllReplicasGetEveryEvent(t *testing.T) {
 	}
 	requireAll(20, nodes...)
 
-	nodes[0].Run("restart", "live")
-	nodes[0].Run("restart", "order")
-	nodes[1].Run("drain")
+	nodes[0].RunCommand("restart", "live")
+	nodes[0].RunCommand("restart", "order")
+	nodes[1].RunCommand("drain")
 	requireAll(4, nodes...)
 
 	described := string(runBinary(t, path, "describe", "--config", "none", "--data-dir", t.TempDir()))

@@ -183,7 +183,7 @@ func TestOwnPortsCannotBeUpstreams(t *testing.T) {
 	file := writeConfig(t, dir, "gateway: {}")
 	node := start(t, dir, "--config", file, "--http-addr", nodetest.ReserveAddr(t), "--health-addr", "127.0.0.1:0")
 	var now admin.NodeStatus
-	node.Get("/status", &now)
+	node.GetAdminJSON("/status", &now)
 	require.Len(t, now.Addresses, 5)
 	ada := &apiClient{t: t, url: node.URL}
 	ada.register("ada@example.com")

@@ -85,7 +85,7 @@ func TestMain(m *testing.M) {
 // runAs returns a main function for a program.
 func runAs(p program.Program) func() {
 	return func() {
-		os.Exit(cli.Run(context.Background(), os.Args[1:], program.Environment{Program: p, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ()}))
+		os.Exit(cli.Run(context.Background(), os.Args[1:], program.CommandEnvironment{Program: p, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ()}))
 	}
 }
 

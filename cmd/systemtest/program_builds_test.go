@@ -39,7 +39,7 @@ func TestVersionOfTheBuild(t *testing.T) {
 	for version, want := range map[string]string{"": `\S+`, "2.0": `2\.0`} {
 		var out lockedBuffer
 		team := program.Program{Name: "shop", Version: version}
-		require.Equal(t, exit.OK, cli.Run(t.Context(), []string{"version"}, program.Environment{Program: team, Out: &out, Err: &out}))
+		require.Equal(t, exit.OK, cli.Run(t.Context(), []string{"version"}, program.CommandEnvironment{Program: team, Out: &out, Err: &out}))
 		require.Regexp(t, `^shop `+want+`  go.*  follows holon `+program.Release+`\n$`, out.String())
 	}
 }

@@ -147,7 +147,7 @@ func TestGlobals(t *testing.T) {
 		c := startCollector(t)
 		node := startBlog(t, []string{"OTEL_EXPORTER_OTLP_ENDPOINT=" + c.URL})
 		view(t, node)
-		node.Run("restart", "pages")
+		node.RunCommand("restart", "pages")
 		require.Contains(t, view(t, node), traceID)
 		metrics := string((&apiClient{t: t, url: "http://" + node.Admin}).expect(200, "GET", "/metrics", "").body)
 		require.Contains(t, metrics, "\nblog_views_total 1\n", "it is the counter of the second run")
@@ -192,7 +192,7 @@ func TestOwnCommands(t *testing.T) {
 	t.Parallel()
 	edge, path := startBlog(t, nil, "--modules", "gateway"), blogBinary(t)
 	var at admin.NodeStatus
-	edge.Get("/status", &at)
+	edge.GetAdminJSON("/status", &at)
 	startBinary(t, path, edge.Dir, "--name", "n2", "--modules", "voice", "--join", at.Addresses["gossip"])
 
 	dir, here := t.TempDir(), []string{"--data-dir", edge.Dir, "--node", "n1"}

@@ -154,6 +154,6 @@ func wrapperScript(t *testing.T, binary string) string {
 func (p *process) requireRelease(binary string) {
 	p.t.Helper()
 	var now admin.NodeStatus
-	p.Get("/status", &now)
+	p.GetAdminJSON("/status", &now)
 	require.Equal(p.t, strings.Fields(string(runBinary(p.t, binary, "version")))[1], now.Version)
 }

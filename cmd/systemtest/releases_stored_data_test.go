@@ -78,7 +78,7 @@ func TestKeptReleases(t *testing.T) {
 				target.AwaitEventsDelivered()
 				k.requireData(t, source)
 				require.NoFileExists(t, filepath.Join(source.Dir, "order.db"), "the record of the move overrules the source's flags")
-				source.Run("move", "order", "--to", source.Name)
+				source.RunCommand("move", "order", "--to", source.Name)
 				target.Stop()
 				(&apiClient{t: t, url: source.URL, token: k.Key}).expect(200, "GET", "/orders/"+k.Orders[len(k.Orders)-1]["id"].(string), "") // the key owner's order
 			})
@@ -245,7 +245,7 @@ func TestKeepRelease(t *testing.T) {
 
 	release("restore", "--from", saved, "--data-dir", filepath.Join(root, "source"), "--config", "none")
 	source, target := startMoveNodes(t, old, root)
-	source.Run("move", "order", "--to", target.Name)
+	source.RunCommand("move", "order", "--to", target.Name)
 	for _, n := range []*process{source, target} {
 		n.Kill()
 		// By the time that a test starts these nodes, their ports may belong to others.

@@ -124,7 +124,7 @@ func TestRestoreWithUnusedStore(t *testing.T) {
 	for _, from := range []string{folder, n.backupTo} {
 		require.NoError(t, os.RemoveAll(n.dir("a")))
 		printed := n.mustRun("a", "restore", "--from", from)
-		refused := n.program.Launch(t, n.dir("a"), n.flags["a"]...)
+		refused := n.program.StartWithoutWaiting(t, n.dir("a"), n.flags["a"]...)
 		require.Equal(t, exit.Corrupt, refused.Wait(), "%s", refused)
 		refused.AwaitOutput("--new-store order")
 		require.Contains(t, printed, "not in the backup: order.")

@@ -154,7 +154,7 @@ func checkFrozenNode(t *testing.T, module string, frozen time.Duration) {
 	<-time.After(time.Until(woken))
 	old.Signal(syscall.SIGCONT)
 	require.Equal(t, exit.InUse, old.Wait(), "%s", old)
-	old.AwaitOutput("node second at "+second.NodeAddr()+" now runs module "+module, "events that may be missing there are listed in "+s.dir)
+	old.AwaitOutput("node second at "+second.RPCAddr()+" now runs module "+module, "events that may be missing there are listed in "+s.dir)
 	old.RequireOutputLacks("panic")
 	load.awaitOrders(50)
 	load.requireExact(slices.DeleteFunc([]*process{s.order, s.user, second}, func(p *process) bool { return p == old })...)

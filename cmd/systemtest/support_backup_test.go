@@ -32,7 +32,7 @@ func runWithEnv(t testing.TB, env []string, args ...string) string {
 func (p *process) backupStatus() *admin.ContinuousBackup {
 	p.t.Helper()
 	var s admin.NodeStatus
-	p.Get("/status", &s)
+	p.GetAdminJSON("/status", &s)
 	return s.ContinuousBackup
 }
 

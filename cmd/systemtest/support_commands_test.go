@@ -29,7 +29,7 @@ func runCLIInDir(t *testing.T, dir string, code int, args ...string) string {
 	t.Helper()
 	var out lockedBuffer
 	args = append(args, "--config", "none", "--data-dir", dir)
-	require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s: %s", strings.Join(args, " "), &out)
+	require.Equal(t, code, cli.Run(t.Context(), args, program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out}), "%s: %s", strings.Join(args, " "), &out)
 	return out.String()
 }
 
@@ -44,7 +44,7 @@ func runProgramCLI(t testing.TB, p program.Program, code int, dir string, args .
 	t.Helper()
 	var out lockedBuffer
 	args = append(args, "--config", "none", "--data-dir", dir)
-	require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: p, Out: &out, Err: &out}), "%v: %s", args, &out)
+	require.Equal(t, code, cli.Run(t.Context(), args, program.CommandEnvironment{Program: p, Out: &out, Err: &out}), "%v: %s", args, &out)
 	return out.String()
 }
 
@@ -52,7 +52,7 @@ func runProgramCLI(t testing.TB, p program.Program, code int, dir string, args .
 func runCLIArgs(t *testing.T, code int, args ...string) string {
 	t.Helper()
 	var out lockedBuffer
-	require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%v: %s", args, &out)
+	require.Equal(t, code, cli.Run(t.Context(), args, program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out}), "%v: %s", args, &out)
 	return out.String()
 }
 

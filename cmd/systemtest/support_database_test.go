@@ -25,7 +25,7 @@ func initDatabase(t testing.TB, url string) {
 	t.Helper()
 	var out lockedBuffer
 	require.Equal(t, exit.OK, cli.Run(t.Context(), []string{"db", "init", url},
-		program.Environment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
+		program.CommandEnvironment{Program: testedProgram, Out: &out, Err: &out}), "%s", &out)
 }
 
 // directDatabase returns a new database with no pooler before it, whatever HOLON_TEST_POOLER says.

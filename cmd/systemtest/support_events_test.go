@@ -110,7 +110,7 @@ func (o *inProcessNode) start(t *testing.T, config string, args ...string) {
 	go func() {
 		code <- cli.Run(ctx, append([]string{"run", "--config", file, "--data-dir", o.dir, "--name", "n1",
 			"--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0", "--node-addr", "127.0.0.1:0", "--gossip-addr", "127.0.0.1:0"}, args...),
-			program.Environment{Program: o.program, Out: &output, Err: &output})
+			program.CommandEnvironment{Program: o.program, Out: &output, Err: &output})
 	}()
 	o.stop = sync.OnceValue(func() int { cancel(); return <-code })
 	t.Cleanup(func() {

@@ -24,7 +24,7 @@ func runStepping() {
 	p := testedProgram
 	p.Modules = append(standardModules(), reminder.WithCron("@every 1s"))
 	log := stepWriter{report: os.NewFile(3, "report"), resume: os.NewFile(4, "resume")}
-	os.Exit(cli.Run(context.Background(), os.Args[1:], program.Environment{Program: p, In: os.Stdin, Out: os.Stdout, Err: log, Env: os.Environ()})) //nolint:forbidigo // it is the main of a node
+	os.Exit(cli.Run(context.Background(), os.Args[1:], program.CommandEnvironment{Program: p, In: os.Stdin, Out: os.Stdout, Err: log, Env: os.Environ()})) //nolint:forbidigo // it is the main of a node
 }
 
 var loggedStep = regexp.MustCompile(` move .*\bstep=([a-z-]+)`)

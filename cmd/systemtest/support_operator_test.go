@@ -142,7 +142,7 @@ func (o *operator) launch(flags ...string) *process {
 		flags[i] = o.running()[0].GossipAddr()
 	}
 	installed := nodetest.Program{Path: filepath.Join(o.home, "bin", "holon"), Prepare: o.prepare}
-	return &process{installed.Launch(o.t, dir, append(flags, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")...), o.t}
+	return &process{installed.StartWithoutWaiting(o.t, dir, append(flags, "--http-addr", "127.0.0.1:0", "--admin-addr", "127.0.0.1:0")...), o.t}
 }
 
 // awaitNode waits until a node has started. If it has the gateway, the load is sent there.

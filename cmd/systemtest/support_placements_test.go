@@ -88,7 +88,7 @@ func countEvents(t *testing.T, nodes []*nodetest.Node) map[string]int {
 	counts, countedOn := make(map[string]int), make(map[string]*nodetest.Node)
 	for _, n := range nodes {
 		var page admin.EventPage
-		n.Get(fmt.Sprintf("/events?limit=%d", admin.MaxRows), &page)
+		n.GetAdminJSON(fmt.Sprintf("/events?limit=%d", admin.MaxRows), &page)
 		require.Empty(t, page.Next)
 		for _, row := range page.Items {
 			module, _, _ := strings.Cut(row.Topic, ".")

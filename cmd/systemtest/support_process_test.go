@@ -62,13 +62,13 @@ func launch(t testing.TB, dir string, args ...string) *process {
 // launchWith is launch with a change to the command before it runs.
 func launchWith(t testing.TB, dir string, change func(*exec.Cmd), args ...string) *process {
 	t.Helper()
-	return &process{nodetest.Program{Path: binary, Prepare: change}.Launch(t, dir, args...), t}
+	return &process{nodetest.Program{Path: binary, Prepare: change}.StartWithoutWaiting(t, dir, args...), t}
 }
 
 // spawn starts any command.
 func spawn(t testing.TB, cmd *exec.Cmd) *process {
 	t.Helper()
-	return &process{nodetest.Spawn(t, cmd), t}
+	return &process{nodetest.StartProcess(t, cmd), t}
 }
 
 // runBinary runs a command that must succeed, and returns its standard output.

@@ -142,7 +142,7 @@ func createScheduledWork(t *testing.T, client *apiClient, node *process) schedul
 	t.Helper()
 	client.remind("fired", time.Now())
 	client.remind("waiting", time.Now().AddDate(100, 0, 0))
-	node.Run("schedules", "run", reminder.Sweep)
+	node.RunCommand("schedules", "run", reminder.Sweep)
 	client.requireReminded("fired", reminder.Sweep)
 	require.Eventually(t, func() bool { return !node.readScheduledWork().Schedules.Items[0].Ended.IsZero() }, 10*time.Second, 10*time.Millisecond)
 	return node.readScheduledWork()
@@ -155,7 +155,7 @@ func (was scheduledWork) requirePreserved(t *testing.T, client *apiClient, node 
 	due = append(due, "fired", reminder.Sweep)
 	client.requireReminded(due...)
 	require.Equal(t, was, node.readScheduledWork())
-	node.Run("events", "due", reminder.IsDue.Name, "waiting", "--now")
-	node.Run("schedules", "run", reminder.Sweep)
+	node.RunCommand("events", "due", reminder.IsDue.Name, "waiting", "--now")
+	node.RunCommand("schedules", "run", reminder.Sweep)
 	client.requireReminded(append(due, "waiting", reminder.Sweep)...)
 }

@@ -177,7 +177,7 @@ func (n *sequenceNodes) start(node string, more ...string) {
 		flags = append(flags, "--start-alone") // or a restored node would wait for others
 	}
 	n.record("%s$ holon run %s", node, strings.Join(flags, " "))
-	n.running[node] = &process{n.program.Launch(n.t, n.dir(node), flags...), n.t}
+	n.running[node] = &process{n.program.StartWithoutWaiting(n.t, n.dir(node), flags...), n.t}
 	n.running[node].AwaitReady()
 }
 

@@ -34,7 +34,7 @@ var validCommandName = regexp.MustCompile(`^\w[\w:.-]*( \w[\w:.-]*)*$`)
 
 // addCustomCommands adds the commands that the program's author has defined in cmd.Program.Commands. A custom command replaces a
 // built-in command of the same name. So a program keeps working when a holon release adds a command.
-func addCustomCommands(root *cobra.Command, e program.Environment) error {
+func addCustomCommands(root *cobra.Command, e program.CommandEnvironment) error {
 	// Sorting puts a command before its subcommands.
 	commands := slices.SortedFunc(slices.Values(e.Program.Commands), func(a, b program.Command) int { return strings.Compare(a.Name, b.Name) })
 	for i, custom := range commands {
@@ -94,7 +94,7 @@ func addOrReplaceCommand(parent, c *cobra.Command) {
 
 // newCustomCommand builds the cobra command for a command that the program's author has defined. name is the last word of the command,
 // such as "reindex" for "article reindex".
-func newCustomCommand(e program.Environment, custom program.Command, name string) *cobra.Command {
+func newCustomCommand(e program.CommandEnvironment, custom program.Command, name string) *cobra.Command {
 	help := strings.TrimSpace(custom.Help)
 	short, _, _ := strings.Cut(help, "\n")
 	connector := newModuleClientConnector(e)
@@ -103,7 +103,7 @@ func newCustomCommand(e program.Environment, custom program.Command, name string
 		RunE: func(c *cobra.Command, args []string) error {
 			ctx, stop := cmdutil.CancelOnInterrupt(c.Context())
 			defer stop()
-			return addHintToCallError(custom.Run(ctx, program.Session{
+			return addHintToCallError(custom.Run(ctx, program.CommandInvocation{
 				Args: args, In: e.In, Out: escapeIfTerminal(e.Out), Err: escapeIfTerminal(e.Err),
 				Connect:    func(client any) error { return connector.connect(ctx, client) },
 				UsageError: func(message string) error { return exit.UsageError(c, message) },
@@ -155,7 +155,7 @@ func addHintToCallError(err error) error {
 
 // moduleClientConnector provides module clients to a custom command. The clients send their calls through the admin port of a running node.
 type moduleClientConnector struct {
-	env    program.Environment
+	env    program.CommandEnvironment
 	finder cmdutil.NodeFinder
 	// flagHolder is a command that never runs, and only holds the flags that select a node, such as --admin.
 	//
@@ -164,7 +164,7 @@ type moduleClientConnector struct {
 	flagHolder cobra.Command
 }
 
-func newModuleClientConnector(e program.Environment) *moduleClientConnector {
+func newModuleClientConnector(e program.CommandEnvironment) *moduleClientConnector {
 	c := &moduleClientConnector{env: e, finder: cmdutil.NodeFinder{AnyNode: true}}
 	c.finder.AddFlags(&c.flagHolder)
 	return c

@@ -17,14 +17,14 @@ import (
 
 func TestBuiltInCommandsAreListedForRenaming(t *testing.T) {
 	t.Parallel()
-	for _, c := range newRootCommand(program.Environment{Program: testProgram}).Commands() {
+	for _, c := range newRootCommand(program.CommandEnvironment{Program: testProgram}).Commands() {
 		require.Contains(t, terminal.BuiltInCommands, c.Name(), "add it to terminal.BuiltInCommands")
 	}
 }
 
 func TestInvalidCustomCommands(t *testing.T) {
 	t.Parallel()
-	run := func(context.Context, program.Session) error { return nil }
+	run := func(context.Context, program.CommandInvocation) error { return nil }
 	for says, custom := range map[string][]program.Command{
 		`"" cannot be the name`:          {{Run: run}},
 		`"ban [ID]" cannot be the name`:  {{Name: "ban [ID]", Run: run}},
@@ -32,7 +32,7 @@ func TestInvalidCustomCommands(t *testing.T) {
 		`the command "empty" has no Run`: {{Name: "empty"}},
 	} {
 		var out bytes.Buffer
-		require.Equal(t, exit.Failed, Run(t.Context(), []string{"version"}, program.Environment{Program: program.Program{Commands: custom}, Out: &out, Err: &out}))
+		require.Equal(t, exit.Failed, Run(t.Context(), []string{"version"}, program.CommandEnvironment{Program: program.Program{Commands: custom}, Out: &out, Err: &out}))
 		require.Contains(t, out.String(), says)
 	}
 }

@@ -24,7 +24,7 @@ import (
 func helpOf(t *testing.T, p program.Program, args ...string) string {
 	t.Helper()
 	var out bytes.Buffer
-	require.Equal(t, exit.OK, Run(t.Context(), append(args, "--help"), program.Environment{Program: p, Out: &out, Err: &out}), out.String())
+	require.Equal(t, exit.OK, Run(t.Context(), append(args, "--help"), program.CommandEnvironment{Program: p, Out: &out, Err: &out}), out.String())
 	return out.String()
 }
 
@@ -40,7 +40,7 @@ func teamProgram() program.Program {
 	p.Commands = []program.Command{{
 		Name: "article reindex", Args: "ID", Help: words + "\n" + words,
 		Flags: func(f *flag.FlagSet) { f.String("reason", "", words) },
-		Run:   func(context.Context, program.Session) error { return nil },
+		Run:   func(context.Context, program.CommandInvocation) error { return nil },
 	}}
 	return p
 }
@@ -51,7 +51,7 @@ func TestHelpOfEveryCommand(t *testing.T) {
 	holonCommand := regexp.MustCompile(`(^|[\s(])holon\s+(--|(` + strings.Join(terminal.BuiltInCommands, "|") + `)\b)`)
 	for _, p := range []program.Program{testProgram, teamProgram()} {
 		var out bytes.Buffer
-		e := program.Environment{Program: p, Out: &out, Err: &out}
+		e := program.CommandEnvironment{Program: p, Out: &out, Err: &out}
 		root := newRootCommand(e)
 		require.NoError(t, addCustomCommands(root, e))
 		for queue := []*cobra.Command{root}; len(queue) > 0; queue = append(queue[1:], queue[0].Commands()...) {
@@ -101,7 +101,7 @@ func TestHelpOrderLeavesCobraSortingOn(t *testing.T) {
 		"events": `(?s)\n  ls .*\n  show .*\n  drop `,
 	} {
 		var out strings.Builder
-		require.Zero(t, Run(t.Context(), []string{command}, program.Environment{Program: testProgram, Out: &out, Err: &out}))
+		require.Zero(t, Run(t.Context(), []string{command}, program.CommandEnvironment{Program: testProgram, Out: &out, Err: &out}))
 		require.Regexp(t, order, out.String())
 	}
 }

@@ -10,4 +10,4 @@ import (
 func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }
 
 // testProgram is the program that the tests run.
-var testProgram = programtest.Holon()
+var testProgram = programtest.BuiltInProgram()

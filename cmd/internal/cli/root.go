@@ -25,7 +25,7 @@ import (
 )
 
 // Run executes a command line and returns the exit code.
-func Run(ctx context.Context, args []string, e program.Environment) int {
+func Run(ctx context.Context, args []string, e program.CommandEnvironment) int {
 	if e.Program.Version == "" {
 		e.Program.Version = program.BuiltVersion()
 	}
@@ -48,7 +48,7 @@ func Run(ctx context.Context, args []string, e program.Environment) int {
 }
 
 // newRootCommand builds the tree of all built-in commands.
-func newRootCommand(e program.Environment) *cobra.Command {
+func newRootCommand(e program.CommandEnvironment) *cobra.Command {
 	root := &cobra.Command{
 		Use:   e.Program.Name,
 		Short: "run modules in one process, or split them over several nodes",

@@ -51,7 +51,7 @@ func newBanner(s *nodeSetup, p *components) startupBanner {
 
 // reportReady reports that the node is ready, and on which addresses. It always writes log entries, which programs can parse. If the
 // log format is text, it first prints the banner.
-func (b startupBanner) reportReady(e program.Environment, log *slog.Logger) {
+func (b startupBanner) reportReady(e program.CommandEnvironment, log *slog.Logger) {
 	s := b.settings
 	if telemetry.IsTextLog(e.Err, s.Config.Log) {
 		b.write(&terminal.SafeWriter{To: e.Err, Colours: true, Program: e.Program.Name}, telemetry.UseColour(e.Err, e.Env))

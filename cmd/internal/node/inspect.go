@@ -54,10 +54,10 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 	if _, err := settings.LoadRootCAs(s); err != nil {
 		return err
 	}
-	if err := settings.CheckBackup(ctx, s); err != nil {
+	if err := settings.ValidateBackupTarget(ctx, s); err != nil {
 		return err
 	}
-	if _, err := settings.DatabaseLookup(s); err != nil {
+	if _, err := settings.NewPostgresServerLookup(s); err != nil {
 		return err
 	}
 	found, err := InspectGateway(s)

@@ -201,7 +201,7 @@ func (m *clusterMembership) watchClusterChanges() {
 	changes, stop := m.network.cluster.Watch()
 	defer stop()
 	last := new(cluster.View)
-	guarded, runsUserModule := slices.Clone(m.settings.Config.GuardedModules), m.settings.Runs("user")
+	guarded, runsUserModule := slices.Clone(m.settings.Config.GuardedModules), m.settings.RunsModule("user")
 	for v := range changes {
 		m.logMemberChanges(last, v)
 		guarded = slices.DeleteFunc(guarded, func(module string) bool { return m.warnIfCanaryUsesSQLite(v, module) })

@@ -69,7 +69,7 @@ func newNetwork(
 	if err != nil {
 		return nil, fmt.Errorf("register metrics of the cluster: %w", err)
 	}
-	if net.peerAuth, err = creds.NewPeerAuth(s.Config.InsecureNetwork, s.Links); err != nil {
+	if net.peerAuth, err = creds.NewPeerAuth(s.Config.InsecureNetwork, s.NetworkFaults); err != nil {
 		return nil, err
 	}
 	net.mesh, err = mesh.New(mesh.Params{
@@ -93,7 +93,7 @@ func newNetwork(
 		p.Nearby = append(p.Nearby, restored.PeerAddrsFromBackups()...)
 	}
 	for _, m := range s.Placement().All {
-		if s.Runs(m.Name) {
+		if s.RunsModule(m.Name) {
 			p.Modules = append(p.Modules, describeModuleForGossip(m, self))
 		}
 	}

@@ -27,7 +27,7 @@ import (
 //
 // RunNode first prepares the process: the log, the garbage collector, inherited sockets, signals and the node's address. The start
 // itself is in start_stop.go.
-func RunNode(ctx context.Context, s *settings.Settings, env program.Environment) (err error) {
+func RunNode(ctx context.Context, s *settings.Settings, env program.CommandEnvironment) (err error) {
 	log, level, err := telemetry.NewLogger(env, s.Config.Log)
 	if err != nil {
 		return err
@@ -68,7 +68,7 @@ func RunNode(ctx context.Context, s *settings.Settings, env program.Environment)
 // processResources holds the resources that outlive a failed start of the node, such as the log and the signal channels.
 type processResources struct {
 	settings *settings.Settings
-	env      program.Environment
+	env      program.CommandEnvironment
 	log      *slog.Logger
 	audit    *telemetry.AuditLog
 	logLevel *telemetry.LogLevel

@@ -68,7 +68,7 @@ func (s *nodeSetup) closeAuditLog(context.Context) error { return s.process.audi
 func (s *nodeSetup) recoverMoves(ctx context.Context) (err error) {
 	config := s.settings
 	s.moveJournal = moves.Open(config.Config.Data.Dir, config.IdentityForModuleMoves(s.nodeDir.Name), config.Program.Version)
-	s.placement, err = s.moveJournal.Start(ctx, moves.StartParams{ProgramModules: config.Program.ModuleNames(), NewStores: config.NewStores, IsFirstStart: !settings.HasStartedBefore(s.nodeDir), Log: s.log})
+	s.placement, err = s.moveJournal.Start(ctx, moves.StartParams{ProgramModules: config.Program.ModuleNames(), NewStores: config.NewStores, IsFirstStart: !settings.NodeHasStartedBefore(s.nodeDir), Log: s.log})
 	if err != nil {
 		return datadir.ExplainDirError(err, config.Config.Data.Dir)
 	}
@@ -104,7 +104,7 @@ func (s *nodeSetup) closeSockets(context.Context) error { return s.sockets.Close
 // createIdentity sets s.identity, which gives modules the node's name, folders and database server. It first validates the backup and
 // database settings.
 func (s *nodeSetup) createIdentity(ctx context.Context) (err error) {
-	if err := settings.CheckBackup(ctx, s.settings); err != nil {
+	if err := settings.ValidateBackupTarget(ctx, s.settings); err != nil {
 		return err
 	}
 	if s.identity, err = newIdentity(s.settings, s.nodeDir); err == nil {
@@ -131,7 +131,7 @@ func newIdentity(s *settings.Settings, dir *datadir.NodeDir) (modules.Node, erro
 	if err != nil {
 		return modules.Node{}, err
 	}
-	server, err := settings.DatabaseLookup(s)
+	server, err := settings.NewPostgresServerLookup(s)
 	if err != nil {
 		return modules.Node{}, err
 	}

@@ -57,7 +57,7 @@ func (n *node) explainTakeover(ctx context.Context, fault error) error {
 // It affects only modules that came here through holon move. The -m flag does not list such a module, so the operator has no other way
 // to remove it. The method does nothing unless cause is an *exit.Error.
 func (s *nodeSetup) excludeMovedModules(cause error, modules []string) error {
-	modules = slices.DeleteFunc(slices.Clone(modules), s.process.settings.Runs)
+	modules = slices.DeleteFunc(slices.Clone(modules), s.process.settings.RunsModule)
 	exitErr, ok := errors.AsType[*exit.Error](cause)
 	if len(modules) == 0 || !ok {
 		return cause

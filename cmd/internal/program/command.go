@@ -11,11 +11,11 @@ import (
 type Command struct {
 	Name, Args, Help string
 	Flags            func(*flag.FlagSet)
-	Run              func(context.Context, Session) error
+	Run              func(context.Context, CommandInvocation) error
 }
 
-// Session holds the arguments, streams and helpers for one run of a Command.
-type Session struct {
+// CommandInvocation holds the arguments, streams and helpers for one run of a Command.
+type CommandInvocation struct {
 	Args     []string
 	In       io.Reader
 	Out, Err io.Writer

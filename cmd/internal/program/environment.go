@@ -7,9 +7,9 @@ import (
 	"strings"
 )
 
-// Environment holds everything that a command gets from its process. Commands use it instead of package os, so that tests can replace
+// CommandEnvironment holds everything that a command gets from its process. Commands use it instead of package os, so that tests can replace
 // it.
-type Environment struct {
+type CommandEnvironment struct {
 	Program  Program
 	In       io.Reader
 	Out, Err io.Writer
@@ -20,13 +20,13 @@ type Environment struct {
 	// OwnsProcess is true if the program may change process-wide state: the globals of slog, log and otel, and the default metrics. It
 	// is false in tests, which run several nodes in one process.
 	OwnsProcess bool
-	// Links injects network faults. It is nil unless the command "holon chaos" has started this node.
-	Links Links
+	// NetworkFaults injects network faults. It is nil unless the command "holon chaos" has started this node.
+	NetworkFaults NetworkFaultInjector
 }
 
-// Links simulates delays and partitions in a node's traffic with other nodes. The command "holon chaos" uses it to inject network
+// NetworkFaultInjector simulates delays and partitions in a node's traffic with other nodes. The command "holon chaos" uses it to inject network
 // faults. Package trust declares the same interface.
-type Links interface {
+type NetworkFaultInjector interface {
 	// Connect opens a connection to another node by calling dial, and applies the current faults to it.
 	Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error)
 	// Drops reports whether gossip packets from this address are to be dropped.

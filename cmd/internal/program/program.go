@@ -39,15 +39,15 @@ const ApartFlagHelp = "modules to run on a separate node, such as order or user,
 // Each value of the flag --apart lists the modules of one node. All other modules run on the first node, with the gateway. Without
 // values, each module gets its own node, except that the registry stays with the gateway. The value "none" puts all modules on one
 // node.
-func (p Program) AssignModulesToNodes(apartValues []string) (nodes [][]string, err error) {
+func (p Program) AssignModulesToNodes(apartFlagValues []string) (nodes [][]string, err error) {
 	remaining := p.ModuleNames()
 	switch {
-	case len(apartValues) == 0:
-		apartValues = slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return name == "gateway" || name == "registry" })
-	case slices.Equal(apartValues, []string{"none"}) && !p.HasModule("none"):
-		apartValues = nil
+	case len(apartFlagValues) == 0:
+		apartFlagValues = slices.DeleteFunc(p.ModuleNames(), func(name string) bool { return name == "gateway" || name == "registry" })
+	case slices.Equal(apartFlagValues, []string{"none"}) && !p.HasModule("none"):
+		apartFlagValues = nil
 	}
-	for _, flag := range apartValues {
+	for _, flag := range apartFlagValues {
 		var node []string
 		for name := range strings.SplitSeq(flag, ",") {
 			name = strings.TrimSpace(name)

@@ -33,9 +33,9 @@ func OpenBackupTarget(s *Settings, address string) (*target.Target, error) {
 	return t, nil
 }
 
-// CheckBackup validates the backup's destination, the setting backup.to, without using the network. It adds likely mistakes to
+// ValidateBackupTarget validates the backup's destination, the setting backup.to, without using the network. It adds likely mistakes to
 // s.Warnings.
-func CheckBackup(ctx context.Context, s *Settings) error {
+func ValidateBackupTarget(ctx context.Context, s *Settings) error {
 	t, err := OpenBackupTarget(s, "")
 	if t == nil {
 		return err

@@ -38,16 +38,16 @@ func (b *Brokers) configSections(p program.Program) (sections []configs.Section,
 	}
 	outlets := &configs.Named{
 		Help: "outlets send public topics to a broker or a webhook", Kinds: map[string]func() any{},
-		Common: func() any { return &outletSettings{Source: "holon", MaxBacklog: 1_000_000, modules: p.Modules} },
+		Common: func() any { return &brokerSendSettings{Source: "holon", MaxBacklog: 1_000_000, modules: p.Modules} },
 		Add: func(name string, common any, kind configs.Section) {
-			b.Outlets = append(b.Outlets, common.(*outletSettings).toBrokerOutlet(name, kind))
+			b.Outlets = append(b.Outlets, common.(*brokerSendSettings).toBrokerOutlet(name, kind))
 		},
 	}
 	inlets := &configs.Named{
 		Help: "inlets publish the messages of a broker or a webhook as events of a module", Kinds: map[string]func() any{},
-		Common: func() any { return &inletSettings{modules: p.Modules} },
+		Common: func() any { return &brokerReceiveSettings{modules: p.Modules} },
 		Add: func(name string, common any, kind configs.Section) {
-			in := common.(*inletSettings).toBrokerInlet(name, kind.Key)
+			in := common.(*brokerReceiveSettings).toBrokerInlet(name, kind.Key)
 			// The kind is either a Hook (a webhook) or a Source (a broker). No type can be both, because their Open methods differ.
 			in.Hook, _ = kind.Into.(broker.Hook)
 			in.Source, _ = kind.Into.(broker.Source)
@@ -86,9 +86,9 @@ func (b *Brokers) configSections(p program.Program) (sections []configs.Section,
 	return sections, absent, nil
 }
 
-// warnings returns a warning for each configured incoming webhook, if the program has no gateway to receive it. This is not an error,
+// missingGatewayWarnings returns a warning for each configured incoming webhook, if the program has no gateway to receive it. This is not an error,
 // because another program in the cluster may have the gateway.
-func (b *Brokers) warnings(p program.Program) (warnings []string) {
+func (b *Brokers) missingGatewayWarnings(p program.Program) (warnings []string) {
 	for _, in := range b.Inlets {
 		if in.Hook != nil && !p.HasModule("gateway") {
 			warnings = append(warnings, "inlet "+in.Name+" gets its messages through the gateway, and this program has none: add gatewayfx.Module()")
@@ -123,8 +123,8 @@ func validateBrokerKinds(p program.Program) error {
 	return errors.Join(errs...)
 }
 
-// CheckBrokers checks the secrets and certificates for the message brokers that this node's modules use. It does not use the network.
-func CheckBrokers(s *Settings) error {
+// ValidateBrokerCredentials checks the secrets and certificates for the message brokers that this node's modules use. It does not use the network.
+func ValidateBrokerCredentials(s *Settings) error {
 	if len(s.Outlets)+len(s.Inlets) == 0 {
 		return nil
 	}
@@ -137,7 +137,7 @@ func CheckBrokers(s *Settings) error {
 	}
 	var errs []error
 	for _, o := range s.Outlets {
-		if !slices.ContainsFunc(o.Topics, func(topic string) bool { return s.Runs(moduleOfTopic(topic)) }) {
+		if !slices.ContainsFunc(o.Topics, func(topic string) bool { return s.RunsModule(moduleOfTopic(topic)) }) {
 			continue
 		}
 		sender, err := o.Target.Open(env(o.Name))
@@ -148,7 +148,7 @@ func CheckBrokers(s *Settings) error {
 	}
 	for _, in := range s.Inlets {
 		switch {
-		case !s.Runs(in.Module):
+		case !s.RunsModule(in.Module):
 			continue
 		case in.Hook != nil:
 			_, err = in.Hook.Open(env(in.Name))

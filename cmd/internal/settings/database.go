@@ -16,9 +16,9 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// DatabaseLookup returns a function that gives the PostgreSQL server of a module, or nil for a module on SQLite. The function itself
+// NewPostgresServerLookup returns a function that gives the PostgreSQL server of a module, or nil for a module on SQLite. The function itself
 // is nil if no database is configured.
-func DatabaseLookup(s *Settings) (func(module string) *storage.Server, error) {
+func NewPostgresServerLookup(s *Settings) (func(module string) *storage.Server, error) {
 	if s.Config.Database == "" {
 		return nil, nil
 	}

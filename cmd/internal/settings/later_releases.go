@@ -27,29 +27,29 @@ const (
 // RecordKnownSettings stores the keys of this release's settings in the node's folder. After a rollback, an earlier release uses them
 // to distinguish a newer setting from a typo. Keys that other releases have recorded are kept, and the file remains when the node
 // stops.
-func RecordKnownSettings(f *datadir.NodeDir, dataDir string, known []string, release string) error {
-	n := knownSettingsRecord{Mark: formats.Mark{Format: knownSettingsFormat, Release: release}, Settings: laterReleaseSettings(dataDir, known)}
-	for _, name := range known {
+func RecordKnownSettings(dir *datadir.NodeDir, dataDir string, settingKeys []string, release string) error {
+	n := knownSettingsRecord{Mark: formats.Mark{Format: knownSettingsFormat, Release: release}, Settings: readLaterReleaseSettings(dataDir, settingKeys)}
+	for _, name := range settingKeys {
 		n.Settings[name] = release
 	}
 	raw, err := json.Marshal(n)
 	if err != nil {
 		return err
 	}
-	return f.WriteFile(KnownSettingsFile, raw)
+	return dir.WriteFile(KnownSettingsFile, raw)
 }
 
-// HasStartedBefore reports whether a node has started in this folder before. It checks for the file that RecordKnownSettings writes
+// NodeHasStartedBefore reports whether a node has started in this folder before. It checks for the file that RecordKnownSettings writes
 // during a start.
-func HasStartedBefore(f *datadir.NodeDir) bool {
-	_, err := os.Stat(filepath.Join(f.Path, KnownSettingsFile))
+func NodeHasStartedBefore(dir *datadir.NodeDir) bool {
+	_, err := os.Stat(filepath.Join(dir.Path, KnownSettingsFile))
 	return err == nil
 }
 
-// laterReleaseSettings returns the setting keys that other releases have recorded in dataDir, and that this release does not have. The
+// readLaterReleaseSettings returns the setting keys that other releases have recorded in dataDir, and that this release does not have. The
 // argument known lists this release's keys. The result maps each key to its release. Unreadable files are skipped, so their settings
 // are later rejected as unknown.
-func laterReleaseSettings(dataDir string, known []string) map[string]string {
+func readLaterReleaseSettings(dataDir string, knownKeys []string) map[string]string {
 	later := map[string]string{}
 	paths, _ := filepath.Glob(filepath.Join(dataDir, admin.NodesDir, "*", KnownSettingsFile)) // Glob fails only for a bad pattern
 	for _, path := range paths {
@@ -59,7 +59,7 @@ func laterReleaseSettings(dataDir string, known []string) map[string]string {
 			continue
 		}
 		for name, release := range n.Settings {
-			if _, has := slices.BinarySearch(known, name); !has {
+			if _, has := slices.BinarySearch(knownKeys, name); !has {
 				later[name] = release
 			}
 		}

@@ -38,7 +38,7 @@ func (s *Settings) ChooseNodeAddress(ctx context.Context) error {
 	for i, seed := range c.Join {
 		hosts[i], _, _ = net.SplitHostPort(cluster.SeedAddr(seed)) // configs has validated the seed
 	}
-	f := addressFinder{settings: s, machine: m, seeds: m.ResolveSeeds(ctx, hosts)}
+	f := nodeAddressChooser{settings: s, machine: m, seeds: m.ResolveSeeds(ctx, hosts)}
 	switch {
 	case needsChoice:
 		err = f.resolveListenSetting(ctx)
@@ -51,16 +51,16 @@ func (s *Settings) ChooseNodeAddress(ctx context.Context) error {
 	return f.checkReachableBySeeds()
 }
 
-// addressFinder chooses the address at which other nodes reach this node. It uses the settings, the machine's interfaces, and the
+// nodeAddressChooser chooses the address at which other nodes reach this node. It uses the settings, the machine's interfaces, and the
 // addresses of the seeds, which are the nodes in --join.
-type addressFinder struct {
+type nodeAddressChooser struct {
 	settings *Settings
 	machine  advertise.Machine
 	seeds    []advertise.Seed
 }
 
 // resolveListenSetting chooses an IP address if --listen is auto, a wildcard, an interface, a network or a host name.
-func (f *addressFinder) resolveListenSetting(ctx context.Context) (err error) {
+func (f *nodeAddressChooser) resolveListenSetting(ctx context.Context) (err error) {
 	s, listen := f.settings, f.settings.Config.Listen
 	wildcard, notIP := netip.ParseAddr(listen)
 	if notIP == nil {
@@ -79,13 +79,13 @@ func (f *addressFinder) resolveListenSetting(ctx context.Context) (err error) {
 // chooseAddressForRemoteSeeds picks a non-loopback address, so that the nodes in --join can reach this node from other machines. It
 // applies when --listen is not set, and chooses as "--listen auto" would. It never changes an address that the user has set. It does
 // nothing if insecure_network is set, because the node would expose an unauthenticated port.
-func (f *addressFinder) chooseAddressForRemoteSeeds(ctx context.Context) error {
+func (f *nodeAddressChooser) chooseAddressForRemoteSeeds(ctx context.Context) error {
 	s, m, seeds := f.settings, f.machine, f.seeds
 	hasRemoteSeed := slices.ContainsFunc(seeds, func(seed advertise.Seed) bool {
 		return len(seed.Addrs) == 0 && !strings.EqualFold(seed.Host, "localhost") ||
 			slices.ContainsFunc(seed.Addrs, func(ip netip.Addr) bool { return !ip.IsLoopback() && !ip.IsUnspecified() })
 	})
-	if !hasRemoteSeed || s.Config.InsecureNetwork || f.settingSetToLoopback() != "" {
+	if !hasRemoteSeed || s.Config.InsecureNetwork || f.findLoopbackSettingKey() != "" {
 		return nil
 	}
 	found, err := m.ChooseAddress(ctx, advertise.Auto, seeds)
@@ -110,7 +110,7 @@ func (f *addressFinder) chooseAddressForRemoteSeeds(ctx context.Context) error {
 // checkReachableBySeeds returns an error if no node in --join could connect back to this node. That is the case if this node
 // advertises a loopback address and they are all on other machines. A host name that does not resolve yet counts as local. If any host
 // is local, the node starts, and skips the remote hosts.
-func (f *addressFinder) checkReachableBySeeds() error {
+func (f *nodeAddressChooser) checkReachableBySeeds() error {
 	s, m, seeds := f.settings, f.machine, f.seeds
 	maybeHere := func(seed advertise.Seed) bool {
 		return len(seed.Addrs) == 0 || slices.ContainsFunc(seed.Addrs, m.HasAddr)
@@ -119,7 +119,7 @@ func (f *addressFinder) checkReachableBySeeds() error {
 		return nil
 	}
 	refusal := &exit.Error{Code: exit.Config, Text: fmt.Sprintf("seed %s is on another machine, which cannot reach this node on loopback", seeds[0].Host)}
-	if key := f.settingSetToLoopback(); key != "" {
+	if key := f.findLoopbackSettingKey(); key != "" {
 		refusal.Text += fmt.Sprintf(" (%s)", s.Origin(key))
 		refusal.Next = "use --listen auto instead"
 	} else {
@@ -136,9 +136,9 @@ func (s *Settings) advertisesLoopback() bool {
 	return terminal.IsLoopback(s.Config.Gossip.Addr) || terminal.IsLoopback(s.Config.Node.Addr)
 }
 
-// settingSetToLoopback returns the key of the first address setting that the user has set to loopback, or "" if there is none. It
+// findLoopbackSettingKey returns the key of the first address setting that the user has set to loopback, or "" if there is none. It
 // checks "gossip.addr", "node.addr" and "advertise".
-func (f *addressFinder) settingSetToLoopback() string {
+func (f *nodeAddressChooser) findLoopbackSettingKey() string {
 	s, c := f.settings, f.settings.Config
 	for _, set := range [][2]string{{"gossip.addr", c.Gossip.Addr}, {"node.addr", c.Node.Addr}, {"advertise", net.JoinHostPort(c.Advertise, "0")}} {
 		if s.Origin(set[0]).Layer != configs.FromDefault && terminal.IsLoopback(set[1]) {

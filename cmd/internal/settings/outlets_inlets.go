@@ -15,9 +15,9 @@ import (
 	"holon/transport/contract"
 )
 
-// outletSettings configures an outlet, which sends events to a message broker or webhook. These settings apply to every kind of
+// brokerSendSettings configures an outlet, which sends events to a message broker or webhook. These settings apply to every kind of
 // broker.
-type outletSettings struct {
+type brokerSendSettings struct {
 	Topics     []string `yaml:"topics" like:"topic,events" help:"public topics to send; a comma or YAML list; \"*\" means all, and order.* means all of the module order"`
 	Source     string   `yaml:"source" help:"prefix of each event's CloudEvents source, as a URI reference; the module's name is appended, as in holon/order"`
 	MaxBacklog int      `yaml:"max_backlog" help:"maximum number of undelivered events that each module keeps for this outlet; beyond it the oldest are dropped; 1000 or more"`
@@ -28,7 +28,7 @@ type outletSettings struct {
 const minBacklog = 1000
 
 // Validate checks the topics to send, the CloudEvents source and the backlog limit. configs.Load calls it.
-func (o *outletSettings) Validate() error {
+func (o *brokerSendSettings) Validate() error {
 	errs := []error{validateCloudEventsSource(o.Source)}
 	if slices.Contains(modules.Names(o.modules), "outlet") {
 		errs = append(errs, errors.New(`the program has a module named "outlet", and outlets are the subscribers outlet.NAME: rename the module`))
@@ -46,7 +46,7 @@ func (o *outletSettings) Validate() error {
 }
 
 // validateTopicPattern checks that a pattern such as "order.*" matches at least one topic that a module has declared public.
-func (o *outletSettings) validateTopicPattern(key, pattern string) error {
+func (o *brokerSendSettings) validateTopicPattern(key, pattern string) error {
 	module, ofModule := strings.CutSuffix(pattern, ".*")
 	switch {
 	case len(o.matchingTopics(pattern)) > 0:
@@ -54,7 +54,7 @@ func (o *outletSettings) validateTopicPattern(key, pattern string) error {
 	case !strings.Contains(pattern, "*"):
 		return publicTopics.validateTopic(o.modules, key, pattern)
 	case ofModule && slices.Contains(modules.Names(o.modules), module):
-		return configs.Invalid(key, "is %s, but that module has no public topic  (%s)", quoteUserInput(pattern), publicTopics.declareTopicHint("one", module))
+		return configs.Invalid(key, "is %s, but that module has no public topic  (%s)", quoteUserInput(pattern), publicTopics.howToDeclareTopic("one", module))
 	case pattern == "*" || ofModule && !strings.Contains(module, "*"):
 		return configs.Invalid(key, "is %s, which matches no topic  (%s)", quoteUserInput(pattern), publicTopics.validTopicsHint(o.modules))
 	}
@@ -62,7 +62,7 @@ func (o *outletSettings) validateTopicPattern(key, pattern string) error {
 }
 
 // matchingTopics returns the public topics that match a pattern: a topic's name, MODULE.* or *.
-func (o *outletSettings) matchingTopics(pattern string) []string {
+func (o *brokerSendSettings) matchingTopics(pattern string) []string {
 	return slices.DeleteFunc(publicTopics.topicNames(o.modules), func(topic string) bool {
 		return pattern != topic && pattern != "*" && pattern != moduleOfTopic(topic)+".*"
 	})
@@ -81,7 +81,7 @@ func validateCloudEventsSource(source string) error {
 }
 
 // toBrokerOutlet converts the validated settings to a broker.Outlet, which describes the events to send to one broker.
-func (o *outletSettings) toBrokerOutlet(name string, kind configs.Section) broker.Outlet {
+func (o *brokerSendSettings) toBrokerOutlet(name string, kind configs.Section) broker.Outlet {
 	var topics []string
 	for _, pattern := range o.Topics {
 		topics = append(topics, o.matchingTopics(pattern)...)
@@ -93,9 +93,9 @@ func (o *outletSettings) toBrokerOutlet(name string, kind configs.Section) broke
 	}
 }
 
-// inletSettings configures an inlet, which publishes the messages of a broker or webhook as events. These settings apply to every kind
+// brokerReceiveSettings configures an inlet, which publishes the messages of a broker or webhook as events. These settings apply to every kind
 // of broker.
-type inletSettings struct {
+type brokerReceiveSettings struct {
 	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic for messages whose type is not listed in types; empty parks those messages"`
 	Types []string `yaml:"types" help:"inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it"`
 
@@ -106,8 +106,8 @@ type inletSettings struct {
 // all messages of that type.
 const ignoreTopic = "ignore"
 
-// parseTypeToTopic splits TYPE=TOPIC at the last equals sign, because a type may contain one and a topic cannot.
-func parseTypeToTopic(item string) (eventType, topic string, ok bool) {
+// parseTypeTopicPair splits TYPE=TOPIC at the last equals sign, because a type may contain one and a topic cannot.
+func parseTypeTopicPair(item string) (eventType, topic string, ok bool) {
 	at := strings.LastIndexByte(item, '=')
 	if at < 0 {
 		return "", "", false
@@ -118,7 +118,7 @@ func parseTypeToTopic(item string) (eventType, topic string, ok bool) {
 
 // Validate checks the topics on which a broker's incoming messages are published. Each topic must be listed in the Inbound field of
 // its module, and must have a subscriber. All topics must belong to the same module. configs.Load calls Validate.
-func (in *inletSettings) Validate() error {
+func (in *brokerReceiveSettings) Validate() error {
 	var errs []error
 	var first string // the first valid topic decides the module
 	check := func(key, topic string) {
@@ -139,7 +139,7 @@ func (in *inletSettings) Validate() error {
 	}
 	seen := map[string]bool{}
 	for i, item := range in.Types {
-		eventType, topic, ok := parseTypeToTopic(item)
+		eventType, topic, ok := parseTypeTopicPair(item)
 		switch key := configs.Item("types", i); {
 		case !ok:
 			errs = append(errs, configs.Invalid(key, "must be TYPE=TOPIC or TYPE=%s, such as com.bank.refund=payment.refunded, not %s", ignoreTopic, quoteUserInput(item)))
@@ -158,7 +158,7 @@ func (in *inletSettings) Validate() error {
 	return errors.Join(errs...)
 }
 
-func (in *inletSettings) hasSubscriber(topic string) bool {
+func (in *brokerReceiveSettings) hasSubscriber(topic string) bool {
 	for _, m := range in.modules {
 		for _, s := range m.Subscribers {
 			if slices.ContainsFunc(s.Topics, func(t contract.AnyTopic) bool { return t.Info().Name == topic }) {
@@ -171,10 +171,10 @@ func (in *inletSettings) hasSubscriber(topic string) bool {
 
 // toBrokerInlet converts the validated settings to a broker.Inlet, which describes the messages to receive from one broker. The caller sets
 // the field Source or Hook.
-func (in *inletSettings) toBrokerInlet(name, kind string) broker.Inlet {
+func (in *brokerReceiveSettings) toBrokerInlet(name, kind string) broker.Inlet {
 	out := broker.Inlet{Name: name, Module: moduleOfTopic(in.Topic), Topic: in.Topic, Types: map[string]string{}, Kind: kind}
 	for _, item := range in.Types {
-		eventType, topic, _ := parseTypeToTopic(item)
+		eventType, topic, _ := parseTypeTopicPair(item)
 		if topic == ignoreTopic {
 			topic = ""
 		}
@@ -216,7 +216,7 @@ func (l topicCategory) validateTopic(all []modules.Module, key, topic string) er
 	case slices.Contains(names, topic):
 		return nil
 	case slices.Contains(declaredTopics.topicNames(all), topic):
-		return configs.Invalid(key, "names the topic %s, which is not %s  (%s)", topic, l.adjective, l.declareTopicHint("it", moduleOfTopic(topic)))
+		return configs.Invalid(key, "names the topic %s, which is not %s  (%s)", topic, l.adjective, l.howToDeclareTopic("it", moduleOfTopic(topic)))
 	}
 	if meant := configs.Nearest(topic, names); meant != "" {
 		return configs.Invalid(key, "names an unknown topic %s  (did you mean %q?)", quoteUserInput(topic), meant)
@@ -224,9 +224,9 @@ func (l topicCategory) validateTopic(all []modules.Module, key, topic string) er
 	return configs.Invalid(key, "names an unknown topic %s  (%s)", quoteUserInput(topic), l.validTopicsHint(all))
 }
 
-// declareTopicHint returns advice to declare a topic in a module, such as "add it to the field Public of module order's modules.Module".
-func (l topicCategory) declareTopicHint(what, module string) string {
-	return fmt.Sprintf("add %s to the field %s of module %s's modules.Module", what, l.field, module)
+// howToDeclareTopic returns advice to declare a topic in a module, such as "add it to the field Public of module order's modules.Module".
+func (l topicCategory) howToDeclareTopic(topicText, module string) string {
+	return fmt.Sprintf("add %s to the field %s of module %s's modules.Module", topicText, l.field, module)
 }
 
 // validTopicsHint returns the hint that lists the valid topics.

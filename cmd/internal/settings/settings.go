@@ -41,15 +41,15 @@ type Settings struct {
 	JoinToken string
 	// DevConsoleDir is a folder to serve the console's files from, during work on the console. Empty means the embedded files.
 	DevConsoleDir string
-	// Links injects network faults between nodes. It is nil unless the command "holon chaos" has started this node.
-	Links program.Links
+	// NetworkFaults injects network faults between nodes. It is nil unless the command "holon chaos" has started this node.
+	NetworkFaults program.NetworkFaultInjector
 	// ChosenAddress is the address that ChooseNodeAddress chose. It is zero if the settings specify the address.
 	ChosenAddress advertise.AddressChoice
 }
 
 // Load loads the settings from a command's flags, the environment and the file. If a setting is invalid, Load returns the error
 // together with the values that it could read, for display.
-func Load(c *cobra.Command, e program.Environment) (*Settings, error) {
+func Load(c *cobra.Command, e program.CommandEnvironment) (*Settings, error) {
 	flags, file := configs.Typed(c.Flags())
 	return LoadFrom(e.Program, configs.Sources{Flags: flags, Env: e.Env, KnownEnv: []string{AdminVariable, TokenVariable, TokenVariable + "_FILE"}, File: file})
 }
@@ -57,19 +57,19 @@ func Load(c *cobra.Command, e program.Environment) (*Settings, error) {
 // LoadFrom loads the settings from the given sources. After a rollback, it ignores settings that only the newer release has, so the
 // configuration needs no change. This works only if the newer release has run in the same data dir.
 func LoadFrom(p program.Program, s configs.Sources) (*Settings, error) {
-	out, err := loadWithoutRetry(p, s)
+	out, err := loadOnce(p, s)
 	if out == nil || err == nil {
 		return out, err
 	}
-	if s.Later = laterReleaseSettings(out.Config.Data.Dir, out.Known()); len(s.Later) == 0 {
+	if s.Later = readLaterReleaseSettings(out.Config.Data.Dir, out.Known()); len(s.Later) == 0 {
 		return out, err
 	}
-	return loadWithoutRetry(p, s)
+	return loadOnce(p, s)
 }
 
-// loadWithoutRetry makes one attempt to load the settings from the given sources. After a failure, LoadFrom may make a second attempt
+// loadOnce makes one attempt to load the settings from the given sources. After a failure, LoadFrom may make a second attempt
 // that ignores the settings of newer releases.
-func loadWithoutRetry(p program.Program, s configs.Sources) (*Settings, error) {
+func loadOnce(p program.Program, s configs.Sources) (*Settings, error) {
 	out := &Settings{Program: p, Sections: make(map[string]any), Sources: s}
 	sections, absent, err := out.configSections()
 	if err != nil {
@@ -81,7 +81,7 @@ func loadWithoutRetry(p program.Program, s configs.Sources) (*Settings, error) {
 		return nil, err
 	}
 	out.Loaded = loaded
-	out.Warnings = append(out.Warnings, out.warnings(p)...)
+	out.Warnings = append(out.Warnings, out.missingGatewayWarnings(p)...)
 	if g, ok := out.Sections["gateway"].(interface{ Warnings() []string }); ok {
 		out.Warnings = append(out.Warnings, g.Warnings()...)
 	}
@@ -119,13 +119,13 @@ func (s *Settings) configSections() ([]configs.Section, map[string]string, error
 func (s *Settings) ineffectiveCanaryWarnings() (all []string) {
 	for _, m := range s.Program.Modules {
 		calls := func(c modules.Module) bool {
-			return s.Runs(c.Name) && (c.Name == "gateway" || slices.Contains(c.Needs, m.Name) || slices.Contains(c.Uses, m.Name))
+			return s.RunsModule(c.Name) && (c.Name == "gateway" || slices.Contains(c.Needs, m.Name) || slices.Contains(c.Uses, m.Name))
 		}
 		switch {
 		case !slices.Contains(s.Config.GuardedModules, m.Name):
 		case m.Client == nil && m.HTTP == nil:
 			all = append(all, fmt.Sprintf("guarded_modules: the guard of %s has no effect, because no module calls it", m.Name))
-		case s.Runs(m.Name) && slices.ContainsFunc(s.Program.Modules, calls):
+		case s.RunsModule(m.Name) && slices.ContainsFunc(s.Program.Modules, calls):
 			all = append(all, fmt.Sprintf("guarded_modules: the guard of %[1]s has no effect on this node, because it runs %[1]s and calls it in "+
 				"process: run %[1]s and its callers on separate nodes", m.Name))
 		}
@@ -145,13 +145,13 @@ func DocumentedConfigFile(p program.Program) (string, error) {
 // JoinTokenFromEnv returns the join token from HOLON_TOKEN or HOLON_TOKEN_FILE, or "" if neither is set.
 func (s *Settings) JoinTokenFromEnv() (string, error) { return s.Sources.Secret(TokenVariable) }
 
-// HasFileSettings reports whether any setting comes from the configuration file.
-func (s *Settings) HasFileSettings() bool {
+// UsesConfigFileValues reports whether any setting comes from the configuration file.
+func (s *Settings) UsesConfigFileValues() bool {
 	return slices.ContainsFunc(s.Entries(), func(e configs.Entry) bool { return strings.HasPrefix(e.Source, "file ") })
 }
 
-// Runs reports whether this node is configured to run the module.
-func (s *Settings) Runs(module string) bool { return slices.Contains(s.Placed, module) }
+// RunsModule reports whether this node is configured to run the module.
+func (s *Settings) RunsModule(module string) bool { return slices.Contains(s.Placed, module) }
 
 // Placement returns the list of modules that this node runs, together with their settings.
 func (s *Settings) Placement() modules.Placement {
@@ -176,16 +176,16 @@ func (s *Settings) IdentityForModuleMoves(name string) moves.Node {
 func (s *Settings) WithAllModules() *Settings { return s.WithModules(s.Program.ModuleNames()) }
 
 // WithModules returns a copy of the settings for a node that runs the given modules.
-func (s *Settings) WithModules(placed []string) *Settings {
+func (s *Settings) WithModules(moduleNames []string) *Settings {
 	out := *s
-	out.Placed = placed
+	out.Placed = moduleNames
 	return &out
 }
 
 // ModulesFlagValue formats module names as a value for the flag --modules (-m). An empty list becomes "none".
-func ModulesFlagValue(placed []string) string {
-	if len(placed) == 0 {
+func ModulesFlagValue(moduleNames []string) string {
+	if len(moduleNames) == 0 {
 		return configs.None
 	}
-	return strings.Join(placed, ",")
+	return strings.Join(moduleNames, ",")
 }

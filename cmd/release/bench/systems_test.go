@@ -56,7 +56,7 @@ func (s *system) numberQuery(t testing.TB, query string) func() float64 {
 }
 
 func startHolon(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
-	s := startOnPostgres(t, pg, nodetest.Holon(t), t.TempDir(), cfg)
+	s := startOnPostgres(t, pg, nodetest.HolonProgram(t), t.TempDir(), cfg)
 	s.customers = addAccounts(t, cfg.users, moduleTables{s.db.DB, `"user".`}, moduleTables{s.db.DB, `"order".`})
 	execute(t, s.db.DB, `VACUUM ANALYZE "user".accounts, "order".customers`)
 	s.countEffects = s.numberQuery(t, `SELECT coalesce(sum(split_part(order_sums, ' ', 2)::bigint), 0) FROM "user".accounts WHERE order_sums <> ''`)
@@ -66,7 +66,7 @@ func startHolon(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
 
 func startHolonOnSQLite(t testing.TB, users int) *system {
 	dir := t.TempDir()
-	startNodes(t, nodetest.Holon(t), dir, 1)[0].Stop()
+	startNodes(t, nodetest.HolonProgram(t), dir, 1)[0].Stop()
 	open := func(file string) moduleTables {
 		db, err := sql.Open("sqlite", filepath.Join(dir, file))
 		require.NoError(t, err)
@@ -75,7 +75,7 @@ func startHolonOnSQLite(t testing.TB, users int) *system {
 		return moduleTables{db: db}
 	}
 	s := &system{name: "files", customers: addAccounts(t, users, open("user.db"), open("order.db"))}
-	s.nodes = startNodes(t, nodetest.Holon(t), dir, 1)
+	s.nodes = startNodes(t, nodetest.HolonProgram(t), dir, 1)
 	s.countEffects = func() float64 { return scrapeMetrics(t, s.nodes)[lagCountSeries] }
 	s.countPending = func() float64 { return scrapeMetrics(t, s.nodes)["holon_event_backlog"] }
 	return s
@@ -87,7 +87,7 @@ func startPeer(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
 	require.NoError(t, err)
 	s := &system{name: "peer", db: pg.newDatabase(t), customers: newCustomers(t, cfg.users, "peer", private)}
 	s.route = cfg.newRoute(t, s.db.address)
-	peer := nodetest.Spawn(t, nodetest.Build(t, "cmd/release/bench/peer").Command("-database", s.route.address, "-key", hex.EncodeToString(public)))
+	peer := nodetest.StartProcess(t, nodetest.Build(t, "cmd/release/bench/peer").Command("-database", s.route.address, "-key", hex.EncodeToString(public)))
 	peer.URL = "http://" + peer.AwaitOutputMatch(`listening on (\S+)\n`)[1]
 	s.nodes = []*nodetest.Node{peer}
 	insertCustomerRows(t, s.db.DB, "users (id, name, email)", "('%[1]s', 'Ada Lovelace', '%[1]s@example.com')", s.customers)

@@ -34,7 +34,7 @@ func TestOpenAPI(t *testing.T) {
 func currentOpenAPI(t *testing.T) []byte {
 	t.Helper()
 	dir := t.TempDir()
-	cmd := nodetest.Holon(t).Command("openapi")
+	cmd := nodetest.HolonProgram(t).Command("openapi")
 	cmd.Dir, cmd.Env = dir, []string{"HOME=" + dir}
 	out, err := cmd.Output()
 	require.NoError(t, err)

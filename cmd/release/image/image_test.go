@@ -32,7 +32,7 @@ func holonBinary(t testing.TB) string {
 	if runtime.GOOS != "linux" {
 		return nodetest.Build(t, "cmd/holon", "GOOS=linux").Path
 	}
-	return nodetest.Holon(t).Path
+	return nodetest.HolonProgram(t).Path
 }
 
 // smallBinary returns a binary that is quick to compress, for the tests that only read the archive.

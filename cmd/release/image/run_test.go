@@ -44,7 +44,7 @@ func TestImageRuns(t *testing.T) {
 		return cmd
 	}
 
-	node := nodetest.Spawn(t, chrootCommand(slices.Concat(config.Config.Entrypoint, config.Config.Cmd)...))
+	node := nodetest.StartProcess(t, chrootCommand(slices.Concat(config.Config.Entrypoint, config.Config.Cmd)...))
 	probe := config.Config.Healthcheck.Test[1:]
 	require.Eventually(t, func() bool { return chrootCommand(probe...).Run() == nil }, 30*time.Second, 100*time.Millisecond)
 	node.Stop()

@@ -18,7 +18,7 @@ import (
 	"holon/transport/contract"
 )
 
-func newAPIKeyCommand(e program.Environment) *cobra.Command {
+func newAPIKeyCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{
 		Use: "apikey", Short: "create, list and revoke API keys for programs",
 		Long: "apikey creates, lists and revokes API keys. A program that sends a key acts for the key's owner, within the key's scopes.\n\n" +
@@ -27,7 +27,7 @@ func newAPIKeyCommand(e program.Environment) *cobra.Command {
 	}, newAPIKeyCreateCommand(e), newAPIKeyListCommand(e), newAPIKeyRevokeCommand(e))
 }
 
-func newAPIKeyCreateCommand(e program.Environment) *cobra.Command {
+func newAPIKeyCreateCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var r user.CreateAPIKeyRequest
@@ -91,7 +91,7 @@ type APIKeyList struct {
 	Items []user.APIKey `json:"items"`
 }
 
-func newAPIKeyListCommand(e program.Environment) *cobra.Command {
+func newAPIKeyListCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var owner string
@@ -118,7 +118,7 @@ func newAPIKeyListCommand(e program.Environment) *cobra.Command {
 }
 
 // listAPIKeys returns the valid keys of an account, or of all accounts if owner is empty.
-func listAPIKeys(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, owner string) (APIKeyList, error) {
+func listAPIKeys(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, owner string) (APIKeyList, error) {
 	l := APIKeyList{Items: []user.APIKey{}}
 	for r, more := (user.ListAPIKeysRequest{Email: owner, Limit: contract.MaxPageLimit}), true; more; more = r.Cursor != "" {
 		var page user.APIKeyPage
@@ -146,7 +146,7 @@ func (l APIKeyList) print(w io.Writer, program string) error {
 	return t.Print(w)
 }
 
-func newAPIKeyRevokeCommand(e program.Environment) *cobra.Command {
+func newAPIKeyRevokeCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var all bool

@@ -8,7 +8,7 @@ import (
 )
 
 // Commands returns the commands under the heading "Accounts", in the order of the help.
-func Commands(e program.Environment) []*cobra.Command {
+func Commands(e program.CommandEnvironment) []*cobra.Command {
 	return []*cobra.Command{
 		cmdutil.RequireModules(e, cmdutil.WithVerbatimOutput(e, newUserCommand(e)), "user"),
 		cmdutil.RequireModules(e, cmdutil.WithVerbatimOutput(e, newAPIKeyCommand(e)), "user"),

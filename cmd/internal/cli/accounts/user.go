@@ -16,13 +16,13 @@ import (
 	"holon/transport/contract"
 )
 
-func newUserCommand(e program.Environment) *cobra.Command {
+func newUserCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "user", Short: "manage accounts, their sessions and roles, and the signing keys"},
 		newUserListCommand(e), newUserPromoteCommand(e), newUserDemoteCommand(e), newUserRolesCommand(e), newUserSetPasswordCommand(e), newUserSessionsCommand(e), newUserSignOutCommand(e), newUserRotateKeysCommand(e),
 		newUserSendResetCommand(e), newUserVerifyCommand(e), newUserMailCommand(e))
 }
 
-func newUserListCommand(e program.Environment) *cobra.Command {
+func newUserListCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var role string
@@ -55,7 +55,7 @@ func newUserListCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newUserRotateKeysCommand(e program.Environment) *cobra.Command {
+func newUserRotateKeysCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{
 		Use: "rotate-keys", Short: "sign new tokens with the next key; issued tokens stay valid",
@@ -79,7 +79,7 @@ func newUserRotateKeysCommand(e program.Environment) *cobra.Command {
 
 // newAccountCommand builds a subcommand whose only argument is an account's email address. The subcommand posts {"email": ADDRESS} to
 // the admin endpoint /user/NAME. On success it prints successFormat, filled in with the address and the account's ID.
-func newAccountCommand(e program.Environment, name, shortHelp, successFormat string) *cobra.Command {
+func newAccountCommand(e program.CommandEnvironment, name, shortHelp, successFormat string) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{
 		Use: name + " EMAIL", Short: shortHelp, Args: cmdutil.ArgsFromUsage,

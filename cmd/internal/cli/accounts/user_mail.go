@@ -13,15 +13,15 @@ import (
 	"holon/modules/user"
 )
 
-func newUserSendResetCommand(e program.Environment) *cobra.Command {
+func newUserSendResetCommand(e program.CommandEnvironment) *cobra.Command {
 	return newAccountCommand(e, "send-reset", "email a password reset link to the owner of an account", "a reset link for %s (%s) is queued\n")
 }
 
-func newUserVerifyCommand(e program.Environment) *cobra.Command {
+func newUserVerifyCommand(e program.CommandEnvironment) *cobra.Command {
 	return newAccountCommand(e, "verify", "mark an account's address as verified, which allows reset links to it", "%s (%s) is verified\n")
 }
 
-func newUserMailCommand(e program.Environment) *cobra.Command {
+func newUserMailCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	c := &cobra.Command{

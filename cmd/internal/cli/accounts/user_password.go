@@ -16,7 +16,7 @@ import (
 	"holon/modules/user"
 )
 
-func newUserSetPasswordCommand(e program.Environment) *cobra.Command {
+func newUserSetPasswordCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var file string
 	c := &cobra.Command{

@@ -13,17 +13,17 @@ import (
 	"holon/modules/user"
 )
 
-func newUserPromoteCommand(e program.Environment) *cobra.Command {
+func newUserPromoteCommand(e program.CommandEnvironment) *cobra.Command {
 	return newAccountCommand(e, "promote", "make an account an admin, from its next sign-in on",
 		"%s (%s) is an admin from the next sign-in on\n")
 }
 
-func newUserDemoteCommand(e program.Environment) *cobra.Command {
+func newUserDemoteCommand(e program.CommandEnvironment) *cobra.Command {
 	return newAccountCommand(e, "demote", "remove the admin role from an account, within 5 s on all nodes",
 		"%s (%s) is no longer an admin; this takes effect everywhere within 5 s\n")
 }
 
-func newUserRolesCommand(e program.Environment) *cobra.Command {
+func newUserRolesCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	var r user.AssignRolesRequest

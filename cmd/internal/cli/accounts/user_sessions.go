@@ -13,7 +13,7 @@ import (
 	"holon/modules/user"
 )
 
-func newUserSessionsCommand(e program.Environment) *cobra.Command {
+func newUserSessionsCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -43,7 +43,7 @@ func newUserSessionsCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newUserSignOutCommand(e program.Environment) *cobra.Command {
+func newUserSignOutCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var r user.SignOutRequest
 	c := &cobra.Command{

@@ -29,7 +29,7 @@ func ModuleStartAdvice(c *cobra.Command, l admin.MemberList, module, dataDir str
 
 // ModuleStartAdviser returns a function that suggests a command to start a given module. The function fetches the cluster's addresses from a
 // running node, if there is one.
-func (f *NodeFinder) ModuleStartAdviser(c *cobra.Command, e program.Environment) func(module string) string {
+func (f *NodeFinder) ModuleStartAdviser(c *cobra.Command, e program.CommandEnvironment) func(module string) string {
 	return func(module string) string {
 		var l admin.MemberList
 		all, err := f.FindAll(c, e, true)

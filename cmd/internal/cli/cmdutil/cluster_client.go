@@ -25,14 +25,14 @@ const getTimeout = 2 * time.Second
 // that Finder finds. It reaches any other node by using a found node as a proxy.
 type ClusterClient struct {
 	Cmd    *cobra.Command
-	Env    program.Environment
+	Env    program.CommandEnvironment
 	Finder *NodeFinder
 	// FoundNodes are the running nodes from the latest search. The client connects to them directly. The list is never empty.
 	FoundNodes []admin.Client
 }
 
 // NewClusterClient finds the running nodes, and returns a client that uses them.
-func NewClusterClient(c *cobra.Command, e program.Environment, finder *NodeFinder) (*ClusterClient, error) {
+func NewClusterClient(c *cobra.Command, e program.CommandEnvironment, finder *NodeFinder) (*ClusterClient, error) {
 	all, err := finder.FindAll(c, e, true)
 	return &ClusterClient{Cmd: c, Env: e, Finder: finder, FoundNodes: all.Nodes}, err
 }
@@ -96,7 +96,7 @@ type NodeResponse[T any] struct {
 //
 // The callback send makes the request for one node. A node that the finder cannot reach directly is reached through the first found
 // node, as a proxy. For that to work, the callback must begin its URL path with the given prefix.
-func SendToAllNodes[T any](c *cobra.Command, e program.Environment, finder *NodeFinder, send func(n admin.Client, prefix string, reply *T) error) ([]NodeResponse[T], error) {
+func SendToAllNodes[T any](c *cobra.Command, e program.CommandEnvironment, finder *NodeFinder, send func(n admin.Client, prefix string, reply *T) error) ([]NodeResponse[T], error) {
 	found, err := finder.FindAll(c, e, true)
 	if err != nil {
 		return nil, err

@@ -23,7 +23,7 @@ func CommandGroup(c *cobra.Command, subcommands ...*cobra.Command) *cobra.Comman
 }
 
 // RequireModules returns c. If the program lacks one of the modules, it hides c, and makes c and its subcommands fail with the reason.
-func RequireModules(e program.Environment, c *cobra.Command, modules ...string) *cobra.Command {
+func RequireModules(e program.CommandEnvironment, c *cobra.Command, modules ...string) *cobra.Command {
 	missing := slices.DeleteFunc(modules, e.Program.HasModule)
 	if len(missing) == 0 {
 		return c
@@ -95,7 +95,7 @@ func ArgCountValidator(usage string) cobra.PositionalArgs {
 //
 // By default, "holon" in the output is replaced with the program's name. That would corrupt user data such as payloads, names and
 // settings.
-func WithVerbatimOutput(e program.Environment, c *cobra.Command) *cobra.Command {
+func WithVerbatimOutput(e program.CommandEnvironment, c *cobra.Command) *cobra.Command {
 	c.SetOut(&terminal.SafeWriter{To: e.Out})
 	return c
 }

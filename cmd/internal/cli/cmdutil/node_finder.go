@@ -43,7 +43,7 @@ func (f *NodeFinder) AddFlags(c *cobra.Command, visibleFlags ...string) {
 // running nodes in the data dir.
 //
 // If several nodes qualify, a read-only command gets the first node, and any other command gets an error.
-func (f *NodeFinder) Find(c *cobra.Command, e program.Environment, readOnly bool) (admin.Client, error) {
+func (f *NodeFinder) Find(c *cobra.Command, e program.CommandEnvironment, readOnly bool) (admin.Client, error) {
 	all, err := f.FindAll(c, e, readOnly)
 	if err != nil {
 		return admin.Client{}, err
@@ -78,7 +78,7 @@ func (found FoundNodes) MultipleNodesError() error {
 
 // FindAll loads the settings, and returns the node that the user has named, or else all running nodes of the data dir. It returns an
 // error if no node runs.
-func (f *NodeFinder) FindAll(c *cobra.Command, e program.Environment, readOnly bool) (FoundNodes, error) {
+func (f *NodeFinder) FindAll(c *cobra.Command, e program.CommandEnvironment, readOnly bool) (FoundNodes, error) {
 	s, err := settings.Load(c, e)
 	if _, invalidConfig := errors.AsType[*configs.Error](err); invalidConfig && readOnly && s != nil {
 		// A running node may be healthy despite an invalid configuration, and finding the node needs only the data dir.
@@ -98,7 +98,7 @@ func (f *NodeFinder) FindAll(c *cobra.Command, e program.Environment, readOnly b
 
 // FindRunning returns the node that the user has named, or else all running nodes of the data dir. If no node is named and none runs, it
 // returns no nodes and no error.
-func (f *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDir string) ([]admin.Client, error) {
+func (f *NodeFinder) FindRunning(c *cobra.Command, e program.CommandEnvironment, dataDir string) ([]admin.Client, error) {
 	addr := f.AdminAddr
 	if addr == "" && f.NodeName == "" {
 		addr = program.Getenv(e.Env, settings.AdminVariable)
@@ -131,7 +131,7 @@ func (f *NodeFinder) FindRunning(c *cobra.Command, e program.Environment, dataDi
 }
 
 // Get finds a node, sends a GET request to its admin port, and decodes the response into reply. It returns the node.
-func (f *NodeFinder) Get(c *cobra.Command, e program.Environment, path string, reply any) (admin.Client, error) {
+func (f *NodeFinder) Get(c *cobra.Command, e program.CommandEnvironment, path string, reply any) (admin.Client, error) {
 	n, err := f.Find(c, e, true)
 	if err != nil {
 		return n, err
@@ -141,7 +141,7 @@ func (f *NodeFinder) Get(c *cobra.Command, e program.Environment, path string, r
 
 // Poll sends a GET request to *node, for commands that refresh their output. If the request fails, Poll replaces *node with another
 // running node of the data dir, and retries. It does not switch if the user chose the node with a flag.
-func (f *NodeFinder) Poll(c *cobra.Command, e program.Environment, node *admin.Client, path string, reply any) error {
+func (f *NodeFinder) Poll(c *cobra.Command, e program.CommandEnvironment, node *admin.Client, path string, reply any) error {
 	err := node.Get(c.Context(), path, reply)
 	if err != nil && f.NodeName == "" && f.AdminAddr == "" {
 		if other, findErr := f.Find(c, e, true); findErr == nil {
@@ -153,7 +153,7 @@ func (f *NodeFinder) Poll(c *cobra.Command, e program.Environment, node *admin.C
 }
 
 // Post finds a node, and sends a command to a path of its admin port.
-func (f *NodeFinder) Post(c *cobra.Command, e program.Environment, path string, request, reply any) error {
+func (f *NodeFinder) Post(c *cobra.Command, e program.CommandEnvironment, path string, request, reply any) error {
 	n, err := f.Find(c, e, f.AnyNode)
 	if err != nil {
 		return err

@@ -23,7 +23,7 @@ type ProgressPrinter struct {
 
 // NewProgressPrinter returns a printer that writes to the terminal. If the standard output is not a terminal, it writes to out instead, and
 // prints only every nth status line, where n is printEvery.
-func NewProgressPrinter(e program.Environment, out io.Writer, printEvery int) *ProgressPrinter {
+func NewProgressPrinter(e program.CommandEnvironment, out io.Writer, printEvery int) *ProgressPrinter {
 	if terminal.IsTerminal(e.Out) {
 		return &ProgressPrinter{out: &terminal.SafeWriter{To: e.Out, Colours: true, Program: e.Program.Name}, onTerminal: true}
 	}

@@ -34,7 +34,7 @@ type backupCommand struct {
 	output        terminal.OutputFormat
 }
 
-func newBackupCommand(e program.Environment) *cobra.Command {
+func newBackupCommand(e program.CommandEnvironment) *cobra.Command {
 	var b backupCommand
 	c := &cobra.Command{
 		Use: "backup --to DIR", Short: "copy a node's data into a new folder, or check a backup",
@@ -79,7 +79,7 @@ func newBackupCommand(e program.Environment) *cobra.Command {
 
 // backUpRunningNode requests a backup from a running node, which writes the files itself. Modules that use PostgreSQL are not
 // included, so it prints a pg_dump command for them.
-func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.Environment) error {
+func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.CommandEnvironment) error {
 	n, err := b.finder.Find(c, e, false)
 	if notFound, ok := errors.AsType[*exit.Error](err); ok && b.finder.AdminAddr == "" && strings.HasPrefix(notFound.Text, "no node ") {
 		return exit.Errorf(notFound.Next+"\n    To back up the files of a stopped node: holon backup --stopped --to "+terminal.ShellQuote(b.to), "%v", err)
@@ -114,7 +114,7 @@ func (b *backupCommand) backUpRunningNode(c *cobra.Command, e program.Environmen
 }
 
 // backUpStoppedNode backs up a node that is not running. The command itself copies the node's SQLite files.
-func (b *backupCommand) backUpStoppedNode(c *cobra.Command, e program.Environment) error {
+func (b *backupCommand) backUpStoppedNode(c *cobra.Command, e program.CommandEnvironment) error {
 	s, err := settings.Load(c, e)
 	if err != nil {
 		return err

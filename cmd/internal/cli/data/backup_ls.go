@@ -41,7 +41,7 @@ type backupListing struct {
 	Folder *backup.Manifest `json:"folder,omitempty"`
 }
 
-func newBackupListCommand(e program.Environment) *cobra.Command {
+func newBackupListCommand(e program.CommandEnvironment) *cobra.Command {
 	var b backupReader
 	var output terminal.OutputFormat
 	c := withBackupReader(e, &cobra.Command{

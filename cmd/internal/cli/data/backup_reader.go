@@ -54,7 +54,7 @@ type backupReader struct {
 
 // withBackupReader sets up the command c to read a backup through b. It adds --from and the data dir flags. When the command runs, it
 // loads the settings, calls the function run, and closes the reader.
-func withBackupReader(e program.Environment, c *cobra.Command, b *backupReader, run func() error) *cobra.Command {
+func withBackupReader(e program.CommandEnvironment, c *cobra.Command, b *backupReader, run func() error) *cobra.Command {
 	c.Args = cmdutil.ArgsFromUsage
 	c.RunE = func(c *cobra.Command, _ []string) (err error) {
 		if b.settings, err = settings.Load(c, e); err != nil {

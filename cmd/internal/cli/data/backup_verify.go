@@ -37,7 +37,7 @@ type verifyResult struct {
 	Continuous *restorePointJSON `json:"continuous,omitempty"`
 }
 
-func newBackupVerifyCommand(e program.Environment) *cobra.Command {
+func newBackupVerifyCommand(e program.CommandEnvironment) *cobra.Command {
 	var v verifyCommand
 	c := withBackupReader(e, &cobra.Command{
 		Use: "verify", Short: "check a backup by restoring it into a temporary folder",

@@ -8,7 +8,7 @@ import (
 )
 
 // Commands returns the commands under the heading "Events and data", in the order of the help.
-func Commands(e program.Environment) []*cobra.Command {
+func Commands(e program.CommandEnvironment) []*cobra.Command {
 	return []*cobra.Command{
 		cmdutil.WithVerbatimOutput(e, newEventsCommand(e)), newSchedulesCommand(e), newBackupCommand(e), newRestoreCommand(e), newCompactCommand(e), newDBCommand(e),
 	}

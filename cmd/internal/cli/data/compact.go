@@ -15,7 +15,7 @@ import (
 	"holon/modules/storage"
 )
 
-func newCompactCommand(e program.Environment) *cobra.Command {
+func newCompactCommand(e program.CommandEnvironment) *cobra.Command {
 	var only []string
 	var output terminal.OutputFormat
 	c := &cobra.Command{

@@ -16,11 +16,11 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-func newDBCommand(e program.Environment) *cobra.Command {
+func newDBCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "db", Short: "set up a PostgreSQL database, or copy the modules' data to or from it"}, newDBInitCommand(e), newDBCopyCommand(e))
 }
 
-func newDBInitCommand(e program.Environment) *cobra.Command {
+func newDBInitCommand(e program.CommandEnvironment) *cobra.Command {
 	var adminURL string
 	c := &cobra.Command{
 		Use: "init [URL]", Short: "create the PostgreSQL database, role and schemas for the modules",

@@ -42,7 +42,7 @@ type dbCopyCommand struct {
 	server   postgres.Config
 }
 
-func newDBCopyCommand(e program.Environment) *cobra.Command {
+func newDBCopyCommand(e program.CommandEnvironment) *cobra.Command {
 	var cp dbCopyCommand
 	c := &cobra.Command{
 		Use: "copy --from DIR --to URL", Short: "move the modules' data from SQLite to PostgreSQL, or back",

@@ -17,7 +17,7 @@ import (
 	"holon/transport/events"
 )
 
-func newEventsCommand(e program.Environment) *cobra.Command {
+func newEventsCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{
 		Use: "events", Short: "show events and their deliveries, and repair those that are stuck",
 		Long: "events shows the events that modules have published, and repairs their deliveries. Each subscriber of an event gets one " +
@@ -45,7 +45,7 @@ var eventFilters = map[string]struct {
 }
 
 // addFilterFlags adds the named filter flags to c, with shell completion. Their values are stored in s.
-func addFilterFlags(s *admin.Selection, c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, names ...string) {
+func addFilterFlags(s *admin.Selection, c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, names ...string) {
 	for _, name := range names {
 		c.Flags().Var(&filterFlag{value: s.Fields()[name], validate: eventFilters[name].check}, name, eventFilters[name].help)
 	}
@@ -113,7 +113,7 @@ const completionTimeout = 2 * time.Second
 
 // subscriberNames returns the sorted names of all event subscribers. If a node responds, the list includes subscribers that are
 // defined in its configuration, such as those that forward events to a broker.
-func subscriberNames(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder) []string {
+func subscriberNames(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder) []string {
 	var out []string
 	for _, m := range e.Program.Modules {
 		for _, s := range m.Subscribers {

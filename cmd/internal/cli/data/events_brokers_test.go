@@ -145,7 +145,7 @@ type operator struct {
 
 func (o operator) run(ctx context.Context, line string, out io.Writer) int {
 	env := []string{"HOLON_CONFIG=none", "HOLON_DATA_DIR=" + o.dir}
-	return cli.Run(ctx, strings.Fields(line), program.Environment{Program: o.program, Env: env, Out: out, Err: out})
+	return cli.Run(ctx, strings.Fields(line), program.CommandEnvironment{Program: o.program, Env: env, Out: out, Err: out})
 }
 
 // background runs a command until the test ends.

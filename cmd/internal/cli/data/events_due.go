@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newEventsDueCommand(e program.Environment) *cobra.Command {
+func newEventsDueCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var now, cancel bool

@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newEventsListCommand(e program.Environment) *cobra.Command {
+func newEventsListCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.EventsRequest
 	var output terminal.OutputFormat

@@ -18,7 +18,7 @@ import (
 	"holon/transport/contract"
 )
 
-func newEventsRetryCommand(e program.Environment) *cobra.Command {
+func newEventsRetryCommand(e program.CommandEnvironment) *cobra.Command {
 	return newRetryOrDropCommand(e, retryOrDropCommandSpec{
 		name:  "retry",
 		short: "retry failed deliveries now",
@@ -32,7 +32,7 @@ func newEventsRetryCommand(e program.Environment) *cobra.Command {
 	})
 }
 
-func newEventsDropCommand(e program.Environment) *cobra.Command {
+func newEventsDropCommand(e program.CommandEnvironment) *cobra.Command {
 	return newRetryOrDropCommand(e, retryOrDropCommandSpec{
 		name:  "drop",
 		short: "discard undelivered events for a subscriber",
@@ -57,7 +57,7 @@ type retryOrDropCommandSpec struct {
 
 // newRetryOrDropCommand builds `holon events retry` or `holon events drop`. Both select deliveries by event IDs, by filters or with
 // --all.
-func newRetryOrDropCommand(e program.Environment, v retryOrDropCommandSpec) *cobra.Command {
+func newRetryOrDropCommand(e program.CommandEnvironment, v retryOrDropCommandSpec) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.EventChangeRequest
 	var output terminal.OutputFormat
@@ -97,7 +97,7 @@ func (v retryOrDropCommandSpec) resultText(subscriber string, count int) string 
 	return terminal.Plural(count, "delivery is ", "deliveries are ") + v.doneText
 }
 
-func newEventsReplayCommand(e program.Environment) *cobra.Command {
+func newEventsReplayCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.EventChangeRequest
 	var output terminal.OutputFormat
@@ -153,7 +153,7 @@ type eventChangeSender struct {
 
 // send posts each request to the nodes that have matching events, and adds their replies to ch. After an error, ch holds the replies
 // received so far.
-func (ch *eventChangeSender) send(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, requests ...admin.EventChangeRequest) error {
+func (ch *eventChangeSender) send(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, requests ...admin.EventChangeRequest) error {
 	ctx := c.Context()
 	all, err := finder.FindAll(c, e, false)
 	if err != nil {

@@ -19,7 +19,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newEventsShowCommand(e program.Environment) *cobra.Command {
+func newEventsShowCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -61,7 +61,7 @@ func newEventsShowCommand(e program.Environment) *cobra.Command {
 
 // findNodeWithEvent returns a client for the node that stores the event with this ID. It fails if that node does not run in the local
 // data dir. If no node has the event, it returns n.
-func findNodeWithEvent(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n admin.Client, id string) (admin.Client, error) {
+func findNodeWithEvent(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, n admin.Client, id string) (admin.Client, error) {
 	l, err := listEvents(n, c, admin.EventsRequest{Selection: admin.Selection{ID: id}, Limit: 1}, false)
 	if err != nil || len(l.Items) == 0 || l.Items[0].Node == n.Name {
 		return n, nil //nolint:nilerr // the caller's request to n reports the error

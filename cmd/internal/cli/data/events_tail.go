@@ -22,7 +22,7 @@ import (
 // admin.RequestTimeout, or the client would give up first.
 const tailPollTimeout = admin.RequestTimeout - admin.RequestTimeout/4
 
-func newEventsTailCommand(e program.Environment) *cobra.Command {
+func newEventsTailCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var s admin.Selection
 	var output terminal.OutputFormat

@@ -17,10 +17,10 @@ import (
 func TestMain(m *testing.M) { clustertest.VerifyTestMain(m) }
 
 // testProgram is the program that the tests run.
-var testProgram = programtest.Holon()
+var testProgram = programtest.BuiltInProgram()
 
 // runCommand runs backup or restore as the program would, and returns the exit code.
-func runCommand(ctx context.Context, args []string, e program.Environment) int {
+func runCommand(ctx context.Context, args []string, e program.CommandEnvironment) int {
 	root := &cobra.Command{Use: e.Program.Name, SilenceErrors: true, SilenceUsage: true}
 	root.AddCommand(newBackupCommand(e), newRestoreCommand(e))
 	root.SetFlagErrorFunc(func(c *cobra.Command, err error) error { return exit.UsageError(c, err.Error()) })

@@ -39,7 +39,7 @@ type restoreCommand struct {
 	metadata        restoreMetadata
 }
 
-func newRestoreCommand(e program.Environment) *cobra.Command {
+func newRestoreCommand(e program.CommandEnvironment) *cobra.Command {
 	var r restoreCommand
 	c := withBackupReader(e, &cobra.Command{
 		Use: "restore --from ADDRESS", Short: "restore a backup into the data dir of a stopped node",
@@ -68,7 +68,7 @@ func newRestoreCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-func (r *restoreCommand) run(e program.Environment) error {
+func (r *restoreCommand) run(e program.CommandEnvironment) error {
 	b := &r.reader
 	if r.onlyFlagSet = len(b.only) > 0; !r.onlyFlagSet && b.isOneTimeBackup() {
 		b.only = modulesNotMovedSinceBackup(b.cmd, b.settings.Config.Data.Dir, b.from)
@@ -111,7 +111,7 @@ func (r *restoreCommand) reportDryRun(point *archive.RestorePoint, folder string
 }
 
 // restore copies the backup into the data dir, or finishes an interrupted restore. It then prints the effects.
-func (r *restoreCommand) restore(e program.Environment) error {
+func (r *restoreCommand) restore(e program.CommandEnvironment) error {
 	b := &r.reader
 	log, _, err := telemetry.NewLogger(e, configs.Log{Level: "warn", Format: b.settings.Config.Log.Format})
 	if err != nil {

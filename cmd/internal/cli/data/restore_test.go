@@ -46,7 +46,7 @@ func (r restorer) run(code int, line string) string {
 	r.t.Helper()
 	var out strings.Builder
 	args := append(strings.Fields(strings.TrimPrefix(line, "holon ")), "--config", "none", "--data-dir", r.dir)
-	require.Equal(r.t, code, runCommand(r.t.Context(), args, program.Environment{Program: testProgram, Out: &out, Err: &out, Env: r.env}), "%s\n%s", line, &out)
+	require.Equal(r.t, code, runCommand(r.t.Context(), args, program.CommandEnvironment{Program: testProgram, Out: &out, Err: &out, Env: r.env}), "%s\n%s", line, &out)
 	return out.String()
 }
 
@@ -278,7 +278,7 @@ func TestRestoreAdvisesOnAccess(t *testing.T) {
 	other := program.Program{Name: "shop", Modules: slices.DeleteFunc(slices.Clone(testProgram.Modules), func(m modules.Module) bool { return m.Name != "registry" })}
 	var out strings.Builder
 	args := append(strings.Fields(restore), "--dry-run", "--config", "none", "--data-dir", r.dir)
-	require.Equal(t, exit.OK, runCommand(t.Context(), args, program.Environment{Program: other, Out: &out, Err: &out}), "%s", &out)
+	require.Equal(t, exit.OK, runCommand(t.Context(), args, program.CommandEnvironment{Program: other, Out: &out, Err: &out}), "%s", &out)
 	require.NotContains(t, out.String(), "sign-out", "the program has no user module")
 }
 

@@ -11,12 +11,12 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-func newSchedulesCommand(e program.Environment) *cobra.Command {
+func newSchedulesCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "schedules", Short: "list the modules' scheduled work, or run it now"},
 		newSchedulesListCommand(e), newSchedulesRunCommand(e))
 }
 
-func newSchedulesListCommand(e program.Environment) *cobra.Command {
+func newSchedulesListCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -46,7 +46,7 @@ func newSchedulesListCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newSchedulesRunCommand(e program.Environment) *cobra.Command {
+func newSchedulesRunCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	c := &cobra.Command{
 		Use: "run SCHEDULE", Short: "run scheduled work now; its next run stays as planned", Args: cmdutil.ArgsFromUsage,

@@ -8,7 +8,7 @@ import (
 )
 
 // Commands returns the commands under the heading "See what runs", in the order of the help.
-func Commands(e program.Environment) []*cobra.Command {
+func Commands(e program.CommandEnvironment) []*cobra.Command {
 	return []*cobra.Command{
 		newDescribeCommand(e), newTopCommand(e), newConsoleCommand(e), newMembersCommand(e), newServicesCommand(e),
 		cmdutil.RequireModules(e, newRegistryCommand(e), "registry"),

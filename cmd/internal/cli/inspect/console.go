@@ -10,7 +10,7 @@ import (
 	"holon/cmd/internal/program"
 )
 
-func newConsoleCommand(e program.Environment) *cobra.Command {
+func newConsoleCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}} // Prefer a gateway, because it keeps the recent requests.
 	var readOnly bool
 	c := &cobra.Command{

@@ -87,7 +87,7 @@ type subscriberDescription struct {
 	Replayable bool     `json:"replayable"`
 }
 
-func newDescribeCommand(e program.Environment) *cobra.Command {
+func newDescribeCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var wholeCluster bool

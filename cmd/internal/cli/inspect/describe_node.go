@@ -20,7 +20,7 @@ import (
 
 // fetchNodeStatus returns the status of the node that the user has named, or else of any running node of the data dir. It returns nil
 // if no node runs.
-func fetchNodeStatus(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir string) (*admin.NodeStatus, error) {
+func fetchNodeStatus(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, dataDir string) (*admin.NodeStatus, error) {
 	nodes, err := finder.FindRunning(c, e, dataDir)
 	if err != nil || len(nodes) == 0 {
 		return nil, err
@@ -184,7 +184,7 @@ func formatLogLevel(l admin.LogLevelStatus) string {
 }
 
 // describeCluster prints the status of all nodes of the cluster, which one running node collects.
-func describeCluster(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, output terminal.OutputFormat) error {
+func describeCluster(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, output terminal.OutputFormat) error {
 	n, err := finder.Find(c, e, true)
 	if err != nil {
 		return err

@@ -39,7 +39,7 @@ type routeExplanation struct {
 	UnconfiguredRoutes string `json:"elsewhere,omitempty"`
 }
 
-func newExplainCommand(e program.Environment) *cobra.Command {
+func newExplainCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	var host string
@@ -122,7 +122,7 @@ func allRoutes(api *web.API) []web.RouteInfo {
 
 // fetchNodesServingModule returns the nodes that could serve a call to the module. It gets the list from a running gateway if there is one,
 // and otherwise from the first running node. It returns nil if no node runs.
-func fetchNodesServingModule(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateNodeList, error) {
+func fetchNodesServingModule(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, dataDir, module string) (*admin.CandidateNodeList, error) {
 	nodes, err := finder.FindRunning(c, e, dataDir)
 	if err != nil {
 		return nil, err

@@ -32,7 +32,7 @@ type proxyRoute struct {
 }
 
 // fetchRouteState updates r with the route's state on a running gateway. It does nothing if no node runs.
-func fetchRouteState(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, dataDir string, r *proxyRoute) error {
+func fetchRouteState(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, dataDir string, r *proxyRoute) error {
 	if nodes, err := finder.FindRunning(c, e, dataDir); err != nil || len(nodes) == 0 {
 		return err
 	}
@@ -52,7 +52,7 @@ func fetchRouteState(c *cobra.Command, e program.Environment, finder *cmdutil.No
 
 // matchGatewayRoute returns the route that a running gateway would choose for a request. responded is false if no gateway runs, or if
 // its release does not support this request.
-func matchGatewayRoute(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, method, host, path string) (route *gatewayfx.RouteState, responded bool) {
+func matchGatewayRoute(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, method, host, path string) (route *gatewayfx.RouteState, responded bool) {
 	var m admin.RouteMatch
 	_, err := finder.Get(c, e, "/routes/match?"+url.Values{"method": {method}, "host": {host}, "path": {path}}.Encode(), &m)
 	return m.Route, err == nil
@@ -60,7 +60,7 @@ func matchGatewayRoute(c *cobra.Command, e program.Environment, finder *cmdutil.
 
 // describeRoutesMissingFromConfig returns a sentence that lists the routes which a running gateway has but the local configuration lacks. It
 // returns "" if there are none, or if no gateway responds.
-func describeRoutesMissingFromConfig(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, configured []gatewayfx.RouteState) string {
+func describeRoutesMissingFromConfig(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, configured []gatewayfx.RouteState) string {
 	var l admin.RouteList
 	n, err := finder.Get(c, e, "/routes", &l)
 	if err != nil {

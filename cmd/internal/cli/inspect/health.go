@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newHealthCommand(e program.Environment) *cobra.Command {
+func newHealthCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	c := &cobra.Command{
 		Use: "health", Short: "check that a node is ready, for scripts: the exit code is 0 if it is", Args: cmdutil.ArgsFromUsage,

@@ -18,7 +18,7 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-func newMembersCommand(e program.Environment) *cobra.Command {
+func newMembersCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var watch bool
@@ -137,7 +137,7 @@ func writeMemberChange(m admin.MemberChange, w io.Writer, asJSON bool) error {
 
 // watchMembers prints each change of the member list until Ctrl-C. If the polled node stops, it switches to another node of the data
 // dir.
-func watchMembers(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n admin.Client, l admin.MemberList, asJSON bool) error {
+func watchMembers(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, n admin.Client, l admin.MemberList, asJSON bool) error {
 	ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt)
 	defer stop()
 	c.SetContext(ctx)

@@ -20,7 +20,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newMeterCommand(e program.Environment) *cobra.Command {
+func newMeterCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var apart []string

@@ -18,12 +18,12 @@ import (
 	"holon/modules/registry"
 )
 
-func newRegistryCommand(e program.Environment) *cobra.Command {
+func newRegistryCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "registry", Short: "list the instances in the service registry, including external services"},
 		newRegistryListCommand(e), newRegistryReleaseCommand(e))
 }
 
-func newRegistryListCommand(e program.Environment) *cobra.Command {
+func newRegistryListCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -58,7 +58,7 @@ func writeInstances(w io.Writer, services []registry.Listing) error {
 	return t.Print(w)
 }
 
-func newRegistryReleaseCommand(e program.Environment) *cobra.Command {
+func newRegistryReleaseCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{Modules: []string{"registry"}}
 	c := &cobra.Command{
 		Use: "release", Short: "remove overdue instances that the registry keeps because so many failed at once",

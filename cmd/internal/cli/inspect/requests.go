@@ -21,7 +21,7 @@ import (
 	"holon/transport/web"
 )
 
-func newRequestsCommand(e program.Environment) *cobra.Command {
+func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var failedOnly, slowOnly, refusedOnly bool

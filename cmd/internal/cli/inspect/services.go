@@ -37,7 +37,7 @@ type moduleInstance struct {
 	Place string `json:"place"`
 }
 
-func newServicesCommand(e program.Environment) *cobra.Command {
+func newServicesCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{

@@ -20,7 +20,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newTopCommand(e program.Environment) *cobra.Command {
+func newTopCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var once bool
@@ -75,7 +75,7 @@ func newTopCommand(e program.Environment) *cobra.Command {
 
 // pollClusterMap fetches the cluster's current nodes and traffic rates. If no node responds, it returns the previous result with an
 // error message. That result has no nodes or rates, so that old values are not mistaken for current ones.
-func pollClusterMap(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, n *admin.Client, last admin.LiveMap) (current admin.LiveMap) {
+func pollClusterMap(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, n *admin.Client, last admin.LiveMap) (current admin.LiveMap) {
 	if finder.Poll(c, e, n, "/pulse", &current) == nil {
 		return current
 	}

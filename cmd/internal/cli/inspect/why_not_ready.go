@@ -16,7 +16,7 @@ import (
 	"holon/modules/registry"
 )
 
-func newWhyNotReadyCommand(e program.Environment) *cobra.Command {
+func newWhyNotReadyCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{

@@ -62,7 +62,7 @@ func TestWhyNotReady(t *testing.T) {
 // The advice has real addresses, and names the node that has the module's data.
 func TestStartAdvice(t *testing.T) {
 	t.Parallel()
-	c := newWhyNotReadyCommand(program.Environment{Program: testProgram})
+	c := newWhyNotReadyCommand(program.CommandEnvironment{Program: testProgram})
 	require.Equal(t, "run it: why-not-ready run -m order", cmdutil.ModuleStartAdvice(c, admin.MemberList{}, "order", ""))
 	near := admin.MemberList{ServedBy: "n1", Nodes: []admin.Member{testMember("n1", "ready", "user")}}
 	require.Equal(t, "run it: why-not-ready run -m order --join 127.0.0.1:7946", cmdutil.ModuleStartAdvice(c, near, "order", ""))
@@ -91,7 +91,7 @@ func TestWhyNotReadyReportsOnUnknownNames(t *testing.T) {
 		"cart":  "no module or registered service \"cart\"\n  → check the name with holon registry ls, or register an instance",
 	} {
 		var out strings.Builder
-		c := newWhyNotReadyCommand(program.Environment{Program: testProgram, Out: &out, Err: &out})
+		c := newWhyNotReadyCommand(program.CommandEnvironment{Program: testProgram, Out: &out, Err: &out})
 		c.SetOut(&out)
 		c.SetErr(&out)
 		c.SetArgs([]string{name, "--admin", node.URL, "--config", "none", "--data-dir", t.TempDir()})

@@ -18,7 +18,7 @@ import (
 	"holon/transport/balance"
 )
 
-func newCanaryCommand(e program.Environment) *cobra.Command {
+func newCanaryCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "canary", Short: "show guarded versions, or send traffic to a pulled version again"},
 		newCanaryListCommand(e), newCanaryRetryCommand(e))
 }
@@ -36,7 +36,7 @@ type nodeCanaryState struct {
 	balance.GuardState
 }
 
-func newCanaryListCommand(e program.Environment) *cobra.Command {
+func newCanaryListCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -118,7 +118,7 @@ type failingVersionOnNode struct {
 	balance.Pull
 }
 
-func newCanaryRetryCommand(e program.Environment) *cobra.Command {
+func newCanaryRetryCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{

@@ -40,7 +40,7 @@ func TestCanaryNamesTheNodesThatItMisses(t *testing.T) {
 	typed := func(code int, args ...string) string {
 		var out bytes.Buffer
 		args = append(args, "--admin", node.URL, "--data-dir", t.TempDir())
-		require.Equal(t, code, cli.Run(t.Context(), args, program.Environment{Program: programtest.Holon(), Out: &out, Err: &out}), out.String())
+		require.Equal(t, code, cli.Run(t.Context(), args, program.CommandEnvironment{Program: programtest.BuiltInProgram(), Out: &out, Err: &out}), out.String())
 		return out.String()
 	}
 	const missing = `!! node a is left out: it runs an older release, which does not have this command

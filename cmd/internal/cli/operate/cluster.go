@@ -20,7 +20,7 @@ import (
 	"holon/transport/trust"
 )
 
-func newClusterCommand(e program.Environment) *cobra.Command {
+func newClusterCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "cluster", Short: "manage the secret or the certificates by which nodes trust each other"},
 		newClusterSecretCommand(), newClusterInitCommand(e), newClusterBundleCommand(e), newClusterInspectCommand(e), newClusterRotateCommand(e), newClusterRemoveCommand(e))
 }
@@ -41,7 +41,7 @@ func newClusterSecretCommand() *cobra.Command {
 	}
 }
 
-func newClusterInitCommand(e program.Environment) *cobra.Command {
+func newClusterInitCommand(e program.CommandEnvironment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "init", Short: "create a cluster's certificate authority before its first node runs",
 		Long: "init creates the cluster's certificate authority in a data dir. The authority signs the certificates of the nodes.\n\n" +
@@ -84,7 +84,7 @@ const (
 
 // loadSettingsRequiringCA loads the settings for a command that needs the cluster's certificate authority. It fails if the cluster uses a
 // shared secret instead. That error includes the given reason and hint.
-func loadSettingsRequiringCA(c *cobra.Command, e program.Environment, reason, hint string) (*settings.Settings, error) {
+func loadSettingsRequiringCA(c *cobra.Command, e program.CommandEnvironment, reason, hint string) (*settings.Settings, error) {
 	s, err := settings.Load(c, e)
 	if err != nil {
 		return nil, err

@@ -24,7 +24,7 @@ import (
 	"holon/transport/trust"
 )
 
-func newClusterBundleCommand(e program.Environment) *cobra.Command {
+func newClusterBundleCommand(e program.CommandEnvironment) *cobra.Command {
 	var to string
 	var operator, groups bool
 	ttl := cmdutil.DurationFlag(trust.Lifetime)
@@ -135,7 +135,7 @@ type certificateInfo struct {
 	Until    time.Time `json:"until,omitzero"`
 }
 
-func newClusterInspectCommand(e program.Environment) *cobra.Command {
+func newClusterInspectCommand(e program.CommandEnvironment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "inspect [FILE...]", Short: "show which nodes certificates are for, and when they expire",

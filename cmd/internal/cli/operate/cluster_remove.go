@@ -21,7 +21,7 @@ import (
 	"holon/transport/trust"
 )
 
-func newClusterRemoveCommand(e program.Environment) *cobra.Command {
+func newClusterRemoveCommand(e program.CommandEnvironment) *cobra.Command {
 	ttl, force, groups := cmdutil.DurationFlag(defaultRemovalTTL), false, false
 	c := &cobra.Command{
 		Use: "remove NODE...", Short: "lock lost or stolen nodes out of the cluster",

@@ -31,7 +31,7 @@ const (
 	minRotationTTL = 40 * time.Second
 )
 
-func newClusterRotateCommand(e program.Environment) *cobra.Command {
+func newClusterRotateCommand(e program.CommandEnvironment) *cobra.Command {
 	ttl := cmdutil.DurationFlag(defaultRotationTTL)
 	c := &cobra.Command{
 		Use: "rotate", Short: "replace the cluster's certificate authority and its gossip keys",
@@ -54,7 +54,7 @@ func newClusterRotateCommand(e program.Environment) *cobra.Command {
 
 // validateCARotation checks that the certificate authority can be replaced, and returns the data dir that holds it. It fails if --ttl is
 // too short, or if the authority's private key is missing.
-func validateCARotation(c *cobra.Command, e program.Environment, ttl cmdutil.DurationFlag) (string, error) {
+func validateCARotation(c *cobra.Command, e program.CommandEnvironment, ttl cmdutil.DurationFlag) (string, error) {
 	if time.Duration(ttl) < minRotationTTL {
 		return "", exit.UsageError(c, fmt.Sprintf("--ttl must be %s or more: nodes need some time to get new certificates", minRotationTTL))
 	}

@@ -8,7 +8,7 @@ import (
 )
 
 // Commands returns the commands under the heading "Operate", in the order of the help.
-func Commands(e program.Environment) []*cobra.Command {
+func Commands(e program.CommandEnvironment) []*cobra.Command {
 	return []*cobra.Command{
 		newDrainCommand(e), newUndrainCommand(e), newRestartCommand(e), newMoveCommand(e), newCanaryCommand(e),
 		cmdutil.RequireModules(e, newRoutesCommand(e), "gateway"),

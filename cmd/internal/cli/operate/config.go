@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-func newConfigCommand(e program.Environment) *cobra.Command {
+func newConfigCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "config", Short: "show and check the configuration"},
 		cmdutil.WithVerbatimOutput(e, newConfigShowCommand(e)), newConfigValidateCommand(e), newConfigReferenceCommand(e.Program))
 }
@@ -29,7 +29,7 @@ type settingJSON struct {
 	Source string `json:"source"`
 }
 
-func newConfigShowCommand(e program.Environment) *cobra.Command {
+func newConfigShowCommand(e program.CommandEnvironment) *cobra.Command {
 	var source bool
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -85,7 +85,7 @@ func printSettingsJSON(c *cobra.Command, s *settings.Settings) error {
 	return terminal.PrintJSON(c, list)
 }
 
-func newConfigValidateCommand(e program.Environment) *cobra.Command {
+func newConfigValidateCommand(e program.CommandEnvironment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "validate", Short: "check the configuration without starting anything", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -100,7 +100,7 @@ func newConfigValidateCommand(e program.Environment) *cobra.Command {
 			if err := node.Validate(c.Context(), s); err != nil {
 				return err
 			}
-			if err := settings.CheckBrokers(s); err != nil {
+			if err := settings.ValidateBrokerCredentials(s); err != nil {
 				return err
 			}
 			for _, w := range s.Warnings {

@@ -75,7 +75,7 @@ func (t namedTopic) Info() contract.TopicInfo { return contract.TopicInfo{Name: 
 
 // brokerProgram adds two modules with inbound topics, of which bank.unheard has no subscriber. They are declared only, and cannot run.
 func brokerProgram() program.Program {
-	p := programtest.Holon()
+	p := programtest.BuiltInProgram()
 	p.Brokers, p.Modules = pipeKinds(), slices.Clone(p.Modules)
 	for name, topics := range map[string][]contract.AnyTopic{
 		"bank": {namedTopic("bank.unheard"), namedTopic("bank.settled"), namedTopic("bank.refunded")},
@@ -163,7 +163,7 @@ func TestWrongOutletsAndInlets(t *testing.T) {
 		{file: outlet("kafka: {sasl: {password: hunter2}}"), says: "add kafka.Kind() of package holon/modules/broker/kafka to Brokers"},
 		{file: "outlets: {w: {topics: order.*}}", says: "outlets.w needs one of the groups drain, pipe"},
 		{file: "outlets: {w: {topics: order.*, pipe: {password: hunter2}}}", says: ":1:32  outlets.w.pipe.queue must be set"},
-		{file: outlet("topics: order.*"), says: ":1:1  this program has no setting outlets  (add a kind of broker", program: new(programtest.Holon())},
+		{file: outlet("topics: order.*"), says: ":1:1  this program has no setting outlets  (add a kind of broker", program: new(programtest.BuiltInProgram())},
 		{file: outlet("topics: order.*"), says: `a module named "outlet"`, program: with(func(p *program.Program) { p.Modules[4].Name = "outlet" })},
 
 		{file: inlet(""), says: ":2:3  inlets.p.topic must be set, unless types names a topic  (inbound topics: bank.refunded, "},
@@ -235,11 +235,11 @@ func TestOnlyValidateAndRunReadTheSecretsOfBrokers(t *testing.T) {
 	secret := filepath.Join(t.TempDir(), "secret")
 	file := configFile(t, "outlets:\n  w:\n    topics: order.*\n    pipe: {queue: q, password_file: "+secret+"}\n"+
 		"  u: {topics: user.*, drain: {queue: q, password: hunter2}}\n")
-	p := programtest.Holon()
+	p := programtest.BuiltInProgram()
 	p.Brokers = pipeKinds()
 	run := func(args string) (string, int) {
 		var out bytes.Buffer
-		code := cli.Run(t.Context(), strings.Fields(args), program.Environment{Program: p, Out: &out, Err: &out, Env: []string{"HOLON_CONFIG=" + file}})
+		code := cli.Run(t.Context(), strings.Fields(args), program.CommandEnvironment{Program: p, Out: &out, Err: &out, Env: []string{"HOLON_CONFIG=" + file}})
 		require.NotContains(t, out.String(), "hunter2")
 		return out.String(), code
 	}
@@ -267,7 +267,7 @@ inlets:
 	for placed, says := range map[string]string{"gateway": "", "bank": "inlets.payments.pipe.password_file: ", "post": "inlets.mail.bell.password and password_file"} {
 		s, err := settings.LoadFrom(brokerProgram(), configs.Sources{File: file, Flags: map[string]string{"modules": placed}})
 		require.NoError(t, err)
-		if err = settings.CheckBrokers(s); says == "" {
+		if err = settings.ValidateBrokerCredentials(s); says == "" {
 			require.NoError(t, err)
 			continue
 		}

@@ -20,7 +20,7 @@ import (
 	"holon/transport/wake"
 )
 
-func newDrainCommand(e program.Environment) *cobra.Command {
+func newDrainCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var req admin.DrainNodeRequest
@@ -59,7 +59,7 @@ func newDrainCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newUndrainCommand(e program.Environment) *cobra.Command {
+func newUndrainCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var req admin.DrainNodeRequest
 	c := &cobra.Command{
@@ -90,7 +90,7 @@ func newUndrainCommand(e program.Environment) *cobra.Command {
 //   - Without the argument, there must be exactly one node to choose.
 //   - A named node that runs in the local data dir is contacted directly, unless --admin or --node is set.
 //   - Otherwise the finder chooses a node that forwards the request.
-func chooseNodeToContact(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder, args []string, targetName *string) (admin.Client, error) {
+func chooseNodeToContact(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, args []string, targetName *string) (admin.Client, error) {
 	if len(args) == 0 {
 		return finder.Find(c, e, false)
 	}

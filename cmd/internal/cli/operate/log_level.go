@@ -13,7 +13,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newLogLevelCommand(e program.Environment) *cobra.Command {
+func newLogLevelCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var duration time.Duration
 	c := &cobra.Command{

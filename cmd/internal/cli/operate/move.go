@@ -35,7 +35,7 @@ type moveReport struct {
 	Access string `json:"access_advice,omitempty"`
 }
 
-func newMoveCommand(e program.Environment) *cobra.Command {
+func newMoveCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	var req admin.MoveRequest
@@ -89,7 +89,7 @@ func movableModules(p program.Program) []string {
 }
 
 // addMoveCompletions adds shell completion for the module, for --from (nodes that run the module) and for --to (all other nodes).
-func addMoveCompletions(c *cobra.Command, e program.Environment, finder *cmdutil.NodeFinder) {
+func addMoveCompletions(c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder) {
 	c.ValidArgsFunction = func(_ *cobra.Command, args []string, _ string) ([]string, cobra.ShellCompDirective) {
 		if len(args) > 0 {
 			return nil, cobra.ShellCompDirectiveNoFileComp

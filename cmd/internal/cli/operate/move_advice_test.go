@@ -20,7 +20,7 @@ import (
 func TestForcedMoveAdvisesOnAccess(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
-	shop := programtest.Holon()
+	shop := programtest.BuiltInProgram()
 	shop.Name = "shop"
 	for _, plan := range []admin.MovePlan{{Module: "user", Kind: admin.MoveForce}, {Module: "order", Kind: admin.MoveForce}, {Module: "user", Kind: admin.MoveStart}} {
 		answers := map[string]any{"/livez": admin.LivenessReply{Node: "edge"}, "/members": admin.MemberList{Nodes: []admin.Member{{Node: "a", State: "ready"}}, ServedBy: "edge"}, admin.MovePath: plan}
@@ -30,7 +30,7 @@ func TestForcedMoveAdvisesOnAccess(t *testing.T) {
 		for _, flags := range []string{"", " --dry-run", " -o json"} {
 			var out strings.Builder
 			args := strings.Fields("move " + plan.Module + " --to a --force" + flags + found)
-			require.Equal(t, exit.OK, cli.Run(t.Context(), args, program.Environment{Program: shop, Out: &out, Err: &out}), "%s", &out)
+			require.Equal(t, exit.OK, cli.Run(t.Context(), args, program.CommandEnvironment{Program: shop, Out: &out, Err: &out}), "%s", &out)
 			require.Equal(t, plan.Module == "user" && plan.Kind == admin.MoveForce, strings.Contains(out.String(), "shop apikey revoke --all"+found), "%s\n%s", args, &out)
 		}
 	}

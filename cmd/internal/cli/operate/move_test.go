@@ -115,7 +115,7 @@ func TestMoveWatcher(t *testing.T) {
 			defer server.Close()
 
 			var out bytes.Buffer
-			e := program.Environment{Program: testProgram, Out: &out, Err: &out}
+			e := program.CommandEnvironment{Program: testProgram, Out: &out, Err: &out}
 			command := newMoveCommand(e)
 			command.SetOut(&out)
 			command.SetContext(t.Context())

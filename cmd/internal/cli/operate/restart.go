@@ -14,7 +14,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newRestartCommand(e program.Environment) *cobra.Command {
+func newRestartCommand(e program.CommandEnvironment) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var output terminal.OutputFormat
 	c := &cobra.Command{

@@ -20,12 +20,12 @@ import (
 	"holon/modules/gateway/gatewayfx"
 )
 
-func newRoutesCommand(e program.Environment) *cobra.Command {
+func newRoutesCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "routes", Short: "list, check and reload the gateway's routes to services and handlers"},
 		newRoutesListCommand(e), newRoutesValidateCommand(e), newRoutesReloadCommand(e))
 }
 
-func newRoutesListCommand(e program.Environment) *cobra.Command {
+func newRoutesListCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
@@ -52,7 +52,7 @@ func newRoutesListCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newRoutesValidateCommand(e program.Environment) *cobra.Command {
+func newRoutesValidateCommand(e program.CommandEnvironment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "validate", Short: "check the configured routes and the modules' routes; change nothing",
 		Args: cmdutil.ArgsFromUsage,
@@ -75,7 +75,7 @@ func newRoutesValidateCommand(e program.Environment) *cobra.Command {
 	return c
 }
 
-func newRoutesReloadCommand(e program.Environment) *cobra.Command {
+func newRoutesReloadCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{Modules: []string{"gateway"}}
 	var output terminal.OutputFormat
 	c := &cobra.Command{

@@ -21,7 +21,7 @@ import (
 	"holon/transport/trust"
 )
 
-func newTokenCommand(e program.Environment) *cobra.Command {
+func newTokenCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "token", Short: "manage the tokens with which nodes on other machines join"},
 		newTokenCreateCommand(e), newTokenListCommand(e), newTokenRevokeCommand(e))
 }
@@ -41,7 +41,7 @@ type CreatedToken struct {
 	Join string `json:"join,omitempty"`
 }
 
-func newTokenCreateCommand(e program.Environment) *cobra.Command {
+func newTokenCreateCommand(e program.CommandEnvironment) *cobra.Command {
 	var output terminal.OutputFormat
 	ttl, invitation := cmdutil.DurationFlag(defaultTokenTTL), trust.Invitation{Uses: 1}
 	c := &cobra.Command{
@@ -165,7 +165,7 @@ func listTokens(dir string) ([]trust.TokenInfo, error) {
 }
 
 // loadTokens loads the settings, and returns the data dir and the join tokens that were created in it.
-func loadTokens(c *cobra.Command, e program.Environment) (dir string, tokens []trust.TokenInfo, err error) {
+func loadTokens(c *cobra.Command, e program.CommandEnvironment) (dir string, tokens []trust.TokenInfo, err error) {
 	s, err := loadSettingsRequiringCA(c, e, "needs no tokens", hintJoinWithSecret)
 	if err != nil {
 		return "", nil, err
@@ -174,7 +174,7 @@ func loadTokens(c *cobra.Command, e program.Environment) (dir string, tokens []t
 	return s.Config.Data.Dir, tokens, err
 }
 
-func newTokenListCommand(e program.Environment) *cobra.Command {
+func newTokenListCommand(e program.CommandEnvironment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "ls", Short: "list the tokens with their state, uses and expiry",
@@ -218,7 +218,7 @@ func (l TokenList) print(w io.Writer) error {
 	return err
 }
 
-func newTokenRevokeCommand(e program.Environment) *cobra.Command {
+func newTokenRevokeCommand(e program.CommandEnvironment) *cobra.Command {
 	var output terminal.OutputFormat
 	c := &cobra.Command{
 		Use: "revoke ID...", Short: "revoke tokens; nodes that have joined with them stay",

@@ -8,7 +8,7 @@ import (
 )
 
 // Commands returns the commands under the heading "Start here", in the order of the help.
-func Commands(e program.Environment) []*cobra.Command {
+func Commands(e program.CommandEnvironment) []*cobra.Command {
 	return []*cobra.Command{
 		newRunCommand(e), newDevCommand(e), newScaffoldCommand(e), cmdutil.RequireModules(e, newDemoCommand(e), "gateway", "order", "user"), newChildNodeCommand(e),
 	}

@@ -28,7 +28,7 @@ const (
 	finishTimeout = 30 * time.Second
 )
 
-func newDemoCommand(e program.Environment) *cobra.Command {
+func newDemoCommand(e program.CommandEnvironment) *cobra.Command {
 	var rate int
 	var duration time.Duration
 	var split bool
@@ -62,7 +62,7 @@ func newDemoCommand(e program.Environment) *cobra.Command {
 }
 
 // runDemo starts the nodes and the load, runs until the user or the duration ends the demo, and prints the result.
-func runDemo(c *cobra.Command, e program.Environment, requestsPerSecond int, duration time.Duration, split bool) (err error) {
+func runDemo(c *cobra.Command, e program.CommandEnvironment, requestsPerSecond int, duration time.Duration, split bool) (err error) {
 	// The first Ctrl-C cancels loadCtx, which stops new requests. The second cancels demoCtx, which ends everything.
 	demoCtx, cancelDemo := context.WithCancelCause(c.Context())
 	defer cancelDemo(nil)
@@ -133,7 +133,7 @@ type demoSession struct {
 	fleet    *demo.Fleet
 	crowd    *demo.Customers
 	command  *cobra.Command
-	env      program.Environment
+	env      program.CommandEnvironment
 	// splitter moves modules between nodes while the demo runs. It is nil without --split.
 	splitter *demo.ModuleMover
 }
@@ -200,10 +200,10 @@ func (d *demoSession) run(ctx context.Context, keys <-chan byte) {
 func (d *demoSession) handleKey(ctx context.Context, key byte) {
 	switch key {
 	case 'k':
-		if d.splitter == nil && !d.fleet.KillDataNode() {
+		if d.splitter == nil && !d.fleet.KillOrderOrUserNode() {
 			d.progress.Println("the nodes order and user are both down; press r to start them")
 		}
-		if d.splitter != nil && !d.splitter.KillDataNode(ctx) {
+		if d.splitter != nil && !d.splitter.KillOrderOrUserNode(ctx) {
 			d.progress.Println("no node with data is running; press r to start them")
 		}
 	case 's', 'm':

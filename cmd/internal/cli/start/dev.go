@@ -24,7 +24,7 @@ import (
 	"holon/modules"
 )
 
-func newDevCommand(e program.Environment) *cobra.Command {
+func newDevCommand(e program.CommandEnvironment) *cobra.Command {
 	var split, plan bool
 	runFlags := newRunCommand(e).Flags()
 	c := &cobra.Command{
@@ -82,7 +82,7 @@ func changedFlags(c *cobra.Command, runFlags *pflag.FlagSet) dev.Flags {
 
 // runDev runs `holon dev`, which rebuilds and restarts the program whenever its source changes. The settings s are nil if this binary
 // cannot load them.
-func runDev(c *cobra.Command, e program.Environment, s *settings.Settings, o dev.Options) (err error) {
+func runDev(c *cobra.Command, e program.CommandEnvironment, s *settings.Settings, o dev.Options) (err error) {
 	for name := range o.Flags {
 		if _, set := dev.FlagsSetBySplit[name]; o.Split && (set || name == "token") {
 			return exit.UsageError(c, fmt.Sprintf("--split makes a cluster of its own on loopback, so it does not take --%s", name))

@@ -26,7 +26,7 @@ func TestDevBeforeItBuilds(t *testing.T) {
 		{exit.Usage, []string{"--split", "--name", "n1"}, "does not take --name"},
 	} {
 		var out bytes.Buffer
-		code := cli.Run(t.Context(), append([]string{"dev", "--config=none"}, l.args...), program.Environment{Program: programtest.Holon(), Out: &out, Err: &out})
+		code := cli.Run(t.Context(), append([]string{"dev", "--config=none"}, l.args...), program.CommandEnvironment{Program: programtest.BuiltInProgram(), Out: &out, Err: &out})
 		require.Equal(t, l.code, code, "%v: %s", l.args, &out)
 		require.Contains(t, out.String(), l.says)
 	}

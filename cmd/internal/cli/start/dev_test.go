@@ -11,7 +11,7 @@ import (
 
 func TestDevPassesTheFlagsOfRun(t *testing.T) {
 	t.Parallel()
-	e := program.Environment{Program: testProgram}
+	e := program.CommandEnvironment{Program: testProgram}
 	c, run := newDevCommand(e), newRunCommand(e)
 	require.NoError(t, c.ParseFlags([]string{"--split", "-m", "user", "-m", "order", "--strict", "--new-store", "user,order"}))
 	require.Equal(t, dev.Flags{"modules": "user,order", "strict": "true", "new-store": "user,order"}, changedFlags(c, run.Flags()))

@@ -12,7 +12,7 @@ import (
 
 // newChildNodeCommand returns the hidden command that `holon demo` and `holon chaos` use to start their nodes. It works like `holon run`, but
 // stops when its standard input is closed. So the node does not outlive its parent process.
-func newChildNodeCommand(e program.Environment) *cobra.Command {
+func newChildNodeCommand(e program.CommandEnvironment) *cobra.Command {
 	var withLinks bool
 	var faults string
 	c := &cobra.Command{
@@ -32,7 +32,7 @@ func newChildNodeCommand(e program.Environment) *cobra.Command {
 				links.ReadFaultUpdates(e.In)
 			}()
 			if withLinks {
-				e.Links = links
+				e.NetworkFaults = links
 			}
 			run := newRunCommand(e)
 			run.SetArgs(args)

@@ -20,7 +20,7 @@ import (
 	"holon/configs"
 )
 
-func newScaffoldCommand(e program.Environment) *cobra.Command {
+func newScaffoldCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "new", Short: "create a program, a module, or the files to deploy a program"},
 		newScaffoldProgramCommand(), newScaffoldModuleCommand(), newScaffoldDeployCommand(e))
 }
@@ -96,7 +96,7 @@ func newScaffoldModuleCommand() *cobra.Command {
 	return c
 }
 
-func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
+func newScaffoldDeployCommand(e program.CommandEnvironment) *cobra.Command {
 	var apart []string
 	d := scaffold.DeployOptions{ProgramDir: ".", OutputDir: "deploy", ProgramName: e.Program.Name, HasBrokers: len(e.Program.Brokers) > 0,
 		StopTimeout: node.StopTimeout}
@@ -142,7 +142,7 @@ func newScaffoldDeployCommand(e program.Environment) *cobra.Command {
 
 // describeModulesForDeploy reports for each module whether it needs a database, secrets or other settings. Invalid settings are
 // tolerated, because a required secret may be missing on the developer's machine.
-func describeModulesForDeploy(e program.Environment) ([]scaffold.ModuleRequirements, error) {
+func describeModulesForDeploy(e program.CommandEnvironment) ([]scaffold.ModuleRequirements, error) {
 	s, err := settings.LoadFrom(e.Program, configs.Sources{Env: e.Env})
 	if s == nil {
 		return nil, err

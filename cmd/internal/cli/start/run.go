@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newRunCommand(e program.Environment) *cobra.Command {
+func newRunCommand(e program.CommandEnvironment) *cobra.Command {
 	var newStores []string
 	var token, devConsole string
 	c := &cobra.Command{
@@ -42,10 +42,10 @@ func newRunCommand(e program.Environment) *cobra.Command {
 					return err
 				}
 			}
-			if err := settings.CheckBrokers(s); err != nil {
+			if err := settings.ValidateBrokerCredentials(s); err != nil {
 				return err
 			}
-			s.DevConsoleDir, s.Links = devConsole, e.Links
+			s.DevConsoleDir, s.NetworkFaults = devConsole, e.NetworkFaults
 			return node.RunNode(c.Context(), s, e)
 		},
 	}

@@ -21,7 +21,7 @@ import (
 // maxRandomSeed keeps a random seed short enough to type.
 const maxRandomSeed = 1_000_000
 
-func newChaosCommand(e program.Environment) *cobra.Command {
+func newChaosCommand(e program.CommandEnvironment) *cobra.Command {
 	o := chaos.Options{Program: e.Program, Env: e.Env, Log: e.Err}
 	if !strings.Contains(os.Args[0], "go-build") { // The temporary path of a binary from go run is useless in a suggested command.
 		o.Binary = os.Args[0]

@@ -9,7 +9,7 @@ import (
 
 // Commands returns the commands under the heading "Other tools", in the order of the help. newRoot builds the tree of all built-in
 // commands, which `holon mcp` offers to coding agents.
-func Commands(e program.Environment, newRoot func(program.Environment) *cobra.Command) []*cobra.Command {
+func Commands(e program.CommandEnvironment, newRoot func(program.CommandEnvironment) *cobra.Command) []*cobra.Command {
 	return []*cobra.Command{
 		cmdutil.RequireModules(e, newChaosCommand(e), "gateway"),
 		cmdutil.RequireModules(e, cmdutil.WithVerbatimOutput(e, newOpenAPICommand(e)), "gateway"),

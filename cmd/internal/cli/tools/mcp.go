@@ -21,7 +21,7 @@ import (
 
 // newMCPCommand returns `holon mcp`, which offers built-in commands to a coding agent as tools. newRoot builds a fresh tree of these
 // commands. So a tool always runs the built-in command, even if the program has replaced it with its own.
-func newMCPCommand(e program.Environment, newRoot func(program.Environment) *cobra.Command) *cobra.Command {
+func newMCPCommand(e program.CommandEnvironment, newRoot func(program.CommandEnvironment) *cobra.Command) *cobra.Command {
 	var finder cmdutil.NodeFinder
 	var allowChanges bool
 	c := &cobra.Command{
@@ -84,7 +84,7 @@ func mcpInstructions(p program.Program, allowChanges bool) string {
 const maxToolResultBytes = 24 << 10
 
 // register adds the tool to the server. nodeFlags holds the flags that find the node.
-func (t mcpTool) register(s *mcp.Server, e program.Environment, nodeFlags []string) {
+func (t mcpTool) register(s *mcp.Server, e program.CommandEnvironment, nodeFlags []string) {
 	e.HidePayloads = !t.mutating
 	destructive := t.mutating && !t.nonDestructive
 	openWorld := false // The tools contact only the program's nodes.
@@ -101,7 +101,7 @@ func (t mcpTool) register(s *mcp.Server, e program.Environment, nodeFlags []stri
 }
 
 // findCommand returns the built-in command that the tool runs.
-func (t mcpTool) findCommand(e program.Environment) *cobra.Command {
+func (t mcpTool) findCommand(e program.CommandEnvironment) *cobra.Command {
 	c, _, err := t.newRoot(e).Find(t.commandLine)
 	if err != nil {
 		panic(fmt.Sprintf("tool %s: %v", t.name, err)) // A test registers every tool, so this is caught before a release.
@@ -215,7 +215,7 @@ func (t mcpTool) parameterNames() (names []string) {
 // run executes a command line, and returns its output as the tool's result. The result is marked as an error only if the command
 // failed and printed nothing. A failure with output can be a valid result: `holon why-not-ready` prints its report and then exits with
 // 1.
-func (t mcpTool) run(ctx context.Context, e program.Environment, args []string) *mcp.CallToolResult {
+func (t mcpTool) run(ctx context.Context, e program.CommandEnvironment, args []string) *mcp.CallToolResult {
 	var out, errs bytes.Buffer
 	e.In, e.Out, e.Err = nil, &out, &errs
 	root := t.newRoot(e)

@@ -28,7 +28,7 @@ func TestPipedRequestsGetResponses(t *testing.T) {
 		lines = append(lines, fmt.Sprintf(`{"jsonrpc":"2.0","id":%d,"method":"tools/call","params":{"name":"map"}}`, id))
 	}
 	var out, errs bytes.Buffer
-	e := program.Environment{Program: programtest.Holon(), In: strings.NewReader(strings.Join(lines, "\n")), Out: &out, Err: &errs}
+	e := program.CommandEnvironment{Program: programtest.BuiltInProgram(), In: strings.NewReader(strings.Join(lines, "\n")), Out: &out, Err: &errs}
 	require.Zero(t, cli.Run(t.Context(), []string{"mcp", "--data-dir", t.TempDir()}, e), errs.String())
 	var results int
 	var codes []string
@@ -54,7 +54,7 @@ func TestMCPToolsDescribeTheirFlags(t *testing.T) {
 	requests := `{"jsonrpc":"2.0","id":1,"method":"initialize","params":{"protocolVersion":"2025-06-18","capabilities":{},"clientInfo":{"name":"sh","version":"1"}}}
 {"jsonrpc":"2.0","id":2,"method":"tools/list"}`
 	var out, errs bytes.Buffer
-	e := program.Environment{Program: programtest.Holon(), In: strings.NewReader(requests), Out: &out, Err: &errs}
+	e := program.CommandEnvironment{Program: programtest.BuiltInProgram(), In: strings.NewReader(requests), Out: &out, Err: &errs}
 	require.Zero(t, cli.Run(t.Context(), []string{"mcp", "--act"}, e), "%s", &errs)
 	var response struct {
 		Result struct {

@@ -13,7 +13,7 @@ import (
 // mcpTool describes a built-in command that is offered to an agent as a tool. The descriptions of its flags come from the command's
 // help.
 type mcpTool struct {
-	newRoot                  func(program.Environment) *cobra.Command
+	newRoot                  func(program.CommandEnvironment) *cobra.Command
 	name, title, description string
 	// commandLine is the command with its fixed flags, such as "top --once".
 	commandLine []string

@@ -12,7 +12,7 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-func newOpenAPICommand(e program.Environment) *cobra.Command {
+func newOpenAPICommand(e program.CommandEnvironment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "openapi", Short: "print the OpenAPI 3.1 document of the public API", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {

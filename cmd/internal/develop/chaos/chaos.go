@@ -33,7 +33,7 @@ type Options struct {
 	Seed                    uint64
 	Duration, RTT           time.Duration
 	Apart, Faults, Optional []string
-	Settings                fleet.Sources
+	Settings                fleet.SettingsSources
 	Command                 []string
 	Check                   string
 	Narrow                  bool
@@ -43,7 +43,7 @@ type Options struct {
 // no traffic was exposed to a fault, Run returns both a report and an error. When Run returns, all of its processes and files are
 // gone.
 func Run(ctx context.Context, o Options) (*Report, error) {
-	first, err := prepareInitialTest(o)
+	first, err := newTestFromOptions(o)
 	if err != nil {
 		return nil, err
 	}
@@ -54,7 +54,7 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	fmt.Fprintf(o.Log, "seed %d, starting %s: %s\n", o.Seed, terminal.Plural(len(first.placement), "node", "nodes"), first.placement)
 	report, err := first.execute(ctx)
 	if err != nil {
-		return nil, couldNotRunError(err)
+		return nil, wrapAsCouldNotRun(err)
 	}
 	report.RepeatCommand, report.Unproved = o.commandLine(), len(report.Findings) == 0 && !first.hadTraffic
 	switch {
@@ -66,12 +66,12 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 			return again.execute(ctx)
 		}
 		if report.Cause, err = (failureCauseSearch{Options: o, runTrial: try, firstReport: report}).findCause(ctx, first.faults); ctx.Err() != nil {
-			report.Cause = &Cause{Text: "unknown, because the search was interrupted"}
+			report.Cause = &FailureCause{Text: "unknown, because the search was interrupted"}
 		} else if err != nil {
-			report.Cause = &Cause{Text: "unknown, because a further run could not be made: " + err.Error()}
+			report.Cause = &FailureCause{Text: "unknown, because a further run could not be made: " + err.Error()}
 		}
 	case !report.Unproved:
-	case len(first.outages()) > 0:
+	case len(first.outageFaults()) > 0:
 		return &report, &exit.Error{Code: exit.Unavailable, Text: "no request came during a fault, so the run proves nothing",
 			Next: "make the command send its requests to $CHAOS_URL, and run it for longer, as with --for 30s"}
 	default:
@@ -81,8 +81,8 @@ func Run(ctx context.Context, o Options) (*Report, error) {
 	return &report, nil
 }
 
-// prepareInitialTest validates the options, and prepares the test with all selected faults. It starts nothing.
-func prepareInitialTest(o Options) (r *chaosTest, err error) {
+// newTestFromOptions validates the options, and prepares the test with all selected faults. It starts nothing.
+func newTestFromOptions(o Options) (r *chaosTest, err error) {
 	usageError := func(err error) error {
 		return &exit.Error{Code: exit.Usage, Text: err.Error(), Next: "holon chaos --help"}
 	}
@@ -129,9 +129,9 @@ func loadCommandRequiredError(reason string) error {
 		Next: "name a command that sends requests to $CHAOS_URL: holon chaos -- COMMAND"}
 }
 
-// couldNotRunError marks an error that kept the test from running. It ensures that the exit code differs from 1, which means that the test
+// wrapAsCouldNotRun marks an error that kept the test from running. It ensures that the exit code differs from 1, which means that the test
 // found defects.
-func couldNotRunError(err error) error {
+func wrapAsCouldNotRun(err error) error {
 	if known, ok := errors.AsType[*exit.Error](err); ok && known.Code != exit.Failed {
 		return err
 	}

@@ -77,7 +77,7 @@ func TestBadOptions(t *testing.T) {
 		"--for must not be negative":     {Program: shop, Duration: -time.Second},
 		"--rtt must be from 0 to 1s":     {Program: shop, RTT: time.Minute},
 	} {
-		_, err := prepareInitialTest(o)
+		_, err := newTestFromOptions(o)
 		require.ErrorContains(t, err, want)
 		_, code := exit.MessageAndCode(err)
 		require.Equal(t, exit.Usage, code, want)
@@ -86,14 +86,14 @@ func TestBadOptions(t *testing.T) {
 
 func TestCommandLineHidesSecrets(t *testing.T) {
 	t.Parallel()
-	r, err := prepareInitialTest(Options{Program: shop, Command: []string{"true", ""}, Settings: fleet.Sources{Set: []string{"backup.s3.secret_key=hunter2", "log.level=warn"}}})
+	r, err := newTestFromOptions(Options{Program: shop, Command: []string{"true", ""}, Settings: fleet.SettingsSources{Set: []string{"backup.s3.secret_key=hunter2", "log.level=warn"}}})
 	require.NoError(t, err)
 	require.Equal(t, "shop chaos --seed 0 --set 'backup.s3.secret_key=***' --set log.level=warn -- true ''", r.commandLine())
 }
 
 func TestSchedule(t *testing.T) {
 	t.Parallel()
-	outages := slices.DeleteFunc(mustSelectFaults(t), fault.isMiddleware)
+	outages := slices.DeleteFunc(mustSelectFaults(t), fault.isInjectedByMiddleware)
 	faultsOf := func(steps []scheduledFault) (faults []fault, total time.Duration) {
 		for _, s := range steps {
 			faults, total = append(faults, s.fault), total+s.pauseBefore+s.duration
@@ -101,11 +101,11 @@ func TestSchedule(t *testing.T) {
 		return faults, total
 	}
 	for seed := range uint64(50) {
-		long := slices.Collect(scheduleOutages(seed, outages, timeToInjectAll(outages)))
+		long := slices.Collect(scheduleOutages(seed, outages, testDurationForFaults(outages)))
 		reversed := slices.Clone(outages)
 		slices.Reverse(reversed)
-		require.Equal(t, long, slices.Collect(scheduleOutages(seed, reversed, timeToInjectAll(outages))), "the order of --faults does not matter")
-		require.NotEqual(t, long, slices.Collect(scheduleOutages(seed+1, outages, timeToInjectAll(outages))))
+		require.Equal(t, long, slices.Collect(scheduleOutages(seed, reversed, testDurationForFaults(outages))), "the order of --faults does not matter")
+		require.NotEqual(t, long, slices.Collect(scheduleOutages(seed+1, outages, testDurationForFaults(outages))))
 		faults, _ := faultsOf(long)
 		require.ElementsMatch(t, outages, faults[:len(outages)])
 

@@ -31,7 +31,7 @@ type failureCollector struct {
 // failedRequest is an HTTP request that failed during the test. failedCalls are the nested module calls that made it fail, the
 // innermost first. otherUnreachableCalls are the request's other calls that got no reply.
 type failedRequest struct {
-	Failure
+	FailedRequestGroup
 	began, ended                       time.Time
 	reason                             string
 	failedCalls, otherUnreachableCalls []contract.Call
@@ -55,7 +55,7 @@ func (f *failureCollector) poll(ctx context.Context) error {
 
 // newFailedRequest finds the calls that made a request fail, from the gateway's record of the request.
 func newFailedRequest(q web.Request) failedRequest {
-	f := failedRequest{Failure: Failure{Route: q.Method + " " + q.Route, Status: q.Status, Code: q.Code}, began: q.Time, ended: q.Time.Add(q.Took), reason: q.Why}
+	f := failedRequest{FailedRequestGroup: FailedRequestGroup{Route: q.Method + " " + q.Route, Status: q.Status, Code: q.Code}, began: q.Time, ended: q.Time.Add(q.Took), reason: q.Why}
 	// Find the call that caused the failure, starting at the gateway. If a caller's last call failed, that call is the cause, and the
 	// search continues in the called module. Canceled calls are skipped. The calls are sorted by their end time.
 	caller := contract.Gateway
@@ -110,11 +110,11 @@ func (a failureAnalyzer) addToReport(r *Report, all []failedRequest) {
 				list, when, activeFault = &r.Outages[i].Failed, "under "+o.Fault, o.Fault
 			}
 		}
-		at := slices.IndexFunc(*list, func(same Failure) bool {
+		at := slices.IndexFunc(*list, func(same FailedRequestGroup) bool {
 			return same.Route == f.Route && same.Status == f.Status && same.Code == f.Code
 		})
 		if at < 0 {
-			*list, at = append(*list, f.Failure), len(*list)
+			*list, at = append(*list, f.FailedRequestGroup), len(*list)
 		}
 		row := &(*list)[at]
 		if row.Count++; len(f.failedCalls) > 1 || row.Call == "" { // only a request that the meter has measured includes the calls on other nodes
@@ -123,7 +123,7 @@ func (a failureAnalyzer) addToReport(r *Report, all []failedRequest) {
 		if f.Status == http.StatusInternalServerError || f.Code == "panicked" {
 			r.addFinding(routeFailed, f.Route, "%s failed with %d %s %s%s", f.Route, f.Status, f.Code, when, f.causeText())
 		}
-		if c, reason := a.findNeedlessDependency(f, activeFault); reason != "" {
+		if c, reason := a.findFailedOptionalCall(f, activeFault); reason != "" {
 			r.addFinding(needlessDependency, moduleOfMethod(c.Method),
 				"a needless hard dependency: %s failed %s because the call of %s failed, but %s; go on without its reply, or send an event",
 				f.Route, when, c.Method, reason)
@@ -153,9 +153,9 @@ func (f failedRequest) causeText() string {
 	}
 }
 
-// findNeedlessDependency checks whether a request failed only because an optional module was unreachable during the injected fault. If
+// findFailedOptionalCall checks whether a request failed only because an optional module was unreachable during the injected fault. If
 // so, it returns the call to that module, and the reason why the module is optional. Otherwise reason is empty.
-func (a failureAnalyzer) findNeedlessDependency(f failedRequest, activeFault string) (_ contract.Call, reason string) {
+func (a failureAnalyzer) findFailedOptionalCall(f failedRequest, activeFault string) (_ contract.Call, reason string) {
 	at := slices.IndexFunc(a.meter.Routes, func(r admin.RouteCallSummary) bool { return r.Route == f.Route })
 	if at < 0 || f.Status < http.StatusInternalServerError || len(f.failedCalls) == 0 || !slices.Contains(unreachableCodes, f.failedCalls[0].Code) {
 		return contract.Call{}, ""
@@ -164,27 +164,27 @@ func (a failureAnalyzer) findNeedlessDependency(f failedRequest, activeFault str
 	// unreachable too, the request had to fail anyway.
 	owner := a.meter.Routes[at].Module
 	if kind, target, _ := strings.Cut(activeFault, ":"); !a.placement.faultMatchesTarget(fault{kind, target}, moduleOfMethod(f.failedCalls[0].Method)) ||
-		slices.ContainsFunc(f.otherUnreachableCalls, func(c contract.Call) bool { return a.whyCallIsOptional(c, owner) == "" }) {
+		slices.ContainsFunc(f.otherUnreachableCalls, func(c contract.Call) bool { return a.reasonCallIsOptional(c, owner) == "" }) {
 		return contract.Call{}, ""
 	}
 	for _, c := range f.failedCalls {
-		if reason := a.whyCallIsOptional(c, owner); reason != "" {
+		if reason := a.reasonCallIsOptional(c, owner); reason != "" {
 			return c, reason
 		}
 	}
 	return contract.Call{}, ""
 }
 
-// whyCallIsOptional returns the reason why an HTTP route should still succeed when the call c fails. The argument routeModule is the
+// reasonCallIsOptional returns the reason why an HTTP route should still succeed when the call c fails. The argument routeModule is the
 // module that serves the route. The result is "" if the route is allowed to fail with the call.
-func (a failureAnalyzer) whyCallIsOptional(c contract.Call, routeModule string) string {
+func (a failureAnalyzer) reasonCallIsOptional(c contract.Call, routeModule string) string {
 	caller, called := string(c.Caller), moduleOfMethod(c.Method)
 	// A call from a module's HTTP handler is recorded with the gateway as its caller. Attribute it to the module that serves the
 	// route.
-	if c.Caller == contract.Gateway && !slices.Contains(a.module(caller).Needs, called) {
+	if c.Caller == contract.Gateway && !slices.Contains(a.moduleByName(caller).Needs, called) {
 		caller = routeModule
 	}
-	switch m := a.module(caller); {
+	switch m := a.moduleByName(caller); {
 	case called == routeModule:
 	case slices.Contains(a.optionalModules, called):
 		return "--optional names " + called
@@ -194,8 +194,8 @@ func (a failureAnalyzer) whyCallIsOptional(c contract.Call, routeModule string) 
 	return ""
 }
 
-// module returns the module with this name, or the zero Module.
-func (a failureAnalyzer) module(name string) modules.Module {
+// moduleByName returns the module with this name, or the zero Module.
+func (a failureAnalyzer) moduleByName(name string) modules.Module {
 	if at := slices.IndexFunc(a.modules, func(m modules.Module) bool { return m.Name == name }); at >= 0 {
 		return a.modules[at]
 	}

@@ -80,11 +80,11 @@ func shuffleFaults(random *rand.Rand, outages []fault) []fault {
 	return shuffled
 }
 
-// timeToInjectAll returns how long a test must last to inject each of these faults once.
-func timeToInjectAll(faults []fault) time.Duration {
+// testDurationForFaults returns how long a test must last to inject each of these faults once.
+func testDurationForFaults(faults []fault) time.Duration {
 	total := 2 * minPause
 	for _, f := range faults {
-		if !f.isMiddleware() {
+		if !f.isInjectedByMiddleware() {
 			total += 2*minPause + minDurationByKind[f.kind] + maxExtraDuration
 		}
 	}

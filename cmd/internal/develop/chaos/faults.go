@@ -30,9 +30,11 @@ type fault struct{ kind, target string }
 
 func (f fault) String() string { return f.kind + ":" + f.target }
 
-// isMiddleware reports whether the fault is middleware that repeats or reorders work during the whole test. Any other fault is a temporary
+// isInjectedByMiddleware reports whether the fault is middleware that repeats or reorders work during the whole test. Any other fault is a temporary
 // outage of a node or the network.
-func (f fault) isMiddleware() bool { return f.kind == inject.Repeat || f.kind == inject.Reorder }
+func (f fault) isInjectedByMiddleware() bool {
+	return f.kind == inject.Repeat || f.kind == inject.Reorder
+}
 
 func faultNames(faults []fault) []string {
 	out := make([]string, len(faults))
@@ -71,7 +73,7 @@ func (p modulesByNode) nodeName(module string) string {
 // faultsOfKind returns all possible faults of one kind, such as one "kill" fault for each node. The gateway's node is never stopped,
 // because every request would then fail and no failure would be recorded.
 func (p modulesByNode) faultsOfKind(all []modules.Module, kind string) (out []fault) {
-	if (fault{kind: kind}).isMiddleware() {
+	if (fault{kind: kind}).isInjectedByMiddleware() {
 		for _, target := range inject.FaultTargets(all, kind) {
 			out = append(out, fault{kind, target})
 		}
@@ -91,7 +93,7 @@ func (p modulesByNode) faultsOfKind(all []modules.Module, kind string) (out []fa
 
 // faultMatchesTarget reports whether a target, as the user writes it in --faults, selects the fault f.
 func (p modulesByNode) faultMatchesTarget(f fault, target string) bool {
-	if f.isMiddleware() {
+	if f.isInjectedByMiddleware() {
 		return f.target == target || strings.HasPrefix(f.target, target+".")
 	}
 	ends := strings.Split(f.target, "/")

@@ -66,7 +66,7 @@ func unexplainedFailures(r Report) (out []string) {
 
 // findCause repeats a failed test with fewer faults, to find the fault that causes the failure. It tries short tests first, and longer
 // tests if the result is not clear. The argument selected lists the faults that were enabled in the failed test.
-func (s failureCauseSearch) findCause(ctx context.Context, selected []fault) (*Cause, error) {
+func (s failureCauseSearch) findCause(ctx context.Context, selected []fault) (*FailureCause, error) {
 	suspects := s.candidateFaults(selected)
 	if len(suspects) == 0 {
 		return s.describeCause(&reproducedFailure{duration: s.Duration}), nil
@@ -81,7 +81,7 @@ func (s failureCauseSearch) findCause(ctx context.Context, selected []fault) (*C
 		found = cmp.Or(second, found)
 	}
 	if found == nil {
-		return &Cause{Text: "no kind of fault brings the failure back alone: it needs several kinds or a certain moment, or it comes by chance"}, err
+		return &FailureCause{Text: "no kind of fault brings the failure back alone: it needs several kinds or a certain moment, or it comes by chance"}, err
 	}
 	return s.describeCause(found), err
 }
@@ -152,12 +152,12 @@ func (s failureCauseSearch) trialDuration(faults []fault) time.Duration {
 	if s.Duration == 0 {
 		return 0
 	}
-	return max(min(s.Duration, s.minTrialDuration), timeToInjectAll(faults))
+	return max(min(s.Duration, s.minTrialDuration), testDurationForFaults(faults))
 }
 
 // tryToReproduce repeats the test with the given faults. It returns nil if none of the original failures occurs again.
-func (s failureCauseSearch) tryToReproduce(ctx context.Context, faults []fault, total time.Duration) (*reproducedFailure, error) {
-	r, err := s.runTrial(ctx, faults, total)
+func (s failureCauseSearch) tryToReproduce(ctx context.Context, faults []fault, testDuration time.Duration) (*reproducedFailure, error) {
+	r, err := s.runTrial(ctx, faults, testDuration)
 	if err != nil {
 		return nil, err
 	}
@@ -166,12 +166,12 @@ func (s failureCauseSearch) tryToReproduce(ctx context.Context, faults []fault, 
 		return nil, nil
 	}
 	fmt.Fprintf(s.Log, "  fails with %s\n", summarizeFaults(faultNames(faults)))
-	return &reproducedFailure{faults: faults, duration: total, Report: r}, nil
+	return &reproducedFailure{faults: faults, duration: testDuration, Report: r}, nil
 }
 
 // describeCause explains for the report which faults reproduced the failure, and which defect is likely.
-func (s failureCauseSearch) describeCause(t *reproducedFailure) *Cause {
-	c := &Cause{Faults: faultsFlagValue(t.faults)}
+func (s failureCauseSearch) describeCause(t *reproducedFailure) *FailureCause {
+	c := &FailureCause{Faults: faultsFlagValue(t.faults)}
 	s.Faults, s.Duration = []string{c.Faults}, t.duration
 	c.RepeatCommand = s.commandLine()
 	if len(t.faults) == 0 {

@@ -18,10 +18,10 @@ import (
 // loadGenerator generates the traffic of a chaos test, and checks the program's data afterwards. Its methods add any defect of the program to
 // the report. They return an error only if the test itself cannot continue.
 type loadGenerator interface {
-	// send sends requests until loadCtx ends, and finishes the requests that are in progress.
-	send(ctx, loadCtx context.Context, r *Report) error
-	// check verifies the program's data. It runs after all events are delivered.
-	check(ctx context.Context, r *Report) error
+	// sendRequests sends requests until loadCtx ends, and finishes the requests that are in progress.
+	sendRequests(ctx, loadCtx context.Context, r *Report) error
+	// verifyData verifies the program's data. It runs after all events are delivered.
+	verifyData(ctx context.Context, r *Report) error
 }
 
 // commandLoadGenerator generates traffic with the user's own command, and verifies the result with the command in --check. Either command may
@@ -38,10 +38,10 @@ func newCommandLoadGenerator(o Options, f *fleet.Fleet) (*commandLoadGenerator, 
 	return &commandLoadGenerator{Options: o, fleet: f, env: env}, os.Mkdir(dir, 0o700)
 }
 
-func (c *commandLoadGenerator) send(ctx, loadCtx context.Context, r *Report) error {
+func (c *commandLoadGenerator) sendRequests(ctx, loadCtx context.Context, r *Report) error {
 	for r.Rounds == 0 || c.Duration > 0 && loadCtx.Err() == nil {
 		r.Rounds++
-		failure, err := c.run(ctx, c.Command, r.Rounds)
+		failure, err := c.runUserCommand(ctx, c.Command, r.Rounds)
 		switch {
 		case failure != nil && c.Duration > 0:
 			r.addFinding(commandFailed, "", "the command failed in round %d (%s)", r.Rounds, failure)
@@ -58,11 +58,11 @@ func (c *commandLoadGenerator) send(ctx, loadCtx context.Context, r *Report) err
 // The exit codes with which a shell reports that it cannot run or find a command.
 const exitNotExecutable, exitNotFound = 126, 127
 
-func (c *commandLoadGenerator) check(ctx context.Context, r *Report) error {
+func (c *commandLoadGenerator) verifyData(ctx context.Context, r *Report) error {
 	if c.Check == "" {
 		return nil
 	}
-	failure, err := c.run(ctx, []string{"/bin/sh", "-c", c.Check}, r.Rounds)
+	failure, err := c.runUserCommand(ctx, []string{"/bin/sh", "-c", c.Check}, r.Rounds)
 	switch {
 	case failure == nil:
 	case len(r.Findings) == 0 && (failure.ExitCode() == exitNotExecutable || failure.ExitCode() == exitNotFound):
@@ -74,9 +74,9 @@ func (c *commandLoadGenerator) check(ctx context.Context, r *Report) error {
 	return err
 }
 
-// run runs the user's load command or check command. The first result is set if the command ran and failed. The second is set if the
+// runUserCommand runs the user's load command or check command. The first result is set if the command ran and failed. The second is set if the
 // command could not run, or ctx has ended.
-func (c *commandLoadGenerator) run(ctx context.Context, argv []string, round int) (*exec.ExitError, error) {
+func (c *commandLoadGenerator) runUserCommand(ctx context.Context, argv []string, round int) (*exec.ExitError, error) {
 	err := c.fleet.RunCommand(ctx, argv, append(slices.Clip(c.env), fmt.Sprint("CHAOS_ROUND=", round)), c.Log, c.Log)
 	if ctx.Err() != nil {
 		return nil, ctx.Err()
@@ -104,7 +104,7 @@ func newCustomerLoadGenerator(ctx context.Context, f *fleet.Fleet) (customerLoad
 	return c, nil
 }
 
-func (c customerLoadGenerator) send(ctx, loadCtx context.Context, r *Report) error {
+func (c customerLoadGenerator) sendRequests(ctx, loadCtx context.Context, r *Report) error {
 	requestCtx, cancelRequests := context.WithCancel(ctx)
 	defer cancelRequests()
 	c.StartBuying(loadCtx, requestCtx, customerRequestsPerSecond)
@@ -122,7 +122,7 @@ func (c customerLoadGenerator) send(ctx, loadCtx context.Context, r *Report) err
 	return ctx.Err()
 }
 
-func (c customerLoadGenerator) check(ctx context.Context, r *Report) error {
+func (c customerLoadGenerator) verifyData(ctx context.Context, r *Report) error {
 	ctx, cancel := context.WithTimeout(ctx, recoveryTimeout)
 	defer cancel()
 	defer c.Wait() // Wait closes the connections

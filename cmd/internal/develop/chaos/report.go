@@ -24,8 +24,8 @@ type Report struct {
 	InNodeFaults []string `json:"inside"`
 	// Outages are the temporary faults of nodes and the network, in the order in which they happened. FailedBetweenOutages counts the
 	// requests that failed while no outage was active.
-	Outages              []Outage  `json:"faults"`
-	FailedBetweenOutages []Failure `json:"calm"`
+	Outages              []Outage             `json:"faults"`
+	FailedBetweenOutages []FailedRequestGroup `json:"calm"`
 	// Incomplete is true if some failed requests may be missing, because the gateway forgot them before they were collected.
 	Incomplete bool `json:"incomplete"`
 	// Unproved is true if the test passed without proving anything, because no request or event was exposed to a fault.
@@ -34,7 +34,7 @@ type Report struct {
 	UntriedFaults []string  `json:"untried"`
 	Findings      []Finding `json:"findings"`
 	// Cause names the faults that trigger the failure. It is nil unless the test failed and was repeated to find them.
-	Cause *Cause `json:"cause,omitempty"`
+	Cause *FailureCause `json:"cause,omitempty"`
 	// RepeatCommand is the command line that repeats the run.
 	RepeatCommand string `json:"repeat"`
 }
@@ -48,12 +48,12 @@ type Outage struct {
 	StartedAfter time.Duration `json:"at_ns"`
 	Duration     time.Duration `json:"lasted_ns"`
 	// Requests is the number of requests that the gateway responded to during the outage.
-	Requests uint64    `json:"requests"`
-	Failed   []Failure `json:"failed"`
+	Requests uint64               `json:"requests"`
+	Failed   []FailedRequestGroup `json:"failed"`
 }
 
-// Failure counts the requests of a route that failed in the same way.
-type Failure struct {
+// FailedRequestGroup counts the requests of a route that failed in the same way.
+type FailedRequestGroup struct {
 	// Route is a method and a pattern, such as "POST /orders".
 	Route  string `json:"route"`
 	Status int    `json:"status"`
@@ -85,8 +85,8 @@ const (
 	needlessDependency = "dependency"
 )
 
-// Cause is the smallest set of faults that reproduced the failure.
-type Cause struct {
+// FailureCause is the smallest set of faults that reproduced the failure.
+type FailureCause struct {
 	// Faults is a value for --faults, such as "none" or "restart:payment". It is empty if no single kind of fault reproduced the
 	// failure.
 	Faults string `json:"faults"`
@@ -149,17 +149,17 @@ func (r Report) Print(w io.Writer) error {
 
 // addFailureRows adds a table row for each group of failed requests, or a row of dashes if no request failed. The cells in head are
 // put in front of the first row.
-func addFailureRows(table *terminal.Table, head []string, failed []Failure) {
+func addFailureRows(table *terminal.Table, leadingCells []string, failed []FailedRequestGroup) {
 	if len(failed) == 0 {
-		table.Row(append(head, "0", terminal.Dash, terminal.Dash, terminal.Dash)...)
+		table.Row(append(leadingCells, "0", terminal.Dash, terminal.Dash, terminal.Dash)...)
 	}
 	for _, f := range failed {
 		call := f.Call
 		if f.Caller != "" {
 			call = f.Caller + " → " + call
 		}
-		table.Row(append(head, strconv.Itoa(f.Count), f.Route, fmt.Sprintf("%d %s", f.Status, f.Code), cmp.Or(call, terminal.Dash))...)
-		head = make([]string, len(head))
+		table.Row(append(leadingCells, strconv.Itoa(f.Count), f.Route, fmt.Sprintf("%d %s", f.Status, f.Code), cmp.Or(call, terminal.Dash))...)
+		leadingCells = make([]string, len(leadingCells))
 	}
 }
 

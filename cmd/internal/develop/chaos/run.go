@@ -36,8 +36,8 @@ type chaosTest struct {
 
 // execute starts the nodes, runs the load under the faults, and removes the nodes again.
 func (r *chaosTest) execute(ctx context.Context) (report Report, err error) {
-	inNodeFaults := faultNames(slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !f.isMiddleware() }))
-	report = Report{Seed: r.Seed, Nodes: r.placement, InNodeFaults: inNodeFaults, Outages: []Outage{}, FailedBetweenOutages: []Failure{}, UntriedFaults: []string{}, Findings: []Finding{}}
+	inNodeFaults := faultNames(slices.DeleteFunc(slices.Clone(r.faults), func(f fault) bool { return !f.isInjectedByMiddleware() }))
+	report = Report{Seed: r.Seed, Nodes: r.placement, InNodeFaults: inNodeFaults, Outages: []Outage{}, FailedBetweenOutages: []FailedRequestGroup{}, UntriedFaults: []string{}, Findings: []Finding{}}
 	r.fleet, err = fleet.New(fleet.Options{
 		Program: r.Program, Env: r.Env, Settings: r.settings, Placement: r.placement, LinkFaults: true, RTT: r.RTT, NodeArgs: []string{inject.FormatFaultsFlag(r.Seed, inNodeFaults)},
 	})
@@ -56,14 +56,14 @@ func (r *chaosTest) execute(ctx context.Context) (report Report, err error) {
 		return report, err
 	}
 	collector := &failureCollector{gateway: r.fleet.GatewayClient()}
-	err = r.monitor(ctx, collector, func(ctx context.Context) error { return r.runLoadAndChecks(ctx, &report) })
+	err = r.runWhileCollectingFailures(ctx, collector, func(ctx context.Context) error { return r.runLoadAndChecks(ctx, &report) })
 	nodeErr, isNodeErr := errors.AsType[*nodeError](err)
 	if isNodeErr && ctx.Err() == nil {
 		report.addFinding(nodeFailed, nodeErr.node, "%v", nodeErr)
 	} else if err != nil {
 		return report, err
 	}
-	for _, f := range r.outages() {
+	for _, f := range r.outageFaults() {
 		if !slices.ContainsFunc(report.Outages, func(o Outage) bool { return o.Fault == f.String() }) {
 			report.UntriedFaults = append(report.UntriedFaults, f.String())
 		}
@@ -77,9 +77,9 @@ func (r *chaosTest) execute(ctx context.Context) (report Report, err error) {
 	return report, nil
 }
 
-// outages returns the test's temporary faults of nodes and the network, which are injected one at a time.
-func (r *chaosTest) outages() []fault {
-	return slices.DeleteFunc(slices.Clone(r.faults), fault.isMiddleware)
+// outageFaults returns the test's temporary faults of nodes and the network, which are injected one at a time.
+func (r *chaosTest) outageFaults() []fault {
+	return slices.DeleteFunc(slices.Clone(r.faults), fault.isInjectedByMiddleware)
 }
 
 // trafficSnapshot shows how much traffic the program has had so far. Two snapshots differ if a request or an event came between them.
@@ -88,7 +88,7 @@ type trafficSnapshot struct {
 	newestEventID string
 }
 
-func (r *chaosTest) readTraffic(ctx context.Context) (t trafficSnapshot, _ error) {
+func (r *chaosTest) readTrafficSnapshot(ctx context.Context) (t trafficSnapshot, _ error) {
 	var meter admin.RouteCallReport
 	var events admin.EventList
 	err := retry(ctx, func() error { // a gateway under a heavy load may be slow
@@ -103,24 +103,24 @@ func (r *chaosTest) readTraffic(ctx context.Context) (t trafficSnapshot, _ error
 	return t, err
 }
 
-// measureTraffic calls the function work, and returns how many requests the gateway responded to meanwhile. It sets hadTraffic if
+// countRequestsDuring calls the function work, and returns how many requests the gateway responded to meanwhile. It sets hadTraffic if
 // there was any request or event.
-func (r *chaosTest) measureTraffic(ctx context.Context, work func() error) (requests uint64, _ error) {
-	before, err := r.readTraffic(ctx)
+func (r *chaosTest) countRequestsDuring(ctx context.Context, work func() error) (requests uint64, _ error) {
+	before, err := r.readTrafficSnapshot(ctx)
 	if err == nil {
 		err = work()
 	}
 	if err != nil {
 		return 0, err
 	}
-	after, err := r.readTraffic(ctx)
+	after, err := r.readTrafficSnapshot(ctx)
 	r.hadTraffic = r.hadTraffic || after != before
 	return after.requests - before.requests, err
 }
 
-// monitor calls the function work, and meanwhile collects the requests that fail. If a node crashes, monitor cancels that call and
+// runWhileCollectingFailures calls the function work, and meanwhile collects the requests that fail. If a node crashes, monitor cancels that call and
 // returns a nodeError.
-func (r *chaosTest) monitor(ctx context.Context, collector *failureCollector, work func(context.Context) error) error {
+func (r *chaosTest) runWhileCollectingFailures(ctx context.Context, collector *failureCollector, work func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup
 	watcher.Go(func() {
@@ -164,10 +164,10 @@ func (r *chaosTest) runLoadAndChecks(ctx context.Context, report *Report) error 
 			abort(err)
 		}
 	})
-	if send := func() error { return l.send(ctx, loadCtx, report) }; len(r.outages()) > 0 {
+	if send := func() error { return l.sendRequests(ctx, loadCtx, report) }; len(r.outageFaults()) > 0 {
 		err = send()
 	} else {
-		_, err = r.measureTraffic(ctx, send)
+		_, err = r.countRequestsDuring(ctx, send)
 	}
 	endLoad()
 	injecting.Wait()
@@ -179,22 +179,22 @@ func (r *chaosTest) runLoadAndChecks(ctx context.Context, report *Report) error 
 		return err
 	}
 	if l != loadGenerator(userCommands) {
-		err = l.check(ctx, report)
+		err = l.verifyData(ctx, report)
 	}
-	return errors.Join(err, userCommands.check(ctx, report))
+	return errors.Join(err, userCommands.verifyData(ctx, report))
 }
 
 // injectOutages injects the scheduled faults one at a time, until the test's time is over or loadCtx ends. After each fault it waits
 // until all nodes are ready.
 func (r *chaosTest) injectOutages(ctx, loadCtx context.Context, outages *[]Outage) error {
 	remaining := r.Duration
-	for s := range scheduleOutages(r.Seed, r.outages(), r.Duration) {
+	for s := range scheduleOutages(r.Seed, r.outageFaults(), r.Duration) {
 		if !sleep(loadCtx, s.pauseBefore) {
 			return nil
 		}
 		remaining -= s.pauseBefore + s.duration
-		o := Outage{Fault: s.String(), Failed: []Failure{}}
-		requests, err := r.measureTraffic(ctx, func() error {
+		o := Outage{Fault: s.String(), Failed: []FailedRequestGroup{}}
+		requests, err := r.countRequestsDuring(ctx, func() error {
 			o.StartedAfter = time.Since(r.began)
 			defer func() { o.Duration = time.Since(r.began) - o.StartedAfter }()
 			r.logProgress(o.Fault)

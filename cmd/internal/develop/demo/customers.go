@@ -75,8 +75,8 @@ type customer struct {
 }
 
 // NewCustomers returns customers who send their requests to the base URL that url returns.
-func NewCustomers(url func() string) *Customers {
-	return &Customers{url: url, client: &http.Client{Timeout: attemptTimeout, Transport: &http.Transport{MaxIdleConnsPerHost: 2 * customerCount}}}
+func NewCustomers(baseURL func() string) *Customers {
+	return &Customers{url: baseURL, client: &http.Client{Timeout: attemptTimeout, Transport: &http.Transport{MaxIdleConnsPerHost: 2 * customerCount}}}
 }
 
 // Stats returns the counts so far.
@@ -150,11 +150,11 @@ func (c *Customers) Wait() {
 
 // sendPeriodically calls the function do once per interval until ctx ends, and counts each result in the statistics. The argument
 // offset delays the first call further. If a call is slow, the missed intervals are skipped.
-func (c *Customers) sendPeriodically(ctx context.Context, offset, interval time.Duration, do func() error) {
+func (c *Customers) sendPeriodically(ctx context.Context, offset, interval time.Duration, sendRequest func() error) {
 	_ = wake.Sleep(ctx, offset) // if ctx has ended, Every returns at once
 	wake.Every(ctx, interval, func(context.Context) {
 		began := time.Now()
-		err := do()
+		err := sendRequest()
 		c.updateStats(func(t *RequestStats) {
 			t.MaxLatency = max(t.MaxLatency, time.Since(began))
 			switch {
@@ -238,14 +238,14 @@ func (c *Customers) sendWithRetries(ctx context.Context, caller *customer, metho
 }
 
 // sendOnce sends a request once. code is 0 if there was no response. retryAfter is the response's Retry-After.
-func (c *Customers) sendOnce(ctx context.Context, caller *customer, method, path, key string, body []byte, out any) (code int, retryAfter time.Duration, err error) {
+func (c *Customers) sendOnce(ctx context.Context, caller *customer, method, path, idempotencyKey string, body []byte, out any) (code int, retryAfter time.Duration, err error) {
 	r, err := http.NewRequestWithContext(ctx, method, c.url()+path, bytes.NewReader(body))
 	if err != nil {
 		return 0, 0, err
 	}
 	if method == http.MethodPost {
 		r.Header.Set("Content-Type", "application/json")
-		r.Header.Set("Idempotency-Key", key)
+		r.Header.Set("Idempotency-Key", idempotencyKey)
 	}
 	if caller != nil {
 		r.Header.Set("Authorization", "Bearer "+*caller.token.Load())

@@ -35,7 +35,7 @@ type Fleet struct {
 
 // NewFleet creates a temporary cluster of three nodes that share one data dir, but starts no node. report receives a message whenever
 // a node exits or restarts.
-func NewFleet(e program.Environment, report func(string)) (*Fleet, error) {
+func NewFleet(e program.CommandEnvironment, report func(string)) (*Fleet, error) {
 	placement := [][]string{gatewayNodeModules(e.Program), {"order"}, {"user"}}
 	nodes, err := fleet.New(fleet.Options{Program: e.Program, CommandName: "demo", Env: e.Env, Placement: placement})
 	if err != nil {
@@ -47,8 +47,8 @@ func NewFleet(e program.Environment, report func(string)) (*Fleet, error) {
 // NewMonolithFleet creates a temporary cluster in which one node has all modules. It does not start the nodes. Two more nodes have no
 // modules, so that modules can move to them later. Each node has its own data dir, as on separate machines, so the nodes authenticate
 // with a common secret.
-func NewMonolithFleet(e program.Environment, report func(string)) (*Fleet, error) {
-	s, err := fleet.LoadSettings(e.Program, fleet.Sources{Defaults: map[string]string{"cluster_secret": trust.NewSecret()}})
+func NewMonolithFleet(e program.CommandEnvironment, report func(string)) (*Fleet, error) {
+	s, err := fleet.LoadSettings(e.Program, fleet.SettingsSources{Defaults: map[string]string{"cluster_secret": trust.NewSecret()}})
 	if err != nil {
 		return nil, err
 	}
@@ -158,9 +158,11 @@ func (f *Fleet) awaitExit(ctx context.Context, n *fleet.Node) {
 	}
 }
 
-// KillDataNode kills the node of the order module, or the node of the user module if the first is down. It reports whether it has
+// KillOrderOrUserNode kills the node of the order module, or the node of the user module if the first is down. It reports whether it has
 // killed a node.
-func (f *Fleet) KillDataNode() bool { return slices.ContainsFunc(f.Nodes[1:], (*fleet.Node).Kill) }
+func (f *Fleet) KillOrderOrUserNode() bool {
+	return slices.ContainsFunc(f.Nodes[1:], (*fleet.Node).Kill)
+}
 
 // RestartDownNodes makes each exited node restart at once. It also kills and restarts each node that does not respond.
 func (f *Fleet) RestartDownNodes(ctx context.Context) {

@@ -76,11 +76,11 @@ func (s *ModuleMover) Run(ctx context.Context) {
 
 // moveModules moves each module to its own node if split is true, and otherwise to the first node. It skips a module that is there
 // already.
-func (s *ModuleMover) moveModules(ctx context.Context, split bool) error {
+func (s *ModuleMover) moveModules(ctx context.Context, toSeparateNodes bool) error {
 	pause := time.Duration(0)
 	for i, module := range movedModules {
 		to := s.fleet.Nodes[0]
-		if split {
+		if toSeparateNodes {
 			to = s.fleet.Nodes[1+i]
 		}
 		if s.nodeStoringModule(ctx, module) == to {
@@ -90,7 +90,7 @@ func (s *ModuleMover) moveModules(ctx context.Context, split bool) error {
 			return err
 		}
 		pause = pauseBetweenMoves
-		if split && !s.started[to] {
+		if toSeparateNodes && !s.started[to] {
 			s.fleet.report(fmt.Sprintf("\n$ holon run --name %s -m none --data-dir %[1]s --join %s", to.Name, s.fleet.Nodes[0].Address("gossip")))
 			if err := s.fleet.startNode(to); err != nil {
 				return err
@@ -104,9 +104,9 @@ func (s *ModuleMover) moveModules(ctx context.Context, split bool) error {
 	return nil
 }
 
-// KillDataNode kills the node that holds the order module's data. If that node is down, it kills the node with the user module's data.
+// KillOrderOrUserNode kills the node that holds the order module's data. If that node is down, it kills the node with the user module's data.
 // It reports whether it has killed a node.
-func (s *ModuleMover) KillDataNode(ctx context.Context) bool {
+func (s *ModuleMover) KillOrderOrUserNode(ctx context.Context) bool {
 	return slices.ContainsFunc(movedModules, func(module string) bool {
 		n := s.nodeStoringModule(ctx, module)
 		return n != nil && n.Kill()

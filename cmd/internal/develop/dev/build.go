@@ -47,7 +47,7 @@ func newBuilder(ctx context.Context, o Options) (*builder, error) {
 	}
 	b := &builder{dir: o.Dir, env: o.Env}
 	var env struct{ GOMOD, GOWORK, GOFLAGS string }
-	if err := b.runJSON(ctx, &env, "go", "env", "-json", "GOMOD", "GOWORK", "GOFLAGS"); err != nil {
+	if err := b.runCommandDecodeJSON(ctx, &env, "go", "env", "-json", "GOMOD", "GOWORK", "GOFLAGS"); err != nil {
 		return nil, err
 	}
 	if b.goMod = env.GOMOD; env.GOWORK != "off" {
@@ -90,8 +90,8 @@ func recordedBuildFlags(info *debug.BuildInfo) (flags []string) {
 // findMainPackage finds the main package to build, and stores its import path in b.pkg. If the user has requested no package, it tries
 // the running binary's package, and then the working directory. The package must be in the user's own Go module or workspace, not in a
 // dependency.
-func (b *builder) findMainPackage(ctx context.Context, requested, ownPackage string) error {
-	candidates := []string{ownPackage, "."}
+func (b *builder) findMainPackage(ctx context.Context, requested, runningPackage string) error {
+	candidates := []string{runningPackage, "."}
 	if requested != "" {
 		candidates = []string{requested}
 	}
@@ -100,7 +100,7 @@ func (b *builder) findMainPackage(ctx context.Context, requested, ownPackage str
 			Name, ImportPath string
 			Module           struct{ Main bool }
 		}
-		err := b.runJSON(ctx, &p, "go", "list", "-e", "-find", "-json=Name,ImportPath,Module", "--", candidate)
+		err := b.runCommandDecodeJSON(ctx, &p, "go", "list", "-e", "-find", "-json=Name,ImportPath,Module", "--", candidate)
 		if err == nil && p.Name == "main" && p.Module.Main {
 			b.pkg = p.ImportPath
 			return nil
@@ -113,16 +113,16 @@ func (b *builder) findMainPackage(ctx context.Context, requested, ownPackage str
 		"dev builds the program from its source, but found no main package of a Go module in %s", filepath.Join(b.dir, requested))
 }
 
-// generate runs the contract generator in the given folders.
-func (b *builder) generate(ctx context.Context, dirs []string) error {
-	_, err := b.run(ctx, "go", append([]string{"generate", "-run", generatorPackage}, dirs...)...)
+// generateContracts runs the contract generator in the given folders.
+func (b *builder) generateContracts(ctx context.Context, dirs []string) error {
+	_, err := b.runCommand(ctx, "go", append([]string{"generate", "-run", generatorPackage}, dirs...)...)
 	return err
 }
 
 // build builds the program, and returns the binary's file info. The file stays the same (os.SameFile) if the program has not changed.
 // A failed build leaves the old binary in place.
 func (b *builder) build(ctx context.Context) (os.FileInfo, error) {
-	if _, err := b.run(ctx, "go", slices.Concat([]string{"build", "-o", b.binary}, b.flags, []string{b.pkg})...); err != nil {
+	if _, err := b.runCommand(ctx, "go", slices.Concat([]string{"build", "-o", b.binary}, b.flags, []string{b.pkg})...); err != nil {
 		return nil, err
 	}
 	return os.Stat(b.binary)
@@ -131,7 +131,7 @@ func (b *builder) build(ctx context.Context) (os.FileInfo, error) {
 // readStartupPlan runs the new binary with the arguments "dev --plan", which print the modules and addresses that it would use. It
 // fails if the binary rejects the configuration.
 func (b *builder) readStartupPlan(ctx context.Context, flags Flags) (p StartupPlan, err error) {
-	out, err := b.run(ctx, b.binary, flags.commandArgs("dev", "--plan")...)
+	out, err := b.runCommand(ctx, b.binary, flags.commandArgs("dev", "--plan")...)
 	if err != nil {
 		return p, err
 	}
@@ -142,9 +142,9 @@ func (b *builder) readStartupPlan(ctx context.Context, flags Flags) (p StartupPl
 	return p, nil
 }
 
-// runJSON runs a command, and decodes its JSON output into result.
-func (b *builder) runJSON(ctx context.Context, result any, name string, args ...string) error {
-	out, err := b.run(ctx, name, args...)
+// runCommandDecodeJSON runs a command, and decodes its JSON output into result.
+func (b *builder) runCommandDecodeJSON(ctx context.Context, result any, name string, args ...string) error {
+	out, err := b.runCommand(ctx, name, args...)
 	if err != nil {
 		return err
 	}
@@ -159,8 +159,8 @@ type commandError struct{ output string }
 
 func (f *commandError) Error() string { return f.output }
 
-// run runs a command, and returns its standard output. When ctx ends, the command and its children are killed.
-func (b *builder) run(ctx context.Context, name string, args ...string) ([]byte, error) {
+// runCommand runs a command, and returns its standard output. When ctx ends, the command and its children are killed.
+func (b *builder) runCommand(ctx context.Context, name string, args ...string) ([]byte, error) {
 	// Put the go command's temporary files next to the binary, so that go can replace the binary atomically. A canceled build then
 	// cannot leave a partial binary.
 	g, err := process.NewGroup(b.binaryDir, "holon-dev-")

@@ -40,12 +40,12 @@ type Options struct {
 	Listen func(addr string) (net.Listener, error)
 }
 
-// session is the state of one run of the command holon dev.
-type session struct {
+// devSession is the state of one run of the command holon dev.
+type devSession struct {
 	Options
 	output  *linePrinter
 	builder *builder
-	watcher *watcher
+	watcher *sourceWatcher
 	socket  apiSocket
 	nodes   nodeSet
 
@@ -63,7 +63,7 @@ type session struct {
 
 // Run keeps the program running from its latest source until ctx ends.
 func Run(ctx context.Context, o Options) (err error) {
-	s := &session{Options: o, output: &linePrinter{messages: o.Err}, plan: o.InitialPlan, generatedDigests: make(map[string][sha256.Size]byte)}
+	s := &devSession{Options: o, output: &linePrinter{messages: o.Err}, plan: o.InitialPlan, generatedDigests: make(map[string][sha256.Size]byte)}
 	if s.builder, err = newBuilder(ctx, o); err != nil {
 		return ignoreErrorIfCanceled(ctx, err)
 	}
@@ -77,7 +77,7 @@ func Run(ctx context.Context, o Options) (err error) {
 	defer s.socket.close()
 	s.nodes = nodeSet{Options: o, binary: s.builder.binary, output: s.output}
 	defer s.nodes.stop()
-	s.output.report("building %s", s.builder.pkg)
+	s.output.printStatus("building %s", s.builder.pkg)
 	for err == nil {
 		err = s.rebuildAndAwaitChange(ctx)
 	}
@@ -94,7 +94,7 @@ func ignoreErrorIfCanceled(ctx context.Context, err error) error {
 
 // rebuildAndAwaitChange rebuilds and restarts the program, and returns when the sources have changed again. A change also cancels a build or
 // a start that is in progress.
-func (s *session) rebuildAndAwaitChange(ctx context.Context) error {
+func (s *devSession) rebuildAndAwaitChange(ctx context.Context) error {
 	began := time.Now()
 	s.socket.stopServing503()
 	current, generateErr, err := s.generateContracts(ctx)
@@ -118,14 +118,14 @@ func (s *session) rebuildAndAwaitChange(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	s.output.report("%s changed; building", s.summarizePaths(changed))
+	s.output.printStatus("%s changed; building", s.summarizePaths(changed))
 	return nil
 }
 
 // generateContracts generates the code of each changed contract, and returns a snapshot of the source files. The snapshot includes the
 // generated files, so they trigger no further build. A failure of the generator is not fatal, so it is returned separately as
 // generateErr.
-func (s *session) generateContracts(ctx context.Context) (current sourceSnapshot, generateErr, err error) {
+func (s *devSession) generateContracts(ctx context.Context) (current sourceSnapshot, generateErr, err error) {
 	s.watcher.dataDir, s.watcher.configFiles = absolutePath(s.Dir, s.plan.DataDir), nil
 	for _, path := range append(slices.Clone(s.ConfigFiles), s.plan.Config) {
 		if path != "" {
@@ -140,7 +140,7 @@ func (s *session) generateContracts(ctx context.Context) (current sourceSnapshot
 		if len(stale) == 0 {
 			return current, nil, nil
 		}
-		if generateErr = s.builder.generate(ctx, stale); generateErr != nil {
+		if generateErr = s.builder.generateContracts(ctx, stale); generateErr != nil {
 			return current, generateErr, ctx.Err()
 		}
 		s.generatedDigests = current.contractDigests
@@ -149,13 +149,13 @@ func (s *session) generateContracts(ctx context.Context) (current sourceSnapshot
 
 // buildAndRestart builds the program, and restarts its nodes if the binary or the configuration has changed. On an error, the first
 // result says which step failed, such as "the build failed".
-func (s *session) buildAndRestart(ctx context.Context, config map[string]fileVersion, began time.Time) (summary string, err error) {
+func (s *devSession) buildAndRestart(ctx context.Context, config map[string]fileVersion, began time.Time) (summary string, err error) {
 	binary, err := s.builder.build(ctx)
 	if err != nil {
 		return "the build failed", err
 	}
 	if os.SameFile(binary, s.runningBinary) && maps.Equal(config, s.runningConfig) {
-		s.output.report("the program is the same, and keeps running")
+		s.output.printStatus("the program is the same, and keeps running")
 		return "", nil
 	}
 	built := time.Now()
@@ -173,12 +173,12 @@ func (s *session) buildAndRestart(ctx context.Context, config map[string]fileVer
 		return "the start failed", err
 	}
 	s.runningBinary, s.runningConfig, s.serving = binary, config, true
-	s.output.report("ready: built in %.1f s, started in %.1f s", built.Sub(began).Seconds(), time.Since(built).Seconds())
+	s.output.printStatus("ready: built in %.1f s, started in %.1f s", built.Sub(began).Seconds(), time.Since(built).Seconds())
 	return "", nil
 }
 
 // reportExits reports each node that exits by itself, until ctx ends.
-func (s *session) reportExits(ctx context.Context) {
+func (s *devSession) reportExits(ctx context.Context) {
 	for {
 		select {
 		case <-ctx.Done():
@@ -187,7 +187,7 @@ func (s *session) reportExits(ctx context.Context) {
 			s.runningBinary, s.serving = nil, s.serving && s.Split && !n.servesAPI
 			summary := fmt.Sprintf("%s has ended (%s)", n.displayName, n.Wait())
 			if s.serving {
-				s.output.report("%s; it starts again at the next change", summary)
+				s.output.printStatus("%s; it starts again at the next change", summary)
 			} else {
 				s.respondWith503(summary)
 			}
@@ -197,27 +197,27 @@ func (s *session) reportExits(ctx context.Context) {
 
 // reportFailure prints the error of a failed build or start. If an earlier build is still running, it keeps serving. Otherwise API
 // requests get 503.
-func (s *session) reportFailure(summary string, err error) {
+func (s *devSession) reportFailure(summary string, err error) {
 	if explained, ok := errors.AsType[*exit.Error](err); ok && explained.Next != "" {
 		err = fmt.Errorf("%w\n  → %s", err, explained.Next)
 	}
 	s.output.printLine(s.Err, "\n%v\n", err)
 	if s.serving {
-		s.output.report("%s; the last good build keeps serving", summary)
+		s.output.printStatus("%s; the last good build keeps serving", summary)
 	} else {
 		s.respondWith503(summary)
 	}
 }
 
 // respondWith503 makes the API port respond with 503, and prints the reason to the terminal.
-func (s *session) respondWith503(reason string) {
+func (s *devSession) respondWith503(reason string) {
 	switch err := s.socket.startServing503(reason); {
 	case err != nil:
-		s.output.report("%s, and requests wait until the next change: %v", reason, err)
+		s.output.printStatus("%s, and requests wait until the next change: %v", reason, err)
 	case s.socket.file != nil:
-		s.output.report("%s; requests get 503 until the next change", reason)
+		s.output.printStatus("%s; requests get 503 until the next change", reason)
 	default:
-		s.output.report("%s; waiting for the next change", reason)
+		s.output.printStatus("%s; waiting for the next change", reason)
 	}
 }
 
@@ -230,7 +230,7 @@ func absolutePath(base, path string) string {
 }
 
 // summarizePaths abbreviates a list of paths for a message, such as "main.go and 2 more".
-func (s *session) summarizePaths(paths []string) string {
+func (s *devSession) summarizePaths(paths []string) string {
 	first := paths[0]
 	if short, err := filepath.Rel(s.Dir, first); err == nil && filepath.IsLocal(short) {
 		first = short

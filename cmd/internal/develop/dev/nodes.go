@@ -51,7 +51,7 @@ type node struct {
 // start starts all nodes, and waits until they have started. If it fails, the caller must call stop.
 func (ns *nodeSet) start(ctx context.Context, p StartupPlan, dataDir string, s *apiSocket) error {
 	ns.exits = make(chan *node, len(p.Modules))
-	batches, seed := ns.flagsByStartBatch(p), ""
+	batches, seed := ns.nodeFlagsInStartOrder(p), ""
 	for i, batch := range batches {
 		ns.startBatches = append(ns.startBatches, nil)
 		for _, flags := range batch {
@@ -88,8 +88,8 @@ func (ns *nodeSet) start(ctx context.Context, p StartupPlan, dataDir string, s *
 // on that module, and the other modules should serve meanwhile.
 func hasFinishedStartup(s process.NodeStatus) bool { return s.Faults["node"] == "" || s.WaitsFor != "" }
 
-// flagsByStartBatch returns the command-line flags of each node, grouped into the batches in which the nodes start.
-func (ns *nodeSet) flagsByStartBatch(p StartupPlan) (batches [][]Flags) {
+// nodeFlagsInStartOrder returns the command-line flags of each node, grouped into the batches in which the nodes start.
+func (ns *nodeSet) nodeFlagsInStartOrder(p StartupPlan) (batches [][]Flags) {
 	common := ns.Flags.mergedWith(Flags{"lb-grace": "0s"}) // no load balancer has to notice a stop
 	if !ns.Split {
 		return [][]Flags{{common}}
@@ -157,7 +157,7 @@ func (ns *nodeSet) stop() {
 		for _, n := range batch {
 			stopping.Go(func() {
 				if n.Stop(context.Background(), stopTimeout) != nil {
-					ns.output.report("%s was killed, because it did not stop within %s", n.displayName, stopTimeout)
+					ns.output.printStatus("%s was killed, because it did not stop within %s", n.displayName, stopTimeout)
 				}
 			})
 		}

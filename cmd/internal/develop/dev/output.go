@@ -21,8 +21,8 @@ func (o *linePrinter) printLine(to io.Writer, format string, args ...any) {
 	fmt.Fprintf(to, format+"\n", args...)
 }
 
-// report prints a status message with the prefix "dev: ".
-func (o *linePrinter) report(format string, args ...any) {
+// printStatus prints a status message with the prefix "dev: ".
+func (o *linePrinter) printStatus(format string, args ...any) {
 	o.printLine(o.messages, "dev: "+format, args...)
 }
 

@@ -28,8 +28,8 @@ type sourceSnapshot struct {
 	contractDigests map[string][sha256.Size]byte
 }
 
-// add adds a file, if it exists and is a regular file.
-func (s *sourceSnapshot) add(path string) {
+// addFile adds a file, if it exists and is a regular file.
+func (s *sourceSnapshot) addFile(path string) {
 	if info, err := os.Stat(path); err == nil && info.Mode().IsRegular() {
 		s.files[path] = fileVersion{info.Size(), info.ModTime().UnixNano()}
 	}
@@ -38,7 +38,7 @@ func (s *sourceSnapshot) add(path string) {
 // addNonPackageFile adds a file that belongs to no package, such as the configuration. The file may not exist yet, and may be a symbolic
 // link.
 func (s *sourceSnapshot) addNonPackageFile(path string) {
-	s.add(path)
+	s.addFile(path)
 	s.dirs = append(s.dirs, filepath.Dir(path))
 	if target, err := filepath.EvalSymlinks(path); err == nil && target != path {
 		s.addNonPackageFile(target)
@@ -83,18 +83,18 @@ type goPackage struct {
 }
 
 // scan returns the current sources. It skips files that it cannot read: the build reports those if they matter.
-func (t *sourceScanner) scan(dataDir string, configs []string) sourceSnapshot {
+func (t *sourceScanner) scan(dataDir string, configFiles []string) sourceSnapshot {
 	s := sourceSnapshot{files: make(map[string]fileVersion), contractDigests: make(map[string][sha256.Size]byte)}
-	for _, path := range configs {
+	for _, path := range configFiles {
 		s.addNonPackageFile(path)
 	}
 	if t.goWork != "" {
 		s.addNonPackageFile(t.goWork)
 	}
 	for root, isMain := range t.moduleRoots() {
-		s.add(filepath.Join(root, "go.mod"))
-		s.add(filepath.Join(root, "go.sum"))
-		s.add(filepath.Join(root, "vendor", "modules.txt"))
+		s.addFile(filepath.Join(root, "go.mod"))
+		s.addFile(filepath.Join(root, "go.sum"))
+		s.addFile(filepath.Join(root, "vendor", "modules.txt"))
 		t.walk(&s, root, dataDir, isMain)
 	}
 	return s
@@ -132,7 +132,7 @@ func (t *sourceScanner) moduleRoots() map[string]bool {
 }
 
 // walk adds to s the source files of the package in dir, and of all packages below dir.
-func (t *sourceScanner) walk(s *sourceSnapshot, dir, dataDir string, isMain bool) {
+func (t *sourceScanner) walk(s *sourceSnapshot, dir, dataDir string, isUserModule bool) {
 	entries, err := os.ReadDir(dir)
 	if err != nil {
 		return
@@ -144,10 +144,10 @@ func (t *sourceScanner) walk(s *sourceSnapshot, dir, dataDir string, isMain bool
 		case ignoredByGo(name):
 		case !e.IsDir():
 			if slices.Contains([]string{".go", ".s", ".c", ".h"}, filepath.Ext(name)) && !strings.HasSuffix(name, "_test.go") {
-				code.add(path)
+				code.addFile(path)
 			}
 		case path != dataDir && !slices.Contains([]string{"testdata", "vendor", "node_modules"}, name) && !containsGoMod(path):
-			t.walk(s, path, dataDir, isMain)
+			t.walk(s, path, dataDir, isUserModule)
 		}
 	}
 	p := t.packages[dir]
@@ -159,7 +159,7 @@ func (t *sourceScanner) walk(s *sourceSnapshot, dir, dataDir string, isMain bool
 	for _, pattern := range p.embedPatterns {
 		s.addEmbeddedFiles(dir, pattern)
 	}
-	if p.isContract && isMain {
+	if p.isContract && isUserModule {
 		s.contractDigests[dir] = p.digest
 	}
 }
@@ -214,7 +214,7 @@ func (s *sourceSnapshot) addEmbeddedFiles(dir, pattern string) {
 			case e.IsDir():
 				s.dirs = append(s.dirs, filepath.Join(dir, name))
 			case !skip && !editorTempFile.MatchString(e.Name()):
-				s.add(filepath.Join(dir, name))
+				s.addFile(filepath.Join(dir, name))
 			}
 			return nil
 		})

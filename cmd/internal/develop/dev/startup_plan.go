@@ -35,7 +35,7 @@ func NewStartupPlan(s *settings.Settings) StartupPlan {
 	}
 	rank[gatewayModule] = len(s.Program.Modules)
 	slices.SortStableFunc(p.Modules, func(a, b string) int { return cmp.Compare(rank[a], rank[b]) })
-	if s.Runs(gatewayModule) {
+	if s.RunsModule(gatewayModule) {
 		p.HTTP = s.Config.HTTP.Addr
 	}
 	return p

@@ -21,9 +21,9 @@ const (
 	maxDebounceDelay = 2 * time.Second
 )
 
-// watcher detects changes in the program's source files. After a file system event, it compares all files with the previous snapshot.
+// sourceWatcher detects changes in the program's source files. After a file system event, it compares all files with the previous snapshot.
 // So it does not matter how an editor saves, or whether events are lost. A watcher is not safe for concurrent use.
-type watcher struct {
+type sourceWatcher struct {
 	events  *fsnotify.Watcher
 	scanner sourceScanner
 	// dataDir is not watched. configFiles are the possible configuration files, which are watched.
@@ -31,23 +31,23 @@ type watcher struct {
 	configFiles []string
 }
 
-func newWatcher(goMod, goWork string) (*watcher, error) {
+func newWatcher(goMod, goWork string) (*sourceWatcher, error) {
 	events, err := fsnotify.NewWatcher()
 	if err != nil {
-		return nil, watchError("the source", err)
+		return nil, explainWatchError("the source", err)
 	}
-	return &watcher{events: events, scanner: sourceScanner{goMod: goMod, goWork: goWork, packages: make(map[string]goPackage)}}, nil
+	return &sourceWatcher{events: events, scanner: sourceScanner{goMod: goMod, goWork: goWork, packages: make(map[string]goPackage)}}, nil
 }
 
-// watchError returns the error for a failure to watch files. It advises raising the system's limit on watches, which is the usual
+// explainWatchError returns the error for a failure to watch files. It advises raising the system's limit on watches, which is the usual
 // cause.
-func watchError(subject string, err error) error {
+func explainWatchError(subject string, err error) error {
 	return exit.Errorf("raise the system's limit: sysctl fs.inotify.max_user_watches and max_user_instances on Linux, ulimit -n on macOS",
 		"cannot watch %s for changes: %v", subject, err)
 }
 
 // scan returns the current sources, and starts to watch their folders.
-func (w *watcher) scan() (sourceSnapshot, error) {
+func (w *sourceWatcher) scan() (sourceSnapshot, error) {
 	// Watch every folder anew in each scan, because a different folder may have been moved to the same path.
 	for tried := make(map[string]bool); ; {
 		s, added := w.scanner.scan(w.dataDir, w.configFiles), false
@@ -56,7 +56,7 @@ func (w *watcher) scan() (sourceSnapshot, error) {
 				continue
 			}
 			if err := w.events.Add(dir); err != nil && !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
-				return s, watchError(dir, err)
+				return s, explainWatchError(dir, err)
 			}
 			tried[dir], added = true, true
 		}
@@ -67,7 +67,7 @@ func (w *watcher) scan() (sourceSnapshot, error) {
 }
 
 // awaitChange waits until the sources differ from old, and returns the changed paths.
-func (w *watcher) awaitChange(ctx context.Context, old sourceSnapshot) ([]string, error) {
+func (w *sourceWatcher) awaitChange(ctx context.Context, old sourceSnapshot) ([]string, error) {
 	var due <-chan time.Time
 	var deadline time.Time
 	for {

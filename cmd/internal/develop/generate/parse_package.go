@@ -20,12 +20,12 @@ type parsedPackage struct {
 	fset      *token.FileSet
 	files     []*ast.File
 	// declarations holds the package's top-level types, functions, constants and variables by name.
-	declarations map[string]declaration
+	declarations map[string]topLevelDecl
 }
 
-// declaration is a top-level declaration in a Go file. For a type, value is the type's definition. For a constant or variable, value
+// topLevelDecl is a top-level declaration in a Go file. For a type, value is the type's definition. For a constant or variable, value
 // is the initial value, if there is one.
-type declaration struct {
+type topLevelDecl struct {
 	name  *ast.Ident
 	file  *ast.File
 	spec  *ast.TypeSpec
@@ -40,7 +40,7 @@ func isSourceFile(name string) bool {
 
 // parsePackage parses the Go package in dir. Even if it returns an error, the result contains everything that could be parsed.
 func parsePackage(dir string) (*parsedPackage, error) {
-	s := &parsedPackage{dir: dir, name: filepath.Base(dir), fset: token.NewFileSet(), declarations: make(map[string]declaration)}
+	s := &parsedPackage{dir: dir, name: filepath.Base(dir), fset: token.NewFileSet(), declarations: make(map[string]topLevelDecl)}
 	entries, err := os.ReadDir(dir)
 	errs := []error{err}
 	for _, e := range entries {
@@ -69,7 +69,7 @@ func (s *parsedPackage) addFile(f *ast.File) {
 		switch decl := decl.(type) {
 		case *ast.FuncDecl:
 			if decl.Recv == nil {
-				s.declarations[decl.Name.Name] = declaration{name: decl.Name, file: f}
+				s.declarations[decl.Name.Name] = topLevelDecl{name: decl.Name, file: f}
 			}
 		case *ast.GenDecl:
 			for _, spec := range decl.Specs {
@@ -86,10 +86,10 @@ func (s *parsedPackage) addSpec(f *ast.File, decl *ast.GenDecl, spec ast.Spec) {
 		if !decl.Lparen.IsValid() {
 			doc = decl.Doc
 		}
-		s.declarations[spec.Name.Name] = declaration{name: spec.Name, file: f, spec: spec, doc: doc, value: spec.Type}
+		s.declarations[spec.Name.Name] = topLevelDecl{name: spec.Name, file: f, spec: spec, doc: doc, value: spec.Type}
 	case *ast.ValueSpec:
 		for i, name := range spec.Names {
-			d := declaration{name: name, file: f}
+			d := topLevelDecl{name: name, file: f}
 			if i < len(spec.Values) {
 				d.value = spec.Values[i]
 			}

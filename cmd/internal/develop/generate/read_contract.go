@@ -60,7 +60,7 @@ type contractReader struct {
 func readContract(s *parsedPackage) (*contractModel, error) {
 	r := &contractReader{parsedPackage: s, visitedInterfaces: make(map[string]bool), usedComments: make(map[*ast.Comment]bool)}
 	r.readModuleName()
-	for _, d := range slices.SortedFunc(maps.Values(s.declarations), func(a, b declaration) int { return cmp.Compare(a.name.Pos(), b.name.Pos()) }) {
+	for _, d := range slices.SortedFunc(maps.Values(s.declarations), func(a, b topLevelDecl) int { return cmp.Compare(a.name.Pos(), b.name.Pos()) }) {
 		if _, is := d.value.(*ast.InterfaceType); is && !r.hasSkipOption(d) && d.name.IsExported() {
 			r.interfaces = append(r.interfaces, d.name.Name)
 			r.readInterface(d)
@@ -121,8 +121,8 @@ func isIdent(n ast.Node, name string) bool {
 	return ok && ident.Name == name
 }
 
-// takeOptionComments returns the //holon: comments in the given comment groups, and records them in usedComments.
-func (r *contractReader) takeOptionComments(groups ...*ast.CommentGroup) (found []*ast.Comment) {
+// collectOptionComments returns the //holon: comments in the given comment groups, and records them in usedComments.
+func (r *contractReader) collectOptionComments(groups ...*ast.CommentGroup) (found []*ast.Comment) {
 	for _, g := range groups {
 		for _, c := range cmp.Or(g, new(ast.CommentGroup)).List {
 			if strings.HasPrefix(c.Text, optionPrefix) {
@@ -134,8 +134,8 @@ func (r *contractReader) takeOptionComments(groups ...*ast.CommentGroup) (found 
 }
 
 // hasSkipOption reports whether the interface d is marked //holon:skip. It records an error for any other option on the interface.
-func (r *contractReader) hasSkipOption(d declaration) (skip bool) {
-	for _, c := range r.takeOptionComments(d.doc) {
+func (r *contractReader) hasSkipOption(d topLevelDecl) (skip bool) {
+	for _, c := range r.collectOptionComments(d.doc) {
 		if text, _, _ := strings.Cut(c.Text[len(optionPrefix):], "//"); strings.TrimSpace(text) == "skip" {
 			skip = true
 		} else {
@@ -149,7 +149,7 @@ func (r *contractReader) hasSkipOption(d declaration) (skip bool) {
 const skipHint = "If other modules do not call %[1]s, write " + optionPrefix + "skip above it"
 
 // readInterface reads the methods of the interface d, including the methods of the interfaces that d embeds.
-func (r *contractReader) readInterface(d declaration) {
+func (r *contractReader) readInterface(d topLevelDecl) {
 	name := d.name.Name
 	if r.visitedInterfaces[name] {
 		return
@@ -164,7 +164,7 @@ func (r *contractReader) readInterface(d declaration) {
 			r.readMethod(d, field)
 			continue
 		}
-		var embedded declaration
+		var embedded topLevelDecl
 		if ident, ok := field.Type.(*ast.Ident); ok {
 			embedded = r.declarations[ident.Name]
 		}
@@ -178,9 +178,9 @@ func (r *contractReader) readInterface(d declaration) {
 
 // readMethod validates the options and the signature of a method, and appends the method to r.methods. Several interfaces may declare
 // the same method, if its types and options are identical.
-func (r *contractReader) readMethod(iface declaration, field *ast.Field) {
+func (r *contractReader) readMethod(iface topLevelDecl, field *ast.Field) {
 	m := &contractMethod{ident: field.Names[0], interfaceName: iface.name.Name}
-	for _, c := range r.takeOptionComments(field.Doc, field.Comment) {
+	for _, c := range r.collectOptionComments(field.Doc, field.Comment) {
 		if err := m.parseComment(c.Text[len(optionPrefix):]); err != nil {
 			r.addError(c, "%v", err)
 		}

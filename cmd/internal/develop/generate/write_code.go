@@ -34,9 +34,9 @@ func (c *contractModel) renderMethodsFile(src *parsedPackage) ([]byte, error) {
 		for _, caller := range m.callers {
 			switch contract.Caller(caller) {
 			case contract.Gateway:
-				callers = append(callers, w.qualifier(contractPath)+"Gateway")
+				callers = append(callers, w.packageQualifier(contractPath)+"Gateway")
 			case contract.Node:
-				callers = append(callers, w.qualifier(contractPath)+"Node")
+				callers = append(callers, w.packageQualifier(contractPath)+"Node")
 			default:
 				callers = append(callers, strconv.Quote(caller))
 			}
@@ -140,7 +140,7 @@ func (w *goFileBuilder) printf(format string, args ...any) {
 		if t, ok := arg.(typeName); ok {
 			text := ""
 			for _, p := range t {
-				text += w.qualifier(p.pkg) + p.text
+				text += w.packageQualifier(p.pkg) + p.text
 			}
 			args[i] = text
 		}
@@ -148,9 +148,9 @@ func (w *goFileBuilder) printf(format string, args ...any) {
 	fmt.Fprintf(&w.body, format+"\n", args...)
 }
 
-// qualifier returns the prefix for names from the package pkg, such as "contract.", and adds the import if needed. It returns "" if
+// packageQualifier returns the prefix for names from the package pkg, such as "contract.", and adds the import if needed. It returns "" if
 // the names need no prefix.
-func (w *goFileBuilder) qualifier(pkg string) string {
+func (w *goFileBuilder) packageQualifier(pkg string) string {
 	if pkg == contractPackage {
 		pkg = w.contractImportPath
 	}

@@ -60,7 +60,7 @@ func WriteDeployFiles(d DeployOptions) (readme string, err error) {
 	if err != nil {
 		return "", err
 	}
-	files, err := renderDeployFiles(planLayout(d, b, false), planLayout(d, b, true))
+	files, err := renderDeployFiles(newDeployLayout(d, b, false), newDeployLayout(d, b, true))
 	if err != nil {
 		return "", err
 	}

@@ -67,10 +67,10 @@ func readDockerBuildInfo(d DeployOptions) (b dockerBuildInfo, err error) {
 
 var minorVersionPattern = regexp.MustCompile(`^\d+\.\d+`)
 
-// findMainPackage returns the package that the Dockerfile must build, such as ./cmd/shop. It prefers builtFrom, the import path of the
+// findMainPackage returns the package that the Dockerfile must build, such as ./cmd/shop. It prefers runningPackage, the import path of the
 // running binary. If root has no such package, it returns the package that contains the list of modules.
-func findMainPackage(root, goModule, builtFrom string) (string, error) {
-	if below, ok := strings.CutPrefix(builtFrom, goModule); ok {
+func findMainPackage(root, goModule, runningPackage string) (string, error) {
+	if below, ok := strings.CutPrefix(runningPackage, goModule); ok {
 		if info, err := os.Stat(filepath.Join(root, below)); err == nil && info.IsDir() {
 			return "." + below, nil
 		}

@@ -63,9 +63,9 @@ const (
 	defaultMaxConnections, spareConnections = 100, 10
 )
 
-// planLayout computes the Deployments, secrets and connection pool size for the templates. If split is true, each group of modules
+// newDeployLayout computes the Deployments, secrets and connection pool size for the templates. If split is true, each group of modules
 // gets its own Deployment. Otherwise one Deployment runs all modules.
-func planLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayout {
+func newDeployLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayout {
 	l := deployLayout{
 		dockerBuildInfo: b, Name: newDNSLabelSet("default", "postgres", "proxy").allocate(d.ProgramName), Split: split, HasBrokers: d.HasBrokers, LBGrace: lbGrace,
 		StopTimeoutSeconds: int(d.StopTimeout.Seconds()), TerminationSeconds: int((d.StopTimeout + lbGrace + 10*time.Second).Seconds()),
@@ -73,7 +73,7 @@ func planLayout(d DeployOptions, b dockerBuildInfo, split bool) deployLayout {
 	cluster, database := secretFile{Name: "cluster-secret", Variable: "HOLON_CLUSTER_SECRET_FILE"}, secretFile{Name: "database", Variable: "HOLON_DATABASE_FILE"}
 	secretsByModule := secretFilesByModule(d.Modules, newDNSLabelSet(cluster.Name, database.Name, "postgres-password", "data"))
 	components, databaseWorkloads := newDNSLabelSet("peers"), 0
-	for _, group := range d.workloadGroups(split) {
+	for _, group := range d.modulesPerWorkload(split) {
 		w := workload{Name: l.Name, Component: "all", File: "deployment.yaml", Peers: l.Name + "-peers", Replicas: 3, Secrets: []secretFile{cluster}}
 		w.HasGateway = slices.Contains(group, "gateway")
 		w.ServesRegistry = slices.Contains(group, "registry") || w.HasGateway && slices.Contains(slices.Concat(d.SplitGroups...), "registry")
@@ -123,9 +123,9 @@ func (deployLayout) TopologyKeys() []string {
 	return []string{"kubernetes.io/hostname", "topology.kubernetes.io/zone"}
 }
 
-// workloadGroups returns the module names for each Deployment or compose service. The gateway's group comes first, and the other
+// modulesPerWorkload returns the module names for each Deployment or compose service. The gateway's group comes first, and the other
 // groups are sorted by name. So the order of the --apart flags does not change the files.
-func (d DeployOptions) workloadGroups(split bool) [][]string {
+func (d DeployOptions) modulesPerWorkload(split bool) [][]string {
 	if !split {
 		return [][]string{slices.Concat(d.SplitGroups...)}
 	}
@@ -147,11 +147,11 @@ func moduleGroupName(group []string) string {
 
 // secretFilesByModule returns the files to mount for each module's secret settings, keyed by module name. Each file gets a name that
 // is not yet in the given set, and that name is added to the set.
-func secretFilesByModule(modules []ModuleRequirements, names dnsLabelSet) map[string][]secretFile {
+func secretFilesByModule(modules []ModuleRequirements, usedNames dnsLabelSet) map[string][]secretFile {
 	secrets := make(map[string][]secretFile)
 	for _, m := range modules {
 		for _, key := range slices.Sorted(maps.Keys(m.SecretVariables)) {
-			secrets[m.Name] = append(secrets[m.Name], secretFile{Name: names.allocate(key), Variable: m.SecretVariables[key] + "_FILE", SettingKey: key})
+			secrets[m.Name] = append(secrets[m.Name], secretFile{Name: usedNames.allocate(key), Variable: m.SecretVariables[key] + "_FILE", SettingKey: key})
 		}
 	}
 	return secrets

@@ -90,7 +90,7 @@ func readmeCommands(readme, prefix string) (commands []string) {
 func TestWorkloadModulesAndSecrets(t *testing.T) {
 	t.Parallel()
 	placed := func(split bool, all ...ModuleRequirements) (lines []string) {
-		for _, w := range planLayout(testDeployOptions(t, "shop", all), dockerBuildInfo{}, split).Workloads {
+		for _, w := range newDeployLayout(testDeployOptions(t, "shop", all), dockerBuildInfo{}, split).Workloads {
 			line := w.Name + " " + w.Modules + ":"
 			for _, s := range w.Secrets {
 				line += " " + s.Name
@@ -119,7 +119,7 @@ func TestSplitLayoutFollowsApart(t *testing.T) {
 	t.Parallel()
 	all := []ModuleRequirements{{Name: "gateway"}, {Name: "registry"}, {Name: "blog"}, {Name: "user", HasDatabase: true}, {Name: "pay"}, {Name: "cart"}}
 	var got []string
-	for _, w := range planLayout(testDeployOptions(t, "shop", all, "user,pay", "cart"), dockerBuildInfo{}, true).Workloads {
+	for _, w := range newDeployLayout(testDeployOptions(t, "shop", all, "user,pay", "cart"), dockerBuildInfo{}, true).Workloads {
 		got = append(got, fmt.Sprint(w.Name, " ", w.Modules, " database=", w.HasDatabase))
 	}
 	require.Equal(t, []string{"shop-gateway blog,gateway,registry database=false", "shop-cart cart database=false", "shop-pay pay,user database=true"}, got)
@@ -129,7 +129,7 @@ func TestSplitLayoutFollowsApart(t *testing.T) {
 func TestGatewayClosesARegistryThatRunsApart(t *testing.T) {
 	t.Parallel()
 	d := testDeployOptions(t, "shop", []ModuleRequirements{{Name: "gateway"}, {Name: "registry"}, {Name: "blog"}}, "registry", "blog")
-	files, err := renderDeployFiles(planLayout(d, dockerBuildInfo{}, false), planLayout(d, dockerBuildInfo{}, true))
+	files, err := renderDeployFiles(newDeployLayout(d, dockerBuildInfo{}, false), newDeployLayout(d, dockerBuildInfo{}, true))
 	require.NoError(t, err)
 	const variable = "HOLON_REGISTRY_ANONYMOUS_READ"
 	require.Contains(t, files["kubernetes/split/deployment-gateway.yaml"], variable)
@@ -158,7 +158,7 @@ func TestPoolsFitTheServer(t *testing.T) {
 	for n := 1; n <= 8; n++ {
 		all = append(all, ModuleRequirements{Name: fmt.Sprint("m", n), HasDatabase: true})
 		for _, split := range []bool{false, true} {
-			l := planLayout(testDeployOptions(t, "", all), dockerBuildInfo{}, split)
+			l := newDeployLayout(testDeployOptions(t, "", all), dockerBuildInfo{}, split)
 			require.GreaterOrEqual(t, l.PoolSize, 2)
 			require.Equal(t, split && n > 3, l.PostgresMaxConnections() > 0)
 			require.LessOrEqual(t, len(l.Workloads)*9*(l.PoolSize+1), max(l.PostgresMaxConnections(), 100)-3)

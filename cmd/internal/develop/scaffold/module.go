@@ -59,7 +59,7 @@ func AddModule(root, name string, kind ModuleKind) (files []string, err error) {
 		if err != nil {
 			return err
 		}
-		to := filepath.Join(root, "modules", filepath.FromSlash(renamer.replaceName(strings.TrimPrefix(from, moduleTemplatesDir))))
+		to := filepath.Join(root, "modules", filepath.FromSlash(renamer.replaceModuleName(strings.TrimPrefix(from, moduleTemplatesDir))))
 		files = append(files, to)
 		return writeFile(to, renamer.rewriteFile(string(text)))
 	})

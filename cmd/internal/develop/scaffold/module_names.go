@@ -82,9 +82,9 @@ func exportedGoName(name string) (camel string) {
 // gift-card becomes giftcard in package and file names, GiftCard in exported names, and gift_card in SQL.
 type templateRenamer struct{ templateName, newName, goModule string }
 
-// replaceName replaces the template module's name in text with the new module's name. Go identifiers and SQL table names get their own
+// replaceModuleName replaces the template module's name in text with the new module's name. Go identifiers and SQL table names get their own
 // spelling of the name. All matches are replaced in one pass, because the new name may contain the old name.
-func (r templateRenamer) replaceName(text string) string {
+func (r templateRenamer) replaceModuleName(text string) string {
 	inGo := regexp.MustCompile(`[Pp]ackage ` + r.templateName + `|(\b|_)` + r.templateName + `(fx|_test|\.[A-Z]\w*|s?\.(go|sql)\b)`)
 	inSQL := regexp.MustCompile(`(INTO|FROM|UPDATE|TABLE) ` + r.templateName + `s|\b` + r.templateName + `s\.id\b`)
 	anywhere := regexp.MustCompile(inGo.String() + `|` + inSQL.String() + `|\b` + r.templateName + `|` + exportedGoName(r.templateName))
@@ -102,5 +102,5 @@ func (r templateRenamer) replaceName(text string) string {
 
 // rewriteFile converts the text of a template file for the new module. It replaces the module's name and the import paths.
 func (r templateRenamer) rewriteFile(text string) string {
-	return strings.ReplaceAll(r.replaceName(text), moduleTemplatesImportPath, path.Join(r.goModule, "modules")+"/")
+	return strings.ReplaceAll(r.replaceModuleName(text), moduleTemplatesImportPath, path.Join(r.goModule, "modules")+"/")
 }

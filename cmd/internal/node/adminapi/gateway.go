@@ -76,7 +76,7 @@ func (h *GatewayHandler) reloadRoutes() (any, error) {
 	h.reloadMu.Lock() // keep two reloads from interleaving
 	defer h.reloadMu.Unlock()
 	s, err := settings.LoadFrom(h.Settings.Program, h.Settings.Sources)
-	if err == nil && h.Settings.HasFileSettings() && !s.HasFileSettings() {
+	if err == nil && h.Settings.UsesConfigFileValues() && !s.UsesConfigFileValues() {
 		err = errors.New("the configuration file is missing or empty, but had settings when the node started: perhaps it is being written now")
 	}
 	if err == nil {

@@ -31,7 +31,7 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	}
 	c := modules.Contracts(p.Modules)[at]
 	out := admin.CandidateNodeList{
-		Node: h.Node, RunsGateway: h.Settings.Runs(string(contract.Gateway)), Module: module, Major: c.Major, Candidates: []admin.CandidateNode{},
+		Node: h.Node, RunsGateway: h.Settings.RunsModule(string(contract.Gateway)), Module: module, Major: c.Major, Candidates: []admin.CandidateNode{},
 		Pulled: admin.CurrentPulledVersions(h.Guards.States()).ForModule(module),
 	}
 	states, v := h.Instances(module), h.Cluster.View()

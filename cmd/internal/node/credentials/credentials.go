@@ -34,12 +34,12 @@ type Credentials struct {
 
 // NewPeerAuth returns the authenticator for connections between this node and its peers. links lets the holon chaos command inject
 // network faults, and is nil in normal use.
-func (c Credentials) NewPeerAuth(insecure bool, links program.Links) (*trust.PeerAuth, error) {
+func (c Credentials) NewPeerAuth(insecure bool, links program.NetworkFaultInjector) (*trust.PeerAuth, error) {
 	source := c.source
 	if links != nil {
 		source = struct { // trust.PeerAuth finds the methods of links by type assertion
 			trust.Source
-			program.Links
+			program.NetworkFaultInjector
 		}{source, links}
 	}
 	auth, err := trust.NewPeerAuth(source, insecure)

@@ -153,7 +153,7 @@ func (l *Loader) issueFromAuthority(a *trust.Authority, node string) Credentials
 // modulesForOwnCertificate returns the modules that a node lists in a certificate that it signs itself. The list has all modules of the
 // program, because any of them may move here. Only the gateway cannot move, so it is listed only if the node runs it.
 func modulesForOwnCertificate(s *settings.Settings) []string {
-	return slices.DeleteFunc(slices.Clone(s.Program.ModuleNames()), func(m string) bool { return m == string(contract.Gateway) && !s.Runs(m) })
+	return slices.DeleteFunc(slices.Clone(s.Program.ModuleNames()), func(m string) bool { return m == string(contract.Gateway) && !s.RunsModule(m) })
 }
 
 // tokenToJoinWith parses the node's join token. It returns nil if text is empty. It also returns nil if the token comes from this data

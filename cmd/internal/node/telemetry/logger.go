@@ -19,7 +19,7 @@ import (
 
 // NewLogger returns a logger that writes text or JSON to standard error, and the level that controls it. The logger hides secrets. In
 // commands that a message suggests, it replaces "holon" with the program's own name.
-func NewLogger(e program.Environment, l configs.Log) (*slog.Logger, *LogLevel, error) {
+func NewLogger(e program.CommandEnvironment, l configs.Log) (*slog.Logger, *LogLevel, error) {
 	var log *slog.Logger
 	w := e.Err
 	level := &LogLevel{onRevert: func(restored slog.Level) {

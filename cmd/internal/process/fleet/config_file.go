@@ -42,7 +42,7 @@ func (s *Settings) readConfigFile(p program.Program, path string, usedKeys []str
 		return err
 	}
 	s.configYAML, s.OmittedKeys = renameTopLevelKeys(strings.ReplaceAll(strings.TrimPrefix(string(raw), "\uFEFF"), "\r\n", "\n"), unwantedKeys)
-	copied, err := s.loadAsNode(p, path)
+	copied, err := s.loadForValidation(p, path)
 	if copied == nil {
 		return err
 	}

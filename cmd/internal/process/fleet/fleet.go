@@ -81,7 +81,7 @@ type Crash struct {
 // New creates a temporary cluster and its folder, but starts no node. The caller must call Close.
 func New(o Options) (f *Fleet, err error) {
 	if o.Settings == nil {
-		if o.Settings, err = LoadSettings(o.Program, Sources{}); err != nil {
+		if o.Settings, err = LoadSettings(o.Program, SettingsSources{}); err != nil {
 			return nil, err
 		}
 	}
@@ -174,7 +174,7 @@ func (f *Fleet) RunCommand(ctx context.Context, argv, env []string, stdout, stde
 	}
 	defer func() { _ = g.Close() }() // the group's folder is removed with the fleet's folder at the latest
 	c := g.Command(ctx, argv[0], argv[1:]...)
-	c.Env = slices.Concat(process.EnvWithout(f.options.Env, "HOLON_"), f.environment(f.Nodes[0]), env)
+	c.Env = slices.Concat(process.EnvWithout(f.options.Env, "HOLON_"), f.envVariablesForNode(f.Nodes[0]), env)
 	c.Stdout, c.Stderr, c.Cancel = stdout, stderr, g.Terminate
 	if err := c.Run(); !errors.Is(err, exec.ErrWaitDelay) { // ErrWaitDelay only means that a child was still running
 		return err
@@ -182,9 +182,9 @@ func (f *Fleet) RunCommand(ctx context.Context, argv, env []string, stdout, stde
 	return nil
 }
 
-// environment returns the environment variables that make a process use the temporary cluster's settings and the data dir of node n.
-func (f *Fleet) environment(n *Node) []string {
-	return append(f.options.Settings.environment(f.schemas.prefix),
+// envVariablesForNode returns the environment variables that make a process use the temporary cluster's settings and the data dir of node n.
+func (f *Fleet) envVariablesForNode(n *Node) []string {
+	return append(f.options.Settings.toEnvVariables(f.schemas.prefix),
 		"HOLON_CONFIG="+filepath.Join(f.Dir, configFile), "HOLON_DATA_DIR="+n.dataDir, "TMPDIR="+f.tempDir())
 }
 

@@ -30,10 +30,10 @@ func (f *Fleet) DelayNetwork(a, b *Node, rtt time.Duration) {
 func (f *Fleet) CutNetwork(a, b *Node) { f.setNetworkState(a, b, networkState{Cut: true}) }
 
 // setNetworkState sets the state of the link between two nodes, in both directions.
-func (f *Fleet) setNetworkState(a, b *Node, l networkState) {
+func (f *Fleet) setNetworkState(a, b *Node, state networkState) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.linkFaults[[2]*Node{a, b}], f.linkFaults[[2]*Node{b, a}] = l, l
+	f.linkFaults[[2]*Node{a, b}], f.linkFaults[[2]*Node{b, a}] = state, state
 	f.sendNetworkFaults()
 }
 

@@ -128,8 +128,8 @@ func (sim *NetworkSimulator) Connect(ctx context.Context, addr string, dial func
 	return &pipeConn{Conn: outer, socket: socket}, nil
 }
 
-// timestampedRead is the data of one read, with the time of that read.
-type timestampedRead struct {
+// timestampedChunk is the data of one read, with the time of that read.
+type timestampedChunk struct {
 	data   []byte
 	readAt time.Time
 }
@@ -147,12 +147,12 @@ func inboundDelay(rtt time.Duration) time.Duration { return rtt - outboundDelay(
 
 // copyWithFaults copies data both ways between an in-memory pipe and a socket, with the simulated delays and partitions. It returns
 // when one side has closed and that side's last bytes are delivered.
-func (sim *NetworkSimulator) copyWithFaults(addr string, inner, socket net.Conn, outTimer, backTimer preciseTimer) {
+func (sim *NetworkSimulator) copyWithFaults(addr string, pipe, socket net.Conn, outboundTimer, inboundTimer preciseTimer) {
 	ctx, cancel := context.WithCancel(sim.ctx)
 	var running sync.WaitGroup
 	forward := func(from, to net.Conn, timer preciseTimer, delay func(rtt time.Duration) time.Duration) {
 		defer cancel()
-		chunks := make(chan timestampedRead, maxBufferedChunks) // reading ahead keeps the delay of one chunk from adding to that of the next
+		chunks := make(chan timestampedChunk, maxBufferedChunks) // reading ahead keeps the delay of one chunk from adding to that of the next
 		running.Go(func() { readIntoChannel(ctx, from, chunks) })
 		for p := range chunks {
 			rtt, ok := sim.waitWhilePartitioned(ctx, addr)
@@ -166,17 +166,17 @@ func (sim *NetworkSimulator) copyWithFaults(addr string, inner, socket net.Conn,
 		}
 		sim.waitWhilePartitioned(ctx, addr) // a cut link also holds back the close
 	}
-	running.Go(func() { forward(inner, socket, outTimer, outboundDelay) })
-	running.Go(func() { forward(socket, inner, backTimer, inboundDelay) })
+	running.Go(func() { forward(pipe, socket, outboundTimer, outboundDelay) })
+	running.Go(func() { forward(socket, pipe, inboundTimer, inboundDelay) })
 	<-ctx.Done()
-	_, _ = inner.Close(), socket.Close() // the reads end with an error
-	outTimer.close()
-	backTimer.close()
+	_, _ = pipe.Close(), socket.Close() // the reads end with an error
+	outboundTimer.close()
+	inboundTimer.close()
 	running.Wait()
 }
 
 // readIntoChannel reads from a connection, and sends the data of each read to chunks. It closes chunks when a read fails or ctx ends.
-func readIntoChannel(ctx context.Context, from io.Reader, chunks chan<- timestampedRead) {
+func readIntoChannel(ctx context.Context, from io.Reader, chunks chan<- timestampedChunk) {
 	defer close(chunks)
 	for buffer := make([]byte, maxChunkBytes); ; {
 		n, err := from.Read(buffer)
@@ -184,7 +184,7 @@ func readIntoChannel(ctx context.Context, from io.Reader, chunks chan<- timestam
 			return
 		}
 		select {
-		case chunks <- timestampedRead{bytes.Clone(buffer[:n]), time.Now()}:
+		case chunks <- timestampedChunk{bytes.Clone(buffer[:n]), time.Now()}:
 		case <-ctx.Done():
 			return
 		}

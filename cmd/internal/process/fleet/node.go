@@ -88,7 +88,7 @@ func (n *Node) launch() (*process.Child, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	cmd := f.group.Command(context.Background(), f.binary, n.args()...) // Fleet.Close ends the process
-	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = f.Dir, append(process.EnvWithout(f.options.Env, nodeVariablePrefixes...), f.environment(n)...), log, log
+	cmd.Dir, cmd.Env, cmd.Stdout, cmd.Stderr = f.Dir, append(process.EnvWithout(f.options.Env, nodeVariablePrefixes...), f.envVariablesForNode(n)...), log, log
 	stdin, err := cmd.StdinPipe()
 	if err != nil {
 		return nil, err
@@ -164,10 +164,10 @@ func (n *Node) AdminClient() (client admin.Client, ready bool) {
 }
 
 // Address returns the address of a port, such as "gossip". It is empty before the first start.
-func (n *Node) Address(port string) string {
+func (n *Node) Address(portName string) string {
 	n.fleet.mu.Lock()
 	defer n.fleet.mu.Unlock()
-	return n.addresses[port]
+	return n.addresses[portName]
 }
 
 // Process returns the node's latest process, which may have exited. It is nil before the first start.

@@ -51,8 +51,8 @@ var (
 		"WATCHDOG_USEC=", "WATCHDOG_PID=", "JOURNAL_STREAM=", "STATE_DIRECTORY=", "CREDENTIALS_DIRECTORY="}
 )
 
-// Sources are the inputs for the settings of a temporary cluster. The field Set has the highest precedence, then Defaults, then File.
-type Sources struct {
+// SettingsSources are the inputs for the settings of a temporary cluster. The field Set has the highest precedence, then Defaults, then File.
+type SettingsSources struct {
 	// File is the path of a configuration file. The values "" and "none" mean no file. The file's settings for an external system,
 	// such as "database", apply only if the field Use lists that system.
 	File string
@@ -81,7 +81,7 @@ type Settings struct {
 }
 
 // LoadSettings reads and validates the settings for the nodes of a temporary cluster.
-func LoadSettings(p program.Program, sources Sources) (*Settings, error) {
+func LoadSettings(p program.Program, sources SettingsSources) (*Settings, error) {
 	var usedKeys []string
 	for _, part := range sources.Use {
 		if keysByUsePart[part] == nil {
@@ -98,7 +98,7 @@ func LoadSettings(p program.Program, sources Sources) (*Settings, error) {
 	} else if len(usedKeys) > 0 {
 		return nil, usageError("--use names a part of a configuration file: add --config FILE, or name the setting with --set")
 	}
-	fromFile, err := s.loadAsNode(p, sources.File)
+	fromFile, err := s.loadForValidation(p, sources.File)
 	if fromFile == nil {
 		return nil, err
 	}
@@ -114,7 +114,7 @@ func LoadSettings(p program.Program, sources Sources) (*Settings, error) {
 }
 
 // applySetFlags applies the key=value arguments of --set, and validates the resulting settings.
-func (s *Settings) applySetFlags(p program.Program, sources Sources) error {
+func (s *Settings) applySetFlags(p program.Program, sources SettingsSources) error {
 	var keys, knownKeys []string
 	for _, text := range sources.Set {
 		key, value, ok := strings.Cut(text, "=")
@@ -126,7 +126,7 @@ func (s *Settings) applySetFlags(p program.Program, sources Sources) error {
 		}
 		s.variables[envNameForSetting(key)], keys = value, append(keys, key)
 	}
-	loaded, err := s.loadAsNode(p, sources.File)
+	loaded, err := s.loadForValidation(p, sources.File)
 	if loaded == nil {
 		return err
 	}
@@ -163,10 +163,10 @@ func (s *Settings) applySetFlags(p program.Program, sources Sources) error {
 	return nil
 }
 
-// loadAsNode validates the settings by loading them in the same way as a node. If a setting is invalid, it returns both a result and
+// loadForValidation validates the settings by loading them in the same way as a node. If a setting is invalid, it returns both a result and
 // an error. Error messages name the user's own file, originalPath, instead of its temporary copy. Both files have the same line
 // numbers.
-func (s *Settings) loadAsNode(p program.Program, originalPath string) (*settings.Settings, error) {
+func (s *Settings) loadForValidation(p program.Program, originalPath string) (*settings.Settings, error) {
 	dir, err := os.MkdirTemp("", p.Name+"-settings-")
 	if err != nil {
 		return nil, fmt.Errorf("make a temporary folder: %w", err)
@@ -176,7 +176,7 @@ func (s *Settings) loadAsNode(p program.Program, originalPath string) (*settings
 	if err := os.WriteFile(path, s.configYAML, 0o600); err != nil {
 		return nil, err
 	}
-	loaded, err := settings.LoadFrom(p, configs.Sources{File: path, Env: s.environment(""), Flags: map[string]string{"data.dir": dir}})
+	loaded, err := settings.LoadFrom(p, configs.Sources{File: path, Env: s.toEnvVariables(""), Flags: map[string]string{"data.dir": dir}})
 	if err != nil {
 		err = &exit.Error{Code: exit.Config, Text: strings.ReplaceAll(err.Error(), path, originalPath)}
 	}
@@ -191,11 +191,11 @@ func (s *Settings) OmittedSettingsMessage() string {
 	return "the nodes do not get these settings: " + strings.Join(s.OmittedKeys, ", ") + " (see --use and --set)"
 }
 
-// environment returns the settings as environment variables. The argument prefix begins the name of each PostgreSQL schema of the
+// toEnvVariables returns the settings as environment variables. The argument prefix begins the name of each PostgreSQL schema of the
 // cluster.
-func (s *Settings) environment(prefix string) (env []string) {
+func (s *Settings) toEnvVariables(schemaPrefix string) (env []string) {
 	if s.database != nil {
-		env = append(env, "HOLON_DATABASE_PREFIX="+prefix)
+		env = append(env, "HOLON_DATABASE_PREFIX="+schemaPrefix)
 	}
 	for name, value := range s.variables {
 		env = append(env, name+"="+value)

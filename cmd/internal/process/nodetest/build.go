@@ -12,8 +12,8 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Holon returns the holon binary for a test. It uses the path in HOLON_TEST_BINARY if that is set, and otherwise builds cmd/holon.
-func Holon(t testing.TB) Program {
+// HolonProgram returns the holon binary for a test. It uses the path in HOLON_TEST_BINARY if that is set, and otherwise builds cmd/holon.
+func HolonProgram(t testing.TB) Program {
 	t.Helper()
 	configured := os.Getenv("HOLON_TEST_BINARY")
 	if configured == "" {

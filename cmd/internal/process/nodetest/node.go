@@ -32,9 +32,9 @@ type Node struct {
 	output  outputBuffer
 }
 
-// Spawn starts any command, not necessarily a holon node, and captures its output. A stdout or stderr that cmd already sets is not
+// StartProcess starts any command, not necessarily a holon node, and captures its output. A stdout or stderr that cmd already sets is not
 // captured. The returned Node supports only the methods for signals and output. If the test fails, the end of the output is logged.
-func Spawn(t testing.TB, cmd *exec.Cmd) *Node {
+func StartProcess(t testing.TB, cmd *exec.Cmd) *Node {
 	t.Helper()
 	n := &Node{t: t}
 	if cmd.Stdout == nil {
@@ -95,7 +95,7 @@ func (n *Node) awaitReadyMembers(count int) {
 	type member struct{ Node, State string }
 	n.await(func() error {
 		var members struct{ Nodes []member }
-		n.Get("/members", &members)
+		n.GetAdminJSON("/members", &members)
 		if len(members.Nodes) < count || slices.ContainsFunc(members.Nodes, func(m member) bool { return m.State != "ready" }) {
 			return fmt.Errorf("node %s does not see %d ready nodes: %v", n.Name, count, members.Nodes)
 		}
@@ -113,7 +113,7 @@ func (n *Node) AwaitEventsDelivered() {
 				Open, Parked       int
 			}
 		}
-		n.Get("/events/backlog", &backlog)
+		n.GetAdminJSON("/events/backlog", &backlog)
 		for _, b := range backlog.Items {
 			require.Zero(n.t, b.Parked, "events of %s are parked for %s", b.Module, b.Subscriber)
 			if b.Open > 0 {
@@ -124,18 +124,18 @@ func (n *Node) AwaitEventsDelivered() {
 	})
 }
 
-// Get sends a GET request to the node's admin port, and decodes the JSON response into out.
-func (n *Node) Get(path string, out any) {
+// GetAdminJSON sends a GET request to the node's admin port, and decodes the JSON response into out.
+func (n *Node) GetAdminJSON(path string, out any) {
 	n.t.Helper()
 	require.NoError(n.t, process.GetAdminJSON(context.Background(), n.Admin, path, out))
 }
 
 // Addr returns the address of a port, such as "http" or "health". It is empty if the node has no such port.
-func (n *Node) Addr(port string) string {
+func (n *Node) Addr(portName string) string {
 	n.t.Helper()
 	var s process.NodeStatus
-	n.Get("/status", &s)
-	return s.Addresses[port]
+	n.GetAdminJSON("/status", &s)
+	return s.Addresses[portName]
 }
 
 // HTTPAddr returns the address of the node's public API, as host:port.
@@ -144,11 +144,11 @@ func (n *Node) HTTPAddr() string { return strings.TrimPrefix(n.URL, "http://") }
 // GossipAddr returns the node's gossip address, which other nodes pass to --join.
 func (n *Node) GossipAddr() string { return n.Addr("gossip") }
 
-// NodeAddr returns the address at which this node receives calls from other nodes.
-func (n *Node) NodeAddr() string { return n.Addr("node") }
+// RPCAddr returns the address at which this node receives calls from other nodes.
+func (n *Node) RPCAddr() string { return n.Addr("node") }
 
-// Run runs a CLI command, such as "status", against this node, and returns its standard output. The test fails if the command fails.
-func (n *Node) Run(args ...string) []byte {
+// RunCommand runs a CLI command, such as "status", against this node, and returns its standard output. The test fails if the command fails.
+func (n *Node) RunCommand(args ...string) []byte {
 	n.t.Helper()
 	return n.program.Run(n.t, append(args, "--config", "none", "--data-dir", n.Dir, "--node", n.Name)...)
 }

@@ -39,7 +39,7 @@ func CleanEnv() []string { return process.EnvWithout(os.Environ(), "HOLON_", "OT
 
 // Command returns an exec.Cmd that runs the program with args. The caller starts it.
 func (p Program) Command(args ...string) *exec.Cmd {
-	cmd := exec.CommandContext(context.Background(), p.Path, args...) // Spawn kills the process, after the cleanups that still need it
+	cmd := exec.CommandContext(context.Background(), p.Path, args...) // StartProcess kills the process, after the cleanups that still need it
 	cmd.Env = slices.Concat(CleanEnv(), []string{"GORACE=halt_on_error=1 atexit_sleep_ms=0"}, p.Env)
 	return cmd
 }
@@ -56,17 +56,17 @@ func (p Program) Run(t testing.TB, args ...string) []byte {
 }
 
 // Start starts a node in the data directory dir, and waits for its start-up. The node is then either ready, or is only waiting for
-// other nodes. It gets the same default flags as with [Program.Launch].
+// other nodes. It gets the same default flags as with [Program.StartWithoutWaiting].
 func (p Program) Start(t testing.TB, dir string, args ...string) *Node {
 	t.Helper()
-	n := p.Launch(t, dir, args...)
+	n := p.StartWithoutWaiting(t, dir, args...)
 	n.AwaitStarted()
 	return n
 }
 
-// Launch runs a node in the data directory dir, and does not wait for it. Unless args say otherwise, the node is called n1, reads no
+// StartWithoutWaiting runs a node in the data directory dir, and does not wait for it. Unless args say otherwise, the node is called n1, reads no
 // configuration file, logs text, and listens on free loopback ports.
-func (p Program) Launch(t testing.TB, dir string, args ...string) *Node {
+func (p Program) StartWithoutWaiting(t testing.TB, dir string, args ...string) *Node {
 	t.Helper()
 	const freePort = "127.0.0.1:0"
 	cmd := p.Command("run")
@@ -83,7 +83,7 @@ func (p Program) Launch(t testing.TB, dir string, args ...string) *Node {
 	if p.Prepare != nil {
 		p.Prepare(cmd)
 	}
-	n := Spawn(t, cmd)
+	n := StartProcess(t, cmd)
 	n.Name, n.Dir, n.program = name, dir, p
 	return n
 }
@@ -95,7 +95,7 @@ func (p Program) StartCluster(t testing.TB, dir string, modulesPerNode []string,
 	nodes := []*Node{p.Start(t, dir, slices.Concat([]string{"-m", modulesPerNode[0]}, args)...)}
 	for i, modules := range modulesPerNode[1:] {
 		nodeArgs := []string{"--name", fmt.Sprint("n", i+2), "-m", modules, "--join", nodes[0].GossipAddr()}
-		nodes = append(nodes, p.Launch(t, dir, append(nodeArgs, args...)...))
+		nodes = append(nodes, p.StartWithoutWaiting(t, dir, append(nodeArgs, args...)...))
 	}
 	for _, n := range nodes {
 		n.AwaitReady()
@@ -104,7 +104,7 @@ func (p Program) StartCluster(t testing.TB, dir string, modulesPerNode []string,
 	return nodes
 }
 
-// RemoveFlags removes flags and their values from a command. Call it in Program.Prepare to drop flags that Launch adds by default. The
+// RemoveFlags removes flags and their values from a command. Call it in Program.Prepare to drop flags that StartWithoutWaiting adds by default. The
 // node then takes the setting from its configuration file, an inherited socket or its own default.
 func RemoveFlags(cmd *exec.Cmd, flags ...string) {
 	for _, flag := range flags {

@@ -10,8 +10,8 @@ import (
 	"holon/modules/user/userfx"
 )
 
-// Holon returns a program of the four modules that come with holon.
-func Holon() program.Program {
+// BuiltInProgram returns a program of the four modules that come with holon.
+func BuiltInProgram() program.Program {
 	return program.Program{Name: "holon", Version: "0.1.0-dev", Modules: []modules.Module{
 		gatewayfx.Module(), orderfx.Module(), registryfx.Module(), userfx.Module(),
 	}}

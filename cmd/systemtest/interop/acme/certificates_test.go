@@ -48,7 +48,7 @@ func (s *site) replaceNode(settings string, flags ...string) {
 	require.NoError(s.t, os.WriteFile(config, fmt.Appendf(nil, "ca_file: %s\ngateway: {acme: {hosts: [%s], accept_terms: true, directory: %q, %s}}\n",
 		s.issuer.caFile, testHost, s.issuer.directoryURL, settings), 0o600))
 	s.starts++
-	s.node = nodetest.Holon(s.t).Start(s.t, s.dataDir, append(flags, "--config", config, "--name", "container-"+strconv.Itoa(s.starts))...)
+	s.node = nodetest.HolonProgram(s.t).Start(s.t, s.dataDir, append(flags, "--config", config, "--name", "container-"+strconv.Itoa(s.starts))...)
 	s.proxy.target <- s.node.HTTPAddr()
 }
 
@@ -64,7 +64,7 @@ func (s *site) awaitNewCertificate(old *x509.Certificate) (served *x509.Certific
 
 func (s *site) runCommand(args ...string) string {
 	s.t.Helper()
-	return string(nodetest.Holon(s.t).Run(s.t, append(args, "--data-dir", s.dataDir)...))
+	return string(nodetest.HolonProgram(s.t).Run(s.t, append(args, "--data-dir", s.dataDir)...))
 }
 
 // TestCertificateSurvivesNewContainers checks that successive nodes reuse the account and the certificate, also after a restore. They

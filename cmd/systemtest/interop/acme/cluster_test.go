@@ -28,8 +28,8 @@ func TestGatewaysShareAccountAndCertificate(t *testing.T) {
 ca_file: %s
 gateway: {acme: {hosts: [%s], accept_terms: true, email: ops@example.com, directory: "%s"}}
 `, i.caFile, testHost, i.directoryURL), 0o600))
-	one := nodetest.Holon(t).Start(t, data, "--config", config, "--name", "gw-1")
-	two := nodetest.Holon(t).Start(t, data, "--config", config, "--name", "gw-2", "--modules", "gateway", "--join", one.GossipAddr())
+	one := nodetest.HolonProgram(t).Start(t, data, "--config", config, "--name", "gw-1")
+	two := nodetest.HolonProgram(t).Start(t, data, "--config", config, "--name", "gw-2", "--modules", "gateway", "--join", one.GossipAddr())
 	proxy.target <- two.HTTPAddr()
 
 	var first *x509.Certificate

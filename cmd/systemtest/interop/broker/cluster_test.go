@@ -69,7 +69,7 @@ func (c *cluster) startNode(t testing.TB, n *programNode) {
 			join = append(join, other.gossip)
 		}
 	}
-	n.process = c.program.Launch(t, c.dataDir(), "--config", c.configFile(), "--name", n.name, "--http-addr", n.http, "--admin-addr", n.admin,
+	n.process = c.program.StartWithoutWaiting(t, c.dataDir(), "--config", c.configFile(), "--name", n.name, "--http-addr", n.http, "--admin-addr", n.admin,
 		"--node-addr", n.node, "--gossip-addr", n.gossip, "--join", strings.Join(join, ","))
 	n.process.AwaitReady()
 }

@@ -153,7 +153,7 @@ func TestKafkaMovesThePartitionsOfAKilledMember(t *testing.T) {
 	kafkaFill(t, kafkaWriter(t, addr), 2, "a")
 	const settings = "topic: in, group: g, session_timeout: 1s"
 	fetched := cluster.Fault(kfake.Fault{Keys: []kmsg.Key{kmsg.Fetch}, Observe: true, Count: -1})
-	child := nodetest.Spawn(t, childCommand(t, "kafka-member", "KAFKA_SETTINGS="+kafkaConfigFile(t, fmt.Sprintf("brokers: [%q], %s", addr, settings))))
+	child := nodetest.StartProcess(t, childCommand(t, "kafka-member", "KAFKA_SETTINGS="+kafkaConfigFile(t, fmt.Sprintf("brokers: [%q], %s", addr, settings))))
 	kafkaEventually(t, func() bool { return fetched.Hits() > 0 })
 	child.Kill()
 	kafkaReceive(t, addr, settings, nil).awaitMessages(t, 2)

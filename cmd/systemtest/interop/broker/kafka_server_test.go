@@ -94,7 +94,7 @@ func (s *kafkaServer) kill(testing.TB) { s.child.Kill() }
 
 func (s *kafkaServer) restart(t testing.TB) {
 	t.Helper()
-	s.child = nodetest.Spawn(s.owner, childCommand(t, "kfake", "KFAKE_DIR="+s.dir, fmt.Sprint("KFAKE_PORT=", s.port)))
+	s.child = nodetest.StartProcess(s.owner, childCommand(t, "kfake", "KFAKE_DIR="+s.dir, fmt.Sprint("KFAKE_PORT=", s.port)))
 	require.Eventually(t, func() bool {
 		conn, err := net.Dial("tcp", s.addr())
 		return err == nil && conn.Close() == nil

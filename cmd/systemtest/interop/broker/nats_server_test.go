@@ -57,7 +57,7 @@ func (n *natsServer) restart(t testing.TB) {
 	// setpriv makes the kernel kill the server if the test process exits without running its cleanups.
 	cmd := exec.Command("setpriv", append([]string{"--pdeathsig", "KILL",
 		n.program, "-js", "-a", "127.0.0.1", "-p", fmt.Sprint(n.port), "-sd", n.dir, "--user", "holon", "--pass", natsPassword}, n.flags...)...)
-	n.process = nodetest.Spawn(n.owner, cmd)
+	n.process = nodetest.StartProcess(n.owner, cmd)
 	require.Eventually(t, func() bool {
 		conn, err := nats.Connect(n.url(), append(n.options, nats.UserInfo("holon", natsPassword), nats.NoReconnect())...)
 		if err == nil {

@@ -99,7 +99,7 @@ func (r *rabbitServer) restart(t testing.TB) {
 	var err error
 	r.console, err = cmd.StdinPipe()
 	require.NoError(t, err)
-	r.process = nodetest.Spawn(r.owner, cmd)
+	r.process = nodetest.StartProcess(r.owner, cmd)
 	// RabbitMQ opens the port without TLS last, so a connection to it means that the server is ready.
 	require.Eventually(t, func() bool {
 		return r.withChannel(func(*amqp.Channel) error { return nil }) == nil

@@ -23,7 +23,7 @@ func TestDemo(t *testing.T) {
 	t.Parallel()
 	cmd := holonProgram(t).Command("demo")
 	cmd.Env = append(cmd.Env, "TMPDIR="+t.TempDir())
-	demo := nodetest.Spawn(t, cmd)
+	demo := nodetest.StartProcess(t, cmd)
 	address := demo.AwaitOutputMatch(`(http://\S+/console/#code=\S+)\s`)[1]
 
 	b := newTab(t, readmeWidth, false)

@@ -23,7 +23,7 @@ func TestMapFollowsAMove(t *testing.T) {
 	token := signUp(t, a)
 	placeOrdersUntil(t, a, token, func() bool { return slices.Contains(evalJS[[]string](b, listEdgesJS), "order ⇢ user") })
 
-	a.Run("move", "order", "--to", "b")
+	a.RunCommand("move", "order", "--to", "b")
 	b.awaitText("[data-chip='b/order']", "data")
 	b.awaitAbsent("[data-chip='a/order']")
 	placeOrdersUntil(t, a, token, func() bool {

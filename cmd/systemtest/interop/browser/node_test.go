@@ -22,7 +22,7 @@ type node struct {
 // holonProgram returns the binary with the display variables cleared, so that its commands print the console's address and open no
 // browser.
 func holonProgram(t testing.TB) nodetest.Program {
-	p := nodetest.Holon(t)
+	p := nodetest.HolonProgram(t)
 	p.Env = []string{"DISPLAY=", "WAYLAND_DISPLAY="}
 	return p
 }
@@ -32,7 +32,7 @@ func startNode(t testing.TB, dir, name string, args ...string) *node {
 	t.Helper()
 	p := holonProgram(t)
 	p.Prepare = func(cmd *exec.Cmd) { cmd.Dir = dir }
-	n := p.Launch(t, dir, append([]string{"--name", name}, args...)...)
+	n := p.StartWithoutWaiting(t, dir, append([]string{"--name", name}, args...)...)
 	n.AwaitReady()
 	return &node{Node: n, admin: "http://" + n.Admin}
 }

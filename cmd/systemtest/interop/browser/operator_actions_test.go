@@ -11,7 +11,7 @@ import (
 // consoleLoginURL returns the address, with its one-time code, that `holon console` prints for a node.
 func consoleLoginURL(t *testing.T, n *node) string {
 	t.Helper()
-	out := string(n.Run("console"))
+	out := string(n.RunCommand("console"))
 	require.Contains(t, out, n.admin+"/console/#code=")
 	for _, word := range strings.Fields(out) {
 		if strings.HasPrefix(word, "http://") {
@@ -114,7 +114,7 @@ func TestOnlyLoggedInTabsCanChange(t *testing.T) {
 	evalJS[any](first, "[...document.querySelectorAll('main button')].find(b => b.innerText === 'Log at debug').click()")
 	evalJS[any](first, "document.querySelector('dialog .main').click()")
 	first.awaitText("dialog", "It logs at debug until")
-	require.Contains(t, string(n.Run("log-level")), "logs at debug")
+	require.Contains(t, string(n.RunCommand("log-level")), "logs at debug")
 
 	// The page can send a request as a client would, and shows the response and the calls that it caused.
 	evalJS[any](first, "document.querySelector('dialog').close(); location.hash = '#/requests'")

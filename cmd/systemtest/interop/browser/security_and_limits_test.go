@@ -56,7 +56,7 @@ func TestManyConsoles(t *testing.T) {
 		b.open(n.admin + "/console/")
 		b.awaitText(".map", "gateway")
 	}
-	require.Contains(t, string(n.Run("members")), "watched")
+	require.Contains(t, string(n.RunCommand("members")), "watched")
 }
 
 // TestHiddenTab checks that a hidden tab closes its feed, and opens it again when it becomes visible.

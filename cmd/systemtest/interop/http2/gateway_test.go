@@ -90,7 +90,7 @@ func startGateway(t *testing.T, s tlsMode, routes []string, args ...string) *gat
 	config := filepath.Join(dir, "holon.yaml")
 	text := fmt.Sprintf("ca_file: %q\ngateway:\n  %s\n  routes:\n    - %s\n", testCertificate.certFile, port, strings.Join(routes, "\n    - "))
 	require.NoError(t, os.WriteFile(config, []byte(text), 0o600))
-	holon := nodetest.Holon(t)
+	holon := nodetest.HolonProgram(t)
 	holon.Prepare = func(cmd *exec.Cmd) {
 		nodetest.RemoveFlags(cmd, "--http-addr")
 		// LISTEN_PID must be the PID of the new process, so a shell sets it and then execs the node.
@@ -137,5 +137,5 @@ func (g *gateway) createRegistryKey(t *testing.T) string {
 	t.Helper()
 	_, err := g.send(http.MethodPost, "/users", "", `{"name":"Ada","email":"ada@example.com","password":"correct horse"}`)
 	require.NoError(t, err)
-	return strings.TrimSpace(string(g.Run("apikey", "create", "--owner", "ada@example.com", "--name", "leases", "--scope", "registry:*")))
+	return strings.TrimSpace(string(g.RunCommand("apikey", "create", "--owner", "ada@example.com", "--name", "leases", "--scope", "registry:*")))
 }

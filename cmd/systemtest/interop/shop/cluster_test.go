@@ -103,7 +103,7 @@ func startShop(t *testing.T, bank string, groups [][]string) *shopCluster {
 }
 
 func (f *shopCluster) launch(i int) *nodetest.Node {
-	f.nodes[i] = f.program.Launch(f.t, f.dir, f.args[i]...)
+	f.nodes[i] = f.program.StartWithoutWaiting(f.t, f.dir, f.args[i]...)
 	return f.nodes[i]
 }
 
@@ -148,7 +148,7 @@ func (f *shopCluster) countEvents() map[string]int {
 		var page struct {
 			Items []struct{ Topic, Subscriber, State string }
 		}
-		n.Get("/events?limit=1000", &page)
+		n.GetAdminJSON("/events?limit=1000", &page)
 		for _, e := range page.Items {
 			counts[e.Topic+" "+e.Subscriber+" "+e.State]++
 		}
