@@ -37,7 +37,8 @@ type startupBanner struct {
 	scheme, waitingFor string
 	startDuration      time.Duration
 	credentials        credentials.Credentials
-	// movedModules has one message for each module that has moved to or from this node, contrary to the node's -m flag.
+	// movedModules has one message for each module that holon move has brought here or taken away. The messages explain why the node's
+	// modules differ from its -m flag.
 	movedModules []string
 }
 

@@ -107,7 +107,8 @@ func newMetricsRegistry() (*prometheus.Registry, prometheus.Registerer, promethe
 	return r, r, r
 }
 
-// registerNodeMetrics registers the metrics that belong to no module: the build info and the use of the PostgreSQL pool.
+// registerNodeMetrics registers the metrics that belong to no module: the program's version, and the number of PostgreSQL connections
+// in use.
 func registerNodeMetrics(to prometheus.Registerer, p program.Program, n modules.Node, stores func() []*storage.DB) error {
 	build := prometheus.NewGauge(prometheus.GaugeOpts{
 		Name: "holon_build_info", Help: "Always 1; the labels are the name and the version of the program.",
@@ -117,8 +118,8 @@ func registerNodeMetrics(to prometheus.Registerer, p program.Program, n modules.
 	return errors.Join(to.Register(build), to.Register(capacity.Collector(func() []capacity.Use { return databasePoolUse(n, stores()) })))
 }
 
-// databasePoolUse returns the use of the PostgreSQL connection pool, which all modules of the node share. It returns nil if no module
-// is on PostgreSQL.
+// databasePoolUse returns how many PostgreSQL connections are in use, and how many are allowed. All modules of the node share one
+// connection pool. The result is nil if no module is on PostgreSQL.
 func databasePoolUse(n modules.Node, stores []*storage.DB) []capacity.Use {
 	for _, d := range stores {
 		if d.Shared() {

@@ -81,7 +81,7 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 	return found.Routes.CheckPorts(ctx, ports)
 }
 
-// ModulesWithStores returns the sorted names of the modules that these settings run and that have a database.
+// ModulesWithStores returns the sorted names of the modules that have a database, among the modules that the settings select.
 func ModulesWithStores(s *settings.Settings) ([]string, error) {
 	stores, err := unopenedStores(s, s.Config.Data.Dir, nil)
 	return storeModuleNames(stores), err
@@ -95,7 +95,8 @@ func storeModuleNames(stores []*storage.DB) []string {
 	return names
 }
 
-// UnopenedStore returns a module's database without opening it. The database is on server, or in dataDir if server is nil.
+// UnopenedStore returns a module's database without opening it. The argument server names the PostgreSQL server. If it is nil, the
+// database is an SQLite file in dataDir.
 func UnopenedStore(s *settings.Settings, module, dataDir string, server *storage.Server) (*storage.DB, error) {
 	if server != nil {
 		server = new(*server)

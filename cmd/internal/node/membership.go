@@ -42,7 +42,7 @@ type clusterMembership struct {
 	checkOpenFiles func()
 	log            *slog.Logger
 
-	// watchers counts the goroutines that join starts. They end when the node leaves the cluster.
+	// watchers counts the background goroutines that react to changes in the cluster. They end when the node leaves the cluster.
 	watchers sync.WaitGroup
 }
 
@@ -130,7 +130,7 @@ func (m *clusterMembership) stopOutgoingCalls(context.Context) error {
 	return nil
 }
 
-// leave announces that this node is leaving the cluster, and waits for the goroutines that join started. The node's databases are
+// leave announces that this node is leaving the cluster, and waits for the background goroutines to end. The node's databases are
 // closed by then, so another node may take over their data.
 //
 // It is no error if the peers do not confirm. They may be stopping or unreachable, and will detect by themselves that the node is
@@ -179,10 +179,10 @@ func (m *clusterMembership) logMemberChanges(before, after *cluster.View) {
 	}
 }
 
-// warnIfCanaryUsesSQLite warns if the module's canary guard can have no effect, and reports whether it has warned.
+// warnIfCanaryUsesSQLite warns if a module is configured for canary releases but uses SQLite. It reports whether it has warned.
 //
-// A canary guard takes traffic away from a failing version of a module. That needs several instances, but a module on SQLite has only
-// one. This method covers modules on other nodes, whose database engine is known only through gossip.
+// In a canary release, traffic shifts away from a failing version of the module. That needs several instances, but a module on SQLite
+// has only one. This method checks modules on other nodes, whose database engine is known only through gossip.
 func (m *clusterMembership) warnIfCanaryUsesSQLite(v *cluster.View, module string) bool {
 	for _, home := range m.network.cluster.Homes() {
 		at, _ := v.Node(home.Node)
@@ -195,8 +195,8 @@ func (m *clusterMembership) warnIfCanaryUsesSQLite(v *cluster.View, module strin
 	return false
 }
 
-// watchClusterChanges handles each change in the cluster's nodes and modules, until this node leaves. It logs which nodes have come or gone. A
-// module may have moved, so it also rechecks the canary guards, open files and memory.
+// watchClusterChanges logs which nodes join or leave the cluster, until this node leaves. After each change a module may have moved.
+// So it also repeats the warnings about canary releases, open files and low memory where they now apply.
 func (m *clusterMembership) watchClusterChanges() {
 	changes, stop := m.network.cluster.Watch()
 	defer stop()

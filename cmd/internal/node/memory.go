@@ -55,8 +55,8 @@ func warnIfLowMemory(log *slog.Logger, limit memlimit.Provider, passwordHashes i
 	}
 }
 
-// freeStartupMemory returns the memory that only the start needed to the operating system. The parser of migrations alone leaves 16
-// MiB in a sync.Pool, and emptying a pool takes two collections.
+// freeStartupMemory gives memory back to the operating system after the node has started. The parser of migrations alone leaves 16 MiB
+// in a sync.Pool, and emptying a pool takes two garbage collections.
 func freeStartupMemory() {
 	runtime.GC()
 	debug.FreeOSMemory()

@@ -37,8 +37,9 @@ type clusterNetwork struct {
 	peerAuth *trust.PeerAuth
 
 	self modules.Node
-	// gatewayConns limits the connections that other nodes' gateways open to forward requests to modules made from an http.Handler. It
-	// is 0 if the program has no such module. It is set even if such a module runs elsewhere, because the module may move here.
+	// gatewayConns limits the connections that other nodes' gateways may open to this node. They carry the requests for modules that
+	// are a plain http.Handler. The limit is 0 if the program has no such module. It is set even if the module runs elsewhere, because
+	// the module may move here.
 	gatewayConns int
 }
 
@@ -59,7 +60,7 @@ func newCanaryGuards(s *settings.Settings, log *slog.Logger, r prometheus.Regist
 	return guards, nil
 }
 
-// newNetwork creates the network. It opens no port.
+// newNetwork creates the node's gossip, and its server and client for calls between nodes. It opens no port.
 func newNetwork(
 	s *settings.Settings, self modules.Node, creds credentials.Credentials, restored *homecheck.RestoredStores, guards *balance.Guards,
 	log *slog.Logger, r prometheus.Registerer,

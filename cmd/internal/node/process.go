@@ -112,7 +112,8 @@ func (p *processResources) awaitAddress(ctx context.Context) (stopped bool, err 
 // diskFullRetryInterval is the time between attempts to start while the disk is full.
 const diskFullRetryInterval = 5 * time.Second
 
-// runNodeWithRetries runs the node, and starts it again if the start fails with a full disk or with errRestart.
+// runNodeWithRetries runs the node, and repeats a start that failed because the disk was full. It also repeats a start that returned
+// errRestart.
 //
 // Exiting on a full disk would be worse. A service manager gives up after a few failed starts, so the node would stay down even after
 // space was freed.

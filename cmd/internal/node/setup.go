@@ -40,8 +40,7 @@ type nodeSetup struct {
 	identity modules.Node
 	// credentials authenticate this node to other nodes.
 	credentials credentials.Credentials
-	// refusedModules are the modules that the cluster did not allow to start here. If the data dir was empty before the start,
-	// releaseNodeDir removes their stores.
+	// refusedModules are the modules that the cluster did not allow to start here, for example because another node runs them.
 	refusedModules []string
 }
 
@@ -54,8 +53,10 @@ func (s *nodeSetup) lockNodeDir(context.Context) error {
 	return err
 }
 
-// releaseNodeDir unlocks the node's folder. If the data dir was empty before this start, it also deletes the new databases of modules
-// that the cluster did not allow to run here.
+// releaseNodeDir unlocks the node's folder.
+//
+// After the first start in an empty data dir, it also cleans up. It deletes the new, unused databases of the modules in
+// s.refusedModules.
 func (s *nodeSetup) releaseNodeDir(context.Context) error {
 	return errors.Join(s.nodeDir.Release(), s.process.firstStart.RemoveRefusedData(s.nodeDir.Name, s.refusedModules))
 }
@@ -88,7 +89,8 @@ func (s *nodeSetup) findRestoredStores(context.Context) error {
 	return err
 }
 
-// recordSupportedSettings writes the names of all settings that this release supports to the node's folder.
+// recordSupportedSettings writes the names of this release's settings to the node's folder. After a rollback, an older release can
+// then tell a newer setting from a typo.
 func (s *nodeSetup) recordSupportedSettings(context.Context) error {
 	config := s.settings
 	return settings.RecordKnownSettings(s.nodeDir, config.Config.Data.Dir, config.Known(), config.Program.Version)

@@ -38,9 +38,10 @@ func (s *nodeSetup) withDataDirAdvice(start func(context.Context) error) func(co
 	}
 }
 
-// explainTakeover adds details and advice to fault if the node stopped because other nodes took over its modules.
+// explainTakeover adds details and advice to the error of a node that stopped because other nodes took over its modules.
 //
-// It also passes those modules to excludeMovedModules, along with any module that the cluster did not allow to start here.
+// If holon move had brought such a module here, the node's next start leaves it out. The same goes for a module that the cluster did
+// not allow to start here.
 func (n *node) explainTakeover(ctx context.Context, fault error) error {
 	if fault == nil {
 		return nil
@@ -52,7 +53,7 @@ func (n *node) explainTakeover(ctx context.Context, fault error) error {
 	return n.setup.excludeMovedModules(homecheck.ExplainTakeover(context.WithoutCancel(ctx), fault, lost, n.setup.identity.DataDir), modules)
 }
 
-// excludeMovedModules keeps the node's next start from running the given modules, and adds a note about that to cause.
+// excludeMovedModules keeps the node's next start from running the given modules. It notes that in the advice of the error, cause.
 //
 // It affects only modules that came here through holon move. The -m flag does not list such a module, so the operator has no other way
 // to remove it. The method does nothing unless cause is an *exit.Error.

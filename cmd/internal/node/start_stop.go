@@ -16,7 +16,7 @@ import (
 	"holon/transport/wake"
 )
 
-// node runs one start and one stop of a holon node. The process creates a new value for each attempt to start.
+// node is a holon node from its start to its stop. The process creates a new value for each attempt to start.
 type node struct {
 	process *processResources
 	log     *slog.Logger
@@ -101,11 +101,12 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "health port", start: p.healthPort.Start, stop: p.healthPort.Stop, stopTimeout: time.Second},
 		{name: "storage", start: n.setup.withDataDirAdvice(host.OpenStores), stop: host.CloseStores, stopTimeout: 6 * time.Second},
 		{name: "backups", start: noop, stop: abandonOnTimeout(p.backups.Stop), stopTimeout: 3 * time.Second},
-		// Open the remaining ports. The public port only listens for now: it accepts connections from the step "requests" on.
+		// Open the remaining ports. Connections to the public port wait in its queue until the later step "requests" accepts them.
 		{name: "redirect port", start: p.redirectPort.Start, stop: p.redirectPort.Stop, stopTimeout: time.Second},
 		{name: "public port", start: p.publicPort.Listen, stop: p.publicPort.Close, stopTimeout: time.Second},
 		{name: "node port", start: p.membership.startNodePort, stop: p.membership.closeNodePort, stopTimeout: time.Second},
-		// Join the cluster. Then claim each module on SQLite for this node, because only one node may run such a module.
+		// Join the cluster. Then register this node as the owner of each SQLite database, because only one node may run a module on
+		// SQLite.
 		{name: "cluster", start: p.membership.join, stop: p.membership.stopOutgoingCalls, stopTimeout: time.Second},
 		{name: "homes", start: p.claims.ClaimHomes, stop: p.claims.ReleaseHomes, stopTimeout: time.Second, errorPrefix: "cannot claim the modules' data"},
 		{name: "continuous backup", start: p.continuousBackup.Start, stop: noop, stopTimeout: time.Second},

@@ -57,11 +57,11 @@ func (p *components) status(ctx context.Context) admin.NodeStatus {
 	return out
 }
 
-// listMovedModules lists the modules that have moved to or from the node named self. It finds them by comparing the node's current modules
-// with the modules in its flags.
+// listMovedModules lists the modules that holon move has brought to this node or taken away. It compares the modules that the node has
+// now with the modules in its -m flag.
 //
-// Each entry names the other node of the move. That name comes from latest, or else from the records that were read at the start. Both
-// are in memory, so the function never reads the disk.
+// Each entry names the other node of the move. That name comes from the latest moves, or else from the records that were read at the
+// node's start. Both are in memory, so the function never reads the disk.
 func listMovedModules(configured, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.MovedModule) {
 	for _, module := range slices.Concat(placed, configured) {
 		r, _ := slices.Concat(start.MovedIn, start.MovedOut).LastOfModule(module)

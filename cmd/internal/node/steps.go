@@ -28,7 +28,7 @@ type step struct {
 	// stopTimeoutFunc replaces stopTimeout if it is set. It is for limits that depend on the modules, which can move while the node
 	// runs.
 	stopTimeoutFunc func() time.Duration
-	// waitAttrs returns log attributes that show what stop is waiting for. It may be nil.
+	// waitAttrs returns log attributes that show why the step is slow to stop, such as the number of running requests. It may be nil.
 	waitAttrs func() []any
 }
 
@@ -91,8 +91,8 @@ type stepRunner struct {
 	started []step
 }
 
-// start runs the steps in order. A failed step, a signal or an error on r.faults aborts the start, and the steps that have started are
-// then stopped. stopped is true if the cause was a signal.
+// start runs the steps in order. If the start is aborted, it stops the steps that have started. The cause can be a failed step, a
+// signal or an error on r.faults. The result stopped is true if it was a signal.
 func (r *stepRunner) start(ctx context.Context, steps []step) (stopped bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()

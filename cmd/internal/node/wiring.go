@@ -33,7 +33,7 @@ import (
 
 // components holds the components of a node, such as its ports, backups and admin API. The method wire creates and connects them.
 type components struct {
-	// The caller sets the fields from here to requestStop before it calls wire.
+	// The creator of the struct sets the fields in this first group, before it calls the method wire.
 	setup    *nodeSetup
 	settings *settings.Settings
 	identity modules.Node
@@ -250,9 +250,10 @@ func (p *components) describeClusterForBackup() json.RawMessage {
 	return topology.CaptureRecord(p.identity.DataDir, p.log, peers...)
 }
 
-// movesForBackup reads which modules have moved to or from this node, so that the continuous backup can save that too.
+// movesForBackup returns the records of the modules that have moved to or from this node. The continuous backup saves them with the
+// data.
 //
-// If the journal cannot be read, the result is empty. The error can be dropped: the backup calls this function again later, and the
+// If the records cannot be read, the result is empty. The error can be dropped: the backup calls this function again later, and the
 // next move reports the error.
 func movesForBackup(journal *moves.Journal) (out continuous.ModuleMoves) {
 	records, err := journal.Records()

@@ -24,7 +24,7 @@ import (
 // node's folder, or a key issued to the web console.
 type Auth struct {
 	nodeDir *datadir.NodeDir
-	// program and dataDir appear in the hints of error responses.
+	// program is the program's name, and dataDir is the node's data dir. Error responses use them to suggest a command.
 	program, dataDir string
 	log              *slog.Logger
 
@@ -121,7 +121,7 @@ func absolutePath(dir string) string {
 	return dir
 }
 
-// localOnly rejects requests that reach the loopback port only through a browser or a gateway:
+// localOnly protects the admin port from remote clients that reach it through a local browser or gateway. It rejects:
 //   - a Host header that is not a loopback name, which is the sign of DNS rebinding;
 //   - a request that the browser marks as coming from another site;
 //   - a request that a gateway has proxied, because a service could register the address of an admin port as its own.

@@ -58,8 +58,8 @@ func (h *ClusterHandler) clusterStatus(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// missingSettingWarnings compares a node's status with this node's configuration. It returns a warning for each continuous backup or
-// outlet (a connection that sends events to a broker) that the node's modules lack.
+// missingSettingWarnings warns if another node lacks settings that this node has, and that the other node's modules need. It checks
+// the continuous backup, and the connections that send events to a broker.
 func (h *ClusterHandler) missingSettingWarnings(s *admin.NodeStatus) (warnings []string) {
 	for _, m := range s.Modules {
 		if h.Settings.Config.Backup.To != "" && s.ContinuousBackup == nil && m.Store != nil && m.Store.Postgres == nil {
@@ -139,8 +139,8 @@ func newMember(n cluster.Node, state string) admin.Member {
 	return m
 }
 
-// CommandSuggester returns the values that the live map needs to suggest a command for each problem. The commands use this node's data directory
-// and gossip address.
+// CommandSuggester returns the helper that suggests a shell command to fix each problem of the cluster. The commands use this node's
+// data directory and gossip address.
 func (h *ClusterHandler) CommandSuggester() livemap.CommandSuggester {
 	program, isDefault := h.Settings.Program.Name, h.Settings.Origin("data.dir").Layer == configs.FromDefault
 	return livemap.CommandSuggester{Program: program, Start: func(module string) string {

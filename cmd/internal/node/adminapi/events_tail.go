@@ -105,7 +105,8 @@ func (h *EventTailHandler) awaitEvents(ctx context.Context, f events.Filter, cur
 	}
 }
 
-// subscribedTopics returns the topics that a subscriber receives. The subscriber may belong to a module, or be an outlet to a broker.
+// subscribedTopics returns the topics that a subscriber receives. The subscriber may belong to a module, or forward events to an
+// external broker.
 func (h *EventTailHandler) subscribedTopics(subscriber string) (topics []string) {
 	for _, m := range h.Modules {
 		for _, s := range m.Subscribers {

@@ -67,8 +67,8 @@ func (f *forwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
 
 // send passes a request to the named node, which may be this node. trusted is true if the requester is authenticated.
 //
-// The peer denies a trusted request if this node has no right to command other nodes. In that case, send repeats a GET without
-// authentication.
+// A peer refuses an authenticated request if this node has no right to command other nodes. If the refused request was a GET, it is
+// sent again without authentication.
 func (f *forwarder) send(ctx context.Context, node string, req admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if node == f.node {
 		return f.serveLocally(ctx, req, trusted)
@@ -132,7 +132,8 @@ func isReleaseTooOld(err error) bool {
 	return e != nil && (e.Code == status.Unimplemented || strings.HasPrefix(e.Message, admin.NotForwardablePrefix))
 }
 
-// withMembersHint adds the advice to run `holon members` to the error of a call to another node. An existing hint is kept.
+// withMembersHint adds a hint to the error of a call to another node: run `holon members` to see the nodes' states. An existing hint
+// is kept.
 func withMembersHint(err error) error {
 	if err == nil {
 		return nil

@@ -11,7 +11,7 @@ import (
 	"holon/transport/web"
 )
 
-// maxBodyBytes limits the body of a command.
+// maxBodyBytes limits the request body of an operator's command to the admin port.
 const maxBodyBytes = 64 << 10
 
 var errUnreadableBody = status.New(status.Malformed, "", "the body could not be read")
@@ -51,15 +51,16 @@ func jsonCommand[Request, Reply any](do func(context.Context, Request) (Reply, e
 	}
 }
 
-// withProgramName makes the commands that a response suggests use the program's name in place of "holon". The console needs this,
-// because it shows the texts unchanged. Only errors and status reports are changed, since other responses may hold user data.
+// withProgramName replaces "holon" with the program's own name in the shell commands that responses suggest. The web console needs
+// this, because it shows the texts unchanged. Only errors and status reports are changed, since other responses may hold user data.
 func withProgramName(program string, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		h.ServeHTTP(programNameWriter{w, program, r.URL.Path == "/status" || r.URL.Path == "/cluster"}, r)
 	})
 }
 
-// programNameWriter is the writer of withProgramName. A handler must pass each JSON document to Write in one piece.
+// programNameWriter replaces "holon" with the program's own name in a response. A handler must pass each JSON document to Write in one
+// piece.
 type programNameWriter struct {
 	http.ResponseWriter
 	program        string

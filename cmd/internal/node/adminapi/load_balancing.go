@@ -114,7 +114,8 @@ func applyConnectionState(c *admin.CandidateNode, s rpc.State, moduleContract co
 	}
 }
 
-// setVerdictWithReason sets a node's load-balancing rating to verdict, and records the reason. A rating of VerdictNever is never changed.
+// setVerdictWithReason records whether the load balancer picks a node first, last or never, and why. Once the verdict is "never", only
+// the reason is added.
 func setVerdictWithReason(c *admin.CandidateNode, verdict, reason string) {
 	c.Reasons = append(c.Reasons, reason)
 	if c.Verdict != admin.VerdictNever {

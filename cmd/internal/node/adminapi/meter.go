@@ -100,7 +100,8 @@ func (h *callReportHandler) serveReport(r *http.Request) (any, error) {
 	return filterByRoute(m, route)
 }
 
-// parseCallReportQuery parses the query of GET /meter. Each of moduleGroups lists modules that the latency forecast puts on one node.
+// parseCallReportQuery parses the query of GET /meter, the report on the calls of each route. Each entry of moduleGroups lists modules
+// that are assumed to share a node when latency is forecast.
 func parseCallReportQuery(q url.Values) (moduleGroups []string, rtt time.Duration, route string, err error) {
 	moduleGroups, rttText := slices.DeleteFunc(q["apart"], func(v string) bool { return v == "" }), ""
 	q.Set("apart", "") // ParseQuery rejects repeated parameters, but this one may repeat
@@ -113,8 +114,8 @@ func parseCallReportQuery(q url.Values) (moduleGroups []string, rtt time.Duratio
 	return moduleGroups, rtt, route, nil
 }
 
-// withCalledModules returns p, extended by any unknown module that the sampled requests called. Nodes of another release may run such
-// modules, and the latency forecast must assign them to nodes too.
+// withCalledModules returns a copy of the program that also has every module that the sampled requests called. Nodes of another
+// release may run modules that this program lacks, and the latency forecast must include them.
 func withCalledModules(p program.Program, samples []web.RouteSamples) program.Program {
 	for _, name := range meter.CalledModules(samples) {
 		if !p.HasModule(name) {

@@ -38,8 +38,8 @@ type RestartHandler struct {
 
 	// restartMu is held during a restart.
 	restartMu sync.Mutex
-	// lifetime is the context in which modules are restarted. It ends when the node stops. With the HTTP request's context, a client
-	// that disconnects could leave a module stopped.
+	// lifetime is the context in which modules are restarted. It ends when the node stops. The HTTP request's context is not used,
+	// because a client that disconnects could then leave a module stopped.
 	lifetime context.Context
 	cancel   context.CancelFunc
 }
@@ -122,7 +122,7 @@ func (h *ScheduleHandler) runSchedule(_ context.Context, req admin.RunScheduleRe
 	return req, nil
 }
 
-// CallHandler serves POST /call, through which a program's own commands call the methods of modules.
+// CallHandler serves POST /call. Custom CLI commands use that route to call the methods of modules on a running node.
 type CallHandler struct {
 	Modules []modules.Module
 	// Link sends the calls to modules, which see "node" as the name of their caller.

@@ -69,8 +69,8 @@ func errMoveRefused(hint, format string, args ...any) error {
 	return status.New(status.Conflict, "move_refused", format, args...).With(status.DetailHint, hint)
 }
 
-// run validates the request and starts moving the module. Normally exactly one node has the module, and that node is not the target.
-// In any other case, run first checks all nodes for an unfinished move of the module.
+// run validates the request, and starts moving the module to the target node. Normally the module is on exactly one other node. If
+// not, an earlier move may be unfinished, so all nodes are checked for such a move first.
 func (m moveCoordinator) run(ctx context.Context) (plan admin.MovePlan, err error) {
 	req, holders := m.request, nodeNames(nodesWithModule(m.view, m.request.Module))
 	if req.Module == "" || req.To == "" || req.From == req.To {
@@ -150,9 +150,10 @@ func (m moveCoordinator) listUnfinishedMoves(ctx context.Context) []admin.Move {
 	})
 }
 
-// checkNoNewerCopy keeps a forced move from starting a module with outdated data. It returns an error if the latest unfinished move
-// has left a complete copy on a node other than the requested target. targetInUnfinishedMove is true if the requested target is the source
-// or the target of that unfinished move.
+// checkNoNewerCopy keeps `holon move --force` from starting a module with outdated data. An unfinished move may have left a newer,
+// complete copy on a node other than the requested target. That is an error.
+//
+// targetInUnfinishedMove is true if the requested target itself sent or received that copy.
 func (m moveCoordinator) checkNoNewerCopy(moves []admin.Move) (targetInUnfinishedMove bool, err error) {
 	req := m.request
 	slices.SortFunc(moves, func(a, b admin.Move) int { return b.StartedAt.Compare(a.StartedAt) })

@@ -75,10 +75,10 @@ func fileVersion(path string) string {
 	return fmt.Sprint(info.ModTime().UnixNano(), info.Size())
 }
 
-// CreateAuthority creates the certificate authority for the nodes of a data dir. The authority's name is the data dir's cluster ID, or
-// a random name if there is no ID yet.
+// CreateAuthority creates the certificate authority (CA) for the nodes of a data dir. The CA is named after the data dir's cluster ID.
 //
-// The name is then saved as the cluster ID. That is skipped if isJoining is set, because a joining node gets the ID from its peers.
+// If there is no ID yet, the CA gets a random name, which becomes the cluster ID. With isJoining set, no ID is saved, because a
+// joining node gets the ID from its peers.
 func CreateAuthority(dataDir string, isJoining bool) (*trust.Authority, error) {
 	if err := os.MkdirAll(filepath.Join(dataDir, datadir.AuthorityDir), 0o700); err != nil {
 		return nil, err

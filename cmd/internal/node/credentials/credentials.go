@@ -24,7 +24,8 @@ type Credentials struct {
 	// issuer signs certificates for other nodes. It is nil unless the data dir has the private key of the cluster's certificate
 	// authority.
 	issuer *trust.CertIssuer
-	// ownBundlePath is the file of a certificate that the node got by token and renews itself. It is empty for all other credentials.
+	// ownBundlePath is the path of the certificate file that the node got in exchange for a join token. The node renews that file
+	// itself. The path is empty if the certificate has another origin.
 	ownBundlePath string
 	// FromClusterSecret is true if the certificate is derived from the setting cluster_secret.
 	FromClusterSecret bool
@@ -32,8 +33,8 @@ type Credentials struct {
 	groupClusterID string
 }
 
-// NewPeerAuth returns the authenticator for connections between this node and its peers. links lets the holon chaos command inject
-// network faults, and is nil in normal use.
+// NewPeerAuth returns the authenticator for connections between this node and its peers. The argument links is nil in normal use.
+// `holon chaos` sets it to inject network faults.
 func (c Credentials) NewPeerAuth(insecure bool, links program.NetworkFaultInjector) (*trust.PeerAuth, error) {
 	source := c.source
 	if links != nil {
@@ -79,8 +80,8 @@ func (c Credentials) CheckModuleAllowed(module string) error {
 	if b.Operator {
 		command += " --operator"
 	}
-	// The advice includes --name, to keep the node's name. A recreated container recovers its old name from its certificate, which the
-	// advice removes. Under a new name, the node would not run the modules that have moved to it.
+	// The advice includes --name, because the operator is told to delete the certificate file. Without that file, a recreated
+	// container could not recover its old node name. Under a new name, the node would not run the modules that have moved to it.
 	return missingModuleError(b, module, fmt.Sprintf("where the cluster was started: %s\n"+
 		"    then stop node %s, remove %s on its machine, and start it with its old -m, --name %[2]s, --join and that token", command, b.Node, c.ownBundlePath))
 }
@@ -113,8 +114,8 @@ func formatModules(modules []string) string { return cmp.Or(strings.Join(modules
 
 // ClusterIDStore returns the store from which the node reads its cluster ID, and in which it saves the ID.
 //
-// With --insecure-network the store is always the file in the data dir. The peers may then have no certificate, and take their ID from
-// such a file too.
+// With --insecure-network the ID always comes from a file in the data dir, not from a certificate. Peers without a certificate get
+// their ID in the same way.
 func (c Credentials) ClusterIDStore(s *settings.Settings) cluster.IDStore {
 	file := datadir.ClusterIDFile{DataDir: s.Config.Data.Dir}
 	switch {

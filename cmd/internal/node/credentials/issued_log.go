@@ -13,11 +13,11 @@ import (
 	"holon/cmd/internal/datadir"
 )
 
-// IssuedFile is the name of the log of issued certificates, which is kept next to the certificate authority. It has a line for each
-// certificate for a node of another data dir, and for each removal of a node.
+// IssuedFile is the name of the log of issued certificates, in the folder of the certificate authority. The log also records the
+// removal of nodes. Any process that uses the data dir may append to it.
 //
-// Any process that uses the data dir may append to the log. Certificates that an earlier release or a copy of the authority has signed
-// are missing from it.
+// The log omits the nodes of this data dir. It also lacks the certificates that an earlier release or a copy of the authority has
+// signed.
 const IssuedFile = "issued.jsonl"
 
 // These are the values of CertificateRecord.How: the way in which a node got its certificate, or that the node was removed.

@@ -85,7 +85,8 @@ func (l *Loader) deriveFromSecret(node string) (Credentials, error) {
 	return Credentials{source: source, FromClusterSecret: true}, err
 }
 
-// loadFromBundleFile loads the credentials from the PEM file that the setting bundle names. An operator or another tool maintains that file.
+// loadFromBundleFile loads the certificate and key from the file or folder given with --bundle. An operator or another tool maintains that
+// file.
 func (l *Loader) loadFromBundleFile(node string) (Credentials, error) {
 	c := l.Settings.Config
 	source, err := trust.File(c.Bundle, l.Log)
@@ -150,14 +151,14 @@ func (l *Loader) issueFromAuthority(a *trust.Authority, node string) Credentials
 	return Credentials{source: trust.IssuedBy(currentAuthority, trust.Subject{Node: node, Modules: modulesForOwnCertificate(l.Settings), Operator: true}), issuer: issuer}
 }
 
-// modulesForOwnCertificate returns the modules that a node lists in a certificate that it signs itself. The list has all modules of the
-// program, because any of them may move here. Only the gateway cannot move, so it is listed only if the node runs it.
+// modulesForOwnCertificate returns the modules that a node allows itself to run when it signs its own certificate. These are all
+// modules of the program, because any of them may move here. Only the gateway cannot move, so it is listed only if the node runs it.
 func modulesForOwnCertificate(s *settings.Settings) []string {
 	return slices.DeleteFunc(slices.Clone(s.Program.ModuleNames()), func(m string) bool { return m == string(contract.Gateway) && !s.RunsModule(m) })
 }
 
-// tokenToJoinWith parses the node's join token. It returns nil if text is empty. It also returns nil if the token comes from this data
-// dir's own certificate authority, since the node can then sign its own certificate.
+// tokenToJoinWith parses the node's join token. It returns nil if the text is empty, or if the token is not needed. A token is not
+// needed if this data dir's own certificate authority issued it: the node can then sign its own certificate.
 func (l *Loader) tokenToJoinWith(text string) (*trust.Token, error) {
 	if text == "" {
 		return nil, nil //nolint:nilnil // nil means that no token is needed

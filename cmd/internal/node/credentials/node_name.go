@@ -16,8 +16,10 @@ import (
 	"holon/transport/trust"
 )
 
-// ConfiguredNodeName returns the node's name from its settings or its certificate file, or "" if neither has a name. A certificate that
-// several replicas share has no name, but a prefix that the caller must put before the node's name.
+// ConfiguredNodeName returns the node's name from its settings or its certificate file, or "" if neither has a name.
+//
+// Replicas may share one certificate, which then holds a name prefix instead of a name. The caller must put that prefix before the
+// node's name.
 func ConfiguredNodeName(s *settings.Settings) (name, prefix string, err error) {
 	if s.Config.Bundle == "" {
 		return s.Config.Name, "", nil
@@ -89,12 +91,12 @@ func previousNodeNames(s *settings.Settings, runsAllModules bool) (names []strin
 	return names
 }
 
-// holderRanSameModules reports whether the node named in certificate b ran the same modules as this node will. Either of its two lists may
-// match: the modules that it joined with, or the modules that it had after later moves.
+// holderRanSameModules reports whether a saved certificate belongs to a node that ran the same modules as this node will. It accepts
+// the modules with which that node joined, and also the modules that it had after later moves.
 func holderRanSameModules(s *settings.Settings, b *trust.Bundle) bool {
 	dir := s.Config.Data.Dir
-	// By default, assume that the node joined with the modules in its certificate. That is true for earlier releases, which did not
-	// write flagModulesFile.
+	// Earlier releases did not save the node's -m flag in a file. Without that file, assume that the flag listed the modules in the
+	// certificate.
 	previous := moves.Node{Name: b.Node, FlagModules: slices.Sorted(slices.Values(b.Modules))}
 	if text, err := os.ReadFile(filepath.Join(dir, admin.NodesDir, b.Node, flagModulesFile)); err == nil {
 		previous.FlagModules = strings.Fields(string(text))

@@ -34,7 +34,8 @@ type Renewer struct {
 	Settings    *settings.Settings
 	NodeDir     *datadir.NodeDir
 	Cluster     *cluster.Cluster
-	// SawNewAuthority reports whether a peer has presented a certificate from an authority that this node does not have yet.
+	// SawNewAuthority reports whether a peer has presented a certificate from a certificate authority that this node does not trust
+	// yet.
 	SawNewAuthority func() bool
 	// CloseUntrustedPeers closes the connections of nodes that are no longer trusted.
 	CloseUntrustedPeers func(context.Context)
@@ -52,8 +53,8 @@ func (r *Renewer) RegisterMetrics(registry prometheus.Registerer) error {
 // TokenWarnings returns the current warnings about join tokens.
 func (r *Renewer) TokenWarnings() []string { return r.tokens.warnings() }
 
-// Run renews the node's certificate before it expires, or when the cluster has a new authority. It also disconnects peers that are no
-// longer trusted. It returns when the node has left the cluster.
+// Run renews the node's certificate before it expires, or when the cluster has a new certificate authority. It also disconnects peers
+// that are no longer trusted. It returns when the node has left the cluster.
 func (r *Renewer) Run() {
 	views, stop := r.Cluster.Watch()
 	defer stop()
@@ -85,8 +86,8 @@ func (r *Renewer) renewIfDue(ctx context.Context) {
 	}
 }
 
-// renewOrWarn requests a new certificate from the peers, if the node got its certificate by token. For a certificate that it cannot
-// renew, it logs a warning.
+// renewOrWarn requests a new certificate from the peers, if the node joined with a token. If an operator supplied the certificate
+// file, it only logs a warning to replace the file.
 func (r *Renewer) renewOrWarn(ctx context.Context, b *trust.Bundle) {
 	switch {
 	case r.Credentials.issuer != nil: // the node signs its own certificate
@@ -99,7 +100,7 @@ func (r *Renewer) renewOrWarn(ctx context.Context, b *trust.Bundle) {
 	}
 }
 
-// hasNewAuthority reports whether the node's trusted certificate authorities differ from those in the earlier bundle, before.
+// hasNewAuthority reports whether the node's trusted certificate authorities have changed since the given credentials were read.
 func (r *Renewer) hasNewAuthority(before *trust.Bundle) bool {
 	b, err := r.Credentials.source.Bundle()
 	if err != nil {

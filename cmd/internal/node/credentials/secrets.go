@@ -51,13 +51,13 @@ func validateClusterSecret(s *settings.Settings) error {
 	return nil
 }
 
-// newSecretReloader returns a getter for a secret that may change in its file. The getter starts with the value initial, and is not safe
-// for concurrent use.
+// newSecretReloader returns a function that returns the current content of a secret's file. The function starts with the given initial
+// value, and is not safe for concurrent use.
 //
-// The getter rereads the file at intervals. Checking the file's size and modification time would not do, because a new secret may
-// change neither.
+// It rereads the file at intervals. Checking the file's size and modification time would not do, because a new secret may change
+// neither.
 //
-// If path is empty or a pipe, the getter always returns initial. Opening a pipe again could block.
+// If the path is empty or names a pipe, the initial value never changes. Opening a pipe again could block.
 func newSecretReloader(path, initial string) func() (string, error) {
 	if info, err := os.Stat(path); err == nil && !info.Mode().IsRegular() {
 		path = ""

@@ -23,7 +23,7 @@ type StoreHost interface {
 type StoreClaimer struct {
 	// Node is the node's name.
 	Node string
-	// Placed are the modules that the node is configured to run.
+	// Placed lists the modules that the node is configured to run.
 	Placed  []string
 	Cluster *cluster.Cluster
 	Host    StoreHost
@@ -76,8 +76,8 @@ func (c *StoreClaimer) ClaimHomes(ctx context.Context) error {
 	}), c.Placed)
 }
 
-// ReleaseHomes writes a new version ID into each SQLite database when the node stops cleanly. A copy of the file that was made while
-// the node ran lacks this ID. The cluster can then reject that copy as outdated. A failure is only logged.
+// ReleaseHomes marks each SQLite database as cleanly closed when the node stops, by writing a new version ID into it. A copy that was
+// made while the node ran lacks this ID, so the cluster can reject the copy as outdated. A failure is only logged.
 func (c *StoreClaimer) ReleaseHomes(ctx context.Context) error {
 	stores := c.Host.Stores()
 	err := c.Cluster.Close(ctx, func(ctx context.Context, h cluster.Home) error {

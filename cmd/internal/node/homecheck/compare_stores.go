@@ -40,7 +40,7 @@ func (c *StoreClaimer) checkSameDatabase(ctx context.Context, d *storage.DB) err
 // searches for a peer that uses the same database.
 const otherProgramTimeout = 3 * time.Second
 
-// compareStoreWithPeers checks that each peer that runs d's module uses the same database as this node. It does not retry.
+// compareStoreWithPeers checks that all peers that run a module use the same database for it as this node. It does not retry.
 func (c *StoreClaimer) compareStoreWithPeers(ctx context.Context, d *storage.DB) error {
 	peerHasSameStore := false
 	for _, peer := range c.Cluster.View().Nodes {
@@ -75,8 +75,8 @@ func (c *StoreClaimer) compareStoreWithPeers(ctx context.Context, d *storage.DB)
 	return d.Admit(ctx, peerHasSameStore)
 }
 
-// dataMismatchError returns the error for a peer that has different data for the store's module. difference completes the sentence
-// "that node ...".
+// dataMismatchError returns the error for a peer that uses a different database for a module than this node. The argument difference
+// describes the peer's database, and follows the words "that node".
 func dataMismatchError(d *storage.DB, peer cluster.Node, difference string) error {
 	return &exit.Error{Code: exit.Corrupt, Text: fmt.Sprintf("node %s at %s has different data for module %s: that node %s", peer.Name, peer.Addr, d.Module(), difference),
 		Next: "start all nodes that run " + d.Module() + " with the same --database and --database-prefix, or stop the other one first"}

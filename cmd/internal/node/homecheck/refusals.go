@@ -36,14 +36,14 @@ func ExplainClusterError(err error) error {
 // them, so the operator does not discover them one start at a time.
 type refusedStores struct {
 	mu sync.Mutex
-	// outdated lists the modules whose local database is not the one that the cluster last used, or is an old copy. onOtherNodes
-	// holds the modules that already run on another node, with that node's name.
+	// outdated lists the modules whose local database is an old copy, or is not the database that the cluster last used. onOtherNodes
+	// maps each module that already runs elsewhere to the name of its node.
 	outdated     []string
 	onOtherNodes map[string]string
 }
 
-// recordIfRefused remembers the module if err means that the cluster has rejected the module's database. It returns such an error unchanged,
-// and any other error with the advice of ExplainClusterError.
+// recordIfRefused adds a module to the refused modules if err says that the cluster has rejected its database. Such an error is
+// returned unchanged. Any other error gets advice for the operator from ExplainClusterError.
 func (r *refusedStores) recordIfRefused(module string, err error) error {
 	_, otherStore := errors.AsType[*cluster.OtherStoreError](err)
 	_, oldStore := errors.AsType[*cluster.OldStoreError](err)

@@ -38,10 +38,13 @@ func (r *RestoredStores) PeerAddrsFromBackups() (addrs []string) {
 	return addrs
 }
 
-// awaitPeers gives running nodes time to connect to this node before it serves restored data, because they may have newer data. It
-// waits up to rejoinTimeout. Trying the addresses in the backup is not enough, because nodes may have joined since.
+// awaitPeers waits up to rejoinTimeout for other nodes to connect, before this node serves data that was restored from a backup. Those
+// nodes may have newer data. Trying the addresses in the backup is not enough, because nodes may have joined since.
 //
-// It does not wait without restored data or PeersMayRejoin, or if the node already has a record of where modules run.
+// There is no wait in these cases:
+//   - No database was restored.
+//   - No peer is expected to reconnect (PeersMayRejoin is false).
+//   - The node already has a record of which nodes own the SQLite databases.
 func (r *RestoredStores) awaitPeers(ctx context.Context, members *cluster.Cluster) error {
 	if len(r.Origins) == 0 || !r.PeersMayRejoin || len(members.Homes()) > 0 {
 		return nil
@@ -62,8 +65,8 @@ func (r *RestoredStores) awaitPeers(ctx context.Context, members *cluster.Cluste
 	return nil
 }
 
-// dropOutdatedRestoreRecords stops treating a database as freshly restored once it has been used, replaced or copied to PostgreSQL. It
-// deletes the record of the backup that the database came from.
+// dropOutdatedRestoreRecords deletes the records that wrongly mark a database as just restored from a backup. A record is outdated
+// once its database has been used, replaced or copied to PostgreSQL.
 func (r *RestoredStores) dropOutdatedRestoreRecords(stores []*storage.DB) {
 	for _, d := range stores {
 		if o, ok := r.Origins[d.Module()]; ok && (d.Shared() || !d.Placed() || o.StoreID != d.StoreID()) {
@@ -73,11 +76,11 @@ func (r *RestoredStores) dropOutdatedRestoreRecords(stores []*storage.DB) {
 	}
 }
 
-// mayReplaceFunc returns a function that reports whether the restored database d may replace another node's data. The result is for
-// cluster.Claim.Replaces.
+// mayReplaceFunc returns the check that decides whether a database restored from a backup may replace another node's data. The result
+// is for cluster.Claim.Replaces, where nil allows any replacement.
 //
-// A nil result allows any replacement. It is nil if the operator named the module with restore --only, or if d was not restored. That
-// is checked by the database's ID, because a move can give the module a different database while the node runs.
+// The result is nil if the operator named the module in `holon restore --only`. It is also nil if d is not the restored database. The
+// databases' IDs are compared, because a move can give the module a different database while the node runs.
 func (r *RestoredStores) mayReplaceFunc(d *storage.DB) func(cluster.Home) bool {
 	o, ok := r.Origins[d.Module()]
 	if !ok || o.NamedByOperator || o.StoreID != d.StoreID() {
@@ -86,10 +89,10 @@ func (r *RestoredStores) mayReplaceFunc(d *storage.DB) func(cluster.Home) bool {
 	return func(h cluster.Home) bool { return o.ReplacesDataOn(h.Node) }
 }
 
-// RecordMovesSinceBackup handles restored modules that have moved to another node since their backup. It records each such move in the journal,
-// so that the node's next start omits the module. found is true if there was such a module.
+// RecordMovesSinceBackup keeps the node's next start from running a restored module that has moved to another node since the backup.
+// It adds the missing move to the on-disk journal of moves. found is true if there was such a module.
 //
-// nodeByModule names the node that runs each module which was refused here. The node's databases must be closed.
+// nodeByModule maps each module that may not start here to the node that runs it. The node's databases must be closed.
 func (r *RestoredStores) RecordMovesSinceBackup(journal *moves.Journal, self string, nodeByModule map[string]string) (found bool, err error) {
 	for _, module := range slices.Sorted(maps.Keys(r.Origins)) {
 		o, to := r.Origins[module], nodeByModule[module]

@@ -25,8 +25,8 @@ type exportedEvent struct {
 	Data json.RawMessage `json:"data"`
 }
 
-// ExplainTakeover builds the operator's error message after other nodes have taken over modules of this node. If lost is empty, it
-// returns fault unchanged.
+// ExplainTakeover builds the error for the operator after other nodes have taken over modules of this node. If no module was taken
+// over, it returns the given error unchanged.
 //
 // The message says which data the cluster now uses, and what to do. Events that may exist only on this node are exported to a file in
 // the data dir. The node's databases must be closed.

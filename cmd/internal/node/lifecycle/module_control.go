@@ -34,8 +34,8 @@ func NewModuleControl(node string, host ModuleStarter, state ModuleAnnouncer) *M
 	return &ModuleControl{node: node, host: host, state: state, reserved: make(map[string]string)}
 }
 
-// Reserve makes other restarts and moves of a module fail until release is called. activity appears in their error, and is a word such
-// as "moving".
+// Reserve makes other restarts and moves of a module fail until the caller calls release. Their error names the caller's activity,
+// such as "moving".
 func (c *ModuleControl) Reserve(module, activity string) (release func(), err error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()

@@ -72,16 +72,16 @@ func (s *State) WaitingFor() string {
 }
 
 const (
-	// peerWaitTimeout limits how long a node that can serve some routes delays its readiness after the start. Meanwhile it waits for
-	// the nodes in --join to respond, and for modules that are still starting.
+	// peerWaitTimeout limits how long a started node delays its readiness although it could already serve some routes. The delay gives
+	// the nodes in --join time to respond, and their modules time to start.
 	peerWaitTimeout = 10 * time.Second
 	// readinessPollInterval is how often a waiting node checks its dependencies. firstWarningDelay is how long it waits before it logs
 	// a warning.
 	readinessPollInterval, firstWarningDelay = 100 * time.Millisecond, 3 * time.Second
 )
 
-// watchReadiness polls WaitingFor until the node can serve, and logs warnings at growing intervals meanwhile. The polling ensures that
-// the node becomes ready even if nobody requests /readyz.
+// watchReadiness checks repeatedly whether the node has all that it needs to serve, and returns once it has. Meanwhile it logs
+// warnings at growing intervals. This polling makes the node ready even if nobody requests /readyz.
 func (s *State) watchReadiness(ctx context.Context) {
 	began, nextWarning := time.Now(), firstWarningDelay
 	for missing := s.WaitingFor(); missing != ""; missing = s.WaitingFor() {
@@ -187,10 +187,10 @@ func (c dependencyCheck) isOnAnyNode(module string) bool {
 	return slices.ContainsFunc(c.view.Nodes, func(at cluster.Node) bool { _, has := at.Module(module); return has })
 }
 
-// hasCallers reports whether some peer could send work to this node, which has no gateway. A peer counts only if it has a module that
-// this node lacks.
+// hasCallers reports whether some peer could send work to this node, which has no gateway. Only a peer with a module that this node
+// lacks counts as a caller.
 //
-// So replicas of this node do not count. With a wrong --join or cluster secret, the replicas may have found only each other.
+// That excludes replicas of this node. With a wrong --join or cluster secret, the replicas may have found only each other.
 func (c dependencyCheck) hasCallers() bool {
 	if !slices.ContainsFunc(c.programModules, func(m modules.Module) bool { return m.Name == gatewayModule }) {
 		return true // without a gateway, work originates in the modules themselves

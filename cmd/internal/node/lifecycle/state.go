@@ -125,8 +125,8 @@ func (s *State) AnnounceModule(module string, serves bool) {
 	})
 }
 
-// announceModuleState announces a module's state to the cluster. It gets the state by calling the given function with healthMu held.
-// It does nothing unless the node is ready, because AnnounceReady announces all modules at once.
+// announceModuleState announces a module's state to the cluster. The callback computes that state, and runs with healthMu held.
+// Nothing is announced before the node is ready, because AnnounceReady then announces all modules at once.
 func (s *State) announceModuleState(module string, state func() cluster.State) {
 	s.healthMu.Lock()
 	defer s.healthMu.Unlock()
@@ -137,7 +137,7 @@ func (s *State) announceModuleState(module string, state func() cluster.State) {
 	}
 }
 
-// moduleStateForHealth returns the state of a running module whose health check returned fault.
+// moduleStateForHealth converts the result of a module's health check to the state that the cluster sees: ready or failing.
 func moduleStateForHealth(fault error) cluster.State {
 	if fault != nil {
 		return cluster.Failing

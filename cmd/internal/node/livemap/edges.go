@@ -15,7 +15,7 @@ import (
 // module. An edge is the traffic between two cells of that grid.
 type edgeBuilder struct {
 	nodes []nodeSample
-	// rowByNode maps each node's name to the ID of the live map's row that shows the node.
+	// rowByNode maps each node's name to the ID of its row in the diagram of the cluster.
 	rowByNode map[string]string
 	edges     map[edgeKey]*edgeTotals
 	// shownBacklogs keeps undelivered events from being counted twice, since every replica of a module reports the same backlog. It
@@ -23,13 +23,14 @@ type edgeBuilder struct {
 	shownBacklogs map[[2]string]bool
 }
 
-// edgeKinds lists the kinds of traffic in the order in which the live map shows them.
+// edgeKinds lists the kinds of traffic in display order.
 var edgeKinds = []string{admin.EdgeHTTP, admin.EdgeCall, admin.EdgeEvent}
 
-// edgeKey identifies a flow of traffic in the live map. from and to have the form "ROW/MODULE". subscriber is set only for events.
+// edgeKey identifies a flow of traffic between two modules in the diagram of the cluster. The fields from and to have the form
+// "ROW/MODULE", where a row stands for one or more nodes. The field subscriber is set only for events.
 type edgeKey struct{ kind, from, to, subscriber string }
 
-// edgeTotals sums up the traffic between two modules in the live map.
+// edgeTotals sums up the traffic from one module to another.
 type edgeTotals struct {
 	remote bool
 	// calls and failed are counts per second. took is the total time spent in these calls per second, so took/calls is their mean
@@ -40,8 +41,8 @@ type edgeTotals struct {
 	oldest              time.Time
 }
 
-// buildEdges returns the flows of traffic that the live map shows, sorted. rows maps each node's name to the ID of the map's row for
-// that node.
+// buildEdges returns the flows of traffic between modules, sorted, for the diagram of the cluster. The argument rows maps each node's
+// name to the ID of its row in the diagram.
 func buildEdges(nodes []nodeSample, rows map[string]string, now time.Time) []admin.MapEdge {
 	builder := edgeBuilder{nodes: nodes, rowByNode: rows, edges: make(map[edgeKey]*edgeTotals), shownBacklogs: make(map[[2]string]bool)}
 	for i := range nodes {
@@ -98,8 +99,8 @@ func (b *edgeBuilder) getOrCreateEdge(kind, from, to, subscriber string) *edgeTo
 	return b.edges[key]
 }
 
-// cellID returns a module's position in the live map's grid, as "ROW/MODULE". For something that is on no node, such as a broker, node
-// and ROW are empty.
+// cellID returns a module's position in the diagram of the cluster, as "ROW/MODULE". A row stands for one or more nodes. ROW is empty
+// for something that is on no node, such as a broker.
 func (b *edgeBuilder) cellID(node, module string) string { return b.rowByNode[node] + "/" + module }
 
 // addHTTPEdge adds the traffic from HTTP clients to the node's gateway.
@@ -249,8 +250,8 @@ func normalizeShares(counts map[string]float64) []trafficShare {
 	return out
 }
 
-// addBrokerEdges adds the traffic between the node's modules and external message brokers. For an outlet, which sends events, it only
-// creates the edge, so that idle outlets are shown too. addEventEdges fills in their counts.
+// addBrokerEdges adds the traffic between the node's modules and external message brokers. For events that go to a broker, it only
+// creates an empty edge, so that idle connections are shown too. addEventEdges fills in the counts.
 func (b *edgeBuilder) addBrokerEdges(n *nodeSample) {
 	for _, o := range n.counters.Outlets {
 		b.getOrCreateEdge(admin.EdgeEvent, b.cellID(n.name, o.Module), b.cellID("", o.SubscriberName()), o.SubscriberName()).remote = true

@@ -11,8 +11,8 @@ import (
 	"holon/transport/contract"
 )
 
-// layoutColumns returns the modules in the order of the map's columns. The gateway is first, and each other module comes before the
-// modules that it needs. Unrelated modules are sorted by name.
+// layoutColumns returns the modules from left to right, as the diagram of the cluster shows them. The gateway is first, and each other
+// module comes before the modules that it needs. Unrelated modules are sorted by name.
 func layoutColumns(all []modules.Module) []string {
 	names := slices.Sorted(slices.Values(modules.Names(all)))
 	needs := make(map[string][]string, len(all))
@@ -48,8 +48,8 @@ func layoutColumns(all []modules.Module) []string {
 	return out
 }
 
-// maxRows limits the rows of the live map. In a cluster with more nodes, healthy nodes are grouped, and their groups take at most
-// maxGroups rows.
+// maxRows limits the rows in the diagram of the cluster. Normally each node has its own row. In a larger cluster, healthy nodes are
+// grouped into at most maxGroups rows.
 const (
 	maxRows   = 12
 	maxGroups = 8
@@ -62,7 +62,7 @@ const (
 	noModulesRowID = "nodes without modules"
 )
 
-// layoutRows returns the map's rows, and the ID of each node's row.
+// layoutRows arranges the nodes in rows for the diagram of the cluster. It also returns the ID of each node's row.
 //
 // Up to maxRows nodes get one row each. In a larger cluster, healthy nodes with the same modules share a row, and unhealthy nodes come
 // first.
@@ -131,7 +131,7 @@ func joinModuleNames(n nodeSample) string {
 	return strings.Join(names, ", ")
 }
 
-// newRow returns a row of the live map that shows the given nodes together. The row has all their modules, and the worst of their
+// newRow combines the given nodes into one row of the diagram of the cluster. The row has all their modules, and the worst of their
 // states. newRow also records the row's ID for each node in rowByNode.
 func newRow(rowByNode map[string]string, id string, nodes ...nodeSample) admin.MapRow {
 	for _, n := range nodes {

@@ -25,17 +25,18 @@ const (
 	largeClusterSize         = 20
 	// pollTimeout is how long a node has to respond to a poll.
 	pollTimeout = 800 * time.Millisecond
-	// idleTimeout is how long the nodes are still polled after the last request for the map. A client that returns within this time
-	// need not wait for new readings.
+	// idleTimeout is how long the nodes are still polled for traffic counters after the last client's request. A client that returns
+	// within this time need not wait for new readings.
 	idleTimeout = 10 * time.Second
-	// maxStreams limits how many clients may stream the map at once. The admin port allows few connections, and some must remain for an
-	// operator's commands.
+	// maxStreams limits how many clients may stream the cluster's live state at once. The admin port allows few connections, and some
+	// must remain for an operator's commands.
 	maxStreams = 8
 	// keepAliveInterval is how often an idle stream of server-sent events gets a comment line, to keep its connection open.
 	keepAliveInterval = 15 * time.Second
 )
 
-// Monitor serves the live map. It polls the nodes only while clients request the map, and computes each map once for all clients.
+// Monitor serves the live map, a diagram of the cluster's nodes, modules and traffic. It polls the nodes only while clients request
+// the map, and computes each map once for all clients.
 type Monitor struct {
 	Node    modules.Node
 	Modules []modules.Module
@@ -58,13 +59,14 @@ type Monitor struct {
 	stopPolling context.CancelFunc
 	running     sync.WaitGroup
 	closed      bool
-	// latest is the newest map, or nil before the first poll has finished. changed wakes waiting clients when latest is replaced.
+	// latest is the newest snapshot of the cluster, or nil before the first poll has finished. The signal changed wakes waiting
+	// clients when the snapshot is replaced.
 	latest  *mapSnapshot
 	changed wake.Signal
 }
 
-// Start begins to record which modules the cluster runs. The map can then report a module as missing even if it disappeared while the
-// monitor was idle.
+// Start begins to record which modules the cluster runs. A module can then be reported as missing even if it disappeared while no
+// client was watching.
 func (m *Monitor) Start(context.Context) error {
 	views, stop := m.Cluster.Watch()
 	m.stopWatching = stop
@@ -82,8 +84,8 @@ func (m *Monitor) MissingModules() []admin.ClusterProblem {
 	return missingModuleProblems(m.Modules, m.moduleHistory.knownModules(), nodes, nil, m.Advice)
 }
 
-// currentSnapshot returns the newest map, which may be nil, and a channel that is closed when the map changes. It starts polling if
-// the monitor is idle, and fails after Close.
+// currentSnapshot returns the newest snapshot of the cluster, and a channel that is closed when there is a newer snapshot. The
+// snapshot is nil before the first poll. The call starts polling the nodes if necessary, and fails after Close.
 func (m *Monitor) currentSnapshot() (*mapSnapshot, <-chan struct{}, error) {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -92,7 +94,7 @@ func (m *Monitor) currentSnapshot() (*mapSnapshot, <-chan struct{}, error) {
 	}
 	m.lastRequest = time.Now()
 	if m.stopPolling == nil {
-		// Do not use the request's context, because other clients may still need the map after that request ends.
+		// Do not use the request's context, because polling must continue for other clients after that request ends.
 		ctx, cancel := context.WithCancel(context.Background())
 		m.stopPolling, m.latest = cancel, nil
 		m.running.Go(func() { m.pollLoop(ctx) })
@@ -100,8 +102,8 @@ func (m *Monitor) currentSnapshot() (*mapSnapshot, <-chan struct{}, error) {
 	return m.latest, m.changed.Next(), nil
 }
 
-// stopIfIdle stops polling the nodes if no client is streaming the map, and none has requested it for idleTimeout. It returns true if
-// polling was stopped.
+// stopIfIdle stops polling the nodes if no client needs the results, and reports whether it has stopped. That is the case when no
+// stream is open, and no request has come for idleTimeout.
 func (m *Monitor) stopIfIdle() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -127,7 +129,7 @@ func (m *Monitor) Close() {
 	m.running.Wait()
 }
 
-// pollLoop builds and publishes a map at each interval, until ctx ends or the monitor is idle.
+// pollLoop polls the nodes at each interval, and publishes a snapshot of the cluster. It returns when ctx ends or no client is left.
 func (m *Monitor) pollLoop(ctx context.Context) {
 	var tracker nodeTracker
 	for first := true; ctx.Err() == nil && !m.stopIfIdle(); first = false {
@@ -139,8 +141,8 @@ func (m *Monitor) pollLoop(ctx context.Context) {
 	}
 }
 
-// publish makes snap the newest map, and wakes the waiting clients. An unchanged map is skipped, except to replace the first map,
-// which has no traffic rates.
+// publish stores a new snapshot of the cluster, and wakes the waiting clients. It skips a snapshot that equals the previous one. The
+// exception is the second snapshot, which is the first to have traffic rates.
 func (m *Monitor) publish(snap *mapSnapshot) {
 	text, err := json.Marshal(snap.LiveMap)
 	if err != nil {
@@ -157,7 +159,7 @@ func (m *Monitor) publish(snap *mapSnapshot) {
 	m.changed.Send()
 }
 
-// buildSnapshot polls all nodes, and computes the map from the results.
+// buildSnapshot polls all nodes, and computes a snapshot of the cluster's modules, traffic and problems.
 func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *mapSnapshot {
 	v, homes := m.Cluster.View(), m.Cluster.Homes()
 	results := m.pollNodes(ctx, v)
@@ -207,7 +209,8 @@ func (m *Monitor) pollNodes(ctx context.Context, v *cluster.View) map[string]pol
 	return out
 }
 
-// ServeMap returns the current live map. It waits until the nodes have been polled twice, because traffic rates need two readings.
+// ServeMap returns the live map, a snapshot of the cluster's nodes, modules and traffic. It waits until the nodes have been polled
+// twice, because traffic rates need two readings.
 func (m *Monitor) ServeMap(r *http.Request) (any, error) {
 	for {
 		snap, changed, err := m.currentSnapshot()
@@ -225,7 +228,7 @@ func (m *Monitor) ServeMap(r *http.Request) (any, error) {
 	}
 }
 
-// ServeMapStream streams the map as server-sent events: first the current one, and then each change.
+// ServeMapStream streams snapshots of the cluster as server-sent events: the current snapshot, and then one after each change.
 func (m *Monitor) ServeMapStream(w http.ResponseWriter, r *http.Request) {
 	if !m.tryAddStream() {
 		web.WriteProblem(w, r, status.New(status.Unavailable, "too_many_feeds", "%d feeds of the map are open already", maxStreams).
@@ -263,7 +266,7 @@ func (m *Monitor) ServeMapStream(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// tryAddStream counts one more client that streams the map. It returns false if the limit of maxStreams clients is reached.
+// tryAddStream counts one more streaming client. It returns false if there are maxStreams such clients already.
 func (m *Monitor) tryAddStream() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
@@ -280,7 +283,7 @@ func (m *Monitor) removeStream() {
 	m.openStreams--
 }
 
-// mapSnapshot is one version of the map, with its encoding as a server-sent event.
+// mapSnapshot holds the cluster's nodes, modules and traffic at one moment, and their encoding as a server-sent event.
 type mapSnapshot struct {
 	admin.LiveMap
 

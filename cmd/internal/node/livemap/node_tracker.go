@@ -15,7 +15,7 @@ import (
 // nodeSample is the state of one node at one poll.
 type nodeSample struct {
 	name string
-	// state, since, noDataReason and modules are copied into the node's row of the live map.
+	// The next four fields are shown to the operator unchanged, in the node's row of the cluster diagram.
 	state        string
 	since        time.Time
 	noDataReason string
@@ -91,14 +91,14 @@ func newPollResult(counts admin.NodeCounters, err error) pollResult {
 const (
 	// rateWindowPolls is the number of poll intervals over which rates are averaged.
 	rateWindowPolls = 3
-	// These limit how long the live map shows a node that has left the cluster. replacedNodeRetention applies once other nodes run all
-	// its modules, and lostNodeRetention applies otherwise.
+	// A node that has left the cluster is still shown for lostNodeRetention. Once other nodes run all its modules, it is shown only
+	// for replacedNodeRetention.
 	replacedNodeRetention = 15 * time.Second
 	lostNodeRetention     = time.Hour
 )
 
-// update records the cluster's membership and the results of polling its nodes. It returns the state of each node that the live map
-// should show, sorted by name.
+// update records the cluster's members and the results of polling them. It returns the state of each node that the operator should
+// see, sorted by name.
 func (t *nodeTracker) update(v *cluster.View, homes []cluster.Home, results map[string]pollResult, now time.Time) []nodeSample {
 	if t.nodes == nil {
 		t.nodes = make(map[string]*trackedNode)
@@ -145,7 +145,7 @@ func (t *nodeTracker) updateMember(n cluster.Node, r pollResult, now time.Time) 
 	}
 }
 
-// addAbsentDataOwners tracks the nodes that are absent from the cluster but hold a module's SQLite file. The live map must show these
+// addAbsentDataOwners tracks the nodes that are absent from the cluster but hold a module's SQLite file. The operator must see these
 // nodes, because no other node has that data.
 func (t *nodeTracker) addAbsentDataOwners(v *cluster.View, homes []cluster.Home) {
 	for _, h := range homes {
@@ -164,8 +164,8 @@ func (t *nodeTracker) addAbsentDataOwners(v *cluster.View, homes []cluster.Home)
 	}
 }
 
-// recordAbsence records that the node has left the cluster, and reports whether the live map should still show the node. After a
-// graceful shutdown, the node is shown only if it had a module that no other node runs.
+// recordAbsence records that the node has left the cluster, and reports whether to keep showing it to the operator. After a graceful
+// shutdown, the node is shown only if it had a module that no other node runs.
 func (n *trackedNode) recordAbsence(v *cluster.View, now time.Time) bool {
 	hasMissingModule := slices.ContainsFunc(n.Modules, func(m cluster.ModuleState) bool {
 		return m.Name != admin.NodeContract.Module && len(v.Instances(m.Name)) == 0
@@ -214,7 +214,7 @@ func (n *trackedNode) toSample(homes []cluster.Home) nodeSample {
 	return sample
 }
 
-// moduleHistory records which modules the cluster has run since this node started. It is updated even while the monitor is idle.
+// moduleHistory records which modules the cluster has run since this node started. It is updated even while no client is watching.
 type moduleHistory struct {
 	mu sync.Mutex
 	// missingSince maps each module to the time at which it lost its last instance. The time is zero while the module has one.

@@ -92,7 +92,8 @@ func isModuleMissing(module string, all []modules.Module, missingSince map[strin
 	})
 }
 
-// unfinishedMoves returns the moves of modules that have not ended. It ignores unresponsive nodes, whose last report may be outdated.
+// unfinishedMoves lists the module moves between nodes that are still in progress. It ignores unresponsive nodes, whose last report
+// may be outdated.
 func unfinishedMoves(nodes []nodeSample) (all []admin.Move) {
 	for _, n := range nodes {
 		if n.counters != nil && stateSeverity(n.state) < stateSeverity(admin.StateUnresponsive) {
@@ -122,8 +123,8 @@ func moveProblems(moves []admin.Move, suggester CommandSuggester) (out []admin.C
 	return out
 }
 
-// SuggestMoveCommands corrects the suggested fix for a module that is down because it is being moved to another node. Starting that module
-// manually would not help, so the new suggestion is to repeat the move command.
+// SuggestMoveCommands suggests `holon move` as the fix for each module that is down in the middle of a move. It replaces the usual
+// suggestion to start the module, which would not help.
 func SuggestMoveCommands(problems []admin.ClusterProblem, moves []admin.Move, suggester CommandSuggester) {
 	for _, m := range moves {
 		for i, t := range problems {
@@ -176,7 +177,7 @@ func brokerProblems(b admin.Brokers, suggester CommandSuggester) (out []admin.Cl
 		waits := admin.ClusterProblem{
 			Text: fmt.Sprintf("outlet %s cannot send: %s", o.Name, o.Reason), Since: o.Since, Command: suggester.Program + " events ls --subscriber " + o.SubscriberName(),
 		}
-		// An outlet is listed once for each module whose events it sends. Report its failure only once.
+		// A broker connection is listed once for each module whose events it sends. Report its failure only once.
 		if o.Reason != "" && !slices.ContainsFunc(out, func(t admin.ClusterProblem) bool { return t.Command == waits.Command }) {
 			out = append(out, waits)
 		}

@@ -18,7 +18,7 @@ type AssumedPlacement struct {
 	RTT   time.Duration
 }
 
-// isRemote reports whether p puts the caller and the called module on different nodes.
+// isRemote reports whether a call would cross the network, given the assumed assignment of modules to nodes.
 func (p AssumedPlacement) isRemote(b contract.Branch) bool {
 	node := func(module string) int {
 		return max(slices.IndexFunc(p.Nodes, func(modules []string) bool { return slices.Contains(modules, module) }), 0)
@@ -26,11 +26,11 @@ func (p AssumedPlacement) isRemote(b contract.Branch) bool {
 	return node(string(b.Caller)) != node(b.Module())
 }
 
-// addedLatency returns how much longer a request or handler would take if the modules ran on the nodes in p. The result is negative if
-// it would be faster.
+// addedLatency forecasts how much longer a request would take with the assumed assignment of modules to nodes. The result is negative
+// if the request would be faster.
 //
-// The caller's own work between calls is assumed to take the same time. A call that waits for earlier calls starts later if the last
-// of them ends later.
+// The caller's own work between calls is assumed to take the same time. A call that waits for earlier calls is delayed as much as the
+// end of the last of them.
 func (p AssumedPlacement) addedLatency(t contract.Tree) time.Duration {
 	ends := make([]time.Duration, len(t.Calls))
 	shift := func(upTo int, awaited func(contract.Branch) bool) time.Duration {

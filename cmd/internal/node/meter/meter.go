@@ -17,8 +17,8 @@ import (
 	"holon/transport/web"
 )
 
-// Analyze summarizes the sampled requests of all gateways by route. It also forecasts each route's latency if the modules ran on the
-// nodes in p. If withTrees is true, each route includes the call tree of the request with the most calls.
+// Analyze summarizes the sampled requests of all gateways by route. It also forecasts each route's latency for an assumed assignment
+// of modules to nodes. If withTrees is true, each route includes the call tree of the request with the most calls.
 func Analyze(samples []web.RouteSamples, p AssumedPlacement, withTrees bool) admin.RouteCallReport {
 	m := admin.RouteCallReport{Placement: p.Nodes, RTT: p.RTT, RemoteCallOverhead: remoteCallOverhead, Routes: []admin.RouteCallSummary{}, Loops: []admin.RepeatedCall{}}
 	calls := make(callGraph)
@@ -68,7 +68,8 @@ func mergeByRoute(samples []web.RouteSamples) (out []web.RouteSamples) {
 	return out
 }
 
-// summarizeRoute computes the figures of one route. It uses the successful requests, or the failed ones if none succeeded.
+// summarizeRoute computes the call counts, latency and dependencies of one HTTP route. It uses the successful sampled requests, or the
+// failed requests if none succeeded.
 func summarizeRoute(r web.RouteSamples, p AssumedPlacement) admin.RouteCallSummary {
 	out := admin.RouteCallSummary{Route: r.Method + " " + r.Route, Module: r.Module, Requests: r.Requests, Failing: len(r.Good) == 0}
 	latest := r.Good

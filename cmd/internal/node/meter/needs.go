@@ -10,9 +10,9 @@ import (
 	"holon/transport/web"
 )
 
-// findDependencies lists the modules that a route's sampled requests call, and how much the route depends on each. A call is optional if a
-// request succeeded although that call was unavailable. However, a call that caused any of the requests in failed to fail is never
-// optional.
+// findDependencies lists the modules that a route calls, and whether the route needs each always, sometimes or only optionally. A call
+// is optional if a sampled request succeeded although the called module was unavailable. But a call is never optional if it caused one
+// of the failed requests.
 func findDependencies(samples, failed []web.Sample) []admin.RouteDependency {
 	optional := toleratedFailedCalls(samples)
 	for _, s := range failed {

@@ -49,8 +49,8 @@ func errorText(err error) string {
 	return err.Error()
 }
 
-// callFailureText describes why a call to a node failed, for example "it does not answer". The caller's message must name the node
-// before this text.
+// callFailureText describes why a call to a node failed, for example "it does not answer". The text does not name the node, so the
+// surrounding message must.
 func callFailureText(err error) string {
 	switch e := status.From(err); {
 	case e.Reason == "no_such_node":

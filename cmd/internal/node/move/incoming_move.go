@@ -21,18 +21,18 @@ type incomingMove struct {
 	receiver      *pageReceiver
 	releaseModule func()
 
-	// nodeCtx ends when the node stops. undecidedCtx ends then too, or earlier when decide is called. The error passed to decide says
-	// how the move is to end, and becomes the context's cause.
+	// nodeCtx ends when the node stops. undecidedCtx also ends as soon as the outcome of the move is known. The function decide
+	// cancels undecidedCtx, with an error that states the outcome.
 	nodeCtx, undecidedCtx context.Context
 	decide                context.CancelCauseFunc
-	// done is closed when run returns. Other goroutines may read tookOver and startError only after that.
+	// done is closed when the move's goroutine returns. Other goroutines may read the fields tookOver and startError only after that.
 	done       chan struct{}
 	tookOver   bool
 	startError string
 }
 
-// These errors, and errOverridden, are passed to incomingMove.decide to say how a move ends. Only they can end a move whose database
-// copy is complete. A move with a partial copy ends on any error.
+// These errors are the outcomes of a move to this node, and are passed to incomingMove.decide. Once the database copy is complete,
+// only they and errOverridden can end the move. Before that, any error ends it.
 var (
 	errHandedOver      = errors.New("the source has handed the module over")
 	errAbortedBySource = errors.New("the source has aborted the move")
@@ -54,7 +54,8 @@ func newIncomingMove(nodeCtx context.Context, p *Params, r moves.Record, bytes i
 	return in
 }
 
-// handleMessage handles one message from the node that sends the module: database pages, a cancellation, or the final hand-over.
+// handleMessage handles one message from the node that sends the module. The message carries database pages, cancels the move, or says
+// that this node now owns the module.
 func (in *incomingMove) handleMessage(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
 	switch m.Kind {
 	case admin.MessagePages, admin.MessageSync, admin.MessageLast:
@@ -78,8 +79,8 @@ func (in *incomingMove) handleMessage(ctx context.Context, m admin.MoveMessage) 
 	}
 }
 
-// waitForEnd waits until run has returned, and reports whether it has. It waits at most half of the call timeout, so that the remote
-// caller gets a reply in time.
+// waitForEnd waits for the move's goroutine to return, and reports whether it has. It waits at most half of the call timeout, so that
+// the remote caller gets a reply in time.
 func (in *incomingMove) waitForEnd(ctx context.Context) bool {
 	select {
 	case <-in.done:
@@ -108,11 +109,11 @@ func (in *incomingMove) confirmHandOver(ctx context.Context) (admin.MoveAck, err
 	}
 }
 
-// endIfAbandoned ends this move if the source node has given up on it, so that a new move of the module can begin. It returns an error
-// if this move is still active.
+// endIfAbandoned ends this move if the sending node has given up on it, so that a new move of the module can begin. It returns an
+// error if this move is still active.
 //
-// A move without any message so far counts as abandoned, unless the new request is a dry run. The source node would not propose a new
-// move while it was still working on this one.
+// A move that has received no message yet counts as abandoned, because the sending node would not request a second move otherwise. A
+// dry run leaves such a move alone.
 func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
 	if in.progress.snapshot().Step.Ended() {
 		return nil
@@ -168,7 +169,8 @@ func (in *incomingMove) discardPreparedModule() {
 	}
 }
 
-// pollSourceDecision queries once whether the source node has handed the module over or aborted the move. If so, it calls decide.
+// pollSourceDecision checks once whether the sending node has given the module up or aborted the move. If so, it records that outcome,
+// which wakes the move's goroutine.
 func (in *incomingMove) pollSourceDecision(ctx context.Context) {
 	// Check whether the copy is complete before sending the query, not afterwards. Otherwise an outdated reply could decide the fate
 	// of a copy that was completed in the meantime.
@@ -203,10 +205,10 @@ func (in *incomingMove) pollSourceDecision(ctx context.Context) {
 	}
 }
 
-// queryMoveState queries the source node for the state of the move.
+// queryMoveState gets the state of the move from the node that sends the module.
 //
-// If the source gives no information, the query goes to the node that now runs the module on SQLite, if any. That node may be the
-// source under a new name, or a node to which the module has moved since.
+// If that node has no information, it queries the node that now runs the module on SQLite, if any. That may be the sender under a new
+// name, or a node to which the module has moved since.
 func (in *incomingMove) queryMoveState(ctx context.Context) (admin.MoveOutcomeReply, error) {
 	r := in.record
 	queryNode := func(node string) (admin.MoveOutcomeReply, error) {
@@ -279,8 +281,8 @@ func (in *incomingMove) takeOverModule() {
 	in.progress.end(o, in.releaseModule)
 }
 
-// abort ends the move without running the module on this node. If dispose is not nil, it is called with the move's ID. It must
-// delete the complete copy or set it aside, and end the move in the journal.
+// abort ends the move without running the module on this node. The optional callback dispose gets the move's ID. It must delete the
+// received database or set it aside, and record the end of the move on disk.
 func (in *incomingMove) abort(reason error, dispose func(id string) error) {
 	r, ctx := in.record, context.WithoutCancel(in.nodeCtx)
 	if in.discardPreparedModule(); in.receiver.startedModule { // a module that the node's flags started keeps running

@@ -68,10 +68,11 @@ func (c *liveCopy) run(ctx context.Context) (err error) {
 	}
 }
 
-// copyUntilNearlyDone copies database pages until the module can be stopped for the final copy. That requires that few pages remain, that the
-// target has synced its file, and that no backup is running.
-//
-// On success, new backups wait until the caller calls release. copyUntilNearlyDone fails if the module writes faster than its pages can be copied.
+// copyUntilNearlyDone copies database pages while the module keeps serving. It fails if the module writes faster than its pages can be
+// copied. It succeeds when the module can be stopped for the final copy:
+//   - Few pages remain.
+//   - The target node has synced its file.
+//   - No backup is running. New backups then wait until the caller calls release.
 func (c *liveCopy) copyUntilNearlyDone(ctx context.Context) (release func(), err error) {
 	minRemaining, minRemainingAt := int64(math.MaxInt64), time.Now()
 	for {
@@ -109,8 +110,8 @@ func (c *liveCopy) sendBatch(ctx context.Context) (synced bool, err error) {
 			return false, err
 		}
 	}
-	// Request an fsync on the target when at most minFinalBytes remain. A module that writes as fast as pages are sent may never get
-	// that low. So also request one with every 16th batch, once few enough bytes remain to stop the module.
+	// Make the target node fsync its copy when at most minFinalBytes remain to be sent. With a module that writes as fast as pages are
+	// sent, that may never happen. So near the end of the copy, also request an fsync with every 16th batch.
 	kind, n := admin.MessagePages, int64(len(c.sender.next.Data))
 	if remaining := c.remainingBytes(); remaining <= minFinalBytes || remaining <= c.finalCopyThreshold() && c.sender.next.Seq%(2*maxFinalBytes/batchBytes) == 0 {
 		kind = admin.MessageSync
@@ -127,7 +128,8 @@ func (c *liveCopy) remainingBytes() (bytes int64) {
 	return bytes
 }
 
-// finalCopyThreshold returns how few bytes must be left to copy before the module is stopped. A faster copy gives a higher threshold.
+// finalCopyThreshold returns the number of uncopied bytes at which the move may stop the module and send the rest. A faster copy gives
+// a higher threshold.
 func (c *liveCopy) finalCopyThreshold() int64 {
 	return min(max(int64(float64(c.sentBytes)*float64(finalCopyDuration)/float64(c.sendDuration+1)), minFinalBytes), maxFinalBytes)
 }
@@ -139,9 +141,10 @@ func (e *restartFailedError) Error() string {
 	return fmt.Sprintf("%s; the module did not start again, and stays stopped: %s", errorText(e.moveErr), errorText(e.startErr))
 }
 
-// stopModuleAndHandOver stops the module, sends the last database pages, and hands the module over to the target node.
+// stopModuleAndHandOver stops the module, sends the last database pages, and gives the module up to the target node.
 //
-// After an error it restarts the module here. The exception is moves.ErrHandOverUncertain, because the hand-over may then be on disk.
+// After an error it restarts the module here. The exception is moves.ErrHandOverUncertain, because the disk may then say that the
+// target owns the module.
 func (c *liveCopy) stopModuleAndHandOver(ctx context.Context) (err error) {
 	module := c.record.Module
 	c.progress.setStep(admin.MoveHolding)

@@ -29,7 +29,8 @@ type LocalModules struct {
 	CheckCertificate func(module string) error
 	// Announcement returns the description of a local module that this node gossips to its peers.
 	Announcement func(module string) cluster.Module
-	// OnHandOver is called when this node has given a module on SQLite up to the node named to. It must not block.
+	// OnHandOver is called when this node has given up a module on SQLite. Its second argument names the module's new node. It must
+	// not block.
 	OnHandOver func(module, to string)
 	Log        *slog.Logger
 }

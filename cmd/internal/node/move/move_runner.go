@@ -8,11 +8,11 @@ import (
 	"holon/transport/wake"
 )
 
-// moveRunner tracks the running moves of a Source or a Target, so that the node's stop can wait for them. M is outgoingMove or
+// moveRunner tracks the running moves of modules in one direction, so that the node's stop can wait for them. M is outgoingMove or
 // incomingMove.
 type moveRunner[M any] struct {
 	node string
-	// running counts the moves and requests in progress. It admits new work only between the calls of start and stop.
+	// running counts the moves and requests in progress. It refuses new work before the runner has started, and after it has stopped.
 	running wake.InFlight
 	// nodeCtx ends when the node stops. It is set before any work is admitted, so code may read it without a lock once beginWork has
 	// succeeded.
@@ -42,8 +42,8 @@ func (w *moveRunner[M]) stop() {
 	<-w.running.Idle()
 }
 
-// beginWork registers a move or request as in progress, so that stop waits for it. The caller must call endWork afterwards. beginWork fails
-// before start and after stop.
+// beginWork registers a move or request as in progress, so that the node's stop waits for it. The caller must call endWork afterwards.
+// beginWork fails if the runner has not started yet, or has stopped.
 func (w *moveRunner[M]) beginWork() error {
 	if !w.running.Begin() {
 		return status.New(status.Unavailable, "node_not_ready", "node %s is starting or stopping", w.node)
@@ -53,8 +53,8 @@ func (w *moveRunner[M]) beginWork() error {
 
 func (w *moveRunner[M]) endWork() { w.running.End() }
 
-// spawnMove calls run in a new goroutine, and remembers move as the module's latest move. The caller must have called beginWork. The goroutine
-// calls endWork when run returns.
+// spawnMove runs a move in a new goroutine, and remembers it as the module's latest move. The caller must have called beginWork. The
+// goroutine calls endWork at its end.
 func (w *moveRunner[M]) spawnMove(module string, move *M, run func()) {
 	w.mu.Lock()
 	w.moves[module] = move

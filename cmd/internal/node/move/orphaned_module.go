@@ -12,8 +12,8 @@ import (
 	"holon/cmd/internal/terminal"
 )
 
-// StartOrphanedModule starts a module on this node when no other node runs it, for example because its node was lost. source and target must both
-// belong to this node.
+// StartOrphanedModule starts a module on this node when no other node runs it, for example because its node was lost. The arguments
+// source and target are this node's sending and receiving sides of moves.
 //
 // For a module on SQLite, req.Force must be set. The module then starts from whichever database file or older copy this data dir has.
 func StartOrphanedModule(ctx context.Context, source *Source, target *Target, req admin.MoveRequest) (admin.MovePlan, error) {
@@ -50,8 +50,8 @@ func (a *orphanStart) run(ctx, nodeCtx context.Context) (admin.MovePlan, error) 
 	if err := a.checkModuleIsOrphaned(ctx); err != nil {
 		return plan, err
 	}
-	// If the module has an unfinished move, do not reserve the module: that move still holds the reservation. The move is ended
-	// further down, once all checks have passed.
+	// Lock the module against restarts and moves, unless an unfinished move already holds that lock. Such a move is ended further
+	// down, once all checks have passed.
 	unfinished, release := a.unfinishedMove(), func() {}
 	var err error
 	if unfinished.ID == "" {
@@ -163,7 +163,7 @@ func (a *orphanStart) chooseDataSource(ctx context.Context, plan *admin.MovePlan
 	return moves.KindCopy, err
 }
 
-// nodeWithNewerCopy names a node that may have a newer copy of the module's database than the local copy spare, or returns "".
+// nodeWithNewerCopy names a node that may have a newer copy of the module's database than this node has, or returns "".
 //
 // For example, a module moves from this node to B, and later to C. B then keeps a newer copy than this node.
 func (a *orphanStart) nodeWithNewerCopy(spare moves.SpareCopy, lastNode string) string {
@@ -186,8 +186,8 @@ func (a *orphanStart) restoreAdvice(ctx context.Context, lastNode string) string
 		at.Format(time.RFC3339), terminal.Ago(at, time.Now()), terminal.ShellQuote(address))
 }
 
-// needsForceError returns the error for a request without --force to start an SQLite module that no node runs. The error's hint lists
-// the ways to recover the module, with the least loss of data first.
+// needsForceError returns the error for an attempt to start an SQLite module whose node is gone, without --force. The error's hint
+// lists the ways to recover the module, with the least loss of data first.
 func (a *orphanStart) needsForceError(ctx context.Context, lastNode string) error {
 	module, self := a.request.Module, a.params.Node.Name
 	hint := "start the node that has its data"
@@ -217,8 +217,8 @@ func (a *orphanStart) overrideUnfinishedMove() {
 	a.incoming, a.outgoing = nil, nil
 }
 
-// recordAndStartModule writes to the journal that this node now runs the module, and starts the module. For a module without an SQLite file
-// the order is reversed, so that a failed start is not recorded.
+// recordAndStartModule records on disk that this node now runs the module, and then starts the module. A module without an SQLite file
+// is started first, so that a failed start leaves no record.
 func (a *orphanStart) recordAndStartModule(nodeCtx context.Context, r moves.Record, release func()) (err error) {
 	p := a.params
 	progress := p.Tracker.track(statusFromRecord(r, admin.MoveStarting))

@@ -32,14 +32,14 @@ type outgoingMove struct {
 	// no effect once this node has given the module up.
 	nodeCtx, cancelCtx     context.Context
 	cancel, stopConfirming context.CancelCauseFunc
-	// decided is closed once the module is handed over or the move is aborted. done is closed when run returns.
+	// decided is closed once this node has given the module up or aborted the move. done is closed when the move's goroutine returns.
 	decided, done chan struct{}
 	// heldSince is when calls to the module began to wait for the move. It is zero until a running module has been stopped.
 	heldSince time.Time
 }
 
-// newOutgoingMove creates the sending side of a move, and adds the move to the Tracker. If r shows that this node gave the module up
-// before a restart, the move only waits for the target's confirmation.
+// newOutgoingMove creates the sending side of a move, and begins to track its progress. The record r may show that this node gave the
+// module up before a restart. The move then only waits for the target node's confirmation.
 func newOutgoingMove(nodeCtx context.Context, p *Params, plan admin.MovePlan, r moves.Record, release func()) *outgoingMove {
 	out := &outgoingMove{params: p, plan: plan, record: r, releaseModule: release, decided: make(chan struct{}), done: make(chan struct{})}
 	out.nodeCtx, out.stopConfirming = context.WithCancelCause(nodeCtx)
@@ -54,7 +54,7 @@ func newOutgoingMove(nodeCtx context.Context, p *Params, plan admin.MovePlan, r 
 	return out
 }
 
-// isAbortable reports whether the move is neither handed over nor aborted yet.
+// isAbortable reports whether the move can still be aborted. That ends when this node gives the module up, or aborts the move.
 func (out *outgoingMove) isAbortable() bool {
 	select {
 	case <-out.decided:
@@ -127,9 +127,9 @@ func (out *outgoingMove) handOverModule() error {
 	if r.Kind != moves.KindNoFiles {
 		out.params.Modules.ReleaseOwnership(ctx, r.Module, r.To)
 	}
-	// Signal the decision only after ReleaseOwnership has withdrawn this node's claim to the module. Otherwise this process could be
-	// suspended with its claim intact while the target starts the module. When it resumed, both nodes would claim the module, and one
-	// would exit.
+	// Wake the waiters only now that this node has withdrawn its exclusive right to run the module. Otherwise this process could be
+	// suspended while it still has that right, and the target node would start the module. When this process resumed, both nodes would
+	// own the module, and one would exit.
 	close(out.decided)
 	out.params.Modules.Remove(ctx, r.Module)
 	out.progress.logStep("released")
@@ -165,7 +165,7 @@ func (out *outgoingMove) awaitConfirmation() {
 			m.KeptFile = filepath.Join(out.params.Node.DataDir, moves.MovedDir, storage.FileOf(r.Module))
 		})
 	}
-	// Send the message at least once, even if this node is stopping. Calls to the module are waiting until the target starts it.
+	// Notify the target node at least once, even if this node is stopping. Calls to the module are waiting until the target starts it.
 	ctx, uncancelledCtx := context.WithoutCancel(out.nodeCtx), context.WithoutCancel(out.nodeCtx)
 	for first := true; ctx.Err() == nil; ctx, first = out.nodeCtx, false {
 		call, cancel := context.WithTimeout(ctx, out.params.Timing.CallTimeout)
@@ -173,8 +173,8 @@ func (out *outgoingMove) awaitConfirmation() {
 		cancel()
 		out.recordCallWaitTime()
 		if first || err == nil {
-			// Announce that this node no longer has the module. That also repeats the withdrawal of this node's claim to the module,
-			// in case the target missed it.
+			// Announce that this node no longer has the module. The announcement also repeats that this node has given up its right to
+			// run the module, in case the target node missed that.
 			out.params.Modules.AnnounceRemoval(uncancelledCtx, r.Module)
 		}
 		// If another node serves the module, the move is over even without a confirmation. But a module without an SQLite file can run
@@ -213,8 +213,8 @@ func (out *outgoingMove) unconfirmedHint(err error) string {
 	}
 }
 
-// finish ends the move once another node, newNode, has taken over the module, and records that in the journal. startError is the
-// reason why that node could not start the module, or "".
+// finish ends the move once another node has taken over the module, and records that on disk. startError is the reason why the new
+// node could not start the module, or "".
 func (out *outgoingMove) finish(newNode, startError string) {
 	r := out.record
 	out.progress.logStep("confirmed")

@@ -16,7 +16,8 @@ import (
 	"holon/transport/status"
 )
 
-// pageReceiver applies the numbered messages of one move on the target, each once and in order, until the copy is complete.
+// pageReceiver receives the database of a module that is moving to this node. It applies the sender's numbered messages, each once and
+// in order, until the copy is complete.
 type pageReceiver struct {
 	params   *Params
 	record   moves.Record
@@ -38,9 +39,10 @@ type pageReceiver struct {
 	startedModule bool
 }
 
-// applyMessage processes one message from the source node, and ignores a duplicate. An error ends the move.
+// applyMessage processes one message from the node that sends the module, and ignores a duplicate. An error ends the move.
 //
-// A message may start the module, and that start must outlast the remote call. So applyMessage takes the node's context.
+// It takes the node's context instead of the remote call's context. A message may start the module, and that start may outlast the
+// call.
 func (r *pageReceiver) applyMessage(nodeCtx context.Context, m admin.MoveMessage) error {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -112,8 +114,8 @@ func (r *pageReceiver) copyState() (isComplete, hasBegun bool, silentFor time.Du
 	return r.isComplete, r.lastSeq > 0, time.Since(r.lastMessageAt)
 }
 
-// discardIfIncomplete deletes a partial copy, and refuses all further messages with reason. If the copy is complete, it does nothing and
-// returns false.
+// discardIfIncomplete deletes a partial copy of the database, and makes all further messages fail with the given error. If the copy is
+// complete, it does nothing and returns false.
 func (r *pageReceiver) discardIfIncomplete(reason error) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
@@ -145,8 +147,8 @@ func startModule(ctx context.Context, p *Params, module string) error {
 	return p.Modules.Start(ctx, module)
 }
 
-// syncEveryBytes is how many bytes the target writes between two syncs. A larger sync would delay the commits of the target's other
-// modules.
+// syncEveryBytes is how many bytes of a received database are written between two fsyncs. A larger fsync would delay the commits of
+// the node's other modules.
 const syncEveryBytes = 4 << 20
 
 // pageWriter writes the received pages into the target's copy of the SQLite file. No database connection has that file open.

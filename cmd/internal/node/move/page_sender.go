@@ -14,7 +14,7 @@ import (
 // nodes. The connection interleaves other calls with the message's frames.
 const batchBytes = 1 << 20
 
-// pageSender sends the numbered messages of one move from the source to the target.
+// pageSender sends a module's database to the node that the module is moving to, in numbered messages.
 type pageSender struct {
 	params   *Params
 	progress *moveProgress

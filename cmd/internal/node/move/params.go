@@ -19,15 +19,15 @@ type Params struct {
 	Journal      *moves.Journal
 	Tracker      *Tracker
 	Peers        admin.MovePeerClient
-	// ReserveModule makes restarts and other moves of a module fail until release is called. Their error quotes doing, a word such as
-	// "moving".
+	// ReserveModule makes restarts and other moves of a module fail until the caller calls release. Their error says what the caller
+	// is doing, such as "moving".
 	ReserveModule func(module, doing string) (release func(), err error)
 	// HoldBackups makes new backups wait until release is called. It returns ok = false while a backup is running.
 	HoldBackups func() (release func(), ok bool)
 	// NewestBackup finds another node's continuous backup of a module. It returns the backup's address and the time of its last
 	// change. The address is "" if this node finds no such backup.
 	NewestBackup func(ctx context.Context, node, module string) (address string, at time.Time)
-	// HasOnDemandBackup reports whether holon backup has been used on this node.
+	// HasOnDemandBackup reports whether an operator has run `holon backup` on this node.
 	HasOnDemandBackup func() bool
 	// NodeSettings holds the node's settings that affect the backup and the events of every module.
 	NodeSettings map[string]string
@@ -81,10 +81,10 @@ type Timing struct {
 	UnreachableTimeout time.Duration
 	// CatchUpTimeout limits how long a database copy may continue while the amount left to copy does not shrink.
 	CatchUpTimeout time.Duration
-	// SilenceTimeout limits how long the target node keeps a partial copy while the source node is unreachable.
+	// SilenceTimeout limits how long the receiving node keeps a partial copy while the sending node is unreachable.
 	//
-	// The source uses it too, for a module without an SQLite file. After this time without a confirmation, it accepts any other
-	// serving instance as the end of the move.
+	// It also limits the sender's wait for a confirmation, if the module has no SQLite file. After this time, the move counts as done
+	// if any other node serves the module.
 	SilenceTimeout time.Duration
 	// PollInterval is the time between two attempts to reach the other node.
 	PollInterval time.Duration
@@ -96,7 +96,7 @@ var DefaultTiming = Timing{
 	PollInterval: 500 * time.Millisecond,
 }
 
-// statusFromRecord returns the initial status of a move, as the Tracker reports it.
+// statusFromRecord converts the on-disk record of a move to the initial status that the admin API shows.
 func statusFromRecord(r moves.Record, step admin.MoveStep) admin.Move {
 	return admin.Move{ID: r.ID, Module: r.Module, From: r.From, To: r.To, Kind: admin.MoveKind(r.Kind), Step: step, StartedAt: r.RecordedAt}
 }

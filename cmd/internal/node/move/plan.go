@@ -13,8 +13,8 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// These are the values of a plan's Engine field for a module on SQLite and for one without storage. For PostgreSQL the field holds the
-// database's address.
+// These values of admin.MovePlan.Engine stand for a module on SQLite and a module without a database. For PostgreSQL, the field holds
+// the database's address.
 const (
 	engineSQLite = "file"
 	engineNone   = "none"
@@ -41,7 +41,7 @@ func describeModule(p *Params, module string) (offer admin.MoveOffer, err error)
 	return offer, nil
 }
 
-// addFileDetails adds the size and the unique ID of the module's SQLite database to offer, the description of the module.
+// addFileDetails adds the size and the unique ID of a module's SQLite database to the module's description.
 func addFileDetails(ctx context.Context, p *Params, offer *admin.MoveOffer) error {
 	err := storage.Peek(ctx, p.Node.DataDir, offer.Module, func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT page_size * page_count FROM pragma_page_size, pragma_page_count").Scan(&offer.Bytes)
@@ -65,7 +65,7 @@ func localStoreID(p *Params, module string) (string, error) {
 	}
 }
 
-// planMove checks on the target node whether the module that offer describes can move here. It returns the plan of the move with any
+// planMove runs on the target node, and checks whether the described module can move here. It returns the plan of the move with any
 // warnings, or the reason why the move is impossible.
 func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.MovePlan, error) {
 	plan := admin.MovePlan{Module: offer.Module, From: offer.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: offer.Engine, Bytes: offer.Bytes}
@@ -160,8 +160,8 @@ func postgresStoreID(ctx context.Context, p *Params, module string) (string, err
 	return state.StoreID, nil
 }
 
-// compareMigrations returns an error if the target lacks migrations of the source. Otherwise it lists the migrations that only the
-// target has.
+// compareMigrations returns an error if the node that receives a module lacks migrations that the sending node has. Otherwise it lists
+// the migrations that only the receiving node has.
 func compareMigrations(offer, own admin.MoveOffer, to string) (newer string, err error) {
 	var parts []string
 	for _, part := range differingKeys(offer.Migrations, own.Migrations) {
@@ -175,8 +175,8 @@ func compareMigrations(offer, own admin.MoveOffer, to string) (newer string, err
 	return strings.Join(parts, ", "), nil
 }
 
-// compareSettings returns warnings about settings that affect the module and differ between the source and the target. to is the
-// target's name.
+// compareSettings warns about each setting of a module that would change with the module's move. The last argument is the name of the
+// receiving node.
 func compareSettings(source, target admin.MoveOffer, to string) (warnings []string) {
 	var keys []string
 	targetKeys := slices.Collect(maps.Keys(target.Settings))

@@ -125,7 +125,7 @@ func (p *moveProgress) reportBlocked(reason, hint string) {
 // moveOutcome describes how a move has ended.
 type moveOutcome struct {
 	step admin.MoveStep
-	// logStep is the value of the attribute "step" in the last log entry.
+	// logStep is the word that the move's final log entry has in its attribute "step", such as "done" or "cancelled".
 	logStep string
 	// home is the name of the node that has the module after the move.
 	home string

@@ -20,8 +20,8 @@ func NewSource(p *Params) *Source {
 	return &Source{params: p, runner: newMoveRunner[outgoingMove](p.Node.Name)}
 }
 
-// Start makes the Source accept moves. It also resumes each move that a restart interrupted after this node gave the module up, but
-// before the target confirmed.
+// Start allows modules to move away from this node. It also resumes the moves that a restart interrupted while they waited for the
+// target node's confirmation.
 func (s *Source) Start(ctx context.Context) error {
 	records, err := s.params.Journal.Records()
 	if err != nil {
@@ -123,8 +123,8 @@ func (s *Source) launchMove(plan admin.MovePlan, r moves.Record) error {
 	return nil
 }
 
-// Cancel aborts a move, unless this node has already given the module up to the target. It waits until one of the two has happened,
-// and returns the move's status.
+// Cancel aborts a move, unless this node has already given the module up to the target node. It waits until the move is aborted or the
+// module is given up, and returns the move's status.
 func (s *Source) Cancel(ctx context.Context, req admin.MoveCancelRequest) (admin.Move, error) {
 	for _, m := range s.params.Tracker.All() {
 		outgoing := s.runner.latestMove(m.Module)
@@ -149,8 +149,8 @@ func (s *Source) MoveOutcome(_ context.Context, q admin.MoveOutcomeRequest) (adm
 		return admin.MoveOutcomeReply{}, err
 	}
 	defer s.runner.endWork()
-	// Check the move in memory first, and the journal second. A move writes its hand-over to the journal before it stops being
-	// pending. In the opposite order, a hand-over between the two checks would be missed.
+	// Check the move in memory first, and the records on disk second. A move records that it has given the module up before it stops
+	// being pending in memory. In the opposite order, both checks could miss a move that does so between them.
 	if outgoing := s.runner.latestMove(q.Module); outgoing != nil && outgoing.plan.ID == q.ID && outgoing.isAbortable() {
 		return admin.MoveOutcomeReply{Pending: true}, nil
 	}

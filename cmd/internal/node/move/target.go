@@ -23,7 +23,7 @@ func NewTarget(p *Params) *Target {
 	return &Target{params: p, runner: newMoveRunner[incomingMove](p.Node.Name)}
 }
 
-// Start makes the Target accept moves. It resumes the moves whose copy was complete before a restart.
+// Start allows modules to move to this node. It resumes the moves whose database copy was complete before a restart.
 func (t *Target) Start(ctx context.Context) error {
 	records, err := t.params.Journal.Records()
 	if err != nil {
@@ -42,11 +42,12 @@ func (t *Target) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop deletes partial copies, and cancels any start of a module that is in progress. Complete copies stay for the node's next start.
+// Stop ends the moves of modules to this node, and cancels any start of such a module. It deletes partial copies of databases, and
+// keeps complete copies for the node's next start.
 func (t *Target) Stop() { t.runner.stop() }
 
-// PrepareMove checks whether this node can receive a module, and returns the plan of the move. From then on the Target accepts that move's
-// messages. If e.ID is empty, the request is a dry run and only returns the plan.
+// PrepareMove checks whether this node can receive a module, and returns the plan of the move. From then on, this node accepts that
+// move's messages. A request without an ID is a dry run, and only returns the plan.
 func (t *Target) PrepareMove(ctx context.Context, e admin.PrepareMoveRequest) (plan admin.MovePlan, err error) {
 	p, offer := t.params, e.Offer
 	if err := t.runner.beginWork(); err != nil {
@@ -127,8 +128,8 @@ func (t *Target) ReceiveMessage(ctx context.Context, peer *trust.Peer, m admin.M
 	if incoming == nil || incoming.record.ID != m.ID {
 		return t.replyFromJournal(m)
 	}
-	// The sender's certificate must list the module, except for the final hand-over or cancel message. A source node that restarted
-	// after giving the module up may have a new certificate without the module.
+	// The sender's certificate must list the module, except for the message that completes or cancels the move. A sender that
+	// restarted after giving the module up may have a new certificate without the module.
 	isDecision := m.Kind == admin.MessageHandOver || m.Kind == admin.MessageCancel
 	if !peer.Is(incoming.record.From) || !isDecision && !peer.Runs(m.Module) {
 		incoming.progress.logger.Warn("a message of a move was refused: it is not from the source", telemetry.AuditKey, "refusal", "node", peer.Node)

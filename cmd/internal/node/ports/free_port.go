@@ -17,15 +17,16 @@ import (
 	"holon/configs"
 )
 
-// If a default port is in use, the node tries the port PortStride higher, and so on, up to maxPortTries ports. The gap keeps the
-// different ports of one node next to each other. AlternateLocalSeeds returns the first nearbyPortCount of these alternatives.
+// If a default port is in use, the node adds PortStride to its number and tries again, up to maxPortTries times in all. The step is
+// large enough that a node's ports stay next to each other. A search for peers on this machine covers the first nearbyPortCount
+// alternatives.
 const (
 	PortStride      = 10
 	maxPortTries    = 100
 	nearbyPortCount = 3
 )
 
-// TryPorts finds a free port by calling try, first with addr. addr is the value of the setting named key.
+// TryPorts finds a free port for the setting named key, whose value is addr. It passes each candidate address to the callback.
 //
 // If the operator chose the port and it is in use, TryPorts fails with an error that names the flag. If it is a default port, TryPorts
 // continues with higher ports. It skips local ports that --join lists, because other nodes will need them.

@@ -50,8 +50,8 @@ func GatewayConnLimit() (int, error) {
 	return int(min(maxGatewayConns, (files-reservedFiles)/4+1)), nil
 }
 
-// fitConnsToFileLimit lowers the configured number of connections, if necessary, to fileLimit minus reserved. Both count file
-// descriptors. It logs a warning if it lowers the number, and fails if it would have to go below minPublicConns.
+// fitConnsToFileLimit returns how many of the configured connections fit into the process's limit of open files. It leaves the
+// reserved number of files free. It logs a warning if not all connections fit, and fails if fewer than minPublicConns do.
 func fitConnsToFileLimit(log *slog.Logger, configured int, fileLimit, reserved uint64) (int, error) {
 	if fileLimit >= uint64(configured)+reserved {
 		return configured, nil

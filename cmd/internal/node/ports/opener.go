@@ -52,8 +52,8 @@ func (o *Opener) inheritOrListen(ctx context.Context, name, addr string) ([]net.
 	return all, nil
 }
 
-// OpenPort listens on addr, the value of the setting name+".addr", and records the address in Ports. If a default port is in use, it
-// takes the next free one.
+// OpenPort opens the named port at addr, and records its address in o.Ports. If a default port is in use, it takes the next free port.
+// Errors name the port's setting, such as http.addr.
 func (o *Opener) OpenPort(ctx context.Context, name, addr string) (ln net.Listener, err error) {
 	key := name + ".addr"
 	err = TryPorts(o.Settings, o.Log, key, addr, func(at string) (taken bool, err error) {

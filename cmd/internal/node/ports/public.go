@@ -50,7 +50,7 @@ func (p *PublicPort) WarnIfShortOfFiles(moduleFiles int) {
 	if p.server == nil || p.warnedOfFiles {
 		return
 	}
-	// The error can be ignored: allowed is then 0, which causes the warning.
+	// The error can be ignored: the allowed number of connections is then 0, which triggers the warning.
 	if allowed, _ := publicConnLimit(slog.New(slog.DiscardHandler), p.limits.MaxConns, moduleFiles+p.redirectFiles); allowed < p.limits.MaxConns {
 		p.warnedOfFiles = true
 		p.opener.Log.Warn("a module has moved here, and may run out of open files while the gateway has all its connections",

@@ -20,8 +20,8 @@ func WithDefaultMetrics(node prometheus.Gatherer, log *slog.Logger) prometheus.G
 	return mergeGatherers(node, others, log)
 }
 
-// mergeGatherers returns a gatherer that combines the metrics of node and others. If both have a metric of the same name, the metric
-// from node wins. Such a clash, or an error from others, is logged and does not fail the scrape.
+// mergeGatherers returns a gatherer that combines the node's metrics with other metrics. If two metrics have the same name, the node's
+// metric wins. Such a clash, or a failure to gather the other metrics, is logged and does not fail the scrape.
 func mergeGatherers(node, others prometheus.Gatherer, log *slog.Logger) prometheus.Gatherer {
 	throttle := rate.Sometimes{First: 1, Interval: time.Hour}
 	return prometheus.GathererFunc(func() ([]*dto.MetricFamily, error) {

@@ -60,8 +60,8 @@ func (v *otelEnv) readChoice(allowed []string, names ...string) string {
 	return allowed[0]
 }
 
-// readInt returns the variable's value as an integer. It returns maximum if the value is larger, and fallback if the value is unset,
-// invalid or below minimum.
+// readInt reads an integer from the first of the named environment variables that is set. A value above the maximum is lowered to it.
+// The fallback replaces a value that is unset, invalid or below the minimum.
 func (v *otelEnv) readInt(fallback, minimum, maximum int, names ...string) int {
 	name, value := v.firstNonEmpty(names...)
 	n, err := strconv.Atoi(value)
@@ -75,8 +75,8 @@ func (v *otelEnv) readInt(fallback, minimum, maximum int, names ...string) int {
 	return used
 }
 
-// readMilliseconds reads a duration in milliseconds from the first of the named variables that is set. It returns at most one day, and fallback
-// if the value is unset, invalid or below minimum.
+// readMilliseconds reads a duration in milliseconds from the first of the named environment variables that is set. The result is at
+// most one day. The fallback replaces a value that is unset, invalid or below the minimum.
 func (v *otelEnv) readMilliseconds(fallback, minimum int, names ...string) time.Duration {
 	return time.Duration(v.readInt(fallback, minimum, 24*60*60*1000, names...)) * time.Millisecond
 }

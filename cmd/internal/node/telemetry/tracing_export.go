@@ -16,7 +16,7 @@ import (
 	"holon/cmd/internal/program"
 )
 
-// exporterOptions returns the exporter's options for the URL from collectorURL.
+// exporterOptions returns the options for exporting spans to the collector at endpointURL.
 func (v *otelEnv) exporterOptions(endpointURL string) []otlptracehttp.Option {
 	if _, own := v.firstNonEmpty(otlpVariables("ENDPOINT")[0]); own == "" { // the endpoint for all signals is a base URL
 		endpointURL = strings.TrimRight(endpointURL, "/") + "/v1/traces"
