@@ -7,8 +7,8 @@ import (
 	"strings"
 )
 
-// CommandEnvironment holds everything that a command gets from its process. Commands use it instead of package os, so that tests can replace
-// it.
+// CommandEnvironment holds everything that a command gets from its process. Commands use it instead of package os, so that tests can
+// replace it.
 type CommandEnvironment struct {
 	Program  Program
 	In       io.Reader
@@ -24,8 +24,8 @@ type CommandEnvironment struct {
 	NetworkFaults NetworkFaultInjector
 }
 
-// NetworkFaultInjector simulates delays and partitions in a node's traffic with other nodes. The command "holon chaos" uses it to inject network
-// faults. Package trust declares the same interface.
+// NetworkFaultInjector simulates delays and partitions in a node's traffic with other nodes. The command "holon chaos" uses it to
+// inject network faults. Package trust declares the same interface.
 type NetworkFaultInjector interface {
 	// Connect opens a connection to another node by calling dial, and applies the current faults to it.
 	Connect(ctx context.Context, addr string, dial func() (net.Conn, error)) (net.Conn, error)

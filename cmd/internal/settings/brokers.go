@@ -86,8 +86,8 @@ func (b *Brokers) configSections(p program.Program) (sections []configs.Section,
 	return sections, absent, nil
 }
 
-// missingGatewayWarnings returns a warning for each configured incoming webhook, if the program has no gateway to receive it. This is not an error,
-// because another program in the cluster may have the gateway.
+// missingGatewayWarnings returns a warning for each configured incoming webhook, if the program has no gateway to receive it. This is
+// not an error, because another program in the cluster may have the gateway.
 func (b *Brokers) missingGatewayWarnings(p program.Program) (warnings []string) {
 	for _, in := range b.Inlets {
 		if in.Hook != nil && !p.HasModule("gateway") {
@@ -123,7 +123,8 @@ func validateBrokerKinds(p program.Program) error {
 	return errors.Join(errs...)
 }
 
-// ValidateBrokerCredentials checks the secrets and certificates for the message brokers that this node's modules use. It does not use the network.
+// ValidateBrokerCredentials checks the secrets and certificates for the message brokers that this node's modules use. It does not use
+// the network.
 func ValidateBrokerCredentials(s *Settings) error {
 	if len(s.Outlets)+len(s.Inlets) == 0 {
 		return nil

@@ -16,8 +16,8 @@ import (
 	"holon/modules/storage/postgres"
 )
 
-// NewPostgresServerLookup returns a function that gives the PostgreSQL server of a module, or nil for a module on SQLite. The function itself
-// is nil if no database is configured.
+// NewPostgresServerLookup returns a function that gives the PostgreSQL server of a module, or nil for a module on SQLite. The function
+// itself is nil if no database is configured.
 func NewPostgresServerLookup(s *Settings) (func(module string) *storage.Server, error) {
 	if s.Config.Database == "" {
 		return nil, nil

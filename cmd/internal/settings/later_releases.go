@@ -47,7 +47,7 @@ func NodeHasStartedBefore(dir *datadir.NodeDir) bool {
 }
 
 // readLaterReleaseSettings returns the setting keys that other releases have recorded in dataDir, and that this release does not have. The
-// argument known lists this release's keys. The result maps each key to its release. Unreadable files are skipped, so their settings
+// argument knownKeys lists this release's keys. The result maps each key to its release. Unreadable files are skipped, so their settings
 // are later rejected as unknown.
 func readLaterReleaseSettings(dataDir string, knownKeys []string) map[string]string {
 	later := map[string]string{}

@@ -93,8 +93,8 @@ func (o *brokerSendSettings) toBrokerOutlet(name string, kind configs.Section) b
 	}
 }
 
-// brokerReceiveSettings configures an inlet, which publishes the messages of a broker or webhook as events. These settings apply to every kind
-// of broker.
+// brokerReceiveSettings configures an inlet, which publishes the messages of a broker or webhook as events. These settings apply to
+// every kind of broker.
 type brokerReceiveSettings struct {
 	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic for messages whose type is not listed in types; empty parks those messages"`
 	Types []string `yaml:"types" help:"inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it"`

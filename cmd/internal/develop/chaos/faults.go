@@ -30,8 +30,8 @@ type fault struct{ kind, target string }
 
 func (f fault) String() string { return f.kind + ":" + f.target }
 
-// isInjectedByMiddleware reports whether the fault is middleware that repeats or reorders work during the whole test. Any other fault is a temporary
-// outage of a node or the network.
+// isInjectedByMiddleware reports whether the fault is middleware that repeats or reorders work during the whole test. Any other fault
+// is a temporary outage of a node or the network.
 func (f fault) isInjectedByMiddleware() bool {
 	return f.kind == inject.Repeat || f.kind == inject.Reorder
 }

@@ -74,8 +74,8 @@ func (c *commandLoadGenerator) verifyData(ctx context.Context, r *Report) error 
 	return err
 }
 
-// runUserCommand runs the user's load command or check command. The first result is set if the command ran and failed. The second is set if the
-// command could not run, or ctx has ended.
+// runUserCommand runs the user's load command or check command. The first result is set if the command ran and failed. The second is
+// set if the command could not run, or ctx has ended.
 func (c *commandLoadGenerator) runUserCommand(ctx context.Context, argv []string, round int) (*exec.ExitError, error) {
 	err := c.fleet.RunCommand(ctx, argv, append(slices.Clip(c.env), fmt.Sprint("CHAOS_ROUND=", round)), c.Log, c.Log)
 	if ctx.Err() != nil {

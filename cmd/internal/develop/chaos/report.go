@@ -147,7 +147,7 @@ func (r Report) Print(w io.Writer) error {
 	return err
 }
 
-// addFailureRows adds a table row for each group of failed requests, or a row of dashes if no request failed. The cells in head are
+// addFailureRows adds a table row for each group of failed requests, or a row of dashes if no request failed. The leadingCells are
 // put in front of the first row.
 func addFailureRows(table *terminal.Table, leadingCells []string, failed []FailedRequestGroup) {
 	if len(failed) == 0 {

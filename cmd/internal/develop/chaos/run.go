@@ -118,8 +118,8 @@ func (r *chaosTest) countRequestsDuring(ctx context.Context, work func() error) 
 	return after.requests - before.requests, err
 }
 
-// runWhileCollectingFailures calls the function work, and meanwhile collects the requests that fail. If a node crashes, monitor cancels that call and
-// returns a nodeError.
+// runWhileCollectingFailures calls the function work, and meanwhile collects the requests that fail. If a node crashes, it cancels
+// that call and returns a nodeError.
 func (r *chaosTest) runWhileCollectingFailures(ctx context.Context, collector *failureCollector, work func(context.Context) error) error {
 	ctx, stop := context.WithCancel(ctx)
 	var watcher sync.WaitGroup

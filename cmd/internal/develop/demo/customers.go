@@ -74,7 +74,7 @@ type customer struct {
 	unreadOrder string
 }
 
-// NewCustomers returns customers who send their requests to the base URL that url returns.
+// NewCustomers returns customers who send their requests to the gateway. The function baseURL returns its current address.
 func NewCustomers(baseURL func() string) *Customers {
 	return &Customers{url: baseURL, client: &http.Client{Timeout: attemptTimeout, Transport: &http.Transport{MaxIdleConnsPerHost: 2 * customerCount}}}
 }
@@ -148,7 +148,7 @@ func (c *Customers) Wait() {
 	c.client.CloseIdleConnections()
 }
 
-// sendPeriodically calls the function do once per interval until ctx ends, and counts each result in the statistics. The argument
+// sendPeriodically calls sendRequest once per interval until ctx ends, and counts each result in the statistics. The argument
 // offset delays the first call further. If a call is slow, the missed intervals are skipped.
 func (c *Customers) sendPeriodically(ctx context.Context, offset, interval time.Duration, sendRequest func() error) {
 	_ = wake.Sleep(ctx, offset) // if ctx has ended, Every returns at once

@@ -74,8 +74,8 @@ func (s *ModuleMover) Run(ctx context.Context) {
 	}
 }
 
-// moveModules moves each module to its own node if split is true, and otherwise to the first node. It skips a module that is there
-// already.
+// moveModules moves each module to its own node if toSeparateNodes is true, and otherwise to the first node. It skips a module that is
+// there already.
 func (s *ModuleMover) moveModules(ctx context.Context, toSeparateNodes bool) error {
 	pause := time.Duration(0)
 	for i, module := range movedModules {
@@ -104,8 +104,8 @@ func (s *ModuleMover) moveModules(ctx context.Context, toSeparateNodes bool) err
 	return nil
 }
 
-// KillOrderOrUserNode kills the node that holds the order module's data. If that node is down, it kills the node with the user module's data.
-// It reports whether it has killed a node.
+// KillOrderOrUserNode kills the node that holds the order module's data. If that node is down, it kills the node with the user
+// module's data. It reports whether it has killed a node.
 func (s *ModuleMover) KillOrderOrUserNode(ctx context.Context) bool {
 	return slices.ContainsFunc(movedModules, func(module string) bool {
 		n := s.nodeStoringModule(ctx, module)

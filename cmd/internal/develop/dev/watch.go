@@ -22,7 +22,7 @@ const (
 )
 
 // sourceWatcher detects changes in the program's source files. After a file system event, it compares all files with the previous snapshot.
-// So it does not matter how an editor saves, or whether events are lost. A watcher is not safe for concurrent use.
+// So it does not matter how an editor saves, or whether events are lost. A sourceWatcher is not safe for concurrent use.
 type sourceWatcher struct {
 	events  *fsnotify.Watcher
 	scanner sourceScanner

@@ -82,8 +82,8 @@ func exportedGoName(name string) (camel string) {
 // gift-card becomes giftcard in package and file names, GiftCard in exported names, and gift_card in SQL.
 type templateRenamer struct{ templateName, newName, goModule string }
 
-// replaceModuleName replaces the template module's name in text with the new module's name. Go identifiers and SQL table names get their own
-// spelling of the name. All matches are replaced in one pass, because the new name may contain the old name.
+// replaceModuleName replaces the template module's name in text with the new module's name. Go identifiers and SQL table names get
+// their own spelling of the name. All matches are replaced in one pass, because the new name may contain the old name.
 func (r templateRenamer) replaceModuleName(text string) string {
 	inGo := regexp.MustCompile(`[Pp]ackage ` + r.templateName + `|(\b|_)` + r.templateName + `(fx|_test|\.[A-Z]\w*|s?\.(go|sql)\b)`)
 	inSQL := regexp.MustCompile(`(INTO|FROM|UPDATE|TABLE) ` + r.templateName + `s|\b` + r.templateName + `s\.id\b`)

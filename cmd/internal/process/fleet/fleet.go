@@ -182,7 +182,8 @@ func (f *Fleet) RunCommand(ctx context.Context, argv, env []string, stdout, stde
 	return nil
 }
 
-// envVariablesForNode returns the environment variables that make a process use the temporary cluster's settings and the data dir of node n.
+// envVariablesForNode returns the environment variables that make a process use the temporary cluster's settings and the data dir of
+// node n.
 func (f *Fleet) envVariablesForNode(n *Node) []string {
 	return append(f.options.Settings.toEnvVariables(f.schemas.prefix),
 		"HOLON_CONFIG="+filepath.Join(f.Dir, configFile), "HOLON_DATA_DIR="+n.dataDir, "TMPDIR="+f.tempDir())

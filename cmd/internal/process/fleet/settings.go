@@ -51,7 +51,8 @@ var (
 		"WATCHDOG_USEC=", "WATCHDOG_PID=", "JOURNAL_STREAM=", "STATE_DIRECTORY=", "CREDENTIALS_DIRECTORY="}
 )
 
-// SettingsSources are the inputs for the settings of a temporary cluster. The field Set has the highest precedence, then Defaults, then File.
+// SettingsSources are the inputs for the settings of a temporary cluster. The field Set has the highest precedence, then Defaults,
+// then File.
 type SettingsSources struct {
 	// File is the path of a configuration file. The values "" and "none" mean no file. The file's settings for an external system,
 	// such as "database", apply only if the field Use lists that system.
@@ -191,7 +192,7 @@ func (s *Settings) OmittedSettingsMessage() string {
 	return "the nodes do not get these settings: " + strings.Join(s.OmittedKeys, ", ") + " (see --use and --set)"
 }
 
-// toEnvVariables returns the settings as environment variables. The argument prefix begins the name of each PostgreSQL schema of the
+// toEnvVariables returns the settings as environment variables. The argument schemaPrefix begins the name of each PostgreSQL schema of the
 // cluster.
 func (s *Settings) toEnvVariables(schemaPrefix string) (env []string) {
 	if s.database != nil {

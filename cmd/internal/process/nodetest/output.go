@@ -70,8 +70,8 @@ func (n *Node) CountInOutput(text string) int { return strings.Count(n.output.St
 // Format implements fmt.Formatter, so that %s in a failure message prints the process's output so far.
 func (n *Node) Format(f fmt.State, _ rune) { fmt.Fprint(f, n.output.String()) }
 
-// OutputWriter returns a writer that appends to the captured output. Use it if StartProcess could not capture the process's streams, as for a
-// process on a terminal.
+// OutputWriter returns a writer that appends to the captured output. Use it if StartProcess could not capture the process's streams,
+// as for a process on a terminal.
 func (n *Node) OutputWriter() io.Writer { return &n.output }
 
 // outputBuffer collects the output of a process. It can be read while the process writes.

@@ -64,8 +64,8 @@ func (p Program) Start(t testing.TB, dir string, args ...string) *Node {
 	return n
 }
 
-// StartWithoutWaiting runs a node in the data directory dir, and does not wait for it. Unless args say otherwise, the node is called n1, reads no
-// configuration file, logs text, and listens on free loopback ports.
+// StartWithoutWaiting runs a node in the data directory dir, and does not wait for it. Unless args say otherwise, the node is called
+// n1, reads no configuration file, logs text, and listens on free loopback ports.
 func (p Program) StartWithoutWaiting(t testing.TB, dir string, args ...string) *Node {
 	t.Helper()
 	const freePort = "127.0.0.1:0"
@@ -104,8 +104,8 @@ func (p Program) StartCluster(t testing.TB, dir string, modulesPerNode []string,
 	return nodes
 }
 
-// RemoveFlags removes flags and their values from a command. Call it in Program.Prepare to drop flags that StartWithoutWaiting adds by default. The
-// node then takes the setting from its configuration file, an inherited socket or its own default.
+// RemoveFlags removes flags and their values from a command. Call it in Program.Prepare to drop flags that StartWithoutWaiting adds by
+// default. The node then takes the setting from its configuration file, an inherited socket or its own default.
 func RemoveFlags(cmd *exec.Cmd, flags ...string) {
 	for _, flag := range flags {
 		if i := slices.Index(cmd.Args, flag); i >= 0 {
