@@ -82,7 +82,7 @@ func TestReplacedHomeListsItsEvents(t *testing.T) {
 		Winner: cluster.Home{Module: "order", StoreID: "s2", Node: "second", Addr: "10.0.0.2:7947", Epoch: uint32(time.Now().Add(-time.Minute).Unix())},
 		Lost:   cluster.Home{Module: "order", StoreID: "s1", Node: "n1", Addr: "10.0.0.1:7947"},
 	}
-	err := homecheck.ExplainTakeover(t.Context(), taken, []*cluster.TakenError{taken}, dir)
+	err := homecheck.ExplainModuleTakeover(t.Context(), taken, []*cluster.TakenError{taken}, dir)
 	text, code := exit.MessageAndCode(err)
 	require.Equal(t, exit.InUse, code)
 	for _, wantText := range []string{
@@ -99,5 +99,5 @@ func TestReplacedHomeListsItsEvents(t *testing.T) {
 	require.Contains(t, string(list), `"topic":"order.created"`)
 
 	other := errors.New("something else")
-	require.Equal(t, other, homecheck.ExplainTakeover(t.Context(), other, nil, dir))
+	require.Equal(t, other, homecheck.ExplainModuleTakeover(t.Context(), other, nil, dir))
 }

@@ -42,11 +42,11 @@ type startupBanner struct {
 	movedModules []string
 }
 
-func newBanner(s *nodeSetup, p *components) startupBanner {
+func newBanner(s *nodeSetup, p *nodeComponents) startupBanner {
 	return startupBanner{
 		settings: s.settings, node: s.identity, credentials: s.credentials, movedModules: s.placement.Messages(),
 		cluster: p.graph.Network.cluster, stores: p.graph.Host.Stores(), backup: p.continuousBackup.Status(),
-		scheme: p.publicPort.Scheme(), waitingFor: p.state.WaitingFor(), startDuration: p.state.StartDuration(),
+		scheme: p.publicPort.Scheme(), waitingFor: p.state.UnmetRequirement(), startDuration: p.state.StartDuration(),
 	}
 }
 
@@ -102,11 +102,11 @@ func (b startupBanner) write(w io.Writer, colour bool) {
 			name = ""
 		}
 	}
-	api := ports.Addresses(addrs, "http")
+	api := ports.AddressesOfPort(addrs, "http")
 	for _, at := range api {
 		row("API", "%s", terminal.URL(b.scheme, at))
 	}
-	for _, at := range ports.Addresses(addrs, ports.Redirect) {
+	for _, at := range ports.AddressesOfPort(addrs, ports.Redirect) {
 		row("Redirect", "%s   (to HTTPS)", terminal.URL("http", at))
 	}
 	browsable := slices.IndexFunc(api, func(at string) bool { return !terminal.IsSocketPath(at) })
@@ -263,12 +263,12 @@ func describeExposedPorts(addrs map[string]string, scheme string, insecure bool)
 	if scheme == "https" {
 		how = " is open to everyone, with TLS"
 	}
-	for _, at := range ports.Addresses(addrs, "http") {
+	for _, at := range ports.AddressesOfPort(addrs, "http") {
 		if !terminal.IsLoopback(at) {
 			open = append(open, "the API on "+at+how)
 		}
 	}
-	for _, at := range ports.Addresses(addrs, "health") {
+	for _, at := range ports.AddressesOfPort(addrs, "health") {
 		if !terminal.IsLoopback(at) {
 			open = append(open, "health and metrics on "+at+" are open to everyone")
 		}

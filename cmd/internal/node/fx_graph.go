@@ -28,9 +28,9 @@ import (
 	"holon/transport/web"
 )
 
-// fxGraphValues holds the objects that fx, the dependency injector, builds for the node. Each component gets only the fields that it
+// injectedDependencies holds the objects that fx, the dependency injector, builds for the node. Each component gets only the fields that it
 // needs, never the whole struct.
-type fxGraphValues struct {
+type injectedDependencies struct {
 	fx.In
 
 	Gatherer     prometheus.Gatherer
@@ -85,7 +85,7 @@ type adminClients struct {
 // caller named "node".
 func provideAdminClients(p program.Program) (fx.Option, error) {
 	needs := slices.DeleteFunc([]string{"registry", "user"}, func(name string) bool { return !p.HasModule(name) })
-	type clients struct {
+	type optionalClients struct {
 		fx.In
 
 		Users    user.Service     `optional:"true"`
@@ -94,7 +94,7 @@ func provideAdminClients(p program.Program) (fx.Option, error) {
 		Registry registry.Service `optional:"true"`
 	}
 	return modules.Part(p.Modules, "node", contract.Node, needs,
-		fx.Provide(func(c clients) *adminClients {
+		fx.Provide(func(c optionalClients) *adminClients {
 			return &adminClients{users: c.Users, mail: c.Mail, accounts: c.Accounts, registry: c.Registry}
 		}))
 }
@@ -115,12 +115,12 @@ func registerNodeMetrics(to prometheus.Registerer, p program.Program, n modules.
 		ConstLabels: prometheus.Labels{"program": p.Name, "version": p.Version},
 	})
 	build.Set(1)
-	return errors.Join(to.Register(build), to.Register(capacity.Collector(func() []capacity.Use { return databasePoolUse(n, stores()) })))
+	return errors.Join(to.Register(build), to.Register(capacity.Collector(func() []capacity.Use { return postgresConnectionUsage(n, stores()) })))
 }
 
-// databasePoolUse returns how many PostgreSQL connections are in use, and how many are allowed. All modules of the node share one
+// postgresConnectionUsage returns how many PostgreSQL connections are in use, and how many are allowed. All modules of the node share one
 // connection pool. The result is nil if no module is on PostgreSQL.
-func databasePoolUse(n modules.Node, stores []*storage.DB) []capacity.Use {
+func postgresConnectionUsage(n modules.Node, stores []*storage.DB) []capacity.Use {
 	for _, d := range stores {
 		if d.Shared() {
 			used, limit := n.Server(d.Module()).Database.Connections()

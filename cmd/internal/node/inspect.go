@@ -83,7 +83,7 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 
 // ModulesWithStores returns the sorted names of the modules that have a database, among the modules that the settings select.
 func ModulesWithStores(s *settings.Settings) ([]string, error) {
-	stores, err := unopenedStores(s, s.Config.Data.Dir, nil)
+	stores, err := newUnopenedStores(s, s.Config.Data.Dir, nil)
 	return storeModuleNames(stores), err
 }
 
@@ -102,7 +102,7 @@ func UnopenedStore(s *settings.Settings, module, dataDir string, server *storage
 		server = new(*server)
 		server.Program = program.GoModulePath()
 	}
-	stores, err := unopenedStores(s, dataDir, server)
+	stores, err := newUnopenedStores(s, dataDir, server)
 	if err != nil {
 		return nil, err
 	}
@@ -113,7 +113,7 @@ func UnopenedStore(s *settings.Settings, module, dataDir string, server *storage
 	return stores[at], nil
 }
 
-func unopenedStores(s *settings.Settings, dataDir string, server *storage.Server) ([]*storage.DB, error) {
+func newUnopenedStores(s *settings.Settings, dataDir string, server *storage.Server) ([]*storage.DB, error) {
 	var host *modules.Host
 	n := modules.Node{
 		Name: "inspected", Program: s.Program.Name, Version: s.Program.Version, DataDir: dataDir, Server: func(string) *storage.Server { return server },

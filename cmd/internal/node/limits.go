@@ -32,7 +32,7 @@ func ListLimits(publicLimits web.Limits, s *settings.Settings) []admin.NodeLimit
 	add("delivery.max_backlog", strconv.Itoa(s.Config.Delivery.MaxBacklog), "503 event_backlog_full", refused)
 	add("data.min_free", s.Config.Data.MinFree.String(), "507 storage_full", refused)
 	add("user.hashes", strconv.Itoa(maxConcurrentHashes(s)), "503 too_many_sign_ins", `holon_http_requests_total{route="/sessions",code="503"}`)
-	if maxAttempts := userModuleSetting(s, "Guesses"); maxAttempts > 0 {
+	if maxAttempts := userModuleIntSetting(s, "Guesses"); maxAttempts > 0 {
 		add("user.guesses", strconv.Itoa(maxAttempts)+" for an account, then 1 a minute", "429 too_many_attempts", `holon_http_requests_total{route="/sessions",code="429"}`)
 	}
 	wireLimits := wire.DefaultLimits()
@@ -49,12 +49,12 @@ func ListLimits(publicLimits web.Limits, s *settings.Settings) []admin.NodeLimit
 
 // maxConcurrentHashes returns how many passwords the user module may hash at the same time.
 func maxConcurrentHashes(s *settings.Settings) int {
-	return cmp.Or(userModuleSetting(s, "Hashes"), runtime.GOMAXPROCS(0))
+	return cmp.Or(userModuleIntSetting(s, "Hashes"), runtime.GOMAXPROCS(0))
 }
 
-// userModuleSetting returns an int field of userfx.Settings, or 0 if the program does not have the user module. It uses reflection, because
+// userModuleIntSetting returns an int field of userfx.Settings, or 0 if the program does not have the user module. It uses reflection, because
 // importing userfx would compile that module into every program.
-func userModuleSetting(s *settings.Settings, field string) int {
+func userModuleIntSetting(s *settings.Settings, field string) int {
 	section := reflect.Indirect(reflect.ValueOf(s.Sections["user"]))
 	if !section.IsValid() || section.Type().PkgPath() != "holon/modules/user/userfx" {
 		return 0

@@ -30,7 +30,7 @@ type clusterMembership struct {
 	network  *clusterNetwork
 	settings *settings.Settings
 	opener   *ports.Opener
-	renewer  *credentials.Renewer
+	renewer  *credentials.CertificateRenewer
 	host     interface {
 		Withdraw(module string)
 		Events() *events.Admin
@@ -89,7 +89,7 @@ func (m *clusterMembership) join(ctx context.Context) error {
 		taken, ok := errors.AsType[*cluster.BindError](err)
 		return ok && taken.Taken, err
 	}
-	if err := ports.TryPorts(s, m.log, "gossip.addr", s.Config.Gossip.Addr, try); err != nil {
+	if err := ports.BindToFreePort(s, m.log, "gossip.addr", s.Config.Gossip.Addr, try); err != nil {
 		return err
 	}
 	if at, err := net.ResolveTCPAddr("tcp", nw.cluster.Addr()); err == nil {
@@ -104,7 +104,7 @@ func (m *clusterMembership) join(ctx context.Context) error {
 		m.watchClusterChanges()
 	})
 	for _, module := range s.Program.ModuleNames() {
-		m.watchers.Go(func() { m.wakeRelaysOnChange(inCluster, module) })
+		m.watchers.Go(func() { m.wakeRelaysOnInstanceChange(inCluster, module) })
 	}
 	if at := m.opener.Ports.All()["node"]; s.Config.InsecureNetwork && !terminal.IsLoopback(at) {
 		m.watchers.Go(func() { m.repeatInsecureWarning(inCluster, at) })
@@ -214,12 +214,12 @@ func (m *clusterMembership) watchClusterChanges() {
 	}
 }
 
-// wakeRelaysOnChange retries the delivery of events to a module whenever the module's instances on other nodes change. It runs until
+// wakeRelaysOnInstanceChange retries the delivery of events to a module whenever the module's instances on other nodes change. It runs until
 // ctx ends.
 //
 // It watches the load balancer's list of instances, not the cluster's member list. The member list changes slightly earlier, so a
 // retry at that moment could miss the new instance.
-func (m *clusterMembership) wakeRelaysOnChange(ctx context.Context, module string) {
+func (m *clusterMembership) wakeRelaysOnInstanceChange(ctx context.Context, module string) {
 	_, changed := m.network.remote.Instances(module)
 	m.host.Events().Wake(module)
 	for {

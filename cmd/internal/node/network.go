@@ -84,7 +84,7 @@ func newNetwork(
 	net.remote = net.mesh.Remote()
 	p := cluster.Params{
 		Trust: net.peerAuth,
-		Node:  self.Name, Boot: self.Boot, Version: self.Version, Advertise: s.AdvertisedGossipAddr(), StartAlone: s.Config.StartAlone, Nearby: ports.AlternateLocalSeeds(s),
+		Node:  self.Name, Boot: self.Boot, Version: self.Version, Advertise: s.AdvertisedGossipAddr(), StartAlone: s.Config.StartAlone, Nearby: ports.FallbackLocalPeerAddrs(s),
 		Seeds: s.Config.Join, Known: append(s.Program.ModuleNames(), admin.NodeContract.Module), Folder: self.Dir, Others: datadir.OtherNodeDirs(self), ID: creds.ClusterIDStore(s), Probe: net.mesh.Probe, Log: log, Metrics: metrics,
 		// List the node's built-in admin service before the real modules. Gossip splits a long list of modules into pages, and older
 		// releases read only the first page.

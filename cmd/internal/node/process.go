@@ -32,7 +32,7 @@ func RunNode(ctx context.Context, s *settings.Settings, env program.CommandEnvir
 	if err != nil {
 		return err
 	}
-	defer level.StopTimer()
+	defer level.StopRevertTimer()
 	if env.OwnsProcess {
 		telemetry.SetDefaultLogger(log)
 	}
@@ -59,7 +59,7 @@ func RunNode(ctx context.Context, s *settings.Settings, env program.CommandEnvir
 	signal.Notify(hangUps, syscall.SIGHUP)
 	defer signal.Stop(hangUps)
 	p := processResources{settings: s, env: env, log: log, audit: audit, logLevel: level, sockets: inherited, signals: signals, hangUps: hangUps, firstStart: datadir.NewFirstStartCleanup(s.Config.Data.Dir)}
-	if stopped, err := p.awaitAddress(ctx); stopped || err != nil {
+	if stopped, err := p.resolveNodeAddress(ctx); stopped || err != nil {
 		return err
 	}
 	return p.runNodeWithRetries(ctx)
@@ -83,9 +83,9 @@ type processResources struct {
 	firstStart datadir.FirstStartCleanup
 }
 
-// awaitAddress determines the node's network address and stores it in the settings. If DNS cannot resolve the configured name yet, it
+// resolveNodeAddress determines the node's network address and stores it in the settings. If DNS cannot resolve the configured name yet, it
 // retries every second. stopped is true if a signal or ctx ended the wait.
-func (p *processResources) awaitAddress(ctx context.Context) (stopped bool, err error) {
+func (p *processResources) resolveNodeAddress(ctx context.Context) (stopped bool, err error) {
 	s, throttle := p.settings, rate.Sometimes{First: 1, Interval: 30 * time.Second}
 	for err = s.ChooseNodeAddress(ctx); errors.Is(err, advertise.ErrNameNotResolved); err = s.ChooseNodeAddress(ctx) {
 		throttle.Do(func() {

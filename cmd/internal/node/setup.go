@@ -25,7 +25,7 @@ type nodeSetup struct {
 	process *processResources
 	log     *slog.Logger
 
-	// settings are the node's settings. At first they list the modules of the -m flag. recoverMoves then corrects that list for the
+	// settings are the node's settings. At first they list the modules of the -m flag. recoverModuleMoves then corrects that list for the
 	// modules that have moved to or from this node.
 	settings *settings.Settings
 	nodeDir  *datadir.NodeDir
@@ -48,7 +48,7 @@ type nodeSetup struct {
 func (s *nodeSetup) lockNodeDir(context.Context) error {
 	name, prefix, err := credentials.ConfiguredNodeName(s.settings)
 	if err == nil {
-		s.nodeDir, err = credentials.LockOwnNodeDir(s.settings, prefix, name)
+		s.nodeDir, err = credentials.ChooseAndLockNodeDir(s.settings, prefix, name)
 	}
 	return err
 }
@@ -64,9 +64,9 @@ func (s *nodeSetup) releaseNodeDir(context.Context) error {
 func (s *nodeSetup) openAuditLog(context.Context) error  { return s.process.audit.Open(s.nodeDir.Path) }
 func (s *nodeSetup) closeAuditLog(context.Context) error { return s.process.audit.Close() }
 
-// recoverMoves works out which modules this node runs, given the modules that have moved between nodes. It first finishes any move
+// recoverModuleMoves works out which modules this node runs, given the modules that have moved between nodes. It first finishes any move
 // that a crash interrupted. Then it takes the -m flag, adds the modules that moved here, and removes the modules that moved away.
-func (s *nodeSetup) recoverMoves(ctx context.Context) (err error) {
+func (s *nodeSetup) recoverModuleMoves(ctx context.Context) (err error) {
 	config := s.settings
 	s.moveJournal = moves.Open(config.Config.Data.Dir, config.IdentityForModuleMoves(s.nodeDir.Name), config.Program.Version)
 	s.placement, err = s.moveJournal.Start(ctx, moves.StartParams{ProgramModules: config.Program.ModuleNames(), NewStores: config.NewStores, IsFirstStart: !settings.NodeHasStartedBefore(s.nodeDir), Log: s.log})
@@ -96,20 +96,20 @@ func (s *nodeSetup) recordSupportedSettings(context.Context) error {
 	return settings.RecordKnownSettings(s.nodeDir, config.Config.Data.Dir, config.Known(), config.Program.Version)
 }
 
-func (s *nodeSetup) copySockets(context.Context) (err error) {
+func (s *nodeSetup) duplicateInheritedSockets(context.Context) (err error) {
 	s.sockets, err = s.process.sockets.Duplicate()
 	return err
 }
 
-func (s *nodeSetup) closeSockets(context.Context) error { return s.sockets.Close() }
+func (s *nodeSetup) closeInheritedSockets(context.Context) error { return s.sockets.Close() }
 
-// createIdentity sets s.identity, which gives modules the node's name, folders and database server. It first validates the backup and
+// createNodeIdentity sets s.identity, which gives modules the node's name, folders and database server. It first validates the backup and
 // database settings.
-func (s *nodeSetup) createIdentity(ctx context.Context) (err error) {
+func (s *nodeSetup) createNodeIdentity(ctx context.Context) (err error) {
 	if err := settings.ValidateBackupTarget(ctx, s.settings); err != nil {
 		return err
 	}
-	if s.identity, err = newIdentity(s.settings, s.nodeDir); err == nil {
+	if s.identity, err = newNodeIdentity(s.settings, s.nodeDir); err == nil {
 		settings.LogDatabaseWarnings(s.settings, s.log)
 	}
 	return err
@@ -122,9 +122,9 @@ func (s *nodeSetup) loadCredentials(ctx context.Context) (err error) {
 	return err
 }
 
-// newIdentity returns the facts about the node that modules receive, such as its name and folders. They include a new boot ID, which
+// newNodeIdentity returns the facts about the node that modules receive, such as its name and folders. They include a new boot ID, which
 // is unique to this start of the node.
-func newIdentity(s *settings.Settings, dir *datadir.NodeDir) (modules.Node, error) {
+func newNodeIdentity(s *settings.Settings, dir *datadir.NodeDir) (modules.Node, error) {
 	bootID, err := uuid.NewV7()
 	if err != nil {
 		return modules.Node{}, fmt.Errorf("cannot generate a boot ID: %w", err)

@@ -15,15 +15,15 @@ import (
 	"holon/modules/storage"
 )
 
-// addStorageAdvice extends a database error of a failed start with the command that the operator should run next. It returns other
+// explainStorageError extends a database error of a failed start with the command that the operator should run next. It returns other
 // errors unchanged.
-func addStorageAdvice(err error, s *settings.Settings, stores []*storage.DB) error {
+func explainStorageError(err error, s *settings.Settings, stores []*storage.DB) error {
 	return ondemand.AddRestoreAdvice(ondemand.ExplainMovedStoreError(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, storeModuleNames(stores))
 }
 
-// withDataDirAdvice wraps a step that opens files in the data dir, and explains two kinds of error. If a file is locked, the error
+// explainDataDirErrors wraps a step that opens files in the data dir, and explains two kinds of error. If a file is locked, the error
 // names the node that holds the lock. If a file is not writable, for example after a run as root, the error says how to correct that.
-func (s *nodeSetup) withDataDirAdvice(start func(context.Context) error) func(context.Context) error {
+func (s *nodeSetup) explainDataDirErrors(start func(context.Context) error) func(context.Context) error {
 	return func(ctx context.Context) error {
 		dir, err := s.settings.Config.Data.Dir, start(ctx)
 		locked, isLocked := errors.AsType[*storage.LockedError](err)
@@ -38,11 +38,11 @@ func (s *nodeSetup) withDataDirAdvice(start func(context.Context) error) func(co
 	}
 }
 
-// explainTakeover adds details and advice to the error of a node that stopped because other nodes took over its modules.
+// explainModuleTakeover adds details and advice to the error of a node that stopped because other nodes took over its modules.
 //
 // If holon move had brought such a module here, the node's next start leaves it out. The same goes for a module that the cluster did
 // not allow to start here.
-func (n *node) explainTakeover(ctx context.Context, fault error) error {
+func (n *node) explainModuleTakeover(ctx context.Context, fault error) error {
 	if fault == nil {
 		return nil
 	}
@@ -50,14 +50,14 @@ func (n *node) explainTakeover(ctx context.Context, fault error) error {
 	for _, taken := range lost {
 		modules = append(modules, taken.Module)
 	}
-	return n.setup.excludeMovedModules(homecheck.ExplainTakeover(context.WithoutCancel(ctx), fault, lost, n.setup.identity.DataDir), modules)
+	return n.setup.excludeModulesFromNextStart(homecheck.ExplainModuleTakeover(context.WithoutCancel(ctx), fault, lost, n.setup.identity.DataDir), modules)
 }
 
-// excludeMovedModules keeps the node's next start from running the given modules. It notes that in the advice of the error, cause.
+// excludeModulesFromNextStart keeps the node's next start from running the given modules. It notes that in the advice of the error, cause.
 //
 // It affects only modules that came here through holon move. The -m flag does not list such a module, so the operator has no other way
 // to remove it. The method does nothing unless cause is an *exit.Error.
-func (s *nodeSetup) excludeMovedModules(cause error, modules []string) error {
+func (s *nodeSetup) excludeModulesFromNextStart(cause error, modules []string) error {
 	modules = slices.DeleteFunc(slices.Clone(modules), s.process.settings.RunsModule)
 	exitErr, ok := errors.AsType[*exit.Error](cause)
 	if len(modules) == 0 || !ok {

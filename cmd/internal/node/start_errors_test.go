@@ -26,7 +26,7 @@ func TestSecondNodeNamesTheNodeThatUsesTheDataDir(t *testing.T) {
 	require.NoError(t, err)
 
 	steps := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, log: slog.New(slog.DiscardHandler)}
-	_, err = steps.start(t.Context(), []step{{name: "locks", start: (&nodeSetup{settings: config}).withDataDirAdvice(store.Claim)}})
+	_, err = steps.start(t.Context(), []lifecycleStep{{name: "locks", start: (&nodeSetup{settings: config}).explainDataDirErrors(store.Claim)}})
 	text, code := exit.MessageAndCode(err)
 	require.Equal(t, exit.InUse, code)
 	require.Contains(t, text, "holon: node dev is using the data dir "+dir+"\n")

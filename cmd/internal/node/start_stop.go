@@ -22,7 +22,7 @@ type node struct {
 	log     *slog.Logger
 	// setup holds what the start has read from the data dir. components is nil until createComponents has run.
 	setup      *nodeSetup
-	components *components
+	components *nodeComponents
 
 	// setupSteps and steps record the steps that have started, so that the stop can undo them.
 	setupSteps setupRunner
@@ -55,24 +55,24 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 	fault := n.waitForStop(ctx)
 	notifyServiceManager(n.log, daemon.SdNotifyStopping)
 	if err := n.steps.stop(ctx); err != nil {
-		return true, errors.Join(n.explainTakeover(ctx, fault), err)
+		return true, errors.Join(n.explainModuleTakeover(ctx, fault), err)
 	}
 	n.log.Info("stopped")
-	return true, n.explainTakeover(ctx, fault)
+	return true, n.explainModuleTakeover(ctx, fault)
 }
 
 // start runs all steps of the start, from top to bottom. A stop runs the stop functions of the same steps, from bottom to top. stopped
 // is true if a signal cancelled the start.
 func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	// The first steps lock and read the data dir, and create the components. They open no port.
-	err = n.setupSteps.start(ctx, []step{
-		{name: "folder", start: n.setup.withDataDirAdvice(n.setup.lockNodeDir), stop: n.setup.releaseNodeDir},
+	err = n.setupSteps.start(ctx, []lifecycleStep{
+		{name: "folder", start: n.setup.explainDataDirErrors(n.setup.lockNodeDir), stop: n.setup.releaseNodeDir},
 		{name: "audit log", start: n.setup.openAuditLog, stop: n.setup.closeAuditLog},
-		{name: "moves", start: n.setup.recoverMoves},
+		{name: "moves", start: n.setup.recoverModuleMoves},
 		{name: "restored stores", start: n.setup.findRestoredStores},
 		{name: "settings", start: n.setup.recordSupportedSettings},
-		{name: "sockets", start: n.setup.copySockets, stop: n.setup.closeSockets},
-		{name: "identity", start: n.setup.createIdentity},
+		{name: "sockets", start: n.setup.duplicateInheritedSockets, stop: n.setup.closeInheritedSockets},
+		{name: "identity", start: n.setup.createNodeIdentity},
 		{name: "certificates", start: n.setup.loadCredentials},
 		{name: "wiring", start: n.createComponents},
 	})
@@ -85,7 +85,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 	}
 	p, host, grace := n.components, n.components.graph.Host, n.setup.settings.Config.LBGrace
 	n.steps = &stepRunner{state: p.state, signals: n.process.signals, faults: n.faults, stopTimeout: n.stopTimeout, log: n.log}
-	stopped, err = n.steps.start(ctx, []step{
+	stopped, err = n.steps.start(ctx, []lifecycleStep{
 		// A step whose start is noop exists only for its stop function. Steps stop in reverse order, so these three stop last, after
 		// the databases are closed.
 		{name: "traces", start: noop, stop: p.traces.Stop, stopTimeout: time.Second},
@@ -93,13 +93,13 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "last changes of the backup", start: noop, stop: n.stopContinuousBackup, stopTimeout: continuous.StopTimeout + time.Second},
 		// Lock the databases before opening any port. A second node on the same data then fails with a clear error about the lock,
 		// instead of "port in use".
-		{name: "locks", start: n.setup.withDataDirAdvice(host.ClaimStores), stop: host.CloseStores, stopTimeout: time.Second},
+		{name: "locks", start: n.setup.explainDataDirErrors(host.ClaimStores), stop: host.CloseStores, stopTimeout: time.Second},
 		// Open the admin and health ports before the storage. Checking and migrating may take minutes, and a liveness probe must
 		// succeed meanwhile.
 		{name: "admin port", start: p.adminPort.Start, stop: p.adminPort.Stop, stopTimeout: time.Second},
 		{name: "pulse", start: p.api.LiveMap.Start, stop: abandonOnTimeout(p.api.LiveMap.Close), stopTimeout: time.Second},
 		{name: "health port", start: p.healthPort.Start, stop: p.healthPort.Stop, stopTimeout: time.Second},
-		{name: "storage", start: n.setup.withDataDirAdvice(host.OpenStores), stop: host.CloseStores, stopTimeout: 6 * time.Second},
+		{name: "storage", start: n.setup.explainDataDirErrors(host.OpenStores), stop: host.CloseStores, stopTimeout: 6 * time.Second},
 		{name: "backups", start: noop, stop: abandonOnTimeout(p.backups.Stop), stopTimeout: 3 * time.Second},
 		// Open the remaining ports. Connections to the public port wait in its queue until the later step "requests" accepts them.
 		{name: "redirect port", start: p.redirectPort.Start, stop: p.redirectPort.Stop, stopTimeout: time.Second},
@@ -108,7 +108,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		// Join the cluster. Then register this node as the owner of each SQLite database, because only one node may run a module on
 		// SQLite.
 		{name: "cluster", start: p.membership.join, stop: p.membership.stopOutgoingCalls, stopTimeout: time.Second},
-		{name: "homes", start: p.claims.ClaimHomes, stop: p.claims.ReleaseHomes, stopTimeout: time.Second, errorPrefix: "cannot claim the modules' data"},
+		{name: "homes", start: p.claims.ClaimDatabaseOwnership, stop: p.claims.MarkDatabasesClosed, stopTimeout: time.Second, errorPrefix: "cannot claim the modules' data"},
 		{name: "continuous backup", start: p.continuousBackup.Start, stop: noop, stopTimeout: time.Second},
 		// Start the modules, and then their work: event subscribers, public requests, and the delivery of their own events.
 		{name: "modules", start: host.Start, stop: host.Shutdown, stopTimeoutFunc: host.StopTimeout},
@@ -129,12 +129,12 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		return false, errors.Join(err, recordErr)
 	}
 	n.setup.refusedModules = p.claims.RefusedModules()
-	return stopped, addStorageAdvice(n.explainTakeover(ctx, err), n.setup.settings, host.Stores())
+	return stopped, explainStorageError(n.explainModuleTakeover(ctx, err), n.setup.settings, host.Stores())
 }
 
 // createComponents creates the node's components from the results of the setup steps.
 func (n *node) createComponents(ctx context.Context) error {
-	n.components = &components{setup: n.setup, settings: n.setup.settings, identity: n.setup.identity, log: n.log, fail: n.fail, requestStop: func() { wake.Notify(n.stopRequests) }}
+	n.components = &nodeComponents{setup: n.setup, settings: n.setup.settings, identity: n.setup.identity, log: n.log, fail: n.fail, requestStop: func() { wake.Notify(n.stopRequests) }}
 	return n.components.wire(ctx)
 }
 
@@ -191,7 +191,7 @@ func (n *node) inFlightLogAttrs() []any {
 // stopContinuousBackup sends the last changes to the continuous backup, until ctx ends. It never fails, because the data dir still has
 // all changes that were not sent.
 func (n *node) stopContinuousBackup(ctx context.Context) error {
-	_ = runOrAbandon(ctx, func() error { n.components.continuousBackup.Stop(ctx); return nil })
+	_ = runUntilContextEnds(ctx, func() error { n.components.continuousBackup.Stop(ctx); return nil })
 	return nil
 }
 

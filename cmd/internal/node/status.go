@@ -20,7 +20,7 @@ import (
 //
 // If a module's health check finds that the disk hangs, status skips all further reads from that disk. The operator then still gets a
 // response.
-func (p *components) status(ctx context.Context) admin.NodeStatus {
+func (p *nodeComponents) status(ctx context.Context) admin.NodeStatus {
 	ctx, cancel := context.WithTimeout(ctx, adminapi.CheckTimeout)
 	defer cancel()
 	faults := p.state.ReadinessErrors(ctx)
@@ -35,7 +35,7 @@ func (p *components) status(ctx context.Context) admin.NodeStatus {
 	out.MovedModules = listMovedModules(p.setup.process.settings.Placed, p.graph.Host.Placed(), p.setup.placement, p.moves.Tracker.All(), p.identity.Name)
 	out.ContinuousBackup = p.continuousBackup.Status()
 	if !out.Ready && !p.state.OutOfRotation() {
-		out.WaitsFor = p.state.WaitingFor()
+		out.WaitsFor = p.state.UnmetRequirement()
 	}
 	out.Trust = p.setup.credentials.Status(p.settings.Config.InsecureNetwork)
 	out.TokenWarnings = p.membership.renewer.TokenWarnings()
@@ -62,13 +62,13 @@ func (p *components) status(ctx context.Context) admin.NodeStatus {
 //
 // Each entry names the other node of the move. That name comes from the latest moves, or else from the records that were read at the
 // node's start. Both are in memory, so the function never reads the disk.
-func listMovedModules(configured, placed []string, start moves.Placement, latest []admin.Move, self string) (out []admin.MovedModule) {
-	for _, module := range slices.Concat(placed, configured) {
-		r, _ := slices.Concat(start.MovedIn, start.MovedOut).LastOfModule(module)
-		if i := slices.IndexFunc(latest, func(m admin.Move) bool { return m.Module == module }); i >= 0 {
-			r.From, r.To = latest[i].From, latest[i].To
+func listMovedModules(flagModules, currentModules []string, atStart moves.Placement, latestMoves []admin.Move, self string) (out []admin.MovedModule) {
+	for _, module := range slices.Concat(currentModules, flagModules) {
+		r, _ := slices.Concat(atStart.MovedIn, atStart.MovedOut).LastOfModule(module)
+		if i := slices.IndexFunc(latestMoves, func(m admin.Move) bool { return m.Module == module }); i >= 0 {
+			r.From, r.To = latestMoves[i].From, latestMoves[i].To
 		}
-		switch runs, isConfigured := slices.Contains(placed, module), slices.Contains(configured, module); {
+		switch runs, isConfigured := slices.Contains(currentModules, module), slices.Contains(flagModules, module); {
 		case runs && !isConfigured && r.To == self && r.From != self:
 			out = append(out, admin.MovedModule{Module: module, From: r.From})
 		case runs && !isConfigured:

@@ -16,8 +16,8 @@ import (
 	"holon/transport/wake"
 )
 
-// step is one step of a node's start, with the function that undoes it at the stop.
-type step struct {
+// lifecycleStep is one step of a node's start, with the function that undoes it at the stop.
+type lifecycleStep struct {
 	// name appears in the log and in /readyz while a stepRunner runs the step.
 	name        string
 	start       func(context.Context) error
@@ -38,11 +38,11 @@ func noop(context.Context) error { return nil }
 // abandonOnTimeout wraps a stop function that takes no context, so that the caller stops waiting when the context ends. The stop
 // function then keeps running, and does not delay the rest of the node's shutdown.
 func abandonOnTimeout(stop func()) func(context.Context) error {
-	return func(ctx context.Context) error { return runOrAbandon(ctx, func() error { stop(); return nil }) }
+	return func(ctx context.Context) error { return runUntilContextEnds(ctx, func() error { stop(); return nil }) }
 }
 
-// runOrAbandon runs do in a goroutine and returns its result. If ctx ends first, it returns ctx.Err() and leaves do running.
-func runOrAbandon(ctx context.Context, do func() error) error {
+// runUntilContextEnds runs do in a goroutine and returns its result. If ctx ends first, it returns ctx.Err() and leaves do running.
+func runUntilContextEnds(ctx context.Context, do func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- do() }()
 	select {
@@ -55,9 +55,9 @@ func runOrAbandon(ctx context.Context, do func() error) error {
 
 // setupRunner runs the early steps of a node's start, and undoes them at the stop. It reports no progress, because the node has no
 // lifecycle.State yet. The steps have no time limit, and a step's stop function may be nil.
-type setupRunner struct{ started []step }
+type setupRunner struct{ started []lifecycleStep }
 
-func (r *setupRunner) start(ctx context.Context, steps []step) error {
+func (r *setupRunner) start(ctx context.Context, steps []lifecycleStep) error {
 	for _, s := range steps {
 		if err := s.start(ctx); err != nil {
 			return err
@@ -88,12 +88,12 @@ type stepRunner struct {
 	log         *slog.Logger
 
 	// started lists the steps that have started and not yet stopped.
-	started []step
+	started []lifecycleStep
 }
 
 // start runs the steps in order. If the start is aborted, it stops the steps that have started. The cause can be a failed step, a
 // signal or an error on r.faults. The result stopped is true if it was a signal.
-func (r *stepRunner) start(ctx context.Context, steps []step) (stopped bool, err error) {
+func (r *stepRunner) start(ctx context.Context, steps []lifecycleStep) (stopped bool, err error) {
 	ctx, cancel := context.WithTimeout(ctx, startTimeout)
 	defer cancel()
 	result := make(chan error, 1)
@@ -124,7 +124,7 @@ func (r *stepRunner) stop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.stopTimeout())
 	defer cancel()
 	stopped := make(chan error, 1)
-	go func() { stopped <- runOrAbandon(ctx, func() error { return r.stopAll(ctx) }) }()
+	go func() { stopped <- runUntilContextEnds(ctx, func() error { return r.stopAll(ctx) }) }()
 	if err := waitUnlessSecondSignal(stopped, r.signals); err != nil {
 		return fmt.Errorf("the node did not stop cleanly: %w", err)
 	}
@@ -132,13 +132,13 @@ func (r *stepRunner) stop(ctx context.Context) error {
 }
 
 // startAll starts the steps in order. If one fails, it stops the earlier ones.
-func (r *stepRunner) startAll(ctx context.Context, steps []step) error {
+func (r *stepRunner) startAll(ctx context.Context, steps []lifecycleStep) error {
 	r.state.RecordStartTime()
 	for _, s := range steps {
 		err := ctx.Err()
 		if err == nil {
-			r.state.SetStage("starting: " + s.name)
-			err = reportWhileRunning(func() error { return s.start(ctx) }, r.reportStartProgress, wake.Backoff{Min: time.Second, Max: time.Minute})
+			r.state.SetCurrentStep("starting: " + s.name)
+			err = runWithProgressReports(func() error { return s.start(ctx) }, r.reportStartProgress, wake.Backoff{Min: time.Second, Max: time.Minute})
 		}
 		if _, isExitError := errors.AsType[*exit.Error](err); err != nil && !isExitError && s.errorPrefix != "" {
 			err = fmt.Errorf("%s: %w", s.errorPrefix, err)
@@ -165,7 +165,7 @@ func (r *stepRunner) stopAll(ctx context.Context) error {
 }
 
 // stopStep stops one step within its timeout. Every second it logs what the step waits for, and how much time is left.
-func (r *stepRunner) stopStep(ctx context.Context, s step) error {
+func (r *stepRunner) stopStep(ctx context.Context, s lifecycleStep) error {
 	if s.stopTimeoutFunc != nil {
 		s.stopTimeout = s.stopTimeoutFunc()
 	}
@@ -173,8 +173,8 @@ func (r *stepRunner) stopStep(ctx context.Context, s step) error {
 	defer cancel()
 	began := time.Now()
 	deadline, _ := ctx.Deadline() // this is the whole stop's deadline if that is earlier
-	r.state.SetStage("stopping: " + s.name)
-	err := reportWhileRunning(func() error { return s.stop(ctx) }, func() {
+	r.state.SetCurrentStep("stopping: " + s.name)
+	err := runWithProgressReports(func() error { return s.stop(ctx) }, func() {
 		left := max(time.Until(deadline), 0).Round(time.Second)
 		attrs := []any{"for", s.name, "left", left.String()}
 		if s.waitAttrs != nil {
@@ -188,13 +188,13 @@ func (r *stepRunner) stopStep(ctx context.Context, s step) error {
 
 // reportStartProgress reports the current step of a slow start, to the log and to the service manager.
 func (r *stepRunner) reportStartProgress() {
-	text := r.state.Stage()
+	text := r.state.CurrentStep()
 	r.log.Info("starting: waiting", "for", strings.TrimPrefix(text, "starting: "), "since", r.state.Uptime().Round(time.Second).String())
 	notifyServiceManager(r.log, "STATUS="+text)
 }
 
-// reportWhileRunning runs do, and calls report from another goroutine at the given intervals until do returns.
-func reportWhileRunning(do func() error, report func(), interval wake.Backoff) error {
+// runWithProgressReports runs do, and calls report from another goroutine at the given intervals until do returns.
+func runWithProgressReports(do func() error, report func(), interval wake.Backoff) error {
 	ctx, cancel := context.WithCancel(context.Background())
 	var reporter sync.WaitGroup
 	reporter.Go(func() {

@@ -43,13 +43,13 @@ func TestInterruptedStartIsUndone(t *testing.T) {
 			signals, faults := make(chan os.Signal, 1), make(chan error, 1)
 			b := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, signals: signals, faults: faults, stopTimeout: oneMinute, log: slog.New(slog.DiscardHandler)}
 			var undone []string
-			recorded := func(name string, start func(context.Context) error) step {
-				return step{name: name, start: start, stopTimeout: time.Minute, stop: func(ctx context.Context) error {
+			recorded := func(name string, start func(context.Context) error) lifecycleStep {
+				return lifecycleStep{name: name, start: start, stopTimeout: time.Minute, stop: func(ctx context.Context) error {
 					undone = append(undone, name)
 					return ctx.Err()
 				}}
 			}
-			stopped, err := b.start(t.Context(), []step{recorded("first", noop), recorded("second", func(ctx context.Context) error {
+			stopped, err := b.start(t.Context(), []lifecycleStep{recorded("first", noop), recorded("second", func(ctx context.Context) error {
 				switch {
 				case c.signal:
 					signals <- os.Interrupt
@@ -75,7 +75,7 @@ func TestCountdownEndsWithTheWholeStop(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
 		b := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, stopTimeout: oneMinute, log: slog.New(slog.NewTextHandler(&log, nil))}
-		b.started = []step{{name: "modules", stopTimeout: time.Hour, stop: func(context.Context) error {
+		b.started = []lifecycleStep{{name: "modules", stopTimeout: time.Hour, stop: func(context.Context) error {
 			<-time.After(1500 * time.Millisecond)
 			return nil
 		}}}

@@ -31,8 +31,8 @@ import (
 	"holon/transport/contract"
 )
 
-// components holds the components of a node, such as its ports, backups and admin API. The method wire creates and connects them.
-type components struct {
+// nodeComponents holds the components of a node, such as its ports, backups and admin API. The method wire creates and connects them.
+type nodeComponents struct {
 	// The creator of the struct sets the fields in this first group, before it calls the method wire.
 	setup    *nodeSetup
 	settings *settings.Settings
@@ -42,7 +42,7 @@ type components struct {
 	fail        func(error)
 	requestStop func()
 
-	graph                               fxGraphValues
+	graph                               injectedDependencies
 	traces                              telemetry.TraceExporter
 	state                               *lifecycle.State
 	moduleControl                       *lifecycle.ModuleControl
@@ -52,14 +52,14 @@ type components struct {
 	claims                              *homecheck.StoreClaimer
 	backups                             *ondemand.Manager
 	moves                               *adminapi.MoveHandler
-	moduleReporter                      *adminapi.ModuleReporter
+	moduleReporter                      *adminapi.ModuleStatusReporter
 	api                                 *adminapi.API
 	// continuousBackup is nil if backup.to is not set. Its methods accept a nil receiver.
 	continuousBackup *continuous.Writer
 }
 
 // wire creates and connects the node's modules and components. It opens no port and no database.
-func (p *components) wire(ctx context.Context) error {
+func (p *nodeComponents) wire(ctx context.Context) error {
 	s, g := p.settings, &p.graph
 	clientsOption, err := provideAdminClients(s.Program)
 	if err != nil {
@@ -90,13 +90,13 @@ func (p *components) wire(ctx context.Context) error {
 	}
 	p.moduleControl = lifecycle.NewModuleControl(p.identity.Name, g.Host, p.state)
 	g.StatusTable.SetLeavingFunc(p.state.OutOfRotation)
-	g.StatusTable.SetAwaitedFunc(p.state.WaitingFor)
-	renewer := &credentials.Renewer{
+	g.StatusTable.SetAwaitedFunc(p.state.UnmetRequirement)
+	renewer := &credentials.CertificateRenewer{
 		Credentials: p.setup.credentials, Settings: s, NodeDir: p.setup.nodeDir, Cluster: net.cluster, SawNewAuthority: net.peerAuth.SawUnknownAuthority, CloseUntrustedPeers: net.closeUntrustedConns, Log: p.log,
 	}
 	p.membership = &clusterMembership{
 		network: net, settings: s, opener: opener, renewer: renewer, host: g.Host, calls: g.Calls, fail: p.fail, log: p.log,
-		checkOpenFiles: func() { p.publicPort.WarnIfShortOfFiles(p.filesNeededByModules()) },
+		checkOpenFiles: func() { p.publicPort.WarnIfFileLimitTooLow(p.filesNeededByModules()) },
 	}
 	if p.continuousBackup, err = p.newContinuousBackup(); err != nil {
 		return err
@@ -105,8 +105,8 @@ func (p *components) wire(ctx context.Context) error {
 		Node: p.identity.Name, Placed: s.Placed, Cluster: net.cluster, Host: g.Host, Peers: peers, Log: p.log,
 		Restored: p.setup.restored, OnClaimed: p.continuousBackup.AddStore,
 	}
-	brokers := &adminapi.BrokerReporter{Node: p.identity.Name, Placement: s.Placement(), Host: g.Host}
-	p.moduleReporter = &adminapi.ModuleReporter{Host: g.Host, Brokers: brokers.Report, Statuses: g.StatusTable, Log: p.log}
+	brokers := &adminapi.BrokerStatusReporter{Node: p.identity.Name, Placement: s.Placement(), Host: g.Host}
+	p.moduleReporter = &adminapi.ModuleStatusReporter{Host: g.Host, Brokers: brokers.Report, Statuses: g.StatusTable, Log: p.log}
 	p.backups, err = ondemand.NewManager(ondemand.Params{
 		Node: p.identity, Folder: p.setup.nodeDir, Stores: g.Host.Stores, Ready: p.state.Ready, MinFree: int64(s.Config.Data.MinFree), Log: p.log,
 		Topology: p.describeClusterForBackup,
@@ -118,7 +118,7 @@ func (p *components) wire(ctx context.Context) error {
 		return err
 	}
 	if p.setup.process.env.OwnsProcess {
-		g.Gatherer = telemetry.WithDefaultMetrics(g.Gatherer, p.log)
+		g.Gatherer = telemetry.MergeWithDefaultRegistry(g.Gatherer, p.log)
 	}
 	probes, err := adminapi.NewProbeHandler(p.identity.Name, p.state.ReadinessErrors, g.Gatherer, g.Metrics)
 	if err = errors.Join(err, renewer.RegisterMetrics(g.Metrics), registerNodeMetrics(g.Metrics, s.Program, p.identity, g.Host.Stores)); err != nil {
@@ -130,7 +130,7 @@ func (p *components) wire(ctx context.Context) error {
 }
 
 // filesNeededByModules returns how many file descriptors the node's current modules may need.
-func (p *components) filesNeededByModules() int {
+func (p *nodeComponents) filesNeededByModules() int {
 	placed, files := p.graph.Host.Placed(), storage.MaxOpenFiles*len(p.graph.Host.Stores())
 	if slices.ContainsFunc(p.settings.Program.Modules, func(m modules.Module) bool { return m.HTTP != nil && slices.Contains(placed, m.Name) }) {
 		files += p.graph.Network.gatewayConns
@@ -139,7 +139,7 @@ func (p *components) filesNeededByModules() int {
 }
 
 // newAdminAPI creates the admin API, and gives each of its handlers the values that it needs.
-func (p *components) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeHandler) *adminapi.API {
+func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeHandler) *adminapi.API {
 	s, g, net, name := p.settings, p.graph, p.graph.Network, p.identity.Name
 	auth := adminapi.NewAuth(p.setup.nodeDir, s.Program.Name, p.identity.DataDir, p.log)
 	nodes := &adminapi.ClusterHandler{
@@ -160,7 +160,7 @@ func (p *components) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeH
 		Status: p.status, Counters: counter.Collect, Backup: p.backups.TakeBackup, LiveMap: monitor,
 		Probes:  probes,
 		Console: &adminapi.ConsoleHandler{Program: s.Program.Name, DevDir: s.DevConsoleDir, View: net.cluster.View},
-		Calls:   &adminapi.CallHandler{Modules: s.Program.Modules, Link: g.Calls.For(contract.Node), Auth: auth},
+		Calls:   &adminapi.ModuleCallHandler{Modules: s.Program.Modules, Link: g.Calls.For(contract.Node), Auth: auth},
 		Canary:  &adminapi.CanaryHandler{Guards: g.Guards},
 		Cluster: nodes,
 		Drain: &adminapi.DrainHandler{
@@ -184,10 +184,10 @@ func (p *components) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeH
 }
 
 // newMoveHandler creates the admin handler for holon move, which moves modules to and from this node.
-func (p *components) newMoveHandler() (*adminapi.MoveHandler, error) {
+func (p *nodeComponents) newMoveHandler() (*adminapi.MoveHandler, error) {
 	s, g, members := p.settings, p.graph, p.graph.Network.cluster
 	params := &move.Params{
-		Node: p.identity, MinFreeBytes: int64(s.Config.Data.MinFree), Journal: p.setup.moveJournal, Tracker: move.NewTracker(p.log),
+		Node: p.identity, MinFreeBytes: int64(s.Config.Data.MinFree), Journal: p.setup.moveJournal, Tracker: move.NewProgressTracker(p.log),
 		Peers: admin.NewMovePeerClient(g.Calls.For(contract.Node)), ReserveModule: p.moduleControl.Reserve, HoldBackups: p.backups.TryPauseBackups, Timing: move.DefaultTiming,
 		NewestBackup: p.continuousBackup.NewestBackup, NodeSettings: map[string]string{},
 		HasOnDemandBackup: func() bool { last, _ := p.backups.LastBackup(); return last != nil },
@@ -213,7 +213,7 @@ func (p *components) newMoveHandler() (*adminapi.MoveHandler, error) {
 }
 
 // newContinuousBackup returns the writer of the continuous backup, or nil if backup.to is not set.
-func (p *components) newContinuousBackup() (*continuous.Writer, error) {
+func (p *nodeComponents) newContinuousBackup() (*continuous.Writer, error) {
 	s, cluster, host := p.settings, p.graph.Network.cluster, p.graph.Host
 	target, err := settings.OpenBackupTarget(s, "")
 	if target == nil {
@@ -228,7 +228,7 @@ func (p *components) newContinuousBackup() (*continuous.Writer, error) {
 			return len(cluster.LostHomes()) > 0
 		},
 		ClockJumped: func() bool { return host.Events().ClockJump().By != 0 },
-		Moves:       func() continuous.ModuleMoves { return movesForBackup(p.setup.moveJournal) },
+		Moves:       func() continuous.ModuleMoves { return readMovesForBackup(p.setup.moveJournal) },
 		Topology:    p.describeClusterForBackup,
 		Log:         p.log,
 	}, p.graph.Metrics)
@@ -240,7 +240,7 @@ func (p *components) newContinuousBackup() (*continuous.Writer, error) {
 
 // describeClusterForBackup returns facts about the cluster, such as the peers' addresses, as JSON. Each backup saves them next to the
 // databases.
-func (p *components) describeClusterForBackup() json.RawMessage {
+func (p *nodeComponents) describeClusterForBackup() json.RawMessage {
 	var peers []string
 	for _, peer := range p.graph.Network.cluster.View().Nodes {
 		if peer.Name != p.identity.Name {
@@ -250,12 +250,12 @@ func (p *components) describeClusterForBackup() json.RawMessage {
 	return topology.CaptureRecord(p.identity.DataDir, p.log, peers...)
 }
 
-// movesForBackup returns the records of the modules that have moved to or from this node. The continuous backup saves them with the
+// readMovesForBackup returns the records of the modules that have moved to or from this node. The continuous backup saves them with the
 // data.
 //
 // If the records cannot be read, the result is empty. The error can be dropped: the backup calls this function again later, and the
 // next move reports the error.
-func movesForBackup(journal *moves.Journal) (out continuous.ModuleMoves) {
+func readMovesForBackup(journal *moves.Journal) (out continuous.ModuleMoves) {
 	records, err := journal.Records()
 	if err != nil || len(records) == 0 {
 		return out

@@ -26,7 +26,7 @@ type API struct {
 
 	Probes       *ProbeHandler
 	Console      *ConsoleHandler
-	Calls        *CallHandler
+	Calls        *ModuleCallHandler
 	Canary       *CanaryHandler
 	Cluster      *ClusterHandler
 	Drain        *DrainHandler
@@ -45,8 +45,8 @@ type API struct {
 // Handler returns the HTTP handler of the admin port.
 func (a *API) Handler() http.Handler {
 	mux, forward := a.Probes.Handler(), a.newForwarder()
-	meter := &callReportHandler{program: a.Cluster.Settings.Program, view: a.Cluster.Cluster.View, forward: forward}
-	mux.HandleFunc("GET /{$}", listPaths)
+	meter := &routeCallReportHandler{program: a.Cluster.Settings.Program, view: a.Cluster.Cluster.View, forward: forward}
+	mux.HandleFunc("GET /{$}", serveIndex)
 	a.Console.mount(mux)
 	mux.HandleFunc("GET /status", func(w http.ResponseWriter, r *http.Request) { writeJSON(w, http.StatusOK, a.Status(r.Context())) })
 	mux.HandleFunc("GET /debug/pprof/", pprof.Index)
@@ -70,24 +70,24 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("POST /call", a.Calls.serve)
 	mux.HandleFunc("POST /backup", a.Auth.commandHandler("backup", jsonCommand(a.Backup)))
 	a.Users.mount(mux, a.Auth)
-	a.Auth.mountConsoleKeys(mux)
+	a.Auth.mountConsoleSignIn(mux)
 	a.mountForwardableRoutes(mux)
 	mux.HandleFunc("POST /try", a.Auth.redactedCommandHandler(redactTestRequest, "try", jsonCommand(a.Gateway.sendTestRequest)))
 	mux.HandleFunc("GET /nodes/{node}/{path...}", forward.serveHTTP)
 	mux.HandleFunc("POST /nodes/{node}/{path...}", forward.serveHTTP)
-	return localOnly(withProgramName(a.Auth.program, mux))
+	return rejectNonLocalRequests(rewriteProgramNameInResponses(a.Auth.program, mux))
 }
 
 // mountForwardableRoutes adds the routes that other nodes may forward to this node. A client reaches these routes through any node, under
 // /nodes/NODE/, with the usual authentication. Requests for all other routes cannot be forwarded.
 func (a *API) mountForwardableRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /requests", jsonHandler(a.Gateway.listRequests))
-	mux.HandleFunc("GET "+samplesPath, a.Gateway.serveSamples)
+	mux.HandleFunc("GET "+samplesPath, a.Gateway.serveRequestSamples)
 	mux.HandleFunc("GET /routes", jsonHandler(a.Gateway.listRoutes))
 	mux.HandleFunc("GET /routes/match", jsonHandler(a.Gateway.matchRoute))
 	mux.HandleFunc("POST /routes/reload", a.Auth.commandHandler("routes reload", a.Gateway.handleReload))
 	mux.HandleFunc("GET /canary", jsonHandler(a.Canary.listCanaries))
-	mux.HandleFunc("POST /canary/retry", a.Auth.commandHandler("canary retry", jsonCommand(a.Canary.retryVersion)))
+	mux.HandleFunc("POST /canary/retry", a.Auth.commandHandler("canary retry", jsonCommand(a.Canary.retryCanaryVersion)))
 	mux.HandleFunc("GET /log-level", jsonHandler(a.LogLevel.showLevel))
 	mux.HandleFunc("POST /log-level", a.Auth.commandHandler("log-level", jsonCommand(a.LogLevel.changeLevel)))
 	mux.HandleFunc("POST /restart", a.Auth.commandHandler("restart", jsonCommand(a.Restart.restart)))
@@ -118,7 +118,7 @@ func (a *API) RegisterPeerMethods(calls *rpc.Dispatcher) error {
 		rpc.Handle(admin.MethodForwardCommand, func(ctx context.Context, r admin.ForwardedRequest) (admin.ForwardedReply, error) {
 			return forward.serveLocally(ctx, r, true)
 		}),
-		rpc.Handle(admin.MethodMoveQuery, a.Moves.Source.MoveOutcome),
+		rpc.Handle(admin.MethodMoveQuery, a.Moves.Source.ReportMoveOutcome),
 		rpc.Handle(admin.MethodMoveMessage, func(ctx context.Context, m admin.MoveMessage) (admin.MoveAck, error) {
 			return a.Moves.Target.ReceiveMessage(ctx, rpc.PeerOf(ctx), m)
 		}),
@@ -130,8 +130,8 @@ func (a *API) RegisterPeerMethods(calls *rpc.Dispatcher) error {
 		rpc.Handle(admin.MethodUndrain, a.Drain.undrain))
 }
 
-// listPaths serves GET /. It redirects a browser to the console, and lists the main paths for any other client.
-func listPaths(w http.ResponseWriter, r *http.Request) {
+// serveIndex serves GET /. It redirects a browser to the console, and lists the main paths for any other client.
+func serveIndex(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Vary", "Accept")
 	if strings.Contains(r.Header.Get("Accept"), "text/html") {
 		http.Redirect(w, r, admin.ConsolePath, http.StatusFound)

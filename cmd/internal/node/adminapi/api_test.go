@@ -63,5 +63,5 @@ func TestAdminPortSuggestsCommandsUnderTheProgramsName(t *testing.T) {
 // The stream of the live map flushes through http.ResponseController.
 func TestProgramNameWriterCanFlush(t *testing.T) {
 	t.Parallel()
-	require.NoError(t, http.NewResponseController(programNameWriter{ResponseWriter: httptest.NewRecorder()}).Flush())
+	require.NoError(t, http.NewResponseController(programNameRewriter{ResponseWriter: httptest.NewRecorder()}).Flush())
 }

@@ -121,11 +121,11 @@ func absolutePath(dir string) string {
 	return dir
 }
 
-// localOnly protects the admin port from remote clients that reach it through a local browser or gateway. It rejects:
+// rejectNonLocalRequests protects the admin port from remote clients that reach it through a local browser or gateway. It rejects:
 //   - a Host header that is not a loopback name, which is the sign of DNS rebinding;
 //   - a request that the browser marks as coming from another site;
 //   - a request that a gateway has proxied, because a service could register the address of an admin port as its own.
-func localOnly(h http.Handler) http.Handler {
+func rejectNonLocalRequests(h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		site := r.Header.Get("Sec-Fetch-Site")
 		switch {

@@ -8,8 +8,8 @@ import (
 	"holon/transport/events"
 )
 
-// BrokerReporter reports the state of a node's connections to external message brokers.
-type BrokerReporter struct {
+// BrokerStatusReporter reports the state of a node's connections to external message brokers.
+type BrokerStatusReporter struct {
 	Node      string
 	Placement modules.Placement
 	Host      interface {
@@ -20,7 +20,7 @@ type BrokerReporter struct {
 }
 
 // Report returns the current state of the node's broker connections. It does no disk I/O, because the live map calls it every second.
-func (r *BrokerReporter) Report() admin.Brokers {
+func (r *BrokerStatusReporter) Report() admin.Brokers {
 	b := admin.ConfiguredBrokers(r.Placement, r.Host.Placed())
 	relays, inlets := r.Host.Events().RelayStates(), r.Host.Inlets()
 	for i := range b.Outlets {

@@ -112,9 +112,9 @@ func isConsoleNavigation(r *http.Request) bool {
 		r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"
 }
 
-// mountConsoleKeys adds the web console's sign-in routes. One route issues a single-use code, and the other exchanges that code for a
+// mountConsoleSignIn adds the web console's sign-in routes. One route issues a single-use code, and the other exchanges that code for a
 // key. A key does not authorize a new code, so a console cannot extend its own access.
-func (a *Auth) mountConsoleKeys(mux *http.ServeMux) {
+func (a *Auth) mountConsoleSignIn(mux *http.ServeMux) {
 	code := a.commandHandler("console", jsonCommand(a.consoleKeys.issueCode))
 	mux.HandleFunc("POST /console/code", func(w http.ResponseWriter, r *http.Request) {
 		if hasConsoleKey(r) {

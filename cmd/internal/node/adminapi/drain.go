@@ -20,7 +20,7 @@ type DrainHandler struct {
 	View  func() *cluster.View
 	Peers admin.PeerClient
 	// Modules provides the node's undelivered events. Registry provides the callers of each module.
-	Modules  *ModuleReporter
+	Modules  *ModuleStatusReporter
 	Registry *RegistryHandler
 	// RequestsInFlight counts the running client requests, and CallsInFlight the running calls from other nodes.
 	RequestsInFlight, CallsInFlight func() int
@@ -54,7 +54,7 @@ func (h *DrainHandler) drainStatus(ctx context.Context) admin.DrainReply {
 	out := admin.DrainReply{
 		Node: h.Node.Name, Boot: h.Node.Boot, Since: h.State.DrainingSince(), Requests: h.RequestsInFlight(), Calls: h.CallsInFlight(), Backlog: []admin.BacklogStatus{},
 	}
-	backlog, _ := h.Modules.backlog(ctx, h.Modules.Host.Check(ctx)) // /status reports a store that cannot be read
+	backlog, _ := h.Modules.readEventBacklog(ctx, h.Modules.Host.Check(ctx)) // /status reports a store that cannot be read
 	out.Backlog = append(out.Backlog, slices.DeleteFunc(backlog, func(b admin.BacklogStatus) bool { return b.Open == 0 && b.Parked == 0 })...)
 	v := h.View()
 	callers := h.Registry.callersByModule(ctx)
@@ -81,7 +81,7 @@ func (h *DrainHandler) handleDrain(ctx context.Context, req admin.DrainNodeReque
 	ctx, cancel := context.WithTimeout(ctx, admin.PeerTimeout)
 	defer cancel()
 	reply, err := h.Peers.Drain(ctx, req.Node, req.DrainRequest)
-	return reply, withMembersHint(err)
+	return reply, addHintToListNodes(err)
 }
 
 // handleUndrain serves POST /undrain, for this node or for the peer that the request names.
@@ -92,7 +92,7 @@ func (h *DrainHandler) handleUndrain(ctx context.Context, req admin.DrainNodeReq
 	ctx, cancel := context.WithTimeout(ctx, admin.PeerTimeout)
 	defer cancel()
 	reply, err := h.Peers.Undrain(ctx, req.Node, admin.UndrainRequest{})
-	return reply, withMembersHint(err)
+	return reply, addHintToListNodes(err)
 }
 
 func (h *DrainHandler) targetsThisNode(req admin.DrainNodeRequest) bool {

@@ -15,8 +15,8 @@ import (
 	"holon/transport/web"
 )
 
-// forwarder passes admin requests to other nodes, and serves the requests that other nodes pass to this node.
-type forwarder struct {
+// requestForwarder passes admin requests to other nodes, and serves the requests that other nodes pass to this node.
+type requestForwarder struct {
 	node  string
 	peers admin.PeerClient
 	auth  *Auth
@@ -24,17 +24,17 @@ type forwarder struct {
 	routes *http.ServeMux
 }
 
-func (a *API) newForwarder() *forwarder {
+func (a *API) newForwarder() *requestForwarder {
 	routes := http.NewServeMux()
 	a.mountForwardableRoutes(routes)
-	return &forwarder{node: a.Node, peers: a.Peers, auth: a.Auth, routes: routes}
+	return &requestForwarder{node: a.Node, peers: a.Peers, auth: a.Auth, routes: routes}
 }
 
 // forwardedCommandTimeout is the timeout of a forwarded command. It is long, because a command may change many events.
 const forwardedCommandTimeout = 10 * time.Minute
 
 // serveHTTP serves /nodes/{node}/{path...} by passing the request to that node.
-func (f *forwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
+func (f *requestForwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	requester, trusted := f.auth.authenticate(r)
 	method := r.Method
 	if method == http.MethodHead {
@@ -54,7 +54,7 @@ func (f *forwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
 	req := admin.ForwardedRequest{Method: method, Path: "/" + r.PathValue("path"), Query: r.URL.RawQuery, Body: body, Requester: requester}
 	reply, err := f.send(r.Context(), name, req, trusted)
 	if err != nil {
-		web.WriteProblem(w, r, withMembersHint(err))
+		web.WriteProblem(w, r, addHintToListNodes(err))
 		return
 	}
 	if changes && reply.Status == http.StatusOK && name != f.node { // the serving node writes its own audit record too
@@ -69,7 +69,7 @@ func (f *forwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
 //
 // A peer refuses an authenticated request if this node has no right to command other nodes. If the refused request was a GET, it is
 // sent again without authentication.
-func (f *forwarder) send(ctx context.Context, node string, req admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
+func (f *requestForwarder) send(ctx context.Context, node string, req admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if node == f.node {
 		return f.serveLocally(ctx, req, trusted)
 	}
@@ -91,7 +91,7 @@ func (f *forwarder) send(ctx context.Context, node string, req admin.ForwardedRe
 
 // serveLocally serves a request that was forwarded to this node. If trusted is true, the request is authenticated with this node's
 // token. Otherwise only GET is allowed.
-func (f *forwarder) serveLocally(ctx context.Context, r admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
+func (f *requestForwarder) serveLocally(ctx context.Context, r admin.ForwardedRequest, trusted bool) (admin.ForwardedReply, error) {
 	if r.Method != http.MethodGet && !trusted {
 		return admin.ForwardedReply{}, status.New(status.PermissionDenied, "", "a request that another node forwards without a token can only read")
 	}
@@ -126,15 +126,15 @@ func (r *responseRecorder) WriteHeader(code int) { r.code = code }
 
 func (r *responseRecorder) Write(p []byte) (int, error) { return r.body.Write(p) }
 
-// isReleaseTooOld reports whether a forwarded request failed because the peer's release lacks the path.
-func isReleaseTooOld(err error) bool {
+// isPeerTooOldError reports whether a forwarded request failed because the peer's release lacks the path.
+func isPeerTooOldError(err error) bool {
 	e := status.From(err)
 	return e != nil && (e.Code == status.Unimplemented || strings.HasPrefix(e.Message, admin.NotForwardablePrefix))
 }
 
-// withMembersHint adds a hint to the error of a call to another node: run `holon members` to see the nodes' states. An existing hint
+// addHintToListNodes adds a hint to the error of a call to another node: run `holon members` to see the nodes' states. An existing hint
 // is kept.
-func withMembersHint(err error) error {
+func addHintToListNodes(err error) error {
 	if err == nil {
 		return nil
 	}

@@ -165,7 +165,7 @@ func (h *GatewayHandler) sendTestRequest(ctx context.Context, r admin.TrialHTTPR
 	defer client.CloseIdleConnections()
 	resp, err := client.Do(req)
 	if err != nil {
-		return nil, explainSendError(ctx, err)
+		return nil, explainTestRequestError(ctx, err)
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxTryBodyBytes+1))
 	out := admin.TrialHTTPReply{Status: resp.StatusCode, Headers: resp.Header, Truncated: err != nil || len(body) > maxTryBodyBytes}
@@ -203,8 +203,8 @@ func fixedAddressTransport(address string) *http.Transport {
 	}
 }
 
-// explainSendError converts the error of a test request into an error for the operator.
-func explainSendError(ctx context.Context, err error) error {
+// explainTestRequestError converts the error of a test request into an error for the operator.
+func explainTestRequestError(ctx context.Context, err error) error {
 	if ctx.Err() != nil {
 		return status.New(status.DeadlineExceeded, "", "the request timed out")
 	}

@@ -51,23 +51,23 @@ func jsonCommand[Request, Reply any](do func(context.Context, Request) (Reply, e
 	}
 }
 
-// withProgramName replaces "holon" with the program's own name in the shell commands that responses suggest. The web console needs
+// rewriteProgramNameInResponses replaces "holon" with the program's own name in the shell commands that responses suggest. The web console needs
 // this, because it shows the texts unchanged. Only errors and status reports are changed, since other responses may hold user data.
-func withProgramName(program string, h http.Handler) http.Handler {
+func rewriteProgramNameInResponses(program string, h http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		h.ServeHTTP(programNameWriter{w, program, r.URL.Path == "/status" || r.URL.Path == "/cluster"}, r)
+		h.ServeHTTP(programNameRewriter{w, program, r.URL.Path == "/status" || r.URL.Path == "/cluster"}, r)
 	})
 }
 
-// programNameWriter replaces "holon" with the program's own name in a response. A handler must pass each JSON document to Write in one
+// programNameRewriter replaces "holon" with the program's own name in a response. A handler must pass each JSON document to Write in one
 // piece.
-type programNameWriter struct {
+type programNameRewriter struct {
 	http.ResponseWriter
 	program        string
 	isStatusReport bool
 }
 
-func (w programNameWriter) Write(p []byte) (int, error) {
+func (w programNameRewriter) Write(p []byte) (int, error) {
 	if !w.isStatusReport && w.Header().Get("Content-Type") != "application/problem+json" {
 		return w.ResponseWriter.Write(p)
 	}
@@ -76,4 +76,4 @@ func (w programNameWriter) Write(p []byte) (int, error) {
 }
 
 // Unwrap lets http.ResponseController flush a stream and set its deadlines.
-func (w programNameWriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }
+func (w programNameRewriter) Unwrap() http.ResponseWriter { return w.ResponseWriter }

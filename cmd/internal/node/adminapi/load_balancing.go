@@ -43,11 +43,11 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 		}
 		candidate := rateCandidateNode(at, m, at.Name == h.Node, readyLocally, c, states)
 		if version := cmp.Or(m.Version, at.Version); at.Name != h.Node && out.Pulled.HasVersion(version) {
-			setVerdictWithReason(&candidate, admin.VerdictLast, "its version "+version+" is pulled")
+			setLoadBalancerVerdict(&candidate, admin.VerdictLast, "its version "+version+" is pulled")
 		}
 		if i >= len(v.Nodes) {
 			candidate.State = admin.StateLost
-			setVerdictWithReason(&candidate, candidate.Verdict, "it was lost together with all other nodes, and may still be running")
+			setLoadBalancerVerdict(&candidate, candidate.Verdict, "it was lost together with all other nodes, and may still be running")
 		}
 		out.Candidates = append(out.Candidates, candidate)
 	}
@@ -64,40 +64,40 @@ func rateCandidateNode(node cluster.Node, module cluster.ModuleState, isLocal, r
 	if isLocal {
 		out.Place = "local"
 		if !readyLocally {
-			setVerdictWithReason(&out, admin.VerdictNever, "it is starting or stopping here")
+			setLoadBalancerVerdict(&out, admin.VerdictNever, "it is starting or stopping here")
 		}
 		return out
 	}
 	if readyLocally {
-		setVerdictWithReason(&out, admin.VerdictNever, "the module is ready on this node, so other nodes get no requests")
+		setLoadBalancerVerdict(&out, admin.VerdictNever, "the module is ready on this node, so other nodes get no requests")
 	}
 	i := slices.IndexFunc(connections, func(s rpc.State) bool { return s.Instance.Node() == node.Name && s.Instance.Boot() == node.Boot })
 	// Gossip carries only the newest major version of the module's contract. The other node may still serve the version needed here,
 	// which only an open connection shows.
 	if module.Major != moduleContract.Major && (i < 0 || connections[i].Major != moduleContract.Major) {
-		setVerdictWithReason(&out, admin.VerdictNever, fmt.Sprintf("it runs major version %d, and this node needs %d", module.Major, moduleContract.Major))
+		setLoadBalancerVerdict(&out, admin.VerdictNever, fmt.Sprintf("it runs major version %d, and this node needs %d", module.Major, moduleContract.Major))
 	}
 	switch out.State {
 	case cluster.Starting.String():
-		setVerdictWithReason(&out, admin.VerdictNever, "it is starting")
+		setLoadBalancerVerdict(&out, admin.VerdictNever, "it is starting")
 	case cluster.Draining.String():
-		setVerdictWithReason(&out, admin.VerdictLast, "it is draining")
+		setLoadBalancerVerdict(&out, admin.VerdictLast, "it is draining")
 	case cluster.Failing.String():
-		setVerdictWithReason(&out, admin.VerdictLast, "its health checks fail")
+		setLoadBalancerVerdict(&out, admin.VerdictLast, "its health checks fail")
 	}
 	if i >= 0 {
-		applyConnectionState(&out, connections[i], moduleContract)
+		rateByConnectionState(&out, connections[i], moduleContract)
 	}
 	return out
 }
 
-// applyConnectionState updates a node's load-balancing rating from the calls that were sent to that node. It adds the calls in flight, an
+// rateByConnectionState updates a node's load-balancing rating from the calls that were sent to that node. It adds the calls in flight, an
 // ejection after failures, missing methods and connection errors.
-func applyConnectionState(c *admin.CandidateNode, s rpc.State, moduleContract contract.Contract) {
+func rateByConnectionState(c *admin.CandidateNode, s rpc.State, moduleContract contract.Contract) {
 	c.InFlight = s.InFlight
 	if !s.Until.IsZero() {
 		c.EjectedUntil = s.Until.UTC()
-		setVerdictWithReason(c, admin.VerdictLast, "it is ejected: calls to it failed")
+		setLoadBalancerVerdict(c, admin.VerdictLast, "it is ejected: calls to it failed")
 	}
 	if s.Connected {
 		var missing []string
@@ -107,16 +107,16 @@ func applyConnectionState(c *admin.CandidateNode, s rpc.State, moduleContract co
 			}
 		}
 		if len(missing) > 0 {
-			setVerdictWithReason(c, c.Verdict, "it lacks the methods "+strings.Join(missing, ", "))
+			setLoadBalancerVerdict(c, c.Verdict, "it lacks the methods "+strings.Join(missing, ", "))
 		}
 	} else if s.Failed != nil {
-		setVerdictWithReason(c, c.Verdict, "no connection: "+s.Failed.Error())
+		setLoadBalancerVerdict(c, c.Verdict, "no connection: "+s.Failed.Error())
 	}
 }
 
-// setVerdictWithReason records whether the load balancer picks a node first, last or never, and why. Once the verdict is "never", only
+// setLoadBalancerVerdict records whether the load balancer picks a node first, last or never, and why. Once the verdict is "never", only
 // the reason is added.
-func setVerdictWithReason(c *admin.CandidateNode, verdict, reason string) {
+func setLoadBalancerVerdict(c *admin.CandidateNode, verdict, reason string) {
 	c.Reasons = append(c.Reasons, reason)
 	if c.Verdict != admin.VerdictNever {
 		c.Verdict = verdict
@@ -130,7 +130,7 @@ func (h *CanaryHandler) listCanaries(*http.Request) (any, error) {
 	return admin.CanaryStatusList{Items: append([]balance.GuardState{}, h.Guards.States()...)}, nil
 }
 
-func (h *CanaryHandler) retryVersion(_ context.Context, r admin.CanaryRetryRequest) (any, error) {
+func (h *CanaryHandler) retryCanaryVersion(_ context.Context, r admin.CanaryRetryRequest) (any, error) {
 	ended, err := h.Guards.Retry(r.Name, r.Version)
 	return admin.CanaryRetryReply{EndedPulls: append(admin.PulledVersions{}, ended...)}, err
 }

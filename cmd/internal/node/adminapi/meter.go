@@ -29,7 +29,7 @@ const samplesPath = "/meter/samples"
 // maxSamplesBytes limits the encoded samples, so that they fit in one message between nodes even as base64.
 const maxSamplesBytes = wire.MaxMessage*3/4 - 1<<10
 
-func (h *GatewayHandler) serveSamples(w http.ResponseWriter, r *http.Request) {
+func (h *GatewayHandler) serveRequestSamples(w http.ResponseWriter, r *http.Request) {
 	if h.API == nil {
 		web.WriteProblem(w, r, errNoGateway)
 		return
@@ -57,17 +57,17 @@ func encodeSamples(routes []web.RouteSamples, maxBytes int) []byte {
 	return fmt.Appendf(nil, "[%s]", bytes.Join(encoded, []byte(",")))
 }
 
-// callReportHandler serves the report on the calls that each HTTP route causes. It collects sampled requests from all gateways, and has
+// routeCallReportHandler serves the report on the calls that each HTTP route causes. It collects sampled requests from all gateways, and has
 // package meter analyze them.
-type callReportHandler struct {
+type routeCallReportHandler struct {
 	program program.Program
 	view    func() *cluster.View
-	forward *forwarder
+	forward *requestForwarder
 }
 
 // serveReport serves GET /meter, the report on the calls that each HTTP route causes. If a gateway does not respond, the report lists it
 // as missing.
-func (h *callReportHandler) serveReport(r *http.Request) (any, error) {
+func (h *routeCallReportHandler) serveReport(r *http.Request) (any, error) {
 	apart, rtt, route, err := parseCallReportQuery(r.URL.Query())
 	if err != nil {
 		return nil, err
@@ -81,11 +81,11 @@ func (h *callReportHandler) serveReport(r *http.Request) (any, error) {
 	defer cancel()
 	samples, errs := queryNodes(gateways, func(node cluster.Node) ([]web.RouteSamples, error) { return h.fetchSamples(ctx, node.Name) })
 	measured := slices.Concat(samples...)
-	nodes, err := withCalledModules(h.program, measured).AssignModulesToNodes(apart)
+	nodes, err := addCalledModulesToProgram(h.program, measured).AssignModulesToNodes(apart)
 	if err != nil {
 		return nil, status.New(status.Invalid, admin.CodeBadForecast, "%v", err)
 	}
-	m := meter.Analyze(measured, meter.AssumedPlacement{Nodes: nodes, RTT: rtt}, route != "")
+	m := meter.AnalyzeRouteCalls(measured, meter.AssumedModuleLayout{Nodes: nodes, RTT: rtt}, route != "")
 	m.Gateways = []string{}
 	for i, node := range gateways {
 		if errs[i] != nil {
@@ -114,9 +114,9 @@ func parseCallReportQuery(q url.Values) (moduleGroups []string, rtt time.Duratio
 	return moduleGroups, rtt, route, nil
 }
 
-// withCalledModules returns a copy of the program that also has every module that the sampled requests called. Nodes of another
+// addCalledModulesToProgram returns a copy of the program that also has every module that the sampled requests called. Nodes of another
 // release may run modules that this program lacks, and the latency forecast must include them.
-func withCalledModules(p program.Program, samples []web.RouteSamples) program.Program {
+func addCalledModulesToProgram(p program.Program, samples []web.RouteSamples) program.Program {
 	for _, name := range meter.CalledModules(samples) {
 		if !p.HasModule(name) {
 			p.Modules = append(slices.Clip(p.Modules), modules.Module{Name: name})
@@ -127,10 +127,10 @@ func withCalledModules(p program.Program, samples []web.RouteSamples) program.Pr
 
 // fetchSamples gets the sampled requests of the gateway on the named node. Its error messages appear in the report that the operator
 // sees.
-func (h *callReportHandler) fetchSamples(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
+func (h *routeCallReportHandler) fetchSamples(ctx context.Context, node string) (samples []web.RouteSamples, err error) {
 	reply, err := h.forward.send(ctx, node, admin.ForwardedRequest{Method: http.MethodGet, Path: samplesPath}, false)
 	switch {
-	case isReleaseTooOld(err):
+	case isPeerTooOldError(err):
 		return nil, errors.New("it runs an older release, which has no meter")
 	case err != nil:
 		return nil, errors.New(status.From(err).Message)

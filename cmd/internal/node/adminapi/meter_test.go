@@ -66,7 +66,7 @@ func TestMeterForecast(t *testing.T) {
 		"beyond the tree's limit": {sample(counted), 7, 100},
 		"long loop, now local":    {sample(first, last), 0, 80},
 	} {
-		m := meter.Analyze([]web.RouteSamples{routeSamples("/", c.request)}, meter.AssumedPlacement{Nodes: [][]string{{"a", "c", "gateway"}, {"b"}}, RTT: 10 * time.Millisecond}, false)
+		m := meter.AnalyzeRouteCalls([]web.RouteSamples{routeSamples("/", c.request)}, meter.AssumedModuleLayout{Nodes: [][]string{{"a", "c", "gateway"}, {"b"}}, RTT: 10 * time.Millisecond}, false)
 		require.Equal(t, c.baseTime*time.Millisecond+c.remoteCalls*(m.RTT+m.RemoteCallOverhead), m.Routes[0].Forecast, name)
 		require.Equal(t, name == "not reported", len(m.Routes[0].UnreportedModules) > 0, name)
 	}
@@ -81,7 +81,7 @@ func TestMeterNeeds(t *testing.T) {
 	r.Failed = []web.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), branch("a", "alarm.ring", 2, 3))}
 	r.Failed[0].Status = 503
 	got := make(map[string]string)
-	for _, n := range meter.Analyze([]web.RouteSamples{r}, meter.AssumedPlacement{}, false).Routes[0].Needs {
+	for _, n := range meter.AnalyzeRouteCalls([]web.RouteSamples{r}, meter.AssumedModuleLayout{}, false).Routes[0].Needs {
 		got[n.Module] = n.When + " by " + n.Calls[0].Caller
 	}
 	require.Equal(t, map[string]string{
@@ -90,7 +90,7 @@ func TestMeterNeeds(t *testing.T) {
 
 	cached := routeSamples("/", sample(branch("a", "b.get", 0, 1)), sample(unavailable(branch("a", "b.get", 0, 1))))
 	need := func() string {
-		return meter.Analyze([]web.RouteSamples{cached}, meter.AssumedPlacement{}, false).Routes[0].Needs[1].When
+		return meter.AnalyzeRouteCalls([]web.RouteSamples{cached}, meter.AssumedModuleLayout{}, false).Routes[0].Needs[1].When
 	}
 	cached.Failed = []web.Sample{sample(unavailable(branch("a", "b.get", 0, 1)), unavailable(branch("a", "c.get", 2, 3)))}
 	cached.Failed[0].Status = 503
@@ -99,7 +99,7 @@ func TestMeterNeeds(t *testing.T) {
 	require.Equal(t, admin.NeedAlways, need(), "one request did without b, but another could not")
 
 	r.Good, r.Largest = nil, r.Failed[0]
-	failing := meter.Analyze([]web.RouteSamples{r}, meter.AssumedPlacement{}, false).Routes[0]
+	failing := meter.AnalyzeRouteCalls([]web.RouteSamples{r}, meter.AssumedModuleLayout{}, false).Routes[0]
 	require.True(t, failing.Failing)
 	require.Equal(t, admin.NeedAlways, failing.Needs[2].When)
 }
@@ -113,14 +113,14 @@ func TestMeterLoopsAndCycles(t *testing.T) {
 	loop := routeSamples("/loop", sample(row[:2]...))
 	loop.Largest = sample(row...)
 	routes := []web.RouteSamples{loop, routeSamples("/four", sample(row[:4]...)), routeSamples("/self", sample(branch("a", "a.get", 0, 1)))}
-	m := meter.Analyze(routes, meter.AssumedPlacement{}, false)
+	m := meter.AnalyzeRouteCalls(routes, meter.AssumedModuleLayout{}, false)
 	require.Len(t, m.Loops, 1, "b calls c.get once in each of its calls")
 	require.Equal(t, "in GET /loop, a calls b.get up to 5 times in a row", m.Loops[0].Text)
 	require.Equal(t, admin.CallsPerRequest{Median: 5, Max: 11}, m.Routes[1].Calls)
 	require.Empty(t, m.Cycles)
 
 	back := web.Sample{Status: 200, Tree: contract.Tree{Calls: []contract.Branch{branch("gateway", "c.run", 0, 3, branch("c", "a.get", 1, 2))}}}
-	m = meter.Analyze(append(routes, routeSamples("/back", back)), meter.AssumedPlacement{}, false)
+	m = meter.AnalyzeRouteCalls(append(routes, routeSamples("/back", back)), meter.AssumedModuleLayout{}, false)
 	require.Len(t, m.Cycles, 1)
 	require.Equal(t, "a → b → c → a: a calls b.get in GET /four, and b calls c.get in GET /four, and c calls a.get in GET /back", m.Cycles[0].Text)
 	m, err := filterByRoute(m, "/loop")
@@ -136,9 +136,9 @@ func TestMeterDoesNotCountOtherRepeatsAsLoops(t *testing.T) {
 		own = append(own, branch("a", "a.item", i, i+1))
 		through = append(through, branch("a", "a.item", i, i+1, branch("a", "b.get", 0, 1)))
 	}
-	m := meter.Analyze([]web.RouteSamples{
+	m := meter.AnalyzeRouteCalls([]web.RouteSamples{
 		routeSamples("/retries", sample(retries...)), routeSamples("/own", sample(own...)), routeSamples("/through", sample(through...)),
-	}, meter.AssumedPlacement{}, false)
+	}, meter.AssumedModuleLayout{}, false)
 	require.Len(t, m.Loops, 1)
 	require.Equal(t, "in GET /through, a calls b.get up to 5 times in a row", m.Loops[0].Text)
 }
@@ -162,7 +162,7 @@ func TestMeterDropsOlderSamples(t *testing.T) {
 func TestMeterPlacesModulesOfOtherReleases(t *testing.T) {
 	t.Parallel()
 	p := program.Program{Modules: []modules.Module{{Name: "gateway"}, {Name: "a"}}}
-	nodes, err := withCalledModules(p, []web.RouteSamples{routeSamples("/", sample(branch("a", "newer.get", 0, 1)))}).AssignModulesToNodes(nil)
+	nodes, err := addCalledModulesToProgram(p, []web.RouteSamples{routeSamples("/", sample(branch("a", "newer.get", 0, 1)))}).AssignModulesToNodes(nil)
 	require.NoError(t, err)
 	require.Equal(t, [][]string{{"gateway"}, {"a"}, {"newer"}}, nodes)
 }

@@ -122,8 +122,8 @@ func (h *ScheduleHandler) runSchedule(_ context.Context, req admin.RunScheduleRe
 	return req, nil
 }
 
-// CallHandler serves POST /call. Custom CLI commands use that route to call the methods of modules on a running node.
-type CallHandler struct {
+// ModuleCallHandler serves POST /call. Custom CLI commands use that route to call the methods of modules on a running node.
+type ModuleCallHandler struct {
 	Modules []modules.Module
 	// Link sends the calls to modules, which see "node" as the name of their caller.
 	Link rpc.Link
@@ -134,7 +134,7 @@ type CallHandler struct {
 const maxCallBodyBytes = admin.MaxCallBytes/3*4 + maxBodyBytes
 
 // serve handles one call. The audit log gets the method and the outcome, but not the request, which may hold a password.
-func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
+func (h *ModuleCallHandler) serve(w http.ResponseWriter, r *http.Request) {
 	requester, ok := h.Auth.authenticate(r)
 	if !ok {
 		web.WriteProblem(w, r, h.Auth.refuseCommand(r, "call", requester))
@@ -162,7 +162,7 @@ func (h *CallHandler) serve(w http.ResponseWriter, r *http.Request) {
 
 // call calls a module's method by name. It refuses methods outside the modules' contracts, so that the internal methods between nodes
 // cannot be reached this way.
-func (h *CallHandler) call(ctx context.Context, in admin.CallRequest) ([]byte, error) {
+func (h *ModuleCallHandler) call(ctx context.Context, in admin.CallRequest) ([]byte, error) {
 	for _, m := range h.Modules {
 		if slices.ContainsFunc(m.Contract.Infos(), func(i contract.Info) bool { return i.Name == in.Method }) {
 			h.registerMethods(m.Client)
@@ -176,7 +176,7 @@ func (h *CallHandler) call(ctx context.Context, in admin.CallRequest) ([]byte, e
 
 // registerMethods makes a module's methods callable even if the module runs on another node. It calls the constructor of the module's
 // client, which registers the methods as a side effect. The client itself is discarded.
-func (h *CallHandler) registerMethods(newClient any) {
+func (h *ModuleCallHandler) registerMethods(newClient any) {
 	link := reflect.ValueOf(h.Link)
 	if f := reflect.ValueOf(newClient); f.Kind() == reflect.Func && f.Type().NumIn() == 1 && f.Type().In(0) == link.Type() {
 		f.Call([]reflect.Value{link})

@@ -22,14 +22,14 @@ import (
 type MoveHandler struct {
 	Source  *move.Source
 	Target  *move.Target
-	Tracker *move.Tracker
+	Tracker *move.ProgressTracker
 	View    func() *cluster.View
 }
 
 // mount adds the routes that a node serves when a module moves to or from that node.
 func (h *MoveHandler) mount(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("GET "+admin.MovesPath, jsonHandler(func(*http.Request) (any, error) { return h.Tracker.All(), nil }))
-	mux.HandleFunc("POST "+admin.MoveOfferPath, auth.commandHandler("move offer", jsonCommand(h.Source.OfferModule)))
+	mux.HandleFunc("POST "+admin.MoveOfferPath, auth.commandHandler("move offer", jsonCommand(h.Source.DescribeModuleForMove)))
 	mux.HandleFunc("POST "+admin.MoveExpectPath, auth.redactedCommandHandler(redactPrepareMoveRequest, "move expect", jsonCommand(h.Target.PrepareMove)))
 	mux.HandleFunc("POST "+admin.MoveBeginPath, auth.commandHandler("move begin", jsonCommand(h.Source.BeginMove)))
 	mux.HandleFunc("POST "+admin.MoveCancelPath, auth.commandHandler("move cancel", jsonCommand(h.Source.Cancel)))
@@ -47,7 +47,7 @@ func redactPrepareMoveRequest(body []byte) string {
 }
 
 // coordinatorHandler returns the handler of POST /move, which starts moving a module to another node.
-func (h *MoveHandler) coordinatorHandler(auth *Auth, forward *forwarder) http.HandlerFunc {
+func (h *MoveHandler) coordinatorHandler(auth *Auth, forward *requestForwarder) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		requester, _ := auth.authenticate(r)
 		auth.commandHandler("move", jsonCommand(func(ctx context.Context, o admin.MoveRequest) (admin.MovePlan, error) {
@@ -59,7 +59,7 @@ func (h *MoveHandler) coordinatorHandler(auth *Auth, forward *forwarder) http.Ha
 // moveCoordinator sets up the move of one module to another node. It finds the source node, prepares the target node and makes the
 // source begin. The two nodes then complete the move without the coordinator.
 type moveCoordinator struct {
-	forward   *forwarder
+	forward   *requestForwarder
 	requester string
 	request   admin.MoveRequest
 	view      *cluster.View
@@ -81,7 +81,7 @@ func (m moveCoordinator) run(ctx context.Context) (plan admin.MovePlan, err erro
 	switch isSimple := known && len(holders) == 1 && holders[0] != req.To; {
 	case isSimple:
 	case req.Force:
-		targetInUnfinishedMove, err = m.checkNoNewerCopy(m.listUnfinishedMoves(ctx))
+		targetInUnfinishedMove, err = m.checkNoNewerDatabaseCopy(m.listUnfinishedMoves(ctx))
 	default:
 		plan, err = m.findRunningMove(m.listUnfinishedMoves(ctx))
 	}
@@ -150,11 +150,11 @@ func (m moveCoordinator) listUnfinishedMoves(ctx context.Context) []admin.Move {
 	})
 }
 
-// checkNoNewerCopy keeps `holon move --force` from starting a module with outdated data. An unfinished move may have left a newer,
+// checkNoNewerDatabaseCopy keeps `holon move --force` from starting a module with outdated data. An unfinished move may have left a newer,
 // complete copy on a node other than the requested target. That is an error.
 //
 // targetInUnfinishedMove is true if the requested target itself sent or received that copy.
-func (m moveCoordinator) checkNoNewerCopy(moves []admin.Move) (targetInUnfinishedMove bool, err error) {
+func (m moveCoordinator) checkNoNewerDatabaseCopy(moves []admin.Move) (targetInUnfinishedMove bool, err error) {
 	req := m.request
 	slices.SortFunc(moves, func(a, b admin.Move) int { return b.StartedAt.Compare(a.StartedAt) })
 	for _, open := range moves {
@@ -206,11 +206,11 @@ func (m moveCoordinator) post(ctx context.Context, node, path string, in, out an
 func (m moveCoordinator) call(ctx context.Context, node string, r admin.ForwardedRequest, out any) error {
 	r.Requester = m.requester
 	reply, err := m.forward.send(ctx, node, r, r.Method != http.MethodGet)
-	if isReleaseTooOld(err) {
-		return move.OldReleaseError(node)
+	if isPeerTooOldError(err) {
+		return move.NodeTooOldError(node)
 	}
 	if err != nil {
-		return withMembersHint(err)
+		return addHintToListNodes(err)
 	}
 	if reply.Status == http.StatusOK {
 		return json.Unmarshal(reply.Body, out)

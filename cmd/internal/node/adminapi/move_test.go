@@ -34,7 +34,7 @@ func coordinateMove(t *testing.T, o admin.MoveRequest, holder string, replies ma
 		return admin.ForwardedReply{Status: http.StatusOK, Body: body}, err
 	}
 	o.Module = "order"
-	plan, err := moveCoordinator{forward: &forwarder{node: "edge", peers: admin.PeerClient{ForwardRead: forward, ForwardCommand: forward}}, request: o, view: view}.run(t.Context())
+	plan, err := moveCoordinator{forward: &requestForwarder{node: "edge", peers: admin.PeerClient{ForwardRead: forward, ForwardCommand: forward}}, request: o, view: view}.run(t.Context())
 	return plan, posted, err
 }
 

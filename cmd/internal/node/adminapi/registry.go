@@ -33,7 +33,7 @@ func (h *RegistryHandler) readCatalogue(r *http.Request) (any, error) {
 	for req, more := (registry.ListRequest{}), true; more; {
 		page, err := h.Client.List(ctx, req)
 		if err != nil && !h.State.Ready() {
-			return nil, status.New(status.Unavailable, "node_not_ready", "the node is %s", h.State.Stage())
+			return nil, status.New(status.Unavailable, "node_not_ready", "the node is %s", h.State.CurrentStep())
 		}
 		if err != nil {
 			return nil, err

@@ -23,8 +23,8 @@ import (
 	"holon/transport/events"
 )
 
-// ModuleReporter collects the status of a node's modules, including their stores and events.
-type ModuleReporter struct {
+// ModuleStatusReporter collects the status of a node's modules, including their stores and events.
+type ModuleStatusReporter struct {
 	Host interface {
 		Check(context.Context) map[string]error
 		Events() *events.Admin
@@ -38,10 +38,10 @@ type ModuleReporter struct {
 
 // Report fills in the fields of out that describe modules, events, brokers and the disk. faults has the errors of the readiness check,
 // by module.
-func (r *ModuleReporter) Report(ctx context.Context, out *admin.NodeStatus, faults map[string]error) {
+func (r *ModuleStatusReporter) Report(ctx context.Context, out *admin.NodeStatus, faults map[string]error) {
 	eventAdmin := r.Host.Events()
 	relays, disks := eventAdmin.RelayStates(), eventAdmin.Disks()
-	out.Events, out.EventsFault = r.backlog(ctx, faults)
+	out.Events, out.EventsFault = r.readEventBacklog(ctx, faults)
 	out.Brokers = r.Brokers()
 	disks = slices.DeleteFunc(disks, func(d events.DiskState) bool { return d.Elsewhere })
 	// All modules share the data dir's disk, so any module's reading will do. A module that has not started has no reading yet.
@@ -106,15 +106,15 @@ func moduleProblems(module string, faults map[string]error, relays []events.Rela
 
 func isStorageTimeout(err error) bool { return errors.Is(err, modules.ErrStorageTimeout) }
 
-func anyStorageTimeout(faults map[string]error) bool {
+func hasStorageTimeout(faults map[string]error) bool {
 	return slices.ContainsFunc(slices.Collect(maps.Values(faults)), isStorageTimeout)
 }
 
-// backlog counts the undelivered events. If a store has timed out, it returns the last periodic count instead of blocking on that
+// readEventBacklog counts the undelivered events. If a store has timed out, it returns the last periodic count instead of blocking on that
 // store.
-func (r *ModuleReporter) backlog(ctx context.Context, faults map[string]error) (backlog []admin.BacklogStatus, fault string) {
+func (r *ModuleStatusReporter) readEventBacklog(ctx context.Context, faults map[string]error) (backlog []admin.BacklogStatus, fault string) {
 	eventAdmin := r.Host.Events()
-	if anyStorageTimeout(faults) {
+	if hasStorageTimeout(faults) {
 		return admin.BacklogStatuses(eventAdmin.LastBacklog()), ""
 	}
 	backlog, err := admin.ReadBacklog(ctx, eventAdmin)
@@ -126,9 +126,9 @@ func (r *ModuleReporter) backlog(ctx context.Context, faults map[string]error) (
 
 // schedulesAndTimers returns each module's schedules, and the number of its timers (events that await later publication). Both results
 // are empty if faults shows that a database has timed out.
-func (r *ModuleReporter) schedulesAndTimers(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, timers map[string]*admin.TimerStatus) {
+func (r *ModuleStatusReporter) schedulesAndTimers(ctx context.Context, faults map[string]error) (schedules map[string][]schedule.State, timers map[string]*admin.TimerStatus) {
 	schedules, timers = make(map[string][]schedule.State), make(map[string]*admin.TimerStatus)
-	if anyStorageTimeout(faults) {
+	if hasStorageTimeout(faults) {
 		return schedules, timers
 	}
 	all, err := r.Host.Schedules(ctx)
@@ -147,7 +147,7 @@ func (r *ModuleReporter) schedulesAndTimers(ctx context.Context, faults map[stri
 }
 
 // storeStatus describes a module's database. It returns nil for a module without one.
-func (r *ModuleReporter) storeStatus(module string) *admin.StoreStatus {
+func (r *ModuleStatusReporter) storeStatus(module string) *admin.StoreStatus {
 	stores := r.Host.Stores()
 	at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == module })
 	if at < 0 {

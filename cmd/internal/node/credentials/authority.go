@@ -108,9 +108,9 @@ func CreateAuthority(dataDir string, isJoining bool) (*trust.Authority, error) {
 	return a, err
 }
 
-// saveTrustedAuthorities saves the cluster's CA certificates in the data dir, after the node has joined with a token. The file has no
+// saveCACertificates saves the cluster's CA certificates in the data dir, after the node has joined with a token. The file has no
 // private key, so further nodes in this data dir need a token too.
-func saveTrustedAuthorities(dataDir string, b *trust.Bundle) error {
+func saveCACertificates(dataDir string, b *trust.Bundle) error {
 	if err := os.MkdirAll(filepath.Join(dataDir, datadir.AuthorityDir), 0o700); err != nil {
 		return err
 	}

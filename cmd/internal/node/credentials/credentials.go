@@ -72,21 +72,21 @@ func (c Credentials) CheckModuleAllowed(module string) error {
 	neededModules := slices.Sorted(slices.Values(append(slices.Clone(b.Modules), module)))
 	switch {
 	case c.issuer != nil || c.FromClusterSecret:
-		return missingModuleError(b, module, "start a node with -m "+module)
+		return moduleNotAllowedError(b, module, "start a node with -m "+module)
 	case c.ownBundlePath == "":
-		return missingModuleError(b, module, createBundleCommand(b, neededModules)+"   (or ask whoever makes its bundle), and restart the node with the new bundle")
+		return moduleNotAllowedError(b, module, formatCreateBundleCommand(b, neededModules)+"   (or ask whoever makes its bundle), and restart the node with the new bundle")
 	}
-	command := createTokenCommand(neededModules)
+	command := formatCreateTokenCommand(neededModules)
 	if b.Operator {
 		command += " --operator"
 	}
 	// The advice includes --name, because the operator is told to delete the certificate file. Without that file, a recreated
 	// container could not recover its old node name. Under a new name, the node would not run the modules that have moved to it.
-	return missingModuleError(b, module, fmt.Sprintf("where the cluster was started: %s\n"+
+	return moduleNotAllowedError(b, module, fmt.Sprintf("where the cluster was started: %s\n"+
 		"    then stop node %s, remove %s on its machine, and start it with its old -m, --name %[2]s, --join and that token", command, b.Node, c.ownBundlePath))
 }
 
-func missingModuleError(b *trust.Bundle, module, hint string) error {
+func moduleNotAllowedError(b *trust.Bundle, module, hint string) error {
 	holder := "node " + b.Node
 	if group := b.Group(); group != "" {
 		holder = "group " + group
@@ -94,15 +94,15 @@ func missingModuleError(b *trust.Bundle, module, hint string) error {
 	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the certificate of %s is for %s, and not for the module %s", holder, formatModules(b.Modules), module), Next: hint}
 }
 
-// createTokenCommand returns the shell command that creates a join token for a node with these modules. If the list is empty, the command
+// formatCreateTokenCommand returns the shell command that creates a join token for a node with these modules. If the list is empty, the command
 // has the placeholder MODULES for the operator to fill in.
-func createTokenCommand(modules []string) string {
+func formatCreateTokenCommand(modules []string) string {
 	return "holon token create -m " + cmp.Or(strings.Join(modules, ","), "MODULES")
 }
 
-// createBundleCommand returns the shell command that creates a replacement for the certificate file b. The new certificate has the same
+// formatCreateBundleCommand returns the shell command that creates a replacement for the certificate file b. The new certificate has the same
 // holder, and allows the given modules.
-func createBundleCommand(b *trust.Bundle, modules []string) string {
+func formatCreateBundleCommand(b *trust.Bundle, modules []string) string {
 	holder := b.Node
 	if group := b.Group(); group != "" {
 		holder = "--group " + group

@@ -49,7 +49,7 @@ func joinedDataDir(t *testing.T) string {
 	require.NoError(t, err)
 	require.NoError(t, saveBundle(f, b))
 	require.NoError(t, f.WriteFile(flagModulesFile, nil))
-	require.NoError(t, saveTrustedAuthorities(dir, b))
+	require.NoError(t, saveCACertificates(dir, b))
 	require.NoError(t, f.Release())
 	return dir
 }

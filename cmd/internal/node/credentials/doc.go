@@ -9,6 +9,6 @@
 //   - It joins a cluster with a token (join.go), and reuses the resulting bundle at later starts.
 //   - It signs its own certificate with the data dir's authority (authority.go).
 //
-// While the node runs, a [Renewer] renews the certificate and warns of join tokens that are about to expire. issued_log.go records
+// While the node runs, a [CertificateRenewer] renews the certificate and warns of join tokens that are about to expire. issued_log.go records
 // which nodes got a certificate. node_name.go finds the name that matches a node's certificate.
 package credentials

@@ -36,7 +36,7 @@ type CertificateRecord struct {
 	Until time.Time `json:"until,omitzero"`
 }
 
-func issuedLogPath(dataDir string) string {
+func certificateLogPath(dataDir string) string {
 	return filepath.Join(dataDir, datadir.AuthorityDir, IssuedFile)
 }
 
@@ -47,7 +47,7 @@ func RecordIssuedCertificate(dataDir string, record CertificateRecord) error {
 	if err != nil {
 		return err
 	}
-	f, err := os.OpenFile(issuedLogPath(dataDir), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
+	f, err := os.OpenFile(certificateLogPath(dataDir), os.O_WRONLY|os.O_CREATE|os.O_APPEND|syscall.O_NOFOLLOW, 0o600)
 	if err == nil {
 		_, err = f.Write(append([]byte("\n"), line...)) // the newline comes first, because a crash may have truncated the last line
 		err = errors.Join(err, f.Sync(), f.Close())
@@ -61,7 +61,7 @@ func RecordIssuedCertificate(dataDir string, record CertificateRecord) error {
 // ReadIssuedCertificates returns the nodes that got a certificate from this data dir's authority, with the latest log entry for each name. It
 // includes nodes that have used a join token but have no log entry.
 func ReadIssuedCertificates(dataDir string) (map[string]CertificateRecord, error) {
-	text, err := datadir.ReadIfExists(issuedLogPath(dataDir))
+	text, err := datadir.ReadIfExists(certificateLogPath(dataDir))
 	if err != nil {
 		return nil, err
 	}

@@ -64,7 +64,7 @@ func (l *Loader) joinWithToken(ctx context.Context, nodeDir *datadir.NodeDir, to
 	}
 	if err != nil {
 		return &exit.Error{Code: exit.Config, Text: "this node got no certificate for token " + token.ID() + ": " + err.Error(),
-			Next: "where the cluster was started: holon token ls, or " + createTokenCommand(s.Placed)}
+			Next: "where the cluster was started: holon token ls, or " + formatCreateTokenCommand(s.Placed)}
 	}
 	if err := nodeDir.WriteFile(tokenIDFile, []byte(token.ID()+"\n")); err != nil {
 		return err
@@ -78,7 +78,7 @@ func (l *Loader) joinWithToken(ctx context.Context, nodeDir *datadir.NodeDir, to
 	if err := os.Remove(filepath.Join(nodeDir.Path, JoinKeyFile)); err != nil {
 		return fmt.Errorf("the node has joined, but cannot remove its temporary key file: %w", err)
 	}
-	if err := saveTrustedAuthorities(s.Config.Data.Dir, b); err != nil {
+	if err := saveCACertificates(s.Config.Data.Dir, b); err != nil {
 		return err
 	}
 	l.Log.Info("joined", telemetry.AuditKey, "join", "cluster", b.Cluster, "as", b.Node, "modules", b.Modules, "until", b.Until)

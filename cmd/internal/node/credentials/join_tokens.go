@@ -54,21 +54,21 @@ func TokenWarning(t trust.TokenInfo, now time.Time) string {
 	return fmt.Sprintf("token %s %s: replace it (holon token create), then revoke it (holon token revoke %[1]s)", t.ID, problem)
 }
 
-// tokenMonitor tracks which join tokens of the data dir need a warning. The zero value is ready for use.
-type tokenMonitor struct {
+// joinTokenMonitor tracks which join tokens of the data dir need a warning. The zero value is ready for use.
+type joinTokenMonitor struct {
 	lastWarnings atomic.Value
 	// loggedAt holds when each warning was last logged, by token ID and state.
 	loggedAt map[string]time.Time
 }
 
 // warnings returns the warnings from the last check. It is safe for concurrent use.
-func (m *tokenMonitor) warnings() []string {
+func (m *joinTokenMonitor) warnings() []string {
 	last, _ := m.lastWarnings.Load().([]string)
 	return last
 }
 
 // check reads the tokens and updates the warnings. It logs each warning once a day. Calls must not overlap.
-func (m *tokenMonitor) check(dataDir string, log *slog.Logger, now time.Time) {
+func (m *joinTokenMonitor) check(dataDir string, log *slog.Logger, now time.Time) {
 	a, err := ReadAuthority(dataDir)
 	if a == nil || err != nil {
 		return // newAuthorityReloader logs that problem
@@ -94,7 +94,7 @@ func (m *tokenMonitor) check(dataDir string, log *slog.Logger, now time.Time) {
 	m.lastWarnings.Store(warnings)
 }
 
-func (m *tokenMonitor) metric() prometheus.Collector {
+func (m *joinTokenMonitor) metric() prometheus.Collector {
 	return prometheus.NewGaugeFunc(prometheus.GaugeOpts{
 		Name: "holon_join_tokens_ending", Help: "Long-lived tokens of this data dir that are about to expire or be used up, or just were.",
 	}, func() float64 { return float64(len(m.warnings())) })

@@ -53,7 +53,7 @@ func TestTokenIsWarnedOfOnceADay(t *testing.T) {
 	a, err := CreateAuthority(dir, false)
 	require.NoError(t, err)
 	require.NoError(t, JoinTokenStore(dir).Add(a.NewToken(), trust.Invitation{Until: now.Add(100 * day), Uses: 9}, now))
-	var w tokenMonitor
+	var w joinTokenMonitor
 	var out bytes.Buffer
 	for hours := 0; hours < 89*24; hours += 6 {
 		w.check(dir, slog.New(slog.NewTextHandler(&out, nil)), now.Add(time.Duration(hours)*time.Hour))
@@ -74,7 +74,7 @@ func TestPreviousNodeNames(t *testing.T) {
 		require.NoError(t, os.MkdirAll(f.Path, 0o700))
 		b, err := a.Issue(trust.Subject{Node: name, Modules: []string{module}}, time.Now(), time.Hour)
 		require.NoError(t, err)
-		require.NoError(t, errors.Join(saveBundle(f, b), saveTrustedAuthorities(dir, b)))
+		require.NoError(t, errors.Join(saveBundle(f, b), saveCACertificates(dir, b)))
 		if name != "earlier" {
 			require.NoError(t, f.WriteFile("token.id", []byte(id)))
 		}

@@ -56,7 +56,7 @@ func (l *Loader) Load(ctx context.Context, nodeDir *datadir.NodeDir) (Credential
 			return c, err
 		}
 	}
-	if token, err := l.tokenToJoinWith(s.JoinToken); err != nil {
+	if token, err := l.parseJoinTokenIfNeeded(s.JoinToken); err != nil {
 		return Credentials{}, err
 	} else if token != nil {
 		if err := l.joinWithToken(ctx, nodeDir, *token); err != nil {
@@ -70,7 +70,7 @@ func (l *Loader) Load(ctx context.Context, nodeDir *datadir.NodeDir) (Credential
 		return Credentials{}, err
 	}
 	l.warnIfClusterIDsDiffer(a, nodeDir)
-	return l.issueFromAuthority(a, nodeDir.Name), nil
+	return l.selfIssueCredentials(a, nodeDir.Name), nil
 }
 
 // deriveFromSecret derives the credentials from the cluster secret. The certificate has operator rights, since any holder of the secret
@@ -81,7 +81,7 @@ func (l *Loader) deriveFromSecret(node string) (Credentials, error) {
 		l.Log.Warn("every user of this machine can read the cluster secret in the process list", "hint", "set HOLON_CLUSTER_SECRET or HOLON_CLUSTER_SECRET_FILE instead")
 	}
 	read := newSecretReloader(s.Origin(clusterSecretSetting).File, s.Config.ClusterSecret)
-	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: modulesForOwnCertificate(s), Operator: true}, l.Log)
+	source, err := trust.FromSecrets(read, trust.Subject{Node: node, Modules: modulesForSelfIssuedCert(s), Operator: true}, l.Log)
 	return Credentials{source: source, FromClusterSecret: true}, err
 }
 
@@ -125,7 +125,7 @@ func (l *Loader) loadFromNodeDir(ctx context.Context, nodeDir *datadir.NodeDir, 
 		err = l.validateBundle(b, nodeDir.Name)
 	}
 	if err == nil && !time.Now().Before(b.Until) {
-		if err := renewCertificate(ctx, l.Log, nodeDir, b, seedsAndLastPeers(l.Settings, nodeDir)); err != nil {
+		if err := renewCertificate(ctx, l.Log, nodeDir, b, seedAndLastPeerAddrs(l.Settings, nodeDir)); err != nil {
 			l.Log.Warn("this node's certificate has expired, and there is no new one yet", "ended", b.Until, "err", err)
 		}
 	}
@@ -136,9 +136,9 @@ func invalidBundleError(err error) error {
 	return &exit.Error{Code: exit.Config, Text: err.Error(), Next: "holon cluster inspect FILE shows what a bundle has"}
 }
 
-// issueFromAuthority returns the credentials of a node that has the private key of the cluster's certificate authority. Such a node signs
+// selfIssueCredentials returns the credentials of a node that has the private key of the cluster's certificate authority. Such a node signs
 // its own certificate, and the certificates of nodes that join.
-func (l *Loader) issueFromAuthority(a *trust.Authority, node string) Credentials {
+func (l *Loader) selfIssueCredentials(a *trust.Authority, node string) Credentials {
 	dir := l.Settings.Config.Data.Dir
 	currentAuthority := newAuthorityReloader(dir, a, l.Log)
 	issuer := trust.NewCertIssuer(currentAuthority, JoinTokenStore(dir), l.Log)
@@ -148,18 +148,18 @@ func (l *Loader) issueFromAuthority(a *trust.Authority, node string) Credentials
 			l.Log.Warn("certificate not recorded: holon cluster remove may need --force for that node", "err", err)
 		}
 	})
-	return Credentials{source: trust.IssuedBy(currentAuthority, trust.Subject{Node: node, Modules: modulesForOwnCertificate(l.Settings), Operator: true}), issuer: issuer}
+	return Credentials{source: trust.IssuedBy(currentAuthority, trust.Subject{Node: node, Modules: modulesForSelfIssuedCert(l.Settings), Operator: true}), issuer: issuer}
 }
 
-// modulesForOwnCertificate returns the modules that a node allows itself to run when it signs its own certificate. These are all
+// modulesForSelfIssuedCert returns the modules that a node allows itself to run when it signs its own certificate. These are all
 // modules of the program, because any of them may move here. Only the gateway cannot move, so it is listed only if the node runs it.
-func modulesForOwnCertificate(s *settings.Settings) []string {
+func modulesForSelfIssuedCert(s *settings.Settings) []string {
 	return slices.DeleteFunc(slices.Clone(s.Program.ModuleNames()), func(m string) bool { return m == string(contract.Gateway) && !s.RunsModule(m) })
 }
 
-// tokenToJoinWith parses the node's join token. It returns nil if the text is empty, or if the token is not needed. A token is not
+// parseJoinTokenIfNeeded parses the node's join token. It returns nil if the text is empty, or if the token is not needed. A token is not
 // needed if this data dir's own certificate authority issued it: the node can then sign its own certificate.
-func (l *Loader) tokenToJoinWith(text string) (*trust.Token, error) {
+func (l *Loader) parseJoinTokenIfNeeded(text string) (*trust.Token, error) {
 	if text == "" {
 		return nil, nil //nolint:nilnil // nil means that no token is needed
 	}
@@ -181,11 +181,11 @@ func (l *Loader) loadOrCreateAuthority(node string) (*trust.Authority, error) {
 	a, err := ReadAuthority(s.Config.Data.Dir)
 	switch seeds := s.Config.Join; {
 	case errors.Is(err, trust.ErrNoKey):
-		return nil, l.needsTokenError(node, ", because other nodes of %s have joined a cluster", s.Config.Data.Dir)
+		return nil, l.joinTokenRequiredError(node, ", because other nodes of %s have joined a cluster", s.Config.Data.Dir)
 	case a != nil || err != nil:
 		return a, err
 	case len(seeds) > 0 && !slices.ContainsFunc(seeds, isLocalSeed) && !s.Config.InsecureNetwork:
-		return nil, l.needsTokenError(node, ": the nodes of %s require proof that it belongs to their cluster (the first node of a cluster starts without --join)", seeds[0])
+		return nil, l.joinTokenRequiredError(node, ": the nodes of %s require proof that it belongs to their cluster (the first node of a cluster starts without --join)", seeds[0])
 	}
 	return CreateAuthority(s.Config.Data.Dir, len(s.Config.Join) > 0)
 }
@@ -207,9 +207,9 @@ func (l *Loader) validateBundle(b *trust.Bundle, node string) error {
 		switch {
 		case slices.Contains(b.Modules, m):
 		case l.Settings.Config.Bundle != "":
-			return l.needsBundleError(b, m)
+			return l.moduleNotInBundleError(b, m)
 		default:
-			return l.needsTokenError(node, ": its current certificate is only for %s", formatModules(b.Modules))
+			return l.joinTokenRequiredError(node, ": its current certificate is only for %s", formatModules(b.Modules))
 		}
 	}
 	if c := l.Settings.Config; !b.HasGossipKey() && !terminal.IsLoopback(c.Gossip.Addr) && !c.InsecureNetwork {
@@ -219,22 +219,22 @@ func (l *Loader) validateBundle(b *trust.Bundle, node string) error {
 	return nil
 }
 
-// needsTokenError returns an error that says "node NAME needs a certificate", followed by the formatted reason. Its advice explains
+// joinTokenRequiredError returns an error that says "node NAME needs a certificate", followed by the formatted reason. Its advice explains
 // how to get a join token.
-func (l *Loader) needsTokenError(node, reason string, args ...any) error {
+func (l *Loader) joinTokenRequiredError(node, reason string, args ...any) error {
 	return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("node %s needs a certificate", node) + fmt.Sprintf(reason, args...),
-		Next: "where the cluster was started: " + createTokenCommand(l.Settings.Placed) + "   (it prints what to type here)\n" +
+		Next: "where the cluster was started: " + formatCreateTokenCommand(l.Settings.Placed) + "   (it prints what to type here)\n" +
 			"    or give all nodes the same HOLON_CLUSTER_SECRET: holon cluster secret prints one"}
 }
 
-// needsBundleError returns the error for a module that the node's certificate file does not allow. Its advice explains how to get a
+// moduleNotInBundleError returns the error for a module that the node's certificate file does not allow. Its advice explains how to get a
 // new file.
-func (l *Loader) needsBundleError(b *trust.Bundle, module string) error {
-	hint := "get another: " + createBundleCommand(b, l.Settings.Placed)
+func (l *Loader) moduleNotInBundleError(b *trust.Bundle, module string) error {
+	hint := "get another: " + formatCreateBundleCommand(b, l.Settings.Placed)
 	if slices.Contains(l.FlagModules, module) { // otherwise the module has moved here, and changing -m would not help
 		hint = fmt.Sprintf("run it with -m %s, or %s", settings.ModulesFlagValue(b.Modules), hint)
 	}
-	return missingModuleError(b, module, hint)
+	return moduleNotAllowedError(b, module, hint)
 }
 
 // warnIfClusterIDsDiffer warns if the certificate authority and the data dir belong to different clusters. That happens when an old

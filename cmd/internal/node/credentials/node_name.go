@@ -45,9 +45,9 @@ const (
 	flagModulesFile = "token.modules"
 )
 
-// LockOwnNodeDir chooses the node's name, and locks the folder of that name in the data dir. A configured name has priority. Next
+// ChooseAndLockNodeDir chooses the node's name, and locks the folder of that name in the data dir. A configured name has priority. Next
 // comes the node's previous name, in case the host name has changed. The last choice is a default name.
-func LockOwnNodeDir(s *settings.Settings, prefix, name string) (*datadir.NodeDir, error) {
+func ChooseAndLockNodeDir(s *settings.Settings, prefix, name string) (*datadir.NodeDir, error) {
 	runsAllModules := len(s.Placed) == len(s.Program.Modules)
 	if name == "" {
 		for _, previousName := range previousNodeNames(s, runsAllModules) {
@@ -84,16 +84,16 @@ func previousNodeNames(s *settings.Settings, runsAllModules bool) (names []strin
 		}
 		tokenID, _ := os.ReadFile(filepath.Join(nodes, e.Name(), tokenIDFile))
 		sameToken := s.JoinToken == "" || strings.TrimSpace(string(tokenID)) == token.ID()
-		if sameToken && holderRanSameModules(s, b) {
+		if sameToken && certOwnerRanSameModules(s, b) {
 			names = append(names, b.Node)
 		}
 	}
 	return names
 }
 
-// holderRanSameModules reports whether a saved certificate belongs to a node that ran the same modules as this node will. It accepts
+// certOwnerRanSameModules reports whether a saved certificate belongs to a node that ran the same modules as this node will. It accepts
 // the modules with which that node joined, and also the modules that it had after later moves.
-func holderRanSameModules(s *settings.Settings, b *trust.Bundle) bool {
+func certOwnerRanSameModules(s *settings.Settings, b *trust.Bundle) bool {
 	dir := s.Config.Data.Dir
 	// Earlier releases did not save the node's -m flag in a file. Without that file, assume that the flag listed the modules in the
 	// certificate.

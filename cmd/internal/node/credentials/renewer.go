@@ -28,8 +28,8 @@ const (
 	trustCheckInterval = 5 * time.Second
 )
 
-// Renewer keeps the credentials of a running node valid, and warns of join tokens that are about to expire or be used up.
-type Renewer struct {
+// CertificateRenewer keeps the credentials of a running node valid, and warns of join tokens that are about to expire or be used up.
+type CertificateRenewer struct {
 	Credentials Credentials
 	Settings    *settings.Settings
 	NodeDir     *datadir.NodeDir
@@ -41,21 +41,21 @@ type Renewer struct {
 	CloseUntrustedPeers func(context.Context)
 	Log                 *slog.Logger
 
-	tokens      tokenMonitor
+	tokens      joinTokenMonitor
 	lastAttempt time.Time
 }
 
 // RegisterMetrics registers the metrics for the certificate and the join tokens.
-func (r *Renewer) RegisterMetrics(registry prometheus.Registerer) error {
+func (r *CertificateRenewer) RegisterMetrics(registry prometheus.Registerer) error {
 	return errors.Join(registry.Register(r.tokens.metric()), registry.Register(prometheus.CollectorFunc(r.collectCertificateMetrics)))
 }
 
 // TokenWarnings returns the current warnings about join tokens.
-func (r *Renewer) TokenWarnings() []string { return r.tokens.warnings() }
+func (r *CertificateRenewer) TokenWarnings() []string { return r.tokens.warnings() }
 
 // Run renews the node's certificate before it expires, or when the cluster has a new certificate authority. It also disconnects peers
 // that are no longer trusted. It returns when the node has left the cluster.
-func (r *Renewer) Run() {
+func (r *CertificateRenewer) Run() {
 	views, stop := r.Cluster.Watch()
 	defer stop()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -72,7 +72,7 @@ func (r *Renewer) Run() {
 	})
 }
 
-func (r *Renewer) renewIfDue(ctx context.Context) {
+func (r *CertificateRenewer) renewIfDue(ctx context.Context) {
 	b, err := r.Credentials.source.Bundle()
 	if err != nil || time.Since(r.lastAttempt) < minRenewalInterval {
 		return
@@ -80,15 +80,15 @@ func (r *Renewer) renewIfDue(ctx context.Context) {
 	due := r.SawNewAuthority() || time.Now().After(b.Until) || b.NeedsRenewal(time.Now()) && time.Since(r.lastAttempt) > renewalRetryInterval
 	if due && (r.Credentials.ownBundlePath == "" || len(r.peerAddrs()) > 0) { // a node that has just started may have no peer addresses yet
 		r.lastAttempt = time.Now()
-		if r.renewOrWarn(ctx, b); r.hasNewAuthority(b) {
+		if r.renewCertificateOrWarn(ctx, b); r.trustedCAsChangedSince(b) {
 			r.lastAttempt = time.Time{} // allow the next renewal at once: the authority may change again, with a short deadline
 		}
 	}
 }
 
-// renewOrWarn requests a new certificate from the peers, if the node joined with a token. If an operator supplied the certificate
+// renewCertificateOrWarn requests a new certificate from the peers, if the node joined with a token. If an operator supplied the certificate
 // file, it only logs a warning to replace the file.
-func (r *Renewer) renewOrWarn(ctx context.Context, b *trust.Bundle) {
+func (r *CertificateRenewer) renewCertificateOrWarn(ctx context.Context, b *trust.Bundle) {
 	switch {
 	case r.Credentials.issuer != nil: // the node signs its own certificate
 	case r.Credentials.ownBundlePath == "":
@@ -100,8 +100,8 @@ func (r *Renewer) renewOrWarn(ctx context.Context, b *trust.Bundle) {
 	}
 }
 
-// hasNewAuthority reports whether the node's trusted certificate authorities have changed since the given credentials were read.
-func (r *Renewer) hasNewAuthority(before *trust.Bundle) bool {
+// trustedCAsChangedSince reports whether the node's trusted certificate authorities have changed since the given credentials were read.
+func (r *CertificateRenewer) trustedCAsChangedSince(before *trust.Bundle) bool {
 	b, err := r.Credentials.source.Bundle()
 	if err != nil {
 		return false
@@ -116,17 +116,17 @@ func (r *Renewer) hasNewAuthority(before *trust.Bundle) bool {
 //
 // The members alone are not enough. A node with an expired certificate sees no members, or only members whose certificates have
 // expired too.
-func (r *Renewer) peerAddrs() (addrs []string) {
+func (r *CertificateRenewer) peerAddrs() (addrs []string) {
 	for _, node := range r.Cluster.View().Nodes {
 		if node.Name != r.NodeDir.Name {
 			addrs = append(addrs, node.Gossip)
 		}
 	}
-	return slices.Concat(addrs, seedsAndLastPeers(r.Settings, r.NodeDir), r.Cluster.LostPeerAddrs()) // resolveSeeds drops duplicates
+	return slices.Concat(addrs, seedAndLastPeerAddrs(r.Settings, r.NodeDir), r.Cluster.LostPeerAddrs()) // resolveSeeds drops duplicates
 }
 
 // checkTokens updates the warnings about join tokens. It does nothing on a node that cannot issue certificates.
-func (r *Renewer) checkTokens() {
+func (r *CertificateRenewer) checkTokens() {
 	if r.Credentials.issuer != nil {
 		r.tokens.check(r.Settings.Config.Data.Dir, r.Log, time.Now())
 	}
@@ -146,8 +146,8 @@ func renewCertificate(ctx context.Context, log *slog.Logger, nodeDir *datadir.No
 	return saveBundle(nodeDir, renewed)
 }
 
-// seedsAndLastPeers returns the addresses from --join, and those of the peers that the node saw last.
-func seedsAndLastPeers(s *settings.Settings, nodeDir *datadir.NodeDir) []string {
+// seedAndLastPeerAddrs returns the addresses from --join, and those of the peers that the node saw last.
+func seedAndLastPeerAddrs(s *settings.Settings, nodeDir *datadir.NodeDir) []string {
 	last, _ := cluster.LastPeers(nodeDir.Path) // package cluster reports this error
 	return slices.Concat(s.Config.Join, last)
 }
@@ -160,7 +160,7 @@ var (
 
 // collectCertificateMetrics reports to Prometheus when the node's certificate became valid and when it expires. As a side effect, the
 // certificate is renewed or reloaded if that is due.
-func (r *Renewer) collectCertificateMetrics(to chan<- prometheus.Metric) {
+func (r *CertificateRenewer) collectCertificateMetrics(to chan<- prometheus.Metric) {
 	var start, end int64
 	if b, err := r.Credentials.source.Bundle(); err == nil {
 		start, end = b.From.Unix(), b.Until.Unix()

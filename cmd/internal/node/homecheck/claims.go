@@ -43,26 +43,26 @@ type StoreClaimer struct {
 func (c *StoreClaimer) RefusedModules() []string { return c.refused.modules() }
 
 // ModulesOnOtherNodes returns the modules that may not start here because another node runs them. Each value is that node's name. Call it
-// only after ClaimHomes has returned.
+// only after ClaimDatabaseOwnership has returned.
 func (c *StoreClaimer) ModulesOnOtherNodes() map[string]string { return c.refused.onOtherNodes }
 
-// ClaimHomes gets the cluster's permission to use each module's database on this node. It checks that no peer has different data for
+// ClaimDatabaseOwnership gets the cluster's permission to use each module's database on this node. It checks that no peer has different data for
 // the module. For SQLite, it also registers this node as the only one that runs the module.
 //
 // If the cluster refuses several modules, one error covers all of them.
-func (c *StoreClaimer) ClaimHomes(ctx context.Context) error {
+func (c *StoreClaimer) ClaimDatabaseOwnership(ctx context.Context) error {
 	c.Restored.dropOutdatedRestoreRecords(c.Host.Stores())
 	if err := c.Restored.awaitPeers(ctx, c.Cluster); err != nil {
 		return err
 	}
-	return c.refused.addAdvice(c.Host.ClaimHomes(ctx, func(ctx context.Context, d *storage.DB) error {
+	return c.refused.explainRefusals(c.Host.ClaimHomes(ctx, func(ctx context.Context, d *storage.DB) error {
 		if err := c.checkSameDatabase(ctx, d); err != nil || d.Shared() {
 			return err
 		}
 		tenure := d.Tenure()
 		_, err := c.Cluster.ClaimHome(ctx, cluster.Claim{
 			Module: d.Module(), StoreID: d.StoreID(), Settled: tenure.Since, Marks: tenure.Marks, NewStore: d.Placed(),
-			Replaces: c.Restored.mayReplaceFunc(d),
+			Replaces: c.Restored.newDataOverwriteCheck(d),
 			Keep:     func(ctx context.Context, h cluster.Home) error { return d.RecordHome(ctx, h.Settled, h.Mark) },
 		})
 		if err == nil {
@@ -76,9 +76,9 @@ func (c *StoreClaimer) ClaimHomes(ctx context.Context) error {
 	}), c.Placed)
 }
 
-// ReleaseHomes marks each SQLite database as cleanly closed when the node stops, by writing a new version ID into it. A copy that was
+// MarkDatabasesClosed marks each SQLite database as cleanly closed when the node stops, by writing a new version ID into it. A copy that was
 // made while the node ran lacks this ID, so the cluster can reject the copy as outdated. A failure is only logged.
-func (c *StoreClaimer) ReleaseHomes(ctx context.Context) error {
+func (c *StoreClaimer) MarkDatabasesClosed(ctx context.Context) error {
 	stores := c.Host.Stores()
 	err := c.Cluster.Close(ctx, func(ctx context.Context, h cluster.Home) error {
 		at := slices.IndexFunc(stores, func(d *storage.DB) bool { return d.Module() == h.Module })

@@ -71,9 +71,9 @@ func (r *refusedStores) modules() []string {
 	return slices.Sorted(slices.Values(slices.Concat(r.outdated, slices.Collect(maps.Keys(r.onOtherNodes)))))
 }
 
-// addAdvice adds an exit code and advice to err if the cluster has rejected any module's database. configuredModules are the modules
+// explainRefusals adds an exit code and advice to err if the cluster has rejected any module's database. configuredModules are the modules
 // that the node was to run.
-func (r *refusedStores) addAdvice(err error, configuredModules []string) error {
+func (r *refusedStores) explainRefusals(err error, configuredModules []string) error {
 	refused := r.modules()
 	switch {
 	case len(refused) == 0:

@@ -15,7 +15,7 @@ func TestRefusedNodeSaysHowToMove(t *testing.T) {
 	t.Parallel()
 	var refused refusedStores
 	err := refused.recordIfRefused("order", &cluster.TakenError{Module: "order", Winner: cluster.Home{Node: "old"}})
-	text, code := exit.MessageAndCode(refused.addAdvice(err, []string{"order"}))
+	text, code := exit.MessageAndCode(refused.explainRefusals(err, []string{"order"}))
 	require.Equal(t, exit.InUse, code)
 	require.Contains(t, text, "stop node old first\n    The data here lacks what was written there.")
 	require.Contains(t, text, "holon backup --move")

@@ -76,12 +76,12 @@ func (r *RestoredStores) dropOutdatedRestoreRecords(stores []*storage.DB) {
 	}
 }
 
-// mayReplaceFunc returns the check that decides whether a database restored from a backup may replace another node's data. The result
+// newDataOverwriteCheck returns the check that decides whether a database restored from a backup may replace another node's data. The result
 // is for cluster.Claim.Replaces, where nil allows any replacement.
 //
 // The result is nil if the operator named the module in `holon restore --only`. It is also nil if d is not the restored database. The
 // databases' IDs are compared, because a move can give the module a different database while the node runs.
-func (r *RestoredStores) mayReplaceFunc(d *storage.DB) func(cluster.Home) bool {
+func (r *RestoredStores) newDataOverwriteCheck(d *storage.DB) func(cluster.Home) bool {
 	o, ok := r.Origins[d.Module()]
 	if !ok || o.NamedByOperator || o.StoreID != d.StoreID() {
 		return nil

@@ -41,7 +41,7 @@ func TestOriginOfAStoreOnAServerIsDropped(t *testing.T) {
 	require.Equal(t, []string{"order"}, slices.Collect(maps.Keys(saved)))
 	require.Equal(t, []string{"order"}, slices.Collect(maps.Keys(r.Origins)))
 
-	require.NotNil(t, r.mayReplaceFunc(inFile))
+	require.NotNil(t, r.newDataOverwriteCheck(inFile))
 	r.Origins["order"] = topology.RestoreOrigin{StoreID: "restored earlier"}
-	require.Nil(t, r.mayReplaceFunc(inFile), "holon move --force has brought another store")
+	require.Nil(t, r.newDataOverwriteCheck(inFile), "holon move --force has brought another store")
 }

@@ -25,18 +25,18 @@ type exportedEvent struct {
 	Data json.RawMessage `json:"data"`
 }
 
-// ExplainTakeover builds the error for the operator after other nodes have taken over modules of this node. If no module was taken
+// ExplainModuleTakeover builds the error for the operator after other nodes have taken over modules of this node. If no module was taken
 // over, it returns the given error unchanged.
 //
 // The message says which data the cluster now uses, and what to do. Events that may exist only on this node are exported to a file in
 // the data dir. The node's databases must be closed.
-func ExplainTakeover(ctx context.Context, fault error, lost []*cluster.TakenError, dataDir string) error {
+func ExplainModuleTakeover(ctx context.Context, fault error, lost []*cluster.TakenError, dataDir string) error {
 	if len(lost) == 0 {
 		return fault
 	}
 	text, modules, nodes := make([]string, len(lost)), make([]string, len(lost)), make([]string, len(lost))
 	for i, taken := range lost {
-		text[i], modules[i], nodes[i] = describeTakeover(ctx, taken, dataDir), taken.Module, taken.Winner.Node
+		text[i], modules[i], nodes[i] = describeModuleTakeover(ctx, taken, dataDir), taken.Module, taken.Winner.Node
 	}
 	slices.Sort(nodes)
 	return &exit.Error{Code: exit.InUse, Text: strings.Join(text, "\n"), Next: fmt.Sprintf(
@@ -44,9 +44,9 @@ func ExplainTakeover(ctx context.Context, fault error, lost []*cluster.TakenErro
 			"--new-store %[1]s: what was written there is lost then", strings.Join(modules, ","), strings.Join(slices.Compact(nodes), ", "))}
 }
 
-// describeTakeover explains that another node has taken over one of this node's modules. It also exports the module's events that the
+// describeModuleTakeover explains that another node has taken over one of this node's modules. It also exports the module's events that the
 // other node may lack.
-func describeTakeover(ctx context.Context, taken *cluster.TakenError, dataDir string) string {
+func describeModuleTakeover(ctx context.Context, taken *cluster.TakenError, dataDir string) string {
 	lost, winner, file := taken.Lost, taken.Winner, filepath.Join(dataDir, storage.FileOf(taken.Module))
 	text := fmt.Sprintf("node %s at %s now runs module %s, in place of this node.\n", winner.Node, winner.Addr, taken.Module)
 	var since time.Time // zero exports all events, because the age of a restored backup is unknown
@@ -72,18 +72,18 @@ func describeTakeover(ctx context.Context, taken *cluster.TakenError, dataDir st
 
 // exportEvents writes a module's events since the given time to a new file in the data dir, one JSON object per line. It returns their
 // number and the file's path. If there are none, it writes no file.
-func exportEvents(ctx context.Context, dataDir, module string, since time.Time) (n int, path string, err error) {
+func exportEvents(ctx context.Context, dataDir, module string, since time.Time) (count int, path string, err error) {
 	var buf bytes.Buffer
 	encode := json.NewEncoder(&buf)
 	err = storage.View(ctx, filepath.Join(dataDir, storage.FileOf(module)), module, func(ctx context.Context, db storage.DBTX) error {
 		return eventlog.ForEachEventSince(ctx, db, since, func(e events.Event) error {
-			n++
+			count++
 			return encode.Encode(exportedEvent{Event: e, Data: e.Data})
 		})
 	})
-	if err != nil || n == 0 {
+	if err != nil || count == 0 {
 		return 0, "", err
 	}
 	path = filepath.Join(dataDir, fmt.Sprintf("%s-only-here-%s.jsonl", module, time.Now().UTC().Format("20060102T150405Z")))
-	return n, path, datadir.WriteSynced(path, buf.Bytes())
+	return count, path, datadir.WriteSynced(path, buf.Bytes())
 }

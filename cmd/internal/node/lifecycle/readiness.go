@@ -21,10 +21,10 @@ import (
 func (s *State) ReadinessErrors(ctx context.Context) map[string]error {
 	faults := s.Host.Check(ctx)
 	if !s.ready.Load() {
-		faults["node"] = errors.New("the node is " + s.Stage())
+		faults["node"] = errors.New("the node is " + s.CurrentStep())
 	} else if since := s.DrainingSince(); !since.IsZero() {
 		faults["node"] = fmt.Errorf("the node is draining since %s (%s undrain %s)", since.Format(time.RFC3339), s.Settings.Program.Name, s.Node)
-	} else if missing := s.WaitingFor(); missing != "" {
+	} else if missing := s.UnmetRequirement(); missing != "" {
 		faults["node"] = fmt.Errorf("the node waits for %s: %s", missing, s.describeJoinAttempts())
 	}
 	return faults
@@ -43,12 +43,12 @@ func (s *State) describeJoinAttempts() string {
 	}
 }
 
-// WaitingFor describes what the node needs before it can serve, or returns "" if it needs nothing. A node that was started with --join
+// UnmetRequirement describes what the node needs before it can serve, or returns "" if it needs nothing. A node that was started with --join
 // may need modules on other nodes. Any other node only needs to finish its start.
 //
 // Once the result has been "", it stays "", even if a needed module is lost later. Otherwise one lost module would make all its
 // callers unready, and the load balancer could not serve unrelated routes.
-func (s *State) WaitingFor() string {
+func (s *State) UnmetRequirement() string {
 	if s.dependenciesMet.Load() {
 		return ""
 	}
@@ -63,7 +63,7 @@ func (s *State) WaitingFor() string {
 	}
 	missing := ""
 	if c.HasSeeds() {
-		missing = check.describeMissing()
+		missing = check.describeUnmetRequirement()
 	}
 	if missing == "" {
 		s.dependenciesMet.Store(true)
@@ -84,7 +84,7 @@ const (
 // warnings at growing intervals. This polling makes the node ready even if nobody requests /readyz.
 func (s *State) watchReadiness(ctx context.Context) {
 	began, nextWarning := time.Now(), firstWarningDelay
-	for missing := s.WaitingFor(); missing != ""; missing = s.WaitingFor() {
+	for missing := s.UnmetRequirement(); missing != ""; missing = s.UnmetRequirement() {
 		if time.Since(began) > nextWarning && s.ready.Load() {
 			s.Log.Warn("not ready: this node cannot serve yet", "waits_for", missing, "cluster", s.describeJoinAttempts())
 			nextWarning += min(2*nextWarning, 10*time.Minute)
@@ -114,9 +114,9 @@ type dependencyCheck struct {
 
 const gatewayModule = string(contract.Gateway)
 
-// describeMissing describes what the node needs before it can serve, or returns "" if it needs nothing. A node with a gateway needs one
+// describeUnmetRequirement describes what the node needs before it can serve, or returns "" if it needs nothing. A node with a gateway needs one
 // working route. Any other node needs one module whose dependencies are available, and a peer that could call it.
-func (c dependencyCheck) describeMissing() string {
+func (c dependencyCheck) describeUnmetRequirement() string {
 	if len(c.localModules) == len(c.programModules) {
 		return ""
 	}
@@ -124,12 +124,12 @@ func (c dependencyCheck) describeMissing() string {
 	if c.runsHere(gatewayModule) {
 		wanted = c.modulesWithRoutes()
 	}
-	selfSufficient := len(wanted) == 0 || slices.ContainsFunc(c.routes, c.worksWithoutModules)
-	absent := slices.DeleteFunc(c.withDependencies(wanted...), c.isAvailable)
+	selfSufficient := len(wanted) == 0 || slices.ContainsFunc(c.routes, c.isUsableExternalRoute)
+	absent := slices.DeleteFunc(c.modulesAndDependencies(wanted...), c.isAvailable)
 	switch {
 	case !selfSufficient && !slices.ContainsFunc(wanted, c.isAvailableWithDependencies):
 		return "a node with " + strings.Join(absent, " or ")
-	case !c.runsHere(gatewayModule) && !c.hasCallers():
+	case !c.runsHere(gatewayModule) && !c.hasPotentialCaller():
 		return "a node with other modules, such as a gateway"
 	case c.justStarted && (c.joining || c.joined && c.view.Peers() == 0):
 		return "a response from its seeds"
@@ -151,15 +151,15 @@ func (c dependencyCheck) modulesWithRoutes() (names []string) {
 	return names
 }
 
-// worksWithoutModules reports whether a gateway route can work while the program's modules are down. That is true of a route to an
+// isUsableExternalRoute reports whether a gateway route can work while the program's modules are down. That is true of a route to an
 // external service. If the route looks the service up by name, the registry module must still be available.
-func (c dependencyCheck) worksWithoutModules(r gatewayfx.RouteState) bool {
+func (c dependencyCheck) isUsableExternalRoute(r gatewayfx.RouteState) bool {
 	return r.Module == "" && !r.Handler && (r.Service == "" || c.isAvailable("registry"))
 }
 
-// withDependencies returns the named modules and all their direct and indirect dependencies, sorted. It omits modules that the program
+// modulesAndDependencies returns the named modules and all their direct and indirect dependencies, sorted. It omits modules that the program
 // does not have.
-func (c dependencyCheck) withDependencies(names ...string) (found []string) {
+func (c dependencyCheck) modulesAndDependencies(names ...string) (found []string) {
 	for next := slices.Clone(names); len(next) > 0; next = next[1:] {
 		i := slices.IndexFunc(c.programModules, func(m modules.Module) bool { return m.Name == next[0] })
 		if i >= 0 && !slices.Contains(found, next[0]) {
@@ -179,7 +179,7 @@ func (c dependencyCheck) isAvailable(module string) bool {
 
 // isAvailableWithDependencies reports whether a module and all its direct and indirect dependencies can be called.
 func (c dependencyCheck) isAvailableWithDependencies(module string) bool {
-	return !slices.ContainsFunc(c.withDependencies(module), func(m string) bool { return !c.isAvailable(m) })
+	return !slices.ContainsFunc(c.modulesAndDependencies(module), func(m string) bool { return !c.isAvailable(m) })
 }
 
 // isOnAnyNode reports whether any node has the module, even if the module is still starting there.
@@ -187,11 +187,11 @@ func (c dependencyCheck) isOnAnyNode(module string) bool {
 	return slices.ContainsFunc(c.view.Nodes, func(at cluster.Node) bool { _, has := at.Module(module); return has })
 }
 
-// hasCallers reports whether some peer could send work to this node, which has no gateway. Only a peer with a module that this node
+// hasPotentialCaller reports whether some peer could send work to this node, which has no gateway. Only a peer with a module that this node
 // lacks counts as a caller.
 //
 // That excludes replicas of this node. With a wrong --join or cluster secret, the replicas may have found only each other.
-func (c dependencyCheck) hasCallers() bool {
+func (c dependencyCheck) hasPotentialCaller() bool {
 	if !slices.ContainsFunc(c.programModules, func(m modules.Module) bool { return m.Name == gatewayModule }) {
 		return true // without a gateway, work originates in the modules themselves
 	}

@@ -65,7 +65,7 @@ func TestWhatANodeWaitsFor(t *testing.T) {
 				}
 				check.view.Nodes = append(check.view.Nodes, n)
 			}
-			require.Equal(t, c.want, check.describeMissing())
+			require.Equal(t, c.want, check.describeUnmetRequirement())
 		})
 	}
 }

@@ -46,8 +46,8 @@ type State struct {
 	ready         atomic.Bool
 	// dependenciesMet is set once other nodes have provided all that this node needs. It is never reset.
 	dependenciesMet atomic.Bool
-	// stage is the current step of the start or the stop. It is nil before the first step.
-	stage atomic.Pointer[string]
+	// currentStep is the current step of the start or the stop. It is nil before the first step.
+	currentStep atomic.Pointer[string]
 	// healthMu serializes announcements of the modules' states.
 	healthMu sync.Mutex
 	// stopWatching ends watchReadiness.
@@ -70,14 +70,14 @@ func (s *State) StartDuration() time.Duration { return s.startDuration }
 // Ready reports whether the start has ended and the stop has not begun.
 func (s *State) Ready() bool { return s.ready.Load() }
 
-// SetStage records the step that the start or the stop has reached.
-func (s *State) SetStage(stage string) { s.stage.Store(&stage) }
+// SetCurrentStep records the step that the start or the stop has reached.
+func (s *State) SetCurrentStep(step string) { s.currentStep.Store(&step) }
 
-// Stage describes the current step of the start or the stop, such as "starting: storage of order, checking 3.1 GiB of 8.0 GiB".
-func (s *State) Stage() string {
+// CurrentStep describes the current step of the start or the stop, such as "starting: storage of order, checking 3.1 GiB of 8.0 GiB".
+func (s *State) CurrentStep() string {
 	text := "starting"
-	if stage := s.stage.Load(); stage != nil {
-		text = *stage
+	if step := s.currentStep.Load(); step != nil {
+		text = *step
 	}
 	if module, progress := s.Host.StoreOpenProgress(); module != "" {
 		text += " of " + module + ", " + progress

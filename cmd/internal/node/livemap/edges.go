@@ -17,7 +17,7 @@ type edgeBuilder struct {
 	nodes []nodeSample
 	// rowByNode maps each node's name to the ID of its row in the diagram of the cluster.
 	rowByNode map[string]string
-	edges     map[edgeKey]*edgeTotals
+	edges     map[edgeKey]*trafficTotals
 	// shownBacklogs keeps undelivered events from being counted twice, since every replica of a module reports the same backlog. It
 	// holds the pairs of module and subscriber that are already counted.
 	shownBacklogs map[[2]string]bool
@@ -30,8 +30,8 @@ var edgeKinds = []string{admin.EdgeHTTP, admin.EdgeCall, admin.EdgeEvent}
 // "ROW/MODULE", where a row stands for one or more nodes. The field subscriber is set only for events.
 type edgeKey struct{ kind, from, to, subscriber string }
 
-// edgeTotals sums up the traffic from one module to another.
-type edgeTotals struct {
+// trafficTotals sums up the traffic from one module to another.
+type trafficTotals struct {
 	remote bool
 	// calls and failed are counts per second. took is the total time spent in these calls per second, so took/calls is their mean
 	// duration in seconds.
@@ -44,7 +44,7 @@ type edgeTotals struct {
 // buildEdges returns the flows of traffic between modules, sorted, for the diagram of the cluster. The argument rows maps each node's
 // name to the ID of its row in the diagram.
 func buildEdges(nodes []nodeSample, rows map[string]string, now time.Time) []admin.MapEdge {
-	builder := edgeBuilder{nodes: nodes, rowByNode: rows, edges: make(map[edgeKey]*edgeTotals), shownBacklogs: make(map[[2]string]bool)}
+	builder := edgeBuilder{nodes: nodes, rowByNode: rows, edges: make(map[edgeKey]*trafficTotals), shownBacklogs: make(map[[2]string]bool)}
 	for i := range nodes {
 		if n := &nodes[i]; n.counters != nil && n.state != admin.StateLost {
 			builder.addHTTPEdge(n)
@@ -63,7 +63,7 @@ func buildEdges(nodes []nodeSample, rows map[string]string, now time.Time) []adm
 	return out
 }
 
-func (t *edgeTotals) toMapEdge(key edgeKey, now time.Time) admin.MapEdge {
+func (t *trafficTotals) toMapEdge(key edgeKey, now time.Time) admin.MapEdge {
 	out := admin.MapEdge{
 		Kind: key.kind, From: key.from, To: key.to, Subscriber: key.subscriber, PerSecond: roundRate(t.calls), FailedPerSecond: roundRate(t.failed),
 		Waiting: t.waiting, Open: t.open, Parked: t.parked,
@@ -91,10 +91,10 @@ func roundRate(rate float64) float64 {
 }
 
 // getOrCreateEdge returns the traffic totals from one module to another, and creates an empty entry if there is none yet.
-func (b *edgeBuilder) getOrCreateEdge(kind, from, to, subscriber string) *edgeTotals {
+func (b *edgeBuilder) getOrCreateEdge(kind, from, to, subscriber string) *trafficTotals {
 	key := edgeKey{kind, from, to, subscriber}
 	if b.edges[key] == nil {
-		b.edges[key] = &edgeTotals{}
+		b.edges[key] = &trafficTotals{}
 	}
 	return b.edges[key]
 }
@@ -217,7 +217,7 @@ func (b *edgeBuilder) trafficShares(n *nodeSample, module string) []trafficShare
 		recent = total
 	}
 	if len(recent) > 0 {
-		return normalizeShares(recent)
+		return countsToTrafficShares(recent)
 	}
 	if n.runsModule(module) { // the module has moved to n
 		return []trafficShare{{n.name, 1}}
@@ -236,8 +236,8 @@ func (b *edgeBuilder) trafficShares(n *nodeSample, module string) []trafficShare
 	return []trafficShare{{"", 1}}
 }
 
-// normalizeShares converts counts by node to fractions that add up to 1, sorted by node.
-func normalizeShares(counts map[string]float64) []trafficShare {
+// countsToTrafficShares converts counts by node to fractions that add up to 1, sorted by node.
+func countsToTrafficShares(counts map[string]float64) []trafficShare {
 	sum, out := 0.0, make([]trafficShare, 0, len(counts))
 	for node, count := range counts {
 		sum += count

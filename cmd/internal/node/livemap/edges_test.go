@@ -127,7 +127,7 @@ func TestBrokersOfReplicas(t *testing.T) {
 		{Kind: "event", From: "b/order", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote"},
 	}, buildEdges(nodes, rows, time.Now()))
 
-	all := mergeBrokers(nodes)
+	all := mergeBrokerStatuses(nodes)
 	require.Equal(t, []admin.InletStatus{{Name: "bank", Module: "order", Node: "b", State: "receiving", Stored: 9}}, all.Inlets)
 	require.Equal(t, []admin.ClusterProblem{
 		{Text: "outlet warehouse cannot send: connection refused", Command: "holon events ls --subscriber outlet.warehouse"},

@@ -71,7 +71,7 @@ func layoutRows(nodes []nodeSample) (rows []admin.MapRow, rowByNode map[string]s
 	nodes = slices.SortedFunc(slices.Values(nodes), func(a, b nodeSample) int { return strings.Compare(a.name, b.name) })
 	if len(nodes) <= maxRows {
 		for _, n := range nodes {
-			rows = append(rows, newRow(rowByNode, n.name, n))
+			rows = append(rows, newMapRow(rowByNode, n.name, n))
 		}
 		return rows, rowByNode
 	}
@@ -87,16 +87,16 @@ func layoutRows(nodes []nodeSample) (rows []admin.MapRow, rowByNode map[string]s
 	freeRows := maxRows - min(len(groups), maxGroups)
 	for i, n := range unhealthy {
 		if i >= freeRows-1 && len(unhealthy) > freeRows {
-			rows = append(rows, newRow(rowByNode, unhealthyRowID, unhealthy[i:]...))
+			rows = append(rows, newMapRow(rowByNode, unhealthyRowID, unhealthy[i:]...))
 			break
 		}
-		rows = append(rows, newRow(rowByNode, n.name, n))
+		rows = append(rows, newMapRow(rowByNode, n.name, n))
 	}
-	return append(rows, groupRows(groups, rowByNode)...), rowByNode
+	return append(rows, rowsForNodeGroups(groups, rowByNode)...), rowByNode
 }
 
-// groupRows returns one row for each group of nodes. If there are more than maxGroups groups, the smallest ones share the last row.
-func groupRows(groups map[string][]nodeSample, rowByNode map[string]string) (rows []admin.MapRow) {
+// rowsForNodeGroups returns one row for each group of nodes. If there are more than maxGroups groups, the smallest ones share the last row.
+func rowsForNodeGroups(groups map[string][]nodeSample, rowByNode map[string]string) (rows []admin.MapRow) {
 	names := slices.SortedFunc(maps.Keys(groups), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(groups[b]), len(groups[a])), strings.Compare(a, b))
 	})
@@ -114,11 +114,11 @@ func groupRows(groups map[string][]nodeSample, rowByNode map[string]string) (row
 		case name == "":
 			id = noModulesRowID
 		}
-		rows = append(rows, newRow(rowByNode, id, group...))
+		rows = append(rows, newMapRow(rowByNode, id, group...))
 	}
 	slices.SortFunc(rows, func(a, b admin.MapRow) int { return strings.Compare(a.ID, b.ID) })
 	if len(overflow) > 0 {
-		rows = append(rows, newRow(rowByNode, otherRowID, overflow...))
+		rows = append(rows, newMapRow(rowByNode, otherRowID, overflow...))
 	}
 	return rows
 }
@@ -131,9 +131,9 @@ func joinModuleNames(n nodeSample) string {
 	return strings.Join(names, ", ")
 }
 
-// newRow combines the given nodes into one row of the diagram of the cluster. The row has all their modules, and the worst of their
-// states. newRow also records the row's ID for each node in rowByNode.
-func newRow(rowByNode map[string]string, id string, nodes ...nodeSample) admin.MapRow {
+// newMapRow combines the given nodes into one row of the diagram of the cluster. The row has all their modules, and the worst of their
+// states. newMapRow also records the row's ID for each node in rowByNode.
+func newMapRow(rowByNode map[string]string, id string, nodes ...nodeSample) admin.MapRow {
 	for _, n := range nodes {
 		rowByNode[n.name] = id
 	}

@@ -81,7 +81,7 @@ func (m *Monitor) Start(context.Context) error {
 // MissingModules returns a problem for each module that should run but runs on no node. It uses only gossip data, and polls no node.
 func (m *Monitor) MissingModules() []admin.ClusterProblem {
 	nodes := new(nodeTracker).update(m.Cluster.View(), m.Cluster.Homes(), nil, time.Now().UTC())
-	return missingModuleProblems(m.Modules, m.moduleHistory.knownModules(), nodes, nil, m.Advice)
+	return missingModuleProblems(m.Modules, m.moduleHistory.missingSinceByModule(), nodes, nil, m.Advice)
 }
 
 // currentSnapshot returns the newest snapshot of the cluster, and a channel that is closed when there is a newer snapshot. The
@@ -174,10 +174,10 @@ func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *mapS
 	var rows map[string]string
 	snap.Rows, rows = layoutRows(nodes)
 	snap.Edges = buildEdges(nodes, rows, now)
-	snap.Brokers = mergeBrokers(nodes)
+	snap.Brokers = mergeBrokerStatuses(nodes)
 	moves := unfinishedMoves(nodes)
 	snap.Moves = describeActiveMoves(moves)
-	snap.Problems = slices.Concat(findProblems(m.Modules, m.moduleHistory.knownModules(), nodes, snap.Edges, m.Advice),
+	snap.Problems = slices.Concat(findProblems(m.Modules, m.moduleHistory.missingSinceByModule(), nodes, snap.Edges, m.Advice),
 		moveProblems(moves, m.Advice), canaryProblems(nodes, m.Advice), brokerProblems(snap.Brokers, m.Advice))
 	SuggestMoveCommands(snap.Problems, moves, m.Advice)
 	return snap
@@ -230,12 +230,12 @@ func (m *Monitor) ServeMap(r *http.Request) (any, error) {
 
 // ServeMapStream streams snapshots of the cluster as server-sent events: the current snapshot, and then one after each change.
 func (m *Monitor) ServeMapStream(w http.ResponseWriter, r *http.Request) {
-	if !m.tryAddStream() {
+	if !m.tryAcquireStreamSlot() {
 		web.WriteProblem(w, r, status.New(status.Unavailable, "too_many_feeds", "%d feeds of the map are open already", maxStreams).
 			With(status.DetailRetryAfter, "5").With(status.DetailHint, "GET /pulse has the map as it is"))
 		return
 	}
-	defer m.removeStream()
+	defer m.releaseStreamSlot()
 	s := web.OpenStream(w, r, "text/event-stream")
 	if _, err := s.Write([]byte("retry: 1000\n\n")); err != nil {
 		return
@@ -266,8 +266,8 @@ func (m *Monitor) ServeMapStream(w http.ResponseWriter, r *http.Request) {
 	}
 }
 
-// tryAddStream counts one more streaming client. It returns false if there are maxStreams such clients already.
-func (m *Monitor) tryAddStream() bool {
+// tryAcquireStreamSlot counts one more streaming client. It returns false if there are maxStreams such clients already.
+func (m *Monitor) tryAcquireStreamSlot() bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	if m.openStreams >= maxStreams {
@@ -277,7 +277,7 @@ func (m *Monitor) tryAddStream() bool {
 	return true
 }
 
-func (m *Monitor) removeStream() {
+func (m *Monitor) releaseStreamSlot() {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	m.openStreams--

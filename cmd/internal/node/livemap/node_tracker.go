@@ -106,7 +106,7 @@ func (t *nodeTracker) update(v *cluster.View, homes []cluster.Home, results map[
 	for _, n := range slices.Concat(v.Nodes, v.Stale) {
 		t.updateMember(n, results[n.Name], now)
 	}
-	t.addAbsentDataOwners(v, homes)
+	t.trackAbsentSQLiteOwners(v, homes)
 	out := make([]nodeSample, 0, len(t.nodes))
 	for name, w := range t.nodes {
 		if _, here := v.Node(name); !here && !w.recordAbsence(v, now) {
@@ -145,9 +145,9 @@ func (t *nodeTracker) updateMember(n cluster.Node, r pollResult, now time.Time) 
 	}
 }
 
-// addAbsentDataOwners tracks the nodes that are absent from the cluster but hold a module's SQLite file. The operator must see these
+// trackAbsentSQLiteOwners tracks the nodes that are absent from the cluster but hold a module's SQLite file. The operator must see these
 // nodes, because no other node has that data.
-func (t *nodeTracker) addAbsentDataOwners(v *cluster.View, homes []cluster.Home) {
+func (t *nodeTracker) trackAbsentSQLiteOwners(v *cluster.View, homes []cluster.Home) {
 	for _, h := range homes {
 		if _, here := v.Node(h.Node); here || len(v.Instances(h.Module)) > 0 {
 			continue
@@ -239,9 +239,9 @@ func (h *moduleHistory) update(v *cluster.View, now time.Time) {
 	h.missingSince = next
 }
 
-// knownModules maps each module that the cluster has run to the time when it went missing. The time is zero while the module runs. The
+// missingSinceByModule maps each module that the cluster has run to the time when it went missing. The time is zero while the module runs. The
 // result is a copy.
-func (h *moduleHistory) knownModules() map[string]time.Time {
+func (h *moduleHistory) missingSinceByModule() map[string]time.Time {
 	h.mu.Lock()
 	defer h.mu.Unlock()
 	return maps.Clone(h.missingSince)

@@ -161,8 +161,8 @@ func canaryProblems(nodes []nodeSample, suggester CommandSuggester) (out []admin
 	return out
 }
 
-// mergeBrokers combines the broker connections of all nodes into one list.
-func mergeBrokers(nodes []nodeSample) (all admin.Brokers) {
+// mergeBrokerStatuses combines the broker connections of all nodes into one list.
+func mergeBrokerStatuses(nodes []nodeSample) (all admin.Brokers) {
 	for _, n := range nodes {
 		if n.counters != nil {
 			all.Merge(n.counters.Brokers)

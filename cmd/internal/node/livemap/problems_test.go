@@ -74,8 +74,8 @@ func TestModulesThatRunNowhere(t *testing.T) {
 		r.update(&cluster.View{Nodes: []cluster.Node{{Modules: []cluster.ModuleState{{Name: running}}}}}, began.Add(time.Duration(hour)*time.Hour))
 	}
 	require.Equal(t, []admin.ClusterProblem{{Text: "worker runs nowhere", Since: began.Add(time.Hour), Command: "run worker"}},
-		missingModuleProblems(all, r.knownModules(), []nodeSample{sampleWith("a", "ready", "gateway")}, nil, advice), "it ended while nobody looked")
-	require.Empty(t, missingModuleProblems(all, r.knownModules(), []nodeSample{sampleWith("a", "ready", "gateway", "worker")}, nil, advice))
+		missingModuleProblems(all, r.missingSinceByModule(), []nodeSample{sampleWith("a", "ready", "gateway")}, nil, advice), "it ended while nobody looked")
+	require.Empty(t, missingModuleProblems(all, r.missingSinceByModule(), []nodeSample{sampleWith("a", "ready", "gateway", "worker")}, nil, advice))
 }
 
 func TestMoves(t *testing.T) {

@@ -12,11 +12,11 @@ import (
 )
 
 // callGraph has the calls between modules, indexed by the calling module and then the called module.
-type callGraph map[string]map[string]moduleCalls
+type callGraph map[string]map[string]callGraphEdge
 
-// moduleCalls lists the HTTP routes during which one module calls a certain other module. method is an example of a called method,
+// callGraphEdge lists the HTTP routes during which one module calls a certain other module. method is an example of a called method,
 // from the first route.
-type moduleCalls struct {
+type callGraphEdge struct {
 	method string
 	routes []string
 }
@@ -25,10 +25,10 @@ func (g callGraph) addRoute(route string, samples []web.Sample) {
 	for _, b := range allCalls(samples...) {
 		from, to := string(b.Caller), b.Module()
 		if g[from] == nil {
-			g[from] = make(map[string]moduleCalls)
+			g[from] = make(map[string]callGraphEdge)
 		}
 		if l := g[from][to]; from != to && !slices.Contains(l.routes, route) {
-			g[from][to] = moduleCalls{cmp.Or(l.method, b.Method), append(l.routes, route)}
+			g[from][to] = callGraphEdge{cmp.Or(l.method, b.Method), append(l.routes, route)}
 		}
 	}
 }

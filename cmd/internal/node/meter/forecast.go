@@ -11,27 +11,27 @@ import (
 // each side. TestForecast in cmd/systemtest measures it.
 const remoteCallOverhead = 350 * time.Microsecond
 
-// AssumedPlacement is a hypothetical assignment of modules to nodes, for which latency is forecast.
-type AssumedPlacement struct {
+// AssumedModuleLayout is a hypothetical assignment of modules to nodes, for which latency is forecast.
+type AssumedModuleLayout struct {
 	// Nodes lists the modules of each node, the gateway's node first. A module that is not listed counts as being on the first node.
 	Nodes [][]string
 	RTT   time.Duration
 }
 
 // isRemote reports whether a call would cross the network, given the assumed assignment of modules to nodes.
-func (p AssumedPlacement) isRemote(b contract.Branch) bool {
+func (p AssumedModuleLayout) isRemote(b contract.Branch) bool {
 	node := func(module string) int {
 		return max(slices.IndexFunc(p.Nodes, func(modules []string) bool { return slices.Contains(modules, module) }), 0)
 	}
 	return node(string(b.Caller)) != node(b.Module())
 }
 
-// addedLatency forecasts how much longer a request would take with the assumed assignment of modules to nodes. The result is negative
+// forecastExtraLatency forecasts how much longer a request would take with the assumed assignment of modules to nodes. The result is negative
 // if the request would be faster.
 //
 // The caller's own work between calls is assumed to take the same time. A call that waits for earlier calls is delayed as much as the
 // end of the last of them.
-func (p AssumedPlacement) addedLatency(t contract.Tree) time.Duration {
+func (p AssumedModuleLayout) forecastExtraLatency(t contract.Tree) time.Duration {
 	ends := make([]time.Duration, len(t.Calls))
 	shift := func(upTo int, awaited func(contract.Branch) bool) time.Duration {
 		var measuredEnd, forecastEnd time.Duration
@@ -44,7 +44,7 @@ func (p AssumedPlacement) addedLatency(t contract.Tree) time.Duration {
 	}
 	var omittedExtra time.Duration // for calls that were only counted, because the tree was full
 	for i, b := range t.Calls {
-		extra := p.addedLatency(b.Inside) - (b.Took - b.Served)
+		extra := p.forecastExtraLatency(b.Inside) - (b.Took - b.Served)
 		if p.isRemote(b) {
 			extra += p.RTT + remoteCallOverhead
 		}

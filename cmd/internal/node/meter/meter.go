@@ -1,6 +1,6 @@
 // Package meter analyses the call trees that gateways sample for each route, for `holon meter` and the console.
 //
-// [Analyze] merges the samples of all gateways and summarizes each route. needs.go finds the modules that a route depends on. loops.go
+// [AnalyzeRouteCalls] merges the samples of all gateways and summarizes each route. dependencies.go finds the modules that a route depends on. loops.go
 // finds methods that are called in a loop, and cycles.go finds modules that call each other. forecast.go predicts a route's latency if
 // the modules ran on other nodes.
 package meter
@@ -17,9 +17,9 @@ import (
 	"holon/transport/web"
 )
 
-// Analyze summarizes the sampled requests of all gateways by route. It also forecasts each route's latency for an assumed assignment
+// AnalyzeRouteCalls summarizes the sampled requests of all gateways by route. It also forecasts each route's latency for an assumed assignment
 // of modules to nodes. If withTrees is true, each route includes the call tree of the request with the most calls.
-func Analyze(samples []web.RouteSamples, p AssumedPlacement, withTrees bool) admin.RouteCallReport {
+func AnalyzeRouteCalls(samples []web.RouteSamples, p AssumedModuleLayout, withTrees bool) admin.RouteCallReport {
 	m := admin.RouteCallReport{Placement: p.Nodes, RTT: p.RTT, RemoteCallOverhead: remoteCallOverhead, Routes: []admin.RouteCallSummary{}, Loops: []admin.RepeatedCall{}}
 	calls := make(callGraph)
 	for _, r := range mergeByRoute(samples) {
@@ -41,7 +41,7 @@ func CalledModules(samples []web.RouteSamples) []string {
 	for _, r := range samples {
 		calls = append(calls, allCalls(allSamples(r)...)...)
 	}
-	return targetModules(calls)
+	return calleeModules(calls)
 }
 
 func allSamples(r web.RouteSamples) []web.Sample {
@@ -70,7 +70,7 @@ func mergeByRoute(samples []web.RouteSamples) (out []web.RouteSamples) {
 
 // summarizeRoute computes the call counts, latency and dependencies of one HTTP route. It uses the successful sampled requests, or the
 // failed requests if none succeeded.
-func summarizeRoute(r web.RouteSamples, p AssumedPlacement) admin.RouteCallSummary {
+func summarizeRoute(r web.RouteSamples, p AssumedModuleLayout) admin.RouteCallSummary {
 	out := admin.RouteCallSummary{Route: r.Method + " " + r.Route, Module: r.Module, Requests: r.Requests, Failing: len(r.Good) == 0}
 	latest := r.Good
 	if out.Failing {
@@ -86,11 +86,11 @@ func summarizeRoute(r web.RouteSamples, p AssumedPlacement) admin.RouteCallSumma
 	}
 	out.Calls, out.SequentialCalls = count(contract.Tree.Count), count(contract.Tree.Depth)
 	out.Took = median(latest, func(s web.Sample) time.Duration { return s.Took })
-	out.Forecast = median(latest, func(s web.Sample) time.Duration { return max(s.Took+p.addedLatency(s.Tree), 0) })
+	out.Forecast = median(latest, func(s web.Sample) time.Duration { return max(s.Took+p.forecastExtraLatency(s.Tree), 0) })
 
 	// Find the modules that did not report their nested calls. Ignore failed calls, because the called node may not have responded at
 	// all.
-	out.UnreportedModules = targetModules(slices.DeleteFunc(allCalls(latest...), func(b contract.Branch) bool { return !b.Unseen || b.Code != "ok" }))
+	out.UnreportedModules = calleeModules(slices.DeleteFunc(allCalls(latest...), func(b contract.Branch) bool { return !b.Unseen || b.Code != "ok" }))
 	if succeeded(r.Largest) {
 		latest = all
 	}
@@ -130,8 +130,8 @@ func appendCalls(calls []contract.Branch, t contract.Tree, skip map[admin.MeterE
 	return calls
 }
 
-// targetModules returns the modules that the calls go to, sorted and without duplicates.
-func targetModules(calls []contract.Branch) (modules []string) {
+// calleeModules returns the modules that the calls go to, sorted and without duplicates.
+func calleeModules(calls []contract.Branch) (modules []string) {
 	for _, b := range calls {
 		modules = append(modules, b.Module())
 	}
@@ -150,7 +150,7 @@ func compareEdges(a, b admin.MeterEdge) int {
 // appendTreeRows appends a table row for each call in a call tree. offset is the time from the start of the request to the start of
 // the tree. Consecutive calls with the same method, call site and result share a row. Only the first of these calls has its nested
 // calls listed.
-func appendTreeRows(out []admin.CallTreeRow, t contract.Tree, level int, offset time.Duration, p AssumedPlacement) []admin.CallTreeRow {
+func appendTreeRows(out []admin.CallTreeRow, t contract.Tree, level int, offset time.Duration, p AssumedModuleLayout) []admin.CallTreeRow {
 	row := 0
 	for i, b := range t.Calls {
 		previous := t.Calls[max(i-1, 0)]

@@ -4,11 +4,11 @@
 // # Types and files
 //
 //   - [Source] serves the requests on the source node. It runs an outgoingMove for each move. That uses a pageSender for the database's
-//     pages, and a liveCopy if the module is running.
+//     pages, and a runningModuleCopier if the module is running.
 //   - [Target] serves the requests on the target node. It checks the move (plan.go), and runs an incomingMove, whose pageReceiver writes
 //     the pages.
 //   - [StartOrphanedModule] starts a module that has no source, as holon move --force does.
-//   - [Tracker] holds the progress of moves, for the admin API, the log and the metrics.
+//   - [ProgressTracker] holds the progress of moves, for the admin API, the log and the metrics.
 //   - [LocalModules] starts and stops the node's modules for both sides.
 //
 // # Rules

@@ -9,8 +9,8 @@ import (
 	"holon/transport/status"
 )
 
-// refusalError returns the error for a move that cannot be made. hint is the operator's next step.
-func refusalError(hint, format string, args ...any) error {
+// moveRefusedError returns the error for a move that cannot be made. hint is the operator's next step.
+func moveRefusedError(hint, format string, args ...any) error {
 	return status.New(status.Conflict, "move_refused", format, args...).With(status.DetailHint, hint)
 }
 
@@ -20,7 +20,7 @@ func toStatusError(node string, err error) error {
 		return nil
 	}
 	if e, ok := errors.AsType[*exit.Error](err); ok {
-		return refusalError(e.Next, "%s", e.Text)
+		return moveRefusedError(e.Next, "%s", e.Text)
 	}
 	if e, ok := errors.AsType[*status.Error](err); ok && e.Code != status.Internal {
 		return e
@@ -29,9 +29,9 @@ func toStatusError(node string, err error) error {
 		return status.New(status.StorageFull, "", "on node %s, %v", node, err).With(status.DetailHint, "free some space there, and move again")
 	}
 	if errors.Is(err, storage.ErrCorrupt) {
-		return refusalError("restore a backup: holon restore", "on node %s: %v", node, err)
+		return moveRefusedError("restore a backup: holon restore", "on node %s: %v", node, err)
 	}
-	return refusalError("check the log of node "+node, "on node %s: %v", node, err)
+	return moveRefusedError("check the log of node "+node, "on node %s: %v", node, err)
 }
 
 // isUnreachable reports whether a call failed without a reply from the other node. That node may or may not have received the call.

@@ -69,7 +69,7 @@ func (in *incomingMove) handleMessage(ctx context.Context, m admin.MoveMessage) 
 		in.waitForEnd(ctx)
 		return admin.MoveAck{}, nil
 	case admin.MessageHandOver:
-		if isComplete, _, _ := in.receiver.copyState(); !isComplete {
+		if isComplete, _, _ := in.receiver.copyProgress(); !isComplete {
 			return admin.MoveAck{}, noSuchMoveError(in.params.Node.Name, m.Module)
 		}
 		in.decide(errHandedOver)
@@ -103,7 +103,7 @@ func (in *incomingMove) confirmHandOver(ctx context.Context) (admin.MoveAck, err
 	case ended:
 		return admin.MoveAck{}, status.New(status.Unavailable, "node_not_ready", "node %s is stopping", in.params.Node.Name)
 	case m.Error != "":
-		return admin.MoveAck{}, refusalError(m.Hint, "%s", m.Error)
+		return admin.MoveAck{}, moveRefusedError(m.Hint, "%s", m.Error)
 	default:
 		return admin.MoveAck{Starting: true}, nil
 	}
@@ -118,7 +118,7 @@ func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
 	if in.progress.snapshot().Step.Ended() {
 		return nil
 	}
-	isComplete, hasBegun, _ := in.receiver.copyState()
+	isComplete, hasBegun, _ := in.receiver.copyProgress()
 	if isComplete || hasBegun {
 		in.pollSourceDecision(ctx)
 	} else if reason := errors.New("another move of the module was requested before this one began"); !dryRun && in.receiver.discardIfIncomplete(reason) {
@@ -129,9 +129,9 @@ func (in *incomingMove) endIfAbandoned(ctx context.Context, dryRun bool) error {
 	}
 	r := in.record
 	if isComplete {
-		return refusalError(forceHint(r.Module, r.To, r.From), "node %s has a complete copy of %s from an earlier move, and waits for node %s to report whether it has handed the module over", r.To, r.Module, r.From)
+		return moveRefusedError(unreachableNodeHint(r.Module, r.To, r.From), "node %s has a complete copy of %s from an earlier move, and waits for node %s to report whether it has handed the module over", r.To, r.Module, r.From)
 	}
-	return refusalError("try again when that has ended", "node %s is receiving %s from node %s", r.To, r.Module, r.From)
+	return moveRefusedError("try again when that has ended", "node %s is receiving %s from node %s", r.To, r.Module, r.From)
 }
 
 // run waits until the source node hands the module over or aborts the move. It then starts the module or discards the copy. If the
@@ -142,7 +142,7 @@ func (in *incomingMove) run() {
 		_ = wake.Sleep(in.undecidedCtx, in.params.Timing.PollInterval)
 		// Poll the source node if it has been silent for too long. Allow more time for the first message, because the source begins
 		// sending a moment after this node has accepted the move.
-		if isComplete, hasBegun, silentFor := in.receiver.copyState(); silentFor >= in.params.Timing.PollInterval && (isComplete || hasBegun) || silentFor >= in.params.Timing.CallTimeout {
+		if isComplete, hasBegun, silentFor := in.receiver.copyProgress(); silentFor >= in.params.Timing.PollInterval && (isComplete || hasBegun) || silentFor >= in.params.Timing.CallTimeout {
 			in.pollSourceDecision(in.undecidedCtx)
 		}
 	}
@@ -175,7 +175,7 @@ func (in *incomingMove) pollSourceDecision(ctx context.Context) {
 	// Check whether the copy is complete before sending the query, not afterwards. Otherwise an outdated reply could decide the fate
 	// of a copy that was completed in the meantime.
 	r := in.record
-	isComplete, _, silentFor := in.receiver.copyState()
+	isComplete, _, silentFor := in.receiver.copyProgress()
 	reply, err := in.queryMoveState(ctx)
 	switch {
 	case ctx.Err() != nil:
@@ -201,7 +201,7 @@ func (in *incomingMove) pollSourceDecision(ctx context.Context) {
 		if err != nil {
 			reason = callFailureText(err)
 		}
-		in.progress.reportBlocked(fmt.Sprintf("node %s has not reported whether it has handed over %s: %s", r.From, r.Module, reason), forceHint(r.Module, r.To, r.From))
+		in.progress.reportBlocked(fmt.Sprintf("node %s has not reported whether it has handed over %s: %s", r.From, r.Module, reason), unreachableNodeHint(r.Module, r.To, r.From))
 	}
 }
 
@@ -232,8 +232,8 @@ func (in *incomingMove) queryMoveState(ctx context.Context) (admin.MoveOutcomeRe
 	return admin.MoveOutcomeReply{}, err
 }
 
-// anyNodeReportsMove reports whether the source or another node returns any information about the move.
-func (in *incomingMove) anyNodeReportsMove(ctx context.Context) bool {
+// isKnownToAnyPeer reports whether the source or another node returns any information about the move.
+func (in *incomingMove) isKnownToAnyPeer(ctx context.Context) bool {
 	reply, _ := in.queryMoveState(ctx) // after an error, reply is the zero value
 	return reply != admin.MoveOutcomeReply{}
 }

@@ -25,9 +25,9 @@ const (
 	minFinalBytes, maxFinalBytes = 256 << 10, 8 << 20
 )
 
-// liveCopy moves a running module and its SQLite file to another node, with only a short pause. It copies database pages while the
+// runningModuleCopier moves a running module and its SQLite file to another node, with only a short pause. It copies database pages while the
 // module serves, until few remain. Then it makes new calls wait, stops the module, and sends the remaining pages.
-type liveCopy struct {
+type runningModuleCopier struct {
 	*outgoingMove
 	sender *pageSender
 	// follower reports the pages that have changed. It is nil if both nodes share the data dir, because nothing is copied then.
@@ -39,7 +39,7 @@ type liveCopy struct {
 
 // run copies the module's database to the target node, and hands the module over to that node. If slow calls keep the module from
 // stopping, run lets it serve for a moment and tries again.
-func (c *liveCopy) run(ctx context.Context) (err error) {
+func (c *runningModuleCopier) run(ctx context.Context) (err error) {
 	if c.record.Kind == moves.KindCopy {
 		if c.follower, err = c.params.Modules.Store(c.record.Module).Follow(ctx, ""); err != nil {
 			return err
@@ -60,7 +60,7 @@ func (c *liveCopy) run(ctx context.Context) (err error) {
 			return err
 		}
 		if attempt == maxHoldAttempts {
-			return refusalError("move again when the module has fewer slow calls", "%s (tried %d times)", errorText(err), attempt)
+			return moveRefusedError("move again when the module has fewer slow calls", "%s (tried %d times)", errorText(err), attempt)
 		}
 		c.progress.logStep("retry", "why", errorText(err))
 		c.progress.setStep(admin.MoveCopying)
@@ -73,7 +73,7 @@ func (c *liveCopy) run(ctx context.Context) (err error) {
 //   - Few pages remain.
 //   - The target node has synced its file.
 //   - No backup is running. New backups then wait until the caller calls release.
-func (c *liveCopy) copyUntilNearlyDone(ctx context.Context) (release func(), err error) {
+func (c *runningModuleCopier) copyUntilNearlyDone(ctx context.Context) (release func(), err error) {
 	minRemaining, minRemainingAt := int64(math.MaxInt64), time.Now()
 	for {
 		if err := errors.Join(context.Cause(ctx), c.params.Modules.CheckReady()); err != nil {
@@ -85,12 +85,12 @@ func (c *liveCopy) copyUntilNearlyDone(ctx context.Context) (release func(), err
 		}
 		remaining := c.remainingBytes()
 		switch {
-		case remaining > c.finalCopyThreshold() && remaining < minRemaining:
+		case remaining > c.maxBytesForFinalCopy() && remaining < minRemaining:
 			minRemaining, minRemainingAt = remaining, time.Now()
-		case remaining > c.finalCopyThreshold() && time.Since(minRemainingAt) > c.params.Timing.CatchUpTimeout:
-			return nil, refusalError("move again when the module has fewer writes, or over a faster network",
+		case remaining > c.maxBytesForFinalCopy() && time.Since(minRemainingAt) > c.params.Timing.CatchUpTimeout:
+			return nil, moveRefusedError("move again when the module has fewer writes, or over a faster network",
 				"module %s changes faster than it can be copied: the uncopied data never fell below %s within %s", c.record.Module, terminal.FormatBytes(minRemaining), c.params.Timing.CatchUpTimeout)
-		case remaining <= c.finalCopyThreshold() && synced:
+		case remaining <= c.maxBytesForFinalCopy() && synced:
 			if release, ok := c.params.HoldBackups(); ok {
 				return release, nil
 			}
@@ -103,7 +103,7 @@ func (c *liveCopy) copyUntilNearlyDone(ctx context.Context) (release func(), err
 
 // sendBatch sends one batch of database pages to the target node. When the copy is nearly finished, it also makes the target sync its
 // file to disk, and returns synced = true.
-func (c *liveCopy) sendBatch(ctx context.Context) (synced bool, err error) {
+func (c *runningModuleCopier) sendBatch(ctx context.Context) (synced bool, err error) {
 	startedAt := time.Now()
 	if c.follower != nil {
 		if _, err := c.sender.readChanges(ctx, c.follower); err != nil {
@@ -113,7 +113,7 @@ func (c *liveCopy) sendBatch(ctx context.Context) (synced bool, err error) {
 	// Make the target node fsync its copy when at most minFinalBytes remain to be sent. With a module that writes as fast as pages are
 	// sent, that may never happen. So near the end of the copy, also request an fsync with every 16th batch.
 	kind, n := admin.MessagePages, int64(len(c.sender.next.Data))
-	if remaining := c.remainingBytes(); remaining <= minFinalBytes || remaining <= c.finalCopyThreshold() && c.sender.next.Seq%(2*maxFinalBytes/batchBytes) == 0 {
+	if remaining := c.remainingBytes(); remaining <= minFinalBytes || remaining <= c.maxBytesForFinalCopy() && c.sender.next.Seq%(2*maxFinalBytes/batchBytes) == 0 {
 		kind = admin.MessageSync
 	}
 	err = c.sender.send(ctx, kind)
@@ -121,16 +121,16 @@ func (c *liveCopy) sendBatch(ctx context.Context) (synced bool, err error) {
 	return kind == admin.MessageSync, err
 }
 
-func (c *liveCopy) remainingBytes() (bytes int64) {
+func (c *runningModuleCopier) remainingBytes() (bytes int64) {
 	if c.follower != nil {
 		bytes, _ = c.follower.Pending()
 	}
 	return bytes
 }
 
-// finalCopyThreshold returns the number of uncopied bytes at which the move may stop the module and send the rest. A faster copy gives
+// maxBytesForFinalCopy returns the number of uncopied bytes at which the move may stop the module and send the rest. A faster copy gives
 // a higher threshold.
-func (c *liveCopy) finalCopyThreshold() int64 {
+func (c *runningModuleCopier) maxBytesForFinalCopy() int64 {
 	return min(max(int64(float64(c.sentBytes)*float64(finalCopyDuration)/float64(c.sendDuration+1)), minFinalBytes), maxFinalBytes)
 }
 
@@ -145,7 +145,7 @@ func (e *restartFailedError) Error() string {
 //
 // After an error it restarts the module here. The exception is moves.ErrHandOverUncertain, because the disk may then say that the
 // target owns the module.
-func (c *liveCopy) stopModuleAndHandOver(ctx context.Context) (err error) {
+func (c *runningModuleCopier) stopModuleAndHandOver(ctx context.Context) (err error) {
 	module := c.record.Module
 	c.progress.setStep(admin.MoveHolding)
 	c.progress.logStep("hold")
@@ -171,10 +171,10 @@ func (c *liveCopy) stopModuleAndHandOver(ctx context.Context) (err error) {
 
 // sendLastPages sends the remaining database pages after the module has stopped. It continues even if the node is stopping, because
 // finishing the move is as quick as undoing it.
-func (c *liveCopy) sendLastPages() error {
+func (c *runningModuleCopier) sendLastPages() error {
 	limit := c.params.Timing.LastPagesTimeout
 	ctx, cancel := context.WithTimeoutCause(c.cancelCtx, limit,
-		refusalError("check that node and the network, and move again", "node %s did not confirm the last pages within %s", c.record.To, limit))
+		moveRefusedError("check that node and the network, and move again", "node %s did not confirm the last pages within %s", c.record.To, limit))
 	defer cancel()
 	for c.follower != nil {
 		last, err := c.sender.readChanges(ctx, c.follower)

@@ -38,9 +38,9 @@ type LocalModules struct {
 func (l *LocalModules) CheckReady() error {
 	switch node := l.Readiness.Node; {
 	case !l.Readiness.Ready():
-		return refusalError("move again when the node is ready", "node %s is starting or stopping", node)
+		return moveRefusedError("move again when the node is ready", "node %s is starting or stopping", node)
 	case !l.Readiness.DrainingSince().IsZero():
-		return refusalError("holon undrain "+node, "node %s is draining", node)
+		return moveRefusedError("holon undrain "+node, "node %s is draining", node)
 	}
 	return nil
 }
@@ -48,7 +48,7 @@ func (l *LocalModules) CheckReady() error {
 func (l *LocalModules) CanMove(module string) error {
 	err := l.Host.CanMove(module)
 	if err != nil && module == string(contract.Gateway) {
-		return refusalError("start a second one with holon run -m gateway --join ADDRESS, send clients there, and restart this node without gateway in -m",
+		return moveRefusedError("start a second one with holon run -m gateway --join ADDRESS, send clients there, and restart this node without gateway in -m",
 			"the gateway does not move, because clients know its address")
 	}
 	return err
@@ -133,7 +133,7 @@ func (l *LocalModules) AnnounceRemoval(ctx context.Context, module string) {
 }
 
 func (l *LocalModules) FindOtherInstance(module string) (node string, serves bool) {
-	v, home := l.Cluster.View(), l.LastSQLiteNode(module)
+	v, home := l.Cluster.View(), l.LastSQLiteOwner(module)
 	for _, n := range v.Nodes {
 		m, has := n.Module(module)
 		if !has || n.Name == v.Self.Name {
@@ -147,7 +147,7 @@ func (l *LocalModules) FindOtherInstance(module string) (node string, serves boo
 	return node, false
 }
 
-func (l *LocalModules) LastSQLiteNode(module string) string {
+func (l *LocalModules) LastSQLiteOwner(module string) string {
 	for _, h := range l.Cluster.Homes() {
 		if h.Module == module {
 			return h.Node

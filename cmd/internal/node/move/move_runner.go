@@ -38,7 +38,7 @@ func (w *moveRunner[M]) start(ctx context.Context) {
 // stop refuses new work, cancels the node's context, and waits for the work that is in progress.
 func (w *moveRunner[M]) stop() {
 	w.running.Close()
-	w.cancelNodeCtx(refusalError("move again when the node is ready", "node %s is stopping", w.node))
+	w.cancelNodeCtx(moveRefusedError("move again when the node is ready", "node %s is stopping", w.node))
 	<-w.running.Idle()
 }
 

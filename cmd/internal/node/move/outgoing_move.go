@@ -90,7 +90,7 @@ func (out *outgoingMove) copyAndHandOver() error {
 	defer context.AfterFunc(out.nodeCtx, func() { cancel(context.Cause(out.nodeCtx)) })()
 	sender := newPageSender(out.params, out.progress)
 	if _, running := out.params.Modules.State(out.record.Module); running && out.record.Kind != moves.KindNoFiles {
-		return (&liveCopy{outgoingMove: out, sender: sender}).run(ctx)
+		return (&runningModuleCopier{outgoingMove: out, sender: sender}).run(ctx)
 	}
 	// This move makes no calls wait. Either the module is already stopped, or it has no SQLite file and can run on both nodes for a
 	// moment.
@@ -190,7 +190,7 @@ func (out *outgoingMove) awaitConfirmation() {
 			out.finish(home, "")
 			return
 		case ctx.Err() == nil:
-			out.progress.reportBlocked(fmt.Sprintf("node %s has not confirmed that it has taken over %s: %s", r.To, r.Module, callFailureText(err)), out.unconfirmedHint(err))
+			out.progress.reportBlocked(fmt.Sprintf("node %s has not confirmed that it has taken over %s: %s", r.To, r.Module, callFailureText(err)), out.missingConfirmationHint(err))
 			_ = wake.Sleep(out.nodeCtx, out.params.Timing.PollInterval)
 		}
 	}
@@ -199,9 +199,9 @@ func (out *outgoingMove) awaitConfirmation() {
 	}
 }
 
-// unconfirmedHint returns advice for the operator when the target node has not confirmed that it took over the module. err is the
+// missingConfirmationHint returns advice for the operator when the target node has not confirmed that it took over the module. err is the
 // error of the call to the target.
-func (out *outgoingMove) unconfirmedHint(err error) string {
+func (out *outgoingMove) missingConfirmationHint(err error) string {
 	r := out.record
 	switch {
 	case status.From(err).Reason == "no_such_move":
@@ -209,7 +209,7 @@ func (out *outgoingMove) unconfirmedHint(err error) string {
 	case !isUnreachable(err) && errorHint(err) != "":
 		return errorHint(err)
 	default:
-		return forceHint(r.Module, r.From, r.To)
+		return unreachableNodeHint(r.Module, r.From, r.To)
 	}
 }
 

@@ -69,7 +69,7 @@ func (r *pageReceiver) applyNextMessage(nodeCtx context.Context, m admin.MoveMes
 	case r.record.Kind == moves.KindNoFiles && m.Kind == admin.MessageLast:
 		r.startedModule = true
 		if err := startModule(nodeCtx, r.params, r.record.Module); err != nil {
-			return refusalError("fix the cause, and move again", "node %s could not start %s: %s", r.params.Node.Name, r.record.Module, errorText(err))
+			return moveRefusedError("fix the cause, and move again", "node %s could not start %s: %s", r.params.Node.Name, r.record.Module, errorText(err))
 		}
 	}
 	if m.Kind != admin.MessageLast {
@@ -107,8 +107,8 @@ func (r *pageReceiver) writePages(m admin.MoveMessage) error {
 	return nil
 }
 
-// copyState reports whether the copy is complete, whether any message has arrived, and how long ago the last one did.
-func (r *pageReceiver) copyState() (isComplete, hasBegun bool, silentFor time.Duration) {
+// copyProgress reports whether the copy is complete, whether any message has arrived, and how long ago the last one did.
+func (r *pageReceiver) copyProgress() (isComplete, hasBegun bool, silentFor time.Duration) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return r.isComplete, r.lastSeq > 0, time.Since(r.lastMessageAt)
@@ -203,14 +203,14 @@ func validatePages(m admin.MoveMessage) error {
 	return nil
 }
 
-// usableBytes returns how many bytes can be written to the disk of dir before only minFree bytes remain.
-func usableBytes(dir string, minFree int64) (int64, error) {
+// usableDiskBytes returns how many bytes can be written to the disk of dir before only minFree bytes remain.
+func usableDiskBytes(dir string, minFree int64) (int64, error) {
 	free, err := storage.Free(dir)
 	return max(free-minFree, 0), err
 }
 
 func checkFreeSpace(dir string, need, minFree int64) error {
-	usable, err := usableBytes(dir, minFree)
+	usable, err := usableDiskBytes(dir, minFree)
 	if err == nil && need > usable {
 		err = fmt.Errorf("%w: the copy needs %s more, and %s is free above data.min_free (%s)", errDiskTooFull, terminal.FormatBytes(need), terminal.FormatBytes(usable), terminal.FormatBytes(minFree))
 	}

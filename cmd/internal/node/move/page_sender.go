@@ -61,7 +61,7 @@ func (s *pageSender) send(ctx context.Context, kind admin.MoveMessageKind) error
 			unreachableSince = time.Time{}
 			continue
 		case err == nil:
-			s.finishSentMessage()
+			s.recordAckAndResetMessage()
 			return nil
 		case ctx.Err() != nil:
 			return context.Cause(ctx)
@@ -72,15 +72,15 @@ func (s *pageSender) send(ctx context.Context, kind admin.MoveMessageKind) error
 		}
 		hint := "start node " + s.target + ", or repair the network, and move again"
 		if time.Since(unreachableSince) >= s.params.Timing.UnreachableTimeout {
-			return refusalError(hint, "node %s could not be reached for %s: %s", s.target, s.params.Timing.UnreachableTimeout, callFailureText(err))
+			return moveRefusedError(hint, "node %s could not be reached for %s: %s", s.target, s.params.Timing.UnreachableTimeout, callFailureText(err))
 		}
 		s.progress.reportBlocked(fmt.Sprintf("node %s cannot be reached: %s", s.target, callFailureText(err)), hint)
 		_ = wake.Sleep(ctx, s.params.Timing.PollInterval/10)
 	}
 }
 
-// finishSentMessage adds the acknowledged message to the move's progress, and resets the buffer for the next one.
-func (s *pageSender) finishSentMessage() {
+// recordAckAndResetMessage adds the acknowledged message to the move's progress, and resets the buffer for the next one.
+func (s *pageSender) recordAckAndResetMessage() {
 	n, first := int64(len(s.next.Data)), false
 	s.progress.update(func(m *admin.Move) {
 		first = m.CopiedBytes == 0 && n > 0

@@ -17,7 +17,7 @@ type Params struct {
 	MinFreeBytes int64
 	Modules      Modules
 	Journal      *moves.Journal
-	Tracker      *Tracker
+	Tracker      *ProgressTracker
 	Peers        admin.MovePeerClient
 	// ReserveModule makes restarts and other moves of a module fail until the caller calls release. Their error says what the caller
 	// is doing, such as "moving".
@@ -67,8 +67,8 @@ type Modules interface {
 
 	// FindOtherInstance returns another node that has the module now, or "" if there is none. serves is true if calls go to that node.
 	FindOtherInstance(module string) (node string, serves bool)
-	// LastSQLiteNode returns the last node that ran the module from its SQLite file, or "" if none is known.
-	LastSQLiteNode(module string) string
+	// LastSQLiteOwner returns the last node that ran the module from its SQLite file, or "" if none is known.
+	LastSQLiteOwner(module string) string
 }
 
 // Timing holds the timeouts and intervals of a move.
@@ -101,7 +101,7 @@ func statusFromRecord(r moves.Record, step admin.MoveStep) admin.Move {
 	return admin.Move{ID: r.ID, Module: r.Module, From: r.From, To: r.To, Kind: admin.MoveKind(r.Kind), Step: step, StartedAt: r.RecordedAt}
 }
 
-// forceHint returns advice for the operator when the other node of a move stays unreachable.
-func forceHint(module, self, other string) string {
+// unreachableNodeHint returns advice for the operator when the other node of a move stays unreachable.
+func unreachableNodeHint(module, self, other string) string {
 	return "start node " + other + ", or repair the network; only if it is gone for good: holon move " + module + " --to " + self + " --force"
 }

@@ -42,13 +42,13 @@ func measureCallLatencyMS(ctx context.Context, p *Params, node string) (float64,
 	case err == nil:
 		return milliseconds(time.Since(startedAt)), nil
 	case status.CodeOf(err) == status.Unimplemented:
-		return 0, OldReleaseError(node)
+		return 0, NodeTooOldError(node)
 	default:
-		return 0, refusalError("holon members lists the nodes and their states", "node %s cannot call node %s: %s", p.Node.Name, node, callFailureText(err))
+		return 0, moveRefusedError("holon members lists the nodes and their states", "node %s cannot call node %s: %s", p.Node.Name, node, callFailureText(err))
 	}
 }
 
-// OldReleaseError returns the error for a node whose release does not support moves.
-func OldReleaseError(node string) error {
-	return refusalError("upgrade node "+node+" first", "node %s runs an older release, which cannot move modules", node)
+// NodeTooOldError returns the error for a node whose release does not support moves.
+func NodeTooOldError(node string) error {
+	return moveRefusedError("upgrade node "+node+" first", "node %s runs an older release, which cannot move modules", node)
 }

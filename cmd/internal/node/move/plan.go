@@ -41,8 +41,8 @@ func describeModule(p *Params, module string) (offer admin.MoveOffer, err error)
 	return offer, nil
 }
 
-// addFileDetails adds the size and the unique ID of a module's SQLite database to the module's description.
-func addFileDetails(ctx context.Context, p *Params, offer *admin.MoveOffer) error {
+// addSQLiteSizeAndID adds the size and the unique ID of a module's SQLite database to the module's description.
+func addSQLiteSizeAndID(ctx context.Context, p *Params, offer *admin.MoveOffer) error {
 	err := storage.Peek(ctx, p.Node.DataDir, offer.Module, func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT page_size * page_count FROM pragma_page_size, pragma_page_count").Scan(&offer.Bytes)
 	})
@@ -71,10 +71,10 @@ func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.Move
 	plan := admin.MovePlan{Module: offer.Module, From: offer.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: offer.Engine, Bytes: offer.Bytes}
 	own, err := describeModule(p, offer.Module)
 	if err == nil {
-		err = checkEngine(ctx, p, offer, own)
+		err = checkSameDatabase(ctx, p, offer, own)
 	}
 	if err == nil {
-		plan.FreeBytes, err = usableBytes(p.Node.DataDir, p.MinFreeBytes)
+		plan.FreeBytes, err = usableDiskBytes(p.Node.DataDir, p.MinFreeBytes)
 	}
 	if err != nil {
 		return plan, err
@@ -108,26 +108,26 @@ func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.Move
 	if offer.Stopped {
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("The module is stopped on node %s. Node %s will start it.", offer.From, plan.To))
 	}
-	err = estimatePause(&plan, offer, p.Node.DataDir, migrations != "")
+	err = estimateModuleDowntime(&plan, offer, p.Node.DataDir, migrations != "")
 	return plan, err
 }
 
-// checkEngine returns an error unless both nodes of a move use the same database engine for the module. With PostgreSQL, they must
+// checkSameDatabase returns an error unless both nodes of a move use the same database engine for the module. With PostgreSQL, they must
 // also be connected to the same data.
-func checkEngine(ctx context.Context, p *Params, offer, own admin.MoveOffer) error {
+func checkSameDatabase(ctx context.Context, p *Params, source, target admin.MoveOffer) error {
 	const sameDatabaseHint = "start both nodes with the same --database, --database-prefix and --database-modules; holon db copy moves data between files and a server"
-	onPostgres := func(offer admin.MoveOffer) bool { return offer.Engine != engineSQLite && offer.Engine != engineNone }
-	if !onPostgres(offer) || !onPostgres(own) {
-		if offer.Engine == own.Engine {
+	onPostgres := func(source admin.MoveOffer) bool { return source.Engine != engineSQLite && source.Engine != engineNone }
+	if !onPostgres(source) || !onPostgres(target) {
+		if source.Engine == target.Engine {
 			return nil
 		}
-		return refusalError(sameDatabaseHint, "for %s, node %s has %s and node %s has %s", offer.Module, offer.From, describeEngine(offer.Engine), p.Node.Name, describeEngine(own.Engine))
+		return moveRefusedError(sameDatabaseHint, "for %s, node %s has %s and node %s has %s", source.Module, source.From, describeEngine(source.Engine), p.Node.Name, describeEngine(target.Engine))
 	}
 	// Two machines may reach the same PostgreSQL server by different addresses. So compare the unique IDs stored in the module's
 	// schema instead.
-	storeID, err := postgresStoreID(ctx, p, offer.Module)
-	if err == nil && offer.StoreID != "" && storeID != offer.StoreID {
-		return refusalError(sameDatabaseHint, "the database of node %s at %s does not have the data of %s that node %s uses", p.Node.Name, own.Engine, offer.Module, offer.From)
+	storeID, err := postgresStoreID(ctx, p, source.Module)
+	if err == nil && source.StoreID != "" && storeID != source.StoreID {
+		return moveRefusedError(sameDatabaseHint, "the database of node %s at %s does not have the data of %s that node %s uses", p.Node.Name, target.Engine, source.Module, source.From)
 	}
 	return err
 }
@@ -155,20 +155,20 @@ func postgresStoreID(ctx context.Context, p *Params, module string) (string, err
 	pool := server.Database.Open(postgres.SessionOptions{Schema: schema, Name: "holon move", Loose: true}, 1)
 	state, err := server.SchemaStateOf(ctx, pool, module)
 	if err = errors.Join(err, pool.Close()); err != nil {
-		return "", refusalError("check --database on node "+p.Node.Name, "node %s cannot use the database at %s: %v", p.Node.Name, server.Database.Where(), err)
+		return "", moveRefusedError("check --database on node "+p.Node.Name, "node %s cannot use the database at %s: %v", p.Node.Name, server.Database.Where(), err)
 	}
 	return state.StoreID, nil
 }
 
 // compareMigrations returns an error if the node that receives a module lacks migrations that the sending node has. Otherwise it lists
 // the migrations that only the receiving node has.
-func compareMigrations(offer, own admin.MoveOffer, to string) (newer string, err error) {
+func compareMigrations(source, target admin.MoveOffer, targetNode string) (newer string, err error) {
 	var parts []string
-	for _, part := range differingKeys(offer.Migrations, own.Migrations) {
-		sourceVersion, targetVersion := offer.Migrations[part], own.Migrations[part]
+	for _, part := range differingKeys(source.Migrations, target.Migrations) {
+		sourceVersion, targetVersion := source.Migrations[part], target.Migrations[part]
 		if sourceVersion > targetVersion {
-			return "", refusalError("upgrade node "+to+" first", "node %s (release %s) knows the migrations of %s up to %d, and node %s (release %s) has run them up to %d",
-				to, own.Release, part, targetVersion, offer.From, offer.Release, sourceVersion)
+			return "", moveRefusedError("upgrade node "+targetNode+" first", "node %s (release %s) knows the migrations of %s up to %d, and node %s (release %s) has run them up to %d",
+				targetNode, target.Release, part, targetVersion, source.From, source.Release, sourceVersion)
 		}
 		parts = append(parts, fmt.Sprintf("%s from %d to %d", part, sourceVersion, targetVersion))
 	}
@@ -177,7 +177,7 @@ func compareMigrations(offer, own admin.MoveOffer, to string) (newer string, err
 
 // compareSettings warns about each setting of a module that would change with the module's move. The last argument is the name of the
 // receiving node.
-func compareSettings(source, target admin.MoveOffer, to string) (warnings []string) {
+func compareSettings(source, target admin.MoveOffer, targetNode string) (warnings []string) {
 	var keys []string
 	targetKeys := slices.Collect(maps.Keys(target.Settings))
 	for _, key := range differingKeys(source.Settings, target.Settings) {
@@ -188,7 +188,7 @@ func compareSettings(source, target admin.MoveOffer, to string) (warnings []stri
 			keys = append(keys, key)
 			continue
 		}
-		warning := fmt.Sprintf("Node %s has no %s %s. Nothing will %s it until you add it there.", to, strings.TrimSuffix(section, "s"), name, effect)
+		warning := fmt.Sprintf("Node %s has no %s %s. Nothing will %s it until you add it there.", targetNode, strings.TrimSuffix(section, "s"), name, effect)
 		warnings = slices.Compact(append(warnings, warning))
 	}
 	for _, key := range differingKeys(source.NodeSettings, target.NodeSettings) {
@@ -200,14 +200,14 @@ func compareSettings(source, target admin.MoveOffer, to string) (warnings []stri
 			keys = append(keys, key)
 		case key == "backup.to":
 			warnings = append(warnings, fmt.Sprintf("Node %s has no backup.to, so %s will have NO continuous backup. What node %s has saved of it "+
-				"expires after backup.keep.", to, source.Module, source.From))
+				"expires after backup.keep.", targetNode, source.Module, source.From))
 		}
 	}
 	if len(keys) > 0 {
-		warnings = append(warnings, fmt.Sprintf("These settings differ, and those of node %s will apply: %s.", to, strings.Join(keys, ", ")))
+		warnings = append(warnings, fmt.Sprintf("These settings differ, and those of node %s will apply: %s.", targetNode, strings.Join(keys, ", ")))
 	}
 	if source.BackedUp && source.Engine == engineSQLite && !target.BackedUp {
-		warnings = append(warnings, fmt.Sprintf("holon backup of node %s will no longer include %s. Back up node %s too.", source.From, source.Module, to))
+		warnings = append(warnings, fmt.Sprintf("holon backup of node %s will no longer include %s. Back up node %s too.", source.From, source.Module, targetNode))
 	}
 	return warnings
 }

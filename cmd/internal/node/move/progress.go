@@ -13,9 +13,9 @@ import (
 	"holon/cmd/internal/node/telemetry"
 )
 
-// Tracker holds the status of each module's latest move to or from this node, in memory. It is a prometheus.Collector, which has no
+// ProgressTracker holds the status of each module's latest move to or from this node, in memory. It is a prometheus.Collector, which has no
 // series before the first move.
-type Tracker struct {
+type ProgressTracker struct {
 	log        *slog.Logger
 	endedTotal *prometheus.CounterVec
 
@@ -23,15 +23,15 @@ type Tracker struct {
 	latest map[string]*moveProgress
 }
 
-// NewTracker returns an empty Tracker, which logs each step of a move to log.
-func NewTracker(log *slog.Logger) *Tracker {
-	return &Tracker{log: log, latest: make(map[string]*moveProgress), endedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
+// NewProgressTracker returns an empty ProgressTracker, which logs each step of a move to log.
+func NewProgressTracker(log *slog.Logger) *ProgressTracker {
+	return &ProgressTracker{log: log, latest: make(map[string]*moveProgress), endedTotal: prometheus.NewCounterVec(prometheus.CounterOpts{
 		Name: "holon_moves_total", Help: "Moves of a module to or from this node that have ended.",
 	}, []string{"module", "outcome"})}
 }
 
 // All returns the latest move of each module, newest first.
-func (t *Tracker) All() []admin.Move {
+func (t *ProgressTracker) All() []admin.Move {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	all := []admin.Move{}
@@ -45,20 +45,20 @@ func (t *Tracker) All() []admin.Move {
 }
 
 // Unfinished returns the moves that have not ended.
-func (t *Tracker) Unfinished() []admin.Move {
+func (t *ProgressTracker) Unfinished() []admin.Move {
 	return slices.DeleteFunc(t.All(), func(m admin.Move) bool { return m.Step.Ended() })
 }
 
 var waitingDesc = prometheus.NewDesc("holon_move_waiting", "1 while a move of the module cannot go on, else 0.", []string{"module"}, nil)
 
 // Describe sends the descriptors of the move metrics to Prometheus.
-func (t *Tracker) Describe(ch chan<- *prometheus.Desc) {
+func (t *ProgressTracker) Describe(ch chan<- *prometheus.Desc) {
 	t.endedTotal.Describe(ch)
 	ch <- waitingDesc
 }
 
 // Collect sends the move metrics to Prometheus: how many moves have ended, and which moves are blocked.
-func (t *Tracker) Collect(ch chan<- prometheus.Metric) {
+func (t *ProgressTracker) Collect(ch chan<- prometheus.Metric) {
 	t.endedTotal.Collect(ch)
 	for _, m := range t.All() {
 		waiting := 0.0
@@ -70,7 +70,7 @@ func (t *Tracker) Collect(ch chan<- prometheus.Metric) {
 }
 
 // track adds a move, which replaces the previous move of the same module.
-func (t *Tracker) track(m admin.Move) *moveProgress {
+func (t *ProgressTracker) track(m admin.Move) *moveProgress {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	if m.StartedAt.IsZero() {
@@ -83,7 +83,7 @@ func (t *Tracker) track(m admin.Move) *moveProgress {
 
 // moveProgress updates and logs the status of one move. The tracker's mutex guards the field move.
 type moveProgress struct {
-	tracker *Tracker
+	tracker *ProgressTracker
 	logger  *slog.Logger
 	move    admin.Move
 }

@@ -196,7 +196,7 @@ func (tc *testCluster) peers(from *testNode) admin.MovePeerClient {
 			if time.Since(n.booted) < gossipDelay {
 				return admin.MoveOutcomeReply{}, status.New(status.NotFound, "no_such_node", "unknown node")
 			}
-			reply, err := n.source.MoveOutcome(ctx, q)
+			reply, err := n.source.ReportMoveOutcome(ctx, q)
 			return reply, asRemoteError(err)
 		},
 	}
@@ -211,7 +211,7 @@ func asRemoteError(err error) error {
 
 // expect gets the source's offer and the target's plan, as the node that receives holon move does.
 func (tc *testCluster) expect(from, to string, dryRun bool) (admin.MovePlan, error) {
-	offer, err := tc.node(from).source.OfferModule(tc.t.Context(), admin.MoveRequest{Module: module, To: to})
+	offer, err := tc.node(from).source.DescribeModuleForMove(tc.t.Context(), admin.MoveRequest{Module: module, To: to})
 	if err != nil {
 		return admin.MovePlan{}, err
 	}

@@ -52,7 +52,7 @@ func (tc *testCluster) boot(name, dir string) *testNode {
 	n := &testNode{cluster: tc, name: name, dir: dir, booted: time.Now(), migrations: 1}
 	n.params = &Params{
 		Node: modules.Node{Name: name, DataDir: dir}, Modules: n, Journal: moves.Open(dir, self, ""), Peers: tc.peers(n), Timing: DefaultTiming,
-		Tracker: NewTracker(slog.New(stepLog{slog.DiscardHandler, n})), ReserveModule: lifecycle.NewModuleControl(name, nil, nil).Reserve,
+		Tracker: NewProgressTracker(slog.New(stepLog{slog.DiscardHandler, n})), ReserveModule: lifecycle.NewModuleControl(name, nil, nil).Reserve,
 		HoldBackups: func() (func(), bool) { return n.backups.Unlock, n.backups.TryLock() }, HasOnDemandBackup: func() bool { return false },
 	}
 	n.source, n.target = NewSource(n.params), NewTarget(n.params)
@@ -98,13 +98,13 @@ func (tc *testCluster) write(pages int) {
 
 func (n *testNode) CheckReady() error {
 	if n.draining.Load() {
-		return refusalError("", "node %s is draining", n.name)
+		return moveRefusedError("", "node %s is draining", n.name)
 	}
 	return nil
 }
 
 func (n *testNode) CanMove(string) error                             { return nil }
-func (n *testNode) LastSQLiteNode(string) string                     { return "" }
+func (n *testNode) LastSQLiteOwner(string) string                    { return "" }
 func (n *testNode) ModuleSettings(string) map[string]string          { return n.settings }
 func (n *testNode) ReleaseOwnership(context.Context, string, string) {}
 func (n *testNode) AnnounceRemoval(context.Context, string)          {}

@@ -41,12 +41,12 @@ func (s *Source) Start(ctx context.Context) error {
 // allowed to hand the module over.
 func (s *Source) Stop() { s.runner.stop() }
 
-// OfferModule checks whether a module can leave this node, and returns a description of the module for the target node to check. If the
+// DescribeModuleForMove checks whether a module can leave this node, and returns a description of the module for the target node to check. If the
 // requested move is already running, the result holds only that move's plan.
-func (s *Source) OfferModule(ctx context.Context, req admin.MoveRequest) (admin.MoveOffer, error) {
+func (s *Source) DescribeModuleForMove(ctx context.Context, req admin.MoveRequest) (admin.MoveOffer, error) {
 	if outgoing := s.runner.latestMove(req.Module); outgoing != nil && !outgoing.progress.snapshot().Step.Ended() {
 		if outgoing.plan.To != req.To {
-			return admin.MoveOffer{}, refusalError("watch or cancel that first: holon move "+req.Module+" --to "+outgoing.plan.To, "module %s is moving to node %s", req.Module, outgoing.plan.To)
+			return admin.MoveOffer{}, moveRefusedError("watch or cancel that first: holon move "+req.Module+" --to "+outgoing.plan.To, "module %s is moving to node %s", req.Module, outgoing.plan.To)
 		}
 		plan := outgoing.plan
 		plan.Running = true
@@ -79,11 +79,11 @@ func (s *Source) checkAndDescribeModule(ctx context.Context, module string) (adm
 	}
 	placed, running := p.Modules.State(module)
 	if !placed {
-		return admin.MoveOffer{}, refusalError("holon members lists the nodes and their modules", "node %s does not run module %s", p.Node.Name, module)
+		return admin.MoveOffer{}, moveRefusedError("holon members lists the nodes and their modules", "node %s does not run module %s", p.Node.Name, module)
 	}
 	offer, err := describeModule(p, module)
 	if err == nil && offer.Engine == engineSQLite {
-		err = addFileDetails(ctx, p, &offer)
+		err = addSQLiteSizeAndID(ctx, p, &offer)
 	}
 	offer.From, offer.Stopped = p.Node.Name, !running
 	return offer, err
@@ -142,9 +142,9 @@ func (s *Source) Cancel(ctx context.Context, req admin.MoveCancelRequest) (admin
 	return admin.Move{}, status.New(status.NotFound, "no_such_move", "node %s is not the source of a move with the ID %q", s.params.Node.Name, req.ID)
 }
 
-// MoveOutcome reports whether a move is still in progress, or has handed the module to the target. If neither, it reports whether this node
+// ReportMoveOutcome reports whether a move is still in progress, or has handed the module to the target. If neither, it reports whether this node
 // has the module. It changes nothing, so any node may call it.
-func (s *Source) MoveOutcome(_ context.Context, q admin.MoveOutcomeRequest) (admin.MoveOutcomeReply, error) {
+func (s *Source) ReportMoveOutcome(_ context.Context, q admin.MoveOutcomeRequest) (admin.MoveOutcomeReply, error) {
 	if err := s.runner.beginWork(); err != nil { // before Start, the cluster has not yet accepted this node's stores
 		return admin.MoveOutcomeReply{}, err
 	}

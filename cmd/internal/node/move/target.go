@@ -48,14 +48,14 @@ func (t *Target) Stop() { t.runner.stop() }
 
 // PrepareMove checks whether this node can receive a module, and returns the plan of the move. From then on, this node accepts that
 // move's messages. A request without an ID is a dry run, and only returns the plan.
-func (t *Target) PrepareMove(ctx context.Context, e admin.PrepareMoveRequest) (plan admin.MovePlan, err error) {
-	p, offer := t.params, e.Offer
+func (t *Target) PrepareMove(ctx context.Context, req admin.PrepareMoveRequest) (plan admin.MovePlan, err error) {
+	p, offer := t.params, req.Offer
 	if err := t.runner.beginWork(); err != nil {
 		return plan, err
 	}
 	defer t.runner.endWork()
 	if incoming := t.runner.latestMove(offer.Module); incoming != nil {
-		if err := incoming.endIfAbandoned(ctx, e.ID == ""); err != nil {
+		if err := incoming.endIfAbandoned(ctx, req.ID == ""); err != nil {
 			return plan, err
 		}
 	}
@@ -66,8 +66,8 @@ func (t *Target) PrepareMove(ctx context.Context, e admin.PrepareMoveRequest) (p
 	if plan, err = planMove(ctx, p, offer); err == nil {
 		_, err = measureCallLatencyMS(ctx, p, offer.From)
 	}
-	if plan.ID = e.ID; err == nil && e.ID != "" {
-		r := moves.Record{ID: e.ID, Module: offer.Module, From: offer.From, To: p.Node.Name, Kind: moves.Kind(plan.Kind)}
+	if plan.ID = req.ID; err == nil && req.ID != "" {
+		r := moves.Record{ID: req.ID, Module: offer.Module, From: offer.From, To: p.Node.Name, Kind: moves.Kind(plan.Kind)}
 		if r.Kind != moves.KindNoFiles {
 			r.StoreID = offer.StoreID
 		}
@@ -90,7 +90,7 @@ func reserveAndPrepareModule(ctx context.Context, p *Params, module string) (rel
 		return nil, err
 	}
 	if placed, _ := p.Modules.State(module); placed {
-		err = refusalError("choose another node", "node %s has module %s already", p.Node.Name, module)
+		err = moveRefusedError("choose another node", "node %s has module %s already", p.Node.Name, module)
 	} else if err = p.Modules.Prepare(ctx, module); err == nil {
 		return release, nil
 	}
@@ -126,7 +126,7 @@ func (t *Target) ReceiveMessage(ctx context.Context, peer *trust.Peer, m admin.M
 	defer t.runner.endWork()
 	incoming := t.runner.latestMove(m.Module)
 	if incoming == nil || incoming.record.ID != m.ID {
-		return t.replyFromJournal(m)
+		return t.replyFromSavedRecords(m)
 	}
 	// The sender's certificate must list the module, except for the message that completes or cancels the move. A sender that
 	// restarted after giving the module up may have a new certificate without the module.
@@ -136,15 +136,15 @@ func (t *Target) ReceiveMessage(ctx context.Context, peer *trust.Peer, m admin.M
 		return admin.MoveAck{}, status.New(status.PermissionDenied, "caller_unproved", "only node %s may send this move, with a certificate that names %s", incoming.record.From, m.Module)
 	}
 	if incoming.record.Kind == moves.KindNoFiles && m.Kind == admin.MessageLast {
-		return t.receiveInBackground(ctx, incoming, m)
+		return t.handleMessageInBackground(ctx, incoming, m)
 	}
 	ack, err := incoming.handleMessage(ctx, m)
 	return ack, toStatusError(t.params.Node.Name, err)
 }
 
-// receiveInBackground handles a message that starts the module, in a new goroutine. If the start is too slow for the remote call's
+// handleMessageInBackground handles a message that starts the module, in a new goroutine. If the start is too slow for the remote call's
 // timeout, the reply has Starting set. The source node then repeats the message.
-func (t *Target) receiveInBackground(ctx context.Context, incoming *incomingMove, m admin.MoveMessage) (admin.MoveAck, error) {
+func (t *Target) handleMessageInBackground(ctx context.Context, incoming *incomingMove, m admin.MoveMessage) (admin.MoveAck, error) {
 	if err := t.runner.beginWork(); err != nil {
 		return admin.MoveAck{}, err
 	}
@@ -162,9 +162,9 @@ func (t *Target) receiveInBackground(ctx context.Context, incoming *incomingMove
 	}
 }
 
-// replyFromJournal replies to a message for a move that is not in memory, for example after a restart. If the records on disk show
+// replyFromSavedRecords replies to a message for a move that is not in memory, for example after a restart. If the records on disk show
 // that this node took the module over, the reply confirms that.
-func (t *Target) replyFromJournal(m admin.MoveMessage) (ack admin.MoveAck, err error) {
+func (t *Target) replyFromSavedRecords(m admin.MoveMessage) (ack admin.MoveAck, err error) {
 	records, err := t.params.Journal.Records()
 	if err != nil {
 		return ack, toStatusError(t.params.Node.Name, err)

@@ -60,7 +60,7 @@ func (o *Opener) NewHealthPort(h http.Handler) *SecondaryPort {
 // does nothing if h is nil, or if the port has neither a configured address nor an inherited socket.
 func (o *Opener) NewRedirectPort(h http.Handler, limits web.Limits) *SecondaryPort {
 	s := &SecondaryPort{opener: o, name: Redirect, addr: o.Settings.Config.HTTP.Redirect.Addr}
-	if h != nil && o.redirectConfigured() {
+	if h != nil && o.isRedirectConfigured() {
 		limits.MaxConns, limits.HTTP2 = min(limits.MaxConns, maxRedirectConns), web.HTTP2Never
 		limits.IdleGrace /= 2 // a client that has just connected still gets its response within the step's stop timeout of one second
 		s.web = web.NewServer(h, limits, o.Log)
@@ -68,7 +68,7 @@ func (o *Opener) NewRedirectPort(h http.Handler, limits web.Limits) *SecondaryPo
 	return s
 }
 
-func (o *Opener) redirectConfigured() bool {
+func (o *Opener) isRedirectConfigured() bool {
 	return o.Settings.Config.HTTP.Redirect.Addr != "" || len(o.Sockets[Redirect]) > 0
 }
 

@@ -26,11 +26,11 @@ const (
 	nearbyPortCount = 3
 )
 
-// TryPorts finds a free port for the setting named key, whose value is addr. It passes each candidate address to the callback.
+// BindToFreePort finds a free port for the setting named key, whose value is addr. It passes each candidate address to the callback.
 //
-// If the operator chose the port and it is in use, TryPorts fails with an error that names the flag. If it is a default port, TryPorts
+// If the operator chose the port and it is in use, BindToFreePort fails with an error that names the flag. If it is a default port, BindToFreePort
 // continues with higher ports. It skips local ports that --join lists, because other nodes will need them.
-func TryPorts(s *settings.Settings, log *slog.Logger, key, addr string, try func(addr string) (taken bool, err error)) error {
+func BindToFreePort(s *settings.Settings, log *slog.Logger, key, addr string, try func(addr string) (taken bool, err error)) error {
 	from := s.Origin(key)
 	explicit := from.Layer != configs.FromDefault && from != s.Origin("listen") // the setting listen gives only the host
 	if key == "gossip.addr" && s.Config.Gossip.AdvertisePort != 0 || key == "node.addr" && s.Config.Node.AdvertisePort != 0 {
@@ -53,7 +53,7 @@ func TryPorts(s *settings.Settings, log *slog.Logger, key, addr string, try func
 		}
 		switch taken, err := try(at); {
 		case err == nil && step > 0:
-			log.Log(context.Background(), portChangeLogLevel(key), "port in use, took the next free one", "why", why, "setting", key, "wanted", addr, "took", at, "hint", "name one with "+flagName(key))
+			log.Log(context.Background(), fallbackPortLogLevel(key), "port in use, took the next free one", "why", why, "setting", key, "wanted", addr, "took", at, "hint", "name one with "+flagName(key))
 			return nil
 		case err == nil || !taken:
 			return err
@@ -89,11 +89,11 @@ func seedsIncludeSelf(s *settings.Settings) bool {
 	})
 }
 
-// AlternateLocalSeeds returns further local addresses at which to search for peers, if --join lists this node's own address.
+// FallbackLocalPeerAddrs returns further local addresses at which to search for peers, if --join lists this node's own address.
 //
 // That address may have been meant for a second node on this machine. If the second node starts later, it finds its port in use and
 // takes one of the returned addresses.
-func AlternateLocalSeeds(s *settings.Settings) (addrs []string) {
+func FallbackLocalPeerAddrs(s *settings.Settings) (addrs []string) {
 	if !seedsIncludeSelf(s) || s.Config.Gossip.AdvertisePort != 0 {
 		return nil
 	}
@@ -108,9 +108,9 @@ func AlternateLocalSeeds(s *settings.Settings) (addrs []string) {
 	return addrs
 }
 
-// portChangeLogLevel returns the level at which to log that a default port was in use and another was taken. Only the public port gets
+// fallbackPortLogLevel returns the level at which to log that a default port was in use and another was taken. Only the public port gets
 // a warning, because API clients still use the default port. Nodes on one machine find each other's ports automatically.
-func portChangeLogLevel(key string) slog.Level {
+func fallbackPortLogLevel(key string) slog.Level {
 	if key == "http.addr" {
 		return slog.LevelWarn
 	}

@@ -78,15 +78,15 @@ func duplicateListener(ln net.Listener) (net.Listener, error) {
 	return duplicate, errors.Join(err, file.Close())
 }
 
-// take removes a port's sockets from s and returns them.
-func (s InheritedSockets) take(name string) []net.Listener {
+// takeForPort removes a port's sockets from s and returns them.
+func (s InheritedSockets) takeForPort(name string) []net.Listener {
 	all := s[name]
 	delete(s, name)
 	return all
 }
 
-// checkNoneUnused returns an error if a socket is left that no port has taken. Clients that connect to such a socket would wait forever.
-func (s InheritedSockets) checkNoneUnused() error {
+// checkAllSocketsUsed returns an error if a socket is left that no port has taken. Clients that connect to such a socket would wait forever.
+func (s InheritedSockets) checkAllSocketsUsed() error {
 	for name := range s {
 		return &exit.Error{Code: exit.Config, Text: fmt.Sprintf("the service manager passed a socket for the %s port (LISTEN_FDS), but this node has no such port", name),
 			Next: "remove the socket, or let the node open that port (run the gateway for http, with TLS for http.redirect; set --health-addr for health)"}

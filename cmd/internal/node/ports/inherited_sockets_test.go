@@ -51,9 +51,9 @@ func TestTakeSockets(t *testing.T) {
 		require.NoError(t, err)
 		require.Len(t, copies["http"], len(files))
 		require.NoError(t, copies.Close())
-		http := all.take("http")
+		http := all.takeForPort("http")
 		require.Len(t, http, len(files))
-		require.NoError(t, all.checkNoneUnused())
+		require.NoError(t, all.checkAllSocketsUsed())
 		require.NoError(t, InheritedSockets{"http": http}.Close())
 	}
 }

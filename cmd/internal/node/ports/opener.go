@@ -34,7 +34,7 @@ func (o *Opener) FailureHandler(name string) func(error) {
 
 // inheritOrListen returns the inherited sockets of the named port. If there are none, it opens addr.
 func (o *Opener) inheritOrListen(ctx context.Context, name, addr string) ([]net.Listener, error) {
-	all := o.Sockets.take(name)
+	all := o.Sockets.takeForPort(name)
 	if len(all) == 0 {
 		ln, err := o.OpenPort(ctx, name, addr)
 		if err != nil {
@@ -56,7 +56,7 @@ func (o *Opener) inheritOrListen(ctx context.Context, name, addr string) ([]net.
 // Errors name the port's setting, such as http.addr.
 func (o *Opener) OpenPort(ctx context.Context, name, addr string) (ln net.Listener, err error) {
 	key := name + ".addr"
-	err = TryPorts(o.Settings, o.Log, key, addr, func(at string) (taken bool, err error) {
+	err = BindToFreePort(o.Settings, o.Log, key, addr, func(at string) (taken bool, err error) {
 		if ln, err = new(net.ListenConfig).Listen(ctx, "tcp", at); err != nil && !errors.Is(err, syscall.EADDRINUSE) {
 			return false, &exit.Error{Code: exit.Config, Text: fmt.Sprintf("cannot listen on %s (%s from %s): %v", at, key, o.Settings.Origin(key), err),
 				Next: "give another address with " + flagName(key)}
@@ -78,9 +78,9 @@ func addressKey(name string, i int) string {
 	return fmt.Sprintf("%s#%d", name, i+1)
 }
 
-// Addresses returns all addresses of the named port from addrs. A port has several if the service manager passed several sockets for
+// AddressesOfPort returns all addresses of the named port from addrs. A port has several if the service manager passed several sockets for
 // it.
-func Addresses(addrs map[string]string, name string) (all []string) {
+func AddressesOfPort(addrs map[string]string, name string) (all []string) {
 	for {
 		at, ok := addrs[addressKey(name, len(all))]
 		if !ok {

@@ -20,7 +20,7 @@ type PublicPort struct {
 	listeners []net.Listener
 	// redirectFiles is the number of file descriptors reserved for the redirect port.
 	redirectFiles int
-	// warnedOfFiles is true once WarnIfShortOfFiles has logged its warning.
+	// warnedOfFiles is true once WarnIfFileLimitTooLow has logged its warning.
 	warnedOfFiles bool
 }
 
@@ -31,7 +31,7 @@ func (o *Opener) NewPublicPort(api *web.API, limits web.Limits, tlsConfig *tls.C
 	if api == nil {
 		return p, nil
 	}
-	if o.redirectConfigured() {
+	if o.isRedirectConfigured() {
 		p.redirectFiles = maxRedirectConns
 	}
 	if limits.MaxConns, err = publicConnLimit(o.Log, limits.MaxConns, moduleFiles+p.redirectFiles); err != nil {
@@ -44,9 +44,9 @@ func (o *Opener) NewPublicPort(api *web.API, limits web.Limits, tlsConfig *tls.C
 	return p, nil
 }
 
-// WarnIfShortOfFiles logs a warning if clients' connections could leave the modules with fewer than moduleFiles file descriptors. It warns
+// WarnIfFileLimitTooLow logs a warning if clients' connections could leave the modules with fewer than moduleFiles file descriptors. It warns
 // only once.
-func (p *PublicPort) WarnIfShortOfFiles(moduleFiles int) {
+func (p *PublicPort) WarnIfFileLimitTooLow(moduleFiles int) {
 	if p.server == nil || p.warnedOfFiles {
 		return
 	}
@@ -91,7 +91,7 @@ func (p *PublicPort) Listen(ctx context.Context) (err error) {
 	if p.server != nil {
 		p.listeners, err = p.opener.inheritOrListen(ctx, "http", p.opener.Settings.Config.HTTP.Addr)
 	}
-	return errors.Join(err, p.opener.Sockets.checkNoneUnused())
+	return errors.Join(err, p.opener.Sockets.checkAllSocketsUsed())
 }
 
 // Close closes the listeners. That is only needed if the start failed before Serve, because the server closes its listeners itself.

@@ -19,15 +19,15 @@ import (
 // SetDefaultLogger sends the output of slog's default logger and of the standard log package to the given logger. If the program has
 // configured either of the two, both are left alone, because slog writes through package log by default.
 func SetDefaultLogger(to *slog.Logger) {
-	if hasLibraryType(slog.Default().Handler(), "log/slog", "defaultHandler") && log.Writer() == os.Stderr { //nolint:forbidigo // it is about to be set
+	if hasTypeFromPackage(slog.Default().Handler(), "log/slog", "defaultHandler") && log.Writer() == os.Stderr { //nolint:forbidigo // it is about to be set
 		slog.SetDefault(to)
 		log.SetOutput(stdLogWriter{to.Handler()})
 	}
 }
 
-// hasLibraryType reports whether v points to a type from package pkg whose name ends in suffix. The libraries offer no other way to
+// hasTypeFromPackage reports whether v points to a type from package pkg whose name ends in suffix. The libraries offer no other way to
 // check whether a global still has its default value.
-func hasLibraryType(v any, pkg, suffix string) bool {
+func hasTypeFromPackage(v any, pkg, suffix string) bool {
 	t := reflect.TypeOf(v)
 	return t != nil && t.Kind() == reflect.Pointer && t.Elem().PkgPath() == pkg && strings.HasSuffix(t.Elem().Name(), suffix)
 }
@@ -55,14 +55,14 @@ const otelGlobalPackage = "go.opentelemetry.io/otel/internal/global"
 // SetOtelGlobals connects otel.Tracer to the node's traces, and makes instrumented clients send the traceparent header. It does not
 // replace a provider or propagator that the program has set.
 func (t TraceExporter) SetOtelGlobals() {
-	if hasLibraryType(otel.GetTextMapPropagator(), otelGlobalPackage, "") {
+	if hasTypeFromPackage(otel.GetTextMapPropagator(), otelGlobalPackage, "") {
 		otel.SetTextMapPropagator(propagation.TraceContext{})
 	}
 	if t.provider == nil {
 		return
 	}
 	globalProvider.traces.Store(&t)
-	if hasLibraryType(otel.GetTracerProvider(), otelGlobalPackage, "") {
+	if hasTypeFromPackage(otel.GetTracerProvider(), otelGlobalPackage, "") {
 		otel.SetTracerProvider(&globalProvider)
 	}
 }

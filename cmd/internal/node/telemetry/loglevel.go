@@ -54,8 +54,8 @@ func (l *LogLevel) Change(level slog.Level, duration time.Duration) {
 	l.revertTimer = timer
 }
 
-// StopTimer cancels the pending return to the base level, so that a stopped node leaves no timer running.
-func (l *LogLevel) StopTimer() {
+// StopRevertTimer cancels the pending return to the base level, so that a stopped node leaves no timer running.
+func (l *LogLevel) StopRevertTimer() {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	if l.revertTimer != nil {

@@ -35,7 +35,7 @@ func TestTemporaryLogLevel(t *testing.T) {
 		require.Nil(t, l.State().Until)
 
 		l.Change(slog.LevelDebug, time.Minute)
-		l.StopTimer()
+		l.StopRevertTimer()
 		require.Equal(t, "debug", after(time.Hour), "nothing is left to change it back")
 	})
 }

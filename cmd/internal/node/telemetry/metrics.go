@@ -11,8 +11,8 @@ import (
 	"golang.org/x/time/rate"
 )
 
-// WithDefaultMetrics returns the node's metrics together with those of prometheus.DefaultRegisterer.
-func WithDefaultMetrics(node prometheus.Gatherer, log *slog.Logger) prometheus.Gatherer {
+// MergeWithDefaultRegistry returns the node's metrics together with those of prometheus.DefaultRegisterer.
+func MergeWithDefaultRegistry(node prometheus.Gatherer, log *slog.Logger) prometheus.Gatherer {
 	others, ok := prometheus.DefaultRegisterer.(prometheus.Gatherer)
 	if !ok { // the program has wrapped the registerer, to add a prefix or labels
 		others = prometheus.DefaultGatherer

@@ -47,9 +47,9 @@ func otlpVariables(setting string) []string {
 	return []string{"OTEL_EXPORTER_OTLP_TRACES_" + setting, "OTEL_EXPORTER_OTLP_" + setting}
 }
 
-// readChoice reads the first of the named variables that is set, and returns its value in lower case. If that value is not in allowed,
-// readChoice returns the default, allowed[0].
-func (v *otelEnv) readChoice(allowed []string, names ...string) string {
+// readEnum reads the first of the named variables that is set, and returns its value in lower case. If that value is not in allowed,
+// readEnum returns the default, allowed[0].
+func (v *otelEnv) readEnum(allowed []string, names ...string) string {
 	name, value := v.firstNonEmpty(names...)
 	if lower := strings.ToLower(value); slices.Contains(allowed, lower) {
 		return lower
@@ -102,7 +102,7 @@ func (v *otelEnv) collectorURL() (endpointURL string) {
 	if endpoint == "" && slices.Contains(named, "otlp") {
 		endpoint = defaultOTLPEndpoint
 	}
-	if exporter == "" && endpoint == "" || strings.EqualFold(exporter, "none") || v.readChoice([]string{"false", "true"}, otelDisabled) == "true" {
+	if exporter == "" && endpoint == "" || strings.EqualFold(exporter, "none") || v.readEnum([]string{"false", "true"}, otelDisabled) == "true" {
 		return ""
 	}
 	if endpointURL = endpoint; variable != "" {
@@ -154,7 +154,7 @@ func (v *otelEnv) checkPropagators() {
 var samplers = []string{"parentbased_always_on", "parentbased_always_off", "parentbased_traceidratio", "always_on", "always_off", "traceidratio"}
 
 func (v *otelEnv) sampler() sdk.Sampler {
-	kind, byParent := strings.CutPrefix(v.readChoice(samplers, "OTEL_TRACES_SAMPLER"), "parentbased_")
+	kind, byParent := strings.CutPrefix(v.readEnum(samplers, "OTEL_TRACES_SAMPLER"), "parentbased_")
 	sampler := sdk.AlwaysSample()
 	switch name, text := v.firstNonEmpty("OTEL_TRACES_SAMPLER_ARG"); {
 	case kind == "always_off":

@@ -22,7 +22,7 @@ func (v *otelEnv) exporterOptions(endpointURL string) []otlptracehttp.Option {
 		endpointURL = strings.TrimRight(endpointURL, "/") + "/v1/traces"
 	}
 	compression := otlptracehttp.NoCompression
-	if v.readChoice([]string{"none", "gzip"}, otlpVariables("COMPRESSION")...) == "gzip" {
+	if v.readEnum([]string{"none", "gzip"}, otlpVariables("COMPRESSION")...) == "gzip" {
 		compression = otlptracehttp.GzipCompression
 	}
 	return []otlptracehttp.Option{

@@ -26,7 +26,7 @@ func findDependencies(samples, failed []web.Sample) []admin.RouteDependency {
 	}
 	neededIn := make(map[string]int) // how many requests needed a module
 	for _, s := range samples {
-		for _, module := range targetModules(appendCalls(nil, s.Tree, optional)) {
+		for _, module := range calleeModules(appendCalls(nil, s.Tree, optional)) {
 			neededIn[module]++
 		}
 	}
