@@ -76,7 +76,7 @@ func TestTryEndpoint(t *testing.T) {
 	token, err := os.ReadFile(filepath.Join(dir, admin.NodesDir, "n1", admin.TokenFile))
 	require.NoError(t, err)
 	operator.token = string(token)
-	try := func(r admin.TrialHTTPRequest) (out admin.TrialHTTPReply) {
+	try := func(r admin.GatewayTestRequest) (out admin.GatewayTestReply) {
 		t.Helper()
 		order, err := json.Marshal(r)
 		require.NoError(t, err)
@@ -84,20 +84,20 @@ func TestTryEndpoint(t *testing.T) {
 		return out
 	}
 
-	placed := try(admin.TrialHTTPRequest{Method: "POST", Path: "/orders", Body: oneBookOrder,
+	placed := try(admin.GatewayTestRequest{Method: "POST", Path: "/orders", Body: oneBookOrder,
 		Headers: map[string]string{"Authorization": "Bearer " + ada.token, "Content-Type": "application/json"}})
 	require.Equal(t, 201, placed.Status, placed.Body)
 	require.Contains(t, placed.Body, "book-1")
 	require.NotEmpty(t, placed.Headers.Get("Location"))
 	require.Equal(t, "/orders", placed.Request.Route)
 	require.Contains(t, placed.Request.Calls[len(placed.Request.Calls)-1].Method, "order.")
-	require.Equal(t, 401, try(admin.TrialHTTPRequest{Method: "GET", Path: "/orders?limit=7"}).Request.Status, "it is nobody's")
-	long := try(admin.TrialHTTPRequest{Method: "GET", Path: "/openapi.json"})
+	require.Equal(t, 401, try(admin.GatewayTestRequest{Method: "GET", Path: "/orders?limit=7"}).Request.Status, "it is nobody's")
+	long := try(admin.GatewayTestRequest{Method: "GET", Path: "/openapi.json"})
 	require.NotEmpty(t, long.Body)
 	require.LessOrEqual(t, len(long.Body), 256<<10)
 
 	for _, path := range []string{"orders", "http://example.com/", ""} {
-		order, err := json.Marshal(admin.TrialHTTPRequest{Method: "GET", Path: path})
+		order, err := json.Marshal(admin.GatewayTestRequest{Method: "GET", Path: path})
 		require.NoError(t, err)
 		operator.expect(422, "POST", "/try", string(order))
 	}

@@ -61,9 +61,9 @@ func TestConsoleKey(t *testing.T) {
 	require.Equal(t, "console_key", refused.field(t, "code"))
 	require.Equal(t, "in a terminal on this machine: holon console", refused.field(t, "hint"))
 
-	ask, err := json.Marshal(admin.ConsoleKeyRequest{Code: in.Get("code")})
+	ask, err := json.Marshal(admin.ConsoleSessionKeyRequest{Code: in.Get("code")})
 	require.NoError(t, err)
-	var key admin.ConsoleKey
+	var key admin.ConsoleSessionKey
 	require.NoError(t, json.Unmarshal(page.expect(200, "POST", "/console/key", string(ask), sameSite...).body, &key))
 	require.Equal(t, "holon console", page.expect(401, "POST", "/console/key", string(ask), sameSite...).field(t, "hint")[len("in a terminal on this machine: "):], "a code is good once")
 	page.expect(400, "POST", "/console/key", "{")

@@ -38,18 +38,18 @@ func (p *process) awaitLiveMap(what string, wanted func(admin.LiveMap) bool) adm
 	return now
 }
 
-func findRow(p admin.LiveMap, id string) admin.MapRow {
-	at := slices.IndexFunc(p.Rows, func(r admin.MapRow) bool { return r.ID == id })
+func findRow(p admin.LiveMap, id string) admin.LiveMapRow {
+	at := slices.IndexFunc(p.Rows, func(r admin.LiveMapRow) bool { return r.ID == id })
 	if at < 0 {
-		return admin.MapRow{}
+		return admin.LiveMapRow{}
 	}
 	return p.Rows[at]
 }
 
-func findEdge(p admin.LiveMap, from, to string) admin.MapEdge {
-	at := slices.IndexFunc(p.Edges, func(l admin.MapEdge) bool { return l.From == from && l.To == to })
+func findEdge(p admin.LiveMap, from, to string) admin.LiveMapEdge {
+	at := slices.IndexFunc(p.Edges, func(l admin.LiveMapEdge) bool { return l.From == from && l.To == to })
 	if at < 0 {
-		return admin.MapEdge{}
+		return admin.LiveMapEdge{}
 	}
 	return p.Edges[at]
 }
@@ -77,7 +77,7 @@ func TestLiveMapIsTheSameWhenSplit(t *testing.T) {
 			now := node.awaitLiveMap("not the lines of the load", func(now admin.LiveMap) bool {
 				// If the first order overtakes the event about its account, order calls user once. That edge stays in the map with no
 				// traffic.
-				lines := slices.DeleteFunc(slices.Clone(now.Edges), func(l admin.MapEdge) bool {
+				lines := slices.DeleteFunc(slices.Clone(now.Edges), func(l admin.LiveMapEdge) bool {
 					return l.Kind == admin.EdgeCall && module(l.From) == "order" && module(l.To) == "user" && l.PerSecond == 0
 				})
 				requests := 0.0
@@ -127,7 +127,7 @@ func TestLiveMapShowsKilledNode(t *testing.T) {
 	})
 	require.Contains(t, now.Problems[0].Text, "node order does not answer")
 	now = s.gateway.awaitLiveMap("order is not lost", func(now admin.LiveMap) bool { return findRow(now, "order").State == admin.StateLost })
-	require.Equal(t, []admin.MapModule{{Name: "order", State: admin.StateLost, Home: true}}, findRow(now, "order").Modules)
+	require.Equal(t, []admin.LiveMapModule{{Name: "order", State: admin.StateLost, Home: true}}, findRow(now, "order").Modules)
 	require.Equal(t, "order runs nowhere", now.Problems[0].Text)
 	require.Contains(t, now.Problems[0].Command, "holon run -m order --name order --join "+s.gossipAddr()+" --data-dir "+s.dir)
 	for i := range 3 {

@@ -142,7 +142,7 @@ func TestEventToken(t *testing.T) {
 		require.Equal(t, sees, len(d.Data) > 0)
 		require.Equal(t, sees, d.DataWithheld == "")
 		require.NotEmpty(t, d.Deliveries)
-		var tail admin.EventTail
+		var tail admin.EventTailReply
 		o.adminGet(200, token, "/events/tail?last=1", &tail)
 		require.Len(t, tail.Items, 1)
 		require.Equal(t, sees, len(tail.Items[0].Data) > 0)

@@ -140,7 +140,7 @@ func (m *machine) awaitMembers(folder, node string, want ...string) {
 
 // fetchMembers gets /members from the admin port of a node that runs in a folder, in the network of this thread.
 func fetchMembers(folder, node string) (raw []byte, err error) {
-	var r admin.NodeRecord
+	var r admin.AdminEndpointRecord
 	if raw, err = os.ReadFile(filepath.Join(folder, "holon-data", admin.NodesDir, node, admin.RecordFile)); err == nil {
 		err = json.Unmarshal(raw, &r)
 	}

@@ -27,8 +27,8 @@ type Selection struct {
 	Until string `json:"until,omitempty"`
 }
 
-// Fields maps each query parameter's name to a pointer to the field that stores its value.
-func (s *Selection) Fields() map[string]*string {
+// FieldsByQueryParam maps each query parameter's name to a pointer to the field that stores its value.
+func (s *Selection) FieldsByQueryParam() map[string]*string {
 	return map[string]*string{
 		"id": &s.ID, "topic": &s.Topic, "key": &s.Key, "subscriber": &s.Subscriber, "state": &s.State,
 		"since": &s.Since, "until": &s.Until,
@@ -54,7 +54,7 @@ func (s Selection) Filter(now time.Time) (events.Filter, error) {
 // Query encodes the event filter as query parameters.
 func (s Selection) Query() url.Values {
 	q := make(url.Values)
-	for name, value := range s.Fields() {
+	for name, value := range s.FieldsByQueryParam() {
 		if *value != "" {
 			q.Set(name, *value)
 		}
@@ -158,7 +158,7 @@ type EventsRequest struct {
 
 // ParseEventsRequest parses the query parameters of GET /events and GET /events/cluster.
 func ParseEventsRequest(q url.Values) (r EventsRequest, err error) {
-	fields := r.Fields()
+	fields := r.FieldsByQueryParam()
 	fields["before"] = &r.Before
 	r.Limit, err = ParseListQuery(q, fields)
 	return r, err
@@ -177,9 +177,9 @@ func (r EventsRequest) Query() url.Values {
 // IncludesBacklog reports whether the reply includes the backlog. Only the first page of an unfiltered list does.
 func (r EventsRequest) IncludesBacklog() bool { return !r.HasFilter() && r.Before == "" }
 
-// SelectBrokers returns the broker connections to include in the reply. The first page of an unfiltered list includes all connections.
+// BrokersForReply returns the broker connections to include in the reply. The first page of an unfiltered list includes all connections.
 // Any other page includes a connection only if the request filters by that connection's subscriber name.
-func (r EventsRequest) SelectBrokers(b Brokers) Brokers {
+func (r EventsRequest) BrokersForReply(b Brokers) Brokers {
 	if r.IncludesBacklog() {
 		return b
 	}
@@ -281,9 +281,9 @@ type EventDetails struct {
 	Deliveries   []DeliveryStatus `json:"deliveries"`
 }
 
-// EventTail is the reply of GET /events/tail. It has the events after the request's cursor, oldest first, and the cursor for the next
+// EventTailReply is the reply of GET /events/tail. It has the events after the request's cursor, oldest first, and the cursor for the next
 // request.
-type EventTail struct {
+type EventTailReply struct {
 	Items        []EventWithPayload `json:"items"`
 	Cursor       string             `json:"cursor"`
 	DataWithheld string             `json:"data_withheld,omitempty"`

@@ -12,7 +12,7 @@ type RouteList struct {
 	Items  []gateway.RouteState `json:"items"`
 	Crowds []gateway.Crowd      `json:"crowds"`
 	// Pulled lists the canary versions to which this gateway has stopped sending traffic.
-	Pulled PulledVersions `json:"pulled,omitempty"`
+	Pulled PulledCanaryVersions `json:"pulled,omitempty"`
 }
 
 // RouteMatch is the reply of GET /routes/match, which finds the proxy route for a URL. Route is nil unless the gateway would proxy the
@@ -26,8 +26,8 @@ type RequestList struct {
 	Items []web.Request `json:"items"`
 }
 
-// TrialHTTPRequest is a test request that a node sends to its own public port. The console uses it to show where a request spends its time.
-type TrialHTTPRequest struct {
+// GatewayTestRequest is a test request that a node sends to its own public port. The console uses it to show where a request spends its time.
+type GatewayTestRequest struct {
 	Method string `json:"method"`
 	// Path begins with a slash and may have a query.
 	Path    string            `json:"path"`
@@ -35,8 +35,8 @@ type TrialHTTPRequest struct {
 	Body    string            `json:"body,omitempty"`
 }
 
-// TrialHTTPReply is the HTTP response to a test request ([TrialHTTPRequest]), with the details that the gateway logged about that request.
-type TrialHTTPReply struct {
+// GatewayTestReply is the HTTP response to a test request ([GatewayTestRequest]), with the details that the gateway logged about that request.
+type GatewayTestReply struct {
 	Status  int         `json:"status"`
 	Headers http.Header `json:"headers"`
 	Body    string      `json:"body"`

@@ -15,13 +15,13 @@ type NodeCounters struct {
 	Uptime time.Duration `json:"up"`
 	// Requests counts client requests, and Errors the responses with a status of 500 or higher. Both are 0 on a node without a
 	// gateway.
-	Requests    uint64            `json:"requests,omitempty"`
-	Errors      uint64            `json:"errors,omitempty"`
-	Calls       []CallCount       `json:"calls,omitempty"`
-	RemoteCalls []RemoteCallCount `json:"reached,omitempty"`
-	Events      []EventCount      `json:"events,omitempty"`
-	Pulled      PulledVersions    `json:"pulled,omitempty"`
-	Moves       []Move            `json:"moves,omitempty"`
+	Requests    uint64               `json:"requests,omitempty"`
+	Errors      uint64               `json:"errors,omitempty"`
+	Calls       []CallCount          `json:"calls,omitempty"`
+	RemoteCalls []RemoteCallCount    `json:"reached,omitempty"`
+	Events      []EventCount         `json:"events,omitempty"`
+	Pulled      PulledCanaryVersions `json:"pulled,omitempty"`
+	Moves       []Move               `json:"moves,omitempty"`
 	Brokers
 }
 
@@ -68,9 +68,9 @@ type LiveMap struct {
 	Modules  []string         `json:"modules"`
 	Problems []ClusterProblem `json:"troubles,omitempty"`
 	// Moves has a sentence for each module that is being moved to another node. A move that is stuck is listed in Problems instead.
-	Moves []string  `json:"moves,omitempty"`
-	Rows  []MapRow  `json:"rows"`
-	Edges []MapEdge `json:"lines"`
+	Moves []string      `json:"moves,omitempty"`
+	Rows  []LiveMapRow  `json:"rows"`
+	Edges []LiveMapEdge `json:"lines"`
 	Brokers
 }
 
@@ -81,8 +81,8 @@ type ClusterProblem struct {
 	Command string    `json:"command,omitempty"`
 }
 
-// MapRow is one row of a [LiveMap]: a node, or a group of nodes that run the same modules.
-type MapRow struct {
+// LiveMapRow is one row of a [LiveMap]: a node, or a group of nodes that run the same modules.
+type LiveMapRow struct {
 	// ID is the node's name, or a label if the row stands for a group of nodes. A label contains a space, so it cannot collide with a
 	// node name.
 	ID    string `json:"id"`
@@ -92,32 +92,32 @@ type MapRow struct {
 	State string    `json:"state"`
 	Since time.Time `json:"since,omitzero"`
 	// NoDataReason says why the node's counters are missing.
-	NoDataReason string      `json:"why,omitempty"`
-	Modules      []MapModule `json:"modules"`
+	NoDataReason string          `json:"why,omitempty"`
+	Modules      []LiveMapModule `json:"modules"`
 }
 
 // StateUnresponsive is the state of a cluster member that did not respond.
 const StateUnresponsive = "silent"
 
-// MapModule is a module in a [MapRow]. Home is true if the module's data is on that node.
-type MapModule struct {
+// LiveMapModule is a module in a [LiveMapRow]. Home is true if the module's data is on that node.
+type LiveMapModule struct {
 	Name  string `json:"name"`
 	State string `json:"state"`
 	Home  bool   `json:"home,omitempty"`
 }
 
-// The kinds of a [MapEdge]: client requests, calls between modules, and events.
+// The kinds of a [LiveMapEdge]: client requests, calls between modules, and events.
 const (
 	EdgeHTTP  = "http"
 	EdgeCall  = "call"
 	EdgeEvent = "event"
 )
 
-// MapEdge is the traffic from one module to another in a [LiveMap].
+// LiveMapEdge is the traffic from one module to another in a [LiveMap].
 //
 // The fields From and To have the form "<row ID>/<module>", such as "node1/order". The row ID is empty if no node runs the module. A
 // connection to a broker is "/outlet.NAME" if it sends events, and "/inlet.NAME" if it receives them.
-type MapEdge struct {
+type LiveMapEdge struct {
 	Kind string `json:"kind"`
 	From string `json:"from"`
 	To   string `json:"to"`
@@ -140,7 +140,7 @@ type MapEdge struct {
 }
 
 // MarshalJSON writes only the fields that apply to the edge's kind.
-func (e MapEdge) MarshalJSON() ([]byte, error) {
+func (e LiveMapEdge) MarshalJSON() ([]byte, error) {
 	out := struct {
 		Kind       string  `json:"kind"`
 		From       string  `json:"from,omitempty"`

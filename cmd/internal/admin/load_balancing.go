@@ -19,7 +19,7 @@ type CandidateNodeList struct {
 	Major       int             `json:"major"`
 	Candidates  []CandidateNode `json:"candidates"`
 	// Pulled lists the canary versions of the module to which Node has stopped sending traffic.
-	Pulled PulledVersions `json:"pulled,omitempty"`
+	Pulled PulledCanaryVersions `json:"pulled,omitempty"`
 }
 
 // CandidateNode is a node that could receive calls to a module, as rated by the caller's load balancer.
@@ -59,14 +59,14 @@ type CanaryRetryRequest struct {
 
 // CanaryRetryReply lists the versions that get traffic again.
 type CanaryRetryReply struct {
-	EndedPulls PulledVersions `json:"ended"`
+	EndedPulls PulledCanaryVersions `json:"ended"`
 }
 
-// PulledVersions lists canary versions to which a node has stopped sending traffic, because they failed too often.
-type PulledVersions []balance.Pull
+// PulledCanaryVersions lists canary versions to which a node has stopped sending traffic, because they failed too often.
+type PulledCanaryVersions []balance.Pull
 
-// CurrentPulledVersions returns the canary versions that currently get no traffic, because they failed too often.
-func CurrentPulledVersions(guards []balance.GuardState) (out PulledVersions) {
+// ListPulledCanaryVersions returns the canary versions that currently get no traffic, because they failed too often.
+func ListPulledCanaryVersions(guards []balance.GuardState) (out PulledCanaryVersions) {
 	for _, g := range guards {
 		for _, v := range g.Versions {
 			if !v.Pulled.IsZero() {
@@ -78,13 +78,13 @@ func CurrentPulledVersions(guards []balance.GuardState) (out PulledVersions) {
 }
 
 // ForModule filters the list down to the versions of the named module.
-func (pulls PulledVersions) ForModule(name string) PulledVersions {
+func (pulls PulledCanaryVersions) ForModule(name string) PulledCanaryVersions {
 	return slices.DeleteFunc(slices.Clone(pulls), func(p balance.Pull) bool { return p.Kind != balance.KindModule || p.Name != name })
 }
 
 // ForRoute filters the list down to the versions of a route. If the route leads to a module's http.Handler, that module's versions are
 // kept too.
-func (pulls PulledVersions) ForRoute(r gateway.RouteState) PulledVersions {
+func (pulls PulledCanaryVersions) ForRoute(r gateway.RouteState) PulledCanaryVersions {
 	return slices.DeleteFunc(slices.Clone(pulls), func(p balance.Pull) bool {
 		if p.Kind == balance.KindModule {
 			return !r.Handler || p.Name != r.Service
@@ -94,12 +94,12 @@ func (pulls PulledVersions) ForRoute(r gateway.RouteState) PulledVersions {
 }
 
 // HasVersion reports whether the list contains the version.
-func (pulls PulledVersions) HasVersion(version string) bool {
+func (pulls PulledCanaryVersions) HasVersion(version string) bool {
 	return slices.ContainsFunc(pulls, func(p balance.Pull) bool { return p.Version == version })
 }
 
-// DescribePulledVersion returns a phrase such as "version 1.2 of module order".
-func DescribePulledVersion(p balance.Pull) string {
+// DescribeCanaryVersion returns a phrase such as "version 1.2 of module order".
+func DescribeCanaryVersion(p balance.Pull) string {
 	if p.Version == "" {
 		return fmt.Sprintf("the unnamed version of %s %s", p.Kind, p.Name)
 	}

@@ -17,8 +17,8 @@ import (
 	"holon/cmd/internal/terminal/exit"
 )
 
-// NodeRecord is the content of the file node.json. A running node writes that file, so that commands can find its admin port.
-type NodeRecord struct {
+// AdminEndpointRecord is the content of the file node.json. A running node writes that file, so that commands can find its admin port.
+type AdminEndpointRecord struct {
 	Name      string `json:"name"`
 	AdminAddr string `json:"admin"`
 	PID       int    `json:"pid"`
@@ -42,7 +42,7 @@ func LocalNodeClients(p program.Program, dataDir string) ([]Client, error) {
 	for _, f := range folders {
 		path := filepath.Join(dataDir, NodesDir, f.Name())
 		raw, err := os.ReadFile(filepath.Join(path, RecordFile))
-		var r NodeRecord
+		var r AdminEndpointRecord
 		if err != nil || json.Unmarshal(raw, &r) != nil {
 			continue // the node has not started yet, or has stopped
 		}

@@ -82,7 +82,7 @@ func (c ServiceCatalogue) StatusWithoutDependencies(name string) DependencyStatu
 		if in.Healthy() {
 			s.Healthy++
 		}
-		if text := instanceProblem(in); text != "" && len(s.Problems) < maxListedProblems {
+		if text := describeInstanceProblem(in); text != "" && len(s.Problems) < maxListedProblems {
 			s.Problems = append(s.Problems, text)
 		}
 	}
@@ -90,8 +90,8 @@ func (c ServiceCatalogue) StatusWithoutDependencies(name string) DependencyStatu
 	return s
 }
 
-// instanceProblem says what is wrong with an instance, or returns "" if nothing is.
-func instanceProblem(in registry.Instance) string {
+// describeInstanceProblem says what is wrong with an instance, or returns "" if nothing is.
+func describeInstanceProblem(in registry.Instance) string {
 	subject := in.ID
 	if in.Node != "" {
 		subject = "node " + in.Node

@@ -50,7 +50,7 @@ type NodeStatus struct {
 	// TokenWarnings names the long-lived tokens in the data dir that expire soon.
 	TokenWarnings []string `json:"token_warnings,omitempty"`
 	// Pulled lists the canary versions of routes and modules to which the node has stopped sending traffic.
-	Pulled PulledVersions `json:"pulled,omitempty"`
+	Pulled PulledCanaryVersions `json:"pulled,omitempty"`
 	// Moves lists the unfinished moves of modules to and from this node.
 	Moves []Move `json:"moves,omitempty"`
 	// MovedModules lists the modules that were moved to or from this node, overriding its -m flag.

@@ -15,8 +15,8 @@ import (
 	"holon/transport/status"
 )
 
-// ExplainDirError adds advice to an error that means that the data dir is not writable. It returns other errors unchanged.
-func ExplainDirError(err error, dir string) error {
+// AddAdviceForUnwritableDir adds advice to an error that means that the data dir is not writable. It returns other errors unchanged.
+func AddAdviceForUnwritableDir(err error, dir string) error {
 	switch path, isPath := errors.AsType[*fs.PathError](err); {
 	case !isPath:
 		return err

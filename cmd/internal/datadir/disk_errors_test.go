@@ -20,7 +20,7 @@ func TestUnusableDataDirGetsAHint(t *testing.T) {
 	_, err := LockNamedNodeDir(file, "n1")
 	for want, err := range map[string]error{
 		"give a folder as --data-dir": err,
-		"mount a writable volume, or": ExplainDirError(&fs.PathError{Op: "mkdir", Path: "/data/nodes", Err: syscall.EROFS}, "/data"),
+		"mount a writable volume, or": AddAdviceForUnwritableDir(&fs.PathError{Op: "mkdir", Path: "/data/nodes", Err: syscall.EROFS}, "/data"),
 	} {
 		text, code := exit.MessageAndCode(err)
 		require.Equal(t, exit.Config, code)

@@ -19,7 +19,7 @@ func WriteIfAbsent(path string, content []byte) (stored []byte, err error) {
 		return stored, err
 	}
 	temp := path + "." + rand.Text()
-	err = WriteSynced(temp, content)
+	err = CreateSyncedFile(temp, content)
 	if err == nil && os.Link(temp, path) != nil { // the file exists, or the file system has no hard links
 		if stored, _ := ReadIfExists(path); len(stored) == 0 {
 			err = os.Rename(temp, path)
@@ -46,8 +46,8 @@ func ReadIfExists(path string) ([]byte, error) {
 	return raw, err
 }
 
-// WriteSynced creates a file and syncs its content. It fails if the file exists.
-func WriteSynced(path string, content []byte) error {
+// CreateSyncedFile creates a file and syncs its content. It fails if the file exists.
+func CreateSyncedFile(path string, content []byte) error {
 	f, err := os.OpenFile(path, os.O_WRONLY|os.O_CREATE|os.O_EXCL, 0o600)
 	if err != nil {
 		return err

@@ -25,15 +25,15 @@ func NewFirstStartCleanup(dir string) FirstStartCleanup {
 	return FirstStartCleanup{dir: dir, wasMissing: missing, wasEmpty: missing || err == nil && len(entries) == 0}
 }
 
-// RemoveRefusedData deletes the newly created databases that the cluster has refused to accept. The databases must be closed. It does
+// RemoveRefusedDatabases deletes the newly created databases that the cluster has refused to accept. The databases must be closed. It does
 // nothing unless the data dir was empty before the start.
 //
 // If no database remains and no other node has used the data dir, it also deletes the node's other files.
-func (c FirstStartCleanup) RemoveRefusedData(node string, refused []string) error {
-	if !c.wasEmpty || len(refused) == 0 {
+func (c FirstStartCleanup) RemoveRefusedDatabases(node string, refusedModules []string) error {
+	if !c.wasEmpty || len(refusedModules) == 0 {
 		return nil
 	}
-	for _, module := range refused {
+	for _, module := range refusedModules {
 		if err := c.removeStore(node, module); err != nil {
 			return err
 		}

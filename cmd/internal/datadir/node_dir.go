@@ -60,11 +60,11 @@ func LockNodeDir(dataDir, prefix, name string, nodeModules []string, runsAllModu
 func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
 	dir := &NodeDir{Name: name, Path: filepath.Join(dataDir, admin.NodesDir, name), Token: rand.Text()}
 	if err := os.MkdirAll(dir.Path, 0o700); err != nil {
-		return nil, ExplainDirError(fmt.Errorf("cannot create the node's folder: %w", err), dataDir)
+		return nil, AddAdviceForUnwritableDir(fmt.Errorf("cannot create the node's folder: %w", err), dataDir)
 	}
 	var err error
 	if dir.lock, err = storage.Acquire(filepath.Join(dir.Path, lockFile), storage.ThisProcess(name)); err != nil {
-		return nil, ExplainDirError(fmt.Errorf("cannot lock the node name %q: %w", name, err), dataDir)
+		return nil, AddAdviceForUnwritableDir(fmt.Errorf("cannot lock the node name %q: %w", name, err), dataDir)
 	}
 	// Remove the admin address that a killed node may have left. Otherwise commands would send the new token to whichever process has
 	// the old port now.
@@ -102,7 +102,7 @@ func OtherNodeDirs(n modules.Node) (paths []string) {
 
 // WriteAdminAddr writes the file from which commands read the node's admin address and process ID.
 func (d *NodeDir) WriteAdminAddr(addr string) error {
-	raw, err := json.Marshal(admin.NodeRecord{Name: d.Name, AdminAddr: addr, PID: os.Getpid()})
+	raw, err := json.Marshal(admin.AdminEndpointRecord{Name: d.Name, AdminAddr: addr, PID: os.Getpid()})
 	if err != nil {
 		return err
 	}

@@ -44,7 +44,7 @@ type startupBanner struct {
 
 func newBanner(s *nodeSetup, p *nodeComponents) startupBanner {
 	return startupBanner{
-		settings: s.settings, node: s.identity, credentials: s.credentials, movedModules: s.placement.Messages(),
+		settings: s.settings, node: s.identity, credentials: s.credentials, movedModules: s.placement.DescribeMoves(),
 		cluster: p.graph.Network.cluster, stores: p.graph.Host.Stores(), backup: p.continuousBackup.Status(),
 		scheme: p.publicPort.Scheme(), waitingFor: p.state.UnmetRequirement(), startDuration: p.state.StartDuration(),
 	}

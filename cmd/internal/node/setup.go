@@ -58,7 +58,7 @@ func (s *nodeSetup) lockNodeDir(context.Context) error {
 // After the first start in an empty data dir, it also cleans up. It deletes the new, unused databases of the modules in
 // s.refusedModules.
 func (s *nodeSetup) releaseNodeDir(context.Context) error {
-	return errors.Join(s.nodeDir.Release(), s.process.firstStart.RemoveRefusedData(s.nodeDir.Name, s.refusedModules))
+	return errors.Join(s.nodeDir.Release(), s.process.firstStart.RemoveRefusedDatabases(s.nodeDir.Name, s.refusedModules))
 }
 
 func (s *nodeSetup) openAuditLog(context.Context) error  { return s.process.audit.Open(s.nodeDir.Path) }
@@ -71,7 +71,7 @@ func (s *nodeSetup) recoverModuleMoves(ctx context.Context) (err error) {
 	s.moveJournal = moves.Open(config.Config.Data.Dir, config.IdentityForModuleMoves(s.nodeDir.Name), config.Program.Version)
 	s.placement, err = s.moveJournal.Start(ctx, moves.StartParams{ProgramModules: config.Program.ModuleNames(), NewStores: config.NewStores, IsFirstStart: !settings.NodeHasStartedBefore(s.nodeDir), Log: s.log})
 	if err != nil {
-		return datadir.ExplainDirError(err, config.Config.Data.Dir)
+		return datadir.AddAdviceForUnwritableDir(err, config.Config.Data.Dir)
 	}
 	s.placement.Log(s.log)
 	s.settings = config.WithModules(s.placement.Modules)

@@ -18,7 +18,7 @@ import (
 // explainStorageError extends a database error of a failed start with the command that the operator should run next. It returns other
 // errors unchanged.
 func explainStorageError(err error, s *settings.Settings, stores []*storage.DB) error {
-	return ondemand.AddRestoreAdvice(ondemand.ExplainMovedStoreError(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, storeModuleNames(stores))
+	return ondemand.AddRestoreAdvice(ondemand.AddAdviceForMovedDatabase(settings.ExplainDatabaseError(err, s), s), s.Config.Data.Dir, storeModuleNames(stores))
 }
 
 // explainDataDirErrors wraps a step that opens files in the data dir, and explains two kinds of error. If a file is locked, the error
@@ -29,7 +29,7 @@ func (s *nodeSetup) explainDataDirErrors(start func(context.Context) error) func
 		locked, isLocked := errors.AsType[*storage.LockedError](err)
 		switch {
 		case !isLocked:
-			return datadir.ExplainDirError(err, dir)
+			return datadir.AddAdviceForUnwritableDir(err, dir)
 		case locked.Owner.Node == "":
 			return fmt.Errorf("another process is using the data dir %s\n    %w", dir, locked)
 		default:
@@ -63,7 +63,7 @@ func (s *nodeSetup) excludeModulesFromNextStart(cause error, modules []string) e
 	if len(modules) == 0 || !ok {
 		return cause
 	}
-	if err := s.moveJournal.MarkRefused(modules); err != nil {
+	if err := s.moveJournal.MarkRefusedByCluster(modules); err != nil {
 		return errors.Join(cause, err)
 	}
 	exitErr.Next += fmt.Sprintf("\n    A move had brought %s to this node. The next start with the same flags leaves that out.", strings.Join(modules, ", "))

@@ -28,7 +28,7 @@ func (p *nodeComponents) status(ctx context.Context) admin.NodeStatus {
 		Node: p.identity.Name, Version: p.identity.Version, Boot: p.identity.Boot,
 		Uptime: p.state.Uptime().Round(time.Second).String(), Ready: len(faults) == 0, Faults: errorTexts(faults), DrainingSince: p.state.DrainingSince(),
 		Addresses: p.identity.Ports.All(), DataDir: p.identity.DataDir, Config: p.settings.File, Log: p.setup.process.logLevel.State(),
-		Traces: p.traces.Endpoint, Process: processStatus(p.publicPort.Server()), Pulled: admin.CurrentPulledVersions(p.graph.Guards.States()),
+		Traces: p.traces.Endpoint, Process: processStatus(p.publicPort.Server()), Pulled: admin.ListPulledCanaryVersions(p.graph.Guards.States()),
 	}
 	out.Backup, out.BackupFault = p.backups.LastBackup()
 	out.Modules, out.Moves = []admin.ModuleStatus{}, p.moves.Tracker.Unfinished()

@@ -247,7 +247,7 @@ func (p *nodeComponents) describeClusterForBackup() json.RawMessage {
 			peers = append(peers, peer.Gossip)
 		}
 	}
-	return topology.CaptureRecord(p.identity.DataDir, p.log, peers...)
+	return topology.CaptureSnapshot(p.identity.DataDir, p.log, peers...)
 }
 
 // readMovesForBackup returns the records of the modules that have moved to or from this node. The continuous backup saves them with the

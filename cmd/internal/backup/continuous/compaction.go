@@ -31,9 +31,9 @@ type compactionLevel struct {
 	keepSourceRounds ltx.TXID
 }
 
-// roundDownToFileEnd rounds a transaction ID down to the end of a merged file of this level. With 60 transactions in a file, files end at
+// roundDownToFileBoundary rounds a transaction ID down to the end of a merged file of this level. With 60 transactions in a file, files end at
 // 61, 121 and so on, because transaction 1 is the full copy and is never merged.
-func (l compactionLevel) roundDownToFileEnd(id ltx.TXID) ltx.TXID {
+func (l compactionLevel) roundDownToFileBoundary(id ltx.TXID) ltx.TXID {
 	return (id-1)/l.roundsPerFile*l.roundsPerFile + 1
 }
 
@@ -45,7 +45,7 @@ func (l compactionLevel) roundDownToFileEnd(id ltx.TXID) ltx.TXID {
 type compactor struct {
 	shared       *writerDependencies
 	generation   *archive.Generation
-	rounds       *roundWriter
+	rounds       *changeUploader
 	cancelWriter context.CancelCauseFunc
 
 	// mergedUpTo holds, for each compaction level, the last transaction that is merged for all modules. It starts at zero in each
@@ -107,11 +107,11 @@ func (c *compactor) checkGenerationExists(ctx context.Context, modules []*module
 // enough.
 func (c *compactor) compact(ctx context.Context, modules []*moduleBackup, last ltx.TXID) error {
 	for i, l := range c.shared.limits.compactionLevels {
-		if last = l.roundDownToFileEnd(last); last <= max(c.mergedUpTo[i], 1) {
+		if last = l.roundDownToFileBoundary(last); last <= max(c.mergedUpTo[i], 1) {
 			continue
 		}
 		for _, m := range modules {
-			if err := c.writeLevel(ctx, m, i+1, last); err != nil {
+			if err := c.writeMergedFiles(ctx, m, i+1, last); err != nil {
 				return fmt.Errorf("compact the backup of module %s: %w", m.module, err)
 			}
 		}
@@ -119,7 +119,7 @@ func (c *compactor) compact(ctx context.Context, modules []*moduleBackup, last l
 			if last <= l.keepSourceRounds {
 				break
 			}
-			old, err := listLTXFiles(ctx, m.client, i, 0, l.roundDownToFileEnd(last-l.keepSourceRounds))
+			old, err := listLTXFiles(ctx, m.client, i, 0, l.roundDownToFileBoundary(last-l.keepSourceRounds))
 			if err == nil && len(old) > 0 {
 				err = m.client.DeleteLTXFiles(ctx, old)
 			}
@@ -132,8 +132,8 @@ func (c *compactor) compact(ctx context.Context, modules []*moduleBackup, last l
 	return nil
 }
 
-// writeLevel writes a module's missing merged files at one compaction level, up to the transaction upTo.
-func (c *compactor) writeLevel(ctx context.Context, m *moduleBackup, level int, upTo ltx.TXID) error {
+// writeMergedFiles writes a module's missing merged files at one compaction level, up to the transaction upTo.
+func (c *compactor) writeMergedFiles(ctx context.Context, m *moduleBackup, level int, upTo ltx.TXID) error {
 	done := max(c.mergedUpTo[level-1], 1)
 	existing, err := listLTXFiles(ctx, m.client, level, done+1, upTo)
 	if err != nil {
@@ -177,7 +177,7 @@ func mergeLTXFiles(ctx context.Context, replica litestream.ReplicaClient, level 
 	if next != last+1 {
 		return nil, fmt.Errorf("%w: transaction %s", errGenerationDamaged, next)
 	}
-	client := &mergeClient{ReplicaClient: replica, sources: sources}
+	client := &compactionClient{ReplicaClient: replica, sources: sources}
 	compactor := litestream.NewCompactor(client, slog.New(slog.DiscardHandler))
 	compactor.CacheGetter = func(int) (*ltx.FileInfo, bool) { return &ltx.FileInfo{MaxTXID: first - 1}, true }
 	file, err := compactor.Compact(ctx, level)
@@ -190,22 +190,22 @@ func mergeLTXFiles(ctx context.Context, replica litestream.ReplicaClient, level 
 	return file, err
 }
 
-// mergeClient makes Litestream's compactor write exactly one merged file. It lists only the sources of that file, because the
+// compactionClient makes Litestream's compactor write exactly one merged file. It lists only the sources of that file, because the
 // compactor merges every file that it finds.
 //
 // It also records whether reading or merging failed. If merging failed although every source could be read, a source is damaged.
-type mergeClient struct {
+type compactionClient struct {
 	litestream.ReplicaClient
 
 	sources                 []*ltx.FileInfo
 	readFailed, mergeFailed atomic.Bool
 }
 
-func (c *mergeClient) LTXFiles(context.Context, int, ltx.TXID, bool) (ltx.FileIterator, error) {
+func (c *compactionClient) LTXFiles(context.Context, int, ltx.TXID, bool) (ltx.FileIterator, error) {
 	return ltx.NewFileInfoSliceIterator(c.sources), nil
 }
 
-func (c *mergeClient) OpenLTXFile(ctx context.Context, level int, first, last ltx.TXID, offset, size int64) (io.ReadCloser, error) {
+func (c *compactionClient) OpenLTXFile(ctx context.Context, level int, first, last ltx.TXID, offset, size int64) (io.ReadCloser, error) {
 	r, err := c.ReplicaClient.OpenLTXFile(ctx, level, first, last, offset, size)
 	if err != nil {
 		return nil, err
@@ -213,6 +213,6 @@ func (c *mergeClient) OpenLTXFile(ctx context.Context, level int, first, last lt
 	return archive.WithReadErrorCallback(r, func(error) { c.readFailed.Store(true) }), nil
 }
 
-func (c *mergeClient) WriteLTXFile(ctx context.Context, level int, first, last ltx.TXID, r io.Reader) (*ltx.FileInfo, error) {
+func (c *compactionClient) WriteLTXFile(ctx context.Context, level int, first, last ltx.TXID, r io.Reader) (*ltx.FileInfo, error) {
 	return c.ReplicaClient.WriteLTXFile(ctx, level, first, last, archive.WithReadErrorCallback(io.NopCloser(r), func(error) { c.mergeFailed.Store(true) }))
 }

@@ -39,7 +39,7 @@ type generationWriter struct {
 	onPublished func(*generationWriter)
 
 	generation *archive.Generation
-	rounds     *roundWriter
+	rounds     *changeUploader
 	// cancel stops this writer. The method run then returns the given cause.
 	cancel context.CancelCauseFunc
 	// beganUnixMilli is when the full copy of this backup began. It is 0 until the writer has prepared a new full copy, or has checked
@@ -69,7 +69,7 @@ func (s *generationWriter) run(ctx context.Context) error {
 	tick := time.NewTicker(s.shared.Interval)
 	defer tick.Stop()
 	for {
-		if !s.rounds.oldestMissingCommit().IsZero() {
+		if !s.rounds.oldestUnsavedCommitTime().IsZero() {
 			if err := s.backUpChanges(ctx, taskRounds); err != nil {
 				return err
 			}
@@ -81,7 +81,7 @@ func (s *generationWriter) run(ctx context.Context) error {
 		select {
 		case <-tick.C:
 		case <-s.shared.stopping:
-			return s.backUpFinalChanges(ctx)
+			return s.backUpChangesAtShutdown(ctx)
 		case <-ctx.Done():
 			return context.Cause(ctx)
 		}
@@ -103,7 +103,7 @@ func (s *generationWriter) writeFullCopy(ctx context.Context) error {
 		}
 	}
 	err := s.shared.failures.retry(ctx, taskFullCopy, func(ctx context.Context) error {
-		if err := s.checkEndsAtLastRound(ctx, s.generation); err != nil {
+		if err := s.checkEndsWithLastUpload(ctx, s.generation); err != nil {
 			return err
 		}
 		if s.shared.Replaced() {
@@ -149,10 +149,10 @@ func (s *generationWriter) resumeExistingGeneration(ctx context.Context) error {
 		if g == nil {
 			return cmp.Or[error](err, permanentError{errGenerationDamaged})
 		}
-		if !slices.Equal(g.RemainingModules(), s.generation.Modules()) {
+		if !slices.Equal(g.ModulesStillOnNode(), s.generation.Modules()) {
 			return permanentError{errOutdated}
 		}
-		if err := s.checkEndsAtLastRound(ctx, g); err != nil {
+		if err := s.checkEndsWithLastUpload(ctx, g); err != nil {
 			return err
 		}
 		if err := s.detectSharedDisk(ctx); err != nil {
@@ -170,8 +170,8 @@ func (s *generationWriter) detectSharedDisk(ctx context.Context) error {
 	return err
 }
 
-// checkEndsAtLastRound checks that the stored backup g ends with the last batch of changes that this node has uploaded.
-func (s *generationWriter) checkEndsAtLastRound(ctx context.Context, g *archive.Generation) error {
+// checkEndsWithLastUpload checks that the stored backup g ends with the last batch of changes that this node has uploaded.
+func (s *generationWriter) checkEndsWithLastUpload(ctx context.Context, g *archive.Generation) error {
 	span, err := g.RestorableRange(ctx)
 	switch _, last := s.rounds.snapshot(); {
 	case err != nil:
@@ -214,7 +214,7 @@ func (s *generationWriter) backUpChanges(ctx context.Context, t backupTask) erro
 		}
 		// Record moved modules first. Otherwise a restore of all modules would stop at the last upload of a module that has moved
 		// away.
-		err := s.moves.writeDepartures(ctx)
+		err := s.moves.writeQueuedMoves(ctx)
 		if err == nil {
 			err = s.checkTargetSpace(modules)
 		}
@@ -222,7 +222,7 @@ func (s *generationWriter) backUpChanges(ctx context.Context, t backupTask) erro
 			err = s.rounds.upload(ctx, modules)
 		}
 		for _, m := range modules {
-			if spaceErr := m.buffer.checkDiskUse(); err != nil && errors.Is(spaceErr, errNoSpace) {
+			if spaceErr := m.buffer.failIfUsingNearlyFullDisk(); err != nil && errors.Is(spaceErr, errNoSpace) {
 				return permanentError{errors.Join(err, spaceErr)}
 			}
 		}
@@ -246,9 +246,9 @@ func (s *generationWriter) checkTargetSpace(modules []*moduleBackup) error {
 	return nil
 }
 
-// backUpFinalChanges uploads the last changes of the closed stores when the node stops. It then records in the data dir where the
+// backUpChangesAtShutdown uploads the last changes of the closed stores when the node stops. It then records in the data dir where the
 // backup ends, so that the next start can continue from there.
-func (s *generationWriter) backUpFinalChanges(ctx context.Context) error {
+func (s *generationWriter) backUpChangesAtShutdown(ctx context.Context) error {
 	if err := s.backUpChanges(ctx, taskRounds); err != nil {
 		return err
 	}
@@ -261,9 +261,9 @@ func (s *generationWriter) backUpFinalChanges(ctx context.Context) error {
 	})
 }
 
-// cancelAndCountAsLag cancels this writer. All commits from missingSince onward count as not backed up.
-func (s *generationWriter) cancelAndCountAsLag(missingSince time.Time) {
-	s.rounds.markCommitsMissing(missingSince)
+// cancelAndMarkCommitsUnsaved cancels this writer. All commits from unsavedSince onward count as not backed up.
+func (s *generationWriter) cancelAndMarkCommitsUnsaved(unsavedSince time.Time) {
+	s.rounds.markCommitsUnsaved(unsavedSince)
 	s.cancel(errOutdated)
 }
 

@@ -91,7 +91,7 @@ func TestModulesComeAndGo(t *testing.T) {
 		}
 	}
 	n.start()
-	n.eventually("both are marked", func() bool { g := n.generation(second); return len(g.RemainingModules()) == 0 && g.Moves != nil })
+	n.eventually("both are marked", func() bool { g := n.generation(second); return len(g.ModulesStillOnNode()) == 0 && g.Moves != nil })
 	require.JSONEq(t, string(records), string(n.generation(second).Moves))
 	require.Zero(t, n.metric("holon_backup_lag_seconds"))
 }

@@ -40,10 +40,10 @@ func (t *lagTracker) fillStatus(out *admin.ContinuousBackup) {
 	out.Modules, out.Copying, out.ConflictingGeneration = slices.Sorted(maps.Keys(t.stores)), t.next != nil, string(t.conflictingGeneration)
 	var missingSince time.Time
 	if t.current != nil {
-		out.Generation, missingSince = string(t.current.generation.ID), t.current.rounds.oldestMissingCommit()
+		out.Generation, missingSince = string(t.current.generation.ID), t.current.rounds.oldestUnsavedCommitTime()
 	}
 	if t.next != nil && t.next.mayBePublished.Load() {
-		missingSince = earliestNonZero(missingSince, t.next.rounds.oldestMissingCommit())
+		missingSince = earliestNonZero(missingSince, t.next.rounds.oldestUnsavedCommitTime())
 	}
 	for _, module := range out.Modules {
 		if t.current != nil && t.current.rounds.findModule(module) != nil {
@@ -138,7 +138,7 @@ func (t *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bo
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	modules, _ := s.rounds.snapshot()
-	missingSince, conflict := earliestNonZero(s.rounds.oldestMissingCommit(), time.Now()), errors.Is(err, errConflictingWriter)
+	missingSince, conflict := earliestNonZero(s.rounds.oldestUnsavedCommitTime(), time.Now()), errors.Is(err, errConflictingWriter)
 	if conflict {
 		t.conflictingGeneration = s.generation.ID
 	}
@@ -165,7 +165,7 @@ func (t *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bo
 			t.backedUpUntil[module] = earliestNonZero(at, missingSince)
 		}
 		if t.current != nil {
-			t.current.cancelAndCountAsLag(missingSince)
+			t.current.cancelAndMarkCommitsUnsaved(missingSince)
 		}
 		return true
 	}
@@ -186,7 +186,7 @@ func (t *lagTracker) loadEarlierGenerations(ctx context.Context) error {
 			return err
 		}
 		for module, state := range states {
-			if !span.Empty() && state.Generation == id && slices.Contains(g.RemainingModules(), module) {
+			if !span.Empty() && state.Generation == id && slices.Contains(g.ModulesStillOnNode(), module) {
 				backedUp[module] = span.Last.At.Add(-time.Millisecond) // the time of a round is rounded up
 			}
 		}

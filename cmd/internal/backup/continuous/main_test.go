@@ -244,7 +244,7 @@ func (n *testNode) restore(g *archive.Generation, module string, id ltx.TXID) (s
 func (n *testNode) requireAllWrites(id archive.ID, modules ...string) {
 	n.t.Helper()
 	g := n.generation(id)
-	require.Equal(n.t, modules, g.RemainingModules())
+	require.Equal(n.t, modules, g.ModulesStillOnNode())
 	span, err := g.RestorableRange(n.t.Context())
 	require.NoError(n.t, err)
 	for _, module := range modules {

@@ -37,7 +37,7 @@ func (r *moveRecorder) run(ctx context.Context) {
 			if r.shared.Replaced() {
 				return permanentError{errReplaced}
 			}
-			if err := r.writeDepartures(ctx); err != nil {
+			if err := r.writeQueuedMoves(ctx); err != nil {
 				return err
 			}
 			records := r.shared.Moves().Records
@@ -71,15 +71,15 @@ func (r *moveRecorder) queueDeparture(d moduleDeparture) {
 	}
 }
 
-// writeDepartures records the queued moves of modules in the backup. A nil error means that every move queued before the call is
+// writeQueuedMoves records the queued moves of modules in the backup. A nil error means that every move queued before the call is
 // recorded.
-func (r *moveRecorder) writeDepartures(ctx context.Context) error {
+func (r *moveRecorder) writeQueuedMoves(ctx context.Context) error {
 	r.mu.Lock()
 	pending := slices.Clone(r.pending)
 	r.mu.Unlock()
 	for _, d := range pending {
 		g, err := readUsableGeneration(ctx, r.shared.Target, d.generation)
-		if g != nil && slices.Contains(g.RemainingModules(), d.module) {
+		if g != nil && slices.Contains(g.ModulesStillOnNode(), d.module) {
 			err = g.RecordDeparture(ctx, d.module, d.to, d.at)
 		}
 		if err != nil {

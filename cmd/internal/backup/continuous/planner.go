@@ -50,21 +50,21 @@ func (p *generationPlanner) addStore(ctx context.Context, db *storage.DB) {
 	}
 	if !sameStore {
 		if state := p.shared.states.load(db.Module(), db.StoreID()); p.cancelAll == nil && state.Closed != "" && p.shared.states.isOwnGeneration(state) {
-			p.keepFollowerIfUnchanged(ctx, db, state.Closed)
+			p.prepareResumeIfStoreUnchanged(ctx, db, state.Closed)
 		}
 	}
 	if current == nil {
 		return
 	}
 	if m := current.rounds.findModule(db.Module()); m != nil && (!sameStore || m.follower.Continue(ctx, db) != nil) {
-		current.cancelAndCountAsLag(time.Now())
+		current.cancelAndMarkCommitsUnsaved(time.Now())
 	}
 }
 
-// keepFollowerIfUnchanged prepares to back up a store without a new full copy. If the store's file is unchanged since the last clean
+// prepareResumeIfStoreUnchanged prepares to back up a store without a new full copy. If the store's file is unchanged since the last clean
 // stop, it adds a reader of changed pages to resumableFollowers.
-func (p *generationPlanner) keepFollowerIfUnchanged(ctx context.Context, db *storage.DB, closedState string) {
-	f, err := db.Follow(ctx, closedState)
+func (p *generationPlanner) prepareResumeIfStoreUnchanged(ctx context.Context, db *storage.DB, fingerprintAtStop string) {
+	f, err := db.Follow(ctx, fingerprintAtStop)
 	if err != nil {
 		return // the next full copy tries again, and reports the error
 	}
@@ -99,7 +99,7 @@ func (p *generationPlanner) start(ctx context.Context) (_ context.Context, resum
 	}
 	s := p.newGenerationWriter(last.Generation, stores, p.resumableFollowers)
 	clear(p.resumableFollowers)
-	s.rounds.lastRound, s.rounds.oldestBufferedCommit, s.rounds.mayConflict = archive.Instant{TXID: last.TXID, At: last.At}, p.lag.createdAt, true
+	s.rounds.lastRound, s.rounds.oldestBufferedCommit, s.rounds.mayConflict = archive.PointInTime{TXID: last.TXID, At: last.At}, p.lag.createdAt, true
 	s.mayBePublished.Store(true)
 	p.startGenerationWriter(ctx, s, stores)
 	return ctx, true
@@ -192,7 +192,7 @@ func openFollowers(ctx context.Context, stores map[string]*storage.DB) (map[stri
 func (p *generationPlanner) newGenerationWriter(id archive.ID, stores map[string]*storage.DB, followers map[string]*storage.Follower) *generationWriter {
 	g := archive.NewGeneration(p.shared.Target, archive.Generation{Mark: formats.Mark{Release: p.shared.Release}, ID: id, Stores: map[string]string{}})
 	s := &generationWriter{shared: p.shared, moves: p.moves, retention: p.retention, onPublished: p.handleGenerationPublished, generation: g}
-	s.rounds = &roundWriter{writerID: rand.Uint64(), writtenBytes: p.shared.writtenBytes}
+	s.rounds = &changeUploader{writerID: rand.Uint64(), writtenBytes: p.shared.writtenBytes}
 	for _, module := range slices.Sorted(maps.Keys(stores)) {
 		g.Stores[module] = stores[module].StoreID()
 		s.rounds.modules = append(s.rounds.modules, &moduleBackup{

@@ -35,13 +35,13 @@ type moduleBackup struct {
 	closedState string
 	uploaded    bool
 
-	// movedAway is true once the module has moved to another node. roundWriter.mu guards it.
+	// movedAway is true once the module has moved to another node. changeUploader.mu guards it.
 	movedAway bool
 }
 
-// roundWriter reads and uploads rounds. A round is a batch of the database pages that have changed in all modules up to the same
+// changeUploader reads and uploads rounds. A round is a batch of the database pages that have changed in all modules up to the same
 // moment. It has one file for each module, in Litestream's LTX format.
-type roundWriter struct {
+type changeUploader struct {
 	// writerID is a random number in each file's header, so that the files of two nodes always differ.
 	writerID     uint64
 	writtenBytes prometheus.Counter
@@ -49,13 +49,13 @@ type roundWriter struct {
 	//
 	// mayConflict is true from the moment that a restarted node continues its backup until the first file is uploaded. A second node
 	// with a copy of the data dir could be continuing the same backup.
-	bufferedRound archive.Instant
+	bufferedRound archive.PointInTime
 	mayConflict   bool
 
 	mu      sync.Mutex
 	modules []*moduleBackup
 	// lastRound identifies the newest batch of changed pages that is completely uploaded.
-	lastRound archive.Instant
+	lastRound archive.PointInTime
 	// oldestBufferedCommit is the time of the oldest commit that is buffered but not uploaded yet, or zero.
 	oldestBufferedCommit time.Time
 	// abandonedSince is set when this writer is canceled early. Commits from that time on count as not backed up.
@@ -63,14 +63,14 @@ type roundWriter struct {
 }
 
 // snapshot returns the modules that are still on this node, and the last batch of changes that is completely uploaded.
-func (r *roundWriter) snapshot() ([]*moduleBackup, archive.Instant) {
+func (r *changeUploader) snapshot() ([]*moduleBackup, archive.PointInTime) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return slices.DeleteFunc(slices.Clone(r.modules), func(m *moduleBackup) bool { return m.movedAway }), r.lastRound
 }
 
 // findModule returns the backup state of a module. It returns nil if the module has moved away, or is not part of this generation.
-func (r *roundWriter) findModule(module string) *moduleBackup {
+func (r *changeUploader) findModule(module string) *moduleBackup {
 	modules, _ := r.snapshot()
 	if i := slices.IndexFunc(modules, func(m *moduleBackup) bool { return m.module == module }); i >= 0 {
 		return modules[i]
@@ -78,7 +78,7 @@ func (r *roundWriter) findModule(module string) *moduleBackup {
 	return nil
 }
 
-func (r *roundWriter) markModuleMovedAway(module string) {
+func (r *changeUploader) markModuleMovedAway(module string) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	for _, m := range r.modules {
@@ -88,7 +88,7 @@ func (r *roundWriter) markModuleMovedAway(module string) {
 
 // closeMovedModules releases the page readers and upload buffers of modules that have moved to other nodes. Do not call it while
 // changes are being read or uploaded.
-func (r *roundWriter) closeMovedModules() {
+func (r *changeUploader) closeMovedModules() {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.modules = slices.DeleteFunc(r.modules, func(m *moduleBackup) bool {
@@ -104,8 +104,8 @@ func (m *moduleBackup) close() {
 	_ = m.follower.Close() // a follower only reads, so no data can be lost
 }
 
-// oldestMissingCommit returns the time of the oldest commit that is not backed up, or zero if all commits are backed up.
-func (r *roundWriter) oldestMissingCommit() time.Time {
+// oldestUnsavedCommitTime returns the time of the oldest commit that is not backed up, or zero if all commits are backed up.
+func (r *changeUploader) oldestUnsavedCommitTime() time.Time {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	oldest := earliestNonZero(r.oldestBufferedCommit, r.abandonedSince)
@@ -117,13 +117,13 @@ func (r *roundWriter) oldestMissingCommit() time.Time {
 	return oldest
 }
 
-func (r *roundWriter) recordBufferedCommit(committedAt time.Time) {
+func (r *changeUploader) recordBufferedCommit(committedAt time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.oldestBufferedCommit = earliestNonZero(r.oldestBufferedCommit, committedAt)
 }
 
-func (r *roundWriter) markCommitsMissing(since time.Time) {
+func (r *changeUploader) markCommitsUnsaved(since time.Time) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.abandonedSince = earliestNonZero(r.abandonedSince, since)
@@ -138,7 +138,7 @@ func earliestNonZero(a, b time.Time) time.Time {
 }
 
 // bufferChanges reads the changed pages of each module into that module's upload buffer. It buffers nothing if no page has changed.
-func (r *roundWriter) bufferChanges(ctx context.Context, modules []*moduleBackup, last archive.Instant) error {
+func (r *changeUploader) bufferChanges(ctx context.Context, modules []*moduleBackup, last archive.PointInTime) error {
 	followers := make([]*storage.Follower, len(modules))
 	for i, m := range modules {
 		followers[i] = m.follower
@@ -152,7 +152,7 @@ func (r *roundWriter) bufferChanges(ctx context.Context, modules []*moduleBackup
 		}
 		// The time is rounded up, so that a restore to a given time contains no later commit. It increases even if the clock is set
 		// back.
-		next := archive.Instant{TXID: last.TXID + 1, At: time.UnixMilli(max(changes[0].At.UnixMilli(), last.At.UnixMilli()) + 1).UTC()}
+		next := archive.PointInTime{TXID: last.TXID + 1, At: time.UnixMilli(max(changes[0].At.UnixMilli(), last.At.UnixMilli()) + 1).UTC()}
 		for i, c := range changes {
 			modules[i].uploaded = false
 			if err := archive.EncodeChanges(&modules[i].buffer, c, next, r.writerID); err != nil {
@@ -172,7 +172,7 @@ func (r *roundWriter) bufferChanges(ctx context.Context, modules []*moduleBackup
 }
 
 // upload sends the buffered files of all modules in parallel. It skips the files that an earlier attempt has uploaded.
-func (r *roundWriter) upload(ctx context.Context, modules []*moduleBackup) error {
+func (r *changeUploader) upload(ctx context.Context, modules []*moduleBackup) error {
 	if r.bufferedRound.TXID != 0 {
 		if r.mayConflict { // upload one file first: only the node that wins it writes the rest of the round
 			if err := r.uploadFile(ctx, modules[0]); err != nil {
@@ -193,11 +193,11 @@ func (r *roundWriter) upload(ctx context.Context, modules []*moduleBackup) error
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	r.lastRound = cmp.Or(r.bufferedRound, r.lastRound)
-	r.bufferedRound, r.oldestBufferedCommit = archive.Instant{}, time.Time{}
+	r.bufferedRound, r.oldestBufferedCommit = archive.PointInTime{}, time.Time{}
 	return nil
 }
 
-func (r *roundWriter) uploadFile(ctx context.Context, m *moduleBackup) error {
+func (r *changeUploader) uploadFile(ctx context.Context, m *moduleBackup) error {
 	if m.uploaded {
 		return nil
 	}

@@ -187,7 +187,7 @@ func TestSpoolKeepsMinFree(t *testing.T) {
 	s := uploadBuffer{dataDir: t.TempDir(), minFree: math.MaxInt64 / 2}
 	_, err := s.Write(make([]byte, maxBufferMemory))
 	require.NoError(t, err, "memory needs no disk space")
-	require.NoError(t, s.checkDiskUse())
+	require.NoError(t, s.failIfUsingNearlyFullDisk())
 	_, err = io.WriteString(&s, "x")
 	require.ErrorIs(t, err, errNoSpace)
 }

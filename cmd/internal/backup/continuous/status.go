@@ -34,7 +34,7 @@ func (w *Writer) NewestBackup(ctx context.Context, node, module string) (address
 	}
 	generations, _ := archive.ListGenerations(ctx, w.shared.Target.Sub(node))
 	for _, g := range slices.Backward(generations) {
-		if !slices.Contains(g.RemainingModules(), module) {
+		if !slices.Contains(g.ModulesStillOnNode(), module) {
 			continue
 		}
 		if span, err := g.RestorableRange(ctx); err == nil && !span.Empty() {

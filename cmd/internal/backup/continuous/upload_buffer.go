@@ -74,8 +74,8 @@ func (b *uploadBuffer) checkFreeSpace(extraBytes int64) error {
 	return err
 }
 
-// checkDiskUse returns errNoSpace if the buffer occupies disk space while the disk is nearly full.
-func (b *uploadBuffer) checkDiskUse() error {
+// failIfUsingNearlyFullDisk returns errNoSpace if the buffer occupies disk space while the disk is nearly full.
+func (b *uploadBuffer) failIfUsingNearlyFullDisk() error {
 	if b.file == nil {
 		return nil
 	}

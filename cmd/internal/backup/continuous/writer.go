@@ -36,7 +36,7 @@ type Params struct {
 	// expires.
 	ClockJumped func() bool
 	Moves       func() ModuleMoves
-	// Topology returns a description of the cluster's nodes and stores, which is saved with the backup. It is a topology.Record as
+	// Topology returns a description of the cluster's nodes and stores, which is saved with the backup. It is a topology.Snapshot as
 	// JSON.
 	Topology func() json.RawMessage
 	Log      *slog.Logger
@@ -180,7 +180,7 @@ func (w *Writer) Stop(ctx context.Context) {
 	defer context.AfterFunc(ctx, func() { w.planner.cancelAll(nil) })()
 	w.planner.writers.Wait()
 	if !w.shared.Replaced() {
-		_ = w.moves.writeDepartures(ctx) // after a failure, the next start writes them
+		_ = w.moves.writeQueuedMoves(ctx) // after a failure, the next start writes them
 	}
 	w.planner.cancelAll(nil)
 	w.workers.Wait()

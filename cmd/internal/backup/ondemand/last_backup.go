@@ -47,13 +47,13 @@ func (m *Manager) loadLastBackup() *admin.LastBackup {
 		}
 	}
 	own, stopped := readLastBackup(m.Folder.Path), readLastBackup(m.Node.DataDir)
-	if len(sqliteModules) > 0 && containsModules(stopped, sqliteModules) && (own == nil || stopped.TakenAt.After(own.TakenAt)) {
+	if len(sqliteModules) > 0 && backupHasAllModules(stopped, sqliteModules) && (own == nil || stopped.TakenAt.After(own.TakenAt)) {
 		return stopped
 	}
 	return own
 }
 
-func containsModules(l *admin.LastBackup, modules []string) bool {
+func backupHasAllModules(l *admin.LastBackup, modules []string) bool {
 	return l != nil && !slices.ContainsFunc(modules, func(m string) bool { return !slices.Contains(l.Modules, m) })
 }
 
@@ -68,7 +68,7 @@ func newestBackup(dataDir string, modules []string) *admin.LastBackup {
 	var newest *admin.LastBackup
 	for _, folder := range folders {
 		l := readLastBackup(folder)
-		if !containsModules(l, modules) {
+		if !backupHasAllModules(l, modules) {
 			continue
 		}
 		if _, err := os.Stat(l.Dir); err == nil && (newest == nil || l.TakenAt.After(newest.TakenAt)) {

@@ -21,32 +21,32 @@ import (
 // AddRestoreAdvice adds the suitable restore command to an error about damaged data. It returns other errors unchanged.
 //
 // The command restores only the given modules, because any other module in the backup belongs to another node.
-func AddRestoreAdvice(err error, dir string, stores []string) error {
+func AddRestoreAdvice(err error, dir string, modules []string) error {
 	if unfinished, ok := errors.AsType[*storage.UnfinishedRestoreError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(),
-			Next: RestoreCommand(unfinished.From, dir, modulesForOnlyFlag(unfinished.From, unfinished.Modules)) + "   (this finishes the restore)"}
+			Next: RestoreCommand(unfinished.From, dir, modulesToNameInRestoreCommand(unfinished.From, unfinished.Modules)) + "   (this finishes the restore)"}
 	}
 	if !errors.Is(err, storage.ErrCorrupt) {
 		return err
 	}
 	if lost, ok := errors.AsType[*storage.LostStoreError](err); ok && lost.Server != "" {
-		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + databaseURL(lost.Server) + "   (with --database-prefix if you use one, and --database-modules if only some modules have their data there)" + adviceForNewStoreFlag(err)}
+		return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: "holon run --database " + databaseURL(lost.Server) + "   (with --database-prefix if you use one, and --database-modules if only some modules have their data there)" + adviceToContinueWithoutRestore(err)}
 	}
 	const fileAdvice = "\n    The file is unchanged. restore moves it to a folder replaced-<time> in the data dir. --only MODULE restores only one module."
 	var commands []string
-	if command := continuousRestoreCommand(dir, stores); command != "" {
+	if command := continuousBackupRestoreCommand(dir, modules); command != "" {
 		commands = append(commands, command+"   (the continuous backup; if it has the damage too, go back with --at TIME)")
 	}
-	if last := newestBackup(dir, stores); last != nil {
-		commands = append(commands, RestoreCommand(last.Dir, dir, modulesForOnlyFlag(last.Dir, stores))+"   (the last backup, as of "+last.TakenAt.Format(time.RFC3339)+")")
+	if last := newestBackup(dir, modules); last != nil {
+		commands = append(commands, RestoreCommand(last.Dir, dir, modulesToNameInRestoreCommand(last.Dir, modules))+"   (the last backup, as of "+last.TakenAt.Format(time.RFC3339)+")")
 	}
 	next := cmp.Or(strings.Join(commands, "\n    or: "), RestoreCommand("BACKUP", dir, nil)+"   (BACKUP is the folder of a backup; no backup is recorded in this data dir)")
-	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + fileAdvice + adviceForNewStoreFlag(err)}
+	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + fileAdvice + adviceToContinueWithoutRestore(err)}
 }
 
-// ExplainMovedStoreError adds advice to the error about a missing database, if the command "holon backup --move" has moved that
+// AddAdviceForMovedDatabase adds advice to the error about a missing database, if the command "holon backup --move" has moved that
 // database away. Other errors are returned unchanged.
-func ExplainMovedStoreError(err error, s *settings.Settings) error {
+func AddAdviceForMovedDatabase(err error, s *settings.Settings) error {
 	lost, ok := errors.AsType[*storage.LostStoreError](err)
 	if !ok || lost.Server != "" {
 		return err
@@ -66,9 +66,9 @@ func ExplainMovedStoreError(err error, s *settings.Settings) error {
 	}
 }
 
-// modulesForOnlyFlag returns the modules to pass to "holon restore --only" for the backup in dir. It returns nil if the backup has
+// modulesToNameInRestoreCommand returns the modules to pass to "holon restore --only" for the backup in dir. It returns nil if the backup has
 // exactly the given modules, so that the flag is not needed.
-func modulesForOnlyFlag(dir string, modules []string) []string {
+func modulesToNameInRestoreCommand(dir string, modules []string) []string {
 	m, err := backup.Read(dir)
 	if err == nil && slices.Equal(m.Modules(), slices.Sorted(slices.Values(modules))) {
 		return nil
@@ -76,9 +76,9 @@ func modulesForOnlyFlag(dir string, modules []string) []string {
 	return modules
 }
 
-// adviceForNewStoreFlag returns advice on how to start a module with the flag --new-store. It returns "" unless err means that the module's
+// adviceToContinueWithoutRestore returns advice on how to start a module with the flag --new-store. It returns "" unless err means that the module's
 // database is missing, or was swapped for another database.
-func adviceForNewStoreFlag(err error) string {
+func adviceToContinueWithoutRestore(err error) string {
 	lost, isLost := errors.AsType[*storage.LostStoreError](err)
 	other, isOther := errors.AsType[*storage.OtherStoreError](err)
 	switch {
@@ -114,9 +114,9 @@ func databaseURL(serverAddress string) string {
 	return terminal.ShellQuote("postgres://USER@" + serverAddress)
 }
 
-// continuousRestoreCommand returns the command that restores the modules from their continuous backup. It returns "" unless all the
+// continuousBackupRestoreCommand returns the command that restores the modules from their continuous backup. It returns "" unless all the
 // modules are backed up to the same address.
-func continuousRestoreCommand(dataDir string, modules []string) string {
+func continuousBackupRestoreCommand(dataDir string, modules []string) string {
 	if len(modules) == 0 {
 		return ""
 	}

@@ -30,7 +30,7 @@ type Params struct {
 	Folder *datadir.NodeDir
 	// Stores returns the stores of the modules that the node currently runs.
 	Stores func() []*storage.DB
-	// Topology returns a description of the cluster's nodes and stores, which is saved with the backup. It is a topology.Record as
+	// Topology returns a description of the cluster's nodes and stores, which is saved with the backup. It is a topology.Snapshot as
 	// JSON.
 	Topology func() json.RawMessage
 	// Ready reports whether the node is neither starting nor stopping.

@@ -23,7 +23,7 @@ const MoveAdvice = "To move a module without loss, use holon move, or stop its n
 func BackUpStoppedModules(ctx context.Context, s *settings.Settings, stopped backup.StoppedModules, to string, log *slog.Logger) (admin.BackupReply, error) {
 	m, movedFilesDir, err := backup.TakeStopped(ctx, backup.Params{
 		To: to, Version: s.Program.Version, Reserve: int64(s.Config.Data.MinFree), Summary: eventlog.Summary, Log: log,
-		Topology: topology.CaptureRecord(stopped.DataDir, log),
+		Topology: topology.CaptureSnapshot(stopped.DataDir, log),
 	}, stopped)
 	if err != nil {
 		return admin.BackupReply{}, explainOfflineBackupError(err, stopped)

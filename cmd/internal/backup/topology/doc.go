@@ -1,7 +1,7 @@
-// Package topology defines the record of the cluster that every backup stores beside the databases. It lists the data dir's modules,
-// their moves, and the addresses of the other nodes. A restore writes the record back, so that the node can start with its old flags.
+// Package topology defines the snapshot of the cluster that every backup stores beside the databases. It lists the data dir's modules,
+// their moves, and the addresses of the other nodes. A restore writes the snapshot back, so that the node can start with its old flags.
 //
-// A [Record] is stored in the field "topology" of an on-demand backup's manifest.json, and of a continuous backup's generation.json
+// A [Snapshot] is stored in the field "topology" of an on-demand backup's manifest.json, and of a continuous backup's generation.json
 // and moves.TIME.json. Backups of release 0.3 and earlier do not have it.
 //
 // A [RestoreOrigin] is stored in the file MODULE.restored in the data dir. A restore creates that file. The node removes it when it has

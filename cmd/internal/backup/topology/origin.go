@@ -32,11 +32,11 @@ type RestoreOrigin struct {
 	NamedByOperator bool `json:"named,omitempty"`
 }
 
-// ReplacesDataOn reports whether the restored database is meant to replace the module's data on the given node.
+// ShouldReplaceDataOnNode reports whether the restored database is meant to replace the module's data on the given node.
 //
 // That is true for the nodes that the backup comes from, and for all nodes if the backup names none. Any other node can only have
 // received the module after the backup was taken.
-func (o RestoreOrigin) ReplacesDataOn(node string) bool {
+func (o RestoreOrigin) ShouldReplaceDataOnNode(node string) bool {
 	return len(o.Nodes) == 0 || slices.Contains(o.Nodes, node)
 }
 

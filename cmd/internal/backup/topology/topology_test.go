@@ -21,14 +21,14 @@ func TestRecordSurvivesARestore(t *testing.T) {
 	require.NoError(t, err)
 	saved, err := Parse(text)
 	require.NoError(t, err)
-	require.Equal(t, []string{"order", "payment", "stock"}, saved.OmittedModules([]string{"user"}))
+	require.Equal(t, []string{"order", "payment", "stock"}, saved.ModulesNotIn([]string{"user"}))
 
 	dir := t.TempDir()
 	require.NoError(t, os.MkdirAll(filepath.Join(dir, admin.NodesDir, "a"), 0o700))
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "cluster.id"), []byte(saved.Cluster), 0o600))
 	require.NoError(t, storage.RecordStore(dir, "user", "user-1"))
 	require.NoError(t, saved.Restore(dir, "", []string{"user"}))
-	require.JSONEq(t, string(text), string(CaptureRecord(dir, slog.New(slog.DiscardHandler), "10.0.0.6:7946")))
+	require.JSONEq(t, string(text), string(CaptureSnapshot(dir, slog.New(slog.DiscardHandler), "10.0.0.6:7946")))
 
 	require.NoError(t, storage.RecordStore(dir, "stock", "stock-2"))
 	require.NoError(t, saved.Restore(dir, "", []string{"user"}))
@@ -56,6 +56,6 @@ func TestReadOrigins(t *testing.T) {
 		Mark: formats.Mark{Format: 1}, StoreID: "user-2", TakenAt: time.Date(2026, 11, 23, 5, 6, 7, 0, time.UTC),
 		Nodes: []string{"a", "renamed"}, Peers: []string{"10.0.0.6:7946"}, NamedByOperator: true,
 	}, origins["user"])
-	require.False(t, origins["user"].ReplacesDataOn("b"))
-	require.True(t, origins["order"].ReplacesDataOn("b"), "a backup that names no node may be of any")
+	require.False(t, origins["user"].ShouldReplaceDataOnNode("b"))
+	require.True(t, origins["order"].ShouldReplaceDataOnNode("b"), "a backup that names no node may be of any")
 }

@@ -70,7 +70,7 @@ func NodeFlagsAsTyped(c *cobra.Command) (line string) {
 
 // WriteFailingVersions prints the versions of routes and modules that a node has stopped using because they failed too often. For each
 // version, it prints the command that sends traffic to it again.
-func WriteFailingVersions(w io.Writer, node string, all admin.PulledVersions) {
+func WriteFailingVersions(w io.Writer, node string, all admin.PulledCanaryVersions) {
 	for _, p := range all {
 		fmt.Fprintf(w, "\nnode %s pulled %s\n  → when it is fixed: %s\n", node, terminal.Printable(FormatFailingVersion(p)), terminal.Printable(admin.CanaryRetryCommand("holon", p)))
 	}
@@ -79,5 +79,5 @@ func WriteFailingVersions(w io.Writer, node string, all admin.PulledVersions) {
 // FormatFailingVersion describes a version that a node has stopped using because it failed too often. The text has the version, the time
 // and the reason.
 func FormatFailingVersion(p balance.Pull) string {
-	return fmt.Sprintf("%s at %s: %s", admin.DescribePulledVersion(p), p.At.UTC().Format(time.RFC3339), p.Why)
+	return fmt.Sprintf("%s at %s: %s", admin.DescribeCanaryVersion(p), p.At.UTC().Format(time.RFC3339), p.Why)
 }

@@ -28,8 +28,8 @@ func ConsoleURL(c *cobra.Command, n admin.Client, readOnly bool) (string, error)
 		return "", exit.Errorf("name its data dir with --data-dir, or open the console read-only: holon console --look --admin "+n.AdminAddr,
 			"the token of node %s is not in this data dir", n.Name)
 	}
-	var code admin.ConsoleCode
-	if err := n.Post(c.Context(), "/console/code", admin.ConsoleCodeRequest{User: admin.UserName()}, &code); err != nil {
+	var code admin.ConsoleSignInCode
+	if err := n.Post(c.Context(), "/console/code", admin.ConsoleSignInCodeRequest{User: admin.UserName()}, &code); err != nil {
 		return "", err
 	}
 	return page + "#" + url.Values{"code": {code.Code}}.Encode(), nil

@@ -32,7 +32,7 @@ func SettingsWithMovedModules(c *cobra.Command, s *settings.Settings) *settings.
 		}
 		return s
 	}
-	for _, line := range p.Messages() {
+	for _, line := range p.DescribeMoves() {
 		fmt.Fprintln(c.ErrOrStderr(), c.Root().Name()+":", line)
 	}
 	return s.WithModules(p.Modules)

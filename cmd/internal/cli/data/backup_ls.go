@@ -120,7 +120,7 @@ func listContinuousBackup(b *backupReader, output terminal.OutputFormat) error {
 	}
 	for _, h := range histories {
 		fmt.Fprintf(w, "\n%s\n  holon restore --from %s\n", b.describeBackupHistory(h), terminal.ShellQuote(uniqueBackupAddress(h, histories)))
-		for _, module := range h.NewestGeneration().RemainingModules() {
+		for _, module := range h.NewestGeneration().ModulesStillOnNode() {
 			fmt.Fprintf(w, "  litestream restore -o %s.db %s\n", module, terminal.ShellQuote(h.NewestGeneration().ModuleFolder(module).LitestreamURL()))
 		}
 	}

@@ -17,7 +17,7 @@ import (
 type restorePointJSON struct {
 	Address    string     `json:"address"`
 	Generation archive.ID `json:"generation"`
-	archive.Instant
+	archive.PointInTime
 	Newest    bool       `json:"newest"`
 	Continued archive.ID `json:"continued_in,omitempty"`
 	// Left maps each module that has moved to another node to that node's name. Later lists the modules that moved to the backed-up
@@ -34,7 +34,7 @@ func newRestorePointJSON(point *archive.RestorePoint) *restorePointJSON {
 		return nil
 	}
 	return &restorePointJSON{
-		Address: point.Generation.Address(), Generation: point.Generation.ID, Instant: point.Instant, Newest: point.IsNewest, Continued: point.ContinuedIn,
+		Address: point.Generation.Address(), Generation: point.Generation.ID, PointInTime: point.Instant, Newest: point.IsNewest, Continued: point.ContinuedIn,
 		Left: moveDestinations(point.Departures), Later: point.ArrivedLater, Skipped: point.SkippedFiles,
 	}
 }

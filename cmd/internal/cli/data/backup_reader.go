@@ -238,7 +238,7 @@ func (b *backupReader) chooseRestorePoint(h *archive.History) (*archive.RestoreP
 	point, err := h.FindRestorePoint(b.cmd.Context(), b.at.Time)
 	// Reject an --at in the future, which is probably a typo or in the wrong time zone.
 	if err == nil && (point.IsNewest || point.ContinuedIn != "") && b.at.After(time.Now()) {
-		err = h.OutOfRangeError(b.cmd.Context(), b.at.Time)
+		err = h.NewOutOfRangeError(b.cmd.Context(), b.at.Time)
 	}
 	if left, ok := errors.AsType[*archive.AllModulesMovedError](err); ok && b.at.IsZero() {
 		return left.RestorePoint, nil // all modules have moved away, but the node's move records can still be restored

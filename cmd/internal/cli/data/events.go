@@ -47,7 +47,7 @@ var eventFilters = map[string]struct {
 // addFilterFlags adds the named filter flags to c, with shell completion. Their values are stored in s.
 func addFilterFlags(s *admin.Selection, c *cobra.Command, e program.CommandEnvironment, finder *cmdutil.NodeFinder, names ...string) {
 	for _, name := range names {
-		c.Flags().Var(&filterFlag{value: s.Fields()[name], validate: eventFilters[name].check}, name, eventFilters[name].help)
+		c.Flags().Var(&filterFlag{value: s.FieldsByQueryParam()[name], validate: eventFilters[name].check}, name, eventFilters[name].help)
 	}
 	// Ignore the errors: registering a completion fails only if c lacks that flag, which is harmless.
 	_ = c.RegisterFlagCompletionFunc("state", cobra.FixedCompletions(deliveryStateNames(), cobra.ShellCompDirectiveNoFileComp))

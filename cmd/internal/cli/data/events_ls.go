@@ -71,7 +71,7 @@ func listEvents(n admin.Client, c *cobra.Command, req admin.EventsRequest, ownOn
 		if err := cmdutil.GetWithAdminToken(n, c, "/events/backlog", &b); err != nil {
 			return l, err
 		}
-		if own.Brokers = req.SelectBrokers(b.Brokers); req.IncludesBacklog() {
+		if own.Brokers = req.BrokersForReply(b.Brokers); req.IncludesBacklog() {
 			own.Backlog = b.Items
 		}
 	}

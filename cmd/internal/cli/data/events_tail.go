@@ -65,7 +65,7 @@ func newEventsTailCommand(e program.CommandEnvironment) *cobra.Command {
 // followEvents polls the node and prints its events, until a request fails or the command's context ends.
 func followEvents(client admin.Client, c *cobra.Command, q url.Values, asJSON bool) error {
 	for first := true; ; first = false {
-		var tail admin.EventTail
+		var tail admin.EventTailReply
 		if err := cmdutil.GetWithAdminToken(client, c, "/events/tail?"+q.Encode(), &tail); err != nil {
 			return err
 		}

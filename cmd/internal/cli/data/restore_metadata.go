@@ -19,7 +19,7 @@ import (
 // restoreMetadata is the information in a backup besides the databases: the node's cluster, its peers, and where its other modules
 // run. A restore saves it on disk, so that it can finish after a crash without reading the backup again.
 type restoreMetadata struct {
-	topology.Record
+	topology.Snapshot
 	// Follows identifies the full copies in a continuous backup that the restored data was built from. It is empty for a one-time
 	// backup.
 	Follows []archive.ID `json:"follows"`
@@ -31,12 +31,12 @@ type restoreMetadata struct {
 // backup, or the manifest m if point is nil.
 func parseRestoreMetadata(point *archive.RestorePoint, m backup.Manifest) (metadata restoreMetadata, err error) {
 	if point == nil {
-		if metadata.Record, err = topology.Parse(m.Topology); m.Node != "" {
+		if metadata.Snapshot, err = topology.Parse(m.Topology); m.Node != "" {
 			metadata.Nodes = append(metadata.Nodes, m.Node)
 		}
 		return metadata, err
 	}
-	if metadata.Record, err = topology.Parse(point.Topology()); err == nil && len(point.Moves()) > 0 {
+	if metadata.Snapshot, err = topology.Parse(point.Topology()); err == nil && len(point.Moves()) > 0 {
 		metadata.Moves = nil
 		err = json.Unmarshal(point.Moves(), &metadata.Moves)
 	}
@@ -97,10 +97,10 @@ func newRestoreMetadataWriter(dataDir, release string) func(backup.RestoreResult
 // writeMissingModules lists the modules that the node once ran but the backup lacks, and says where to find their data. Only a
 // continuous backup has a restore point.
 func (metadata restoreMetadata) writeMissingModules(w io.Writer, point *archive.RestorePoint, m backup.Manifest) {
-	for _, module := range metadata.OmittedModules(m.Modules()) {
+	for _, module := range metadata.ModulesNotIn(m.Modules()) {
 		move, _ := metadata.Moves.LastOfModule(module)
 		switch server := metadata.Stores[module].Server; {
-		case point != nil && (slices.Contains(point.ArrivedLater, module) || slices.Contains(point.Generation.RemainingModules(), module) && move.State != moves.StateHandedOver):
+		case point != nil && (slices.Contains(point.ArrivedLater, module) || slices.Contains(point.Generation.ModulesStillOnNode(), module) && move.State != moves.StateHandedOver):
 			// Print nothing: either writeRestorePoint has already mentioned this module, or --only excludes it.
 		case server != "":
 			fmt.Fprintf(w, "not in the backup: %s, whose data is on the database server at %s\n", module, server)

@@ -107,7 +107,7 @@ func TestRestoreToAnInstant(t *testing.T) {
 		Continuous restorePointJSON
 	}
 	require.NoError(t, json.Unmarshal([]byte(r.run(exit.OK, "restore --replace -o json --at "+terminal.Timestamp(w.TransactionTime(2)))), &done))
-	require.Equal(t, archive.Instant{TXID: 2, At: w.TransactionTime(2).UTC()}, done.Continuous.Instant)
+	require.Equal(t, archive.PointInTime{TXID: 2, At: w.TransactionTime(2).UTC()}, done.Continuous.PointInTime)
 	require.Equal(t, []int{1, 1, 4}, []int{r.rows("user"), r.rows("order"), archivetest.CountRestoredRows(t, done.Replaced, "user")})
 
 	require.NoError(t, os.Truncate(w.FilePath("order", 0, 4, 4), 150))

@@ -28,7 +28,7 @@ type proxyRoute struct {
 	// Stale is true if the gateway has no route with this name and path, because it has not reloaded a changed configuration.
 	Stale bool `json:"stale,omitempty"`
 	// Pulled lists the versions of the route's backends that the gateway has stopped using because they failed too often.
-	Pulled admin.PulledVersions `json:"pulled,omitempty"`
+	Pulled admin.PulledCanaryVersions `json:"pulled,omitempty"`
 }
 
 // fetchRouteState updates r with the route's state on a running gateway. It does nothing if no node runs.

@@ -79,7 +79,7 @@ func pollClusterMap(c *cobra.Command, e program.CommandEnvironment, finder *cmdu
 	if finder.Poll(c, e, n, "/pulse", &current) == nil {
 		return current
 	}
-	last.Rows, last.Edges, last.Moves = []admin.MapRow{}, []admin.MapEdge{}, nil
+	last.Rows, last.Edges, last.Moves = []admin.LiveMapRow{}, []admin.LiveMapEdge{}, nil
 	last.Problems = []admin.ClusterProblem{{Text: "node " + n.Name + " does not respond; still trying"}}
 	return last
 }
@@ -127,7 +127,7 @@ func renderTopScreen(p admin.LiveMap, now time.Time, width int) []string {
 	return append(append(append(out, left...), ""), right...)
 }
 
-func nodeTableLines(rows []admin.MapRow, now time.Time) []string {
+func nodeTableLines(rows []admin.LiveMapRow, now time.Time) []string {
 	t := terminal.NewTable("NODE", "STATE", "MODULES")
 	for _, r := range rows {
 		name, state := r.ID, r.State
@@ -156,9 +156,9 @@ type moduleTrafficKey struct{ from, to, place string }
 
 // trafficTableLines renders the table of calls and events between modules. edges has the traffic per node, and the table sums it per
 // module.
-func trafficTableLines(edges []admin.MapEdge) []string {
+func trafficTableLines(edges []admin.LiveMapEdge) []string {
 	var order []moduleTrafficKey
-	sums := make(map[moduleTrafficKey]*admin.MapEdge)
+	sums := make(map[moduleTrafficKey]*admin.LiveMapEdge)
 	for _, l := range edges {
 		if l.Kind == admin.EdgeHTTP {
 			continue
@@ -169,7 +169,7 @@ func trafficTableLines(edges []admin.MapEdge) []string {
 		}
 		sum := sums[f]
 		if sum == nil {
-			sum = &admin.MapEdge{Kind: l.Kind}
+			sum = &admin.LiveMapEdge{Kind: l.Kind}
 			sums[f], order = sum, append(order, f)
 		}
 		if all := sum.PerSecond + l.PerSecond; all > 0 {

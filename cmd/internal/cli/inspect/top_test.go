@@ -16,12 +16,12 @@ func TestTopScreen(t *testing.T) {
 	p := admin.LiveMap{
 		ServedBy: "edge", Cluster: "byyqdh7jmore",
 		Problems: []admin.ClusterProblem{{Text: "order runs nowhere", Since: now.Add(-3 * time.Second), Command: "holon run -m order --name b --join 127.0.0.1:7946"}},
-		Rows: []admin.MapRow{
-			{ID: "b", Nodes: 1, State: "lost", Since: now.Add(-3 * time.Second), Modules: []admin.MapModule{{Name: "order", State: "lost", Home: true}}},
-			{ID: "c", Nodes: 1, State: "ready", Modules: []admin.MapModule{{Name: "user", State: "failing"}}},
-			{ID: "gateway nodes", Nodes: 2, State: "ready", NoDataReason: "older release", Modules: []admin.MapModule{{Name: "gateway", State: "ready"}}},
+		Rows: []admin.LiveMapRow{
+			{ID: "b", Nodes: 1, State: "lost", Since: now.Add(-3 * time.Second), Modules: []admin.LiveMapModule{{Name: "order", State: "lost", Home: true}}},
+			{ID: "c", Nodes: 1, State: "ready", Modules: []admin.LiveMapModule{{Name: "user", State: "failing"}}},
+			{ID: "gateway nodes", Nodes: 2, State: "ready", NoDataReason: "older release", Modules: []admin.LiveMapModule{{Name: "gateway", State: "ready"}}},
 		},
-		Edges: []admin.MapEdge{
+		Edges: []admin.LiveMapEdge{
 			{Kind: "http", To: "edge/gateway", PerSecond: 41, FailedPerSecond: 0.2},
 			{Kind: "event", From: "c/user", To: "b/order", Subscriber: "order.customers", Place: "remote", Open: 52, Parked: 1},
 			{Kind: "call", From: "edge/gateway", To: "b/order", Place: "remote", PerSecond: 0.2, FailedPerSecond: 0.2, MeanMS: 4000, Waiting: 12},
@@ -54,6 +54,6 @@ gateway → user          remote  40/s   0       3.5ms  0`, strings.Join(renderT
 	require.Contains(t, renderTopScreen(p, now, 0)[0], " 21500 requests/s")
 	require.Equal(t, "cluster -   17:48:03", renderTopScreen(admin.LiveMap{}, now, 0)[0], "no figures while no node answers")
 
-	alone := admin.LiveMap{Cluster: "", Rows: []admin.MapRow{{ID: "a", Nodes: 1, State: "ready"}}}
+	alone := admin.LiveMap{Cluster: "", Rows: []admin.LiveMapRow{{ID: "a", Nodes: 1, State: "ready"}}}
 	require.Equal(t, "cluster -   1 node   0 requests/s   0 failed/s   17:48:03\n\nNODE  STATE  MODULES\na     ready  -", strings.Join(renderTopScreen(alone, now, 80), "\n"))
 }

@@ -101,7 +101,7 @@ func (l canaryList) print(w io.Writer) error {
 		return err
 	}
 	for _, g := range l.Items {
-		cmdutil.WriteFailingVersions(w, g.Node, admin.CurrentPulledVersions([]balance.GuardState{g.GuardState}))
+		cmdutil.WriteFailingVersions(w, g.Node, admin.ListPulledCanaryVersions([]balance.GuardState{g.GuardState}))
 	}
 	return nil
 }
@@ -142,7 +142,7 @@ func newCanaryRetryCommand(e program.CommandEnvironment) *cobra.Command {
 			}
 			w := c.OutOrStdout()
 			for _, p := range r.Ended {
-				fmt.Fprintf(w, "node %s sends requests to %s again\n", p.Node, terminal.Printable(admin.DescribePulledVersion(p.Pull)))
+				fmt.Fprintf(w, "node %s sends requests to %s again\n", p.Node, terminal.Printable(admin.DescribeCanaryVersion(p.Pull)))
 			}
 			if len(r.Ended) == 0 && failure == nil {
 				fmt.Fprintf(w, "no node has pulled %s, so nothing has changed\n", terminal.Printable(cmp.Or(cmdutil.TextIf(req.Version != "", "version "+req.Version), "a version")+" of "+req.Name))

@@ -190,7 +190,7 @@ func declaredTrafficFlows(all []modules.Module) (out []trafficFlow) {
 }
 
 // addMeasuredRates fills in the PerSecond field of each flow, by summing the rates that the nodes have measured for it.
-func addMeasuredRates(flows []trafficFlow, edges []admin.MapEdge) {
+func addMeasuredRates(flows []trafficFlow, edges []admin.LiveMapEdge) {
 	for i, x := range flows {
 		for _, l := range edges {
 			if l.Kind == x.Kind && cmdutil.ModuleOfEndpoint(l.From) == x.From && cmdutil.ModuleOfEndpoint(l.To) == x.To && l.Subscriber == x.Subscriber {

@@ -38,7 +38,7 @@ func TestMovePlan(t *testing.T) {
 		return flowsCrossingNetwork(testProgram.Modules, newNodesByModule(clusterWith(nodes)), plan)
 	}
 	r := moveReport{MovePlan: plan, Crossings: crossings(map[string]string{"a": "gateway order", "b": "user"})}
-	addMeasuredRates(r.Crossings, []admin.MapEdge{
+	addMeasuredRates(r.Crossings, []admin.LiveMapEdge{
 		{Kind: admin.EdgeCall, From: "a/gateway", To: "a/order", PerSecond: 20},
 		{Kind: admin.EdgeCall, From: "a/gateway", To: "b/user", PerSecond: 7},
 		{Kind: admin.EdgeEvent, From: "a/order", To: "b/user", Subscriber: "user.orders", PerSecond: 9.5},

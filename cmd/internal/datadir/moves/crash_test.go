@@ -38,7 +38,7 @@ func TestCrashDuringHandOver(t *testing.T) {
 	require.NoError(t, os.Remove(a.dir.path+"/"+storage.RecordFileOf("order")), "as after a full disk")
 	afterEachCrash(t, a, func() {
 		require.NoError(t, a.HandOver(move))
-		require.NoError(t, a.MarkConfirmed(move.ID))
+		require.NoError(t, a.MarkMoveConfirmed(move.ID))
 	}, func(a *Journal, p Placement) string {
 		r, given := ownRecords(t, a).FindByID(move.ID)
 		if !given {
@@ -47,8 +47,8 @@ func TestCrashDuringHandOver(t *testing.T) {
 			return "stays"
 		}
 		require.Equal(t, []string{"user"}, p.Modules)
-		require.FileExists(t, a.dir.movedCopyPath("order"))
-		require.FileExists(t, a.dir.movedCopyPath("order")+"-wal")
+		require.FileExists(t, a.dir.leftBehindCopyPath("order"))
+		require.FileExists(t, a.dir.leftBehindCopyPath("order")+"-wal")
 		if r.Confirmed {
 			return "confirmed"
 		}
@@ -88,14 +88,14 @@ func TestCrashDuringTakeOver(t *testing.T) {
 		switch r.State {
 		case StateTakenOver:
 			require.Equal(t, programModules, p.Modules)
-			require.NoFileExists(t, a.dir.movedCopyPath("order"))
+			require.NoFileExists(t, a.dir.leftBehindCopyPath("order"))
 		case StateCopyComplete:
 			require.Equal(t, []string{"user"}, p.Modules)
 			require.NoError(t, a.TakeOver(move.ID))
 		default:
 			require.Equal(t, []string{"user"}, p.Modules)
 			require.NoFileExists(t, a.dir.incomingCopyPath("order"))
-			require.FileExists(t, a.dir.movedCopyPath("order"))
+			require.FileExists(t, a.dir.leftBehindCopyPath("order"))
 			return "partial"
 		}
 		requireOpens(t, a.dir.path, move.StoreID)
@@ -105,7 +105,7 @@ func TestCrashDuringTakeOver(t *testing.T) {
 
 func TestCrashWhileAbandoning(t *testing.T) {
 	t.Parallel()
-	for name, abandon := range map[string]func(*Journal, string) error{"drop": (*Journal).DiscardCopy, "keep": (*Journal).SetCopyAside} {
+	for name, abandon := range map[string]func(*Journal, string) error{"drop": (*Journal).CancelMoveAndDeleteCopy, "keep": (*Journal).CancelMoveAndKeepCopy} {
 		a, move := newSourceJournal(t)
 		b := Open(t.TempDir(), nodeB, "test")
 		receiveCopy(t, b, a, move)
@@ -116,7 +116,7 @@ func TestCrashWhileAbandoning(t *testing.T) {
 				require.FileExists(t, b.dir.incomingCopyPath("order"))
 				return "whole"
 			}
-			require.Equal(t, name == "keep", exists(b.dir.movedCopyPath("order")))
+			require.Equal(t, name == "keep", exists(b.dir.leftBehindCopyPath("order")))
 			require.NoError(t, b.CheckCanReceive("order"))
 			require.Error(t, b.TakeOver(move.ID))
 			return "gone"

@@ -43,7 +43,7 @@ func (d dataDir) incomingCopyPath(module string) string {
 	return filepath.Join(d.path, incomingDir, storage.FileOf(module))
 }
 
-func (d dataDir) movedCopyPath(module string) string {
+func (d dataDir) leftBehindCopyPath(module string) string {
 	return filepath.Join(d.path, MovedDir, storage.FileOf(module))
 }
 
@@ -75,10 +75,10 @@ func (d dataDir) reconcileWithFiles(stored Records) Records {
 		recordedID, _ := storage.RecordedStoreID(d.path, r.Module) // as above
 		hasOtherStore := hasFile && recordedID != "" && recordedID != r.StoreID
 		switch {
-		case r.State == StateTakenOver && !hasFile && d.wasMovedByBackup(recordedID):
+		case r.State == StateTakenOver && !hasFile && d.wasRemovedByBackupCommand(recordedID):
 			all = all.withoutRecord(r)
 		case r.Kind != KindCopy:
-		case r.State == stateHandingOver && (hasFile || !exists(d.movedCopyPath(r.Module))):
+		case r.State == stateHandingOver && (hasFile || !exists(d.leftBehindCopyPath(r.Module))):
 			all = all.withoutRecord(r)
 		case r.State == stateHandingOver:
 			all = all.withMoveOutcome(r, StateHandedOver)
@@ -96,14 +96,14 @@ func (d dataDir) reconcileWithFiles(stored Records) Records {
 	return all
 }
 
-// wasMovedByBackup reports whether the command "holon backup --stopped --move" has taken a database out of the data dir.
-func (d dataDir) wasMovedByBackup(storeID string) bool {
+// wasRemovedByBackupCommand reports whether the command "holon backup --stopped --move" has taken a database out of the data dir.
+func (d dataDir) wasRemovedByBackupCommand(storeID string) bool {
 	_, aside := backup.FindMovedStore(d.path, storeID)
 	return aside != ""
 }
 
-// callOnChangeIfOK calls the test hook onChange if err is nil. It returns err.
-func (d dataDir) callOnChangeIfOK(err error) error {
+// runTestHookOnSuccess calls the test hook onChange if err is nil. It returns err.
+func (d dataDir) runTestHookOnSuccess(err error) error {
 	if d.onChange != nil && err == nil {
 		d.onChange()
 	}
@@ -121,7 +121,7 @@ func (d dataDir) mkdir(path string) error {
 	if err == nil {
 		err = owner.GiveDir(path)
 	}
-	return d.callOnChangeIfOK(err)
+	return d.runTestHookOnSuccess(err)
 }
 
 // create creates an empty file, and replaces any existing one. It does not follow a symbolic link.
@@ -140,7 +140,7 @@ func (d dataDir) create(path string) (*os.File, error) {
 	if err := owner.Give(f); err != nil {
 		return nil, errors.Join(err, f.Close())
 	}
-	return f, d.callOnChangeIfOK(nil)
+	return f, d.runTestHookOnSuccess(nil)
 }
 
 // replaceFile replaces a file atomically and durably. The caller holds the lock that guards the file.
@@ -163,7 +163,7 @@ var errRenameNotSynced = errors.New("not synced")
 
 // rename renames a file, and syncs the folders involved.
 func (d dataDir) rename(from, to string) error {
-	if err := d.callOnChangeIfOK(os.Rename(from, to)); err != nil {
+	if err := d.runTestHookOnSuccess(os.Rename(from, to)); err != nil {
 		return err
 	}
 	err := storage.SyncDir(filepath.Dir(to))
@@ -178,7 +178,7 @@ func (d dataDir) rename(from, to string) error {
 
 func (d dataDir) remove(path string) error {
 	if err := os.Remove(path); !errors.Is(err, fs.ErrNotExist) {
-		return d.callOnChangeIfOK(err)
+		return d.runTestHookOnSuccess(err)
 	}
 	return nil
 }
@@ -209,7 +209,7 @@ func (d dataDir) moveStore(from, to string) error {
 // recordStoreID saves the ID of a module's database in the data dir. Unlike storage.RecordStore, it gives this database no priority if
 // the cluster finds a second database of the module.
 func (d dataDir) recordStoreID(module, storeID string) error {
-	return d.callOnChangeIfOK(storage.RecordServerStore(d.path, module, storeID, ""))
+	return d.runTestHookOnSuccess(storage.RecordServerStore(d.path, module, storeID, ""))
 }
 
 func (d dataDir) readRecords() (Records, error) {
@@ -253,20 +253,20 @@ func (d dataDir) previousNodeName(all Records, self Node) string {
 // is in place.
 func (d dataDir) removeOldCopy(all Records, module string) error {
 	r, cameBack := all.findLast(func(r Record) bool { return r.Module == module && r.State == StateTakenOver && r.Kind == KindCopy })
-	if !cameBack || !exists(d.databasePath(module)) || d.hasCopyOfOtherStore(module, r.StoreID) {
+	if !cameBack || !exists(d.databasePath(module)) || d.leftBehindCopyHasOtherID(module, r.StoreID) {
 		return nil
 	}
-	return d.removeStore(d.movedCopyPath(module))
+	return d.removeStore(d.leftBehindCopyPath(module))
 }
 
-// clearMovedCopyPath frees the path at which a module's database is kept after the module moves away. An older copy of the same
+// makeRoomForLeftBehindCopy frees the path at which a module's database is kept after the module moves away. An older copy of the same
 // database at that path is deleted. A copy of a different database is moved to a folder for replaced files.
-func (d dataDir) clearMovedCopyPath(module, storeID string) error {
-	moved := d.movedCopyPath(module)
+func (d dataDir) makeRoomForLeftBehindCopy(module, storeID string) error {
+	moved := d.leftBehindCopyPath(module)
 	if err := d.mkdir(filepath.Dir(moved)); err != nil {
 		return err
 	}
-	if !d.hasCopyOfOtherStore(module, storeID) {
+	if !d.leftBehindCopyHasOtherID(module, storeID) {
 		return d.removeStore(moved)
 	}
 	replacedDir, err := storage.MakeReplacedDir(d.path)
@@ -276,14 +276,14 @@ func (d dataDir) clearMovedCopyPath(module, storeID string) error {
 	return d.moveStore(moved, filepath.Join(d.path, replacedDir, storage.FileOf(module)))
 }
 
-// hasCopyOfOtherStore reports whether the folder MovedDir holds a database of the module whose ID differs from storeID. An ID that
+// leftBehindCopyHasOtherID reports whether the folder MovedDir holds a database of the module whose ID differs from storeID. An ID that
 // cannot be read counts as different.
-func (d dataDir) hasCopyOfOtherStore(module, storeID string) bool {
-	if !exists(d.movedCopyPath(module)) {
+func (d dataDir) leftBehindCopyHasOtherID(module, storeID string) bool {
+	if !exists(d.leftBehindCopyPath(module)) {
 		return false
 	}
 	var copyID string
-	err := storage.View(context.Background(), d.movedCopyPath(module), module, func(ctx context.Context, db storage.DBTX) error {
+	err := storage.View(context.Background(), d.leftBehindCopyPath(module), module, func(ctx context.Context, db storage.DBTX) error {
 		return db.QueryRowContext(ctx, "SELECT store_id FROM holon_store").Scan(&copyID)
 	})
 	return err != nil || copyID != storeID

@@ -37,7 +37,7 @@ func (j *Journal) findSpareCopy(all Records, module string) (SpareCopy, error) {
 	s := SpareCopy{Path: j.dir.incomingCopyPath(module)}
 	var isComplete bool
 	if s.Move, isComplete = all.findCompleteCopy(module); !isComplete {
-		s.Path = j.dir.movedCopyPath(module)
+		s.Path = j.dir.leftBehindCopyPath(module)
 		s.Move, _ = all.FindMoveOut(module)
 	}
 	info, err := os.Stat(s.Path)
@@ -58,7 +58,7 @@ func (j *Journal) findSpareCopy(all Records, module string) (SpareCopy, error) {
 // cluster then prefers that database to the previous database. For the other kinds, only the records change.
 func (j *Journal) ForceTakeOver(ctx context.Context, move Record) error {
 	move.Forced, move.To = true, j.self.Name
-	move = j.recordForThisNode(move, stateForcing)
+	move = j.newOwnRecord(move, stateForcing)
 	if err := (Records{move}).validate(); err != nil {
 		return err
 	}
@@ -94,8 +94,8 @@ func (j *Journal) finishForcedTakeOver(ctx context.Context, all Records, move Re
 		all = all.withoutRecord(move)
 		return all, errors.Join(fmt.Errorf("the copy of %s %w: %w", move.Module, errCopyUnusable, err), j.writeRecords(all))
 	}
-	recordStoreID := func() error { return j.dir.callOnChangeIfOK(storage.RecordStore(j.dir.path, move.Module, storeID)) }
-	if err := j.installFile(move.Module, from, recordStoreID); err != nil {
+	recordStoreID := func() error { return j.dir.runTestHookOnSuccess(storage.RecordStore(j.dir.path, move.Module, storeID)) }
+	if err := j.installDatabaseFile(move.Module, from, recordStoreID); err != nil {
 		return nil, fmt.Errorf("%w; the node's next start tries again to start %s from the copy", err, move.Module)
 	}
 	move.StoreID = storeID
@@ -116,5 +116,5 @@ func (j *Journal) assignNewStoreID(ctx context.Context, all Records, module stri
 		}
 		return err
 	})
-	return storeID, s.Path, j.dir.callOnChangeIfOK(err)
+	return storeID, s.Path, j.dir.runTestHookOnSuccess(err)
 }

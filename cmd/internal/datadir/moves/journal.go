@@ -135,9 +135,9 @@ func (j *Journal) PreviewPlacement(programModules []string) (Placement, error) {
 	return all.Placement(j.self, programModules), err
 }
 
-// MarkRefused records that the cluster has rejected this node's data of the given modules, which had moved here. Their files stay. The
+// MarkRefusedByCluster records that the cluster has rejected this node's data of the given modules, which had moved here. Their files stay. The
 // node's next start omits these modules, unless the flag -m or --new-store names them.
-func (j *Journal) MarkRefused(modules []string) error {
+func (j *Journal) MarkRefusedByCluster(modules []string) error {
 	return j.updateOwnRecords(func(r *Record) {
 		r.Refused = r.Refused || r.State == StateTakenOver && slices.Contains(modules, r.Module)
 	})
@@ -156,8 +156,8 @@ func (j *Journal) finishInterruptedSteps(ctx context.Context, all Records, log *
 	}
 	for _, r := range all.filter(func(r Record) bool { return r.Kind == KindCopy }) {
 		switch hasFile := j.HasDatabaseFile(r.Module); {
-		case r.State == StateHandedOver && !hasFile && exists(d.movedCopyPath(r.Module)):
-			err = d.moveStore(d.databasePath(r.Module), d.movedCopyPath(r.Module)) // SQLite journals may have stayed behind
+		case r.State == StateHandedOver && !hasFile && exists(d.leftBehindCopyPath(r.Module)):
+			err = d.moveStore(d.databasePath(r.Module), d.leftBehindCopyPath(r.Module)) // SQLite journals may have stayed behind
 		case r.State == StateTakenOver:
 			err = d.removeOldCopy(all, r.Module)
 		case r.State == StateCopyComplete && hasFile: // a restore or --new-store has put another store here
@@ -198,8 +198,8 @@ func (j *Journal) removePartialCopies() error {
 	return nil
 }
 
-// recordForThisNode returns r with the given state, this node as its owner, and the current time.
-func (j *Journal) recordForThisNode(r Record, state State) Record {
+// newOwnRecord returns r with the given state, this node as its owner, and the current time.
+func (j *Journal) newOwnRecord(r Record, state State) Record {
 	r.State, r.Node, r.RecordedAt = state, j.self, time.Now().UTC()
 	return r
 }

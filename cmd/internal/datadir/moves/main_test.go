@@ -78,7 +78,7 @@ func runMove(t *testing.T, from, to *Journal, move Record) {
 	}
 	require.NoError(t, from.HandOver(move))
 	require.NoError(t, to.TakeOver(move.ID))
-	require.NoError(t, from.MarkConfirmed(move.ID))
+	require.NoError(t, from.MarkMoveConfirmed(move.ID))
 	require.NoError(t, to.RemoveOldCopy(move.Module))
 }
 

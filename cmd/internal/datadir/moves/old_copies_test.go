@@ -15,7 +15,7 @@ func TestTheCopyOfAReplacedStoreStays(t *testing.T) {
 	t.Parallel()
 	a, b, first := journalsAfterMove(t)
 	runMove(t, b, Open(t.TempDir(), Node{Name: "c"}, "test"), Record{ID: "m2", Module: "order", From: "b", To: "c", StoreID: first.StoreID, Kind: KindCopy})
-	newer, err := os.ReadFile(b.dir.movedCopyPath("order"))
+	newer, err := os.ReadFile(b.dir.leftBehindCopyPath("order"))
 	require.NoError(t, err)
 	require.NoError(t, a.ForceTakeOver(t.Context(), Record{ID: "f", Module: "order", Kind: KindCopy}))
 	forced, _ := ownRecords(t, a).LastOfModule("order")
@@ -23,7 +23,7 @@ func TestTheCopyOfAReplacedStoreStays(t *testing.T) {
 	move := Record{ID: "m3", Module: "order", From: "a", To: "b", StoreID: forced.StoreID, Kind: KindCopy}
 	runMove(t, a, b, move)
 	startNode(t, b)
-	require.FileExists(t, b.dir.movedCopyPath("order"))
+	require.FileExists(t, b.dir.leftBehindCopyPath("order"))
 
 	runMove(t, b, a, reverseMove(move))
 	aside, err := filepath.Glob(filepath.Join(b.dir.path, storage.ReplacedPrefix+"*", "order.db"))
@@ -32,7 +32,7 @@ func TestTheCopyOfAReplacedStoreStays(t *testing.T) {
 	kept, err := os.ReadFile(aside[0])
 	require.NoError(t, err)
 	require.Equal(t, newer, kept)
-	require.NoFileExists(t, a.dir.movedCopyPath("order"), "that was a copy of the store that has come back")
+	require.NoFileExists(t, a.dir.leftBehindCopyPath("order"), "that was a copy of the store that has come back")
 }
 
 func TestAFileThatIsARelativeLink(t *testing.T) {

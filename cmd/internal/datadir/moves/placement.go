@@ -57,8 +57,8 @@ func (rs Records) Placement(self Node, programModules []string) Placement {
 	return p
 }
 
-// Messages explains why the node runs other modules than its -m flag names. It returns one message for each move.
-func (p Placement) Messages() (messages []string) {
+// DescribeMoves explains why the node runs other modules than its -m flag names. It returns one message for each move.
+func (p Placement) DescribeMoves() (messages []string) {
 	for _, r := range p.MovedIn {
 		how := "from node " + r.From
 		if r.Forced || r.From == "" {
@@ -74,9 +74,9 @@ func (p Placement) Messages() (messages []string) {
 	}
 	for _, r := range p.Unfinished {
 		if r.State == StateCopyComplete {
-			messages = append(messages, fmt.Sprintf("%s is moving here, and waits for node %s; if that node is gone for good: %s", r.Module, r.From, r.forceCommand()))
+			messages = append(messages, fmt.Sprintf("%s is moving here, and waits for node %s; if that node is gone for good: %s", r.Module, r.From, r.forcedMoveCommand()))
 		} else {
-			messages = append(messages, fmt.Sprintf("%s was handed over to node %s, which has not confirmed that yet; if that node is gone for good: %s", r.Module, r.To, r.forceCommand()))
+			messages = append(messages, fmt.Sprintf("%s was handed over to node %s, which has not confirmed that yet; if that node is gone for good: %s", r.Module, r.To, r.forcedMoveCommand()))
 		}
 	}
 	return messages
@@ -87,7 +87,7 @@ func (r Record) DescribeMoveOut() string {
 	return fmt.Sprintf("%s moved to node %s at %s", r.Module, r.To, r.RecordedAt.Format(time.RFC3339))
 }
 
-func (r Record) forceCommand() string {
+func (r Record) forcedMoveCommand() string {
 	return fmt.Sprintf("holon move %s --to %s --force", r.Module, r.Node.Name)
 }
 
@@ -110,6 +110,6 @@ func (p Placement) Log(log *slog.Logger) {
 	}
 	for _, r := range p.Unfinished {
 		log.Warn("a move is unfinished, and needs the other node", "module", r.Module, "from", r.From, "to", r.To, "state", r.State,
-			"hint", "start the other node; if it is gone for good: "+r.forceCommand())
+			"hint", "start the other node; if it is gone for good: "+r.forcedMoveCommand())
 	}
 }

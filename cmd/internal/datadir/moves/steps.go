@@ -22,14 +22,14 @@ var ErrHandOverUncertain = errors.New("the disk failed during the hand-over, so 
 // The store must be closed, and the caller must not hold its lock. After any error other than ErrHandOverUncertain, the module still
 // belongs to this node.
 func (j *Journal) HandOver(move Record) error {
-	move = j.recordForThisNode(move, stateHandingOver)
+	move = j.newOwnRecord(move, stateHandingOver)
 	if err := (Records{move}).validate(); err != nil {
 		return err
 	}
 	return j.withLock(func(stored Records) error {
 		all := j.dir.reconcileWithFiles(stored)
 		if move.Kind != KindCopy {
-			return wrapUnsyncedRenameError(j.writeRecords(all.withMoveOutcome(move, StateHandedOver)))
+			return markUncertainIfNotSynced(j.writeRecords(all.withMoveOutcome(move, StateHandedOver)))
 		}
 		lock, err := j.acquireLock(storage.LockFile(j.dir.path, move.Module), 0)
 		if err != nil {
@@ -42,9 +42,9 @@ func (j *Journal) HandOver(move Record) error {
 		if err := j.writeRecords(append(all, move)); err != nil {
 			return err
 		}
-		live, moved := j.dir.databasePath(move.Module), j.dir.movedCopyPath(move.Module)
+		live, moved := j.dir.databasePath(move.Module), j.dir.leftBehindCopyPath(move.Module)
 		if err := j.dir.rename(live, moved); err != nil {
-			return wrapUnsyncedRenameError(fmt.Errorf("cannot set the data of %s aside: %w", move.Module, err))
+			return markUncertainIfNotSynced(fmt.Errorf("cannot set the data of %s aside: %w", move.Module, err))
 		}
 		// The rename has given the module up: after a crash, the record written above and the file's new path prove it. So errors are
 		// ignored from here on. The next start repeats any step that fails.
@@ -57,11 +57,11 @@ func (j *Journal) HandOver(move Record) error {
 
 // HandOverRestoredStore gives up a module whose database was restored from a backup but never used. It calls [Journal.HandOver], and
 // then sets the modification time of the remaining copy to the backup's time. So FindSpareCopy reports the true age of the data.
-func (j *Journal) HandOverRestoredStore(move Record, takenAt time.Time) error {
+func (j *Journal) HandOverRestoredStore(move Record, backupTakenAt time.Time) error {
 	if err := j.HandOver(move); err != nil {
 		return err
 	}
-	return os.Chtimes(j.dir.movedCopyPath(move.Module), takenAt, takenAt)
+	return os.Chtimes(j.dir.leftBehindCopyPath(move.Module), backupTakenAt, backupTakenAt)
 }
 
 // prepareHandOver makes room for the copy that a module leaves behind on the source node. It also saves the store ID in the data dir, so
@@ -86,19 +86,19 @@ func (j *Journal) prepareHandOver(move Record) error {
 	if err != nil {
 		return err
 	}
-	return d.clearMovedCopyPath(move.Module, move.StoreID)
+	return d.makeRoomForLeftBehindCopy(move.Module, move.StoreID)
 }
 
-// wrapUnsyncedRenameError wraps err in ErrHandOverUncertain if a file was renamed, but the rename could not be synced to disk.
-func wrapUnsyncedRenameError(err error) error {
+// markUncertainIfNotSynced wraps err in ErrHandOverUncertain if a file was renamed, but the rename could not be synced to disk.
+func markUncertainIfNotSynced(err error) error {
 	if errors.Is(err, errRenameNotSynced) {
 		return fmt.Errorf("%w: %w", ErrHandOverUncertain, err)
 	}
 	return err
 }
 
-// MarkConfirmed records on the source node that the target node now runs the module of the given move.
-func (j *Journal) MarkConfirmed(moveID string) error {
+// MarkMoveConfirmed records on the source node that the target node now runs the module of the given move.
+func (j *Journal) MarkMoveConfirmed(moveID string) error {
 	return j.updateOwnRecords(func(r *Record) { r.Confirmed = r.Confirmed || r.ID == moveID && r.State == StateHandedOver })
 }
 
@@ -203,7 +203,7 @@ func (j *Journal) removePartialCopy(module string) error {
 // MarkCopyComplete records on the target node that it has all data of a module. This record alone does not make the node run the module
 // at its next start. For KindCopy, sync the IncomingFile before this call, and close it afterwards.
 func (j *Journal) MarkCopyComplete(move Record) error {
-	move = j.recordForThisNode(move, StateCopyComplete)
+	move = j.newOwnRecord(move, StateCopyComplete)
 	if err := (Records{move}).validate(); err != nil {
 		return err
 	}
@@ -230,17 +230,17 @@ func (j *Journal) TakeOver(moveID string) error {
 			return nil, fmt.Errorf("node %s has no complete copy from move %s", j.self.Name, moveID)
 		case move.Kind == KindCopy:
 			recordStoreID := func() error { return j.dir.recordStoreID(move.Module, move.StoreID) }
-			if err := j.installFile(move.Module, j.dir.incomingCopyPath(move.Module), recordStoreID); err != nil {
+			if err := j.installDatabaseFile(move.Module, j.dir.incomingCopyPath(move.Module), recordStoreID); err != nil {
 				return nil, err
 			}
 		}
-		return all.withMoveOutcome(j.recordForThisNode(move, StateTakenOver), StateTakenOver), nil
+		return all.withMoveOutcome(j.newOwnRecord(move, StateTakenOver), StateTakenOver), nil
 	})
 }
 
-// installFile renames a file so that it becomes the module's database. It saves the database's ID first. After a crash between the two
+// installDatabaseFile renames a file so that it becomes the module's database. It saves the database's ID first. After a crash between the two
 // steps, that ID keeps any release from creating an empty database.
-func (j *Journal) installFile(module, from string, recordStoreID func() error) error {
+func (j *Journal) installDatabaseFile(module, from string, recordStoreID func() error) error {
 	lock, err := j.acquireLock(storage.LockFile(j.dir.path, module), 0)
 	if err != nil {
 		return err
@@ -258,20 +258,20 @@ func (j *Journal) installFile(module, from string, recordStoreID func() error) e
 	return nil
 }
 
-// DiscardCopy cancels a move on the target node, when the source node still serves the module. It deletes the received copy and the
+// CancelMoveAndDeleteCopy cancels a move on the target node, when the source node still serves the module. It deletes the received copy and the
 // move's record. An earlier record of the module stays valid. It does nothing unless the move is in StateCopyComplete.
-func (j *Journal) DiscardCopy(moveID string) error {
+func (j *Journal) CancelMoveAndDeleteCopy(moveID string) error {
 	return j.abandonMove(moveID, func(move Record) error { return j.dir.removeStore(j.dir.incomingCopyPath(move.Module)) })
 }
 
-// SetCopyAside cancels a move on the target node, but keeps the received copy in the folder MovedDir. Use it instead of DiscardCopy if
+// CancelMoveAndKeepCopy cancels a move on the target node, but keeps the received copy in the folder MovedDir. Use it instead of CancelMoveAndDeleteCopy if
 // the module has another database by now. The received copy may then be the last copy of the old database.
-func (j *Journal) SetCopyAside(moveID string) error {
+func (j *Journal) CancelMoveAndKeepCopy(moveID string) error {
 	return j.abandonMove(moveID, func(move Record) error {
-		if err := j.dir.clearMovedCopyPath(move.Module, move.StoreID); err != nil {
+		if err := j.dir.makeRoomForLeftBehindCopy(move.Module, move.StoreID); err != nil {
 			return err
 		}
-		return j.dir.rename(j.dir.incomingCopyPath(move.Module), j.dir.movedCopyPath(move.Module))
+		return j.dir.rename(j.dir.incomingCopyPath(move.Module), j.dir.leftBehindCopyPath(move.Module))
 	})
 }
 

@@ -129,7 +129,7 @@ func (a *Auth) mountConsoleSignIn(mux *http.ServeMux) {
 // serveConsoleKey exchanges the web console's single-use sign-in code for a key. The request needs no token, because the code
 // authenticates it.
 func (a *Auth) serveConsoleKey(w http.ResponseWriter, r *http.Request) {
-	var req admin.ConsoleKeyRequest
+	var req admin.ConsoleSessionKeyRequest
 	if err := json.NewDecoder(io.LimitReader(r.Body, maxBodyBytes)).Decode(&req); err != nil {
 		web.WriteProblem(w, r, status.New(status.Malformed, "", "the body is not JSON: %v", err))
 		return
@@ -209,25 +209,25 @@ func (s secretStore) find(secret string) (user string, ok bool) {
 }
 
 // issueCode returns a new single-use sign-in code for the web console. It serves POST /console/code.
-func (k *consoleKeys) issueCode(_ context.Context, r admin.ConsoleCodeRequest) (any, error) {
+func (k *consoleKeys) issueCode(_ context.Context, r admin.ConsoleSignInCodeRequest) (any, error) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	code, until := k.codes.issue("", strings.ToValidUTF8(r.User[:min(len(r.User), maxConsoleUserBytes)], ""), consoleCodeTTL)
-	return admin.ConsoleCode{Code: code, ExpiresAt: until}, nil
+	return admin.ConsoleSignInCode{Code: code, ExpiresAt: until}, nil
 }
 
 // exchangeCode uses up a single-use sign-in code, and returns a new key for the web console. It returns false if the code is not
 // valid.
-func (k *consoleKeys) exchangeCode(code string) (admin.ConsoleKey, bool) {
+func (k *consoleKeys) exchangeCode(code string) (admin.ConsoleSessionKey, bool) {
 	k.mu.Lock()
 	defer k.mu.Unlock()
 	user, ok := k.codes.find(code)
 	if !ok {
-		return admin.ConsoleKey{}, false
+		return admin.ConsoleSessionKey{}, false
 	}
 	delete(k.codes, sha256.Sum256([]byte(code)))
 	key, until := k.keys.issue(consoleKeyPrefix, user, consoleKeyTTL)
-	return admin.ConsoleKey{Key: key, User: user, ExpiresAt: until}, true
+	return admin.ConsoleSessionKey{Key: key, User: user, ExpiresAt: until}, true
 }
 
 // keyOwner returns the user to whom a key was issued. ok is false if the key is not valid.

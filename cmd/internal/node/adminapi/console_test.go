@@ -25,9 +25,9 @@ func TestConsoleNamesItsProgram(t *testing.T) {
 
 func issueTestCode(t *testing.T, k *consoleKeys, user string) string {
 	t.Helper()
-	made, err := k.issueCode(t.Context(), admin.ConsoleCodeRequest{User: user})
+	made, err := k.issueCode(t.Context(), admin.ConsoleSignInCodeRequest{User: user})
 	require.NoError(t, err)
-	return made.(admin.ConsoleCode).Code
+	return made.(admin.ConsoleSignInCode).Code
 }
 
 func TestConsoleCodeIsValidOnceForOneMinute(t *testing.T) {

@@ -61,7 +61,7 @@ func (h *EventHandler) listBacklog(r *http.Request) (any, error) {
 // readLocalEvents returns one page of this node's events.
 func (h *EventHandler) readLocalEvents(ctx context.Context, r admin.EventsRequest) (admin.EventsReply, error) {
 	eventAdmin := h.EventAdmin()
-	out := admin.EventsReply{EventPage: admin.EventPage{Items: []admin.EventRow{}}, Brokers: r.SelectBrokers(h.Brokers())}
+	out := admin.EventsReply{EventPage: admin.EventPage{Items: []admin.EventRow{}}, Brokers: r.BrokersForReply(h.Brokers())}
 	f, err := r.Filter(time.Now())
 	if err != nil {
 		return out, err

@@ -53,7 +53,7 @@ func (h *EventTailHandler) tailEvents(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	out := admin.EventTail{Items: []admin.EventWithPayload{}, DataWithheld: h.Auth.reasonToHidePayloads(r)}
+	out := admin.EventTailReply{Items: []admin.EventWithPayload{}, DataWithheld: h.Auth.reasonToHidePayloads(r)}
 	withPayloads := out.DataWithheld == ""
 	var found []events.Event
 	if cursor == "" {

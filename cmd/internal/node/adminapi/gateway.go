@@ -49,7 +49,7 @@ func (h *GatewayHandler) listRoutes(*http.Request) (any, error) {
 	if h.Routes == nil {
 		return nil, errNoGateway
 	}
-	return admin.RouteList{Items: h.Routes.List(), Crowds: h.Routes.Crowds(), Pulled: admin.CurrentPulledVersions(h.Guards.States())}, nil
+	return admin.RouteList{Items: h.Routes.List(), Crowds: h.Routes.Crowds(), Pulled: admin.ListPulledCanaryVersions(h.Guards.States())}, nil
 }
 
 // matchRoute serves GET /routes/match. It returns the route that would serve the given method, host and path.
@@ -125,14 +125,14 @@ const (
 
 // redactTestRequest returns only the method and path for the audit log. The headers may hold a token, and the body a password.
 func redactTestRequest(body []byte) string {
-	var r admin.TrialHTTPRequest
+	var r admin.GatewayTestRequest
 	_ = json.Unmarshal(body, &r) // the command has already decoded this body
 	path, _, _ := strings.Cut(r.Path, "?")
 	return truncateForLog([]byte(r.Method + " " + path))
 }
 
 // sendTestRequest sends a test request to this node's own public port, so that it takes the same path as a client's request.
-func (h *GatewayHandler) sendTestRequest(ctx context.Context, r admin.TrialHTTPRequest) (any, error) {
+func (h *GatewayHandler) sendTestRequest(ctx context.Context, r admin.GatewayTestRequest) (any, error) {
 	if h.Recorder == nil {
 		return nil, status.New(status.NotFound, "no_gateway", "this node runs no gateway, so it gets no requests").
 			With(status.DetailHint, "open the console of a node that runs one: "+h.Settings.Program.Name+" console --node NAME")
@@ -168,7 +168,7 @@ func (h *GatewayHandler) sendTestRequest(ctx context.Context, r admin.TrialHTTPR
 		return nil, explainTestRequestError(ctx, err)
 	}
 	body, err := io.ReadAll(io.LimitReader(resp.Body, maxTryBodyBytes+1))
-	out := admin.TrialHTTPReply{Status: resp.StatusCode, Headers: resp.Header, Truncated: err != nil || len(body) > maxTryBodyBytes}
+	out := admin.GatewayTestReply{Status: resp.StatusCode, Headers: resp.Header, Truncated: err != nil || len(body) > maxTryBodyBytes}
 	out.Body = strings.ToValidUTF8(string(body[:min(len(body), maxTryBodyBytes)]), "\uFFFD")
 	_ = resp.Body.Close() // closing also ends an endless stream
 	select {

@@ -32,7 +32,7 @@ func (h *ClusterHandler) listCandidates(r *http.Request) (any, error) {
 	c := modules.Contracts(p.Modules)[at]
 	out := admin.CandidateNodeList{
 		Node: h.Node, RunsGateway: h.Settings.RunsModule(string(contract.Gateway)), Module: module, Major: c.Major, Candidates: []admin.CandidateNode{},
-		Pulled: admin.CurrentPulledVersions(h.Guards.States()).ForModule(module),
+		Pulled: admin.ListPulledCanaryVersions(h.Guards.States()).ForModule(module),
 	}
 	states, v := h.Instances(module), h.Cluster.View()
 	readyLocally := moduleState(v.Self, module) != cluster.Starting && h.Ready()
@@ -132,5 +132,5 @@ func (h *CanaryHandler) listCanaries(*http.Request) (any, error) {
 
 func (h *CanaryHandler) retryCanaryVersion(_ context.Context, r admin.CanaryRetryRequest) (any, error) {
 	ended, err := h.Guards.Retry(r.Name, r.Version)
-	return admin.CanaryRetryReply{EndedPulls: append(admin.PulledVersions{}, ended...)}, err
+	return admin.CanaryRetryReply{EndedPulls: append(admin.PulledCanaryVersions{}, ended...)}, err
 }

@@ -86,7 +86,7 @@ func (r *RestoredStores) newDataOverwriteCheck(d *storage.DB) func(cluster.Home)
 	if !ok || o.NamedByOperator || o.StoreID != d.StoreID() {
 		return nil
 	}
-	return func(h cluster.Home) bool { return o.ReplacesDataOn(h.Node) }
+	return func(h cluster.Home) bool { return o.ShouldReplaceDataOnNode(h.Node) }
 }
 
 // RecordMovesSinceBackup keeps the node's next start from running a restored module that has moved to another node since the backup.
@@ -96,7 +96,7 @@ func (r *RestoredStores) newDataOverwriteCheck(d *storage.DB) func(cluster.Home)
 func (r *RestoredStores) RecordMovesSinceBackup(journal *moves.Journal, self string, nodeByModule map[string]string) (found bool, err error) {
 	for _, module := range slices.Sorted(maps.Keys(r.Origins)) {
 		o, to := r.Origins[module], nodeByModule[module]
-		if to == "" || o.NamedByOperator || o.ReplacesDataOn(to) {
+		if to == "" || o.NamedByOperator || o.ShouldReplaceDataOnNode(to) {
 			continue
 		}
 		found = true

@@ -85,5 +85,5 @@ func exportEvents(ctx context.Context, dataDir, module string, since time.Time) 
 		return 0, "", err
 	}
 	path = filepath.Join(dataDir, fmt.Sprintf("%s-only-here-%s.jsonl", module, time.Now().UTC().Format("20060102T150405Z")))
-	return count, path, datadir.WriteSynced(path, buf.Bytes())
+	return count, path, datadir.CreateSyncedFile(path, buf.Bytes())
 }

@@ -30,7 +30,7 @@ type CounterCollector struct {
 
 // Collect returns the node's totals since its start. It only reads memory, because every node may be polled each second.
 func (c *CounterCollector) Collect() admin.NodeCounters {
-	p := admin.NodeCounters{Boot: c.Node.Boot, Uptime: c.Uptime(), Brokers: c.Brokers(), Pulled: admin.CurrentPulledVersions(c.Guards.States())}
+	p := admin.NodeCounters{Boot: c.Node.Boot, Uptime: c.Uptime(), Brokers: c.Brokers(), Pulled: admin.ListPulledCanaryVersions(c.Guards.States())}
 	if c.Moves != nil {
 		p.Moves = c.Moves()
 	}

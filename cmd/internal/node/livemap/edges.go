@@ -43,7 +43,7 @@ type trafficTotals struct {
 
 // buildEdges returns the flows of traffic between modules, sorted, for the diagram of the cluster. The argument rows maps each node's
 // name to the ID of its row in the diagram.
-func buildEdges(nodes []nodeSample, rows map[string]string, now time.Time) []admin.MapEdge {
+func buildEdges(nodes []nodeSample, rows map[string]string, now time.Time) []admin.LiveMapEdge {
 	builder := edgeBuilder{nodes: nodes, rowByNode: rows, edges: make(map[edgeKey]*trafficTotals), shownBacklogs: make(map[[2]string]bool)}
 	for i := range nodes {
 		if n := &nodes[i]; n.counters != nil && n.state != admin.StateLost {
@@ -53,18 +53,18 @@ func buildEdges(nodes []nodeSample, rows map[string]string, now time.Time) []adm
 			builder.addBrokerEdges(n)
 		}
 	}
-	out := make([]admin.MapEdge, 0, len(builder.edges))
+	out := make([]admin.LiveMapEdge, 0, len(builder.edges))
 	for key, totals := range builder.edges {
 		out = append(out, totals.toMapEdge(key, now))
 	}
-	slices.SortFunc(out, func(a, b admin.MapEdge) int {
+	slices.SortFunc(out, func(a, b admin.LiveMapEdge) int {
 		return cmp.Or(cmp.Compare(slices.Index(edgeKinds, a.Kind), slices.Index(edgeKinds, b.Kind)), strings.Compare(a.From, b.From), strings.Compare(a.To, b.To), strings.Compare(a.Subscriber, b.Subscriber))
 	})
 	return out
 }
 
-func (t *trafficTotals) toMapEdge(key edgeKey, now time.Time) admin.MapEdge {
-	out := admin.MapEdge{
+func (t *trafficTotals) toMapEdge(key edgeKey, now time.Time) admin.LiveMapEdge {
+	out := admin.LiveMapEdge{
 		Kind: key.kind, From: key.from, To: key.to, Subscriber: key.subscriber, PerSecond: roundRate(t.calls), FailedPerSecond: roundRate(t.failed),
 		Waiting: t.waiting, Open: t.open, Parked: t.parked,
 	}

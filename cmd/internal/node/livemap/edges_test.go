@@ -32,11 +32,11 @@ func TestEdges(t *testing.T) {
 	edge := sampleWith("edge", "ready", "gateway")
 	for name, row := range map[string]struct {
 		nodes []nodeSample
-		want  []admin.MapEdge
+		want  []admin.LiveMapEdge
 	}{
 		"requests": {
 			[]nodeSample{withCounters(edge, admin.NodeCounters{Requests: 100, Errors: 3}, admin.NodeCounters{Requests: 510, Errors: 8})},
-			[]admin.MapEdge{{Kind: "http", To: "edge/gateway", PerSecond: 41, FailedPerSecond: 0.5}},
+			[]admin.LiveMapEdge{{Kind: "http", To: "edge/gateway", PerSecond: 41, FailedPerSecond: 0.5}},
 		},
 		"a node without a gateway has none": {[]nodeSample{withCounters(sampleWith("a", "ready", "user"), admin.NodeCounters{}, admin.NodeCounters{})}, nil},
 		"calls go where they went of late": {
@@ -44,7 +44,7 @@ func TestEdges(t *testing.T) {
 				withCounters(edge, admin.NodeCounters{Calls: calls(100), RemoteCalls: to(100, 0)}, admin.NodeCounters{Calls: calls(500), RemoteCalls: to(200, 300)}),
 				sampleWith("o1", "ready", "order"), sampleWith("o2", "ready", "order"),
 			},
-			[]admin.MapEdge{
+			[]admin.LiveMapEdge{
 				{Kind: "http", To: "edge/gateway"},
 				{Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote", PerSecond: 10, MeanMS: 2},
 				{Kind: "call", From: "edge/gateway", To: "o2/order", Place: "remote", PerSecond: 30, MeanMS: 2},
@@ -52,21 +52,21 @@ func TestEdges(t *testing.T) {
 		},
 		"without any of late the line stays": {
 			[]nodeSample{withCounters(edge, admin.NodeCounters{Calls: calls(100), RemoteCalls: to(100)}, admin.NodeCounters{Calls: calls(100), RemoteCalls: to(100)}), sampleWith("o1", "ready", "order")},
-			[]admin.MapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote"}},
+			[]admin.LiveMapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote"}},
 		},
 		"calls wait for a node that is lost": {
 			[]nodeSample{
 				withCounters(edge, admin.NodeCounters{}, admin.NodeCounters{Calls: []admin.CallCount{{Caller: "gateway", Module: "order", Remote: true, Calls: 10, Failed: 5, Waiting: 12}}}),
 				sampleWith("o1", "lost", "order"),
 			},
-			[]admin.MapEdge{
+			[]admin.LiveMapEdge{
 				{Kind: "http", To: "edge/gateway"},
 				{Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote", PerSecond: 0.5, FailedPerSecond: 0.5, Waiting: 12},
 			},
 		},
 		"and for one that nobody has seen": {
 			[]nodeSample{withCounters(edge, admin.NodeCounters{}, admin.NodeCounters{Calls: []admin.CallCount{{Caller: "gateway", Module: "order", Remote: true, Waiting: 2}}})},
-			[]admin.MapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "/order", Place: "remote", Waiting: 2}},
+			[]admin.LiveMapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "/order", Place: "remote", Waiting: 2}},
 		},
 		"events": {
 			[]nodeSample{
@@ -75,7 +75,7 @@ func TestEdges(t *testing.T) {
 					admin.NodeCounters{Events: []admin.EventCount{{Module: "order", Subscriber: "user.orders", Delivered: 141, Open: 52, Parked: 1, Oldest: now.Add(-4 * time.Second)}}}),
 				sampleWith("c", "ready", "user"),
 			},
-			[]admin.MapEdge{{Kind: "event", From: "o1/order", To: "c/user", Subscriber: "user.orders", Place: "remote", PerSecond: 12.1, Open: 52, Parked: 1, OldestSeconds: 4}},
+			[]admin.LiveMapEdge{{Kind: "event", From: "o1/order", To: "c/user", Subscriber: "user.orders", Place: "remote", PerSecond: 12.1, Open: 52, Parked: 1, OldestSeconds: 4}},
 		},
 		"lines follow a module that has moved away": {
 			[]nodeSample{
@@ -85,15 +85,15 @@ func TestEdges(t *testing.T) {
 				}),
 				sampleWith("o1", "ready", "order"),
 			},
-			[]admin.MapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote", PerSecond: 20, MeanMS: 2}},
+			[]admin.LiveMapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "o1/order", Place: "remote", PerSecond: 20, MeanMS: 2}},
 		},
 		"and one that has come back": {
 			[]nodeSample{withCounters(sampleWith("edge", "ready", "gateway", "order"), admin.NodeCounters{}, admin.NodeCounters{Calls: calls(100), RemoteCalls: to(100)}), sampleWith("o1", "ready")},
-			[]admin.MapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "edge/order", Place: "local", PerSecond: 10, MeanMS: 2}},
+			[]admin.LiveMapEdge{{Kind: "http", To: "edge/gateway"}, {Kind: "call", From: "edge/gateway", To: "edge/order", Place: "local", PerSecond: 10, MeanMS: 2}},
 		},
 		"a node that was started again has no rates yet": {
 			[]nodeSample{withCounters(edge, admin.NodeCounters{Requests: 900}, admin.NodeCounters{Requests: 10})},
-			[]admin.MapEdge{{Kind: "http", To: "edge/gateway"}},
+			[]admin.LiveMapEdge{{Kind: "http", To: "edge/gateway"}},
 		},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -120,7 +120,7 @@ func TestBrokersOfReplicas(t *testing.T) {
 	}
 	nodes := []nodeSample{replica("a", "", "standby", 1), replica("b", "connection refused", "receiving", 8), sampleWith("old", "ready", "user")}
 	_, rows := layoutRows(nodes)
-	require.Equal(t, []admin.MapEdge{
+	require.Equal(t, []admin.LiveMapEdge{
 		{Kind: "event", From: "/inlet.bank", To: "a/order", Place: "remote", PerSecond: 1},
 		{Kind: "event", From: "/inlet.bank", To: "b/order", Place: "remote", PerSecond: 8},
 		{Kind: "event", From: "a/order", To: "/outlet.warehouse", Subscriber: "outlet.warehouse", Place: "remote", Open: 5},

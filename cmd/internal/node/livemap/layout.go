@@ -66,8 +66,8 @@ const (
 //
 // Up to maxRows nodes get one row each. In a larger cluster, healthy nodes with the same modules share a row, and unhealthy nodes come
 // first.
-func layoutRows(nodes []nodeSample) (rows []admin.MapRow, rowByNode map[string]string) {
-	rows, rowByNode = []admin.MapRow{}, make(map[string]string, len(nodes))
+func layoutRows(nodes []nodeSample) (rows []admin.LiveMapRow, rowByNode map[string]string) {
+	rows, rowByNode = []admin.LiveMapRow{}, make(map[string]string, len(nodes))
 	nodes = slices.SortedFunc(slices.Values(nodes), func(a, b nodeSample) int { return strings.Compare(a.name, b.name) })
 	if len(nodes) <= maxRows {
 		for _, n := range nodes {
@@ -96,7 +96,7 @@ func layoutRows(nodes []nodeSample) (rows []admin.MapRow, rowByNode map[string]s
 }
 
 // rowsForNodeGroups returns one row for each group of nodes. If there are more than maxGroups groups, the smallest ones share the last row.
-func rowsForNodeGroups(groups map[string][]nodeSample, rowByNode map[string]string) (rows []admin.MapRow) {
+func rowsForNodeGroups(groups map[string][]nodeSample, rowByNode map[string]string) (rows []admin.LiveMapRow) {
 	names := slices.SortedFunc(maps.Keys(groups), func(a, b string) int {
 		return cmp.Or(cmp.Compare(len(groups[b]), len(groups[a])), strings.Compare(a, b))
 	})
@@ -116,7 +116,7 @@ func rowsForNodeGroups(groups map[string][]nodeSample, rowByNode map[string]stri
 		}
 		rows = append(rows, newMapRow(rowByNode, id, group...))
 	}
-	slices.SortFunc(rows, func(a, b admin.MapRow) int { return strings.Compare(a.ID, b.ID) })
+	slices.SortFunc(rows, func(a, b admin.LiveMapRow) int { return strings.Compare(a.ID, b.ID) })
 	if len(overflow) > 0 {
 		rows = append(rows, newMapRow(rowByNode, otherRowID, overflow...))
 	}
@@ -133,18 +133,18 @@ func joinModuleNames(n nodeSample) string {
 
 // newMapRow combines the given nodes into one row of the diagram of the cluster. The row has all their modules, and the worst of their
 // states. newMapRow also records the row's ID for each node in rowByNode.
-func newMapRow(rowByNode map[string]string, id string, nodes ...nodeSample) admin.MapRow {
+func newMapRow(rowByNode map[string]string, id string, nodes ...nodeSample) admin.LiveMapRow {
 	for _, n := range nodes {
 		rowByNode[n.name] = id
 	}
 	first := nodes[0]
-	row := admin.MapRow{ID: id, Nodes: len(nodes), State: first.state, Since: first.since, NoDataReason: first.noDataReason, Modules: append([]admin.MapModule{}, first.modules...)}
+	row := admin.LiveMapRow{ID: id, Nodes: len(nodes), State: first.state, Since: first.since, NoDataReason: first.noDataReason, Modules: append([]admin.LiveMapModule{}, first.modules...)}
 	for _, n := range nodes[1:] {
 		if stateSeverity(n.state) > stateSeverity(row.State) {
 			row.State, row.Since, row.NoDataReason = n.state, n.since, n.noDataReason
 		}
 		for _, m := range n.modules {
-			known := slices.IndexFunc(row.Modules, func(o admin.MapModule) bool { return o.Name == m.Name })
+			known := slices.IndexFunc(row.Modules, func(o admin.LiveMapModule) bool { return o.Name == m.Name })
 			switch {
 			case known < 0:
 				row.Modules = append(row.Modules, m)

@@ -38,7 +38,7 @@ func TestColumns(t *testing.T) {
 func sampleWith(name, state string, names ...string) nodeSample {
 	b := nodeSample{name: name, state: state}
 	for _, m := range names {
-		b.modules = append(b.modules, admin.MapModule{Name: m, State: state})
+		b.modules = append(b.modules, admin.LiveMapModule{Name: m, State: state})
 	}
 	return b
 }

@@ -19,20 +19,20 @@ type nodeSample struct {
 	state        string
 	since        time.Time
 	noDataReason string
-	modules      []admin.MapModule
+	modules      []admin.LiveMapModule
 	// counters is the node's newest reading. earlierCounters is an older reading, from which rates are computed. It is at most
 	// rateWindowPolls polls older. With only one reading both fields are equal, and with none both are nil.
 	counters, earlierCounters *admin.NodeCounters
 }
 
 func (n *nodeSample) runsModule(module string) bool {
-	return slices.ContainsFunc(n.modules, func(m admin.MapModule) bool { return m.Name == module })
+	return slices.ContainsFunc(n.modules, func(m admin.LiveMapModule) bool { return m.Name == module })
 }
 
 // healthy reports whether the node and all its modules are ready. A node that refused to report its traffic counters is not healthy.
 func (n *nodeSample) healthy() bool {
 	return n.state == stateReady && n.noDataReason == "" &&
-		!slices.ContainsFunc(n.modules, func(m admin.MapModule) bool { return m.State != stateReady })
+		!slices.ContainsFunc(n.modules, func(m admin.LiveMapModule) bool { return m.State != stateReady })
 }
 
 // ratePerSecond returns how fast a counter grew between two readings of this node.
@@ -199,7 +199,7 @@ func (n *trackedNode) toSample(homes []cluster.Home) nodeSample {
 		if m.Name == admin.NodeContract.Module || strings.HasPrefix(m.Name, "#") { // "#" begins the name of a module that this program does not have
 			continue
 		}
-		module := admin.MapModule{Name: m.Name, State: m.State.String()}
+		module := admin.LiveMapModule{Name: m.Name, State: m.State.String()}
 		if n.lost {
 			module.State = admin.StateLost
 		} else if n.State != cluster.Ready {

@@ -22,7 +22,7 @@ type CommandSuggester struct {
 }
 
 // findProblems lists missing modules, unresponsive nodes, failing health checks, and events whose retries have all failed.
-func findProblems(all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge, suggester CommandSuggester) []admin.ClusterProblem {
+func findProblems(all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.LiveMapEdge, suggester CommandSuggester) []admin.ClusterProblem {
 	out := missingModuleProblems(all, missingSince, nodes, edges, suggester)
 	for _, n := range nodes {
 		if n.state == admin.StateUnresponsive {
@@ -51,7 +51,7 @@ const runsNowhereSuffix = " runs nowhere"
 
 // missingModuleProblems returns a problem for each module that should run but runs on no node. missingSince has the modules that ran before,
 // each with the time when it went missing.
-func missingModuleProblems(all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge, suggester CommandSuggester) (out []admin.ClusterProblem) {
+func missingModuleProblems(all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.LiveMapEdge, suggester CommandSuggester) (out []admin.ClusterProblem) {
 	for _, m := range all {
 		if since, missed := isModuleMissing(m.Name, all, missingSince, nodes, edges); missed {
 			out = append(out, admin.ClusterProblem{Text: m.Name + runsNowhereSuffix, Since: since, Command: suggester.Start(m.Name)})
@@ -71,7 +71,7 @@ func dependsOn(m modules.Module, module string) bool {
 //   - It ran before, or a node that has left the cluster had it.
 //   - A running module depends on it.
 //   - Calls or events are waiting for it.
-func isModuleMissing(module string, all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.MapEdge) (since time.Time, missing bool) {
+func isModuleMissing(module string, all []modules.Module, missingSince map[string]time.Time, nodes []nodeSample, edges []admin.LiveMapEdge) (since time.Time, missing bool) {
 	since, missing = missingSince[module]
 	for _, n := range nodes {
 		switch {
@@ -87,7 +87,7 @@ func isModuleMissing(module string, all []modules.Module, missingSince map[strin
 	missing = missing || slices.ContainsFunc(all, func(m modules.Module) bool {
 		return dependsOn(m, module) && slices.ContainsFunc(nodes, func(n nodeSample) bool { return n.state != admin.StateLost && n.runsModule(m.Name) })
 	})
-	return since, missing || slices.ContainsFunc(edges, func(l admin.MapEdge) bool {
+	return since, missing || slices.ContainsFunc(edges, func(l admin.LiveMapEdge) bool {
 		return strings.HasSuffix(l.To, "/"+module) && cmp.Or(l.Waiting, l.Open) > 0
 	})
 }
@@ -138,18 +138,18 @@ func SuggestMoveCommands(problems []admin.ClusterProblem, moves []admin.Move, su
 // canaryProblems returns a problem for each canary version that gets no traffic because it failed too often. If several nodes report
 // the version, the problem shows the first node's reason.
 func canaryProblems(nodes []nodeSample, suggester CommandSuggester) (out []admin.ClusterProblem) {
-	var first admin.PulledVersions
+	var first admin.PulledCanaryVersions
 	nodesByVersion := make(map[string][]string)
 	for _, n := range nodes {
 		for _, p := range cmp.Or(n.counters, new(admin.NodeCounters)).Pulled {
-			version := admin.DescribePulledVersion(p)
+			version := admin.DescribeCanaryVersion(p)
 			if nodesByVersion[version] = append(nodesByVersion[version], n.name); len(nodesByVersion[version]) == 1 {
 				first = append(first, p)
 			}
 		}
 	}
 	for _, p := range first {
-		version := admin.DescribePulledVersion(p)
+		version := admin.DescribeCanaryVersion(p)
 		where := nodesByVersion[version][0]
 		if more := len(nodesByVersion[version]) - 1; more > 0 {
 			where += " and " + terminal.Plural(more, "other", "others")

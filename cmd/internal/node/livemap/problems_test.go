@@ -24,7 +24,7 @@ func TestProblems(t *testing.T) {
 	orderNowhere := admin.ClusterProblem{Text: "order runs nowhere", Since: since, Command: "holon run -m order"}
 	for name, row := range map[string]struct {
 		nodes []nodeSample
-		lines []admin.MapEdge
+		lines []admin.LiveMapEdge
 		want  []admin.ClusterProblem
 	}{
 		"all is well":               {nodes: []nodeSample{sampleWith("a", "ready", "gateway", "order", "user")}},
@@ -34,7 +34,7 @@ func TestProblems(t *testing.T) {
 		"and is starting elsewhere": {nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user"), sampleWith("c", "starting", "order"), lost}},
 		"the gateway needs user":    {nodes: []nodeSample{sampleWith("a", "ready", "gateway")}, want: []admin.ClusterProblem{{Text: "user runs nowhere", Command: "holon run -m user"}}},
 		"calls wait for order": {
-			nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user")}, lines: []admin.MapEdge{{Kind: "call", To: "/order", Waiting: 2}},
+			nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user")}, lines: []admin.LiveMapEdge{{Kind: "call", To: "/order", Waiting: 2}},
 			want: []admin.ClusterProblem{{Text: "order runs nowhere", Command: "holon run -m order"}},
 		},
 		"a node is silent": {
@@ -47,7 +47,7 @@ func TestProblems(t *testing.T) {
 		},
 		"events are parked": {
 			nodes: []nodeSample{sampleWith("a", "ready", "gateway", "user", "order")},
-			lines: []admin.MapEdge{{Kind: "event", To: "a/user", Subscriber: "user.orders", Parked: 2}},
+			lines: []admin.LiveMapEdge{{Kind: "event", To: "a/user", Subscriber: "user.orders", Parked: 2}},
 			want:  []admin.ClusterProblem{{Text: "2 events are parked for user.orders", Command: "holon events ls --state parked --subscriber user.orders"}},
 		},
 	} {

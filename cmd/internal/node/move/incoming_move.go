@@ -153,9 +153,9 @@ func (in *incomingMove) run() {
 	case errors.Is(decision, errHandedOver):
 		in.takeOverModule()
 	case errors.Is(decision, errAbortedBySource):
-		in.abort(decision, in.params.Journal.DiscardCopy)
+		in.abort(decision, in.params.Journal.CancelMoveAndDeleteCopy)
 	case errors.Is(decision, errStoreReplaced):
-		in.abort(decision, in.params.Journal.SetCopyAside)
+		in.abort(decision, in.params.Journal.CancelMoveAndKeepCopy)
 	default: // the node is stopping, and its next start resumes the move
 		in.discardPreparedModule()
 	}
@@ -257,7 +257,7 @@ func (in *incomingMove) takeOverModule() {
 			break
 		}
 		if reply, _ := in.queryMoveState(in.nodeCtx); reply.RunsModule { // an operator has started the module elsewhere with --force
-			in.abort(errStoreReplaced, p.Journal.SetCopyAside)
+			in.abort(errStoreReplaced, p.Journal.CancelMoveAndKeepCopy)
 			return
 		}
 		in.progress.reportBlocked(fmt.Sprintf("node %s cannot take over %s: %s", p.Node.Name, r.Module, errorText(err)), "fix that on node "+p.Node.Name+"; the move then continues")

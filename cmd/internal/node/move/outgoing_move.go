@@ -218,7 +218,7 @@ func (out *outgoingMove) missingConfirmationHint(err error) string {
 func (out *outgoingMove) finish(newNode, startError string) {
 	r := out.record
 	out.progress.logStep("confirmed")
-	if err := out.params.Journal.MarkConfirmed(r.ID); err != nil {
+	if err := out.params.Journal.MarkMoveConfirmed(r.ID); err != nil {
 		out.progress.logger.Warn("the end of a move was not recorded, so the next start contacts the target again", "err", err)
 	}
 	o := moveOutcome{step: admin.MoveDone, logStep: "done", home: newNode}

@@ -77,7 +77,7 @@ func (r *pageReceiver) applyNextMessage(nodeCtx context.Context, m admin.MoveMes
 	}
 	r.progress.logStep("last")
 	if err := r.params.Journal.MarkCopyComplete(r.record); err != nil {
-		return errors.Join(err, r.params.Journal.DiscardCopy(r.record.ID)) // the source gets this error, and so does not hand over
+		return errors.Join(err, r.params.Journal.CancelMoveAndDeleteCopy(r.record.ID)) // the source gets this error, and so does not hand over
 	}
 	r.isComplete = true
 	r.progress.setStep(admin.MoveCopyComplete)

@@ -36,10 +36,10 @@ func successorsByID(all []*Generation) map[ID][]*Generation {
 	return successors
 }
 
-// allModulesCoveredBy reports whether each module of g is also backed up in at least one of the later generations. Modules that have
+// laterGenerationsHaveAllModules reports whether each module of g is also backed up in at least one of the later generations. Modules that have
 // moved to another node are ignored.
-func allModulesCoveredBy(g *Generation, later []*Generation) bool {
-	return !slices.ContainsFunc(g.RemainingModules(), func(module string) bool {
+func laterGenerationsHaveAllModules(g *Generation, later []*Generation) bool {
+	return !slices.ContainsFunc(g.ModulesStillOnNode(), func(module string) bool {
 		return !slices.ContainsFunc(later, func(l *Generation) bool { return l.Stores[module] != "" })
 	})
 }

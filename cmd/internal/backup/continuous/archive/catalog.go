@@ -171,7 +171,7 @@ func OpenCatalog(ctx context.Context, at *target.Target, open func(address strin
 	first := l.Generations[0]
 	if address, ok := strings.CutSuffix(first.Address(), "/"+string(first.ID)); ok && address != at.String() {
 		if root, err := open(address); err == nil {
-			if all, err := ListGenerations(ctx, root); err == nil && slices.ContainsFunc(all, first.sameAs) {
+			if all, err := ListGenerations(ctx, root); err == nil && slices.ContainsFunc(all, first.hasSameID) {
 				c.allGenerations = all
 			}
 		}

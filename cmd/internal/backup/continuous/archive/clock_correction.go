@@ -39,9 +39,9 @@ func RecordClockCorrections(ctx context.Context, all []*Generation, g *Generatio
 
 // correctTime corrects the time of a backup's last upload, which may come from a clock that was ahead. A time after c.Until needs no
 // correction, and is returned unchanged. The zero clockCorrection changes no time.
-func (c clockCorrection) correctTime(last time.Time) time.Time {
-	if last.After(c.Until) {
-		return last
+func (c clockCorrection) correctTime(lastUpload time.Time) time.Time {
+	if lastUpload.After(c.Until) {
+		return lastUpload
 	}
 	return c.Ended
 }

@@ -31,9 +31,9 @@ func (e *DamagedError) Error() string {
 func (p *RestorePoint) newDamagedError(ctx context.Context, reason string) error {
 	e := &DamagedError{Address: p.Generation.Address(), Reason: reason}
 	generations := p.history.Generations
-	for _, g := range generations[slices.IndexFunc(generations, p.Generation.sameAs):] {
+	for _, g := range generations[slices.IndexFunc(generations, p.Generation.hasSameID):] {
 		x, err := p.index, error(nil)
-		if !g.sameAs(p.Generation) {
+		if !g.hasSameID(p.Generation) {
 			var earlier *RestorePoint
 			if earlier, err = p.history.newRestorePoint(ctx, g, p.notAfter); err == nil {
 				x = earlier.index
@@ -65,23 +65,23 @@ func (p *RestorePoint) explainHeaderError(ctx context.Context, err error) error 
 // is none.
 func (x *ltxIndex) newestIntactTime(ctx context.Context, notAfter time.Time) (time.Time, error) {
 	intact := map[string]bool{}
-	for ids := x.commonTXIDs(); len(ids) > 0; {
+	for ids := x.restorableTXIDs(); len(ids) > 0; {
 		id := ids[len(ids)-1]
 		problems, err := x.dropDamagedFiles(ctx, id, intact)
 		if err != nil {
 			return time.Time{}, err
 		}
 		if len(problems) == 0 {
-			i, err := x.readInstant(ctx, id)
+			i, err := x.readPointInTime(ctx, id)
 			if err == nil && !notAfter.IsZero() && i.At.After(notAfter) {
-				if i, err = x.findInstant(ctx, notAfter); err == nil && i.TXID < id {
+				if i, err = x.findPointInTime(ctx, notAfter); err == nil && i.TXID < id {
 					ids = slices.DeleteFunc(ids, func(other ltx.TXID) bool { return other > i.TXID })
 					continue
 				}
 			}
 			return i.At, err
 		}
-		ids = slices.DeleteFunc(x.commonTXIDs(), func(other ltx.TXID) bool { return other > id })
+		ids = slices.DeleteFunc(x.restorableTXIDs(), func(other ltx.TXID) bool { return other > id })
 	}
 	return time.Time{}, nil
 }
@@ -150,8 +150,8 @@ func (r errorCallbackReader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// isDeletedError reports whether err means that files were deleted after they were listed. A running node deletes files after it has
+// isFileDeletedError reports whether err means that files were deleted after they were listed. A running node deletes files after it has
 // merged them.
-func isDeletedError(err error) bool {
+func isFileDeletedError(err error) bool {
 	return errors.Is(err, fs.ErrNotExist) || errors.Is(err, litestream.ErrTxNotAvailable)
 }

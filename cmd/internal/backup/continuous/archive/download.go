@@ -45,13 +45,13 @@ func (p *RestorePoint) Fetch(ctx context.Context, dir string, progress ProgressF
 		if err == nil {
 			return p.buildManifest(ctx, dir)
 		}
-		if _, local := errors.AsType[*backup.NoSpaceError](err); local || ctx.Err() != nil || isPathErrorIn(err, dir) {
+		if _, local := errors.AsType[*backup.NoSpaceError](err); local || ctx.Err() != nil || isFileErrorInDir(err, dir) {
 			return backup.Manifest{}, errors.Join(err, ctx.Err())
 		}
-		if !isDeletedError(err) {
+		if !isFileDeletedError(err) {
 			err = p.skipDamagedFiles(ctx, err)
 		}
-		if isDeletedError(err) && attempt < maxReadAttempts {
+		if isFileDeletedError(err) && attempt < maxReadAttempts {
 			attempt, err = attempt+1, p.relistFiles(ctx)
 		}
 		if err != nil {
@@ -60,8 +60,8 @@ func (p *RestorePoint) Fetch(ctx context.Context, dir string, progress ProgressF
 	}
 }
 
-// isPathErrorIn reports whether err is a file system error about a path in dir.
-func isPathErrorIn(err error, dir string) bool {
+// isFileErrorInDir reports whether err is a file system error about a path in dir.
+func isFileErrorInDir(err error, dir string) bool {
 	e, ok := errors.AsType[*fs.PathError](err)
 	return ok && strings.HasPrefix(e.Path, dir)
 }
@@ -71,11 +71,11 @@ func isPathErrorIn(err error, dir string) bool {
 func (p *RestorePoint) skipDamagedFiles(ctx context.Context, failure error) error {
 	problems, err := p.index.dropDamagedFiles(ctx, p.Instant.TXID, map[string]bool{})
 	switch {
-	case isDeletedError(err):
+	case isFileDeletedError(err):
 		return err
 	case err != nil || len(problems) == 0:
 		return failure
-	case !slices.Contains(p.index.commonTXIDs(), p.Instant.TXID):
+	case !slices.Contains(p.index.restorableTXIDs(), p.Instant.TXID):
 		return p.newDamagedError(ctx, strings.Join(problems, "; "))
 	}
 	p.SkippedFiles = append(p.SkippedFiles, problems...)
@@ -84,10 +84,10 @@ func (p *RestorePoint) skipDamagedFiles(ctx context.Context, failure error) erro
 
 // relistFiles lists the backup files again. If the chosen point in time is no longer available, it chooses a new point.
 func (p *RestorePoint) relistFiles(ctx context.Context) error {
-	if err := p.index.listAll(ctx); err != nil || slices.Contains(p.index.commonTXIDs(), p.Instant.TXID) {
+	if err := p.index.listAll(ctx); err != nil || slices.Contains(p.index.restorableTXIDs(), p.Instant.TXID) {
 		return err
 	}
-	return p.findInstant(ctx)
+	return p.choosePointInTime(ctx)
 }
 
 // download restores each module with Litestream.
@@ -140,7 +140,7 @@ func (p *RestorePoint) planDownload(ctx context.Context, dir string) (total int6
 			total += f.Size
 		}
 	}
-	need, err := p.index.databaseBytes(ctx, p.Instant.TXID)
+	need, err := p.index.totalDatabaseSizeAt(ctx, p.Instant.TXID)
 	if err != nil {
 		return 0, err
 	}

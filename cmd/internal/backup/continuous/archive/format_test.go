@@ -22,7 +22,7 @@ func TestFormat1(t *testing.T) {
 	t.Parallel()
 	fixture := filepath.Join("testdata", "format-1")
 	c := findRestorePoint(t, fixture, time.Time{})
-	require.Equal(t, archive.Instant{TXID: 4, At: monday.Add(3 * time.Second)}, c.Instant)
+	require.Equal(t, archive.PointInTime{TXID: 4, At: monday.Add(3 * time.Second)}, c.Instant)
 	require.Equal(t, map[string]int{"user": 3}, fetchRowCounts(t, c))
 	require.Equal(t, "b", c.Departures["order"].To)
 	require.Equal(t, "c0ffee", c.Generation.Cluster)

@@ -63,7 +63,7 @@ type Generation struct {
 	// Moves lists the modules that have moved to or from the node, as the JSON of moves.Records. [Read] fills the field with the
 	// newest version of that list in this backup's folder.
 	Moves json.RawMessage `json:"moves,omitempty"`
-	// Topology describes the cluster's nodes and stores, as the JSON of a topology.Record. It is updated together with Moves.
+	// Topology describes the cluster's nodes and stores, as the JSON of a topology.Snapshot. It is updated together with Moves.
 	Topology json.RawMessage `json:"topology,omitempty"`
 
 	// Departures has an entry for each module that has moved to another node. The entries are read from the left.MODULE.json files.
@@ -115,8 +115,8 @@ func (g *Generation) Publish(ctx context.Context) error {
 // Modules returns the sorted names of all modules in this generation.
 func (g *Generation) Modules() []string { return slices.Sorted(maps.Keys(g.Stores)) }
 
-// RemainingModules returns the sorted names of the modules that have not moved to another node.
-func (g *Generation) RemainingModules() []string {
+// ModulesStillOnNode returns the sorted names of the modules that have not moved to another node.
+func (g *Generation) ModulesStillOnNode() []string {
 	return slices.DeleteFunc(g.Modules(), func(m string) bool { _, left := g.Departures[m]; return left })
 }
 
@@ -184,7 +184,7 @@ func (g *Generation) validate() error {
 	return nil
 }
 
-func (g *Generation) sameAs(other *Generation) bool { return g.ID == other.ID }
+func (g *Generation) hasSameID(other *Generation) bool { return g.ID == other.ID }
 
 func (g *Generation) hasModules(modules []string) bool {
 	return !slices.ContainsFunc(modules, func(m string) bool { return g.Stores[m] == "" })

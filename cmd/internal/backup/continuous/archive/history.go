@@ -48,7 +48,7 @@ func (c *Catalog) Histories(ctx context.Context, onlyModules []string) ([]*Histo
 	candidates := slices.DeleteFunc(slices.Clone(c.Generations), func(g *Generation) bool { return !g.hasModules(onlyModules) })
 	var live, allMoved []*History
 	for _, g := range candidates {
-		later := slices.DeleteFunc(slices.Clone(successors[g.ID]), func(successor *Generation) bool { return !slices.ContainsFunc(candidates, successor.sameAs) })
+		later := slices.DeleteFunc(slices.Clone(successors[g.ID]), func(successor *Generation) bool { return !slices.ContainsFunc(candidates, successor.hasSameID) })
 		if isSuperseded(ctx, g, later, onlyModules) {
 			continue
 		}
@@ -66,7 +66,7 @@ func (c *Catalog) Histories(ctx context.Context, onlyModules []string) ([]*Histo
 				h.Generations = append(h.Generations, earlier)
 			}
 		}
-		if h.lastUploadAt = lastUploadTime(ctx, h.withLaterGenerations()[0]); h.allModulesMoved() {
+		if h.lastUploadAt = lastUploadTime(ctx, h.ownAndLaterGenerations()[0]); h.allModulesMoved() {
 			allMoved = append(allMoved, h)
 		} else {
 			live = append(live, h)
@@ -104,22 +104,22 @@ func isSuperseded(ctx context.Context, g *Generation, later []*Generation, onlyM
 	}
 	last := g.clockCorrection.correctTime(lastUploadTime(ctx, g))
 	later = slices.DeleteFunc(later, func(successor *Generation) bool {
-		restored := slices.ContainsFunc(g.RemainingModules(), func(m string) bool { return successor.Stores[m] != "" && successor.Stores[m] != g.Stores[m] })
+		restored := slices.ContainsFunc(g.ModulesStillOnNode(), func(m string) bool { return successor.Stores[m] != "" && successor.Stores[m] != g.Stores[m] })
 		return restored && last.After(successor.Began) || !successor.Published.IsZero() && last.After(successor.Published.Add(maxOverlap))
 	})
 	sameNode := func(successor *Generation) bool { return successor.ID.Node() == g.ID.Node() }
-	return len(later) > 0 && (len(onlyModules) > 0 || slices.ContainsFunc(later, sameNode) || allModulesCoveredBy(g, later))
+	return len(later) > 0 && (len(onlyModules) > 0 || slices.ContainsFunc(later, sameNode) || laterGenerationsHaveAllModules(g, later))
 }
 
 // lastUploadTime returns the time of the newest changes in a backup generation, or zero if that time cannot be read. Errors are
 // ignored, because a damaged or deleted old generation must not prevent the restore of a newer generation.
 func lastUploadTime(ctx context.Context, g *Generation) time.Time {
-	modules := g.RemainingModules()
+	modules := g.ModulesStillOnNode()
 	x, err := g.listFiles(ctx, modules[:min(1, len(modules))])
 	if err != nil {
 		return time.Time{}
 	}
-	last, _ := x.findInstant(ctx, time.Time{})
+	last, _ := x.findPointInTime(ctx, time.Time{})
 	return last.At
 }
 
@@ -132,9 +132,9 @@ func (h *History) allModulesMoved() bool {
 	return !slices.ContainsFunc(wanted, func(m string) bool { _, gone := left[m]; return !gone })
 }
 
-// withLaterGenerations returns this history's backup generations, plus any newer generations of the same node and data, newest first.
+// ownAndLaterGenerations returns this history's backup generations, plus any newer generations of the same node and data, newest first.
 // Newer generations exist if the restore reads from the address of an old generation, or if a selected module has moved away.
-func (h *History) withLaterGenerations() []*Generation {
+func (h *History) ownAndLaterGenerations() []*Generation {
 	later := slices.DeleteFunc(successorsByID(h.allGenerations)[h.NewestGeneration().ID], func(g *Generation) bool { return g.ID.Node() != h.NewestGeneration().ID.Node() })
 	slices.Reverse(later)
 	return append(later, h.Generations...)
@@ -142,7 +142,7 @@ func (h *History) withLaterGenerations() []*Generation {
 
 // Departures returns the modules that are backed up in g, but run on another node now. g must be in h.Generations.
 func (h *History) Departures(g *Generation) map[string]Departure {
-	left, generations, successors := map[string]Departure{}, h.withLaterGenerations(), successorsByID(h.allGenerations)
+	left, generations, successors := map[string]Departure{}, h.ownAndLaterGenerations(), successorsByID(h.allGenerations)
 	for _, module := range g.Modules() {
 		last := generations[slices.IndexFunc(generations, func(f *Generation) bool { return f.Stores[module] != "" })]
 		if departure, ok := last.Departures[module]; ok {
@@ -154,8 +154,8 @@ func (h *History) Departures(g *Generation) map[string]Departure {
 		// moved again.
 		_, hasDeparture := left[module]
 		for _, other := range h.allGenerations {
-			tookOver := other.Stores[module] == last.Stores[module] && other.Began.After(last.Began) && slices.Contains(other.RemainingModules(), module) &&
-				other.ID.Node() != last.ID.Node() && other.ID.Node() != left[module].To && !slices.ContainsFunc(generations, other.sameAs)
+			tookOver := other.Stores[module] == last.Stores[module] && other.Began.After(last.Began) && slices.Contains(other.ModulesStillOnNode(), module) &&
+				other.ID.Node() != last.ID.Node() && other.ID.Node() != left[module].To && !slices.ContainsFunc(generations, other.hasSameID)
 			// isCopy is true if the other node only runs a copy of the module's database. The sign is that this node recorded no move,
 			// and kept uploading changes.
 			isCopy := !hasDeparture && last == generations[0] && h.lastUploadAt.After(other.Began.Add(maxOverlap))

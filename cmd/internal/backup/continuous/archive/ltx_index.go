@@ -12,9 +12,9 @@ import (
 	"github.com/superfly/ltx"
 )
 
-// Instant is a point in time to which all modules can be restored consistently. Each uploaded round (batch of changed pages) creates an
-// Instant.
-type Instant struct {
+// PointInTime is a point in time to which all modules can be restored consistently. Each uploaded round (batch of changed pages) creates a
+// PointInTime.
+type PointInTime struct {
 	TXID ltx.TXID  `json:"txid"`
 	At   time.Time `json:"at"`
 }
@@ -22,8 +22,8 @@ type Instant struct {
 // RestorableRange describes the first and the last point in time that can be restored from one generation. A generation is a full copy
 // plus later changes.
 type RestorableRange struct {
-	First Instant `json:"first"`
-	Last  Instant `json:"last"`
+	First PointInTime `json:"first"`
+	Last  PointInTime `json:"last"`
 	// Bytes is the total size of the databases if they are restored to Last.
 	Bytes int64 `json:"bytes"`
 }
@@ -34,7 +34,7 @@ func (s RestorableRange) Empty() bool { return s.Last.TXID == 0 }
 // RestorableRange returns the first and the last point in time that can be restored from g. It ignores modules that have moved away,
 // unless all modules have.
 func (g *Generation) RestorableRange(ctx context.Context) (s RestorableRange, err error) {
-	modules := g.RemainingModules()
+	modules := g.ModulesStillOnNode()
 	if len(modules) == 0 {
 		modules = g.Modules()
 	}
@@ -42,15 +42,15 @@ func (g *Generation) RestorableRange(ctx context.Context) (s RestorableRange, er
 	if err != nil {
 		return RestorableRange{}, err
 	}
-	ids := x.commonTXIDs()
+	ids := x.restorableTXIDs()
 	if len(ids) == 0 {
 		return RestorableRange{}, nil
 	}
-	if s.First, err = x.readInstant(ctx, ids[0]); err == nil {
-		s.Last, err = x.readInstant(ctx, ids[len(ids)-1])
+	if s.First, err = x.readPointInTime(ctx, ids[0]); err == nil {
+		s.Last, err = x.readPointInTime(ctx, ids[len(ids)-1])
 	}
 	if err == nil {
-		s.Bytes, err = x.databaseBytes(ctx, s.Last.TXID)
+		s.Bytes, err = x.totalDatabaseSizeAt(ctx, s.Last.TXID)
 	}
 	return s, err
 }
@@ -108,8 +108,8 @@ func (x *ltxIndex) restorableFiles(module string) (ends []*ltx.FileInfo) {
 	return ends
 }
 
-// commonTXIDs returns the transactions that all modules can be restored to, in ascending order.
-func (x *ltxIndex) commonTXIDs() (ids []ltx.TXID) {
+// restorableTXIDs returns the transactions that all modules can be restored to, in ascending order.
+func (x *ltxIndex) restorableTXIDs() (ids []ltx.TXID) {
 	moduleCount := map[ltx.TXID]int{}
 	for _, module := range x.modules {
 		for _, f := range x.restorableFiles(module) {
@@ -144,20 +144,20 @@ func (x *ltxIndex) readHeader(ctx context.Context, module string, id ltx.TXID) (
 	return ltx.Header{}, err
 }
 
-// readInstant reads the time of a transaction from an LTX header. Modification times cannot be used, because copying the backup
+// readPointInTime reads the time of a transaction from an LTX header. Modification times cannot be used, because copying the backup
 // changes them.
-func (x *ltxIndex) readInstant(ctx context.Context, id ltx.TXID) (_ Instant, err error) {
+func (x *ltxIndex) readPointInTime(ctx context.Context, id ltx.TXID) (_ PointInTime, err error) {
 	for _, module := range x.modules {
 		var h ltx.Header
 		if h, err = x.readHeader(ctx, module, id); err == nil {
-			return Instant{TXID: id, At: time.UnixMilli(h.Timestamp).UTC()}, nil
+			return PointInTime{TXID: id, At: time.UnixMilli(h.Timestamp).UTC()}, nil
 		}
 	}
-	return Instant{}, fmt.Errorf("read the time of transaction %s in %s: %w", id, x.generation.Address(), err)
+	return PointInTime{}, fmt.Errorf("read the time of transaction %s in %s: %w", id, x.generation.Address(), err)
 }
 
-// databaseBytes returns the total size of the databases at transaction id.
-func (x *ltxIndex) databaseBytes(ctx context.Context, id ltx.TXID) (bytes int64, err error) {
+// totalDatabaseSizeAt returns the total size of the databases at transaction id.
+func (x *ltxIndex) totalDatabaseSizeAt(ctx context.Context, id ltx.TXID) (bytes int64, err error) {
 	for _, module := range x.modules {
 		h, err := x.readHeader(ctx, module, id)
 		if err != nil {
@@ -168,15 +168,15 @@ func (x *ltxIndex) databaseBytes(ctx context.Context, id ltx.TXID) (bytes int64,
 	return bytes, nil
 }
 
-// findInstant returns the newest restorable point in time up to notAfter, or the zero Instant if there is none. A zero notAfter
+// findPointInTime returns the newest restorable point in time up to notAfter, or the zero value if there is none. A zero notAfter
 // means no limit. Times increase with the transaction ID, so a binary search reads only a few file headers.
-func (x *ltxIndex) findInstant(ctx context.Context, notAfter time.Time) (found Instant, err error) {
-	ids := x.commonTXIDs()
+func (x *ltxIndex) findPointInTime(ctx context.Context, notAfter time.Time) (found PointInTime, err error) {
+	ids := x.restorableTXIDs()
 	for low, high, probe := 0, len(ids), len(ids)-1; low < high; probe = (low + high) / 2 {
-		i, err := x.readInstant(ctx, ids[probe])
+		i, err := x.readPointInTime(ctx, ids[probe])
 		switch {
 		case err != nil:
-			return Instant{}, err
+			return PointInTime{}, err
 		case notAfter.IsZero() || !i.At.After(notAfter):
 			found, low = i, probe+1
 		default:

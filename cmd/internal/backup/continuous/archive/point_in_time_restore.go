@@ -16,7 +16,7 @@ import (
 // which modules. [History.FindRestorePoint] returns it.
 type RestorePoint struct {
 	Generation *Generation
-	Instant    Instant
+	Instant    PointInTime
 	// IsNewest is true if the backup has no later state of this data.
 	IsNewest bool
 	// ContinuedIn identifies a newer backup generation of the same data, which may be closer to the requested time. The restore did
@@ -71,21 +71,21 @@ const maxReadAttempts = 4
 // *AllModulesMovedError, or a failure of the backup storage.
 func (h *History) FindRestorePoint(ctx context.Context, notAfter time.Time) (point *RestorePoint, err error) {
 	for range maxReadAttempts {
-		if point, err = h.findRestorePointOnce(ctx, notAfter); !errors.Is(err, fs.ErrNotExist) {
+		if point, err = h.tryFindRestorePoint(ctx, notAfter); !errors.Is(err, fs.ErrNotExist) {
 			break
 		}
 	}
 	return point, err
 }
 
-func (h *History) findRestorePointOnce(ctx context.Context, notAfter time.Time) (best *RestorePoint, err error) {
+func (h *History) tryFindRestorePoint(ctx context.Context, notAfter time.Time) (best *RestorePoint, err error) {
 	for _, g := range h.Generations {
 		if !notAfter.IsZero() && g.Began.After(notAfter.Add(maxOverlap)) {
 			continue
 		}
 		point, err := h.newRestorePoint(ctx, g, notAfter)
 		if err == nil {
-			err = point.findInstant(ctx)
+			err = point.choosePointInTime(ctx)
 		}
 		switch {
 		case best != nil: // the previous generation may have got later rounds while best was writing its full copy
@@ -104,12 +104,12 @@ func (h *History) findRestorePointOnce(ctx context.Context, notAfter time.Time) 
 	if best != nil {
 		return best, nil
 	}
-	return nil, h.OutOfRangeError(ctx, notAfter)
+	return nil, h.NewOutOfRangeError(ctx, notAfter)
 }
 
-// OutOfRangeError returns a *TimeOutOfRangeError with the requested time and the range that can be restored. If that range cannot be
+// NewOutOfRangeError returns a *TimeOutOfRangeError with the requested time and the range that can be restored. If that range cannot be
 // read, it returns the read error.
-func (h *History) OutOfRangeError(ctx context.Context, requested time.Time) error {
+func (h *History) NewOutOfRangeError(ctx context.Context, requested time.Time) error {
 	first, last, err := h.TimeRange(ctx)
 	if err != nil {
 		return err
@@ -122,7 +122,7 @@ func (h *History) newRestorePoint(ctx context.Context, g *Generation, notAfter t
 	point = &RestorePoint{Generation: g, history: h, notAfter: notAfter, Departures: h.Departures(g), Modules: slices.Compact(slices.Sorted(slices.Values(h.onlyModules)))}
 	if len(h.onlyModules) == 0 {
 		point.Modules = slices.DeleteFunc(g.Modules(), func(m string) bool { _, left := point.Departures[m]; return left })
-		point.ArrivedLater = slices.DeleteFunc(h.withLaterGenerations()[0].RemainingModules(), func(m string) bool { return g.Stores[m] != "" })
+		point.ArrivedLater = slices.DeleteFunc(h.ownAndLaterGenerations()[0].ModulesStillOnNode(), func(m string) bool { return g.Stores[m] != "" })
 	}
 	if len(point.Modules) == 0 {
 		return nil, &AllModulesMovedError{point}
@@ -148,20 +148,20 @@ func (h *History) newRestorePoint(ctx context.Context, g *Generation, notAfter t
 	return point, err
 }
 
-// findInstant chooses the point in time to restore, and sets p.Instant and p.IsNewest. p.Instant stays zero if the requested time is
+// choosePointInTime chooses the point in time to restore, and sets p.Instant and p.IsNewest. p.Instant stays zero if the requested time is
 // before the full copy in p.Generation.
-func (p *RestorePoint) findInstant(ctx context.Context) error {
+func (p *RestorePoint) choosePointInTime(ctx context.Context) error {
 	module, missingTXID, err := p.index.findMissingTXID(ctx)
 	if err != nil {
 		return err
 	}
-	if p.Instant, err = p.index.findInstant(ctx, p.notAfter); err != nil {
+	if p.Instant, err = p.index.findPointInTime(ctx, p.notAfter); err != nil {
 		return p.explainHeaderError(ctx, err)
 	}
-	ids := p.index.commonTXIDs()
+	ids := p.index.restorableTXIDs()
 	last := len(ids) == 0 || p.Instant.TXID == ids[len(ids)-1]
 	if module == "" || !last || !p.notAfter.IsZero() && (p.notAfter.Equal(p.Instant.At) || p.notAfter.Before(p.Generation.Began)) {
-		p.IsNewest = last && module == "" && p.Generation.sameAs(p.history.NewestGeneration()) && p.ContinuedIn == ""
+		p.IsNewest = last && module == "" && p.Generation.hasSameID(p.history.NewestGeneration()) && p.ContinuedIn == ""
 		return nil
 	}
 	return p.newDamagedError(ctx, fmt.Sprintf("module %s has no file with transaction %s", module, missingTXID))
@@ -170,7 +170,7 @@ func (p *RestorePoint) findInstant(ctx context.Context) error {
 // Predecessors returns the IDs of the backup generations that the next backup of the restored data will name as its predecessors.
 // These are the restored history's generations, and any newer generations of the same node and data.
 func (p *RestorePoint) Predecessors() (ids []ID) {
-	for _, g := range p.history.withLaterGenerations() {
+	for _, g := range p.history.ownAndLaterGenerations() {
 		ids = append(ids, g.ID)
 	}
 	return ids
@@ -178,18 +178,18 @@ func (p *RestorePoint) Predecessors() (ids []ID) {
 
 // Moves returns the newest list of module moves in the node's backup. The list shows where the modules are now, regardless of the time
 // that is restored.
-func (p *RestorePoint) Moves() json.RawMessage { return p.history.withLaterGenerations()[0].Moves }
+func (p *RestorePoint) Moves() json.RawMessage { return p.history.ownAndLaterGenerations()[0].Moves }
 
-// Topology returns the newest description of the cluster in the node's backup, as the JSON of a topology.Record.
+// Topology returns the newest description of the cluster in the node's backup, as the JSON of a topology.Snapshot.
 func (p *RestorePoint) Topology() json.RawMessage {
-	return p.history.withLaterGenerations()[0].Topology
+	return p.history.ownAndLaterGenerations()[0].Topology
 }
 
 // StoreIDs maps every module in the node's backup to the ID of its newest database. A restore needs this for backups of release 0.3,
 // which have no other list of the modules that are not restored.
 func (p *RestorePoint) StoreIDs() map[string]string {
 	stores := map[string]string{}
-	for _, g := range slices.Backward(p.history.withLaterGenerations()) {
+	for _, g := range slices.Backward(p.history.ownAndLaterGenerations()) {
 		maps.Copy(stores, g.Stores)
 	}
 	return stores

@@ -30,7 +30,7 @@ func TestAllModulesRestoreToOneInstant(t *testing.T) {
 	copied := filepath.Join(t.TempDir(), "copy") // the copies get new modification times
 	require.NoError(t, os.CopyFS(copied, os.DirFS(root.String())))
 	newest := findRestorePoint(t, copied, time.Time{})
-	require.Equal(t, archive.Instant{TXID: 6, At: w.TransactionTime(6)}, newest.Instant)
+	require.Equal(t, archive.PointInTime{TXID: 6, At: w.TransactionTime(6)}, newest.Instant)
 	require.True(t, newest.IsNewest)
 	require.Equal(t, rowCountsOfBoth(5), fetchRowCounts(t, newest))
 	for id := ltx.TXID(1); id <= 6; id++ {

@@ -17,7 +17,7 @@ func ExpiredGenerations(ctx context.Context, all []*Generation, g *Generation, c
 	successors := successorsByID(all)
 	for _, old := range ancestors(all, g) {
 		later := slices.DeleteFunc(successors[old.ID], func(successor *Generation) bool { return successor.Began.After(cutoff) })
-		if len(later) == 0 || !allModulesCoveredBy(old, later) {
+		if len(later) == 0 || !laterGenerationsHaveAllModules(old, later) {
 			continue
 		}
 		span, err := old.RestorableRange(ctx)

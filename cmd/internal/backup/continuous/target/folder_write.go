@@ -206,9 +206,9 @@ func syncDir(path string) error {
 }
 
 // checkSameContent returns ErrExists if two files differ.
-func checkSameContent(a, b string) error {
+func checkSameContent(pathA, pathB string) error {
 	var sums [2][]byte
-	for i, path := range []string{a, b} {
+	for i, path := range []string{pathA, pathB} {
 		file, err := os.Open(path)
 		if err != nil {
 			return err

@@ -70,16 +70,16 @@ func (c *s3Config) explainResponse(r minio.ErrorResponse) error {
 	case r.StatusCode == http.StatusForbidden:
 		meaning = "access is denied: the key must be allowed to list the bucket, and to get, put and delete objects below the address"
 	case r.StatusCode >= http.StatusInternalServerError:
-		meaning = fmt.Sprintf("%s has failed with %q: check its log and its free space", c.endpoint.Host, c.sanitize(r.Message))
+		meaning = fmt.Sprintf("%s has failed with %q: check its log and its free space", c.endpoint.Host, c.sanitizeServerText(r.Message))
 	default:
-		meaning = fmt.Sprintf("%s has refused with %q: check the address and backup.s3.endpoint", c.endpoint.Host, c.sanitize(r.Message))
+		meaning = fmt.Sprintf("%s has refused with %q: check the address and backup.s3.endpoint", c.endpoint.Host, c.sanitizeServerText(r.Message))
 	}
-	return fmt.Errorf("%s (HTTP %d, %s)", meaning, r.StatusCode, c.sanitize(r.Code))
+	return fmt.Errorf("%s (HTTP %d, %s)", meaning, r.StatusCode, c.sanitizeServerText(r.Code))
 }
 
-// sanitize prepares a text from the server for an error message. It removes the credentials, which a server may echo, and shortens the
+// sanitizeServerText prepares a text from the server for an error message. It removes the credentials, which a server may echo, and shortens the
 // text to one line.
-func (c *s3Config) sanitize(text string) string {
+func (c *s3Config) sanitizeServerText(text string) string {
 	for _, secret := range []string{c.token, c.secretKey, c.accessKey} {
 		if secret != "" {
 			text = strings.ReplaceAll(text, secret, "***")

@@ -118,7 +118,7 @@ func (w *Writer) uploadRound(storeCount int) {
 	files := make([]bytes.Buffer, storeCount)
 	require.NoError(w.t, storage.ReadChanges(w.t.Context(), w.followers, 0, func(all []storage.Changes) error {
 		for i, c := range all[:storeCount] {
-			require.NoError(w.t, archive.EncodeChanges(&files[i], c, archive.Instant{TXID: w.lastTXID, At: w.TransactionTime(w.lastTXID)}, 0))
+			require.NoError(w.t, archive.EncodeChanges(&files[i], c, archive.PointInTime{TXID: w.lastTXID, At: w.TransactionTime(w.lastTXID)}, 0))
 		}
 		return nil
 	}))

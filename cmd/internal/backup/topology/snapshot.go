@@ -18,9 +18,9 @@ import (
 	"holon/modules/storage"
 )
 
-// Record describes the cluster at the time of a backup: its nodes, their addresses, and the modules' databases and moves. It holds
+// Snapshot describes the cluster at the time of a backup: its nodes, their addresses, and the modules' databases and moves. It holds
 // only what the backed-up data dir had stored.
-type Record struct {
+type Snapshot struct {
 	// Cluster is the ID of the data dir's cluster. It may be empty if the cluster uses a shared secret.
 	Cluster string `json:"cluster,omitempty"`
 	// Nodes are the names of the nodes that have used the data dir.
@@ -39,13 +39,13 @@ type Store struct {
 	Server string `json:"server,omitempty"`
 }
 
-// CaptureRecord describes the cluster of a data dir for a backup, and returns that Record as JSON. A running node passes its current peers,
+// CaptureSnapshot describes the cluster of a data dir for a backup, and returns that Snapshot as JSON. A running node passes its current peers,
 // because it saves them to disk only after a delay.
 //
 // Unreadable files are skipped, with a warning if they record stores or moves, because a backup with an incomplete description is better
 // than no backup.
-func CaptureRecord(dataDir string, log *slog.Logger, peers ...string) json.RawMessage {
-	r := Record{Nodes: nodeNames(dataDir), Stores: map[string]Store{}}
+func CaptureSnapshot(dataDir string, log *slog.Logger, peers ...string) json.RawMessage {
+	r := Snapshot{Nodes: nodeNames(dataDir), Stores: map[string]Store{}}
 	r.Cluster, _ = datadir.ClusterIDFile{DataDir: dataDir}.Get() // the ID is only used for advice after a restore
 	for _, node := range r.Nodes {
 		saved, _ := cluster.LastPeers(filepath.Join(dataDir, admin.NodesDir, node)) // peers only help the restored node to join sooner
@@ -77,25 +77,25 @@ func nodeNames(dataDir string) (names []string) {
 	return names
 }
 
-// Parse decodes and validates the description of the cluster that is stored in a backup. Empty text yields an empty Record.
-func Parse(text json.RawMessage) (Record, error) {
-	r := Record{Stores: map[string]Store{}}
+// Parse decodes and validates the description of the cluster that is stored in a backup. Empty text yields an empty Snapshot.
+func Parse(text json.RawMessage) (Snapshot, error) {
+	r := Snapshot{Stores: map[string]Store{}}
 	if len(text) == 0 {
 		return r, nil
 	}
 	if err := json.Unmarshal(text, &r); err != nil {
-		return Record{}, err
+		return Snapshot{}, err
 	}
 	for module, store := range r.Stores {
 		if !storage.IsModule(module) || store.ID == "" { // module names are used in paths
-			return Record{}, fmt.Errorf("%q is not a module with a store", module)
+			return Snapshot{}, fmt.Errorf("%q is not a module with a store", module)
 		}
 	}
 	return r, nil
 }
 
-// OmittedModules returns the sorted names of the modules that have a store in r, but are not in the given list.
-func (r Record) OmittedModules(modules []string) []string {
+// ModulesNotIn returns the sorted names of the modules that have a store in r, but are not in the given list.
+func (r Snapshot) ModulesNotIn(modules []string) []string {
 	return slices.DeleteFunc(slices.Sorted(maps.Keys(r.Stores)), func(m string) bool { return slices.Contains(modules, m) })
 }
 
@@ -104,8 +104,8 @@ func (r Record) OmittedModules(modules []string) []string {
 //
 // It saves the store ID of each module that was not restored, so that no node starts such a module with an empty database. It skips a
 // module whose database or store ID is in the data dir already.
-func (r Record) Restore(dataDir, release string, restored []string) error {
-	for _, module := range r.OmittedModules(restored) {
+func (r Snapshot) Restore(dataDir, release string, restored []string) error {
+	for _, module := range r.ModulesNotIn(restored) {
 		if exists(filepath.Join(dataDir, storage.RecordFileOf(module))) || exists(filepath.Join(dataDir, storage.FileOf(module))) {
 			continue
 		}
