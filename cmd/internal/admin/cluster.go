@@ -108,8 +108,8 @@ type StartCommandSuggestion struct {
 	Home string
 }
 
-// SuggestStartCommand returns the command that an operator should run to start a module in this cluster. dataDir is the data directory of the
-// node that listed the members. isDefaultDataDir is true if that directory needs no --data-dir flag.
+// SuggestStartCommand returns the command that an operator should run to start a module in this cluster. dataDir is the data directory
+// of the node that listed the members. isDefaultDataDir is true if that directory needs no --data-dir flag.
 func SuggestStartCommand(members MemberList, program, module, dataDir string, isDefaultDataDir bool) StartCommandSuggestion {
 	var joinFlag, dataDirFlag, gossipAddr string
 	if i := slices.IndexFunc(members.Nodes, func(n Member) bool { return n.Node == members.ServedBy }); i >= 0 && members.Nodes[i].Gossip != "" {

@@ -26,7 +26,8 @@ type RequestList struct {
 	Items []web.Request `json:"items"`
 }
 
-// GatewayTestRequest is a test request that a node sends to its own public port. The console uses it to show where a request spends its time.
+// GatewayTestRequest is a test request that a node sends to its own public port. The console uses it to show where a request spends
+// its time.
 type GatewayTestRequest struct {
 	Method string `json:"method"`
 	// Path begins with a slash and may have a query.
@@ -35,7 +36,8 @@ type GatewayTestRequest struct {
 	Body    string            `json:"body,omitempty"`
 }
 
-// GatewayTestReply is the HTTP response to a test request ([GatewayTestRequest]), with the details that the gateway logged about that request.
+// GatewayTestReply is the HTTP response to a test request ([GatewayTestRequest]), with the details that the gateway logged about that
+// request.
 type GatewayTestReply struct {
 	Status  int         `json:"status"`
 	Headers http.Header `json:"headers"`

@@ -112,7 +112,8 @@ type StoreStatus struct {
 	QueuedWrites int    `json:"queued_writes"`
 	// Postgres is nil for a module on SQLite.
 	Postgres *PostgresStatus `json:"server,omitempty"`
-	// Problems names the columns of an SQLite database that are not portable to PostgreSQL, and says how to declare them instead.
+	// Problems names the tables and columns that will misbehave on SQLite, on PostgreSQL, or when copied between the two. Each entry
+	// says what to declare instead.
 	Problems []string `json:"problems,omitempty"`
 }
 

@@ -31,8 +31,8 @@ type compactionLevel struct {
 	keepSourceRounds ltx.TXID
 }
 
-// roundDownToFileBoundary rounds a transaction ID down to the end of a merged file of this level. With 60 transactions in a file, files end at
-// 61, 121 and so on, because transaction 1 is the full copy and is never merged.
+// roundDownToFileBoundary rounds a transaction ID down to the end of a merged file of this level. With 60 transactions in a file,
+// files end at 61, 121 and so on, because transaction 1 is the full copy and is never merged.
 func (l compactionLevel) roundDownToFileBoundary(id ltx.TXID) ltx.TXID {
 	return (id-1)/l.roundsPerFile*l.roundsPerFile + 1
 }

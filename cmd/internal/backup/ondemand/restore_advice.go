@@ -66,8 +66,8 @@ func AddAdviceForMovedDatabase(err error, s *settings.Settings) error {
 	}
 }
 
-// modulesToNameInRestoreCommand returns the modules to pass to "holon restore --only" for the backup in dir. It returns nil if the backup has
-// exactly the given modules, so that the flag is not needed.
+// modulesToNameInRestoreCommand returns the modules to pass to "holon restore --only" for the backup in dir. It returns nil if the
+// backup has exactly the given modules, so that the flag is not needed.
 func modulesToNameInRestoreCommand(dir string, modules []string) []string {
 	m, err := backup.Read(dir)
 	if err == nil && slices.Equal(m.Modules(), slices.Sorted(slices.Values(modules))) {
@@ -76,8 +76,8 @@ func modulesToNameInRestoreCommand(dir string, modules []string) []string {
 	return modules
 }
 
-// adviceToContinueWithoutRestore returns advice on how to start a module with the flag --new-store. It returns "" unless err means that the module's
-// database is missing, or was swapped for another database.
+// adviceToContinueWithoutRestore returns advice on how to start a module with the flag --new-store. It returns "" unless err means
+// that the module's database is missing, or was swapped for another database.
 func adviceToContinueWithoutRestore(err error) string {
 	lost, isLost := errors.AsType[*storage.LostStoreError](err)
 	other, isOther := errors.AsType[*storage.OtherStoreError](err)

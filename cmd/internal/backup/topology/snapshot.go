@@ -39,11 +39,11 @@ type Store struct {
 	Server string `json:"server,omitempty"`
 }
 
-// CaptureSnapshot describes the cluster of a data dir for a backup, and returns that Snapshot as JSON. A running node passes its current peers,
-// because it saves them to disk only after a delay.
+// CaptureSnapshot describes the cluster of a data dir for a backup, and returns that Snapshot as JSON. A running node passes its
+// current peers, because it saves them to disk only after a delay.
 //
-// Unreadable files are skipped, with a warning if they record stores or moves, because a backup with an incomplete description is better
-// than no backup.
+// Unreadable files are skipped, with a warning if they record stores or moves, because a backup with an incomplete description is
+// better than no backup.
 func CaptureSnapshot(dataDir string, log *slog.Logger, peers ...string) json.RawMessage {
 	r := Snapshot{Nodes: nodeNames(dataDir), Stores: map[string]Store{}}
 	r.Cluster, _ = datadir.ClusterIDFile{DataDir: dataDir}.Get() // the ID is only used for advice after a restore

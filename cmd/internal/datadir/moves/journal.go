@@ -135,8 +135,8 @@ func (j *Journal) PreviewPlacement(programModules []string) (Placement, error) {
 	return all.Placement(j.self, programModules), err
 }
 
-// MarkRefusedByCluster records that the cluster has rejected this node's data of the given modules, which had moved here. Their files stay. The
-// node's next start omits these modules, unless the flag -m or --new-store names them.
+// MarkRefusedByCluster records that the cluster has rejected this node's data of the given modules, which had moved here. Their files
+// stay. The node's next start omits these modules, unless the flag -m or --new-store names them.
 func (j *Journal) MarkRefusedByCluster(modules []string) error {
 	return j.updateOwnRecords(func(r *Record) {
 		r.Refused = r.Refused || r.State == StateTakenOver && slices.Contains(modules, r.Module)

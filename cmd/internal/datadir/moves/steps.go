@@ -238,8 +238,8 @@ func (j *Journal) TakeOver(moveID string) error {
 	})
 }
 
-// installDatabaseFile renames a file so that it becomes the module's database. It saves the database's ID first. After a crash between the two
-// steps, that ID keeps any release from creating an empty database.
+// installDatabaseFile renames a file so that it becomes the module's database. It saves the database's ID first. After a crash between
+// the two steps, that ID keeps any release from creating an empty database.
 func (j *Journal) installDatabaseFile(module, from string, recordStoreID func() error) error {
 	lock, err := j.acquireLock(storage.LockFile(j.dir.path, module), 0)
 	if err != nil {
@@ -258,14 +258,14 @@ func (j *Journal) installDatabaseFile(module, from string, recordStoreID func() 
 	return nil
 }
 
-// CancelMoveAndDeleteCopy cancels a move on the target node, when the source node still serves the module. It deletes the received copy and the
-// move's record. An earlier record of the module stays valid. It does nothing unless the move is in StateCopyComplete.
+// CancelMoveAndDeleteCopy cancels a move on the target node, when the source node still serves the module. It deletes the received
+// copy and the move's record. An earlier record of the module stays valid. It does nothing unless the move is in StateCopyComplete.
 func (j *Journal) CancelMoveAndDeleteCopy(moveID string) error {
 	return j.abandonMove(moveID, func(move Record) error { return j.dir.removeStore(j.dir.incomingCopyPath(move.Module)) })
 }
 
-// CancelMoveAndKeepCopy cancels a move on the target node, but keeps the received copy in the folder MovedDir. Use it instead of CancelMoveAndDeleteCopy if
-// the module has another database by now. The received copy may then be the last copy of the old database.
+// CancelMoveAndKeepCopy cancels a move on the target node, but keeps the received copy in the folder MovedDir. Use it instead of
+// CancelMoveAndDeleteCopy if the module has another database by now. The received copy may then be the last copy of the old database.
 func (j *Journal) CancelMoveAndKeepCopy(moveID string) error {
 	return j.abandonMove(moveID, func(move Record) error {
 		if err := j.dir.makeRoomForLeftBehindCopy(move.Module, move.StoreID); err != nil {

@@ -36,8 +36,8 @@ func successorsByID(all []*Generation) map[ID][]*Generation {
 	return successors
 }
 
-// laterGenerationsHaveAllModules reports whether each module of g is also backed up in at least one of the later generations. Modules that have
-// moved to another node are ignored.
+// laterGenerationsHaveAllModules reports whether each module of g is also backed up in at least one of the later generations. Modules
+// that have moved to another node are ignored.
 func laterGenerationsHaveAllModules(g *Generation, later []*Generation) bool {
 	return !slices.ContainsFunc(g.ModulesStillOnNode(), func(module string) bool {
 		return !slices.ContainsFunc(later, func(l *Generation) bool { return l.Stores[module] != "" })

@@ -77,8 +77,8 @@ func (c *s3Config) explainResponse(r minio.ErrorResponse) error {
 	return fmt.Errorf("%s (HTTP %d, %s)", meaning, r.StatusCode, c.sanitizeServerText(r.Code))
 }
 
-// sanitizeServerText prepares a text from the server for an error message. It removes the credentials, which a server may echo, and shortens the
-// text to one line.
+// sanitizeServerText prepares a text from the server for an error message. It removes the credentials, which a server may echo, and
+// shortens the text to one line.
 func (c *s3Config) sanitizeServerText(text string) string {
 	for _, secret := range []string{c.token, c.secretKey, c.accessKey} {
 		if secret != "" {

@@ -143,8 +143,8 @@ func (u *upload) putInParts(ctx context.Context) error {
 }
 
 // createIfAbsent creates the file on the server by calling the function send, unless the file already exists. The result sent is true
-// if that call succeeded. If skipExistenceCheck is true, only the header If-None-Match protects an existing file, and no request checks for the
-// file first.
+// if that call succeeded. If skipExistenceCheck is true, only the header If-None-Match protects an existing file, and no request
+// checks for the file first.
 func (u *upload) createIfAbsent(ctx context.Context, skipExistenceCheck bool, o minio.PutObjectOptions, send func(minio.PutObjectOptions) error) (sent bool, err error) {
 	if !skipExistenceCheck {
 		if err := u.compareWithStored(ctx); !errors.Is(err, fs.ErrNotExist) {
