@@ -196,7 +196,7 @@ func (v *validator) validateGroup(group string, into any) {
 		return
 	}
 	errs := flattenErrors(target.Validate())
-	for i := 0; i < maxCaseCorrections && v.correctLetterCase(group, errs); i++ {
+	for i := 0; i < maxCaseCorrections && v.fixCaseOfRejectedValues(group, errs); i++ {
 		errs = flattenErrors(target.Validate())
 	}
 	for _, err := range errs {
@@ -213,9 +213,9 @@ func (v *validator) validateGroup(group string, into any) {
 // repetition is not enough, because a corrected value may enable the check of another setting.
 const maxCaseCorrections = 3
 
-// correctLetterCase fixes values that OneOf rejected only for their upper or lower case, such as "JSON" for "json". It reports whether it
+// fixCaseOfRejectedValues fixes values that OneOf rejected only for their upper or lower case, such as "JSON" for "json". It reports whether it
 // changed any value.
-func (v *validator) correctLetterCase(group string, errs []error) (changed bool) {
+func (v *validator) fixCaseOfRejectedValues(group string, errs []error) (changed bool) {
 	for _, err := range errs {
 		invalid, ok := errors.AsType[*invalidSettingError](err)
 		if !ok || invalid.corrected == "" {

@@ -195,8 +195,8 @@ type EventsReply struct {
 
 // EventList is one page of the events of all nodes. GET /events/cluster returns it, and `holon events ls -o json` prints it.
 type EventList struct {
-	// Backlog and Brokers are set on the first page of an unfiltered list. If the list is filtered by the subscriber name of a broker
-	// connection, Brokers has that connection.
+	// Backlog and Brokers are set on the first page of an unfiltered list. Brokers is also set if the filter names a subscriber that sends
+	// to a broker. It then has only that connection.
 	Backlog []NodeBacklog `json:"backlog,omitempty"`
 	Brokers
 	Items []NodeEvent `json:"items"`

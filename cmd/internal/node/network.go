@@ -37,9 +37,8 @@ type clusterNetwork struct {
 	peerAuth *trust.PeerAuth
 
 	self modules.Node
-	// gatewayConns limits the connections that other nodes' gateways may open to this node. They carry the requests for modules that
-	// are a plain http.Handler. The limit is 0 if the program has no such module. It is set even if the module runs elsewhere, because
-	// the module may move here.
+	// gatewayConns limits the connections on which other nodes' gateways forward requests to a plain http.Handler of a module. The limit is
+	// 0 if the program has no such module. A module that runs elsewhere counts too, because it may move here.
 	gatewayConns int
 }
 

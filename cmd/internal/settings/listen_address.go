@@ -85,7 +85,7 @@ func (f *nodeAddressChooser) chooseAddressForRemoteSeeds(ctx context.Context) er
 		return len(seed.Addrs) == 0 && !strings.EqualFold(seed.Host, "localhost") ||
 			slices.ContainsFunc(seed.Addrs, func(ip netip.Addr) bool { return !ip.IsLoopback() && !ip.IsUnspecified() })
 	})
-	if !hasRemoteSeed || s.Config.InsecureNetwork || f.findLoopbackSettingKey() != "" {
+	if !hasRemoteSeed || s.Config.InsecureNetwork || f.firstKeySetToLoopback() != "" {
 		return nil
 	}
 	found, err := m.ChooseAddress(ctx, advertise.Auto, seeds)
@@ -119,7 +119,7 @@ func (f *nodeAddressChooser) checkReachableBySeeds() error {
 		return nil
 	}
 	refusal := &exit.Error{Code: exit.Config, Text: fmt.Sprintf("seed %s is on another machine, which cannot reach this node on loopback", seeds[0].Host)}
-	if key := f.findLoopbackSettingKey(); key != "" {
+	if key := f.firstKeySetToLoopback(); key != "" {
 		refusal.Text += fmt.Sprintf(" (%s)", s.Origin(key))
 		refusal.Next = "use --listen auto instead"
 	} else {
@@ -136,9 +136,9 @@ func (s *Settings) advertisesLoopback() bool {
 	return terminal.IsLoopback(s.Config.Gossip.Addr) || terminal.IsLoopback(s.Config.Node.Addr)
 }
 
-// findLoopbackSettingKey returns the key of the first address setting that the user has set to loopback, or "" if there is none. It
+// firstKeySetToLoopback returns the key of the first address setting that the user has set to loopback, or "" if there is none. It
 // checks "gossip.addr", "node.addr" and "advertise".
-func (f *nodeAddressChooser) findLoopbackSettingKey() string {
+func (f *nodeAddressChooser) firstKeySetToLoopback() string {
 	s, c := f.settings, f.settings.Config
 	for _, set := range [][2]string{{"gossip.addr", c.Gossip.Addr}, {"node.addr", c.Node.Addr}, {"advertise", net.JoinHostPort(c.Advertise, "0")}} {
 		if s.Origin(set[0]).Layer != configs.FromDefault && terminal.IsLoopback(set[1]) {

@@ -24,7 +24,7 @@ import (
 func AddRestoreAdvice(err error, dir string, modules []string) error {
 	if unfinished, ok := errors.AsType[*storage.UnfinishedRestoreError](err); ok {
 		return &exit.Error{Code: exit.Corrupt, Text: err.Error(),
-			Next: RestoreCommand(unfinished.From, dir, modulesToNameInRestoreCommand(unfinished.From, unfinished.Modules)) + "   (this finishes the restore)"}
+			Next: RestoreCommand(unfinished.From, dir, restoreOnlyFlagValue(unfinished.From, unfinished.Modules)) + "   (this finishes the restore)"}
 	}
 	if !errors.Is(err, storage.ErrCorrupt) {
 		return err
@@ -38,7 +38,7 @@ func AddRestoreAdvice(err error, dir string, modules []string) error {
 		commands = append(commands, command+"   (the continuous backup; if it has the damage too, go back with --at TIME)")
 	}
 	if last := newestBackup(dir, modules); last != nil {
-		commands = append(commands, RestoreCommand(last.Dir, dir, modulesToNameInRestoreCommand(last.Dir, modules))+"   (the last backup, as of "+last.TakenAt.Format(time.RFC3339)+")")
+		commands = append(commands, RestoreCommand(last.Dir, dir, restoreOnlyFlagValue(last.Dir, modules))+"   (the last backup, as of "+last.TakenAt.Format(time.RFC3339)+")")
 	}
 	next := cmp.Or(strings.Join(commands, "\n    or: "), RestoreCommand("BACKUP", dir, nil)+"   (BACKUP is the folder of a backup; no backup is recorded in this data dir)")
 	return &exit.Error{Code: exit.Corrupt, Text: err.Error(), Next: next + fileAdvice + adviceToContinueWithoutRestore(err)}
@@ -66,9 +66,9 @@ func AddAdviceForMovedDatabase(err error, s *settings.Settings) error {
 	}
 }
 
-// modulesToNameInRestoreCommand returns the modules to pass to "holon restore --only" for the backup in dir. It returns nil if the
+// restoreOnlyFlagValue returns the modules to pass to "holon restore --only" for the backup in dir. It returns nil if the
 // backup has exactly the given modules, so that the flag is not needed.
-func modulesToNameInRestoreCommand(dir string, modules []string) []string {
+func restoreOnlyFlagValue(dir string, modules []string) []string {
 	m, err := backup.Read(dir)
 	if err == nil && slices.Equal(m.Modules(), slices.Sorted(slices.Values(modules))) {
 		return nil

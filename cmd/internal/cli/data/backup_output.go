@@ -83,8 +83,8 @@ func writeRestorePoint(w io.Writer, point *archive.RestorePoint, requested time.
 	default:
 		fmt.Fprintf(w, "the instant is %s, the last that the backup has up to %s\n", at, terminal.Timestamp(requested))
 	}
-	if point.IsNewest && point.UnfinishedCopyAddress() != "" {
-		fmt.Fprintf(w, "the node has begun a later copy, which is not complete or has lost its %s: %s\n", archive.GenerationFile, point.UnfinishedCopyAddress())
+	if point.IsNewest && point.UnfinishedBackupAddress() != "" {
+		fmt.Fprintf(w, "the node has begun a later copy, which is not complete or has lost its %s: %s\n", archive.GenerationFile, point.UnfinishedBackupAddress())
 	}
 	for _, module := range slices.Sorted(maps.Keys(point.Departures)) {
 		if slices.Contains(point.Modules, module) {

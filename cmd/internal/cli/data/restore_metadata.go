@@ -36,9 +36,9 @@ func parseRestoreMetadata(point *archive.RestorePoint, m backup.Manifest) (metad
 		}
 		return metadata, err
 	}
-	if metadata.Snapshot, err = topology.Parse(point.Topology()); err == nil && len(point.Moves()) > 0 {
+	if metadata.Snapshot, err = topology.Parse(point.Topology()); err == nil && len(point.ModuleMovesJSON()) > 0 {
 		metadata.Moves = nil
-		err = json.Unmarshal(point.Moves(), &metadata.Moves)
+		err = json.Unmarshal(point.ModuleMovesJSON(), &metadata.Moves)
 	}
 	if err != nil {
 		return metadata, err

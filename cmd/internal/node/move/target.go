@@ -42,8 +42,8 @@ func (t *Target) Start(ctx context.Context) error {
 	return nil
 }
 
-// Stop ends the moves of modules to this node, and cancels any start of such a module. It deletes partial copies of databases, and
-// keeps complete copies for the node's next start.
+// Stop interrupts all moves to this node, also those whose module is already starting. It deletes partial copies of databases, and keeps
+// complete copies for the node's next start.
 func (t *Target) Stop() { t.runner.stop() }
 
 // PrepareMove checks whether this node can receive a module, and returns the plan of the move. From then on, this node accepts that

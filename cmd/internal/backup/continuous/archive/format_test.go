@@ -28,7 +28,7 @@ func TestFormat1(t *testing.T) {
 	require.Equal(t, "c0ffee", c.Generation.Cluster)
 	require.Len(t, c.Generation.Follows, 1)
 	require.Equal(t, monday.Add(-72*time.Hour), c.Generation.CorrectTime(c.Instant.At))
-	require.Contains(t, string(c.Moves()), `"given"`)
+	require.Contains(t, string(c.ModuleMovesJSON()), `"given"`)
 	require.Equal(t, rowCountsOfBoth(2), fetchRowCounts(t, findRestorePoint(t, fixture, time.Time{}, "order", "user")))
 
 	dir := t.TempDir()

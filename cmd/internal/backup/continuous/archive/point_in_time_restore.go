@@ -176,9 +176,11 @@ func (p *RestorePoint) Predecessors() (ids []ID) {
 	return ids
 }
 
-// Moves returns the newest list of module moves in the node's backup. The list shows where the modules are now, regardless of the time
+// ModuleMovesJSON returns the newest list of module moves in the node's backup. The list shows where the modules are now, regardless of the time
 // that is restored.
-func (p *RestorePoint) Moves() json.RawMessage { return p.history.ownAndLaterGenerations()[0].Moves }
+func (p *RestorePoint) ModuleMovesJSON() json.RawMessage {
+	return p.history.ownAndLaterGenerations()[0].Moves
+}
 
 // Topology returns the newest description of the cluster in the node's backup, as the JSON of a topology.Snapshot.
 func (p *RestorePoint) Topology() json.RawMessage {
@@ -205,8 +207,8 @@ func (p *RestorePoint) BackupAddress(node, module string) string {
 	return ""
 }
 
-// UnfinishedCopyAddress returns the address of a newer full copy that the node began but did not finish, or "" if there is none.
-func (p *RestorePoint) UnfinishedCopyAddress() string { return p.history.unfinishedCopy }
+// UnfinishedBackupAddress returns the address of a newer full copy that the node began but did not finish, or "" if there is none.
+func (p *RestorePoint) UnfinishedBackupAddress() string { return p.history.unfinishedCopy }
 
 // Node returns the name of the node that wrote the newest backup of this data. Older backups may carry another name, if the node was
 // renamed.

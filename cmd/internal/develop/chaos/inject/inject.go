@@ -27,8 +27,8 @@ import (
 )
 
 const (
-	// Repeat is the fault that runs event handlers and idempotent methods twice. For an event, the step that prepares the handler also
-	// runs twice, but only one transaction commits.
+	// Repeat is the fault that runs event handlers and idempotent methods twice. That includes the work that a handler does before its
+	// transaction. Only one of its two transactions commits.
 	Repeat = "repeat"
 	// Reorder is the fault that delays some events, so that events with other ordering keys overtake them.
 	Reorder = "reorder"
