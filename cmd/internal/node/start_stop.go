@@ -191,7 +191,7 @@ func (n *node) inFlightLogAttrs() []any {
 // stopContinuousBackup sends the last changes to the continuous backup, until ctx ends. It never fails, because the data dir still has
 // all changes that were not sent.
 func (n *node) stopContinuousBackup(ctx context.Context) error {
-	_ = runUntilContextEnds(ctx, func() error { n.components.continuousBackup.Stop(ctx); return nil })
+	_ = runOrAbandon(ctx, func() error { n.components.continuousBackup.Stop(ctx); return nil })
 	return nil
 }
 

@@ -38,11 +38,11 @@ func noop(context.Context) error { return nil }
 // abandonOnTimeout wraps a stop function that takes no context, so that the caller stops waiting when the context ends. The stop
 // function then keeps running, and does not delay the rest of the node's shutdown.
 func abandonOnTimeout(stop func()) func(context.Context) error {
-	return func(ctx context.Context) error { return runUntilContextEnds(ctx, func() error { stop(); return nil }) }
+	return func(ctx context.Context) error { return runOrAbandon(ctx, func() error { stop(); return nil }) }
 }
 
-// runUntilContextEnds runs do in a goroutine and returns its result. If ctx ends first, it returns ctx.Err() and leaves do running.
-func runUntilContextEnds(ctx context.Context, do func() error) error {
+// runOrAbandon runs do in a goroutine and returns its result. If ctx ends first, it returns ctx.Err() and leaves do running.
+func runOrAbandon(ctx context.Context, do func() error) error {
 	done := make(chan error, 1)
 	go func() { done <- do() }()
 	select {
@@ -124,7 +124,7 @@ func (r *stepRunner) stop(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), r.stopTimeout())
 	defer cancel()
 	stopped := make(chan error, 1)
-	go func() { stopped <- runUntilContextEnds(ctx, func() error { return r.stopAll(ctx) }) }()
+	go func() { stopped <- runOrAbandon(ctx, func() error { return r.stopAll(ctx) }) }()
 	if err := waitUnlessSecondSignal(stopped, r.signals); err != nil {
 		return fmt.Errorf("the node did not stop cleanly: %w", err)
 	}

@@ -58,7 +58,7 @@ func newClusterRemoveCommand(e program.CommandEnvironment) *cobra.Command {
 					return err
 				}
 			}
-			if err := runClusterRotate(c, dir, ttl, names); err != nil {
+			if err := rotateCertificateAuthority(c, dir, ttl, names); err != nil {
 				return err
 			}
 			_, err = fmt.Fprint(c.ErrOrStderr(), known.removalWarnings(names))

@@ -44,7 +44,7 @@ func newClusterRotateCommand(e program.CommandEnvironment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			return runClusterRotate(c, dir, ttl, nil)
+			return rotateCertificateAuthority(c, dir, ttl, nil)
 		},
 	}
 	cmdutil.AddDataDirFlags(c)
@@ -66,9 +66,9 @@ func validateCARotation(c *cobra.Command, e program.CommandEnvironment, ttl cmdu
 	return s.Config.Data.Dir, err
 }
 
-// runClusterRotate replaces the data dir's certificate authority, and locks the removed nodes out. It then prints the result and what
+// rotateCertificateAuthority replaces the data dir's certificate authority, and locks the removed nodes out. It then prints the result and what
 // the operator still has to do.
-func runClusterRotate(c *cobra.Command, dir string, ttl cmdutil.DurationFlag, removedNodes []string) error {
+func rotateCertificateAuthority(c *cobra.Command, dir string, ttl cmdutil.DurationFlag, removedNodes []string) error {
 	tokens, err := listTokens(dir)
 	if err != nil {
 		return err

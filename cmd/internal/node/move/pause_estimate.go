@@ -18,11 +18,11 @@ const (
 	moduleRestartMS                                         = 40
 )
 
-// estimateModuleDowntime estimates how long calls to the module will wait during its move. It stores the estimate in plan.PauseMS, and an
+// estimateCallPause estimates how long calls to the module will wait during its move. It stores the estimate in plan.PauseMS, and an
 // explanation in plan.PauseBasis.
 //
 // It runs on the target node, and fails if its test write to dataDir fails. Such a node could not record the move either.
-func estimateModuleDowntime(plan *admin.MovePlan, offer admin.MoveOffer, dataDir string, runsMigrations bool) error {
+func estimateCallPause(plan *admin.MovePlan, offer admin.MoveOffer, dataDir string, runsMigrations bool) error {
 	switch {
 	case plan.Kind == admin.MoveNoFiles:
 		plan.PauseBasis = "the module starts on the target before it stops on the source"

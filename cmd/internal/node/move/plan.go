@@ -71,7 +71,7 @@ func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.Move
 	plan := admin.MovePlan{Module: offer.Module, From: offer.From, To: p.Node.Name, Kind: admin.MoveNoFiles, Engine: offer.Engine, Bytes: offer.Bytes}
 	own, err := describeModule(p, offer.Module)
 	if err == nil {
-		err = checkSameDatabase(ctx, p, offer, own)
+		err = checkSameDatabaseEngine(ctx, p, offer, own)
 	}
 	if err == nil {
 		plan.FreeBytes, err = usableDiskBytes(p.Node.DataDir, p.MinFreeBytes)
@@ -108,15 +108,15 @@ func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.Move
 	if offer.Stopped {
 		plan.Warnings = append(plan.Warnings, fmt.Sprintf("The module is stopped on node %s. Node %s will start it.", offer.From, plan.To))
 	}
-	err = estimateModuleDowntime(&plan, offer, p.Node.DataDir, migrations != "")
+	err = estimateCallPause(&plan, offer, p.Node.DataDir, migrations != "")
 	return plan, err
 }
 
-// checkSameDatabase returns an error unless both nodes of a move use the same database engine for the module. With PostgreSQL, they must
+// checkSameDatabaseEngine returns an error unless both nodes of a move use the same database engine for the module. With PostgreSQL, they must
 // also be connected to the same data.
-func checkSameDatabase(ctx context.Context, p *Params, source, target admin.MoveOffer) error {
+func checkSameDatabaseEngine(ctx context.Context, p *Params, source, target admin.MoveOffer) error {
 	const sameDatabaseHint = "start both nodes with the same --database, --database-prefix and --database-modules; holon db copy moves data between files and a server"
-	onPostgres := func(source admin.MoveOffer) bool { return source.Engine != engineSQLite && source.Engine != engineNone }
+	onPostgres := func(offer admin.MoveOffer) bool { return offer.Engine != engineSQLite && offer.Engine != engineNone }
 	if !onPostgres(source) || !onPostgres(target) {
 		if source.Engine == target.Engine {
 			return nil
