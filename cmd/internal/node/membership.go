@@ -195,8 +195,8 @@ func (m *clusterMembership) warnIfCanaryUsesSQLite(v *cluster.View, module strin
 	return false
 }
 
-// watchClusterChanges logs which nodes join or leave the cluster, until this node leaves. After each change a module may have moved.
-// So it also repeats the warnings about canary releases, open files and low memory where they now apply.
+// watchClusterChanges logs which nodes join or leave the cluster, until this node leaves. A change may mean that a module has moved.
+// So it also checks whether a warning about canary releases, open files or low memory is now due. It logs each such warning only once.
 func (m *clusterMembership) watchClusterChanges() {
 	changes, stop := m.network.cluster.Watch()
 	defer stop()

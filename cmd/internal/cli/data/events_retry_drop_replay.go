@@ -253,8 +253,9 @@ func queueMatchesEventFilter(s admin.Selection, b admin.BacklogStatus) bool {
 	return b.Subscriber == s.Subscriber && (s.Topic == "" || contract.TopicInfo{Name: s.Topic}.Module() == b.Module)
 }
 
-// printResult prints the given result line, and a warning for each node or module that the request did not reach. It returns sendErr,
-// the error from sending the request. It prints nothing if the request failed before changing anything.
+// printResult prints the given result line, and a warning for each node or module that the request did not reach. With -o json, it
+// prints ch instead. It returns sendErr, the error from sending the request. It prints nothing if the request failed before changing
+// anything.
 func (ch *eventChangeSender) printResult(c *cobra.Command, output terminal.OutputFormat, line string, sendErr error) error {
 	if sendErr != nil && ch.Count == 0 {
 		return sendErr

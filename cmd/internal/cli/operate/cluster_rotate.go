@@ -66,8 +66,8 @@ func validateCARotation(c *cobra.Command, e program.CommandEnvironment, ttl cmdu
 	return s.Config.Data.Dir, err
 }
 
-// rotateCertificateAuthority replaces the data dir's certificate authority, and locks the removed nodes out. It then prints the result and what
-// the operator still has to do.
+// rotateCertificateAuthority replaces the data dir's certificate authority, and locks the removed nodes out. It then prints the
+// result and what the operator still has to do.
 func rotateCertificateAuthority(c *cobra.Command, dir string, ttl cmdutil.DurationFlag, removedNodes []string) error {
 	tokens, err := listTokens(dir)
 	if err != nil {

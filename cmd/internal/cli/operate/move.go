@@ -214,8 +214,8 @@ func runMove(nodes *cmdutil.ClusterClient, req admin.MoveRequest, output termina
 	return err
 }
 
-// moveHeadline returns the first line that `holon move` prints. If there is no data to transfer and so nothing to wait for, this line
-// states the result.
+// moveHeadline returns the first line that `holon move` prints. If the module already runs on the target node, this line states the
+// result.
 func moveHeadline(p admin.MovePlan) string {
 	switch {
 	case p.Kind == admin.MoveNothing:

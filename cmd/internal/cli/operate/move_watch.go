@@ -33,7 +33,8 @@ type moveWatcher struct {
 	req      admin.MoveRequest
 	plan     admin.MovePlan
 	progress *cmdutil.ProgressPrinter
-	// stallTimeout is how long to wait without progress before giving up. Only tests change it from moveStallTimeout.
+	// stallTimeout is how long to wait for a blocked move or an unreachable node, while no bytes are copied. Only tests change it from
+	// moveStallTimeout.
 	stallTimeout time.Duration
 	// state is the latest state of the move that a node has reported.
 	state admin.Move

@@ -58,8 +58,8 @@ func (h *ClusterHandler) clusterStatus(r *http.Request) (any, error) {
 	return out, nil
 }
 
-// missingSettingWarnings warns if another node lacks settings that this node has, and that the other node's modules need. It checks
-// the continuous backup, and the connections that send events to a broker.
+// missingSettingWarnings returns a warning for each setting that this node has, but another node lacks for its modules. It checks the
+// continuous backup, and the connections that send events to a broker.
 func (h *ClusterHandler) missingSettingWarnings(s *admin.NodeStatus) (warnings []string) {
 	for _, m := range s.Modules {
 		if h.Settings.Config.Backup.To != "" && s.ContinuousBackup == nil && m.Store != nil && m.Store.Postgres == nil {

@@ -150,10 +150,10 @@ func (m moveCoordinator) listUnfinishedMoves(ctx context.Context) []admin.Move {
 	})
 }
 
-// checkNoNewerDatabaseCopy keeps `holon move --force` from starting a module with outdated data. An unfinished move may have left a newer,
-// complete copy on a node other than the requested target. That is an error.
+// checkNoNewerDatabaseCopy keeps `holon move --force` from starting a module with outdated data. It checks the latest unfinished move
+// that has a complete copy, and returns an error if that copy is on a node other than the requested target.
 //
-// targetInUnfinishedMove is true if the requested target itself sent or received that copy.
+// targetInUnfinishedMove is true if the requested target is the source or the target of that move.
 func (m moveCoordinator) checkNoNewerDatabaseCopy(moves []admin.Move) (targetInUnfinishedMove bool, err error) {
 	req := m.request
 	slices.SortFunc(moves, func(a, b admin.Move) int { return b.StartedAt.Compare(a.StartedAt) })

@@ -126,7 +126,7 @@ func (s *State) AnnounceModule(module string, serves bool) {
 }
 
 // announceModuleState announces a module's state to the cluster. The callback computes that state, and runs with healthMu held.
-// Nothing is announced before the node is ready, because AnnounceReady then announces all modules at once.
+// Nothing is announced while the node starts or stops. At the end of the start, AnnounceReady announces all modules at once.
 func (s *State) announceModuleState(module string, state func() cluster.State) {
 	s.healthMu.Lock()
 	defer s.healthMu.Unlock()

@@ -48,7 +48,7 @@ func layoutColumns(all []modules.Module) []string {
 	return out
 }
 
-// maxRows limits the rows in the diagram of the cluster. Normally each node has its own row. In a larger cluster, healthy nodes are
+// maxRows limits the rows in the diagram of the cluster. Up to maxRows nodes get one row each. In a larger cluster, healthy nodes are
 // grouped into at most maxGroups rows.
 const (
 	maxRows   = 12

@@ -111,7 +111,7 @@ func (c *runningModuleCopier) sendBatch(ctx context.Context) (synced bool, err e
 		}
 	}
 	// Make the target node fsync its copy when at most minFinalBytes remain to be sent. With a module that writes as fast as pages are
-	// sent, that may never happen. So near the end of the copy, also request an fsync with every 16th batch.
+	// sent, that may never happen. So also request an fsync with every 16th batch, once few enough bytes remain to stop the module.
 	kind, n := admin.MessagePages, int64(len(c.sender.next.Data))
 	if remaining := c.remainingBytes(); remaining <= minFinalBytes || remaining <= c.maxBytesForFinalCopy() && c.sender.next.Seq%(2*maxFinalBytes/batchBytes) == 0 {
 		kind = admin.MessageSync

@@ -112,8 +112,8 @@ func planMove(ctx context.Context, p *Params, offer admin.MoveOffer) (admin.Move
 	return plan, err
 }
 
-// checkSameDatabaseEngine returns an error unless both nodes of a move use the same database engine for the module. With PostgreSQL, they must
-// also be connected to the same data.
+// checkSameDatabaseEngine returns an error unless both nodes of a move use the same database engine for the module. With PostgreSQL,
+// they must also be connected to the same data.
 func checkSameDatabaseEngine(ctx context.Context, p *Params, source, target admin.MoveOffer) error {
 	const sameDatabaseHint = "start both nodes with the same --database, --database-prefix and --database-modules; holon db copy moves data between files and a server"
 	onPostgres := func(offer admin.MoveOffer) bool { return offer.Engine != engineSQLite && offer.Engine != engineNone }
@@ -175,8 +175,8 @@ func compareMigrations(source, target admin.MoveOffer, targetNode string) (newer
 	return strings.Join(parts, ", "), nil
 }
 
-// compareSettings warns about each setting of a module that would change with the module's move. The last argument is the name of the
-// receiving node.
+// compareSettings returns warnings about the settings that affect a module and differ between the two nodes of its move. These include
+// settings of the whole node, such as backup.to.
 func compareSettings(source, target admin.MoveOffer, targetNode string) (warnings []string) {
 	var keys []string
 	targetKeys := slices.Collect(maps.Keys(target.Settings))
