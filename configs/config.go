@@ -124,8 +124,8 @@ type Health struct {
 type Data struct {
 	// Dir is the data dir, which the nodes of one machine share. A relative path starts at the working directory.
 	Dir string `yaml:"dir" help:"folder for the data; the nodes of one machine share it"`
-	// MinFree is the minimum free disk space. Below it, the modules refuse new writes, but may still finish work that they have
-	// already accepted. Zero disables the check.
+	// MinFree is the minimum free disk space. Below it, the modules refuse writes for new work, so that work which they have already
+	// accepted can finish. Zero disables the check.
 	MinFree Bytes `yaml:"min_free" help:"minimum free space on the data dir's disk; below it business writes are refused, so that accepted work can still finish; 0 means off"`
 }
 

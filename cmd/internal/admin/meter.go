@@ -108,7 +108,7 @@ type MeterEdge struct {
 type RepeatedCall struct {
 	Route string `json:"route"`
 	MeterEdge
-	// Times is how often the call was repeated. It is the highest count in any sampled request.
+	// Times is how often the caller called the method while it handled one call. It is the highest count in any sampled request.
 	Times int `json:"times"`
 	// Parallel is true if the calls do not wait for each other.
 	Parallel bool `json:"parallel,omitempty"`

@@ -17,8 +17,8 @@ type CommandEnvironment struct {
 	// HidePayloads keeps commands from showing the payloads of events. The commands then omit the admin token from their requests, and
 	// a node returns no payloads without that token.
 	HidePayloads bool
-	// OwnsProcess is true if the program may change process-wide state: the globals of slog, log and otel, and the default metrics. It
-	// is false in tests, which run several nodes in one process.
+	// OwnsProcess is true if the program is alone in its process. A node then sets the globals of slog, log and otel, and exports the
+	// metrics of Prometheus's default registry. It is false in tests, which run several nodes in one process.
 	OwnsProcess bool
 	// NetworkFaults injects network faults. It is nil unless the command "holon chaos" has started this node.
 	NetworkFaults NetworkFaultInjector

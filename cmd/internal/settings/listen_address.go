@@ -148,8 +148,9 @@ func (f *nodeAddressChooser) firstKeySetToLoopback() string {
 	return ""
 }
 
-// AdvertisedGossipAddr returns the address that other nodes should use for gossip with this node. The host comes from the setting
-// "advertise", and may be empty. A port is included only if gossip.advertise_port is set.
+// AdvertisedGossipAddr returns the address that other nodes should use for gossip with this node. Normally that is the setting
+// "advertise", a host that may be empty. If gossip.advertise_port is set, the result is host:port, and the host defaults to that of
+// gossip.addr.
 func (s *Settings) AdvertisedGossipAddr() string {
 	c := s.Config
 	if c.Gossip.AdvertisePort == 0 {

@@ -34,8 +34,8 @@ type Settings struct {
 	Brokers
 	// Sources are the inputs that the settings were loaded from.
 	Sources configs.Sources
-	// NewStores lists the modules named in the flag --new-store. A node normally refuses to start if a module's database is not the
-	// database that the module used before. The listed modules skip that check for this start.
+	// NewStores lists the modules named in the flag --new-store. A node normally refuses to start if a module's database is missing,
+	// or is not the database that the module used before. For this start, the listed modules may use a new or different database.
 	NewStores []string
 	// JoinToken lets the node join a cluster at its first start.
 	JoinToken string

@@ -25,8 +25,8 @@ type lagTracker struct {
 	// current writes the published generation (a full copy plus later changes), which can be restored. next writes the full copy of the
 	// generation that will follow it. Each may be nil.
 	current, next *generationWriter
-	// backedUpUntil says how far a module is backed up while no running writer covers it. The backup has all of the module's commits
-	// before that time. A zero time means that the backup has every commit.
+	// backedUpUntil says how far each module is backed up that the current writer does not cover. An earlier generation has all of the
+	// module's commits before that time. A zero time means that the earlier generation has every commit.
 	backedUpUntil map[string]time.Time
 	// conflictingGeneration identifies the last folder of this node's backup into which a second node has also written. It is empty if
 	// that has not happened.
@@ -133,7 +133,7 @@ func (t *lagTracker) cancelUnneededFullCopy() {
 }
 
 // removeWriter removes a writer that has ended with err, and records how far its modules are backed up. wasCopying is true if the
-// writer had not finished its full copy.
+// writer was still t.next, so that its generation had not become the current one.
 func (t *lagTracker) removeWriter(s *generationWriter, err error) (wasCopying bool) {
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -194,7 +194,7 @@ func (t *lagTracker) loadEarlierGenerations(ctx context.Context) error {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	for module, at := range backedUp {
-		// The last backup cannot be newer than this process, unless the clock was set back. Such a time is ignored.
+		// A backup from before this process started cannot have a later time, unless the clock was set back. Such a time is ignored.
 		if _, known := t.backedUpUntil[module]; !known && t.stores[module] != nil && at.Before(t.createdAt) {
 			t.backedUpUntil[module] = at
 		}

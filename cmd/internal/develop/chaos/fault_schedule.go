@@ -65,8 +65,8 @@ func pauseAfterLastOutage(testDuration time.Duration) time.Duration {
 	return min(2*minPause, testDuration/4)
 }
 
-// shuffleFaults returns the outages in a random order, except that the most important come first. Even a short test then injects every
-// node kill and one outage of each other kind.
+// shuffleFaults returns the outages in a random order, except that all node kills and one outage of each other kind come first. These
+// reveal the most, and a short test may end before it has injected every outage.
 func shuffleFaults(random *rand.Rand, outages []fault) []fault {
 	shuffled := slices.SortedFunc(slices.Values(outages), func(a, b fault) int { return cmp.Compare(a.String(), b.String()) })
 	random.Shuffle(len(shuffled), func(i, j int) { shuffled[i], shuffled[j] = shuffled[j], shuffled[i] })

@@ -113,8 +113,8 @@ func (s failureCauseSearch) findMinimalFaults(ctx context.Context, suspects []fa
 }
 
 // candidateFaults returns the faults that may have caused the failure, which are the faults injected in the failed test. For each kill
-// of a node, it also adds a graceful restart of that node. If the restart alone reproduces the failure, the cause is lost in-memory
-// state, not an interrupted request.
+// of a node, it also adds a graceful restart of that node. A restart also loses the node's memory, but fails no request, so it
+// separates these two causes.
 func (s failureCauseSearch) candidateFaults(selected []fault) (out []fault) {
 	for _, f := range selected {
 		if slices.Contains(s.firstReport.UntriedFaults, f.String()) {

@@ -19,7 +19,7 @@ type dockerBuildInfo struct {
 	// OutputDir.
 	OutputDir, ProgramDir string
 	// UnreachableModule is the path of a dependency that a Docker build may be unable to fetch, or empty. It is the first Go module
-	// that go.mod replaces with a git repository or an outside folder.
+	// that go.mod replaces with a module version, which may be private, or with a folder outside the folder of go.mod.
 	UnreachableModule string
 }
 

@@ -29,7 +29,7 @@ const (
 )
 
 // NetworkSimulator simulates network delays and partitions inside a node. For each connection, the node that dialed it delays or
-// blocks the data in both directions.
+// blocks the data in both directions. It implements program.NetworkFaultInjector.
 type NetworkSimulator struct {
 	table atomic.Pointer[networkFaultTable]
 	// tableChanged wakes the waiting connections whenever the simulated faults in table change.

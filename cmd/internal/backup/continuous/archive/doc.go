@@ -13,7 +13,7 @@
 //
 // A [Generation] is a full copy of a fixed set of modules, followed by rounds of changed pages. The full copy is transaction 1.
 // Each round adds one LTX file for every module, with the same transaction ID and time, and begins only after the previous round is
-// complete. So a transaction that all modules have is a consistent state of the node, called an [PointInTime]. A module that has moved to
+// complete. So a transaction that all modules have is a consistent state of the node, called a [PointInTime]. A module that has moved to
 // another node gets no more files.
 //
 // A generation follows the generations that held the same data before it. The data dir records them in a [ModuleState] for each module.

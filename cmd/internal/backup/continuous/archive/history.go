@@ -9,8 +9,8 @@ import (
 	"time"
 )
 
-// History is the backup of one node's data over time. It consists of the newest generation (a full copy plus later changes) in a
-// listing, and the earlier generations of the same data.
+// History is the backup of one node's data over time. It consists of a generation (a full copy plus later changes) that no other
+// generation in the listing supersedes, and the earlier generations of the same data.
 type History struct {
 	// Generations are sorted newest first.
 	Generations    []*Generation

@@ -159,7 +159,7 @@ func makeSlug(title string, id int64) string {
 	return strings.Join(append(words, strconv.FormatInt(id, 10)), "-")
 }
 
-// queryArticles returns the articles that match an SQL condition. It selects bodyColumn as the body: "body", or "''" for none.
+// queryArticles returns the articles that match an SQL condition. bodyColumn is "body", or an empty SQL string to omit the bodies.
 func (s *service) queryArticles(ctx context.Context, bodyColumn, where string, args ...any) ([]article.Article, error) {
 	list, authorIDs := []article.Article{}, []string{}
 	err := query.EachRow(ctx, s.db, `SELECT author, slug, title, description, `+bodyColumn+`, tags, created_at, updated_at,
