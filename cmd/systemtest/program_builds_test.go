@@ -44,14 +44,14 @@ func TestVersionOfTheBuild(t *testing.T) {
 	}
 }
 
-// TestAddedModulePassesTests checks that the tests of cmd/holon still pass after a module is added to its modules.go. Only
-// configs/examples/holon.yaml then needs make generate.
+// TestAddedModulePassesTests checks that the tests of cmd/holon still pass after a module is added to its modules.go. Only the
+// generated files in configs/examples then need make generate.
 func TestAddedModulePassesTests(t *testing.T) {
 	testenv.LongProof(t)
 	testenv.SkipIfRace(t)
 	t.Setenv("HOLON_TEST_LONG", "") // the inner run is a short one
 	marketBinary(t)
-	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-v", "-skip", "TestReferenceFile",
+	out, err := exec.CommandContext(t.Context(), "go", "test", "-short", "-vet=off", "-v", "-skip", "TestReferenceFile|TestDeployExamplesAreGenerated",
 		"-overlay", filepath.Join(buildDir, "overlay.json"), "../holon").CombinedOutput()
 	require.NoError(t, err, "%s", out)
 	require.Contains(t, string(out), "--- PASS: TestEveryModuleFits")
