@@ -121,7 +121,7 @@ func TestNATSWithTLS(t *testing.T) {
 
 func TestManualQuotesTheNATSProgram(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../../docs/brokers/other.md")
+	page, err := os.ReadFile("../../../../docs/brokers/other.md")
 	require.NoError(t, err)
 	quotes := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(page), -1)
 	files := []string{"nats/jetstream/jetstream.go", "nats/main.go"}
