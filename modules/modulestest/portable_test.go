@@ -6,6 +6,7 @@ import (
 	"testing/fstest"
 
 	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
 
 	"holon/modules"
 	"holon/modules/order/orderfx"
@@ -24,7 +25,7 @@ func TestPortable(t *testing.T) {
 	require.Len(t, problems, 2)
 	require.Contains(t, problems[0], "column prices.id (bigserial): SQLite does not fill it, so every id is NULL; declare it bigserial PRIMARY KEY in")
 
-	problems = portabilityProblems(t, modules.Module{Name: "banner"}, []modules.Module{m})
+	problems = portabilityProblems(t, modules.Module{Name: "banner", Offer: fx.Options()}, []modules.Module{m})
 	require.Len(t, problems, 1)
 	require.Contains(t, problems[0], "it has no storage")
 }
