@@ -30,6 +30,7 @@ gateway: {acme: {hosts: [%s], accept_terms: true, email: ops@example.com, direct
 `, i.caFile, testHost, i.directoryURL), 0o600))
 	one := nodetest.HolonProgram(t).Start(t, data, "--config", config, "--name", "gw-1")
 	two := nodetest.HolonProgram(t).Start(t, data, "--config", config, "--name", "gw-2", "--modules", "gateway", "--join", one.GossipAddr())
+	two.AwaitReady() // until then it does not know the first gateway, which has the challenge
 	proxy.target <- two.HTTPAddr()
 
 	var first *x509.Certificate
