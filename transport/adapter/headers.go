@@ -112,15 +112,21 @@ const signatureLifetime = time.Hour
 
 // extractSignature returns the gateway's signature of the user's identity from h. It removes the signature's headers, so that the
 // module's handler does not see them.
-func extractSignature(h http.Header) (signature contract.Signature) {
-	for name, to := range map[string]*string{headerSignature: &signature.Text, headerSigner: &signature.By} {
-		raw, err := base64.StdEncoding.DecodeString(h.Get(name))
-		if err == nil {
-			*to = string(raw)
-		}
-		h.Del(name)
+func extractSignature(h http.Header) contract.Signature {
+	return contract.Signature{Text: takeBase64Header(h, headerSignature), By: takeBase64Header(h, headerSigner)}
+}
+
+// takeBase64Header removes a header from h, and returns its decoded value. A missing or malformed header gives "".
+func takeBase64Header(h http.Header, name string) string {
+	values := h[name]
+	if delete(h, name); len(values) == 0 {
+		return ""
 	}
-	return signature
+	raw, err := base64.StdEncoding.DecodeString(values[0])
+	if err != nil {
+		return ""
+	}
+	return string(raw)
 }
 
 // readPrincipal returns the authenticated user's identity from a request's X-Holon- headers.

@@ -51,7 +51,8 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 	peer, _ := r.Context().Value(peerContextKey{}).(*trust.Peer) // nil for a gateway in this process
 	// Admit checks that the sending node may act for the user. Its error can be ignored, because only gateways can send requests here,
 	// and gateways always may.
-	if principal, _, _ := peer.Admit(readPrincipal(r.Header), extractSignature(r.Header)); !principal.Anonymous() {
+	if principal, signature := readPrincipal(r.Header), extractSignature(r.Header); !principal.Anonymous() {
+		principal, _, _ = peer.Admit(principal, signature)
 		ctx = contract.WithPrincipal(ctx, principal)
 	}
 	ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
@@ -92,10 +93,10 @@ func copyWireFields(ctx context.Context, r *http.Request) *http.Request {
 	in := &http.Request{
 		Method: r.Method, URL: r.URL, Proto: "HTTP/1.1", ProtoMajor: 1, ProtoMinor: 1, Header: r.Header, Body: r.Body,
 		ContentLength: r.ContentLength, TransferEncoding: r.TransferEncoding, Host: r.Host, RemoteAddr: r.RemoteAddr,
-		RequestURI: r.URL.RequestURI(), Trailer: r.Trailer,
+		RequestURI: r.RequestURI, Trailer: r.Trailer,
 	}
-	if strings.HasPrefix(r.RequestURI, "/") {
-		in.RequestURI = r.RequestURI // URL.RequestURI would re-encode characters such as {
+	if !strings.HasPrefix(r.RequestURI, "/") { // otherwise keep it, because URL.RequestURI would re-encode characters such as {
+		in.RequestURI = r.URL.RequestURI()
 	}
 	if in.ContentLength < 0 {
 		in.TransferEncoding = []string{"chunked"} // even if the client used HTTP/2

@@ -55,8 +55,8 @@ func (o *requestObserver) beginRequest(w *response, r *http.Request) context.Con
 	state.start, state.route = time.Now(), routestats.NoRoute
 	id, _ := uuid.NewV7() // sorts by time; without randomness it is the nil UUID, and the request is served anyway
 	state.id = id.String()
-	w.Header().Set("X-Content-Type-Options", "nosniff")
-	w.Header().Set(RequestIDHeader, state.id)
+	header, values := w.Header(), []string{"nosniff", state.id} // one allocation for both
+	header["X-Content-Type-Options"], header[RequestIDHeader] = values[:1:1], values[1:]
 	ctx := o.startTrace(state, r)
 	if given := contract.JournalOf(ctx); given.Measured() { // a test has supplied its own journal
 		state.journal = given

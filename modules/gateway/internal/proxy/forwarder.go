@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/net/http/httpguts"
@@ -69,7 +70,7 @@ func (f *forwarder) serve(w *statusWriter, r *http.Request, st *requestState, bo
 	ctx, cancel := f.withCancellation(r, st)
 	defer cancel()
 	r = r.WithContext(context.WithValue(ctx, requestStateKey{}, st))
-	st.in, st.writer, w.idleTimer = r, w, st.idleTimer
+	st.in, w.idleTimer = r, st.idleTimer
 	completed := false
 	defer func() {
 		st.recordCallMetrics(w.status, nil)
@@ -300,12 +301,12 @@ type requestState struct {
 	idleTimer *idleTimer
 	// in is the client's request.
 	in     *http.Request
-	writer *statusWriter
+	writer statusWriter
 	// forwardedPrefix is the X-Forwarded-Prefix that was sent upstream.
 	forwardedPrefix string
-	// releaseSlot frees the request's slot in the concurrency limit, and reports the status to the limiter. Only its first call
-	// counts.
-	releaseSlot func(httpStatus int)
+	// leaveLimiter frees the request's slot in the concurrency limit. releaseSlot calls it once.
+	leaveLimiter func(httpStatus int)
+	slotReleased atomic.Bool
 	// endCallRecord records the duration and the result of a call to a module's http.Handler. It is nil if the request goes to an
 	// external service.
 	endCallRecord func(remote bool, httpStatus int, response http.Header)
@@ -316,6 +317,13 @@ type requestStateKey struct{}
 // requestStateFrom returns the state that the forwarder has put into ctx. It panics for any other context.
 func requestStateFrom(ctx context.Context) *requestState {
 	return ctx.Value(requestStateKey{}).(*requestState)
+}
+
+// releaseSlot frees the request's slot in the concurrency limit, and reports the status to the limiter. Only its first call counts.
+func (st *requestState) releaseSlot(httpStatus int) {
+	if !st.slotReleased.Swap(true) {
+		st.leaveLimiter(httpStatus)
+	}
 }
 
 // recordCallMetrics records the result of a call to a module's http.Handler, for the request's metrics. response is nil if the handler
@@ -345,7 +353,7 @@ func (st *requestState) Repeatable() bool { return st.upstream.repeatable }
 // Interim implements http1.Options. It sends a 1xx response to the client, and then restores the gateway's own headers for the final
 // response.
 func (st *requestState) Interim(interim *http.Response) {
-	w := st.writer
+	w := &st.writer
 	h := w.Header()
 	gatewayHeader := maps.Clone(h)
 	adapter.RemoveHopByHop(interim.Header)

@@ -5,7 +5,6 @@ import (
 	"net/http"
 	"slices"
 	"strings"
-	"sync"
 	"sync/atomic"
 
 	"holon/modules/gateway/internal/routes"
@@ -112,11 +111,9 @@ func (h *handler) receiveAndForward(w http.ResponseWriter, r *http.Request, prin
 	}
 	w.Header().Del("X-Content-Type-Options") // the upstream decides this header for its own responses
 	body.allowEarlyResponse(w, r)
-	writer := &statusWriter{ResponseWriter: w}
-	var once sync.Once
-	releaseSlot := func(status int) { once.Do(func() { done(status) }) }
-	defer func() { releaseSlot(writer.status) }()
-	h.http.serve(writer, r, &requestState{principal: principal, releaseSlot: releaseSlot}, body)
+	st := &requestState{principal: principal, writer: statusWriter{ResponseWriter: w}, leaveLimiter: done}
+	defer func() { st.releaseSlot(st.writer.status) }()
+	h.http.serve(&st.writer, r, st, body)
 }
 
 // authorizer authenticates the callers of a route, and checks that they have the roles and scopes that the route requires.

@@ -9,6 +9,7 @@ import (
 	"net"
 	"net/http"
 	"net/url"
+	"runtime"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -27,11 +28,12 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 		out.Header.Del("User-Agent")
 	}
 	writer := &localResponseWriter{forwarder: f, request: st, client: w.ResponseWriter, header: make(http.Header)}
-	localBody := &localRequestBody{readErr: make(chan error, 1), detachWriter: func() { writer.disconnectFromClient() }}
-	defer localBody.closed.Store(true)
+	var bodyErr chan error // stays nil for a request without a body
 	if body := st.upstream.body; body != nil {
 		body.attachTo(out)
-		localBody.source = out.Body
+		bodyErr = make(chan error, 1)
+		localBody := &localRequestBody{source: out.Body, readErr: bodyErr, writer: writer}
+		defer localBody.closed.Store(true)
 		out.Body = localBody
 	}
 	type handlerResult struct {
@@ -43,6 +45,7 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 	}
 	ended := make(chan handlerResult, 1)
 	go func() { // Adapter.Wait waits for the handler
+		growStack()
 		var res handlerResult
 		defer func() {
 			res.panicked, res.late = recover(), context.Cause(r.Context())
@@ -58,7 +61,7 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 			return false
 		}
 		select {
-		case err = <-localBody.readErr: // a response to a truncated request body must not be sent
+		case err = <-bodyErr: // a response to a truncated request body must not be sent
 		default:
 			if res.panicked == nil && res.late == nil {
 				writer.finish()
@@ -66,7 +69,7 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 			}
 			err = cmp.Or(res.late, errUpstreamFailed)
 		}
-	case err = <-localBody.readErr:
+	case err = <-bodyErr:
 	case <-r.Context().Done():
 		err = context.Cause(r.Context())
 	}
@@ -78,6 +81,15 @@ func (f *forwarder) serveLocally(w *statusWriter, r *http.Request, st *requestSt
 	}
 	f.errors.write(w, r, err)
 	return true
+}
+
+// growStack gives a new goroutine a stack of 16 KiB, which a handler with a query needs. The runtime would otherwise copy the stack
+// two or three times in the middle of each request, which took a seventh of the CPU time of a simple read.
+//
+//go:noinline
+func growStack() {
+	var frame [10 << 10]byte
+	runtime.KeepAlive(&frame)
 }
 
 // localResponseWriter is the ResponseWriter of a handler in this process. It writes to the client until the request is abandoned, and
@@ -179,6 +191,8 @@ func (w *localResponseWriter) mergeHeader(header http.Header) {
 	h := w.client.Header()
 	for name, values := range header {
 		switch {
+		case len(values) > 0 && h[name] == nil:
+			h[name] = values // header is a copy, which nothing else uses
 		case len(values) > 0:
 			h[name] = append(h[name], values...)
 		case name == "Content-Type":
@@ -292,10 +306,10 @@ func (w *localResponseWriter) disconnectFromClient() (sentStatus int) {
 type localRequestBody struct {
 	source io.Reader
 	// These fields handle a failure to read the client's body. readErr receives the first such error, which the gateway reports to the
-	// client. Read then calls detachWriter to discard the handler's further output, because the handler saw only a truncated body.
-	readErr      chan error
-	detachWriter func()
-	closed       atomic.Bool
+	// client. Read then disconnects writer to discard the handler's further output, because the handler saw only a truncated body.
+	readErr chan error
+	writer  *localResponseWriter
+	closed  atomic.Bool
 }
 
 func (b *localRequestBody) Read(p []byte) (int, error) {
@@ -304,7 +318,7 @@ func (b *localRequestBody) Read(p []byte) (int, error) {
 	}
 	n, err := b.source.Read(p)
 	if err != nil && err != io.EOF {
-		b.detachWriter()
+		b.writer.disconnectFromClient()
 		select {
 		case b.readErr <- err:
 		default:
