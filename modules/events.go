@@ -64,8 +64,8 @@ func newOutbox(owner enclosingModule, params eventDependencies, db *storage.DB, 
 	return events.NewOutbox(events.OutboxParams{
 		Module: owner.Name, Topics: owner.Contract.Topics, Subscribers: params.Placement.subscribers(), Ports: store.Ports(), Publisher: publisher,
 		Settings: params.Placement.Delivery, Free: db.Free, Reusable: db.Reusable, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock,
-		Release: params.Node.Version, Boot: params.Node.Boot, Watched: params.Hub.CommitHooks(owner.Contract.Topics), Outlets: params.Placement.outletBacklogLimits(),
-		Inlets: params.Placement.brokerInletNames(owner.Name),
+		SlowWrites: db.SlowWrites, Release: params.Node.Version, Boot: params.Node.Boot, Watched: params.Hub.CommitHooks(owner.Contract.Topics),
+		Outlets: params.Placement.outletBacklogLimits(), Inlets: params.Placement.brokerInletNames(owner.Name),
 	})
 }
 

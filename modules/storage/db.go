@@ -7,6 +7,7 @@ import (
 	"io/fs"
 	"log/slog"
 	"sync"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
@@ -61,6 +62,7 @@ type DB struct {
 	progress   openProgress
 	diskFull   diskFullReporter
 	ownership  ownershipCheck
+	throttle   writeThrottle
 
 	bindings []boundQueries
 	sql      lazySQLHandle
@@ -138,6 +140,10 @@ func (d *DB) LimitCache(bytes int64) { d.engine.limitCache(bytes) }
 // check runs before and after each transaction, and after each read, so it must be fast when it succeeds. If check fails, the caller
 // gets Unavailable and no further transaction begins.
 func (d *DB) SetOwnershipCheck(check func(context.Context) error) { d.ownership.fn.Store(&check) }
+
+// SlowWrites makes each new write wait for delay before it begins, while many writes are in progress. The module's outbox calls it when
+// subscribers fall behind, and with 0 when they have caught up. Event handlers and housekeeping never wait.
+func (d *DB) SlowWrites(delay time.Duration) { d.throttle.delay.Store(int64(delay)) }
 
 // Claim locks the module's files before Open, so that a node finds out early if another process uses them. It creates the data dir if
 // necessary. Close releases the lock.
@@ -225,7 +231,8 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err er
 	if contract.InTransaction(ctx) {
 		return true, fmt.Errorf("write to the storage of %s: %w", d.module, ErrInTransaction)
 	}
-	if err := ctx.Err(); err != nil {
+	defer d.throttle.leave()
+	if err := d.throttle.enter(ctx); err != nil {
 		return true, writeNotBegunError(d.module, err)
 	}
 	if !d.inFlight.Begin() {

@@ -7,7 +7,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 
-	"holon/modules/storage/internal/writeflag"
 	"holon/transport/capacity"
 )
 
@@ -49,7 +48,7 @@ func (l lazyCollector) Collect(to chan<- prometheus.Metric) {
 // markModuleUsed starts the export of the histograms when the module first writes. It ignores holon's background writes, such as
 // health checks and deletions that free space.
 func (m *metrics) markModuleUsed(ctx context.Context) {
-	if !m.used.Load() && !writeflag.Upkeep.IsSet(ctx) && ctx.Value(freesDiskSpaceKey{}) == nil {
+	if !m.used.Load() && !isHousekeeping(ctx) {
 		m.used.Store(true)
 	}
 }

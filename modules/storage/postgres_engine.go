@@ -297,10 +297,12 @@ func (*postgresEngine) endedTransactionCounter() *atomic.Uint64 { return nil }
 
 func (*postgresEngine) recordUseAsLiveDatabase(context.Context, time.Time, string) error { return nil }
 
-func (*postgresEngine) sqlWriteConn(r *writeRequest) sqldriver.Conn { return r.session.conn }
+func (*postgresEngine) sqlWriteConn(r *writeRequest) sqldriver.Conn {
+	return sqldriver.PostgresConn{Conn: r.session.conn.Conn}
+}
 
 func (e *postgresEngine) sqlReadConns() (sqldriver.Conn, *sql.DB) {
-	return e.pools.reading, e.pools.reading
+	return sqldriver.PostgresPool{DB: e.pools.reading}, e.pools.reading
 }
 
 func (e *postgresEngine) writeCapacityUsage() (used, limit int) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holon/modules/storage/internal/pgdriver"
+	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/wake"
 )
@@ -26,8 +27,10 @@ type postgresWriter struct {
 
 	slots []*writeSession
 	// free holds the database sessions that no write function is using.
-	free   chan *writeSession
-	groups groupCommitter
+	free chan *writeSession
+	// handOver passes a session directly to a waiting write that has priority, ahead of the writes that wait on free.
+	handOver chan *writeSession
+	groups   groupCommitter
 }
 
 // writeSession is a PostgreSQL session on which one write function runs at a time. Each session has its own prepared queries, and index
@@ -51,6 +54,7 @@ func (w *postgresWriter) createWriteSessions(maxWriters int) {
 		maxWriters = defaultWriters
 	}
 	w.slots, w.free = make([]*writeSession, maxWriters), make(chan *writeSession, maxWriters)
+	w.handOver = make(chan *writeSession)
 	for i := range w.slots {
 		w.slots[i] = &writeSession{index: i}
 	}
@@ -115,6 +119,7 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 
 // attemptWrite runs a write, and repeats it in two cases:
 //   - The driver had buffered a statement and reported a guessed result, which proved wrong. The write runs again without buffering.
+//     After a late error (writeflag.LateErrors), that is left to the caller.
 //   - The connection was lost and nothing was committed. The write runs once more, unless r.neverRetry is set.
 func (w *postgresWriter) attemptWrite(ctx context.Context, r *writeRequest) error {
 	for reconnected := false; ; {
@@ -130,7 +135,7 @@ func (w *postgresWriter) attemptWrite(ctx context.Context, r *writeRequest) erro
 			err = unconfirmed.cause
 		}
 		switch kind := postgres.KindOf(err); {
-		case kind == postgres.Other && speculated && errors.Is(err, pgdriver.ErrSpeculation):
+		case kind == postgres.Other && speculated && !r.errorsAreLate && errors.Is(err, pgdriver.ErrSpeculation):
 			r.speculative = false
 			w.retrier.countRetry()
 		case kind == postgres.Unavailable && postgres.WasConnected(err) && !reconnected && !r.neverRetry:
@@ -157,17 +162,12 @@ func (w *postgresWriter) runAndCommit(ctx context.Context, r *writeRequest) erro
 // driver has buffered all statements without sending any, runWriteFunction returns them instead. The caller commits them together with
 // other writes.
 func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) (held *pgdriver.DelayedStatements, err error) {
-	var slot *writeSession
-	select {
-	case slot = <-w.free:
-	case <-ctx.Done():
-		return nil, ctx.Err()
+	readCommitted := ctx.Value(freesDiskSpaceKey{}) != nil // holon's bookkeeping, such as the results of deliveries
+	slot, err := w.acquireSession(ctx, readCommitted || writeflag.Priority.IsSet(ctx))
+	if err != nil {
+		return nil, err
 	}
-	defer func() { // also runs if the function calls runtime.Goexit
-		_ = slot.withDriverSession((*pgdriver.Session).End) // a closed session has no transaction to end
-		w.free <- slot
-	}()
-	readCommitted := ctx.Value(freesDiskSpaceKey{}) != nil
+	defer w.releaseSession(slot) // also runs if the function calls runtime.Goexit
 	sessionErr := slot.withDriverSession(func(session *pgdriver.Session) {
 		if session.Begin(readCommitted, r.speculative); !r.speculative {
 			err = session.AcquireConn(ctx)
@@ -183,7 +183,7 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) 
 	clear(r.commitStatements)
 	ctx = context.WithoutCancel(ctx) // cancelling a statement would cost the connection; the server limits its duration
 	r.afterCommit, r.commitStatements, r.ctx = r.afterCommit[:0], r.commitStatements[:0], withTransaction(ctx, r)
-	r.slot, r.session = slot.index, slot
+	r.slot, r.session, r.errorsAreLate = slot.index, slot, false
 	err = r.runAndFlushTallies()
 	sessionErr = slot.withDriverSession(func(session *pgdriver.Session) {
 		if err == nil && !readCommitted {
@@ -194,6 +194,31 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) 
 		}
 	})
 	return held, cmp.Or(sessionErr, err)
+}
+
+// acquireSession waits for a free session. A write with priority does not queue behind the others. Those still get sessions, because a
+// module runs fewer batches of event handlers at once than it has sessions.
+func (w *postgresWriter) acquireSession(ctx context.Context, priority bool) (slot *writeSession, err error) {
+	var handOver chan *writeSession
+	if priority {
+		handOver = w.handOver
+	}
+	select {
+	case slot = <-w.free:
+	case slot = <-handOver:
+	case <-ctx.Done():
+		err = ctx.Err()
+	}
+	return slot, err
+}
+
+func (w *postgresWriter) releaseSession(slot *writeSession) {
+	_ = slot.withDriverSession((*pgdriver.Session).End) // a closed session has no transaction to end
+	select {
+	case w.handOver <- slot:
+	default:
+		w.free <- slot
+	}
 }
 
 // finishTransaction commits or rolls back the transaction of a single write function, which has returned writeErr.

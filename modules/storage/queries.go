@@ -137,7 +137,7 @@ func (q *Queries[Q]) Within(ctx context.Context) (Q, error) {
 		return none, q.unboundError()
 	}
 	if !q.mayRepeat {
-		r.stopBufferingStatements()
+		r.stopGuessingResults()
 	}
 	return q.writers[r.slot], nil
 }

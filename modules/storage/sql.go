@@ -26,6 +26,15 @@ import (
 // Parameters are written $1, $2 or ?, on both engines. A write that has waited 5 s for other transactions fails as Unavailable.
 func SQL(db *DB) *sql.DB { return db.sql.get(db).DB }
 
+// MayRepeat makes writes through the handle of [SQL] faster, above all on PostgreSQL. It declares what [Queries.MayRepeat] declares for
+// bound queries: the functions passed to [Transact] and the module's event handlers can safely run more than once, and may first see a
+// guessed result. Call it in a constructor, or write fx.Invoke(storage.MayRepeat).
+//
+// An INSERT, UPDATE or DELETE is then sent later, together with other statements. Until then it reports no error and one changed row.
+// If that turns out to be wrong, nothing is committed, and the function runs again with the true results. A transaction from BeginTx
+// is not affected.
+func MayRepeat(db *DB) { db.sql.mayRepeat.Store(true) }
+
 // Transact runs fn in one transaction of the handle that [SQL] has returned. Statements and events that use fn's context are committed
 // if fn returns nil, and rolled back if it returns an error or panics. Inside another transaction, such as that of an event handler,
 // it sets a savepoint.
@@ -58,7 +67,8 @@ type lazySQLHandle struct {
 	handle *sqldriver.Handle
 	closed bool
 	// opened is set when the database opens, and stays set after Close.
-	opened atomic.Bool
+	opened    atomic.Bool
+	mayRepeat atomic.Bool
 }
 
 func (s *lazySQLHandle) get(d *DB) *sqldriver.Handle {
@@ -119,15 +129,16 @@ func (s sqlDriverAdapter) Join(ctx context.Context) (*sqldriver.StoreTx, error) 
 	case r.db != s.db:
 		return nil, fmt.Errorf("use the storage of %s in a transaction of %s: %w", s.db.module, r.db.module, ErrInTransaction)
 	case r.sqlTx == nil:
-		r.stopBufferingStatements()
+		if !s.db.sql.mayRepeat.Load() {
+			r.stopGuessingResults()
+		}
 		r.sqlTx = &sqldriver.StoreTx{Conn: s.db.engine.sqlWriteConn(r), OnSavepoint: r.onSavepoint, Interruptible: writeflag.Interruptible.IsSet(r.ctx)}
 	}
 	return r.sqlTx, nil
 }
 
-func (s sqlDriverAdapter) Write(ctx context.Context, neverRetry bool, fn func(context.Context, sqldriver.Conn) error) error {
-	r := &writeRequest{done: make(chan struct{}, 1), neverRetry: neverRetry}
-	r.run = func(ctx context.Context) error { return fn(ctx, s.db.engine.sqlWriteConn(r)) }
+func (s sqlDriverAdapter) Write(ctx context.Context, neverRetry bool, fn func(context.Context) error) error {
+	r := &writeRequest{run: fn, done: make(chan struct{}, 1), neverRetry: neverRetry, mayRepeat: !neverRetry && s.db.sql.mayRepeat.Load()}
 	_, err := s.db.submit(ctx, r)
 	return err
 }

@@ -37,6 +37,8 @@ func NewAdmin(outboxes []*Outbox, subscribers []contract.Subscriber) *Admin {
 type ModuleBacklog struct {
 	Module string
 	Backlog
+	// Comparison is nil unless this node is comparing the log with the subscriber.
+	Comparison *Comparison
 }
 
 // Backlog counts the unfinished deliveries, by module and subscriber.
@@ -48,7 +50,7 @@ func (a *Admin) Backlog(ctx context.Context) ([]ModuleBacklog, error) {
 			return nil, err
 		}
 		for _, b := range backlog {
-			out = append(out, ModuleBacklog{Module: o.module, Backlog: b})
+			out = append(out, ModuleBacklog{Module: o.module, Backlog: b, Comparison: o.relay.Comparison(b.Subscriber)})
 		}
 	}
 	return out, nil

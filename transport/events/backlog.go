@@ -15,14 +15,16 @@ import (
 )
 
 const (
-	// countInterval is the shortest pause between two counts of the backlog. After a slow count, the pause is countPauseFactor times as long
-	// as the count took.
-	countInterval    = 5 * time.Second
-	countPauseFactor = 20
+	// countInterval is the usual pause between two counts of the backlog. The pause is only busyCountInterval while writes are being
+	// slowed, or once this node has published busyEventCount events. After a slow count, it is countPauseFactor times as long as the
+	// count took.
+	countInterval, busyCountInterval = 5 * time.Second, 200 * time.Millisecond
+	busyEventCount                   = 50
+	countPauseFactor                 = 20
 )
 
 // backlogCounter keeps track of how many deliveries of a module are waiting. The outbox refuses new events when there are too many,
-// and the metrics report the number.
+// and the metrics report the number. Long before that, a growing backlog slows the module's writes.
 type backlogCounter struct {
 	module string
 	store  model.LogPort
@@ -37,6 +39,22 @@ type backlogCounter struct {
 	// counter, taken when the backlog was last counted in the database. The difference shows how many deliveries that count may have
 	// missed.
 	arrived, arrivedAtCount atomic.Int64
+
+	// published counts the events that this node has published since the last periodic count. busy wakes run when they are many.
+	published    atomic.Int64
+	busy         chan struct{}
+	backpressure backpressure
+	// slowWrites is OutboxParams.SlowWrites. It may be nil.
+	slowWrites func(time.Duration)
+	// writeDelay is the time.Duration that was last passed to slowWrites, for the metrics.
+	writeDelay atomic.Int64
+}
+
+// onPublished is called after the commit of each event.
+func (c *backlogCounter) onPublished() {
+	if c.published.Add(1) == busyEventCount && c.slowWrites != nil {
+		wake.Notify(c.busy)
+	}
 }
 
 // run counts the backlog periodically until ctx ends. After each count, the relay drops the oldest deliveries to any external system
@@ -45,6 +63,7 @@ func (c *backlogCounter) run(ctx context.Context) {
 	outage := model.NewOutageLogger(c.log, "the backlog can be counted again")
 	for first := true; ctx.Err() == nil; first = false {
 		started := time.Now()
+		c.published.Store(0)
 		err := c.recount(ctx)
 		duration := time.Since(started)
 		outage.RecordResult(ctx, "could not count the backlog", err)
@@ -54,8 +73,26 @@ func (c *backlogCounter) run(ctx context.Context) {
 		if err == nil {
 			c.relay.TrimExternalBacklogs(ctx, c.lastCount())
 		}
-		_ = wake.Sleep(ctx, max(countInterval, countPauseFactor*duration))
+		c.applyBackpressure()
+		_ = wake.Sleep(ctx, max(busyCountInterval, countPauseFactor*duration))
+		select {
+		case <-c.busy:
+		case <-time.After(countInterval - time.Since(started)):
+		case <-ctx.Done():
+		}
 	}
+}
+
+// applyBackpressure sets the delay of the module's writes from the last count. After a failed count, the delay fades.
+func (c *backlogCounter) applyBackpressure() {
+	if c.slowWrites == nil {
+		return
+	}
+	delay := c.backpressure.update(c.lastCount(), time.Now())
+	if c.slowWrites(delay); delay > 0 {
+		wake.Notify(c.busy)
+	}
+	c.writeDelay.Store(int64(delay))
 }
 
 // countInLog counts the backlog in the database. A subscriber without unfinished deliveries gets an entry with zeros.

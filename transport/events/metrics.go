@@ -31,6 +31,7 @@ type Metrics struct {
 
 	backlog, parked, backlogAge *prometheus.Desc
 	paused, diskLow, diskFree   *prometheus.Desc
+	writeDelay                  *prometheus.Desc
 
 	mu sync.Mutex
 	// outboxes has the running outbox of each module. jobSlots has the concurrency semaphore of each subscriber that declares a
@@ -71,8 +72,9 @@ func NewMetrics(r prometheus.Registerer) (*Metrics, error) {
 			"Age of the oldest event that waits or is retried, by module and subscriber.", "module", "subscriber"),
 		paused: gauge("holon_event_line_resting",
 			"1 while events wait because the subscriber's side can take nothing, by module and subscriber.", "module", "subscriber"),
-		diskLow:  gauge("holon_disk_low", "1 while business writes are refused because the disk is low, by module.", "module"),
-		diskFree: gauge("holon_disk_free_bytes", "Free space of the disk below a module's store, as seen last.", "module"),
+		writeDelay: gauge("holon_event_write_delay_seconds", "Time that new writes wait under heavy load so that subscribers keep up, by module.", "module"),
+		diskLow:    gauge("holon_disk_low", "1 while business writes are refused because the disk is low, by module.", "module"),
+		diskFree:   gauge("holon_disk_free_bytes", "Free space of the disk below a module's store, as seen last.", "module"),
 	}
 	for _, c := range []prometheus.Collector{m.publishedTotal, m.refusedTotal, m.droppedTotal, m.outcomes, m.lag, m.handlingTime, m, capacity.Collector(m.capacityUsage)} {
 		if err := r.Register(c); err != nil {
@@ -133,7 +135,7 @@ func (m *Metrics) capacityUsage() (all []capacity.Use) {
 
 // Describe sends the descriptions of the gauges that Collect reports, as prometheus.Collector requires.
 func (m *Metrics) Describe(ch chan<- *prometheus.Desc) {
-	for _, d := range []*prometheus.Desc{m.backlog, m.parked, m.backlogAge, m.paused, m.diskLow, m.diskFree} {
+	for _, d := range []*prometheus.Desc{m.backlog, m.parked, m.backlogAge, m.paused, m.diskLow, m.diskFree, m.writeDelay} {
 		ch <- d
 	}
 }
@@ -151,6 +153,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 		disk := o.Disk()
 		gauge(m.diskLow, boolToFloat(disk.Low), o.module)
 		gauge(m.diskFree, float64(disk.Free), o.module)
+		gauge(m.writeDelay, time.Duration(o.backlog.writeDelay.Load()).Seconds(), o.module)
 		for _, l := range o.RelayStates() {
 			gauge(m.paused, boolToFloat(l.Resting), o.module, l.Subscriber)
 		}

@@ -71,8 +71,11 @@ type OutboxParams struct {
 	Free func() (int64, error)
 	// Reusable returns how many bytes inside the database file are unused, and can take new data. It may be nil.
 	Reusable func() int64
-	Log      *slog.Logger
-	Metrics  *Metrics
+	// SlowWrites is called with how long the module's new writes should wait under heavy load, so that its subscribers keep up. It may
+	// be nil.
+	SlowWrites func(delay time.Duration)
+	Log        *slog.Logger
+	Metrics    *Metrics
 	// Clock decides when timers are due and events expire. If it is nil, the outbox creates its own.
 	Clock *Clock
 	// Release is the program's version, which is added to the metadata of each message. It may be empty.
@@ -122,7 +125,7 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	o := &Outbox{
 		module: p.Module, ports: store, settings: p.Settings, log: p.Log, metrics: p.Metrics, clock: cmp.Or(p.Clock, NewClock(p.Log)),
 		topics: make(map[string]*topic), appendEvent: store.Log.Append, refusedTotal: p.Metrics.refusedTotal.WithLabelValues(p.Module),
-		backlog: &backlogCounter{module: p.Module, store: store.Log, log: p.Log},
+		backlog: &backlogCounter{module: p.Module, store: store.Log, log: p.Log, busy: make(chan struct{}, 1), slowWrites: p.SlowWrites},
 	}
 	if store.Shared {
 		o.appendEvent = store.Log.AppendLast
@@ -141,6 +144,11 @@ func NewOutbox(p OutboxParams) (*Outbox, error) {
 	err := errors.Join(o.addTopics(p), o.addSubscribers(p.Subscribers, &cfg))
 	o.relay = relay.New(cfg)
 	o.backlog.relay = o.relay
+	for _, s := range cfg.Subscribers {
+		if !o.relay.IsOutlet(s.Name) && model.ConcurrencyLimit(s) == 0 {
+			o.backlog.backpressure.subscribers = append(o.backlog.backpressure.subscribers, s.Name)
+		}
+	}
 	return o, err
 }
 
@@ -157,6 +165,7 @@ func (o *Outbox) addTopics(p OutboxParams) error {
 		published := o.metrics.publishedTotal.WithLabelValues(info.Name)
 		o.topics[info.Name] = &topic{info: info, notifyWatchers: p.Watched[info.Name], committed: func(deliveries []Delivery) {
 			published.Inc()
+			o.backlog.onPublished()
 			o.relay.OnCommit(deliveries)
 		}}
 	}

@@ -7,6 +7,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events/internal/bus"
 	"holon/transport/events/internal/model"
+	"holon/transport/events/internal/reconcile"
 	"holon/transport/events/internal/relay"
 	"holon/transport/rpc"
 )
@@ -79,6 +80,8 @@ type (
 
 	// RelayState says whether a subscriber receives a module's events, and if not, why.
 	RelayState = relay.RelayState
+	// Comparison is the progress of a running comparison of a module's event log with a subscriber, as after a restore from a backup.
+	Comparison = reconcile.Comparison
 	// Traffic counts the delivered and the waiting events from one module to one subscriber.
 	Traffic = relay.Traffic
 )

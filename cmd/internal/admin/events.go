@@ -226,8 +226,11 @@ func (l *EventList) Add(node string, r EventsReply) {
 	l.Merge(r.Brokers)
 	// Nodes that share a module's database report the same backlog and events, so skip duplicates.
 	for _, b := range r.Backlog {
-		if !slices.ContainsFunc(l.Backlog, func(o NodeBacklog) bool { return o.Module == b.Module && o.Subscriber == b.Subscriber }) {
+		switch at := slices.IndexFunc(l.Backlog, func(o NodeBacklog) bool { return o.Module == b.Module && o.Subscriber == b.Subscriber }); {
+		case at < 0:
 			l.Backlog = append(l.Backlog, NodeBacklog{node, b})
+		case b.Comparison != nil: // only the node that compares reports it
+			l.Backlog[at] = NodeBacklog{node, b}
 		}
 	}
 	seen := make(map[string]bool, len(l.Items))
@@ -297,6 +300,8 @@ type BacklogStatus struct {
 	Open   int       `json:"open"`
 	Oldest time.Time `json:"oldest,omitzero"`
 	Parked int       `json:"parked"`
+	// Comparison is set while the node compares the module's log with the subscriber, as after a restore.
+	Comparison *events.Comparison `json:"comparison,omitempty"`
 }
 
 // BacklogList is the reply of GET /events/backlog.
@@ -315,7 +320,7 @@ func ReadBacklog(ctx context.Context, eventAdmin *events.Admin) ([]BacklogStatus
 func BacklogStatuses(backlog []events.ModuleBacklog) []BacklogStatus {
 	out := make([]BacklogStatus, len(backlog))
 	for i, b := range backlog {
-		out[i] = BacklogStatus{Module: b.Module, Subscriber: b.Subscriber, Open: b.Open, Oldest: b.Oldest, Parked: b.Parked}
+		out[i] = BacklogStatus{Module: b.Module, Subscriber: b.Subscriber, Open: b.Open, Oldest: b.Oldest, Parked: b.Parked, Comparison: b.Comparison}
 	}
 	return out
 }

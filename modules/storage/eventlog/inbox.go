@@ -54,7 +54,11 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 // OnceEach runs the handlers of several events in order, in one transaction. It skips each event that has been handled before. The
 // first error rolls back the whole transaction, and is returned unchanged.
 func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	return in.db.Write(writeflag.Interruptible.Set(ctx), func(ctx context.Context, q preparedStatements) error {
+	ctx = writeflag.Priority.Set(writeflag.Interruptible.Set(ctx))
+	if len(effects) > 0 && effects[0].Pipelined {
+		ctx = writeflag.LateErrors.Set(ctx)
+	}
+	return in.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
 		if err := in.addReceipts(ctx, q, effects); err != nil {
 			return err
 		}

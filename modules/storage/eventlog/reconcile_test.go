@@ -282,3 +282,53 @@ func TestBackupsOfTwoTimes(t *testing.T) {
 		})
 	}
 }
+
+// slowComparison is a publisher whose requests about lost events wait until proceed is closed.
+type slowComparison struct {
+	events.Publisher
+	proceed chan struct{}
+}
+
+func (s slowComparison) Ask(ctx context.Context, subscriber string, req events.ReconcileRequest) (events.ReconcileResponse, error) {
+	if len(req.Gaps) > 0 {
+		select {
+		case <-s.proceed:
+		case <-ctx.Done():
+		}
+	}
+	return s.Publisher.Ask(ctx, subscriber, req)
+}
+
+// New events are delivered during a long comparison, which an operator can see. A key that gets a new event before its correction ends
+// up right too.
+func TestDeliveriesDuringAComparison(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	order, billing, backup := t.TempDir(), t.TempDir(), t.TempDir()
+	f := open(t, order, billing)
+	f.change(t, 1, "a")
+	f.close(t)
+	require.NoError(t, os.CopyFS(backup, os.DirFS(order)))
+	f = open(t, order, billing)
+	f.change(t, 5, "a", "lost")
+	f.close(t)
+
+	f = openStores(t, backup, billing)
+	f.startConsumer(t)
+	publisher := slowComparison{f.local, make(chan struct{})}
+	f.startOutbox(t, publisher)
+	f.publish(t, 2, "a", "new")
+	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 2 }, 10*time.Second, 5*time.Millisecond)
+	require.Equal(t, map[string]int64{"a": 5, "lost": 5, "new": 2}, f.billing.parts(t))
+	comparison := func() *events.Comparison {
+		backlog, err := events.NewAdmin([]*events.Outbox{f.box}, nil).Backlog(t.Context())
+		require.NoError(t, err)
+		return backlog[0].Comparison
+	}
+	require.Contains(t, comparison().Step, "step 1 of 2")
+
+	close(publisher.proceed)
+	f.awaitAgreement(t)
+	require.Eventually(t, func() bool { return comparison() == nil }, 10*time.Second, 5*time.Millisecond)
+	f.close(t)
+}

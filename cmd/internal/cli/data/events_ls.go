@@ -26,7 +26,7 @@ func newEventsListCommand(e program.CommandEnvironment) *cobra.Command {
 		Use: "ls", Short: "list events and the state of their deliveries, newest first",
 		Long: "ls lists the events of all nodes, newest first, with one line for each subscriber. --node limits the list to one node. Delivered " +
 			"events are listed for as long as the log keeps them (delivery.keep).\n\n" +
-			"Without a filter, ls first shows each subscriber's backlog, the outlets that cannot send, and the inlets.",
+			"Without a filter, ls first shows each subscriber's backlog, running comparisons after a restore, the outlets that cannot send, and the inlets.",
 		Example: "  holon events ls --state parked\n  holon events ls --key 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e --since 2h",
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
@@ -103,7 +103,7 @@ func writeEvents(l admin.EventList, w io.Writer, now time.Time, programName, nex
 			return err
 		}
 	}
-	problems := formatBrokerSendWarnings(l.Outlets, now, programName)
+	problems := formatComparisons(l.Backlog, now) + formatBrokerSendWarnings(l.Outlets, now, programName)
 	if len(l.Backlog) > 0 || problems != "" {
 		fmt.Fprintln(w, problems)
 	}
@@ -148,6 +148,19 @@ func nextPageCommand(c *cobra.Command, next string) string {
 		}
 	})
 	return line + " --before " + next
+}
+
+// formatComparisons returns a line for each running comparison of an event log with a subscriber.
+func formatComparisons(backlog []admin.NodeBacklog, now time.Time) string {
+	w := new(strings.Builder)
+	for _, b := range backlog {
+		if c := b.Comparison; c != nil {
+			fmt.Fprintf(w, "  comparing %s with the log of %s for %s, %s: %d checked%s%s\n", b.Subscriber, b.Module, terminal.Ago(c.Since, now),
+				terminal.Printable(c.Step), c.Checked, cmdutil.TextIf(!c.Reached.IsZero(), ", up to "+terminal.Timestamp(c.Reached)),
+				cmdutil.TextIf(c.Corrected > 0, ", "+terminal.Plural(c.Corrected, "key", "keys")+" corrected"))
+		}
+	}
+	return w.String()
 }
 
 // formatBrokerSendWarnings returns a warning for each connection to an external broker or webhook that cannot send events, or has dropped

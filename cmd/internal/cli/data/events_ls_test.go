@@ -8,6 +8,8 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
+	"holon/cmd/internal/terminal"
+	"holon/transport/events"
 )
 
 func TestEventsOfNoNodeAreNotCalledAbsent(t *testing.T) {
@@ -23,4 +25,18 @@ func TestAdviceForAnOutletUsesTheProgramsName(t *testing.T) {
 	t.Parallel()
 	outlets := []admin.OutletStatus{{Name: "warehouse", Module: "order", Dropped: 1}}
 	require.Contains(t, formatBrokerSendWarnings(outlets, time.Now(), "shop"), "→ shop events replay")
+}
+
+// Every node of a module reports the backlog, but only one of them compares.
+func TestListShowsAComparison(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	backlog := admin.BacklogStatus{Module: "order", Subscriber: "user.orders"}
+	var list admin.EventList
+	list.Add("a", admin.EventsReply{Backlog: []admin.BacklogStatus{backlog}})
+	backlog.Comparison = &events.Comparison{Since: now.Add(-7 * time.Second), Step: "step 1 of 2", Checked: 1500, Reached: now, Corrected: 2}
+	list.Add("b", admin.EventsReply{Backlog: []admin.BacklogStatus{backlog}})
+	var out strings.Builder
+	require.NoError(t, writeEvents(list, &out, now, "holon", ""))
+	require.Contains(t, out.String(), "comparing user.orders with the log of order for 7s, step 1 of 2: 1500 checked, up to "+terminal.Timestamp(now)+", 2 keys corrected\n")
 }

@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -39,9 +41,9 @@ type conn struct {
 	// initialSettings holds the settings to apply again after the connection was reset with DISCARD ALL, as a JSON object.
 	initialSettings []byte
 
-	// prepared holds the statements that are prepared on this connection. Only the session that has borrowed the connection uses this
-	// field and the next three.
-	prepared map[*statement]bool
+	// prepared holds the statements that are prepared on this connection, each with the server's description once that has arrived.
+	// Only the session that has borrowed the connection uses this field and the next three.
+	prepared map[*statement]*pgconn.StatementDescription
 	// settings are the current settings of the server session, or nil if they are unknown. pendingSettings were applied in the open
 	// transaction, so a rollback would revert them.
 	settings, pendingSettings *Settings
@@ -55,8 +57,9 @@ type conn struct {
 
 	// idleSince is the tick of the pool's clock at which the connection was returned to the pool. retired is true if the connection
 	// must be closed instead of being reused. Pool.mu guards these three fields.
-	idleSince             int64
-	lentForWrite, retired bool
+	idleSince int64
+	lentFor   connPurpose
+	retired   bool
 }
 
 // pipelineStep is one execution of a statement within a pipelined round trip. It holds the encoded arguments, and later the result.
@@ -164,17 +167,21 @@ type roundTrip struct {
 // transmits them.
 func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
-	for _, st := range steps {
+	var repeated []*statement
+	for i, st := range steps {
 		st.done, st.preparePending = false, false
 		switch {
 		case st.describeOnly:
-			st.preparePending = true
 			p.SendPrepare("", st.text, nil)
+		case c.behindPooler && (slices.Contains(repeated, st.statement) || len(repeated) < maxPooledStatements && isRepeated(steps[i:])):
+			repeated = sendThroughPooler(p, st, repeated)
 		case c.behindPooler || st.name == "":
 			p.SendQueryParams(st.text, st.values, st.paramOIDs, st.valueFormats, st.resultFormats)
+		case st.kind == kindSelect && c.prepared[st.statement] != nil: // the server need not describe the columns again
+			p.SendQueryStatement(c.prepared[st.statement], st.values, st.valueFormats, st.resultFormats)
 		default:
-			if !c.prepared[st.statement] {
-				c.prepared[st.statement], st.preparePending = true, true
+			if _, prepared := c.prepared[st.statement]; !prepared {
+				c.prepared[st.statement], st.preparePending = nil, true
 				p.SendPrepare(st.name, st.text, st.paramOIDs)
 			}
 			p.SendQueryPrepared(st.name, st.values, st.valueFormats, st.resultFormats)
@@ -182,6 +189,32 @@ func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	}
 	return &roundTrip{conn: c, ctx: ctx, pipeline: p, steps: steps}
 }
+
+// maxPooledStatements limits how many statements one round trip prepares behind a pooler.
+const maxPooledStatements = 16
+
+// isRepeated reports whether the statement of the first step occurs again in the later steps.
+func isRepeated(steps []*pipelineStep) bool {
+	return slices.ContainsFunc(steps[1:], func(st *pipelineStep) bool { return st.statement == steps[0].statement })
+}
+
+// sendThroughPooler queues a statement that occurs several times in one round trip, so that the server parses it only once. prepared
+// lists the statements that this round trip has prepared so far, and sendThroughPooler returns the new list.
+//
+// A pooler keeps the server session for the whole round trip, but any client may have used that session before. So the statement's
+// name is freed first. The names are few and always the same, which limits what stays behind on the server.
+func sendThroughPooler(p *pgconn.Pipeline, st *pipelineStep, prepared []*statement) []*statement {
+	at := slices.Index(prepared, st.statement)
+	if at < 0 {
+		at, prepared = len(prepared), append(prepared, st.statement)
+		p.SendDeallocate(pooledStatementName(at))
+		p.SendPrepare(pooledStatementName(at), st.text, st.paramOIDs)
+	}
+	p.SendQueryPrepared(pooledStatementName(at), st.values, st.valueFormats, st.resultFormats)
+	return prepared
+}
+
+func pooledStatementName(index int) string { return "holon_pooled_" + strconv.Itoa(index) }
 
 // receive reads the results of the pipelined statements. If mayPause is true, it stops as soon as a statement's row buffer is full,
 // and returns more = true. The caller must then call receive again.
@@ -197,7 +230,7 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 			return nil
 		}
 		for _, st := range rt.steps {
-			if st.preparePending && !st.describeOnly { // the server has not prepared the statement
+			if st.preparePending { // the server has not prepared the statement
 				delete(rt.conn.prepared, st.statement)
 			}
 		}
@@ -223,11 +256,15 @@ func (rt *roundTrip) readResult(mayPause bool) (more bool, err error) {
 		}
 		switch result := result.(type) {
 		case *pgconn.StatementDescription:
-			if st.preparePending = false; st.describeOnly {
+			if st.describeOnly {
 				st.setDescription(result)
 				st.done, rt.steps = true, rt.steps[1:]
 				return false, nil
 			}
+			if st.preparePending {
+				result.Name, rt.conn.prepared[st.statement], st.preparePending = st.name, result, false
+			}
+		case *pgconn.CloseComplete:
 		case *pgconn.ResultReader:
 			if rt.reader = result; st.rows != nil {
 				st.rows.setFields(result.FieldDescriptions())

@@ -105,7 +105,7 @@ func splitHosts(config *pgx.ConnConfig) (hosts []*pgx.ConnConfig) {
 // connect opens a connection to one host. If the address has several hosts, connect rejects a read-only one, unless
 // target_session_attrs sets another rule.
 func (d *dialer) connect(ctx context.Context, config *pgx.ConnConfig, multiHost bool) (*conn, error) {
-	c := &conn{prepared: make(map[*statement]bool)}
+	c := &conn{prepared: make(map[*statement]*pgconn.StatementDescription)}
 	config.DefaultQueryExecMode = pgx.QueryExecModeDescribeExec // keeps CopyFrom from preparing a named statement
 	config.OnNotice = func(_ *pgconn.PgConn, n *pgconn.Notice) {
 		// Detect the warning that a commit has stopped waiting for the synchronous standby. The warning has no error code of its own

@@ -14,6 +14,7 @@ import (
 	"go.uber.org/goleak"
 
 	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/internal/pgdriver"
 	"holon/modules/storage/postgres"
 	"holon/modules/storage/postgres/postgrestest"
 )
@@ -297,5 +298,31 @@ func TestLivenessSettingsAtStartup(t *testing.T) {
 		var got string
 		require.NoError(t, tx.QueryRowContext(t.Context(), "SELECT setting || ' ' || reset_val FROM pg_settings WHERE name = 'idle_session_timeout'").Scan(&got))
 		require.Equal(t, want, got)
+	}
+}
+
+// Behind a pooler, a statement that occurs several times in a round trip is prepared once. Its name may be in use on the server
+// session, from an earlier transaction of any client.
+func TestRepeatedStatementsBehindAPooler(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	d := newDatabase(t, postgrestest.Pooler(t, postgrestest.Database(t), "transaction", "default_pool_size = 1"), 1)
+	const insert = `INSERT INTO t VALUES ($1)`
+	for _, schema := range []string{"a", "b"} {
+		conn, err := d.open(t, postgres.SessionOptions{Shared: true, Schema: schema}).Conn(t.Context())
+		require.NoError(t, err)
+		require.NoError(t, pgdriver.WithSession(conn, func(s *pgdriver.Session) error {
+			defer s.End()
+			s.Begin(false, true)
+			for range 3 {
+				_, err := s.Exec(t.Context(), insert+" -- "+schema, []any{schema})
+				require.NoError(t, err)
+			}
+			_, err := s.Commit(t.Context(), nil, false)
+			return err
+		}))
+		require.NoError(t, conn.Close())
+		require.Equal(t, insert+" -- "+schema+" 3", queryString(t, d.pgxDB, `SELECT string_agg(statement || ' ' || generic_plans + custom_plans, ', ') FROM pg_prepared_statements`))
+		require.Equal(t, "4", queryString(t, d.pgxDB, "SELECT count(*) FROM "+schema+".t WHERE name = '"+schema+"'"))
 	}
 }

@@ -12,6 +12,7 @@ import (
 
 	"github.com/jackc/pgx/v5"
 
+	"holon/modules/storage/internal/writeflag"
 	"holon/transport/wake"
 )
 
@@ -66,17 +67,25 @@ type Pool struct {
 	open         []*conn
 	idle         []*conn
 	waiters      []*connWaiter
-	// writeConns is the number of connections that are lent for writes.
-	writeConns int
+	// writeConns and priorityConns count the connections that are lent for writes, and for work that has priority.
+	writeConns, priorityConns int
 	// dialErr is the error of the last connection attempt, or nil if that attempt succeeded.
 	dialErr *ConnectError
 	// dialStartedAt is when the current connection attempt began, and zero between attempts.
 	dialStartedAt time.Time
 }
 
+// connPurpose says what a connection is borrowed for.
+type connPurpose struct {
+	// write is true for a module's own write transaction.
+	write bool
+	// priority is true for event handlers, and for holon's bookkeeping, which includes the delivery of events.
+	priority bool
+}
+
 // connWaiter is a session that waits for a connection. It receives the connection on result, or nil after err was set.
 type connWaiter struct {
-	forWrite bool
+	connPurpose
 	// dialAttempted is true if a connection attempt has begun since this session started to wait. Until then, a failed attempt does
 	// not fail this session, because the server may have recovered after that attempt began.
 	dialAttempted bool
@@ -175,16 +184,18 @@ func (p *Pool) acquire(ctx context.Context, sessionConfig *SessionConfig) (*conn
 
 // waitForConn returns an idle connection, or waits until one is released or opened.
 func (p *Pool) waitForConn(ctx context.Context, sessionConfig *SessionConfig) (*conn, error) {
+	purpose := connPurpose{write: sessionConfig.isSerializableWrite()}
+	purpose.priority = sessionConfig.ReadCommitted || purpose.write && writeflag.Priority.IsSet(ctx)
 	p.mu.Lock()
 	if p.dialRequests == nil {
 		p.mu.Unlock()
 		return nil, errPoolClosed
 	}
-	if len(p.idle) > 0 && p.mayLendConn(sessionConfig.isSerializableWrite()) {
+	if len(p.idle) > 0 && p.mayLendConn(purpose) {
 		defer p.mu.Unlock()
-		return p.lendIdleConn(&sessionConfig.Settings, sessionConfig.isSerializableWrite()), nil
+		return p.lendIdleConn(&sessionConfig.Settings, purpose), nil
 	}
-	w := &connWaiter{forWrite: sessionConfig.isSerializableWrite(), result: make(chan *conn, 1)}
+	w := &connWaiter{connPurpose: purpose, result: make(chan *conn, 1)}
 	p.waiters = append(p.waiters, w)
 	timeout := acquireTimeout
 	switch {
@@ -230,13 +241,13 @@ func (p *Pool) hasUsableConn() bool {
 
 // mayLendConn reports whether the pool may lend another connection. Writes may not take the last connection, unless the pool has only
 // one. So reads and the node's internal work can continue while writes wait for a lock or for the standby. The caller holds mu.
-func (p *Pool) mayLendConn(forWrite bool) bool {
-	return !forWrite || p.config.Dedicated || p.writeConns < max(p.limit-1, 1)
+func (p *Pool) mayLendConn(purpose connPurpose) bool {
+	return !purpose.write || p.config.Dedicated || p.writeConns < max(p.limit-1, 1)
 }
 
 // lendIdleConn lends the most recently used idle connection, preferring a connection that already has the given settings. The caller holds
 // mu.
-func (p *Pool) lendIdleConn(settings *Settings, forWrite bool) *conn {
+func (p *Pool) lendIdleConn(settings *Settings, purpose connPurpose) *conn {
 	at := len(p.idle) - 1
 	for i, c := range slices.Backward(p.idle) {
 		if c.hasSettings(settings) {
@@ -246,21 +257,42 @@ func (p *Pool) lendIdleConn(settings *Settings, forWrite bool) *conn {
 	}
 	c := p.idle[at]
 	p.idle = slices.Delete(p.idle, at, at+1)
-	if c.lentForWrite = forWrite; forWrite {
-		p.writeConns++
-	}
+	c.lentFor = purpose
+	p.countLentConn(purpose, 1)
 	return c
 }
 
-// lendConnsToWaiters lends idle connections to the waiters in order of arrival, and wakes dialLoop if more are needed. The caller holds mu.
-func (p *Pool) lendConnsToWaiters() {
-	for i := 0; i < len(p.waiters) && len(p.idle) > 0; {
-		if w := p.waiters[i]; p.mayLendConn(w.forWrite) {
-			w.result <- p.lendIdleConn(nil, w.forWrite)
-			p.waiters = slices.Delete(p.waiters, i, i+1)
-		} else {
-			i++
+// countLentConn adds delta to the counters of a purpose. The caller holds mu.
+func (p *Pool) countLentConn(purpose connPurpose, delta int) {
+	if purpose.write {
+		p.writeConns += delta
+	}
+	if purpose.priority {
+		p.priorityConns += delta
+	}
+}
+
+// nextWaiter returns the index of the waiter that gets the next connection, or -1 if none may have one. Waiters are served in order of
+// arrival, but those with priority come first until they hold half of the pool. So requests cannot starve the delivery of events, and
+// a backlog of events cannot starve requests. The caller holds mu.
+func (p *Pool) nextWaiter() int {
+	if 2*p.priorityConns < p.limit {
+		if at := slices.IndexFunc(p.waiters, func(w *connWaiter) bool { return w.priority && p.mayLendConn(w.connPurpose) }); at >= 0 {
+			return at
 		}
+	}
+	return slices.IndexFunc(p.waiters, func(w *connWaiter) bool { return p.mayLendConn(w.connPurpose) })
+}
+
+// lendConnsToWaiters lends idle connections to the waiters, and wakes dialLoop if more are needed. The caller holds mu.
+func (p *Pool) lendConnsToWaiters() {
+	for len(p.idle) > 0 {
+		at := p.nextWaiter()
+		if at < 0 {
+			break
+		}
+		p.waiters[at].result <- p.lendIdleConn(nil, p.waiters[at].connPurpose)
+		p.waiters = slices.Delete(p.waiters, at, at+1)
 	}
 	if p.shouldOpenConn() {
 		wake.Notify(p.dialRequests)
@@ -269,7 +301,7 @@ func (p *Pool) lendConnsToWaiters() {
 
 // shouldOpenConn reports whether the pool is below its limit and has a waiter that could use a new connection. The caller holds mu.
 func (p *Pool) shouldOpenConn() bool {
-	return len(p.open) < p.limit && slices.ContainsFunc(p.waiters, func(w *connWaiter) bool { return p.mayLendConn(w.forWrite) })
+	return len(p.open) < p.limit && p.nextWaiter() >= 0
 }
 
 // failWaiters returns err to the sessions that are waiting for a connection. Unless failAll is set, it spares the sessions that began
@@ -288,9 +320,7 @@ func (p *Pool) failWaiters(err error, failAll bool) {
 // transaction.
 func (p *Pool) release(c *conn) {
 	p.mu.Lock()
-	if c.lentForWrite {
-		p.writeConns--
-	}
+	p.countLentConn(c.lentFor, -1)
 	keep := !c.retired && !c.pg.IsClosed() && !c.pg.IsBusy() && !c.inTransaction()
 	if keep {
 		c.idleSince = p.clock.Load()

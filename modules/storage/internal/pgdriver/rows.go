@@ -40,6 +40,7 @@ func (r *rows) addRow(row [][]byte) (bufferFull bool) {
 	if r.closed || r.err != nil {
 		return false
 	}
+	r.values = slices.Grow(r.values, len(row))
 	for i, raw := range row {
 		value, err := r.decode(&r.fields[i], raw)
 		if err != nil {
@@ -154,6 +155,9 @@ func (r *rows) ColumnTypeLength(i int) (length int64, ok bool) {
 		return int64(f.TypeModifier - typeModifierOffset), true
 	}
 }
+
+// ColumnTypeNullable reports that the server does not say whether a column can be NULL.
+func (*rows) ColumnTypeNullable(int) (nullable, ok bool) { return false, false }
 
 // ColumnTypePrecisionScale returns the precision and scale of a numeric column. For a time or an interval, scale is the number of
 // fractional digits of the seconds.

@@ -2,6 +2,7 @@ package pgdriver
 
 import (
 	"context"
+	"database/sql/driver"
 	"errors"
 	"regexp"
 	"slices"
@@ -12,6 +13,15 @@ import (
 
 	"holon/modules/storage/internal/sqlscan"
 )
+
+// ExecStatementOrScript is like [Session.Exec], but also accepts several statements if there are no arguments.
+func (s *Session) ExecStatementOrScript(ctx context.Context, text string, args []any) (driver.Result, error) {
+	if len(args) == 0 && needsSimpleProtocol(text) {
+		tag, err := s.execScript(ctx, text)
+		return driver.RowsAffected(tag.RowsAffected()), err
+	}
+	return s.Exec(ctx, text, args)
+}
 
 // needsSimpleProtocol reports whether SQL without arguments should be sent as plain text instead of being prepared. SQL that may contain several
 // statements cannot be prepared. Statements other than queries, INSERT, UPDATE and DELETE are not worth preparing.

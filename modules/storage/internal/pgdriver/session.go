@@ -3,7 +3,7 @@ package pgdriver
 import (
 	"cmp"
 	"context"
-	"slices"
+	"database/sql/driver"
 
 	"github.com/jackc/pgx/v5/pgconn"
 )
@@ -121,7 +121,8 @@ func (s *Session) releaseConn() {
 
 // stepsToBeginTransaction returns the statements that open a transaction. The first is the BEGIN statement begin, unless that is nil. The next
 // applies the session's settings, if the connection lacks them. Behind a pooler, the settings last only as long as the transaction.
-func (s *Session) stepsToBeginTransaction(begin *statement) (steps []*pipelineStep) {
+func (s *Session) stepsToBeginTransaction(begin *statement) []*pipelineStep {
+	steps := make([]*pipelineStep, 0, 4) // with room for a statement and its COMMIT
 	if begin != nil {
 		steps = append(steps, &pipelineStep{statement: begin})
 	}
@@ -169,8 +170,8 @@ func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 		last = steps[len(steps)-1]
 	}
 	delayed := s.tx.delayed
-	before, autoCommit := s.stepsBeforeStatement(last != nil && (last.kind == kindSelect || last.describeOnly))
-	all := slices.Concat(before, steps)
+	all, autoCommit := s.stepsBeforeStatement(last != nil && (last.kind == kindSelect || last.describeOnly))
+	all = append(all, steps...)
 	if autoCommit {
 		all = append(all, &pipelineStep{statement: commitCommand})
 	}
@@ -192,6 +193,19 @@ func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 		s.streamingRows, s.readMore = last.rows, read
 	}
 	return err
+}
+
+// Query runs a statement that returns rows. A large result needs the session until its rows are closed.
+func (s *Session) Query(ctx context.Context, text string, args []any) (driver.Rows, error) {
+	st, err := s.newPipelineStep(ctx, text, args)
+	if err != nil {
+		return nil, err
+	}
+	st.rows = &rows{session: s}
+	if err := s.execute(ctx, st); err != nil {
+		return nil, err
+	}
+	return st.rows, nil
 }
 
 // readMoreRows fetches more rows of a large result. It does nothing unless the server is still sending r. If mayPause is true, it

@@ -51,23 +51,11 @@ func (c *connector) Close() error {
 type sqlConn struct{ session *Session }
 
 func (c sqlConn) ExecContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Result, error) {
-	if len(args) == 0 && needsSimpleProtocol(text) {
-		tag, err := c.session.execScript(ctx, text)
-		return driver.RowsAffected(tag.RowsAffected()), err
-	}
-	return c.session.Exec(ctx, text, argValues(args))
+	return c.session.ExecStatementOrScript(ctx, text, argValues(args))
 }
 
 func (c sqlConn) QueryContext(ctx context.Context, text string, args []driver.NamedValue) (driver.Rows, error) {
-	st, err := c.session.newPipelineStep(ctx, text, argValues(args))
-	if err != nil {
-		return nil, err
-	}
-	st.rows = &rows{session: c.session}
-	if err := c.session.execute(ctx, st); err != nil {
-		return nil, err
-	}
-	return st.rows, nil
+	return c.session.Query(ctx, text, argValues(args))
 }
 
 // PrepareContext only requests the statement's types from the server, which validates the SQL. Each connection prepares the statement

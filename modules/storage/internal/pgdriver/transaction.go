@@ -17,6 +17,9 @@ import (
 // row has changed. It sends the delayed statements, in order, with the next statement that needs the server. Before it commits, it
 // compares each guess with the real count, and fails with ErrSpeculation if a guess was wrong. So a caller whose transaction commits
 // has seen the same results as without speculation.
+//
+// After [Session.StopGuessing] the transaction still delays statements, but sends them as soon as a caller asks for a row count. Only
+// an error then comes late.
 type transaction struct {
 	// begin is the BEGIN statement, which is sent together with the first other statement.
 	begin     *statement
@@ -27,8 +30,8 @@ type transaction struct {
 	// the lock to learn that the transaction has ended.
 	lockKey int64
 
-	speculative bool
-	delayed     []*pipelineStep
+	speculative, guessingStopped bool
+	delayed                      []*pipelineStep
 	// mispredicted lists the statements for which the driver has wrongly assumed success. The driver delays writes, and guesses that
 	// each will change one row. These statements then failed, or changed another number of rows.
 	mispredicted []*pipelineStep
@@ -105,6 +108,9 @@ func (s *Session) WaitForTransactionEnd(ctx context.Context, lockKey int64) erro
 // counts.
 func (s *Session) StopDelayingStatements() { s.tx.speculative = false }
 
+// StopGuessing makes the transaction report only true row counts. Exec still delays statements.
+func (s *Session) StopGuessing() { s.tx.guessingStopped = true }
+
 // AcquireConn borrows the transaction's connection now, instead of at its first statement.
 func (s *Session) AcquireConn(ctx context.Context) error { return s.ensureConn(ctx) }
 
@@ -130,7 +136,7 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Res
 	}
 	if t := &s.tx; t.speculative && st.kind == kindModify && len(t.delayed) < maxDelayedStatements && t.fatalErr == nil && ctx.Err() == nil {
 		t.delayed = append(t.delayed, st)
-		return &delayedStatementResult{s, ctx, st}, nil
+		return &DelayedResult{s, ctx, st}, nil
 	}
 	if st.kind == kindOther { // may be a SAVEPOINT, as in execScript
 		s.StopDelayingStatements()
@@ -141,29 +147,38 @@ func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Res
 	return driver.RowsAffected(st.tag.RowsAffected()), nil
 }
 
-// delayedStatementResult is the result of a statement that Exec has delayed until the next round trip.
-type delayedStatementResult struct {
+// DelayedResult is the result of a statement that Exec has delayed until the next round trip.
+type DelayedResult struct {
 	session *Session
 	ctx     context.Context
 	step    *pipelineStep
 }
 
 // LastInsertId returns an error, because PostgreSQL does not support it.
-func (*delayedStatementResult) LastInsertId() (int64, error) {
+func (*DelayedResult) LastInsertId() (int64, error) {
 	return driver.RowsAffected(0).LastInsertId()
 }
 
 // RowsAffected returns the number of changed rows. If the statement has not been sent yet, it guesses 1, to save a round trip. For a
-// statement whose guesses were often wrong, it instead sends the delayed statements now, and returns the real count.
-func (r *delayedStatementResult) RowsAffected() (int64, error) {
+// statement whose guesses were often wrong, it instead sends the delayed statements now, and returns the real count. The caller
+// must have exclusive use of the session.
+func (r *DelayedResult) RowsAffected() (int64, error) {
 	if !r.step.done {
-		if r.step.usuallyChangesOneRow() {
+		if !r.session.tx.guessingStopped && r.step.usuallyChangesOneRow() {
 			r.step.speculated = true
 			return 1, nil
 		}
 		if err := r.session.execute(r.ctx); err != nil {
 			return 0, err
 		}
+	}
+	return r.step.tag.RowsAffected(), nil
+}
+
+// FinalRowsAffected returns the number of changed rows once the transaction has ended. It does not use the session.
+func (r *DelayedResult) FinalRowsAffected() (int64, error) {
+	if !r.step.done {
+		return 0, ErrRolledBack
 	}
 	return r.step.tag.RowsAffected(), nil
 }

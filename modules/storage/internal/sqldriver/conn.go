@@ -91,7 +91,7 @@ func (c *conn) newStatementCall(text string, named []driver.NamedValue) *stateme
 		call.text = sqlscan.ToDollarParameters(text)
 	}
 	for i, a := range named {
-		if call.args[i] = a.Value; a.Name != "" {
+		if call.args[i] = a.Value; a.Name != "" && !c.handle.isPostgres {
 			call.args[i] = sql.Named(a.Name, a.Value)
 		}
 	}

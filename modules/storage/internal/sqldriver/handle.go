@@ -16,20 +16,13 @@ import (
 	"holon/transport/wake"
 )
 
-// Conn is one of the module's database connections, or a pool of them.
-type Conn interface {
-	ExecContext(context.Context, string, ...any) (sql.Result, error)
-	QueryContext(context.Context, string, ...any) (*sql.Rows, error)
-	PrepareContext(context.Context, string) (*sql.Stmt, error)
-}
-
 // Store is a module's database, as this driver needs it. Its reads and writes fail while it is not open.
 type Store interface {
 	// Join returns the write transaction that ctx carries, or nil if ctx carries none.
 	Join(ctx context.Context) (*StoreTx, error)
 	// Write runs fn in a write transaction. It runs fn again after a serialization conflict. With the flag --strict, it always runs fn
 	// twice, to test that fn can be repeated. runOnce disables both repetitions.
-	Write(ctx context.Context, runOnce bool, fn func(context.Context, Conn) error) error
+	Write(ctx context.Context, runOnce bool, fn func(context.Context) error) error
 	// Read calls fn with the pool of read-only connections, and calls it again after a serialization conflict.
 	Read(ctx context.Context, fn func(context.Context, Conn) error) error
 	// ReadOnce calls fn with the pool of read-only connections, and never retries it.
@@ -125,7 +118,7 @@ func (h *Handle) Transact(ctx context.Context, fn func(context.Context) error) e
 		return err
 	}
 	if storeTx == nil {
-		return h.write(ctx, false, func(ctx context.Context, _ Conn) error { return fn(ctx) })
+		return h.write(ctx, false, fn)
 	}
 	tx, err := storeTx.beginNested(context.WithoutCancel(ctx))
 	if err != nil {
@@ -152,7 +145,7 @@ func (h *Handle) execute(ctx context.Context, c *statementCall) error {
 	case c.kind != kindWrite:
 		return errTransactionControl
 	}
-	return h.write(ctx, false, func(ctx context.Context, conn Conn) error { return c.runOn(ctx, conn, noByteLimit) })
+	return h.write(ctx, false, func(ctx context.Context) error { return h.execute(ctx, c) }) // this context has a transaction
 }
 
 // read runs a query on a read-only connection. It returns errReadOnly if PostgreSQL rejects the query because it writes, for example
@@ -200,7 +193,8 @@ func (h *Handle) tryStartStreaming(r *rows) bool {
 		<-h.streamSlots
 		return false
 	}
-	source := r.source
+	source := &lockedSource{source: r.source}
+	r.source = source
 	end := func() {
 		_ = source.Close() // rows.bufferRows or rows.Close reports the error
 		done()
@@ -239,11 +233,11 @@ func (h *Handle) withWaitTimeout(ctx context.Context, work func(ctx context.Cont
 }
 
 // write runs fn in a write transaction. It fails if other transactions keep fn from starting within Timeouts.Wait.
-func (h *Handle) write(ctx context.Context, runOnce bool, fn func(context.Context, Conn) error) error {
+func (h *Handle) write(ctx context.Context, runOnce bool, fn func(context.Context) error) error {
 	return h.withWaitTimeout(ctx, func(ctx context.Context, started func() bool) error {
-		return h.store.Write(ctx, runOnce, func(ctx context.Context, conn Conn) error {
+		return h.store.Write(ctx, runOnce, func(ctx context.Context) error {
 			started()
-			return fn(ctx, conn)
+			return fn(ctx)
 		})
 	})
 }
@@ -261,7 +255,7 @@ func (h *Handle) withReadOnlyTx(ctx context.Context, fn func(*StoreTx) error) er
 			if err != nil {
 				return err
 			}
-			if err := fn(&StoreTx{Conn: tx, OnSavepoint: func() func() { return func() {} }, Interruptible: true}); err != nil {
+			if err := fn(&StoreTx{Conn: standardConn{tx}, OnSavepoint: func() func() { return func() {} }, Interruptible: true}); err != nil {
 				_ = tx.Rollback() // nothing was written
 				return err
 			}

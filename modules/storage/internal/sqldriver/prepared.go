@@ -13,31 +13,31 @@ const (
 	maxCachedTextBytes  = 2048
 )
 
-// cachingConn is a Conn that prepares each statement once. The statements are closed with the connection.
+// cachingConn prepares each statement once. The statements are closed with the connection.
 type cachingConn struct {
-	Conn
+	sqlRunner
 
 	mu    sync.RWMutex
 	stmts map[string]*sql.Stmt
 }
 
 // WithStatementCache returns a Conn that prepares each statement once. It is for SQLite, whose driver has no such cache.
-func WithStatementCache(conn Conn) Conn {
-	return &cachingConn{Conn: conn, stmts: make(map[string]*sql.Stmt)}
+func WithStatementCache(conn sqlRunner) Conn {
+	return standardConn{&cachingConn{sqlRunner: conn, stmts: make(map[string]*sql.Stmt)}}
 }
 
 func (c *cachingConn) ExecContext(ctx context.Context, text string, args ...any) (sql.Result, error) {
 	if stmt := c.cachedStmt(ctx, text); stmt != nil {
 		return stmt.ExecContext(ctx, args...)
 	}
-	return c.Conn.ExecContext(ctx, text, args...)
+	return c.sqlRunner.ExecContext(ctx, text, args...)
 }
 
 func (c *cachingConn) QueryContext(ctx context.Context, text string, args ...any) (*sql.Rows, error) {
 	if stmt := c.cachedStmt(ctx, text); stmt != nil {
 		return stmt.QueryContext(ctx, args...)
 	}
-	return c.Conn.QueryContext(ctx, text, args...)
+	return c.sqlRunner.QueryContext(ctx, text, args...)
 }
 
 // cachedStmt returns the prepared statement for text, or nil if it cannot be cached. If preparing fails, the caller gets the error

@@ -2,12 +2,13 @@ package sqldriver
 
 import (
 	"cmp"
-	"database/sql"
 	"database/sql/driver"
 	"errors"
 	"io"
 	"math"
 	"reflect"
+	"slices"
+	"sync"
 )
 
 // These limits say how many bytes of a result are buffered before the caller reads them.
@@ -18,13 +19,14 @@ const (
 
 // rows is the result of a query. It implements driver.Rows.
 type rows struct {
-	types []*sql.ColumnType
+	columnTypes
+	names []string
 	// values holds the buffered rows that Next has not returned yet, as one flat list of column values. bufferedRows is the number of
 	// those rows.
-	values       []any
+	values       []driver.Value
 	bufferedRows int
 	// source supplies the remaining rows of a large result. It is nil once all rows are buffered.
-	source *sql.Rows
+	source rowSource
 	// translateError converts a database error that occurs while further rows are fetched. endStream is called after the underlying
 	// result is closed, and returns an error if a shutdown has cut the result short. Both are set only for a large result whose rows
 	// are fetched on demand.
@@ -32,34 +34,25 @@ type rows struct {
 	endStream      func() error
 }
 
-// readRows reads about maxBytes of source into memory. It closes source, unless it stops at that limit.
-func readRows(source *sql.Rows, maxBytes int) (_ *rows, err error) {
-	r := &rows{source: source}
-	if r.types, err = source.ColumnTypes(); err != nil {
-		return nil, errors.Join(err, source.Close())
-	}
-	return r, r.bufferRows(maxBytes)
-}
-
 // bufferRows reads about maxBytes of further rows into memory. It closes the underlying result after the last row or an error.
-func (r *rows) bufferRows(maxBytes int) (err error) {
-	into := make([]any, len(r.types))
-	for size := 0; err == nil && r.source.Next(); {
-		r.values = append(r.values, make([]any, len(into))...)
-		row := r.values[len(r.values)-len(into):]
-		for i := range row {
-			into[i] = &row[i]
+func (r *rows) bufferRows(maxBytes int) error {
+	for size := 0; size <= maxBytes; r.bufferedRows++ {
+		start, end := len(r.values), len(r.values)+len(r.names)
+		if end > cap(r.values) {
+			r.values = slices.Grow(r.values, 2*len(r.names)) // a result of one row then needs one allocation
 		}
-		err = r.source.Scan(into...)
-		for _, v := range row {
+		values := r.values[:end]
+		if err := r.source.Next(values[start:]); err == io.EOF { //nolint:errorlint // driver.Rows returns io.EOF itself
+			return r.Close()
+		} else if err != nil {
+			return cmp.Or(err, r.Close())
+		}
+		r.values = values
+		for _, v := range values[start:] {
 			size += estimateSize(v)
 		}
-		if r.bufferedRows++; err == nil && size > maxBytes {
-			return nil
-		}
 	}
-	err = cmp.Or(err, r.source.Err())
-	return cmp.Or(err, r.Close())
+	return nil
 }
 
 // estimateSize returns roughly how many bytes of memory a value takes.
@@ -85,10 +78,7 @@ func (r *rows) Next(into []driver.Value) error {
 	if r.bufferedRows == 0 {
 		return io.EOF
 	}
-	for i := range into {
-		into[i] = r.values[i]
-	}
-	r.bufferedRows, r.values = r.bufferedRows-1, r.values[len(into):]
+	r.bufferedRows, r.values = r.bufferedRows-1, r.values[copy(into, r.values):]
 	return nil
 }
 
@@ -109,41 +99,54 @@ func (r *rows) Close() error {
 	return err
 }
 
-func (r *rows) Columns() []string {
-	names := make([]string, len(r.types))
-	for i, t := range r.types {
-		names[i] = t.Name()
-	}
-	return names
+func (r *rows) Columns() []string { return r.names }
+
+// lockedSource lets [Handle.Stop] close a large result while its caller is reading it.
+type lockedSource struct {
+	mu     sync.Mutex
+	source rowSource // nil once it is closed
 }
 
-func (r *rows) ColumnTypeDatabaseTypeName(i int) string             { return r.types[i].DatabaseTypeName() }
-func (r *rows) ColumnTypeScanType(i int) reflect.Type               { return r.types[i].ScanType() }
-func (r *rows) ColumnTypeLength(i int) (int64, bool)                { return r.types[i].Length() }
-func (r *rows) ColumnTypeNullable(i int) (nullable, ok bool)        { return r.types[i].Nullable() }
-func (r *rows) ColumnTypePrecisionScale(i int) (int64, int64, bool) { return r.types[i].DecimalSize() }
+func (s *lockedSource) Next(into []driver.Value) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.source == nil {
+		return io.EOF
+	}
+	return s.source.Next(into)
+}
+
+func (s *lockedSource) Close() (err error) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if s.source != nil {
+		err, s.source = s.source.Close(), nil
+	}
+	return err
+}
 
 // newSingleValueRows returns a result with one row and one unnamed column. The column has no type, so the result does not implement
 // the driver's optional ColumnType methods.
 func newSingleValueRows(value any) driver.Rows {
-	return struct{ driver.Rows }{&rows{types: []*sql.ColumnType{{}}, values: []any{value}, bufferedRows: 1}}
+	return struct{ driver.Rows }{&rows{names: []string{""}, values: []driver.Value{value}, bufferedRows: 1}}
 }
 
 // execResult is a copy of the result of an Exec. Unlike the underlying driver's result, it stays valid after the connection is reused.
 type execResult struct {
 	lastInsertID, rowsAffected int64
 	hasID                      bool
+	// delayed replaces rowsAffected if the statement was not sent at once.
+	delayed *delayedResult
 }
 
 var errNoLastInsertID = errors.New("PostgreSQL has no LastInsertId: use INSERT … RETURNING id with QueryRowContext, which works with SQLite too")
 
-func copyExecResult(from sql.Result) (execResult, error) {
-	id, idErr := from.LastInsertId()
-	changed, err := from.RowsAffected()
-	return execResult{id, changed, idErr == nil}, err
+func (r execResult) RowsAffected() (int64, error) {
+	if r.delayed != nil {
+		return r.delayed.rowsAffected()
+	}
+	return r.rowsAffected, nil
 }
-
-func (r execResult) RowsAffected() (int64, error) { return r.rowsAffected, nil }
 
 func (r execResult) LastInsertId() (int64, error) {
 	if !r.hasID {

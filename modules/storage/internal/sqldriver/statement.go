@@ -114,17 +114,15 @@ type statementCall struct {
 }
 
 // runOn runs the statement on conn, and buffers about maxBytes of its rows. It may be called again for a retry.
-func (c *statementCall) runOn(ctx context.Context, conn Conn, maxBytes int) error {
+func (c *statementCall) runOn(ctx context.Context, conn Conn, maxBytes int) (err error) {
 	if !c.wantsRows {
-		res, err := conn.ExecContext(ctx, c.text, c.args...)
-		if err == nil {
-			c.result, err = copyExecResult(res)
-		}
+		c.result, err = conn.exec(ctx, c.text, c.args)
 		return err
 	}
-	source, err := conn.QueryContext(ctx, c.text, c.args...)
-	if err == nil {
-		c.rows, err = readRows(source, maxBytes)
+	source, columns, err := conn.query(ctx, c.text, c.args)
+	if err != nil {
+		return err
 	}
-	return err
+	c.rows = &rows{columnTypes: columns, names: columns.Columns(), source: source}
+	return c.rows.bufferRows(maxBytes)
 }

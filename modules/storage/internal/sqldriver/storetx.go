@@ -76,7 +76,11 @@ func (s *StoreTx) execute(ctx context.Context, c *statementCall) error {
 	return s.withConn(ctx, func(ctx context.Context) error {
 		switch c.kind {
 		case kindRead, kindWrite:
-			return c.runOn(ctx, s.Conn, noByteLimit)
+			err := c.runOn(ctx, s.Conn, noByteLimit)
+			if c.result.delayed != nil {
+				c.result.delayed.tx = s
+			}
+			return err
 		case kindSavepoint:
 			return s.setSavepoint(ctx, &savepoint{name: c.savepoint})
 		case kindTransactionControl:
@@ -129,7 +133,7 @@ func (s *StoreTx) rollBackToSavepoint(ctx context.Context, depth int) error {
 }
 
 func (s *StoreTx) execSavepointCommand(ctx context.Context, verb string, depth int) error {
-	_, err := s.Conn.ExecContext(ctx, verb+" holon_"+strconv.Itoa(depth))
+	_, err := s.Conn.exec(ctx, verb+" holon_"+strconv.Itoa(depth), nil)
 	return err
 }
 

@@ -60,7 +60,7 @@ func (h *Handle) beginTopLevelTx(ctx context.Context, readOnly bool) (*topLevelT
 		return t.waitForEnd(ctx)
 	}
 	work := func() error {
-		return h.write(ctx, true, func(ctx context.Context, _ Conn) error {
+		return h.write(ctx, true, func(ctx context.Context) error {
 			storeTx, err := h.store.Join(ctx)
 			if t.contextValue = contract.TransactionOf(ctx); err != nil {
 				return err

@@ -141,14 +141,15 @@ func (w *effectWriter) waitTimeoutError(ctx context.Context) error {
 // writeBatch runs several handlers in one transaction, in the calling goroutine, and commits it. The batch consists of ownCall, which
 // is the caller's own handler call, and other calls from the queue. Afterwards writeBatch starts the next batch.
 func (w *effectWriter) writeBatch(ctx context.Context, ownCall *queuedHandlerCall) {
-	batch := w.collectBatch(ownCall)
-	n := len(batch)
+	batch, pipelined := w.collectBatch(ownCall)
+	n, began := len(batch), time.Now()
 	effects := make([]*model.Effect, n)
 	for i, p := range batch {
 		effects[i], p.runs, p.inDivisibleBatch = &p.effect, 0, n > parallelBatchSize
+		p.effect.Pipelined = pipelined
 	}
 	err := errRunAlone
-	defer func() { w.finishBatch(batch, err) }()
+	defer func() { w.finishBatch(batch, time.Since(began), err) }()
 	// This goroutine runs the handlers of other events too. So its own event's timeout must not cancel the transaction.
 	err = w.inbox.OnceEach(context.WithoutCancel(ctx), effects)
 	if err != nil && n > 1 && !errors.Is(err, errContended) && !isStoreFailure(err, batch) {
@@ -158,10 +159,10 @@ func (w *effectWriter) writeBatch(ctx context.Context, ownCall *queuedHandlerCal
 
 // finishBatch passes a transaction's result to each handler call that ran in it. If the transaction was aborted for repeated conflicts
 // (errContended), the calls return to the front of the queue instead.
-func (w *effectWriter) finishBatch(batch []*queuedHandlerCall, err error) {
+func (w *effectWriter) finishBatch(batch []*queuedHandlerCall, took time.Duration, err error) {
 	w.mu.Lock()
 	w.batchesInFlight--
-	w.sizer.adjustAfterBatch(batch, time.Now())
+	w.sizer.adjustAfterBatch(batch, took, err != nil && !errors.Is(err, errContended), time.Now())
 	if errors.Is(err, errContended) {
 		w.sizer.sizeLimit = max(len(batch)/2, parallelBatchSize)
 		w.waiting, batch = append(batch, w.waiting...), nil
@@ -174,11 +175,12 @@ func (w *effectWriter) finishBatch(batch []*queuedHandlerCall, err error) {
 	}
 }
 
-// collectBatch returns the handler calls for the next transaction: ownCall, and as many queued calls as fit.
+// collectBatch returns the handler calls for the next transaction: ownCall, and as many queued calls as fit. pipelined is the
+// value for their model.Effect.Pipelined. A single handler is never pipelined, because it would have to run again to see its error.
 //
 // Events arrive in bursts, and the first event should not get a transaction to itself. So collectBatch yields the processor as long as
 // more calls keep arriving. It never sleeps.
-func (w *effectWriter) collectBatch(ownCall *queuedHandlerCall) []*queuedHandlerCall {
+func (w *effectWriter) collectBatch(ownCall *queuedHandlerCall) (batch []*queuedHandlerCall, pipelined bool) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for before := -1; len(w.waiting) != before && len(w.waiting) < w.sizer.nextBatchSize()-1; {
@@ -188,9 +190,9 @@ func (w *effectWriter) collectBatch(ownCall *queuedHandlerCall) []*queuedHandler
 		w.mu.Lock()
 	}
 	n := min(len(w.waiting), w.sizer.nextBatchSize()-1)
-	batch := append([]*queuedHandlerCall{ownCall}, w.waiting[:n]...)
+	batch = append([]*queuedHandlerCall{ownCall}, w.waiting[:n]...)
 	w.waiting = w.waiting[n:]
-	return batch
+	return batch, n > 0 && w.sizer.mayPipeline(time.Now())
 }
 
 // isStoreFailure reports whether a batch of handlers failed because the database is unavailable or full. Retrying each handler alone
@@ -281,83 +283,4 @@ func (w *handlerWatchdog) errorIfStuck(r model.Receipt) error {
 // the code Unavailable.
 func (w *handlerWatchdog) timeoutError(err error) error {
 	return fmt.Errorf("the handler takes longer than delivery.timeout (%s) in its transaction: %s", w.timeout, err.Error())
-}
-
-// batchSizer decides how many handlers run in one transaction (a batch), and how many batches run at once.
-//
-// On SQLite batches run one at a time, because there is only one writer. On PostgreSQL they also run one at a time while handlers only
-// write, because writes are pipelined. A handler that reads must wait for a round trip, so several small batches then run in parallel.
-// If PostgreSQL rolls back many of these for serialization conflicts, batches run one at a time again for a while.
-type batchSizer struct {
-	// concurrency is how many batch transactions may run at once, and size is the maximum number of handlers in each.
-	concurrency, size int
-	shared            bool
-	// sizeLimit caps the number of handlers in one transaction after conflicts. When a transaction keeps conflicting, the limit drops
-	// to half of that transaction's handlers. It then rises by one with each transaction.
-	sizeLimit int
-	// rollbackScore measures how much the parallel transactions of handlers conflict with each other. Each rollback of such a
-	// transaction adds 1. Each transaction that ran alone, or needed no retry, subtracts 1.
-	rollbackScore int
-	// serialUntil is the time until which the handlers' transactions run one at a time, because parallel transactions conflicted too
-	// often.
-	serialUntil time.Time
-}
-
-const (
-	// The most handlers in one transaction: on SQLite, on PostgreSQL, and on PostgreSQL if the handlers also read. The last limit is
-	// low because a handler that reads keeps rows locked for longer.
-	sqliteBatchSize, postgresBatchSize, readingBatchSize = 128, 512, 64
-	// In parallel mode, up to parallelBatches transactions run at once, each with up to parallelBatchSize handlers. More handlers in
-	// flight would make conflicts more likely.
-	parallelBatches, parallelBatchSize = 8, 2
-	// A handler that takes at least minRoundTrip is assumed to have waited for a response from PostgreSQL.
-	minRoundTrip = 150 * time.Microsecond
-	// maxBatchRuns is how often a batch's transaction may be tried before the batch is split into smaller batches.
-	maxBatchRuns = 4
-	// maxRollbackScore limits the rollbacks of parallel transactions, as batchSizer.rollbackScore counts them. At this limit,
-	// transactions run one at a time for serialPeriod.
-	maxRollbackScore = 24
-	serialPeriod     = 30 * time.Second
-)
-
-func newBatchSizer(onPostgres bool) batchSizer {
-	if onPostgres {
-		return batchSizer{concurrency: 1, size: readingBatchSize, sizeLimit: postgresBatchSize, shared: true}
-	}
-	return batchSizer{concurrency: 1, size: sqliteBatchSize, sizeLimit: postgresBatchSize}
-}
-
-// nextBatchSize returns the maximum number of handlers in the next batch transaction.
-func (s *batchSizer) nextBatchSize() int { return min(s.size, s.sizeLimit) }
-
-// adjustAfterBatch tunes how many handlers share a transaction, and how many transactions run at once. It uses the handler durations
-// and the rollbacks of the transaction that has just ended.
-func (s *batchSizer) adjustAfterBatch(batch []*queuedHandlerCall, now time.Time) {
-	s.sizeLimit = min(s.sizeLimit+1, postgresBatchSize)
-	ran, waited, runs := 0, 0, 0
-	for _, effect := range batch {
-		ran, runs = ran+min(effect.runs, 1), max(runs, effect.runs)
-		if effect.lastDuration >= minRoundTrip {
-			waited++
-		}
-	}
-	if !s.shared || ran == 0 {
-		return
-	}
-	if runs == 1 || s.concurrency == 1 {
-		s.rollbackScore = max(s.rollbackScore-1, 0)
-	} else {
-		s.rollbackScore += runs - 1
-	}
-	if s.rollbackScore >= maxRollbackScore {
-		s.rollbackScore, s.serialUntil = 0, now.Add(serialPeriod)
-	}
-	switch {
-	case 2*waited <= ran:
-		s.concurrency, s.size = 1, postgresBatchSize
-	case now.Before(s.serialUntil):
-		s.concurrency, s.size = 1, readingBatchSize
-	default:
-		s.concurrency, s.size = parallelBatches, parallelBatchSize
-	}
 }

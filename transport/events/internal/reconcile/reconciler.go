@@ -55,6 +55,9 @@ var errCannotList = errors.New("a node of the subscriber is of an earlier releas
 //     current state of each key.
 //   - The log has delivered events that the subscriber has lost. These events are delivered again.
 //
+// The relay delivers new events during a comparison, except while a page of keys is being corrected. A new event may so reach a key
+// that is corrected later. That does no harm, because the correction replaces all of the key's data with its current state.
+//
 // A comparison starts at a checkpoint, the event id up to which both sides last agreed. Each restore forks the log's history, and a
 // later restore may bring back another fork. So each repair moves the checkpoint back, until the log has the event at the checkpoint.
 // Earlier events need no check, because two forks that share an event share all earlier events too.
@@ -72,9 +75,8 @@ type Reconciler struct {
 	Keep time.Duration
 	// State returns the publishing module's current state for some keys. It is nil if the module has no such function.
 	State model.StateProvider
-	// WaitForSends waits until the relay has no deliveries in flight to the subscriber. The relay starts no new deliveries while
-	// Reconciler.Run runs.
-	WaitForSends func()
+	// WithoutDeliveries calls work once the relay has no deliveries in flight to the subscriber, and starts none until work returns.
+	WithoutDeliveries func(ctx context.Context, work func() error) error
 	// Send publishes events directly to the subscriber, without storing them in the event log.
 	Send func(ctx context.Context, deliveries []model.Delivery) error
 	// Enqueue passes newly committed deliveries to the relay.
@@ -85,7 +87,11 @@ type Reconciler struct {
 	// sides are compared again.
 	comparedRun, comparedEpoch string
 	failures                   model.OutageLogger
+	progress                   progressReporter
 }
+
+// Progress returns the progress of the running comparison, or nil. Any goroutine may call it.
+func (r *Reconciler) Progress() *Comparison { return r.progress.current.Load() }
 
 // Run repairs the subscriber if its database or the publisher's may have been restored from a backup since the last check. It finds
 // the differences by comparing the event log with the events that the subscriber has handled. A failure is logged, and the next call
@@ -100,7 +106,9 @@ func (r *Reconciler) Run(ctx context.Context) {
 		epoch, err = r.Ports.Reconcile.Epoch(ctx)
 	}
 	if err == nil && (inbox.Run != r.comparedRun || epoch != r.comparedEpoch) {
+		r.progress.begin(r.Log.With("subscriber", r.Subscriber))
 		err = r.repairSubscriber(ctx, inbox)
+		r.progress.end(ctx, err)
 	}
 	if err == nil && inbox.Lists { // otherwise the checkpoint stays until the subscriber's node is upgraded
 		err = r.SetCheckpoint(ctx, epoch)
@@ -195,6 +203,7 @@ func (r *Reconciler) undoEventsMissingFromLog(ctx context.Context, after string)
 			return keys, err
 		}
 		after = resp.Handled[len(resp.Handled)-1]
+		r.progress.advance(ctx, len(resp.Handled), after)
 	}
 }
 
@@ -216,9 +225,8 @@ func lostIDRanges(after string, events, unknown []string) (gaps []model.Gap) {
 	return gaps
 }
 
-// undoEventsInIDRanges undoes the events that the subscriber has handled in the id ranges gaps, where the log has no events. The subscriber
-// deletes its data for the keys of those events, receives each key's current state, and then deletes its records of those events.
-// undoEventsInIDRanges returns the number of keys.
+// undoEventsInIDRanges undoes the events that the subscriber has handled in the id ranges gaps, where the log has no events.
+// It returns the number of their keys.
 func (r *Reconciler) undoEventsInIDRanges(ctx context.Context, gaps []model.Gap) (keys int, err error) {
 	for len(gaps) > 0 {
 		found, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps})
@@ -229,19 +237,26 @@ func (r *Reconciler) undoEventsInIDRanges(ctx context.Context, gaps []model.Gap)
 			return keys, fmt.Errorf("%s has handled events that the log of %s has lost, and that module has no state provider (modules.ProvideState) to correct it; the first key is %s",
 				r.Subscriber, r.Module, found.Keys[0])
 		}
-		r.WaitForSends()
-		if _, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps, Forget: found.Keys}); err != nil {
-			return keys, err
-		}
-		if err := r.sendCurrentState(ctx, gaps[0].After, found.Keys); err != nil {
-			return keys, err
-		}
-		if _, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps, Unhear: found.Keys}); err != nil {
+		if err := r.WithoutDeliveries(ctx, func() error { return r.correctKeys(ctx, gaps, found.Keys) }); err != nil {
 			return keys, err
 		}
 		keys += len(found.Keys)
+		r.progress.addCorrected(ctx, len(found.Keys))
 	}
 	return 0, nil
+}
+
+// correctKeys makes the subscriber delete its data for some keys, sends it each key's current state, and then makes it delete its
+// records of the keys' events in gaps.
+func (r *Reconciler) correctKeys(ctx context.Context, gaps []model.Gap, keys []string) error {
+	if _, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps, Forget: keys}); err != nil {
+		return err
+	}
+	if err := r.sendCurrentState(ctx, gaps[0].After, keys); err != nil {
+		return err
+	}
+	_, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps, Unhear: keys})
+	return err
 }
 
 // sendCurrentState sends the subscriber the current state of some keys, in the form of events. All these events get the id eventID,
@@ -274,11 +289,13 @@ func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, keys 
 // redeliverLostEvents sends events again that were delivered, but that the subscriber has lost in a restore. It does nothing if the subscriber
 // has all delivered events with ids above from.
 func (r *Reconciler) redeliverLostEvents(ctx context.Context, from string) error {
+	r.progress.beginStep(stepSubscriber)
 	missed, _, err := r.findMissedDeliveries(ctx, from)
 	if err != nil || len(missed) == 0 {
 		return err
 	}
 	// The subscriber was restored. Events are not handled in the order of their ids, so the whole log has to be checked.
+	r.progress.beginStep(stepSubscriber)
 	replay, n := model.NewID(), 0
 	for after, more := "", true; more; {
 		page, last, err := r.findMissedDeliveries(ctx, after)
@@ -317,7 +334,11 @@ func (r *Reconciler) findMissedDeliveries(ctx context.Context, after string) (mi
 			if err != nil {
 				return nil, "", err
 			}
+			r.progress.advance(ctx, len(ids), ids[len(ids)-1])
 			missed = append(missed, slices.DeleteFunc(page, func(d model.Delivery) bool { return !slices.Contains(resp.Missed, d.EventID) })...)
+		}
+		if len(delivered) < readSize { // another read would only find the events that were delivered meanwhile
+			return missed, "", nil
 		}
 	}
 	return missed, after, nil

@@ -31,6 +31,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events/internal/model"
+	"holon/transport/events/internal/reconcile"
 	"holon/transport/wake"
 )
 
@@ -269,6 +270,14 @@ func (r *Relay) SubscriberStates() []RelayState {
 		states = append(states, r.subscribers[name].state())
 	}
 	return states
+}
+
+// Comparison returns the progress of the comparison of the log with a subscriber, or nil if this node is running none.
+func (r *Relay) Comparison(subscriber string) *reconcile.Comparison {
+	if s := r.subscribers[subscriber]; s != nil {
+		return s.reconciler.Progress()
+	}
+	return nil
 }
 
 // Traffic returns how many events one subscriber has received and how many are waiting. lastBacklog is that subscriber's backlog from the

@@ -8,6 +8,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events/internal/model"
 	"holon/transport/events/internal/reconcile"
+	"holon/transport/wake"
 )
 
 const (
@@ -22,6 +23,9 @@ const (
 	// RecheckInterval is how often an idle relay checks the log for deliveries of which it was not notified. It then also checks
 	// whether the log or the subscriber was restored from a backup.
 	RecheckInterval = 5 * time.Second
+	// comparisonHeadStart is how long a starting relay sends nothing while it compares the log with the subscriber. Most comparisons
+	// end sooner, and any corrections then arrive before new events.
+	comparisonHeadStart = time.Second
 	// catchUpInterval is how often a running relay checks whether the log has events without a delivery for its subscriber.
 	catchUpInterval = time.Minute
 )
@@ -80,6 +84,8 @@ type subscriberRelay struct {
 	sendSlots, retrySlots chan struct{}
 	// sending counts the goroutines that are sending deliveries to the subscriber.
 	sending sync.WaitGroup
+	// exclusiveWork passes functions to the loop, which calls each while it starts no delivery.
+	exclusiveWork chan func()
 	// catchUpCheckedAt is when the relay last checked the log for events without a delivery to this subscriber. Only the goroutine of
 	// subscriberRelay.run uses it.
 	catchUpCheckedAt time.Time
@@ -90,7 +96,7 @@ func newSubscriberRelay(s contract.Subscriber, lim deliveryLimits, sender *sende
 	r := &subscriberRelay{
 		cfg: cfg, name: s.Name, queue: sender.queue, reader: sender.recorder.reader, dest: sender.dest, sender: sender,
 		recorder: sender.recorder, publisher: sender.publisher, batchSize: lim.batchSize, capacity: lim.maxInFlight,
-		sendSlots: make(chan struct{}, lim.maxSends), retrySlots: make(chan struct{}, lim.maxRetrySends),
+		sendSlots: make(chan struct{}, lim.maxSends), retrySlots: make(chan struct{}, lim.maxRetrySends), exclusiveWork: make(chan func()),
 	}
 	peer := reconcile.Peer{Subscriber: s.Name, Ports: cfg.Ports, Publisher: cfg.Publisher, Log: cfg.Log}
 	r.catchUp = reconcile.MissedDeliveryCreator{Peer: peer, Topics: cfg.Topics[s.Name], OnCreated: func(n int) {
@@ -99,7 +105,7 @@ func newSubscriberRelay(s contract.Subscriber, lim deliveryLimits, sender *sende
 	}}
 	r.reconciler = reconcile.Reconciler{
 		Peer: peer, Module: cfg.Module, Forgets: s.Forgets, Keep: cfg.Settings.Keep,
-		WaitForSends: r.sending.Wait, Send: r.publisher.publishWithoutStoring, Enqueue: enqueue,
+		WithoutDeliveries: r.withoutDeliveries, Send: r.publisher.publishWithoutStoring, Enqueue: enqueue,
 	}
 	return r
 }
@@ -114,7 +120,21 @@ func (r *subscriberRelay) run(ctx context.Context) {
 	defer recheck.Stop()
 	timer := time.NewTimer(0)
 	defer timer.Stop()
-	r.repairAfterRestore(ctx)
+	var comparing sync.WaitGroup
+	defer comparing.Wait()
+	headStart, endHeadStart := context.WithTimeout(ctx, comparisonHeadStart)
+	comparing.Go(func() {
+		r.repairAfterRestore(ctx)
+		endHeadStart()
+		wake.Every(ctx, RecheckInterval, r.repairAfterRestore)
+	})
+	for headStart.Err() == nil {
+		select {
+		case work := <-r.exclusiveWork:
+			work()
+		case <-headStart.Done():
+		}
+	}
 	for ctx.Err() == nil {
 		if r.dest.mustCreateMissingDeliveries() {
 			r.createMissingDeliveries(ctx)
@@ -144,9 +164,21 @@ func (r *subscriberRelay) run(ctx context.Context) {
 		case <-recheck.C:
 			r.reader.recheckLog()
 			r.checkForMissingDeliveries(ctx)
-			r.repairAfterRestore(ctx)
+		case work := <-r.exclusiveWork:
+			work()
 		case <-ctx.Done():
 		}
+	}
+}
+
+// withoutDeliveries has the loop call work once no delivery is in flight, and returns its result.
+func (r *subscriberRelay) withoutDeliveries(ctx context.Context, work func() error) error {
+	result := make(chan error, 1)
+	select {
+	case r.exclusiveWork <- func() { r.sending.Wait(); result <- work() }:
+		return <-result
+	case <-ctx.Done():
+		return ctx.Err()
 	}
 }
 

@@ -1,0 +1,38 @@
+package storage
+
+import (
+	"context"
+	"sync/atomic"
+	"time"
+
+	"holon/modules/storage/internal/writeflag"
+	"holon/transport/wake"
+)
+
+// minThrottledWrites is how many writes of a module must be in progress before new ones are delayed. With fewer, the node has capacity
+// to spare, and delaying them would not make a slow subscriber faster.
+const minThrottledWrites = 8
+
+// writeThrottle delays new writes under heavy load, so that event handlers get the CPU and the connections that they need.
+type writeThrottle struct {
+	// delay is a time.Duration, which DB.SlowWrites sets.
+	delay atomic.Int64
+	// writes counts the writes in progress, including those that are being delayed.
+	writes atomic.Int32
+}
+
+// enter counts a write, and delays it if necessary. It fails if ctx has ended. The caller must call leave in any case.
+func (t *writeThrottle) enter(ctx context.Context) error {
+	busy, delay := t.writes.Add(1) > minThrottledWrites, time.Duration(t.delay.Load())
+	if !busy || delay == 0 || writeflag.Interruptible.IsSet(ctx) || isHousekeeping(ctx) { // event handlers are interruptible
+		return ctx.Err()
+	}
+	return wake.Sleep(ctx, delay)
+}
+
+func (t *writeThrottle) leave() { t.writes.Add(-1) }
+
+// isHousekeeping reports whether a write is holon's own, or only cleans up.
+func isHousekeeping(ctx context.Context) bool {
+	return writeflag.Upkeep.IsSet(ctx) || ctx.Value(freesDiskSpaceKey{}) != nil
+}

@@ -1,0 +1,51 @@
+package events
+
+import (
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+)
+
+func TestBackpressure(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	count := func(open int, lag time.Duration) Backlog {
+		return Backlog{Subscriber: "shop.sums", Open: open, Oldest: now.Add(-lag)}
+	}
+	changed := func(b Backlog, change func(*Backlog)) Backlog {
+		change(&b)
+		return b
+	}
+	const lag = targetLag + lagPerWriteDelay*40*time.Millisecond
+	earlier, behind := count(100, time.Hour), count(200, lag)
+	for name, c := range map[string]struct {
+		next Backlog
+		want time.Duration
+	}{
+		"falls behind":     {behind, 40 * time.Millisecond},
+		"falls far behind": {count(200, time.Minute), maxWriteDelay},
+		"keeps up":         {count(200, targetLag), 0},
+		"catches up":       {count(99, time.Minute), 0},
+		"is away or fails": {count(200, time.Hour), 0},
+		"parks its events": {changed(behind, func(b *Backlog) { b.Parked++ }), 0},
+		"gets a replay":    {changed(behind, func(b *Backlog) { b.Replays = 100 }), 0},
+		"has nothing":      {Backlog{Subscriber: "shop.sums"}, 0},
+	} {
+		p := backpressure{subscribers: []string{"shop.sums"}}
+		require.Zero(t, p.update([]Backlog{earlier}, now))
+		require.Equal(t, c.want, p.update([]Backlog{c.next}, now), "a subscriber that %s", name)
+	}
+
+	p := backpressure{previous: []Backlog{earlier}}
+	require.Zero(t, p.update([]Backlog{behind}, now), "an outlet, or a subscriber with long work")
+
+	p = backpressure{subscribers: []string{"shop.sums"}, previous: []Backlog{earlier}}
+	delay := p.update([]Backlog{behind}, now)
+	for counts := 0; delay > 0; counts++ {
+		next := p.update([]Backlog{behind}, now)
+		require.Less(t, next, delay, "the delay fades when the subscriber goes away")
+		require.Less(t, counts, 12)
+		delay = next
+	}
+}
