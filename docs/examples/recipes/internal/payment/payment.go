@@ -39,6 +39,7 @@ func Module() modules.Module {
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
 			fx.Provide(storage.SQL),
+			fx.Invoke(storage.MayRepeat),
 			modules.Subscriptions(subscriptions),
 		),
 	}

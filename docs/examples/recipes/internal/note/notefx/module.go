@@ -14,6 +14,7 @@ import (
 	"holon/configs"
 	"holon/docs/examples/recipes/internal/note"
 	"holon/modules"
+	"holon/modules/storage"
 	"holon/transport/contract"
 )
 
@@ -32,6 +33,7 @@ func Module() modules.Module {
 		Public:         []contract.AnyTopic{note.WasAdded},
 		Offer: fx.Options(
 			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
+			fx.Invoke(storage.MayRepeat),
 			fx.Provide(newService, newGaugeWorker),
 			modules.Methods(Methods[*service]),
 			modules.Subscriptions(subscriptions),

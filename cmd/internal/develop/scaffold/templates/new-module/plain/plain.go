@@ -63,8 +63,10 @@ func Module() modules.Module {
 // store runs SQL on the module's database.
 type store struct{ *storage.Queries[storage.DBTX] }
 
+// newStore declares with MayRepeat that the module's write functions change nothing outside the database.
+// On PostgreSQL many of them can then share a round trip and a commit.
 func newStore(d *storage.DB) store {
-	return store{storage.Bind(d, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })}
+	return store{storage.Bind(d, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil }).MayRepeat()}
 }
 
 // follower has the module's event handlers. An event may arrive late, and an operator may replay old events,

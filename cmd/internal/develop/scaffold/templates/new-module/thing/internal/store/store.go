@@ -21,9 +21,12 @@ var embedded embed.FS
 func Migrations() (fs.FS, error) { return fs.Sub(embedded, "migrations") }
 
 // New returns the module's store. It runs no query, because the database is opened later.
+//
+// MayRepeat declares that the module's write functions change nothing outside the database.
+// On PostgreSQL many of them can then share a round trip and a commit.
 func New(d *storage.DB) core.Store {
 	prepare := func(ctx context.Context, c storage.DBTX) (*db.Queries, error) { return db.Prepare(ctx, c) }
-	return storage.As(storage.Bind(d, prepare), func(q *db.Queries) core.Rows { return rows{q} })
+	return storage.As(storage.Bind(d, prepare).MayRepeat(), func(q *db.Queries) core.Rows { return rows{q} })
 }
 
 // rows implements core.Rows with the queries that sqlc generates.
