@@ -16,72 +16,112 @@ var clusterSizes = []int{1, 3, 6}
 var holonOnly = os.Getenv("HOLON_BENCH_ALONE") != ""
 
 // systemStarter starts a system for one measurement.
-type systemStarter func(t testing.TB, pg *postgresServer) *system
+type systemStarter func(t testing.TB, pg *postgresServer, cfg systemConfig) *system
 
-func holonStarter(nodes int, newRoute routeFactory) systemStarter {
-	return func(t testing.TB, pg *postgresServer) *system {
-		return startHolon(t, pg, systemConfig{nodes: nodes, users: userCount, newRoute: newRoute})
-	}
+// contender is a system with a name for the report.
+type contender struct {
+	name  string
+	start systemStarter
 }
 
-func peerStarter(newRoute routeFactory) systemStarter {
-	return func(t testing.TB, pg *postgresServer) *system {
-		return startPeer(t, pg, systemConfig{users: userCount, newRoute: newRoute})
-	}
+func teamWith(env ...string) systemStarter {
+	return func(t testing.TB, pg *postgresServer, cfg systemConfig) *system { return startTeam(t, pg, cfg, env...) }
 }
 
-func sqliteStarter(t testing.TB, _ *postgresServer) *system { return startHolonOnSQLite(t, userCount) }
+var (
+	peer           = contender{"peer", startPeer}
+	builtIn        = contender{"built-in", startHolon}
+	team           = contender{"team", teamWith()}
+	teamMayRepeat  = contender{"team-may-repeat", teamWith(mayRepeat)}
+	teamReadsFirst = contender{"team-reads-first", teamWith(readThenWrite)}
+	files          = contender{"files", func(t testing.TB, _ *postgresServer, cfg systemConfig) *system {
+		return startHolonOnSQLite(t, cfg.users)
+	}}
+	// direct is builtIn without the pooler or the delay of the configured route.
+	direct = contender{"direct", func(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
+		cfg.newRoute = loopbackRoute
+		return startHolon(t, pg, cfg)
+	}}
+)
 
-// comparisonRound returns a function that runs one round of a benchmark. A round measures the first system, then each of the others,
-// and adds the ratios between them.
-func comparisonRound(b *testing.B, measure func(testing.TB, *system, time.Duration) figures, d time.Duration, operation string,
-	first systemStarter, others map[string]systemStarter,
-) func() figures {
-	pg := startPostgres(b)
-	measureSystem := func(start systemStarter) figures {
-		return withOwnCleanups(b, func(t testing.TB) figures { return measure(t, start(t, pg), d) })
-	}
-	return func() figures {
-		f := measureSystem(first)
-		if !holonOnly {
-			for name, start := range others {
-				f.addComparison(name, operation, measureSystem(start))
-			}
+// routes are the ways to the database that holon and the peer are compared on.
+var routes = []struct {
+	name     string
+	newRoute routeFactory
+}{{"loopback", loopbackRoute}, {"1ms", delayedRoute}}
+
+// workload is a kind of load, and how it is reported.
+type workload struct {
+	measure func(testing.TB, *system, time.Duration) figures
+	// operation is what the load counts. rounds and seconds are the defaults for HOLON_BENCH_ROUNDS and HOLON_BENCH_SECONDS.
+	operation       string
+	rounds, seconds int
+	summaryUnits    []string
+}
+
+// compare runs a sub-benchmark. Each of its rounds measures the subject, then each of the others, and adds the ratios between them.
+func (w workload) compare(b *testing.B, name string, cfg systemConfig, subject contender, others ...contender) {
+	b.Run(subject.name+"/"+name, func(b *testing.B) {
+		pg := startPostgres(b)
+		measure := func(c contender) figures {
+			return withOwnCleanups(b, func(t testing.TB) figures { return w.measure(t, c.start(t, pg, cfg), loadDuration(t, w.seconds)) })
 		}
-		return f
-	}
+		reportMedians(b, w.rounds, func() figures {
+			f := measure(subject)
+			for _, other := range others {
+				if !holonOnly {
+					f.addComparison(other.name, w.operation, measure(other))
+				}
+			}
+			return f
+		}, w.summaryUnits...)
+	})
 }
 
-// BenchmarkOrders measures finished orders per second for one node on PostgreSQL. It compares them with the peer program and with one
-// node on SQLite.
+func oneNode(newRoute routeFactory) systemConfig {
+	return systemConfig{nodes: 1, users: userCount, newRoute: newRoute}
+}
+
+// BenchmarkOrders compares the finished orders per second of one node on PostgreSQL with those of the peer program.
 func BenchmarkOrders(b *testing.B) {
-	row := func(name string, newRoute routeFactory, others map[string]systemStarter) {
-		b.Run(name, func(b *testing.B) {
-			reportMedians(b, 5, comparisonRound(b, measureOrders, loadDuration(b, 5), "order", holonStarter(1, newRoute), others),
-				"orders/s", "peer-orders/s", "files-orders/s", "x-peer", "x-peer-by-cpu", "x-files", "x-direct", "delay-ms", "peer-delay-ms",
-				"round-trips/order", "peer-round-trips/order", "statements/order", "peer-statements/order", "runs/event",
-				"node-cpu-µs/order", "peer-node-cpu-µs/order", "server-cpu-µs/order", "peer-server-cpu-µs/order")
-		})
+	orders := workload{measureOrders, "order", 5, 5, []string{
+		"orders/s", "peer-orders/s", "files-orders/s", "x-peer", "x-peer-by-cpu", "x-files", "x-direct", "delay-ms", "peer-delay-ms",
+		"round-trips/order", "peer-round-trips/order", "statements/order", "peer-statements/order", "runs/event",
+		"node-cpu-µs/order", "peer-node-cpu-µs/order", "server-cpu-µs/order", "peer-server-cpu-µs/order",
+	}}
+	for _, route := range routes {
+		orders.compare(b, route.name, oneNode(route.newRoute), team, peer)
+		orders.compare(b, route.name, oneNode(route.newRoute), teamMayRepeat, peer)
+		orders.compare(b, route.name, oneNode(route.newRoute), builtIn, peer, files)
 	}
-	row("loopback", loopbackRoute, map[string]systemStarter{"peer": peerStarter(loopbackRoute), "files": sqliteStarter})
-	row("1ms", delayedRoute, map[string]systemStarter{"peer": peerStarter(delayedRoute), "files": sqliteStarter})
-	row("pgbouncer", pgBouncerRoute, map[string]systemStarter{"direct": holonStarter(1, loopbackRoute)})
+	orders.compare(b, "pgbouncer", oneNode(pgBouncerRoute), builtIn, direct)
 }
 
-// BenchmarkReads compares how many users per second one node and the peer program can read, with network delay to PostgreSQL.
+// BenchmarkReads compares how many users per second one node and the peer program can read.
 func BenchmarkReads(b *testing.B) {
-	reportMedians(b, 5, comparisonRound(b, measureReads, loadDuration(b, 3), "read", holonStarter(1, delayedRoute), map[string]systemStarter{"peer": peerStarter(delayedRoute)}),
-		"reads/s", "peer-reads/s", "x-peer", "x-peer-by-cpu", "delay-ms", "peer-delay-ms")
+	reads := workload{measureReads, "read", 5, 3, []string{
+		"reads/s", "peer-reads/s", "x-peer", "allocs/read", "delay-ms", "peer-delay-ms",
+		"node-cpu-µs/read", "peer-node-cpu-µs/read", "server-cpu-µs/read", "peer-server-cpu-µs/read",
+	}}
+	for _, route := range routes {
+		reads.compare(b, route.name, oneNode(route.newRoute), team, peer)
+		reads.compare(b, route.name, oneNode(route.newRoute), builtIn, peer)
+	}
 }
 
 // BenchmarkSustained keeps clusters at full load for a minute, with network delay to PostgreSQL.
 func BenchmarkSustained(b *testing.B) {
-	for _, nodes := range clusterSizes {
-		b.Run(fmt.Sprint("nodes=", nodes), func(b *testing.B) {
-			reportMedians(b, 1, comparisonRound(b, measureOrders, loadDuration(b, 60), "order", holonStarter(nodes, delayedRoute), nil),
-				"orders/s", "backlog-start", "backlog-end", "%-within-1s", "delay-ms", "round-trips/order", "runs/event")
-		})
+	sustained := workload{measureOrders, "order", 1, 60, []string{
+		"orders/s", "backlog-start", "backlog-end", "%-within-1s", "delay-ms", "round-trips/order", "runs/event",
+	}}
+	run := func(subject contender, clusterSizes ...int) {
+		for _, nodes := range clusterSizes {
+			sustained.compare(b, fmt.Sprint("nodes=", nodes), systemConfig{nodes: nodes, users: userCount, newRoute: delayedRoute}, subject)
+		}
 	}
+	run(team, 1, 3)
+	run(teamReadsFirst, 1, 3)
+	run(builtIn, clusterSizes...)
 }
 
 // BenchmarkHandler measures how fast a read-then-write event handler processes a backlog, with network delay to PostgreSQL.

@@ -93,14 +93,15 @@ func measureOrders(t testing.TB, s *system, d time.Duration) figures {
 	f["orders/s"] = orders / took.Seconds()
 	f["answers/s"] = orders / l.took.Seconds()
 	f["refusals/order"] = float64(l.retries.Load()) / orders
-	if s.name == "holon" {
+	if s.subscriber != "" {
 		after := scrapeMetrics(t, s.nodes)
 		grown := func(series string) float64 { return after[series] - before[series] }
-		require.GreaterOrEqual(t, grown(lagCountSeries), orders, "the histogram of the lag lacks events")
+		handled := grown(lagSeries("count", s.subscriber, ""))
+		require.GreaterOrEqual(t, handled, orders, "the histogram of the lag lacks events")
 		// If two nodes deliver an event, the histogram counts it twice. The event counts as late if either delivery was late.
-		f["%-within-1s"] = 100 * max(0, 1-(grown(lagCountSeries)-grown(lagOneSecondSeries))/orders)
-		f["mean-lag-ms"] = 1000 * grown(lagSumSeries) / grown(lagCountSeries)
-		f["runs/event"] = s.db.server.countStatements(t, "%INSERT INTO user_orders%") / orders
+		f["%-within-1s"] = 100 * max(0, 1-(handled-grown(lagSeries("bucket", s.subscriber, `,le="1"`)))/orders)
+		f["mean-lag-ms"] = 1000 * grown(lagSeries("sum", s.subscriber, "")) / handled
+		f["runs/event"] = s.db.server.countStatements(t, s.handlerStatement) / orders
 		f["retries/order"] = grown("holon_storage_retries_total") / orders
 		f["backlog-start"], f["backlog-end"] = median(backlog[:len(backlog)/4+1]), median(backlog[len(backlog)*3/4:])
 	}
@@ -125,14 +126,21 @@ func sampleBacklog(l *load, d time.Duration, effects func() float64) (backlog []
 	}
 }
 
+// allocationsSeries counts the allocations of a node.
+const allocationsSeries = "go_memstats_mallocs_total"
+
 // measureReads reads random users at full load for the duration d.
 func measureReads(t testing.TB, s *system, d time.Duration) figures {
 	warmUp(t, s)
+	before := scrapeMetrics(t, s.nodes)[allocationsSeries]
 	m := startUsageMeter(t, s, d)
 	l := startLoad(t, s.nodes, forDuration(d), func(c *client, _ int) error { return c.getUser(s.customers[rand.N(len(s.customers))]) })
 	reads := l.wait(t)
 	f := m.stopAndDivide(reads, "read")
 	f["reads/s"] = reads / l.took.Seconds()
+	if before > 0 { // the peer program has no metrics
+		f["allocs/read"] = (scrapeMetrics(t, s.nodes)[allocationsSeries] - before) / reads
+	}
 	return f
 }
 

@@ -35,6 +35,12 @@ func TestMeasurementCounts(t *testing.T) {
 		require.GreaterOrEqual(t, f["statements/order"], 6.0)
 		require.GreaterOrEqual(t, f["round-trips/order"], 6.0)
 	})
+	t.Run("team's orders", func(t *testing.T) {
+		s := startTeam(t, pg, cfg, mayRepeat)
+		f := measureOrders(t, s, brief)
+		require.InDelta(t, s.numberQuery(t, "SELECT count(*) FROM shop.orders")(), s.countEffects(), 0)
+		require.GreaterOrEqual(t, f["runs/event"], 1.0)
+	})
 	t.Run("holon's orders", func(t *testing.T) {
 		s := startHolon(t, pg, cfg)
 		f := measureOrders(t, s, brief)

@@ -37,7 +37,8 @@ func startUsageMeter(t testing.TB, s *system, d time.Duration) *usageMeter {
 		require.NoError(t, os.MkdirAll(dir, 0o750))
 		m.profilePath = filepath.Join(dir, strings.ReplaceAll(strings.TrimPrefix(t.Name(), "Benchmark"), "/", "-")+"-"+s.name)
 		if s.nodes[0].Admin != "" {
-			m.profiling.Go(func() { m.profileCPU(d) })
+			m.profiling.Go(func() { m.saveProfile("profile", ".pprof", d) })
+			m.profiling.Go(func() { m.saveProfile("allocs", "-allocs.pprof", d) })
 			t.Cleanup(m.profiling.Wait)
 		}
 	}
@@ -48,10 +49,11 @@ func startUsageMeter(t testing.TB, s *system, d time.Duration) *usageMeter {
 	return m
 }
 
-func (m *usageMeter) profileCPU(d time.Duration) {
-	profile, err := getAdminPage(m.system.nodes[0], fmt.Sprintf("/debug/pprof/profile?seconds=%.0f", d.Seconds()))
+// saveProfile fetches a profile of the next d from the first node. kind is "profile" for the CPU, or "allocs".
+func (m *usageMeter) saveProfile(kind, suffix string, d time.Duration) {
+	profile, err := getAdminPage(m.system.nodes[0], fmt.Sprintf("/debug/pprof/%s?seconds=%.0f", kind, d.Seconds()))
 	if err == nil {
-		err = os.WriteFile(m.profilePath+".pprof", profile, 0o600)
+		err = os.WriteFile(m.profilePath+suffix, profile, 0o600)
 	}
 	if err != nil {
 		m.t.Errorf("profile a node: %v", err)

@@ -4,6 +4,7 @@ import (
 	"crypto/ed25519"
 	"database/sql"
 	"encoding/hex"
+	"fmt"
 	"path/filepath"
 	"testing"
 
@@ -24,6 +25,9 @@ type system struct {
 	countEffects func() float64
 	// countPending returns how many events or jobs are not yet marked as done.
 	countPending func() float64
+	// subscriber is the name of the subscriber that counts the orders, and handlerStatement is a LIKE pattern for the first statement
+	// of its handler. Both are empty unless the system is a holon program on PostgreSQL.
+	subscriber, handlerStatement string
 
 	customers []customer
 }
@@ -34,12 +38,10 @@ type systemConfig struct {
 	newRoute     routeFactory
 }
 
-// The series of holon's histogram of event lag: the time from publishing an order's event until it is handled.
-const (
-	lagCountSeries     = `holon_event_lag_seconds_count{subscriber="user.orders"}`
-	lagSumSeries       = `holon_event_lag_seconds_sum{subscriber="user.orders"}`
-	lagOneSecondSeries = `holon_event_lag_seconds_bucket{subscriber="user.orders",le="1"}`
-)
+// lagSeries names a series of holon's histogram of event lag: the time from publishing an event until it is handled.
+func lagSeries(suffix, subscriber, moreLabels string) string {
+	return fmt.Sprintf("holon_event_lag_seconds_%s{subscriber=%q%s}", suffix, subscriber, moreLabels)
+}
 
 // startOnPostgres starts the nodes of a holon program on a new database.
 func startOnPostgres(t testing.TB, pg *postgresServer, p nodetest.Program, dir string, cfg systemConfig) *system {
@@ -61,7 +63,35 @@ func startHolon(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
 	execute(t, s.db.DB, `VACUUM ANALYZE "user".accounts, "order".customers`)
 	s.countEffects = s.numberQuery(t, `SELECT coalesce(sum(split_part(order_sums, ' ', 2)::bigint), 0) FROM "user".accounts WHERE order_sums <> ''`)
 	s.countPending = s.numberQuery(t, `SELECT count(*) FROM "order".deliveries`)
+	s.subscriber, s.handlerStatement = "user.orders", "%INSERT INTO user_orders%"
 	return s
+}
+
+// These variables select a variant of the team's program.
+const (
+	mayRepeat     = "TEAM_MAY_REPEAT=yes"
+	readThenWrite = "TEAM_READ_THEN_WRITE=yes"
+)
+
+// startTeam starts the program in ./team, with additional environment variables.
+func startTeam(t testing.TB, pg *postgresServer, cfg systemConfig, env ...string) *system {
+	public, private, err := ed25519.GenerateKey(nil)
+	require.NoError(t, err)
+	team := nodetest.Build(t, "cmd/release/bench/team")
+	team.Env = append([]string{"TEAM_KEY=" + hex.EncodeToString(public)}, env...)
+	s := startOnPostgres(t, pg, team, t.TempDir(), cfg)
+	s.name, s.customers = "team", newCustomers(t, cfg.users, "team", private)
+	s.addUsers(t, "shop.users")
+	s.countPending = s.numberQuery(t, "SELECT count(*) FROM shop.deliveries")
+	s.subscriber, s.handlerStatement = "shop.sums", "UPDATE users SET%"
+	return s
+}
+
+// addUsers inserts the customers into a table of the peer's or the team's program, where their orders are counted.
+func (s *system) addUsers(t testing.TB, table string) {
+	insertCustomerRows(t, s.db.DB, table+" (id, name, email)", "('%[1]s', 'Ada Lovelace', '%[1]s@example.com')", s.customers)
+	execute(t, s.db.DB, "VACUUM ANALYZE "+table)
+	s.countEffects = s.numberQuery(t, "SELECT sum(order_count) FROM "+table)
 }
 
 func startHolonOnSQLite(t testing.TB, users int) *system {
@@ -76,7 +106,7 @@ func startHolonOnSQLite(t testing.TB, users int) *system {
 	}
 	s := &system{name: "files", customers: addAccounts(t, users, open("user.db"), open("order.db"))}
 	s.nodes = startNodes(t, nodetest.HolonProgram(t), dir, 1)
-	s.countEffects = func() float64 { return scrapeMetrics(t, s.nodes)[lagCountSeries] }
+	s.countEffects = func() float64 { return scrapeMetrics(t, s.nodes)[lagSeries("count", "user.orders", "")] }
 	s.countPending = func() float64 { return scrapeMetrics(t, s.nodes)["holon_event_backlog"] }
 	return s
 }
@@ -90,9 +120,7 @@ func startPeer(t testing.TB, pg *postgresServer, cfg systemConfig) *system {
 	peer := nodetest.StartProcess(t, nodetest.Build(t, "cmd/release/bench/peer").Command("-database", s.route.address, "-key", hex.EncodeToString(public)))
 	peer.URL = "http://" + peer.AwaitOutputMatch(`listening on (\S+)\n`)[1]
 	s.nodes = []*nodetest.Node{peer}
-	insertCustomerRows(t, s.db.DB, "users (id, name, email)", "('%[1]s', 'Ada Lovelace', '%[1]s@example.com')", s.customers)
-	execute(t, s.db.DB, "VACUUM ANALYZE users")
-	s.countEffects = s.numberQuery(t, "SELECT sum(order_count) FROM users")
+	s.addUsers(t, "users")
 	s.countPending = s.numberQuery(t, "SELECT count(*) FROM river_job WHERE state IN ('available', 'running', 'retryable')")
 	return s
 }

@@ -8,9 +8,7 @@ package main
 
 import (
 	"context"
-	"crypto/ed25519"
 	_ "embed"
-	"encoding/hex"
 	"flag"
 	"fmt"
 	"log/slog"
@@ -24,6 +22,8 @@ import (
 	"github.com/riverqueue/river"
 	"github.com/riverqueue/river/riverdriver/riverpgxv5"
 	"github.com/riverqueue/river/rivermigrate"
+
+	"holon/cmd/release/bench/orderapi"
 )
 
 // The sizes of the connection pool and of River's worker pool, and the pause between two fetches of jobs. With River's default pause
@@ -37,12 +37,11 @@ const (
 //go:embed schema.sql
 var schema string
 
-// server has the HTTP handlers and the job worker.
+// server stores the orders, and has the job worker.
 type server struct {
-	pool   *pgxpool.Pool
-	jobs   *river.Client[pgx.Tx]
-	tokens *tokenVerifier
-	log    *slog.Logger
+	pool *pgxpool.Pool
+	jobs *river.Client[pgx.Tx]
+	log  *slog.Logger
 }
 
 func main() {
@@ -54,26 +53,23 @@ func main() {
 }
 
 func run(ctx context.Context, database, key string) error {
-	publicKey, err := hex.DecodeString(key)
-	if err != nil || len(publicKey) != ed25519.PublicKeySize {
-		return fmt.Errorf("-key must be %d bytes in hex", ed25519.PublicKeySize)
+	s := &server{log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))}
+	handler, err := orderapi.NewHandler(s, key, s.log)
+	if err != nil {
+		return err
 	}
-	s := &server{tokens: &tokenVerifier{key: publicKey}, log: slog.New(slog.NewTextHandler(os.Stderr, &slog.HandlerOptions{Level: slog.LevelWarn}))}
 	if err := s.openDatabase(ctx, database); err != nil {
 		return fmt.Errorf("open the database: %w", err)
 	}
 	if err := s.startWorkers(ctx); err != nil {
 		return fmt.Errorf("start the workers: %w", err)
 	}
-	mux := http.NewServeMux()
-	mux.Handle("POST /orders", s.authenticated(http.StatusCreated, s.placeOrder))
-	mux.Handle("GET /users/{id}", s.authenticated(http.StatusOK, s.getUser))
 	listener, err := new(net.ListenConfig).Listen(ctx, "tcp", "127.0.0.1:0")
 	if err != nil {
 		return err
 	}
 	fmt.Println("listening on", listener.Addr())
-	return (&http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second}).Serve(listener)
+	return (&http.Server{Handler: handler, ReadHeaderTimeout: 5 * time.Second}).Serve(listener)
 }
 
 // openDatabase connects to the database, and creates River's tables and the program's own.

@@ -1,8 +1,13 @@
-package main
+package orderapi
 
 import (
+	"context"
 	"crypto/ed25519"
+	"encoding/hex"
+	"encoding/json"
 	"errors"
+	"fmt"
+	"log/slog"
 	"net/http"
 	"strings"
 	"sync"
@@ -15,6 +20,56 @@ import (
 type statusError int
 
 func (e statusError) Error() string { return http.StatusText(int(e)) }
+
+// A Store returns these errors for a request that it refuses.
+const (
+	ErrInvalid     = statusError(http.StatusUnprocessableEntity)
+	ErrUnknownUser = statusError(http.StatusUnauthorized)
+)
+
+// Store keeps the users and their orders.
+type Store interface {
+	// PlaceOrder stores an order, and returns the response. A repeated request gets the first response.
+	PlaceOrder(context.Context, *OrderRequest) (response []byte, err error)
+	User(ctx context.Context, id string) (User, error)
+}
+
+// NewHandler returns the API's routes. key is the Ed25519 public key of the tokens, in hex.
+func NewHandler(store Store, key string, log *slog.Logger) (http.Handler, error) {
+	publicKey, err := hex.DecodeString(key)
+	if err != nil || len(publicKey) != ed25519.PublicKeySize {
+		return nil, fmt.Errorf("the key of the tokens must be %d bytes in hex", ed25519.PublicKeySize)
+	}
+	s, mux := &server{store: store, tokens: tokenVerifier{key: publicKey}, log: log}, http.NewServeMux()
+	mux.Handle("POST /orders", s.authenticated(http.StatusCreated, s.placeOrder))
+	mux.Handle("GET /users/{id}", s.authenticated(http.StatusOK, s.getUser))
+	return mux, nil
+}
+
+type server struct {
+	store  Store
+	tokens tokenVerifier
+	log    *slog.Logger
+}
+
+func (s *server) placeOrder(r *http.Request, userID string) ([]byte, error) {
+	o, err := readOrder(r, userID)
+	if err != nil {
+		return nil, err
+	}
+	return s.store.PlaceOrder(r.Context(), o)
+}
+
+func (s *server) getUser(r *http.Request, userID string) ([]byte, error) {
+	if r.PathValue("id") != userID {
+		return nil, statusError(http.StatusForbidden)
+	}
+	u, err := s.store.User(r.Context(), userID)
+	if err != nil {
+		return nil, err
+	}
+	return json.Marshal(u)
+}
 
 // authenticated returns a handler that verifies the bearer token, calls handle, and responds with the JSON that handle returns.
 func (s *server) authenticated(successStatus int, handle func(r *http.Request, userID string) ([]byte, error)) http.HandlerFunc {
