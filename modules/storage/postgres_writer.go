@@ -119,7 +119,7 @@ func (w *postgresWriter) write(ctx context.Context, r *writeRequest) error {
 
 // attemptWrite runs a write, and repeats it in two cases:
 //   - The driver had buffered a statement and reported a guessed result, which proved wrong. The write runs again without buffering.
-//     After a late error (writeflag.LateErrors), that is left to the caller.
+//     If the write has parts (RunParts), that is left to the caller.
 //   - The connection was lost and nothing was committed. The write runs once more, unless r.neverRetry is set.
 func (w *postgresWriter) attemptWrite(ctx context.Context, r *writeRequest) error {
 	for reconnected := false; ; {
@@ -197,7 +197,7 @@ func (w *postgresWriter) runWriteFunction(ctx context.Context, r *writeRequest) 
 }
 
 // acquireSession waits for a free session. A write with priority does not queue behind the others. Those still get sessions, because a
-// module runs fewer batches of event handlers at once than it has sessions.
+// module runs at most eight batches of event handlers at once, and has 16 sessions by default.
 func (w *postgresWriter) acquireSession(ctx context.Context, priority bool) (slot *writeSession, err error) {
 	var handOver chan *writeSession
 	if priority {

@@ -31,8 +31,9 @@ type writeRequest struct {
 	// function's statements instead of sending them. The driver then reports that each statement has changed one row, and verifies
 	// that later.
 	mayRepeat, speculative bool
-	// errorsAreLate is set once the driver buffers statements of code that has not declared MayRepeat. See writeflag.LateErrors.
-	errorsAreLate bool
+	// runsParts is set during RunParts. errorsAreLate is set once the driver buffers the statements of a part that has not declared
+	// MayRepeat.
+	runsParts, errorsAreLate bool
 	// neverRetry is set if the write function must be called at most once. It is then not repeated after a conflict or a lost
 	// connection, nor by the testing option Params.Twice.
 	neverRetry bool
@@ -150,11 +151,11 @@ func (r *writeRequest) stopBufferingStatements() {
 }
 
 // stopGuessingResults is called before the write function uses queries that have not declared MayRepeat. Such code gets only true row
-// counts. It also gets each error at once, unless the write has the flag writeflag.LateErrors.
+// counts. It also gets each error at once, unless it runs in RunParts.
 func (r *writeRequest) stopGuessingResults() {
 	switch {
 	case !r.speculative || r.errorsAreLate:
-	case writeflag.LateErrors.IsSet(r.ctx):
+	case r.runsParts:
 		r.errorsAreLate = true
 		_ = r.session.withDriverSession((*pgdriver.Session).StopGuessing) // if the session is closed, the next statement fails
 	default:

@@ -512,3 +512,19 @@ func sqlReplayedArguments(t *testing.T, h sqlFixture) {
 	require.Equal(t, map[string]string{"b": `"HEY"`}, h.all(t, ctx))
 	h.take(t)
 }
+
+// database/sql locks a statement's connection for RowsAffected. A write that waits for the transaction must not have that connection.
+func TestSQLRowsAffectedBesideAWaitingWrite(t *testing.T) {
+	t.Parallel()
+	h := openSQLFixture(t, params(t.TempDir()))
+	waiting := make(chan error, 1)
+	require.NoError(t, storage.Transact(t.Context(), h.sql, func(ctx context.Context) error {
+		result, err := h.sql.ExecContext(ctx, insertNew, "inside")
+		require.NoError(t, err)
+		go func() { waiting <- add(t.Context(), h.sql, "outside") }()
+		h.awaitQueued(t, 1)
+		_, err = result.RowsAffected()
+		return err
+	}))
+	require.NoError(t, <-waiting)
+}

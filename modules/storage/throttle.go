@@ -24,13 +24,16 @@ type writeThrottle struct {
 // enter counts a write, and delays it if necessary. It fails if ctx has ended. The caller must call leave in any case.
 func (t *writeThrottle) enter(ctx context.Context) error {
 	busy, delay := t.writes.Add(1) > minThrottledWrites, time.Duration(t.delay.Load())
-	if !busy || delay == 0 || writeflag.Interruptible.IsSet(ctx) || isHousekeeping(ctx) { // event handlers are interruptible
+	if !busy || delay == 0 || runsEventHandlers(ctx) || isHousekeeping(ctx) {
 		return ctx.Err()
 	}
 	return wake.Sleep(ctx, delay)
 }
 
 func (t *writeThrottle) leave() { t.writes.Add(-1) }
+
+// runsEventHandlers reports whether a write runs event handlers. No other write is interruptible.
+func runsEventHandlers(ctx context.Context) bool { return writeflag.Interruptible.IsSet(ctx) }
 
 // isHousekeeping reports whether a write is holon's own, or only cleans up.
 func isHousekeeping(ctx context.Context) bool {

@@ -61,9 +61,12 @@ func (c *backlogCounter) onPublished() {
 // (outlet) that is over its limit.
 func (c *backlogCounter) run(ctx context.Context) {
 	outage := model.NewOutageLogger(c.log, "the backlog can be counted again")
+	started := time.Now()
 	for first := true; ctx.Err() == nil; first = false {
-		started := time.Now()
-		c.published.Store(0)
+		// On PostgreSQL, assume that every replica has published as many events as this node.
+		published := c.published.Swap(0) * int64(max(c.relay.NodesMissingFromBacklogEstimate(), 1))
+		perEvent := time.Since(started) / time.Duration(max(published, 1))
+		started = time.Now()
 		err := c.recount(ctx)
 		duration := time.Since(started)
 		outage.RecordResult(ctx, "could not count the backlog", err)
@@ -73,7 +76,7 @@ func (c *backlogCounter) run(ctx context.Context) {
 		if err == nil {
 			c.relay.TrimExternalBacklogs(ctx, c.lastCount())
 		}
-		c.applyBackpressure()
+		c.applyBackpressure(perEvent)
 		_ = wake.Sleep(ctx, max(busyCountInterval, countPauseFactor*duration))
 		select {
 		case <-c.busy:
@@ -84,11 +87,11 @@ func (c *backlogCounter) run(ctx context.Context) {
 }
 
 // applyBackpressure sets the delay of the module's writes from the last count. After a failed count, the delay fades.
-func (c *backlogCounter) applyBackpressure() {
+func (c *backlogCounter) applyBackpressure(perEvent time.Duration) {
 	if c.slowWrites == nil {
 		return
 	}
-	delay := c.backpressure.update(c.lastCount(), time.Now())
+	delay := c.backpressure.update(c.lastCount(), perEvent, time.Now())
 	if c.slowWrites(delay); delay > 0 {
 		wake.Notify(c.busy)
 	}

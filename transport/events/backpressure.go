@@ -6,11 +6,11 @@ import (
 )
 
 const (
-	// targetLag is the age of the oldest waiting event above which a growing backlog slows the module's writes.
+	// targetLag is the lag of a subscriber above which its growing backlog slows the module's writes.
 	targetLag = 200 * time.Millisecond
-	// Each write then waits for the lag above the target, divided by lagPerWriteDelay. maxWriteDelay limits the wait, so that a
-	// subscriber which is slow for reasons of its own cannot stop the writes.
-	lagPerWriteDelay, maxWriteDelay = 2, 250 * time.Millisecond
+	// Each write then waits for half of the lag above the target. maxWriteDelay limits the wait, so that a subscriber which is slow
+	// for reasons of its own cannot stop the writes.
+	maxWriteDelay = 250 * time.Millisecond
 	// minWriteDelay is the delay below which writes are no longer slowed.
 	minWriteDelay = 2 * time.Millisecond
 )
@@ -18,8 +18,8 @@ const (
 // backpressure decides how much to delay a module's writes, so that its subscribers keep up. It looks only at counts of the backlog.
 // These come from the database, so on PostgreSQL every node reacts, and not only the node that delivers.
 //
-// Only a subscriber that is working counts: its oldest event must have been delivered since the last count. The oldest event of a
-// subscriber that is away or failing stays the same, or is parked.
+// Only a subscriber that is working counts: its oldest event has been delivered since the last count, and none of its events is being
+// retried or was just parked.
 type backpressure struct {
 	// subscribers lists the subscribers that should keep up. Outlets and subscribers with long work are meant to have a queue.
 	subscribers []string
@@ -28,8 +28,11 @@ type backpressure struct {
 }
 
 // update takes a new count of the backlog, and returns the delay for new writes. The delay follows the lag while a backlog grows, and
-// fades once it has stopped growing. So a subscriber that is catching up after an outage does not slow the writes.
-func (p *backpressure) update(backlog []Backlog, now time.Time) time.Duration {
+// fades once it has stopped growing, as when a subscriber catches up after an outage.
+//
+// perEvent is the mean time between two recent events of the module. The lag is the age of the oldest event, but at most the time in
+// which the module publishes as many events as are waiting. So a few postponed events do not count as a lag.
+func (p *backpressure) update(backlog []Backlog, perEvent time.Duration, now time.Time) time.Duration {
 	p.delay = p.delay * 3 / 4
 	for _, b := range backlog {
 		at := slices.IndexFunc(p.previous, func(old Backlog) bool { return old.Subscriber == b.Subscriber })
@@ -37,9 +40,10 @@ func (p *backpressure) update(backlog []Backlog, now time.Time) time.Duration {
 			continue
 		}
 		old := p.previous[at]
-		working := !old.Oldest.IsZero() && b.Oldest.After(old.Oldest) && b.Parked <= old.Parked
-		if working && b.Open-b.Replays > old.Open-old.Replays {
-			p.delay = max(p.delay, min((now.Sub(b.Oldest)-targetLag)/lagPerWriteDelay, maxWriteDelay))
+		working := !old.Oldest.IsZero() && b.Oldest.After(old.Oldest) && b.Retrying == 0 && b.Parked <= old.Parked
+		if waiting := b.Open - b.Replays; working && waiting > old.Open-old.Replays {
+			lag := min(now.Sub(b.Oldest), time.Duration(waiting)*perEvent)
+			p.delay = max(p.delay, min((lag-targetLag)/2, maxWriteDelay))
 		}
 	}
 	if p.previous = backlog; p.delay < minWriteDelay {

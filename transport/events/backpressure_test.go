@@ -17,33 +17,35 @@ func TestBackpressure(t *testing.T) {
 		change(&b)
 		return b
 	}
-	const lag = targetLag + lagPerWriteDelay*40*time.Millisecond
+	const lag, perEvent = targetLag + 80*time.Millisecond, 2 * time.Millisecond
 	earlier, behind := count(100, time.Hour), count(200, lag)
 	for name, c := range map[string]struct {
 		next Backlog
 		want time.Duration
 	}{
 		"falls behind":     {behind, 40 * time.Millisecond},
-		"falls far behind": {count(200, time.Minute), maxWriteDelay},
+		"falls far behind": {count(2000, time.Minute), maxWriteDelay},
 		"keeps up":         {count(200, targetLag), 0},
 		"catches up":       {count(99, time.Minute), 0},
 		"is away or fails": {count(200, time.Hour), 0},
 		"parks its events": {changed(behind, func(b *Backlog) { b.Parked++ }), 0},
+		"retries an event": {changed(behind, func(b *Backlog) { b.Retrying = 1 }), 0},
+		"postpones a few":  {count(101, time.Minute), 0},
 		"gets a replay":    {changed(behind, func(b *Backlog) { b.Replays = 100 }), 0},
 		"has nothing":      {Backlog{Subscriber: "shop.sums"}, 0},
 	} {
 		p := backpressure{subscribers: []string{"shop.sums"}}
-		require.Zero(t, p.update([]Backlog{earlier}, now))
-		require.Equal(t, c.want, p.update([]Backlog{c.next}, now), "a subscriber that %s", name)
+		require.Zero(t, p.update([]Backlog{earlier}, perEvent, now))
+		require.Equal(t, c.want, p.update([]Backlog{c.next}, perEvent, now), "a subscriber that %s", name)
 	}
 
 	p := backpressure{previous: []Backlog{earlier}}
-	require.Zero(t, p.update([]Backlog{behind}, now), "an outlet, or a subscriber with long work")
+	require.Zero(t, p.update([]Backlog{behind}, perEvent, now), "an outlet, or a subscriber with long work")
 
 	p = backpressure{subscribers: []string{"shop.sums"}, previous: []Backlog{earlier}}
-	delay := p.update([]Backlog{behind}, now)
+	delay := p.update([]Backlog{behind}, perEvent, now)
 	for counts := 0; delay > 0; counts++ {
-		next := p.update([]Backlog{behind}, now)
+		next := p.update([]Backlog{behind}, perEvent, now)
 		require.Less(t, next, delay, "the delay fades when the subscriber goes away")
 		require.Less(t, counts, 12)
 		delay = next

@@ -12,10 +12,10 @@ import (
 )
 
 var (
-	selectBacklog = logSQL.addForSQLite(`SELECT b.subscriber, b.open, b.replays, b.parked, e.time
+	selectBacklog = logSQL.addForSQLite(`SELECT b.subscriber, b.open, b.replays, b.retrying, b.parked, e.time
 		FROM (` + backlogColumns + ` FROM deliveries GROUP BY subscriber) b LEFT JOIN events e ON e.id = b.oldest ORDER BY b.subscriber`)
 	selectFirstCountedIDs   = logSQL.addForPostgres(`SELECT id FROM ` + countedRows + ` ORDER BY id LIMIT $4`)
-	selectBacklogAboveFloor = logSQL.addForPostgres(`SELECT b.subscriber, b.open, b.replays, b.parked, (SELECT time FROM events WHERE id = b.oldest)
+	selectBacklogAboveFloor = logSQL.addForPostgres(`SELECT b.subscriber, b.open, b.replays, b.retrying, b.parked, (SELECT time FROM events WHERE id = b.oldest)
 		FROM (` + backlogColumns + ` FROM ` + countedRows + ` GROUP BY subscriber) AS b ORDER BY b.subscriber`)
 )
 
@@ -26,9 +26,9 @@ const (
 	// A restart or restore of the database invalidates $1 and $2. To detect that, $3 is the value that the SQL expression currentEpoch
 	// had when they were computed. If the value has changed, the subquery starts at the first delivery.
 	countedRows = `(SELECT d.* FROM json_array_elements_text($2::json) AS value, LATERAL (
-				SELECT id, event, subscriber, replay, parked FROM deliveries WHERE ` + idEqualsValue + `
+				SELECT id, event, subscriber, replay, attempts, parked FROM deliveries WHERE ` + idEqualsValue + `
 			) AS d WHERE $3 = (SELECT ` + currentEpoch + `)
-		UNION ALL (SELECT id, event, subscriber, replay, parked FROM deliveries
+		UNION ALL (SELECT id, event, subscriber, replay, attempts, parked FROM deliveries
 			WHERE id > (SELECT CASE WHEN $3 = ` + currentEpoch + ` THEN $1::bigint ELSE 0 END) ORDER BY id LIMIT (SELECT $4::bigint))
 		) AS deliveries`
 	// maxIDsBelowFloor limits how many old deliveries are looked up by id when the backlog is counted. Newer deliveries are found by a
@@ -41,8 +41,8 @@ const (
 
 // backlogColumns computes the backlog of one subscriber. The statement that uses it adds FROM and GROUP BY.
 const backlogColumns = `SELECT subscriber, count(*) FILTER (WHERE parked = 0) AS open,
-	count(*) FILTER (WHERE parked = 0 AND replay <> '') AS replays, count(*) FILTER (WHERE parked <> 0) AS parked,
-	min(CASE WHEN parked = 0 AND replay = '' THEN event END) AS oldest`
+	count(*) FILTER (WHERE parked = 0 AND replay <> '') AS replays, count(*) FILTER (WHERE parked = 0 AND attempts > 0) AS retrying,
+	count(*) FILTER (WHERE parked <> 0) AS parked, min(CASE WHEN parked = 0 AND replay = '' THEN event END) AS oldest`
 
 // backlogCounter counts the unfinished deliveries on PostgreSQL without scanning their table from its start. Such a scan would also
 // read all deleted rows, which PostgreSQL keeps while any older transaction is open.
@@ -93,7 +93,7 @@ func (c *backlogCounter) count(ctx context.Context, q preparedStatements) ([]eve
 
 func scanBacklog(r rowScanner, b *events.Backlog) error {
 	var oldest sql.NullInt64
-	err := r.Scan(&b.Subscriber, &b.Open, &b.Replays, &b.Parked, &oldest)
+	err := r.Scan(&b.Subscriber, &b.Open, &b.Replays, &b.Retrying, &b.Parked, &oldest)
 	if oldest.Valid {
 		b.Oldest = fromUnixMicros(oldest.Int64)
 	}

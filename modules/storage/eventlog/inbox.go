@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/parts"
 	"holon/modules/storage/internal/writeflag"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -52,29 +53,49 @@ func (in *inbox) Once(ctx context.Context, r events.Receipt, fn func(context.Con
 }
 
 // OnceEach runs the handlers of several events in order, in one transaction. It skips each event that has been handled before. The
-// first error rolls back the whole transaction, and is returned unchanged.
+// first error rolls back the whole transaction, and is returned unchanged. With Effect.Pipelined, a handler may be undone by itself
+// instead.
 func (in *inbox) OnceEach(ctx context.Context, effects []*events.Effect) error {
-	ctx = writeflag.Priority.Set(writeflag.Interruptible.Set(ctx))
-	if len(effects) > 0 && effects[0].Pipelined {
-		ctx = writeflag.LateErrors.Set(ctx)
-	}
-	return in.db.Write(ctx, func(ctx context.Context, q preparedStatements) error {
+	return in.db.Write(writeflag.Priority.Set(writeflag.Interruptible.Set(ctx)), func(ctx context.Context, q preparedStatements) error {
 		if err := in.addReceipts(ctx, q, effects); err != nil {
 			return err
 		}
 		tx := contract.TransactionOf(ctx)
-		for _, e := range effects {
+		run := func(i int) error {
 			// Despite its name, Ran means "this event is new" here: addReceipts has set it before any handler runs. So this skips the
 			// events that were handled before. The field is part of the released API, and cannot be renamed.
-			if !e.Ran {
-				continue
+			e := effects[i]
+			if e.Undone = false; !e.Ran {
+				return nil
 			}
-			if err := e.Run(contract.WithinTransaction(context.WithoutCancel(e.Context), tx)); err != nil {
+			return e.Run(contract.WithinTransaction(context.WithoutCancel(e.Context), tx))
+		}
+		if in.db.onPostgres && len(effects) > 0 && effects[0].Pipelined {
+			undone, err := tx.(parts.Runner).RunParts(ctx, len(effects), run)
+			if err != nil || len(undone) == 0 {
+				return err
+			}
+			return removeReceipts(ctx, q, effects, undone)
+		}
+		for i := range effects {
+			if err := run(i); err != nil {
 				return err
 			}
 		}
 		return nil
 	})
+}
+
+// removeReceipts deletes the receipts of the effects with the indexes in undone, and marks those effects as undone. It also marks the
+// effects that were skipped, because one of them may be a duplicate of an event that is now unhandled.
+func removeReceipts(ctx context.Context, q preparedStatements, effects []*events.Effect, undone []int) error {
+	var keys [][3]string
+	for i, e := range effects {
+		if e.Undone = !e.Ran; slices.Contains(undone, i) {
+			e.Undone, keys = true, append(keys, [3]string{e.Event, e.Subscriber, e.Replay}, [3]string{e.Timer, e.Subscriber, timerReplayPrefix + e.Replay})
+		}
+	}
+	return q.exec(ctx, deleteReceipts, jsonArray(keys))
 }
 
 // addReceipts records in the inbox that events were handled. It must be called inside a write transaction.

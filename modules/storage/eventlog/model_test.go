@@ -324,6 +324,7 @@ func (m *model) compareOpen(r *rapid.T, ctx context.Context, log module) {
 			if d.Replay != "" {
 				b.Replays++
 			}
+			b.Retrying += min(d.Attempts, 1)
 			open = append(open, strings.Join([]string{fmt.Sprint(m.ids[i]), d.Event.ID, d.Subscriber, d.Replay, d.Event.Key, fmt.Sprint(d.Attempts), d.Due.String()}, " "))
 		}
 		backlog[d.Subscriber] = b

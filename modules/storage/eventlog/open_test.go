@@ -65,7 +65,7 @@ func TestBacklog(t *testing.T) {
 		backlog, err = m.Backlog(t.Context())
 		require.NoError(t, err)
 		require.Equal(t, []events.Backlog{
-			{Subscriber: mailer, Open: 3, Oldest: committed[2].Event.Time},
+			{Subscriber: mailer, Open: 3, Retrying: 1, Oldest: committed[2].Event.Time},
 			{Subscriber: counter, Parked: 3},
 		}, backlog)
 

@@ -25,7 +25,8 @@ func TestPipelinedHandlers(t *testing.T) {
 	m := openShared(t, databaseParams(t, "order", link.Address))
 	db := storage.SQL(m.db)
 	const size = 50
-	batches := 0
+	var batches int
+	var undone []string
 	// handleBatch returns the number of handler runs and of round trips.
 	handleBatch := func(pipelined bool, handle func(ctx context.Context, id string) error) (runs, trips int, err error) {
 		batches++
@@ -37,6 +38,11 @@ func TestPipelinedHandlers(t *testing.T) {
 		}
 		before := link.RoundTrips()
 		err = m.OnceEach(t.Context(), effects)
+		for _, e := range effects {
+			if e.Undone {
+				undone = append(undone, e.Event)
+			}
+		}
 		return runs, link.RoundTrips() - before, err
 	}
 	const insertOrder = `INSERT INTO orders (id) VALUES ($1)`
@@ -66,11 +72,41 @@ func TestPipelinedHandlers(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, size, runs)
 
-	runs, _, err = handleBatch(true, func(ctx context.Context, _ string) error { return insertTwo(ctx, "the same") })
-	require.True(t, storage.IsUnique(err), err)
-	require.Equal(t, size, runs, "the consumer runs them again, each by itself")
-	require.Equal(t, 4*size, m.count(t, t.Context(), `SELECT count(*) FROM orders`))
-	require.Equal(t, 3*size, m.count(t, t.Context(), `SELECT count(*) FROM inbox`))
+	// Each of these handlers also publishes an event. One fails, and the statement of another does.
+	var committed []string
+	runs, _, err = handleBatch(true, func(ctx context.Context, id string) error {
+		require.NoError(t, insertTwo(ctx, id))
+		require.NoError(t, m.Append(ctx, order(created, 1), nil, func([]events.Delivery) { committed = append(committed, id) }))
+		switch id {
+		case "4-7":
+			return errModule
+		case "4-20":
+			return m.exec(ctx, insertOrder, id)
+		}
+		return nil
+	})
+	require.NoError(t, err)
+	require.Equal(t, size, runs)
+	require.Equal(t, []string{"4-7", "4-20"}, undone)
+	require.Len(t, committed, size-2)
+	require.NotContains(t, committed, "4-7")
+	require.NotContains(t, committed, "4-20")
+	require.Equal(t, size-2, m.count(t, t.Context(), `SELECT count(*) FROM events`))
+	require.Equal(t, size-2, m.count(t, t.Context(), `SELECT count(*) FROM inbox WHERE event LIKE '4-%'`))
+	require.Equal(t, 2*(size-2), m.count(t, t.Context(), `SELECT count(*) FROM orders WHERE id LIKE '4-%'`))
+
+	runs, _, err = handleBatch(true, func(ctx context.Context, id string) error {
+		if id != "5-2" {
+			return insertTwo(ctx, id)
+		}
+		var earlier int
+		require.NoError(t, db.QueryRowContext(ctx, `SELECT count(*) FROM orders WHERE id LIKE '5-%'`).Scan(&earlier))
+		require.Equal(t, 4, earlier)
+		return insertTwo(ctx, "5-0")
+	})
+	require.True(t, storage.IsUnique(err), "a handler that has read fails the batch: %v", err)
+	require.Equal(t, 3, runs, "no later handler has begun")
+	require.Zero(t, m.count(t, t.Context(), `SELECT count(*) FROM inbox WHERE event LIKE '5-%'`))
 }
 
 // A batch of handlers gets the next free session, however many other writes wait for one.

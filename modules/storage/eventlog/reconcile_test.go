@@ -16,6 +16,7 @@ import (
 	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/wake"
 )
 
 // part is the payload of order's events, and the row that billing stores for it.
@@ -286,16 +287,20 @@ func TestBackupsOfTwoTimes(t *testing.T) {
 // slowComparison is a publisher whose requests about lost events wait until proceed is closed.
 type slowComparison struct {
 	events.Publisher
-	proceed chan struct{}
+	proceed, waiting chan struct{}
+	// forgotten has the keys that the subscriber was told to forget.
+	forgotten *[]string
 }
 
 func (s slowComparison) Ask(ctx context.Context, subscriber string, req events.ReconcileRequest) (events.ReconcileResponse, error) {
 	if len(req.Gaps) > 0 {
+		wake.Notify(s.waiting)
 		select {
 		case <-s.proceed:
 		case <-ctx.Done():
 		}
 	}
+	*s.forgotten = append(*s.forgotten, req.Forget...)
 	return s.Publisher.Ask(ctx, subscriber, req)
 }
 
@@ -315,8 +320,9 @@ func TestDeliveriesDuringAComparison(t *testing.T) {
 
 	f = openStores(t, backup, billing)
 	f.startConsumer(t)
-	publisher := slowComparison{f.local, make(chan struct{})}
+	publisher := slowComparison{f.local, make(chan struct{}), make(chan struct{}, 1), new([]string)}
 	f.startOutbox(t, publisher)
+	<-publisher.waiting // the comparison has read the gaps, and the newest has no end yet
 	f.publish(t, 2, "a", "new")
 	require.Eventually(t, func() bool { return f.billing.parts(t)["new"] == 2 }, 10*time.Second, 5*time.Millisecond)
 	require.Equal(t, map[string]int64{"a": 5, "lost": 5, "new": 2}, f.billing.parts(t))
@@ -331,4 +337,5 @@ func TestDeliveriesDuringAComparison(t *testing.T) {
 	f.awaitAgreement(t)
 	require.Eventually(t, func() bool { return comparison() == nil }, 10*time.Second, 5*time.Millisecond)
 	f.close(t)
+	require.ElementsMatch(t, []string{"a", "lost"}, *publisher.forgotten, "a new event is not taken for a lost one")
 }

@@ -194,8 +194,11 @@ func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 const maxPooledStatements = 16
 
 // isRepeated reports whether the statement of the first step occurs again in the later steps.
+//
+// A module's statement that returns columns never counts. A pooler may keep prepared statements, and such a statement would fail
+// after a migration has changed its columns.
 func isRepeated(steps []*pipelineStep) bool {
-	return slices.ContainsFunc(steps[1:], func(st *pipelineStep) bool { return st.statement == steps[0].statement })
+	return (len(steps[0].resultFormats) == 0 || steps[0].onRow != nil) && slices.ContainsFunc(steps[1:], func(st *pipelineStep) bool { return st.statement == steps[0].statement })
 }
 
 // sendThroughPooler queues a statement that occurs several times in one round trip, so that the server parses it only once. prepared

@@ -60,11 +60,14 @@ func (s *Session) newPipelineStep(ctx context.Context, text string, args []any) 
 }
 
 // ensureConn gives the session a connection that is ready for a statement. If the server is still sending an earlier query's rows,
-// ensureConn first reads them into memory.
+// ensureConn first reads them into memory. It also sends the parts that are waiting (parts.go).
 func (s *Session) ensureConn(ctx context.Context) (err error) {
 	s.readMoreRows(s.streamingRows, false)
 	if err := cmp.Or(s.connLostErr, s.tx.fatalErr); err != nil {
 		return err
+	}
+	if s.tx.partIsUnsent = false; len(s.tx.parts) > 0 {
+		return s.sendParts(ctx)
 	}
 	if s.conn == nil {
 		if s.conn, err = s.pool.acquire(ctx, s.sessionConfig); err != nil && s.tx.begin != nil {

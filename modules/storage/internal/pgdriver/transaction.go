@@ -32,6 +32,9 @@ type transaction struct {
 
 	speculative, guessingStopped bool
 	delayed                      []*pipelineStep
+	// parts are sent before delayed. partIsUnsent is true from BeginPart until the next round trip.
+	parts        []*Part
+	partIsUnsent bool
 	// mispredicted lists the statements for which the driver has wrongly assumed success. The driver delays writes, and guesses that
 	// each will change one row. These statements then failed, or changed another number of rows.
 	mispredicted []*pipelineStep
@@ -186,7 +189,7 @@ func (r *DelayedResult) FinalRowsAffected() (int64, error) {
 // Flush sends the statements that Exec has delayed to save round trips. It fails if a row count that was reported in advance turns out
 // to be wrong.
 func (s *Session) Flush(ctx context.Context) error {
-	if len(s.tx.delayed) == 0 {
+	if len(s.tx.delayed) == 0 && len(s.tx.parts) == 0 {
 		return s.tx.fatalErr
 	}
 	return s.execute(ctx)
@@ -299,7 +302,7 @@ func (s *Session) Commit(ctx context.Context, statements []CommitStatement, wait
 // Rollback rolls the transaction back, and discards the statements that were not sent yet.
 func (s *Session) Rollback(ctx context.Context) error {
 	s.readMoreRows(s.streamingRows, false)
-	s.tx.delayed = nil
+	s.tx.delayed, s.tx.parts = nil, nil
 	if s.conn == nil || !s.conn.inTransaction() {
 		return nil
 	}

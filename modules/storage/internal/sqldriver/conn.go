@@ -32,6 +32,9 @@ type conn struct {
 	// tx is nil outside of a sql.Tx.
 	tx       transaction
 	readOnly bool
+	// retired keeps database/sql from reusing the connection after an Exec inside a write function. database/sql locks the connection
+	// again for Result.RowsAffected. If another goroutine had it by then, the two could wait for each other.
+	retired bool
 }
 
 // BeginTx ignores the requested isolation level, because all transactions are serializable.
@@ -65,6 +68,7 @@ func (c *conn) ExecContext(ctx context.Context, text string, args []driver.Named
 			return execResult{}, p.extractFrom(c)
 		}
 	}
+	c.retired = c.retired || c.tx == nil && contract.InTransaction(ctx)
 	call := c.newStatementCall(text, args)
 	err := c.execute(ctx, call)
 	return call.result, err
@@ -126,7 +130,7 @@ func (c *conn) Prepare(text string) (driver.Stmt, error) { return stmt{c, text},
 // ResetSession does nothing. database/sql discards a connection after a cancelled transaction, unless the connection has the methods
 // ResetSession and IsValid.
 func (*conn) ResetSession(context.Context) error { return nil }
-func (*conn) IsValid() bool                      { return true }
+func (c *conn) IsValid() bool                    { return !c.retired }
 func (*conn) Close() error                       { return nil }
 
 // stmt implements driver.Stmt by running its text on the connection each time.

@@ -20,8 +20,8 @@ import (
 type Store interface {
 	// Join returns the write transaction that ctx carries, or nil if ctx carries none.
 	Join(ctx context.Context) (*StoreTx, error)
-	// Write runs fn in a write transaction. It runs fn again after a serialization conflict. With the flag --strict, it always runs fn
-	// twice, to test that fn can be repeated. runOnce disables both repetitions.
+	// Write runs fn in a write transaction. It runs fn again after a serialization conflict or a wrongly guessed result. With the flag
+	// --strict, it always runs fn twice, to test that fn can be repeated. runOnce disables all repetitions.
 	Write(ctx context.Context, runOnce bool, fn func(context.Context) error) error
 	// Read calls fn with the pool of read-only connections, and calls it again after a serialization conflict.
 	Read(ctx context.Context, fn func(context.Context, Conn) error) error

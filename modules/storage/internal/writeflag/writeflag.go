@@ -23,9 +23,6 @@ const (
 	// Priority flags a write that runs a batch of event handlers. On PostgreSQL it does not queue behind other writes for a session,
 	// and gets a connection first until such work has half of them.
 	Priority
-	// LateErrors flags a write whose caller, after any error, runs the parts of the write again one by one. On PostgreSQL, the driver
-	// may then delay the statements of code that has not declared MayRepeat. It guesses no result, but it reports errors late.
-	LateErrors
 )
 
 // Set returns a copy of ctx that has the flag.

@@ -8,12 +8,13 @@ import "time"
 // write, because writes are pipelined. A handler that reads must wait for a round trip, so several small batches then run in parallel.
 // If PostgreSQL rolls back many of these for serialization conflicts, batches run one at a time again for a while.
 //
-// Pipelining is suspended for a while after a batch that failed, or whose statements were slow. Handlers that write then wait for the
-// server too, and run in small parallel batches. So a failing handler makes few others run again, and slow statements overlap.
+// Pipelining is suspended for a while after a batch that failed as a whole, had several statements rejected, or was slow. Handlers that
+// write then wait for the server too, and run in small parallel batches. So few handlers have to run again, and slow statements overlap.
 type batchSizer struct {
 	// concurrency is how many batch transactions may run at once, and size is the maximum number of handlers in each.
 	concurrency, size int
-	shared            bool
+	// shared is true on PostgreSQL.
+	shared bool
 	// sizeLimit caps the number of handlers in one transaction after conflicts. When a transaction keeps conflicting, the limit drops
 	// to half of that transaction's handlers. It then rises by one with each transaction.
 	sizeLimit int
@@ -77,11 +78,14 @@ func (s *batchSizer) suspendPipelining(now time.Time) {
 // the rollbacks and the outcome of the transaction that has just ended.
 func (s *batchSizer) adjustAfterBatch(batch []*queuedHandlerCall, took time.Duration, failed bool, now time.Time) {
 	s.sizeLimit = min(s.sizeLimit+1, postgresBatchSize)
-	ran, waited, runs := 0, 0, 0
-	for _, effect := range batch {
-		ran, runs = ran+min(effect.runs, 1), max(runs, effect.runs)
-		if effect.lastDuration >= minRoundTrip {
+	ran, waited, runs, rejected := 0, 0, 0, 0
+	for _, call := range batch {
+		ran, runs = ran+min(call.runs, 1), max(runs, call.runs)
+		if call.lastDuration >= minRoundTrip {
 			waited++
+		}
+		if call.effect.Undone && call.effect.Ran && call.handlerErr == nil {
+			rejected++
 		}
 	}
 	if !s.shared || ran == 0 {
@@ -89,7 +93,7 @@ func (s *batchSizer) adjustAfterBatch(batch []*queuedHandlerCall, took time.Dura
 	}
 	onlyWrote := 2*waited <= ran
 	slow := onlyWrote && took > slowBatchTime+time.Duration(ran)*slowHandlerTime
-	if batch[0].effect.Pipelined && s.mayPipeline(now) && (failed || slow) {
+	if batch[0].effect.Pipelined && s.mayPipeline(now) && (failed || slow || rejected > 1) {
 		s.suspendPipelining(now)
 	}
 	if runs == 1 || s.concurrency == 1 {

@@ -26,7 +26,8 @@ var errContended = errors.New("the batch conflicts with other transactions")
 // effectWriter runs the handlers of concurrent events together in one transaction (group commit). Each handler call is an effect.
 //
 // A transaction or a savepoint for each effect would cost more than most handlers do. So if one effect fails, the whole batch is
-// rolled back, and each effect runs again alone. Handlers must tolerate running again anyway.
+// rolled back, and each effect runs again alone. Handlers must tolerate running again anyway. On PostgreSQL, an effect that only writes
+// can fail without the others (model.Effect.Pipelined).
 //
 // The writer has no goroutine of its own. It chooses one of the waiting callers, whose goroutine then writes the whole batch.
 type effectWriter struct {
@@ -170,8 +171,11 @@ func (w *effectWriter) finishBatch(batch []*queuedHandlerCall, took time.Duratio
 	w.startBatches()
 	w.mu.Unlock()
 	for _, p := range batch {
-		p.inDivisibleBatch = false
-		p.done <- err
+		if p.inDivisibleBatch = false; err == nil && p.effect.Undone {
+			p.done <- cmp.Or(p.handlerErr, errRunAlone) // a handler whose statement has failed has not seen that error yet
+		} else {
+			p.done <- err
+		}
 	}
 }
 

@@ -275,6 +275,8 @@ type Backlog struct {
 	Open, Replays int
 	Oldest        time.Time
 	Parked        int
+	// Retrying counts the open deliveries that have failed at least once.
+	Retrying int
 }
 
 // LogAdmin is the part of a Log that serves an operator's commands.
@@ -344,9 +346,10 @@ type Effect struct {
 	// Context supplies the context values for the event's handler. The store adds the transaction, and passes the result to Run.
 	Context context.Context
 	Run     func(context.Context) error
-	// Pipelined lets the store send the handler's writes later, together with those of other handlers, and report their errors only
-	// then. The caller must run each handler again by itself after an error. The effects of one batch all have the same value.
-	Pipelined bool
+	// Pipelined lets the store send the handler's writes later, together with those of other handlers. The effects of one batch all
+	// have the same value. If the handler or one of its writes fails, the store may undo only this effect, and then sets Undone. Unless
+	// Run has returned an error, the caller must run such an effect again by itself.
+	Pipelined, Undone bool
 	// Ran is true if the event is new, and false if it had been handled before. Despite the name, the store sets Ran before it runs
 	// the handler. So Ran does not show that the handler has run or succeeded.
 	Ran bool

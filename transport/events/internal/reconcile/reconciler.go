@@ -143,11 +143,7 @@ func (r *Reconciler) SetCheckpoint(ctx context.Context, epoch string) error {
 // repairSubscriber repairs the subscriber in two steps. First it undoes the events that the subscriber has handled but the log has lost. Then
 // it redelivers the events that the subscriber has lost.
 func (r *Reconciler) repairSubscriber(ctx context.Context, inbox model.ReconcileResponse) error {
-	gaps, err := r.Ports.Reconcile.Gaps(ctx)
-	if err != nil {
-		return err
-	}
-	keys, err := r.undoEventsInIDRanges(ctx, gaps)
+	keys, err := r.undoEventsInIDRanges(ctx, r.Ports.Reconcile.Gaps)
 	if err != nil {
 		return err
 	}
@@ -198,7 +194,7 @@ func (r *Reconciler) undoEventsMissingFromLog(ctx context.Context, after string)
 		if err != nil {
 			return keys, err
 		}
-		n, err := r.undoEventsInIDRanges(ctx, lostIDRanges(after, resp.Handled, unknown))
+		n, err := r.undoEventsInIDRanges(ctx, func(context.Context) ([]model.Gap, error) { return lostIDRanges(after, resp.Handled, unknown), nil })
 		if keys += n; err != nil || len(resp.Handled) < pageSize {
 			return keys, err
 		}
@@ -225,38 +221,59 @@ func lostIDRanges(after string, events, unknown []string) (gaps []model.Gap) {
 	return gaps
 }
 
-// undoEventsInIDRanges undoes the events that the subscriber has handled in the id ranges gaps, where the log has no events.
-// It returns the number of their keys.
-func (r *Reconciler) undoEventsInIDRanges(ctx context.Context, gaps []model.Gap) (keys int, err error) {
-	for len(gaps) > 0 {
-		found, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps})
-		if err != nil || len(found.Keys) == 0 {
+// gapReader returns ranges of event ids in which the log has no events. The newest range may have no end yet, and then shrinks when
+// the next event is published.
+type gapReader func(context.Context) ([]model.Gap, error)
+
+// undoEventsInIDRanges undoes the events that the subscriber has handled in the gaps of the log. It returns the number of their keys.
+func (r *Reconciler) undoEventsInIDRanges(ctx context.Context, readGaps gapReader) (keys int, err error) {
+	for {
+		if _, found, err := r.findKeysInGaps(ctx, readGaps); err != nil || len(found) == 0 {
 			return keys, err
 		}
-		if r.State == nil {
-			return keys, fmt.Errorf("%s has handled events that the log of %s has lost, and that module has no state provider (modules.ProvideState) to correct it; the first key is %s",
-				r.Subscriber, r.Module, found.Keys[0])
-		}
-		if err := r.WithoutDeliveries(ctx, func() error { return r.correctKeys(ctx, gaps, found.Keys) }); err != nil {
+		corrected := 0
+		err := r.WithoutDeliveries(ctx, func() (err error) {
+			corrected, err = r.correctKeys(ctx, readGaps)
+			return err
+		})
+		if keys += corrected; err != nil {
 			return keys, err
 		}
-		keys += len(found.Keys)
-		r.progress.addCorrected(ctx, len(found.Keys))
+		r.progress.addCorrected(ctx, corrected)
 	}
-	return 0, nil
 }
 
-// correctKeys makes the subscriber delete its data for some keys, sends it each key's current state, and then makes it delete its
-// records of the keys' events in gaps.
-func (r *Reconciler) correctKeys(ctx context.Context, gaps []model.Gap, keys []string) error {
+// findKeysInGaps returns the gaps of the log, and one page of the keys for which the subscriber has handled events in them.
+func (r *Reconciler) findKeysInGaps(ctx context.Context, readGaps gapReader) (gaps []model.Gap, keys []string, err error) {
+	if gaps, err = readGaps(ctx); err != nil || len(gaps) == 0 {
+		return nil, nil, err
+	}
+	found, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps})
+	return gaps, found.Keys, err
+}
+
+// correctKeys corrects one page of keys, and returns their number. The subscriber deletes its data for the keys, receives each key's
+// current state, and then deletes its records of the lost events.
+//
+// No delivery may be in flight. The gaps are read only now, because a new event that was delivered since an earlier read could lie in
+// a gap of that read, and would be taken for a lost event.
+func (r *Reconciler) correctKeys(ctx context.Context, readGaps gapReader) (int, error) {
+	gaps, keys, err := r.findKeysInGaps(ctx, readGaps)
+	if err != nil || len(keys) == 0 {
+		return 0, err
+	}
+	if r.State == nil {
+		return 0, fmt.Errorf("%s has handled events that the log of %s has lost, and that module has no state provider (modules.ProvideState) to correct it; the first key is %s",
+			r.Subscriber, r.Module, keys[0])
+	}
 	if _, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps, Forget: keys}); err != nil {
-		return err
+		return 0, err
 	}
 	if err := r.sendCurrentState(ctx, gaps[0].After, keys); err != nil {
-		return err
+		return 0, err
 	}
-	_, err := r.request(ctx, model.ReconcileRequest{Gaps: gaps, Unhear: keys})
-	return err
+	_, err = r.request(ctx, model.ReconcileRequest{Gaps: gaps, Unhear: keys})
+	return len(keys), err
 }
 
 // sendCurrentState sends the subscriber the current state of some keys, in the form of events. All these events get the id eventID,
