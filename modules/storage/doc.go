@@ -32,7 +32,8 @@
 // # The path of a write
 //
 // A module calls [Queries.Write], or [Rows.Update], which only converts the queries and calls Queries.Write. Write wraps its function in a
-// writeRequest. DB.submit counts the request as in flight, so that Close waits for it, and passes it to the engine.
+// writeRequest. DB.submit lets the writeThrottle delay it if subscribers are behind, counts it as in flight, so that Close waits for it,
+// and passes it to the engine.
 //
 // Both engines run the function through writeRequest.runAndFlushTallies. If the function succeeds, that method flushes each [Tally] that
 // the function has used. So a Tally's changes are written after the function and before the commit, in the same transaction.
@@ -55,6 +56,8 @@
 //     So does a function that may repeat, if it fails, uses [Freeing], has already sent statements, or has no statements held back.
 //  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveUnconfirmedCommit finds out
 //     whether the commit took effect.
+//
+// A batch of event handlers is one write, whose parts can fail separately (postgres_parts.go).
 //
 // # Files
 //

@@ -5,11 +5,10 @@ import (
 	"context"
 	"slices"
 
-	"holon/modules/storage/internal/parts"
 	"holon/modules/storage/internal/pgdriver"
 )
 
-// writePart is one of the functions that RunParts has run.
+// writePart is one of the functions that a partRunner has run.
 type writePart struct {
 	// statements is nil unless the driver still held all of the part's statements when the part returned.
 	statements *pgdriver.Part
@@ -17,15 +16,16 @@ type writePart struct {
 	callbacks, commitStatements [2]int
 }
 
-var _ parts.Runner = transactionRef{}
+// partRunner runs the parts of one write on PostgreSQL, such as the handlers of a batch of events.
+type partRunner struct{ request *writeRequest }
 
-// RunParts implements [parts.Runner]. It may be called only on PostgreSQL.
-func (t transactionRef) RunParts(ctx context.Context, count int, run func(i int) error) (undone []int, err error) {
-	r, all := t.request, make([]writePart, count)
+// run does the work of parts.Runner.RunParts.
+func (pr partRunner) run(ctx context.Context, count int, run func(i int) error) (undone []int, err error) {
+	r, all := pr.request, make([]writePart, count)
 	r.runsParts = true
 	defer func() { r.runsParts = false }()
 	for i := range all {
-		if all[i], err = r.runPart(ctx, func() error { return run(i) }); err != nil {
+		if all[i], err = pr.runPart(ctx, func() error { return run(i) }); err != nil {
 			return nil, err
 		}
 	}
@@ -47,7 +47,8 @@ func (t transactionRef) RunParts(ctx context.Context, count int, run func(i int)
 
 // runPart runs one part of a write. If the part has sent a statement or used a [Tally], it cannot be undone by itself. Its remaining
 // statements are then sent at once, so that an error stops the write before the next part runs.
-func (r *writeRequest) runPart(ctx context.Context, run func() error) (p writePart, err error) {
+func (pr partRunner) runPart(ctx context.Context, run func() error) (p writePart, err error) {
+	r := pr.request
 	p.callbacks[0], p.commitStatements[0] = len(r.afterCommit), len(r.commitStatements)
 	if err := r.session.withDriverSession((*pgdriver.Session).BeginPart); err != nil {
 		return p, err

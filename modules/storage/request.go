@@ -181,6 +181,11 @@ type transactionRef struct {
 	generation uint64
 }
 
+// RunParts implements the interface Runner of package parts. It may be called only on PostgreSQL.
+func (t transactionRef) RunParts(ctx context.Context, count int, run func(i int) error) (undone []int, err error) {
+	return partRunner{t.request}.run(ctx, count, run)
+}
+
 // withTransaction returns the context for the next call of r's write function. The context identifies the transaction until that call
 // returns.
 func withTransaction(ctx context.Context, r *writeRequest) context.Context {

@@ -72,7 +72,7 @@ func TestBacklog(t *testing.T) {
 		require.NoError(t, m.exec(t.Context(), `DELETE FROM events`))
 		backlog, err = m.Backlog(t.Context())
 		require.NoError(t, err)
-		require.Equal(t, events.Backlog{Subscriber: mailer, Open: 3}, backlog[0], "of an event that is gone the time is unknown")
+		require.Equal(t, events.Backlog{Subscriber: mailer, Open: 3, Retrying: 1}, backlog[0], "of an event that is gone the time is unknown")
 	})
 }
 

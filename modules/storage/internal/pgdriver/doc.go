@@ -7,9 +7,10 @@
 // This driver differs from pgx's own in three ways:
 //   - A connection of database/sql is a [Session], which borrows a real connection from a [Pool] for one transaction. So all modules
 //     of a node share a few connections, although each module has its own schema.
-//   - Behind a pooler such as PgBouncer, nothing depends on the state of a server session.
+//   - Behind a pooler such as PgBouncer, nothing depends on the state that an earlier transaction has left on a server session.
 //   - Statements are pipelined. BEGIN and the settings are sent with the first statement. A speculative transaction also holds back
-//     its INSERT, UPDATE and DELETE statements, and sends them together (transaction.go).
+//     its INSERT, UPDATE and DELETE statements, and sends them together (transaction.go). A series of held statements can
+//     fail without the others (parts.go).
 //
 // A statement passes through the files in this order. sql.go adapts a Session to database/sql. The Session (session.go) finds the
 // statement's types in a cache and encodes its arguments (statement.go), which gives a step. It adds the steps that its [SessionConfig] needs

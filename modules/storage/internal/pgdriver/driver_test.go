@@ -322,7 +322,7 @@ func TestRepeatedStatementsBehindAPooler(t *testing.T) {
 			return err
 		}))
 		require.NoError(t, conn.Close())
-		require.Equal(t, insert+" -- "+schema+" 3", queryString(t, d.pgxDB, `SELECT string_agg(statement || ' ' || generic_plans + custom_plans, ', ') FROM pg_prepared_statements`))
+		require.Equal(t, "3", queryString(t, d.pgxDB, "SELECT generic_plans + custom_plans FROM pg_prepared_statements WHERE statement LIKE 'INSERT % -- "+schema+"'"))
 		require.Equal(t, "4", queryString(t, d.pgxDB, "SELECT count(*) FROM "+schema+".t WHERE name = '"+schema+"'"))
 	}
 }

@@ -14,29 +14,14 @@ type Part struct {
 	Failed bool
 }
 
-// BeginPart marks the start of a series of statements for [Session.EndPart].
-func (s *Session) BeginPart() { s.tx.partIsUnsent = s.tx.beginSent && len(s.tx.delayed) == 0 }
-
-// EndPart makes a [Part] of the statements since BeginPart. It returns nil if any of them was sent, or was given a guessed result.
-func (s *Session) EndPart() *Part {
-	t := &s.tx
-	if !t.partIsUnsent || slices.ContainsFunc(t.delayed, func(st *pipelineStep) bool { return st.speculated }) {
-		return nil
-	}
-	p := &Part{steps: t.delayed}
-	t.parts, t.delayed = append(t.parts, p), nil
-	return p
-}
-
 var (
 	savepointBeforeParts = newInternalStatement("SAVEPOINT holon_parts")
 	undoParts            = newInternalStatement("ROLLBACK TO holon_parts")
 )
 
-// sendParts sends the waiting parts in one round trip, and again without each part whose data the server rejects.
-func (s *Session) sendParts(ctx context.Context) error {
-	parts := s.tx.parts
-	s.tx.parts = nil
+// sendParts sends parts in one round trip, and again without each part whose data the server rejects. It returns the steps of the last
+// round trip.
+func sendParts(ctx context.Context, c *conn, parts []*Part) ([]*pipelineStep, error) {
 	for first := savepointBeforeParts; ; first = undoParts {
 		steps := []*pipelineStep{{statement: first}}
 		for _, p := range parts {
@@ -44,11 +29,10 @@ func (s *Session) sendParts(ctx context.Context) error {
 				steps = append(steps, p.steps...)
 			}
 		}
-		err := s.conn.run(ctx, steps...)
+		err := c.run(ctx, steps...)
 		at := slices.IndexFunc(parts, func(p *Part) bool { return !p.Failed && len(p.steps) > 0 && !p.steps[len(p.steps)-1].done })
 		if at < 0 || !steps[0].done || !isRejectedData(err) {
-			s.tx.fatalErr = err
-			return s.updateAfterRoundTrip(ctx, steps, false, err)
+			return steps, err
 		}
 		parts[at].Failed = true
 	}

@@ -67,7 +67,9 @@ func (s *Session) ensureConn(ctx context.Context) (err error) {
 		return err
 	}
 	if s.tx.partIsUnsent = false; len(s.tx.parts) > 0 {
-		return s.sendParts(ctx)
+		steps, err := sendParts(ctx, s.conn, s.tx.parts)
+		s.tx.parts, s.tx.fatalErr = nil, err
+		return s.updateAfterRoundTrip(ctx, steps, false, err)
 	}
 	if s.conn == nil {
 		if s.conn, err = s.pool.acquire(ctx, s.sessionConfig); err != nil && s.tx.begin != nil {

@@ -195,6 +195,20 @@ func (s *Session) Flush(ctx context.Context) error {
 	return s.execute(ctx)
 }
 
+// BeginPart marks the start of a series of statements for [Session.EndPart].
+func (s *Session) BeginPart() { s.tx.partIsUnsent = s.tx.beginSent && len(s.tx.delayed) == 0 }
+
+// EndPart makes a [Part] of the statements since BeginPart. It returns nil if any of them was sent, or was given a guessed result.
+func (s *Session) EndPart() *Part {
+	t := &s.tx
+	if !t.partIsUnsent || slices.ContainsFunc(t.delayed, func(st *pipelineStep) bool { return st.speculated }) {
+		return nil
+	}
+	p := &Part{steps: t.delayed}
+	t.parts, t.delayed = append(t.parts, p), nil
+	return p
+}
+
 // DelayedStatements are writes that one session has delayed, and that any session with the same schema can send instead. They come from a
 // transaction that has sent nothing to the server yet.
 type DelayedStatements struct{ steps []*pipelineStep }

@@ -55,7 +55,7 @@ func (c standardConn) exec(ctx context.Context, text string, args []any) (execRe
 }
 
 func (c standardConn) query(ctx context.Context, text string, args []any) (rowSource, columnTypes, error) {
-	source, err := c.QueryContext(ctx, text, args...)
+	source, err := c.QueryContext(ctx, text, args...) //nolint:rowserrcheck // standardRows.Next does
 	if err != nil {
 		return nil, nil, err
 	}

@@ -2,8 +2,8 @@
 // sql.DB.
 //
 // It is the top layer of storage's three drivers, and opens no database connection itself. It passes each statement to the module's
-// readers or writer. Those use package pgdriver on PostgreSQL. On SQLite they use SQLite's own driver, which package portable may
-// wrap.
+// readers or writer. Those use package pgdriver on PostgreSQL (postgres.go). On SQLite they use SQLite's own driver through
+// database/sql (database.go), and package portable may wrap that driver.
 //
 // A [Handle] connects one [Store] to database/sql (handle.go, conn.go), and routes statements as follows:
 //   - A statement whose context belongs to a write function runs in that function's transaction, a [StoreTx] (storetx.go). BeginTx

@@ -12,7 +12,7 @@ import (
 )
 
 // undoingInbox undoes every effect of a batch, as PostgreSQL's inbox does with a pipelined effect that has failed.
-type undoingInbox struct{ model.Inbox }
+type undoingInbox struct{ model.InboxPort }
 
 func (undoingInbox) OnceEach(_ context.Context, effects []*model.Effect) error {
 	for _, e := range effects {
