@@ -3,7 +3,6 @@ package pgdriver
 import (
 	"context"
 	"slices"
-	"strings"
 )
 
 // Part is a series of delayed statements that can fail without failing its transaction. Nobody has seen their results, so the driver
@@ -17,6 +16,7 @@ type Part struct {
 var (
 	savepointBeforeParts = newInternalStatement("SAVEPOINT holon_parts")
 	undoParts            = newInternalStatement("ROLLBACK TO holon_parts")
+	releaseParts         = newInternalStatement("RELEASE holon_parts")
 )
 
 // sendParts sends parts in one round trip, and again without each part whose data the server rejects. It returns the steps of the last
@@ -29,8 +29,9 @@ func sendParts(ctx context.Context, c *conn, parts []*Part) ([]*pipelineStep, er
 				steps = append(steps, p.steps...)
 			}
 		}
-		err := c.run(ctx, steps...)
-		at := slices.IndexFunc(parts, func(p *Part) bool { return !p.Failed && len(p.steps) > 0 && !p.steps[len(p.steps)-1].done })
+		steps = append(steps, &pipelineStep{statement: releaseParts})
+		err := c.run(context.WithoutCancel(ctx), steps...) // ctx may belong to a later caller, whose deadline is not for these parts
+		at := slices.IndexFunc(parts, func(p *Part) bool { return !p.Failed && !p.steps[len(p.steps)-1].done })
 		if at < 0 || !steps[0].done || !isRejectedData(err) {
 			return steps, err
 		}
@@ -38,9 +39,10 @@ func sendParts(ctx context.Context, c *conn, parts []*Part) ([]*pipelineStep, er
 	}
 }
 
-// isRejectedData reports whether a statement has failed for its own data: an invalid value (SQLSTATE class 22), a violated constraint
-// (23), or an exception that a trigger has raised (P0). Other errors, such as conflicts and timeouts, concern the whole transaction.
+// isRejectedData reports whether a statement has failed for its own data. These SQLSTATE classes stand for too many rows, an invalid
+// or oversized value, a violated constraint, and an error in a trigger or function. Other errors, such as conflicts and timeouts,
+// concern the whole transaction.
 func isRejectedData(err error) bool {
 	code := errorCode(err)
-	return strings.HasPrefix(code, "22") || strings.HasPrefix(code, "23") || strings.HasPrefix(code, "P0")
+	return code != "" && slices.Contains([]string{"21", "22", "54", "23", "44", "27", "2F", "38", "39", "P0"}, code[:2])
 }

@@ -205,7 +205,9 @@ func (s *Session) EndPart() *Part {
 		return nil
 	}
 	p := &Part{steps: t.delayed}
-	t.parts, t.delayed = append(t.parts, p), nil
+	if t.delayed = nil; len(p.steps) > 0 {
+		t.parts = append(t.parts, p)
+	}
 	return p
 }
 

@@ -8,7 +8,7 @@ import "time"
 // write, because writes are pipelined. A handler that reads must wait for a round trip, so several small batches then run in parallel.
 // If PostgreSQL rolls back many of these for serialization conflicts, batches run one at a time again for a while.
 //
-// Pipelining is suspended for a while after a batch that failed as a whole, had several statements rejected, or was slow. Handlers that
+// Pipelining is suspended for a while after a batch that failed, conflicted, had several statements rejected, or was slow. Handlers that
 // write then wait for the server too, and run in small parallel batches. So few handlers have to run again, and slow statements overlap.
 type batchSizer struct {
 	// concurrency is how many batch transactions may run at once, and size is the maximum number of handlers in each.
@@ -66,8 +66,9 @@ func (s *batchSizer) mayPipeline(now time.Time) bool {
 	return s.shared && !now.Before(s.suspendedUntil)
 }
 
-func (s *batchSizer) suspendPipelining(now time.Time) {
-	if now.Sub(s.suspendedUntil) > s.suspension {
+// suspendPipelining is called at now, for trouble with a batch that began at began.
+func (s *batchSizer) suspendPipelining(began, now time.Time) {
+	if began.Sub(s.suspendedUntil) > s.suspension {
 		s.suspension = 0
 	}
 	s.suspension = min(max(2*s.suspension, minSuspension), serialPeriod)
@@ -93,8 +94,10 @@ func (s *batchSizer) adjustAfterBatch(batch []*queuedHandlerCall, took time.Dura
 	}
 	onlyWrote := 2*waited <= ran
 	slow := onlyWrote && took > slowBatchTime+time.Duration(ran)*slowHandlerTime
-	if batch[0].effect.Pipelined && s.mayPipeline(now) && (failed || slow || rejected > 1) {
-		s.suspendPipelining(now)
+	conflicted := onlyWrote && runs > 1 && ran > parallelBatchSize
+	if batch[0].effect.Pipelined && s.mayPipeline(now) && (failed || slow || conflicted || rejected > 1) {
+		s.suspendPipelining(now.Add(-took), now)
+		onlyWrote = false // the next handlers will wait for the server
 	}
 	if runs == 1 || s.concurrency == 1 {
 		s.rollbackScore = max(s.rollbackScore-1, 0)

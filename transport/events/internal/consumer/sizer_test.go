@@ -59,6 +59,7 @@ func TestBatchSizerPipelining(t *testing.T) {
 	require.Zero(t, awaitPipelining())
 
 	finish(16, 2*slowBatchTime, false)
+	require.Equal(t, parallelBatches, s.concurrency, "slow statements overlap")
 	require.Equal(t, minSuspension, awaitPipelining(), "after slow statements")
 	for _, seconds := range []time.Duration{2, 4, 8, 16, 30, 30} {
 		finish(16, 0, true)

@@ -171,10 +171,13 @@ func (w *effectWriter) finishBatch(batch []*queuedHandlerCall, took time.Duratio
 	w.startBatches()
 	w.mu.Unlock()
 	for _, p := range batch {
-		if p.inDivisibleBatch = false; err == nil && p.effect.Undone {
-			p.done <- cmp.Or(p.handlerErr, errRunAlone) // a handler whose statement has failed has not seen that error yet
-		} else {
+		switch p.inDivisibleBatch = false; {
+		case err != nil || !p.effect.Undone:
 			p.done <- err
+		case p.effect.Ran && p.handlerErr != nil:
+			p.done <- p.handlerErr
+		default: // the handler has not seen the error of its statement yet
+			p.done <- errRunAlone
 		}
 	}
 }

@@ -2,6 +2,7 @@ package relay
 
 import (
 	"context"
+	"errors"
 	"sync"
 	"time"
 
@@ -173,6 +174,9 @@ func (r *subscriberRelay) run(ctx context.Context) {
 
 // withoutDeliveries has the loop call work once no delivery is in flight, and returns its result.
 func (r *subscriberRelay) withoutDeliveries(ctx context.Context, work func() error) error {
+	if !r.reader.runsSubscriberMaintenance() {
+		return errors.New("another node delivers to the subscriber now, and continues the comparison")
+	}
 	result := make(chan error, 1)
 	select {
 	case r.exclusiveWork <- func() { r.sending.Wait(); result <- work() }:
