@@ -8,8 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"slices"
-	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -42,8 +40,9 @@ type conn struct {
 	initialSettings []byte
 
 	// prepared holds the statements that are prepared on this connection, each with the server's description once that has arrived.
-	// Only the session that has borrowed the connection uses this field and the next three.
+	// Only the session that has borrowed the connection uses this field and the next four.
 	prepared map[*statement]*pgconn.StatementDescription
+	pooled   pooledStatements
 	// settings are the current settings of the server session, or nil if they are unknown. pendingSettings were applied in the open
 	// transaction, so a rollback would revert them.
 	settings, pendingSettings *Settings
@@ -167,14 +166,13 @@ type roundTrip struct {
 // transmits them.
 func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	p := c.pg.StartPipeline(ctx)
-	var repeated []*statement
+	c.pooled.closeLeftovers(p)
 	for i, st := range steps {
 		st.done, st.preparePending = false, false
 		switch {
 		case st.describeOnly:
 			p.SendPrepare("", st.text, nil)
-		case c.behindPooler && (slices.Contains(repeated, st.statement) || len(repeated) < maxPooledStatements && isRepeated(steps[i:])):
-			repeated = sendThroughPooler(p, st, repeated)
+		case c.behindPooler && c.pooled.sendIfRepeated(p, steps[i:]):
 		case c.behindPooler || st.name == "":
 			p.SendQueryParams(st.text, st.values, st.paramOIDs, st.valueFormats, st.resultFormats)
 		case st.kind == kindSelect && c.prepared[st.statement] != nil: // the server need not describe the columns again
@@ -190,35 +188,6 @@ func (c *conn) send(ctx context.Context, steps []*pipelineStep) *roundTrip {
 	return &roundTrip{conn: c, ctx: ctx, pipeline: p, steps: steps}
 }
 
-// maxPooledStatements limits how many statements one round trip prepares behind a pooler.
-const maxPooledStatements = 16
-
-// isRepeated reports whether the statement of the first step occurs again in the later steps.
-//
-// A module's statement that returns columns never counts. A pooler may keep prepared statements, and such a statement would fail
-// after a migration has changed its columns.
-func isRepeated(steps []*pipelineStep) bool {
-	return (len(steps[0].resultFormats) == 0 || steps[0].onRow != nil) && slices.ContainsFunc(steps[1:], func(st *pipelineStep) bool { return st.statement == steps[0].statement })
-}
-
-// sendThroughPooler queues a statement that occurs several times in one round trip, so that the server parses it only once. prepared
-// lists the statements that this round trip has prepared so far, and sendThroughPooler returns the new list.
-//
-// A pooler keeps the server session for the whole round trip, but any client may have used that session before. So the statement's
-// name is freed first. The names are few and always the same, which limits what stays behind on the server.
-func sendThroughPooler(p *pgconn.Pipeline, st *pipelineStep, prepared []*statement) []*statement {
-	at := slices.Index(prepared, st.statement)
-	if at < 0 {
-		at, prepared = len(prepared), append(prepared, st.statement)
-		p.SendDeallocate(pooledStatementName(at))
-		p.SendPrepare(pooledStatementName(at), st.text, st.paramOIDs)
-	}
-	p.SendQueryPrepared(pooledStatementName(at), st.values, st.valueFormats, st.resultFormats)
-	return prepared
-}
-
-func pooledStatementName(index int) string { return "holon_pooled_" + strconv.Itoa(index) }
-
 // receive reads the results of the pipelined statements. If mayPause is true, it stops as soon as a statement's row buffer is full,
 // and returns more = true. The caller must then call receive again.
 func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
@@ -231,6 +200,9 @@ func (rt *roundTrip) receive(mayPause bool) (more bool, err error) {
 		}
 		if more {
 			return nil
+		}
+		if err == nil {
+			rt.conn.pooled = nil
 		}
 		for _, st := range rt.steps {
 			if st.preparePending { // the server has not prepared the statement

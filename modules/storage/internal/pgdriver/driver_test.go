@@ -301,28 +301,34 @@ func TestLivenessSettingsAtStartup(t *testing.T) {
 	}
 }
 
-// Behind a pooler, a statement that occurs several times in a round trip is prepared once. Its name may be in use on the server
-// session, from an earlier transaction of any client.
+// Behind a pooler, a statement that occurs several times in a round trip is prepared once. It does not stay on the server session, even
+// if the round trip fails.
 func TestRepeatedStatementsBehindAPooler(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	d := newDatabase(t, postgrestest.Pooler(t, postgrestest.Database(t), "transaction", "default_pool_size = 1"), 1)
-	const insert = `INSERT INTO t VALUES ($1)`
-	for _, schema := range []string{"a", "b"} {
-		conn, err := d.open(t, postgres.SessionOptions{Shared: true, Schema: schema}).Conn(t.Context())
-		require.NoError(t, err)
-		require.NoError(t, pgdriver.WithSession(conn, func(s *pgdriver.Session) error {
+	conn, err := d.open(t, postgres.SessionOptions{Shared: true, Schema: "a"}).Conn(t.Context())
+	require.NoError(t, err)
+	defer conn.Close()
+	// insert stores, for each divisor, how often the prepared statement has run.
+	insert := func(divisors ...int) error {
+		return pgdriver.WithSession(conn, func(s *pgdriver.Session) error {
 			defer s.End()
 			s.Begin(false, true)
-			for range 3 {
-				_, err := s.Exec(t.Context(), insert+" -- "+schema, []any{schema})
+			for _, divisor := range divisors {
+				_, err := s.Exec(t.Context(), `INSERT INTO t SELECT (generic_plans + custom_plans) / $1 FROM pg_prepared_statements`, []any{divisor})
 				require.NoError(t, err)
 			}
 			_, err := s.Commit(t.Context(), nil, false)
+			require.NoError(t, s.Rollback(t.Context()))
 			return err
-		}))
-		require.NoError(t, conn.Close())
-		require.Equal(t, "3", queryString(t, d.pgxDB, "SELECT generic_plans + custom_plans FROM pg_prepared_statements WHERE statement LIKE 'INSERT % -- "+schema+"'"))
-		require.Equal(t, "4", queryString(t, d.pgxDB, "SELECT count(*) FROM "+schema+".t WHERE name = '"+schema+"'"))
+		})
 	}
+	const selectLeftovers = `SELECT count(*) FROM pg_prepared_statements WHERE name LIKE 'holon%'`
+	require.ErrorContains(t, insert(1, 0, 1), "division by zero")
+	require.Equal(t, "0", queryString(t, d.pgxDB, selectLeftovers))
+	exec(t, d.pgxDB, "DEALLOCATE ALL") // a pooler may keep its own copy
+	require.NoError(t, insert(1, 1, 1))
+	require.Equal(t, "0", queryString(t, d.pgxDB, selectLeftovers))
+	require.Equal(t, "1 2 3 a", queryString(t, d.pgxDB, `SELECT string_agg(name, ' ' ORDER BY name) FROM a.t`))
 }

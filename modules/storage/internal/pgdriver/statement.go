@@ -21,7 +21,7 @@ import (
 // statement is an SQL text with the server's description of its parameters and columns. All sessions of a pool share it.
 type statement struct {
 	statementKey
-	// name is the name of the prepared statement on the server. Behind a pooler, see sendThroughPooler.
+	// name is the name of the prepared statement on the server. Behind a pooler, see pooledStatements.
 	name string
 	// paramOIDs are the parameter types, and resultFormats select text or binary for each column. Both are nil for built-in
 	// statements, which use text.
