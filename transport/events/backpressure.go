@@ -7,9 +7,9 @@ import (
 
 const (
 	// targetLag is the lag of a subscriber above which its growing backlog slows the module's writes.
-	targetLag = 200 * time.Millisecond
-	// Each write then waits for half of the lag above the target. maxWriteDelay limits the wait, so that a subscriber which is slow
-	// for reasons of its own cannot stop the writes.
+	targetLag = 400 * time.Millisecond
+	// Each write then waits for the amount by which the lag exceeds the target. maxWriteDelay limits the wait, so that a subscriber which is
+	// slow for reasons of its own cannot stop the writes.
 	maxWriteDelay = 250 * time.Millisecond
 	// minWriteDelay is the delay below which writes are no longer slowed.
 	minWriteDelay = 2 * time.Millisecond
@@ -43,7 +43,7 @@ func (p *backpressure) update(backlog []Backlog, perEvent time.Duration, now tim
 		working := !old.Oldest.IsZero() && b.Oldest.After(old.Oldest) && b.Retrying == 0 && b.Parked <= old.Parked
 		if waiting := b.Open - b.Replays; working && waiting > old.Open-old.Replays {
 			lag := min(now.Sub(b.Oldest), time.Duration(waiting)*perEvent)
-			p.delay = max(p.delay, min((lag-targetLag)/2, maxWriteDelay))
+			p.delay = max(p.delay, min(lag-targetLag, maxWriteDelay))
 		}
 	}
 	if p.previous = backlog; p.delay < minWriteDelay {

@@ -17,7 +17,7 @@ func TestBackpressure(t *testing.T) {
 		change(&b)
 		return b
 	}
-	const lag, perEvent = targetLag + 80*time.Millisecond, 2 * time.Millisecond
+	const lag, perEvent = targetLag + 40*time.Millisecond, 3 * time.Millisecond
 	earlier, behind := count(100, time.Hour), count(200, lag)
 	for name, c := range map[string]struct {
 		next Backlog

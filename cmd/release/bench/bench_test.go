@@ -84,7 +84,7 @@ func oneNode(newRoute routeFactory) systemConfig {
 
 // BenchmarkOrders compares the finished orders per second of one node on PostgreSQL with those of the peer program.
 func BenchmarkOrders(b *testing.B) {
-	orders := workload{measureOrders, "order", 5, 5, []string{
+	orders := workload{measureOrders, "order", 3, 5, []string{
 		"orders/s", "peer-orders/s", "files-orders/s", "x-peer", "x-peer-by-cpu", "x-files", "x-direct", "delay-ms", "peer-delay-ms",
 		"round-trips/order", "peer-round-trips/order", "statements/order", "peer-statements/order", "runs/event",
 		"node-cpu-µs/order", "peer-node-cpu-µs/order", "server-cpu-µs/order", "peer-server-cpu-µs/order",
@@ -99,7 +99,7 @@ func BenchmarkOrders(b *testing.B) {
 
 // BenchmarkReads compares how many users per second one node and the peer program can read.
 func BenchmarkReads(b *testing.B) {
-	reads := workload{measureReads, "read", 5, 3, []string{
+	reads := workload{measureReads, "read", 3, 3, []string{
 		"reads/s", "peer-reads/s", "x-peer", "allocs/read", "delay-ms", "peer-delay-ms",
 		"node-cpu-µs/read", "peer-node-cpu-µs/read", "server-cpu-µs/read", "peer-server-cpu-µs/read",
 	}}

@@ -44,8 +44,8 @@ const (
 	// transactions run one at a time for serialPeriod.
 	maxRollbackScore = 24
 	serialPeriod     = 30 * time.Second
-	// A pipelined batch is slow if it takes longer than slowBatchTime, plus slowHandlerTime for each handler. A batch may be
-	// batchGrowth times as large as the one before, so that slow statements are noticed before hundreds of them share a round trip.
+	// A pipelined batch is slow if it takes longer than slowBatchTime, plus slowHandlerTime for each handler. The size limit grows
+	// to batchGrowth times a batch that was fast, so that slow statements are noticed before hundreds of them share a round trip.
 	slowBatchTime, slowHandlerTime, batchGrowth = 100 * time.Millisecond, time.Millisecond, 8
 	// Pipelining is suspended for minSuspension at first. The period doubles, up to serialPeriod, while the trouble keeps returning.
 	minSuspension = time.Second
@@ -109,7 +109,7 @@ func (s *batchSizer) adjustAfterBatch(batch []*queuedHandlerCall, took time.Dura
 	}
 	switch {
 	case onlyWrote:
-		s.concurrency, s.size = 1, min(max(batchGrowth*len(batch), readingBatchSize), postgresBatchSize)
+		s.concurrency, s.size = 1, min(max(s.size, batchGrowth*len(batch), readingBatchSize), postgresBatchSize)
 	case now.Before(s.serialUntil):
 		s.concurrency, s.size = 1, readingBatchSize
 	default:
