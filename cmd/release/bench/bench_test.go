@@ -129,7 +129,7 @@ func BenchmarkHandler(b *testing.B) {
 	for _, accounts := range []int{userCount, 1} {
 		for _, nodes := range []int{1, 3} {
 			b.Run(fmt.Sprintf("rows=%d/nodes=%d", accounts, nodes), func(b *testing.B) {
-				pg, payments := startPostgres(b), 1000*int(loadDuration(b, 10).Seconds())
+				pg, payments := startPostgres(b), 1000*int(loadDuration(b, 5).Seconds())
 				reportMedians(b, 1, func() figures {
 					return withOwnCleanups(b, func(t testing.TB) figures {
 						return measureHandler(t, pg, systemConfig{nodes: nodes, users: userCount, newRoute: delayedRoute}, accounts, payments)

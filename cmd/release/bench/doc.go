@@ -1,6 +1,6 @@
-// Package bench measures the throughput of the real holon binary on PostgreSQL. It compares the result with holon on SQLite, and with
-// the program in ./peer, which does the same work without holon. The package has only benchmarks and their test, and needs Linux and
-// an installed PostgreSQL. Run it in this folder:
+// Package bench measures the throughput on PostgreSQL of the real holon binary, and of a team's own program in ./team. It compares the
+// results with the program in ./peer, which does the same work without holon. The package has only benchmarks and their test, and
+// needs Linux and an installed PostgreSQL. Run it in this folder:
 //
 //	go test -run '^$' -bench . -timeout 1h
 //
