@@ -8,7 +8,7 @@ import "time"
 // write, because writes are pipelined. A handler that reads must wait for a round trip, so several small batches then run in parallel.
 // If PostgreSQL rolls back many of these for serialization conflicts, batches run one at a time again for a while.
 //
-// Pipelining is suspended for a while after a batch that failed, conflicted, had several statements rejected, or was slow. Handlers that
+// Pipelining is suspended for a while after a batch that failed, conflicted, had many statements rejected, or was slow. Handlers that
 // write then wait for the server too, and run in small parallel batches. So few handlers have to run again, and slow statements overlap.
 type batchSizer struct {
 	// concurrency is how many batch transactions may run at once, and size is the maximum number of handlers in each.
@@ -47,6 +47,8 @@ const (
 	// A pipelined batch is slow if it takes longer than slowBatchTime, plus slowHandlerTime for each handler. The size limit grows
 	// to batchGrowth times a batch that was fast, so that slow statements are noticed before hundreds of them share a round trip.
 	slowBatchTime, slowHandlerTime, batchGrowth = 100 * time.Millisecond, time.Millisecond, 8
+	// A batch has many rejected statements if more than one in maxRejectedShare of its handlers has one.
+	maxRejectedShare = 8
 	// Pipelining is suspended for minSuspension at first. The period doubles, up to serialPeriod, while the trouble keeps returning.
 	minSuspension = time.Second
 )
@@ -95,7 +97,7 @@ func (s *batchSizer) adjustAfterBatch(batch []*queuedHandlerCall, took time.Dura
 	onlyWrote := 2*waited <= ran
 	slow := onlyWrote && took > slowBatchTime+time.Duration(ran)*slowHandlerTime
 	conflicted := onlyWrote && runs > 1 && ran > parallelBatchSize
-	if batch[0].effect.Pipelined && s.mayPipeline(now) && (failed || slow || conflicted || rejected > 1) {
+	if batch[0].effect.Pipelined && s.mayPipeline(now) && (failed || slow || conflicted || rejected > 1+ran/maxRejectedShare) {
 		s.suspendPipelining(now.Add(-took), now)
 		onlyWrote = false // the next handlers will wait for the server
 	}

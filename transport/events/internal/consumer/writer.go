@@ -6,10 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"math"
 	"runtime"
 	"slices"
 	"sync"
 	"time"
+
+	"golang.org/x/sync/semaphore"
 
 	"holon/transport/events/internal/model"
 	"holon/transport/status"
@@ -33,6 +36,9 @@ var errContended = errors.New("the batch conflicts with other transactions")
 type effectWriter struct {
 	inbox    model.Inbox
 	watchdog handlerWatchdog
+	// ownTransactions limits how many handlers run alone at once. Otherwise the hundreds of handlers of a failing subscriber would queue
+	// for PostgreSQL ahead of the module's other writes.
+	ownTransactions *semaphore.Weighted
 
 	mu      sync.Mutex
 	waiting []*queuedHandlerCall
@@ -60,8 +66,12 @@ type queuedHandlerCall struct {
 }
 
 func newEffectWriter(cfg *Config) *effectWriter {
+	maxOwnTransactions := int64(math.MaxInt64) // on SQLite they share commits with the other writes
+	if cfg.Ports.Shared {
+		maxOwnTransactions = parallelBatches / 2
+	}
 	return &effectWriter{
-		inbox: cfg.Ports.Inbox, sizer: newBatchSizer(cfg.Ports.Shared),
+		inbox: cfg.Ports.Inbox, sizer: newBatchSizer(cfg.Ports.Shared), ownTransactions: semaphore.NewWeighted(maxOwnTransactions),
 		watchdog: handlerWatchdog{timeout: cfg.Settings.Timeout, log: cfg.Log},
 	}
 }
@@ -119,6 +129,12 @@ func (w *effectWriter) runInBatch(ctx context.Context, p *queuedHandlerCall) err
 
 // runInOwnTransaction runs one handler in a transaction of its own.
 func (w *effectWriter) runInOwnTransaction(ctx context.Context, p *queuedHandlerCall) (err error) {
+	if _, stuck := w.watchdog.findStuckHandler(); !stuck { // stuck handlers must not use up the limit
+		if w.ownTransactions.Acquire(ctx, 1) != nil {
+			return w.waitTimeoutError(ctx)
+		}
+		defer w.ownTransactions.Release(1)
+	}
 	begun := false
 	p.effect.Ran, err = w.inbox.Once(ctx, p.effect.Receipt, func(ctx context.Context) error {
 		begun = true

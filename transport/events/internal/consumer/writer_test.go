@@ -3,7 +3,9 @@ package consumer
 import (
 	"context"
 	"errors"
+	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -39,4 +41,33 @@ func TestUndoneEffects(t *testing.T) {
 		require.ErrorIs(t, err, want)
 		require.Len(t, results, runs)
 	}
+}
+
+// failingInbox fails every batch, so that each handler runs again alone.
+type failingInbox struct{ undoingInbox }
+
+func (failingInbox) OnceEach(context.Context, []*model.Effect) error { return errRunAlone }
+
+// The handlers of a failing subscriber must not fill the queue for PostgreSQL, where requests would wait behind them.
+func TestFewHandlersRunAloneAtOnce(t *testing.T) {
+	t.Parallel()
+	synctest.Test(t, func(t *testing.T) {
+		w := newEffectWriter(&Config{Ports: &model.Ports{Inbox: failingInbox{}, Shared: true}, Settings: model.Settings{Timeout: time.Minute}})
+		var begun atomic.Int64
+		release := make(chan struct{})
+		for range 100 {
+			go func() {
+				_, _ = w.runWithReceipt(t.Context(), model.Receipt{}, func(context.Context) error {
+					begun.Add(1)
+					<-release
+					return nil
+				})
+			}()
+		}
+		synctest.Wait()
+		require.EqualValues(t, parallelBatches/2, begun.Load())
+		close(release)
+		synctest.Wait()
+		require.EqualValues(t, 100, begun.Load())
+	})
 }
