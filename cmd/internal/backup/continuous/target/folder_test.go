@@ -96,8 +96,7 @@ func TestHangingShare(t *testing.T) {
 		require.EqualValues(t, 32, hanging.Load(), "each holds a thread")
 		to.Close()
 
-		close(back)
-		synctest.Wait()
+		time.AfterFunc(time.Millisecond, func() { close(back) }) // the next write begins while 32 calls are still blocked
 		require.NoError(t, create(t, to, "a", "x"), "the write that was given up has arrived, and is not another's")
 		require.Len(t, modes(t, to.String()), 2)
 	})

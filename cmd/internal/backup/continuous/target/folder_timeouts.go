@@ -12,7 +12,7 @@ import (
 // after a timeout.
 
 const (
-	// maxAbandonedOperations limits how many threads a hanging network share can block. Further operations fail at once.
+	// maxAbandonedOperations limits how many threads a hanging network share can block. Further operations fail after cleanupTimeout.
 	maxAbandonedOperations = 32
 	// cleanupTimeout limits how long a caller waits for files to be closed and removed.
 	cleanupTimeout = time.Second
@@ -44,7 +44,7 @@ func (op *diskOperation) runStep(fn func() error) error {
 		return op.err
 	case op.ctx.Err() != nil:
 		return op.ctx.Err()
-	case op.abandoned.Count() >= maxAbandonedOperations:
+	case op.abandoned.Count() >= maxAbandonedOperations && op.waitForAbandoned() >= maxAbandonedOperations:
 		return errStalled
 	}
 	done := make(chan error, 1)
@@ -59,6 +59,17 @@ func (op *diskOperation) runStep(fn func() error) error {
 	}
 	op.abandonedResult = done
 	return op.err
+}
+
+// waitForAbandoned waits up to cleanupTimeout for the abandoned calls, and returns how many still run. A cancellation abandons calls on
+// a healthy disk too: Litestream cancels the read of each file that it has restored. Those calls return in a moment.
+func (op *diskOperation) waitForAbandoned() int {
+	select {
+	case <-op.abandoned.Idle():
+	case <-op.ctx.Done():
+	case <-time.After(cleanupTimeout):
+	}
+	return op.abandoned.Count()
 }
 
 // end finishes the operation, and runs cleanup once no file system call is in progress. If the folder hangs or the context ends, end
@@ -88,12 +99,7 @@ func (op *diskOperation) end(cleanup func()) {
 }
 
 // close waits up to cleanupTimeout for file system calls that have timed out but are still running.
-func (f *folderBackend) close() {
-	select {
-	case <-f.abandoned.Idle():
-	case <-time.After(cleanupTimeout):
-	}
-}
+func (f *folderBackend) close() { f.beginOperation(context.Background()).waitForAbandoned() }
 
 // runOperation runs fn, which makes file system calls, with a timeout.
 func (f *folderBackend) runOperation(ctx context.Context, fn func() error) error {
