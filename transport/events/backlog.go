@@ -57,11 +57,11 @@ func (c *backlogCounter) onPublished() {
 	}
 }
 
-// run counts the backlog periodically until ctx ends. After each count, the relay drops the oldest deliveries to any external system
-// (outlet) that is over its limit.
+// run counts the backlog periodically until ctx ends. At most once in countInterval, the relay then drops the oldest deliveries to any
+// external system (outlet) that is over its limit. So an outlet has time to work off a burst.
 func (c *backlogCounter) run(ctx context.Context) {
 	outage := model.NewOutageLogger(c.log, "the backlog can be counted again")
-	started := time.Now()
+	started, nextTrim := time.Now(), time.Time{}
 	for first := true; ctx.Err() == nil; first = false {
 		// On PostgreSQL, assume that every replica has published as many events as this node.
 		published := c.published.Swap(0) * int64(max(c.relay.NodesMissingFromBacklogEstimate(), 1))
@@ -73,7 +73,8 @@ func (c *backlogCounter) run(ctx context.Context) {
 		if first {
 			c.warnOfUnknownSubscribers()
 		}
-		if err == nil {
+		if err == nil && !started.Before(nextTrim) {
+			nextTrim = started.Add(countInterval)
 			c.relay.TrimExternalBacklogs(ctx, c.lastCount())
 		}
 		c.applyBackpressure(perEvent)

@@ -218,8 +218,7 @@ inlets:
 	// The broker is away.
 	o.typed(exit.OK, "schedules run shop.note --node a")
 	o.typed(exit.OK, "schedules run stock.note --node b")
-	o.sees("events ls", `stock +b +outlet.both +1200 `) // the restart would cancel a run that has not ended
-	o.typed(exit.OK, "restart stock --node b")          // a start applies max_backlog at once
+	o.sees("events ls", `stock +b +outlet.both +1200 `)
 	o.sees("events ls", `(?s)outlet both cannot send the events of shop .*away\n.*outlet both cannot send the events of stock .*`+
 		`bank +shop +failing .*!! inlet bank on node a: .*the broker is away`)
 	o.sees("events ls --subscriber outlet.both --node b", `^  !! outlet both cannot send the events of stock \(for \w+, next attempt in \w+\): .*the broker is away\n`)
