@@ -18,6 +18,7 @@ import (
 //
 //   - booleans, numbers, strings and time.Time
 //   - types with the methods MarshalText and UnmarshalText
+//   - pointers to protobuf messages
 //   - pointers, slices and arrays of plain types
 //   - maps of plain types whose keys are strings, integers, or types with those two methods
 //   - structs whose fields are all exported and plain
@@ -31,6 +32,13 @@ func EncodesAsText(t reflect.Type) bool {
 	return reflect.PointerTo(t).Implements(textMarshaler) && reflect.PointerTo(t).Implements(textUnmarshaler) && serializableTypeChecker{}.check("", t) != nil
 }
 
+// IsProtobuf reports whether t is the struct of a protobuf message, and is sent to other modules in protobuf's own encodings. A message
+// to which a program has added MarshalText and UnmarshalText is sent as that text instead.
+func IsProtobuf(t reflect.Type) bool {
+	_, isMessage := reflect.PointerTo(t).MethodByName("ProtoReflect")
+	return isMessage && !EncodesAsText(t)
+}
+
 var (
 	textMarshaler   = reflect.TypeFor[encoding.TextMarshaler]()
 	textUnmarshaler = reflect.TypeFor[encoding.TextUnmarshaler]()
@@ -38,18 +46,20 @@ var (
 
 // serializableTypeChecker checks recursively that values of a type can be sent to another node without loss. [ValidatePlain] has the rules.
 type serializableTypeChecker struct {
-	// allowText permits types with a MarshalText method, and map keys that are not strings. The oldest releases support neither. With
-	// allowText false, the checker therefore finds the types whose encoding must never change.
+	// allowText permits types with a MarshalText method, protobuf messages, and map keys that are not strings. The oldest releases
+	// support none of these. With allowText false, the checker therefore finds the types whose encoding must never change.
 	allowText bool
 	// ancestors holds the types that enclose the current one, in order to detect recursive types.
 	ancestors []reflect.Type
 }
 
 func (c serializableTypeChecker) check(path string, t reflect.Type) error {
-	if c.allowText && EncodesAsText(t) {
-		return checkTextMarshaler(path, t, len(c.ancestors) > 0 && c.ancestors[len(c.ancestors)-1].Kind() == reflect.Pointer)
-	}
-	if slices.Contains(c.ancestors, t) {
+	switch behindPointer := len(c.ancestors) > 0 && c.ancestors[len(c.ancestors)-1].Kind() == reflect.Pointer; {
+	case c.allowText && EncodesAsText(t):
+		return checkTextMarshaler(path, t, behindPointer)
+	case c.allowText && IsProtobuf(t):
+		return checkProtobuf(path, t, behindPointer)
+	case slices.Contains(c.ancestors, t):
 		return fmt.Errorf("%s: %s contains itself", path, t)
 	}
 	c.ancestors = append(slices.Clip(c.ancestors), t)
@@ -103,6 +113,19 @@ func checkTextMarshaler(path string, t reflect.Type, behindPointer bool) error {
 		if f.Anonymous && marshals && (t.NumField() > 1 || f.Type.Kind() == reflect.Pointer) {
 			return embeddedTextMarshalerError(path+"."+f.Name, f.Type)
 		}
+	}
+	return nil
+}
+
+// checkProtobuf returns an error if a protobuf message would be copied, or if t is only a struct around an embedded message.
+func checkProtobuf(path string, t reflect.Type, behindPointer bool) error {
+	for i := 0; t.Kind() == reflect.Struct && i < t.NumField(); i++ {
+		if f := t.Field(i); f.Anonymous {
+			return fmt.Errorf("%s.%s: a struct that embeds a protobuf message would lose its other fields: give the field a name", path, f.Name)
+		}
+	}
+	if !behindPointer {
+		return fmt.Errorf("%s: a protobuf message must not be copied: use *%s", path, t)
 	}
 	return nil
 }

@@ -25,7 +25,8 @@ type Topic[E any] struct {
 	// Version returns the version of the changed entity, such as an order, after the event. Subscribers use it to recognise outdated
 	// events. The version must increase with every event for the same key, across all topics.
 	//
-	// Version may be nil if the topic's events come only from external brokers or webhooks. The version is then 0.
+	// Version may be nil if each key has only one event, or if the topic's events come from external brokers or webhooks. The version is
+	// then 0.
 	Version func(E) int64
 }
 
@@ -49,14 +50,17 @@ func (t Topic[E]) Fact(e E) Fact {
 // Decode parses the JSON of an event that has arrived from a broker or webhook, and returns the event ready to be published. It
 // returns an error if the JSON does not fit E, or if Key returns an empty key. A panic in a function of the topic or in a method of E
 // becomes an error too.
-func (t Topic[E]) Decode(data []byte) (f Fact, err error) {
+func (t Topic[E]) Decode(data []byte) (Fact, error) { return t.DecodeWith(json.Unmarshal, data) }
+
+// DecodeWith is like [Topic.Decode], but parses the JSON with the function unmarshal.
+func (t Topic[E]) DecodeWith(unmarshal func(data []byte, to any) error, data []byte) (f Fact, err error) {
 	defer func() {
 		if p := recover(); p != nil {
 			err = fmt.Errorf("panic: %v", p)
 		}
 	}()
 	var e E
-	if err := json.Unmarshal(data, &e); err != nil {
+	if err := unmarshal(data, &e); err != nil {
 		return Fact{}, err
 	}
 	if f = t.Fact(e); t.Key != nil && f.Key == "" {

@@ -3,7 +3,6 @@ package events
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -20,6 +19,7 @@ import (
 	"holon/transport/events/internal/bus"
 	"holon/transport/events/internal/model"
 	"holon/transport/events/internal/relay"
+	"holon/transport/payload"
 	"holon/transport/wake"
 )
 
@@ -283,7 +283,7 @@ func (o *Outbox) validateAndEncode(ctx context.Context, f contract.Fact) ([]byte
 			return nil, err
 		}
 	}
-	data, err := json.Marshal(f.Event)
+	data, err := payload.Marshal(f.Event)
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", f.Topic, err)
 	}

@@ -2,7 +2,6 @@ package events
 
 import (
 	"context"
-	"encoding/json"
 	"fmt"
 
 	"github.com/ThreeDotsLabs/watermill/message"
@@ -10,6 +9,7 @@ import (
 	"holon/transport/contract"
 	"holon/transport/events/internal/consumer"
 	"holon/transport/events/internal/model"
+	"holon/transport/payload"
 )
 
 // Handler is a subscriber's function for one topic. [On], [OnPrepared] and [Forget] create one.
@@ -22,17 +22,25 @@ type Handler struct{ handler consumer.Handler }
 // only postpones the event, and does not count as a failed attempt.
 //
 // handle must wait for nothing but its own SQL statements, because it blocks the module's other writes. Its context ends after
-// delivery.timeout.
+// delivery.timeout. A nil handle does nothing.
 func On[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler {
-	return Handler{consumer.Handler{Topic: t.Info(), Handle: withDecodedPayload(handle)}}
+	return OnPrepared(t, nil, handle)
 }
 
 // OnPrepared is like [On], but first calls prepare outside the transaction. Use prepare for calls of other modules and for long work.
 //
 // prepare must be idempotent, because it may run again for the same event, even after handle has run. Its context ends after the
-// subscriber's Timeout, or when the node stops. If prepare returns nil after its context has ended, handle still runs.
+// subscriber's Timeout, or when the node stops. If prepare returns nil after its context has ended, handle still runs. Either function may
+// be nil.
 func OnPrepared[E any](t contract.Topic[E], prepare, handle func(ctx context.Context, e E) error) Handler {
-	return Handler{consumer.Handler{Topic: t.Info(), Prepare: withDecodedPayload(prepare), Handle: withDecodedPayload(handle)}}
+	h := consumer.Handler{Topic: t.Info(), Handle: func(context.Context, *Event) error { return nil }}
+	if prepare != nil {
+		h.Prepare = withDecodedPayload(prepare)
+	}
+	if handle != nil {
+		h.Handle = withDecodedPayload(handle)
+	}
+	return Handler{h}
 }
 
 // withDecodedPayload returns a function that decodes an event's payload and calls fn with it. Unknown fields are ignored, because the publisher
@@ -43,7 +51,7 @@ func withDecodedPayload[E any](fn func(context.Context, E) error) func(context.C
 			return err
 		}
 		var e E
-		if err := json.Unmarshal(event.Data, &e); err != nil {
+		if err := payload.Unmarshal(event.Data, &e); err != nil {
 			return fmt.Errorf("%w: decode %s: %w", model.ErrPermanent, event.Topic, err)
 		}
 		return fn(ctx, e)

@@ -3,7 +3,6 @@ package events
 import (
 	"bytes"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"io"
@@ -13,6 +12,7 @@ import (
 
 	"holon/transport/contract"
 	"holon/transport/events/internal/model"
+	"holon/transport/payload"
 	"holon/transport/wake"
 )
 
@@ -31,7 +31,9 @@ type Watcher struct {
 // are waiting. The context has no user and no transaction, and ends when the module stops.
 func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watcher {
 	return Watcher{topic: t.Info(), call: withDecodedPayload(func(ctx context.Context, e E) error {
-		fn(ctx, e)
+		if fn != nil {
+			fn(ctx, e)
+		}
 		return nil
 	})}
 }
@@ -41,7 +43,9 @@ func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watche
 // node crashed before sending them.
 func Missed(fn func(ctx context.Context)) Watcher {
 	return Watcher{call: func(ctx context.Context, _ *Event) error {
-		fn(ctx)
+		if fn != nil {
+			fn(ctx)
+		}
 		return nil
 	}}
 }
@@ -164,7 +168,7 @@ func (f *Feed[E]) Serve(s Stream, view func(E) (data any, ok bool)) error {
 		}
 		for _, e := range batch {
 			if data, ok := view(e); ok {
-				text, err := json.Marshal(data)
+				text, err := payload.Marshal(data)
 				if err != nil {
 					return fmt.Errorf("encode a server-sent event: %w", err)
 				}

@@ -5,6 +5,8 @@ import (
 	"reflect"
 
 	"github.com/fxamacker/cbor/v2"
+
+	"holon/transport/internal/wiretype"
 )
 
 // These limits of the decoder are far above the needs of a contract, and low enough to protect memory and stack.
@@ -27,27 +29,21 @@ var (
 	}.DecMode()
 )
 
-// encodeBody appends the CBOR encoding of a request or reply to a buffer. from is a pointer to the value. converter first turns fields
-// with a MarshalText method into strings, and is nil for most types.
-func encodeBody(converter *textConverter, from any, to *bytes.Buffer) error {
+// encodeBody appends the CBOR encoding of a request or reply to a buffer. from is a pointer to the value. converter first replaces the
+// fields that CBOR cannot encode, and is nil for most types.
+func encodeBody(converter *wiretype.Converter, from any, to *bytes.Buffer) (err error) {
 	if converter != nil {
-		wireValue := reflect.New(converter.wireType)
-		if err := converter.encode(wireValue.Elem(), reflect.ValueOf(from).Elem()); err != nil {
+		if from, err = converter.Encode(reflect.ValueOf(from).Elem()); err != nil {
 			return err
 		}
-		from = wireValue.Interface()
 	}
 	return bodyEncoder.MarshalToBuffer(from, to)
 }
 
 // decodeBody decodes a request or reply from CBOR. The parameter to must point to a zero value.
-func decodeBody(converter *textConverter, from []byte, to any) error {
+func decodeBody(converter *wiretype.Converter, from []byte, to any) error {
 	if converter == nil {
 		return bodyDecoder.Unmarshal(from, to)
 	}
-	wireValue := reflect.New(converter.wireType)
-	if err := bodyDecoder.Unmarshal(from, wireValue.Interface()); err != nil {
-		return err
-	}
-	return converter.decode(reflect.ValueOf(to).Elem(), wireValue.Elem())
+	return converter.Decode(from, to, bodyDecoder.Unmarshal)
 }

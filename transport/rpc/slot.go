@@ -11,6 +11,7 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/transport/contract"
+	"holon/transport/internal/wiretype"
 	"holon/transport/status"
 	"holon/transport/wire"
 )
@@ -24,9 +25,9 @@ type methodSlot[Req, Resp any] struct {
 	handlerHolder[handlerFunc[Req, Resp]]
 
 	info contract.Info
-	// reqConverter and respConverter turn the fields that have a MarshalText method into strings, before the request or reply is
+	// reqConverter and respConverter replace protobuf messages and values with a MarshalText method, before the request or reply is
 	// encoded. Each is nil if its type has no such field.
-	reqConverter, respConverter *textConverter
+	reqConverter, respConverter *wiretype.Converter
 	// refusalLog throttles the log of refused calls from other nodes.
 	refusalLog rate.Sometimes
 	// needsCallInfo is true if the handler's context must carry the names of the method and the caller. Only middleware and go-kit
@@ -54,7 +55,7 @@ func findOrAddSlot[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (
 	found, ok := d.slots[m.Name]
 	if !ok {
 		s := &methodSlot[Req, Resp]{info: m.Info(), refusalLog: rate.Sometimes{Interval: time.Minute}}
-		s.reqConverter, s.respConverter = newTextConverter(s.info.Req), newTextConverter(s.info.Resp)
+		s.reqConverter, s.respConverter = wiretype.ForCBOR(s.info.Req), wiretype.ForCBOR(s.info.Resp)
 		d.slots[m.Name] = s
 		return s, nil
 	}

@@ -16,11 +16,12 @@ import (
 	"holon/modules/broker"
 	"holon/transport/contract"
 	"holon/transport/events"
+	"holon/transport/payload"
 )
 
 // topicDecoder decodes the payload of a topic's events. Every contract.Topic[T] implements it, whatever T is.
 type topicDecoder interface {
-	Decode(data []byte) (contract.Fact, error)
+	DecodeWith(unmarshal func([]byte, any) error, data []byte) (contract.Fact, error)
 }
 
 // messageConverter turns the messages from one broker or webhook into events that are ready to be stored. It determines each message's
@@ -85,7 +86,7 @@ func (c *messageConverter) convert(m broker.Message) *events.Arrival {
 		return a
 	}
 	a.Event.Data = bytes.Clone(e.Data) // watchers read the data after the broker's client has reused its buffer
-	switch fact, err := c.topics[topic].Decode(e.Data); {
+	switch fact, err := c.topics[topic].DecodeWith(payload.Unmarshal, e.Data); {
 	case err != nil:
 		a.Reason = fmt.Sprintf("the data does not fit topic %s: %v", topic, err)
 	case missingIDErr != nil:

@@ -3,7 +3,6 @@ package reconcile
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"slices"
@@ -12,6 +11,7 @@ import (
 	"github.com/google/uuid"
 
 	"holon/transport/events/internal/model"
+	"holon/transport/payload"
 )
 
 const (
@@ -287,7 +287,7 @@ func (r *Reconciler) sendCurrentState(ctx context.Context, eventID string, keys 
 	for batch := range slices.Chunk(facts, sendSize) {
 		deliveries := make([]model.Delivery, len(batch))
 		for i, f := range batch {
-			data, err := json.Marshal(f.Event)
+			data, err := payload.Marshal(f.Event)
 			if err != nil {
 				return fmt.Errorf("encode %s: %w", f.Topic, err)
 			}

@@ -1,0 +1,232 @@
+// Package wiretype prepares the values of a contract for an encoder that cannot handle all of their fields. It converts a value to and
+// from a wire type, which has the same structure, but a simpler type in place of each such field. It is machinery of packages rpc and
+// payload.
+//
+// converter.go walks through pointers, containers and structs. text.go and protobuf.go convert the values at the ends of that walk.
+package wiretype
+
+import (
+	"encoding"
+	"encoding/json"
+	"reflect"
+
+	"holon/transport/contract"
+)
+
+// Converter converts the values of one type to and from their wire type.
+type Converter struct {
+	wireType reflect.Type
+	// encode converts a value to the wire type, and decode converts it back.
+	encode, decode convertFunc
+}
+
+// convertFunc converts the value from, and stores the result in to, which must be zero.
+type convertFunc func(to, from reflect.Value) error
+
+// ForCBOR returns the converter for a request or a reply. A value with a MarshalText method becomes a string, and a protobuf message
+// becomes its bytes. The result is nil if t has no such value, or if t cannot be sent to other nodes at all.
+//
+// The CBOR library has an option for text marshalers, but it would apply to all of them. That includes enums with an integer type,
+// which nodes of earlier releases send and expect as numbers.
+func ForCBOR(t reflect.Type) *Converter {
+	return newConverter(t, func(t reflect.Type) (Converter, bool) {
+		switch {
+		case contract.EncodesAsText(t):
+			return Converter{reflect.TypeFor[*string](), encodeText, decodeText}, true
+		case contract.IsProtobuf(t):
+			return protobufAsBytes, true
+		default: // the codec handles binary marshalers itself
+			return unchanged(t), reflect.PointerTo(t).Implements(reflect.TypeFor[encoding.BinaryMarshaler]())
+		}
+	})
+}
+
+// ForJSON returns the converter for an event or a stored reply. A protobuf message becomes its canonical JSON. The result is nil if t
+// has no such message, or if t cannot be sent to other nodes at all.
+func ForJSON(t reflect.Type) *Converter {
+	hasProtobuf := false
+	c := newConverter(t, func(t reflect.Type) (Converter, bool) {
+		if contract.IsProtobuf(t) {
+			hasProtobuf = true
+			return protobufAsJSON, true
+		}
+		return unchanged(t), contract.EncodesAsText(t) || reflect.PointerTo(t).Implements(reflect.TypeFor[json.Marshaler]())
+	})
+	if !hasProtobuf {
+		return nil
+	}
+	return c
+}
+
+// Encode converts a value, and returns a pointer to the result, for the encoder.
+func (c *Converter) Encode(from reflect.Value) (any, error) {
+	wireValue := reflect.New(c.wireType)
+	return wireValue.Interface(), c.encode(wireValue.Elem(), from)
+}
+
+// Decode decodes data into the wire type with the function unmarshal, and converts the result. to must point to a zero value.
+func (c *Converter) Decode(data []byte, to any, unmarshal func([]byte, any) error) error {
+	wireValue := reflect.New(c.wireType)
+	if err := unmarshal(data, wireValue.Interface()); err != nil {
+		return err
+	}
+	return c.decode(reflect.ValueOf(to).Elem(), wireValue.Elem())
+}
+
+// rule says how one encoding treats a type. If whole is false, the type's elements or fields are converted one by one instead.
+type rule func(t reflect.Type) (_ Converter, whole bool)
+
+func newConverter(t reflect.Type, r rule) *Converter {
+	if contract.ValidatePlain("", t) != nil {
+		return nil
+	}
+	if c := r.converterForType(t); c.wireType != t {
+		return &c
+	}
+	return nil
+}
+
+func unchanged(t reflect.Type) Converter { return Converter{t, assignValue, assignValue} }
+
+// converterForType returns the wire type of t, with the conversions in both directions.
+func (r rule) converterForType(t reflect.Type) Converter {
+	if c, whole := r(t); whole {
+		return c
+	}
+	if c, differs := r.converterForComposite(t); differs {
+		return c
+	}
+	return unchanged(t)
+}
+
+// converterForComposite returns how a container or struct type is converted. differs is false if no element or field needs
+// converting.
+func (r rule) converterForComposite(t reflect.Type) (_ Converter, differs bool) {
+	switch t.Kind() {
+	case reflect.Pointer:
+		e := r.converterForType(t.Elem())
+		return Converter{reflect.PointerTo(e.wireType), convertPointee(e.encode), convertPointee(e.decode)}, e.wireType != t.Elem()
+	case reflect.Slice:
+		e := r.converterForType(t.Elem())
+		return Converter{reflect.SliceOf(e.wireType), convertEachElement(e.encode), convertEachElement(e.decode)}, e.wireType != t.Elem()
+	case reflect.Array:
+		e := r.converterForType(t.Elem())
+		return Converter{reflect.ArrayOf(t.Len(), e.wireType), convertEachElement(e.encode), convertEachElement(e.decode)}, e.wireType != t.Elem()
+	case reflect.Map:
+		k, e := converterForMapKey(t.Key()), r.converterForType(t.Elem())
+		return Converter{reflect.MapOf(k.wireType, e.wireType), convertEachMapEntry(k.encode, e.encode), convertEachMapEntry(k.decode, e.decode)},
+			k.wireType != t.Key() || e.wireType != t.Elem()
+	case reflect.Struct:
+		return r.converterForStruct(t)
+	default:
+		return Converter{}, false
+	}
+}
+
+// converterForMapKey returns how a map key is converted for sending. Strings and integers stay as they are, and other keys become
+// their text.
+func converterForMapKey(t reflect.Type) Converter {
+	if zero := reflect.Zero(t); t.Kind() == reflect.String || zero.CanInt() || zero.CanUint() {
+		return unchanged(t)
+	}
+	return Converter{reflect.TypeFor[string](), marshalText, unmarshalText}
+}
+
+func (r rule) converterForStruct(t reflect.Type) (_ Converter, differs bool) {
+	var fields []reflect.StructField
+	var forms []Converter
+	for i := range t.NumField() {
+		field := t.Field(i)
+		if !field.IsExported() { // only contract.Principal may have such fields
+			continue
+		}
+		f := r.converterForType(field.Type)
+		differs = differs || f.wireType != field.Type
+		if field.Anonymous {
+			f, field.Anonymous = r.converterForEmbedded(field, f)
+		}
+		field.Type = f.wireType
+		fields, forms = append(fields, field), append(forms, f)
+	}
+	return Converter{
+		wireType: reflect.StructOf(fields),
+		encode: func(to, from reflect.Value) (err error) {
+			for i := 0; i < len(forms) && err == nil; i++ {
+				err = forms[i].encode(to.Field(i), from.Field(fields[i].Index[0]))
+			}
+			return err
+		},
+		decode: func(to, from reflect.Value) (err error) {
+			for i := 0; i < len(forms) && err == nil; i++ {
+				err = forms[i].decode(to.Field(fields[i].Index[0]), from.Field(i))
+			}
+			return err
+		},
+	}, differs
+}
+
+// converterForEmbedded returns how an embedded field is converted for sending, and whether the field stays embedded. It stays embedded
+// only if the encoding promotes its fields into the outer struct. It then always gets a new type, because reflect.StructOf cannot
+// embed a type that has methods.
+func (r rule) converterForEmbedded(field reflect.StructField, named Converter) (_ Converter, embedded bool) {
+	if tag := field.Tag.Get("json"); tag != "" && tag[0] != ',' {
+		return named, false
+	}
+	switch t := field.Type; {
+	case t.Kind() == reflect.Struct:
+		f, _ := r.converterForStruct(t)
+		return f, true
+	case t.Kind() == reflect.Pointer && t.Elem().Kind() == reflect.Struct:
+		f, _ := r.converterForStruct(t.Elem())
+		return Converter{reflect.PointerTo(f.wireType), convertPointee(f.encode), convertPointee(f.decode)}, true
+	default:
+		return named, false
+	}
+}
+
+func assignValue(to, from reflect.Value) error {
+	to.Set(from)
+	return nil
+}
+
+func convertPointee(convert convertFunc) convertFunc {
+	return func(to, from reflect.Value) error {
+		if from.IsNil() {
+			return nil
+		}
+		to.Set(reflect.New(to.Type().Elem()))
+		return convert(to.Elem(), from.Elem())
+	}
+}
+
+func convertEachElement(convert convertFunc) convertFunc {
+	return func(to, from reflect.Value) (err error) {
+		if from.Kind() == reflect.Slice && !from.IsNil() {
+			to.Set(reflect.MakeSlice(to.Type(), from.Len(), from.Len()))
+		}
+		for i := 0; i < from.Len() && err == nil; i++ {
+			err = convert(to.Index(i), from.Index(i))
+		}
+		return err
+	}
+}
+
+func convertEachMapEntry(convertKey, convert convertFunc) convertFunc {
+	return func(to, from reflect.Value) error {
+		if from.IsNil() {
+			return nil
+		}
+		to.Set(reflect.MakeMapWithSize(to.Type(), from.Len()))
+		for k, v := range from.Seq2() {
+			key, value := reflect.New(to.Type().Key()).Elem(), reflect.New(to.Type().Elem()).Elem()
+			if err := convertKey(key, k); err != nil {
+				return err
+			}
+			if err := convert(value, v); err != nil {
+				return err
+			}
+			to.SetMapIndex(key, value)
+		}
+		return nil
+	}
+}
