@@ -41,6 +41,9 @@ type Params struct {
 	// Server is the PostgreSQL database to use, which several nodes can have open at once. If Server is nil, the module uses an SQLite
 	// file.
 	Server *Server
+	// Adopt names a PostgreSQL schema with existing tables, which the module's SQL finds before those of its own schema. Open neither
+	// changes nor migrates that schema, and fails on SQLite.
+	Adopt string
 	// Twice exposes write functions that have side effects, such as appending to an outer variable. It makes the SQLite engine run
 	// each write function, roll it back, and run it again, as PostgreSQL does after a conflict.
 	Twice bool
@@ -53,7 +56,9 @@ type Params struct {
 // can open the same data, also in the same process.
 type DB struct {
 	module string
-	log    *slog.Logger
+	// adopted is Params.Adopt.
+	adopted string
+	log     *slog.Logger
 
 	engine     engine
 	migrations migrationSet
@@ -113,7 +118,7 @@ func New(p Params) (*DB, error) {
 // newDB builds a DB with its SQLite or PostgreSQL engine. It does not validate p, and registers no metrics.
 func newDB(p Params) *DB {
 	d := &DB{
-		module: p.Module, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
+		module: p.Module, adopted: p.Adopt, log: p.Log, metrics: newMetrics(), lifecycleLock: semaphore.NewWeighted(1),
 		migrations: migrationSet{module: p.Module, release: p.Release, log: p.Log, moduleFiles: portable.ConvertToUTF8(p.Migrations), onPostgres: p.Server != nil},
 		store:      storeIDTracker{module: p.Module, release: p.Release, log: p.Log, dir: p.Dir, newStore: p.NewStore, server: p.Server},
 		diskFull:   diskFullReporter{module: p.Module, log: p.Log},
@@ -152,6 +157,10 @@ func (d *DB) SlowWrites(delay time.Duration) { d.throttle.delay.Store(int64(dela
 func (d *DB) Claim(ctx context.Context) error { return d.runOpeningStep(ctx, "claim", d.lockDataFiles) }
 
 func (d *DB) lockDataFiles() error {
+	if d.adopted != "" && !d.Shared() {
+		return fmt.Errorf("it adopts the PostgreSQL schema %s, but has no server: name that database in the setting database, "+
+			"and the module in database_modules if that is set", d.adopted)
+	}
 	if err := MkdirAllSynced(d.store.dir); err != nil {
 		return fmt.Errorf("make data dir: %w", err)
 	}

@@ -51,12 +51,17 @@ type ServerStats struct {
 	At string
 	// Schema is the name of the schema that holds the module's tables.
 	Schema string
+	// Adopted is the schema of the existing tables that the module has adopted, or "".
+	Adopted string
 	// Writers is the maximum number of write functions that can run at once, and Busy is the number that are running. Retries counts
 	// the reads and writes that had to run again. The cause is a conflict, or a batched statement that did not change exactly one row
 	// as assumed.
 	Writers, Busy int
 	Retries       int64
 }
+
+// AdoptedSchema returns the PostgreSQL schema whose tables the module has adopted, or "".
+func (d *DB) AdoptedSchema() string { return d.adopted }
 
 // Stats returns the current state of the database. It may be called at any time, and does not wait for reads or writes.
 func (d *DB) Stats() Stats { return d.engine.stats() }

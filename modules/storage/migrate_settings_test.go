@@ -19,16 +19,16 @@ func TestPragmaEndsWithItsMigration(t *testing.T) {
 
 func TestModuleBeginsWithHolonsPragmas(t *testing.T) {
 	t.Parallel()
-	const settings = `SELECT concat_ws(' ', synchronous, journal_mode, ignore_check_constraints, (SELECT count(*) FROM temp.sqlite_schema))
-		FROM pragma_synchronous, pragma_journal_mode, pragma_ignore_check_constraints`
+	const settings = `SELECT concat_ws(' ', synchronous, fullfsync, journal_mode, ignore_check_constraints, (SELECT count(*) FROM temp.sqlite_schema))
+		FROM pragma_synchronous, pragma_fullfsync, pragma_journal_mode, pragma_ignore_check_constraints`
 	for _, migration := range []string{
-		"PRAGMA synchronous = OFF;\nPRAGMA journal_mode = OFF;",
+		"PRAGMA synchronous = OFF;\nPRAGMA fullfsync = OFF;\nPRAGMA journal_mode = OFF;",
 		"PRAGMA synchronous = OFF;\nPRAGMA journal_mode = DELETE;\nPRAGMA ignore_check_constraints = ON;\nVACUUM;",
 		"CREATE TEMP TABLE books (id bigint);",
 	} {
 		got, err := queryOnWriter(t, library(params(t.TempDir()), "", noTransaction+migration), settings)
 		require.NoError(t, err)
-		require.Equal(t, "2 wal 0 0", got, migration)
+		require.Equal(t, "2 1 wal 0 0", got, migration)
 	}
 }
 

@@ -78,7 +78,7 @@ type postgresEngine struct {
 }
 
 func newPostgresEngine(d *DB, p Params) *postgresEngine {
-	schema := &postgresSchema{database: p.Server.Database, module: p.Module, name: p.Server.Prefix + p.Module, owner: p.Module, migrations: &d.migrations}
+	schema := &postgresSchema{database: p.Server.Database, module: p.Module, name: p.Server.Prefix + p.Module, owner: p.Module, adopted: p.Adopt, migrations: &d.migrations}
 	if p.Server.Copy {
 		schema.owner += unfinishedCopySuffix
 	}
@@ -311,7 +311,7 @@ func (e *postgresEngine) writeCapacityUsage() (used, limit int) {
 
 func (e *postgresEngine) stats() Stats {
 	busy, writers := e.writeCapacityUsage()
-	return Stats{Free: -1, Server: &ServerStats{At: e.schema.database.Where(), Schema: e.schema.name, Writers: writers, Busy: busy, Retries: e.retrier.retries.Load()}}
+	return Stats{Free: -1, Server: &ServerStats{At: e.schema.database.Where(), Schema: e.schema.name, Adopted: e.schema.adopted, Writers: writers, Busy: busy, Retries: e.retrier.retries.Load()}}
 }
 
 // sqlState returns the SQLSTATE code of a PostgreSQL error, or "" for any other error.

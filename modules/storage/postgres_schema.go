@@ -18,7 +18,9 @@ type postgresSchema struct {
 	module, name string
 	// owner is the module name that must be stored in the schema's table holon_store. During `holon db copy` it ends in
 	// unfinishedCopySuffix.
-	owner      string
+	owner string
+	// adopted is the schema of the tables that the module has adopted, or "".
+	adopted    string
 	migrations *migrationSet
 }
 

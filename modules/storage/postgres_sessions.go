@@ -44,11 +44,11 @@ func (p *postgresPools) open(schema *postgresSchema, node string, writers int) {
 		options.Schema, options.Name, options.Shared, options.UTC = schema.name, presence.ApplicationName(schema.name, presence.LeasedPrefix+node), true, schema.migrations.isPortable()
 		return schema.database.Open(options, size)
 	}
-	p.writing = open(postgres.SessionOptions{}, 2*writers) // half of the sessions are for resolveUnconfirmedCommit
-	p.reading = open(postgres.SessionOptions{Reads: true}, maxPostgresReaders)
-	p.readCommitted = open(postgres.SessionOptions{Reads: true, Loose: true}, maxPostgresReaders)
+	p.writing = open(postgres.SessionOptions{AdoptedSchema: schema.adopted}, 2*writers) // half of the sessions are for resolveUnconfirmedCommit
+	p.reading = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, Reads: true}, maxPostgresReaders)
+	p.readCommitted = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, Reads: true, Loose: true}, maxPostgresReaders)
 	p.internal = open(postgres.SessionOptions{Loose: true}, writers)
-	p.grouping = open(postgres.SessionOptions{LockTimeout: groupLockTimeout}, maxConcurrentGroups)
+	p.grouping = open(postgres.SessionOptions{AdoptedSchema: schema.adopted, LockTimeout: groupLockTimeout}, maxConcurrentGroups)
 }
 
 // close closes all pools, if they are open. No session may be in use.

@@ -1,6 +1,7 @@
 package storage
 
 import (
+	"cmp"
 	"context"
 	"database/sql"
 	"errors"
@@ -95,6 +96,9 @@ func (s *postgresSchemaSetup) validate(ctx context.Context, db querier, record *
 		err = s.checkSchemaUsable(ctx, db, info, record)
 	}
 	if err == nil {
+		err = s.checkAdoptedSchema(ctx, db)
+	}
+	if err == nil {
 		err = s.checkSessionSettings(ctx, info.exists)
 	}
 	if err == nil && info.hasTable("holon_needs") {
@@ -130,6 +134,26 @@ func (s *postgresSchemaSetup) checkSchemaUsable(ctx context.Context, db querier,
 	return s.checkSchemaOwnedByProgram(info, record)
 }
 
+// checkAdoptedSchema returns an error if the module adopts a schema that it cannot use.
+func (s *postgresSchemaSetup) checkAdoptedSchema(ctx context.Context, db querier) error {
+	name := s.schema.adopted
+	if name == "" {
+		return nil
+	}
+	switch info, err := inspectSchema(ctx, db, name); {
+	case err != nil:
+		return err
+	case name == s.schema.name:
+		return fmt.Errorf("it adopts the schema %s, where holon would keep the module's events: set database_prefix, or rename the module", name)
+	case !info.usable:
+		return fmt.Errorf("it adopts the schema %s, which the database at %s lacks or does not let this role use: run your migrations first, "+
+			"or grant USAGE on it", name, s.schema.database.Where())
+	case info.owner != "":
+		return fmt.Errorf("it adopts the schema %s, which belongs to module %s: call a method of that module instead", name, info.owner)
+	}
+	return nil
+}
+
 // checkSessionSettings returns an error if the module's sessions do not get their isolation level and search path. A pooler or proxy may drop
 // these settings.
 func (s *postgresSchemaSetup) checkSessionSettings(ctx context.Context, hasSchema bool) error {
@@ -141,8 +165,8 @@ func (s *postgresSchemaSetup) checkSessionSettings(ctx context.Context, hasSchem
 	if isolation != "serializable" {
 		return s.droppedSettingError("the isolation level", "serializable", isolation)
 	}
-	if hasSchema && schema != s.schema.name {
-		return s.droppedSettingError("the schema", s.schema.name, schema)
+	if first := cmp.Or(s.schema.adopted, s.schema.name); hasSchema && schema != first {
+		return s.droppedSettingError("the schema", first, schema)
 	}
 	return nil
 }

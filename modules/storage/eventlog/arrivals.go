@@ -53,7 +53,7 @@ type Arrivals struct {
 func NewArrivals(db *storage.DB, log *Log) *Arrivals {
 	attachMigrations(db, "holon_inlet", "arrivals")
 	queries := storage.BindReadCommitted(db, func(ctx context.Context, db storage.DBTX) (preparedStatements, error) {
-		return inletSQL.prepareAll(ctx, db, log.db.onPostgres)
+		return inletSQL.prepareAll(ctx, db, log.db)
 	})
 	return &Arrivals{db: log.db, ids: log.ids, deliveries: log.deliveries, events: log.events, queries: queries}
 }
@@ -144,7 +144,7 @@ func (s *Arrivals) appendEventsPostgres(ctx context.Context, batch []*events.Arr
 		a.Event.ID = s.ids.next()
 	}
 	type arrival = *events.Arrival
-	err := storage.WithCommit(ctx, postgres.CommitStatement{SQL: insertArrivalEvents, Proof: probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
+	err := storage.WithCommit(ctx, postgres.CommitStatement{SQL: s.db.commitSQL.insertArrivals, Proof: s.db.commitSQL.probeEvent, Proven: []any{batch[0].Event.ID}, Args: []any{
 		mapSlice(batch, func(a arrival) string { return a.Event.ID }),
 		mapSlice(batch, func(a arrival) string { return a.Event.Topic }),
 		mapSlice(batch, func(a arrival) string { return a.Event.Key }),

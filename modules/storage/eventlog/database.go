@@ -16,6 +16,10 @@ type database struct {
 	*storage.Queries[preparedStatements]
 	// onPostgres is true on PostgreSQL, where other nodes write to the log too.
 	onPostgres bool
+	// qualify adapts a statement to a module that has adopted tables. commitSQL holds the statements that are sent with a commit, and
+	// so are not prepared. They are already adapted.
+	qualify   func(statement string) string
+	commitSQL struct{ insertEvent, insertArrivals, probeEvent, deleteDelivered, updateFailed string }
 	// now is the wall clock. Only tests replace it.
 	now func() time.Time
 }

@@ -94,7 +94,7 @@ func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscriber
 func (s *eventStore) appendAtCommit(ctx context.Context, e *events.Event, id any, subscribers []string, committed func([]events.Delivery)) error {
 	var deliveries []events.Delivery
 	err := storage.WithCommit(writeflag.AnyOrder.Set(ctx), postgres.CommitStatement{
-		SQL: insertEventWithDeliveries.postgres,
+		SQL: s.db.commitSQL.insertEvent,
 		Args: []any{id, e.Topic, e.Key, e.Version, e.Schema, e.Time.UnixMicro(), e.Trace, e.Cause, strings.Join(subscribers, ","), e.Data,
 			events.ShardOf(e.Key), e.Timer},
 		Row: func(scan func(into ...any) error) error {
@@ -103,7 +103,7 @@ func (s *eventStore) appendAtCommit(ctx context.Context, e *events.Event, id any
 			deliveries = append(deliveries, d)
 			return err
 		},
-		Proof: probeEvent, Proven: []any{id},
+		Proof: s.db.commitSQL.probeEvent, Proven: []any{id},
 	})
 	if err != nil {
 		return err
@@ -248,7 +248,7 @@ func (s *eventStore) Settle(ctx context.Context, outcomes []events.Outcome) erro
 func (s *eventStore) saveFailure(ctx context.Context, q preparedStatements, o *events.Outcome) error {
 	attempts, due, parked := o.Attempts, toUnixMicrosOrZero(o.Due), boolToInt(o.State == events.Parked)
 	if s.db.onPostgres {
-		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: updateFailedPostgres, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
+		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: s.db.commitSQL.updateFailed, Args: []any{jsonArray([]int64{o.ID}), o.Epoch, attempts, due, parked, o.Reason}})
 	}
 	return q.exec(ctx, updateFailedSQLite, attempts, due, parked, o.Reason, o.ID)
 }
@@ -258,7 +258,7 @@ func (s *eventStore) saveFailure(ctx context.Context, q preparedStatements, o *e
 func (s *eventStore) deleteDelivered(ctx context.Context, q preparedStatements, ids []int64, epoch string) error {
 	slices.Sort(ids)
 	if s.db.onPostgres {
-		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: deleteDeliveredPostgres, Args: []any{jsonArray(ids), epoch}})
+		return storage.WithCommit(ctx, postgres.CommitStatement{SQL: s.db.commitSQL.deleteDelivered, Args: []any{jsonArray(ids), epoch}})
 	}
 	// Delete each range of consecutive ids with one statement.
 	for len(ids) > 0 {

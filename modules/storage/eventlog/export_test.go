@@ -1,6 +1,10 @@
 package eventlog
 
-import "time"
+import (
+	"reflect"
+	"slices"
+	"time"
+)
 
 // Sequence exports the generator of event ids.
 type Sequence struct{ s uuidSequence }
@@ -29,6 +33,20 @@ var Statements = map[string]*perEngineSQL{
 	"events ahead": selectFutureEvents, "receipts ahead": selectFutureReceipts,
 	"old receipts": selectOldReceipts, "delete receipts": deleteReceipts, "oldest": selectOldestDeliveries,
 	"dropped of page": selectPageDrops, "replayed dropped": deleteReplayedDrops, "forget dropped": deleteExpiredDrops,
+}
+
+// PostgresStatements returns the text of every statement that the log sends to PostgreSQL.
+func PostgresStatements(l *Log) []string {
+	var all []string
+	for _, field := range reflect.ValueOf(l.db.commitSQL).Fields() {
+		all = append(all, field.String())
+	}
+	for _, s := range slices.Concat(logSQL, inletSQL) {
+		if s.postgres != "" {
+			all = append(all, l.db.qualify(s.postgres))
+		}
+	}
+	return all
 }
 
 // SQLite returns the statement's text for SQLite.

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/ownschema"
 	"holon/transport/events"
 )
 
@@ -33,7 +34,10 @@ type Log struct {
 // New returns the log in a module's database. It must be called before db is opened.
 func New(db *storage.DB) *Log {
 	attachMigrations(db, "eventlog", "migrations")
-	d := &database{onPostgres: db.Shared(), now: time.Now}
+	d := &database{onPostgres: db.Shared(), qualify: ownschema.Qualifier(db), now: time.Now}
+	d.commitSQL.insertEvent, d.commitSQL.insertArrivals = d.qualify(insertEventWithDeliveries.postgres), d.qualify(insertArrivalEvents)
+	d.commitSQL.deleteDelivered, d.commitSQL.updateFailed = d.qualify(deleteDeliveredPostgres), d.qualify(updateFailedPostgres)
+	d.commitSQL.probeEvent = d.qualify(probeEvent)
 	ids, deliveries, horizon := &eventIDGenerator{db: d}, &deliveryWriter{db: d}, &committedIDTracker{}
 	l := &Log{
 		db: d, ids: ids, deliveries: deliveries,
@@ -79,7 +83,7 @@ func (l *Log) Rejoin(ctx context.Context, subscriber, topic string, maxAbsence t
 // prepareStatements prepares the log's statements on db. On SQLite it also loads the highest ids of events and deliveries, so that new ids
 // continue after them.
 func (l *Log) prepareStatements(ctx context.Context, db storage.DBTX) (preparedStatements, error) {
-	q, err := logSQL.prepareAll(ctx, db, l.db.onPostgres)
+	q, err := logSQL.prepareAll(ctx, db, l.db)
 	if err != nil || l.db.onPostgres {
 		return q, err
 	}

@@ -36,18 +36,18 @@ func (set *statementSet) addForSQLite(text string) *perEngineSQL { return set.ad
 // addForPostgres declares a statement that only PostgreSQL uses.
 func (set *statementSet) addForPostgres(text string) *perEngineSQL { return set.addPerEngine("", text) }
 
-// prepareAll prepares the statements of one engine on db.
-func (set *statementSet) prepareAll(ctx context.Context, db storage.DBTX, onPostgres bool) (q preparedStatements, err error) {
+// prepareAll prepares the statements for the engine of db on conn.
+func (set *statementSet) prepareAll(ctx context.Context, conn storage.DBTX, db *database) (q preparedStatements, err error) {
 	q = make(preparedStatements, len(*set))
 	for _, s := range *set {
 		text := s.sqlite
-		if onPostgres {
-			text = s.postgres
+		if db.onPostgres {
+			text = db.qualify(s.postgres)
 		}
 		if text == "" {
 			continue
 		}
-		if q[s], err = db.PrepareContext(ctx, text); err != nil {
+		if q[s], err = conn.PrepareContext(ctx, text); err != nil {
 			return nil, fmt.Errorf("prepare %s: %w", text, err)
 		}
 	}

@@ -68,6 +68,8 @@ type SessionOptions struct {
 	Shared bool
 	// OnlySchema limits the search path to Schema, which also hides extensions.
 	OnlySchema bool
+	// AdoptedSchema, if it is set, comes before Schema in the search path.
+	AdoptedSchema string
 	// UTC makes queries return times in UTC instead of the local time zone.
 	UTC bool
 }
@@ -76,7 +78,7 @@ type SessionOptions struct {
 // connection. Behind a pooler such as PgBouncer, a setting made on a session lasts only for its transaction.
 func (c Config) Open(options SessionOptions, maxSessions int) *sql.DB {
 	settings := pgdriver.Settings{
-		Schema: options.Schema, OnlySchema: options.OnlySchema, ApplicationName: options.Name,
+		Schema: options.Schema, AdoptedSchema: options.AdoptedSchema, OnlySchema: options.OnlySchema, ApplicationName: options.Name,
 		LockTimeout: options.LockTimeout, AllowSeqScan: options.Patient,
 	}
 	if !options.Patient {

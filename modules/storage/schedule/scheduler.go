@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"holon/modules/storage"
+	"holon/modules/storage/internal/ownschema"
 	"holon/modules/storage/internal/writeflag"
 	"holon/transport/wake"
 )
@@ -107,9 +108,25 @@ func New(db *storage.DB, schedules []Schedule, log *slog.Logger, now func() time
 		return nil, err
 	}
 	db.Attach("schedule", migrations)
-	identity := func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil }
-	s.queries, s.claimReads = storage.Bind(db, identity), storage.BindReadCommitted(db, identity)
+	prepare := func(_ context.Context, c storage.DBTX) (storage.DBTX, error) {
+		return ownTables{c, ownschema.Qualifier(db)}, nil
+	}
+	s.queries, s.claimReads = storage.Bind(db, prepare), storage.BindReadCommitted(db, prepare)
 	return s, nil
+}
+
+// ownTables runs the scheduler's statements on its own tables, even if the module has adopted tables with the same names.
+type ownTables struct {
+	storage.DBTX
+	qualify func(statement string) string
+}
+
+func (t ownTables) ExecContext(ctx context.Context, statement string, args ...any) (sql.Result, error) {
+	return t.DBTX.ExecContext(ctx, t.qualify(statement), args...)
+}
+
+func (t ownTables) QueryRowContext(ctx context.Context, statement string, args ...any) *sql.Row {
+	return t.DBTX.QueryRowContext(ctx, t.qualify(statement), args...)
 }
 
 // Start starts the schedules in the background. They run until Stop is called, even if ctx ends.

@@ -25,6 +25,8 @@ func (r *SessionConfig) isSerializableWrite() bool { return !r.ReadOnly && !r.Re
 type Settings struct {
 	// Schema is put before the server's default search path. ApplicationName appears in pg_stat_activity.
 	Schema, ApplicationName string
+	// AdoptedSchema, if it is set, is put before Schema.
+	AdoptedSchema string
 	// OnlySchema makes Schema the whole search_path, without the server's default entries.
 	OnlySchema bool
 	// The server enforces these timeouts. 0 means no timeout.
@@ -57,6 +59,9 @@ func (s *Settings) newSetConfigStep(c *conn, txOnly bool) *pipelineStep {
 		// last. PostgreSQL would otherwise search temporary tables first, and another module may have left some.
 		path = strings.TrimLeft(strings.TrimPrefix(path, `"$user"`), ", ")
 		path = strings.TrimSuffix(pgx.Identifier{s.Schema}.Sanitize()+", "+path, ", ") + ", pg_temp"
+	}
+	if s.AdoptedSchema != "" {
+		path = pgx.Identifier{s.AdoptedSchema}.Sanitize() + ", " + path
 	}
 	ms := func(d time.Duration) []byte { return strconv.AppendInt(nil, d.Milliseconds(), 10) }
 	return &pipelineStep{statement: applySettings, values: [][]byte{

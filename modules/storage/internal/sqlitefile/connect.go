@@ -61,8 +61,9 @@ func Exec(ctx context.Context, dsn, statement string) error {
 // share.
 func DSN(path string, settings url.Values) string {
 	settings.Set("_busy_timeout", strconv.FormatInt(BusyTimeout.Milliseconds(), 10))
-	settings.Set("_dqs", "0")      // a misspelt column name in double quotes is an error, not a string
-	settings.Set("_error_rc", "1") // never report the text of an earlier error
+	settings.Set("_dqs", "0")               // a misspelt column name in double quotes is an error, not a string
+	settings.Set("_error_rc", "1")          // never report the text of an earlier error
+	settings.Add("_pragma", "fullfsync(1)") // on macOS, a plain fsync leaves the data in the drive's cache; other systems ignore this
 	file := url.URL{Scheme: "file", OmitHost: true, Path: path}
 	// SQLite parses the query too, and decodes %20 but not +.
 	return file.String() + "?" + strings.ReplaceAll(settings.Encode(), "+", "%20")

@@ -1,0 +1,150 @@
+package idempotency
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"errors"
+	"fmt"
+	"log/slog"
+	"math"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
+	"holon/modules/storage"
+	"holon/transport/contract"
+	"holon/transport/status"
+)
+
+// The tests of the order module cover concurrent repeats, the scope of keys and PostgreSQL.
+
+func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
+
+// fixture is a module with the table sales, and a clock that only the test moves.
+type fixture struct {
+	*Store
+	t   *testing.T
+	db  *sql.DB
+	at  time.Time
+	log bytes.Buffer
+}
+
+func newFixture(t *testing.T) *fixture {
+	t.Helper()
+	migrations := fstest.MapFS{"1_sales.sql": {Data: []byte("-- +goose Up\nCREATE TABLE sales (price double precision);")}}
+	db, err := storage.New(storage.Params{Module: "till", Dir: t.TempDir(), Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
+	require.NoError(t, err)
+	f := &fixture{t: t, db: storage.SQL(db), at: time.Now()}
+	f.Store = New(db, slog.New(slog.NewTextHandler(&f.log, nil)))
+	f.now = func() time.Time { return f.at }
+	require.NoError(t, db.Open(t.Context()))
+	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
+	return f
+}
+
+// sell stores a sale, and replies with its price or with the given error.
+func (f *fixture) sell(once contract.Once, price float64, failure error) (reply float64, replayed bool, err error) {
+	return Do(f.t.Context(), f.Store, "till.sell", once, func(ctx context.Context) (float64, error) {
+		_, err := f.db.ExecContext(ctx, `INSERT INTO sales VALUES (1)`)
+		return price, errors.Join(err, failure)
+	})
+}
+
+func (f *fixture) requireSale(key string, price, wantReply float64) {
+	f.t.Helper()
+	reply, replayed, err := f.sell(contract.Once{Key: key}, price, nil)
+	require.NoError(f.t, err)
+	require.Equal(f.t, []any{wantReply, wantReply != price}, []any{reply, replayed})
+}
+
+func (f *fixture) count(table string) (rows int) {
+	require.NoError(f.t, f.db.QueryRowContext(f.t.Context(), `SELECT count(*) FROM `+table).Scan(&rows))
+	return rows
+}
+
+func TestRepliesAreStoredForADay(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.requireSale("k", 1, 1)
+	f.at = f.at.Add(TTL)
+	f.removeExpired(t.Context())
+	f.requireSale("k", 2, 1)
+	_, _, err := f.sell(contract.Once{Key: "k", Fingerprint: []byte("another")}, 2, nil)
+	require.Equal(t, "idempotency_key_reused", status.From(err).Reason)
+	require.Equal(t, 1, f.count("sales"))
+
+	f.at = f.at.Add(time.Microsecond)
+	f.requireSale("k", 3, 3) // the first reply has expired, though it was not removed yet
+	f.at = f.at.Add(TTL)
+	f.requireSale("k", 4, 3)
+}
+
+// TestStoredFormat reads a row as the first release with this table wrote it.
+func TestStoredFormat(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	f.at = time.Date(2027, 1, 1, 0, 0, 0, 0, time.UTC)
+	_, err := f.db.ExecContext(t.Context(), `INSERT INTO stored_replies VALUES ('', 'till.sell', 'k', x'', '19.99', 1798761600000000)`)
+	require.NoError(t, err)
+	f.requireSale("k", 1, 19.99)
+}
+
+func TestChangeAndReplyCommitTogether(t *testing.T) {
+	t.Parallel()
+	f, once, failure := newFixture(t), contract.Once{Key: "k"}, errors.New("out of stock")
+	_, _, err := f.sell(once, 1, failure)
+	require.ErrorIs(t, err, failure)
+	_, _, err = f.sell(once, math.NaN(), nil)
+	require.ErrorContains(t, err, "encode the reply")
+	require.Zero(t, f.count("sales")+f.count("stored_replies"))
+	f.requireSale("k", 2, 2)
+}
+
+func TestCleanup(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	require.NoError(t, f.queries.Write(t.Context(), func(ctx context.Context, q statements) (err error) {
+		for i := 0; i < 2*cleanupBatchSize+1 && err == nil; i++ {
+			err = f.put(ctx, q, "till.sell", contract.Once{Key: fmt.Sprint(i)}, i)
+		}
+		return err
+	}))
+	f.at = f.at.Add(time.Microsecond)
+	f.requireSale("young", 1, 1)
+	f.at = f.at.Add(TTL)
+
+	ended, cancel := context.WithCancel(t.Context())
+	cancel()
+	f.removeExpired(ended)
+	require.Empty(t, f.log.String(), "a stop is no failure")
+	require.NoError(t, f.Start(ended)) // the end of the start's context ends nothing
+	require.Eventually(t, func() bool { return f.count("stored_replies") == 1 }, 10*time.Second, time.Millisecond)
+	f.Stop()
+
+	_, err := f.db.ExecContext(t.Context(), `DROP TABLE stored_replies`)
+	require.NoError(t, err)
+	f.removeExpired(t.Context())
+	require.Contains(t, f.log.String(), "cannot remove expired idempotent responses")
+}
+
+func TestStatementsUseIndexes(t *testing.T) {
+	t.Parallel()
+	f := newFixture(t)
+	for statement, args := range map[string][]any{findSQL: {"", "", "", 0}, removeExpiredSQL: {0, 1}} {
+		rows, err := f.db.QueryContext(t.Context(), "EXPLAIN QUERY PLAN "+statement, args...)
+		require.NoError(t, err)
+		var plan string
+		for rows.Next() {
+			var step string
+			require.NoError(t, rows.Scan(new(int), new(int), new(int), &step))
+			plan += step + "\n"
+		}
+		require.NoError(t, errors.Join(rows.Err(), rows.Close()))
+		require.Contains(t, plan, "SEARCH")
+		require.NotContains(t, plan, "SCAN")
+	}
+}

@@ -1,0 +1,32 @@
+// Package ownschema keeps holon's own SQL away from the tables that a module has adopted. The search path of such a module begins with
+// the adopted schema, and that schema may have tables named like holon's, such as events. So holon's statements must name the module's
+// own schema.
+package ownschema
+
+import (
+	"regexp"
+	"strings"
+
+	"github.com/jackc/pgx/v5"
+
+	"holon/modules/storage"
+)
+
+// ownName matches the places where the SQL of the event log, the schedules and the stored replies names a table, an index or a
+// sequence. A new table of these components must be added here, unless its name begins with holon_.
+var ownName = regexp.MustCompile(`(\b(?:FROM|INTO|UPDATE|JOIN|TABLE)\s+)` +
+	`(events|deliveries|delivery_ids|inbox|forgotten|listening|caught_up|resumed|dropped|timers|relays|desk_changes|` +
+	`schedules|schedule_keepers|stored_replies|holon_\w+)\b` +
+	`|(')(events_pkey|delivery_ids)\b`)
+
+// Qualifier returns a function that puts the module's own schema before the names of holon's tables in a statement. For a module that
+// has adopted no tables, the function returns the statement unchanged.
+func Qualifier(db *storage.DB) func(statement string) string {
+	if db.AdoptedSchema() == "" || !db.Shared() {
+		return func(statement string) string { return statement }
+	}
+	schema := strings.ReplaceAll(pgx.Identifier{db.Stats().Server.Schema}.Sanitize(), "$", "$$")
+	return func(statement string) string {
+		return ownName.ReplaceAllString(statement, "${1}${3}"+schema+".${2}${4}")
+	}
+}
