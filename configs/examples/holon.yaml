@@ -255,6 +255,9 @@ gateway:
   #   max_lifetime: 24h
   #     longest accepted lifetime of a token; 1m to 744h
   #issuers: []
+  # serve the API documentation at /docs and /openapi.json, and a front page that links to it
+  # HOLON_GATEWAY_DOCS
+  #docs: true
 
   tls:
     # PEM file with the certificate chain of the public port; a renewed file is loaded automatically; TLS is off if both this and acme.hosts are empty

@@ -21,6 +21,7 @@
 //
 //   - The gateway controls the connection's deadlines, so http.ResponseController cannot set any.
 //   - Hijack works only if the request has an Upgrade header and the route allows upgrades.
-//   - Hop-by-hop headers and X-Holon- headers are removed from responses.
+//   - Hop-by-hop headers and X-Holon- headers are removed from responses. In X-Holon-Route, a handler can tell the gateway the
+//     pattern of its route (pattern.go).
 //   - As with net/http, a handler that starts its response before it has read a large body may not get the rest of the body.
 package adapter

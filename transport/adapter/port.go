@@ -49,13 +49,15 @@ type Port struct {
 	instanceID string
 	server     *http.Server
 	listener   *handoffListener
-	done       chan struct{}
+	// started guards the start of the server's goroutine, and done is closed when that goroutine ends.
+	started sync.Once
+	done    chan struct{}
 
 	// requests counts the requests for which a gateway is still waiting. After Drain, it admits no new requests.
 	requests wake.InFlight
 }
 
-// NewPort starts an HTTP server that passes requests from gateways on other nodes to the adapter a. instanceID identifies this process
+// NewPort returns an HTTP server that passes requests from gateways on other nodes to the adapter a. instanceID identifies this process
 // as "<node name>~<ID of the node's start>". maxConns limits the number of open connections.
 func NewPort(a *Adapter, instanceID string, maxConns int, log *slog.Logger) *Port {
 	p := &Port{adapter: a, instanceID: instanceID, done: make(chan struct{}), listener: &handoffListener{pending: make(chan net.Conn), closed: make(chan struct{})}}
@@ -72,11 +74,17 @@ func NewPort(a *Adapter, instanceID string, maxConns int, log *slog.Logger) *Por
 		},
 	}
 	p.listener.slots = make(chan struct{}, maxConns)
-	go func() {
-		defer close(p.done)
-		_ = p.server.Serve(p.listener) // returns only when the port is closed
-	}()
 	return p
+}
+
+// startServing starts the server at its first call. That is late, so that a node whose start fails before it listens has nothing to stop.
+func (p *Port) startServing() {
+	p.started.Do(func() {
+		go func() {
+			defer close(p.done)
+			_ = p.server.Serve(p.listener) // returns only when the port is closed
+		}()
+	})
 }
 
 // peerContextKey is the context key for the *trust.Peer at the other end of a request's connection.
@@ -86,7 +94,10 @@ type peerContextKey struct{}
 type connContextKey struct{}
 
 // ServeConn starts to serve HTTP on c. It closes c instead if the maximum number of connections is already open.
-func (p *Port) ServeConn(c net.Conn) { p.listener.add(c) }
+func (p *Port) ServeConn(c net.Conn) {
+	p.startServing()
+	p.listener.add(c)
+}
 
 // CloseUntrusted ends the connections from gateways for which isTrusted returns false. It takes two calls to close a connection.
 //
@@ -218,6 +229,7 @@ const shutdownTimeout = 500 * time.Millisecond
 // Close waits at most shutdownTimeout for running requests. It then closes all connections, which cancels the contexts of their
 // requests.
 func (p *Port) Close() error {
+	p.startServing() // only Serve closes the listener
 	ctx, cancel := context.WithTimeout(context.Background(), shutdownTimeout)
 	defer cancel()
 	_ = p.server.Shutdown(ctx) // server.Close closes the remaining connections

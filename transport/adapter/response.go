@@ -2,6 +2,7 @@ package adapter
 
 import (
 	"bufio"
+	"cmp"
 	"net"
 	"net/http"
 	"strings"
@@ -17,6 +18,8 @@ import (
 // another request's response.
 type responseWriter struct {
 	inner http.ResponseWriter
+	// request is the request that the handler gets. An http.ServeMux stores the matching pattern in it.
+	request *http.Request
 	// upgradeProtocol is the value of the request's Upgrade header, or "" if it has none.
 	upgradeProtocol string
 	// gatewayConn is the request's connection. It is nil if the gateway is in this process.
@@ -63,7 +66,7 @@ func (w *responseWriter) writeHeaderLocked(code int) {
 }
 
 // removeForbiddenHeaders removes the X-Holon- headers from the response, and the hop-by-hop headers unless the response is an upgrade. If the
-// peer is no longer trusted, it adds "Connection: close".
+// peer is no longer trusted, it adds "Connection: close". It keeps or adds the header with the request's pattern.
 func (w *responseWriter) removeForbiddenHeaders(code int) {
 	h := w.Header()
 	if code != http.StatusSwitchingProtocols {
@@ -72,10 +75,14 @@ func (w *responseWriter) removeForbiddenHeaders(code int) {
 	if code >= http.StatusOK && w.gatewayConn != nil && w.gatewayConn.distrusted.Load() {
 		h.Set("Connection", "close")
 	}
+	pattern := cmp.Or(h.Get(headerRoute), w.request.Pattern)
 	for name := range h {
 		if strings.HasPrefix(http.CanonicalHeaderKey(name), HeaderPrefix) {
 			delete(h, name)
 		}
+	}
+	if pattern != "" && code >= http.StatusOK {
+		h.Set(headerRoute, pattern)
 	}
 }
 

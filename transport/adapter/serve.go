@@ -62,6 +62,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 			trace.WithAttributes(attribute.String("holon.module", h.module), attribute.String("url.path", r.URL.Path)))
 	}
 	handlerRequest := copyWireFields(w.startRecordingCalls(ctx, r.Header), r)
+	w.request = handlerRequest
 	defer func() {
 		panicValue := recover()
 		if panicValue != nil {
@@ -142,7 +143,7 @@ func Wrap(h http.Handler, middleware ...func(http.Handler) http.Handler) http.Ha
 	if len(middleware) == 0 || h == nil {
 		return h
 	}
-	wrapped := httpchain.Wrap(h, middleware)
+	wrapped := httpchain.Wrap(withPatternHeader(h), middleware)
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if isHealthCheck(w) {
 			h.ServeHTTP(w, r)

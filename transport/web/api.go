@@ -29,6 +29,10 @@ type Params struct {
 	Schemes []string
 	Cookie  Cookie
 	Errors  ErrorFormat
+	// ErrorPage writes the errors that browsers get. If it is nil, they get the same body as other clients.
+	ErrorPage ErrorPage
+	// NoDocs leaves out /docs and /openapi.json.
+	NoDocs bool
 	// Lenient makes all routes ignore unknown query parameters and unknown JSON members, instead of refusing them.
 	Lenient bool
 	// Middleware wraps the whole API, the first outermost. It runs before routing, CORS and authentication.
@@ -113,10 +117,10 @@ func (a *API) SetProxyRouter(router ProxyRouter) { a.dispatcher.proxyRouter = ro
 func (a *API) RemoveProxyRoute(p *ProxyRoute) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for method := range p.statsByMethod {
-		a.stats.Remove(method, p.Name)
+	for key := range p.stats {
+		a.stats.Remove(key.method, key.name)
 	}
-	p.statsByMethod = nil
+	p.stats = nil
 }
 
 // SetCORS sets the CORS policy for the routes of modules. With nil, the API sends no CORS headers.
@@ -124,6 +128,9 @@ func (a *API) SetCORS(c *CORS) { a.dispatcher.cors.Store(c) }
 
 // Document returns the OpenAPI 3.1 document as indented JSON.
 func (a *API) Document() []byte { return a.table.document() }
+
+// ServesDocs reports whether the API serves /docs and /openapi.json.
+func (a *API) ServesDocs() bool { return a.table.servesDocs }
 
 // Scheme returns the scheme that clients send tokens with: the first of Params.Schemes, or Bearer.
 func (a *API) Scheme() string { return a.table.conventions.schemes[0] }

@@ -45,7 +45,7 @@ func newAuthAndErrorSettings(p Params) (*authAndErrorSettings, error) {
 			return nil, fmt.Errorf("the gateway's Schemes must be single words, such as Bearer or Token, not %q", scheme)
 		}
 	}
-	d.errors = errorWriter{format: p.Errors, log: p.Log}
+	d.errors = errorWriter{format: p.Errors, page: p.ErrorPage, log: p.Log}
 	var err error
 	d.cookies, err = newCookieConfig(p.Cookie)
 	return &d, errors.Join(err, p.Errors.validate())

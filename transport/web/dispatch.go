@@ -180,7 +180,7 @@ func (d *dispatcher) selectCORS(w *response, r *http.Request, p *ProxyRoute) {
 // serveUnmatched serves a request that matches no route. A browser that opens / gets the front page. Other requests get 405 if another
 // method would match, or else 404.
 func (d *dispatcher) serveUnmatched(w http.ResponseWriter, r *http.Request) {
-	if d.frontPage != nil && r.URL.Path == "/" && wantsHTML(r) {
+	if d.frontPage != nil && r.URL.Path == "/" && (r.Method == http.MethodGet || r.Method == http.MethodHead) && acceptsHTML(r) {
 		w.Header().Add("Vary", "Accept")
 		d.stats.CountUnrouted(http.StatusOK)
 		d.frontPage.ServeHTTP(w, r)
@@ -190,7 +190,11 @@ func (d *dispatcher) serveUnmatched(w http.ResponseWriter, r *http.Request) {
 		return d.table.hasRouteFor(probe) || d.proxyRouter != nil && d.proxyRouter.Find(probe) != nil
 	})
 	if len(allow) == 0 {
-		d.rejectNoRoute(w, r, "see /docs for the routes")
+		hint := ""
+		if d.table.servesDocs {
+			hint = "see /docs for the routes"
+		}
+		d.rejectNoRoute(w, r, hint)
 		return
 	}
 	d.rejectUnrouted(w, r, methodNotAllowed(w, r, allow))
@@ -198,11 +202,6 @@ func (d *dispatcher) serveUnmatched(w http.ResponseWriter, r *http.Request) {
 
 func (d *dispatcher) rejectNoRoute(w http.ResponseWriter, r *http.Request, hint string) {
 	d.rejectUnrouted(w, r, ProblemOf(r.Context(), status.New(status.NotFound, "no_route", "no route for %s", r.URL.Path).With(status.DetailHint, hint)))
-}
-
-// wantsHTML reports whether a browser requests a page. API clients accept JSON or */* instead.
-func wantsHTML(r *http.Request) bool {
-	return (r.Method == http.MethodGet || r.Method == http.MethodHead) && strings.Contains(r.Header.Get("Accept"), "text/html")
 }
 
 // allowedMethods returns the methods with which the request would match.

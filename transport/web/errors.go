@@ -66,11 +66,12 @@ func writeProblem(w http.ResponseWriter, r *http.Request, p *Problem) {
 // errorWriter logs internal errors, and encodes problems in the API's ErrorFormat.
 type errorWriter struct {
 	format ErrorFormat
+	page   ErrorPage
 	log    *slog.Logger
 }
 
-// isCustom reports whether the program has chosen its own format.
-func (ew errorWriter) isCustom() bool { return ew.format.body != nil }
+// isCustom reports whether the program has chosen its own format, or an error page.
+func (ew errorWriter) isCustom() bool { return ew.format.body != nil || ew.page != nil }
 
 // logAndConvertToProblem converts an error into a Problem, and logs the cause of an internal error. The cause is not logged twice: errors from
 // calls to modules arrive here with their cause already logged and removed.
@@ -104,6 +105,16 @@ func (ew errorWriter) prepareResponse(h http.Header, r *http.Request, p *Problem
 			values = slices.Concat(h[name], values)
 		}
 		h[name] = slices.Clip(values)
+	}
+	if ew.page != nil {
+		h.Add("Vary", "Accept")
+	}
+	if ew.page != nil && acceptsHTML(r) {
+		if page, err := ew.page.render(r, p); err != nil {
+			ew.log.ErrorContext(r.Context(), "the gateway's ErrorPage failed: the browser gets JSON", "err", err)
+		} else {
+			mediaType, body = "text/html; charset=utf-8", page
+		}
 	}
 	h.Set("Content-Type", mediaType)
 	return body

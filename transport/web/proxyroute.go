@@ -50,23 +50,57 @@ type ProxyRoute struct {
 	// Handler serves the requests. It sends errors with WriteProblem, and reports the caller with SetSubject.
 	Handler http.Handler
 
-	mu            sync.Mutex
-	statsByMethod map[string]*routestats.Route
+	mu    sync.Mutex
+	stats map[proxyStatsKey]*routestats.Route
 }
 
-// statsFor returns the route's statistics for one method, and creates them on first use.
-func (p *ProxyRoute) statsFor(stats *routestats.Table, method string) *routestats.Route {
+// proxyStatsKey identifies statistics of a ProxyRoute. name is the route's name, or a pattern from SetRoutePattern.
+type proxyStatsKey struct{ method, name string }
+
+// maxPatterns limits the combinations of method and pattern for which a ProxyRoute keeps statistics, because each adds about 20 series
+// to the metrics. maxPatternLength limits a pattern, in bytes.
+const (
+	maxPatterns      = 128
+	maxPatternLength = 200
+)
+
+// statsFor returns the route's statistics for one method and name, and creates them on first use. It returns nil for a new pattern
+// beyond the limit.
+func (p *ProxyRoute) statsFor(stats *routestats.Table, method, name string) *routestats.Route {
+	key := proxyStatsKey{knownMethodOr(method, otherMethodInAttribute), name}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if b := p.statsByMethod[method]; b != nil {
+	if b := p.stats[key]; b != nil || name != p.Name && len(p.stats) >= maxPatterns {
 		return b
 	}
-	if p.statsByMethod == nil {
-		p.statsByMethod = make(map[string]*routestats.Route)
+	if p.stats == nil {
+		p.stats = make(map[proxyStatsKey]*routestats.Route)
 	}
-	b := stats.NewRoute(method, p.Name, http.StatusOK)
-	p.statsByMethod[method] = b
-	return b
+	p.stats[key] = stats.NewProxyRoute(key.method, name, p.Name)
+	return p.stats[key]
+}
+
+// proxiedRequest says where a request of a ProxyRoute is counted. SetRoutePattern can change that while the request runs.
+type proxiedRequest struct {
+	route  *ProxyRoute
+	method string
+	table  *routestats.Table
+	stats  *routestats.Route
+}
+
+// SetRoutePattern makes a request of a proxy route count under a path pattern, such as /items/{id}, instead of the route's name. That
+// applies to metrics, samples, the trace and the list of failed requests. Call it before the response begins.
+func SetRoutePattern(w http.ResponseWriter, pattern string) {
+	resp := findWriter[*response](w)
+	if resp == nil || resp.proxied == nil || len(pattern) > maxPatternLength || !isValidText(pattern) {
+		return
+	}
+	p := resp.proxied
+	if stats := p.route.statsFor(p.table, p.method, pattern); stats != nil {
+		p.stats.HandOver(stats, resp.sampling)
+		p.stats = stats
+		resp.state.setRoute(knownMethodOr(p.method, otherMethodInName), pattern)
+	}
 }
 
 // findProxyRoute returns the proxy route that matches a request, or nil. A CORS preflight request is matched by the method that it
@@ -89,10 +123,16 @@ func (d *dispatcher) findProxyRoute(r *http.Request) *ProxyRoute {
 // serveProxyRoute counts a request, sets its time limits and passes it to the route's Handler.
 func (d *dispatcher) serveProxyRoute(w *response, r *http.Request, p *ProxyRoute) {
 	w.state.setRoute(knownMethodOr(r.Method, otherMethodInName), p.Name)
-	m := p.statsFor(d.stats, knownMethodOr(r.Method, otherMethodInAttribute))
+	m := p.statsFor(d.stats, r.Method, p.Name)
 	m.Begin()
-	defer w.recordStats(m, d.metrics)
+	defer func() {
+		if w.proxied != nil {
+			m = w.proxied.stats
+		}
+		w.recordStats(m, d.metrics)
+	}()
 	if p.Module {
+		w.proxied = &proxiedRequest{route: p, method: r.Method, table: d.stats, stats: m}
 		s := w.startSample(r.Context(), m, p.Owner, p.Streams || p.Upgrades)
 		defer w.endSample(s)
 		if s.IsBrief() {

@@ -39,6 +39,8 @@ type response struct {
 	state  requestState
 	// sampling records the request's calls to modules. It is nil unless the request was chosen as a sample.
 	sampling *routestats.Sampling
+	// proxied is nil unless the request goes to a module's own http.Handler.
+	proxied *proxiedRequest
 }
 
 // WriteHeader begins the response.

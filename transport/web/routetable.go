@@ -42,7 +42,8 @@ type routeTable struct {
 	// errorContent describes the body of errors in the OpenAPI document.
 	errorContent map[string]*huma.MediaType
 	// document renders the OpenAPI document on first use, because rendering would take a tenth of a node's start-up time.
-	document func() []byte
+	document   func() []byte
+	servesDocs bool
 
 	// module is the module whose routes are being added. middleware is that module's Surface.Middleware, or nil.
 	module     string
@@ -55,7 +56,7 @@ type routeTable struct {
 // bodies in chains.body, which needs the table's JSON schemas.
 func newRouteTable(p Params, chains *chainConfig) *routeTable {
 	t := &routeTable{mux: http.NewServeMux(), conventions: chains.conventions, limits: p.Limits, log: p.Log, chains: chains,
-		lenient: p.Lenient, lenientByID: make(map[string]bool)}
+		servesDocs: !p.NoDocs, lenient: p.Lenient, lenientByID: make(map[string]bool)}
 	config := huma.DefaultConfig(p.Title, p.Version)
 	config.Info.Description = p.About
 	if p.License != "" {
@@ -78,7 +79,9 @@ func newRouteTable(p Params, chains *chainConfig) *routeTable {
 		}
 		return document
 	})
-	openapi.Mount(t.mux, p.Title, t.document)
+	if t.servesDocs {
+		openapi.Mount(t.mux, p.Title, t.document)
+	}
 	return t
 }
 
@@ -105,7 +108,9 @@ func (t *routeTable) addModuleRoutes(a *API, surfaces []Surface, prefixes []stri
 		if len(s.Middleware) > 0 {
 			t.middleware = httpchain.Wrap(http.HandlerFunc(t.conventions.resumeAfterModuleMiddleware), s.Middleware)
 		}
-		s.Routes(a)
+		if s.Routes != nil {
+			s.Routes(a)
+		}
 	}
 	for _, y := range t.optionalRoutes {
 		t.module, t.middleware = y.module, y.middleware
@@ -151,6 +156,9 @@ func patternsConflict(r Route, pattern string) (conflict bool) {
 func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In) (*Out, error)) {
 	if err := r.validate(); err != nil {
 		panic(err) // addModuleRoutes returns it as an error
+	}
+	if fn == nil {
+		panic(fmt.Errorf("%s %s has no handler: pass a function to web.Add", r.Method, r.Path))
 	}
 	r.Timeout, r.MaxBody = cmp.Or(r.Timeout, t.limits.RequestTimeout), cmp.Or(r.MaxBody, t.limits.MaxBody)
 	body, takesJSON := reflect.TypeFor[In]().FieldByName("Body")

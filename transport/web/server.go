@@ -1,6 +1,7 @@
 package web
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"log/slog"
@@ -12,12 +13,24 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/transport/internal/httpserver"
+	"holon/transport/status"
+	"holon/transport/wake"
 )
 
 // Server serves a handler on one or several listeners. Its limits apply to all listeners together.
 type Server struct {
 	server   *httpserver.Server
 	maxConns int
+	mounted  *mountedRequests
+}
+
+// mountedRequests holds the state for the requests of Server.ServeHTTP, which bypass the Server's own listeners.
+type mountedRequests struct {
+	wake.InFlight
+
+	handler    http.Handler
+	draining   context.Context
+	startDrain context.CancelFunc
 }
 
 // apiHandler is implemented by an API, and by any handler that embeds an API.
@@ -34,6 +47,8 @@ func NewServer(h http.Handler, l Limits, log *slog.Logger) *Server {
 		MaxConns:     l.MaxConns, MaxConnsPerAddress: l.MaxConnsPerAddress, MaxStreams: l.MaxStreams,
 		HTTP2OverTLS: l.HTTP2 == HTTP2OverTLS || l.HTTP2 == HTTP2Always, HTTP2Cleartext: l.HTTP2 == HTTP2Always,
 	}, log)}
+	s.mounted = &mountedRequests{handler: h}
+	s.mounted.draining, s.mounted.startDrain = context.WithCancel(context.Background())
 	if servesAPI {
 		d := a.unwrapAPI().dispatcher
 		handler.conventions, handler.metrics = d.conventions, d.metrics
@@ -51,8 +66,19 @@ func (s *Server) EnableTLS(c *tls.Config) { s.server.EnableTLS(c) }
 // is called once. The caller must react, because a node without its listener would only seem to be alive.
 func (s *Server) Start(ln net.Listener, onFailure func(error)) { s.server.Start(ln, onFailure) }
 
+// ServeHTTP serves a request that another HTTP server has accepted, and whose connection that server limits. StartDrain and Shutdown
+// cover such requests too. After Shutdown they get 503.
+func (s *Server) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	if !s.mounted.Begin() {
+		WriteProblem(w, r, status.New(status.Unavailable, "", "this node has stopped"))
+		return
+	}
+	defer s.mounted.End()
+	s.mounted.handler.ServeHTTP(w, r.WithContext(context.WithValue(r.Context(), drainContextKey{}, s.mounted.draining)))
+}
+
 // InFlight returns how many requests are being served.
-func (s *Server) InFlight() int { return s.server.InFlight() }
+func (s *Server) InFlight() int { return s.server.InFlight() + s.mounted.Count() }
 
 // Connections returns how many connections are open, including idle ones.
 func (s *Server) Connections() int { return s.server.Connections() }
@@ -63,12 +89,19 @@ func (s *Server) Full() bool { return s.server.AtConnectionLimit() }
 // StartDrain makes clients move to a new connection. HTTP/2 clients get a GOAWAY at once, and HTTP/1.1 clients get Connection: close
 // with their next response. Streams end. The server still accepts requests and connections. The earlier StartDrain is called before
 // Shutdown, the fewer connections remain then.
-func (s *Server) StartDrain() { s.server.StartDrain() }
+func (s *Server) StartDrain() {
+	s.mounted.startDrain()
+	s.server.StartDrain()
+}
 
 // Shutdown stops accepting, waits for requests in flight until ctx ends, and closes the remaining connections. It loses no request
 // that a client sends within Limits.IdleGrace. Connections that have not been accepted stay queued in the socket, for the next server
 // that inherits it.
-func (s *Server) Shutdown(ctx context.Context) error { return s.server.Shutdown(ctx) }
+func (s *Server) Shutdown(ctx context.Context) error {
+	s.mounted.startDrain()
+	s.mounted.Close()
+	return cmp.Or(s.server.Shutdown(ctx), s.mounted.Wait(ctx))
+}
 
 // IsTLS reports whether a request arrived over TLS.
 func IsTLS(r *http.Request) bool {

@@ -98,12 +98,17 @@ func AddStream[In any](a *API, r Route, mediaType string, fn func(context.Contex
 
 // drainContext returns a context that ends when the request's server begins to drain. Outside of a Server it never ends.
 func drainContext(ctx context.Context) context.Context {
-	x := httpserver.ExchangeOf(ctx)
-	if x == nil {
-		return context.Background()
+	if x := httpserver.ExchangeOf(ctx); x != nil {
+		return x.DrainContext()
 	}
-	return x.DrainContext()
+	if draining, ok := ctx.Value(drainContextKey{}).(context.Context); ok {
+		return draining
+	}
+	return context.Background()
 }
+
+// drainContextKey is the key under which Server.ServeHTTP stores the result of drainContext.
+type drainContextKey struct{}
 
 // recheckInterval is the time between two checks of RecheckAccess. A gateway learns of a revoked token within a second, so a stream
 // ends within five seconds.

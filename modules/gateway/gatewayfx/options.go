@@ -26,13 +26,15 @@ type Options struct {
 	// Cookie lets browsers send their token in a cookie.
 	Cookie web.Cookie
 	// Authenticator replaces the built-in check of tokens. It is an fx constructor that returns a web.Authenticator. The constructor
-	// may take the clients of the modules in Needs. It may also take a web.Authenticator, and then receives the built-in authenticator
+	// may take the clients of other modules. It may also take a web.Authenticator, and then receives the built-in authenticator
 	// as a fallback.
 	Authenticator any
-	// Needs names the modules that the custom Authenticator calls. They may run on other nodes.
+	// Needs names modules that the gateway needs. The modules whose clients the Authenticator takes need not be listed.
 	Needs []string
 	// Errors sets the format of error response bodies. Create a format with web.ErrorsAs. The default is RFC 9457 problem details.
 	Errors web.ErrorFormat
+	// ErrorPage writes errors as HTML for browsers. By default, they get the same JSON as other clients.
+	ErrorPage web.ErrorPage
 	// Lenient makes the routes that modules declare ignore unknown query parameters and unknown members of JSON bodies. By default
 	// such requests are rejected.
 	Lenient bool

@@ -34,6 +34,7 @@ type Settings struct {
 	TokenCache               int           `yaml:"token_cache" help:"approximate number of verified tokens to cache"`
 	IssuerRefresh            time.Duration `yaml:"issuer_refresh" help:"how often the gateway fetches the public keys of external issuers"`
 	Issuers                  []Issuer      `yaml:"issuers" help:"external issuers whose tokens the gateway accepts"`
+	Docs                     bool          `yaml:"docs" help:"serve the API documentation at /docs and /openapi.json, and a front page that links to it"`
 	TLS                      TLS           `yaml:"tls"`
 	ACME                     ACME          `yaml:"acme"`
 	TrustedProxies           []string      `yaml:"trusted_proxies" help:"networks of the proxies whose X-Forwarded headers the gateway trusts; unix means the clients of its Unix socket"`
@@ -63,8 +64,8 @@ func defaults() *Settings {
 		MaxHeaderSize: configs.Bytes(l.MaxHeaderBytes), MaxHeaderFields: l.MaxHeaderFields,
 		MaxURL: configs.Bytes(l.MaxURL), MaxBody: configs.Bytes(l.MaxBody), MaxUpload: 32 * configs.MiB,
 		MaxConnections: l.MaxConns, MaxConnectionsPerAddress: l.MaxConnsPerAddress, HTTP2: l.HTTP2, MaxStreams: l.MaxStreams,
-		SlowRequest: 500 * time.Millisecond,
-		KeyRefresh:  15 * time.Second, TokenCache: 10_000, IssuerRefresh: 5 * time.Minute, MaxClients: limit.DefaultKeys, Shed: edge.ShedNode,
+		SlowRequest: 500 * time.Millisecond, Docs: true,
+		KeyRefresh: 15 * time.Second, TokenCache: 10_000, IssuerRefresh: 5 * time.Minute, MaxClients: limit.DefaultKeys, Shed: edge.ShedNode,
 	}
 	s.CORS.Defaults()
 	s.ACME.Directory = acme.LetsEncrypt

@@ -137,6 +137,10 @@ func (h *GatewayHandler) sendTestRequest(ctx context.Context, r admin.GatewayTes
 		return nil, status.New(status.NotFound, "no_gateway", "this node runs no gateway, so it gets no requests").
 			With(status.DetailHint, "open the console of a node that runs one: "+h.Settings.Program.Name+" console --node NAME")
 	}
+	if h.Public.KeepClosed {
+		return nil, status.New(status.Conflict, "no_public_port", "this node gets its requests from the application's own HTTP server").
+			With(status.DetailHint, "send the request to that server, or give the node a port with the setting http.addr")
+	}
 	address := h.Public.Addr()
 	if !h.Ready() || address == "" {
 		return nil, errNotReady

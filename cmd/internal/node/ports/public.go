@@ -13,6 +13,9 @@ import (
 
 // PublicPort is the port of the public API. On a node without a gateway it stays closed, and its methods do nothing.
 type PublicPort struct {
+	// KeepClosed is set if the requests come only through the HTTP server of the application around the node.
+	KeepClosed bool
+
 	opener    *Opener
 	server    *web.Server
 	limits    web.Limits
@@ -88,7 +91,7 @@ func (p *PublicPort) Scheme() string {
 //
 // Listen also fails if a socket from the service manager is still unused. So start the admin, health and redirect ports first.
 func (p *PublicPort) Listen(ctx context.Context) (err error) {
-	if p.server != nil {
+	if p.server != nil && !p.KeepClosed {
 		p.listeners, err = p.opener.inheritOrListen(ctx, "http", p.opener.Settings.Config.HTTP.Addr)
 	}
 	return errors.Join(err, p.opener.Sockets.checkAllSocketsUsed())

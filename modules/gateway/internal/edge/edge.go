@@ -78,6 +78,9 @@ func New(p Params) (*web.API, *Routes, error) {
 	if a.Front, err = api.NewFrontPageHandler(api.FrontPage{Title: a.Title, Program: program, Version: a.Version}); err != nil {
 		return nil, nil, fmt.Errorf("make the front page: %w", err)
 	}
+	if a.NoDocs {
+		a.Front = nil // it would only link to them
+	}
 	versions := make(map[string]string)
 	for _, m := range p.Modules {
 		if m.HTTP != nil {

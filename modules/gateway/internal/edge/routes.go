@@ -113,6 +113,9 @@ func (r *Routes) moduleRoutes() (all []routes.ModuleRoute) {
 	for _, info := range r.api.Routes() {
 		all = append(all, routes.ModuleRoute{Method: info.Method, Path: info.Path, Module: info.Module, Version: strconv.Itoa(r.majorVersions[info.Module]) + ".0.0", Yields: info.Yields})
 	}
+	if !r.api.ServesDocs() {
+		return all
+	}
 	return append(all, routes.ModuleRoute{Method: http.MethodGet, Path: "/openapi.json", Module: "gateway"},
 		routes.ModuleRoute{Method: http.MethodGet, Path: "/docs", Module: "gateway"}, routes.ModuleRoute{Method: http.MethodGet, Path: "/docs/{rest...}", Module: "gateway"})
 }

@@ -68,8 +68,8 @@ func (r *Routes) Handled() (out []Handled) {
 	counts := r.api.Counts()
 	for _, c := range r.router.Table().Routes() {
 		elsewhere, toHandler := loads[c.Name]
-		at := slices.IndexFunc(counts, func(n web.Count) bool { return n.Route == c.Name })
-		if !toHandler || at < 0 {
+		ofRoute := slices.DeleteFunc(slices.Clone(counts), func(n web.Count) bool { return n.ProxyRoute != c.Name })
+		if !toHandler || len(ofRoute) == 0 {
 			continue
 		}
 		index := slices.IndexFunc(out, func(h Handled) bool { return h.Module == c.Service })
@@ -78,7 +78,9 @@ func (r *Routes) Handled() (out []Handled) {
 			out = append(out, Handled{Module: c.Service, Elsewhere: make(map[string]uint64)})
 		}
 		h := &out[index]
-		h.Requests, h.Errors, h.Took = h.Requests+counts[at].Requests, h.Errors+counts[at].Errors, h.Took+counts[at].Took
+		for _, n := range ofRoute {
+			h.Requests, h.Errors, h.Took = h.Requests+n.Requests, h.Errors+n.Errors, h.Took+n.Took
+		}
 		for _, l := range elsewhere {
 			h.Elsewhere[l.Node] += l.Calls
 		}

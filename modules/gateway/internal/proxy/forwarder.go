@@ -261,6 +261,12 @@ func (f *forwarder) beginResponse(st *requestState, code int, header http.Header
 	st.stopStreamTimeout()
 	st.releaseSlot(code)
 	st.recordCallMetrics(code, header)
+	if f.route.Implicit { // a route of the configuration keeps the name that the operator gave it
+		// A pattern outside the module's prefix, such as /, could be mistaken for a route of another module.
+		if pattern := f.route.Strip + adapter.RoutePattern(header); strings.HasPrefix(pattern, strings.TrimSuffix(f.route.Path, "{rest...}")) {
+			web.SetRoutePattern(&st.writer, pattern)
+		}
+	}
 	redirectRewriter{route: f.route, service: f.service, table: f.table, in: st.in, upstream: st.upstream.target, forwardedPrefix: st.forwardedPrefix}.rewriteHeaders(header)
 	if _, present := header["X-Accel-Buffering"]; !present && strings.HasPrefix(header.Get("Content-Type"), "text/event-stream") {
 		header.Set("X-Accel-Buffering", "no") // otherwise nginx would buffer the events

@@ -31,8 +31,8 @@ type Sample struct {
 // RouteSamples holds the latest samples of one route and method.
 type RouteSamples struct {
 	Method string `json:"method"`
-	// Route is the route's path pattern, or its name if a module's own http.Handler serves it. Module is the module that serves the
-	// route.
+	// Route is the route's path pattern, or its name if a module's own http.Handler reports no pattern. Module is the module that
+	// serves the route.
 	Route  string `json:"route"`
 	Module string `json:"module"`
 	// Requests counts all requests since the node started, sampled or not.
@@ -87,20 +87,25 @@ func hasSiblingCalls(t contract.Tree) bool {
 	return len(t.Calls) > 1 || len(t.Calls) == 1 && hasSiblingCalls(t.Calls[0].Inside)
 }
 
-// add stores a sampled request. It also passes the number of recorded calls to the sampler, which may then skip some requests to limit
-// the overhead.
-func (s *sampleSet) add(module string, sample Sample, skippedCallSites bool) {
-	calls := sample.Tree.Count()
+// observe learns from a request that s has chosen. The sampler may then skip some requests, to limit the overhead.
+func (s *sampleSet) observe(sample Sample, calls int) {
 	s.sampler.RecordCost(sample.Time, sample.Took, calls)
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	if sample.Status < http.StatusBadRequest {
+		s.goodCount++
+	}
+	s.sawSiblings = s.sawSiblings || hasSiblingCalls(sample.Tree)
+}
+
+// add stores a sampled request that has made the given number of calls.
+func (s *sampleSet) add(module string, sample Sample, calls int, skippedCallSites bool) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	list, limit := &s.kept.Good, maxGoodSamples
 	if sample.Status >= http.StatusBadRequest {
 		list, limit = &s.kept.Failed, maxFailedSamples
-	} else {
-		s.goodCount++
 	}
-	s.sawSiblings = s.sawSiblings || hasSiblingCalls(sample.Tree)
 	if len(*list) == limit {
 		*list = slices.Delete(*list, 0, 1)
 	}
@@ -120,6 +125,8 @@ func (s *sampleSet) snapshot() RouteSamples {
 
 // Sampling records the duration and the calls of one sampled request while it runs. The methods of a nil Sampling do nothing.
 type Sampling struct {
+	// chooser has chosen the request, and samples gets the result. They belong to different routes after Route.HandOver.
+	chooser  *sampleSet
 	samples  *sampleSet
 	module   string
 	start    time.Time
@@ -152,7 +159,10 @@ func (s *Sampling) End(httpStatus int) {
 		waited, read := s.exchange.ClientWaitTimes()
 		duration = max(duration-waited-read, 0)
 	}
-	s.samples.add(s.module, Sample{Time: s.start, Status: httpStatus, Took: duration, Tree: s.journal.End()}, s.brief)
+	sample := Sample{Time: s.start, Status: httpStatus, Took: duration, Tree: s.journal.End()}
+	calls := sample.Tree.Count()
+	s.chooser.observe(sample, calls)
+	s.samples.add(s.module, sample, calls, s.brief)
 }
 
 // StartSampling begins to sample a request, whose calls to modules are collected in journal. It returns nil if journal is nil, or if
@@ -163,5 +173,5 @@ func (r *Route) StartSampling(ctx context.Context, journal *contract.Journal, st
 	}
 	brief := !journal.Measured() && r.samples.canSkipCallSites() // a test's own journal always gets the full tree
 	journal.Measure()
-	return &Sampling{samples: &r.samples, module: module, start: start, journal: journal, exchange: httpserver.ExchangeOf(ctx), mayStream: mayStream, brief: brief}
+	return &Sampling{chooser: &r.samples, samples: &r.samples, module: module, start: start, journal: journal, exchange: httpserver.ExchangeOf(ctx), mayStream: mayStream, brief: brief}
 }

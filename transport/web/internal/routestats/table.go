@@ -28,16 +28,17 @@ type Table struct {
 
 	mu sync.Mutex
 	// routes has the routes that have had a request. mu guards it.
-	routes map[methodRoute]*Route
+	routes map[routeKey]*Route
 }
 
-// methodRoute is the key of a Route, and the label values of its series.
-type methodRoute struct{ method, route string }
+// routeKey identifies a Route. method and route are the label values of its series. proxyRoute is empty for a typed route. It keeps
+// the routes apart if two handlers have the same pattern.
+type routeKey struct{ method, route, proxyRoute string }
 
 // NewTable returns a table without routes.
 func NewTable() *Table {
 	return &Table{
-		routes: make(map[methodRoute]*Route),
+		routes: make(map[routeKey]*Route),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_http_requests_total",
 			Help: "Requests answered, by method, route and status; of no method and route where none took them.",
@@ -69,7 +70,13 @@ func (t *Table) CountUnrouted(httpStatus int) {
 
 // NewRoute returns the statistics of a route. usualStatus is its most common status; 0 means 200.
 func (t *Table) NewRoute(method, route string, usualStatus int) *Route {
-	return &Route{table: t, key: methodRoute{method, route}, usualStatus: cmp.Or(usualStatus, http.StatusOK)}
+	return &Route{table: t, key: routeKey{method: method, route: route}, usualStatus: cmp.Or(usualStatus, http.StatusOK)}
+}
+
+// NewProxyRoute returns the statistics of the proxy route with the name proxyRoute. route is that name, or a pattern of the handler
+// behind it.
+func (t *Table) NewProxyRoute(method, route, proxyRoute string) *Route {
+	return &Route{table: t, key: routeKey{method, route, proxyRoute}, usualStatus: http.StatusOK}
 }
 
 // sortedRoutes returns the routes that have had a request, sorted by route and method.
@@ -77,7 +84,7 @@ func (t *Table) sortedRoutes() []*Route {
 	t.mu.Lock()
 	defer t.mu.Unlock()
 	return slices.SortedFunc(maps.Values(t.routes), func(x, y *Route) int {
-		return cmp.Or(strings.Compare(x.key.route, y.key.route), strings.Compare(x.key.method, y.key.method))
+		return cmp.Or(strings.Compare(x.key.route, y.key.route), strings.Compare(x.key.method, y.key.method), strings.Compare(x.key.proxyRoute, y.key.proxyRoute))
 	})
 }
 
@@ -89,14 +96,14 @@ func (t *Table) Remove(method, route string) {
 	t.inFlight.Delete(labels)
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	delete(t.routes, methodRoute{method, route})
+	maps.DeleteFunc(t.routes, func(k routeKey, _ *Route) bool { return k.method == method && k.route == route })
 }
 
 // Route holds the metrics and sampled requests of one route and method. Its Prometheus series are created at the first request. The
 // counter for the route's usual status is cached, and other counters are looked up for each request.
 type Route struct {
 	table       *Table
-	key         methodRoute
+	key         routeKey
 	usualStatus int
 
 	initOnce   sync.Once
@@ -126,6 +133,15 @@ func (r *Route) createSeries() {
 func (r *Route) Begin() {
 	r.initOnce.Do(r.createSeries)
 	r.inFlight.Inc()
+}
+
+// HandOver moves a request in flight to another route, on which End must then be called. s is the request's sampling, or nil.
+func (r *Route) HandOver(to *Route, s *Sampling) {
+	r.inFlight.Dec()
+	to.Begin()
+	if s != nil {
+		s.samples = &to.samples
+	}
 }
 
 // End counts a finished request. A code of 0 means that a panic prevented the response, and counts as 500.

@@ -52,6 +52,8 @@ type Count struct {
 	Route            string
 	Requests, Errors uint64
 	Took             time.Duration
+	// ProxyRoute is the name of the proxy route that has served the requests. It is empty for a route that a module declares.
+	ProxyRoute string
 }
 
 // Counts returns the totals of each route that has completed a request, summed over its methods. It is cheap enough to be called every
@@ -63,8 +65,8 @@ func (t *Table) Counts() []Count {
 		if requests == 0 {
 			continue
 		}
-		if len(out) == 0 || out[len(out)-1].Route != m.key.route {
-			out = append(out, Count{Route: m.key.route})
+		if len(out) == 0 || out[len(out)-1].Route != m.key.route || out[len(out)-1].ProxyRoute != m.key.proxyRoute {
+			out = append(out, Count{Route: m.key.route, ProxyRoute: m.key.proxyRoute})
 		}
 		sum := &out[len(out)-1]
 		sum.Requests, sum.Errors, sum.Took = sum.Requests+requests, sum.Errors+m.errors.Load(), sum.Took+time.Duration(m.totalNanos.Load())

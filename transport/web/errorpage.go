@@ -1,0 +1,31 @@
+package web
+
+import (
+	"bytes"
+	"fmt"
+	"io"
+	"net/http"
+	"strings"
+)
+
+// ErrorPage writes the HTML of an error for a browser, which is a client that accepts text/html. The response has the status p.Status.
+// The problem's texts may repeat parts of the request, so escape them, as html/template does.
+//
+// The function is called concurrently, also under overload and while modules are unavailable, so it should only fill in a template. If
+// it fails, the browser gets the error as JSON.
+type ErrorPage func(w io.Writer, r *http.Request, p *Problem) error
+
+// render returns the page for a problem. A panic becomes an error.
+func (page ErrorPage) render(r *http.Request, p *Problem) (_ []byte, err error) {
+	defer func() {
+		if v := recover(); v != nil {
+			err = fmt.Errorf("it panicked: %v", v)
+		}
+	}()
+	var html bytes.Buffer
+	err = page(&html, r, new(*p)) // a copy, because the status has been chosen
+	return html.Bytes(), err
+}
+
+// acceptsHTML reports whether a request comes from a browser that opens a page or sends a form. API clients accept JSON or */* instead.
+func acceptsHTML(r *http.Request) bool { return strings.Contains(r.Header.Get("Accept"), "text/html") }
