@@ -3,7 +3,6 @@ package modules_test
 import (
 	"context"
 	"log/slog"
-	"net/http"
 	"strings"
 	"sync"
 	"testing"
@@ -142,14 +141,9 @@ func TestForgottenStepsFailTheStart(t *testing.T) {
 	unhandled := bell(newBellClient, nil)
 	unhandled.Offer = fx.Options()
 	for want, all := range map[string][]modules.Module{
-		`"bell.mute" but has no handler for it: pass one`:            {unhandled},
-		`module a takes modules_test.muter: add "bell" to its Needs`: {bell(newBellClient, nil), {Name: "a", Offer: fx.Invoke(func(muter) {})}},
+		`"bell.mute" but has no handler for it: pass one`: {unhandled},
 		"module a takes modules_test.muter, which the Client of module bell does not implement: run go generate": {
 			bell(newOwnRinger, nil), moduleNeedingBell(func(muter) {}),
-		},
-		"Handler takes the client of module bell: add that module to Needs": {
-			bell(newBellClient, nil),
-			modules.FromHTTP(modules.HTTP{Name: "a", Version: "1.0.0", Prefix: "/a/", Handler: func(muter) http.Handler { return nil }}),
 		},
 	} {
 		_, _, err := wireHost(t, slog.New(slog.DiscardHandler), all...)

@@ -33,10 +33,10 @@ func (h *Host) SettleStores(ctx context.Context, claimHome func(context.Context,
 	return h.ClaimHomes(ctx, claimHome)
 }
 
-// Deprecated: Use [DropMissingOptionalNeeds].
+// Deprecated: Use [ResolveNeeds].
 //
 //go:fix inline
-func Fitted(all []Module) []Module { return DropMissingOptionalNeeds(all) }
+func Fitted(all []Module) []Module { return ResolveNeeds(all) }
 
 // Deprecated: Use [ModuleStatus].
 //

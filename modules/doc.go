@@ -2,12 +2,16 @@
 //
 // # For module authors
 //
-// A module is a value of type [Module]. [FromHTTP] makes one from an existing http.Handler. The field Offer combines the module's own
-// fx constructors with these options:
-//   - [Methods] serves the methods of the module's contract.
-//   - [Storage] gives the module a database and an outbox for events.
-//   - [Subscriptions] and [Watches] receive events, and [ProvideState] corrects subscribers after a restore.
+// A module is a value of type [Module]. [New] makes one from a contract, and [FromHTTP] from an existing http.Handler. New and
+// [Module.With] take the module's constructors, and these options:
+//   - [Serve] serves the methods of the module's contract, and [Routes] adds HTTP routes.
+//   - [Database] gives the module a database and an outbox for events. [Adopt] does that for tables that exist.
+//   - [On] and [Job] handle events.
 //   - [Run] and [Schedules] do work in the background.
+//
+// These options give more control, and can also stand in the field Offer of a Module that is written out:
+//   - [Methods] and [Storage] are the basis of Serve and Database.
+//   - [Subscriptions] and [Watches] receive events, and [ProvideState] corrects subscribers after a restore.
 //   - [CallMiddleware] and [EventMiddleware] wrap the module's handlers.
 //
 // Constructors can take a [Node], which describes the process. A program adjusts the modules in its list with [Module.Grant],
@@ -18,9 +22,9 @@
 //
 // The other exported names are holon's machinery, which package cmd, the gateway and package modulestest use.
 //
-// A [Placement] lists the program's modules, and names the ones that this node runs. [Placement.Wire] validates the declarations
-// (validate.go), and turns each Offer and each Surface into a part. A part is an fx scope that contains the clients of the modules
-// that it needs (placement.go).
+// A [Placement] lists the program's modules, and names the ones that this node runs. [Placement.Wire] completes the declarations
+// (infer.go), validates them (validate.go), and turns each Offer and each Surface into a part. A part is an fx scope that contains the
+// clients of the modules that it needs (placement.go).
 //
 // The layout then decides where each part is wired (layout.go). An Offer normally gets an fx.App of its own, so that its module can
 // restart or move while the node keeps running. The gateway, the Surfaces, and modules that share a value are wired into the node's

@@ -3,6 +3,7 @@ package modules
 import (
 	"fmt"
 	"log/slog"
+	"reflect"
 	"slices"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -14,6 +15,7 @@ import (
 	"holon/modules/internal/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
+	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/rpc"
 )
@@ -69,15 +71,46 @@ func newOutbox(owner enclosingModule, params eventDependencies, db *storage.DB, 
 	})
 }
 
+// topicHandler is a function that [On] or [Job] has added, with the name of its subscriber.
+type topicHandler struct {
+	subscriber string
+	handler    events.Handler
+}
+
+// topicHandlersKey identifies the fx value group of a module's topicHandler values.
+var topicHandlersKey = wiring.Key{Group: "topicHandlers", MemberType: reflect.TypeFor[topicHandler]()}
+
+// moduleSubscriptions holds a module's event handlers: those from [Subscriptions], and those from [On] and [Job].
+type moduleSubscriptions struct {
+	fx.In
+
+	Subscriptions []events.Subscription
+	Handlers      []topicHandler `group:"topicHandlers"`
+}
+
+// all returns the subscriptions of the module with these subscribers.
+func (s moduleSubscriptions) all(subscribers []contract.Subscriber) []events.Subscription {
+	all, handlers := slices.Clone(s.Subscriptions), make(map[string][]events.Handler)
+	for _, h := range s.Handlers {
+		handlers[h.subscriber] = append(handlers[h.subscriber], h.handler)
+	}
+	for _, subscriber := range subscribers {
+		if list := handlers[subscriber.Name]; list != nil {
+			all = append(all, events.Subscribe(subscriber, list...))
+		}
+	}
+	return all
+}
+
 // newConsumer constructs the consumer that passes delivered events to a module's subscribers. moduleRunList.startConsumers starts it, and
 // moduleRunList.stopConsumers stops it.
-func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddleware, subscriptions []events.Subscription, inbox *eventlog.Log) (*events.Consumer, error) {
+func newConsumer(owner enclosingModule, params eventDependencies, pm moduleMiddleware, subscriptions moduleSubscriptions, inbox *eventlog.Log) (*events.Consumer, error) {
 	middleware, err := pm.eventMiddleware()
 	if err != nil {
 		return nil, err
 	}
 	return events.NewConsumer(events.ConsumerParams{
-		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions, Ports: inbox.Ports(), Source: params.Local, Middleware: middleware,
+		Module: owner.Name, Declared: owner.Subscribers, Subscriptions: subscriptions.all(owner.Subscribers), Ports: inbox.Ports(), Source: params.Local, Middleware: middleware,
 		Settings: params.Placement.Delivery, Log: params.Log, Metrics: params.Metrics, Clock: params.Clock, Tracer: tracerOrNil(params.Tracer), Release: params.Node.Version,
 	})
 }

@@ -76,6 +76,7 @@ func newHost(
 	h.health = healthChecker{nodeServices: s, runs: h.runs}
 	statuses.setFaultsFunc(h.health.faultsForStatusReport)
 	l.warnAboutSharedValues(log)
+	l.placement.warnAboutForbiddenCalls(log)
 	warnAboutUnsetClientMethods(log, l.placement.All)
 	return h, nil
 }

@@ -1,6 +1,7 @@
 package modules
 
 import (
+	"errors"
 	"net/http"
 	"time"
 
@@ -52,14 +53,14 @@ type HTTP struct {
 	// strips the Prefix /shop/, it turns a redirect to /cart into /shop/cart. Paths that belong to other modules and routes are never
 	// rewritten.
 	KeepRedirects bool
-	// Needs names the modules whose clients the Handler constructor takes.
+	// Needs is as in [Module]. The modules whose clients the Handler constructor takes need not be listed.
 	Needs []string
 	// Handler is an fx constructor that returns an http.Handler, and may also return an error: func() http.Handler, or func(user.Service,
 	// *slog.Logger) (http.Handler, error).
 	Handler any
 }
 
-// FromHTTP makes a module from an http.Handler. You can add options to the Offer of the result, for example [Storage] or [Run].
+// FromHTTP makes a module from an http.Handler. Add further parts with [Module.With], for example [Database] or [Job].
 func FromHTTP(h HTTP) Module {
 	major := 0
 	if v, err := semver.StrictNewVersion(h.Version); err == nil {
@@ -70,6 +71,9 @@ func FromHTTP(h HTTP) Module {
 		Offer: fx.Options(
 			fx.Provide(fx.Annotate(h.Handler, fx.As(new(http.Handler))), fx.Private),
 			provideToGroup("handlers", func(middleware moduleMiddleware, handler http.Handler) (moduleHandler, error) {
+				if handler == nil {
+					return moduleHandler{}, errors.New("its Handler constructor has returned nil: return a handler, or an error")
+				}
 				handler, err := middleware.wrapHandler(handler)
 				return moduleHandler{string(middleware.Name), handler}, err
 			}),

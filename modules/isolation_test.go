@@ -121,15 +121,15 @@ func TestWiringErrorsNameModuleAndRemedy(t *testing.T) {
 	gateway := modules.Module{Name: "gateway", Offer: fx.Invoke(func(modules.Surfaces) {})}
 	for want, all := range map[string][]modules.Module{
 		`module a takes *modules_test.pinger: add "b" to its Needs`: {
-			toy("b", nil), {Name: "a", Offer: fx.Invoke(func(*pinger) {})},
+			toy("b", nil), toy("c", nil), {Name: "a", Offer: fx.Invoke(func(*pinger) {})}, // two modules have this client
 		},
-		"module a uses a database or events but has no storage: add modules.Storage to its Offer": {
+		"module a uses a database or events but has no storage: add modules.Database": {
 			toy("a", nil, modules.Subscriptions(func() []events.Subscription { return nil })),
 		},
-		"module a has modules.Run twice: keep one":  {toy("a", nil, run, run)},
-		"module a has modules.Storage twice":        {toy("a", nil, withNotebook(), withNotebook())},
-		"module a has modules.Methods twice":        {toy("a", nil, modules.Methods(func() []rpc.Handler { return nil }))},
-		"module a provides *modules_test.cache twi": {toy("a", nil, public, public)},
+		"module a has modules.Run twice: keep one":   {toy("a", nil, run, run)},
+		"module a has more than one of modules.Data": {toy("a", nil, withNotebook(), withNotebook())},
+		"module a has modules.Methods twice":         {toy("a", nil, modules.Methods(func() []rpc.Handler { return nil }))},
+		"module a provides *modules_test.cache twi":  {toy("a", nil, public, public)},
 		"module a gives modules.Run a constructor that does not return modules.Runner": {
 			toy("a", nil, modules.Run(func() stopper { return nil })),
 		},

@@ -61,8 +61,11 @@ func EventMiddleware(constructor any) fx.Option {
 // provideMiddleware provides the constructor's list of middleware as a named value. The name distinguishes it from other lists of the
 // same type that the module provides for its own use.
 func provideMiddleware[M any](option string, constructor any) fx.Option {
+	if isNil(constructor) {
+		return fx.Options()
+	}
 	want := reflect.TypeFor[[]M]()
-	if t := reflect.TypeOf(constructor); t == nil || t.Kind() != reflect.Func || t.NumOut() == 0 || t.Out(0) != want {
+	if t := reflect.TypeOf(constructor); t.Kind() != reflect.Func || t.NumOut() == 0 || t.Out(0) != want {
 		return fx.Error(fmt.Errorf("modules.%s takes a constructor such as func() %s, not a %T", option, want, constructor))
 	}
 	const tag = `name:"middleware"`

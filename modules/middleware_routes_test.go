@@ -96,7 +96,7 @@ func TestMiddlewareAroundRoutes(t *testing.T) {
 		markingMiddleware("p1"), markingMiddleware("p2"), http.NewCrossOriginProtection().Handler,
 		func(next http.Handler) http.Handler { return http.MaxBytesHandler(next, 20) },
 	}}
-	all := program.Wrap(modules.DropMissingOptionalNeeds([]modules.Module{gatewayfx.Module(), typedRoutes(markingMiddleware("own")), plainRoutes()})...)
+	all := program.Wrap(modules.ResolveNeeds([]modules.Module{gatewayfx.Module(), typedRoutes(markingMiddleware("own")), plainRoutes()})...)
 	modulestest.Each(t, all, func(t *testing.T, n *modulestest.Node) {
 		for module, through := range map[string][]string{"typed": {"p1", "p2", "own"}, "plain": {"p1", "p2"}} {
 			post := func(text, origin string) modulestest.Reply {

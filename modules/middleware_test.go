@@ -309,7 +309,7 @@ func TestMiddlewareThatCannotBeWired(t *testing.T) {
 	type missing struct{}
 	for says, option := range map[string]fx.Option{
 		"modules.CallMiddleware takes a constructor such as func() []endpoint.Middleware": modules.CallMiddleware(tracingMiddleware("a")),
-		"modules.EventMiddleware takes a constructor":                                     modules.EventMiddleware(nil),
+		"modules.EventMiddleware takes a constructor":                                     modules.EventMiddleware("text"),
 		"modules_test.missing": modules.CallMiddleware(func(missing) []endpoint.Middleware { return nil }),
 		"is nil: leave it out": modules.CallMiddleware(func() []endpoint.Middleware { return []endpoint.Middleware{nil} }),
 	} {

@@ -16,7 +16,7 @@ import (
 )
 
 // Module declares a module: its name, its dependencies, and the constructors of its code. The declaration is only a value. The kernel
-// calls the constructors on the nodes where they are needed.
+// calls the constructors on the nodes where they are needed. [New] is a shorter way to fill in the common fields.
 //
 // A module has up to three parts, which may be on different nodes:
 //   - The Offer holds the module's storage, rules and handlers. It is wired on the nodes that run the module.
@@ -32,8 +32,8 @@ type Module struct {
 	About string
 	// Contract lists the methods that the module serves and the topics that it publishes.
 	Contract contract.Contract
-	// Needs names the modules that this module calls. The constructors in Offer can take the clients of those modules. A needed module
-	// on the same node starts before this module, and stops after it.
+	// Needs names the modules that this module calls. holon adds each module whose client a constructor takes, so the field is usually
+	// left empty. A needed module on the same node starts before this module, and stops after it.
 	Needs []string
 	// Uses names optional dependencies: modules that this module calls if the program includes them. Constructors take their clients
 	// as optional fx parameters. A module may be listed in both Needs and Uses. It is then required if the program includes it, and
@@ -68,7 +68,7 @@ type Module struct {
 	// Surface constructs the module's HTTP routes. It is a function that returns a web.Surface, or nil if the module has no typed
 	// routes.
 	//
-	// The function can take the module's own client, and the clients of the modules in Needs and Uses. The called modules see the
+	// The function can take the module's own client, and the clients of other modules. The called modules see the
 	// gateway as the caller. The function can also take the module's settings, as configured on the gateway's node.
 	Surface any
 	// programMiddleware is the middleware that the program has put around the module with [Middleware.Wrap].
@@ -152,16 +152,6 @@ func Contracts(all []Module) []contract.Contract {
 	for i, m := range all {
 		out[i] = m.Contract
 		out[i].Module = m.Name // a module without methods may leave the field empty
-	}
-	return out
-}
-
-// DropMissingOptionalNeeds returns a copy of the modules without their dependencies on absent optional modules. It removes a name from
-// a module's Needs if the name is also in Uses, and no module in all has that name.
-func DropMissingOptionalNeeds(all []Module) []Module {
-	out, names := slices.Clone(all), Names(all)
-	for i, m := range out {
-		out[i].Needs = slices.DeleteFunc(slices.Clone(m.Needs), func(n string) bool { return slices.Contains(m.Uses, n) && !slices.Contains(names, n) })
 	}
 	return out
 }

@@ -99,7 +99,7 @@ func TestImmovableModulesDoNotAffectTheStart(t *testing.T) {
 	type unused struct{}
 	needy := toy("needy", nil)
 	needy.Needs = []string{"nobody"}
-	h := startSingleNode(t, modules.Placement{Placed: []string{"giver"}, Settings: map[string]any{"unset": nil}, All: []modules.Module{
+	h := startSingleNode(t, modules.Placement{Placed: []string{"giver"}, Settings: map[string]any{"unset": errors.ErrUnsupported}, All: []modules.Module{
 		toy("gateway", nil), needy, toy("unset", nil), toy("panics", nil, fx.Invoke(func() { panic("no luck") })),
 		toy("giver", nil, fx.Provide(func() *shared { panic("nobody here takes it") })), toy("taker", nil, fx.Invoke(func(*shared) {})),
 		toy("nosy", nil, fx.Invoke(func(*modules.Host) {})), toy("costly", nil, fx.Invoke(func(*unused) {})),

@@ -2,10 +2,12 @@ package modules
 
 import (
 	"context"
+	"embed"
 	"fmt"
 	"io/fs"
 	"log/slog"
 	"net/http"
+	"reflect"
 	"slices"
 	"time"
 
@@ -16,6 +18,7 @@ import (
 	"holon/modules/internal/watching"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
+	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
 	"holon/transport/events"
 	"holon/transport/rpc"
@@ -25,8 +28,7 @@ import (
 // Methods, as an option in Module.Offer, supplies the handlers for the methods of the module's contract. The constructor returns
 // []rpc.Handler, with one handler for each method. The generated function Methods is such a constructor.
 func Methods(constructor any) fx.Option {
-	return fx.Options(
-		fx.Provide(constructor, fx.Private),
+	return provideUnlessNil(constructor,
 		provideToGroup("offers", func(middleware moduleMiddleware, handlers []rpc.Handler) (moduleMethods, error) {
 			handlers, err := middleware.wrapMethods(handlers)
 			return moduleMethods{module: string(middleware.Name), handlers: handlers}, err
@@ -35,21 +37,30 @@ func Methods(constructor any) fx.Option {
 }
 
 // Storage, as an option in Module.Offer, gives the module a database of its own. The function migrations returns the module's goose
-// migrations, which are applied when the database opens.
+// migrations, which are applied when the database opens. It is nil for a module without tables. Most modules use [Database] instead.
 //
-// The module's constructors can then take a *storage.DB, and an *events.Outbox to publish events. The database opens after the
-// constructors have run and before the OnStart hooks, so a constructor must not query it.
-func Storage(migrations func() (fs.FS, error)) fx.Option {
+// The module's constructors can then take a *storage.DB, an *events.Outbox to publish events, and an *idempotency.Store. The database
+// opens after the constructors have run and before the OnStart hooks, so a constructor must not query it.
+func Storage(migrations func() (fs.FS, error)) fx.Option { return provideStorage(migrations, "") }
+
+// provideStorage implements [Storage] and [Adopt].
+func provideStorage(migrations func() (fs.FS, error), adoptedSchema string) fx.Option {
 	return fx.Options(
 		provideOutboxAndInlets(),
-		fx.Provide(func(name enclosingModuleName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (*storage.DB, error) {
-			files, err := migrations()
-			if err != nil {
-				return nil, fmt.Errorf("find the migrations of module %s: %w", name, err)
+		fx.Provide(newReplyStore, fx.Private),
+		fx.Provide(func(name enclosingModuleName, n Node, place Placement, log *slog.Logger, r prometheus.Registerer) (_ *storage.DB, err error) {
+			var files fs.FS
+			if migrations != nil {
+				if files, err = migrations(); err != nil {
+					return nil, fmt.Errorf("find the migrations of module %s: %w", name, err)
+				}
+			}
+			if files == nil {
+				files = embed.FS{}
 			}
 			p := storage.Params{
 				Module: string(name), Dir: n.DataDir, Migrations: files, Node: n.Name, Log: log, Metrics: r,
-				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict,
+				NewStore: slices.Contains(n.NewStores, string(name)), Release: n.Version, Twice: place.Strict, Adopt: adoptedSchema,
 			}
 			if n.Server != nil {
 				p.Server = n.Server(string(name))
@@ -60,12 +71,19 @@ func Storage(migrations func() (fs.FS, error)) fx.Option {
 	)
 }
 
+// newReplyStore runs only if a constructor of the module takes its result. Other modules get no table for replies.
+func newReplyStore(db *storage.DB, lifecycle fx.Lifecycle, log *slog.Logger) *idempotency.Store {
+	s := idempotency.New(db, log)
+	lifecycle.Append(fx.StartStopHook(s.Start, s.Stop))
+	return s
+}
+
 // Subscriptions, as an option in Module.Offer, supplies the event handlers for Module.Subscribers. The constructor returns
-// []events.Subscription, with one subscription for each subscriber. The module also needs [Storage], where it records the events that
-// it has handled.
+// []events.Subscription, with one subscription for each subscriber. The module records the handled events in its database, which holon
+// adds if the module has none. For a single function, [On] and [Job] are shorter.
 func Subscriptions(constructor any) fx.Option {
-	return fx.Options(
-		fx.Provide(constructor, newConsumer, fx.Private),
+	return provideUnlessNil(constructor,
+		fx.Provide(newConsumer, fx.Private),
 		provideToGroup("consumers", func(consumer *events.Consumer) *events.Consumer { return consumer }),
 	)
 }
@@ -75,7 +93,7 @@ func Subscriptions(constructor any) fx.Option {
 //
 // The constructor returns []events.Watcher, made with [events.Watch]. The module does not need [Storage].
 func Watches(constructor any) fx.Option {
-	return fx.Options(fx.Provide(constructor, fx.Private), provideToGroup("receivers", newWatchReceiver))
+	return provideUnlessNil(constructor, provideToGroup("receivers", newWatchReceiver))
 }
 
 // ProvideState is an option for a module's implementation (Module.Offer). It lets the subscribers of the module's events repair their
@@ -86,19 +104,18 @@ func Watches(constructor any) fx.Option {
 //
 // The constructor returns the events.StateProvider that reads this state. The module also needs [Storage].
 func ProvideState(constructor any) fx.Option {
-	return fx.Options(
-		fx.Provide(constructor, fx.Private),
-		fx.Invoke(func(o *events.Outbox, p events.StateProvider) { o.SetStateProvider(p) }),
-	)
+	return provideUnlessNil(constructor, fx.Invoke(func(o *events.Outbox, p events.StateProvider) { o.SetStateProvider(p) }))
 }
 
 // Run, as an option in Module.Offer, adds a background worker. The worker starts and stops with the module, on every node that runs
-// the module. The constructor returns a [Runner]. A module can use Run only once.
+// the module. The constructor returns a [Runner], or nil for none. A module can use Run only once.
 func Run(constructor any) fx.Option {
-	return fx.Options(
-		fx.Provide(constructor, fx.Private),
-		provideToGroup("runners", func(name enclosingModuleName, r Runner) moduleRunner {
-			return moduleRunner{module: string(name), Runner: r}
+	return provideUnlessNil(constructor,
+		provideToGroup("runners,flatten", func(name enclosingModuleName, r Runner) []moduleRunner {
+			if r == nil {
+				return nil
+			}
+			return []moduleRunner{{module: string(name), Runner: r}}
 		}),
 	)
 }
@@ -119,8 +136,7 @@ type Runner interface {
 // runs the job each time. The constructor returns []schedule.Schedule. The module also needs [Storage], where it records when each
 // schedule has run.
 func Schedules(constructor any) fx.Option {
-	return fx.Options(
-		fx.Provide(constructor, fx.Private),
+	return provideUnlessNil(constructor,
 		fx.Provide(func(db *storage.DB, list []schedule.Schedule, c *events.Clock, log *slog.Logger) (*schedule.Scheduler, error) {
 			// Ignore a sudden forward jump of the system clock until the new time is trusted. Otherwise a scheduled job could run
 			// early.
@@ -150,6 +166,21 @@ func provideHTTPRoutes(constructor any) fx.Option {
 		fx.Provide(constructor, fx.Private),
 		provideToGroup("surfaces", moduleMiddleware.wrapHTTPRoutes),
 	)
+}
+
+// provideUnlessNil provides the result of a module's constructor, together with the options that use that result. A nil constructor
+// stands for none, and adds nothing.
+func provideUnlessNil(constructor any, options ...fx.Option) fx.Option {
+	if isNil(constructor) {
+		return fx.Options()
+	}
+	return fx.Options(fx.Provide(constructor, fx.Private), fx.Options(options...))
+}
+
+// isNil reports whether v is nil, or a nil function.
+func isNil(v any) bool {
+	value := reflect.ValueOf(v)
+	return !value.IsValid() || value.Kind() == reflect.Func && value.IsNil()
 }
 
 // provideToGroup adds the result of a constructor to an fx value group. The group's name must match a struct tag in moduleComponents

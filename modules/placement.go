@@ -55,6 +55,7 @@ type Placement struct {
 // If a constructor uses promauto to register a metric that already exists, Wire starts over, once. The second attempt needs a new
 // Registerer, so provide the Registerer with fx.Provide and not with fx.Supply.
 func (p Placement) Wire(log *slog.Logger, node ...fx.Option) error {
+	p.All = ResolveNeeds(p.All)
 	return defaultmetrics.RunReplacingDuplicateCollectors(func() error { return p.wire(log, node) })
 }
 
@@ -88,6 +89,7 @@ func (p Placement) wire(log *slog.Logger, node []fx.Option) error {
 // The program must provide a Node, a *slog.Logger and a prometheus.Registerer. All modules share the program's fx.App and its hooks,
 // so no module can be restarted.
 func (p Placement) Options() (fx.Option, error) {
+	p.All = ResolveNeeds(p.All)
 	l, err := p.newWiringLayout()
 	if err != nil {
 		return nil, err
@@ -170,7 +172,7 @@ func (p Placement) newWiringLayout() (*wiringLayout, error) {
 }
 
 func (p Placement) implementationPart(m Module) (*modulePart, error) {
-	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.modulesCalledByImplementation(m), m.Offer, p.supplySettings(m))
+	options, err := Part(p.All, m.Name, contract.Caller(m.Name), p.modulesCalledByImplementation(m), m.Offer, impliedOptions(m), p.supplySettings(m))
 	if err != nil {
 		return nil, err
 	}
@@ -212,7 +214,7 @@ func (p Placement) httpRouteParts() (parts []*modulePart) {
 
 // supplySettings returns an fx option that gives the constructors of m the module's settings, as they are configured on this node.
 func (p Placement) supplySettings(m Module) fx.Option {
-	if settings, ok := p.Settings[m.Name]; ok {
+	if settings, ok := p.Settings[m.Name]; ok && settings != nil {
 		return fx.Supply(settings, fx.Private)
 	}
 	return fx.Options()

@@ -33,8 +33,10 @@ func validateModules(all []Module) error {
 			return fmt.Errorf("module %q: StopTimeout cannot be less than 0", m.Name)
 		case m.Offer == nil:
 			return fmt.Errorf("module %q has no Offer: set it, to fx.Options() if the module only has routes", m.Name)
+		case hasNilEntry(m):
+			return fmt.Errorf("module %q has a nil in a list of methods, topics or grants: leave it out", m.Name)
 		case m.Surface != nil && m.Client == nil && hasExternalCallers(m.Contract):
-			return fmt.Errorf("module %q has a Surface but no Client: set Client, through which the Surface calls the module", m.Name)
+			return fmt.Errorf("module %q has a Surface but no Client: add modules.Serve or set Client, through which the Surface calls the module", m.Name)
 		case !contract.IsModuleName(m.Name):
 			return fmt.Errorf("invalid module name %q: use up to 40 lower-case letters, digits, dashes and underscores, and begin with a letter", m.Name)
 		}
@@ -57,6 +59,16 @@ func validateModules(all []Module) error {
 	return cmp.Or(validateGrants(all), validateEvents(all))
 }
 
+// hasNilEntry reports whether one of the lists in a module's declaration contains nil.
+func hasNilEntry(m Module) bool {
+	topics := slices.Concat(m.Contract.Topics, m.Watches, m.SurfaceWatches, m.Public, m.Inbound)
+	for _, s := range m.Subscribers {
+		topics = append(topics, s.Topics...)
+	}
+	return slices.ContainsFunc(topics, func(t contract.AnyTopic) bool { return t == nil }) || slices.ContainsFunc(m.Contract.Methods, func(method contract.Described) bool { return method == nil }) ||
+		slices.ContainsFunc(slices.Concat(m.Grants, m.Allows), func(g Grant) bool { return g.Method == nil })
+}
+
 // hasExternalCallers reports whether a contract has a method for callers outside its own module. A method that only the module's own
 // instances may call does not count.
 func hasExternalCallers(c contract.Contract) bool {
@@ -73,13 +85,6 @@ func validateHTTPModule(all []Module, m Module) error {
 	}
 	if err := m.HTTP.validate(); err != nil {
 		return err
-	}
-	for param := range reflect.TypeOf(m.HTTP.Handler).Ins() {
-		for _, other := range all {
-			if other.clientConstructors().CanCreateClient(param) && !slices.Contains(m.Needs, other.Name) && !slices.Contains(m.Uses, other.Name) {
-				return fmt.Errorf("module %q: Handler takes the client of module %s: add that module to Needs", m.Name, other.Name)
-			}
-		}
 	}
 	for _, other := range all {
 		if other.HTTP != nil && other.Name != m.Name && other.HTTP.Prefix == m.HTTP.Prefix {
@@ -227,7 +232,7 @@ func validateWatches(all []Module) error {
 // must have the option [Subscriptions]. The topics that it publishes or receives by broadcast are checked in the same way.
 func validateEventComponents(m Module, c moduleComponents) error {
 	if len(m.Contract.Topics) > 0 && !slices.ContainsFunc(c.Outboxes, func(o *events.Outbox) bool { return o.Module() == m.Name }) {
-		return fmt.Errorf("module %q has topics but no storage to publish them from: add modules.Storage to its Offer", m.Name)
+		return fmt.Errorf("module %q has topics but no storage to publish them from: add modules.Database", m.Name)
 	}
 	if len(m.Subscribers) > 0 && !slices.ContainsFunc(c.Consumers, func(consumer *events.Consumer) bool { return consumer.Module() == m.Name }) {
 		return fmt.Errorf("module %q declares subscribers but has no handlers for them: add modules.Subscriptions to its Offer", m.Name)

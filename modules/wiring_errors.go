@@ -2,6 +2,7 @@ package modules
 
 import (
 	"context"
+	"database/sql"
 	"errors"
 	"fmt"
 	"log/slog"
@@ -16,6 +17,7 @@ import (
 	"holon/modules/internal/wiring"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
+	"holon/modules/storage/idempotency"
 	"holon/modules/storage/schedule"
 	"holon/transport/events"
 	"holon/transport/rpc"
@@ -37,7 +39,7 @@ var optionByResultKey = map[wiring.Key]string{
 }
 
 // storageKeys lists the types that a module's constructors can take only if the module has the option [Storage].
-var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox]()}
+var storageKeys = []wiring.Key{wiring.KeyOf[*storage.DB](), wiring.KeyOf[*eventlog.Log](), wiring.KeyOf[*events.Outbox](), wiring.KeyOf[*idempotency.Store]()}
 
 // explainFxError rewrites an error from fx so that it names the module at fault and the remedy. parts lists the module implementations
 // and HTTP routes that the failed fx.App contained.
@@ -47,7 +49,11 @@ func (l *wiringLayout) explainFxError(parts []*modulePart, cause error) error {
 		for _, typeKey := range p.usage.MissingDependencies(cause) {
 			texts = append(texts, l.explainMissingDependency(p, typeKey))
 		}
-		for _, typeKey := range p.usage.DuplicateProvides(cause) {
+		duplicates := p.usage.DuplicateProvides(cause)
+		if slices.Contains(duplicates, storageKeys[0]) {
+			duplicates = storageKeys[:1] // a second database doubles many types, with one cause
+		}
+		for _, typeKey := range duplicates {
 			texts = append(texts, p.explainDuplicateProvider(typeKey))
 		}
 		if t := p.usage.NonConstructorType(cause); t != nil {
@@ -86,13 +92,16 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Ke
 		return text
 	}
 	if slices.Contains(l.surfaces, p) {
-		return takes + ", which a gateway does not have: a Surface takes its module's Client and Settings and the clients of its Needs, and calls a method for anything else"
+		return takes + ", which a gateway does not have: a Surface takes its module's Settings and the clients of the program's modules, and calls a method for anything else"
 	}
 	if option, ok := optionByResultKey[typeKey]; ok {
 		return fmt.Sprintf("%s gives %s a constructor that does not return %v: change its result type", p.title, option, typeKey)
 	}
 	if slices.Contains(storageKeys, typeKey) {
-		return p.title + " uses a database or events but has no storage: add modules.Storage to its Offer"
+		return p.title + " uses a database or events but has no storage: add modules.Database"
+	}
+	if typeKey == wiring.KeyOf[*sql.DB]() {
+		return takes + ", which nothing provides: add modules.Database, or with modules.Storage the constructor storage.SQL"
 	}
 	if typeKey == wiring.KeyOf[context.Context]() {
 		return takes + ", which constructors do not get: move the work that needs one into an fx.Hook"
@@ -118,7 +127,15 @@ func (l *wiringLayout) explainMissingDependency(p *modulePart, typeKey wiring.Ke
 			return fmt.Sprintf("%s but provides %v: use the same type in both places", takes, own)
 		}
 	}
-	return takes + ", which nothing provides: add its constructor to the Offer with fx.Provide"
+	return takes + ", which nothing provides: " + adviceForMissingValue(typeKey)
+}
+
+func adviceForMissingValue(typeKey wiring.Key) string {
+	const addConstructor = "add its constructor to modules.New, or to the Offer with fx.Provide"
+	if typeKey.Type.Kind() == reflect.Interface {
+		return "if it is a module's contract, add that module to the list of modules; otherwise " + addConstructor
+	}
+	return addConstructor
 }
 
 // explainMissingClient explains why a module's constructor cannot get typeKey, a type from another module's contract. It returns "" if typeKey is
@@ -144,7 +161,7 @@ func (p *modulePart) explainDuplicateProvider(typeKey wiring.Key) string {
 	case ok:
 		return fmt.Sprintf("%s has %s twice: merge them into one", p.title, option)
 	case slices.Contains(storageKeys, typeKey):
-		return p.title + " has modules.Storage twice: a module has one database"
+		return p.title + " has more than one of modules.Database, Storage and Adopt: a module has one database"
 	default:
 		return fmt.Sprintf("%s provides %v twice: remove one constructor, or name the values with fx.ResultTags", p.title, typeKey)
 	}

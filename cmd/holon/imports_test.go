@@ -208,13 +208,13 @@ func TestInternals(t *testing.T) {
 	}
 }
 
-// TestNeeds compares each module's declared needs and subscriptions with the contracts that it imports.
+// TestNeeds compares each module's needs and subscriptions with the contracts that it imports.
 func TestNeeds(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
 	packages := packagesOf(t)
-	for _, m := range all() {
+	for _, m := range modules.ResolveNeeds(all()) {
 		used := make(map[string]bool)
 		for path, p := range packages {
 			if owner, ok := moduleOf(path); !ok || owner != m.Name {

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/reflect/protoreflect"
 
 	"holon/transport/contract"
 )
@@ -40,8 +41,10 @@ func Updating() bool { return *updateFlag }
 // -update to create the file or to record additions.
 //
 // Nodes of two releases run side by side during an upgrade, so a contract may only grow within one major version. If a line of the
-// file no longer applies, the test fails until the contract's Major is raised, even with -update. The one exception is a topic's
-// schema number, which may be raised.
+// file no longer applies, the test fails until the contract's Major is raised, even with -update. There are two exceptions: a
+// topic's schema number may be raised, and a caller may be removed once no running release makes the call.
+//
+// An empty file stands for a new module whose contract is not recorded yet. The test is then skipped.
 func Golden(t *testing.T, c contract.Contract) {
 	t.Helper()
 	path := filepath.Join("testdata", "contract.golden")
@@ -50,9 +53,14 @@ func Golden(t *testing.T, c contract.Contract) {
 	if !os.IsNotExist(err) || !*updateFlag {
 		require.NoError(t, err, "cannot read the golden file; to create it, run: go test -update")
 	}
+	if len(raw) == 0 && !*updateFlag {
+		t.Skipf("%s is empty: run go generate ./... to record the contract", path)
+	}
 	before := strings.FieldsFunc(string(raw), func(r rune) bool { return r == '\n' })
-	require.Empty(t, removedLines(before, current), "the contract of %s no longer has these lines: restore them, or raise its Major. "+
-		"If the contract was never released, delete %s and run go generate ./...", c.Module, path)
+	if removed := removedLines(before, current); removed != nil {
+		t.Fatalf("the contract of %s no longer has these lines: restore them, or raise its Major.\n"+
+			"If the contract was never released, delete %s and run go generate ./...\n%s", c.Module, path, strings.Join(removed, "\n"))
+	}
 	text := strings.Join(current, "\n") + "\n"
 	if *updateFlag {
 		require.NoError(t, os.MkdirAll("testdata", 0o755))
@@ -66,8 +74,8 @@ func Golden(t *testing.T, c contract.Contract) {
 // removedLines finds incompatible changes to a contract. It returns the lines of the old golden file (before) that the new file
 // (current) lacks.
 //
-// Raising a topic's schema number is allowed, so that line does not count. If the module's name or major version has changed, any
-// change is allowed, and the result is nil.
+// A raised schema number and a removed caller are allowed, so these lines do not count. If the module's name or major version has
+// changed, any change is allowed, and the result is nil.
 func removedLines(before, current []string) (removed []string) {
 	if len(before) == 0 || before[0] != current[0] {
 		return nil
@@ -78,7 +86,8 @@ func removedLines(before, current []string) (removed []string) {
 			currentTopic, schema, isSchema := parseSchemaLine(current)
 			return wasSchema && isSchema && topic == currentTopic && schema > oldSchema
 		}
-		if !slices.Contains(current, line) && !slices.ContainsFunc(current, raisesSchema) {
+		method, _, namesCaller := strings.Cut(line, " for ")
+		if !slices.Contains(current, line) && (!namesCaller || !slices.Contains(current, method)) && !slices.ContainsFunc(current, raisesSchema) {
 			removed = append(removed, line)
 		}
 	}
@@ -123,6 +132,8 @@ func renderFields(path string, t reflect.Type) []string {
 		return []string{path + ": time"}
 	case contract.EncodesAsText(t):
 		return []string{path + ": text"}
+	case contract.IsProtobuf(t):
+		return renderProtobuf(path, reflect.New(t).Interface().(protoreflect.ProtoMessage).ProtoReflect().Descriptor(), nil)
 	case t.Kind() == reflect.Struct:
 		var out []string
 		for field := range t.Fields() {
@@ -146,6 +157,20 @@ func renderFields(path string, t reflect.Type) []string {
 	default:
 		return []string{path + ": " + t.Kind().String()}
 	}
+}
+
+// renderProtobuf returns one line for each field of a protobuf message and of the messages in it. ancestors are the enclosing messages,
+// because a message may contain itself.
+func renderProtobuf(path string, message protoreflect.MessageDescriptor, ancestors []protoreflect.MessageDescriptor) (lines []string) {
+	for i := 0; i < message.Fields().Len() && !slices.Contains(ancestors, message); i++ {
+		f := message.Fields().Get(i)
+		fieldPath := fmt.Sprintf("%s.%s", path, f.Name())
+		lines = append(lines, fmt.Sprintf("%s: protobuf field %d, %v %v", fieldPath, f.Number(), f.Cardinality(), f.Kind()))
+		if f.Message() != nil {
+			lines = append(lines, renderProtobuf(fieldPath, f.Message(), append(slices.Clip(ancestors), message))...)
+		}
+	}
+	return lines
 }
 
 // mapKeyKind returns how map keys of type t are encoded. For string keys it returns "".

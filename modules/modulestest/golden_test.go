@@ -9,6 +9,8 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+	"google.golang.org/protobuf/types/known/durationpb"
+	"google.golang.org/protobuf/types/known/structpb"
 
 	"holon/transport/contract"
 )
@@ -59,6 +61,13 @@ func TestRenderTextMarshalers(t *testing.T) {
 		}]()))
 }
 
+func TestRenderProtobuf(t *testing.T) {
+	t.Parallel()
+	require.Equal(t, []string{"x?.seconds: protobuf field 1, optional int64", "x?.nanos: protobuf field 2, optional int32"},
+		renderFields("x", reflect.TypeFor[*durationpb.Duration]()))
+	require.Contains(t, renderFields("x", reflect.TypeFor[*structpb.ListValue]()), "x?.values.list_value: protobuf field 6, optional message")
+}
+
 func TestAContractOnlyGrows(t *testing.T) {
 	t.Parallel()
 	was := renderContract(thingContract(1, 2))
@@ -73,6 +82,8 @@ func TestAContractOnlyGrows(t *testing.T) {
 	}{
 		{"the same", was, nil},
 		{"one line more", append(slices.Clone(was), "thing.burnt event"), nil},
+		{"a caller gone", without("thing.put for gateway"), nil},
+		{"a method gone", slices.Delete(slices.Clone(was), 1, 3), []string{"thing.put", "thing.put for gateway"}},
 		{"a topic's field gone", without("thing.was_put event.id: string"), []string{"thing.was_put event.id: string"}},
 		{"a topic's schema gone", without("thing.broke schema 2"), []string{"thing.broke schema 2"}},
 		{"schemas raised", renderContract(thingContract(1, 10)), nil},

@@ -6,7 +6,9 @@ import (
 	"io"
 	"maps"
 	"net/http"
+	"net/http/cookiejar"
 	"net/http/httptest"
+	"net/url"
 	"slices"
 	"strings"
 	"testing"
@@ -22,6 +24,17 @@ type Request struct {
 	Header map[string]string
 	// Body is encoded as JSON, except that a string is sent unchanged. If Body is nil, the request has no body.
 	Body any
+	// Form, if it is not nil, is sent as the body, as a browser sends a form.
+	Form url.Values
+	// Jar keeps a browser's cookies: the request carries those that it has, and it stores those of the response. Make one with
+	// [NewJar] for each visitor.
+	Jar http.CookieJar
+}
+
+// NewJar returns an empty cookie jar, for Request.Jar.
+func NewJar() http.CookieJar {
+	jar, _ := cookiejar.New(nil) // it never fails
+	return jar
 }
 
 // Reply is an HTTP response of a node's public API.
@@ -41,9 +54,14 @@ func (n *Node) Do(t *testing.T, r Request) Reply {
 func (n *Node) do(ctx context.Context, t *testing.T, r Request) Reply {
 	t.Helper()
 	require.NotNil(t, n.API, "the node has no HTTP API: add gatewayfx.Module() to the modules of Start or Each")
+	contentType := "application/json"
+	if r.Form != nil {
+		require.Nil(t, r.Body, "a Request has either a Body or a Form")
+		r.Body, contentType = r.Form.Encode(), "application/x-www-form-urlencoded"
+	}
 	req := httptest.NewRequestWithContext(ctx, r.Method, r.Path, encodeBody(t, r.Body))
 	if r.Body != nil {
-		req.Header.Set("Content-Type", "application/json")
+		req.Header.Set("Content-Type", contentType)
 	}
 	if r.Token != "" {
 		req.Header.Set("Authorization", n.API.Scheme()+" "+r.Token)
@@ -51,7 +69,13 @@ func (n *Node) do(ctx context.Context, t *testing.T, r Request) Reply {
 	for name, value := range r.Header {
 		req.Header.Set(name, value)
 	}
-	w := httptest.NewRecorder()
+	w, site := httptest.NewRecorder(), &url.URL{Scheme: "https", Host: req.Host, Path: req.URL.Path} // https, so that Secure cookies are sent too
+	if r.Jar != nil {
+		for _, cookie := range r.Jar.Cookies(site) {
+			req.AddCookie(cookie)
+		}
+		defer func() { r.Jar.SetCookies(site, (&http.Response{Header: w.Header()}).Cookies()) }()
+	}
 	n.API.ServeHTTP(w, req)
 	return Reply{Status: w.Code, Header: w.Header(), Body: w.Body.Bytes()}
 }

@@ -56,6 +56,7 @@ type Node struct {
 func Start(t *testing.T, mode Mode, modulesToRun []modules.Module, options ...Option) *Node {
 	t.Helper()
 	c := newConfig(t.TempDir(), options...)
+	modulesToRun = modules.ResolveNeeds(slices.Concat(modulesToRun, c.elsewhere))[:len(modulesToRun)]
 	if mode.postgres || envSelectsPostgres(t) {
 		c.database = databaseForDir(t, c.dir)
 	}

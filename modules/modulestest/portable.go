@@ -12,7 +12,7 @@ import (
 // It reports each such column, and how to declare it instead. A node logs the same problems when it starts. Portable runs the
 // migrations on an empty SQLite file, and needs no PostgreSQL server.
 //
-// Only the first module is checked, and the test fails if that module has no storage. Pass the modules in its Needs as further
+// Only the first module is checked, and the test fails if that module has no storage. Pass the modules that it calls as further
 // arguments. The module's constructors run, but the module is not started.
 func Portable(t *testing.T, module modules.Module, needs ...modules.Module) {
 	t.Helper()

@@ -14,13 +14,11 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
-	"go.uber.org/fx"
 
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/modules"
 	"holon/transport/contract"
 	"holon/transport/rpc"
 	"holon/transport/status"
@@ -173,12 +171,11 @@ func newModuleClientConnector(e program.CommandEnvironment) *moduleClientConnect
 // connect finds a running node, and creates a module client that sends its calls through that node. The result is stored in *client,
 // so the argument must be a pointer to a variable of the client's interface type.
 func (c *moduleClientConnector) connect(ctx context.Context, client any) error {
-	log := slog.New(slog.DiscardHandler)
-	calls, err := rpc.New(rpc.Params{Log: log, Metrics: prometheus.NewRegistry()})
+	calls, err := rpc.New(rpc.Params{Log: slog.New(slog.DiscardHandler), Metrics: prometheus.NewRegistry()})
 	if err != nil {
 		return err
 	}
-	if !injectModuleClient(c.env.Program.Modules, fx.Supply(calls, log), client) {
+	if !c.env.Program.NewClient(calls, contract.Node, client) {
 		return exit.Errorf("pass cmd.Client an interface from the contract of one of the program's modules",
 			"no module has a client that is a %v", reflect.TypeOf(client).Elem())
 	}
@@ -190,16 +187,4 @@ func (c *moduleClientConnector) connect(ctx context.Context, client any) error {
 	}
 	calls.Forward(node.CallMethod)
 	return nil
-}
-
-// injectModuleClient builds a module's client with dependency injection, and stores it in *client. It tries each module until one
-// provides a value of the right type, and reports whether any module did.
-func injectModuleClient(allModules []modules.Module, baseOptions fx.Option, client any) bool {
-	for _, m := range allModules {
-		part, err := modules.Part(allModules, string(contract.Node), contract.Node, []string{m.Name}, fx.Populate(client))
-		if err == nil && fx.New(fx.NopLogger, baseOptions, part).Err() == nil {
-			return true
-		}
-	}
-	return false
 }

@@ -20,16 +20,12 @@ import (
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
 	"holon/configs"
-	"holon/modules"
 	"holon/transport/formats"
 )
 
 // Run executes a command line and returns the exit code.
 func Run(ctx context.Context, args []string, e program.CommandEnvironment) int {
-	if e.Program.Version == "" {
-		e.Program.Version = program.BuiltVersion()
-	}
-	e.Program.Modules = modules.DropMissingOptionalNeeds(e.Program.Modules)
+	e.Program = e.Program.Completed()
 	root := newRootCommand(e)
 	root.SetArgs(args)
 	err := addCustomCommands(root, e)

@@ -25,7 +25,7 @@ func TestSecondNodeNamesTheNodeThatUsesTheDataDir(t *testing.T) {
 	store, err := UnopenedStore(config, "order", dir, nil)
 	require.NoError(t, err)
 
-	steps := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, log: slog.New(slog.DiscardHandler)}
+	steps := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, notify: func(string) {}, log: slog.New(slog.DiscardHandler)}
 	_, err = steps.start(t.Context(), []lifecycleStep{{name: "locks", start: (&nodeSetup{settings: config}).explainDataDirErrors(store.Claim)}})
 	text, code := exit.MessageAndCode(err)
 	require.Equal(t, exit.InUse, code)

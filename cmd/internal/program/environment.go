@@ -3,6 +3,7 @@ package program
 import (
 	"context"
 	"io"
+	"log/slog"
 	"net"
 	"strings"
 )
@@ -20,6 +21,11 @@ type CommandEnvironment struct {
 	// OwnsProcess is true if the program is alone in its process. A node then sets the globals of slog, log and otel, and exports the
 	// metrics of Prometheus's default registry. It is false in tests, which run several nodes in one process.
 	OwnsProcess bool
+	// Embedded is true for a node that runs inside another application. Such a node leaves the process to that application: its
+	// signals, its garbage collector, its service manager and all globals.
+	Embedded bool
+	// Log receives the node's log, if it is not nil. Otherwise the log is written to Err.
+	Log *slog.Logger
 	// NetworkFaults injects network faults. It is nil unless the command "holon chaos" has started this node.
 	NetworkFaults NetworkFaultInjector
 }

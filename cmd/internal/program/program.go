@@ -1,14 +1,20 @@
 package program
 
 import (
+	"cmp"
 	"fmt"
+	"log/slog"
 	"regexp"
 	"runtime/debug"
 	"slices"
 	"strings"
 
+	"go.uber.org/fx"
+
 	"holon/modules"
 	"holon/modules/broker"
+	"holon/transport/contract"
+	"holon/transport/rpc"
 )
 
 // Program describes one binary: its name, version, modules, commands and brokers. It is passed as a value, so that tests can use their
@@ -24,11 +30,26 @@ type Program struct {
 	Brokers []broker.Kind
 }
 
+// Completed returns the program with a version, and with the complete Needs of its modules.
+func (p Program) Completed() Program {
+	p.Version, p.Modules = cmp.Or(p.Version, BuiltVersion()), modules.ResolveNeeds(p.Modules)
+	return p
+}
+
 // ModuleNames returns the sorted names of the modules.
 func (p Program) ModuleNames() []string { return modules.Names(p.Modules) }
 
 // HasModule reports whether the program has a module of this name.
 func (p Program) HasModule(module string) bool { return slices.Contains(p.ModuleNames(), module) }
+
+// NewClient builds a client that makes its calls through a dispatcher, as the given caller. client points to a variable for the result.
+// NewClient tries each module until one provides a value of that type, and reports whether any module did.
+func (p Program) NewClient(calls *rpc.Dispatcher, caller contract.Caller, client any) bool {
+	return slices.ContainsFunc(p.Modules, func(m modules.Module) bool {
+		part, err := modules.Part(p.Modules, string(caller), caller, []string{m.Name}, fx.Populate(client))
+		return err == nil && fx.New(fx.NopLogger, fx.Supply(calls, slog.New(slog.DiscardHandler)), part).Err() == nil
+	})
+}
 
 // ApartFlagHelp is the help text of the flag --apart, which lists modules to run on a separate node.
 const ApartFlagHelp = "modules to run on a separate node, such as order or user,payment; repeat the flag for more nodes; other modules stay " +
@@ -88,6 +109,27 @@ func BuiltVersion() string {
 		return info.Main.Version
 	}
 	return "devel"
+}
+
+// VersionMismatch returns a warning if the go.mod of the running program requires another version of holon than its replace directive
+// supplies. That is what "go get holon@VERSION" leaves behind: it reports an upgrade, but does not change the source.
+func VersionMismatch() string {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		return ""
+	}
+	return VersionMismatchIn(info.Deps)
+}
+
+// VersionMismatchIn is like VersionMismatch, for the dependencies of any binary.
+func VersionMismatchIn(dependencies []*debug.Module) string {
+	for _, m := range dependencies {
+		if m.Path == "holon" && m.Replace != nil && m.Version != m.Replace.Version && !strings.HasPrefix(m.Version, "v0.0.0") { // v0.0.0 is a placeholder
+			return fmt.Sprintf("go.mod requires version %s of holon, but its replace directive builds %s: go get cannot upgrade it; run holon get SOURCE instead",
+				m.Version, strings.TrimSuffix(m.Replace.Path+"@"+m.Replace.Version, "@(devel)"))
+		}
+	}
+	return ""
 }
 
 // GoModulePath returns the path of the program's Go module without the major version, or "" if the build does not record it. It

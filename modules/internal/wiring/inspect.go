@@ -18,6 +18,8 @@ type Key struct {
 	// MemberType is the element type of an fx value group. It is set only for a group, whose Type is nil. Fx treats groups with the
 	// same name but different element types as unrelated.
 	MemberType reflect.Type
+	// optional marks a parameter with the tag optional:"true", until addFunction has recorded it.
+	optional bool
 }
 
 // KeyOf returns the key of the unnamed value of type T.
@@ -42,6 +44,8 @@ type Usage struct {
 	Takes, Provides []Key
 	// Public lists the provided values that are not marked fx.Private.
 	Public []Key
+	// Optional lists the values in Takes that a function can do without.
+	Optional []Key
 	// nonConstructors holds the type of each argument that was passed as a constructor but provides nothing.
 	nonConstructors []reflect.Type
 
@@ -99,6 +103,7 @@ func (u *Usage) addOptions(list reflect.Value) {
 func (u *Usage) addModule(options reflect.Value) {
 	var inner Usage
 	inner.addOptions(options)
+	u.Optional = append(u.Optional, inner.Optional...)
 	u.Takes, u.Provides, u.Public = append(u.Takes, inner.Takes...), append(u.Provides, inner.Provides...), append(u.Public, inner.Public...)
 	u.unmetTakes, u.visibleProvides, u.nonConstructors = append(u.unmetTakes, inner.ExternalDependencies()...), append(u.visibleProvides, inner.Public...), append(u.nonConstructors, inner.nonConstructors...)
 }
@@ -106,6 +111,12 @@ func (u *Usage) addModule(options reflect.Value) {
 // addFunction records which values a function needs as parameters, and returns the keys of its results.
 func (u *Usage) addFunction(target reflect.Value) []Key {
 	takes, results := signatureKeys(target)
+	for i := range takes {
+		if takes[i].optional {
+			takes[i].optional = false
+			u.Optional = append(u.Optional, takes[i])
+		}
+	}
 	u.Takes, u.unmetTakes = append(u.Takes, takes...), append(u.unmetTakes, takes...)
 	return results
 }
@@ -244,7 +255,9 @@ func tagAt(tags reflect.Value, i int) reflect.StructTag {
 // embeds fx.In, or a result that embeds fx.Out, stands for one value per field.
 func dependencyKeysOfType(t reflect.Type, tag reflect.StructTag, isParam bool) (found []Key) {
 	if hasFields := isParam && dig.IsIn(t) || !isParam && dig.IsOut(t); !hasFields {
-		return []Key{newKey(t, tag.Get("name"), tag.Get("group"), isParam)}
+		key := newKey(t, tag.Get("name"), tag.Get("group"), isParam)
+		key.optional = isParam && tag.Get("optional") == "true"
+		return []Key{key}
 	}
 	for f := range t.Fields() {
 		if f.IsExported() {

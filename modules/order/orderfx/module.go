@@ -33,10 +33,10 @@ func Module() modules.Module {
 			modules.Methods(api.Methods[*core.Core]),
 			modules.Subscriptions(api.Subscriptions),
 			modules.ProvideState(api.StateProvider),
-			modules.Run(newExpiredResponseCleaner),
+			modules.Run(func(s *store.Store) modules.Runner { return s.Replies }),
 			fx.Provide(fx.Private,
 				store.New,
-				func(s core.Store, users user.Service, o *events.Outbox) *core.Core {
+				func(s *store.Store, users user.Service, o *events.Outbox) *core.Core {
 					return core.New(s, users, o, time.Now)
 				}),
 		),

@@ -3,7 +3,6 @@ package core_test
 import (
 	"context"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -163,13 +162,9 @@ func TestReplayNeedsNoUser(t *testing.T) {
 
 	// Bob's response was stored by a release that had no table of customers.
 	want.Order.UserID = "bob"
-	require.NoError(t, s.Update(t.Context(), func(ctx context.Context, tables core.Tables) error {
-		_, err := tables.PutResponse(ctx, core.StoredResponse{
-			ScopedIdempotencyKey: core.ScopedIdempotencyKey{Subject: "bob", Operation: order.Place.Name, Key: "k"},
-			Fingerprint:          penRequest("k").Once.Fingerprint, Order: want.Order, StoredAt: newClock().now()}, time.Time{})
-		return err
-	}))
 	bob := contract.WithPrincipal(t.Context(), contract.Principal{Subject: "bob"})
+	_, err = s.UpdateOnce(bob, order.Place.Name, penRequest("k").Once, func(context.Context, core.Tables) (order.Order, error) { return want.Order, nil })
+	require.NoError(t, err)
 	r, err = o.Place(bob, penRequest("k"))
 	require.NoError(t, err)
 	require.Equal(t, want, r)

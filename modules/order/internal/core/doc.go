@@ -2,8 +2,8 @@
 // and module authors can read it as an example.
 //
 // [Core] implements the contract:
-//   - orders.go places, reads and changes orders, and validate.go checks a new one.
-//   - once.go gives a repeated request its first response, instead of running it again.
+//   - orders.go places, reads and changes orders, and validate.go checks a new one. A repeated request gets its first response, by
+//     package idempotency.
 //   - customers.go keeps a local record of users from their events, and cancels the orders of deleted users.
 //   - store.go declares what Core needs from the database, the user module and the outbox.
 package core

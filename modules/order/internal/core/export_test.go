@@ -13,7 +13,6 @@ func Timestamp(at time.Time) time.Time {
 const (
 	// Currencies are the accepted codes.
 	Currencies = currencies
-	// CleanupBatchSize and CancelBatchSize export the batch sizes to the tests.
-	CleanupBatchSize = cleanupBatchSize
-	CancelBatchSize  = cancelBatchSize
+	// CancelBatchSize exports the batch size to the tests.
+	CancelBatchSize = cancelBatchSize
 )

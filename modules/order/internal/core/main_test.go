@@ -52,7 +52,7 @@ func openStore(t testing.TB) core.Store {
 	db, err := storage.New(storage.Params{
 		Module: "order", Dir: t.TempDir(), Migrations: migrations, Log: slog.New(slog.DiscardHandler)})
 	require.NoError(t, err)
-	s := store.New(db)
+	s := store.New(db, slog.New(slog.DiscardHandler))
 	require.NoError(t, db.Open(t.Context()))
 	t.Cleanup(func() { require.NoError(t, db.Close(context.WithoutCancel(t.Context()))) })
 	return s

@@ -1,10 +1,7 @@
 package core_test
 
 import (
-	"context"
-	"errors"
 	"testing"
-	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -13,56 +10,6 @@ import (
 	"holon/transport/contract"
 	"holon/transport/status"
 )
-
-// brokenStore fails to store responses, or to commit.
-type brokenStore struct {
-	core.Store
-	responses, commit error
-}
-
-func (b *brokenStore) Update(ctx context.Context, fn func(context.Context, core.Tables) error) error {
-	return b.Store.Update(ctx, func(ctx context.Context, tables core.Tables) error {
-		if err := fn(ctx, brokenRows{tables, b.responses}); err != nil {
-			return err
-		}
-		return b.commit
-	})
-}
-
-type brokenRows struct {
-	core.Tables
-	responses error
-}
-
-func (b brokenRows) PutResponse(ctx context.Context, a core.StoredResponse, expired time.Time) (bool, error) {
-	if b.responses != nil {
-		return false, b.responses
-	}
-	return b.Tables.PutResponse(ctx, a, expired)
-}
-
-// An order is never stored without its response, nor a response without its order.
-func TestOrderAndResponseCommitTogether(t *testing.T) {
-	t.Parallel()
-	fault := errors.New("disk on fire")
-	for what, broken := range map[string]*brokenStore{"answer not written": {responses: fault}, "commit failed": {commit: fault}} {
-		t.Run(what, func(t *testing.T) {
-			t.Parallel()
-			s := openStore(t)
-			broken.Store = s
-			_, err := core.New(broken, allUsersExist{}, &factRecorder{}, newClock().now).Place(ada(t), penRequest("k"))
-			require.ErrorIs(t, err, fault)
-
-			o := core.New(s, allUsersExist{}, &factRecorder{}, newClock().now)
-			page, err := o.List(ada(t), order.ListRequest{})
-			require.NoError(t, err)
-			require.Empty(t, page.Items)
-			r, err := o.Place(ada(t), penRequest("k"))
-			require.NoError(t, err)
-			require.False(t, r.Replayed)
-		})
-	}
-}
 
 // TestReplayChecksVisibility checks that a stored response is not replayed to a caller who may not see the order.
 func TestReplayChecksVisibility(t *testing.T) {

@@ -31,10 +31,6 @@ func New(store Store, users UserServiceClient, publisher Publisher, now func() t
 // module. A transaction must not wait for another module, so Place rolls back, makes the call, and then runs the transaction again.
 func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result, error) {
 	p := contract.PrincipalOf(ctx)
-	request, err := newIdempotentRequest(p, order.Place.Name, req.Once)
-	if err != nil {
-		return order.Result{}, err
-	}
 	total, err := validateOrder(req)
 	if err != nil {
 		return order.Result{}, err
@@ -44,28 +40,41 @@ func (c *Core) Place(ctx context.Context, req order.PlaceRequest) (order.Result,
 	}
 	draft := order.Order{UserID: p.Subject, Currency: req.Currency, Items: req.Items, Total: total}
 	// A user whose token comes from an external identity provider has no account to check, so the valid token is enough.
-	result, err := c.completeAndStoreOrder(ctx, request, draft, p.External())
+	result, err := c.completeAndStoreOrder(ctx, req.Once, draft, p.External())
 	if !errors.Is(err, errUnknownCustomer) {
 		return result, err
 	}
 	if err := c.requireUserExists(ctx, p.Subject); err != nil {
 		return order.Result{}, err
 	}
-	return c.completeAndStoreOrder(ctx, request, draft, true)
+	return c.completeAndStoreOrder(ctx, req.Once, draft, true)
 }
 
 // completeAndStoreOrder completes a new order, stores it and publishes its event. userExists is true if the caller has already checked
 // that the order's user exists.
-func (c *Core) completeAndStoreOrder(ctx context.Context, request idempotentRequest, o order.Order, userExists bool) (order.Result, error) {
+func (c *Core) completeAndStoreOrder(ctx context.Context, once contract.Once, o order.Order, userExists bool) (order.Result, error) {
 	o.ID, o.Status, o.Version = uuid.Must(uuid.NewV7()).String(), order.Created, 1
 	o.CreatedAt = c.timestamp()
 	o.UpdatedAt = o.CreatedAt
-	return c.runOncePerIdempotencyKey(ctx, request, func(ctx context.Context, tables Tables) (order.Order, error) {
+	return c.updateOnce(ctx, order.Place.Name, once, func(ctx context.Context, tables Tables) (order.Order, error) {
 		if err := insertOrder(ctx, tables, o, userExists); err != nil {
 			return order.Order{}, err
 		}
 		return o, c.publisher.Publish(ctx, order.WasCreated.Fact(o))
 	})
+}
+
+// updateOnce runs change in a transaction, at most once for each idempotency key. A stored result is returned only if the caller may
+// still see the order.
+func (c *Core) updateOnce(ctx context.Context, operation string, once contract.Once, change func(context.Context, Tables) (order.Order, error)) (order.Result, error) {
+	result, err := c.store.UpdateOnce(ctx, operation, once, change)
+	if err == nil && result.Replayed {
+		err = requireOwnerOrAdmin(contract.PrincipalOf(ctx), result.Order)
+	}
+	if err != nil {
+		return order.Result{}, toStatusError(err)
+	}
+	return result, nil
 }
 
 // listName is put into the pagination cursors of the list of orders, so that a cursor of another list is rejected.
@@ -145,11 +154,7 @@ func (c *Core) Cancel(ctx context.Context, req order.ChangeRequest) (order.Resul
 // changeStatus moves an order from the status Created to Confirmed or Cancelled, at most once for each idempotency key.
 func (c *Core) changeStatus(ctx context.Context, operation string, req order.ChangeRequest, newStatus order.Status) (order.Result, error) {
 	p := contract.PrincipalOf(ctx)
-	request, err := newIdempotentRequest(p, operation, req.Once)
-	if err != nil {
-		return order.Result{}, err
-	}
-	return c.runOncePerIdempotencyKey(ctx, request, func(ctx context.Context, tables Tables) (order.Order, error) {
+	return c.updateOnce(ctx, operation, req.Once, func(ctx context.Context, tables Tables) (order.Order, error) {
 		o, err := tables.Order(ctx, req.ID)
 		if err != nil {
 			return order.Order{}, err

@@ -3,7 +3,6 @@ package core
 import (
 	"context"
 	"errors"
-	"time"
 
 	"holon/modules/order"
 	"holon/modules/user"
@@ -15,17 +14,17 @@ var ErrNotFound = errors.New("not found")
 
 // Store runs functions on the module's database, and passes each function the [Tables] with which it reads and writes the tables.
 //   - View runs a function that only reads.
-//   - ViewDurable is View for a read on which a successful response depends. When it returns nil, no failover can undo what fn has
-//     read.
 //   - Update runs fn in a transaction. The changes are stored only if both fn and Update return nil.
+//   - UpdateOnce is Update for a request with an idempotency key. If the user's key has already succeeded for this operation, nothing
+//     changes, and the result is the earlier one, with Replayed set.
 //   - Join runs fn in the transaction that ctx belongs to. The caller must return any error, so that the transaction rolls back.
 //
 // Package store implements Store by embedding storage.Rows. A call of Update therefore goes to storage.Rows.Update, and from there to
-// storage.Queries.Write, which runs the transaction.
+// storage.Queries.Write, which runs the transaction. UpdateOnce gets there through idempotency.Do.
 type Store interface {
 	View(ctx context.Context, fn func(context.Context, Tables) error) error
-	ViewDurable(ctx context.Context, fn func(context.Context, Tables) error) error
 	Update(ctx context.Context, fn func(context.Context, Tables) error) error
+	UpdateOnce(ctx context.Context, operation string, once contract.Once, fn func(context.Context, Tables) (order.Order, error)) (order.Result, error)
 	Join(ctx context.Context, fn func(context.Context, Tables) error) error
 }
 
@@ -45,13 +44,6 @@ type Tables interface {
 	// MergeCustomer inserts or updates this module's copy of a user. It never lowers the version and never undoes a deletion.
 	MergeCustomer(ctx context.Context, c Customer) error
 	RemoveCustomer(ctx context.Context, userID string) error
-
-	Response(ctx context.Context, scope ScopedIdempotencyKey) (StoredResponse, error)
-	// PutResponse stores the response for an idempotency key, and reports whether it did. An existing response for the key is replaced
-	// only if it is older than cutoff.
-	PutResponse(ctx context.Context, r StoredResponse, cutoff time.Time) (bool, error)
-	// RemoveResponses removes up to limit responses that were stored before a time, and returns their number.
-	RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error)
 }
 
 // UserServiceClient is the part of user.Service that this module calls.

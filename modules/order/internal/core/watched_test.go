@@ -2,18 +2,18 @@ package core_test
 
 import (
 	"context"
-	"time"
 
 	"holon/modules/order"
 	"holon/modules/order/internal/core"
+	"holon/transport/contract"
 )
 
 // watchedStore counts transactions and their changes.
 type watchedStore struct {
 	core.Store
 	updates, views int
-	// removed and saved count the removed responses and the changed orders, for each transaction that had any.
-	removed, saved []int
+	// saved counts the changed orders, for each transaction that had any.
+	saved []int
 	// viewed, if set, is called after every View.
 	viewed func()
 }
@@ -30,7 +30,7 @@ func (w *watchedStore) View(ctx context.Context, fn func(context.Context, core.T
 func (w *watchedStore) Update(ctx context.Context, fn func(context.Context, core.Tables) error) error {
 	w.updates++
 	return w.Store.Update(ctx, func(ctx context.Context, tables core.Tables) error {
-		watched := &watchedRows{Tables: tables, w: w}
+		watched := &watchedRows{Tables: tables}
 		err := fn(ctx, watched)
 		if watched.saved > 0 {
 			w.saved = append(w.saved, watched.saved)
@@ -39,16 +39,14 @@ func (w *watchedStore) Update(ctx context.Context, fn func(context.Context, core
 	})
 }
 
-type watchedRows struct {
-	core.Tables
-	w     *watchedStore
-	saved int
+func (w *watchedStore) UpdateOnce(ctx context.Context, operation string, once contract.Once, fn func(context.Context, core.Tables) (order.Order, error)) (order.Result, error) {
+	w.updates++
+	return w.Store.UpdateOnce(ctx, operation, once, fn)
 }
 
-func (r *watchedRows) RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error) {
-	n, err := r.Tables.RemoveResponses(ctx, before, limit)
-	r.w.removed = append(r.w.removed, n)
-	return n, err
+type watchedRows struct {
+	core.Tables
+	saved int
 }
 
 func (r *watchedRows) SaveStatus(ctx context.Context, o order.Order) error {

@@ -22,7 +22,6 @@ import (
 func TestPlans(t *testing.T) {
 	t.Parallel()
 	require.Equal(t, map[string]string{
-		"Response":                   "sqlite_autoindex_answers_1",
 		"Customer":                   "sqlite_autoindex_customers_1",
 		"InsertOrder":                "sqlite_autoindex_customers_1",
 		"MergeCustomer":              "",
@@ -31,8 +30,6 @@ func TestPlans(t *testing.T) {
 		"OrdersInStatusBefore":       "orders_by_status",
 		"OrdersOfUserBefore":         "sqlite_autoindex_orders_1 orders_of_user",
 		"OrdersOfUserInStatusBefore": "orders_of_user",
-		"PutResponse":                "",
-		"RemoveResponsesBefore":      "sqlite_autoindex_answers_1 answers_by_age",
 		"RemoveCustomer":             "sqlite_autoindex_customers_1",
 		"SaveOrder":                  "sqlite_autoindex_orders_1",
 	}, plans(t))

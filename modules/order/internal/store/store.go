@@ -6,10 +6,14 @@ import (
 	"context"
 	"embed"
 	"io/fs"
+	"log/slog"
 
+	"holon/modules/order"
 	"holon/modules/order/internal/core"
 	"holon/modules/order/internal/store/db"
 	"holon/modules/storage"
+	"holon/modules/storage/idempotency"
+	"holon/transport/contract"
 )
 
 //go:embed migrations
@@ -18,27 +22,32 @@ var migrationFiles embed.FS
 // Migrations returns the module's goose migrations.
 func Migrations() (fs.FS, error) { return fs.Sub(migrationFiles, "migrations") }
 
-// New returns the module's store, which keeps its data in d. Call it before the database is opened.
-func New(d *storage.DB) core.Store {
-	return sqlStore{storage.As(storage.Bind(d, prepareQueries).MayRepeat(), func(q *db.Queries) core.Tables { return sqlTables{q} }), d.Shared()}
-}
-
-// sqlStore implements core.Store, which runs reads and transactions on the module's tables. View, Update and Join come from the
-// embedded storage.Rows, which calls storage.Queries.
-type sqlStore struct {
+// Store implements core.Store, which runs reads and transactions on the module's tables. View, Update and Join come from the embedded
+// storage.Rows, which calls storage.Queries.
+type Store struct {
 	*storage.Rows[*db.Queries, core.Tables]
-	isPostgres bool
+	// Replies keeps the results of requests with an idempotency key. It removes the expired ones between its Start and Stop.
+	Replies *idempotency.Store
 }
 
-// ViewDurable runs a read that sees only data that will survive a database failover.
-//
-// On PostgreSQL it uses a write transaction, because a plain read may see a commit that has not reached the standby. On SQLite a plain
-// read is enough, and it also works when the disk is full.
-func (s sqlStore) ViewDurable(ctx context.Context, fn func(context.Context, core.Tables) error) error {
-	if s.isPostgres {
-		return s.Update(ctx, fn)
+// New returns the module's store, which keeps its data in d. Call it before the database is opened.
+func New(d *storage.DB, log *slog.Logger) *Store {
+	return &Store{
+		Rows:    storage.As(storage.Bind(d, prepareQueries).MayRepeat(), func(q *db.Queries) core.Tables { return sqlTables{q} }),
+		Replies: idempotency.NewOnTable(d, "answers", log),
 	}
-	return s.View(ctx, fn)
+}
+
+// UpdateOnce runs fn in a transaction, and stores the resulting order under the idempotency key.
+func (s *Store) UpdateOnce(ctx context.Context, operation string, once contract.Once, fn func(context.Context, core.Tables) (order.Order, error)) (order.Result, error) {
+	o, replayed, err := idempotency.Do(ctx, s.Replies, operation, once, func(ctx context.Context) (o order.Order, err error) {
+		err = s.Join(ctx, func(ctx context.Context, tables core.Tables) (err error) {
+			o, err = fn(ctx, tables)
+			return err
+		})
+		return o, err
+	})
+	return order.Result{Order: o, Replayed: replayed}, err
 }
 
 func prepareQueries(ctx context.Context, c storage.DBTX) (*db.Queries, error) {

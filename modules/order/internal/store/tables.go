@@ -98,36 +98,6 @@ func (r sqlTables) RemoveCustomer(ctx context.Context, userID string) error {
 	return r.q.RemoveCustomer(ctx, userID)
 }
 
-func (r sqlTables) Response(ctx context.Context, s core.ScopedIdempotencyKey) (core.StoredResponse, error) {
-	row, err := r.q.Response(ctx, db.ResponseParams{Subject: s.Subject, Operation: s.Operation, Key: s.Key})
-	if err != nil {
-		return core.StoredResponse{}, translateNoRowsError(err)
-	}
-	response := core.StoredResponse{ScopedIdempotencyKey: s, Fingerprint: row.Fingerprint, StoredAt: time.UnixMicro(row.CreatedAt).UTC()}
-	if err := json.Unmarshal([]byte(row.Answer), &response.Order); err != nil {
-		return core.StoredResponse{}, fmt.Errorf("decode the stored response for key %q: %w", s.Key, err)
-	}
-	return response, nil
-}
-
-func (r sqlTables) PutResponse(ctx context.Context, response core.StoredResponse, cutoff time.Time) (bool, error) {
-	encoded, err := json.Marshal(response.Order)
-	if err != nil {
-		return false, fmt.Errorf("encode the stored response for key %q: %w", response.Key, err)
-	}
-	n, err := r.q.PutResponse(ctx, db.PutResponseParams{
-		Subject: response.Subject, Operation: response.Operation, Key: response.Key, Answer: string(encoded), CreatedAt: response.StoredAt.UnixMicro(),
-		Fingerprint: append([]byte{}, response.Fingerprint...), // never nil, which would be stored as NULL
-		CreatedAt_2: cutoff.UnixMicro(),
-	})
-	return n > 0, err
-}
-
-func (r sqlTables) RemoveResponses(ctx context.Context, before time.Time, limit int) (int, error) {
-	n, err := r.q.RemoveResponsesBefore(ctx, db.RemoveResponsesBeforeParams{CreatedAt: before.UnixMicro(), Limit: int32(limit)})
-	return int(n), err
-}
-
 // translateNoRowsError turns sql.ErrNoRows into core.ErrNotFound.
 func translateNoRowsError(err error) error {
 	if errors.Is(err, sql.ErrNoRows) {

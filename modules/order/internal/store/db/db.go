@@ -48,17 +48,8 @@ func Prepare(ctx context.Context, db DBTX) (*Queries, error) {
 	if q.ordersOfUserInStatusBeforeStmt, err = db.PrepareContext(ctx, ordersOfUserInStatusBefore); err != nil {
 		return nil, fmt.Errorf("error preparing query OrdersOfUserInStatusBefore: %w", err)
 	}
-	if q.putResponseStmt, err = db.PrepareContext(ctx, putResponse); err != nil {
-		return nil, fmt.Errorf("error preparing query PutResponse: %w", err)
-	}
 	if q.removeCustomerStmt, err = db.PrepareContext(ctx, removeCustomer); err != nil {
 		return nil, fmt.Errorf("error preparing query RemoveCustomer: %w", err)
-	}
-	if q.removeResponsesBeforeStmt, err = db.PrepareContext(ctx, removeResponsesBefore); err != nil {
-		return nil, fmt.Errorf("error preparing query RemoveResponsesBefore: %w", err)
-	}
-	if q.responseStmt, err = db.PrepareContext(ctx, response); err != nil {
-		return nil, fmt.Errorf("error preparing query Response: %w", err)
 	}
 	if q.saveOrderStmt, err = db.PrepareContext(ctx, saveOrder); err != nil {
 		return nil, fmt.Errorf("error preparing query SaveOrder: %w", err)
@@ -108,24 +99,9 @@ func (q *Queries) Close() error {
 			err = fmt.Errorf("error closing ordersOfUserInStatusBeforeStmt: %w", cerr)
 		}
 	}
-	if q.putResponseStmt != nil {
-		if cerr := q.putResponseStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing putResponseStmt: %w", cerr)
-		}
-	}
 	if q.removeCustomerStmt != nil {
 		if cerr := q.removeCustomerStmt.Close(); cerr != nil {
 			err = fmt.Errorf("error closing removeCustomerStmt: %w", cerr)
-		}
-	}
-	if q.removeResponsesBeforeStmt != nil {
-		if cerr := q.removeResponsesBeforeStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing removeResponsesBeforeStmt: %w", cerr)
-		}
-	}
-	if q.responseStmt != nil {
-		if cerr := q.responseStmt.Close(); cerr != nil {
-			err = fmt.Errorf("error closing responseStmt: %w", cerr)
 		}
 	}
 	if q.saveOrderStmt != nil {
@@ -180,10 +156,7 @@ type Queries struct {
 	ordersInStatusBeforeStmt       *sql.Stmt
 	ordersOfUserBeforeStmt         *sql.Stmt
 	ordersOfUserInStatusBeforeStmt *sql.Stmt
-	putResponseStmt                *sql.Stmt
 	removeCustomerStmt             *sql.Stmt
-	removeResponsesBeforeStmt      *sql.Stmt
-	responseStmt                   *sql.Stmt
 	saveOrderStmt                  *sql.Stmt
 }
 
@@ -199,10 +172,7 @@ func (q *Queries) WithTx(tx *sql.Tx) *Queries {
 		ordersInStatusBeforeStmt:       q.ordersInStatusBeforeStmt,
 		ordersOfUserBeforeStmt:         q.ordersOfUserBeforeStmt,
 		ordersOfUserInStatusBeforeStmt: q.ordersOfUserInStatusBeforeStmt,
-		putResponseStmt:                q.putResponseStmt,
 		removeCustomerStmt:             q.removeCustomerStmt,
-		removeResponsesBeforeStmt:      q.removeResponsesBeforeStmt,
-		responseStmt:                   q.responseStmt,
 		saveOrderStmt:                  q.saveOrderStmt,
 	}
 }

@@ -1,0 +1,92 @@
+package modules
+
+import (
+	"database/sql"
+	"log/slog"
+	"reflect"
+	"slices"
+
+	"go.uber.org/fx"
+
+	"holon/modules/internal/wiring"
+	"holon/modules/storage"
+	"holon/transport/contract"
+	"holon/transport/events"
+)
+
+// ResolveNeeds returns a copy of the modules with complete Needs. It is holon's machinery.
+//
+// It adds each module whose client a constructor takes, unless the parameter is optional or the module is in Uses. It removes a name
+// that is also in Uses, if no module in all has that name.
+func ResolveNeeds(all []Module) []Module {
+	out, names := slices.Clone(all), Names(all)
+	usages, clientTypes := make([]wiring.Usage, len(all)), make([]reflect.Type, len(all))
+	var shared []wiring.Key // values that an Offer provides to other modules, which then do not get a client
+	for i, m := range all {
+		usages[i], clientTypes[i] = wiring.InspectOptions(m.Offer), m.clientConstructors().ClientType()
+		shared = append(shared, usages[i].Public...)
+	}
+	for i, m := range all {
+		needs := slices.DeleteFunc(slices.Clone(m.Needs), func(n string) bool { return slices.Contains(m.Uses, n) && !slices.Contains(names, n) })
+		surface := wiring.InspectOptions(fx.Provide(m.Surface))
+		for _, key := range slices.Concat(usages[i].ExternalDependencies(), surface.Takes) {
+			if key.Type == nil || slices.Contains(slices.Concat(shared, usages[i].Optional, surface.Optional), key) {
+				continue
+			}
+			var owners []string
+			for j, other := range all {
+				if t := clientTypes[j]; t != nil && t.PkgPath() == key.Type.PkgPath() && other.clientSatisfiesType(key) { // the last test is slow
+					owners = append(owners, other.Name)
+				}
+			}
+			if len(owners) == 1 && owners[0] != m.Name && !slices.Contains(needs, owners[0]) && !slices.Contains(m.Uses, owners[0]) {
+				needs = append(needs, owners[0])
+			}
+		}
+		out[i].Needs = needs
+	}
+	return out
+}
+
+// impliedOptions returns the fx options that a module's subscribers need, as far as its Offer lacks them: a consumer for the handlers
+// of [On] and [Job], and a database in which to record the handled events.
+//
+// A module whose own code takes a database gets none, because it has probably forgotten its migrations. It gets an error instead.
+func impliedOptions(m Module) fx.Option {
+	var options []fx.Option
+	usage := wiring.InspectOptions(m.Offer)
+	if slices.Contains(usage.Provides, topicHandlersKey) && !slices.Contains(usage.Provides, wiring.KeyOf[*events.Consumer]()) {
+		options = append(options, Subscriptions(func() []events.Subscription { return nil }))
+	}
+	isDatabase := func(k wiring.Key) bool { return k == wiring.KeyOf[*storage.DB]() || k == wiring.KeyOf[*sql.DB]() }
+	hasStorage := slices.Contains(usage.Provides, wiring.KeyOf[*storage.DB]())
+	if len(m.Subscribers) > 0 && !hasStorage && !slices.ContainsFunc(usage.ExternalDependencies(), isDatabase) {
+		options = append(options, Storage(nil))
+	}
+	return fx.Options(options...)
+}
+
+// warnAboutForbiddenCalls logs a warning for each module on this node that takes the client of another module, but may call none of its
+// methods. Without the warning, a forgotten callers= option would show only in a failed request.
+func (p Placement) warnAboutForbiddenCalls(log *slog.Logger) {
+	grants, allows := callersAddedByProgram(p.All)
+	for _, m := range p.All {
+		if !slices.Contains(p.Placed, m.Name) {
+			continue
+		}
+		takenByRoutes, taken := wiring.InspectOptions(fx.Provide(m.Surface)).Takes, wiring.InspectOptions(m.Offer).ExternalDependencies()
+		for _, need := range m.Needs {
+			callee, err := findModule(p.All, need)
+			mayCall := func(method contract.Info) bool {
+				return slices.Contains(slices.Concat(method.Callers, grants[method.Name], allows[method.Name]), contract.Caller(m.Name))
+			}
+			if err != nil || slices.ContainsFunc(callee.Contract.Infos(), mayCall) {
+				continue
+			}
+			if slices.ContainsFunc(taken, callee.clientSatisfiesType) || !slices.ContainsFunc(takenByRoutes, callee.clientSatisfiesType) { // routes call as the gateway
+				log.Warn("a module may call no method of a module that it needs: its calls will fail", "module", m.Name, "needs", need,
+					"hint", "add "+m.Name+" to //holon:callers= above a method of "+need+" and run go generate ./..., or use Allow in the list of modules")
+			}
+		}
+	}
+}

@@ -1,0 +1,218 @@
+package modules_test
+
+import (
+	"bytes"
+	"context"
+	"database/sql"
+	"io/fs"
+	"log/slog"
+	"net/http"
+	"testing"
+	"testing/fstest"
+
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+	"google.golang.org/protobuf/proto"
+	"google.golang.org/protobuf/types/known/structpb"
+
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/modules/storage/idempotency"
+	"holon/modules/storage/schedule"
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/rpc"
+	"holon/transport/wake"
+	"holon/transport/web"
+)
+
+// sale has a protobuf message with a oneof that contains itself, which encoding/json could not decode.
+type sale struct {
+	Item *structpb.Value `json:"item"`
+	Once contract.Once   `json:"once"`
+}
+
+var (
+	wasSold  = contract.Topic[sale]{Name: "till.sold", Schema: 1, Key: func(sale) string { return "all" }}
+	tillSell = contract.Method[sale, *structpb.Value]{Name: "till.sell", Callers: []contract.Caller{contract.Gateway}}
+)
+
+type tillClient func(context.Context, sale) (*structpb.Value, error)
+
+// till calls the module bell, and publishes each sale once.
+type till struct {
+	bell    *pinger
+	outbox  *events.Outbox
+	replies *idempotency.Store
+}
+
+func (s *till) sell(ctx context.Context, r sale) (*structpb.Value, error) {
+	if _, err := s.bell.ping(ctx, ping{}); err != nil {
+		return nil, err
+	}
+	reply, _, err := idempotency.Do(ctx, s.replies, tillSell.Name, r.Once, func(ctx context.Context) (*structpb.Value, error) {
+		return r.Item, s.outbox.Publish(ctx, wasSold.Fact(r))
+	})
+	return reply, err
+}
+
+// TestModulesOfNew runs modules that declare no Needs and no Subscribers. Their method, event and stored reply have protobuf messages.
+func TestModulesOfNew(t *testing.T) {
+	t.Parallel()
+	item, err := structpb.NewValue(map[string]any{"sku": "book", "tags": []any{true, nil}})
+	require.NoError(t, err)
+	seller := modules.New(contract.Contract{Module: "till", Major: 1, Methods: []contract.Described{tillSell}, Topics: []contract.AnyTopic{wasSold}},
+		func(bell *pinger, o *events.Outbox, r *idempotency.Store) *till { return &till{bell, o, r} },
+		modules.Serve(func(l rpc.Link) tillClient { return rpc.Bind(l, tillSell) }, func(s *till) []rpc.Handler { return []rpc.Handler{rpc.Handle(tillSell, s.sell)} }),
+		modules.Database(nil))
+	tables := fstest.MapFS{"migrations/1_sales.sql": {Data: []byte("-- +goose Up\nCREATE TABLE sales (item text NOT NULL);")}}
+	for _, mode := range modulestest.Modes() {
+		t.Run(mode.Name, func(t *testing.T) {
+			t.Parallel()
+			var books *sql.DB
+			mails := make(chan *structpb.Value, 2)
+			n := modulestest.Start(t, mode, []modules.Module{
+				seller, toy("bell", []contract.Caller{"till"}),
+				modules.New(contract.Contract{Module: "mail"}, modules.Job(wasSold, func(ctx context.Context, s sale) error {
+					require.False(t, contract.InTransaction(ctx))
+					mails <- s.Item
+					return nil
+				})),
+				modules.New(contract.Contract{Module: "books"}, modules.Database(tables), fx.Populate(&books),
+					modules.On(wasSold, func(ctx context.Context, db *sql.DB, s sale) error {
+						_, err := db.ExecContext(ctx, `INSERT INTO sales VALUES ($1)`, s.Item.GetStructValue().GetFields()["sku"].GetStringValue())
+						return err
+					})),
+			})
+			client := modulestest.Client[tillClient](n, "till", contract.Gateway)
+			for _, sent := range []*structpb.Value{item, nil} { // the second request is a repeat, and gets the first reply
+				reply, err := client(t.Context(), sale{sent, contract.Once{Key: "k"}})
+				require.NoError(t, err)
+				require.True(t, proto.Equal(item, reply), "%v", reply)
+			}
+			n.AwaitEvents(t)
+			require.Len(t, mails, 1)
+			require.True(t, proto.Equal(item, <-mails))
+			var sold string
+			require.NoError(t, books.QueryRowContext(t.Context(), `SELECT string_agg(item, ',') FROM sales`).Scan(&sold))
+			require.Equal(t, "book", sold)
+		})
+	}
+}
+
+func TestResolveNeeds(t *testing.T) {
+	t.Parallel()
+	type optional struct {
+		fx.In
+		Bell *pinger `optional:"true"`
+	}
+	for name, row := range map[string]struct {
+		module modules.Module
+		needs  []string
+	}{
+		"a constructor":    {modules.Module{}.With(func(*pinger) *cache { return nil }), []string{"bell"}},
+		"routes":           {modules.Module{}.With(modules.Routes(func(*web.API, *pinger) {})), []string{"bell"}},
+		"declared as well": {modules.Module{Needs: []string{"bell"}}.With(fx.Invoke(func(*pinger) {})), []string{"bell"}},
+		"in Uses":          {modules.Module{Uses: []string{"bell"}}.With(fx.Invoke(func(*pinger) {})), nil},
+		"optional":         {modules.Module{}.With(fx.Invoke(func(optional) {})), nil},
+		"its own value":    {modules.Module{}.With(func() *pinger { return nil }, fx.Invoke(func(*pinger) {})), nil},
+	} {
+		require.Equal(t, row.needs, modules.ResolveNeeds([]modules.Module{row.module, toy("bell", nil)})[0].Needs, name)
+	}
+}
+
+func TestModuleThatMayCallNothingIsNamed(t *testing.T) {
+	t.Parallel()
+	caller := modules.New(contract.Contract{Module: "a"}, fx.Invoke(func(*pinger) {}))
+	routes := modules.New(contract.Contract{Module: "a"}, modules.Routes(func(*web.API, *pinger) {}))
+	bell := toy("bell", []contract.Caller{contract.Gateway})
+	for name, row := range map[string]struct {
+		all    []modules.Module
+		warned bool
+	}{
+		"not a caller":    {[]modules.Module{caller, bell}, true},
+		"a caller":        {[]modules.Module{caller, toy("bell", []contract.Caller{"a"})}, false},
+		"allowed":         {[]modules.Module{caller, bell.Allow(method("bell"), "a")}, false},
+		"only its routes": {[]modules.Module{routes, bell}, false},
+	} {
+		var log bytes.Buffer
+		_, _, err := wireHost(t, slog.New(slog.NewTextHandler(&log, nil)), row.all...)
+		require.NoError(t, err)
+		require.Equal(t, row.warned, bytes.Contains(log.Bytes(), []byte("its calls will fail\" module=a needs=bell")), "%s: %s", name, &log)
+	}
+}
+
+// TestNilIsNone starts a module with a nil in each place where it means none, and delivers an event to it.
+func TestNilIsNone(t *testing.T) {
+	t.Parallel()
+	var db *sql.DB
+	var outbox *events.Outbox
+	first := contract.Subscriber{Name: "till.first", Topics: []contract.AnyTopic{wasSold}}
+	second := contract.Subscriber{Name: "till.second", Topics: first.Topics}
+	m := modules.New(contract.Contract{Module: "till", Topics: first.Topics}, nil, (func() *cache)(nil), modules.Storage(nil), storage.SQL, fx.Populate(&db, &outbox),
+		modules.Methods(nil), modules.Schedules(nil), modules.ProvideState(nil), modules.CallMiddleware(nil), modules.Run(func() modules.Runner { return nil }),
+		modules.Watches(func() []events.Watcher { return []events.Watcher{events.Watch(wasSold, nil), events.Missed(nil)} }),
+		modules.Subscriptions(func() []events.Subscription {
+			return []events.Subscription{events.Subscribe(first, events.On(wasSold, nil)), events.Subscribe(second, events.OnPrepared(wasSold, nil, nil))}
+		}))
+	m.Subscribers, m.Watches, m.Surface = []contract.Subscriber{first, second}, first.Topics, func() web.Surface { return web.Surface{Module: "till"} }
+	m.Settings = func() any { return nil }
+	other := modules.New(contract.Contract{Module: "other"}, modules.Storage(func() (fs.FS, error) { return nil, nil }), modules.Run(nil)) //nolint:nilnil // the subject of this test
+	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), m, other})
+	require.NoError(t, storage.Transact(t.Context(), db, func(ctx context.Context) error { return outbox.Publish(ctx, wasSold.Fact(sale{})) }))
+	n.AwaitEvents(t)
+}
+
+func TestMistakesInPartsAreExplained(t *testing.T) {
+	t.Parallel()
+	with := func(parts ...any) modules.Module { return modules.New(contract.Contract{Module: "a"}, parts...) }
+	handle := func(context.Context, sale) error { return nil }
+	for want, m := range map[string]modules.Module{
+		"module a: modules.Job for till.sold takes a function such as func(context.Context, modules_test.sale) error, not a <nil>": with(modules.Job(wasSold, nil)),
+		"not a func(context.Context, modules_test.ping) error":                                                                     with(modules.On(wasSold, func(context.Context, ping) error { return nil })),
+		"modules.Routes takes a function such as func(*web.API, Service), not a func()":                                            with(modules.Routes(func() {})),
+		"module a takes *sql.DB, which nothing provides: add modules.Database":                                                     with(fx.Invoke(func(*sql.DB) {})),
+		"module a has more than one of modules.Database, Storage and Adopt":                                                        with(modules.Database(nil), modules.Adopt("public")),
+		"if it is a module's contract, add that module to the list of modules":                                                     with(fx.Invoke(func(muter) {})),
+		`subscriber "a.events" handles "till.sold" twice`:                                                                          with(modules.On(wasSold, handle), modules.On(wasSold, handle)),
+		`module "a" has a nil in a list of methods, topics or grants`:                                                              with().Grant(nil, "b"),
+		`module "b" has a nil in a list`:                                                                                           modules.New(contract.Contract{Module: "b", Topics: []contract.AnyTopic{nil}}),
+		"module a: its Handler constructor has returned nil":                                                                       modules.FromHTTP(modules.HTTP{Name: "a", Version: "1.0.0", Prefix: "/", Handler: func() http.Handler { return nil }}),
+	} {
+		_, _, err := wireHost(t, slog.New(slog.DiscardHandler), m)
+		require.ErrorContains(t, err, want)
+	}
+}
+
+// TestAdoptedTablesMayHaveHolonsNames checks that schedules and stored replies keep to the module's own schema. The tests of package
+// eventlog check that for the event log.
+func TestAdoptedTablesMayHaveHolonsNames(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	var db *sql.DB
+	var replies *idempotency.Store
+	ran := make(chan struct{}, 1)
+	tick := func(context.Context) error { wake.Notify(ran); return nil }
+	n := modulestest.Start(t, modulestest.Modes()[0].OnPostgres(), []modules.Module{modules.New(contract.Contract{Module: "app"}, modules.Adopt("public"),
+		fx.Populate(&db, &replies), modules.Schedules(func() []schedule.Schedule {
+			return []schedule.Schedule{{Name: "app.tick", Cron: "@every 1s", Run: tick}}
+		}))})
+	for _, table := range []string{"schedules", "schedule_keepers", "stored_replies"} {
+		_, err := db.ExecContext(t.Context(), "CREATE TABLE "+table+" ()")
+		require.NoError(t, err)
+	}
+	n.Restart(t, "app")
+	select {
+	case <-ran: // a run from before the restart
+	default:
+	}
+	<-ran
+	for _, want := range []bool{false, true} {
+		_, replayed, err := idempotency.Do(t.Context(), replies, "app.do", contract.Once{Key: "k"}, func(context.Context) (int, error) { return 1, nil })
+		require.NoError(t, err)
+		require.Equal(t, want, replayed)
+	}
+}

@@ -1,6 +1,0 @@
-package orderfx
-
-// NewResponseCleaner and CleanupInterval are exported to the tests.
-var NewResponseCleaner = newExpiredResponseCleaner
-
-const CleanupInterval = cleanupInterval
