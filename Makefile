@@ -201,7 +201,7 @@ generate: ## write generated code and files anew
 
 generated: ## fail when generated code is not what its source gives
 	@for f in $(SQLC_FILES); do $(SQLC) diff -f $$f || exit 1; done
-	go run ./cmd/generate -check ./...
+	go run ./cmd/generate -check ./... ./docs/examples/conduit/...
 
 picture: ## take the README's picture anew: the console during holon demo, in Chromium
 	cd cmd/systemtest/interop/browser && HOLON_README_PICTURE=$(CURDIR)/docs/console.png go test -count=1 -run 'TestDemo$$' .

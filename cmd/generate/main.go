@@ -26,6 +26,8 @@
 //	go run holon/cmd/generate [-check] [folder | folder/...]...
 //
 // The default is the current folder. With -check it writes nothing, and fails if a file is out of date.
+//
+// It heeds the build tags that it was built with. Put them into GOFLAGS, because "go generate -tags" does not pass them on.
 package main
 
 import (

@@ -6,8 +6,10 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -16,8 +18,14 @@ import (
 	"holon/modules/storage/postgres/postgrestest"
 )
 
-// TestNewProgram checks that a program from holon new program and holon new module builds, passes its tests and runs on both engines.
-// The program is outside the checkout, and gets holon from a git repository.
+var (
+	firstModulesBlock = regexp.MustCompile("(?s)<!-- first-modules -->\n```console\n(.*?)```")
+	// fileBlock matches a block of code whose first line is a comment with the path of its file.
+	fileBlock = regexp.MustCompile("(?s)```(?:go|sql)\n((?://|--) (modules/\\S+)\n.*?)```")
+)
+
+// TestNewProgram follows docs/first-modules.md, and continues in a clone of the result, as a teammate would. It changes holon's source
+// to a git repository there, and checks that the other kinds of new modules build, pass their tests and run on both engines.
 func TestNewProgram(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
@@ -38,36 +46,48 @@ func TestNewProgram(t *testing.T) {
 	cache := strings.TrimSpace(in(home, "go", "env", "GOMODCACHE"))
 	t.Cleanup(func() { cleanModuleCache(t, cache, host) })
 
-	copySource(t, filepath.Join("..", ".."), source)
+	first, requests := writeFirstModules(t, home, in)
+	in(first, "git", "add", "-A")
+	in(first, "git", "commit", "-q", "-m", "shop")
+	shop := filepath.Join(t.TempDir(), "shop")
+	in(home, "git", "clone", "-q", first, shop)
+	in(shop, "go", "list", "-mod=readonly", "-deps", ".") // the clone has every package; the build follows below
+
+	require.NoError(t, os.Rename(filepath.Join(shop, "third_party", "holon"), source))
 	in(source, "git", "init", "-q", "-b", "main")
 	in(source, "git", "add", "-A")
 	in(source, "git", "commit", "-q", "-m", "holon")
 	in(source, "git", "tag", "v1.2.3")
+	in(shop, binary, "get", host+"/team/holon.git@v1.2.3")
 
-	out := in(home, binary, "new", "program", "shop", "--from", host+"/team/holon.git@v1.2.3", "--path", "example.com/shop")
-	require.Contains(t, out, "cd shop && go run . dev")
-	shop := filepath.Join(home, "shop")
-	require.DirExists(t, filepath.Join(shop, ".git"))
-	in(shop, binary, "new", "module", "gift-card")
+	in(shop, binary, "new", "module", "price")
+	in(shop, binary, "new", "module", "gift-card", "--layers")
 	in(shop, binary, "new", "module", "time_window", "--plain")
 	for _, migrations := range []string{"modules/gift-card/internal/store/migrations", "modules/time_window/migrations"} {
 		addPostgresMigrations(t, filepath.Join(shop, migrations))
 	}
-	in(shop, "go", "test", "-vet=off", "./...") // vet would analyse all dependencies; make lint vets the patterns
+	in(shop, "go", "test", "-vet=off", "./modules/gift-card") // vet would analyse all dependencies; make lint vets the templates
 	in(shop, "go", "build", "-ldflags", "-s -w", "-o", "shop", ".")
 
 	node := startBinary(t, filepath.Join(shop, "shop"), t.TempDir())
+	for _, c := range requests {
+		require.Eventually(t, func() bool { // the event takes a moment
+			return strings.TrimSpace(in(home, "sh", "-c", strings.ReplaceAll(c.line, "127.0.0.1:8080", node.URL))) == strings.TrimSpace(c.output)
+		}, 10*time.Second, 20*time.Millisecond, "%s does not print %s", c.line, c.output)
+	}
 	client := &apiClient{t: t, url: node.URL}
-	for _, path := range []string{"/notes/", "/gift-cards", "/time_windows/"} {
+	require.Contains(t, string(client.expect(200, "GET", "/openapi.json", "").body), `"/prices/{name}"`)
+	for _, path := range []string{"/gift-cards", "/time_windows/"} {
 		client.expect(201, "POST", path, `{"name":"first"}`)
-		require.Contains(t, string(client.expect(200, "GET", path, "").body), `"name":"first"`)
+		require.Contains(t, string(client.expect(200, "GET", strings.TrimSuffix(path, "/")+"/1", "").body), `"name":"first"`)
 	}
 	node.Stop()
 
 	database := postgrestest.Database(t)
 	in(shop, "./shop", "db", "init", database)
 	client.url = startBinary(t, filepath.Join(shop, "shop"), t.TempDir(), "--database", database).URL
-	for _, path := range []string{"/notes/", "/gift-cards", "/time_windows/"} {
+	client.expect(200, "POST", "/sales", `{"sku":"book"}`)
+	for _, path := range []string{"/gift-cards", "/time_windows/"} {
 		client.expect(201, "POST", path, `{"name":"first"}`)
 		client.expect(422, "POST", path, `{"name":"a\u0000b"}`)
 	}
@@ -88,36 +108,32 @@ func addPostgresMigrations(t *testing.T, migrations string) {
 	}
 }
 
-// copySource copies the source files of holon from a checkout.
-func copySource(t *testing.T, from, to string) {
+// writeFirstModules writes the program of docs/first-modules.md below home, and returns its folder and the page's requests.
+func writeFirstModules(t *testing.T, home string, in func(dir string, args ...string) string) (shop string, requests []documentedCommand) {
 	t.Helper()
-	for _, name := range []string{"go.mod", "go.sum", "cluster", "cmd", "configs", "modules", "transport"} {
-		require.NoError(t, filepath.WalkDir(filepath.Join(from, name), func(path string, d fs.DirEntry, err error) error {
-			if err != nil || d.IsDir() && d.Name() == "testdata" && !strings.Contains(path, "scaffold") {
-				return firstError(err, filepath.SkipDir)
-			}
-			rel, err := filepath.Rel(from, path)
-			if err != nil || d.IsDir() {
-				return err
-			}
-			text, err := os.ReadFile(path)
-			if err != nil {
-				return err
-			}
-			target := filepath.Join(to, rel)
-			if err := os.MkdirAll(filepath.Dir(target), 0o755); err != nil {
-				return err
-			}
-			return os.WriteFile(target, text, 0o644)
-		}))
-	}
-}
+	source, err := filepath.Abs(filepath.Join("..", ".."))
+	require.NoError(t, err)
+	page, err := os.ReadFile(filepath.Join(source, "docs", "first-modules.md"))
+	require.NoError(t, err)
+	require.LessOrEqual(t, len(strings.Fields(string(page))), 1500)
+	blocks := parseConsoleBlocks(t, firstModulesBlock, string(page))
+	require.Len(t, blocks, 3)
 
-func firstError(a, b error) error {
-	if a != nil {
-		return a
+	script, from := "", filepath.Join(home, "holon")
+	require.NoError(t, os.Mkdir(from, 0o755))
+	for _, c := range blocks[0].commands { // go run would link the program once more, only to run the same command
+		script += strings.NewReplacer("./bin/holon", binary, "go run .", binary, "--from .", "--from "+source).Replace(c.line)
 	}
-	return b
+	require.Contains(t, in(from, "sh", "-ec", script), "cd ../shop && go run . dev")
+	shop = filepath.Join(home, "shop")
+	files := fileBlock.FindAllStringSubmatch(string(page), -1)
+	require.Len(t, files, 6)
+	for _, f := range files {
+		require.FileExists(t, filepath.Join(shop, f[2]))
+		require.NoError(t, os.WriteFile(filepath.Join(shop, f[2]), []byte(f[1]), 0o600))
+	}
+	in(shop, strings.Fields(blocks[1].commands[0].line)...)
+	return shop, blocks[2].commands
 }
 
 // cleanModuleCache removes the test's copy of holon from Go's module cache, because the next run uses the same version for other

@@ -74,7 +74,7 @@ func TestHeadingsOfCommands(t *testing.T) {
 	t.Parallel()
 	help := helpOf(t, testProgram)
 	require.Equal(t, "Usage, Start here, See what runs, Operate, Events and data, Accounts, Other tools, Flags", headings(help))
-	require.Regexp(t, `Start here:\n  run .*\n  dev .*\n  new .*\n  demo .*\n\nSee what runs:\n  describe .*\n  top `, help)
+	require.Regexp(t, `Start here:\n  run .*\n  dev .*\n  new .*\n  get .*\n  demo .*\n\nSee what runs:\n  describe .*\n  top `, help)
 
 	p := teamProgram()
 	p.Modules = slices.DeleteFunc(slices.Clone(p.Modules), func(m modules.Module) bool { return m.Name == "user" })

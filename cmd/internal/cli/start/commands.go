@@ -10,6 +10,7 @@ import (
 // Commands returns the commands under the heading "Start here", in the order of the help.
 func Commands(e program.CommandEnvironment) []*cobra.Command {
 	return []*cobra.Command{
-		newRunCommand(e), newDevCommand(e), newScaffoldCommand(e), cmdutil.RequireModules(e, newDemoCommand(e), "gateway", "order", "user"), newChildNodeCommand(e),
+		newRunCommand(e), newDevCommand(e), newScaffoldCommand(e), newGetCommand(),
+		cmdutil.RequireModules(e, newDemoCommand(e), "gateway", "order", "user"), newChildNodeCommand(e),
 	}
 }

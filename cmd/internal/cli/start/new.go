@@ -27,22 +27,22 @@ func newScaffoldCommand(e program.CommandEnvironment) *cobra.Command {
 
 func newScaffoldProgramCommand() *cobra.Command {
 	var from string
+	var source sourceFlags
 	var p scaffold.ProgramOptions
 	c := &cobra.Command{
 		Use: "program DIR --from SOURCE", Short: "write a repository of your own, with a program that imports holon",
 		Long: "program writes a main.go with a list of modules, a first module with a table, routes and an event handler, its test, and go.mod.\n" +
-			"It makes the folder a git repository, without a commit.\n" +
-			"SOURCE is where Go finds holon: a folder with its source, or HOST/PATH@VERSION of a git repository, with a tag, a branch or a commit.",
-		Example: "  holon new program shop --from git.example.com/team/holon@v1.2.0\n" +
-			"  holon new program ../shop --from .",
+			"It makes the folder a git repository, without a commit.\n" + sourceHelp,
+		Example: "  holon new program ../shop --from .\n" +
+			"  holon new program shop --from git.example.com/team/holon@v1.2.0",
 		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			if from == "" {
 				return exit.UsageError(c, "program needs --from: the folder with holon's source, or HOST/PATH@VERSION of its git repository")
 			}
-			var err error
-			if p.Source, err = scaffold.ParseHolonSource(from); err != nil {
-				return exit.UsageError(c, err.Error())
+			holon, err := source.parse(c, from)
+			if err != nil {
+				return err
 			}
 			if p.Dir, err = filepath.Abs(args[0]); err != nil {
 				return err
@@ -53,15 +53,17 @@ func newScaffoldProgramCommand() *cobra.Command {
 			if err := scaffold.InitGitRepository(c.Context(), p.Dir); err != nil {
 				fmt.Fprintf(c.ErrOrStderr(), "%s is not a git repository: %v\n  → git init %s\n", args[0], err, args[0])
 			}
-			if err := scaffold.AddHolonDependency(c.Context(), p.Dir, p.Source, c.ErrOrStderr()); err != nil {
-				return exit.Errorf("fix that, and then run in "+args[0]+": go mod tidy", "the program is written, but Go could not resolve its dependencies: %v", err)
+			if err := scaffold.UseHolon(c.Context(), p.Dir, holon, c.ErrOrStderr()); err != nil {
+				return exit.Errorf("fix that, and then run in "+args[0]+": holon get SOURCE", "the program is written, but its dependencies are missing: %v", err)
 			}
 			_, err = fmt.Fprintf(c.OutOrStdout(), "%s is written. To run it, and restart it whenever you save (the first build takes a few minutes):\n"+
 				"  cd %s && go run . dev\nThen, in another terminal:\n"+
-				"  curl -d '{\"name\":\"first\"}' http://localhost:8080/%ss/\nTo add a module: go run . new module NAME\n", args[0], args[0], p.FirstModule)
+				"  curl -H 'Content-Type: application/json' -d '{\"name\":\"first\"}' http://localhost:8080/%ss\nTo add a module: go run . new module NAME\n",
+				args[0], args[0], p.FirstModule)
 			return err
 		},
 	}
+	source.add(c)
 	c.Flags().StringVar(&from, "from", "", "folder with holon's source, or HOST/PATH@VERSION of its git repository")
 	c.Flags().StringVar(&p.GoModulePath, "path", "", "path of the Go module, such as example.com/shop (default the folder's name)")
 	c.Flags().StringVar(&p.FirstModule, "module", "note", "name of the first module, a noun in the singular")
@@ -69,17 +71,23 @@ func newScaffoldProgramCommand() *cobra.Command {
 }
 
 func newScaffoldModuleCommand() *cobra.Command {
-	kind := scaffold.ContractModule
-	var plain bool
+	var data, layers, plain bool
 	c := &cobra.Command{
 		Use: "module NAME", Short: "write a module into the program in this folder, and add it to the program's list",
-		Long: "module writes modules/NAME: a contract, business logic, a database with a migration and queries, routes, an event handler and tests.\n" +
-			"With --plain it is one package around an http.Handler, with a database and events of its own.",
-		Example: "  holon new module invoice\n  holon new module invoice --plain",
+		Long:    "module writes modules/NAME: a contract, one file with a method and its route, and a test. The flags add more.",
+		Example: "  holon new module price\n  holon new module invoice --data",
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
-			if plain {
+			kind := scaffold.BasicModule
+			switch {
+			case plain && layers:
+				return exit.UsageError(c, "a module is either --plain or has --layers: leave one of them out")
+			case plain:
 				kind = scaffold.PlainModule
+			case layers:
+				kind = scaffold.LayeredModule
+			case data:
+				kind = scaffold.DataModule
 			}
 			files, err := scaffold.AddModule(".", args[0], kind)
 			if err != nil {
@@ -92,7 +100,9 @@ func newScaffoldModuleCommand() *cobra.Command {
 			return err
 		},
 	}
-	c.Flags().BoolVar(&plain, "plain", false, "one package around an http.Handler")
+	c.Flags().BoolVar(&data, "data", false, "add a table, an event and its handler")
+	c.Flags().BoolVar(&layers, "layers", false, "as --data, with separate packages for rules, SQL and routes, and a test that the contract only grows")
+	c.Flags().BoolVar(&plain, "plain", false, "as --data, but one package around an http.Handler, without a contract")
 	return c
 }
 

@@ -34,6 +34,9 @@ func newVersionCommand(p program.Program) *cobra.Command {
 					}
 				}
 			}
+			if warning := program.VersionMismatch(); warning != "" {
+				fmt.Fprintln(c.ErrOrStderr(), "warning:", warning)
+			}
 			if output == "json" {
 				return terminal.PrintJSON(c, b)
 			}

@@ -115,7 +115,15 @@ func (b *builder) findMainPackage(ctx context.Context, requested, runningPackage
 
 // generateContracts runs the contract generator in the given folders.
 func (b *builder) generateContracts(ctx context.Context, dirs []string) error {
-	_, err := b.runCommand(ctx, "go", append([]string{"generate", "-run", generatorPackage}, dirs...)...)
+	generator := *b
+	if i := slices.IndexFunc(b.flags, func(flag string) bool { return strings.HasPrefix(flag, "-tags=") }); i >= 0 {
+		goFlags, err := b.runCommand(ctx, "go", "env", "GOFLAGS")
+		if err != nil {
+			return err
+		}
+		generator.env = append(slices.Clone(b.env), "GOFLAGS="+strings.TrimSpace(string(goFlags))+" "+b.flags[i]) // go generate would not pass a flag on
+	}
+	_, err := generator.runCommand(ctx, "go", append([]string{"generate", "-run", generatorPackage}, dirs...)...)
 	return err
 }
 

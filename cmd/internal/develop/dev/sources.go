@@ -23,6 +23,8 @@ type sourceSnapshot struct {
 	files map[string]fileVersion
 	// dirs are the folders to watch for new and changed source files.
 	dirs []string
+	// followedLinks are the real paths of the symbolic links to folders that the scan has followed.
+	followedLinks []string
 	// contractDigests maps the folder of each contract package to a hash of its hand-written files. A changed hash means that the
 	// contract's code must be generated again.
 	contractDigests map[string][sha256.Size]byte
@@ -43,6 +45,39 @@ func (s *sourceSnapshot) addNonPackageFile(path string) {
 	if target, err := filepath.EvalSymlinks(path); err == nil && target != path {
 		s.addNonPackageFile(target)
 	}
+}
+
+// watchLinkTarget also watches the folder of a file's target, if the file is a symbolic link. Saving the target changes nothing in the
+// link's own folder.
+func (s *sourceSnapshot) watchLinkTarget(path string, e fs.DirEntry) {
+	if target, ok := linkTarget(path, e); ok {
+		s.dirs = append(s.dirs, filepath.Dir(target))
+	}
+}
+
+// isLinkToFollow reports whether an entry is a symbolic link that may lead to packages. To avoid cycles, it follows no link to one of
+// the link's own parent folders, and no link twice.
+func (s *sourceSnapshot) isLinkToFollow(path string, e fs.DirEntry) bool {
+	target, ok := linkTarget(path, e)
+	if !ok {
+		return false
+	}
+	dir, _ := filepath.EvalSymlinks(filepath.Dir(path)) // it cannot fail if the link itself resolves
+	link := filepath.Join(dir, e.Name())
+	if below, err := filepath.Rel(target, dir); err != nil || filepath.IsLocal(below) || slices.Contains(s.followedLinks, link) {
+		return false
+	}
+	s.followedLinks = append(s.followedLinks, link)
+	return true
+}
+
+// linkTarget returns the real path of an entry, if the entry is a symbolic link to something that exists.
+func linkTarget(path string, e fs.DirEntry) (target string, ok bool) {
+	if e.Type()&fs.ModeSymlink == 0 {
+		return "", false
+	}
+	target, err := filepath.EvalSymlinks(path)
+	return target, err == nil
 }
 
 // changedSince returns the sorted paths of the files that are new, changed or deleted.
@@ -142,10 +177,12 @@ func (t *sourceScanner) walk(s *sourceSnapshot, dir, dataDir string, isUserModul
 	for _, e := range entries {
 		switch name, path := e.Name(), filepath.Join(dir, e.Name()); {
 		case ignoredByGo(name):
-		case !e.IsDir():
-			if slices.Contains([]string{".go", ".s", ".c", ".h"}, filepath.Ext(name)) && !strings.HasSuffix(name, "_test.go") {
+		case slices.Contains([]string{".go", ".s", ".c", ".h"}, filepath.Ext(name)) && !e.IsDir():
+			if !strings.HasSuffix(name, "_test.go") {
 				code.addFile(path)
+				s.watchLinkTarget(path, e)
 			}
+		case !e.IsDir() && !s.isLinkToFollow(path, e):
 		case path != dataDir && !slices.Contains([]string{"testdata", "vendor", "node_modules"}, name) && !containsGoMod(path):
 			t.walk(s, path, dataDir, isUserModule)
 		}

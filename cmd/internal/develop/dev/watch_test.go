@@ -65,3 +65,29 @@ func TestWatch(t *testing.T) {
 		require.Equal(t, []string{path}, changed)
 	}
 }
+
+// TestWatchFollowsLinks saves the targets of a linked file and of a linked package. Two links form a cycle, and one leads to a parent.
+func TestWatchFollowsLinks(t *testing.T) {
+	t.Parallel()
+	dir, err := filepath.EvalSymlinks(t.TempDir())
+	require.NoError(t, err)
+	for _, name := range []string{"app/go.mod", "files/a.go", "shared/deep/b.go", "loop/.keep"} {
+		save(t, dir, name, "")
+	}
+	for link, target := range map[string]string{"app/a.go": "files/a.go", "app/lib": "shared", "shared/loop": "loop", "loop/back": "shared", "app/up": "."} {
+		require.NoError(t, os.Symlink(filepath.Join(dir, target), filepath.Join(dir, link)))
+	}
+	w, err := newWatcher(filepath.Join(dir, "app", "go.mod"), "")
+	require.NoError(t, err)
+	defer w.events.Close()
+	ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+	defer cancel()
+	for saved, link := range map[string]string{"files/a.go": "app/a.go", "shared/deep/b.go": "app/lib/deep/b.go"} {
+		before, err := w.scan()
+		require.NoError(t, err)
+		save(t, dir, saved, "package x")
+		changed, err := w.awaitChange(ctx, before)
+		require.NoError(t, err)
+		require.Contains(t, changed, filepath.Join(dir, link))
+	}
+}

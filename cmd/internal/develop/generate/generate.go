@@ -52,7 +52,7 @@ func Check(dir string) error {
 }
 
 // FindContractDirs returns the folders in and below root that have a go:generate line for this generator. Like the go command, it
-// skips testdata, vendor and folders whose names begin with a dot or an underscore.
+// skips testdata, vendor, other Go modules, and folders whose names begin with a dot or an underscore.
 func FindContractDirs(root string) (dirs []string, err error) {
 	err = filepath.WalkDir(root, func(path string, d fs.DirEntry, err error) error {
 		switch {
@@ -60,7 +60,9 @@ func FindContractDirs(root string) (dirs []string, err error) {
 			return err
 		case d.IsDir() && path != root && (d.Name() == "testdata" || d.Name() == "vendor" || strings.ContainsAny(d.Name()[:1], "._")):
 			return filepath.SkipDir
-		case d.IsDir() || !isSourceFile(d.Name()):
+		case d.IsDir() && path != root && isGoModule(path):
+			return filepath.SkipDir
+		case d.IsDir() || !isSourceFile(filepath.Dir(path), d.Name()):
 			return nil
 		}
 		text, err := os.ReadFile(path)
@@ -70,6 +72,11 @@ func FindContractDirs(root string) (dirs []string, err error) {
 		return err
 	})
 	return dirs, err
+}
+
+func isGoModule(dir string) bool {
+	_, err := os.Stat(filepath.Join(dir, "go.mod"))
+	return err == nil
 }
 
 // generatedFile is the path and the expected content of a generated file. A nil text means that the file must not exist.

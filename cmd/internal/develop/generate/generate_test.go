@@ -158,3 +158,20 @@ func FuzzOptions(f *testing.F) {
 		require.Equal(t, m.idempotent, strings.Contains(string(code), "Idempotent: true"))
 	})
 }
+
+// TestFilesAreChosenAsByGo does not run in parallel, because it sets the build tags of the package.
+func TestFilesAreChosenAsByGo(t *testing.T) {
+	defer func(tags []string) { buildContext.BuildTags = tags }(buildContext.BuildTags)
+	buildContext.BuildTags = []string{"good"}
+	dir := newGoModuleDir(t, map[string]string{
+		"contract.go": contractSource + goGenerateDirective + "\n",
+		"good.go":     "//go:build good\n\n" + fileHeader + serviceInterface(getMethod),
+		"bad.go":      "//go:build !good\n\n" + fileHeader + serviceInterface("Broken()\n"),
+	})
+	require.NoError(t, os.Symlink("ada@laptop.123", filepath.Join(dir, ".#contract.go"))) // the lock of Emacs, which leads nowhere
+	dirs, err := FindContractDirs(dir)
+	require.NoError(t, err)
+	require.Equal(t, []string{dir}, dirs)
+	require.NoError(t, Write(dir))
+	require.Contains(t, readText(t, dir, methodsFileName), `"note.get"`)
+}

@@ -11,6 +11,7 @@ import (
 	"path"
 	"path/filepath"
 	"regexp"
+	"runtime/debug"
 	"strings"
 )
 
@@ -33,9 +34,28 @@ type topLevelDecl struct {
 	value ast.Expr
 }
 
-// isSourceFile reports whether name is a Go file that is neither a test nor written by this generator.
-func isSourceFile(name string) bool {
-	return strings.HasSuffix(name, ".go") && !strings.HasSuffix(name, "_test.go") && name != methodsFileName && name != callsFileName
+// buildContext selects files as the go command does. The go command builds the generator with the tags in GOFLAGS or in the flag -tags
+// of "go run", so the generator's own tags are those of the program.
+var buildContext = func() build.Context {
+	c := build.Default
+	if info, ok := debug.ReadBuildInfo(); ok {
+		for _, s := range info.Settings {
+			if s.Key == "-tags" {
+				c.BuildTags = strings.Split(s.Value, ",")
+			}
+		}
+	}
+	return c
+}()
+
+// isSourceFile reports whether a file is part of the Go package in dir, and is neither a test nor written by this generator. Like the
+// go command, it heeds build tags, and skips names that begin with a dot or an underscore, such as the lock files of editors.
+func isSourceFile(dir, name string) bool {
+	if !strings.HasSuffix(name, ".go") || strings.HasSuffix(name, "_test.go") || name == methodsFileName || name == callsFileName {
+		return false
+	}
+	built, err := buildContext.MatchFile(dir, name)
+	return built || err != nil // the caller then reads the file, and reports what is wrong with it
 }
 
 // parsePackage parses the Go package in dir. Even if it returns an error, the result contains everything that could be parsed.
@@ -44,10 +64,7 @@ func parsePackage(dir string) (*parsedPackage, error) {
 	entries, err := os.ReadDir(dir)
 	errs := []error{err}
 	for _, e := range entries {
-		if e.IsDir() || !isSourceFile(e.Name()) {
-			continue
-		}
-		if built, err := build.Default.MatchFile(dir, e.Name()); !built && err == nil {
+		if e.IsDir() || !isSourceFile(dir, e.Name()) {
 			continue
 		}
 		f, err := parser.ParseFile(s.fset, filepath.Join(dir, e.Name()), nil, parser.ParseComments|parser.SkipObjectResolution)

@@ -18,14 +18,18 @@ const (
 	moduleTemplatesImportPath = "holon/cmd/internal/develop/scaffold/" + moduleTemplatesDir
 )
 
-// ModuleKind selects the structure of a new module. Its value is the name of the template that AddModule copies.
+// ModuleKind selects the structure of a new module. Its value is the path of the template that AddModule copies.
 type ModuleKind string
 
-// A PlainModule is one package around an http.Handler. A ContractModule has a contract that other modules can call, and separate
-// packages for its business logic, store and routes.
 const (
-	PlainModule    ModuleKind = "plain"
-	ContractModule ModuleKind = "thing"
+	// BasicModule has a contract that other modules can call, and one file that implements it.
+	BasicModule ModuleKind = "basic/thing"
+	// DataModule also has a table and an event.
+	DataModule ModuleKind = "data/thing"
+	// LayeredModule is a DataModule with separate packages for its business logic, store and routes.
+	LayeredModule ModuleKind = "layers/thing"
+	// PlainModule has no contract. It is one package around an http.Handler, with a table and an event.
+	PlainModule ModuleKind = "handler/plain"
 )
 
 // AddModule writes a new module to root/modules/name, and adds it to the program's list of modules. root is the folder with the
@@ -43,14 +47,14 @@ func AddModule(root, name string, kind ModuleKind) (files []string, err error) {
 		return nil, err
 	}
 	importPath, listElement := path.Join(goModule, "modules", name), goPackageName(name)+".Module()"
-	if kind == ContractModule {
+	if kind != PlainModule {
 		importPath, listElement = path.Join(importPath, goPackageName(name)+"fx"), goPackageName(name)+"fx.Module()"
 	}
 	updatedSource, err := list.sourceWithModule(importPath, listElement)
 	if err != nil {
 		return nil, err
 	}
-	renamer := templateRenamer{templateName: string(kind), newName: name, goModule: goModule}
+	renamer := templateRenamer{templateName: path.Base(string(kind)), templateDir: path.Dir(string(kind)) + "/", newName: name, goModule: goModule}
 	err = fs.WalkDir(templateFS, moduleTemplatesDir+string(kind), func(from string, d fs.DirEntry, err error) error {
 		if err != nil || d.IsDir() {
 			return err
@@ -59,11 +63,11 @@ func AddModule(root, name string, kind ModuleKind) (files []string, err error) {
 		if err != nil {
 			return err
 		}
-		to := filepath.Join(root, "modules", filepath.FromSlash(renamer.replaceModuleName(strings.TrimPrefix(from, moduleTemplatesDir))))
+		to := filepath.Join(root, "modules", filepath.FromSlash(renamer.replaceModuleName(strings.TrimPrefix(from, moduleTemplatesDir+renamer.templateDir))))
 		files = append(files, to)
 		return writeFile(to, renamer.rewriteFile(string(text)))
 	})
-	if err == nil && kind == ContractModule {
+	if err == nil && kind != PlainModule {
 		err = generate.Write(filepath.Join(root, "modules", name)) // the renamed copies differ from the generator's output
 	}
 	if err != nil {

@@ -32,7 +32,7 @@ func findModuleListFile(root string) (*moduleListFile, error) {
 			return nil, err
 		}
 		for _, path := range paths {
-			if strings.HasSuffix(path, "_test.go") {
+			if strings.HasSuffix(path, "_test.go") || strings.ContainsAny(filepath.Base(path)[:1], "._") { // such as the lock file of an editor
 				continue
 			}
 			if l, err := parseModuleListFile(path); l != nil || err != nil {

@@ -15,14 +15,14 @@ import (
 
 // reservedNames cannot be the package name of a new module, because the module's code or holon already uses these names.
 var reservedNames = []string{
-	"api", "bool", "context", "contract", "core", "db", "embed", "error", "errors", "events", "fmt", "fs", "fx", "http", "json", "list", "made",
-	"modules", "modulestest", "mux", "order", "outbox", "registry", "gateway", "user", "node", "all", "require", "rows", "rpc", "sql",
-	"status", "storage", "store", "string", "strings", "table", "testing", "time", "uuid", "web",
+	"api", "bool", "context", "contract", "core", "db", "embed", "error", "errors", "events", "fmt", "fx", "http", "json", "added", "found",
+	"modules", "modulestest", "order", "outbox", "registry", "gateway", "user", "node", "all", "require", "rpc", "sql",
+	"status", "storage", "store", "string", "strings", "testing", "time", "web",
 }
 
 // reservedNamesWithContract are further names that a new module with a contract cannot have. The module's own code uses them as
 // identifiers, which would clash with the package name.
-var reservedNamesWithContract = []string{"add", "body", "found", "in", "limit", "name", "out", "respond", "row", "service"}
+var reservedNamesWithContract = []string{"ctx", "err", "id", "migrations", "name", "service"}
 
 // validateModuleName returns an error if name is invalid, reserved or already used in the program at root.
 func validateModuleName(root, name string, kind ModuleKind) error {
@@ -31,7 +31,7 @@ func validateModuleName(root, name string, kind ModuleKind) error {
 	case !contract.IsModuleName(name) || len(pkg) < 2: // a one-letter package could clash with a variable
 		return fmt.Errorf("%q cannot be the name of a new module: choose a noun in the singular, of 2 to 40 lower-case letters, digits, "+
 			"dashes and underscores, such as invoice or gift-card", name)
-	case slices.Contains(reservedNames, pkg) || kind == ContractModule && slices.Contains(reservedNamesWithContract, pkg) || token.IsKeyword(pkg):
+	case slices.Contains(reservedNames, pkg) || kind != PlainModule && slices.Contains(reservedNamesWithContract, pkg) || token.IsKeyword(pkg):
 		return fmt.Errorf("%q cannot be the name of a new module: holon or Go has something named %s already; choose another one", name, pkg)
 	case strings.HasPrefix(sqlTableName(name), "holon_") || strings.HasPrefix(sqlTableName(name), "sqlite_"):
 		return fmt.Errorf("%q cannot be the name of a new module: tables whose names begin with holon_ or sqlite_ are reserved; choose another one", name)
@@ -61,7 +61,7 @@ func goPackageName(name string) string { return strings.Join(splitModuleName(nam
 var reservedTableNames = []string{"deliveries", "desk_changes", "events", "relays", "schedule_keepers", "schedules", "timers", "cross", "exists", "references", "values"}
 
 // sqlTableName returns the name of a new module's SQL table. This is the plural of the module's name, or the singular if the plural is
-// reserved. sqlc derives the same Go type name from either form.
+// reserved.
 func sqlTableName(name string) string {
 	singular := strings.ReplaceAll(name, "-", "_")
 	if slices.Contains(reservedTableNames, singular+"s") {
@@ -80,13 +80,13 @@ func exportedGoName(name string) (camel string) {
 
 // templateRenamer turns the files of a template module into the files of a new module. The new name takes several forms. For example,
 // gift-card becomes giftcard in package and file names, GiftCard in exported names, and gift_card in SQL.
-type templateRenamer struct{ templateName, newName, goModule string }
+type templateRenamer struct{ templateName, templateDir, newName, goModule string }
 
 // replaceModuleName replaces the template module's name in text with the new module's name. Go identifiers and SQL table names get
 // their own spelling of the name. All matches are replaced in one pass, because the new name may contain the old name.
 func (r templateRenamer) replaceModuleName(text string) string {
 	inGo := regexp.MustCompile(`[Pp]ackage ` + r.templateName + `|(\b|_)` + r.templateName + `(fx|_test|\.[A-Z]\w*|s?\.(go|sql)\b)`)
-	inSQL := regexp.MustCompile(`(INTO|FROM|UPDATE|TABLE) ` + r.templateName + `s|\b` + r.templateName + `s\.id\b`)
+	inSQL := regexp.MustCompile(`(INTO|FROM|UPDATE|TABLE) ` + r.templateName + `s`)
 	anywhere := regexp.MustCompile(inGo.String() + `|` + inSQL.String() + `|\b` + r.templateName + `|` + exportedGoName(r.templateName))
 	return anywhere.ReplaceAllStringFunc(text, func(found string) string {
 		to := r.newName
@@ -102,5 +102,5 @@ func (r templateRenamer) replaceModuleName(text string) string {
 
 // rewriteFile converts the text of a template file for the new module. It replaces the module's name and the import paths.
 func (r templateRenamer) rewriteFile(text string) string {
-	return strings.ReplaceAll(r.replaceModuleName(text), moduleTemplatesImportPath, path.Join(r.goModule, "modules")+"/")
+	return strings.ReplaceAll(r.replaceModuleName(text), moduleTemplatesImportPath+r.templateDir, path.Join(r.goModule, "modules")+"/")
 }

@@ -55,11 +55,11 @@ func TestAddModuleEditsModuleList(t *testing.T) {
 func TestAddModuleReplacesTemplateName(t *testing.T) {
 	t.Parallel()
 	for _, name := range []string{"it", "invoice", "gift-card", "time_window", "abcdefghijklmnopqrstuvwxyz12345678901234"} {
-		for _, kind := range []ModuleKind{PlainModule, ContractModule} {
+		for _, kind := range []ModuleKind{BasicModule, DataModule, LayeredModule, PlainModule} {
 			dir := newProgramDir(t, "main.go", minimalMainGo)
 			files, err := AddModule(dir, name, kind)
 			require.NoError(t, err)
-			if kind == ContractModule {
+			if kind != PlainModule {
 				require.NoError(t, generate.Check(filepath.Join(dir, "modules", name)))
 			}
 			for _, file := range files {
@@ -84,12 +84,12 @@ func TestInvalidInputIsRejected(t *testing.T) {
 		"service": "something named service", "us-er": "something named user", "there": "already exists", "the_re": "both be the Go package there",
 	} {
 		require.NoError(t, os.MkdirAll(filepath.Join(dir, "modules", "there"), 0o755))
-		_, err := AddModule(dir, name, ContractModule)
+		_, err := AddModule(dir, name, LayeredModule)
 		require.ErrorContains(t, err, wantError, name)
 	}
-	_, err := AddModule(t.TempDir(), "invoice", ContractModule)
+	_, err := AddModule(t.TempDir(), "invoice", LayeredModule)
 	require.ErrorContains(t, err, "no go.mod here")
-	_, err = AddModule(newProgramDir(t, "x.go", "package x\n"), "invoice", ContractModule)
+	_, err = AddModule(newProgramDir(t, "x.go", "package x\n"), "invoice", LayeredModule)
 	require.ErrorContains(t, err, "no list of modules found")
 
 	err = WriteProgram(ProgramOptions{Dir: dir, FirstModule: "note"})

@@ -2,7 +2,8 @@
 // templates has a subfolder for each command.
 //
 //   - program.go creates a program from templates/new-program.
-//   - module.go copies a template module from templates/new-module: thing by default, or plain for the flag --plain. These templates are real
+//   - holon_source.go adds holon to a program's go.mod, also for the command "holon get".
+//   - module.go copies a template module from templates/new-module, which has a folder for each [ModuleKind]. These templates are real
 //     packages, so that they are compiled and tested with holon. module_names.go renames the copy, and module_list.go adds it to the
 //     program's list of modules.
 //   - deploy.go renders templates/new-deploy. deploy_layout.go computes the replicas, secrets and connection pools for these
@@ -26,8 +27,7 @@ import (
 //go:embed all:templates
 var templateFS embed.FS
 
-// writeFile writes text to a file, and creates the file's folder if needed. It formats Go files, because replacing a name changes the
-// alignment of the code.
+// writeFile writes text to a file. It formats Go files, because replacing a name changes the alignment of the code.
 func writeFile(path, text string) error {
 	out := []byte(text)
 	if strings.HasSuffix(path, ".go") {
@@ -36,6 +36,11 @@ func writeFile(path, text string) error {
 			return fmt.Errorf("format %s: %w", path, err)
 		}
 	}
+	return writeBytes(path, out)
+}
+
+// writeBytes writes a file, and creates its folder if needed.
+func writeBytes(path string, out []byte) error {
 	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil { //nolint:gosec // source code may be world-readable
 		return err
 	}
