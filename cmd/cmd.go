@@ -8,6 +8,8 @@
 // Use [Program] to also set a name, a version, middleware or brokers. A [Command] adds a command of your own, which can call the
 // modules of a running node through [Client].
 //
+// An application that has its own main function and HTTP server starts a node with [Program.Start] instead: see docs/adopt.md.
+//
 // The modules that come with holon are optional. docs/recipes.md shows how to write a module.
 package cmd
 
@@ -18,7 +20,9 @@ import (
 	"strings"
 
 	"holon/cmd/internal/cli"
+	"holon/cmd/internal/node"
 	"holon/cmd/internal/program"
+	"holon/cmd/internal/settings"
 	"holon/modules"
 	"holon/modules/broker"
 )
@@ -47,6 +51,12 @@ func Main(all ...modules.Module) int { return Program{Modules: all}.Main() }
 // A node sets up Go's usual globals, unless the program has already set them. Packages slog and log then write to the node's log, and
 // otel.Tracer records spans in the node's traces. The metrics of prometheus.DefaultRegisterer appear at the node's /metrics.
 func (p Program) Main() int {
+	return cli.Run(context.Background(), os.Args[1:], program.CommandEnvironment{
+		Program: p.toInternal(), In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(), OwnsProcess: true,
+	})
+}
+
+func (p Program) toInternal() program.Program {
 	if p.Name == "" {
 		p.Name = strings.TrimSuffix(filepath.Base(os.Args[0]), ".exe")
 	}
@@ -54,7 +64,26 @@ func (p Program) Main() int {
 	for _, c := range p.Commands {
 		prog.Commands = append(prog.Commands, c.toInternal())
 	}
-	return cli.Run(context.Background(), os.Args[1:], program.CommandEnvironment{
-		Program: prog, In: os.Stdin, Out: os.Stdout, Err: os.Stderr, Env: os.Environ(), OwnsProcess: true,
-	})
+	return prog
+}
+
+// Start starts a node inside an application that has its own main function, and returns when the node is ready. The node runs until ctx
+// ends or [Node.Stop] is called.
+//
+// The node reads no arguments, handles no signals, and leaves the garbage collector and the globals of slog, otel and Prometheus alone.
+// docs/adopt.md lists two exceptions.
+//
+// It opens no public port, unless the setting http.addr is given: mount the [Node] in your own HTTP server. Its other ports are as for
+// the command run, so the operator's commands reach it, and other nodes can join it.
+func (p Program) Start(ctx context.Context, options StartOptions) (*Node, error) {
+	n := &Node{program: p.toInternal().Completed()}
+	env := program.CommandEnvironment{Program: n.program, Err: os.Stderr, Env: os.Environ(), Embedded: true, Log: options.Log}
+	s, err := settings.LoadEmbedded(env, options.Settings)
+	if err == nil {
+		n.running, err = node.StartEmbedded(ctx, s, env)
+	}
+	if err != nil {
+		return nil, n.explain(err)
+	}
+	return n, nil
 }

@@ -3,14 +3,20 @@ package configs
 import (
 	"cmp"
 	"fmt"
+	"maps"
 	"net"
 	"net/netip"
+	"slices"
+	"strconv"
+	"strings"
 )
 
 // Sources holds the inputs of [Load]. Load does not read the process's environment or arguments by itself.
 type Sources struct {
 	// Flags maps the key of a setting to the text of its flag. It has only the flags that the user typed; see [Typed].
 	Flags map[string]string
+	// Program maps the key of a setting to the text that the program's own code gives it. These values override all others.
+	Program map[string]string
 	// Env is the environment, in the form of os.Environ. HOME and XDG_CONFIG_HOME in it locate the user's configuration file.
 	Env []string
 	// KnownEnv lists HOLON_* variables that are not settings but have another use. Load does not report them as unknown.
@@ -68,6 +74,7 @@ func Load(s Sources, modules []string, sections ...Section) (*Loaded, error) {
 	if err := ld.applyFlags(); err != nil {
 		return nil, err
 	}
+	ld.applyProgramValues()
 	for _, n := range sch.namedSections {
 		n.removeUnsetGroups(sch)
 	}
@@ -101,6 +108,21 @@ type loader struct {
 	warnings []string
 	// skippedKeys are the keys that the user has set, but that are ignored because only a newer release has them.
 	skippedKeys []string
+}
+
+// applyProgramValues applies Sources.Program.
+func (ld *loader) applyProgramValues() {
+	for _, key := range slices.Sorted(maps.Keys(ld.sources.Program)) {
+		from := Origin{Layer: FromProgram, Name: key}
+		if n, parts := ld.schema.namedSectionForKey(key), strings.Split(key, "."); n != nil && len(parts) > 2 {
+			ld.problems.add(n.ensureGroup(ld.schema, parts[1], from))
+		}
+		if field := ld.schema.byKey[key]; field != nil {
+			ld.problems.add(field.setFromText(ld.sources.Program[key], from))
+		} else {
+			ld.problems.add(&Error{Origin: from, Key: key, Message: "unknown setting " + strconv.Quote(key), Next: "holon config reference"})
+		}
+	}
 }
 
 // Origin returns the file position, variable or flag that set a key. For a parent key such as http, it returns where the user first
@@ -165,7 +187,7 @@ func (l *Loaded) Entries() []Entry {
 	return entries
 }
 
-// Layer says what supplied a setting's value: the default, the file, a variable or a flag. A greater Layer overrides a lesser one.
+// Layer says what supplied a setting's value: the default, the file, a variable, a flag or the program's code. A greater Layer overrides a lesser one.
 type Layer uint8
 
 // The possible sources of a setting's value, from the lowest precedence to the highest.
@@ -174,6 +196,7 @@ const (
 	FromFile
 	FromEnv
 	FromFlag
+	FromProgram
 )
 
 // Origin is where a value came from. The zero Origin is the built-in default.
@@ -202,6 +225,8 @@ func (o Origin) String() string {
 		return "env " + o.Name
 	case FromFlag:
 		return "flag " + o.Name
+	case FromProgram:
+		return "the program's code"
 	default:
 		return "default"
 	}

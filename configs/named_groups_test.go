@@ -109,6 +109,15 @@ func TestNamedGroupsComeFromTheFileAndFromVariables(t *testing.T) {
 	golden(t, "named-entries.txt", listed.String())
 }
 
+func TestNamedGroupsComeFromTheProgram(t *testing.T) {
+	t.Parallel()
+	s := withFile(t, "")
+	s.Program = map[string]string{"suppliers.farm.goods": "eggs", "suppliers.farm.rail.station": "north"}
+	_, added, err := loadSuppliers(s)
+	require.NoError(t, err)
+	require.Equal(t, map[string]string{"farm": "&{[eggs] 7} rail &{north}"}, added)
+}
+
 func TestRefusalsOfNamedGroups(t *testing.T) {
 	t.Parallel()
 	var many strings.Builder

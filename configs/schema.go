@@ -264,12 +264,12 @@ func (s *schema) originOf(key string) Origin {
 // removeGroupIfUnconfigured removes the settings under a parent key, such as outlets.shop.kafka, if the user has configured nothing there.
 // It reports whether the settings remain.
 //
-// The parent key counts as configured if the file has it, or if a variable gives one of its settings a value. Empty variables do not
-// count, because templates often produce them.
+// The parent key counts as configured if the file has it, or if a variable or the program gives one of its settings a value. Empty
+// values do not count, because templates often produce them.
 func (s *schema) removeGroupIfUnconfigured(group string) (groupRemains bool) {
 	inside := func(field *setting) bool { return strings.HasPrefix(field.key, group+".") }
 	for _, field := range s.settings {
-		if inside(field) && field.origin.Layer == FromEnv && !field.isEmpty() {
+		if inside(field) && (field.origin.Layer == FromEnv || field.origin.Layer == FromProgram) && !field.isEmpty() {
 			s.groupOrigins[group] = cmp.Or(s.groupOrigins[group], field.origin)
 		}
 	}

@@ -123,7 +123,9 @@ type PostgresStatus struct {
 	Address string `json:"at"`
 	// Schema is the PostgreSQL schema of the module's tables. Older releases leave it empty, and always name the schema after the
 	// module.
-	Schema  string `json:"schema,omitempty"`
+	Schema string `json:"schema,omitempty"`
+	// Adopted is the schema of the existing tables that the module has adopted, if any.
+	Adopted string `json:"adopted_schema,omitempty"`
 	Writers int    `json:"writers"`
 	Busy    int    `json:"busy"`
 	Retries int64  `json:"retries"`

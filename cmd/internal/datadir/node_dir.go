@@ -100,9 +100,10 @@ func OtherNodeDirs(n modules.Node) (paths []string) {
 	return paths
 }
 
-// WriteAdminAddr writes the file from which commands read the node's admin address and process ID.
-func (d *NodeDir) WriteAdminAddr(addr string) error {
-	raw, err := json.Marshal(admin.AdminEndpointRecord{Name: d.Name, AdminAddr: addr, PID: os.Getpid()})
+// WriteAdminAddr writes the file from which commands read the node's admin address and process ID. pid is 0 for a node inside
+// another application, whose process may outlive the node.
+func (d *NodeDir) WriteAdminAddr(addr string, pid int) error {
+	raw, err := json.Marshal(admin.AdminEndpointRecord{Name: d.Name, AdminAddr: addr, PID: pid})
 	if err != nil {
 		return err
 	}

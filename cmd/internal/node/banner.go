@@ -21,6 +21,7 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
 	"holon/modules/storage"
 )
 
@@ -54,7 +55,7 @@ func newBanner(s *nodeSetup, p *nodeComponents) startupBanner {
 // log format is text, it first prints the banner.
 func (b startupBanner) reportReady(e program.CommandEnvironment, log *slog.Logger) {
 	s := b.settings
-	if telemetry.IsTextLog(e.Err, s.Config.Log) {
+	if !e.Embedded && telemetry.IsTextLog(e.Err, s.Config.Log) {
 		b.write(&terminal.SafeWriter{To: e.Err, Colours: true, Program: e.Program.Name}, telemetry.UseColour(e.Err, e.Env))
 	}
 	log.Info("node ready", "node", b.node.Name, "took", b.startDuration.Round(time.Millisecond).String(),
@@ -70,6 +71,9 @@ func (b startupBanner) reportReady(e program.CommandEnvironment, log *slog.Logge
 	}
 	for _, w := range s.Warnings {
 		log.Warn("check the configuration", "warning", w)
+	}
+	if w := program.VersionMismatch(); w != "" {
+		log.Warn("check go.mod", "warning", w)
 	}
 }
 
@@ -110,7 +114,7 @@ func (b startupBanner) write(w io.Writer, colour bool) {
 		row("Redirect", "%s   (to HTTPS)", terminal.URL("http", at))
 	}
 	browsable := slices.IndexFunc(api, func(at string) bool { return !terminal.IsSocketPath(at) })
-	if browsable >= 0 {
+	if gateway, ok := b.settings.Sections["gateway"].(*gatewayfx.Settings); ok && gateway.Docs && browsable >= 0 {
 		row("API docs", "%s/docs", terminal.URL(b.scheme, api[browsable]))
 	}
 	if !terminal.IsSocketPath(addrs["admin"]) {

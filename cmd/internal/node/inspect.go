@@ -3,8 +3,10 @@ package node
 import (
 	"context"
 	"crypto/tls"
+	"errors"
 	"fmt"
 	"log/slog"
+	"maps"
 	"net"
 	"slices"
 
@@ -83,8 +85,19 @@ func Validate(ctx context.Context, s *settings.Settings) error {
 
 // ModulesWithStores returns the sorted names of the modules that have a database, among the modules that the settings select.
 func ModulesWithStores(s *settings.Settings) ([]string, error) {
+	schemas, err := AdoptedSchemas(s)
+	return slices.Sorted(maps.Keys(schemas)), err
+}
+
+// AdoptedSchemas maps each module with a database to the PostgreSQL schema whose tables it has adopted, or to "".
+func AdoptedSchemas(s *settings.Settings) (map[string]string, error) {
 	stores, err := newUnopenedStores(s, s.Config.Data.Dir, nil)
-	return storeModuleNames(stores), err
+	schemas := make(map[string]string)
+	for _, d := range stores {
+		schemas[d.Module()] = d.AdoptedSchema()
+		err = errors.Join(err, d.Close(context.Background())) // a *sql.DB has a goroutine, even if it was never used
+	}
+	return schemas, err
 }
 
 func storeModuleNames(stores []*storage.DB) []string {

@@ -24,10 +24,13 @@ import (
 )
 
 // RunNode runs a node until it is stopped or fails. A signal, an operator's command, a module or the end of ctx can stop it.
-//
-// RunNode first prepares the process: the log, the garbage collector, inherited sockets, signals and the node's address. The start
-// itself is in start_stop.go.
-func RunNode(ctx context.Context, s *settings.Settings, env program.CommandEnvironment) (err error) {
+func RunNode(ctx context.Context, s *settings.Settings, env program.CommandEnvironment) error {
+	return runNode(ctx, s, env, func(*nodeComponents) {})
+}
+
+// runNode first prepares the process: the log, the garbage collector, inherited sockets, signals and the node's address. The start
+// itself is in start_stop.go. onReady is called when the node has started.
+func runNode(ctx context.Context, s *settings.Settings, env program.CommandEnvironment, onReady func(*nodeComponents)) (err error) {
 	log, level, err := telemetry.NewLogger(env, s.Config.Log)
 	if err != nil {
 		return err
@@ -41,24 +44,25 @@ func RunNode(ctx context.Context, s *settings.Settings, env program.CommandEnvir
 	}
 	audit := new(telemetry.AuditLog)
 	log = slog.New(telemetry.AuditHandler{Handler: log.Handler(), Audit: audit})
-	concurrentHashes := 0
-	if slices.Contains(s.Placed, "user") {
-		concurrentHashes = maxConcurrentHashes(s)
-	}
-	configureGC(log, memlimit.FromCgroup, concurrentHashes)
+	p := processResources{settings: s, env: env, log: log, audit: audit, logLevel: level, onReady: onReady, firstStart: datadir.NewFirstStartCleanup(s.Config.Data.Dir)}
 	datadir.WarnIfNetworkDisk(log, s.Config.Data.Dir)
-	inherited, err := ports.InheritSockets()
-	if err != nil {
-		return err
+	if !env.Embedded {
+		concurrentHashes := 0
+		if slices.Contains(s.Placed, "user") {
+			concurrentHashes = maxConcurrentHashes(s)
+		}
+		configureGC(log, memlimit.FromCgroup, concurrentHashes)
+		if p.sockets, err = ports.InheritSockets(); err != nil {
+			return err
+		}
+		defer func() { err = errors.Join(err, p.sockets.Close()) }()
+		signals, hangUps := make(chan os.Signal, 8), make(chan os.Signal, 1)
+		signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
+		defer signal.Stop(signals)
+		signal.Notify(hangUps, syscall.SIGHUP)
+		defer signal.Stop(hangUps)
+		p.signals, p.hangUps = signals, hangUps
 	}
-	defer func() { err = errors.Join(err, inherited.Close()) }()
-	signals := make(chan os.Signal, 8)
-	signal.Notify(signals, os.Interrupt, syscall.SIGTERM)
-	defer signal.Stop(signals)
-	hangUps := make(chan os.Signal, 1)
-	signal.Notify(hangUps, syscall.SIGHUP)
-	defer signal.Stop(hangUps)
-	p := processResources{settings: s, env: env, log: log, audit: audit, logLevel: level, sockets: inherited, signals: signals, hangUps: hangUps, firstStart: datadir.NewFirstStartCleanup(s.Config.Data.Dir)}
 	if stopped, err := p.resolveNodeAddress(ctx); stopped || err != nil {
 		return err
 	}
@@ -72,10 +76,11 @@ type processResources struct {
 	log      *slog.Logger
 	audit    *telemetry.AuditLog
 	logLevel *telemetry.LogLevel
+	onReady  func(*nodeComponents)
 	// sockets are the sockets from the service manager. They stay open until a node is ready. Each attempt to start uses duplicates,
 	// which it closes if it fails.
 	sockets ports.InheritedSockets
-	// signals receives SIGINT and SIGTERM, which stop the node.
+	// signals receives SIGINT and SIGTERM, which stop the node. Both channels are nil in an embedded node.
 	signals <-chan os.Signal
 	// hangUps receives SIGHUP, which reloads the gateway's routes.
 	hangUps <-chan os.Signal
@@ -144,8 +149,11 @@ func (p *processResources) runNodeWithRetries(ctx context.Context) error {
 
 // notifyServiceManager sends a state such as READY=1 to the service manager (sd_notify(3)), if there is one. A systemd service with
 // Type=notify counts as started only after READY=1.
-func notifyServiceManager(log *slog.Logger, state string) {
+func (p *processResources) notifyServiceManager(state string) {
+	if p.env.Embedded {
+		return
+	}
 	if _, err := daemon.SdNotify(false, state); err != nil {
-		log.Warn("could not notify the service manager", "state", state, "err", err)
+		p.log.Warn("could not notify the service manager", "state", state, "err", err)
 	}
 }

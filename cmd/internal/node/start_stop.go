@@ -50,10 +50,13 @@ func (n *node) run(ctx context.Context) (done bool, err error) {
 		n.log.Warn("could not close the inherited sockets", "err", err) // not fatal, because the node uses duplicates
 	}
 	newBanner(n.setup, n.components).reportReady(n.process.env, n.log)
-	notifyServiceManager(n.log, daemon.SdNotifyReady)
-	freeStartupMemory()
+	n.process.notifyServiceManager(daemon.SdNotifyReady)
+	if !n.process.env.Embedded {
+		freeStartupMemory()
+	}
+	n.process.onReady(n.components)
 	fault := n.waitForStop(ctx)
-	notifyServiceManager(n.log, daemon.SdNotifyStopping)
+	n.process.notifyServiceManager(daemon.SdNotifyStopping)
 	if err := n.steps.stop(ctx); err != nil {
 		return true, errors.Join(n.explainModuleTakeover(ctx, fault), err)
 	}
@@ -84,7 +87,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		return false, err
 	}
 	p, host, grace := n.components, n.components.graph.Host, n.setup.settings.Config.LBGrace
-	n.steps = &stepRunner{state: p.state, signals: n.process.signals, faults: n.faults, stopTimeout: n.stopTimeout, log: n.log}
+	n.steps = &stepRunner{state: p.state, signals: n.process.signals, faults: n.faults, stopTimeout: n.stopTimeout, notify: n.process.notifyServiceManager, log: n.log}
 	stopped, err = n.steps.start(ctx, []lifecycleStep{
 		// A step whose start is noop exists only for its stop function. Steps stop in reverse order, so these three stop last, after
 		// the databases are closed.

@@ -85,7 +85,9 @@ type stepRunner struct {
 	faults <-chan error
 	// stopTimeout returns the time limit for stopping all steps.
 	stopTimeout func() time.Duration
-	log         *slog.Logger
+	// notify sends a state to the service manager.
+	notify func(state string)
+	log    *slog.Logger
 
 	// started lists the steps that have started and not yet stopped.
 	started []lifecycleStep
@@ -190,7 +192,7 @@ func (r *stepRunner) stopStep(ctx context.Context, s lifecycleStep) error {
 func (r *stepRunner) reportStartProgress() {
 	text := r.state.CurrentStep()
 	r.log.Info("starting: waiting", "for", strings.TrimPrefix(text, "starting: "), "since", r.state.Uptime().Round(time.Second).String())
-	notifyServiceManager(r.log, "STATUS="+text)
+	r.notify("STATUS=" + text)
 }
 
 // runWithProgressReports runs do, and calls report from another goroutine at the given intervals until do returns.

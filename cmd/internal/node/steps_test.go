@@ -41,7 +41,7 @@ func TestInterruptedStartIsUndone(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			signals, faults := make(chan os.Signal, 1), make(chan error, 1)
-			b := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, signals: signals, faults: faults, stopTimeout: oneMinute, log: slog.New(slog.DiscardHandler)}
+			b := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, notify: func(string) {}, signals: signals, faults: faults, stopTimeout: oneMinute, log: slog.New(slog.DiscardHandler)}
 			var undone []string
 			recorded := func(name string, start func(context.Context) error) lifecycleStep {
 				return lifecycleStep{name: name, start: start, stopTimeout: time.Minute, stop: func(ctx context.Context) error {
@@ -74,7 +74,7 @@ func TestCountdownEndsWithTheWholeStop(t *testing.T) {
 	t.Parallel()
 	synctest.Test(t, func(t *testing.T) {
 		var log bytes.Buffer
-		b := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, stopTimeout: oneMinute, log: slog.New(slog.NewTextHandler(&log, nil))}
+		b := &stepRunner{state: &lifecycle.State{Host: idleHost{}}, notify: func(string) {}, stopTimeout: oneMinute, log: slog.New(slog.NewTextHandler(&log, nil))}
 		b.started = []lifecycleStep{{name: "modules", stopTimeout: time.Hour, stop: func(context.Context) error {
 			<-time.After(1500 * time.Millisecond)
 			return nil

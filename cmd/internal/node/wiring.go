@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"log/slog"
+	"os"
 	"slices"
 	"strings"
 
@@ -26,6 +27,7 @@ import (
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/node/telemetry"
 	"holon/cmd/internal/settings"
+	"holon/configs"
 	"holon/modules"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -65,7 +67,7 @@ func (p *nodeComponents) wire(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.traces = telemetry.NewTraceExporter(ctx, p.identity, p.setup.process.env.Env, p.log)
+	p.traces = telemetry.NewTraceExporter(ctx, p.identity, p.setup.process.env, p.log)
 	if p.setup.process.env.OwnsProcess {
 		p.traces.SetOtelGlobals()
 	}
@@ -80,6 +82,7 @@ func (p *nodeComponents) wire(ctx context.Context) error {
 	if p.publicPort, err = opener.NewPublicPort(g.API, g.Limits, g.TLS, p.filesNeededByModules()); err != nil {
 		return err
 	}
+	p.publicPort.KeepClosed = p.setup.process.env.Embedded && s.Origin("http.addr").Layer == configs.FromDefault
 	toHTTPS, err := newHTTPSRedirect(s, g.Routes, g.TLS, p.publicPort.Addr)
 	if err != nil {
 		return err
@@ -125,8 +128,16 @@ func (p *nodeComponents) wire(ctx context.Context) error {
 		return fmt.Errorf("register metrics of the node: %w", err)
 	}
 	p.api = p.newAdminAPI(peers, probes)
-	p.adminPort, p.healthPort = opener.NewAdminPort(p.api.Handler(), p.setup.nodeDir.WriteAdminAddr), opener.NewHealthPort(probes.Handler())
+	p.adminPort, p.healthPort = opener.NewAdminPort(p.api.Handler(), p.recordAdminAddr), opener.NewHealthPort(probes.Handler())
 	return p.api.RegisterPeerMethods(g.Calls)
+}
+
+// recordAdminAddr lets commands on this machine find the node.
+func (p *nodeComponents) recordAdminAddr(addr string) error {
+	if p.setup.process.env.Embedded {
+		return p.setup.nodeDir.WriteAdminAddr(addr, 0)
+	}
+	return p.setup.nodeDir.WriteAdminAddr(addr, os.Getpid())
 }
 
 // filesNeededByModules returns how many file descriptors the node's current modules may need.

@@ -2,6 +2,7 @@ package settings
 
 import (
 	"fmt"
+	"maps"
 	"os"
 	"slices"
 	"strings"
@@ -51,7 +52,24 @@ type Settings struct {
 // together with the values that it could read, for display.
 func Load(c *cobra.Command, e program.CommandEnvironment) (*Settings, error) {
 	flags, file := configs.Typed(c.Flags())
-	return LoadFrom(e.Program, configs.Sources{Flags: flags, Env: e.Env, KnownEnv: []string{AdminVariable, TokenVariable, TokenVariable + "_FILE"}, File: file})
+	return LoadFrom(e.Program, configs.Sources{Flags: flags, Env: e.Env, KnownEnv: knownVariables, File: file})
+}
+
+// knownVariables are the variables that begin with HOLON_, but are not settings.
+var knownVariables = []string{AdminVariable, TokenVariable, TokenVariable + "_FILE"}
+
+// LoadEmbedded loads the settings of a node inside another application: from the given values, the environment and the file.
+func LoadEmbedded(e program.CommandEnvironment, values map[string]string) (*Settings, error) {
+	all := map[string]string{"platform_variables": "false"} // PORT and DATABASE_URL are meant for the application
+	maps.Copy(all, values)
+	s, err := LoadFrom(e.Program, configs.Sources{Program: all, Env: e.Env, KnownEnv: knownVariables})
+	if err != nil {
+		return nil, err
+	}
+	if s.JoinToken, err = s.JoinTokenFromEnv(); err != nil {
+		return nil, err
+	}
+	return s, ValidateBrokerCredentials(s)
 }
 
 // LoadFrom loads the settings from the given sources. After a rollback, it ignores settings that only the newer release has, so the
@@ -105,6 +123,9 @@ func (s *Settings) configSections() ([]configs.Section, map[string]string, error
 			continue
 		}
 		into := m.Settings()
+		if into == nil {
+			continue
+		}
 		s.Sections[m.Name] = into
 		sections = append(sections, configs.Section{Key: m.Name, Into: into})
 	}

@@ -168,10 +168,15 @@ func writeBackupReport(w io.Writer, b admin.BackupReply, dataDir string) error {
 func pgDumpCommand(s admin.NodeStatus) (modules, command string) {
 	var names []string
 	var server, schemas string
+	var hasAdopted bool
 	for _, m := range s.Modules {
 		if m.Store != nil && m.Store.Postgres != nil {
 			names, server, schemas = append(names, m.Name), m.Store.Postgres.Address, schemas+` -n '"`+cmp.Or(m.Store.Postgres.Schema, m.Name)+`"'`
+			hasAdopted = hasAdopted || m.Store.Postgres.Adopted != ""
 		}
+	}
+	if hasAdopted {
+		schemas = "" // dump the whole database, because adopted tables may need extensions and other schemas
 	}
 	if len(names) == 0 {
 		return "", ""

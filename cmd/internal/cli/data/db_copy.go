@@ -129,6 +129,9 @@ func (cp *dbCopyCommand) run(c *cobra.Command, s *settings.Settings) (err error)
 	if modules, err = cp.skipMovedModules(c, modules); err != nil {
 		return err
 	}
+	if modules, err = cp.skipAdoptingModules(c, s, modules); err != nil {
+		return err
+	}
 	copier, err := move.NewCopier(move.Params{
 		DataDir: cp.dir, Server: cp.server.WithConnections(s.Config.DatabaseConnections), Prefix: s.Config.DatabasePrefix,
 		Store: func(module, dataDir string, server *storage.Server) (*storage.DB, error) {
@@ -301,6 +304,24 @@ func (cp *dbCopyCommand) skipMovedModules(c *cobra.Command, modules []string) ([
 		}
 		return away
 	}), err
+}
+
+// skipAdoptingModules filters out the modules that have adopted a PostgreSQL schema, and prints a line for each. It fails if --only
+// names such a module.
+func (cp *dbCopyCommand) skipAdoptingModules(c *cobra.Command, s *settings.Settings, modules []string) (copied []string, err error) {
+	adopted, err := node.AdoptedSchemas(s)
+	for _, module := range modules {
+		text := fmt.Sprintf("module %s has adopted the tables of the PostgreSQL schema %s, which db copy does not cover", module, adopted[module])
+		switch {
+		case adopted[module] == "":
+			copied = append(copied, module)
+		case len(cp.only) > 0:
+			return nil, exit.Errorf("leave it out of --only; to take it to another server, use pg_dump and pg_restore", "%s", text)
+		default:
+			fmt.Fprintf(c.ErrOrStderr(), "%s: it stays on the server\n", text)
+		}
+	}
+	return copied, err
 }
 
 // explainError adds the operator's next step to an error of the copy. module is empty if the error concerns no single module.

@@ -66,6 +66,7 @@ func formatModuleStatus(m *admin.ModuleStatus) string {
 			if s.Schema != "" && s.Schema != m.Name {
 				at += " in schema " + s.Schema
 			}
+			at += cmdutil.TextIf(s.Adopted != "", ", with the adopted schema "+s.Adopted)
 			line += fmt.Sprintf(", data at %s (PostgreSQL; %d of %d writers busy, %d transactions were run again)", at, s.Busy, s.Writers, s.Retries)
 		} else {
 			line += fmt.Sprintf(", %s of data and %s of journal", terminal.FormatBytes(m.Store.FileBytes), terminal.FormatBytes(m.Store.JournalBytes))

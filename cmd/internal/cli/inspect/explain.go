@@ -114,6 +114,9 @@ func parseMethodAndPath(method, path string) (string, string, error) {
 // allRoutes returns the routes of the modules, and the gateway's own routes for the API documentation.
 func allRoutes(api *web.API) []web.RouteInfo {
 	routes := api.Routes()
+	if !api.ServesDocs() {
+		return routes
+	}
 	for _, path := range []string{"/openapi.json", "/docs", "/docs/"} {
 		routes = append(routes, web.RouteInfo{Module: "gateway", Method: http.MethodGet, Path: path, Access: web.Public})
 	}

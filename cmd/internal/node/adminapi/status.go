@@ -159,7 +159,7 @@ func (r *ModuleStatusReporter) storeStatus(module string) *admin.StoreStatus {
 		out.Problems = append(out.Problems, p.String())
 	}
 	if s := stats.Server; s != nil {
-		out.Postgres = &admin.PostgresStatus{Address: s.At, Schema: s.Schema, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
+		out.Postgres = &admin.PostgresStatus{Address: s.At, Schema: s.Schema, Adopted: s.Adopted, Writers: s.Writers, Busy: s.Busy, Retries: s.Retries}
 	}
 	return out
 }

@@ -17,8 +17,8 @@ import (
 	"holon/configs"
 )
 
-// NewLogger returns a logger that writes text or JSON to standard error, and the level that controls it. The logger hides secrets. In
-// commands that a message suggests, it replaces "holon" with the program's own name.
+// NewLogger returns a logger that writes text or JSON to standard error or passes its entries to e.Log, and the level that controls it.
+// The logger hides secrets. In commands that a message suggests, it replaces "holon" with the program's own name.
 func NewLogger(e program.CommandEnvironment, l configs.Log) (*slog.Logger, *LogLevel, error) {
 	var log *slog.Logger
 	w := e.Err
@@ -35,7 +35,9 @@ func NewLogger(e program.CommandEnvironment, l configs.Log) (*slog.Logger, *LogL
 		}
 	}
 	var h slog.Handler = slog.NewJSONHandler(out, &slog.HandlerOptions{Level: level, ReplaceAttr: withProgramName(formatJSONAttr)})
-	if IsTextLog(w, l) {
+	if e.Log != nil {
+		h = forwardingHandler{e.Log.Handler(), level, withProgramName(hideSecrets)}
+	} else if IsTextLog(w, l) {
 		h = tint.NewTextHandler(out, &tint.Options{Level: level, TimeFormat: time.TimeOnly, NoColor: !out.Colours, ReplaceAttr: withProgramName(formatTextAttr)})
 	}
 	log = slog.New(traceIDHandler{h})

@@ -18,15 +18,12 @@ import (
 	_ "golang.org/x/crypto/x509roots/fallback" // root certificates for an HTTPS collector, in images that have none
 	"golang.org/x/time/rate"
 
+	"holon/cmd/internal/program"
 	"holon/modules"
 )
 
 // newTracerProvider returns a provider that exports spans in batches until it is shut down. It opens no connection yet.
 func newTracerProvider(ctx context.Context, n modules.Node, endpointURL string, v *otelEnv) (*sdk.TracerProvider, error) {
-	// Silence the OpenTelemetry libraries while they read the OTEL environment variables. Their messages may quote secrets, and
-	// otelEnv already warns of invalid values.
-	otel.SetLogger(logr.Discard())
-	otel.SetErrorHandler(otel.ErrorHandlerFunc(func(error) {}))
 	attrs, err := v.resourceAttributes()
 	if err != nil {
 		return nil, err
@@ -66,9 +63,9 @@ type TraceExporter struct {
 	redactor *strings.Replacer
 }
 
-// NewTraceExporter enables tracing if the OTEL variables in env name a collector. An invalid variable causes a warning, never an error.
-func NewTraceExporter(ctx context.Context, n modules.Node, env []string, log *slog.Logger) TraceExporter {
-	v := &otelEnv{env: env}
+// NewTraceExporter enables tracing if the OTEL variables in e name a collector. An invalid variable causes a warning, never an error.
+func NewTraceExporter(ctx context.Context, n modules.Node, e program.CommandEnvironment, log *slog.Logger) TraceExporter {
+	v := &otelEnv{env: e.Env}
 	defer func() {
 		for _, w := range v.warnings {
 			log.Warn("check the settings of tracing", "warning", w)
@@ -78,14 +75,22 @@ func NewTraceExporter(ctx context.Context, n modules.Node, env []string, log *sl
 	if endpointURL == "" {
 		return TraceExporter{}
 	}
+	reportTo := func(l logr.Logger, h otel.ErrorHandler) {
+		if !e.Embedded { // these are globals
+			otel.SetLogger(l)
+			otel.SetErrorHandler(h)
+		}
+	}
+	// Silence the OpenTelemetry libraries while they read the OTEL environment variables. Their messages may quote secrets, and
+	// otelEnv already warns of invalid values.
+	reportTo(logr.Discard(), otel.ErrorHandlerFunc(func(error) {}))
 	provider, err := newTracerProvider(ctx, n, endpointURL, v)
 	if err != nil {
 		v.warn("%v: no traces are sent", err)
 		return TraceExporter{}
 	}
-	t := TraceExporter{provider: provider, log: log, Endpoint: endpointURL, redactor: newHeaderRedactor(env)}
-	otel.SetLogger(logr.FromSlogHandler(log.Handler()))
-	otel.SetErrorHandler(t.throttledErrorHandler())
+	t := TraceExporter{provider: provider, log: log, Endpoint: endpointURL, redactor: newHeaderRedactor(e.Env)}
+	reportTo(logr.FromSlogHandler(log.Handler()), t.throttledErrorHandler())
 	return t
 }
 

@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/attribute"
 	"go.opentelemetry.io/otel/trace"
 
+	"holon/cmd/internal/program"
 	"holon/modules"
 )
 
@@ -84,7 +85,7 @@ func sendSpan(t *testing.T, env ...string) string {
 		t.Setenv(name, value)
 	}
 	var log bytes.Buffer
-	traces := NewTraceExporter(t.Context(), modules.Node{Name: "n1"}, env, slog.New(slog.NewJSONHandler(&log, nil)))
+	traces := NewTraceExporter(t.Context(), modules.Node{Name: "n1"}, program.CommandEnvironment{Env: env}, slog.New(slog.NewJSONHandler(&log, nil)))
 	if traces.provider != nil {
 		_, span := traces.provider.Tracer("test").Start(t.Context(), "span", trace.WithAttributes(attribute.String("a", "b")))
 		span.AddEvent("event")
