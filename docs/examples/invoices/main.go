@@ -7,12 +7,10 @@ import (
 	"database/sql"
 	"embed"
 	"fmt"
-	"io/fs"
 	"os"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"go.uber.org/fx"
 
 	"holon/cmd"
 	"holon/modules"
@@ -41,13 +39,9 @@ func main() {
 		Name: "invoice", About: "an invoice for each order",
 		Contract:    contract.Contract{Module: "invoice", Major: 1},
 		Subscribers: []contract.Subscriber{orderSubscriber},
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
-			modules.Subscriptions(func(s *invoiceStore) []events.Subscription {
-				return []events.Subscription{events.Subscribe(orderSubscriber, events.OnPrepared(order.WasCreated, renderInvoice, s.insertInvoice))}
-			}),
-			fx.Provide(fx.Private, newInvoiceStore)),
-	}
+	}.With(newInvoiceStore, modules.Database(migrations), modules.Subscriptions(func(s *invoiceStore) []events.Subscription {
+		return []events.Subscription{events.Subscribe(orderSubscriber, events.OnPrepared(order.WasCreated, renderInvoice, s.insertInvoice))}
+	}))
 	os.Exit(cmd.Program{
 		Name:    "holon",
 		Modules: []modules.Module{gatewayfx.Module(), registryfx.Module(), userfx.Module(), orderfx.Module(), invoice},
@@ -60,9 +54,9 @@ type invoiceStore struct {
 	written prometheus.Counter
 }
 
-func newInvoiceStore(db *storage.DB, metrics prometheus.Registerer) (*invoiceStore, error) {
+func newInvoiceStore(db *sql.DB, metrics prometheus.Registerer) (*invoiceStore, error) {
 	s := &invoiceStore{
-		db:      storage.SQL(db),
+		db:      db,
 		written: prometheus.NewCounter(prometheus.CounterOpts{Name: "invoice_written_total", Help: "Invoices that were committed."}),
 	}
 	return s, metrics.Register(s.written)

@@ -25,9 +25,9 @@ var seededFaults = []struct {
 	// explanation.
 	kind, subject, cause, causeText string
 }{
-	{name: "repeat", kind: "check", cause: "repeat:payment.charges", causeText: "a side effect that is not safe to repeat"},
+	{name: "repeat", kind: "check", cause: "repeat:payment.jobs", causeText: "a side effect that is not safe to repeat"},
 	{name: "memory", kind: "check", cause: "restart:payment", causeText: "state kept in memory"},
-	{name: "order", kind: "check", cause: "reorder:payment.charges", causeText: "events of different keys in order"},
+	{name: "order", kind: "check", cause: "reorder:payment.jobs", causeText: "events of different keys in order"},
 	{name: "loop", kind: "loop", subject: "order.get"},
 	{name: "dependency", kind: "dependency", subject: "user"},
 }

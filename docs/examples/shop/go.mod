@@ -6,7 +6,6 @@ replace holon => ../../..
 
 require (
 	github.com/stretchr/testify v1.12.1
-	go.uber.org/fx v1.24.0
 	go.uber.org/goleak v1.3.0
 	holon v0.0.0
 )
@@ -108,6 +107,7 @@ require (
 	go.opentelemetry.io/otel/trace v1.47.0 // indirect
 	go.opentelemetry.io/proto/otlp v1.11.1 // indirect
 	go.uber.org/dig v1.19.0 // indirect
+	go.uber.org/fx v1.24.0 // indirect
 	go.uber.org/multierr v1.11.0 // indirect
 	go.uber.org/zap v1.26.0 // indirect
 	go.yaml.in/yaml/v3 v3.0.5 // indirect

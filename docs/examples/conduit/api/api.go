@@ -69,9 +69,3 @@ func (o *Optional[T]) UnmarshalJSON(text []byte) error {
 func (Optional[T]) Schema(r huma.Registry) *huma.Schema {
 	return r.Schema(reflect.TypeFor[T](), true, "")
 }
-
-// Response is the output of a route that returns a JSON body.
-type Response[B any] struct{ Body B }
-
-// Respond wraps the results of a method call, so that a route handler can return them.
-func Respond[B any](body B, err error) (*Response[B], error) { return &Response[B]{body}, err }

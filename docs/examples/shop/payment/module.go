@@ -1,16 +1,13 @@
 package payment
 
 import (
+	"database/sql"
 	"embed"
-	"io/fs"
 	"net/http"
 	"time"
 
-	"go.uber.org/fx"
-
 	"holon/modules"
 	"holon/modules/order"
-	"holon/modules/storage"
 	"holon/transport/contract"
 	"holon/transport/events"
 )
@@ -25,12 +22,6 @@ type Settings struct {
 var becameOverdue = contract.Topic[order.Order]{Name: "payment.overdue", Schema: 1,
 	Key: func(o order.Order) string { return o.ID }, Version: func(o order.Order) int64 { return o.Version }}
 
-// The module has two event subscribers, so that an order can time out while its payment still waits for the bank.
-var (
-	chargeSubscriber  = contract.Subscriber{Name: "payment.charges", Topics: []contract.AnyTopic{order.WasCreated, order.WasCancelled}}
-	timeoutSubscriber = contract.Subscriber{Name: "payment.limits", Topics: []contract.AnyTopic{order.WasCreated, becameOverdue}}
-)
-
 //go:embed migrations
 var migrations embed.FS
 
@@ -38,17 +29,18 @@ var migrations embed.FS
 func Module() modules.Module {
 	return modules.Module{
 		Name: "payment", About: "what customers pay for their orders",
-		Contract:    contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{becameOverdue}},
-		Needs:       []string{"order"},
-		Subscribers: []contract.Subscriber{chargeSubscriber, timeoutSubscriber},
-		Settings:    func() any { return &Settings{Bank: "http://127.0.0.1:9090", Limit: 15 * time.Minute} },
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
-			modules.Subscriptions((*service).subscriptions),
-			fx.Provide(fx.Private, func(db *storage.DB, settings *Settings, orders order.Service, outbox *events.Outbox) *service {
-				client := &http.Client{Timeout: bankTimeout}
-				return &service{orders: orders, bank: bankClient{settings.Bank, client}, store: paymentStore{storage.SQL(db)}, outbox: outbox, timeout: settings.Limit}
-			}),
-		),
-	}
+		Contract: contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{becameOverdue}},
+		Settings: func() any { return &Settings{Bank: "http://127.0.0.1:9090", Limit: 15 * time.Minute} },
+	}.With(newService, modules.Database(migrations),
+		// A job may call the bank and other modules. A function of On runs in a transaction. Events of different
+		// publishers do not wait for each other, so an order can time out while its payment still waits for the bank.
+		modules.Job(order.WasCreated, (*service).pay),
+		modules.Job(order.WasCancelled, (*service).refund),
+		modules.On(order.WasCreated, (*service).scheduleTimeout),
+		modules.Job(becameOverdue, (*service).cancelIfUnpaid))
+}
+
+func newService(db *sql.DB, settings *Settings, orders order.Service, outbox *events.Outbox) *service {
+	bank := bankClient{settings.Bank, &http.Client{Timeout: bankTimeout}}
+	return &service{orders: orders, bank: bank, store: paymentStore{db}, outbox: outbox, timeout: settings.Limit}
 }

@@ -98,19 +98,3 @@ func conflictingStatus(err error) order.Status {
 	}
 	return ""
 }
-
-// doNothing fills the last argument of events.OnPrepared, the function that runs in a transaction. A handler that calls the bank or another
-// module must not run in a transaction, so it does all its work as the prepare function.
-func doNothing(context.Context, order.Order) error { return nil }
-
-// subscriptions assigns a handler to each topic of the module's two subscribers.
-func (s *service) subscriptions() []events.Subscription {
-	return []events.Subscription{
-		events.Subscribe(chargeSubscriber,
-			events.OnPrepared(order.WasCreated, s.pay, doNothing),
-			events.OnPrepared(order.WasCancelled, s.refund, doNothing)),
-		events.Subscribe(timeoutSubscriber,
-			events.On(order.WasCreated, s.scheduleTimeout),
-			events.OnPrepared(becameOverdue, s.cancelIfUnpaid, doNothing)),
-	}
-}

@@ -5,12 +5,8 @@ import (
 	"context"
 	"database/sql"
 	"embed"
-	"io/fs"
-
-	"go.uber.org/fx"
 
 	"holon/modules"
-	"holon/modules/storage"
 
 	"conduit/article"
 	"conduit/profile"
@@ -21,15 +17,8 @@ var migrations embed.FS
 
 // Module returns the article module, for a program's list of modules.
 func Module() modules.Module {
-	return modules.Module{
-		Name: "article", About: "articles, tags, favorites and comments", Contract: article.Contract, Needs: []string{"profile"},
-		Client: NewClient, Surface: newSurface,
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
-			modules.Methods(Methods[*service]),
-			fx.Provide(func(db *storage.DB, p profile.Service) *service { return &service{storage.SQL(db), p.Find} }),
-		),
-	}
+	return modules.Module{Name: "article", About: "articles, tags, favorites and comments", Contract: article.Contract}.
+		With(newService, modules.Serve(NewClient, Methods[*service]), modules.Routes(addRoutes), modules.Database(migrations))
 }
 
 // service implements [article.Service].
@@ -37,3 +26,5 @@ type service struct {
 	db           *sql.DB
 	findProfiles func(context.Context, profile.Query) (profile.FindResult, error)
 }
+
+func newService(db *sql.DB, p profile.Service) *service { return &service{db, p.Find} }

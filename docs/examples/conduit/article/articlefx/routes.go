@@ -62,7 +62,7 @@ type (
 		SlugParam
 		ID int64 `path:"id"`
 	}
-	articleOut = api.Response[articleBody[article.Article]]
+	articleOut = web.JSON[articleBody[article.Article]]
 )
 
 const articlePath = "/api/articles/{slug}"
@@ -70,32 +70,27 @@ const articlePath = "/api/articles/{slug}"
 // These lists declare a route's possible errors for the OpenAPI document.
 var notFoundCodes, authorOnlyCodes = []status.Code{status.NotFound}, []status.Code{status.NotFound, status.PermissionDenied}
 
-// newSurface returns the module's HTTP routes. Knows: true makes sign-in optional on a public route.
-func newSurface(s article.Service) web.Surface {
-	return web.Surface{Module: "article", Routes: func(a *web.API) {
-		addReadRoutes(a, s)
-		addWriteRoutes(a, s)
-		addCommentRoutes(a, s)
-	}}
+// addRoutes adds the module's HTTP routes. Knows: true makes sign-in optional on a public route.
+func addRoutes(a *web.API, s article.Service) {
+	addReadRoutes(a, s)
+	addWriteRoutes(a, s)
+	addCommentRoutes(a, s)
 }
 
 func addReadRoutes(a *web.API, s article.Service) {
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/articles", ID: "list-articles", Summary: "List articles", Access: web.Public, Knows: true},
-		func(ctx context.Context, in *listIn) (*api.Response[article.Articles], error) {
-			return api.Respond(s.List(ctx, article.Filter{Tag: in.Tag, Author: in.Author, Favorited: in.Favorited, Limit: in.Limit, Offset: in.Offset}))
+		func(ctx context.Context, in *listIn) (*web.JSON[article.Articles], error) {
+			return web.Reply(s.List(ctx, article.Filter{Tag: in.Tag, Author: in.Author, Favorited: in.Favorited, Limit: in.Limit, Offset: in.Offset}))
 		})
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/articles/feed", ID: "get-feed", Summary: "List articles of followed users"},
-		func(ctx context.Context, in *Page) (*api.Response[article.Articles], error) {
-			return api.Respond(s.List(ctx, article.Filter{Feed: true, Limit: in.Limit, Offset: in.Offset}))
+		func(ctx context.Context, in *Page) (*web.JSON[article.Articles], error) {
+			return web.Reply(s.List(ctx, article.Filter{Feed: true, Limit: in.Limit, Offset: in.Offset}))
 		})
 	web.Add(a, web.Route{Method: http.MethodGet, Path: articlePath, ID: "get-article", Summary: "Get an article", Access: web.Public, Knows: true, Codes: notFoundCodes},
 		func(ctx context.Context, in *SlugParam) (*articleOut, error) {
 			return articleResponse(s.Get(ctx, article.Ref{Slug: in.Slug}))
 		})
-	web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/tags", ID: "list-tags", Summary: "List tags", Access: web.Public},
-		func(ctx context.Context, _ *struct{}) (*api.Response[article.Tags], error) {
-			return api.Respond(s.ListTags(ctx, article.Empty{}))
-		})
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/tags", ID: "list-tags", Summary: "List tags", Access: web.Public}, web.FromParams(s.ListTags))
 }
 
 func addWriteRoutes(a *web.API, s article.Service) {
@@ -132,13 +127,13 @@ func addWriteRoutes(a *web.API, s article.Service) {
 
 func addCommentRoutes(a *web.API, s article.Service) {
 	web.Add(a, web.Route{Method: http.MethodGet, Path: articlePath + "/comments", ID: "list-comments", Summary: "List comments", Access: web.Public, Knows: true, Codes: notFoundCodes},
-		func(ctx context.Context, in *SlugParam) (*api.Response[article.Comments], error) {
-			return api.Respond(s.ListComments(ctx, article.Ref{Slug: in.Slug}))
+		func(ctx context.Context, in *SlugParam) (*web.JSON[article.Comments], error) {
+			return web.Reply(s.ListComments(ctx, article.Ref{Slug: in.Slug}))
 		})
 	web.Add(a, web.Route{Method: http.MethodPost, Path: articlePath + "/comments", ID: "add-comment", Summary: "Add a comment", Status: http.StatusCreated, Codes: notFoundCodes},
-		func(ctx context.Context, in *addCommentIn) (*api.Response[commentBody[article.Comment]], error) {
+		func(ctx context.Context, in *addCommentIn) (*web.JSON[commentBody[article.Comment]], error) {
 			c, err := s.AddComment(ctx, article.NewComment{Slug: in.Slug, Body: in.Body.Comment.Body})
-			return api.Respond(commentBody[article.Comment]{c}, err)
+			return web.Reply(commentBody[article.Comment]{c}, err)
 		})
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: articlePath + "/comments/{id}", ID: "delete-comment", Summary: "Delete a comment",
 		Status: http.StatusNoContent, Codes: authorOnlyCodes},
@@ -149,5 +144,5 @@ func addCommentRoutes(a *web.API, s article.Service) {
 }
 
 func articleResponse(a article.Article, err error) (*articleOut, error) {
-	return api.Respond(articleBody[article.Article]{a}, err)
+	return web.Reply(articleBody[article.Article]{a}, err)
 }

@@ -4,12 +4,8 @@ package profilefx
 import (
 	"database/sql"
 	"embed"
-	"io/fs"
-
-	"go.uber.org/fx"
 
 	"holon/modules"
-	"holon/modules/storage"
 	"holon/modules/user"
 
 	"conduit/profile"
@@ -20,17 +16,8 @@ var migrations embed.FS
 
 // Module returns the profile module, for a program's list of modules.
 func Module() modules.Module {
-	return modules.Module{
-		Name: "profile", About: "sign-up, sign-in, profiles and followers", Contract: profile.Contract, Needs: []string{"user"},
-		Client: NewClient, Surface: newSurface,
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
-			modules.Methods(Methods[*service]),
-			fx.Provide(func(db *storage.DB, u user.Service, p user.Passwords) *service {
-				return &service{storage.SQL(db), u, p}
-			}),
-		),
-	}
+	return modules.Module{Name: "profile", About: "sign-up, sign-in, profiles and followers", Contract: profile.Contract}.
+		With(newService, modules.Serve(NewClient, Methods[*service]), modules.Routes(addRoutes), modules.Database(migrations))
 }
 
 // service implements [profile.Service].
@@ -39,3 +26,5 @@ type service struct {
 	users     user.Service
 	passwords user.Passwords
 }
+
+func newService(db *sql.DB, u user.Service, p user.Passwords) *service { return &service{db, u, p} }

@@ -44,53 +44,51 @@ type (
 	}
 )
 
-// newSurface returns the module's HTTP routes.
-func newSurface(s profile.Service) web.Surface {
-	return web.Surface{Module: "profile", Routes: func(a *web.API) {
-		conflictCodes, notFoundCodes := []status.Code{status.Conflict}, []status.Code{status.NotFound}
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/api/users", ID: "sign-up", Summary: "Sign up", Access: web.Public,
-			Status: http.StatusCreated, Codes: []status.Code{status.Conflict, status.Exhausted}, NeedsClient: true},
-			func(ctx context.Context, in *userIn[newUser]) (*api.Response[userBody], error) {
-				u := in.Body.User
-				return userResponse(s.SignUp(ctx, profile.Credentials{Username: u.Username, Email: u.Email, Password: u.Password, Client: web.ClientOf(ctx).String()}))
-			})
-		web.Add(a, web.Route{Method: http.MethodPost, Path: "/api/users/login", ID: "sign-in", Summary: "Sign in", Access: web.Public,
-			Codes: []status.Code{status.Unauthenticated, status.Exhausted}, NeedsClient: true},
-			func(ctx context.Context, in *userIn[login]) (*api.Response[userBody], error) {
-				u := in.Body.User
-				return userResponse(s.SignIn(ctx, profile.Credentials{Email: u.Email, Password: u.Password, Client: web.ClientOf(ctx).String()}))
-			})
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/user", ID: "get-user", Summary: "Get the current user", NeedsToken: true},
-			func(ctx context.Context, _ *struct{}) (*api.Response[userBody], error) {
-				return userResponse(s.Current(ctx, profile.Session{Token: web.TokenOf(ctx)}))
-			})
-		web.Add(a, web.Route{Method: http.MethodPut, Path: "/api/user", ID: "update-user", Summary: "Change the current user", Codes: conflictCodes, NeedsToken: true},
-			func(ctx context.Context, in *userIn[userChanges]) (*api.Response[userBody], error) {
-				u := in.Body.User
-				return userResponse(s.Update(ctx, profile.Changes{
-					Username: u.Username.Value, Email: u.Email.Value, Password: u.Password.Value, Bio: u.Bio.Value, Image: u.Image.Value, Token: web.TokenOf(ctx),
-				}))
-			})
-		web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/profiles/{username}", ID: "get-profile", Summary: "Get a profile",
-			Access: web.Public, Knows: true, Codes: notFoundCodes},
-			func(ctx context.Context, in *usernameIn) (*api.Response[profileBody], error) {
-				return profileResponse(s.Get(ctx, profile.GetRequest{Username: in.Username}))
-			})
-		setFollowing := func(following bool) func(context.Context, *usernameIn) (*api.Response[profileBody], error) {
-			return func(ctx context.Context, in *usernameIn) (*api.Response[profileBody], error) {
-				return profileResponse(s.Follow(ctx, profile.FollowRequest{Username: in.Username, Follow: following}))
-			}
+// addRoutes adds the module's HTTP routes.
+func addRoutes(a *web.API, s profile.Service) {
+	conflictCodes, notFoundCodes := []status.Code{status.Conflict}, []status.Code{status.NotFound}
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/api/users", ID: "sign-up", Summary: "Sign up", Access: web.Public,
+		Status: http.StatusCreated, Codes: []status.Code{status.Conflict, status.Exhausted}, NeedsClient: true},
+		func(ctx context.Context, in *userIn[newUser]) (*web.JSON[userBody], error) {
+			u := in.Body.User
+			return userResponse(s.SignUp(ctx, profile.Credentials{Username: u.Username, Email: u.Email, Password: u.Password, Client: web.ClientOf(ctx).String()}))
+		})
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/api/users/login", ID: "sign-in", Summary: "Sign in", Access: web.Public,
+		Codes: []status.Code{status.Unauthenticated, status.Exhausted}, NeedsClient: true},
+		func(ctx context.Context, in *userIn[login]) (*web.JSON[userBody], error) {
+			u := in.Body.User
+			return userResponse(s.SignIn(ctx, profile.Credentials{Email: u.Email, Password: u.Password, Client: web.ClientOf(ctx).String()}))
+		})
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/user", ID: "get-user", Summary: "Get the current user", NeedsToken: true},
+		func(ctx context.Context, _ *struct{}) (*web.JSON[userBody], error) {
+			return userResponse(s.Current(ctx, profile.Session{Token: web.TokenOf(ctx)}))
+		})
+	web.Add(a, web.Route{Method: http.MethodPut, Path: "/api/user", ID: "update-user", Summary: "Change the current user", Codes: conflictCodes, NeedsToken: true},
+		func(ctx context.Context, in *userIn[userChanges]) (*web.JSON[userBody], error) {
+			u := in.Body.User
+			return userResponse(s.Update(ctx, profile.Changes{
+				Username: u.Username.Value, Email: u.Email.Value, Password: u.Password.Value, Bio: u.Bio.Value, Image: u.Image.Value, Token: web.TokenOf(ctx),
+			}))
+		})
+	web.Add(a, web.Route{Method: http.MethodGet, Path: "/api/profiles/{username}", ID: "get-profile", Summary: "Get a profile",
+		Access: web.Public, Knows: true, Codes: notFoundCodes},
+		func(ctx context.Context, in *usernameIn) (*web.JSON[profileBody], error) {
+			return profileResponse(s.Get(ctx, profile.GetRequest{Username: in.Username}))
+		})
+	setFollowing := func(following bool) func(context.Context, *usernameIn) (*web.JSON[profileBody], error) {
+		return func(ctx context.Context, in *usernameIn) (*web.JSON[profileBody], error) {
+			return profileResponse(s.Follow(ctx, profile.FollowRequest{Username: in.Username, Follow: following}))
 		}
-		const path = "/api/profiles/{username}/follow"
-		web.Add(a, web.Route{Method: http.MethodPost, Path: path, ID: "follow", Summary: "Follow a user", Codes: notFoundCodes}, setFollowing(true))
-		web.Add(a, web.Route{Method: http.MethodDelete, Path: path, ID: "unfollow", Summary: "Stop following a user", Codes: notFoundCodes}, setFollowing(false))
-	}}
+	}
+	const path = "/api/profiles/{username}/follow"
+	web.Add(a, web.Route{Method: http.MethodPost, Path: path, ID: "follow", Summary: "Follow a user", Codes: notFoundCodes}, setFollowing(true))
+	web.Add(a, web.Route{Method: http.MethodDelete, Path: path, ID: "unfollow", Summary: "Stop following a user", Codes: notFoundCodes}, setFollowing(false))
 }
 
-func userResponse(u profile.User, err error) (*api.Response[userBody], error) {
-	return api.Respond(userBody{u}, err)
+func userResponse(u profile.User, err error) (*web.JSON[userBody], error) {
+	return web.Reply(userBody{u}, err)
 }
 
-func profileResponse(p profile.Profile, err error) (*api.Response[profileBody], error) {
-	return api.Respond(profileBody{p}, err)
+func profileResponse(p profile.Profile, err error) (*web.JSON[profileBody], error) {
+	return web.Reply(profileBody{p}, err)
 }

@@ -6,15 +6,12 @@ package notefx
 
 import (
 	"embed"
-	"io/fs"
 	"time"
-
-	"go.uber.org/fx"
 
 	"holon/configs"
 	"holon/docs/examples/recipes/internal/note"
 	"holon/modules"
-	"holon/modules/storage"
+	"holon/modules/user"
 	"holon/transport/contract"
 )
 
@@ -23,24 +20,17 @@ var migrations embed.FS
 
 // Module returns the note module, for a program's list of modules.
 func Module() modules.Module {
-	return modules.Module{
-		Name: "note", About: "notes and drafts", Contract: note.Contract,
-		Client: NewClient, Surface: newSurface,
-		Needs:          []string{"user"},
-		Settings:       func() any { return &Settings{KeepDrafts: 30 * 24 * time.Hour} },
-		Subscribers:    []contract.Subscriber{cleanupSubscriber},
-		SurfaceWatches: []contract.AnyTopic{note.WasAdded},
-		Public:         []contract.AnyTopic{note.WasAdded},
-		Offer: fx.Options(
-			modules.Storage(func() (fs.FS, error) { return fs.Sub(migrations, "migrations") }),
-			fx.Invoke(storage.MayRepeat),
-			fx.Provide(newService, newGaugeWorker),
-			modules.Methods(Methods[*service]),
-			modules.Subscriptions(subscriptions),
-			modules.Run(func(w *gaugeWorker) modules.Runner { return w }),
-			modules.Schedules(schedules),
-		),
-	}
+	m := modules.New(note.Contract, newService, newGaugeWorker,
+		modules.Serve(NewClient, Methods[*service]),
+		modules.Database(migrations),
+		modules.On(user.WasDeleted, (*service).removeNotesOf),
+		modules.Run(func(w *gaugeWorker) modules.Runner { return w }),
+		modules.Schedules(schedules))
+	m.About = "notes and drafts"
+	m.Settings = func() any { return &Settings{KeepDrafts: 30 * 24 * time.Hour} }
+	m.Surface, m.SurfaceWatches = newSurface, []contract.AnyTopic{note.WasAdded}
+	m.Public = []contract.AnyTopic{note.WasAdded}
+	return m
 }
 
 // Settings is the section `note` of the configuration.

@@ -28,22 +28,11 @@ func newSurface(notes note.Service, users user.Service, settings *Settings) (web
 }
 
 func addNoteRoutes(a *web.API, notes note.Service) {
-	type addIn struct{ Body note.AddRequest }
-	type noteOut struct{ Body note.Note }
-
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/notes", ID: "add-note", Summary: "Add a note",
-		Status: http.StatusCreated, Codes: []status.Code{status.Conflict}},
-		func(ctx context.Context, in *addIn) (*noteOut, error) {
-			n, err := notes.Add(ctx, in.Body)
-			return &noteOut{n}, err
-		})
+		Status: http.StatusCreated, Codes: []status.Code{status.Conflict}}, web.FromBody(notes.Add))
 
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/notes/{id}", ID: "get-note", Summary: "Get a note",
-		Access: web.Public, Knows: true, Codes: []status.Code{status.NotFound}},
-		func(ctx context.Context, in *note.ID) (*noteOut, error) {
-			n, err := notes.Get(ctx, *in)
-			return &noteOut{n}, err
-		})
+		Access: web.Public, Knows: true, Codes: []status.Code{status.NotFound}}, web.FromParams(notes.Get))
 
 	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/notes/{id}", ID: "remove-note", Summary: "Remove a note",
 		Roles: []string{"editor", "admin"}, Status: http.StatusNoContent},

@@ -24,8 +24,8 @@ type service struct {
 	worker    *gaugeWorker
 }
 
-func newService(db *storage.DB, outbox *events.Outbox, users user.Service, operators user.Operators, w *gaugeWorker) *service {
-	return &service{storage.SQL(db), outbox, users, operators, w}
+func newService(db *sql.DB, outbox *events.Outbox, users user.Service, operators user.Operators, w *gaugeWorker) *service {
+	return &service{db, outbox, users, operators, w}
 }
 
 func (s *service) Add(ctx context.Context, r note.AddRequest) (note.Note, error) {
@@ -75,16 +75,10 @@ func (s *service) Purge(ctx context.Context, r note.PurgeRequest) (struct{}, err
 	return struct{}{}, err
 }
 
-// cleanupSubscriber deletes a user's notes when the account is deleted.
-var cleanupSubscriber = contract.Subscriber{Name: "note.cleanup", Topics: []contract.AnyTopic{user.WasDeleted}}
-
-func subscriptions(s *service) []events.Subscription {
-	return []events.Subscription{events.Subscribe(cleanupSubscriber,
-		events.On(user.WasDeleted, func(ctx context.Context, e user.Changed) error {
-			_, err := s.db.ExecContext(ctx, `DELETE FROM notes WHERE owner = $1`, e.ID)
-			return err
-		}),
-	)}
+// removeNotesOf deletes a user's notes when the account is deleted.
+func (s *service) removeNotesOf(ctx context.Context, e user.Changed) error {
+	_, err := s.db.ExecContext(ctx, `DELETE FROM notes WHERE owner = $1`, e.ID)
+	return err
 }
 
 // schedules returns the module's scheduled work: every night, it deletes the drafts that are older than KeepDrafts.

@@ -10,8 +10,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 	"go.opentelemetry.io/otel/trace"
-
-	"holon/modules/storage"
 )
 
 // gaugeWorker is a background worker that updates the metric notes_stored. It counts the notes after each new note, and at least once a
@@ -26,9 +24,9 @@ type gaugeWorker struct {
 	running     sync.WaitGroup
 }
 
-func newGaugeWorker(db *storage.DB, log *slog.Logger, traces trace.TracerProvider, metrics prometheus.Registerer) *gaugeWorker {
+func newGaugeWorker(db *sql.DB, log *slog.Logger, traces trace.TracerProvider, metrics prometheus.Registerer) *gaugeWorker {
 	return &gaugeWorker{
-		db: storage.SQL(db), log: log, tracer: traces.Tracer("note"), changed: make(chan struct{}, 1),
+		db: db, log: log, tracer: traces.Tracer("note"), changed: make(chan struct{}, 1),
 		storedNotes: promauto.With(metrics).NewGauge(prometheus.GaugeOpts{Name: "notes_stored", Help: "Notes in the database."}),
 	}
 }
