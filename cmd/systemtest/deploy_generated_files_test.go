@@ -189,7 +189,7 @@ func requireDockerfileBuilds(t *testing.T, root string, withNetwork func(command
 	output, _ = execInDir(t, root, nil, filepath.Join(out, "shop"), "version")
 	require.Contains(t, output, "shop 4.5.6 ")
 	files := readTree(t, filepath.Join(root, "deploy"))
-	for _, module := range []string{"note", "gift-card", "time-window"} {
+	for _, module := range []string{"stock", "gift-card", "time-window"} {
 		require.Contains(t, files["kubernetes/split/deployment-"+module+".yaml"], "HOLON_DATABASE_FILE")
 	}
 }

@@ -179,7 +179,7 @@ func TestPaymentsPage(t *testing.T) {
 		require.Eventually(t, func() bool { return strings.Contains(sh.run(here("curl -s 127.0.0.1:9090/payments")), what) }, time.Minute, 20*time.Millisecond)
 	}
 	knows(`"reserved":true,"captured":false`)
-	require.Equal(t, "kill -9 $(pidof shop)\n", blocks[3].commands[0].line)
+	require.Equal(t, "kill -9 $(pgrep -x shop)\n", blocks[3].commands[0].line)
 	node.Kill()
 	node = shop(blocks[3].commands[1].line)
 	knows(`"captured":true`)

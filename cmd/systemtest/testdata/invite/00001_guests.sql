@@ -1,0 +1,2 @@
+-- +goose Up
+ALTER TABLE public.guests SET SCHEMA invite;
