@@ -26,14 +26,15 @@ var becameOverdue = contract.Topic[order.Order]{Name: "payment.overdue", Schema:
 var migrations embed.FS
 
 // Module returns the payment module, for a program's list of modules.
+//
+// Events of different publishers do not wait for each other, so an order can time out while its payment still waits for the bank.
 func Module() modules.Module {
 	return modules.Module{
 		Name: "payment", About: "what customers pay for their orders",
 		Contract: contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{becameOverdue}},
 		Settings: func() any { return &Settings{Bank: "http://127.0.0.1:9090", Limit: 15 * time.Minute} },
 	}.With(newService, modules.Database(migrations),
-		// A job may call the bank and other modules. A function of On runs in a transaction. Events of different
-		// publishers do not wait for each other, so an order can time out while its payment still waits for the bank.
+		// A job may call the bank and other modules. A function of On runs in a transaction.
 		modules.Job(order.WasCreated, (*service).pay),
 		modules.Job(order.WasCancelled, (*service).refund),
 		modules.On(order.WasCreated, (*service).scheduleTimeout),
