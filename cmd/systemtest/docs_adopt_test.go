@@ -25,6 +25,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/modules"
 	"holon/modules/gateway/gatewayfx"
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/postgres/postgrestest"
 	"holon/modules/user"
@@ -94,6 +95,7 @@ var inviteFiles embed.FS
 
 // TestAdoptPage takes an application through the four steps of docs/adopt.md, on one database and one data dir.
 func TestAdoptPage(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	databaseURL, dir, mail := postgrestest.Database(t), t.TempDir(), make(mailbox, 1)
 	runSQL(t, databaseURL, calendarTables)

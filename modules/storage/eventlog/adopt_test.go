@@ -10,6 +10,7 @@ import (
 	"github.com/jackc/pgx/v5"
 	"github.com/stretchr/testify/require"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/storage"
 	"holon/modules/storage/eventlog"
 	"holon/modules/storage/internal/sqlscan"
@@ -20,6 +21,7 @@ import (
 // TestStatementsNameTheOwnSchemaBesideAdoptedTables prepares each statement on a connection whose search path lacks the module's schema.
 // A name that is not qualified fails there. In a module, it could reach an adopted table of the same name.
 func TestStatementsNameTheOwnSchemaBesideAdoptedTables(t *testing.T) {
+	testenv.SkipIfShort(t)
 	t.Parallel()
 	address := postgrestest.Database(t)
 	server, err := postgres.Parse(address)
