@@ -35,7 +35,7 @@ func ResolveNeeds(all []Module) []Module {
 			}
 			var owners []string
 			for j, other := range all {
-				if t := clientTypes[j]; t != nil && t.PkgPath() == key.Type.PkgPath() && other.clientSatisfiesType(key) { // the last test is slow
+				if t := clientTypes[j]; t != nil && t.PkgPath() == key.Type.PkgPath() && other.clientSatisfiesType(key) { // compare the packages first, which is faster
 					owners = append(owners, other.Name)
 				}
 			}

@@ -23,7 +23,7 @@ func (page ErrorPage) render(r *http.Request, p *Problem) (_ []byte, err error) 
 		}
 	}()
 	var html bytes.Buffer
-	err = page(&html, r, new(*p)) // a copy, because the status has been chosen
+	err = page(&html, r, new(*p)) // a copy, so that the page cannot change the status
 	return html.Bytes(), err
 }
 

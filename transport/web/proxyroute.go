@@ -97,7 +97,7 @@ func SetRoutePattern(w http.ResponseWriter, pattern string) {
 	}
 	p := resp.proxied
 	if stats := p.route.statsFor(p.table, p.method, pattern); stats != nil {
-		p.stats.HandOver(stats, resp.sampling)
+		p.stats.MoveRequest(stats, resp.sampling)
 		p.stats = stats
 		resp.state.setRoute(knownMethodOr(p.method, otherMethodInName), pattern)
 	}

@@ -125,7 +125,7 @@ func (s *sampleSet) snapshot() RouteSamples {
 
 // Sampling records the duration and the calls of one sampled request while it runs. The methods of a nil Sampling do nothing.
 type Sampling struct {
-	// chooser has chosen the request, and samples gets the result. They belong to different routes after Route.HandOver.
+	// chooser has chosen the request, and samples gets the result. They belong to different routes after Route.MoveRequest.
 	chooser  *sampleSet
 	samples  *sampleSet
 	module   string

@@ -135,8 +135,8 @@ func (r *Route) Begin() {
 	r.inFlight.Inc()
 }
 
-// HandOver moves a request in flight to another route, on which End must then be called. s is the request's sampling, or nil.
-func (r *Route) HandOver(to *Route, s *Sampling) {
+// MoveRequest moves a request in flight to another route, on which End must then be called. s is the request's sampling, or nil.
+func (r *Route) MoveRequest(to *Route, s *Sampling) {
 	r.inFlight.Dec()
 	to.Begin()
 	if s != nil {
