@@ -74,6 +74,11 @@ func (d *DB) Reusable() int64 { return d.engine.reusableBytes() }
 
 // Tenure records when an SQLite file has served as its module's live database. Only one node may run a module on SQLite. If several
 // nodes have a file for the same module, the cluster compares these records to choose between the files.
+//
+// The cluster refuses an old copy of a store, because the copy lacks the latest marks. An operator who wants the old copy must pass
+// --new-store. The cost is one more synced write at each start and stop. The marks miss two cases:
+//   - A copy of a running node's file has every mark if the original node then crashes.
+//   - Copies on both sides of a network partition are found only when the partition heals.
 type Tenure struct {
 	// Since is when the file first became its module's live database, in whole microseconds. It is zero if that never happened.
 	Since time.Time

@@ -4,6 +4,9 @@
 //
 // [DB.Shared] means "on PostgreSQL", where several nodes can share the module's data.
 //
+// holon leaves data on several nodes to PostgreSQL, and has no replication of its own. PostgreSQL has solved the hard problems, and teams
+// know how to run it. The cost is one more server to operate, which a single node never needs, and a network round trip to the data.
+//
 // A commit is durable, only one process opens an SQLite file, and a full disk causes an error but never a loss. The package does not
 // interpret the stored data, and builds no queries.
 //
@@ -22,12 +25,20 @@
 // everything that is the same on both databases: the bound queries (queries.go), the migrations (migrationSet), the store's identity
 // (storeIDTracker) and the metrics. It leaves the rest to an engine (engine.go).
 //
+// The kernel calls [New], [DB.Claim], [DB.Validate], [DB.Open], [DB.RecordHome] and [DB.Close], in that order. Close releases the lock or
+// the lease and unregisters the metrics, so the module's next run can open a new DB at once, in the same process. The cost is that the
+// module's storage counters start at 0 with each run. On PostgreSQL, Close also replaces the connections of the node's pool, because any of
+// them may still show the module's name. Other modules reconnect, and none of their transactions fails.
+//
 // sqliteEngine is in the files sqlite_*.go. At Open, sqliteFileSetup checks or creates the sqliteFile, and sqliteMigrator migrates it. Then
 // sqliteWriter runs all writes, and a pool of connections serves the reads. Between its transactions the writer runs the checkpointer, the
 // freeSpaceWatcher and the vacuumer, which keep the files small.
 //
 // postgresEngine is in the files postgres_*.go. At Open, postgresSchemaSetup checks or creates the postgresSchema, and postgresMigrator migrates it
 // under the migrationLock. The node then holds a schemaLease for as long as it may write. postgresWriter runs the writes.
+//
+// Tools that need no DB are in the folder internal: disk (locks, syncs and free space), sqlitefile (connections and checks) and wal (the
+// pages that commits write).
 //
 // # The path of a write
 //
@@ -57,7 +68,59 @@
 //  4. In both cases postgresWriter.commit checks the lease again and commits. If the response is lost, resolveUnconfirmedCommit finds out
 //     whether the commit took effect.
 //
-// A batch of event handlers is one write, whose parts can fail separately (postgres_parts.go).
+// A batch of event handlers is one write, whose parts can fail separately (postgres_parts.go). The driver holds back the statements of each
+// handler that only writes, and guesses no results. It sends the statements after one savepoint, and sends them again without a part whose
+// data the server rejects. So such a failure makes no other handler run again, and the handlers do not need [Queries.MayRepeat]. A handler
+// that has read or has used a Tally cannot be left out, so its failure fails the batch.
+//
+// # Durability and disk space on SQLite
+//
+// The database runs in WAL mode with synchronous=FULL. Writes are still fast, because a batch of writes shares one sync.
+//
+// SQLite starts its journal (the write-ahead log) from the beginning only at a moment without reads. If the journal has grown beyond 16
+// MiB, the writer waits briefly for the older reads, and restarts the journal. It waits 400 ms at most, so the journal can still grow if
+// longer reads always overlap. The writer returns free pages to the disk in steps of 5 ms.
+//
+// A full disk fails the health check, which makes the node not ready, because the node cannot do its work. The node still serves reads. The
+// cost is that a load balancer that polls /readyz sends no reads either. The setting data.min_free refuses writes with 507 long before
+// that, while the node is still ready.
+//
+// # Isolation and concurrency on PostgreSQL
+//
+// A module's transactions are SERIALIZABLE, because modules rely on a single order of all writes. At a weaker level, a customer could place
+// an order while another transaction deletes that customer. The cost is that a write function may run more than once. Only holon's
+// bookkeeping ([Freeing]) and [BindReadCommitted] use READ COMMITTED.
+//
+// Even a read of one statement is a SERIALIZABLE READ ONLY transaction. Otherwise the read could see a state that no order of the writes
+// explains, and a SELECT could write. BEGIN and COMMIT travel in the statement's round trip, and cost about a tenth of the reads per
+// second.
+//
+// Only modules that declare MayRepeat get guessed row counts, because other modules may act on a count. The cost for those other modules is
+// a round trip for each statement of a write function. groupCommitter describes how writes with guessed counts share a commit.
+//
+// By default a module runs 16 write functions at once. A batch of event handlers and the relay's bookkeeping do not queue behind other
+// writes. They also get connections first, until they hold half of the node's pool. So requests cannot starve the delivery of events.
+//
+// A node commits only while its lease on the schema is valid. A lease lasts 12 s from its last renewal. Migrations that break older
+// releases, and `holon db copy`, wait until no lease is left. The server's list of sessions cannot replace the leases: with a shared pool
+// or a pooler, that list does not show which nodes use a schema.
+//
+// # Commits on PostgreSQL
+//
+// A write stores its events with the commit, when it already holds its locks. An event gets its id then, so the ids for one event key
+// ascend in the order of the commits.
+//
+// An event also proves a commit. If the response to COMMIT is lost, the commit may still be on its way. So the node first waits for the
+// transaction's advisory lock, which the server releases when the transaction ends. The node then inserts the same event id again, and
+// rolls back. A unique violation means that the transaction was committed. Without such a proof, the outcome stays unknown.
+//
+// Visible data is not always safe from a failover. PostgreSQL shows a commit that the synchronous standby lacks, once the wait for the
+// standby is cancelled or the primary restarts. It reports a cancelled wait as success with a warning, which holon treats as an unknown
+// outcome. So a write returns a result that rests on what it has read only after the standby has confirmed a later commit.
+//
+// PostgreSQL does not wait for the standby if a transaction has written nothing. A write that has changed no row therefore commits a shared
+// row lock. After a function's error, and after a proof, that lock gets a transaction of its own on the same connection. The cost is that a
+// refused write takes one more round trip. Refused writes, and writes that change nothing, also wait while the standby is down.
 //
 // # Files
 //
@@ -65,6 +128,9 @@
 // module open holds the operating system's lock on m.lock. The folder tmp is for data that does not fit into memory. No other code in the
 // process may open m.db while the module is open, because closing that file would release SQLite's own locks. Open rejects a file that is
 // damaged or belongs to another module, and leaves it unchanged. It checks a file for damage if the last process did not close it.
+//
+// A node cannot know whether only the process died or the whole machine, so that check runs after every unclean stop, before anything
+// writes. The cost is that such a start takes seconds for each gigabyte. sqliteFile.checkAfterCrash lists the damage that the check misses.
 //
 // m.store records which store the module uses, as a JSON object with module, store_id and since, and for PostgreSQL with server. If that
 // store is missing, empty or replaced, Open fails and creates nothing, unless Params.NewStore is set. Open writes m.store after the database

@@ -4,7 +4,19 @@
 // [Take] (take.go) and [TakeStopped] (stopped.go) write a backup into a targetDir (target.go). [Verify] checks a backup. [Restore]
 // runs a restorer (restore.go, source.go), which stages the copies, and then a fileSwapPlan (swap.go), which moves them into place.
 //
-// # A backup
+// # Taking a backup
+//
+//  1. All writers pause while storage.TakeCut opens a read transaction in every store. Each transaction keeps seeing its store as of that
+//     instant, and the writers continue.
+//  2. SQLite's backup API copies the stores from these transactions.
+//  3. The copies are synced, read again and fully checked, and their rows are counted.
+//
+// For a stopped node, TakeStopped takes the modules' locks instead of pausing writers.
+//
+// The instant is the same for all modules, so no module knows more about another module in the backup than it did in the node. A backup
+// holds what kill -9 of the whole node would have left, and the event log continues from there.
+//
+// # Format
 //
 // A backup is a folder with manifest.json and one file for each module, <module>.db. Each file is a complete database without a
 // journal. The manifest is a JSON object of format 1. Fields may be added within a format, and a reader rejects a higher format. The
@@ -38,4 +50,12 @@
 // The data dir's record of a store ID does not count as data of the module. If only the record exists, a restore replaces it even
 // without RestoreParams.Replace. Otherwise the record moves away with the store's files, so that they still match if an operator moves
 // them back.
+//
+// A restored database is a new store with a new ID, because the original may turn up again with other rows in it. The cost is that an
+// operator needs --new-store to go back to the files that a restore has moved away.
+//
+// A restore replaces whole files, and never merges data. Backups of two nodes are from two instants, so after a restore a module may know
+// more or less about another module than that module holds. The nodes compare their event logs after each start, also of a PostgreSQL
+// server, and correct the differences. Package eventlog implements that, and eventlog.PrepareRestoredLog prepares the deliveries and the
+// inbox of a restored database.
 package backup

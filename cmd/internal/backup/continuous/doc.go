@@ -5,9 +5,43 @@
 // all modules, with one file for each module in Litestream's LTX format. A generation is published when its full copy is complete, and
 // only then can it be restored.
 //
-// A [Writer] has at most two writers of generations: one for the published generation, and one for the full copy of the next. Each reads a
-// round into local buffers, and retries the upload until it succeeds. Meanwhile a storage.Follower records only the numbers of changed
-// pages, so no database write waits for an upload.
+// A [Writer] has at most two writers of generations: one for the published generation, and one for the full copy of the next. Each has its
+// own followers, so the published generation continues during the full copy. A full copy needs space on the local disk, and the journals
+// grow while it is read.
+//
+// # Rounds
+//
+//  1. After each commit, a store's writer records the numbers of the written pages in the bitmap of a storage.Follower.
+//  2. storage.ReadChanges begins a read transaction in all stores at one instant, and the round encodes the recorded pages into local
+//     buffers. This step does not wait for the network, so SQLite restarts its journals as usual.
+//  3. The round uploads one file for every module, all with the same transaction ID, and retries until that succeeds. Only then does the
+//     next round begin.
+//
+// So no database write waits for an upload, and a failing target costs only one round's buffers and the bitmaps.
+//
+// The lag is the age of the oldest commit in a bitmap or in a buffer. A round records that commit's time before the follower forgets it, so
+// the lag never misses a commit that is between the two.
+//
+// # Litestream
+//
+// The backup holds whole pages in Litestream's format, so Litestream's restore, its compaction and its command can read the files. The cost
+// is that an index on random values adds a page to the backup for each write. Litestream's DB type, which follows a database, is not used.
+// It would take the write lock, control the checkpoints, and give each module an instant of its own.
+//
+// Compaction merges by transaction ID and not by time, with 60 and then 1,200 rounds in a file. So the files of all modules have the same
+// bounds, even across a crash. Files are deleted only when every module has their replacement. The full copy belongs to no compaction
+// level, so compaction never reads it again.
+//
+// # Restarts
+//
+// The file MODULE.backup in the data dir names the module's generation. A clean stop adds the last transaction and a fingerprint of the
+// closed database. The next start continues the generation only if the database still has that fingerprint, and the target ends with that
+// transaction. A crash loses the bitmaps, so it costs a new generation with a full copy.
+//
+// Two copies of a data dir could both try to continue a generation. So files are created exclusively, and the first round after a start
+// uploads one module's file before the others. Only the node that creates that file writes the rest of the round.
+//
+// # Files
 //
 //   - writer.go has the methods that the node calls.
 //   - planner.go starts a generation when one is due, and handles its end.

@@ -6,4 +6,9 @@
 //
 // A [RestoreOrigin] is stored in the file MODULE.restored in the data dir. A restore creates that file. The node removes it when it has
 // started with the module, or has found that the module belongs to another node.
+//
+// A restored store replaces only the data of the node that was backed up, unless the operator names the module with --only. The reason is
+// that the backup may be from before a move, so another node may have newer data. The cost is that a restored node that reaches no peer
+// waits up to 15 s for one (package node/homecheck). If the newer data turns up after that, the writes that the restored node has accepted
+// meanwhile are lost.
 package topology

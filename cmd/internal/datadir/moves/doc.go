@@ -11,6 +11,9 @@
 //   - incoming/MODULE.db is a copy that is being received, or that is complete and waits until the source gives the module up.
 //   - moved/MODULE.db is the last copy of a module that has moved away.
 //
+// A copy in moved/ is deleted only in favor of a later copy of the same store. A copy of another store may hold writes that exist nowhere
+// else, so it stays, or goes to a folder replaced-<time>.
+//
 // The file MODULE.store, which holds the store's ID, stays when the module leaves. So an older release without moves notices that the
 // store is missing, and refuses to start.
 //

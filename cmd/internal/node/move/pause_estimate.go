@@ -21,6 +21,9 @@ const (
 // estimateCallPause estimates how long calls to the module will wait during its move. It stores the estimate in plan.PauseMS, and an
 // explanation in plan.PauseBasis.
 //
+// The estimate leaves out running calls, the last pages, migrations, and a module that is slow to start. On an overloaded machine the pause
+// can be several times as long.
+//
 // It runs on the target node, and fails if its test write to dataDir fails. Such a node could not record the move either.
 func estimateCallPause(plan *admin.MovePlan, offer admin.MoveOffer, dataDir string, runsMigrations bool) error {
 	switch {

@@ -1,5 +1,9 @@
 // Package store implements core.Store and core.Tables with SQL, for SQLite and PostgreSQL. It holds no rules, and is internal to the
 // order module. The SQL is in the folders migrations and queries, from which sqlc generates package db.
+//
+// Both engines accept the same SQL, so times are stored as microseconds in a bigint. Orders are indexed by status, and stored responses
+// (the table answers) by age, so that lists and the clean-up do not read whole tables. These indexes cost a few percent of an order's CPU
+// time.
 package store
 
 import (

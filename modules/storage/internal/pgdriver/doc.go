@@ -12,6 +12,12 @@
 //     its INSERT, UPDATE and DELETE statements, and sends them together (transaction.go). A series of held statements can
 //     fail without the others (parts.go).
 //
+// pgx's driver ties a session to a connection and sends each statement by itself. So it can neither share a pool among schemas nor pipeline
+// generated code. The cost is a driver to maintain, whose behavior the tests compare with pgx's.
+//
+// A session sends its settings only if the borrowed connection has different settings, or if there is a pooler. The driver detects a pooler
+// by the process id from the login, which then differs from pg_backend_pid().
+//
 // A statement passes through the files in this order. sql.go adapts a Session to database/sql. The Session (session.go) finds the
 // statement's types in a cache and encodes its arguments (statement.go), which gives a step. It adds the steps that its [SessionConfig] needs
 // (session_config.go), and sends them all in one round trip (conn.go). rows.go decodes the result. SQL that cannot be prepared takes the path in

@@ -12,4 +12,8 @@
 //   - [Column.PortabilityProblem] describes a column that behaves differently on the two engines (types.go).
 //
 // Database files contain the adapted declarations and the text of the values, so both are a stored format.
+//
+// The aim is one set of migrations for both engines, written in PostgreSQL's types. A special Go type for times would avoid the rewriting,
+// but would fail silently wherever an author forgot to use it. The cost is a small SQL parser, and that arithmetic on decimals is floating
+// point on SQLite.
 package portable

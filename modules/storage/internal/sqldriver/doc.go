@@ -14,4 +14,19 @@
 //
 // A query reads its result into memory before it returns (rows.go), so open rows never block the writer. Only a large result from a
 // reader is streamed.
+//
+// The cost of this layer is that results are copied once more.
+//
+// # Transactions
+//
+// A top-level BeginTx starts a write function that waits for Commit or Rollback. So the transaction can publish events and share a commit
+// like any other write. The cost is that on SQLite it delays the results of the writes that share its commit.
+//
+// The driver sets all savepoints itself, even for a SAVEPOINT statement, because a rollback must also drop the events that wait for the
+// commit.
+//
+// On PostgreSQL, BeginTx is SERIALIZABLE, because READ COMMITTED would lose updates that SQLite keeps. GORM puts each write into such a
+// transaction, and the driver cannot run GORM's code again after a conflict. So the driver sends the statements again, and continues if
+// their results are the same. The cost is that a transaction that has received a generated id or published an event can still fail as
+// Unavailable (503). storage.Transact avoids that, because it runs its function again.
 package sqldriver

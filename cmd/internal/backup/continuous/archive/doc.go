@@ -10,6 +10,7 @@
 //	ADDRESS/NODE/GENERATION/ahead.json        the clock was set back after the generation's last round
 //
 // No file is ever overwritten. generation.json is written when the generation can be restored and has caught up with its predecessor.
+// It is also deleted first, so a restore never chooses an incomplete generation.
 //
 // A [Generation] is a full copy of a fixed set of modules, followed by rounds of changed pages. The full copy is transaction 1.
 // Each round adds one LTX file for every module, with the same transaction ID and time, and begins only after the previous round is
@@ -19,6 +20,10 @@
 // A generation follows the generations that held the same data before it. The data dir records them in a [ModuleState] for each module.
 // Generations that are not linked in this way hold different data, even if their node has the same name. A restore does not choose
 // between them, and retention never deletes one because of the other.
+//
+// A generation replaces the generations that it follows, so no clock decides which is the newest. Times show only whether a generation
+// continued after its successor, as happens if a data dir is copied and the original keeps running. A restore then lists both. A node whose
+// clock was set back adds ahead.json to the generations that end in the future, so that they are not mistaken for such an original.
 //
 // # Restoring
 //
