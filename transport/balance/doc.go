@@ -23,4 +23,12 @@
 //
 // A [Guard] splits the traffic between versions. It pulls a version that fails clearly more often than another, which means that the
 // version receives no more traffic. evidence.go has the statistical test, and docs/canary.md has the rules.
+//
+// A guard has no settings. It draws the version of each request at random, and tests how the failures in each small block of requests are
+// split between the versions. That test stays valid when a fault that all versions share comes in bursts, whereas a limit on the failure
+// rate would pull a healthy version. There are two costs. A call goes to the less busy instance only within the version that was drawn.
+// And a version that fails every request receives 10 to 30 requests, where ejection would stop it after five.
+//
+// Each calling node judges the versions alone, in memory. Nodes therefore need no agreement, and nothing about a guard is stored or
+// gossiped. The cost is that each node needs its own failed requests as evidence, and needs them again after a restart.
 package balance

@@ -148,6 +148,11 @@ const accessTokenName = "access_token"
 // MoveStreamToken moves an access token from the query of an EventSource or WebSocket request into the Authorization header, and
 // reports whether it did. Browsers cannot set that header on such requests. All other requests can, so a token in their query is
 // ignored.
+//
+// The query parameter (access_token, RFC 6750) works for both kinds of stream. It also lets a page reconnect by itself, which a
+// single-use ticket would not. Browsers do not add the parameter on their own, as they do with cookies, so another site cannot make use
+// of it. No setting turns it on, because it permits nothing that the same access token in a header would not. The cost is that proxies in
+// front of the gateway may log the access token, which stays valid until it expires.
 func MoveStreamToken(r *http.Request) bool {
 	streams := strings.EqualFold(r.Header.Get("Upgrade"), "websocket") || strings.HasPrefix(r.Header.Get("Accept"), "text/event-stream")
 	return streams && r.Method == http.MethodGet && moveQueryToken(r)

@@ -33,4 +33,26 @@
 //   - As the calls return, routeChain.measureRequest counts the request, and requestObserver.endRequest ends the span and records the request.
 //
 // A step that rejects a request sends the error with writeProblem (errors.go), and the later steps do not run.
+//
+// # Reasons for this order
+//
+// Authentication comes before validation, so that error messages show a route's schema only to callers who may use the route. The gateway
+// finds out who the user is, and the module's core decides what that user may do. During a long request, [RecheckAccess] repeats the
+// check of the caller's access.
+//
+// The access token moves from its cookie into the Authorization header before routing. All kinds of routes thus find the access token in
+// the same place, and no proxied service receives the cookie. The cost is that a plain handler cannot read the refresh cookie.
+//
+// # Conventions of the API
+//
+//   - A [Problem] has no "instance" member. The trace ID identifies the occurrence, and the client knows the path.
+//   - The API assigns the request ID itself (see [RequestIDHeader]), but it continues the trace of a valid traceparent header.
+//   - If the reply of a module is lost, the client gets 504 with the code "outcome_unknown". It does not get 503, because 503 promises
+//     that nothing was done.
+//   - A request with an unknown JSON member is refused, because the member is often a typing error (but see Route.Lenient). Responses may
+//     gain members in a later release, so clients must accept unknown members.
+//   - The lists of holon's own modules always have the member next_cursor, which is empty on the last page. A client thus needs only one
+//     test.
+//   - An Idempotency-Key header reaches the handler as a contract.Once (see [OnceOf]), which holds the idempotency key and a hash of the
+//     path and the raw body. The module stores the reply itself, with package modules/storage/idempotency.
 package web

@@ -46,6 +46,9 @@ var grpcCodes = [...]struct {
 
 // SetGRPCStatus reports the grpc-status with which an upstream has ended a call on a ProxyRoute. It returns the equivalent HTTP
 // status, which metrics, traces and records then show.
+//
+// The same alerts and dashboards thus cover HTTP and gRPC. The cost is that metrics show UNKNOWN, INTERNAL and DATA_LOSS all as 500.
+// Spans and the command `holon requests` distinguish them.
 func SetGRPCStatus(w http.ResponseWriter, code uint32) (httpStatus int) {
 	if code >= uint32(len(grpcCodes)) {
 		code = uint32(codes.Unknown)

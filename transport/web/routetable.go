@@ -245,6 +245,8 @@ func (t *routeTable) encodeResponse(c huma.Context, httpStatus string, body any)
 
 // schemaName returns the name of a type's schema in the OpenAPI document. It prefixes the module's name, because two modules may use
 // the same type name. If another type has the resulting name already, it appends a number.
+//
+// The cost of the prefix is a longer name, such as OrderDocument where Document would do.
 func (t *routeTable) schemaName(typ reflect.Type, hint string) string {
 	base := huma.DefaultSchemaNamer(typ, hint)
 	// Problem and FieldError get no module prefix, because all modules share them.

@@ -1,5 +1,9 @@
 // Package idempotency lets a method keep its reply by an idempotency key, so that a repeated request gets the first reply and changes
 // nothing. A constructor of a module with a database takes a *[Store], and the method calls [Do].
+//
+// The reply is stored whole, instead of being rebuilt from the module's data. A repeated request thus gets the same reply even if the
+// data or its format has changed since. The cost is one row for each request with an idempotency key, kept for [TTL]. For an order, that
+// row has about 300 bytes.
 package idempotency
 
 import (

@@ -8,7 +8,8 @@
 // # RateLimiter
 //
 // Each pair of policy and client has a token bucket in a table of fixed size (rates.go). Gateways do not coordinate: each allows its
-// share of the rate.
+// share of the rate, according to the number of running gateways. The cost is that a client that uses only one gateway gets only that
+// share.
 //
 // # ConcurrencyLimiter
 //
@@ -67,4 +68,12 @@
 // of them may be waiting for a disk or a service. CPULimiter therefore limits the run queue, by admitting requests in rounds. It has no
 // overload mode to enter or leave, because a round takes only microseconds while a core is free. Requests that do not fit into a
 // round wait, and under heavy load the newest usually go next.
+//
+// A round ends when a byte that the gateway sends to itself through the kernel arrives (schedulerBacklogProbe in package edge). By then
+// the process has run the goroutines that were ready. Neither a slow disk nor a slow service therefore looks like overload. The cost is
+// that requests which wait only for the disk are not limited, and that long computations on all cores make rounds slow.
+//
+// A request waits for up to two seconds, before its access token is checked and its body is read. Waiting is better than an immediate
+// rejection: a rejection costs the node up to half as much as a normal response, and a client that waits sends no further request. The
+// cost is that some requests take two seconds under overload.
 package limit

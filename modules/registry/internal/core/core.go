@@ -4,6 +4,11 @@
 // registry nodes, and a check.Checker runs their health checks. A moduleInstanceMirror adds the modules known from gossip. Leases and
 // modules meet in a catalog.Catalog, which serves all reads.
 //
+// Each instance is checked by one registry node. All nodes compute the same assignment, with package transport/rendezvous.
+//
+// A lease names its owner and the API key that renewed it last. Every 2 s, each registry node calls the user module (user.Census) to find
+// out whether these still exist, and removes the leases of those that do not. While the user module is unreachable, the leases stay.
+//
 // core.go has the life cycle and the reads, leases.go the writes and their authorization, and changes.go the long poll for followers.
 package core
 

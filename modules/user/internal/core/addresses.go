@@ -15,8 +15,9 @@ import (
 //   - It is verified when a link that was sent to it has been opened.
 //   - It is confirmed when a user who knows the password has entered it.
 //
-// Only a confirmed address gets a reset link. Otherwise a thief with a stolen token could change the address and take over the
-// account.
+// Only a confirmed address gets a reset link. Otherwise a thief with a stolen access token could change the address and take over the
+// account. An address that was set without the password becomes confirmed when the owner signs in with it. The cost is that a user who
+// forgets the password before then needs an operator.
 type AddressVerifier struct {
 	store     Store[AccountTables]
 	passwords *Passwords

@@ -34,6 +34,9 @@ const (
 //
 // An attempt is counted after its password is hashed and before its result is revealed. Correct passwords therefore never use up a
 // limit, however many arrive at once. Concurrent guesses beyond the limit reveal nothing.
+//
+// Replicas also need not reserve an attempt before they hash. The cost is that all concurrent guesses are hashed, even those beyond the
+// limit.
 type wrongPasswordLimiter struct {
 	now func() time.Time
 	// maxPerAccount is how many wrong passwords an account allows at once. 0 turns all limits off.

@@ -18,4 +18,18 @@
 //
 // The authenticator checks passwords. It uses the wrongPasswordLimiter (attempts.go, expiries.go) against brute force, and the hasher
 // (hasher.go, semaphore.go), which limits the memory and CPU time that hashes take.
+//
+// # Access to accounts
+//
+// A request for another user's account fails with PermissionDenied (403), whether or not the account exists. NotFound, which the order
+// module uses to hide another user's order, is not needed here: every user knows their own ID, and only admins may list the others.
+//
+// A deleted account frees its email address. holon keeps nothing of the account, except the data that other modules hold for their own
+// purposes.
+//
+// # Order totals
+//
+// The module counts orders from events alone. It keeps one row for each order, with the highest version that it has applied, and changes
+// the account's totals by the difference between the old and the new row. Late, repeated, parked and replayed events therefore lead to
+// the same totals. Events that arrive together share a transaction, which writes each account once, at its end (storage.Tally).
 package core

@@ -108,7 +108,8 @@ func (p *Passwords) ResetWrongPasswordLimit(ctx context.Context, email, client s
 // replacePassword saves an account with a new password hash, and ends the account's sessions. If keepSessionID is not empty, that
 // session stays open. The caller must have read the account in the same transaction.
 //
-// API keys stay valid, because only an operator can have created them.
+// API keys stay valid, because only an operator can have created them, and not a thief. The cost is that a stolen API key must be revoked
+// separately.
 func (p *Passwords) replacePassword(ctx context.Context, db AccountTables, account Account, hash, keepSessionID string) error {
 	account.PasswordHash = hash
 	if err := db.Accounts.Save(ctx, account); err != nil {

@@ -18,6 +18,8 @@ import (
 
 // refreshReuseWindow is how long a refresh token still works after its first use. In that time it yields the same new token again,
 // because two browser tabs may refresh at once, or a reply may get lost.
+//
+// The cost is that a thief who uses a refresh token within this time of its owner is noticed only at a later refresh.
 const refreshReuseWindow = 30 * time.Second
 
 var (

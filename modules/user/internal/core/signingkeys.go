@@ -42,6 +42,12 @@ type SigningKeyRows interface {
 }
 
 // SigningKeys creates, publishes and rotates the keys that sign access tokens.
+//
+// A new signing key is published for user.key_lead (one minute by default) before it signs, so that gateways know the signing key before
+// they see its access tokens. The cost is that a second rotation within that time is refused, with an error that says how long to wait.
+//
+// A retired signing key stays until its last access token has expired, however many rotations happen meanwhile. Keeping only one retired
+// signing key would end valid access tokens early.
 type SigningKeys struct {
 	store Store[SigningKeyRows]
 	now   func() time.Time

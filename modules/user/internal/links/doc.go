@@ -5,4 +5,8 @@
 // mail: the database has its digest.
 //
 // A request for a link does not read any account, so it does the same work for every address. Worker finds the account later.
+//
+// Mail has its own queue instead of using events, because the event log would keep email addresses and link tokens. Worker creates a new
+// link token at each attempt to send a mail. The cost is that a retry invalidates the link of a mail that did arrive, and that each
+// replica sends only one mail at a time.
 package links

@@ -50,6 +50,8 @@ func unmarshal(data []byte, v any) error {
 
 // WithoutUnknownMembers returns a JSON body without the members that its schema would refuse as unknown. Merely allowing such members
 // would be unsafe: the decoder ignores case, and would put an unvalidated "Title" into the field for "title".
+//
+// The cost is that the body of a lenient route is parsed one more time.
 func WithoutUnknownMembers(body []byte, schema *huma.Schema, schemas huma.Registry) []byte {
 	if !json.Valid(body) {
 		return body // huma reports the syntax error

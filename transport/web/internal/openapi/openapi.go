@@ -45,6 +45,9 @@ const SchemaPrefix = "#/components/schemas/"
 //
 // Huma forbids additional properties in all schemas. Render keeps that rule only for request bodies, because a response may gain
 // members in a later release. Operations whose ID is true in lenient accept additional properties in requests too.
+//
+// The cost is that a type which occurs in both requests and responses, such as the item of an order, forbids additional properties in
+// responses too.
 func Render(api *huma.OpenAPI, lenient map[string]bool) ([]byte, error) {
 	raw, err := json.Marshal(api)
 	if err != nil {
