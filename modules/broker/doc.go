@@ -9,6 +9,15 @@
 //
 // The subpackages kafka, rabbitmq, eventbridge and webhook each provide a [Kind].
 //
+// The built-in kinds use their brokers' client libraries directly, at the cost of more code in holon. Watermill's packages send one message
+// after the other, and do not report which message failed. For the same reason, [Watermill] publishes each event with a separate call.
+//
+// # Failures
+//
+// A fault in the setup never parks an event as a dead letter, because the next event with the same event key would overtake the parked
+// event. So events wait if a topic is missing, if no RabbitMQ queue accepts a message, or if a webhook responds with a 5xx status. The cost
+// is that an event which always gets such a response blocks its event key until an operator drops the event.
+//
 // # Adding a kind of broker
 //
 // [Watermill] makes a Kind from any watermill Publisher or Subscriber. To write a Kind from scratch, define a struct of settings for

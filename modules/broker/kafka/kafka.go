@@ -1,9 +1,3 @@
-// Package kafka lets outlets send events to Kafka topics, and inlets read messages from them. A program enables it by listing [Kind]
-// in cmd.Program.Brokers. docs/brokers/kafka.md lists the settings.
-//
-// The sender (sender.go) and the receiver (receiver.go) both use franz-go through client (client.go), which explains failures to
-// operators. The receiver is a member of a consumer group. Its offsetCommitter (offsets.go) commits an offset only after the record is
-// stored, and its oldRecordFilter (resets.go) keeps a reset of the offsets from delivering very old records again.
 package kafka
 
 import (

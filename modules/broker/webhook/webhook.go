@@ -4,6 +4,10 @@
 //
 // The sender (sender.go) posts each event, and response.go decides what a failed request means for it. The hook (hook.go) verifies
 // incoming requests.
+//
+// By default, an inlet takes a message's id, type and event key only from the signed parts of the request. Otherwise a copy of the request
+// with other headers would have another effect. The cost is that CloudEvents' binary mode needs the setting trust_headers, and that its
+// sender must use the same webhook-id for each attempt.
 package webhook
 
 import (

@@ -1,13 +1,3 @@
-// Package inlets publishes messages from brokers and webhooks as events of a module. It is part of holon's machinery.
-//
-// A node has one [Hub], which keeps the state and the counters of each inlet across restarts of modules. Each run of a module has a
-// [ModuleInlets], which starts and stops that module's inlets. A message passes through three steps:
-//
-//   - A brokerReceiver (receiver.go) reads it from a broker, or a webhookHandler (hook.go) receives it from a gateway.
-//   - The messageConverter (converter.go) turns it into an events.Arrival.
-//   - The messageWriter (writer.go) stores the event together with a receipt, by which a repeated message is recognised.
-//
-// docs/design/events.md explains the design.
 package inlets
 
 import (

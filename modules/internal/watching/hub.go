@@ -1,12 +1,3 @@
-// Package watching delivers committed events to every running instance of the modules that watch them. It stores nothing. It is part
-// of holon's machinery; module authors use events.Watch.
-//
-// A node has one [Hub], with an eventFanout (route.go) for each pair of a publishing module and a watcher. After a commit, the
-// eventFanout puts the event into one queue (queue.go) for each instance of the watcher. A [Receiver] reads the queue of the instance
-// in this process, and calls the module's watchers. An instanceSender (link.go) reads the queue of an instance on another node, and
-// sends batches to the Receiver there.
-//
-// A full queue drops its oldest events, and the instance is notified through events.Missed. docs/design/events.md explains the design.
 package watching
 
 import (

@@ -18,6 +18,19 @@
 // The parts share a database (database.go), an eventIDGenerator (ids.go) and a deliveryWriter (deliveries.go). [Arrivals] and
 // [Positions] serve a module's inlets. The functions in offline.go work on an SQLite file that no module has open, such as a backup.
 //
+// # Deliveries and retention
+//
+// A finished delivery is deleted. Each event stores the names of its subscribers, so a subscriber without a delivery has received the
+// event. The cost is that "holon events" shows that an event was delivered, but not when. A delivery that an operator has dropped is also
+// listed as delivered, unless its subscriber is an outlet.
+//
+// Events expire in the order of the log. When an event is old enough to be deleted, all earlier events without a delivery are deleted too,
+// even those that a wrong clock has dated in the future. The cost is that such an event stays until a later event expires. A receipt that
+// is dated in the future stays until its own time has expired.
+//
+// The receipts of inlets have their own table with an index by time, because the ids of external messages are not ordered. Only a module
+// with Inbound topics has this table.
+//
 // # Statements
 //
 // Each statement is declared once, in the file that uses it, with its text for each engine (see statements.go). A list of ids is

@@ -3,6 +3,9 @@
 // [Direct] (direct.go) is the relay's publisher. It tries [Local] (local.go) first, which passes messages to a consumer in this process.
 // Otherwise it encodes them as a batch (batch.go), and sends that through a [Transport] (rpc.go). On the other node, [Local.ReceiveFrom]
 // decodes the batch and publishes it to the consumer there. The requests of package reconcile take the same path.
+//
+// Batches use the same connection as calls between modules. The receiving node rejects a batch unless the sender's certificate names the
+// module that published the events. Its response has the result of each message.
 package bus
 
 import (

@@ -1,12 +1,3 @@
-// Package consumer runs the handlers of a module's subscribers, and commits their changes exactly once for each event. Modules do not
-// use it directly.
-//
-// A [Consumer] runs a watermill router with one subscriberHandler (handler.go) for each subscriber. The subscriberHandler decodes a
-// message, finds the topic's handler, and passes it to the effectWriter (writer.go). An effect is one call of a handler in a
-// transaction. The same transaction writes a receipt, which records the event as handled.
-//
-// An event with a prepare function (events.OnPrepared) or with middleware (middleware.go) is handled as a job: in a background
-// goroutine of the subscriber's jobRunner (job.go), which can outlive the delivery.
 package consumer
 
 import (

@@ -1,10 +1,3 @@
-// Package reconcile repairs differences between a module's event log and a subscriber's inbox. It is holon's machinery.
-//
-//   - [MissedDeliveryCreator] creates the deliveries that are missing because the publishing node did not know the subscriber yet.
-//   - [Reconciler] compares the log with the inbox after either may have been restored from a backup, and corrects the subscriber.
-//   - [Responder] is the Reconciler's counterpart on the subscriber's node.
-//
-// The relay runs the first two for each subscriber, and the consumer runs the third. Their requests travel through the model.Publisher.
 package reconcile
 
 import (

@@ -1,20 +1,3 @@
-// Package relay delivers the events of one module's log to their subscribers. It is holon's machinery; events.Outbox owns one [Relay].
-//
-// A Relay has one subscriberRelay for each subscriber (subscriber.go). That is a loop which moves deliveries through these parts, in order:
-//
-//   - The reader (reader.go) brings open deliveries from the log into the queue: cursorReader on SQLite, pollReader (poll.go) on PostgreSQL.
-//   - The queue (queue.go) keeps the deliveries of each key in order, and backs off while the subscriber accepts nothing.
-//   - The sender (sender.go) publishes a batch and interprets the response.
-//   - The resultRecorder (results.go) decides whether a delivery is done, retried or parked, and the resultWriter saves that in the log.
-//
-// The destination (destination.go) adapts the loop to the kind of subscriber: defaultDestination, instanceBalancer, or outlet (outlet.go). The
-// coordinator (coordinator.go) decides which part of the log this node delivers: singleNodeCoordinator on SQLite, leaseCoordinator on PostgreSQL.
-//
-// # Locks
-//
-// queue.mu guards a subscriber's queue, its queued deliveries, and the mutable fields of its reader and its destination. It is never held
-// during a call of the store or of Publish. The locks of the resultWriter, of a model.OutageLogger and of Relay.sends may be taken while it is
-// held, never the other way round. Config.Instances is also called while it is held.
 package relay
 
 import (

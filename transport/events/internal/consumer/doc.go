@@ -1,0 +1,43 @@
+// Package consumer runs the handlers of a module's subscribers, and commits their changes exactly once for each event. Modules do not
+// use it directly.
+//
+// A [Consumer] runs a watermill router with one subscriberHandler (handler.go) for each subscriber. The subscriberHandler decodes a
+// message, finds the topic's handler, and passes it to the effectWriter (writer.go). An effect is one call of a handler in a
+// transaction. The same transaction writes a receipt, which records the event as handled.
+//
+// # Batches
+//
+// Events that arrive together share one transaction. If a handler fails, the batch is rolled back and its handlers run again one by one. On
+// PostgreSQL only four do so at once, so that connections remain for requests. The cost is that a handler may run more often than its
+// attempts are counted. The extra runs are always rolled back.
+//
+// A subscriber does not declare which rows an event changes, so the consumer cannot divide the work by them. On PostgreSQL, handlers that
+// wait for the server run in parallel transactions, and the server detects their conflicts. The cost is that a few runs in a hundred are
+// rolled back, and that one node does all of a subscriber's work. If conflicts roll a batch back four times, the next batches are half as
+// large. The comment of batchSizer (sizer.go) has the details.
+//
+// # Handlers that hang
+//
+// A handler's context ends after delivery.timeout. The consumer cannot abandon a handler that ignores its context: Go cannot end the
+// goroutine, and the handler holds the module's connection, so it would write into another transaction. The consumer logs the event
+// instead, and does not run it again while the handler is stuck. The cost is that such a handler blocks a module on SQLite until the node
+// restarts.
+//
+// # Jobs
+//
+// An event with a prepare function (events.OnPrepared) or with middleware (middleware.go) is handled as a job: in a background goroutine of
+// the subscriber's jobRunner (job.go), which can outlive the delivery. A delivery waits for the job as long as its call may last, and then
+// responds that the job is still running. The relay sends the event again a second later, and that delivery waits for the same job. So no
+// call lasts as long as the work, and a dead subscriber is noticed as quickly as with short handlers. A job first looks for its receipt, so
+// that finished work is not prepared again.
+//
+// If the subscriber declares a Timeout or a Concurrency, a delivery waits for at most 3 seconds. On PostgreSQL such a job also holds a
+// claim in the subscriber's database, which lasts 30 seconds and is renewed. A node that finds another node's claim responds that the job
+// is still running. A queued job is discarded when no relay polls for it any more.
+//
+// Jobs have these costs:
+//
+//   - Each job needs one more read, and each claim at least two more writes.
+//   - Dropping an event does not end its running job.
+//   - A job that a stop interrupts starts again from the beginning.
+package consumer
