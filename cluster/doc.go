@@ -5,6 +5,88 @@
 //
 // The package is holon's machinery. Module authors do not need it.
 //
+// # Membership
+//
+// Gossip only suggests where a node is. The proof is the handshake of a connection, which names the node and its boot, the id of one
+// run of the process. Every change of the membership creates a new [View].
+//
+// A node lists its modules in its gossip metadata, which has space for 20 to 60 modules. Further modules follow in separate messages
+// (pages.go), which may arrive some seconds later. A module that leaves a running node keeps its entry, so that the other modules keep
+// their positions.
+//
+// A node tries to join in the background for as long as it runs (joiner.go). Nodes may therefore start in any order, and the two sides
+// of a network partition find each other again. About every ten seconds the node resolves its seeds. It then dials up to 32 addresses
+// of each seed that are not members, and two that are. In its first minute the node looks for new addresses every second, because
+// replicas that start together appear in DNS one by one. No attempt waits for another.
+//
+// A node that has neither a cluster secret nor a group's certificate gets the cluster id from its data dir or from a peer. If none of
+// the nodes has an id, they create it 5 s after they have met. So if DNS keeps two sets of new nodes apart for that long, the sets get
+// different ids and never merge.
+//
+// Gossip does not reveal which machine a node is on. A node that other machines can reach therefore probes each peer that advertises a
+// loopback address, and admits the peer only if that very process responds (loopback.go).
+//
+// # States
+//
+// A node's [State] tells the other nodes whether to call it. A starting node is never chosen, a ready node is chosen first, and a
+// draining node still serves everything but is chosen last. A module whose health check fails is chosen last too. That also holds for a
+// gateway in the module's own process, which then sends requests to a node where the module works.
+//
+// Load balancers use a node's readiness (/readyz) instead. Readiness depends on the states of other nodes, but never on their
+// readiness, so nodes that start together cannot wait for each other forever.
+//
+// A node drains as soon as it gets the signal to stop. Before it closes its port, it sends a go-away to the connected nodes and waits
+// for their acknowledgements (see package wire). It leaves the gossip only after its databases are closed, so that the next home can
+// open them.
+//
+// # Homes
+//
+// A module on SQLite has one home, and its database there is called the store. Other nodes call the module only at its home, even if
+// another node offers the module too. A node claims the homes of its modules after it has joined and before it serves. If two nodes
+// claim the same home, the older claim wins and the other node exits. home.go has the exact order.
+//
+// The start waits for the homes, because no later step could serve without them. The cost is that a start takes up to 15 s longer if
+// the previous home hangs. The admin port is open by then, and reports the wait. A node with seeds and a new store also waits until a
+// peer responds, unless [Params.StartAlone] is set. With that setting, a node that has lost its disk starts with empty data if no peer
+// responds.
+//
+// Claims are signed, because other nodes forward them. Beyond one machine, a claim counts only if the signer's certificate names the
+// module. Otherwise any node could forge a claim, and the real home would yield and exit. A claim includes the signer's intermediate
+// authorities. If it is too large for a packet, as with a certificate for about 20 modules or more, the node sends it to each member
+// over a connection. Nodes with a cluster secret do not sign claims, because every member could forge any signature.
+//
+// A home that does not respond may be gone, or only suspended. The node that replaces the home first notifies all nodes, and then
+// probes the old home once more. A home that resumes contacts its peers before it serves a request. So one of the two nodes always
+// finds the other (claimer.go, duplicatenodedetector.go). The cost is that a start takes 2 s longer if the old address stays silent, as
+// that of a deleted pod may. An address that refuses connections causes no delay.
+//
+// A store calls [Cluster.CheckHome] before it begins a transaction, and again before it returns the result of a transaction or a read.
+// The check only reads the clock, unless the process has stalled (takeoverdetector.go).
+//
+// # Which data a home must have
+//
+// The cluster remembers the store of each home, and refuses a claim in two cases:
+//
+//   - The claim has the id of another store. To the module's users, all their data would seem to be gone.
+//   - The store is an old copy. A store gets a new mark at each start and when it is closed, and the cluster remembers the last mark. A
+//     copy that was made earlier lacks that mark.
+//
+// A store that was restored from a backup gets a higher epoch, so that it wins against the store that the cluster remembers. If no peer
+// has responded by then, its marks say that it is provisional. A home that has been running since before the restore then publishes a
+// still higher epoch, and the restored node exits.
+//
+// # Moving a home
+//
+// In a move, the source node releases the home and keeps running (servedmodules.go). It writes a last mark into the store, a new mark
+// for each attempt, and publishes the home with that mark. The node that has the store with this mark becomes the home at once, because
+// a released home does not compete, and the source has made sure that only one node gets the store. The mark has the same suffix as
+// that of a closed store, so nodes whose release cannot move modules accept it too. If the source dies before it has published the
+// mark, the target claims the home as after any crash.
+//
+// The target then exchanges its state with every node directly, and each node creates a new view at once. Calls thus find the new home
+// without a round of gossip. The cost is one connection to each node for each move. The target waits at most 100 ms for a node that
+// does not respond.
+//
 // # Parts
 //
 // [Cluster] creates the parts below, starts their goroutines and forwards to them. Each part is in a file named after it. They share a

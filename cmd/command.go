@@ -9,7 +9,8 @@ import (
 )
 
 // Command is a custom command, in addition to built-in ones such as run and backup. It appears in the help, the man pages and the
-// shell completion. It replaces a built-in command of the same name.
+// shell completion. It replaces a built-in command of the same name, so that a new release of holon can add commands without breaking
+// a program. The program then loses that built-in command.
 type Command struct {
 	// Name is what the user types: "reindex", or "article reindex" for a command in a group.
 	Name string

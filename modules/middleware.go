@@ -32,6 +32,8 @@ type Middleware struct {
 //
 // Wrap skips the built-in modules gateway and registry. Health checks, leases and routing must keep working even while a rate limiter
 // rejects requests.
+//
+// Route middleware runs after authentication, so it sees neither refused requests nor the gateway's routes to other services.
 func (w Middleware) Wrap(all ...Module) []Module {
 	out := slices.Clone(all)
 	for i, m := range out {
@@ -54,6 +56,10 @@ func CallMiddleware(constructor any) fx.Option {
 
 // EventMiddleware, as an option in Module.Offer, adds middleware around the event handlers of the module's [Subscriptions]. The
 // constructor returns []message.HandlerMiddleware, whose first entry is the outermost.
+//
+// The middleware runs outside the handler's transaction, and each attempt has its own transaction. So a retrying middleware is safe,
+// and a throttling middleware does not block the database's writer. The cost is one more read for each event, and that a middleware
+// cannot write in the handler's transaction.
 func EventMiddleware(constructor any) fx.Option {
 	return provideMiddleware[message.HandlerMiddleware]("EventMiddleware", constructor)
 }

@@ -98,6 +98,9 @@ func Database(migrations fs.FS) fx.Option {
 // plain names. holon never migrates that schema, so keep your own migration tool. The module's events are stored in a new schema with
 // the module's name.
 //
+// Since holon's own tables stay out of the adopted schema, existing SQL and migration tools work unchanged. The cost is that holon must
+// qualify the table names in its own statements, and that "holon db copy" cannot copy the module.
+//
 // Existing code may not expect to run twice, so Adopt leaves out storage.MayRepeat.
 func Adopt(schema string) fx.Option {
 	if schema == "" {
@@ -110,7 +113,10 @@ func Adopt(schema string) fx.Option {
 // parameters are like those of a constructor, so it can be a method such as (*service).orderPlaced.
 //
 // handle runs in a transaction of the module's database, and its changes take effect exactly once; see events.On. It cannot call other
-// modules. All functions of On belong to the subscriber <module>.events, which gets the events with the same key in order.
+// modules. All functions of On belong to the subscriber <module>.events, which gets the events with the same event key in order.
+//
+// Because the functions share a subscriber, that order also holds across topics, and renaming a function loses no events. The cost is
+// that a slow event delays the other events of its batch. To avoid that, declare separate subscribers with [Subscriptions].
 func On[E any](topic contract.Topic[E], handle any) Option {
 	return subscribe("On", "events", topic, handle, events.On[E])
 }

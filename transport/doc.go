@@ -30,6 +30,12 @@
 // a request refers to the caller's memory in one process, but to a copy on another node. The flag --strict makes a single process
 // behave like the network in both respects.
 //
-// A time in a request or a reply keeps its instant. It keeps its time zone only within one process, and arrives as UTC on another
-// node.
+// Errors are reduced in one process as they are between two nodes, so errors.Is cannot find the Go error of another module. If callers
+// must tell failures apart, give each failure a reason in the contract.
+//
+// A time in a request or a reply keeps its instant. It keeps its time zone only within one process, and arrives as UTC on another node.
+// Converting times in one process would need a copy of every request, so only --strict shows the difference there.
+//
+// A type with MarshalText is sent as text only if it is not a plain value by itself. An integer with names stays a number, which is
+// what nodes of older releases send. A call with a type that is sent as text copies its request and reply even in one process.
 package transport

@@ -2,7 +2,8 @@
 // a body, and returns the body of the reply or an error. Package rpc decides which node to call, encodes the bodies, and retries.
 // This package is holon's machinery. Module authors do not need it.
 //
-// The node that dials makes the calls, and the node that accepts serves them. Two nodes that call each other have two connections.
+// The node that dials makes the calls, and the node that accepts serves them. Two nodes that call each other have two connections. That
+// costs one more socket for each pair of nodes, but a go-away then ends the calls of exactly one direction.
 //
 // # The path of a call
 //

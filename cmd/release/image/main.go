@@ -1,5 +1,11 @@
 // Command image packs a holon binary into a container image, and writes its software bill of materials (SBOM). It needs no container
 // engine and no registry. The output is reproducible: the same input gives the same bytes. Run it with `make image` or `make sbom`.
+//
+// The command uses a library that knows the image formats. To keep that library out of holon's dependencies, the command is in the
+// nested Go module holon/cmd/release. The cost is a second list of dependencies.
+//
+// The binary is built without profile-guided optimization (-pgo), because a profile adds minutes to the first build. The cost is a few
+// percent of the CPU time of a request that places an order.
 package main
 
 import (

@@ -1,10 +1,3 @@
-// Package calltree helps packages rpc, web and adapter to record the calls of a request as a contract.Tree, for the meter.
-//
-//   - A [Sampler] decides which requests of a route are measured.
-//   - [OriginOf] finds the source line and the goroutine of a measured call.
-//   - A [Recorder] collects the calls of a handler and encodes them as a report, which [ApplyReport] reads on the caller's node.
-//
-// The package is holon's machinery. docs/design/calls.md describes the design.
 package calltree
 
 import (

@@ -2,6 +2,9 @@
 // parses the source and does not type-check it, so it also works while the program does not compile. The command holon/cmd/generate
 // runs it, and documents the options.
 //
+// Without a type checker the generator also builds in about a second. The cost is that a contract cannot embed an interface of another
+// package. The registry's client is hand-written, because some of its calls name a node.
+//
 // parse_package.go parses the contract's package. read_contract.go validates its interfaces and builds a contractModel, with the help
 // of method_options.go and type_names.go. write_code.go renders that model as Go code, and generate.go compares the code with the
 // files on disk.

@@ -1,13 +1,3 @@
-// Package scaffold writes the files for the commands "holon new program", "holon new module" and "holon new deploy". The folder
-// templates has a subfolder for each command.
-//
-//   - program.go creates a program from templates/new-program.
-//   - holon_source.go adds holon to a program's go.mod, also for the command "holon get".
-//   - module.go copies a template module from templates/new-module, which has a folder for each [ModuleKind]. These templates are real
-//     packages, so that they are compiled and tested with holon. module_names.go renames the copy, and module_list.go adds it to the
-//     program's list of modules.
-//   - deploy.go renders templates/new-deploy. deploy_layout.go computes the replicas, secrets and connection pools for these
-//     templates, and deploy_dockerfile.go the inputs of the Docker build.
 package scaffold
 
 import (

@@ -7,4 +7,11 @@
 //     return personal data.
 //   - forward.go passes a request under /nodes/NODE/ to that node.
 //   - json.go adapts plain functions to HTTP handlers, and puts the program's name into suggested commands.
+//
+// To add a route, write a method of a handler and list it in api.go. A route that changes something must go through
+// Auth.commandHandler, which checks the admin token and writes the audit log. The routes in mountForwardableRoutes can also be reached
+// through other nodes.
+//
+// Readiness is exported as a count of the responses of /readyz (holon_readiness_checks_total), so that a scrape needs no database
+// connection. The cost is that alerts on readiness work only if a probe requests /readyz.
 package adminapi

@@ -5,4 +5,8 @@
 // /readyz.
 //
 // [ModuleControl] keeps restarts and moves of one module from overlapping.
+//
+// A node is ready once it has been able to reach the modules that it needs, and stays ready if it loses them later. Otherwise one
+// failed module would take all gateways out of the load balancer. The cost is that a gateway which can serve any route by itself
+// becomes ready even with a wrong --join.
 package lifecycle

@@ -6,4 +6,11 @@
 //   - globals.go and metrics.go connect the libraries' global logger, tracer and metrics registry to the node's own.
 //
 // Each metric is registered by the package that counts it, not here.
+//
+// Traces use OpenTelemetry's variables instead of holon's settings, because an operator who collects traces has already set them for
+// every program. The cost is that there are two ways to configure a node. Spans are recorded only if a collector is configured. Only
+// OTLP over HTTP is supported, because the other protocol would make holon depend on gRPC for this alone.
+//
+// "holon log-level --for" restores the level by itself, because a forgotten debug level is otherwise noticed only on the bill for the
+// logs.
 package telemetry

@@ -1,12 +1,3 @@
-// Package fleet runs a temporary cluster on this machine, for the commands demo and chaos. The nodes are child processes of the
-// current binary. They listen on free loopback ports, and keep their data in a temporary folder.
-//
-//   - [Fleet] owns the folder and the nodes. Its Close leaves no process, file or database schema behind.
-//   - [Node] starts, stops and kills one node, and records its crashes. Package process runs the process itself.
-//   - [Settings] are the nodes' settings. They omit everything that could reach a real database, broker or mail server.
-//   - [Fleet.DelayNetwork] and [Fleet.CutNetwork] inject network faults (network_faults.go). The fleet sends them to each node's
-//     standard input, and [NetworkSimulator] applies them inside the node (network_simulator.go).
-//   - On PostgreSQL, each fleet has schemas of its own (schemas.go).
 package fleet
 
 import (

@@ -1,0 +1,17 @@
+// Package cmd turns a list of modules into a program. The result is one binary with all of holon's commands, which runs the modules in
+// one process or on many nodes.
+//
+// The simplest program calls [Main]:
+//
+//	func main() { os.Exit(cmd.Main(gatewayfx.Module(), userfx.Module(), invoicefx.Module())) }
+//
+// Use [Program] to also set a name, a version, middleware or brokers. A [Command] adds a command of your own, which can call the
+// modules of a running node through [Client].
+//
+// An application that has its own main function and HTTP server starts a node with [Program.Start] instead: see docs/adopt.md.
+//
+// A module's constructors run again when the module restarts, so the default Prometheus registry replaces an equal collector instead of
+// panicking. If two modules create the same metric with promauto, only the later metric is exported.
+//
+// The modules that come with holon are optional. docs/recipes.md shows how to write a module.
+package cmd

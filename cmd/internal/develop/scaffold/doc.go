@@ -1,0 +1,25 @@
+// Package scaffold writes the files for the commands "holon new program", "holon new module" and "holon new deploy". The folder
+// templates has a subfolder for each command.
+//
+//   - program.go creates a program from templates/new-program.
+//   - holon_source.go adds holon to a program's go.mod, also for the command "holon get".
+//   - module.go copies a template module from templates/new-module, which has a folder for each [ModuleKind]. These templates are real
+//     packages, so that they are compiled and tested with holon. module_names.go renames the copy, and module_list.go adds it to the
+//     program's list of modules.
+//   - deploy.go renders templates/new-deploy. deploy_layout.go computes the replicas, secrets and connection pools for these
+//     templates, and deploy_dockerfile.go the inputs of the Docker build.
+//
+// # The copy of holon
+//
+// A new program gets a copy of holon's source. The import path holon has no address from which the go command could download it, and
+// released programs depend on that path. With the copy, every clone of the program builds. The cost is about 8 MB in the program's
+// repository, and that the user upgrades with "holon get" instead of "go get".
+//
+// # The deployment files
+//
+// The deployment files are generated as plain YAML. The deployments, secrets and connection pools follow from the program's modules,
+// and a team can read and change the result. The cost is that --force overwrites such changes, and that there is no Helm chart.
+//
+// The Compose file puts HAProxy in front of the nodes, at the cost of one more container. HAProxy follows DNS and /readyz, so that
+// "docker compose up --scale" works.
+package scaffold
