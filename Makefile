@@ -98,7 +98,7 @@ install: ## install what make build has built, with man pages and completions, b
 	bin/holon completion fish > $(FOR_FISH)
 	install -m 644 configs/examples/holon.service configs/examples/holon.socket $(UNITS)
 	sed '/holon\.socket/d; s/^Description=.*/& node %i/; s/holon\.env/%i.env/' configs/examples/holon.service > $(UNITS)/holon@.service
-	tar -c --exclude=secrets README.md LICENSE docs/*.md docs/*.png docs/design configs/examples | tar -xo -C $(DOC)
+	tar -c --exclude=secrets *.md LICENSE docs/*.md docs/*.png configs/examples | tar -xo -C $(DOC)
 
 uninstall: ## remove what make install has installed
 	rm -f $(INTO)/bin/holon $(MAN)/holon.1 $(MAN)/holon-*.1 $(FOR_BASH) $(FOR_ZSH) $(FOR_FISH)

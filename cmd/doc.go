@@ -13,5 +13,5 @@
 // A module's constructors run again when the module restarts, so the default Prometheus registry replaces an equal collector instead of
 // panicking. If two modules create the same metric with promauto, only the later metric is exported.
 //
-// The modules that come with holon are optional. docs/recipes.md shows how to write a module.
+// The modules that come with holon are optional. docs/modules.md shows how to write a module.
 package cmd

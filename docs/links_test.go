@@ -1,10 +1,9 @@
-// Package docs holds no code: it tests the links, the recipes and the reference of the documentation.
+// Package docs holds no code: it tests the manual's links, samples and length.
 package docs
 
 import (
 	"fmt"
 	"io/fs"
-	"os"
 	"path"
 	"regexp"
 	"slices"
@@ -28,19 +27,25 @@ var (
 // whose text is a name, such as `Type.Method`, must lead to the file that declares it.
 func TestLinks(t *testing.T) {
 	t.Parallel()
-	root := os.DirFS("..")
-	var pages []string
-	for _, pattern := range []string{"*.md", "docs/*.md", "docs/*/*.md"} {
-		found, err := fs.Glob(root, pattern)
-		require.NoError(t, err)
-		pages = append(pages, found...)
-	}
-	require.Contains(t, pages, "README.md")
-	require.Contains(t, pages, "docs/design/calls.md")
-	faults, linked := check(root, pages)
+	pages := glob(t, manualPages...)
+	faults, linked := check(repository, append(pages, glob(t, "docs/examples/*/README.md")...))
 	require.Empty(t, faults)
 	for _, page := range pages {
 		require.True(t, page == "README.md" || slices.Contains(linked["README.md"], page), "the README does not link to %s", page)
+	}
+}
+
+// TestLinksFromSource checks that the pages and anchors exist which messages, comments and example files name.
+func TestLinksFromSource(t *testing.T) {
+	t.Parallel()
+	mention := regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
+	for _, file := range filesBelow(t, "cluster", "cmd", "configs", "docs/examples", "modules", "transport") {
+		if text := read(t, file); strings.Contains(text, ".md") { // much faster than the regular expression
+			for _, found := range mention.FindAllStringSubmatch(text, -1) {
+				headings := anchors(repository, found[1])
+				require.True(t, headings != nil && (found[2] == "" || slices.Contains(headings, found[2])), "%s names %s", file, found[0])
+			}
+		}
 	}
 }
 

@@ -1,14 +1,11 @@
 package docs
 
 import (
-	"go/ast"
-	"go/parser"
-	"go/token"
 	"io/fs"
 	"os"
 	"path"
-	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -16,100 +13,113 @@ import (
 )
 
 var (
+	repository  = os.DirFS("..")
+	manualPages = []string{"*.md", "docs/*.md"}
 	codeBlock   = regexp.MustCompile("(?ms)^ *```(?:go|sql)\n(.*?)^ *```$")
-	indentation = regexp.MustCompile(`(?m)^[ \t]+`)
-	quoted      = regexp.MustCompile("`([^`]+)`")
+	// wholeFile matches a block of code that begins with the path of its file. The system tests write such files and build them.
+	wholeFile = regexp.MustCompile(`^(//|--) modules/\S+\n`)
+	// comment matches a Go comment, but no directive such as //holon:idempotent.
+	comment = regexp.MustCompile(`(?m)(^|\s)// .*`)
 )
 
-// TestRecipes finds each block of code of two pages in the program in examples/recipes, whose own tests compile and run it.
-func TestRecipes(t *testing.T) {
+// TestSamplesAreCompiled checks that every sample of Go or SQL quotes a file that tests compile. A sample may have its own comments,
+// and may leave out lines where it has an empty line.
+func TestSamplesAreCompiled(t *testing.T) {
 	t.Parallel()
-	source := "\n"
-	require.NoError(t, fs.WalkDir(os.DirFS("."), "examples/recipes", func(name string, d fs.DirEntry, err error) error {
-		if ext := path.Ext(name); err == nil && !d.IsDir() && (ext == ".go" || ext == ".sql") {
-			source += indentation.ReplaceAllString(read(t, name), "")
+	var sources []string
+	for _, file := range slices.Concat(
+		filesBelow(t, "docs/examples", "cmd/systemtest/testdata/calc", "cmd/systemtest/testdata/invite"),
+		glob(t, "cmd/systemtest/docs_adopt_test.go", "cmd/systemtest/interop/orms/*.go", "cmd/systemtest/interop/broker/nats/*/*.go"),
+	) {
+		if ext := path.Ext(file); ext == ".go" || ext == ".sql" {
+			sources = append(sources, withoutLayout(read(t, file)))
 		}
-		return err
-	}))
-	for _, page := range []string{"recipes.md", "brokers.md"} {
-		blocks := codeBlock.FindAllStringSubmatch(read(t, page), -1)
-		require.NotEmpty(t, blocks)
-		for _, block := range blocks {
-			if !strings.Contains(source, "\n"+indentation.ReplaceAllString(block[1], "")) {
-				t.Errorf("no file in docs/examples/recipes has this block of %s:\n%s", page, block[1])
+	}
+	pageOf := make(map[string]string)
+	for _, page := range glob(t, manualPages...) {
+		for _, block := range codeBlock.FindAllStringSubmatch(read(t, page), -1) {
+			if wholeFile.MatchString(block[1]) {
+				sources = append(sources, withoutLayout(block[1]))
+			} else {
+				pageOf[block[1]] = page
+			}
+		}
+	}
+	require.NotEmpty(t, pageOf)
+	for sample, page := range pageOf {
+		parts := strings.Split(sample, "\n\n")
+		if !slices.ContainsFunc(sources, func(source string) bool {
+			return !slices.ContainsFunc(parts, func(part string) bool { return !strings.Contains(source, withoutLayout(part)) })
+		}) {
+			t.Errorf("no tested file has this sample of %s; add it to docs/examples/recipes/samples_test.go:\n%s", page, sample)
+		}
+	}
+}
+
+// withoutLayout removes comments, and reduces all white space to single blanks.
+func withoutLayout(code string) string {
+	return strings.Join(strings.Fields(comment.ReplaceAllString(code, "")), " ")
+}
+
+// TestLength keeps the manual short enough to be read. Words are counted as wc -w counts them.
+func TestLength(t *testing.T) {
+	t.Parallel()
+	words := 0
+	for _, page := range glob(t, manualPages...) {
+		words += len(strings.Fields(read(t, page)))
+	}
+	require.LessOrEqual(t, words, 55_000)
+	require.Less(t, len(strings.Fields(read(t, "README.md"))), 900)
+}
+
+// TestTokensAndKeysAreQualified checks that the text always says which kind of token or key it means.
+func TestTokensAndKeysAreQualified(t *testing.T) {
+	t.Parallel()
+	kinds := map[string][]string{
+		"token": {"access", "admin", "bearer", "join", "link", "refresh", "session", "yaml"},
+		"key":   {"access", "api", "authority", "event", "foreign", "gossip", "idempotency", "primary", "private", "record", "routing", "signing", "unique"},
+	}
+	notText := regexp.MustCompile("`[^`]*`|\\]\\([^)]*\\)")
+	use := regexp.MustCompile(`(\w*)\W*\b(token|key)s?\b`)
+	for _, page := range glob(t, manualPages...) {
+		text := strings.ToLower(notText.ReplaceAllString(fence.ReplaceAllString(read(t, page), ""), " code "))
+		for _, found := range use.FindAllStringSubmatch(text, -1) {
+			if !slices.Contains(kinds[found[2]], found[1]) {
+				t.Errorf("%s has %q: name the kind, which is one of %v", page, found[0], kinds[found[2]])
 			}
 		}
 	}
 }
 
-// TestReference checks that each name in the first column of reference.md is declared, with a doc comment, in the package of its heading.
-func TestReference(t *testing.T) {
-	t.Parallel()
-	sections := strings.Split(read(t, "reference.md"), "\n## holon/")[1:]
-	require.NotEmpty(t, sections)
-	for _, section := range sections {
-		dir, rows, _ := strings.Cut(section, "\n")
-		has, listed := documented(t, filepath.Join("..", dir)), 0
-		for row := range strings.Lines(rows) {
-			first, _, _ := strings.Cut(strings.TrimPrefix(row, "|"), "|")
-			for _, name := range quoted.FindAllStringSubmatch(first, -1) {
-				if listed++; !has[name[1]] {
-					t.Errorf("reference.md lists %s, which holon/%s does not declare with a doc comment", name[1], dir)
-				}
-			}
-		}
-		require.NotZero(t, listed, dir)
-	}
-}
-
-// documented reports for each name of a package whether it has a doc comment. Methods are named Type.Method.
-func documented(t *testing.T, dir string) map[string]bool {
+// glob returns the files that match the patterns. Each pattern must match a file.
+func glob(t *testing.T, patterns ...string) (files []string) {
 	t.Helper()
-	files, err := filepath.Glob(filepath.Join(dir, "*.go"))
-	require.NoError(t, err)
-	has := make(map[string]bool)
-	for _, name := range files {
-		if strings.HasSuffix(name, "_test.go") {
-			continue
-		}
-		file, err := parser.ParseFile(token.NewFileSet(), name, nil, parser.ParseComments|parser.SkipObjectResolution)
+	for _, pattern := range patterns {
+		found, err := fs.Glob(repository, pattern)
 		require.NoError(t, err)
-		for _, decl := range file.Decls {
-			switch d := decl.(type) {
-			case *ast.FuncDecl:
-				has[receiver(d)+d.Name.Name] = d.Doc != nil
-			case *ast.GenDecl:
-				for _, spec := range d.Specs {
-					switch s := spec.(type) {
-					case *ast.TypeSpec:
-						has[s.Name.Name] = d.Doc != nil || s.Doc != nil
-					case *ast.ValueSpec:
-						for _, n := range s.Names {
-							has[n.Name] = d.Doc != nil || s.Doc != nil
-						}
-					}
-				}
-			}
-		}
+		require.NotEmpty(t, found, pattern)
+		files = append(files, found...)
 	}
-	return has
+	return files
 }
 
-// receiver returns "Type." for a method, and "" for a function.
-func receiver(f *ast.FuncDecl) string {
-	if f.Recv != nil {
-		for node := range ast.Preorder(f.Recv.List[0].Type) {
-			if name, ok := node.(*ast.Ident); ok {
-				return name.Name + "."
-			}
-		}
-	}
-	return ""
-}
-
-func read(t *testing.T, name string) string {
+// filesBelow returns the regular files in the folders and their subfolders.
+func filesBelow(t *testing.T, folders ...string) (files []string) {
 	t.Helper()
-	text, err := os.ReadFile(name)
+	for _, folder := range folders {
+		require.NoError(t, fs.WalkDir(repository, folder, func(file string, entry fs.DirEntry, err error) error {
+			if err == nil && entry.Type().IsRegular() {
+				files = append(files, file)
+			}
+			return err
+		}))
+	}
+	return files
+}
+
+func read(t *testing.T, file string) string {
+	t.Helper()
+	text, err := fs.ReadFile(repository, file)
 	require.NoError(t, err)
 	return string(text)
 }

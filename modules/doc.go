@@ -15,7 +15,7 @@
 //   - [CallMiddleware] and [EventMiddleware] wrap the module's handlers.
 //
 // Constructors can take a [Node], which describes the process. A program adjusts the modules in its list with [Module.Grant],
-// [Module.Allow] and [Middleware]. docs/recipes.md has examples, and docs/reference.md lists the names that an author
+// [Module.Allow] and [Middleware]. docs/modules.md has examples, and docs/reference.md lists the names that an author
 // needs.
 //
 // # How a declaration becomes a running module

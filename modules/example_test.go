@@ -12,7 +12,7 @@ import (
 	"holon/transport/web"
 )
 
-// The smallest module with a typed route. docs/recipes.md adds a contract, a database and events.
+// The smallest module with a typed route. docs/modules.md adds a contract, a database and events.
 func ExampleModule() {
 	type Health struct {
 		Up bool `json:"up"`

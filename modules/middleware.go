@@ -16,7 +16,7 @@ import (
 )
 
 // Middleware is the middleware that a program puts around its modules. The first entry of each list is the outermost, and all entries
-// are outside a module's own middleware. docs/middleware.md describes where each kind runs.
+// are outside a module's own middleware. docs/modules.md describes where each kind runs.
 type Middleware struct {
 	// Calls is the middleware around every method handler. It runs on the node that serves the call.
 	Calls []endpoint.Middleware

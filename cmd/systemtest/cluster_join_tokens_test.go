@@ -143,7 +143,7 @@ func TestSameVolumeUnderANewHostName(t *testing.T) {
 	})
 }
 
-// TestFirstNodeLosesItsDisk checks that the commands in docs/cluster.md restore the authority, even after the node has started once on
+// TestFirstNodeLosesItsDisk checks that the commands in docs/backups.md restore the authority, even after the node has started once on
 // the empty disk.
 func TestFirstNodeLosesItsDisk(t *testing.T) {
 	testenv.SkipIfShort(t)
@@ -181,9 +181,9 @@ func TestFirstNodeLosesItsDisk(t *testing.T) {
 	})
 }
 
-// documentedScript returns the commands below a marker in docs/cluster.md.
+// documentedScript returns the commands below a marker in docs/backups.md.
 func documentedScript(m *machine, marker string) string {
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "cluster.md"))
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "backups.md"))
 	_, rest, found := strings.Cut(string(page), "<!-- "+marker+" -->\n```sh\n")
 	if !found {
 		m.fail("no commands for %s: %v", marker, err)

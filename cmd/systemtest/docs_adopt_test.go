@@ -152,24 +152,6 @@ func TestAdoptPage(t *testing.T) {
 	require.NoError(t, node.Wait())
 }
 
-// TestAdoptPageQuotesTestedCode finds the page's code in this file and its migration.
-func TestAdoptPageQuotesTestedCode(t *testing.T) {
-	t.Parallel()
-	read := func(name string) string {
-		text, err := os.ReadFile(name)
-		require.NoError(t, err)
-		return strings.ReplaceAll(string(text), "\t", "")
-	}
-	source := read("docs_adopt_test.go") + read("testdata/invite/00001_guests.sql")
-	blocks := regexp.MustCompile("(?s)```(?:go|sql)\n(.*?)```").FindAllStringSubmatch(read("../../docs/adopt.md"), -1)
-	require.Greater(t, len(blocks), 4)
-	for _, block := range blocks {
-		for line := range strings.Lines(block[1]) {
-			require.Contains(t, source, strings.TrimSpace(line))
-		}
-	}
-}
-
 // serveCalendar is the part of the application's main function that runs its HTTP server.
 func serveCalendar(ctx context.Context, server *http.Server, app modules.Module, logger *slog.Logger, settings map[string]string) error {
 	program := cmd.Program{Name: "calendar", Modules: []modules.Module{gatewayfx.Module(), app}}

@@ -16,19 +16,21 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestCertificatesPage checks that the commands of docs/certificates.md succeed, including those in its table. Nodes only validate
-// their settings here. Other tests run them, and use the files for Kubernetes.
-func TestCertificatesPage(t *testing.T) {
+// TestCertificateCommands checks that the commands for secrets and certificates in docs/cluster.md succeed, including those in its table.
+// Nodes only validate their settings here. Other tests run them, and use the files for Kubernetes.
+func TestCertificateCommands(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "certificates.md"))
+	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "cluster.md"))
 	require.NoError(t, err)
+	_, page, _ := strings.Cut(string(raw), "## One secret for all replicas\n")
+	page, _, _ = strings.Cut(page, "## Addresses\n")
 	script := `holon() { if [ "$1" = run ]; then shift; set -- config validate "$@"; fi; "` + binary + `" "$@"; }; kubectl() { :; }` + "\n"
-	for _, block := range commandBlock.FindAllStringSubmatch(string(raw), -1) {
+	for _, block := range commandBlock.FindAllStringSubmatch(page, -1) {
 		script += block[2]
 	}
-	for _, command := range regexp.MustCompile("`(holon cluster [^`]*--data-dir ca)`").FindAllStringSubmatch(string(raw), -1) {
+	for _, command := range regexp.MustCompile("`(holon cluster [^`]*--data-dir ca)`").FindAllStringSubmatch(page, -1) {
 		script += command[1] + "\n"
 	}
 	require.Greater(t, strings.Count(script, "holon cluster"), 7)

@@ -32,8 +32,8 @@ import (
 	"holon/transport/web"
 )
 
-// TestBrokerExamplesLoad checks that every example of outlets and inlets in the docs is a valid configuration.
-func TestBrokerExamplesLoad(t *testing.T) {
+// TestDocumentedSettingsLoad checks that every example of holon's settings in the manual is a valid configuration.
+func TestDocumentedSettingsLoad(t *testing.T) {
 	t.Parallel()
 	topics := []contract.AnyTopic{contract.Topic[struct{}]{Name: "payment.settled", Schema: 1}}
 	payment := modules.Module{
@@ -50,22 +50,21 @@ func TestBrokerExamplesLoad(t *testing.T) {
 		},
 	}
 	p := program.Program{Modules: append(standardModules(), payment), Brokers: append(brokers(), nats.Kind())}
-	pages, err := filepath.Glob("../../docs/brokers/*.md")
+	pages, err := filepath.Glob("../../docs/*.md")
 	require.NoError(t, err)
-	require.NotEmpty(t, pages)
-	for _, name := range append(pages, "../../docs/brokers.md", "../../docs/configuration.md") {
+	loaded := 0
+	for _, name := range pages {
 		page, err := os.ReadFile(name)
 		require.NoError(t, err)
-		examples := regexp.MustCompile("(?s)```yaml\n((?:out|in)lets:.*?)```").FindAllSubmatch(page, -1)
-		require.NotEmpty(t, examples, name)
-		for _, example := range examples {
+		for _, example := range regexp.MustCompile("(?s)```yaml\n((?:outlets|inlets|gateway|http|user|backup|x-\\w+):.*?)```").FindAllSubmatch(page, -1) {
 			file := filepath.Join(t.TempDir(), "holon.yaml")
 			require.NoError(t, os.WriteFile(file, example[1], 0o600))
-			s, err := settings.LoadFrom(p, configs.Sources{File: file})
+			_, err := settings.LoadFrom(p, configs.Sources{File: file, Env: []string{"HOLON_USER_MAIL_PASSWORD=x"}})
 			require.NoError(t, err, name)
-			require.Positive(t, len(s.Outlets)+len(s.Inlets), name)
+			loaded++
 		}
 	}
+	require.Greater(t, loaded, 15)
 }
 
 // TestEveryBuiltInKindHasItsHint checks that a program without a built-in kind of broker names the package to import.
@@ -128,23 +127,16 @@ func TestDatabasePage(t *testing.T) {
 
 var paymentsBlock = regexp.MustCompile("(?s)<!-- payments -->\n```console\n(.*?)```")
 
-// TestPaymentsPage checks that the commands of docs/payments.md print what the page shows.
-func TestPaymentsPage(t *testing.T) {
+// TestTutorialPayment checks that the commands of the payment in docs/tutorial.md print what the page shows.
+func TestTutorialPayment(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	source, err := filepath.Abs(filepath.Join("..", ".."))
 	require.NoError(t, err)
-	raw, err := os.ReadFile(filepath.Join(source, "docs", "payments.md"))
+	raw, err := os.ReadFile(filepath.Join(source, "docs", "tutorial.md"))
 	require.NoError(t, err)
-	page := string(raw)
-	blocks := parseConsoleBlocks(t, paymentsBlock, page)
+	blocks := parseConsoleBlocks(t, paymentsBlock, string(raw))
 	require.Len(t, blocks, 5)
-	_, code, found := strings.Cut(page, "```go\n")
-	require.True(t, found)
-	code, _, _ = strings.Cut(code, "```")
-	shown, err := os.ReadFile(filepath.Join(source, "docs", "examples", "shop", "payment", "payment.go"))
-	require.NoError(t, err)
-	require.Contains(t, string(shown), code, "copy it into the page")
 
 	home := t.TempDir()
 	in := filepath.Join(home, "holon")

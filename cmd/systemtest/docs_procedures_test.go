@@ -39,7 +39,7 @@ func TestMoveAsWritten(t *testing.T) {
 	o.startOrders()
 	require.Contains(t, o.runCommand(exit.InUse, "holon backup --move --to /backups/early"), "holon drain old --exit")
 
-	for _, line := range documentedCommands(t, "cluster.md", "Move it by a backup")[0] {
+	for _, line := range documentedCommands(t, "split.md", "Move it by a backup")[0] {
 		out := o.runCommands([]string{line})
 		switch {
 		case strings.HasPrefix(line, "holon backup"):
@@ -146,7 +146,7 @@ func TestCompactAsWritten(t *testing.T) {
 	o.startOrders()
 	o.awaitTraffic()
 	o.nodes["shop"].Stop()
-	o.runCommands(documentedCommands(t, "operations.md", "Data")[0])
+	o.runCommands(documentedCommands(t, "deploy.md", "The data dir")[0])
 	o.startNode("--name shop")
 	o.stopAndVerify()
 }
@@ -164,14 +164,14 @@ func TestDrainAsWritten(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// TestMovePageOnOneMachine checks that the commands of docs/move.md move a module to another node and back under load.
+// TestMovePageOnOneMachine checks that the commands of docs/split.md move a module to another node and back under load.
 func TestMovePageOnOneMachine(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
 	o := newOperator(t)
 	o.startNode("--name a")
 	o.startOrders()
-	out := o.runCommands(documentedCommands(t, "move.md", "On one machine")[0])
+	out := o.runCommands(append(documentedCommands(t, "split.md", "3. Move the module")[0], "holon move order --to a"))
 	require.Regexp(t, `gateway → order +calls +[\d.]+/s +crosses the network`, out)
 	require.Regexp(t, `(?s)order runs on node b.*back: holon move order --to a.*order runs on node a`, out)
 
@@ -189,7 +189,7 @@ func TestMovePageToAnotherMachine(t *testing.T) {
 	o := newOperator(t)
 	o.startNode("--name a")
 	o.startOrders()
-	commands := documentedCommands(t, "move.md", "To another machine")[0]
+	commands := documentedCommands(t, "split.md", "Move to another machine")[0]
 	token := regexp.MustCompile(`hln1\.\S+`).FindString(o.runCommands(commands[:1]))
 	o.substitute("--listen auto --join 10.0.0.5 --token TOKEN", "--data-dir "+filepath.Join(o.home, "b")+joinFlags+" --token "+token)
 	var out string
@@ -197,7 +197,7 @@ func TestMovePageToAnotherMachine(t *testing.T) {
 	require.Regexp(t, `order runs on node b: .* moved in .*, and calls waited .* at most\n  node a keeps the old copy in .*moved/order`, out)
 	require.Contains(t, o.runCommand(exit.OK, "holon describe"), "order was moved to node b")
 
-	force := documentedCommands(t, "move.md", "A machine is gone for good")[0]
+	force := documentedCommands(t, "split.md", "A machine is gone for good")[0]
 	o.runCommand(exit.Failed, force[0])
 	o.awaitTraffic() // these orders must be lost
 	o.loss.stop = timed(func() { o.nodes["b"].Stop() })
@@ -280,7 +280,7 @@ func TestSystemdAsWritten(t *testing.T) {
 			}
 		}
 	}
-	follow(documentedCommands(t, "operations.md", "systemd")[0])
+	follow(documentedCommands(t, "deploy.md", "systemd")[0])
 	follow(documentedCommands(t, "backups.md", "Restore under systemd")[0])
 	o.loss = lost
 

@@ -23,31 +23,31 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// documentedFile returns a file that docs/modules.md shows.
-func documentedFile(path string) (string, error) {
-	page, err := os.ReadFile(filepath.Join("..", "..", "docs", "modules.md"))
+// documentedFile returns a file that a page in docs shows.
+func documentedFile(name, path string) (string, error) {
+	page, err := os.ReadFile(filepath.Join("..", "..", "docs", name))
 	if err != nil {
 		return "", err
 	}
 	_, text, found := strings.Cut(string(page), "```go\n// "+path+"\n")
 	if !found {
-		return "", fmt.Errorf("docs/modules.md does not show %s", path)
+		return "", fmt.Errorf("docs/%s does not show %s", name, path)
 	}
 	text, _, _ = strings.Cut(text, "```")
 	return text, nil
 }
 
-// buildMarket builds cmd/holon with the unmodified application in testdata/market as another module, wired as docs/modules.md shows.
+// buildMarket builds cmd/holon with the unmodified application in testdata/market as another module, wired as docs/http.md shows.
 // Unlike on that page, the module requires a sign-in, so that the application gets the caller's identity.
 var buildMarket = sync.OnceValues(func() (string, error) {
-	module, err := documentedFile("modules/market/marketfx/module.go")
+	module, err := documentedFile("http.md", "modules/market/marketfx/module.go")
 	if err != nil {
 		return "", err
 	}
 	if module = strings.Replace(module, "web.Public", "web.SignedIn", 1); !strings.Contains(module, "web.SignedIn") {
-		return "", fmt.Errorf("docs/modules.md does not begin with an application for everyone")
+		return "", fmt.Errorf("the market module of docs/http.md is not public")
 	}
-	test, err := documentedFile("modules/market/market_test.go")
+	test, err := documentedFile("testing.md", "modules/market/market_test.go")
 	if err != nil {
 		return "", err
 	}
@@ -94,7 +94,7 @@ func marketBinary(t *testing.T) string {
 	return path
 }
 
-// TestModuleTestAsShown checks that the module test which docs/modules.md shows passes.
+// TestModuleTestAsShown checks that the module test which docs/testing.md shows passes.
 func TestModuleTestAsShown(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)

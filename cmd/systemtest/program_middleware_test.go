@@ -13,21 +13,6 @@ import (
 	"holon/modules/modulestest/testenv"
 )
 
-// TestMiddlewarePage checks that the code in docs/middleware.md is that of the program which TestMiddleware runs.
-func TestMiddlewarePage(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../docs/middleware.md")
-	require.NoError(t, err)
-	source, err := os.ReadFile("testdata/calc/calc.go")
-	require.NoError(t, err)
-	blocks := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	require.NotEmpty(t, blocks)
-	words := func(text string) string { return strings.Join(strings.Fields(text), " ") }
-	for _, block := range blocks {
-		require.Contains(t, words(string(source)), words(block[1]))
-	}
-}
-
 // TestMiddleware checks that middleware gives the same responses and log lines in one process and in two.
 func TestMiddleware(t *testing.T) {
 	testenv.SkipIfShort(t)

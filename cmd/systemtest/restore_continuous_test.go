@@ -29,12 +29,12 @@ import (
 	"holon/modules/storage"
 )
 
-// TestLostFirstNodeAsWritten checks that the documented steps restore the node with the cluster's key after its disk is lost under
+// TestLostFirstNodeAsWritten checks that the documented steps restore the node with the authority key after its disk is lost under
 // load.
 func TestLostFirstNodeAsWritten(t *testing.T) {
 	beginProcedureTest(t)
 	o := newOperator(t)
-	steps := documentedCommands(t, "cluster.md", "Restore the first node")
+	steps := documentedCommands(t, "backups.md", "Restore the first node")
 	require.Len(t, steps, 5)
 	o.prepare = func(c *exec.Cmd) { c.Env = append(c.Env, "HOLON_BACKUP_EVERY=100ms") }
 	const first = "--name a -m gateway,user --backup-to /backups/holon"
@@ -92,10 +92,10 @@ func TestGoBackAsWritten(t *testing.T) {
 	require.Equal(t, readOrders(t, func(read readRows) error { return storage.Peek(t.Context(), o.dir, "order", read) }),
 		readOrders(t, func(read readRows) error { return storage.View(t.Context(), copied, "order", read) }), "Litestream's own client reads all up to the stop")
 
-	o.runCommands(documentedCommands(t, "continuous-backup.md", "Prove the backup")[0])
-	o.runCommands(documentedCommands(t, "continuous-backup.md", "Restore")[0])
+	o.runCommands(documentedCommands(t, "backups.md", "Prove the backup")[0])
+	o.runCommands(documentedCommands(t, "backups.md", "Restore the latest state")[0])
 	o.substitute("--at 10m", "--at "+asked.Format(time.RFC3339Nano))
-	printed := o.runCommands(documentedCommands(t, "continuous-backup.md", "Go back to an earlier time")[0])
+	printed := o.runCommands(documentedCommands(t, "backups.md", "Go back to an earlier time")[0])
 	_, instant, _ := strings.Cut(printed, "the instant is ")
 	at, err := time.Parse(time.RFC3339, strings.Split(instant, ",")[0])
 	require.NoError(t, err, printed)

@@ -15,7 +15,7 @@ import (
 	"holon/modules/broker/internal/pattern"
 )
 
-// Watermill adds support for any broker that has a package in the Watermill messaging library. docs/brokers/other.md has an example,
+// Watermill adds support for any broker that has a package in the Watermill messaging library. docs/brokers.md has an example,
 // and lists the guarantees that depend on the package.
 //
 // The functions Publisher and Subscriber are called when a client is first needed, and again after a failure. They may connect to the

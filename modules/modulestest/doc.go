@@ -10,5 +10,5 @@
 //   - simulate outages with [Node.Withdraw] and [Node.Restart].
 //
 // [Fake] replaces a module that the tested module calls. [Golden], [Generated] and [Portable] check a contract and a database schema
-// without starting a node. docs/recipes.md has an example.
+// without starting a node. docs/modules.md has an example.
 package modulestest

@@ -1,5 +1,5 @@
 // Package storage gives a module its own database: an SQLite file, or a schema on a PostgreSQL server. Begin with [SQL], which returns a
-// *sql.DB, and [Transact]; or use [Bind] for prepared queries, such as sqlc's. docs/sql.md explains the column types, and docs/reference.md
+// *sql.DB, and [Transact]; or use [Bind] for prepared queries, such as sqlc's. docs/data.md explains the column types, and docs/reference.md
 // lists the names that a module author needs. All other names are holon's machinery.
 //
 // [DB.Shared] means "on PostgreSQL", where several nodes can share the module's data.

@@ -3,7 +3,7 @@
 //
 // Begin with [Service]. [Sessions], [Passwords], [Roles] and [Links] have further methods. A constructor can take any of these
 // interfaces if its module lists "user" in Needs. The variables such as [Get] name methods for modules.Module.Allow and Grant. See
-// docs/auth.md.
+// docs/accounts.md.
 package user
 
 import (

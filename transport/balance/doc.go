@@ -22,7 +22,7 @@
 // # Guards
 //
 // A [Guard] splits the traffic between versions. It pulls a version that fails clearly more often than another, which means that the
-// version receives no more traffic. evidence.go has the statistical test, and docs/canary.md has the rules.
+// version receives no more traffic. evidence.go has the statistical test, and docs/gateway.md has the rules.
 //
 // A guard has no settings. It draws the version of each request at random, and tests how the failures in each small block of requests are
 // split between the versions. That test stays valid when a fault that all versions share comes in bursts, whereas a limit on the failure

@@ -7,6 +7,6 @@
 //   - [Once] is an idempotency key.
 //   - [PageLimit], [EncodeCursor] and [DecodeCursor] help to return a list in pages.
 //
-// docs/recipes.md shows these in use, and docs/reference.md lists the names that an author needs. The other names are for the kernel,
+// docs/modules.md shows these in use, and docs/reference.md lists the names that an author needs. The other names are for the kernel,
 // such as [Journal] and [Tree], which record the calls of a request.
 package contract

@@ -1,7 +1,7 @@
 // Package events delivers events from the module that committed them to their subscribers, with retries and dead letters.
 //
 // Module authors need only a few names: [Outbox.Publish] to send an event, [Subscribe] and [On] to handle one, and [Watch] and [Feed] to
-// receive one on every instance without storing it. docs/recipes.md shows them in use, and docs/reference.md lists them. All other names
+// receive one on every instance without storing it. docs/modules.md shows them in use, and docs/reference.md lists them. All other names
 // are holon's machinery.
 //
 // # Terms

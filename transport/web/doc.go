@@ -1,4 +1,4 @@
-// Package web adds a module's HTTP routes. Begin with [Surface], [Add] and [Route]; [AddStream] adds a stream. docs/recipes.md shows
+// Package web adds a module's HTTP routes. Begin with [Surface], [Add] and [Route]; [AddStream] adds a stream. docs/modules.md shows
 // them in use, and docs/reference.md lists the names that an author needs.
 //
 // The other names are holon's machinery. The gateway uses them to serve the routes with their OpenAPI document, problem+json errors,

@@ -15,7 +15,7 @@ import (
 	"holon/modules/modulestest"
 )
 
-// These tests check the claims and the example command in docs/realworld.md.
+// These tests check the claims and the example command in README.md.
 
 func TestUnder1200Lines(t *testing.T) {
 	t.Parallel()
@@ -34,10 +34,10 @@ func TestUnder1200Lines(t *testing.T) {
 
 func TestDocumentedCurlCommand(t *testing.T) {
 	t.Parallel()
-	page, err := os.ReadFile("../../realworld.md")
+	page, err := os.ReadFile("README.md")
 	require.NoError(t, err)
 	curl := regexp.MustCompile(`curl -s 127\.0\.0\.1:8080(\S+) -H 'Content-Type: application/json' \\\s+-d '(.*)'`).FindSubmatch(page)
-	require.NotNil(t, curl, "the curl command in realworld.md no longer matches this pattern")
+	require.NotNil(t, curl, "the curl command in README.md no longer matches this pattern")
 	n := modulestest.Start(t, modulestest.Modes()[0], allModules())
 	reply := n.Do(t, modulestest.Request{Method: http.MethodPost, Path: string(curl[1]), Body: string(curl[2])})
 	require.Equal(t, http.StatusCreated, reply.Status, "%s", reply.Body)

@@ -1,4 +1,4 @@
-// Command recipes is the program whose code docs/recipes.md quotes. Run it with: go run ./docs/examples/recipes run
+// Command recipes is the program whose code the manual quotes. Run it with: go run ./docs/examples/recipes run
 package main
 
 import (

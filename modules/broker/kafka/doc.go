@@ -1,5 +1,5 @@
 // Package kafka lets outlets send events to Kafka topics, and inlets read messages from them. A program enables it by listing [Kind]
-// in cmd.Program.Brokers. docs/brokers/kafka.md lists the settings.
+// in cmd.Program.Brokers. docs/brokers.md lists the settings.
 //
 // The sender (sender.go) and the receiver (receiver.go) both use franz-go through client (client.go), which explains failures to
 // operators. The receiver is a member of a consumer group. Its offsetCommitter (offsets.go) commits an offset only after the record is

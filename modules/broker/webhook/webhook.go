@@ -1,5 +1,5 @@
 // Package webhook lets outlets send events as HTTP requests, and inlets receive such requests. The requests are signed as Standard
-// Webhooks (standardwebhooks.com) specifies. A program enables it by listing [Kind] in cmd.Program.Brokers. docs/brokers/webhooks.md
+// Webhooks (standardwebhooks.com) specifies. A program enables it by listing [Kind] in cmd.Program.Brokers. docs/brokers.md
 // lists the settings.
 //
 // The sender (sender.go) posts each event, and response.go decides what a failed request means for it. The hook (hook.go) verifies

@@ -12,7 +12,7 @@ import (
 	"holon/transport/web"
 )
 
-// Options adapts the gateway to a program's own API. The zero value gives the same gateway as Module. docs/own-api.md has examples.
+// Options adapts the gateway to a program's own API. The zero value gives the same gateway as Module. docs/http.md has examples.
 type Options struct {
 	// Title names the API in the OpenAPI document, on /docs and on the front page. The default is the program's name.
 	Title string

@@ -132,7 +132,7 @@ func (metadata restoreMetadata) writeClusterMismatchWarning(w io.Writer, dataDir
 		return
 	}
 	fmt.Fprintf(w, "\nThe backup's node was in cluster %s, but data dir %s belongs to %s.\n", metadata.Cluster, dataDir, cmp.Or(id, "none"))
-	fmt.Fprintln(w, "If it was the only node, or had joined over loopback without a token, start it with the name and the flags that it had.\n"+
+	fmt.Fprintln(w, "If it was the only node, or had joined over loopback without a join token, start it with the name and the flags that it had.\n"+
 		"Otherwise do not start it yet: the nodes that still run would refuse it. The first node needs the copy of the\n"+
-		"cluster's key, and any other a new token or its bundle. See \"Bring a lost node back\" in the manual of the continuous backup.")
+		"authority key, and any other a new join token or its bundle. See \"Restore a node of a cluster\" in docs/backups.md.")
 }

@@ -37,7 +37,7 @@ func newMCPCommand(e program.CommandEnvironment, newRoot func(program.CommandEnv
 				return exit.Errorf("", "there is no standard input to read an agent's requests from")
 			}
 			if terminal.IsTerminal(e.In) {
-				fmt.Fprintln(c.ErrOrStderr(), "a coding agent starts this command and talks to it; Ctrl-C ends it\n  → docs/agents.md shows how to add it to an agent")
+				fmt.Fprintln(c.ErrOrStderr(), "a coding agent starts this command and talks to it; Ctrl-C ends it\n  → docs/monitoring.md#coding-agents shows how to add it to an agent")
 			}
 			s := mcp.NewServer(&mcp.Implementation{Name: e.Program.Name, Title: e.Program.Name, Version: e.Program.Version},
 				&mcp.ServerOptions{Instructions: mcpInstructions(e.Program, allowChanges), Capabilities: &mcp.ServerCapabilities{}})

@@ -40,7 +40,7 @@ func (s *apiServer) applyDocsExamples(t *testing.T, root string) {
 	require.Contains(t, readText(t, root, "deploy/monitoring/prometheus.yaml"), "names: [shop-peers]")
 
 	overlay := filepath.Join(root, "deploy/kubernetes/scale")
-	require.NoError(t, writeFile(filepath.Join(overlay, "kustomization.yaml"), docsCodeBlock(t, "scaling.md", "kind: Kustomization")))
+	require.NoError(t, writeFile(filepath.Join(overlay, "kustomization.yaml"), docsCodeBlock(t, "deploy.md", "kind: Kustomization")))
 	for _, file := range []string{"cpu/autoscalers.yaml", "orders/autoscaler.yaml", "backlog/scaled-object.yaml"} {
 		first, _, _ := strings.Cut(readText(t, all, "scale", file), "---\n")
 		require.NoError(t, writeFile(filepath.Join(overlay, "autoscaler.yaml"), regexp.MustCompile(`holon-\w+`).ReplaceAllString(first, "shop-note")))

@@ -1,4 +1,4 @@
-// Command team is the order service of ../peer, as a team would write it on holon from docs/sql.md: an http.Handler, database/sql and
+// Command team is the order service of ../peer, as a team would write it on holon from docs/data.md: an http.Handler, database/sql and
 // one subscriber. The benchmarks in the parent folder build and start it.
 //
 // TEAM_KEY is the public key of the tokens. TEAM_MAY_REPEAT adds the line with storage.MayRepeat. With TEAM_READ_THEN_WRITE, the

@@ -118,18 +118,3 @@ func TestNATSWithTLS(t *testing.T) {
 	delete(e[0].Attributes, "datacontenttype")
 	require.Equal(t, e[0], natsClient.startReceiver(t, n.settings("%s, group: holon", secure), nil).awaitEvents(t, 1)[0])
 }
-
-func TestManualQuotesTheNATSProgram(t *testing.T) {
-	t.Parallel()
-	page, err := os.ReadFile("../../../../docs/brokers/other.md")
-	require.NoError(t, err)
-	quotes := regexp.MustCompile("(?s)```go\n(.*?)```").FindAllStringSubmatch(string(page), -1)
-	files := []string{"nats/jetstream/jetstream.go", "nats/main.go"}
-	require.Len(t, quotes, len(files))
-	for i, file := range files {
-		code, err := os.ReadFile(file)
-		require.NoError(t, err)
-		_, belowImports, _ := strings.Cut(string(code), "\n)\n\n")
-		require.Equal(t, belowImports, quotes[i][1], file)
-	}
-}

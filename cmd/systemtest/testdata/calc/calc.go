@@ -1,4 +1,4 @@
-// Package calc is the program of docs/middleware.md: a go-kit service and a plain handler, with middleware of each kind.
+// Package calc is the program of docs/modules.md: a go-kit service and a plain handler, with middleware of each kind.
 package calc
 
 import (

@@ -53,7 +53,8 @@ func checkedMultiplyAdd(sum, a, b int64) (int64, bool) {
 // amounts are counted in that unit. The minor unit of the euro is the cent, and that of the yen is the yen itself.
 //
 // That excludes metals, bond market units, the SDR, and the codes for tests and for no currency. Withdrawn codes are left out too,
-// which does not affect existing orders.
+// which does not affect existing orders. The list is in the code because the available libraries keep withdrawn codes and lack the
+// newest ones. ISO changes it about once a year.
 const currencies = " AED AFN ALL AMD AOA ARS AUD AWG AZN BAM BBD BDT BHD BIF BMD BND BOB BOV BRL BSD BTN BWP BYN BZD" +
 	" CAD CDF CHE CHF CHW CLF CLP CNY COP COU CRC CUP CVE CZK DJF DKK DOP DZD EGP ERN ETB EUR FJD FKP GBP GEL GHS GIP" +
 	" GMD GNF GTQ GYD HKD HNL HTG HUF IDR ILS INR IQD IRR ISK JMD JOD JPY KES KGS KHR KMF KPW KRW KWD KYD KZT LAK LBP" +

@@ -1,4 +1,4 @@
-// Command nats is an example program with outlets and inlets for NATS JetStream. docs/brokers/other.md quotes it.
+// Command nats is an example program with outlets and inlets for NATS JetStream.
 package main
 
 import (

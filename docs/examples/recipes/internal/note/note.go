@@ -1,4 +1,4 @@
-// Package note is the contract of the note module, which stores short texts. docs/recipes.md quotes its code.
+// Package note is the contract of the note module, which stores short texts. docs/modules.md quotes its code.
 package note
 
 import (

@@ -1,4 +1,4 @@
-// Package jetstream is an example of adding a broker: it wraps watermill-nats as a broker.Kind. docs/brokers/other.md quotes it.
+// Package jetstream is an example of adding a broker: it wraps watermill-nats as a broker.Kind. docs/brokers.md quotes it.
 package jetstream
 
 import (

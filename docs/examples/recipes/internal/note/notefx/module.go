@@ -1,7 +1,7 @@
 // Package notefx implements the note module. service.go has its methods, event handler and schedule, routes.go its HTTP routes, and
 // worker.go a background worker.
 //
-// docs/recipes.md quotes this code, and a test fails if the two differ.
+// The manual quotes this code, and a test fails if the two differ.
 package notefx
 
 import (
