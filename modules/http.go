@@ -20,8 +20,9 @@ type HTTP struct {
 	Name, About string
 	// Version is the application's semantic version, such as 1.4.2. Every instance reports it.
 	Version string
-	// Prefix is the beginning of the handler's paths, such as /shop/. It must begin and end with a slash. With the prefix /, the
-	// handler gets all requests that match no other module. Strip removes the prefix from the path before the handler is called.
+	// Prefix is the beginning of the handler's paths, such as /shop/. It must begin and end with a slash, and no other module may have
+	// routes below it. With the prefix /, the handler gets all requests that match no other module. Strip removes the prefix from the
+	// path before the handler is called, and passes the prefix in the header X-Forwarded-Prefix.
 	Prefix string
 	Strip  bool
 	// Health is the path of the handler's health check, in the form in which the handler receives it. A GET of that path must return a
@@ -29,7 +30,7 @@ type HTTP struct {
 	// last. If Health is empty, the handler always counts as healthy.
 	Health string
 	// Access says who may send requests to the handler: web.SignedIn, the default, or web.Public. With SignedIn, X-Holon-Subject and
-	// other headers identify the user. A public handler gets no identity headers.
+	// other headers identify the user, and an API key needs a scope such as module:NAME. A public handler gets no identity headers.
 	//
 	// ForwardToken passes the client's Authorization header on to the handler, after the gateway has checked it. A public handler
 	// always gets that header.
@@ -42,6 +43,8 @@ type HTTP struct {
 	// Streams allows bodies that are forwarded piece by piece and may never end, such as server-sent events.
 	//
 	// Upgrades lets clients switch to another protocol, such as WebSocket.
+	//
+	// Streams and WebSockets end when the handler's node or the gateway begins to stop.
 	Streams, Upgrades bool
 	// PassHeaders names headers that may reach the handler although a client could forge them, such as X-HTTP-Method-Override, X-User
 	// or X-Real-IP. If such a header is not listed, the gateway rejects the request or removes the header.
@@ -56,11 +59,28 @@ type HTTP struct {
 	// Needs is as in [Module]. The modules whose clients the Handler constructor takes need not be listed.
 	Needs []string
 	// Handler is an fx constructor that returns an http.Handler, and may also return an error: func() http.Handler, or func(user.Service,
-	// *slog.Logger) (http.Handler, error).
+	// *slog.Logger) (http.Handler, error). The handler calls other modules under its own module's name.
 	Handler any
 }
 
 // FromHTTP makes a module from an http.Handler. Add further parts with [Module.With], for example [Database] or [Job].
+//
+// The gateway routes, limits, drains and traces the module like any other. While no node runs the module, requests wait a short time for
+// a node, as calls do. An item of gateway.routes with "service: NAME" gives the module a further route with its own settings.
+//
+// # Streaming events
+//
+// To stream events to clients, set Streams, and let the Handler constructor take an *events.Feed. The handler then calls
+//
+//	feed.Serve(web.OpenStream(w, r, "text/event-stream"), view)
+//
+// where the function view chooses what this client may see. Provide the feed and its watchers like this:
+//
+//	m.Watches = []contract.AnyTopic{order.WasCreated}
+//	m.Offer = fx.Options(m.Offer, modules.Watches(func() (*events.Feed[order.Order], []events.Watcher) {
+//		feed := new(events.Feed[order.Order])
+//		return feed, feed.Watch(order.WasCreated)
+//	}))
 func FromHTTP(h HTTP) Module {
 	major := 0
 	if v, err := semver.StrictNewVersion(h.Version); err == nil {

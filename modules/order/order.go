@@ -57,7 +57,8 @@ const (
 // DeadlineExceeded and Internal.
 //
 // Place, Confirm and Cancel take an idempotency key in contract.Once. A repeated request gets the first result, with Replayed set. A
-// different request with the same key fails with Invalid "idempotency_key_reused".
+// different request with the same key fails with Invalid "idempotency_key_reused". Each of the three methods has its own idempotency
+// keys. A repeated request fails with NotFound if the caller may no longer see the order.
 type Service interface {
 	// Place creates an order for the calling user.
 	//

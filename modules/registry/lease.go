@@ -1,10 +1,16 @@
 package registry
 
 // Registration describes one instance of an external service, which is a service that is not a holon module.
+//
+// Dependencies feed the dependency graph, and Tags help clients to choose an instance. Metadata may hold any names, of which two have a
+// meaning: "scheme" (see [Secure]), and "metrics_path" for Prometheus. A query in that path, as in /v1/metrics?format=prometheus, becomes
+// the label __param_format. A label has one value, and its name has only letters, digits and underscores. Put repeated parameters and
+// names such as match[] into the params of the scrape job.
 type Registration struct {
 	// Address is the host:port at which the instance accepts requests.
 	Address string `json:"address"`
-	// Version is a semantic version such as 1.2.0. It may be empty.
+	// Version is a semantic version such as 1.2.0. It may be empty. The HTTP route also accepts forms such as v1.2 and 2026.01.05, which
+	// are listed and compared as 1.2.0 and 2026.1.5.
 	Version      string            `json:"version,omitempty"`
 	Dependencies []string          `json:"dependencies,omitempty"`
 	Metadata     map[string]string `json:"metadata,omitempty"`

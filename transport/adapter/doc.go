@@ -1,4 +1,4 @@
-// Package adapter serves plain modules, which are ordinary http.Handlers that need not know about holon. It is holon's machinery:
+// Package adapter serves handler modules, which are ordinary http.Handlers that need not know about holon. It is holon's machinery:
 // module authors use modules.FromHTTP, and need only the first two sections below.
 //
 // An [Adapter] holds the handlers of one node, counts their requests and checks their health (adapter.go, health.go). A gateway in the
@@ -23,7 +23,8 @@
 //   - Hijack works only if the request has an Upgrade header and the route allows upgrades.
 //   - Hop-by-hop headers and X-Holon- headers are removed from responses. In X-Holon-Route, a handler can tell the gateway the
 //     pattern of its route (pattern.go).
-//   - As with net/http, a handler that starts its response before it has read a large body may not get the rest of the body.
+//   - Unlike under net/http, a handler may respond while it still reads the request's body, on every node. EnableFullDuplex succeeds, but
+//     is not needed.
 //
 // # Requests from other nodes
 //

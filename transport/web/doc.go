@@ -1,8 +1,85 @@
-// Package web adds a module's HTTP routes. Begin with [Surface], [Add] and [Route]; [AddStream] adds a stream. docs/modules.md shows
-// them in use, and docs/reference.md lists the names that an author needs.
+// Package web adds a module's HTTP routes. docs/http.md shows them in use. A module's author needs only these names:
+//   - [Surface], [API], [Add] and [Route] add typed routes. [Access], [SignedIn] and [Public] say whether a client must sign in.
+//   - [FromBody], [FromParams], [Reply] and [JSON] make a route's handler from a method.
+//   - [AddStream] and [Stream] add a route that streams its response.
+//   - [ClientOf], [TokenOf] and [OnceOf] return the client's address, bearer token and idempotency key.
+//   - [OpenStream] and [WriteProblem] begin a stream and send an error in an http.Handler.
+//   - [Cookie], [Tokens], [SetTokens], [ClearTokens] and [RefreshTokenOf] keep access and refresh tokens in cookies.
+//   - [Authenticator], [ErrorsAs], [Problem], [FieldError], [ErrNoToken] and [ErrorPage] fit the gateway to a program's own API.
 //
-// The other names are holon's machinery. The gateway uses them to serve the routes with their OpenAPI document, problem+json errors,
-// authentication, idempotency keys and limits. The package depends on no module and has no business rules.
+// The other names are holon's machinery. They stay compatible, but a module does not need them. The gateway uses them to serve the routes
+// with their OpenAPI document, problem+json errors, authentication, idempotency keys and limits. The package depends on no module and has
+// no business rules.
+//
+// # Values of parameters and fields
+//
+// A handler gets the values that the client sent, or the client gets 422.
+//   - Names are case-sensitive. "Title" is an unknown member if the field is called "title".
+//   - A number that does not fit its field gets 422, and so do NaN and Inf.
+//   - A list gets both values from ?id=1,2 and from ?id=1&id=2. With the tag query:"id,explode", a comma is part of a value.
+//   - A list leaves out empty values, as in ?id=&id=2. With explode or in a form, the client gets 422 if the first value is empty and
+//     another is not.
+//   - Different values for a parameter that is not a list get 422. There are two exceptions: the lines of a header are joined with commas
+//     for a string, and only one of two cookies counts.
+//   - A bool is true for ?exact and for ?exact=true.
+//   - A field with a default keeps false, 0 or "" if the client sent that value. The default applies at any depth of the body if the
+//     value is missing, or if it is null and the field lacks the tag nullable:"true".
+//   - An empty parameter, such as ?limit=, gets its default. Only a string in a form stays empty.
+//   - A JSON body or a form with "Content-Encoding: gzip" gets 415. An input with RawBody []byte and no Body gets the compressed bytes.
+//   - An input with both Body and RawBody []byte also gets the bytes as they were sent, so that the handler can check a signature.
+//
+// # Fields that cannot work
+//
+// At its start, the gateway warns about each of these declarations:
+//   - A field with a json tag beside Body, or in place of Body. Move the field into the struct Body.
+//   - Parameters in an embedded pointer, in a struct of an unexported type, or in a struct with a field name. Embed a struct of an
+//     exported type.
+//   - A parameter such as []uuid.UUID, []UserID or []bool. A request with that parameter gets 422. Use []string, []int64, or a struct
+//     with UnmarshalText.
+//   - An integer parameter with the tag enum or with UnmarshalText. Use the tags minimum and maximum, or a string.
+//   - A number or bool with the tag json:",string". Use a type with MarshalText and UnmarshalText.
+//   - A form tag outside huma.MultipartFormFiles. Use a form, as the next section describes.
+//
+// # Uploads and forms
+//
+// The type of the input's field RawBody decides what a route accepts:
+//   - huma.MultipartFormFiles[T] accepts multipart/form-data and application/x-www-form-urlencoded. The tags of T validate the form, and
+//     unknown fields are ignored. The handler can read a file until it returns.
+//   - multipart.Form accepts the same media types, without validation.
+//   - []byte accepts any media type, and holds the body in memory.
+//
+// The gateway first checks the bearer token and the rate limits, then reads the whole body, and only then starts [Route.Timeout]. Up to 1
+// MiB of a form's files stays in memory. The rest goes to a file in TMPDIR, which is deleted when the handler returns.
+//
+// The client gets 413 for a form beyond its limits, 415 for another media type, and 507 if TMPDIR is full. It gets 400 if the form is
+// incomplete, or if a field or a file name is not UTF-8. The check of a repeated Idempotency-Key compares a form's fields and files, so a
+// retry may use another multipart boundary.
+//
+// # Errors of a route
+//
+// A module's methods return a status.Error, because no other error survives a call. A route's handler may return any of these errors:
+//   - A status.Error. The response keeps its message and hint, and has its reason as "code". Each field from WithField becomes an item of
+//     "errors".
+//   - An error of huma, such as huma.Error404NotFound. The response keeps the status, the message and the errors that were passed, but
+//     not their values. From status 500 on, a passed error that is not a huma.ErrorDetail goes only to the log.
+//   - An error of any type with the method GetStatus() int. The response has that status, Error() as "detail", the type's JSON members,
+//     and the headers from GetHeaders().
+//   - huma.ErrorWithHeaders around any of these errors, which adds headers to the response.
+//
+// Any other error becomes 500, and so does a response that cannot be encoded, such as a response with NaN. The log has the cause. Metrics
+// count all errors by their status. "holon requests --refused" lists a 401 or 403 that a handler returns as an error of huma or of its
+// own type.
+//
+// # The OpenAPI document
+//
+// The document shows the API's title and the program's version. It describes the program's authorization schemes, its cookie, the schema
+// and media type of its errors, and forms. A route's roles appear in its 403 response. A schema is named after its module and its Go
+// type, such as OrderItem. If another type already has that name, a number is appended.
+//
+// With the setting "gateway.docs: false", the paths /docs, /openapi.json and / go to the handler module with the prefix /, if there is
+// one.
+//
+// The remaining sections describe the machinery.
 //
 // # The parts
 //
@@ -22,7 +99,7 @@
 //   - dispatcher.serve makes the request wait if the node is overloaded (overload.go). Then it assigns a request ID, starts the trace
 //     and runs [Params.Middleware].
 //   - dispatcher.route checks the size of the headers and moves a token from a cookie into the Authorization header (cookie.go). A
-//     request for a proxied service or a plain handler goes to its [ProxyRoute] (proxyroute.go). All other requests go to the route
+//     request for a proxied service or a handler module goes to its [ProxyRoute] (proxyroute.go). All other requests go to the route
 //     table's http.ServeMux.
 //   - The mux calls huma, which first runs the steps that routeChain.steps lists: [Admit] (admit.go) for authentication and the
 //     [Guard]'s rate limits, the roles, [Surface.Middleware] (middleware.go), reading the body (body.go) and the Guard's concurrency limits.
@@ -41,7 +118,7 @@
 // check of the caller's access.
 //
 // The access token moves from its cookie into the Authorization header before routing. All kinds of routes thus find the access token in
-// the same place, and no proxied service receives the cookie. The cost is that a plain handler cannot read the refresh cookie.
+// the same place, and no proxied service receives the cookie. The cost is that a handler module cannot read the refresh cookie.
 //
 // # Conventions of the API
 //

@@ -141,6 +141,13 @@ type ErrorFormat struct {
 //
 // body may change p.Status and p.GetHeaders(). It is called concurrently, also under overload, so it should be cheap. For input that
 // is not valid HTTP, r is an empty GET request.
+//
+// body gets every error of the gateway: those of routes, validation, authentication, routing, limits, overload and panics. errors.Is and
+// errors.As on p test the original error. body also gets the errors that a handler module sends with [WriteProblem], but without
+// p.Details and the original error. Other responses of handler modules and services pass unchanged.
+//
+// If body panics, the client gets the problem document, and the log has the cause. The OpenAPI document lists a route's errors by
+// [Route.Codes], and does not follow changes of p.Status.
 func ErrorsAs[T any](body func(r *http.Request, p *Problem) T) ErrorFormat {
 	f := ErrorFormat{body: func(r *http.Request, p *Problem) any { return body(r, p) }, bodyType: reflect.TypeFor[T](), mediaType: jsonbody.MediaType}
 	if filter, ok := reflect.New(binding.Deref(f.bodyType)).Interface().(huma.ContentTypeFilter); ok {

@@ -22,7 +22,7 @@ type FieldError struct {
 }
 
 // Field returns the name of the invalid field or parameter. For example, it returns "email" if body.user.email is invalid, or is
-// required and missing. It returns "body" if the body as a whole is invalid.
+// required and missing. It returns "body" if the body as a whole is invalid, or if the UnmarshalText method of a JSON member fails.
 func (f FieldError) Field() string {
 	before, after, _ := strings.Cut(validation.MsgExpectedRequiredProperty, "%s")
 	if property, ok := strings.CutPrefix(cmp.Or(f.originalMessage, f.Message), before); ok {

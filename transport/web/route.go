@@ -56,9 +56,11 @@ type Route struct {
 	Roles []string
 	// NeedsToken makes the request's token available to the handler, through TokenOf.
 	NeedsToken bool
-	// Yields makes the route optional: if it conflicts with another module, it is left out instead of failing the start. A conflict is
-	// a route with the same method and path or the same ID, or an http.Handler whose prefix covers the path. The prefix / does not
-	// count.
+	// Yields makes the route optional: after a conflict, the route is left out instead of failing the start, and the log says so. The
+	// route gives way to:
+	//   - a route with the same method and path, or the same ID
+	//   - another module's route that would lose requests to it
+	//   - a handler module whose prefix covers the path, or an item of gateway.routes, unless these take all paths
 	Yields bool
 	// Lenient ignores unknown query parameters and unknown members of a JSON body. By default they are refused with 422.
 	Lenient bool
@@ -93,8 +95,8 @@ const (
 	Public
 )
 
-// Add adds a route to the API. In and Out are huma's input and output structs. fn may return a status.Error, or an error of huma such as
-// huma.Error404NotFound. Any other error is logged and answered with 500.
+// Add adds a route to the API. In and Out are huma's input and output structs. The package comment describes how In is filled, and which
+// errors fn may return.
 func Add[In, Out any](a *API, r Route, fn func(context.Context, *In) (*Out, error)) {
 	if t := a.table; r.Yields {
 		t.optionalRoutes = append(t.optionalRoutes, optionalRoute{r, t.module, t.middleware, func() { addRoute(t, r, fn) }})

@@ -1,6 +1,6 @@
-// Package gatewayfx declares the gateway module and its settings. Put [Module] into a program's list of modules, or use [With] to
-// adapt the gateway to your own API: see docs/http.md. The other exported names are the operator's settings, and the status that
-// holon's own commands read.
+// Package gatewayfx declares the gateway module and its settings. Put [Module] into a program's list of modules, or use [With] and
+// [Options] to adapt the gateway to your own API: see docs/http.md. The other exported names are the operator's settings, and the status
+// that holon's own commands read.
 package gatewayfx
 
 import (

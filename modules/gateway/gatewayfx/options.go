@@ -22,12 +22,25 @@ type Options struct {
 	// License is the SPDX identifier of the API's license. By default the document names none.
 	License string
 	// Schemes are the accepted schemes of the Authorization header, such as "Token". The default is "Bearer" alone.
+	//
+	// The schemes apply to typed routes, streams, handler modules and routes to services. Bearer works only if it is listed. The header
+	// WWW-Authenticate names all schemes, with Title as its realm. Hints, a session's token_type and modulestest.Request.Token use the
+	// first scheme.
 	Schemes []string
 	// Cookie lets browsers send their token in a cookie.
 	Cookie web.Cookie
 	// Authenticator replaces the built-in check of tokens. It is an fx constructor that returns a web.Authenticator. The constructor
 	// may take the clients of other modules. It may also take a web.Authenticator, and then receives the built-in authenticator
 	// as a fallback.
+	//
+	// The authenticator runs for every request with a bearer token, and every 3 seconds for an open stream. holon does not cache its
+	// results. Its calls have the gateway as their caller, and no principal. Rate limits count by the subject that it returns.
+	//
+	// If the authentication fails, the client's response depends on what the authenticator returned:
+	//   - An error with the code NotFound, Invalid or Malformed becomes 401 "invalid_token".
+	//   - So does a principal whose subject is empty or begins with "module:". The log has the cause.
+	//   - Any other status.Error, such as Unauthenticated or Unavailable, reaches the client unchanged.
+	//   - Any other error or a panic becomes 500. The log has the cause.
 	Authenticator any
 	// Needs names modules that the gateway needs. The modules whose clients the Authenticator takes need not be listed.
 	Needs []string
@@ -40,6 +53,10 @@ type Options struct {
 	Lenient bool
 	// Middleware lists HTTP middleware that wraps the whole gateway. The first entry is the outermost. All entries run before routing,
 	// CORS, authentication and rate limits.
+	//
+	// The middleware also sees /docs and unknown paths, and may rewrite paths, add headers, or respond with web.WriteProblem. It does not
+	// see requests that are refused for overload or are not valid HTTP. A wrapper of the http.ResponseWriter needs an Unwrap method, or
+	// streams and WebSockets fail.
 	Middleware []func(http.Handler) http.Handler
 }
 

@@ -1,9 +1,14 @@
 // Package idempotency lets a method keep its reply by an idempotency key, so that a repeated request gets the first reply and changes
-// nothing. A constructor of a module with a database takes a *[Store], and the method calls [Do].
+// nothing. A constructor of a module with a database takes a *[Store], and the method calls [Do], sometimes after [Find].
 //
 // The reply is stored whole, instead of being rebuilt from the module's data. A repeated request thus gets the same reply even if the
 // data or its format has changed since. The cost is one row for each request with an idempotency key, kept for [TTL]. For an order, that
 // row has about 300 bytes.
+//
+// A method gets the idempotency key in a contract.Once, from one of these sources:
+//   - A typed route with Keyed passes web.OnceOf(ctx).
+//   - An HTML form has a hidden field with a random value, and its handler passes contract.Once{Key: r.FormValue("key")}.
+//   - Another module passes the idempotency key of its own request, or the ID of the thing that its event is about.
 package idempotency
 
 import (

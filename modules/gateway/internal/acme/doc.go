@@ -10,6 +10,32 @@
 // all private keys. Also, two gateways with different data dirs both order a certificate if they start at the same moment and do not know
 // of each other yet.
 //
+// # Which certificate a client gets
+//
+// A host that gateway.tls.cert_file covers keeps that certificate. A client that asks for a host outside gateway.acme.hosts gets the same
+// certificate, or is refused if there is no such file.
+//
+// # Renewal
+//
+// A certificate is renewed within the window that the issuer recommends, at the latest when a tenth of its lifetime is left. The gateway
+// polls that window as often as the issuer says, by default every 6 hours, so it also replaces a revoked certificate. Without a window,
+// renewal begins when a third of the lifetime is left, or half for a lifetime of under 10 days. A new certificate is kept for at least 6
+// hours, or for a quarter of its lifetime if that is less.
+//
+// After a failed order, the gateway also waits for the issuer's Retry-After, for up to 7 days. The wait survives a restart, so that a
+// node in a crash loop does not use up the issuer's limits. A reload of the routes ends the wait, unless a Retry-After still holds.
+//
+// # Files
+//
+// The folder acme/ISSUER in the data dir holds the account's private key, the certificates and the time of the next order. Each ACME
+// directory has its own folder. All nodes of a data dir share these files, and only one node orders at a time. The credentials for
+// external account binding are needed only to create the account.
+//
+// A gateway with an empty folder gets the certificates from another gateway if one runs, and otherwise orders new certificates. At its
+// start, a gateway warns if the data dir is on a tmpfs, on an emptyDir or in its container's own file system. It also copies newer
+// certificates from nodes/*/acme, and keeps its own folder there current if that folder exists, so that the node can go back to a release
+// that reads it.
+//
 // # Choice of libraries
 //
 // The package uses the ACME client of golang.org/x/crypto, and orders certificates before the first client connects. It does not use

@@ -69,6 +69,11 @@
 // overload mode to enter or leave, because a round takes only microseconds while a core is free. Requests that do not fit into a
 // round wait, and under heavy load the newest usually go next.
 //
+// A round admits 4 to 64 requests for each core, and fewer if they are costly. One turn in eight goes to the request that has waited
+// longest. While long computations keep all cores busy, as in a flood of sign-ins, a node admits about 2,000 requests a second for each
+// core. /status shows the limits and the refused requests under "crowds". There the node has the name "node", and its limit is the size
+// of a round.
+//
 // A round ends when a byte that the gateway sends to itself through the kernel arrives (schedulerBacklogProbe in package edge). By then
 // the process has run the goroutines that were ready. Neither a slow disk nor a slow service therefore looks like overload. The cost is
 // that requests which wait only for the disk are not limited, and that long computations on all cores make rounds slow.
