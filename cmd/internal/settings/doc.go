@@ -9,5 +9,8 @@
 //
 // If --listen is not set and a seed is on another machine, the node opens its gossip port and node port to the network, where mutual
 // TLS protects them. If the machine has several networks and the seeds have no DNS records yet, the node guesses its address from the
-// default route, and warns.
+// default route, and warns. Without a default route it exits.
+//
+// The choice prefers IPv4, and skips loopback and link-local addresses. If --listen or --advertise is a host name that DNS does not have
+// yet, the node waits for the name. For --listen, it waits only for a name with dots.
 package settings

@@ -9,4 +9,8 @@
 // A node is ready once it has been able to reach the modules that it needs, and stays ready if it loses them later. Otherwise one
 // failed module would take all gateways out of the load balancer. The cost is that a gateway which can serve any route by itself
 // becomes ready even with a wrong --join.
+//
+// The registry does not count as a module with routes. If the user module runs on another node, a gateway also waits for the signing keys
+// of access tokens. For up to 10 s after its start, a node also waits for the first response from its seeds, and for modules that are
+// starting on other nodes.
 package lifecycle

@@ -44,6 +44,16 @@
 //     the step "given".
 //   - If the module is stopped, the source reads the closed file while it holds the file's lock.
 //
+// If no node runs a module without an SQLite file, the command simply starts the module on the target.
+//
+// # After a move
+//
+// The record of a move overrules the flag -m on both nodes, and "holon describe" lists such modules as moved. A node's default name still
+// comes from its flags. The source keeps its file in moved/ until the module comes back.
+//
+// A target runs the module with its own settings. "holon describe --cluster" names each node that lacks the backup or an outlet of the
+// node that the command asks.
+//
 // # Why a module has at most one home
 //
 // A module's home is the one node that runs it from its SQLite file. The source decides each move once: it either records the hand-over, or

@@ -90,7 +90,7 @@ type Timing struct {
 	PollInterval time.Duration
 }
 
-// DefaultTiming holds the timeouts and intervals that moves use in production. docs/limits.md lists them too.
+// DefaultTiming holds the timeouts and intervals that moves use in production. docs/limits.md lists those that fail a move.
 var DefaultTiming = Timing{
 	CallTimeout: 5 * time.Second, LastPagesTimeout: 1500 * time.Millisecond, UnreachableTimeout: 8 * time.Second, CatchUpTimeout: 30 * time.Second, SilenceTimeout: 20 * time.Second,
 	PollInterval: 500 * time.Millisecond,
