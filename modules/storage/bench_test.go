@@ -99,6 +99,15 @@ func benchmarkReads(b *testing.B, s store) {
 }
 
 // BenchmarkSQL measures the handle of SQL beside bound queries, with the same statements.
+//
+// The table shows the CPU time for one row, and its ratio to the time of the bound query. On PostgreSQL the time includes the server's. The
+// figures are the process time of `go test -run '^$' -bench SQL ./modules/storage`, with 16 callers on 2 busy cores. docs/performance.md
+// describes the machine. Runs differ by up to a third.
+//
+//	                                     SQLite       PostgreSQL
+//	a read by primary key                20 µs, 1.7×  165 µs, 1.2×
+//	an insert, by itself or in Transact  40 µs, 1.2×  285 µs, no more than bound
+//	an insert in BeginTx                 60 µs, 1.8×  440 µs, 1.4×
 func BenchmarkSQL(b *testing.B) {
 	const insert, body = `INSERT INTO notes (id, body) VALUES ($1, $2)`, `SELECT body FROM notes WHERE id = $1`
 	text := strings.Repeat("x", 280)

@@ -1,14 +1,25 @@
 // Package storage gives a module its own database: an SQLite file, or a schema on a PostgreSQL server. Begin with [SQL], which returns a
-// *sql.DB, and [Transact]; or use [Bind] for prepared queries, such as sqlc's. docs/data.md explains the column types, and docs/reference.md
-// lists the names that a module author needs. All other names are holon's machinery.
-//
-// [DB.Shared] means "on PostgreSQL", where several nodes can share the module's data.
+// *sql.DB, and [Transact]; or use [Bind] for prepared queries, such as sqlc's. docs/data.md shows how to use them.
 //
 // holon leaves data on several nodes to PostgreSQL, and has no replication of its own. PostgreSQL has solved the hard problems, and teams
 // know how to run it. The cost is one more server to operate, which a single node never needs, and a network round trip to the data.
 //
 // A commit is durable, only one process opens an SQLite file, and a full disk causes an error but never a loss. The package does not
 // interpret the stored data, and builds no queries.
+//
+// # Names for module authors
+//
+// Module authors need only these names. All other names are holon's machinery.
+//   - [DB] is the module's database. [DB.Shared] means "on PostgreSQL", where several nodes can share the module's data.
+//   - [SQL] returns the database as a *sql.DB, also for GORM and sqlx.
+//   - [Transact] runs a function in a transaction, and [InTx] publishes events in a transaction from BeginTx.
+//   - [AfterCommit] runs a function after the commit.
+//   - [UniqueKey] and [IsUnique] recognize a violated unique key.
+//   - [Bind], [DBTX] and [Queries] provide prepared queries instead of a *sql.DB. [Queries.Read] runs them read-only, [Queries.Write] in a
+//     new transaction, and [Queries.Within] in the context's transaction.
+//   - [As] and [Rows] put a module's own store interface over prepared queries.
+//   - [MayRepeat] and [Queries.MayRepeat] save round trips on PostgreSQL.
+//   - [NewTally] and [Tally] collect changes, and write them once at the end of a transaction.
 //
 // # Rules for write functions
 //
@@ -18,6 +29,45 @@
 // On SQLite a write function runs on a goroutine of this package, and blocks all other writes of its module. It must wait for nothing but
 // its own statements, must not keep the queries that it was given, and must close the rows that it opens. Do not declare constraints that
 // are checked only at the commit (DEFERRABLE INITIALLY DEFERRED), because they also fail the other writes of the transaction.
+//
+// # Migrations
+//
+// Migrations are goose's SQL files, in UTF-8 or in UTF-16 with a byte order mark. CRLF line ends work too. A node warns of each SQL file
+// that it does not run because of the file's name or folder.
+//
+// If the migrations have a subfolder "postgres", PostgreSQL gets only the files in that subfolder, and a node warns of each number that the
+// subfolder lacks. A pending migration with a lower number than an applied one normally stops the start. With that subfolder the migration
+// runs late and logs a warning, unless SQLite would run it with foreign keys off.
+//
+// Each migration, and then the module, begins with holon's settings. So a PRAGMA, a SET or a temporary table lasts until the end of its
+// file. Behind a pooler, a SET ends with its transaction, which in a NO TRANSACTION file is a single statement.
+//
+// On PostgreSQL, other nodes keep running during a migration:
+//   - A migration waits at most 0.5 s for a lock, and then tries again later. The log names the transactions that block it. Once the
+//     migration has locked a table, it keeps the lock until it ends.
+//   - A NO TRANSACTION migration begins when the transactions that use the schema have ended, and then waits for locks without a limit. If
+//     an interrupted CREATE INDEX CONCURRENTLY has left an invalid index, the migration builds the index again.
+//   - A migration that is marked "+holon breaks older releases" waits until no node without that migration has a lease on the schema. The
+//     log names the nodes to stop. Afterwards an older node exits with 65 at its start. An older node that was cut off from the server
+//     responds to writes with 503.
+//
+// On PostgreSQL, names are looked up in the module's schema first, and then in the server's search_path. If a name after IF EXISTS would
+// match an object of another schema, the migration sees only the module's schema. So DROP TABLE IF EXISTS users cannot drop another
+// application's table. At each start, a node warns of tables that its migrations have created outside the module's schema.
+//
+// # Foreign keys in migrations
+//
+// ON DELETE and ON UPDATE act during a migration on both engines. The exception is an SQLite migration that contains DROP TABLE, REPLACE,
+// PRAGMA legacy_alter_table or PRAGMA foreign_keys = OFF. Such a migration runs with foreign keys off, so that rebuilding a table keeps the
+// rows that refer to it. So delete a table's rows or change their primary keys in one file, and rebuild the table in another file. To
+// delete referenced rows and insert them again without any action, put PRAGMA foreign_keys = OFF into the file.
+//
+// A migration that would leave rows that refer to nothing is rolled back, so the previous release still starts. On SQLite, later migrations
+// of the same start may repair those rows, and then commit together with that migration.
+//
+// To be able to roll back, SQLite runs even a NO TRANSACTION file in a transaction. The exception is a file with VACUUM, ATTACH, or a
+// PRAGMA that may need to run outside a transaction. If such a file leaves rows that refer to nothing, no release starts, and the error
+// contains SQL that repairs the rows.
 //
 // # Structure
 //
@@ -73,6 +123,11 @@
 // data the server rejects. So such a failure makes no other handler run again, and the handlers do not need [Queries.MayRepeat]. A handler
 // that has read or has used a Tally cannot be left out, so its failure fails the batch.
 //
+// The rejected handler runs again, and then gets the error. After a conflict or a timeout, all handlers of the batch run again, and for the
+// next 1 to 30 s each statement is sent at once. A query or a call of RowsAffected in a handler waits for the server, and gets the true
+// result. Such handlers, and slow statements, run in eight small transactions at once, unless most of those transactions change the same
+// rows.
+//
 // # Durability and disk space on SQLite
 //
 // The database runs in WAL mode with synchronous=FULL. Writes are still fast, because a batch of writes shares one sync.
@@ -96,7 +151,9 @@
 // second.
 //
 // Only modules that declare MayRepeat get guessed row counts, because other modules may act on a count. The cost for those other modules is
-// a round trip for each statement of a write function. groupCommitter describes how writes with guessed counts share a commit.
+// a round trip for each statement of a write function. groupCommitter describes how up to 128 writes with guessed counts share a commit.
+// The driver stops guessing for a statement whose guess is wrong in more than one of ten runs. The metric holon_storage_retries_total and
+// `holon describe` count the functions that ran again.
 //
 // By default a module runs 16 write functions at once. A batch of event handlers and the relay's bookkeeping do not queue behind other
 // writes. They also get connections first, until they hold half of the node's pool. So requests cannot starve the delivery of events.

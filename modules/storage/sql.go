@@ -23,7 +23,11 @@ import (
 // BeginTx with any other context starts a transaction of the module, which is rolled back after 10 s without a statement. Use [InTx]
 // to publish events in it. On PostgreSQL it can lose a conflict with another transaction, and fail as Unavailable: prefer [Transact].
 //
-// Parameters are written $1, $2 or ?, on both engines. A write that has waited 5 s for other transactions fails as Unavailable.
+// Parameters are written $1, $2 or ?, on both engines. In a statement with $1, a ? is left alone, because it is also an operator of
+// PostgreSQL. The same holds for the queries of [Bind].
+//
+// A write that has waited 5 s for other transactions fails as Unavailable. The end of a context stops a read. A write that has begun runs
+// to its end, because it may share its commit with other writes.
 func SQL(db *DB) *sql.DB { return db.sql.get(db).DB }
 
 // MayRepeat makes writes through the handle of [SQL] faster, above all on PostgreSQL. It declares what [Queries.MayRepeat] declares for

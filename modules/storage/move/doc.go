@@ -23,5 +23,21 @@
 // A crash before the end of step 2 leaves nothing that a node would use, and the next copy starts over. After step 2, both engines
 // hold the store. The next copy then compares them, and completes step 3 if they are equal.
 //
-// [Copier.CheckCopyToPostgres] and [Copier.CheckCopyToSQLite] report every column that a copy would reject, and change no data.
+// # Values
+//
+// A copy rejects a value that would change, and names its table, column and primary key. Examples are a number that the type real would
+// round, text with a NUL, a UUID in upper case, and NaN. There are two exceptions. Times are cut to microseconds. In the stored error text
+// of a delivery or a schedule, a NUL or invalid UTF-8 becomes U+FFFD.
+//
+// Generated IDs continue where they were, even above the IDs of deleted rows. On SQLite that needs a portable column, or AUTOINCREMENT.
+// Tables whose names begin with holon_ are not copied.
+//
+// A copy to SQLite renames the schema to <module>_replaced_<time>. A module name of more than 37 characters is shortened, and gets a
+// checksum.
+//
+// # Checks
+//
+// [Copier.CheckCopyToPostgres] and [Copier.CheckCopyToSQLite] report every column that a copy would reject, and change no data. A check
+// tries the migrations in a transaction that it rolls back, and does not test PostgreSQL's constraints. Data with pending migrations cannot
+// be checked. A copy migrates such data, and then finds its faults module by module.
 package move

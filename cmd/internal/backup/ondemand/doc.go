@@ -9,5 +9,7 @@
 // be allowed to write to the backup's folder.
 //
 // A stopped node is backed up only on request, with --stopped or --move. Such a backup holds the modules' locks, so it would keep a
-// restarting node down. The cost is that a scheduled backup fails while the node is stopped.
+// restarting node down. The cost is that a scheduled backup fails while the node is stopped. The backup takes every module that has a file
+// in the data dir, or the modules in --only. The command exits with 75 if a node runs one of those modules. Files that root writes get the
+// owner of the data dir.
 package ondemand

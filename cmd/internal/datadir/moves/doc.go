@@ -14,6 +14,9 @@
 // A copy in moved/ is deleted only in favor of a later copy of the same store. A copy of another store may hold writes that exist nowhere
 // else, so it stays, or goes to a folder replaced-<time>.
 //
+// The records in moves.json correct -m at each start, and the node's start-up output says how. --new-store and a restore overrule the
+// records. Data that has moved away opens on no node of the data dir.
+//
 // The file MODULE.store, which holds the store's ID, stays when the module leaves. So an older release without moves notices that the
 // store is missing, and refuses to start.
 //

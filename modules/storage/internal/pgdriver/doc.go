@@ -25,4 +25,16 @@
 //
 // The Pool lends connections (pool.go). In the background it opens them, closes idle ones and detects a failed server
 // (pool_monitor.go). Its dialer finds the host that accepts writes (dial.go).
+//
+// # Connections
+//
+// The pool opens connections on demand, and closes a connection that has been idle for 10 s. If the server has no free connection, the pool
+// works with the connections that it has. If a node's machine vanishes, the server ends the node's connections within 45 s, unless a pooler
+// is between them.
+//
+// The pool treats a server as down if no statement has had a response for 2 s, and a new connection fails too. It also leaves a server that
+// has become read-only.
+//
+// Behind a pooler, a session sets its schema, isolation level and timeouts in each transaction. It prepares only statements that repeat
+// within one round trip, and closes them in that round trip.
 package pgdriver

@@ -32,5 +32,12 @@
 //  3. [History.FindRestorePoint] chooses the generation and the instant for a time (point_in_time_restore.go).
 //  4. [RestorePoint.Fetch] downloads and checks the databases (download.go, damaged_files.go).
 //
+// A restore reads from ADDRESS, ADDRESS/NODE or ADDRESS/NODE/GENERATION. A generation's address includes the earlier generations of the
+// same data, but not the later ones, so a script should name the node. All modules return to the last instant that they all have, up to the
+// requested time. A module that was on another node at that time is left out.
+//
+// Every file has a checksum, and the restored databases are checked in full. If a file is damaged, the restore uses other files that lead
+// to the same instant, if there are any.
+//
 // [ExpiredGenerations] decides which generations the writer's retention may delete.
 package archive

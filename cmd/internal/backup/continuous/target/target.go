@@ -1,10 +1,3 @@
-// Package target stores the files of a continuous backup, in a folder or on an S3 server. It does not interpret their content.
-//
-// A file appears complete or not at all, and is never overwritten. Every method returns when its context ends. It also fails when the
-// target makes no progress for 30 seconds. On S3, that limit applies to each of three attempts.
-//
-// [Open] returns a [Target], which delegates to one of two backends. The folder backend is in the files folder*.go, and the S3 backend
-// in s3*.go. [Target.LitestreamClient] adapts a target for Litestream's library.
 package target
 
 import (
