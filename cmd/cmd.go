@@ -16,7 +16,8 @@ import (
 
 // Program describes a binary: its name, version, modules and commands.
 type Program struct {
-	// Name is the program's name in help texts and hints. Empty means the name of the executable.
+	// Name is the program's name in help texts and hints. Empty means the name of the executable. File names such as
+	// holon.yaml, variables, metrics and stored data keep the word holon.
 	Name string
 	// Version is the program's version. Empty means the version that Go stamps into the binary.
 	Version string

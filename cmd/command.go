@@ -11,6 +11,18 @@ import (
 // Command is a custom command, in addition to built-in ones such as run and backup. It appears in the help, the man pages and the
 // shell completion. It replaces a built-in command of the same name, so that a new release of holon can add commands without breaking
 // a program. The program then loses that built-in command.
+//
+// A command may join a built-in group, as "user export" does. The help lists a program's commands under a heading of their own, and wraps
+// lines at 100 columns.
+//
+// # Flags
+//
+// The function in Flags defines flags with package flag:
+//
+//	Flags: func(f *flag.FlagSet) { f.StringVar(&reason, "reason", "", "what the author is told") },
+//
+// Users write such a flag as --reason, and a flag of one letter as -r. A flag named node, admin, data-dir or config replaces the built-in
+// flag of that name.
 type Command struct {
 	// Name is what the user types: "reindex", or "article reindex" for a command in a group.
 	Name string
@@ -21,7 +33,7 @@ type Command struct {
 	// Flags defines the command's flags, and may be nil. The function is called at every start of the program, even if the user runs
 	// another command.
 	Flags func(*flag.FlagSet)
-	// Run executes the command. Ctrl-C cancels ctx. If Run returns an error, the program prints it and exits with 1.
+	// Run executes the command. Ctrl-C cancels ctx. If Run returns an error, the program prints it with its hint and exits with 1.
 	Run func(ctx context.Context, in *Invocation) error
 }
 
@@ -45,7 +57,13 @@ func (in *Invocation) UsageError(message string) error { return in.session.Usage
 //	articles, err := cmd.Client[article.Service](in)
 //
 // The module may run on any node of the cluster. A method accepts these calls only if its contract lists "node" among the allowed
-// callers. The user must be able to read the admin token in the node's data dir. The node writes each call to its audit log.
+// callers, and the calls have no user. A call may take 10 minutes, and its request may have 4 MiB. Errors keep their code, reason and
+// details, so errors.Is works.
+//
+// The operator must be able to read the admin token in the node's data dir. The console and MCP cannot make these calls. The node's audit
+// log records the method, the outcome and who called, but not the request.
+//
+// A command that does not call Client needs no running node.
 func Client[S any](in *Invocation) (client S, err error) {
 	err = in.session.Connect(&client)
 	return client, err

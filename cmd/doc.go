@@ -8,10 +8,12 @@
 // Use [Program] to also set a name, a version, middleware or brokers. A [Command] adds a command of your own, which can call the
 // modules of a running node through [Client].
 //
-// An application that has its own main function and HTTP server starts a node with [Program.Start] instead: see docs/adopt.md.
+// An application that has its own main function and HTTP server starts a [Node] with [Program.Start] instead, and calls the modules
+// through [ClientOf]: see docs/adopt.md.
 //
 // A module's constructors run again when the module restarts, so the default Prometheus registry replaces an equal collector instead of
 // panicking. If two modules create the same metric with promauto, only the later metric is exported.
 //
-// The modules that come with holon are optional. docs/modules.md shows how to write a module.
+// The modules that come with holon are optional. A command that needs a missing module says so. docs/modules.md shows how to write a
+// module.
 package cmd

@@ -29,8 +29,58 @@
 // encoding.TextMarshaler and encoding.TextUnmarshaler. A nested struct is a group of settings. A slice of structs is a list of groups,
 // which only the file can set.
 //
-// A setting's variable and flag follow from its key. The key http.addr in the file is the variable HOLON_HTTP_ADDR and the flag
-// --http-addr. Only the node's own settings have flags.
+// # Names and values
+//
+// A setting's variable and flag follow from its name. The setting http.addr in the file is the variable HOLON_HTTP_ADDR and the flag
+// --http-addr. Only the node's own settings have flags. A dash in a module's name becomes an underscore, so gift-card.limit is
+// HOLON_GIFT_CARD_LIMIT.
+//
+// A word from a fixed set, such as a log level, may be written in any case. A path is used as it is written, and a path with ~ or ${NAME}
+// causes a warning.
+//
+// An unknown setting is an error that shows its place and the likely name. Two cases cause only a warning: a HOLON_* variable that
+// resembles no setting, and after a rollback, a setting that only the later release knows.
+//
+// # Anchors, aliases and merges
+//
+// YAML anchors, aliases and merges work everywhere in the file. No settings are read from a top-level name that begins with "x-". An
+// anchor must come before its aliases, and the name of a setting cannot have an anchor. In "<<: [*a, *b]", a takes precedence. An error
+// in a shared group names the setting, such as gateway.routes[1].timeout, and the line where the value is written.
+//
+// # Secrets from files
+//
+// The variable of a secret, with the suffix _FILE, names a text file that holds the secret. [ReadSecretFile] describes how the file is
+// read.
+//   - It is an error if both variables have a value, or if the file is missing, empty or unreadable.
+//   - A list has one item on each line, or commas between its items. A secret inside the items of a list has no variable.
+//   - Blanks around a database address, a join token or the cluster secret are ignored. Blanks in a password or in a module's text count.
+//   - A line end at the end of the plain variable is dropped too. Only a module's text keeps the line end, with a warning, because the
+//     line end may be part of a private key.
+//   - If a module has its own setting password_file, the variable that ends in PASSWORD_FILE sets that setting.
+//
+// # Outlets and inlets
+//
+// Only a program with brokers has the sections outlets and inlets. Each section may have 100 entries. Variables can complete an entry of
+// the file, or give a whole entry. An empty variable creates no entry. An unknown variable that begins with HOLON_OUTLETS_ or
+// HOLON_INLETS_ is an error.
+//
+// A setting such as password_file names a file. Only the nodes that run one of the entry's modules read that file, and so does "holon
+// config validate", which opens no connection. In contrast, every command reads the file that a secret's _FILE variable names.
+//
+// # Variables of hosting platforms
+//
+// The variables PORT and DATABASE_URL count only if the setting platform_variables is true, so that an existing program never switches to
+// another database by accident. The cost is one more setting on the hosting platforms that set them.
+//   - PORT sets http.addr to that port on all interfaces, unless the user has set http.addr. Container images set HOLON_HTTP_ADDR to
+//     :8080 or 0.0.0.0:8080, so these two values do not count as the user's.
+//   - DATABASE_URL sets database, unless the user has set database.
+//
+// A node warns if one of these variables is set and the node uses another port or database. An explicit "platform_variables: false"
+// silences the warning.
+//
+// Kubernetes and "docker run --link" set variables such as HOLON_PORT and HOLON_MAIL_SERVICE_HOST for services named holon and
+// holon-mail. [Load] recognises these variables by their values and ignores them without a warning, even if a module has a setting of
+// that name.
 //
 // # Load the settings
 //
@@ -43,7 +93,4 @@
 //
 // This package reads the variables itself, with the same code as the flags and the file. That code is needed anyway, to report unknown
 // settings and for "holon config show". A library would add a second set of rules for names and error messages.
-//
-// The variables PORT and DATABASE_URL count only if the setting platform_variables is true, so that an existing program never switches
-// to another database by accident. The cost is one more setting on the hosting platforms that set them.
 package configs

@@ -14,13 +14,43 @@
 //   - [Subscriptions] and [Watches] receive events, and [ProvideState] corrects subscribers after a restore.
 //   - [CallMiddleware] and [EventMiddleware] wrap the module's handlers.
 //
-// Constructors can take a [Node], which describes the process. A program adjusts the modules in its list with [Module.Grant],
-// [Module.Allow] and [Middleware]. docs/modules.md has examples, and docs/reference.md lists the names that an author
-// needs.
+// A program adjusts the modules in its list with [Module.Grant], [Module.Allow] and [Middleware]. docs/modules.md has examples.
+//
+// # What a constructor can take
+//
+// Each run of a module has its own fx.App. Two modules can therefore each provide an *http.Client, and neither module gets the other's
+// client. A constructor can take:
+//   - the results of the module's other constructors, including those of fx.Provide and fx.Supply;
+//   - the pointer that Module.Settings returns;
+//   - the client of another module, as any interface of that module's contract. The node warns at its start if the module may call none
+//     of the client's methods;
+//   - the values that [Database] or [Storage] provides;
+//   - a *slog.Logger, which adds the module's name to each line, and a trace.TracerProvider;
+//   - a prometheus.Registerer, whose metrics appear in /metrics until the run ends;
+//   - a [Node], which describes the process;
+//   - an rpc.Link, from which a long poll learns that the module is about to stop;
+//   - an fx.Lifecycle, and an fx.Shutdowner. Shutdown stops the whole node as SIGTERM does, with the exit code of fx.ExitCode.
+//
+// Constructors must only validate and allocate. They also run with a closed database: for commands such as "holon db copy", and on the
+// target of a move, even in a dry run. A node reports wiring errors at its start, and so does package modulestest. "holon config
+// validate" finds only some of these errors.
+//
+// A restart runs the constructors again in the same process. So keep state in the constructors' results, and not in global variables or
+// in the values of fx.Supply. A move does not carry the module's memory to the target. Calls wait during a restart or a move, so runners
+// and hooks should stop and start quickly.
+//
+// # Values that modules share
+//
+// A module should not take a value that another module provides, because that works only while both modules run on one node. The node
+// then logs a warning, and wires both modules into the node's graph. The node does the same, without a warning, for a module that takes a
+// *[Host] or a *prometheus.Registry.
+//
+// Modules in the node's graph cannot restart or move. Two such modules can provide the same type only with fx.Private.
 //
 // # How a declaration becomes a running module
 //
-// The other exported names are holon's machinery, which package cmd, the gateway and package modulestest use.
+// The other exported names are holon's machinery, which package cmd, the gateway and package modulestest use. These names stay
+// compatible, but a module does not need them.
 //
 // A [Placement] lists the program's modules, and names the ones that this node runs. [Placement.Wire] completes the declarations
 // (infer.go), validates them (validate.go), and turns each Offer and each Surface into a part. A part is an fx scope that contains the

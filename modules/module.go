@@ -81,6 +81,9 @@ type Module struct {
 	Offer fx.Option
 	// StopTimeout limits how long the module may take to stop. It covers the module's event watchers, its [Runner] and its OnStop
 	// hooks together. Zero means 10 s.
+	//
+	// When the time is over, the remaining hooks are skipped and the database closes. The error names the module, and a node that was
+	// stopping exits with 1.
 	StopTimeout time.Duration
 }
 
@@ -95,6 +98,9 @@ type Grant struct {
 // on behalf of a user. Use Grant in a program's list of modules:
 //
 //	orderfx.Module().Grant(order.Confirm, "payment")
+//
+// The rights hold for one call: the calls that the method makes in turn are anonymous. A method cannot be both granted and allowed to the
+// same module. "holon describe" shows both kinds of permission.
 func (m Module) Grant(method contract.Described, to ...string) Module {
 	m.Grants = append(slices.Clone(m.Grants), Grant{method, to})
 	return m

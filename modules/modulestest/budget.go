@@ -18,7 +18,10 @@ import (
 //   - the calls that are made to authenticate the request
 //   - a request that is forwarded to a module that is an http.Handler
 //
-// Events do not count.
+// Events do not count, and neither does a call that is still running when the response ends. The count is the same in every [Mode].
+//
+// The gateway confirms an admin's role with user.get, and an API key with user.check_api_key, whenever its cached result has expired. For
+// such requests, allow one more call, and list user in Modules.
 type Budget struct {
 	// Calls is the maximum number of calls, including the calls that the called handlers make.
 	Calls int

@@ -9,6 +9,9 @@
 //   - send inbound messages with [Node.Feed], and wait for events with [Node.AwaitEvents];
 //   - simulate outages with [Node.Withdraw] and [Node.Restart].
 //
+// [Node.SignUp] and [Node.SignIn] return access tokens for HTTP requests, and [As] gives a call a user. [Node.DoWithin] limits the calls
+// that a request may cause. An [Option], such as [Settings] or [AlsoOnPostgres], configures the node.
+//
 // [Fake] replaces a module that the tested module calls. [Golden], [Generated] and [Portable] check a contract and a database schema
-// without starting a node. docs/modules.md has an example.
+// without starting a node. docs/testing.md has examples.
 package modulestest

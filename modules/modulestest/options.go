@@ -34,6 +34,9 @@ func Modes() []Mode {
 // server is started from the installed PostgreSQL programs, and the tests of a package share it while they overlap. If PostgreSQL is
 // not installed, the test is skipped, or fails if the variable CI is set.
 //
+// The database is set up as by "holon db init", and its name begins with test_. Node.Database is its address. Starting a server takes
+// about a second.
+//
 // Set HOLON_TEST_ENGINE=postgres to run every mode on PostgreSQL.
 func (m Mode) OnPostgres() Mode {
 	if !m.postgres {

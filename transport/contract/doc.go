@@ -2,11 +2,14 @@
 // carries the calls, transport/events delivers the events, and transport/web serves HTTP.
 //
 //   - A [Contract] lists a module's methods and topics. holon/cmd/generate writes its [Method] variables.
-//   - A [Topic] declares a kind of event, and a [Subscriber] declares a consumer of topics.
-//   - [PrincipalOf] returns the user on whose behalf a request is made.
+//   - A [Caller] is the source of a call: a module, [Gateway] for a route, or [Node] for a command.
+//   - A [Topic] declares a kind of event, and [Topic.Fact] makes an event to publish. [AnyTopic] is the element type of lists of topics.
+//     A [Subscriber] declares a consumer of topics.
+//   - [PrincipalOf] returns the [Principal]: the user on whose behalf a request is made. [Principal.Anonymous], [Principal.Admin],
+//     [Principal.External] and [Principal.Module] tell the kinds of principals apart. [RoleAdmin] is the role of admins.
 //   - [Once] is an idempotency key.
 //   - [PageLimit], [EncodeCursor] and [DecodeCursor] help to return a list in pages.
 //
-// docs/modules.md shows these in use, and docs/reference.md lists the names that an author needs. The other names are for the kernel,
-// such as [Journal] and [Tree], which record the calls of a request.
+// docs/modules.md shows how to write a contract, and docs/events.md how to use topics. A module does not need the other names, such as
+// [Journal] and [Tree], with which the kernel records the calls of a request.
 package contract

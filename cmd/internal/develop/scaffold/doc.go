@@ -15,6 +15,9 @@
 // released programs depend on that path. With the copy, every clone of the program builds. The cost is about 8 MB in the program's
 // repository, and that the user upgrades with "holon get" instead of "go get".
 //
+// The copy has no tests, and "holon get" replaces it as a whole. If "holon get" fails, the program keeps the holon that it had. After a
+// switch to a repository or to --link, the user can delete third_party/holon.
+//
 // # The deployment files
 //
 // The deployment files are generated as plain YAML. The deployments, secrets and connection pools follow from the program's modules,
