@@ -35,6 +35,16 @@ const (
 // S3, and for the binary that HOLON_BENCH_EARLIER names. The nodes take turns. x/off is the median of the ratios within a turn;
 // x/off-in-all is the ratio of all CPU time, which has the compactions that a median leaves out. The orders of many users
 // cost more than those of one, because each changes other pages of the indexes.
+//
+// The benchmark needs SeaweedFS, and takes 10 minutes for 7 turns of 5 s. The CPU time includes the compaction after every 60 rounds of
+// the backup, but not the compaction after every 1,200. Each changed page is read, compressed, checksummed and uploaded whole, and read
+// again for compaction. On 2 cores of an AMD EPYC, x/off-in-all was:
+//
+//	orders of     orders a second without a backup   to a folder   to S3
+//	one user      200                                1.13          1.19
+//	one user      4,300 (full load)                  1.07          1.23
+//	2,000 users   200                                1.24          1.17
+//	2,000 users   3,100 (full load)                  1.32          1.40
 func BenchmarkBackup(b *testing.B) {
 	server := targettest.StartServer(b)
 	seed := b.TempDir()

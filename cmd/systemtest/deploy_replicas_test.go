@@ -111,6 +111,9 @@ func (p *pod) countMembers(t *testing.T) (n int) {
 
 // TestReplicasShareSlowJobs checks that three replicas of a subscriber clear a backlog of slow jobs nearly three times as fast as one.
 // It deploys a team's program with the generated files. In the split layout the publisher keeps one replica.
+//
+// The figures in docs/performance.md are for jobs that each wait 0.5 s, with a Concurrency of 2. They are the same in both layouts. The
+// replicas run in network namespaces, which needs root.
 func TestReplicasShareSlowJobs(t *testing.T) {
 	testenv.LongProof(t) // not parallel: it compares times
 	const jobs = 120

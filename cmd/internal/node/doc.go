@@ -28,8 +28,10 @@
 // A stop undoes the steps in reverse order. The steps are not fx hooks, because fx skips the remaining hooks when its stop timeout
 // ends. Here each step has its own timeout. A port that fails while the node runs stops the node.
 //
+// The log says every second what a stop is waiting for. SIGTERM during the start ends the start at once.
+//
 // The start-up banner and the log go to standard error. Standard output is for the data that a command was asked for, and "holon run"
-// is asked for none.
+// is asked for none. Only the text log has the banner. The JSON log has the same information in the line "node ready".
 //
 // # What a node reports
 //
@@ -38,5 +40,9 @@
 //
 // The gateway records the calls of every request in a journal. It keeps the journals of failed, slow and refused requests in memory, up
 // to 200 of each kind for 15 minutes (see web.Recorder). "holon requests" can thus explain a recent failure without a trace collector.
-// The cost is that each request allocates a journal, and that a restart loses the records.
+// The cost is that each request allocates a journal, and that a restart loses the records. The time that a client takes to send or
+// to read does not make a request slow.
+//
+// The series of a route, of a call and of a histogram appear at their first use. Each module with data adds about 20 series to an idle
+// node, a subscriber 5, a handler module 5, and a topic 1. A module's first write adds 40 more, but the store's own upkeep adds none.
 package node

@@ -6,5 +6,74 @@
 //
 // The benchmarks are in bench_test.go. Each starts a system (systems_test.go), puts load on it (load_generator_test.go), and records
 // the CPU time and SQL statements that it uses (resource_usage_test.go). A summary table is printed at the end (report_test.go).
-// docs/performance.md describes the method and the environment variables.
+// docs/performance.md has the main results. Only Orders//pgbouncer needs PgBouncer.
+//
+// # The systems
+//
+//   - "peer" (./peer) uses net/http, pgx and the job queue River, with 24 connections, 300 workers and 20 ms between fetches. It verifies
+//     each bearer token once. It writes the idempotency key, the order and the job in one transaction, one statement after the other. A
+//     worker counts each order once, in one statement. The peer guarantees less than holon, as its package comment says.
+//   - "team" (./team) is a handler module with the peer's routes and statements. It uses storage.SQL, storage.Transact, and a subscriber
+//     with one UPDATE. "team-may-repeat" adds storage.MayRepeat, which lets holon batch the writes. "team-reads-first" has a subscriber
+//     that reads before it writes, falls behind, and so slows the orders.
+//   - "built-in" is holon with its modules order and user. "files" is the same on SQLite, and "direct" the same without a pooler.
+//   - ./ledger is the program of BenchmarkHandler. Its event handler runs a SELECT and an UPDATE, without storage.Tally or MayRepeat. It
+//     processes a backlog of 5,000 events, each with its own event key, and counts its own runs.
+//
+// # Method
+//
+// The load comes from 64 connections, divided among all nodes. Each sends its next request as soon as it has a response. Each order
+// belongs to a random one of 2,000 users, and has a random idempotency key. An order is finished when it is in its user's sums. The clock
+// stops at the last effect, and each user's sums must then be exact.
+//
+// The systems take turns, each on new data, in 3 rounds of 5 s for orders and 3 s for reads. A reported ratio is the median of the
+// rounds' ratios, which differ by up to a third. The published figure for "team" with 1 ms is from 11 rounds, which ranged from 1.2 to
+// 1.7 times the peer's rate. Sustained, Handler and Idle run one round.
+//
+// The nodes, PostgreSQL, the client and the delay share the machine, so on 2 cores more nodes cannot be faster. PostgreSQL 15 runs with
+// fsync=on and 512 MB of shared buffers, and holon has its default settings. The metric other-cores is the CPU use of other programs,
+// including PgBouncer. Distrust a run in which it exceeds 0.2.
+//
+// "1ms" adds a delay to each round trip to PostgreSQL, through a proxy in the client's process. On a busy machine the proxy adds more
+// than 1 ms, and delay-ms reports what it added to a ping during the load. That was 2 to 3 ms for holon's orders, about 3 ms for the
+// peer's, and up to 5 ms with several nodes. The proxy also uses about 100 µs of CPU time for each round trip, which is a sixth of the
+// cost of the peer's order. The metric x-peer-by-cpu leaves the proxy out, and compares the CPU time of node and server.
+//
+// The statements of an order come from pg_stat_statements, which misses holon's BEGIN and COMMIT: about 0.1 more for each order. The
+// statements of an idle node are all that the server logs. runs/event counts the calls of the event handler's first statement, whether
+// committed or not. It misses a run in which that statement failed or was never sent. The share of effects within 1 s comes from
+// holon_event_lag_seconds.
+//
+// # Environment variables
+//
+//   - HOLON_BENCH_SECONDS is the length of each load. For BenchmarkHandler it is the backlog in thousands of events.
+//   - HOLON_BENCH_ROUNDS is the number of rounds.
+//   - HOLON_BENCH_ALONE=1 skips the systems that holon is compared with.
+//   - HOLON_BENCH_PROFILE names a folder for CPU and allocation profiles of the first node. It also lists the statements that took the
+//     most time.
+//   - HOLON_TEST_BINARY names a holon binary to measure instead of building one. ./team and ./ledger are always built from the source.
+//
+// # Further results
+//
+// These figures are from 2 cores of an Intel Xeon.
+//
+// A read takes 163 allocations in "team" and 135 in "built-in". About 70 of them belong to net/http, database/sql, pgx and the handler
+// itself. The node needs about twice the peer's CPU time for a read, and no single step dominates. In "team", system calls take a fifth,
+// and the gateway takes another fifth. PostgreSQL needs 1.3 times as much CPU time as for the peer, because each read is a SERIALIZABLE
+// READ ONLY transaction.
+//
+// With the delay of 1 ms, Sustained and Handler gave these results, and Idle gave the last row:
+//
+//	                                                            1 node   3 nodes   6 nodes
+//	built-in: finished orders a second                          1,720    1,660     1,240
+//	built-in: effects within 1 s                                100 %    100 %     99.97 %
+//	built-in: round trips for each order                        0.23     0.42      0.83
+//	team: effects within 1 s                                    100 %    100 %
+//	team: unfinished orders in the first and the last 15 s      41, 32   125, 60
+//	team: runs of the handler for each event                    1.00     1.00
+//	ledger: events a second, spread over 2,000 rows             1,040    990
+//	ledger: events a second, all on one row                     280      300
+//	statements a second of each idle node                       15       12        11
+//
+// On one node, "team-reads-first" also has all effects within 1 s.
 package bench

@@ -1,0 +1,34 @@
+// Package console embeds the web page on the admin port that shows a running cluster. The files in static/ are served unchanged,
+// without a build step. Package adminapi serves them, and the routes from which the page gets its data.
+//
+// Building holon therefore needs only Go. The cost is that no compiler checks the scripts, so tests in a browser do.
+//
+// # Pages
+//
+//   - Map shows which node runs which module, the traffic between them, and the progress of moves. A line that leaves its row crosses the
+//     network. Each outlet and inlet has a row below the nodes. The problems above the map come from package livemap.
+//   - Requests shows a gateway's routes with their rates and times, and its failed, slow and refused requests. "Try a request" sends a
+//     request and shows its calls, which needs the console of a node that runs the gateway.
+//   - Meter shows the calls of each route, with loops and cycles. It forecasts a route's time for a chosen placement and round trip.
+//   - Events shows what waits for each subscriber, what is parked and why, and the state of the inlets.
+//   - Routes shows a gateway's routes to services, with their instances, circuit breakers, pulled versions and free capacity.
+//   - Services shows the health of modules and registered services, and why one is not ready.
+//   - Nodes shows each node's release, disk, backup, heap, log level and status.
+//
+// The search field takes a trace ID, an event's ID or a node's name. Each page and each filter has its own URL.
+//
+// # Access
+//
+// A tab that "holon console" has opened can see payloads, send requests, retry, replay and drop events, drain nodes, change the log
+// level, reload routes and release leases. Each action except "Try a request" asks for confirmation, and shows the equivalent command.
+// The audit log names the user.
+//
+// The page loads nothing from other hosts. Other web pages can link to the console, but can neither read nor use it.
+//
+// The page keeps its console key in the tab's session storage, and sends it in a header. It uses no cookie, because a cookie for
+// 127.0.0.1 would be sent to every port of the machine. The cost is that the user must run "holon console" again after closing the last
+// tab.
+//
+// The console is served with Cross-Origin-Opener-Policy, so that a page which opens the console keeps no handle on it. The cost is
+// about 30 ms before the first paint in a new tab.
+package console
