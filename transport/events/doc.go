@@ -1,8 +1,14 @@
 // Package events delivers events from the module that committed them to their subscribers, with retries and dead letters.
 //
-// Module authors need only a few names: [Outbox.Publish] to send an event, [Subscribe] and [On] to handle one, and [Watch] and [Feed] to
-// receive one on every instance without storing it. docs/modules.md shows them in use, and docs/reference.md lists them. All other names
-// are holon's machinery.
+// Module authors need only the following names, most of which docs/events.md shows in use. All other names are holon's machinery.
+//
+//   - [Outbox.Publish] publishes an event in a transaction. [Outbox.PublishAt] publishes an event later, and [Outbox.Cancel] cancels that.
+//   - [Subscribe] gives a subscriber its handlers, and returns a [Subscription]. [On] and [OnPrepared] create the handlers.
+//   - [Repeat] runs each handler twice in a test, as after a crash.
+//   - [Forget] and [StateProvider] correct a subscriber's data after a restore.
+//   - [Watch] and [Missed] create a [Watcher], which receives events on every instance without storing them.
+//   - [Feed] passes watched events on to many clients.
+//   - [Refused], [Permanent] and [RetryAfter] let the sender of a broker blame an event, or request a pause.
 //
 // # Terms
 //
@@ -65,6 +71,30 @@
 // A subscriber gets the events of one event key one after the other, in the order of their commits, whatever their topics. On PostgreSQL, a
 // failover that loses commits can break this order.
 //
+// # Long jobs
+//
+// A job is the prepare function of [OnPrepared]. It is a long job if its subscriber declares a Timeout or a Concurrency. Long jobs have
+// these guarantees:
+//
+//   - A node of the subscriber's module runs at most Concurrency jobs at once. The time that a job waits for its turn does not count
+//     towards Timeout. A publishing node keeps up to 1,024 jobs in flight.
+//   - A slow job delays only later events with the same event key.
+//   - Two jobs for the same event never run at once in one process. Another node starts the job again only after the job's own node has not
+//     reached PostgreSQL for 30 seconds.
+//   - A job continues while the node that published its event restarts or is cut off.
+//   - An error at the time limit counts as a failed attempt. A job that ignores its context is not started again while it runs. If that job
+//     returns nil later, the event takes effect, even if it was parked meanwhile.
+//   - Dropping an event does not end its running job. The effect of a dropped or parked event may thus follow the effects of later events
+//     with the same event key.
+//   - When the subscriber's node stops, a job has 5 to 8 seconds before its context ends. The interruption does not count as an attempt.
+//     The job starts from the top on the next node: at once after a stop, and within 30 seconds after a crash.
+//
+// A subscriber that declares neither field gets its events in batches, and has weaker guarantees:
+//
+//   - Up to 512 events from each publishing module are in flight, or 1,024 on PostgreSQL.
+//   - A slow event also delays later events of the other event keys in its batch, of which there are up to 63.
+//   - Two jobs for the same event never run at once in one process. They can run on two nodes, if the event is delivered again meanwhile.
+//
 // # When a handler fails
 //
 // The relay retries the event after the pauses in delivery.retry, and meanwhile only its own event key is blocked. After the last attempt,
@@ -87,6 +117,10 @@
 // and not refused, because a limit on their rate or number would turn a slow subscriber into an outage. The cost is that the delay does not
 // slow clients which send without waiting for their responses. Only delivery.max_backlog stops those clients.
 //
+// The delay begins when a subscriber's backlog grows and its lag exceeds 0.4 seconds. Each write then waits for the excess, but at most
+// 0.25 seconds. A node applies the delay only while more than eight of the module's writes are in progress, and never to event handlers. A
+// subscriber causes no delay while it is unavailable, retries a delivery or catches up. Outlets and long jobs never cause a delay.
+//
 // The module refuses to publish when its backlog reaches delivery.max_backlog (HTTP status 503), or when its disk is low (507). There are
 // two exceptions:
 //
@@ -100,6 +134,9 @@
 // A timer is a row in the module's database. When the timer is due, the outbox publishes its event in the transaction that deletes the row.
 // The event carries the timer's id, and the inbox keeps a receipt for that id too. So a timer that a restore brings back has no second
 // effect. A subscriber with a [Forget] handler keeps no such receipt, because the correction after the restore undoes the first effect.
+//
+// A waiting timer uses no memory, and delays no other event. After a forward jump of the wall clock, timers ignore the new time for an
+// hour.
 //
 // # Retention
 //

@@ -23,6 +23,9 @@ type Handler struct{ handler consumer.Handler }
 //
 // handle must wait for nothing but its own SQL statements, because it blocks the module's other writes. Its context ends after
 // delivery.timeout. A nil handle does nothing.
+//
+// Events that arrive together share one transaction. If many of them change the same row, gather the changes in a storage.Tally, which
+// writes them once at the end of the transaction.
 func On[E any](t contract.Topic[E], handle func(ctx context.Context, e E) error) Handler {
 	return OnPrepared(t, nil, handle)
 }

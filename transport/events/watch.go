@@ -29,6 +29,12 @@ type Watcher struct {
 //
 // An instance calls its watchers one after the other. A slow watcher delays only the other watchers, and events are lost when 4,096
 // are waiting. The context has no user and no transaction, and ends when the module stops.
+//
+// A watcher also gets the events of timers, but gets no replays. Middleware does not wrap a watcher. A slow or panicking watcher never
+// affects the publishing module or the subscribers. A draining node keeps watching, and keeps sending events to watchers.
+//
+// On SQLite, an instance gets the events of a module in the order of their commits. On PostgreSQL, events can overtake each other if they
+// are committed at nearly the same time or on different replicas, even if they have the same event key.
 func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watcher {
 	return Watcher{topic: t.Info(), call: withDecodedPayload(func(ctx context.Context, e E) error {
 		if fn != nil {
@@ -38,9 +44,20 @@ func Watch[E any](t contract.Topic[E], fn func(ctx context.Context, e E)) Watche
 	})}
 }
 
-// Missed returns a Watcher that calls fn when this instance has missed events of the topics that it watches. That happens if the
-// instance was too slow or unreachable, or if a watcher failed. fn is not called for events that were lost because their publishing
-// node crashed before sending them.
+// Missed returns a Watcher that calls fn when this instance has missed events of the topics that it watches. fn is called in these cases,
+// of which the first three are reasons in the metric holon_watch_dropped_total:
+//
+//   - "full": 4,096 events or 16 MiB were waiting for the instance, so the oldest events were dropped.
+//   - "unreachable": the publishing node could not reach the instance for 3 seconds, or lost the connection while sending. fn is called
+//     when the instance is reachable again.
+//   - "failed": a watcher panicked, or the event has a later schema than this release knows.
+//   - The cluster considered the instance's node dead. fn is called with the next event, if the node returns within an hour.
+//
+// An instance also misses events in the following cases, and fn is not called:
+//
+//   - The other nodes have not yet seen that the instance's node is ready.
+//   - The publishing node crashes before it sends the events, or never learns that its commit succeeded.
+//   - The publishing node runs a release of the program that does not declare the watcher.
 func Missed(fn func(ctx context.Context)) Watcher {
 	return Watcher{call: func(ctx context.Context, _ *Event) error {
 		if fn != nil {
@@ -69,6 +86,19 @@ func (w Watcher) Call(ctx context.Context, e *Event) error {
 // Feed broadcasts events to any number of clients of one instance, such as open streams. A slow client does not delay the others, and
 // is disconnected when it is more than 1,024 events behind. All clients get the same value, so they must not modify it. The zero Feed
 // is ready for use.
+//
+// A typed route runs on the gateways, so its feed needs Module.SurfaceWatches; docs/http.md has an example. A handler module lists the
+// topics in Module.Watches instead, and gives modules.Watches a constructor that returns both the feed and its watchers:
+//
+//	func() (*events.Feed[order.Order], []events.Watcher) {
+//		feed := new(events.Feed[order.Order])
+//		return feed, feed.Watch(order.WasCreated)
+//	}
+//
+// The module must set modules.HTTP.Streams. The constructor of its handler takes the feed, and the handler serves each client like this:
+//
+//	me := r.Header.Get("X-Holon-Subject")
+//	feed.Serve(web.OpenStream(w, r, "text/event-stream"), func(o order.Order) (any, bool) { return o, o.UserID == me })
 type Feed[E any] struct {
 	mu sync.Mutex
 	// recent is a ring buffer of the latest events. Events are numbered, and event n is at index n % maxFeedLag. sent is the number of

@@ -1,8 +1,3 @@
-// Package eventbridge lets outlets send events to an event bus of Amazon EventBridge. A program enables it by listing [Kind] in
-// cmd.Program.Brokers. docs/brokers.md lists the settings.
-//
-// The sender (sender.go) converts events to entries (entry.go) and sends them with concurrent calls of PutEvents. Before each batch it
-// gets a client with current credentials (client.go), and makes sure that the bus exists (bus.go).
 package eventbridge
 
 import (

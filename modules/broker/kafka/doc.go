@@ -1,5 +1,70 @@
-// Package kafka lets outlets send events to Kafka topics, and inlets read messages from them. A program enables it by listing [Kind]
-// in cmd.Program.Brokers. docs/brokers.md lists the settings.
+// Package kafka lets outlets send events to Kafka topics, and inlets read messages from them. A program enables it by listing [Kind] in
+// cmd.Program.Brokers. docs/brokers.md shows the setup, and "holon config reference" prints the settings.
+//
+// Without the setting create, holon creates no topic, even if the broker has auto.create.topics.enable. holon never changes an existing
+// topic. Without the setting insecure, a password never travels without TLS to another host, even if a broker on loopback advertises such a
+// host.
+//
+// # What an outlet writes
+//
+// A record follows the CloudEvents binding for Kafka. In binary mode, the value is the event's JSON data, the header content-type is
+// application/json, and each attribute is a header such as ce_id or ce_type. In structured mode, the value is one JSON object with the
+// attributes and the data, and content-type is application/cloudevents+json. A traced event also has the header traceparent. The record's
+// timestamp is the time of sending, and the attribute time is the time of the event.
+//
+// The record key is the event key. It selects the partition as in the Java client (murmur2). The producer is idempotent, and waits for all
+// in-sync replicas.
+//
+// # When an outlet fails
+//
+//   - If the connection, TLS, SASL or an ACL fails, the events wait and the node logs the cause. The same holds if the topic is missing, or
+//     has too few in-sync replicas.
+//   - If one broker is down or a partition has no leader, the events of the affected partitions wait. Other events that are in flight at
+//     that moment can be written twice, and are sent again while they take more than a second.
+//   - An event that is larger than max_bytes or the topic's max.message.bytes is parked at once.
+//   - An event that the broker rejects with INVALID_RECORD is retried, and then parked.
+//
+// Kafka refuses whole batches. The outlet then sends the batch's events one by one, so that only the bad event is blamed.
+//
+// # What an inlet reads
+//
+// All replicas of the module read at once, each from its own partitions. The inlet reads only committed transactions. If the broker, the
+// topic or a permission is missing, the inlet shows the cause and keeps trying. If only some partitions are unreachable, the inlet reads
+// the others and stays "receiving". It logs a warning while it is idle.
+//
+//   - A CloudEvent in either mode is recognised as a repeat by its source and id.
+//   - Plain JSON gets the id topic/partition/offset@timestamp. If a producer writes such a record twice, the inlet stores two messages.
+//   - A tombstone (a null value) without CloudEvents headers is skipped.
+//   - Anything else, such as Avro or an empty value, is parked with the reason.
+//
+// A record key that is not text is written in hexadecimal when it becomes an event key.
+//
+// # When offsets are reset
+//
+// An inlet recognises a repeat for delivery.keep plus a day, but a topic may keep its records for longer. So the inlet keeps a floor for
+// each partition. The records below the floor are too old to be recognised, or were skipped by "start: latest".
+//
+//   - If the group's offsets expire or are deleted, or if the setting group changes, the inlet continues at the floor and logs a warning.
+//     If it can recognise all records, it continues at the oldest record. After a restore, the inlet thus also reads the records since the
+//     backup.
+//   - If the broker loses records, or if the offset is beyond the end, the inlet reads the partition again and logs a warning. It skips a
+//     record below the floor, unless the record's timestamp is later than the time at which the inlet reached the floor.
+//   - If retention deletes unread records, the inlet continues at the oldest remaining record and logs a warning.
+//   - If an operator sets the group's offsets, as with "kafka-consumer-groups.sh --reset-offsets", the inlet continues there. It warns if
+//     that position is below the floor, because those records have a second effect.
+//
+// A renamed inlet has no floor. Neither has a topic that was created again, if the broker gives topics an id (Kafka 2.8 and later).
+//
+// # Limits
+//
+//   - Connecting to a broker may take 5 seconds, including TLS. The outlet tries the addresses in the setting brokers in their order, so an
+//     address that does not respond delays each new connection by that time.
+//   - An inlet stores up to 512 records at a time. It reads ahead up to 8 MiB from each broker, measured before decompression.
+//   - A stopping inlet hands its partitions over at once. If its last commit and its leaving the group take more than 2 seconds, the
+//     partitions stay unread until session_timeout has passed.
+//   - session_timeout must lie between the broker's group.min.session.timeout.ms (6 seconds by default) and group.max.session.timeout.ms.
+//
+// # The parts
 //
 // The sender (sender.go) and the receiver (receiver.go) both use franz-go through client (client.go), which explains failures to
 // operators. The receiver is a member of a consumer group. Its offsetCommitter (offsets.go) commits an offset only after the record is

@@ -1,13 +1,3 @@
-// Package webhook lets outlets send events as HTTP requests, and inlets receive such requests. The requests are signed as Standard
-// Webhooks (standardwebhooks.com) specifies. A program enables it by listing [Kind] in cmd.Program.Brokers. docs/brokers.md
-// lists the settings.
-//
-// The sender (sender.go) posts each event, and response.go decides what a failed request means for it. The hook (hook.go) verifies
-// incoming requests.
-//
-// By default, an inlet takes a message's id, type and event key only from the signed parts of the request. Otherwise a copy of the request
-// with other headers would have another effect. The cost is that CloudEvents' binary mode needs the setting trust_headers, and that its
-// sender must use the same webhook-id for each attempt.
 package webhook
 
 import (

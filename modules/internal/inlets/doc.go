@@ -22,4 +22,8 @@
 //
 // Inlets may fill only a share of delivery.max_backlog, so that space remains for the module's own events: half for brokers, and three
 // quarters for webhooks. Outbox.InletCapacity reports how many messages still fit, and Outbox.Receive also checks the disk.
+//
+// An inlet that has had no space for 30 seconds is "failing". Beyond its share, a webhook gets 503. Webhooks have the larger share because
+// their sender may give up. While the module's disk is low or its database is unavailable, an inlet acknowledges nothing. A draining node
+// reads no broker, but still accepts webhooks.
 package inlets

@@ -1,5 +1,3 @@
-// Package userfx declares the user module and its settings. Put [Module] into a program's list of modules, or [With] for your own roles,
-// routes or mail. Other modules call it through its contract, package holon/modules/user. See docs/accounts.md.
 package userfx
 
 import (
