@@ -15,7 +15,7 @@
 //   - database: nodes on PostgreSQL
 //   - deploy: the files for Docker Compose and Kubernetes, and socket activation
 //   - dev: holon new, dev, demo and chaos
-//   - docs: the commands that the README and the docs show, run as written
+//   - docs: the commands that the manual shows, run as written
 //   - events: the commands for events and schedules, and streams of events
 //   - gateway: routes, proxying and invalid requests
 //   - monitoring: metrics, traces, alerts and dashboards

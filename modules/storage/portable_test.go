@@ -163,7 +163,7 @@ func TestMigrationsAsEditorsSaveThem(t *testing.T) {
 	})
 }
 
-// TestChangeToPortableColumns follows docs/data.md, with rows that were written before.
+// TestChangeToPortableColumns follows the comment of internal/portable, with rows that were written before.
 func TestChangeToPortableColumns(t *testing.T) {
 	testenv.SkipIfRace(t)
 	onBothEngines(t, func(t *testing.T, p storage.Params) {

@@ -79,7 +79,7 @@ func seededRun(t *testing.T, seed, percent, limit int, rate func(n int, canary b
 }
 
 // TestGuardOverSeededRuns makes 100 runs each of a bad version, an equal one, and a fault that hits both in bursts. With -v it prints
-// the figures of docs/gateway.md, all of which make prove measures.
+// the figures in the comment of package balance, all of which make prove measures.
 func TestGuardOverSeededRuns(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)

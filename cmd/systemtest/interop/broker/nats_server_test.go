@@ -89,7 +89,7 @@ func (n *natsServer) newStream(t testing.TB) string {
 	return name
 }
 
-// addConsumer creates the durable consumer "holon" as docs/brokers.md describes it, but with a short acknowledgement timeout.
+// addConsumer creates the durable consumer "holon" as package jetstream describes it, but with a short acknowledgement timeout.
 func (n *natsServer) addConsumer(t testing.TB, stream string) {
 	t.Helper()
 	_, err := n.js().AddConsumer(stream, &nats.ConsumerConfig{

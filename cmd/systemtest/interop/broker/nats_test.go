@@ -3,7 +3,6 @@ package broker_test
 import (
 	"crypto/tls"
 	"fmt"
-	"os"
 	"regexp"
 	"slices"
 	"strings"
