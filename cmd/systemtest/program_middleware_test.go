@@ -1,9 +1,7 @@
 package systemtest
 
 import (
-	"os"
 	"os/exec"
-	"regexp"
 	"strings"
 	"testing"
 	"time"
