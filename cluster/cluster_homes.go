@@ -2,6 +2,7 @@ package cluster
 
 import (
 	"context"
+	"slices"
 	"time"
 )
 
@@ -66,8 +67,11 @@ func (c *Cluster) CheckHome(module string) error {
 }
 
 // Homes returns, for each module with data on a node's disk, which node has that data. The list is sorted by module, and includes
-// nodes that are gone.
-func (c *Cluster) Homes() []Home { return c.homes.list() }
+// nodes that are gone. It omits a module that now runs on PostgreSQL, because the module's data was copied there from its former home.
+func (c *Cluster) Homes() []Home {
+	view := c.View()
+	return slices.DeleteFunc(c.homes.list(), func(h Home) bool { return view.runsOnPostgres(h.Module) })
+}
 
 // LostHomes returns one error for each module that another node has taken over from this node, sorted by module.
 func (c *Cluster) LostHomes() []*TakenError { return c.served.takeoverErrors() }

@@ -103,6 +103,15 @@ func (v *View) instances(module string, includeRestarting bool) []Instance {
 	return found
 }
 
+// runsOnPostgres reports whether a member serves the module from PostgreSQL. A starting module does not count, because the cluster may
+// still refuse it.
+func (v *View) runsOnPostgres(module string) bool {
+	return slices.ContainsFunc(v.Nodes, func(n Node) bool {
+		m, _ := n.Module(module)
+		return m.Shared && n.effectiveState(module) != Starting
+	})
+}
+
 // effectiveState combines the states of the node and one of its modules into the state that matters to callers. It returns Starting if
 // the node lacks the module.
 func (n *Node) effectiveState(module string) State {

@@ -56,6 +56,7 @@ func TestDatabaseCopy(t *testing.T) {
 	alone.AwaitOutput("has been on the database server at", "→ holon run --database postgres://")
 
 	node = check("--database", url)
+	require.NotContains(t, runCLIInDir(t, dir, exit.OK, "members"), "HOME OF", "a module on PostgreSQL has no home")
 	require.Contains(t, try(exit.InUse, url, dir), "a running node uses the data of module order")
 	node.Stop()
 	killCopy(t, url, dir)
@@ -63,7 +64,9 @@ func TestDatabaseCopy(t *testing.T) {
 	shared := launch(t, dir, "--database", url)
 	require.Equal(t, exit.Config, shared.Wait())
 	shared.AwaitOutput("→ start the node without --database")
-	check().Stop()
+	node = check()
+	require.Contains(t, runCLIInDir(t, dir, exit.OK, "members"), "HOME OF")
+	node.Stop()
 	require.Contains(t, try(exit.Failed, url, t.TempDir()), "has no data of order, user")
 }
 
