@@ -117,7 +117,9 @@ func (j *Journal) Start(ctx context.Context, p StartParams) (Placement, error) {
 			}
 		}
 		placement = all.Placement(j.self, p.ProgramModules)
-		placement.NotRunning = placement.NotRunning.without(func(r Record) bool { return j.SharesDataDirWith(r.Node.Name) })
+		placement.NotRunning = placement.NotRunning.without(func(r Record) bool {
+			return j.SharesDataDirWith(r.Node.Name) || r.Kind != KindNoFiles && !exists(d.databasePath(r.Module))
+		})
 		return all, nil
 	})
 	if err != nil {

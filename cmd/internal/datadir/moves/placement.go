@@ -20,7 +20,7 @@ type Placement struct {
 	// Unfinished holds this node's moves that still need a reply from the other node.
 	Unfinished Records
 	// NotRunning holds the moves of modules whose data came into this data dir, but that this node does not run. In the result of
-	// Journal.Start, it omits the modules that belong to another running node.
+	// Journal.Start, it omits the modules that belong to another running node, and those whose file is gone, as after holon db copy.
 	NotRunning Records
 }
 
