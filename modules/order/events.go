@@ -3,7 +3,7 @@ package order
 import "holon/transport/contract"
 
 // The module's topics. Their key is the order's ID. Each event is the whole order after the change, so subscribers need not call the
-// module.
+// module. An event takes about 300 bytes, for as long as the log keeps it.
 var (
 	WasCreated   = newTopic("order.created")
 	WasConfirmed = newTopic("order.confirmed")
