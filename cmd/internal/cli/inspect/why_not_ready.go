@@ -22,7 +22,7 @@ func newWhyNotReadyCommand(e program.CommandEnvironment) *cobra.Command {
 	c := &cobra.Command{
 		Use: "why-not-ready MODULE|SERVICE", Short: "find out which dependency keeps a module or service from working",
 		Long: "why-not-ready checks all instances of a module or registered service in the cluster, and those of everything that it depends on. It " +
-			"exits with 1 if one of these modules or services has no working instance.",
+			"exits with 1 if one of these modules or services has no working instance, or if the name is unknown.",
 		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			var l admin.ServiceCatalogue
