@@ -22,7 +22,7 @@
 // These tags describe a field:
 //   - yaml is the setting's name. It is required.
 //   - help is the description that every listing of settings shows. It is required, except on a nested struct.
-//   - secret:"true" masks the value in all output. The setting's variable with the suffix _FILE can then name a file that holds the value.
+//   - secret:"true" masks the value in all output, and lets the value come from a file (see "Secrets from files" below).
 //   - secret:"optional" does the same, but holon new deploy mounts no file for the setting.
 //
 // A field may be a string, bool, signed integer, float64, time.Duration, [Bytes] or []string, or any type that implements

@@ -30,7 +30,7 @@
 //
 // # Removing nodes
 //
-// "holon cluster remove" checks the given node names against that record, cluster/issued.jsonl, which has a line for each certificate
+// "holon cluster remove" checks the given node names against the file cluster/issued.jsonl, which has a line for each certificate
 // that went to another data dir. Certificates that an earlier release has issued are missing there. So the command also accepts the
 // nodes that have used a join token, and the members that running nodes see.
 package credentials

@@ -45,7 +45,7 @@
 // A uuid column may have DEFAULT gen_random_uuid().
 //
 // sqlc, with the engine postgresql, needs no overrides for these types. It generates a type of package pqtype for JSON that may be NULL,
-// and a string for a numeric. To get a decimal type instead, add this below gen.go in sqlc.yaml:
+// and a string for a numeric. To get a decimal type instead, add this to the section "go" of "gen" in sqlc.yaml:
 //
 //	overrides:
 //	  - db_type: pg_catalog.numeric

@@ -21,8 +21,8 @@
 //
 // # Transactions
 //
-// A top-level BeginTx starts a write function that waits for Commit or Rollback. So the transaction can publish events and share a commit
-// like any other write. The cost is that on SQLite it delays the results of the writes that share its commit.
+// The transaction of a top-level BeginTx runs as a write function. So the transaction can publish events and share a commit like any
+// other write. The cost is that on SQLite it delays the results of the writes that share its commit.
 //
 // The driver sets all savepoints itself, even for a SAVEPOINT statement, because a rollback must also drop the events that wait for the
 // commit. SAVEPOINT, RELEASE and ROLLBACK TO work inside a transaction, but BEGIN, COMMIT and ROLLBACK as statements are errors.
