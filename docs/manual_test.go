@@ -35,17 +35,19 @@ func TestSamplesAreCompiled(t *testing.T) {
 			sources = append(sources, withoutLayout(read(t, file)))
 		}
 	}
-	pageOf := make(map[string]string)
+	pageOf, wholeFiles := make(map[string]string), 0
 	for _, page := range glob(t, manualPages...) {
 		for _, block := range codeBlock.FindAllStringSubmatch(read(t, page), -1) {
 			if wholeFile.MatchString(block[1]) {
 				sources = append(sources, withoutLayout(block[1]))
+				wholeFiles++
 			} else {
 				pageOf[block[1]] = page
 			}
 		}
 	}
 	require.NotEmpty(t, pageOf)
+	require.Equal(t, 8, wholeFiles, "TestNewProgram builds six whole files, and TestModuleTestAsShown two; a further file needs a test too")
 	for sample, page := range pageOf {
 		parts := strings.Split(sample, "\n\n")
 		if !slices.ContainsFunc(sources, func(source string) bool {

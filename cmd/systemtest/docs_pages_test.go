@@ -52,19 +52,22 @@ func TestDocumentedSettingsLoad(t *testing.T) {
 	p := program.Program{Modules: append(standardModules(), payment), Brokers: append(brokers(), nats.Kind())}
 	pages, err := filepath.Glob("../../docs/*.md")
 	require.NoError(t, err)
-	loaded := 0
+	brokersLoaded := 0
 	for _, name := range pages {
 		page, err := os.ReadFile(name)
 		require.NoError(t, err)
-		for _, example := range regexp.MustCompile("(?s)```yaml\n((?:outlets|inlets|gateway|http|user|backup|x-\\w+):.*?)```").FindAllSubmatch(page, -1) {
+		for _, example := range regexp.MustCompile("(?s)```yaml\n(.*?)```").FindAllSubmatch(page, -1) {
+			if regexp.MustCompile(`kind: Kustomization|http_sd_configs:`).Match(example[1]) {
+				continue // a file for another program
+			}
 			file := filepath.Join(t.TempDir(), "holon.yaml")
 			require.NoError(t, os.WriteFile(file, example[1], 0o600))
-			_, err := settings.LoadFrom(p, configs.Sources{File: file, Env: []string{"HOLON_USER_MAIL_PASSWORD=x"}})
+			s, err := settings.LoadFrom(p, configs.Sources{File: file, Env: []string{"HOLON_USER_MAIL_PASSWORD=x"}})
 			require.NoError(t, err, name)
-			loaded++
+			brokersLoaded += len(s.Outlets) + len(s.Inlets)
 		}
 	}
-	require.Greater(t, loaded, 15)
+	require.Positive(t, brokersLoaded)
 }
 
 // TestEveryBuiltInKindHasItsHint checks that a program without a built-in kind of broker names the package to import.

@@ -164,7 +164,8 @@ func TestDrainAsWritten(t *testing.T) {
 	o.stopAndVerify()
 }
 
-// TestMovePageOnOneMachine checks that the commands of docs/split.md move a module to another node and back under load.
+// TestMovePageOnOneMachine checks that the commands of docs/split.md move a module to another node under load, and that the
+// module can move back.
 func TestMovePageOnOneMachine(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
