@@ -23,8 +23,8 @@ func newEventsDueCommand(e program.CommandEnvironment) *cobra.Command {
 	var limit int
 	c := &cobra.Command{
 		Use: "due [TOPIC [KEY]]", Short: "list events that are set for a later time; publish or cancel one",
-		Long: "due lists the events that modules have stored to publish at a later time, the earliest first. With TOPIC and KEY, --now " +
-			"publishes one of them at once, and --cancel removes it.",
+		Long: "due lists the events that the modules of one node have stored to publish at a later time, the earliest first. " +
+			"With TOPIC and KEY, --now publishes one of them at once, and --cancel removes it.",
 		Example: "  holon events due\n  holon events due order.expired 01a206c4-8c9c-70b2-9f2f-0d8a3d8f6b7e --now",
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {

@@ -116,7 +116,7 @@ func newScaffoldDeployCommand(e program.CommandEnvironment) *cobra.Command {
 			"every replica runs all modules. In the split layout, --apart groups the modules into nodes, and each node becomes a compose service " +
 			"and a Kubernetes Deployment. Modules keep their data on PostgreSQL. No file holds a secret.\n\n" +
 			"Run it in the folder of the program's go.mod. It reads the modules from the running binary, so use go run.",
-		Example: "  go run . new deploy\n  go run . new deploy --force      after adding a module\n" +
+		Example: "  go run . new deploy\n  go run . new deploy --force      after adding a module; repeat any --apart flags\n" +
 			"  go run . new deploy --apart order --apart user,payment",
 		Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) (err error) {

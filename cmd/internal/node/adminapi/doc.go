@@ -25,6 +25,8 @@
 //
 // GET /pulse/feed sends the same object as the server-sent event "map", whenever a poll of the nodes finds a change.
 //
+// GET /meter returns the report that holon meter -o json prints. It takes the query parameters apart (repeatable), rtt and route.
+//
 // POST /try sends a request through the node's own public port. It responds with what a client would have received, and with all calls
 // that the request made. It needs the admin token, and the log records only the method and the path:
 //

@@ -1,5 +1,6 @@
 # Utilization is a share of the pod's CPU request, not of its limit.
 # Each replica of user and order uses database connections: check the server's limit before you raise maxReplicas.
+# This example needs up to 2 modules x (8 + 1) pods x (4 + 1) connections = 90. PostgreSQL allows 100 by default.
 apiVersion: autoscaling/v2
 kind: HorizontalPodAutoscaler
 metadata:
