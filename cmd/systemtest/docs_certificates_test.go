@@ -5,7 +5,6 @@ package systemtest
 import (
 	"os"
 	"os/exec"
-	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -22,9 +21,7 @@ func TestCertificateCommands(t *testing.T) {
 	testenv.SkipIfShort(t)
 	testenv.SkipIfRace(t)
 	t.Parallel()
-	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", "cluster.md"))
-	require.NoError(t, err)
-	_, page, _ := strings.Cut(string(raw), "## One secret for all replicas\n")
+	_, page, _ := strings.Cut(readPage(t, "docs/cluster.md"), "## One secret for all replicas\n")
 	page, _, _ = strings.Cut(page, "## Addresses\n")
 	script := `holon() { if [ "$1" = run ]; then shift; set -- config validate "$@"; fi; "` + binary + `" "$@"; }; kubectl() { :; }` + "\n"
 	for _, block := range commandBlock.FindAllStringSubmatch(page, -1) {

@@ -293,9 +293,7 @@ func scaledObjectQuery(t *testing.T) string {
 // documentedQuery returns the one query that a page of the docs shows.
 func documentedQuery(t *testing.T, name string) string {
 	t.Helper()
-	text, err := os.ReadFile(filepath.Join("..", "..", "docs", name))
-	require.NoError(t, err)
-	found := regexp.MustCompile("```promql\n(.*)\n```").FindAllStringSubmatch(string(text), -1)
+	found := regexp.MustCompile("```promql\n(.*)\n```").FindAllStringSubmatch(readPage(t, "docs/"+name), -1)
 	require.Len(t, found, 1, name)
 	return found[0][1]
 }

@@ -21,9 +21,7 @@ var commandBlock = regexp.MustCompile("(?s)```(sh|console)\n(.*?)```")
 // documentedCommands returns the commands under a heading of a page in docs, block by block, without prompts, comments and output.
 func documentedCommands(t *testing.T, page, heading string) (blocks [][]string) {
 	t.Helper()
-	raw, err := os.ReadFile(filepath.Join("..", "..", "docs", page))
-	require.NoError(t, err)
-	_, section, found := strings.Cut(string(raw), "# "+heading+"\n")
+	_, section, found := strings.Cut(readPage(t, "docs/"+page), "# "+heading+"\n")
 	require.True(t, found, "%s has no heading %q", page, heading)
 	section, _, _ = strings.Cut(section, "\n##")
 	for _, block := range commandBlock.FindAllStringSubmatch(section, -1) {
