@@ -1,4 +1,4 @@
-# Every target works on a machine that has a Go toolchain and nothing else (race: and a C compiler; package: on Linux).
+# Every target works on a machine that has a Go toolchain and nothing else (race: and a C compiler; lint: and npm; package: on Linux).
 SHELL := /bin/bash
 .DEFAULT_GOAL := help
 MAKEFLAGS += --no-print-directory
@@ -76,10 +76,10 @@ WITH_BINARY := HOLON_TEST_BINARY="$(CURDIR)/bin/holon"
 FUZZED       = $(shell grep -rl --include='*_test.go' '^func Fuzz' . | xargs -n 1 dirname | sort -u)
 SQLC_FILES   = $(shell find cmd modules -name sqlc.yaml)
 
-.PHONY: help run build install uninstall test full race remaining nested check prove proofs darwin reproducible lint vuln fuzz compat keep picture bench image sbom package generate generated
+.PHONY: help run build install uninstall test full race remaining nested check prove proofs darwin reproducible lint lint-js vuln fuzz compat keep picture bench image sbom package generate generated
 
 help: ## list the targets
-	@awk -F ':.*## ' '/^[a-z]+:.*## / {printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
+	@awk -F ':.*## ' '/^[a-z-]+:.*## / {printf "  %-10s %s\n", $$1, $$2}' $(MAKEFILE_LIST)
 
 run: build ## build and run everything in one process, data in ./holon-data
 	./bin/holon run
@@ -167,9 +167,21 @@ reproducible: ## build the image, the SBOMs and the packages twice, and compare 
 	done; \
 	for file in holon holon.cdx.json holon-image.tar holon-image.cdx.json packages; do diff -r "bin/$$file" "$$copy/bin/$$file"; done
 
-lint: ## gofmt, go mod tidy, and golangci-lint, which includes go vet
+lint: lint-js ## gofmt, go mod tidy, golangci-lint, which includes go vet, and lint-js
 	@test -z "$$(gofmt -l .)" || { echo "gofmt would change:"; gofmt -l .; exit 1; }
 	for dir in . $(NESTED); do (cd $$dir && go mod tidy -diff && $(GOLANGCI) run) || exit 1; done
+
+# npm installs below bin, so that no node_modules folder lies among the sources.
+CONSOLE := cmd/internal/node/console
+bin/js/node_modules/.package-lock.json: $(CONSOLE)/lint/package.json $(CONSOLE)/lint/package-lock.json
+	mkdir -p bin/js && cp $^ bin/js
+	cd bin/js && npm ci --include=dev --ignore-scripts --no-audit --no-fund
+
+# Without this empty rule, make would take the lock file for a target of package-%.
+$(CONSOLE)/lint/package-lock.json: ;
+
+lint-js: bin/js/node_modules/.package-lock.json ## lint the console's scripts and check their types; needs Node.js and npm
+	cd $(CONSOLE) && node lint/check.mjs "$(CURDIR)/bin/js"
 
 vuln: ## look for known vulnerabilities, where their database can be reached
 	@out=$$($(VULN) ./... 2>&1); code=$$?; echo "$$out"; \
