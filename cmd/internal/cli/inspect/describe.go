@@ -32,13 +32,13 @@ type moduleDescription struct {
 	Version string `json:"version,omitempty"`
 	Placed  bool   `json:"placed"`
 	// Status is the module's status on the running node. It is nil if no node runs, or if the node does not run the module.
-	Status  *admin.ModuleStatus `json:"now,omitempty"`
-	Needs   []string            `json:"needs"`
-	Methods []methodDescription `json:"methods"`
-	Routes  []routeDescription  `json:"routes"`
+	Status  *admin.ModuleStatus       `json:"now,omitempty"`
+	Needs   []string                  `json:"needs"`
+	Methods []admin.MethodDescription `json:"methods"`
+	Routes  []admin.RouteDescription  `json:"routes"`
 	// Topics lists the topics that the module publishes, and Subscribers lists its subscriptions.
-	Topics      []topicDescription      `json:"topics"`
-	Subscribers []subscriberDescription `json:"subscribers"`
+	Topics      []admin.TopicDescription `json:"topics"`
+	Subscribers []subscriberDescription  `json:"subscribers"`
 	// Watches lists the topics that the module receives live, without storage, on every node that runs it. SurfaceWatches lists the
 	// topics that the module's HTTP routes receive in that way on every gateway.
 	Watches        []string `json:"watches,omitempty"`
@@ -47,38 +47,6 @@ type moduleDescription struct {
 	// supports, but only for a module with a topic that may use a broker.
 	admin.Brokers
 	BrokerKinds []string `json:"broker_kinds,omitempty"`
-}
-
-type methodDescription struct {
-	Name       string   `json:"name"`
-	Idempotent bool     `json:"idempotent"`
-	Callers    []string `json:"callers"`
-	// Granted and Allowed list the extra modules that the program permits to call the method. A module in Granted calls with an
-	// admin's rights. A module in Allowed calls with the rights of the user who made the request.
-	Granted []string `json:"granted,omitempty"`
-	Allowed []string `json:"allowed,omitempty"`
-}
-
-type routeDescription struct {
-	Method         string `json:"method"`
-	Path           string `json:"path"`
-	Public         bool   `json:"public"`
-	IdempotencyKey bool   `json:"keyed"`
-	// SignInOptional is true if the route accepts anonymous requests, but still identifies a user who is signed in. If Roles is not
-	// empty, the user needs one of these roles.
-	SignInOptional bool     `json:"knows,omitempty"`
-	Roles          []string `json:"roles,omitempty"`
-}
-
-type topicDescription struct {
-	Name        string   `json:"name"`
-	Schema      int      `json:"schema"`
-	Subscribers []string `json:"subscribers"`
-	// Watchers are the modules that receive the topic's events live, without storage or retries.
-	Watchers []string `json:"watchers,omitempty"`
-	// Public is true if the topic's events may be forwarded to an external broker. Inbound is true if its events may come from one.
-	Public  bool `json:"public,omitempty"`
-	Inbound bool `json:"inbound,omitempty"`
 }
 
 type subscriberDescription struct {
@@ -143,10 +111,10 @@ func describeModules(s *settings.Settings, api *web.API, nodeStatus *admin.NodeS
 	for _, m := range s.Placement().All {
 		d := moduleDescription{
 			Name: m.Name, About: m.About, Major: m.Contract.Major, Placed: slices.Contains(s.Placed, m.Name),
-			Needs: append([]string{}, m.Needs...), Methods: describeMethods(m), Routes: []routeDescription{},
+			Needs: append([]string{}, m.Needs...), Methods: admin.DescribeMethods(m), Routes: admin.DescribeRoutes(m, api),
 			Subscribers: describeSubscribers(m), Status: FindModuleStatus(nodeStatus, m.Name), Brokers: moduleBrokers(m.Name, s, nodeStatus),
 		}
-		d.Topics = describeTopics(m, s.Program, d.Outlets)
+		d.Topics = admin.DescribeTopics(m, s.Program, d.Outlets)
 		if len(m.Public)+len(m.Inbound) > 0 {
 			d.BrokerKinds = brokerKinds(s.Program)
 		}
@@ -154,85 +122,16 @@ func describeModules(s *settings.Settings, api *web.API, nodeStatus *admin.NodeS
 		if m.HTTP != nil {
 			d.Version = m.HTTP.Version
 		}
-		if m.HTTP != nil && api != nil {
-			d.Routes = append(d.Routes, routeDescription{Method: "*", Path: m.HTTP.Prefix, Public: m.HTTP.Access == web.Public})
-		}
-		if api != nil {
-			for _, r := range api.Routes() {
-				if r.Module == m.Name {
-					d.Routes = append(d.Routes, describeRoute(r))
-				}
-			}
-		}
 		list = append(list, d)
 	}
 	slices.SortFunc(list, func(x, y moduleDescription) int { return strings.Compare(x.Name, y.Name) })
 	return list
 }
 
-func describeRoute(r web.RouteInfo) routeDescription {
-	d := routeDescription{Method: r.Method, Path: r.Path, Public: r.Access == web.Public, IdempotencyKey: r.Keyed, SignInOptional: r.Knows}
-	if r.Roles != "" {
-		d.Roles = strings.Split(r.Roles, ",")
-	}
-	return d
-}
-
-func describeMethods(m modules.Module) []methodDescription {
-	out := []methodDescription{}
-	for _, info := range m.Contract.Infos() {
-		d := methodDescription{Name: info.Name, Idempotent: info.Idempotent}
-		for _, caller := range info.Callers {
-			d.Callers = append(d.Callers, string(caller))
-		}
-		d.Granted, d.Allowed = modulesAllowedToCall(m.Grants, info.Name), modulesAllowedToCall(m.Allows, info.Name)
-		out = append(out, d)
-	}
-	return out
-}
-
-// modulesAllowedToCall returns the modules that the given permissions allow to call a method.
-func modulesAllowedToCall(list []modules.Grant, method string) (callers []string) {
-	for _, g := range list {
-		if g.Method.Info().Name == method {
-			callers = append(callers, g.To...)
-		}
-	}
-	return callers
-}
-
 // formatCallers lists who may call a method.
-func formatCallers(m methodDescription) string {
+func formatCallers(m admin.MethodDescription) string {
 	return cmp.Or(strings.Join(m.Callers, ", "), "nobody") + cmdutil.TextIf(len(m.Allowed) > 0, "; allowed to "+strings.Join(m.Allowed, ", ")) +
 		cmdutil.TextIf(len(m.Granted) > 0, "; granted to "+strings.Join(m.Granted, ", "))
-}
-
-func describeTopics(m modules.Module, p program.Program, outlets []admin.OutletStatus) []topicDescription {
-	out := []topicDescription{}
-	for _, t := range m.Contract.Topics {
-		d := topicDescription{Name: t.Info().Name, Schema: t.Info().Schema, Subscribers: []string{}}
-		d.Public, d.Inbound = slices.Contains(cmdutil.TopicNames(m.Public), d.Name), slices.Contains(cmdutil.TopicNames(m.Inbound), d.Name)
-		for _, o := range outlets {
-			if slices.Contains(o.Topics, d.Name) {
-				d.Subscribers = append(d.Subscribers, o.SubscriberName())
-			}
-		}
-		for _, other := range p.Modules {
-			for _, s := range describeSubscribers(other) {
-				if slices.Contains(s.Topics, d.Name) {
-					d.Subscribers = append(d.Subscribers, s.Name)
-				}
-			}
-			if slices.Contains(slices.Concat(cmdutil.WatchedTopics(other)), d.Name) {
-				d.Watchers = append(d.Watchers, other.Name)
-			}
-		}
-		slices.Sort(d.Subscribers)
-		slices.Sort(d.Watchers)
-		out = append(out, d)
-	}
-	slices.SortFunc(out, func(x, y topicDescription) int { return strings.Compare(x.Name, y.Name) })
-	return out
 }
 
 // moduleBrokers returns a module's connections to external brokers and webhooks. It takes them from the node's status if the node runs
@@ -349,7 +248,7 @@ func writeSchedulesAndTimers(w io.Writer, m *admin.ModuleStatus) {
 }
 
 // formatAccess says who may use a route.
-func formatAccess(r routeDescription) string {
+func formatAccess(r admin.RouteDescription) string {
 	switch {
 	case r.Public && r.SignInOptional:
 		return "sign-in optional"
@@ -363,7 +262,7 @@ func formatAccess(r routeDescription) string {
 }
 
 // formatTopicReceivers says who gets the events of a topic.
-func formatTopicReceivers(t topicDescription) string {
+func formatTopicReceivers(t admin.TopicDescription) string {
 	var parts []string
 	if len(t.Subscribers) > 0 {
 		parts = append(parts, "to "+strings.Join(t.Subscribers, ", "))

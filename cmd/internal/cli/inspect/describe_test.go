@@ -21,11 +21,11 @@ func TestDescribeShowsProblems(t *testing.T) {
 func TestDescribeShowsWhoMayUseARoute(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	require.NoError(t, writeModuleDescriptions(&out, []moduleDescription{{Routes: []routeDescription{
+	require.NoError(t, writeModuleDescriptions(&out, []moduleDescription{{Routes: []admin.RouteDescription{
 		{Method: "GET", Path: "/a", Public: true},
-		describeRoute(web.RouteInfo{Method: "GET", Path: "/b", Access: web.Public, Knows: true}),
-		describeRoute(web.RouteInfo{Method: "GET", Path: "/c"}),
-		describeRoute(web.RouteInfo{Method: "GET", Path: "/d", Roles: "editor,admin"}),
+		admin.DescribeRoute(web.RouteInfo{Method: "GET", Path: "/b", Access: web.Public, Knows: true}),
+		admin.DescribeRoute(web.RouteInfo{Method: "GET", Path: "/c"}),
+		admin.DescribeRoute(web.RouteInfo{Method: "GET", Path: "/d", Roles: "editor,admin"}),
 	}}}))
 	require.Contains(t, out.String(), `
   route  GET /a  public

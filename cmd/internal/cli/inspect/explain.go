@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"fmt"
 	"io"
-	"net/http"
 	"net/url"
 	"slices"
 	"strconv"
@@ -20,14 +19,12 @@ import (
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
-	"holon/configs"
 	"holon/transport/contract"
-	"holon/transport/web"
 )
 
 // routeExplanation is the output of `holon explain -o json`.
 type routeExplanation struct {
-	routeMatch
+	admin.ModuleRouteMatch
 	// Candidates lists the nodes that could serve the request. It is nil if no node is running, or if the request matches no route of
 	// a module.
 	Candidates *admin.CandidateNodeList `json:"to,omitempty"`
@@ -63,7 +60,7 @@ func newExplainCommand(e program.CommandEnvironment) *cobra.Command {
 			if err != nil {
 				return err
 			}
-			x := routeExplanation{routeMatch: matchRoute(method, path, allRoutes(configured.API))}
+			x := routeExplanation{ModuleRouteMatch: admin.MatchModuleRoute(method, path, admin.RoutesWithDocs(configured.API))}
 			found := configured.Routes.Find(method, host, path)
 			running, gatewayResponded := matchGatewayRoute(c, e, &finder, method, host, path)
 			// Use the running gateway's route only if no route in the configuration matches. The configuration may be newer, if the
@@ -72,7 +69,7 @@ func newExplainCommand(e program.CommandEnvironment) *cobra.Command {
 				found = running
 			}
 			if found != nil {
-				x = routeExplanation{routeMatch: routeMatch{Method: method, Path: path, Module: found.Module}, ProxyRoute: &proxyRoute{RouteState: *found}}
+				x = routeExplanation{ModuleRouteMatch: admin.ModuleRouteMatch{Method: method, Path: path, Module: found.Module}, ProxyRoute: &proxyRoute{RouteState: *found}}
 				if err := fetchRouteState(c, e, &finder, s.Config.Data.Dir, x.ProxyRoute); err != nil {
 					return err
 				}
@@ -109,18 +106,6 @@ func parseMethodAndPath(method, path string) (string, string, error) {
 		return "", "", fmt.Errorf("%q is not a path: a path begins with /", path)
 	}
 	return method, u.EscapedPath(), nil
-}
-
-// allRoutes returns the routes of the modules, and the gateway's own routes for the API documentation.
-func allRoutes(api *web.API) []web.RouteInfo {
-	routes := api.Routes()
-	if !api.ServesDocs() {
-		return routes
-	}
-	for _, path := range []string{"/openapi.json", "/docs", "/docs/"} {
-		routes = append(routes, web.RouteInfo{Module: "gateway", Method: http.MethodGet, Path: path, Access: web.Public})
-	}
-	return routes
 }
 
 // fetchNodesServingModule returns the nodes that could serve a call to the module. It gets the list from a running gateway if there is one,
@@ -200,98 +185,18 @@ func writeNodesServingModule(l admin.CandidateNodeList, w io.Writer, now time.Ti
 	return t.Print(w)
 }
 
-// routeMatch is the result of matching a request against the routes of the modules.
-type routeMatch struct {
-	Method string `json:"method"`
-	Path   string `json:"path"`
-	// Route is the matching route. If it is nil, Refusal describes the gateway's error response.
-	Route   *routeDescription `json:"route,omitempty"`
-	Refusal string            `json:"refusal,omitempty"`
-	// SimilarRoutes lists routes that the user may have meant.
-	SimilarRoutes []string `json:"near,omitempty"`
-	// Module is the module that owns the route. Calls lists the module's methods that a gateway may call. Needs lists the other
-	// modules that it depends on.
-	Module string   `json:"module,omitempty"`
-	Calls  []string `json:"calls,omitempty"`
-	Needs  []string `json:"needs,omitempty"`
-}
-
-// maxSimilarRoutes limits the number of routes that `holon explain` suggests for an unknown path.
-const maxSimilarRoutes = 5
-
-// matchRoute finds the route for a request. It uses an http.ServeMux, so that the rules are those of the gateway.
-func matchRoute(method, path string, routes []web.RouteInfo) routeMatch {
-	mux, out := http.NewServeMux(), routeMatch{Method: method, Path: path}
-	byPattern := make(map[string]web.RouteInfo, len(routes))
-	for _, r := range routes {
-		byPattern[r.Method+" "+r.Path] = r
-		mux.Handle(r.Method+" "+r.Path, http.NotFoundHandler())
-	}
-	match := func(method string) (web.RouteInfo, bool) {
-		u, err := url.ParseRequestURI(path)
-		if err != nil {
-			return web.RouteInfo{}, false
-		}
-		_, pattern := mux.Handler(&http.Request{Method: method, Host: "gateway", URL: u})
-		r, ok := byPattern[pattern]
-		return r, ok
-	}
-	if r, ok := match(method); ok {
-		out.Module = r.Module
-		out.Route = new(describeRoute(r))
-		return out
-	}
-	var allow []string
-	for _, r := range routes {
-		if taken, ok := match(r.Method); ok && taken.Method == r.Method && !slices.Contains(allow, r.Method) {
-			allow = append(allow, r.Method)
-			out.SimilarRoutes = append(out.SimilarRoutes, taken.Method+" "+taken.Path)
-		}
-	}
-	if len(allow) > 0 {
-		slices.Sort(allow)
-		slices.Sort(out.SimilarRoutes)
-		out.Refusal = fmt.Sprintf("405, because the path takes %s", strings.Join(allow, ", "))
-		return out
-	}
-	out.Refusal = "404 no_route"
-	out.SimilarRoutes = similarRoutes(path, routes)
-	return out
-}
-
-// similarRoutes suggests routes for a path that matches none, the shortest first. A route is suggested if its whole path or its first
-// segment is spelled similarly.
-func similarRoutes(path string, routes []web.RouteInfo) []string {
-	firstSegment := func(path string) string {
-		head, _, _ := strings.Cut(strings.TrimPrefix(path, "/"), "/")
-		return head
-	}
-	var paths, segments []string
-	for _, r := range routes {
-		paths, segments = append(paths, r.Path), append(segments, firstSegment(r.Path))
-	}
-	nearest, nearestSegment := configs.Nearest(path, paths), configs.Nearest(firstSegment(path), segments)
-	var near []string
-	for _, r := range slices.SortedStableFunc(slices.Values(routes), func(a, b web.RouteInfo) int { return len(a.Path) - len(b.Path) }) {
-		if r.Path == nearest || nearestSegment != "" && firstSegment(r.Path) == nearestSegment {
-			near = append(near, r.Method+" "+r.Path)
-		}
-	}
-	return near[:min(len(near), maxSimilarRoutes)]
-}
-
 // addModuleDetails adds what the matched route's module declares: the methods that a gateway may call, and the modules that it depends
 // on.
-func (r *routeMatch) addModuleDetails(p program.Program) {
+func (x *routeExplanation) addModuleDetails(p program.Program) {
 	for _, m := range p.Modules {
-		if m.Name != r.Module {
+		if m.Name != x.Module {
 			continue
 		}
 		for _, info := range m.Contract.Infos() {
 			if info.Allows(contract.Gateway) {
-				r.Calls = append(r.Calls, info.Name)
+				x.Calls = append(x.Calls, info.Name)
 			}
 		}
-		r.Needs = append(r.Needs, m.Needs...)
+		x.Needs = append(x.Needs, m.Needs...)
 	}
 }

@@ -19,7 +19,7 @@ func TestRouteOfARequest(t *testing.T) {
 	require.NoError(t, err)
 	own, err := node.InspectGateway(s.WithAllModules())
 	require.NoError(t, err)
-	routes := allRoutes(own.API)
+	routes := admin.RoutesWithDocs(own.API)
 	for request, want := range map[string]struct{ route, refusal, near string }{
 		"POST /orders":               {route: "POST /orders"},
 		"GET /orders/01a2-b":         {route: "GET /orders/{id}"},
@@ -34,7 +34,7 @@ func TestRouteOfARequest(t *testing.T) {
 		"GET /something/else":        {refusal: "404 no_route"},
 	} {
 		method, path, _ := strings.Cut(request, " ")
-		got := matchRoute(method, path, routes)
+		got := admin.MatchModuleRoute(method, path, routes)
 		require.Equal(t, want.refusal, got.Refusal, request)
 		require.Equal(t, want.near, strings.Join(got.SimilarRoutes, ","), request)
 		if want.route != "" {
@@ -47,7 +47,7 @@ func TestRouteOfARequest(t *testing.T) {
 func TestExplanationText(t *testing.T) {
 	t.Parallel()
 	now := time.Unix(1000, 0)
-	x := routeExplanation{routeMatch: routeMatch{Method: "POST", Path: "/orders", Module: "order", Route: &routeDescription{Method: "POST", Path: "/orders", IdempotencyKey: true}}}
+	x := routeExplanation{ModuleRouteMatch: admin.ModuleRouteMatch{Method: "POST", Path: "/orders", Module: "order", Route: &admin.RouteDescription{Method: "POST", Path: "/orders", IdempotencyKey: true}}}
 	x.addModuleDetails(testProgram)
 	x.Candidates = &admin.CandidateNodeList{Node: "g", RunsGateway: true, Module: "order", Major: 1, Candidates: []admin.CandidateNode{
 		{Node: "n2", Place: "remote", Address: "127.0.0.1:1", State: "ready", InFlight: 2, Verdict: admin.VerdictFirst},
