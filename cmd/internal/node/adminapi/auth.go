@@ -3,7 +3,6 @@ package adminapi
 import (
 	"bytes"
 	"crypto/subtle"
-	"io"
 	"log/slog"
 	"net"
 	"net/http"
@@ -50,9 +49,9 @@ func (a *Auth) redactedCommandHandler(redact func(body []byte) string, name stri
 		if !ok {
 			return nil, a.refuseCommand(r, name, requester)
 		}
-		body, err := io.ReadAll(io.LimitReader(r.Body, maxBodyBytes))
+		body, err := readCommandBody(r)
 		if err != nil {
-			return nil, errUnreadableBody
+			return nil, err
 		}
 		if !utf8.Valid(body) {
 			return nil, status.New(status.Malformed, "not_utf8", "the body is not valid UTF-8") // decoding would silently replace the invalid bytes

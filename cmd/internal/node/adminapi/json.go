@@ -16,6 +16,18 @@ const maxBodyBytes = 64 << 10
 
 var errUnreadableBody = status.New(status.Malformed, "", "the body could not be read")
 
+// readCommandBody returns the whole body of a command. It returns an error if the body exceeds maxBodyBytes.
+func readCommandBody(r *http.Request) ([]byte, error) {
+	body, err := io.ReadAll(io.LimitReader(r.Body, maxBodyBytes+1))
+	if err != nil {
+		return nil, errUnreadableBody
+	}
+	if len(body) > maxBodyBytes {
+		return nil, status.New(status.TooLarge, "", "the admin port takes at most %d KiB in one command", maxBodyBytes>>10)
+	}
+	return body, nil
+}
+
 func writeJSON(w http.ResponseWriter, code int, v any) {
 	w.Header().Set("Content-Type", "application/json")
 	w.WriteHeader(code)
