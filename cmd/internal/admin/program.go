@@ -6,9 +6,45 @@ import (
 
 	"holon/cmd/internal/program"
 	"holon/modules"
+	"holon/modules/gateway"
 	"holon/transport/contract"
 	"holon/transport/web"
 )
+
+// ProgramDescription is the reply of GET /program. It lists what the program's modules declare, wherever they run.
+type ProgramDescription struct {
+	Modules []ProgramModule `json:"modules"`
+	// API is nil if the node runs no gateway. The modules then have no routes in this reply.
+	API *PublicAPI `json:"api,omitempty"`
+	// Match is set if the query has the parameters "method" and "path".
+	Match *RequestMatch `json:"match,omitempty"`
+}
+
+// ProgramModule lists what one module declares.
+type ProgramModule struct {
+	Name    string              `json:"name"`
+	About   string              `json:"about"`
+	Methods []MethodDescription `json:"methods"`
+	Routes  []RouteDescription  `json:"routes"`
+	Topics  []TopicDescription  `json:"topics"`
+}
+
+// PublicAPI says how clients reach a gateway.
+type PublicAPI struct {
+	// Scheme is http or https.
+	Scheme string `json:"scheme"`
+	// Address is the address that the public port listens on, or the path of a Unix socket. It is empty if the port is closed.
+	Address    string `json:"address"`
+	ServesDocs bool   `json:"serves_docs"`
+	// TokenScheme is the word before a token in the Authorization header, such as Bearer.
+	TokenScheme string `json:"token_scheme"`
+}
+
+// RequestMatch says which route of a gateway takes a request. If ProxyRoute is set, no route that a module declares in code takes it.
+type RequestMatch struct {
+	ModuleRouteMatch
+	ProxyRoute *gateway.RouteState `json:"proxy_route,omitempty"`
+}
 
 // MethodDescription describes a method of a module's contract.
 type MethodDescription struct {

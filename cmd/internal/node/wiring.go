@@ -160,7 +160,7 @@ func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.Pr
 	services := &adminapi.RegistryHandler{Client: g.AdminClients.registry, Local: g.Registry.Load, Modules: s.Program.Modules, State: p.state}
 	counter := &livemap.CounterCollector{
 		Node: p.identity, Uptime: p.state.Uptime, Calls: g.Calls, Events: g.Host.Events, Brokers: p.moduleReporter.Brokers, Guards: g.Guards, API: g.API, Routes: g.Routes,
-		Moves: p.moves.Tracker.Unfinished,
+		Moves: p.moves.Tracker.Unfinished, Host: g.Host,
 	}
 	monitor := &livemap.Monitor{
 		Node: p.identity, Modules: s.Program.Modules, Cluster: net.cluster, LocalCounters: counter.Collect, PeerCounters: peers.Counters, Advice: nodes.CommandSuggester(), Log: p.log,
@@ -170,7 +170,7 @@ func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.Pr
 		Node: name, Peers: peers, Auth: auth,
 		Status: p.status, Counters: counter.Collect, Backup: p.backups.TakeBackup, LiveMap: monitor,
 		Probes:  probes,
-		Console: &adminapi.ConsoleHandler{Program: s.Program.Name, DevDir: s.DevConsoleDir, View: net.cluster.View},
+		Console: &adminapi.ConsoleHandler{Node: p.identity, Settings: s, View: net.cluster.View},
 		Calls:   &adminapi.ModuleCallHandler{Modules: s.Program.Modules, Link: g.Calls.For(contract.Node), Auth: auth},
 		Canary:  &adminapi.CanaryHandler{Guards: g.Guards},
 		Cluster: nodes,
@@ -187,6 +187,7 @@ func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.Pr
 		Gateway:      &adminapi.GatewayHandler{Settings: s, API: g.API, Routes: g.Routes, Recorder: g.Recorder, Guards: g.Guards, Public: p.publicPort, Ready: p.state.Ready, Log: p.log},
 		LogLevel:     &adminapi.LogLevelHandler{Level: p.setup.process.logLevel},
 		Moves:        p.moves,
+		Program:      &adminapi.ProgramHandler{Settings: s, API: g.API, Routes: g.Routes, Public: p.publicPort},
 		Registry:     services,
 		Restart:      &adminapi.RestartHandler{Node: name, Host: g.Host, Control: p.moduleControl, Ready: p.state.Ready, HoldBackups: p.backups.TryPauseBackups, Log: p.log},
 		Schedules:    &adminapi.ScheduleHandler{Host: g.Host},

@@ -36,6 +36,7 @@ type API struct {
 	Gateway      *GatewayHandler
 	LogLevel     *LogLevelHandler
 	Moves        *MoveHandler
+	Program      *ProgramHandler
 	Registry     *RegistryHandler
 	Restart      *RestartHandler
 	Schedules    *ScheduleHandler
@@ -62,8 +63,6 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("GET /meter", jsonHandler(meter.serveReport))
 	mux.HandleFunc("GET /catalogue", jsonHandler(a.Registry.readCatalogue))
 	mux.HandleFunc("POST /registry/release", a.Auth.commandHandler("registry release", a.Registry.removeExpiredLeases))
-	mux.HandleFunc("GET /schedules", jsonHandler(a.Schedules.listSchedules))
-	mux.HandleFunc("POST /schedules/run", a.Auth.commandHandler("schedules run", jsonCommand(a.Schedules.runSchedule)))
 	mux.HandleFunc("POST /drain", a.Auth.commandHandler("drain", jsonCommand(a.Drain.handleDrain)))
 	mux.HandleFunc("POST /undrain", a.Auth.commandHandler("undrain", jsonCommand(a.Drain.handleUndrain)))
 	mux.HandleFunc("POST "+admin.MovePath, a.Moves.coordinatorHandler(a.Auth, forward))
@@ -91,6 +90,9 @@ func (a *API) mountForwardableRoutes(mux *http.ServeMux) {
 	mux.HandleFunc("GET /log-level", jsonHandler(a.LogLevel.showLevel))
 	mux.HandleFunc("POST /log-level", a.Auth.commandHandler("log-level", jsonCommand(a.LogLevel.changeLevel)))
 	mux.HandleFunc("POST /restart", a.Auth.commandHandler("restart", jsonCommand(a.Restart.restart)))
+	mux.HandleFunc("GET /program", jsonHandler(a.Program.describe))
+	mux.HandleFunc("GET /schedules", jsonHandler(a.Schedules.listSchedules))
+	mux.HandleFunc("POST /schedules/run", a.Auth.commandHandler("schedules run", jsonCommand(a.Schedules.runSchedule)))
 	mux.HandleFunc("GET /events", jsonHandler(a.Events.listLocalEvents))
 	mux.HandleFunc("GET /events/cluster", jsonHandler(a.Events.listClusterEvents))
 	mux.HandleFunc("GET /events/backlog", jsonHandler(a.Events.listBacklog))
@@ -139,7 +141,7 @@ func serveIndex(w http.ResponseWriter, r *http.Request) {
 	}
 	writeJSON(w, http.StatusOK, []string{
 		"/console/", "/status", "/members", "/candidates", "/cluster", "/pulse", "/requests", "/meter", "/routes", "/canary", "/catalogue", "/events", "/schedules",
-		"/log-level", "/livez", "/readyz", "/metrics", "/debug/pprof/",
+		"/program", "/log-level", "/livez", "/readyz", "/metrics", "/debug/pprof/",
 	})
 }
 

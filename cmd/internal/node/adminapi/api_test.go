@@ -24,7 +24,7 @@ func TestAdminPortSuggestsCommandsUnderTheProgramsName(t *testing.T) {
 		Node:    "a",
 		Auth:    NewAuth(&datadir.NodeDir{Token: "secret"}, "shop", "data", slog.New(slog.DiscardHandler)),
 		Probes:  &ProbeHandler{gatherer: prometheus.NewRegistry()},
-		Console: &ConsoleHandler{},
+		Console: &ConsoleHandler{Settings: &settings.Settings{}},
 		Cluster: &ClusterHandler{Settings: &settings.Settings{}},
 		Moves:   &MoveHandler{},
 		Users:   &UserHandler{},

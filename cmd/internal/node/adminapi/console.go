@@ -25,15 +25,16 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/console"
 	"holon/cmd/internal/node/telemetry"
+	"holon/cmd/internal/settings"
+	"holon/modules"
 	"holon/transport/status"
 	"holon/transport/web"
 )
 
 // ConsoleHandler serves the static files of the web console.
 type ConsoleHandler struct {
-	Program string
-	// DevDir is a folder whose files replace the embedded ones, for work on the console. It is usually empty.
-	DevDir string
+	Node     modules.Node
+	Settings *settings.Settings
 	// View returns the node's current view of the cluster.
 	View func() *cluster.View
 }
@@ -41,10 +42,10 @@ type ConsoleHandler struct {
 // mount adds the console's static files. The page fetches its data from the admin routes, like any other client.
 func (c *ConsoleHandler) mount(mux *http.ServeMux) {
 	files := console.Files()
-	if c.DevDir != "" {
-		files = os.DirFS(c.DevDir)
+	if c.Settings.DevConsoleDir != "" {
+		files = os.DirFS(c.Settings.DevConsoleDir)
 	}
-	mux.Handle("GET "+admin.ConsolePath, withSecurityHeaders(consoleFileServer(files, c.Program)))
+	mux.Handle("GET "+admin.ConsolePath, withSecurityHeaders(consoleFileServer(files, c.Settings.Program.Name)))
 	mux.Handle("GET "+admin.ConsolePath+"icon.svg", withSecurityHeaders(http.HandlerFunc(c.serveIcon)))
 }
 

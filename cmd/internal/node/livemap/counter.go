@@ -21,6 +21,7 @@ type CounterCollector struct {
 	Events  func() *events.Admin
 	Brokers func() admin.Brokers
 	Guards  *balance.Guards
+	Host    *modules.Host
 	// Moves returns the unfinished moves of modules to and from this node. The field may be nil.
 	Moves func() []admin.Move
 	// API and Routes are nil if the node has no gateway.
