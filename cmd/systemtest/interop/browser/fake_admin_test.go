@@ -126,6 +126,13 @@ func (s *fakeAdmin) setMap(p clusterMap) {
 	s.mapChanged = make(chan struct{})
 }
 
+// setResponse replaces the fixed response for a path.
+func (s *fakeAdmin) setResponse(path string, response any) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.responses[path] = response
+}
+
 // countFeeds returns the number of pages that are connected to the map's feed.
 func (s *fakeAdmin) countFeeds() int {
 	s.mu.Lock()

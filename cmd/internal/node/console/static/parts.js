@@ -68,8 +68,9 @@ export const refusal = fault => html`<div class="refusal" role="alert"><p>${faul
 export const empty = (title, more) => html`<div class="empty"><p>${title}</p>${more ? html`<p class="soft">${more}</p>` : nothing}</div>`
 
 /**
- * watched asks for what a page shows: when it opens, by its button, and every 5 s while somebody can see it and nothing on it is in use. New
- * rows are announced and not pushed in.
+ * watched loads what a page shows: when it opens, by its button, and every 5 s while somebody can see it. If ids is given, the page has a
+ * list, whose rows are data.items. New rows wait behind a button, so that the list does not move under the reader. All other data is always
+ * shown at once, and so are the first rows of an empty list.
  * @template T
  * @param {() => Promise<T>} load @param {(data: T) => string[]} [ids] those of the rows @param {number} [every] in seconds
  */
@@ -110,11 +111,12 @@ export function watched(load, again, ids, every = 5) {
     clearTimeout(timer)
     try {
       const data = await load()
-      const known = new Set(ids && w.data ? ids(w.data) : [])
-      const news = quietly && !follows && ids && w.data ? ids(data).filter(id => !known.has(id)).length : 0
-      if (news) held = data
-      else w.data = data
-      w.news = news
+      const shown = quietly && ids && w.data && (!follows || inUse()) ? ids(w.data) : []
+      const known = new Set(shown)
+      const loaded = ids && shown.length ? ids(data) : []
+      w.news = loaded.filter(id => !known.has(id)).length
+      held = data
+      w.data = w.news ? withShownRows(data, loaded, w.data, shown) : data
       w.fault = undefined
     } catch (fault) {
       w.fault = fault
@@ -129,12 +131,20 @@ export function watched(load, again, ids, every = 5) {
   }
   const tick = () => {
     if (document.hidden) return clearTimeout(timer)
-    if (inUse()) plan()
-    else ask(true)
+    ask(true)
   }
   document.addEventListener('visibilitychange', tick)
   ask(false)
   return w
+}
+
+/**
+ * withShownRows returns the loaded data with only the rows that the page already shows. A row that was loaded again gets its new content.
+ * @param {any} loaded @param {string[]} loadedIDs @param {any} shown @param {string[]} shownIDs
+ */
+function withShownRows(loaded, loadedIDs, shown, shownIDs) {
+  const rows = new Map(loadedIDs.map((id, i) => [id, loaded.items[i]]))
+  return { ...loaded, items: shownIDs.map((id, i) => rows.get(id) || shown.items[i]) }
 }
 
 /**
