@@ -25,6 +25,8 @@ type Table struct {
 	requests *prometheus.CounterVec
 	duration *prometheus.HistogramVec
 	inFlight *prometheus.GaugeVec
+	// createdAt is when the counting began.
+	createdAt time.Time
 
 	mu sync.Mutex
 	// routes has the routes that have had a request. mu guards it.
@@ -38,7 +40,7 @@ type routeKey struct{ method, route, proxyRoute string }
 // NewTable returns a table without routes.
 func NewTable() *Table {
 	return &Table{
-		routes: make(map[routeKey]*Route),
+		routes: make(map[routeKey]*Route), createdAt: time.Now(),
 		requests: prometheus.NewCounterVec(prometheus.CounterOpts{
 			Name: "holon_http_requests_total",
 			Help: "Requests answered, by method, route and status; of no method and route where none took them.",

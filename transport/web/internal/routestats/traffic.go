@@ -39,7 +39,7 @@ func (t *Table) Traffic() []Traffic {
 			continue
 		}
 		out = append(out, Traffic{
-			Method: m.key.method, Route: m.key.route, Requests: n, PerSecond: m.recent.rate(now), Errors: m.errors.Load(),
+			Method: m.key.method, Route: m.key.route, Requests: n, PerSecond: m.recent.rate(t.createdAt, now), Errors: m.errors.Load(),
 			InFlight: inFlight, P50: quantile(h.GetHistogram(), .5), P99: quantile(h.GetHistogram(), .99),
 		})
 	}
@@ -115,10 +115,15 @@ func (r *recentRateCounter) advanceToMinute(minute int64) {
 	}
 }
 
-// rate returns the events per second over the last 60 seconds. It adds to the current minute's count a proportional part of the
-// previous minute's.
-func (r *recentRateCounter) rate(at time.Time) float64 {
+// rate returns the events per second over the last 60 seconds, or since countingSince if that is later. It adds to the current minute's
+// count a proportional part of the previous minute's.
+func (r *recentRateCounter) rate(countingSince, at time.Time) float64 {
 	r.advanceToMinute(at.Unix() / secondsPerMinute)
-	secondsLeft := float64(secondsPerMinute - at.Unix()%secondsPerMinute)
-	return math.Round(100*(float64(r.current.Load())+float64(r.previous.Load())*secondsLeft/float64(secondsPerMinute))/float64(secondsPerMinute)) / 100
+	window, thisMinute := min(at.Sub(countingSince), time.Minute), at.Sub(at.Truncate(time.Minute))
+	count := float64(r.current.Load())
+	if window > thisMinute {
+		countedInPreviousMinute := min(at.Sub(countingSince)-thisMinute, time.Minute)
+		count += float64(r.previous.Load()) * float64(window-thisMinute) / float64(countedInPreviousMinute)
+	}
+	return math.Round(100*count/max(window.Seconds(), 1)) / 100
 }
