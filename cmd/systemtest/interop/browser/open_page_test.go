@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/chromedp/chromedp"
 	"github.com/stretchr/testify/require"
 )
 
@@ -45,4 +46,14 @@ func TestOpenPageStaysCurrent(t *testing.T) {
 	evalJS[any](b, "document.querySelector('.news').click()")
 	b.awaitText("tbody tr", "key-3")
 	require.Empty(t, b.takeErrors())
+}
+
+// TestDocsFitAPhone checks that a phone lays out the page /docs at its own width.
+func TestDocsFitAPhone(t *testing.T) {
+	t.Parallel()
+	b := newTab(t, 390, false)
+	b.do(chromedp.EmulateViewport(390, 900, chromedp.EmulateMobile), chromedp.Navigate(startPlainNode(t).URL+"/docs/"))
+	b.awaitText(".opblock", "/orders")
+	b.saveScreenshot("docs-small")
+	require.Equal(t, 390, evalJS[int](b, "document.documentElement.scrollWidth"))
 }

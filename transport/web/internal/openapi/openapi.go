@@ -28,6 +28,7 @@ func Mount(mux *http.ServeMux, title string, document func() []byte) {
 	})
 	page := v5emb.NewHandlerWithConfig(swgui.Config{
 		Title: title, SwaggerJSON: "/openapi.json", BasePath: "/docs/", HideCurl: false,
+		AppendHead: `<meta name="viewport" content="width=device-width">`, // without it, a phone lays the page out 980 pixels wide
 	})
 	serve := func(w http.ResponseWriter, r *http.Request) {
 		w.Header().Set("Content-Security-Policy", docsPolicy)
