@@ -83,7 +83,9 @@ export function open(query, again, named) {
     const at = area.getBoundingClientRect()
     boxes = new Map(chips().map(c => {
       const r = c.getBoundingClientRect()
-      return [c.dataset.chip || '', { left: r.left - at.left, right: r.right - at.left, top: r.top - at.top, bottom: r.bottom - at.top,
+      const shift = new DOMMatrix(getComputedStyle(c).transform) // a chip that slides is not in its cell yet
+      const [x, y] = [at.left + shift.e, at.top + shift.f]
+      return [c.dataset.chip || '', { left: r.left - x, right: r.right - x, top: r.top - y, bottom: r.bottom - y,
         row: Number(c.dataset.row), column: Number(c.dataset.column) }]
     }))
     measured = true
