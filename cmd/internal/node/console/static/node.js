@@ -80,15 +80,22 @@ export function order(path, what) {
   return ask(path, { method: 'POST', body: JSON.stringify(what || {}) })
 }
 
+/**
+ * parse reads JSON from the node. It spells out the characters that control the direction of text, such as U+202E, because a client could
+ * use them to make a text read differently.
+ */
+const parse = text => JSON.parse(JSON.stringify(JSON.parse(text)).replace(/\p{Bidi_Control}/gu,
+  c => `[U+${c.charCodeAt(0).toString(16).toUpperCase().padStart(4, '0')}]`))
+
 /** @param {RequestInit} how */
 async function ask(path, how) {
   const headers = { Accept: 'application/json', ...key && { Authorization: `Bearer ${key}` } }
   const answer = await fetch(path, { ...how, headers }).catch(() => {
     throw new Refusal({ detail: 'the node does not answer', hint: `it may have stopped: ask another node with ${program} members` }, 0)
   })
-  if (answer.ok) return answer.json()
+  if (answer.ok) return answer.text().then(parse)
   if (answer.status === 401 && key && how.method) keep('') // the process that gave it has ended
-  throw new Refusal(await answer.json().catch(() => ({})), answer.status)
+  throw new Refusal(await answer.text().then(parse).catch(() => ({})), answer.status)
 }
 
 /**
@@ -117,7 +124,7 @@ export function feed(path, show, lost) {
     end()
     if (document.hidden) return
     const opened = source = new EventSource(`${path}/feed`)
-    opened.addEventListener('map', e => show(JSON.parse(e.data)))
+    opened.addEventListener('map', e => show(parse(e.data)))
     opened.addEventListener('error', () => {
       if (opened !== source) return
       if (opened.readyState !== EventSource.CLOSED) return lost()
