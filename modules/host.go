@@ -285,6 +285,14 @@ func (h *Host) Schedules(ctx context.Context) ([]schedule.State, error) {
 	return all, nil
 }
 
+// FailedSchedules returns the schedules that this node runs and whose last finished run failed. Unlike Schedules, it reads only memory.
+func (h *Host) FailedSchedules() (failed []schedule.State) {
+	for _, scheduler := range h.runs.schedulers() {
+		failed = append(failed, scheduler.Failed()...)
+	}
+	return failed
+}
+
 // RunSchedule triggers the named schedule now. It reports whether this node has such a schedule.
 func (h *Host) RunSchedule(name string) bool {
 	return slices.ContainsFunc(h.runs.schedulers(), func(s *schedule.Scheduler) bool { return s.Run(name) })

@@ -244,3 +244,28 @@ func TestInvalidSchedules(t *testing.T) {
 		require.ErrorContains(t, err, want)
 	}
 }
+
+// A failure is reported during the next run and after a restart, until a run succeeds.
+func TestFailedLastsUntilARunSucceeds(t *testing.T) {
+	dir := t.TempDir()
+	synctest.Test(t, func(t *testing.T) {
+		results := make(chan error)
+		h := &testNode{t: t, dir: dir, run: func(context.Context) error { return <-results }}
+		finishRun := func(result error) {
+			results <- result
+			synctest.Wait()
+		}
+		s, stop := h.open("@every 1h")
+		finishRun(context.DeadlineExceeded)
+		require.Len(t, s.Failed(), 1)
+		stop()
+		require.Empty(t, s.Failed(), "another node may run the schedule now")
+
+		s, stop = h.open("@every 1h")
+		defer stop()
+		advanceTime(90 * time.Minute)
+		require.Equal(t, context.DeadlineExceeded.Error(), s.Failed()[0].Fault)
+		finishRun(nil)
+		require.Empty(t, s.Failed())
+	})
+}

@@ -12,6 +12,7 @@ import (
 	"runtime/debug"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"holon/modules/storage"
@@ -79,6 +80,8 @@ type parsedSchedule struct {
 	nextTime func(time.Time) time.Time
 	// runRequests receives a notification when an immediate run is requested.
 	runRequests chan struct{}
+	// lastFinished is the state after the last finished run. It is nil while this node does not run the schedule.
+	lastFinished atomic.Pointer[State]
 }
 
 // New validates the schedules of a module, and returns their scheduler. db must not be open yet, because New attaches migrations to
@@ -162,6 +165,17 @@ func (s *Scheduler) States(ctx context.Context) ([]State, error) {
 	return out, nil
 }
 
+// Failed returns the schedules whose last finished run failed, as they were after that run. It reads only memory. On PostgreSQL, it
+// omits the schedules that another node runs.
+func (s *Scheduler) Failed() (failed []State) {
+	for _, e := range s.entries {
+		if state := e.lastFinished.Load(); state != nil && state.Fault != "" {
+			failed = append(failed, *state)
+		}
+	}
+	return failed
+}
+
 // Run requests an immediate run of the named schedule, and reports whether that schedule exists. If a run is in progress, the new run
 // follows it.
 func (s *Scheduler) Run(name string) bool {
@@ -176,6 +190,7 @@ func (s *Scheduler) Run(name string) bool {
 
 // runLoop runs a schedule when it is due or requested, until ctx ends.
 func (s *Scheduler) runLoop(ctx context.Context, e *parsedSchedule) {
+	defer e.lastFinished.Store(nil)
 	for ctx.Err() == nil {
 		wait, err := s.runIfDue(ctx, e)
 		if err != nil && ctx.Err() == nil {
@@ -198,6 +213,9 @@ func (s *Scheduler) runIfDue(ctx context.Context, e *parsedSchedule) (time.Durat
 	state, spec, err := s.readState(ctx, e)
 	if err != nil {
 		return 0, err
+	}
+	if !state.Ended.IsZero() {
+		e.lastFinished.Store(new(state))
 	}
 	now := s.now()
 	interrupted := !state.Began.IsZero() && state.Ended.IsZero()
