@@ -2,7 +2,12 @@ package admin
 
 import (
 	"encoding/json"
+	"fmt"
+	"strings"
 	"time"
+
+	"holon/cmd/internal/terminal"
+	"holon/modules/storage/schedule"
 )
 
 // CountersRequest requests a node's traffic counters. It has no parameters.
@@ -22,7 +27,32 @@ type NodeCounters struct {
 	Events      []EventCount         `json:"events,omitempty"`
 	Pulled      PulledCanaryVersions `json:"pulled,omitempty"`
 	Moves       []Move               `json:"moves,omitempty"`
+	// FailedSchedules lists the schedules whose last run failed.
+	FailedSchedules []FailedSchedule `json:"failed_schedules,omitempty"`
+	// StartedAfterCrash is true if the node's previous process ended without an orderly stop.
+	StartedAfterCrash bool `json:"started_after_crash,omitempty"`
 	Brokers
+}
+
+// FailedSchedule is the failed last run of a schedule. At is when the run ended, and Reason is the beginning of its error.
+type FailedSchedule struct {
+	Name   string    `json:"name"`
+	At     time.Time `json:"at"`
+	Reason string    `json:"reason"`
+}
+
+// maxScheduleReasonLength limits FailedSchedule.Reason, in characters.
+const maxScheduleReasonLength = 200
+
+// NewFailedSchedule describes a failed run. It keeps only the first line of the error, because a panic includes its stack.
+func NewFailedSchedule(s schedule.State) FailedSchedule {
+	reason, _, _ := strings.Cut(s.Fault, "\n")
+	return FailedSchedule{Name: s.Name, At: s.Ended, Reason: terminal.TruncateToWidth(reason, maxScheduleReasonLength)}
+}
+
+// Describe returns a sentence about the failure, which happened on the named node.
+func (s FailedSchedule) Describe(node string) string {
+	return fmt.Sprintf("schedule %s failed on node %s: %s", s.Name, node, s.Reason)
 }
 
 // CallCount counts the calls from one module of a node to another module.
@@ -71,7 +101,20 @@ type LiveMap struct {
 	Moves []string      `json:"moves,omitempty"`
 	Rows  []LiveMapRow  `json:"rows"`
 	Edges []LiveMapEdge `json:"lines"`
+	// Incidents lists what the node in ServedBy has seen happen recently, newest first.
+	Incidents []Incident `json:"incidents,omitempty"`
 	Brokers
+}
+
+// Incident is something that happened in the cluster, such as the loss of a node. Unlike a [ClusterProblem], it stays listed when it is
+// over.
+type Incident struct {
+	At   time.Time `json:"at"`
+	Text string    `json:"text"`
+	// Nodes names the nodes that the incident concerns.
+	Nodes []string `json:"nodes"`
+	// Failure is false for a planned change, such as an orderly stop or a move.
+	Failure bool `json:"failure,omitempty"`
 }
 
 // ClusterProblem is a problem that needs an operator. Command, if set, is the command line that fixes it.

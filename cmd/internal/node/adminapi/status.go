@@ -28,6 +28,7 @@ type ModuleStatusReporter struct {
 	Host interface {
 		Check(context.Context) map[string]error
 		Events() *events.Admin
+		FailedSchedules() []schedule.State
 		Schedules(context.Context) ([]schedule.State, error)
 		Stores() []*storage.DB
 	}
@@ -54,6 +55,7 @@ func (r *ModuleStatusReporter) Report(ctx context.Context, out *admin.NodeStatus
 	schedules, timers := r.schedulesAndTimers(ctx, faults)
 	for _, s := range r.Statuses.All() {
 		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Problems: moduleProblems(s.Module, faults, relays, disks, out)}
+		m.Problems = append(m.Problems, scheduleProblems(s.Module, out.Node, r.Host.FailedSchedules())...)
 		m.Healthy = len(m.Problems) == 0
 		if !isStorageTimeout(faults[s.Module]) {
 			m.Store, m.Schedules, m.Timers = r.storeStatus(s.Module), schedules[s.Module], timers[s.Module]
@@ -99,6 +101,16 @@ func moduleProblems(module string, faults map[string]error, relays []events.Rela
 	for _, in := range s.Inlets {
 		if in.Module == module && in.Failing() {
 			problems = append(problems, fmt.Sprintf("inlet %s has been failing since %s: %s", in.Name, in.Since.UTC().Format(time.RFC3339), in.Reason))
+		}
+	}
+	return problems
+}
+
+// scheduleProblems returns a sentence for each of the module's schedules whose last run failed.
+func scheduleProblems(module, node string, failed []schedule.State) (problems []string) {
+	for _, s := range failed {
+		if strings.HasPrefix(s.Name, module+".") {
+			problems = append(problems, fmt.Sprintf("%s; to run it again: holon schedules run %s --node %s", admin.NewFailedSchedule(s).Describe(node), s.Name, node))
 		}
 	}
 	return problems

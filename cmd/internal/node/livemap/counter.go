@@ -21,7 +21,10 @@ type CounterCollector struct {
 	Events  func() *events.Admin
 	Brokers func() admin.Brokers
 	Guards  *balance.Guards
-	Host    *modules.Host
+	// Host runs the node's modules. The field may be nil.
+	Host *modules.Host
+	// StartedAfterCrash is true if the node's previous process ended without an orderly stop.
+	StartedAfterCrash bool
 	// Moves returns the unfinished moves of modules to and from this node. The field may be nil.
 	Moves func() []admin.Move
 	// API and Routes are nil if the node has no gateway.
@@ -32,6 +35,12 @@ type CounterCollector struct {
 // Collect returns the node's totals since its start. It only reads memory, because every node may be polled each second.
 func (c *CounterCollector) Collect() admin.NodeCounters {
 	p := admin.NodeCounters{Boot: c.Node.Boot, Uptime: c.Uptime(), Brokers: c.Brokers(), Pulled: admin.ListPulledCanaryVersions(c.Guards.States())}
+	p.StartedAfterCrash = c.StartedAfterCrash
+	if c.Host != nil {
+		for _, s := range c.Host.FailedSchedules() {
+			p.FailedSchedules = append(p.FailedSchedules, admin.NewFailedSchedule(s))
+		}
+	}
 	if c.Moves != nil {
 		p.Moves = c.Moves()
 	}

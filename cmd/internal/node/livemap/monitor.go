@@ -48,6 +48,7 @@ type Monitor struct {
 	Log           *slog.Logger
 
 	moduleHistory moduleHistory
+	incidents     incidentLog
 	// stopWatching ends the goroutine that watches the cluster's membership.
 	stopWatching func()
 
@@ -65,14 +66,15 @@ type Monitor struct {
 	changed wake.Signal
 }
 
-// Start begins to record which modules the cluster runs. A module can then be reported as missing even if it disappeared while no
-// client was watching.
+// Start begins to record which nodes and modules the cluster has. A missing module or a lost node can then be reported even if it
+// disappeared while no client was watching.
 func (m *Monitor) Start(context.Context) error {
 	views, stop := m.Cluster.Watch()
 	m.stopWatching = stop
 	m.running.Go(func() {
 		for v := range views {
 			m.moduleHistory.update(v, time.Now().UTC())
+			m.incidents.recordView(v, time.Now().UTC())
 		}
 	})
 	return nil
@@ -178,8 +180,12 @@ func (m *Monitor) buildSnapshot(ctx context.Context, tracker *nodeTracker) *mapS
 	moves := unfinishedMoves(nodes)
 	snap.Moves = describeActiveMoves(moves)
 	snap.Problems = slices.Concat(findProblems(m.Modules, m.moduleHistory.missingSinceByModule(), nodes, snap.Edges, m.Advice),
-		moveProblems(moves, m.Advice), canaryProblems(nodes, m.Advice), brokerProblems(snap.Brokers, m.Advice))
+		moveProblems(moves, m.Advice), scheduleProblems(nodes, m.Advice), canaryProblems(nodes, m.Advice), brokerProblems(snap.Brokers, m.Advice))
 	SuggestMoveCommands(snap.Problems, moves, m.Advice)
+	for _, n := range nodes {
+		m.incidents.recordCounters(n, now)
+	}
+	snap.Incidents = m.incidents.recent(now)
 	return snap
 }
 

@@ -135,6 +135,18 @@ func SuggestMoveCommands(problems []admin.ClusterProblem, moves []admin.Move, su
 	}
 }
 
+// scheduleProblems returns a problem for each schedule whose last run failed. A successful run ends the problem.
+func scheduleProblems(nodes []nodeSample, suggester CommandSuggester) (out []admin.ClusterProblem) {
+	for _, n := range nodes {
+		for _, s := range cmp.Or(n.counters, new(admin.NodeCounters)).FailedSchedules {
+			out = append(out, admin.ClusterProblem{
+				Text: s.Describe(n.name), Command: suggester.Program + " schedules run " + terminal.ShellQuote(s.Name) + " --node " + terminal.ShellQuote(n.name),
+			})
+		}
+	}
+	return out
+}
+
 // canaryProblems returns a problem for each canary version that gets no traffic because it failed too often. If several nodes report
 // the version, the problem shows the first node's reason.
 func canaryProblems(nodes []nodeSample, suggester CommandSuggester) (out []admin.ClusterProblem) {
