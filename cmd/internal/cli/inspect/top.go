@@ -9,6 +9,7 @@ import (
 	"os/signal"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -27,15 +28,15 @@ func newTopCommand(e program.CommandEnvironment) *cobra.Command {
 	interval := time.Second
 	c := &cobra.Command{
 		Use: "top", Short: "watch the whole cluster live: nodes, problems, and rates of requests and events",
-		Long: "top shows the nodes of the cluster with their modules, and the rates of requests, calls and events between the modules. It redraws the " +
-			"screen each second until Ctrl-C. With -o json, it prints one JSON object per line instead.",
+		Long: "top shows the nodes of the cluster with their modules, and the rates of requests, calls and events between the modules. Below them it " +
+			"lists recent incidents. It redraws the screen each second until you press q or Ctrl-C. With -o json, it prints one JSON object per line instead.",
 		Example: "  holon top\n  holon top --once\n  holon top -n 5s -o json",
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			if interval < time.Second {
 				return exit.UsageError(c, fmt.Sprintf("--interval must be at least 1s, not %s: the nodes are polled once per second", interval))
 			}
-			ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt)
+			ctx, stop := signal.NotifyContext(c.Context(), os.Interrupt, syscall.SIGTERM)
 			defer stop()
 			var liveMap admin.LiveMap
 			n, err := finder.Get(c, e, "/pulse", &liveMap)
@@ -44,6 +45,13 @@ func newTopCommand(e program.CommandEnvironment) *cobra.Command {
 			}
 			c.SetContext(ctx)
 			screen := newRefreshingScreen(e.Out, c.OutOrStdout(), e.Program.Name)
+			if terminal.IsTerminal(e.In) && screen.terminal != nil && !once {
+				stopReading, err := quitOnKey(ctx, e.In.(*os.File), stop)
+				if err != nil {
+					return err
+				}
+				defer stopReading()
+			}
 			tick := time.NewTicker(interval)
 			defer tick.Stop()
 			for {
@@ -61,7 +69,7 @@ func newTopCommand(e program.CommandEnvironment) *cobra.Command {
 					liveMap = pollClusterMap(c, e, &finder, &n, liveMap)
 				}
 				if ctx.Err() != nil {
-					return nil //nolint:nilerr // Ctrl-C is the normal way to exit
+					return nil //nolint:nilerr // q and Ctrl-C are the normal ways to exit
 				}
 			}
 		},
@@ -85,7 +93,7 @@ func pollClusterMap(c *cobra.Command, e program.CommandEnvironment, finder *cmdu
 }
 
 // renderTopScreen renders one screen of `holon top`. It shows totals, problems and moving modules, then a table of nodes and a table of
-// traffic. The tables are side by side if they fit into width, where 0 means no limit.
+// traffic, and then the recent incidents. A width of 0 means no limit.
 func renderTopScreen(p admin.LiveMap, now time.Time, width int) []string {
 	nodes, requests, failed := 0, 0.0, 0.0
 	for _, r := range p.Rows {
@@ -116,15 +124,35 @@ func renderTopScreen(p admin.LiveMap, now time.Time, width int) []string {
 	for _, m := range p.Moves {
 		out = append(out, cmdutil.WrapLine(terminal.Printable(m), width, 2)...)
 	}
-	out = append(out, "")
+	return slices.Concat(out, []string{""}, tableLines(p, now, width), incidentLines(p.Incidents, now, width))
+}
+
+// tableLines renders the tables of nodes and traffic, side by side if they fit into width.
+func tableLines(p admin.LiveMap, now time.Time, width int) []string {
 	left, right := nodeTableLines(p.Rows, now), trafficTableLines(p.Edges)
 	if len(right) < 2 {
-		return append(out, left...)
+		return left
 	}
 	if side := joinSideBySide(left, right); width == 0 || maxWidth(side) <= width {
-		return append(out, side...)
+		return side
 	}
-	return append(append(append(out, left...), ""), right...)
+	return slices.Concat(left, []string{""}, right)
+}
+
+// maxIncidentsShown limits the incidents on the screen. The JSON output has all of them.
+const maxIncidentsShown = 5
+
+// incidentLines renders the newest incidents, after an empty line. It returns nil if there are none.
+func incidentLines(incidents []admin.Incident, now time.Time, width int) []string {
+	if len(incidents) == 0 {
+		return nil
+	}
+	out := []string{"", "RECENT INCIDENTS"}
+	for _, i := range incidents[:min(len(incidents), maxIncidentsShown)] {
+		prefix := fmt.Sprintf("%-13s ", terminal.Ago(i.At, now)+" ago")
+		out = append(out, cmdutil.WrapLine(prefix+terminal.Printable(i.Text), width, len(prefix))...)
+	}
+	return out
 }
 
 func nodeTableLines(rows []admin.LiveMapRow, now time.Time) []string {

@@ -1,6 +1,8 @@
 package inspect
 
 import (
+	"context"
+	"os"
 	"strings"
 	"testing"
 	"time"
@@ -56,4 +58,35 @@ gateway → user          remote  40/s   0       3.5ms  0`, strings.Join(renderT
 
 	alone := admin.LiveMap{Cluster: "", Rows: []admin.LiveMapRow{{ID: "a", Nodes: 1, State: "ready"}}}
 	require.Equal(t, "cluster -   1 node   0 requests/s   0 failed/s   17:48:03\n\nNODE  STATE  MODULES\na     ready  -", strings.Join(renderTopScreen(alone, now, 80), "\n"))
+}
+
+func TestTopShowsTheNewestIncidents(t *testing.T) {
+	t.Parallel()
+	now := time.Now()
+	incidents := []admin.Incident{{At: now.Add(-14 * time.Second), Text: "schedule order.sweep failed on node b: the warehouse did not answer within 30 seconds"}}
+	for range maxIncidentsShown {
+		incidents = append(incidents, admin.Incident{At: now.Add(-62 * time.Minute), Text: "node b was lost"})
+	}
+	require.Equal(t, `
+RECENT INCIDENTS
+14s ago       schedule order.sweep failed on node b: the warehouse did not
+              answer within 30 seconds`+strings.Repeat("\n1h2m0s ago    node b was lost", maxIncidentsShown-1),
+		strings.Join(renderTopScreen(admin.LiveMap{Incidents: incidents}, now, 80)[3:], "\n"))
+}
+
+func TestQEndsTop(t *testing.T) {
+	t.Parallel()
+	keyboard, keys, err := os.Pipe()
+	require.NoError(t, err)
+	defer keyboard.Close()
+	defer keys.Close()
+	ctx, quit := context.WithTimeout(t.Context(), 10*time.Second)
+	defer quit()
+	stop, err := quitOnKey(ctx, keyboard, quit)
+	require.NoError(t, err)
+	defer stop()
+	_, err = keys.WriteString("xq")
+	require.NoError(t, err)
+	<-ctx.Done()
+	require.ErrorIs(t, ctx.Err(), context.Canceled)
 }
