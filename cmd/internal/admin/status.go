@@ -27,8 +27,10 @@ type NodeStatus struct {
 	// Trust describes the certificate with which the node authenticates to other nodes.
 	Trust   *CertificateStatus `json:"trust,omitempty"`
 	DataDir string             `json:"data_dir"`
-	Config  string             `json:"config,omitempty"`
-	Log     LogLevelStatus     `json:"log"`
+	// AbsoluteDataDir is DataDir as a path that works from any folder.
+	AbsoluteDataDir string         `json:"absolute_data_dir,omitempty"`
+	Config          string         `json:"config,omitempty"`
+	Log             LogLevelStatus `json:"log"`
 	// Traces is the address to which traces are sent. It is empty if tracing is off.
 	Traces  string         `json:"traces,omitempty"`
 	Modules []ModuleStatus `json:"modules"`

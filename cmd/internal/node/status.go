@@ -2,6 +2,7 @@ package node
 
 import (
 	"context"
+	"path/filepath"
 	"runtime"
 	"runtime/debug"
 	"runtime/metrics"
@@ -30,6 +31,7 @@ func (p *nodeComponents) status(ctx context.Context) admin.NodeStatus {
 		Addresses: p.identity.Ports.All(), DataDir: p.identity.DataDir, Config: p.settings.File, Log: p.setup.process.logLevel.State(),
 		Traces: p.traces.Endpoint, Process: processStatus(p.publicPort.Server()), Pulled: admin.ListPulledCanaryVersions(p.graph.Guards.States()),
 	}
+	out.AbsoluteDataDir, _ = filepath.Abs(out.DataDir) // stays empty if the working directory is gone
 	out.Backup, out.BackupFault = p.backups.LastBackup()
 	out.Modules, out.Moves = []admin.ModuleStatus{}, p.moves.Tracker.Unfinished()
 	out.MovedModules = listMovedModules(p.setup.process.settings.Placed, p.graph.Host.Placed(), p.setup.placement, p.moves.Tracker.All(), p.identity.Name)

@@ -15,7 +15,9 @@ import (
 	"maps"
 	"net/http"
 	"os"
+	"os/exec"
 	"path"
+	"path/filepath"
 	"slices"
 	"strings"
 	"sync"
@@ -45,8 +47,34 @@ func (c *ConsoleHandler) mount(mux *http.ServeMux) {
 	if c.Settings.DevConsoleDir != "" {
 		files = os.DirFS(c.Settings.DevConsoleDir)
 	}
-	mux.Handle("GET "+admin.ConsolePath, withSecurityHeaders(consoleFileServer(files, c.Settings.Program.Name)))
+	mux.Handle("GET "+admin.ConsolePath, withSecurityHeaders(consoleFileServer(files, c.Settings.Program.Name, c.commandMetaTags)))
 	mux.Handle("GET "+admin.ConsolePath+"icon.svg", withSecurityHeaders(http.HandlerFunc(c.serveIcon)))
+}
+
+// commandMetaTags returns the HTML tags from which the page learns how a command in a terminal reaches this node.
+func (c *ConsoleHandler) commandMetaTags() string {
+	executable := c.Settings.Program.Name
+	if embedded := c.Settings.Sources.Program != nil; !embedded { // an application that embeds a node does not have its commands
+		executable = executableForShell(executable)
+	}
+	dataDir, _ := filepath.Abs(c.Node.DataDir) // stays empty if the working directory is gone
+	return fmt.Sprintf(`<meta name="executable" content="%s"><meta name="node" content="%s"><meta name="data-dir" content="%s">`,
+		html.EscapeString(executable), html.EscapeString(c.Node.Name), html.EscapeString(dataDir))
+}
+
+// executableForShell returns the program's name if PATH leads from that name to the running binary. Otherwise it returns the binary's
+// path, as after `go run` or under `holon dev`.
+func executableForShell(program string) string {
+	running, err := os.Executable()
+	if err != nil {
+		return program
+	}
+	onPath, _ := exec.LookPath(program)
+	found, _ := os.Stat(onPath) // SameFile is false for a missing file
+	if self, _ := os.Stat(running); os.SameFile(found, self) {
+		return program
+	}
+	return running
 }
 
 // contentSecurityPolicy lets the web console load resources only from the admin port. It also requires Trusted Types, so that
@@ -74,8 +102,8 @@ var consoleContentTypes = map[string]string{
 }
 
 // consoleFileServer serves files, but no folder listings. The ETag is a hash of the content, because two different builds may have the same
-// version.
-func consoleFileServer(files fs.FS, program string) http.Handler {
+// version. The result of metaTags is added to the head of the page.
+func consoleFileServer(files fs.FS, program string, metaTags func() string) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		name := strings.TrimPrefix(r.URL.Path, admin.ConsolePath)
 		if name == "" {
@@ -88,6 +116,7 @@ func consoleFileServer(files fs.FS, program string) http.Handler {
 		}
 		if name == "index.html" { // make the page show commands under this program's name
 			text = bytes.ReplaceAll(text, []byte("holon"), []byte(html.EscapeString(program)))
+			text = bytes.Replace(text, []byte("</head>"), []byte(metaTags()+"</head>"), 1)
 		}
 		sum := sha256.Sum256(text)
 		w.Header().Set("ETag", `"`+hex.EncodeToString(sum[:12])+`"`)
@@ -107,7 +136,7 @@ func (c *ConsoleHandler) serveIcon(w http.ResponseWriter, _ *http.Request) {
 }
 
 // isConsoleNavigation reports whether a browser is following a link to the console. Such a link is safe even from another site,
-// because the page itself contains no data.
+// because that site cannot read the page, and opening it changes nothing.
 func isConsoleNavigation(r *http.Request) bool {
 	return r.Method == http.MethodGet && r.URL.Path == admin.ConsolePath &&
 		r.Header.Get("Sec-Fetch-Mode") == "navigate" && r.Header.Get("Sec-Fetch-Dest") == "document"

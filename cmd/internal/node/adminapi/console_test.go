@@ -3,6 +3,8 @@ package adminapi
 import (
 	"net/http"
 	"net/http/httptest"
+	"os"
+	"path/filepath"
 	"strconv"
 	"testing"
 	"testing/synctest"
@@ -18,9 +20,21 @@ import (
 func TestConsoleNamesItsProgram(t *testing.T) {
 	t.Parallel()
 	w := httptest.NewRecorder()
-	consoleFileServer(console.Files(), "shop").ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, admin.ConsolePath, nil))
+	consoleFileServer(console.Files(), "shop", func() string { return "" }).ServeHTTP(w, httptest.NewRequestWithContext(t.Context(), http.MethodGet, admin.ConsolePath, nil))
 	require.Contains(t, w.Body.String(), "<title>shop</title>")
 	require.NotContains(t, w.Body.String(), "holon")
+}
+
+func TestCommandsBeginWithTheNameOnlyIfItLeadsToThisBinary(t *testing.T) {
+	running, err := os.Executable()
+	require.NoError(t, err)
+	dir := t.TempDir()
+	t.Setenv("PATH", dir)
+	require.NoError(t, os.Symlink(running, filepath.Join(dir, "shop")))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "other"), nil, 0o700))
+	require.Equal(t, "shop", executableForShell("shop"))
+	require.Equal(t, running, executableForShell("other"))
+	require.Equal(t, running, executableForShell("missing"))
 }
 
 func issueTestCode(t *testing.T, k *consoleKeys, user string) string {

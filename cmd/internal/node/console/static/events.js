@@ -16,13 +16,13 @@ export function open(query, again) {
   let next = ''
   const list = watched(async () => {
     const narrow = fields.some(name => filter[name])
-    const [all, found, live] = await Promise.all([get('/events/cluster', narrow ? { limit: 1 } : {}), narrow ? get('/events/cluster', filter) : undefined, get('/livez')])
+    const [all, found] = await Promise.all([get('/events/cluster', narrow ? { limit: 1 } : {}), narrow ? get('/events/cluster', filter) : undefined])
     const backlog = /** @type {Backlog[]} */ (all.backlog || []) // it comes with the first page of everything
     const parked = backlog.some(b => b.parked) ? (await get('/events/cluster', { state: 'parked', limit: 200 })).items : []
     const on = filter.id && found.items[0]?.node
     const event = on && await get(desk(on, `/events/${encodeURIComponent(filter.id)}`))
     if (!older.length) next = (found || all).next
-    return { asked: live.node, on, event, items: /** @type {Entry[]} */ ((found || all).items), missing: all.missing || [], backlog, outlets: all.outlets || [], inlets: all.inlets || [], parked: /** @type {Entry[]} */ (parked) }
+    return { on, event, items: /** @type {Entry[]} */ ((found || all).items), missing: all.missing || [], backlog, outlets: all.outlets || [], inlets: all.inlets || [], parked: /** @type {Entry[]} */ (parked) }
   }, again, data => data.items.map(rowID))
   const more = () => get('/events/cluster', { ...filter, before: next }).then(page => {
     older = [...older, ...page.items]
@@ -31,8 +31,8 @@ export function open(query, again) {
 
   function view() {
     if (!list.data) return list.fault && html`${head('Events', list.tools())}${refusal(list.fault)}`
-    const { asked, backlog, event, inlets, items, missing, on, outlets, parked } = list.data
-    const place = node => ({ node, flag: node === asked ? '' : ` --node ${quoted(node)}` })
+    const { backlog, event, inlets, items, missing, on, outlets, parked } = list.data
+    const place = node => ({ node, flag: ` --node ${quoted(node)}` })
     const states = /** @type {[string, string][]} */ (['all', 'waiting', 'retrying', 'parked', 'delivered'].map(s => [s, address('events', { ...filter, state: s === 'all' ? '' : s })]))
     const known = new Set(items.map(rowID))
     const rows = [...items, ...older.filter(r => !known.has(rowID(r)))]
@@ -70,7 +70,7 @@ const flags = filter => Object.entries(filter).filter(([, value]) => value).map(
 /** subscribers is what each has yet to get. What is parked is told with its reasons. @param {Backlog[]} backlog @param {Entry[]} parked @param {Outlet[]} outlets @param {(node: string) => Place} place */
 function subscribers(backlog, parked, outlets, place, then) {
   if (!backlog.length) return empty('No module subscribes to events.')
-  return html`<table class="list flow">${columns('Subscriber | Hears from | Waiting> | Oldest> | Parked> | Why')}
+  return html`<table class="list flow">${columns('Subscriber | Publisher | Waiting> | Oldest> | Parked> | Why')}
     <tbody>${repeat(backlog, b => `${b.module} ${b.subscriber}`, b => {
     /** @type {Map<string, number>} */
     const reasons = new Map()
@@ -89,7 +89,7 @@ function subscribers(backlog, parked, outlets, place, then) {
 
 /** @param {Record<string, string>} filter @param {Place} there */
 const retry = (filter, n, there, then) => act({
-  label: `Retry ${n === 1 ? 'it' : n.toLocaleString('en')}`, title: `Hand over ${many(n, 'delivery', 'deliveries')} again?`,
+  label: `Retry ${n === 1 ? 'it' : n.toLocaleString('en')}`, title: `Retry ${many(n, 'delivery', 'deliveries')}?`,
   about: 'They are tried at once. What fails again is parked again.', path: desk(there.node, '/events/retry'), body: filter, command: `holon events retry${flags(filter)}${there.flag}`, then,
   done: r => r.count ? `${many(r.count, 'delivery is', 'deliveries are')} due at once.` : 'There was nothing left to retry.',
 })
@@ -108,10 +108,10 @@ function detail(e, id, there, refresh) {
   const trace = e.trace?.split('-')[1]
   return html`<section class="sheet stack"><div class="head"><h2>${e.topic}</h2>${back}</div>
     <dl class="facts"><div><dt>Time</dt><dd>${at(e.time)}</dd></div><div><dt>Key</dt><dd><code>${e.key}</code></dd></div><div><dt>Id</dt><dd><code>${e.id}</code></dd></div><div><dt>Node</dt><dd><bdi>${there.node}</bdi></dd></div>
-      ${trace ? html`<div><dt>Trace</dt><dd><a href=${address('requests', { trace_id: trace })}><code>${trace}</code></a></dd></div>` : nothing}
+      ${trace ? html`<div><dt>Request</dt><dd><a href=${address('requests', { trace_id: trace })}><code>${trace}</code></a></dd></div>` : nothing}
       ${e.cause?.startsWith('inlet ') ? html`<div><dt>Received by</dt><dd><bdi>${e.cause}</bdi></dd></div>`
     : e.cause ? html`<div><dt>Caused by</dt><dd><a href=${address('events', { id: e.cause })}><code>${e.cause}</code></a></dd></div>` : nothing}</dl>
-    ${e.deliveries.length ? html`<table class="list">${columns('For | State | Next try | ')}<tbody>
+    ${e.deliveries.length ? html`<table class="list">${columns('For | State | Next try | Actions')}<tbody>
       ${e.deliveries.map(d => {
     const filter = { id: e.id, subscriber: d.subscriber }
     const stuck = d.state === 'parked' || d.state === 'retrying'

@@ -45,7 +45,7 @@ function single(n, list) {
       path: '/drain', body: { node: n.node }, command: `holon drain ${quoted(n.node)}`, then: list.refresh, done: r => `Node ${r.node} is draining.` })}
       ${['debug', 'info'].filter(level => level !== s.log.level).map(level => act({ label: `Log at ${level}`, title: `Log at ${level} for 10 minutes?`, about: `Then it logs at ${s.log.then || s.log.level} again.`,
       path: desk(n.node, '/log-level'), body: { level, seconds: 600 }, command: `holon log-level ${level} --for 10m --node ${quoted(n.node)}`, then: list.refresh, done: r => html`It logs at ${r.level} until ${at(r.until)}.` }))}</div>
-      <p>Back up all its data while it runs: ${command(`holon backup --to DIR --node ${quoted(n.node)}`)}</p>${only()}</section>
+      <p>Back up all its data while it runs: ${command(`holon backup --to ${quoted(`backup-${n.node}`)}-$(date +%F-%H%M%S) --node ${quoted(n.node)}`)}</p>${only()}</section>
     ${gateway ? html`<p><a href=${address('requests', { node: n.node })}>Its requests</a> · <a href=${address('routes', { node: n.node })}>Its routes</a></p>` : nothing}
     <section class="sheet stack" tabindex="0"><h2>Modules</h2><table class="list">${columns('Module | State | Data> | Journal> | Writes waiting>')}
       <tbody>${modules.map(m => html`<tr><td><span class="state ${m.well ? 'ready' : 'failing'}">${m.name}</span></td><td>${m.state} since ${at(m.since)}</td>

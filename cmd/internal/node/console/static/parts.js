@@ -1,5 +1,6 @@
 // What several pages are made of.
 import { html, nothing, render } from './vendor/lit-html/lit-html.js'
+import { placeChanges, quoted, runnable, splitHint } from './commands.js'
 import { mayChange, order, program, search } from './node.js'
 
 export const number = n => n >= 9999.5 ? `${Math.round(n / 1000)}k` : n >= 999.5 ? `${(n / 1000).toFixed(1)}k`
@@ -36,18 +37,25 @@ export function at(time) {
 /** address is that of a page of the console. @param {Query} [query] */
 export const address = (page, query) => `#/${page}${search(query)}`
 
-/** quoted is a word as a shell takes it. */
-export const quoted = word => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", `'\\''`)}'`
+export { quoted }
 
-/** command is what does the same in a terminal, with a button that copies it. */
-export function command(text) {
-  text = text.replace(/^holon /, `${program} `)
+/** command is what does the same in a terminal, with a button that copies it. A command with a placeholder has no button. */
+export function command(typed) {
+  const { line: text, complete, remoteNode } = runnable(typed)
+  if (!complete) return html`<span class="command"><code>${text}&nbsp;</code></span>`
   const copy = e => {
     const button = /** @type {HTMLElement} */ (e.currentTarget)
     navigator.clipboard.writeText(text).then(() => { button.textContent = 'Copied' }, () => { button.textContent = 'Not allowed' })
     button.onblur = () => { button.textContent = 'Copy' }
   }
-  return html`<span class="command"><code>${text}</code><button type="button" class="quiet" aria-label="Copy the command ${text}" @click=${copy}>Copy</button></span>`
+  return html`<span class="command"><code>${text}</code><button type="button" class="quiet" aria-label="Copy the command ${text}" @click=${copy}>Copy</button></span>${
+    remoteNode ? html` <small class="soft">on the machine of node ${remoteNode}</small>` : nothing}`
+}
+
+/** withCommand is a text from the node. If the text suggests a command, that command can be copied. */
+export function withCommand(text) {
+  const parts = splitHint(text)
+  return parts ? html`<bdi>${parts[0]}</bdi>${command(parts[1])}${parts[2]}` : html`<bdi>${text}</bdi>`
 }
 
 /** columns is the head of a table. A name that ends with > is one of numbers. */
@@ -62,7 +70,7 @@ export function bar(call, all, remote) {
 }
 
 /** refusal shows what went wrong and what to do. */
-export const refusal = fault => html`<div class="refusal" role="alert"><p>${fault.message}</p>${fault.hint ? html`<p class="soft">${fault.hint}</p>` : nothing}</div>`
+export const refusal = fault => html`<div class="refusal" role="alert"><p>${fault.message}</p>${fault.hint ? html`<p class="soft">${withCommand(fault.hint)}</p>` : nothing}</div>`
 
 /** empty says that there is nothing, and why that may be. @param {unknown} [more] */
 export const empty = (title, more) => html`<div class="empty"><p>${title}</p>${more ? html`<p class="soft">${more}</p>` : nothing}</div>`
@@ -87,6 +95,7 @@ export function watched(load, again, ids, every = 5) {
       closed = true
       clearTimeout(timer)
       document.removeEventListener('visibilitychange', tick)
+      placeChanges.removeEventListener('change', again)
     },
     /** tools are the button and what is new. */
     tools: () => html`${w.news ? html`<button type="button" class="news" @click=${unfold}>${w.news} new</button>` : nothing}
@@ -134,6 +143,7 @@ export function watched(load, again, ids, every = 5) {
     ask(true)
   }
   document.addEventListener('visibilitychange', tick)
+  placeChanges.addEventListener('change', again)
   ask(false)
   return w
 }
@@ -193,7 +203,11 @@ function confirm(a) {
   draw()
   // What would come of it, as the node tells.
   if (a.before) order(a.before.path, a.before.body).then(answer => { state.told = a.before?.told(answer) }, fault => { state.fault = fault }).then(draw)
-  dialog.addEventListener('close', () => dialog.remove())
+  placeChanges.addEventListener('change', draw)
+  dialog.addEventListener('close', () => {
+    placeChanges.removeEventListener('change', draw)
+    dialog.remove()
+  })
   document.body.append(dialog)
   dialog.showModal()
 }
