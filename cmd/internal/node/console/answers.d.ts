@@ -11,7 +11,8 @@ type Outlet = {name: string, module: string, kind: string, to: string, topics: s
 type Inlet = {name: string, module: string, kind: string, from: string, topics: string[], state: string, reason?: string, stored: number, repeated: number,
   parked: number, ignored: number}
 type Brokers = {outlets?: Outlet[], inlets?: Inlet[]}
-type Picture = Brokers & {asked: string, version: string, modules: string[], rows: Row[], lines: Line[], moves?: string[], troubles?: {text: string, since?: string, command?: string}[]}
+type Incident = {at: string, text: string, nodes: string[], failure?: boolean}
+type Picture = Brokers & {incidents?: Incident[], asked: string, version: string, modules: string[], rows: Row[], lines: Line[], moves?: string[], troubles?: {text: string, since?: string, command?: string}[]}
 
 // /requests
 type Call = {method: string, caller?: string, place: string, start_ns: number, took_ns: number, code: string}

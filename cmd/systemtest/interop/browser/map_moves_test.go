@@ -32,6 +32,7 @@ func TestMapFollowsAMove(t *testing.T) {
 		return strings.Join(lines, ";") == "gateway → order network;order ⇢ user network;user ⇢ order network"
 	})
 	b.awaitText(".verdict", "All is well.")
+	b.awaitText("main", "order moved from node a to node b")
 	b.saveScreenshot("move-after")
 	require.Empty(t, b.takeErrors())
 }

@@ -136,7 +136,8 @@ func TestMapOfOneAndThreeNodes(t *testing.T) {
 	b.saveScreenshot("real-lost")
 	startNode(t, dir, "d", "-m", "order", "--join", edge.GossipAddr())
 	b.awaitText("tr.ready:has([data-chip='d/order'])", "ready")
-	b.awaitText(".verdict", "All is well.")
+	b.awaitText(".verdict", "Working now, after a failure. node b was lost")
+	b.awaitText("main", "order moved from node b to node d")
 	b.saveScreenshot("real-again")
 	require.Empty(t, b.takeErrors())
 }

@@ -1,7 +1,9 @@
 // The map: a table of nodes and modules, with lines over it. What crosses a line between rows crosses the network.
 import { feed, get } from './node.js'
-import { address, age, columns, command, empty, many, number, rate, refusal, span } from './parts.js'
+import { address, age, columns, command, empty, many, number, rate, refusal, span, withCommand } from './parts.js'
 import { outsideDetails, outsides } from './brokers.js'
+import { placeChanges } from './commands.js'
+import { afterFailure, incidentList, recentFailure } from './incidents.js'
 import { ends, path, step } from './lines.js'
 import { html, nothing, render, svg } from './vendor/lit-html/lit-html.js'
 import { repeat } from './vendor/lit-html/directives/repeat.js'
@@ -112,7 +114,7 @@ export function open(query, again, named) {
     const lines = /** @type {SVGElement | null} */ (document.querySelector('.map svg'))
     if (map && lines) render(drawing(map, boxes, over || ends(chosen)[1] && chosen), lines)
     clearTimeout(ticking)
-    const aging = quiet || map?.rows.some(r => silent.includes(r.state))
+    const aging = quiet || recentFailure(map?.incidents) || map?.rows.some(r => silent.includes(r.state))
     if (aging && !document.hidden) ticking = setTimeout(again, 1000)
   }
 
@@ -156,10 +158,12 @@ export function open(query, again, named) {
           ${legend}
         </section>
         <aside>${chosen ? details(picture, chosen, more) : traffic(picture)}</aside>
-      </div>`
+      </div>
+      ${incidentList(picture.incidents)}`
   }
 
   look()
+  placeChanges.addEventListener('change', again)
   return {
     view, drawn,
     turn(/** @type {URLSearchParams} */ next) {
@@ -171,6 +175,7 @@ export function open(query, again, named) {
     },
     close() {
       stop()
+      placeChanges.removeEventListener('change', again)
       sized.disconnect()
       clearTimeout(ticking)
     },
@@ -185,12 +190,13 @@ function verdict(map, quiet, past) {
   const now = past[past.length - 1]
   const nodes = map.rows.reduce((n, r) => n + (silent.includes(r.state) ? 0 : r.nodes), 0)
   const troubles = map.troubles || []
+  const failure = recentFailure(map.incidents)
   return html`<div class="verdict ${quiet || troubles.length ? 'bad' : 'well'}">
     <div role="status">
       ${quiet ? html`<p><strong>Node <bdi>${map.asked}</bdi> does not answer.</strong> <span aria-live="off">This is how it was ${age(new Date(quiet).toISOString())} ago.</span></p>`
-    : troubles.length ? nothing : html`<p><strong>All is well.</strong></p>`}
-      ${troubles.map(t => html`<p><strong>${t.text}${t.since ? html` <span class="soft" aria-live="off">for ${age(t.since)}</span>` : nothing}</strong>
-        ${t.command ? command(t.command) : nothing}</p>`)}
+    : troubles.length ? nothing : failure ? afterFailure(failure) : html`<p><strong>All is well.</strong></p>`}
+      ${troubles.map(t => html`<p><strong>${withCommand(t.text)}${t.since ? html` <span class="soft" aria-live="off">for ${age(t.since)}</span>` : nothing}</strong>
+        ${t.command ? command(t.command) : nothing}${t.command?.includes(' schedules ') ? html`<a href="#/schedules">Schedules</a>` : nothing}</p>`)}
       ${map.moves?.map(m => html`<p class="waiting">${m}</p>`)}
     </div>
     <div class="figures"><dl class="figures">
@@ -351,14 +357,15 @@ function details(map, chosen, more) {
   const [callers, called] = [calls.filter(l => l.to === chosen), calls.filter(l => l.from === chosen)]
   return html`<div class="head"><h2>${module} <span class="soft">on</span> <bdi>${row || 'no node'}</bdi></h2><a class="button quiet" href="#/">Close</a></div>
     <p>${here ? html`<span class="state ${here.state}">${here.state}</span>${here.home ? ' Its data is here.' : ''}` : 'It does not run here any more.'}</p>
-    ${more.why?.map(why => html`<p class="refusal">${why}</p>`)}
+    ${more.why?.map(why => html`<p class="refusal">${withCommand(why)}</p>`)}
     <div class="parts">${part('Called by', callers, l => other(l.from || '/'))}
     ${part('Calls', called, l => other(l.to))}
     ${eventPart}
     ${callers.length + called.length + events.length ? nothing : empty('No calls and no events so far.')}
-    <section><h3>Where <bdi>${map.asked}</bdi> takes calls of it</h3>
+    <section><h3>Instances that <bdi>${map.asked}</bdi> calls</h3>
     ${more.fault ? refusal(more.fault) : more.candidates?.length ? html`<table class="list"><tbody>${more.candidates.map(c => html`<tr><td><bdi>${c.node}</bdi> <small class="soft">${c.place}</small></td>
       <td>${c.verdict}${c.why?.length ? html`<small class="soft">${c.why.join('; ')}</small>` : nothing}</td></tr>`)}</tbody></table>`
     : more.candidates ? empty('Nowhere: no node runs it.') : nothing}</section></div>
-    <p><a href=${address('requests')}>Failed and slow requests</a> · <a href=${address('nodes', { node: row })}>Node <bdi>${row}</bdi></a></p>`
+    <p><a href=${address('requests')}>Failed and slow requests</a> · ${map.rows.find(r => r.id === row)?.nodes === 1
+    ? html`<a href=${address('nodes', { node: row })}>Node <bdi>${row}</bdi></a>` : html`<a href="#/nodes">Nodes</a>`}</p>`
 }

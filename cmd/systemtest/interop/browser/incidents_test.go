@@ -1,0 +1,131 @@
+package browser
+
+import (
+	"context"
+	"errors"
+	"io/fs"
+	"log/slog"
+	"sync/atomic"
+	"testing"
+	"testing/fstest"
+	"time"
+
+	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/fx"
+
+	"holon/cmd"
+	"holon/cmd/internal/process/nodetest"
+	"holon/modules"
+	"holon/modules/modulestest/testenv"
+	"holon/modules/storage/schedule"
+)
+
+// saveWideAndNarrow saves a screenshot of the page at two widths, and checks that the page fits the narrow one.
+func (b *tab) saveWideAndNarrow(name string) {
+	b.t.Helper()
+	b.saveScreenshot(name + "-wide")
+	b.do(chromedp.EmulateViewport(390, 900))
+	b.saveScreenshot(name + "-small")
+	require.LessOrEqual(b.t, evalJS[int](b, "document.documentElement.scrollWidth - innerWidth"), 0, "%s is wider than the screen", name)
+	b.do(chromedp.EmulateViewport(1280, 900))
+}
+
+// TestCrashLeavesATrace restarts a node twice: in order while no console is open, and after a kill while the page of nodes is open.
+func TestCrashLeavesATrace(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	dir := t.TempDir()
+	edge := startNode(t, dir, "edge", "-m", "gateway,registry,user")
+	startOrder := func() *node { return startNode(t, dir, "b", "-m", "order", "--join", edge.GossipAddr()) }
+	order := startOrder()
+	require.Eventually(t, func() bool { return seesReady(edge, "b") }, pageTimeout, pollInterval)
+	order.Stop()
+	order = startOrder()
+
+	b := newTab(t, 1280, false)
+	b.open(edge.admin + "/console/")
+	b.awaitText("main", "node b is back after an orderly stop")
+	b.awaitText(".verdict", "All is well.")
+
+	evalJS[any](b, "location.hash = '#/nodes'")
+	b.awaitTrue("() => document.querySelectorAll('tbody .state.ready').length === 2")
+	order.Kill()
+	killed := time.Now()
+	b.awaitText("tbody .state.failing", "b")
+	require.Less(t, time.Since(killed), 10*time.Second, "the page must not wait for its next poll, which comes after 15 s")
+	b.awaitText("main", "node b was lost")
+	b.saveWideAndNarrow("incidents-nodes")
+
+	startOrder()
+	evalJS[any](b, "location.hash = '#/nodes?node=b'")
+	b.awaitText("main", "Writes waiting")
+	b.awaitText("main", "node b is back after a crash")
+	b.saveWideAndNarrow("incidents-node")
+	evalJS[any](b, "location.hash = '#/'")
+	b.awaitText(".verdict", "Working now, after a failure. node b is back after a crash")
+	b.saveWideAndNarrow("incidents-map")
+	require.Empty(t, b.takeErrors())
+}
+
+// seesReady reports whether a node has learned by gossip that another node is ready.
+func seesReady(n *node, other string) bool {
+	var members struct {
+		Nodes []struct{ Node, State string }
+	}
+	n.GetAdminJSON("/members", &members)
+	for _, m := range members.Nodes {
+		if m.Node == other {
+			return m.State == "ready"
+		}
+	}
+	return false
+}
+
+// TestFailedSchedule checks that a schedule is a problem from a failed run until a successful one, and an incident afterwards. The node
+// runs inside the test, because holon's own modules have no schedule that fails.
+func TestFailedSchedule(t *testing.T) {
+	testenv.SkipIfShort(t)
+	t.Parallel()
+	var mended atomic.Bool
+	run := func(context.Context) error {
+		if mended.Load() {
+			return nil
+		}
+		return errors.New("the books are closed\nsecond line")
+	}
+	clerk := modules.Module{Name: "clerk", About: "books", Offer: fx.Options(
+		modules.Storage(func() (fs.FS, error) {
+			return fstest.MapFS{"00001_books.sql": {Data: []byte("-- +goose Up\nCREATE TABLE books (id text PRIMARY KEY);\n")}}, nil
+		}),
+		modules.Schedules(func() []schedule.Schedule {
+			return []schedule.Schedule{{Name: "clerk.accounts", Cron: "@every 1s", Run: run}}
+		}),
+	)}
+	admin := nodetest.ReserveAddr(t)
+	n, err := cmd.Program{Name: "shop", Modules: []modules.Module{clerk}}.Start(t.Context(), cmd.StartOptions{
+		Log: slog.New(slog.DiscardHandler),
+		Settings: map[string]string{
+			"name": "a", "data.dir": t.TempDir(), "data.min_free": "0",
+			"admin.addr": admin, "node.addr": "127.0.0.1:0", "gossip.addr": "127.0.0.1:0",
+		},
+	})
+	require.NoError(t, err)
+	defer func() { require.NoError(t, n.Stop()) }()
+
+	const failure, retry = "schedule clerk.accounts failed on node a: the books are closed", "shop schedules run clerk.accounts --node a --data-dir /"
+	b := newTab(t, 1280, false)
+	defer b.close()
+	b.open("http://" + admin + "/console/")
+	b.awaitText(".verdict.bad", failure+" "+retry)
+	b.saveWideAndNarrow("schedule-map")
+	evalJS[any](b, "location.hash = '#/nodes?node=a'")
+	b.awaitText(".refusal", failure)
+	b.awaitText(".refusal .command", retry)
+	b.saveWideAndNarrow("schedule-node")
+
+	mended.Store(true)
+	evalJS[any](b, "location.hash = '#/'")
+	b.awaitText(".verdict", "Working now, after a failure. "+failure)
+	require.Empty(t, b.takeErrors())
+}
