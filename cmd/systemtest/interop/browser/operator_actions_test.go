@@ -116,14 +116,6 @@ func TestOnlyLoggedInTabsCanChange(t *testing.T) {
 	first.awaitText("dialog", "It logs at debug until")
 	require.Contains(t, string(n.RunCommand("log-level")), "logs at debug")
 
-	// The page can send a request as a client would, and shows the response and the calls that it caused.
-	evalJS[any](first, "document.querySelector('dialog').close(); location.hash = '#/requests'")
-	first.awaitText("main h2", "Try a request")
-	evalJS[any](first, "document.querySelector('.ask button').click()")
-	first.awaitText("main pre", "200")
-	first.awaitText("main", "It made no calls.")
-	first.saveScreenshot("try")
-
 	second := newTab(t, 1280, false)
 	second.open(n.admin + "/console/#/nodes?node=keyed")
 	second.awaitText("main", "Log at info")

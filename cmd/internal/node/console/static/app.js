@@ -9,7 +9,10 @@ import { address, refusal } from './parts.js'
  * @typedef {{view: () => unknown, drawn?: () => void, turn?: (query: URLSearchParams) => void, close: () => void}} Page
  */
 /** @type {Record<string, string>} */
-const pages = { '': 'map', requests: 'requests', meter: 'meter', events: 'events', routes: 'routes', services: 'services', nodes: 'nodes' }
+const pages = {
+  '': 'map', requests: 'requests', meter: 'meter', events: 'events', routes: 'routes', try: 'try',
+  services: 'services', nodes: 'nodes',
+}
 
 const element = id => /** @type {HTMLElement} */ (document.getElementById(id))
 const main = element('main')
