@@ -1,15 +1,17 @@
-// Routes to services and handlers, and whether their instances take requests.
-import { desk, gateway, get } from './node.js'
+// The modules' routes, the routes to services and handlers, and whether their instances take requests.
+import { desk, get } from './node.js'
 import { act, at, columns, command, empty, head, number, only, quoted, refusal, watched } from './parts.js'
+import { loadProgram } from './program.js'
+import { moduleRoutes, routeFinder } from './routes_modules.js'
 import { html, nothing } from './vendor/lit-html/lit-html.js'
 
 /** @param {URLSearchParams} query */
 export function open(query, again) {
   const list = watched(async () => {
-    const { node } = await gateway(query.get('node') || '')
-    return { ...await get(desk(node, '/routes')), node }
+    const program = await loadProgram(query.get('node') || '')
+    return { ...await get(desk(program.node, '/routes')), node: program.node, program }
   }, again)
-  let asked = query.get('asked') || 'GET /orders'
+  const finder = routeFinder(query.get('asked') || '', again)
 
   function view() {
     const reload = act({
@@ -19,20 +21,15 @@ export function open(query, again) {
     })
     const tools = html`${reload} ${list.tools()}`
     if (!list.data) return list.fault && html`${head('Routes', list.tools())}${refusal(list.fault)}`
-    const { crowds, items, node, pulled = [] } = list.data
-    const type = e => {
-      asked = /** @type {HTMLInputElement} */ (e.target).value
-      again()
-    }
+    const { crowds, items, node, program, pulled = [] } = list.data
     return html`${head('Routes', tools)}
       <p class="soft">As the gateway on node <bdi>${node}</bdi> has them.</p>
       ${list.fault ? refusal(list.fault) : nothing}
+      ${finder(program)}${items.length ? nothing : moduleRoutes(program)}
       <section class="sheet stack"><h2>To services and handlers</h2>
         ${items.length ? html`<table class="list flow">${columns('Route | Takes | Who may | Goes to | In flight> | Retried> | Refused>')}<tbody>${items.map(r => route(r, pulled))}</tbody></table>`
-    : empty('No routes to services.', html`Modules have routes of their own. Define others in <code>gateway.routes</code> of the configuration.`)}
-        <form class="ask" @submit=${e => e.preventDefault()}><label>Where does <input .value=${asked} @input=${type} spellcheck="false"> go?</label>
-          ${command(`holon explain ${asked.trim().split(/\s+/).map(quoted).join(' ')}`)}</form>
-      </section>
+    : empty('No routes to services.', html`Define them in <code>gateway.routes</code> of the configuration.`)}
+      </section>${items.length ? moduleRoutes(program) : nothing}
       <section class="sheet stack" tabindex="0"><h2>Requests at once</h2>
         ${crowds?.length ? html`<table class="list">${columns('Target | In flight> | Limit> | Queued> | Refused>')}
           <tbody>${crowds.map(c => html`<tr><td><bdi>${c.target}</bdi></td><td class="n">${c.in_flight}</td><td class="n">${c.limit || 'any'}</td><td class="n ${c.queued ? 'waiting' : ''}">${c.queued}</td>
