@@ -10,7 +10,7 @@ import { address, refusal } from './parts.js'
  */
 /** @type {Record<string, string>} */
 const pages = {
-  '': 'map', requests: 'requests', meter: 'meter', events: 'events', routes: 'routes', try: 'try', modules: 'modules',
+  '': 'map', requests: 'requests', meter: 'meter', events: 'events', schedules: 'schedules', routes: 'routes', try: 'try', modules: 'modules',
   services: 'services', nodes: 'nodes',
 }
 

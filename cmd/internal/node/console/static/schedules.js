@@ -1,0 +1,178 @@
+// The Schedules page: the schedules and the pending timers of all nodes, each with a button that runs it now.
+import { desk, get } from './node.js'
+import { act, address, at, columns, command, empty, head, only, quoted, refusal, span, watched } from './parts.js'
+import { isNodeTooOld } from './program.js'
+import { repeat } from './vendor/lit-html/directives/repeat.js'
+import { html, nothing } from './vendor/lit-html/lit-html.js'
+
+/**
+ * @typedef {{name: string, cron: string, zone?: string, next?: string, began?: string, ended?: string, fault?: string}} Schedule
+ * @typedef {{topic: string, key: string, due: string, node: string}} Timer
+ * @typedef {{name: string, schedules?: Schedule[], later?: {waiting: number}}} ModuleStatus
+ * @typedef {{version: string, ready: boolean, modules: ModuleStatus[], faults?: Record<string, string>}} NodeStatus
+ * @typedef {{asked: string, nodes: {node: string, fault?: string, status?: NodeStatus}[]}} Cluster
+ * @typedef {ModuleStatus & {nodes: string[]}} RunningModule Commands go to the first of its nodes.
+ */
+
+const maxTimers = 50
+
+/** @param {URLSearchParams} _query @param {() => void} redraw */
+export function open(_query, redraw) {
+  const page = watched(load, redraw)
+
+  function view() {
+    if (!page.data) return page.fault && html`${head('Schedules', page.tools())}${refusal(page.fault)}`
+    const { modules, oldNodes, timers, problems } = page.data
+    return html`${head('Schedules', page.tools())}
+      ${page.fault ? refusal(page.fault) : nothing}
+      ${problems.map(problem => html`<p class="refusal">This page may be incomplete. <bdi>${problem}</bdi></p>`)}
+      <section class="sheet stack"><h2>Schedules</h2>${scheduleTable(modules, oldNodes, page.refresh)}</section>
+      <section class="sheet stack"><h2>Timers</h2>${timerTable(timers, page.refresh)}</section>
+      ${only()}`
+  }
+  return { view, close: page.close }
+}
+
+async function load() {
+  /** @type {Cluster} */
+  const cluster = await get('/cluster')
+  const modules = runningModules(cluster)
+  const [oldNodes, { timers, problems }] = await Promise.all([findOldNodes(modules), loadTimers(modules)])
+  return { modules, oldNodes, timers, problems: [...nodeProblems(cluster), ...problems] }
+}
+
+/**
+ * Returns each module that has schedules or timers once, sorted by name. The replicas of a module share one database, so any of them
+ * has the whole state.
+ * @param {Cluster} cluster
+ */
+export function runningModules(cluster) {
+  const ownVersion = cluster.nodes.find(({ node }) => node === cluster.asked)?.status?.version
+  /** Prefers this node, then ready nodes, then nodes of this release. @param {Cluster['nodes'][0]} report */
+  const rank = ({ node, status }) => node === cluster.asked ? 0 : 1 + (status?.ready ? 0 : 2) + (status?.version === ownVersion ? 0 : 1)
+  /** @type {Map<string, RunningModule>} */
+  const byName = new Map()
+  for (const { node, status } of [...cluster.nodes].sort((a, b) => rank(a) - rank(b))) {
+    for (const module of status?.modules.filter(m => m.schedules || m.later) || []) {
+      const first = byName.get(module.name) || { ...module, nodes: [] }
+      byName.set(module.name, { ...first, nodes: [...first.nodes, node] })
+    }
+  }
+  return [...byName.values()].sort((a, b) => a.name.localeCompare(b.name))
+}
+
+/** Names the nodes and modules that may not have reported their schedules and timers. @param {Cluster} cluster */
+function nodeProblems(cluster) {
+  return cluster.nodes.flatMap(({ node, status, fault }) => {
+    if (!status) return [`Node ${node} does not respond: ${fault}`]
+    const { modules, faults = {} } = status
+    return modules.filter(({ name }) => Object.hasOwn(faults, name)).map(({ name }) => `Module ${name} on node ${node}: ${faults[name]}`)
+  })
+}
+
+/** Returns the nodes to which commands for the modules go, each once. @param {RunningModule[]} modules */
+const commandNodes = modules => [...new Set(modules.map(module => module.nodes[0]))]
+
+/** Returns the nodes whose release is too old to run a schedule for another node. @param {RunningModule[]} modules */
+async function findOldNodes(modules) {
+  const nodes = commandNodes(modules.filter(module => module.schedules))
+  const isOld = await Promise.all(nodes.map(node => get(desk(node, '/schedules')).then(() => false, isNodeTooOld)))
+  return nodes.filter((_, i) => isOld[i])
+}
+
+/** Loads the earliest timers. It loads more than maxTimers if there are more. @param {RunningModule[]} modules */
+async function loadTimers(modules) {
+  /** @type {Map<string, Timer>} */
+  const timers = new Map()
+  /** @type {string[]} */
+  const problems = []
+  const nodes = commandNodes(modules.filter(module => module.later))
+  const replies = await Promise.allSettled(nodes.map(node => get(desk(node, '/events/due'), { limit: maxTimers + 1 })))
+  for (const [i, reply] of replies.entries()) {
+    if (reply.status === 'rejected') problems.push(`Node ${nodes[i]} did not list its timers: ${reply.reason.message}`)
+    else for (const timer of reply.value.items) timers.set(timerID(timer), { ...timer, node: nodes[i] })
+  }
+  return { timers: [...timers.values()].sort((a, b) => Date.parse(a.due) - Date.parse(b.due)), problems }
+}
+
+/** @param {Timer} timer */
+const timerID = timer => `${timer.topic} ${timer.key}`
+
+/** @param {string} node */
+const nodeLink = node => html`<a href=${address('nodes', { node })}><bdi>${node}</bdi></a>`
+
+/** @param {RunningModule[]} modules @param {string[]} oldNodes @param {() => void} refresh */
+function scheduleTable(modules, oldNodes, refresh) {
+  const rows = modules.flatMap(module => (module.schedules || []).map(schedule => ({ module, schedule })))
+  if (!rows.length) return empty('No running module has a schedule.')
+  return html`<table class="list flow">${columns('Schedule | Module | When | Last run | Next run | Action')}
+    <tbody>${repeat(rows, (/** @type {typeof rows[0]} */ row) => row.schedule.name, (/** @type {typeof rows[0]} */ row) =>
+      scheduleRow(row.module, row.schedule, oldNodes, refresh))}</tbody></table>`
+}
+
+/** @param {RunningModule} module @param {Schedule} schedule @param {string[]} oldNodes @param {() => void} refresh */
+function scheduleRow(module, schedule, oldNodes, refresh) {
+  const [node, ...replicas] = module.nodes
+  return html`<tr>
+    <td><span class="state ${schedule.fault ? 'failing' : schedule.ended ? 'ready' : ''}">${schedule.name}</span></td>
+    <td>${module.name} <small class="soft">on ${nodeLink(node)}${replicas.length ? ` and ${replicas.length} more` : ''}</small></td>
+    <td><code>${schedule.cron}</code> ${schedule.zone}</td>
+    <td data-name="last run">${lastRun(schedule)}</td>
+    <td data-name="next run">${schedule.next ? dateAndTime(schedule.next) : 'never'}</td>
+    <td>${runSchedule(schedule.name, node, oldNodes.includes(node), refresh)}</td>
+  </tr>`
+}
+
+/** Shows a time, with its year if that is not the current year. @param {string} time */
+function dateAndTime(time) {
+  const year = new Date(time).getFullYear()
+  return html`${at(time)}${year === new Date().getFullYear() ? '' : ` in ${year}`}`
+}
+
+/** @param {Schedule} schedule */
+function lastRun({ began, ended, fault }) {
+  if (!began) return 'never'
+  if (fault) return html`${dateAndTime(began)} <small class="failing">failed: <bdi>${fault}</bdi></small>`
+  if (!ended) return html`${dateAndTime(began)} <small class="soft">running</small>`
+  const ms = Date.parse(ended) - Date.parse(began) // Date has only whole milliseconds
+  return html`${dateAndTime(began)} <small class="soft">done in ${ms < 10 ? 'under 10 ms' : span(ms)}</small>`
+}
+
+/** @param {string} name @param {string} node @param {boolean} isOldNode @param {() => void} refresh */
+function runSchedule(name, node, isOldNode, refresh) {
+  const sameCommand = `holon schedules run ${quoted(name)} --node ${quoted(node)}`
+  if (isOldNode) return html`<small class="soft">The node runs an older release. On its machine:</small> ${command(sameCommand)}`
+  return act({
+    label: 'Run now…', title: `Run ${name} now?`, about: 'Its next run stays as planned.',
+    path: desk(node, '/schedules/run'), body: { name }, command: sameCommand,
+    done: () => `${name} has started. The list shows the result.`, then: refresh,
+  })
+}
+
+/** @param {Timer[]} timers @param {() => void} refresh */
+function timerTable(timers, refresh) {
+  if (!timers.length) return empty('No timer is pending.', 'A timer is an event that a module has stored, to publish it at a later time.')
+  return html`<table class="list flow">${columns('Due | Topic | Key | Node | Action')}
+    <tbody>${repeat(timers.slice(0, maxTimers), timerID, (/** @type {Timer} */ timer) => timerRow(timer, refresh))}</tbody></table>
+    ${timers.length > maxTimers ? html`<p class="soft">These are the ${maxTimers} earliest timers. For more:
+      ${command(`holon events due --limit 1000 --node ${quoted(timers[maxTimers].node)}`)}</p>` : nothing}`
+}
+
+/** @param {Timer} timer @param {() => void} refresh */
+function timerRow({ topic, key, due, node }, refresh) {
+  const endOfFlags = key.startsWith('-') ? '-- ' : ''
+  const runNow = act({
+    label: 'Run now…', title: `Publish ${topic} now?`,
+    about: html`The event with key <bdi><code>${key}</code></bdi> is published now, and not again at ${dateAndTime(due)}.`,
+    path: desk(node, '/events/due'), body: { topic, key },
+    command: `holon events due --now --node ${quoted(node)} ${endOfFlags}${quoted(topic)} ${quoted(key)}`,
+    done: () => `${topic} is published now.`, then: refresh,
+  })
+  return html`<tr>
+    <td>${dateAndTime(due)}</td>
+    <td><a href=${address('events', { topic })}>${topic}</a></td>
+    <td data-name="key"><bdi><code>${key}</code></bdi></td>
+    <td data-name="node">${nodeLink(node)}</td>
+    <td>${runNow}</td>
+  </tr>`
+}
