@@ -11,7 +11,7 @@ import { address, refusal } from './parts.js'
 /** @type {Record<string, string>} */
 const pages = {
   '': 'map', requests: 'requests', meter: 'meter', events: 'events', schedules: 'schedules', routes: 'routes', try: 'try', modules: 'modules',
-  services: 'services', nodes: 'nodes',
+  services: 'services', nodes: 'nodes', search: 'search',
 }
 
 const element = id => /** @type {HTMLElement} */ (document.getElementById(id))
@@ -40,7 +40,7 @@ function draw() {
 function named(name) {
   if (element('node').textContent !== name) element('node').textContent = name
   const title = [...document.querySelectorAll('header nav a')].find(a => a.hasAttribute('aria-current'))?.textContent
-  document.title = `${name} · ${title}`
+  document.title = `${name} · ${title || 'Search'}` // the only page that the navigation does not list
 }
 
 async function turn() {
@@ -80,7 +80,7 @@ element('find').addEventListener('submit', e => {
   if (!what) return
   field.value = ''
   location.hash = /^[0-9a-f]{32}$/.test(what) ? address('requests', { trace_id: what })
-    : /^[0-9a-f]{8}-[0-9a-f-]{27}$/.test(what) ? address('events', { id: what }) : address('nodes', { node: what })
+    : /^[0-9a-f]{8}-[0-9a-f-]{27}$/.test(what) ? address('events', { id: what }) : address('search', { text: what })
 })
 
 // The fragment names the page, so this link must not change it.
