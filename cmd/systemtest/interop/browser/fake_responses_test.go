@@ -100,6 +100,26 @@ func adminResponses() map[string]any {
 			"crowds": []object{{"target": "order", "limit": 64, "in_flight": 12, "queued": 3, "shed": 17}},
 		},
 		"/catalogue": catalogueResponse(now), "/meter": meterResponse(),
+		"/members":         object{"asked": "b", "nodes": []object{{"node": "b", "address": "127.0.0.1:7947", "modules": []object{{"name": "order"}}}}},
+		"/nodes/b/program": programResponse(), "/nodes/b/schedules": object{"items": []object{}},
+		"/nodes/b/events/due": object{"items": []object{{"topic": "order.expired", "key": testEventID, "due": now}, {"topic": "order.expired", "key": hostileMarkup, "due": now}}},
+	}
+}
+
+func programResponse() object {
+	place := object{"method": "POST", "path": "/orders", "keyed": true}
+	return object{
+		"api":   object{"scheme": "http", "address": "127.0.0.1:8080", "serves_docs": true, "token_scheme": "Bearer"},
+		"match": object{"method": "POST", "path": "/orders", "module": "order", "route": place},
+		"modules": []object{
+			{
+				"name": "order", "about": "takes orders " + hostileMarkup,
+				"routes":  []object{place, {"method": "POST", "path": "/orders/{id}/confirm", "roles": []string{"admin", "clerk"}}},
+				"methods": []object{{"name": "order.place", "callers": []string{"gateway"}, "granted": []string{"shop"}}, {"name": "order.get", "idempotent": true}},
+				"topics":  []object{{"name": "order.created", "subscribers": []string{"user.orders", "clerk.books"}, "watchers": []string{"shop"}}},
+			},
+			{"name": "shop", "about": "the web shop", "routes": []object{{"method": "*", "path": "/shop/", "public": true}}, "methods": []object{}, "topics": []object{}},
+		},
 	}
 }
 
@@ -125,6 +145,13 @@ func statusResponse(node, module, why string) object {
 	m := object{"name": module, "state": "ready", "since": now, "well": why == "", "store": object{"id": "1", "file_bytes": 734003200, "journal_bytes": 4 << 20, "queued_writes": 2}}
 	if why != "" {
 		m["why"] = []string{why}
+	}
+	if module == "order" {
+		m["later"] = object{"waiting": 2, "next": now}
+		m["schedules"] = []object{
+			{"name": "order.report", "cron": "0 3 * * *", "zone": "Europe/Berlin", "next": now, "began": now, "ended": now, "fault": "no such table " + hostileMarkup},
+			{"name": "order.sweep", "cron": "@every 5m", "next": now, "began": now, "ended": now},
+		}
 	}
 	return object{
 		"node": node, "version": "0.1.0", "uptime": "3h12m", "ready": true, "addresses": object{"admin": "127.0.0.1:7948", "http": "127.0.0.1:8080", "node": "127.0.0.1:7947"},
