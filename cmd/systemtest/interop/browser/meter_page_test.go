@@ -52,7 +52,7 @@ func TestMeterPage(t *testing.T) {
 	change := func(field, to, flags string) string {
 		t.Helper()
 		evalJS[any](b, fmt.Sprintf(`{ const e = document.querySelector('[name=%s]'); e.value = %q; e.dispatchEvent(new Event('change')) }`, field, to))
-		b.awaitTrue(`typed => document.querySelector('.command code').innerText === typed`, "holon meter 'POST /sessions' "+flags)
+		b.awaitTrue(`typed => document.querySelector('.command code').innerText.includes(typed)`, "holon meter 'POST /sessions' "+flags+" --data-dir ")
 		return evalJS[string](b, `[...document.querySelectorAll('select, .time td:last-child')].map(e => e.name ? e.name + ' ' + e.value : e.innerText).join('; ')`)
 	}
 	const long = `/^(9\.\d+|\d\d) s$/.test(document.querySelector('[data-name=forecast]').innerText)`

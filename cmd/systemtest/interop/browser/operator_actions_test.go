@@ -40,7 +40,7 @@ func TestRetryAndDropByKeyboard(t *testing.T) {
 	b.awaitText("main button", "Retry 52")
 	b.tabTo("Retry 52")
 	b.press(kb.Enter)
-	b.awaitText("dialog", "Hand over 52 deliveries again?")
+	b.awaitText("dialog", "Retry 52 deliveries?")
 	b.awaitText("dialog", "holon events retry --subscriber user.orders --state parked")
 	b.saveScreenshot("retry")
 	b.tabTo("Retry 52")
@@ -128,5 +128,6 @@ func TestOnlyLoggedInTabsCanChange(t *testing.T) {
 	// A code is valid only once, and the error explains how to get a new one.
 	third := newTab(t, 1280, false)
 	third.open(loginURL)
-	third.awaitText("#notice", "in a terminal on this machine: holon console")
+	third.awaitText("#notice", "in a terminal on this machine:")
+	third.awaitText("#notice .command", "holon console --node keyed")
 }
