@@ -20,7 +20,9 @@ import (
 // port.
 type NodeDir struct {
 	Name, Path, Token string
-	lock              *storage.Lock
+	// PreviousRunCrashed is true if the last process with this folder ended without an orderly stop.
+	PreviousRunCrashed bool
+	lock               *storage.Lock
 }
 
 const (
@@ -66,6 +68,8 @@ func LockNamedNodeDir(dataDir, name string) (*NodeDir, error) {
 	if dir.lock, err = storage.Acquire(filepath.Join(dir.Path, lockFile), storage.ThisProcess(name)); err != nil {
 		return nil, AddAdviceForUnwritableDir(fmt.Errorf("cannot lock the node name %q: %w", name, err), dataDir)
 	}
+	_, err = os.Stat(filepath.Join(dir.Path, admin.RecordFile)) // an orderly stop removes this file
+	dir.PreviousRunCrashed = err == nil
 	// Remove the admin address that a killed node may have left. Otherwise commands would send the new token to whichever process has
 	// the old port now.
 	//

@@ -160,7 +160,7 @@ func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.Pr
 	services := &adminapi.RegistryHandler{Client: g.AdminClients.registry, Local: g.Registry.Load, Modules: s.Program.Modules, State: p.state}
 	counter := &livemap.CounterCollector{
 		Node: p.identity, Uptime: p.state.Uptime, Calls: g.Calls, Events: g.Host.Events, Brokers: p.moduleReporter.Brokers, Guards: g.Guards, API: g.API, Routes: g.Routes,
-		Moves: p.moves.Tracker.Unfinished, Host: g.Host,
+		Moves: p.moves.Tracker.Unfinished, Host: g.Host, StartedAfterCrash: p.setup.nodeDir.PreviousRunCrashed,
 	}
 	monitor := &livemap.Monitor{
 		Node: p.identity, Modules: s.Program.Modules, Cluster: net.cluster, LocalCounters: counter.Collect, PeerCounters: peers.Counters, Advice: nodes.CommandSuggester(), Log: p.log,
