@@ -10,6 +10,7 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 	"go.uber.org/fx"
 
+	"holon/internal/tracedetail"
 	"holon/modules/internal/wiring"
 )
 
@@ -163,11 +164,14 @@ func (l *wiringLayout) nodeAppOptions() fx.Option {
 	return fx.Options(append(options, wiring.CollectValues(wanted))...)
 }
 
-// defaultTracerProvider provides a trace.TracerProvider that records nothing, unless the node or a module provides its own. A
-// constructor can therefore take a TracerProvider whether tracing is on or off.
+// defaultTracerProvider provides a trace.TracerProvider, unless the node or a module provides its own. A constructor can therefore take
+// a TracerProvider whether tracing is on or off. The default records nothing, unless the node keeps its requests for the console.
 func (l *wiringLayout) defaultTracerProvider(node wiring.Usage) fx.Option {
 	if typeKey := wiring.KeyOf[trace.TracerProvider](); slices.Contains(node.Public, typeKey) || len(l.partsExporting(typeKey)) > 0 {
 		return fx.Options()
+	}
+	if slices.Contains(node.Public, wiring.KeyOf[tracedetail.DefaultProvider]()) {
+		return fx.Provide(func(p tracedetail.DefaultProvider) trace.TracerProvider { return p.TracerProvider })
 	}
 	return fx.Provide(func() trace.TracerProvider { return noop.NewTracerProvider() })
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
+	"holon/internal/tracedetail"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/transport/contract"
@@ -250,6 +251,10 @@ func (d *DB) submit(ctx context.Context, r *writeRequest) (reusable bool, err er
 	defer d.inFlight.End()
 	d.metrics.markModuleUsed(ctx)
 	r.db = d
+	if tracedetail.Wanted(ctx) {
+		span := tracedetail.Start(ctx, tracedetail.Transaction, d.module)
+		defer func() { tracedetail.End(span, err) }()
+	}
 	return d.engine.submit(ctx, r)
 }
 

@@ -3,6 +3,7 @@ package storage
 import (
 	"context"
 	"database/sql"
+	"database/sql/driver"
 	"errors"
 	"fmt"
 	"os"
@@ -12,10 +13,12 @@ import (
 	"sync/atomic"
 	"time"
 
+	"holon/internal/tracedetail"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/sqlitefile"
 	"holon/modules/storage/internal/sqlscan"
+	"holon/modules/storage/internal/sqltrace"
 	"holon/modules/storage/internal/wal"
 	"holon/modules/storage/internal/writeflag"
 )
@@ -185,12 +188,16 @@ func (e *sqliteEngine) newWriter(ctx context.Context) (*sqliteWriter, error) {
 }
 
 // openModulePool opens a connection pool for the module's own statements. If the module's migrations request it, the connections
-// convert column values to the Go types that PostgreSQL would return.
+// convert column values to the Go types that PostgreSQL would return. If the node keeps its requests, they also trace statements.
 func (e *sqliteEngine) openModulePool(dsn string, size int) (*sql.DB, error) {
-	if e.migrations.isPortable() {
-		return sqlitefile.OpenPool(dsn, size, portable.WrapConnector)
+	var wrappers []func(driver.Connector) driver.Connector
+	if tracedetail.AnyEnabled() {
+		wrappers = append(wrappers, sqltrace.WrapSQLite)
 	}
-	return sqlitefile.OpenPool(dsn, size)
+	if e.migrations.isPortable() {
+		wrappers = append(wrappers, portable.WrapConnector)
+	}
+	return sqlitefile.OpenPool(dsn, size, wrappers...)
 }
 
 func (e *sqliteEngine) submit(ctx context.Context, r *writeRequest) (reusable bool, err error) {

@@ -10,9 +10,11 @@ import (
 	"strings"
 	"sync"
 
-	"holon/transport/wake"
-
 	"go.opentelemetry.io/otel/trace"
+
+	"holon/internal/tracedetail"
+	"holon/transport/internal/httpchain"
+	"holon/transport/wake"
 )
 
 // Params holds the dependencies of an Adapter.
@@ -27,6 +29,8 @@ type Params struct {
 type Adapter struct {
 	log    *slog.Logger
 	tracer trace.Tracer
+	// tracesAll is true if the node keeps its requests, and so needs a span even if the trace is not sampled.
+	tracesAll bool
 
 	// lifetime is the parent of every request's context. Stop cancels it.
 	//
@@ -81,7 +85,7 @@ func New(p Params) *Adapter {
 	a.lifetime, a.cancel = context.WithCancel(context.Background())
 	a.streamLifetime, a.cancelStreams = context.WithCancelCause(a.lifetime)
 	if p.Tracer != nil {
-		a.tracer = p.Tracer.Tracer(tracerName)
+		a.tracer, a.tracesAll = p.Tracer.Tracer(tracerName), tracedetail.Enabled(p.Tracer)
 	}
 	return a
 }
@@ -100,7 +104,7 @@ func (a *Adapter) Register(module string, h http.Handler, healthPath string) err
 		return fmt.Errorf("module %q: the path of its health check must begin with /, not %q", module, healthPath)
 	}
 	entry := &moduleHandler{module: module, http: h, healthPath: healthPath}
-	entry.lifetime, entry.cancel = context.WithCancel(a.lifetime)
+	entry.lifetime, entry.cancel = context.WithCancel(httpchain.WithLogger(a.lifetime, a.log.With("module", module)))
 	entry.streamLifetime, entry.cancelStreams = context.WithCancelCause(a.streamLifetime)
 	a.handlers[module] = entry
 	return nil

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"net/http"
 	"runtime/debug"
 	"strconv"
@@ -14,6 +15,7 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
+	"holon/internal/tracedetail"
 	"holon/transport/contract"
 	"holon/transport/internal/httpchain"
 	"holon/transport/status"
@@ -57,7 +59,7 @@ func (a *Adapter) serve(h *moduleHandler, rw http.ResponseWriter, r *http.Reques
 	}
 	ctx = propagation.TraceContext{}.Extract(ctx, propagation.HeaderCarrier(r.Header))
 	var span trace.Span
-	if a.tracer != nil && trace.SpanContextFromContext(ctx).IsSampled() {
+	if parent := trace.SpanContextFromContext(ctx); a.tracer != nil && (parent.IsSampled() || a.tracesAll && parent.IsValid()) {
 		ctx, span = a.tracer.Start(ctx, h.module+" "+r.Method, trace.WithSpanKind(trace.SpanKindServer),
 			trace.WithAttributes(attribute.String("holon.module", h.module), attribute.String("url.path", r.URL.Path)))
 	}
@@ -114,12 +116,12 @@ func (a *Adapter) handlePanic(ctx context.Context, h *moduleHandler, w *response
 	if err, ok := panicValue.(error); ok && errors.Is(err, http.ErrAbortHandler) {
 		return http.ErrAbortHandler
 	}
-	a.log.ErrorContext(ctx, "handler panicked", "module", h.module, "method", r.Method, "path", r.URL.Path,
+	a.log.ErrorContext(tracedetail.AsCause(ctx), "handler panicked", "module", h.module, "method", r.Method, "path", r.URL.Path,
 		"err", fmt.Sprint(panicValue), "stack", string(debug.Stack()))
 	if w.sentStatus() != 0 {
 		return http.ErrAbortHandler // a partial response must not appear to be complete
 	}
-	clear(w.Header())
+	maps.DeleteFunc(w.Header(), func(name string, _ []string) bool { return name != headerRoute })
 	web.WriteProblem(w, r.WithContext(ctx), status.New(status.Internal, "", "internal error"))
 	return nil
 }

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
+	"holon/internal/tracedetail"
 	"holon/transport/contract"
 	"holon/transport/events/internal/bus"
 	"holon/transport/events/internal/model"
@@ -225,7 +226,21 @@ func (o *Outbox) Publish(ctx context.Context, f contract.Fact) error {
 		Topic: f.Topic, Key: f.Key, Version: f.Version, Schema: f.Schema, Time: eventTime(),
 		Trace: model.Traceparent(trace.SpanContextFromContext(ctx)), Cause: contract.CauseOf(ctx), Data: data,
 	}
-	return o.appendEvent(ctx, e, t.subscribers, t.afterCommitCallback(e))
+	committed := t.afterCommitCallback(e)
+	if tracedetail.Wanted(ctx) {
+		committed = traceOnCommit(ctx, e, committed)
+	}
+	return o.appendEvent(ctx, e, t.subscribers, committed)
+}
+
+// traceOnCommit extends an after-commit callback, so that it adds the event to the trace of ctx. An event that is rolled back is left out.
+func traceOnCommit(ctx context.Context, e *Event, committed func([]Delivery)) func([]Delivery) {
+	span, published := tracedetail.Start(ctx, tracedetail.Event, e.Topic), time.Now()
+	return func(deliveries []Delivery) {
+		span.SetAttributes(tracedetail.EventKey.String(e.ID)) // on PostgreSQL, the commit assigns the ID
+		span.End(trace.WithTimestamp(published))
+		committed(deliveries)
+	}
 }
 
 // PublishAt sets a timer that publishes an event at the given time. The timer is set if, and only if, the transaction of ctx commits. There

@@ -15,6 +15,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
+	"holon/internal/tracedetail"
 	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -47,8 +48,10 @@ type Dispatcher struct {
 	metrics *metrics
 	remote  *Remote
 	tracer  trace.Tracer
-	grants  map[string][]contract.Caller
-	allows  map[string][]contract.Caller
+	// tracesAll is true if the node keeps its requests, and so needs a span even if the trace is not sampled.
+	tracesAll bool
+	grants    map[string][]contract.Caller
+	allows    map[string][]contract.Caller
 	// epoch is when the dispatcher was created. The method elapsed measures from this time.
 	epoch time.Time
 
@@ -77,7 +80,7 @@ func New(p Params) (*Dispatcher, error) {
 		grants: p.Grants, allows: p.Allows, bindErrors: make(map[string]error), withdrawn: make(map[string]chan struct{}),
 	}
 	if p.Tracer != nil {
-		d.tracer = p.Tracer.Tracer(tracerName)
+		d.tracer, d.tracesAll = p.Tracer.Tracer(tracerName), tracedetail.Enabled(p.Tracer)
 	}
 	return d, nil
 }
@@ -396,7 +399,7 @@ func (d *Dispatcher) elapsed() time.Duration { return time.Since(d.epoch) }
 func (d *Dispatcher) errorForCaller(ctx context.Context, caller contract.Caller, method string, err error) *status.Error {
 	e := status.WithoutCause(err)
 	if e.Code == status.Internal {
-		d.log.ErrorContext(ctx, "call failed", "method", method, "caller", string(caller), "err", err)
+		d.log.ErrorContext(tracedetail.AsCause(ctx), "call failed", "method", method, "caller", string(caller), "err", err)
 	}
 	return e
 }

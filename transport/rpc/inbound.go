@@ -84,7 +84,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	var span trace.Span
 	if r.Trace.IsValid() {
 		ctx = trace.ContextWithRemoteSpanContext(ctx, r.Trace)
-		if d.tracer != nil && r.Trace.IsSampled() {
+		if d.tracer != nil && (r.Trace.IsSampled() || d.tracesAll) {
 			ctx, span = d.tracer.Start(ctx, s.info.Name, trace.WithSpanKind(trace.SpanKindServer))
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"golang.org/x/time/rate"
 
+	"holon/internal/tracedetail"
 	"holon/transport/internal/httpserver"
 	"holon/transport/status"
 	"holon/transport/web/internal/routestats"
@@ -70,6 +71,9 @@ func (d *dispatcher) serve(rw http.ResponseWriter, r *http.Request) {
 		}
 	}
 	r = r.WithContext(d.observer.beginRequest(w, r))
+	if tracedetail.Wanted(r.Context()) {
+		keepExchange(w, r)
+	}
 	defer d.observer.endRequest(w, r)
 	defer d.recoverPanic(w, r)
 	if d.middleware != nil {
@@ -246,7 +250,7 @@ func (d *dispatcher) recoverPanic(w *response, r *http.Request) {
 		}
 		panic(http.ErrAbortHandler)
 	}
-	d.log.ErrorContext(r.Context(), "request panicked", "err", p, "stack", string(debug.Stack()))
+	d.log.ErrorContext(tracedetail.AsCause(r.Context()), "request panicked", "err", p, "stack", string(debug.Stack()))
 	if w.status != 0 {
 		w.state.abortCode = codePanicked
 		panic(http.ErrAbortHandler)

@@ -2,9 +2,9 @@ package web
 
 import (
 	"bytes"
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"log/slog"
 	"maps"
@@ -16,16 +16,23 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
+	"holon/internal/tracedetail"
 	"holon/transport/contract"
-	"holon/transport/status"
+	"holon/transport/internal/httpchain"
 	"holon/transport/web/internal/binding"
 	"holon/transport/web/internal/jsonbody"
 )
 
 // WriteProblem sends any error as an HTTP error response. It is for an http.Handler or a middleware; a handler that was passed to Add
-// returns its error instead.
+// returns its error instead. The client does not get the cause of an internal error, so WriteProblem logs it.
 func WriteProblem(w http.ResponseWriter, r *http.Request, err error) {
-	writeProblem(w, r, ProblemOf(r.Context(), err))
+	p := ProblemOf(r.Context(), err)
+	if cause := p.causeToLog(); cause != nil {
+		if log := cmp.Or(httpchain.LoggerOf(r.Context()), requestStateOf(w).log); log != nil {
+			log.ErrorContext(tracedetail.AsCause(r.Context()), "request failed", "err", cause, "at", tracedetail.CallSite())
+		}
+	}
+	writeProblem(w, r, p)
 }
 
 // WriteRefusal sends an error with an HTTP status that no status.Code maps to, such as 502. code and detail become the problem's
@@ -73,14 +80,11 @@ type errorWriter struct {
 // isCustom reports whether the program has chosen its own format, or an error page.
 func (ew errorWriter) isCustom() bool { return ew.format.body != nil || ew.page != nil }
 
-// logAndConvertToProblem converts an error into a Problem, and logs the cause of an internal error. The cause is not logged twice: errors from
-// calls to modules arrive here with their cause already logged and removed.
+// logAndConvertToProblem converts an error into a Problem, and logs the cause of an internal error.
 func (ew errorWriter) logAndConvertToProblem(ctx context.Context, err error) *Problem {
 	p := ProblemOf(ctx, err)
-	if e, isStatus := errors.AsType[*status.Error](p.cause); p.hiddenCauses != nil {
-		ew.log.ErrorContext(ctx, "request failed", "err", fmt.Errorf("%w: %w", p.cause, p.hiddenCauses))
-	} else if p.Status == http.StatusInternalServerError && (!isStatus || e.Unwrap() != nil) {
-		ew.log.ErrorContext(ctx, "request failed", "err", p.cause)
+	if cause := p.causeToLog(); cause != nil {
+		ew.log.ErrorContext(tracedetail.AsCause(ctx), "request failed", "err", cause)
 	}
 	if isErrorStatus(p.Status) {
 		contract.JournalOf(ctx).Fail(p.Code) // huma writes this problem, so writeProblem does not record it

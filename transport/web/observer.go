@@ -52,7 +52,7 @@ func newRequestObserver(p Params) requestObserver {
 // modules.
 func (o *requestObserver) beginRequest(w *response, r *http.Request) context.Context {
 	state := &w.state
-	state.start, state.route = time.Now(), routestats.NoRoute
+	state.start, state.route, state.log = time.Now(), routestats.NoRoute, o.log
 	id, _ := uuid.NewV7() // sorts by time; without randomness it is the nil UUID, and the request is served anyway
 	state.id = id.String()
 	header, values := w.Header(), []string{"nosniff", state.id} // one allocation for both
@@ -96,13 +96,16 @@ func (o *requestObserver) endRequest(w *response, r *http.Request) {
 	}
 	ring, kind := o.recorder.classify(state, httpStatus)
 	waiter := o.recorder.takeWaiterForContext(r.Context())
-	if ring == nil && waiter == nil {
+	if ring == nil && waiter == nil && w.kept == nil {
 		return
 	}
 	record := newRequestRecord(state, r, httpStatus)
 	record.Kind = kind
 	if ring != nil {
 		o.recorder.add(ring, record)
+	}
+	if w.kept != nil {
+		w.kept.addToTrace(record, w, r)
 	}
 	if waiter != nil {
 		waiter <- record // never blocks: the channel has a capacity of 1 and gets only this value
@@ -121,7 +124,7 @@ func (o *requestObserver) logDenial(ctx context.Context, state *requestState) {
 }
 
 // newRequestRecord describes a finished request for the list of recent failed, slow and refused requests. It may allocate, because few
-// requests are listed.
+// requests are listed unless the node keeps all of them.
 func newRequestRecord(state *requestState, r *http.Request, httpStatus int) Request {
 	out := Request{
 		Time: state.start, Method: truncateText(r.Method, maxRecordedMethod), Route: state.route, Path: truncateText(r.URL.Path, maxRecordedPath),

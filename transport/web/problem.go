@@ -57,6 +57,19 @@ func (p *Problem) GetStatus() int { return p.Status }
 // Unwrap returns the error that the problem was made from, for errors.Is and errors.As. It may be nil.
 func (p *Problem) Unwrap() error { return p.cause }
 
+// causeToLog returns the cause of an internal error, or nil if there is nothing to log. A cause is not logged twice: errors from calls
+// to modules arrive with their cause already logged and removed.
+func (p *Problem) causeToLog() error {
+	switch e, isStatus := errors.AsType[*status.Error](p.cause); {
+	case p.hiddenCauses != nil:
+		return fmt.Errorf("%w: %w", p.cause, p.hiddenCauses)
+	case p.Status == http.StatusInternalServerError && (!isStatus || e.Unwrap() != nil):
+		return p.cause
+	default:
+		return nil
+	}
+}
+
 const (
 	problemMediaType = "application/problem+json"
 	blankProblemType = "about:blank"

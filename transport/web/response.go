@@ -4,6 +4,7 @@ import (
 	"bufio"
 	"cmp"
 	"context"
+	"log/slog"
 	"net"
 	"net/http"
 	"strconv"
@@ -41,6 +42,8 @@ type response struct {
 	sampling *routestats.Sampling
 	// proxied is nil unless the request goes to a module's own http.Handler.
 	proxied *proxiedRequest
+	// kept is nil unless the node keeps its requests.
+	kept *keptExchange
 }
 
 // WriteHeader begins the response.
@@ -58,6 +61,9 @@ func (w *response) WriteHeader(code int) {
 func (w *response) Write(p []byte) (int, error) {
 	if w.status == 0 {
 		w.prepareHeaders(http.StatusOK)
+	}
+	if w.kept != nil {
+		w.kept.response.add(p)
 	}
 	return w.ResponseWriter.Write(p)
 }
@@ -192,6 +198,8 @@ type requestState struct {
 	// nil unless the trace is recorded.
 	journal *contract.Journal
 	span    trace.Span
+	// log is the API's logger, for WriteProblem.
+	log *slog.Logger
 }
 
 // The values of requestState.abortCode.

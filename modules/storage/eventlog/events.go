@@ -8,6 +8,7 @@ import (
 	"strings"
 	"time"
 
+	"holon/internal/tracedetail"
 	"holon/modules/storage"
 	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
@@ -85,6 +86,12 @@ func (s *eventStore) AppendLast(ctx context.Context, e *events.Event, subscriber
 	}
 	stored := cloneEvent(e)
 	stored.ID = ""
+	if notify := committed; tracedetail.Wanted(ctx) { // the request's trace needs the id after all
+		committed = func(deliveries []events.Delivery) {
+			e.ID = stored.ID
+			notify(deliveries)
+		}
+	}
 	return s.appendAtCommit(ctx, stored, lazyEventID{s.ids, stored}, subscribers, committed)
 }
 

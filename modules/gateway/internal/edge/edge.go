@@ -16,6 +16,7 @@ import (
 
 	"holon/cluster"
 	"holon/configs"
+	"holon/internal/tracedetail"
 	"holon/modules"
 	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/internal/api"
@@ -93,7 +94,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	}
 	router := proxy.New(proxy.Params{
 		Auth: a.Auth, Admission: g, TrustedProxies: p.TrustedProxies, Log: a.Log, ServeModule: public.ServeModule, Handlers: p.Handlers, PeerAuth: p.PeerAuth,
-		Versions: versions, Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: a.Tracer != nil, Guards: p.Guards,
+		Versions: versions, Control: p.Node.Ports.Control, Roots: p.Node.Roots, Traced: a.Tracer != nil && !tracedetail.LocalOnly(a.Tracer), Guards: p.Guards,
 		OnRouteRemoved: func(p *web.ProxyRoute) {
 			public.RemoveProxyRoute(p)
 			g.RemoveService(p.Name)

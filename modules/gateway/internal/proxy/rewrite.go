@@ -25,7 +25,7 @@ type requestRewriter struct {
 	route   *routes.CompiledRoute
 	trusted TrustedProxies
 	via     viaEntry
-	// traced is true if this process records spans of requests.
+	// traced is true if this process sends spans of requests to a collector.
 	traced bool
 }
 
@@ -80,7 +80,7 @@ func (rw *requestRewriter) rewrite(p *httputil.ProxyRequest) {
 // external service gets only the client's trace headers. Headers from the gateway would say "not sampled", and the service would then
 // drop its spans.
 func (rw *requestRewriter) propagateTrace(ctx context.Context, out http.Header) {
-	if !rw.traced && !rw.route.ToHandler && len(out["Traceparent"]) == 1 && trace.SpanContextFromContext(ctx).IsRemote() {
+	if !rw.traced && !rw.route.ToHandler && len(out["Traceparent"]) == 1 && hasJoinedTrace(ctx, out["Traceparent"][0]) {
 		return
 	}
 	out.Del("Traceparent")
@@ -88,6 +88,13 @@ func (rw *requestRewriter) propagateTrace(ctx context.Context, out http.Header) 
 	if rw.traced || rw.route.ToHandler {
 		propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(out))
 	}
+}
+
+// hasJoinedTrace reports whether the request continues the trace of the client's traceparent header, which is then valid. The context has
+// the client's span, or a span of its own if the node keeps its requests.
+func hasJoinedTrace(ctx context.Context, traceparent string) bool {
+	span := trace.SpanContextFromContext(ctx)
+	return span.IsRemote() || strings.Contains(traceparent, span.TraceID().String())
 }
 
 // dropGatewayHeaders removes from an upstream's response the headers that only the gateway may set.

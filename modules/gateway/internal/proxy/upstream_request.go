@@ -19,6 +19,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/codes"
 
+	"holon/internal/tracedetail"
 	"holon/modules/gateway/internal/proxy/internal/http1"
 	"holon/transport/adapter"
 	"holon/transport/balance"
@@ -191,8 +192,10 @@ func (u *upstreamRequest) sendTraced(transport http.RoundTripper, out *http.Requ
 	if resends := len(u.tried) - 1; resends > 0 {
 		span.SetAttributes(attribute.Int("http.request.resend_count", resends))
 	}
-	out.Header = out.Header.Clone() // an earlier attempt may still be reading the headers
-	propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(out.Header))
+	if u.service.handlerModule != nil || !tracedetail.LocalOnly(parent.TracerProvider()) { // see propagateTrace
+		out.Header = out.Header.Clone() // an earlier attempt may still be reading the headers
+		propagation.TraceContext{}.Inject(ctx, propagation.HeaderCarrier(out.Header))
+	}
 	resp, sent, err = u.send(transport, out)
 	if err != nil {
 		span.SetStatus(otelcodes.Error, err.Error())

@@ -12,12 +12,15 @@ import (
 	"github.com/jackc/pgx/v5/pgconn"
 
 	"holon/modules/storage/internal/sqlscan"
+	"holon/modules/storage/internal/sqltrace"
 )
 
 // ExecStatementOrScript is like [Session.Exec], but also accepts several statements if there are no arguments.
 func (s *Session) ExecStatementOrScript(ctx context.Context, text string, args []any) (driver.Result, error) {
 	if len(args) == 0 && needsSimpleProtocol(text) {
+		traced := sqltrace.Start(ctx, text)
 		tag, err := s.execScript(ctx, text)
+		traced.End(err)
 		return driver.RowsAffected(tag.RowsAffected()), err
 	}
 	return s.Exec(ctx, text, args)

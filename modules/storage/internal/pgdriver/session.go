@@ -6,6 +6,8 @@ import (
 	"database/sql/driver"
 
 	"github.com/jackc/pgx/v5/pgconn"
+
+	"holon/modules/storage/internal/sqltrace"
 )
 
 // Session is what database/sql sees as a connection. It borrows a real connection from the pool for each transaction, from the first
@@ -201,7 +203,9 @@ func (s *Session) execute(ctx context.Context, steps ...*pipelineStep) error {
 }
 
 // Query runs a statement that returns rows. A large result needs the session until its rows are closed.
-func (s *Session) Query(ctx context.Context, text string, args []any) (driver.Rows, error) {
+func (s *Session) Query(ctx context.Context, text string, args []any) (_ driver.Rows, err error) {
+	traced := sqltrace.Start(ctx, text)
+	defer func() { traced.End(err) }()
 	st, err := s.newPipelineStep(ctx, text, args)
 	if err != nil {
 		return nil, err

@@ -9,6 +9,8 @@ import (
 	"math/rand/v2"
 	"slices"
 	"strconv"
+
+	"holon/modules/storage/internal/sqltrace"
 )
 
 // transaction is the state of a session's open transaction. The zero value means that none is open.
@@ -132,7 +134,9 @@ func (s *Session) Err() error { return s.tx.firstErr }
 
 // Exec runs a statement that returns no rows. If [Session.Begin] has allowed it, Exec delays an INSERT, UPDATE or DELETE until the
 // next round trip, and reports one changed row as a guess.
-func (s *Session) Exec(ctx context.Context, text string, args []any) (driver.Result, error) {
+func (s *Session) Exec(ctx context.Context, text string, args []any) (_ driver.Result, err error) {
+	traced := sqltrace.Start(ctx, text)
+	defer func() { traced.End(err) }()
 	st, err := s.newPipelineStep(ctx, text, args)
 	if err != nil {
 		return nil, err

@@ -18,7 +18,7 @@ func WrapConnector(c driver.Connector) driver.Connector { return connector{c} }
 type connector struct{ driver.Connector }
 
 func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
-	inner, err := assertTypeOrClose[sqliteConn](c.Connector.Connect(ctx))
+	inner, err := assertTypeOrClose[SQLiteConn](c.Connector.Connect(ctx))
 	if err != nil {
 		return nil, err
 	}
@@ -27,7 +27,7 @@ func (c connector) Connect(ctx context.Context) (driver.Conn, error) {
 
 // These interfaces list the methods of SQLite's driver that database/sql and package storage use. The wrappers embed them.
 type (
-	sqliteConn interface {
+	SQLiteConn interface {
 		driver.Conn
 		driver.ConnBeginTx
 		driver.ConnPrepareContext
@@ -38,12 +38,12 @@ type (
 		driver.Validator
 		sqlite.HookRegisterer
 	}
-	sqliteStmt interface {
+	SQLiteStmt interface {
 		driver.Stmt
 		driver.StmtExecContext
 		driver.StmtQueryContext
 	}
-	sqliteRows interface {
+	SQLiteRows interface {
 		driver.RowsColumnTypeDatabaseTypeName
 		driver.RowsColumnTypeLength
 		driver.RowsColumnTypeNullable
@@ -65,7 +65,7 @@ func assertTypeOrClose[T any](value interface{ Close() error }, err error) (T, e
 
 // conn wraps an SQLite connection so that it accepts and returns the same Go values as PostgreSQL. It converts arguments, CAST
 // expressions and results.
-type conn struct{ sqliteConn }
+type conn struct{ SQLiteConn }
 
 // CheckNamedValue converts a time to its stored form, also if it is behind a pointer or a driver.Valuer.
 func (conn) CheckNamedValue(v *driver.NamedValue) (err error) {
@@ -77,7 +77,7 @@ func (conn) CheckNamedValue(v *driver.NamedValue) (err error) {
 }
 
 func (c conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, error) {
-	inner, err := assertTypeOrClose[sqliteStmt](c.sqliteConn.PrepareContext(ctx, rewriteCastsForSQLite(query)))
+	inner, err := assertTypeOrClose[SQLiteStmt](c.SQLiteConn.PrepareContext(ctx, rewriteCastsForSQLite(query)))
 	if err != nil {
 		return nil, err
 	}
@@ -85,25 +85,25 @@ func (c conn) PrepareContext(ctx context.Context, query string) (driver.Stmt, er
 }
 
 func (c conn) QueryContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Rows, error) {
-	return wrapRows(c.sqliteConn.QueryContext(ctx, rewriteCastsForSQLite(query), args))
+	return wrapRows(c.SQLiteConn.QueryContext(ctx, rewriteCastsForSQLite(query), args))
 }
 
 func (c conn) ExecContext(ctx context.Context, query string, args []driver.NamedValue) (driver.Result, error) {
-	return c.sqliteConn.ExecContext(ctx, rewriteCastsForSQLite(query), args)
+	return c.SQLiteConn.ExecContext(ctx, rewriteCastsForSQLite(query), args)
 }
 
-type stmt struct{ sqliteStmt }
+type stmt struct{ SQLiteStmt }
 
 func (s stmt) QueryContext(ctx context.Context, args []driver.NamedValue) (driver.Rows, error) {
-	return wrapRows(s.sqliteStmt.QueryContext(ctx, args))
+	return wrapRows(s.SQLiteStmt.QueryContext(ctx, args))
 }
 
 // rows converts results from SQLite, which stores PostgreSQL's times, decimals and JSON as text, to the Go values that PostgreSQL
 // would return.
-type rows struct{ sqliteRows }
+type rows struct{ SQLiteRows }
 
 func wrapRows(r driver.Rows, err error) (driver.Rows, error) {
-	inner, err := assertTypeOrClose[sqliteRows](r, err)
+	inner, err := assertTypeOrClose[SQLiteRows](r, err)
 	if err != nil {
 		return nil, err
 	}
@@ -121,7 +121,7 @@ func (r rows) columnType(i int) (ColumnType, bool) {
 }
 
 func (r rows) Next(into []driver.Value) error {
-	if err := r.sqliteRows.Next(into); err != nil {
+	if err := r.SQLiteRows.Next(into); err != nil {
 		return err
 	}
 	for i, v := range into {
@@ -139,7 +139,7 @@ func (r rows) ColumnTypeScanType(i int) reflect.Type {
 	if t, _ := r.columnType(i); t.Name == timeType || t.Name == dateType {
 		return reflect.TypeFor[time.Time]()
 	}
-	return r.sqliteRows.ColumnTypeScanType(i)
+	return r.SQLiteRows.ColumnTypeScanType(i)
 }
 
 // decode converts stored text to the value that the PostgreSQL driver would return.

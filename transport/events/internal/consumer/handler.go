@@ -17,6 +17,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
+	"holon/internal/tracedetail"
 	"holon/transport/contract"
 	"holon/transport/events/internal/bus"
 	"holon/transport/events/internal/model"
@@ -155,6 +156,7 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 	ctx = contract.WithCause(ctx, e.ID)
 	ran, err := h.dispatch(ctx, e, replay, m.Metadata)
 	if errors.Is(err, errJobRunning) {
+		span.SetAttributes(attribute.Bool("holon.running", true))
 		span.End()
 		return err
 	}
@@ -169,7 +171,7 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 		if _, later := errors.AsType[*needsUpgradeError](err); later && h.upgradeWarning.RecordFailure(err) {
 			level = slog.LevelWarn // an operator has to upgrade this node
 		}
-		h.cfg.Log.Log(ctx, level, "subscriber returned an error", append(logAttrs(h.subscriber.Name, e), "took", duration, "err", err)...)
+		h.cfg.Log.Log(tracedetail.AsCause(ctx), level, "subscriber returned an error", append(logAttrs(h.subscriber.Name, e), "took", duration, "err", err)...)
 		return err
 	}
 	if log := h.cfg.Log; log.Enabled(ctx, slog.LevelDebug) {

@@ -7,7 +7,6 @@ import (
 	"embed"
 	"encoding/json"
 	"errors"
-	"log/slog"
 	"net/http"
 	"strconv"
 
@@ -45,13 +44,10 @@ func Module() modules.Module {
 type server struct {
 	db     *sql.DB
 	outbox *events.Outbox
-	log    *slog.Logger
 }
 
 // newServer can take what it needs as parameters, such as the Service of another module.
-func newServer(db *sql.DB, outbox *events.Outbox, log *slog.Logger) *server {
-	return &server{db, outbox, log}
-}
+func newServer(db *sql.DB, outbox *events.Outbox) *server { return &server{db, outbox} }
 
 func (s *server) routes() http.Handler {
 	mux := http.NewServeMux()
@@ -96,10 +92,7 @@ func (s *server) notice(ctx context.Context, p Plain) error {
 // respond sends the body as JSON, or the error.
 func (s *server) respond(w http.ResponseWriter, r *http.Request, code int, body any, err error) {
 	if err != nil {
-		if status.CodeOf(err) == status.Internal { // other errors are fully explained to the client
-			s.log.ErrorContext(r.Context(), "request failed", "err", err)
-		}
-		web.WriteProblem(w, r, err)
+		web.WriteProblem(w, r, err) // it logs the cause of an internal error, which the client does not get
 		return
 	}
 	w.Header().Set("Content-Type", "application/json")
