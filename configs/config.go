@@ -41,6 +41,9 @@ type Config struct {
 	// Strict is a testing mode that reveals code which would fail on several nodes or on PostgreSQL. Calls within the process are
 	// encoded as if they crossed the network. The function of each write transaction runs twice, as after a retry.
 	Strict bool `yaml:"strict" help:"find code that would fail on several nodes or on PostgreSQL; it encodes calls within this process too, and runs each write function twice"`
+	// KeepRequests is how many recent requests of any status the node keeps in memory, with their calls, SQL statements, log lines and
+	// events. With 0, a gateway keeps only failed, slow and refused requests.
+	KeepRequests int `yaml:"keep_requests" help:"how many recent requests of any status to keep for the console and holon requests, with their calls, SQL, log lines and events; set it on every node; up to 10000; holon dev keeps 500; 0 means off"`
 	// CAFile is a PEM file with certificate authorities to trust in addition to the system's.
 	CAFile string `yaml:"ca_file" help:"PEM file with your own certificate authorities; used for HTTPS to services, health checks and token issuers; the system's authorities are trusted too"`
 	// LBGrace is how long a stopping node keeps serving after /readyz begins to fail, so that a load balancer can notice.

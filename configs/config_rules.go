@@ -24,7 +24,7 @@ func (c *Config) Validate() error {
 		OneOf("log.format", c.Log.Format, "auto", "text", "json"),
 	}
 	errs = append(errs, c.validateCluster()...)
-	errs = append(errs, Between("lb_grace", c.LBGrace, 0, 10*time.Minute))
+	errs = append(errs, Between("lb_grace", c.LBGrace, 0, 10*time.Minute), Between("keep_requests", c.KeepRequests, 0, 10_000))
 	errs = append(errs, c.Delivery.validate()...)
 	errs = append(errs, Between("backup.every", c.Backup.Every, 100*time.Millisecond, time.Hour))
 	errs = append(errs, Between("backup.keep", c.Backup.Keep, time.Hour, 365*24*time.Hour))

@@ -43,7 +43,7 @@ func TestRequestsCommand(t *testing.T) {
 	}
 	out := command(0, "--node", "n1", "--slow", "--route", "/orders")
 	require.Regexp(t, `(?m)^\S+Z  POST    /orders  201     -  .* order\.place .*`+trace+`$`, strings.ReplaceAll(out, "CODE", ""))
-	require.Regexp(t, `(?m)^order\.place  .* ok  .*█`, command(0, "--node", "n1", trace))
+	require.Regexp(t, `(?m)█.* · call order\.place`, command(0, "--node", "n1", trace))
 	require.Contains(t, command(0, "--node", "n1", "--failed"), "no such requests")
 	out = command(0, "--node", "n2", "-o", "json")
 	require.NotContains(t, out, "secret", "a query may be about persons")

@@ -54,6 +54,40 @@ func BenchmarkHTTP(b *testing.B) {
 	})
 }
 
+// BenchmarkKeepRequests reports how much more CPU time a read and an order take with keep_requests. A node with the setting and a node
+// without it take the same load in turns, and each figure is the median of the rounds.
+func BenchmarkKeepRequests(b *testing.B) {
+	const rounds, requests = 5, 5_000
+	var loads [2]func(isOrder bool) float64
+	for i, keep := range []string{"0", "500"} {
+		node := start(b, b.TempDir(), "--keep-requests", keep)
+		ada := &apiClient{t: b, url: node.URL}
+		id := ada.register("ada@example.com")
+		loads[i] = func(isOrder bool) float64 {
+			method, path, body, want := http.MethodGet, "/users/"+id, "", http.StatusOK
+			if isOrder {
+				method, path, body, want = http.MethodPost, "/orders", oneBookOrder, http.StatusCreated
+			}
+			before := mustCPUTime(b, node.PID())
+			sendAll(b, requests, node.PID(), func() *http.Request { return newRequest(b, method, node.URL+path, ada.token, body) }, want)
+			node.AwaitEventsDelivered()
+			return float64((mustCPUTime(b, node.PID()) - before).Microseconds()) / requests
+		}
+	}
+	for _, name := range []string{"get-user", "place-order"} {
+		b.Run(name, func(b *testing.B) {
+			all := make(measurements)
+			for range b.N * rounds {
+				off, on := loads[0](name == "place-order"), loads[1](name == "place-order")
+				all.add("off-cpu-µs/op", off)
+				all.add("on-cpu-µs/op", on)
+				all.add("x-off-cpu", on/off)
+			}
+			all.report(b)
+		})
+	}
+}
+
 // wrkSeconds is how long each load of BenchmarkOrders lasts.
 const wrkSeconds = 6
 

@@ -30,6 +30,7 @@ func TestDemo(t *testing.T) {
 	require.NotEqual(t, first["order"], d.nodes()["order"])
 
 	page := d.console()
+	require.Contains(t, string(page.expect(200, "GET", "/requests", "").body), `"status": 20`, "the demo keeps all requests")
 	page.expect(200, "POST", "/drain", `{"node":"user"}`, "Sec-Fetch-Site", "same-origin")
 	d.AwaitOutput("node user has ended (exit status 0)")
 	d.AwaitOutput("node user is back") // without a key press

@@ -40,6 +40,7 @@ func TestDevSplit(t *testing.T) {
 		after += starts() - 1
 	}
 	require.Regexp(t, `(?s)gateway +ready.*order +ready.*registry +ready.*user +ready`, string(runBinary(t, binary, "members", "--config", "none", "--data-dir", dir)))
+	require.Contains(t, string(runBinary(t, binary, "requests", "--config", "none", "--data-dir", dir)), "POST    /orders  201", "dev keeps all requests")
 	dev.Signal(syscall.SIGINT)
 	require.Zero(t, dev.Wait(), "%s", dev)
 	records, err := filepath.Glob(filepath.Join(dir, "nodes", "*", "node.json"))

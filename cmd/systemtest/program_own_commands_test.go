@@ -20,6 +20,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.opentelemetry.io/otel"
 	"go.opentelemetry.io/otel/propagation"
+	sdk "go.opentelemetry.io/otel/sdk/trace"
 	"go.opentelemetry.io/otel/trace"
 	"go.uber.org/fx"
 
@@ -105,6 +106,9 @@ func blogProgram() cmd.Program {
 }
 
 func newBlogPages() http.Handler {
+	if os.Getenv("BLOG_OWN_PROVIDER") != "" {
+		otel.SetTracerProvider(sdk.NewTracerProvider(sdk.WithSampler(sdk.NeverSample())))
+	}
 	views := promauto.NewCounter(prometheus.CounterOpts{Name: "blog_views_total"})
 	promauto.NewCounter(prometheus.CounterOpts{Name: "holon_build_info"})
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -174,6 +178,14 @@ func TestGlobals(t *testing.T) {
 		require.Equal(t, 1, node.Wait())
 		node.AwaitOutput(`"level":"ERROR","msg":"last words"`)
 		require.NotRegexp(t, "page viewed|fetched", node.FinalOutput())
+	})
+	t.Run("with keep_requests", func(t *testing.T) {
+		t.Parallel()
+		node := startBlog(t, nil, "--keep-requests", "5")
+		require.Regexp(t, "-01$", view(t, node))
+		awaitTimeline(t, node, traceID, "span render")
+		own := startBlog(t, []string{"BLOG_OWN_PROVIDER=1"}, "--keep-requests", "5")
+		require.Regexp(t, "-00$", view(t, own), "the provider that a constructor sets has started the span")
 	})
 	t.Run("set by the program", func(t *testing.T) {
 		t.Parallel()

@@ -45,6 +45,10 @@
 # --strict, HOLON_STRICT
 #strict: false
 
+# how many recent requests of any status to keep for the console and holon requests, with their calls, SQL, log lines and events; set it on every node; up to 10000; holon dev keeps 500; 0 means off
+# --keep-requests, HOLON_KEEP_REQUESTS
+#keep_requests: 0
+
 # PEM file with your own certificate authorities; used for HTTPS to services, health checks and token issuers; the system's authorities are trusted too
 # --ca-file, HOLON_CA_FILE
 #ca_file: ""

@@ -24,6 +24,10 @@ type RouteMatch struct {
 // RequestList lists recent requests of a gateway. GET /requests returns it, and `holon requests -o json` prints it.
 type RequestList struct {
 	Items []web.Request `json:"items"`
+	// KeepsAll is true if the node keeps requests of any status (keep_requests). A request that is not failed, slow or refused has no kind.
+	KeepsAll bool `json:"keeps_all,omitempty"`
+	// Timeline is set only if the list was requested for one trace.
+	Timeline *Timeline `json:"timeline,omitempty"`
 }
 
 // GatewayTestRequest is a test request that a node sends to its own public port. The console uses it to show where a request spends

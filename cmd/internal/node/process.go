@@ -18,6 +18,7 @@ import (
 	"holon/cmd/internal/node/credentials"
 	"holon/cmd/internal/node/ports"
 	"holon/cmd/internal/node/telemetry"
+	"holon/cmd/internal/node/timeline"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/settings/advertise"
@@ -36,6 +37,8 @@ func runNode(ctx context.Context, s *settings.Settings, env program.CommandEnvir
 		return err
 	}
 	defer level.StopRevertTimer()
+	timelines := timeline.NewStore(s.Config.KeepRequests)
+	log = slog.New(timelines.LogHandler(log.Handler()))
 	if env.OwnsProcess {
 		telemetry.SetDefaultLogger(log)
 	}
@@ -44,7 +47,7 @@ func runNode(ctx context.Context, s *settings.Settings, env program.CommandEnvir
 	}
 	audit := new(telemetry.AuditLog)
 	log = slog.New(telemetry.AuditHandler{Handler: log.Handler(), Audit: audit})
-	p := processResources{settings: s, env: env, log: log, audit: audit, logLevel: level, onReady: onReady, firstStart: datadir.NewFirstStartCleanup(s.Config.Data.Dir)}
+	p := processResources{settings: s, env: env, log: log, audit: audit, logLevel: level, timelines: timelines, onReady: onReady, firstStart: datadir.NewFirstStartCleanup(s.Config.Data.Dir)}
 	datadir.WarnIfNetworkDisk(log, s.Config.Data.Dir)
 	if !env.Embedded {
 		concurrentHashes := 0
@@ -76,7 +79,9 @@ type processResources struct {
 	log      *slog.Logger
 	audit    *telemetry.AuditLog
 	logLevel *telemetry.LogLevel
-	onReady  func(*nodeComponents)
+	// timelines keeps the node's parts of recent traces.
+	timelines *timeline.Store
+	onReady   func(*nodeComponents)
 	// sockets are the sockets from the service manager. They stay open until a node is ready. Each attempt to start uses duplicates,
 	// which it closes if it fails.
 	sockets ports.InheritedSockets

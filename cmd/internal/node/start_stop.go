@@ -115,6 +115,7 @@ func (n *node) start(ctx context.Context) (stopped bool, err error) {
 		{name: "continuous backup", start: p.continuousBackup.Start, stop: noop, stopTimeout: time.Second},
 		// Start the modules, and then their work: event subscribers, public requests, and the delivery of their own events.
 		{name: "modules", start: host.Start, stop: host.Shutdown, stopTimeoutFunc: host.StopTimeout},
+		{name: "global tracer", start: p.connectGlobalTracer, stop: noop, stopTimeout: time.Second},
 		{name: "consumers", start: host.StartConsumers, stop: abandonOnTimeout(host.StopConsumers), stopTimeout: 7 * time.Second, errorPrefix: "cannot subscribe to events"},
 		{name: "requests", start: p.publicPort.Serve, stop: n.drainRequests, stopTimeout: 20 * time.Second, waitAttrs: n.inFlightLogAttrs},
 		{name: "relays", start: host.StartRelays, stop: abandonOnTimeout(host.StopRelays), stopTimeout: 11 * time.Second, errorPrefix: "cannot deliver events"},

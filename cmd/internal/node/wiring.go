@@ -67,9 +67,12 @@ func (p *nodeComponents) wire(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	p.traces = telemetry.NewTraceExporter(ctx, p.identity, p.setup.process.env, p.log)
+	p.traces = telemetry.NewTraceExporter(ctx, p.identity, p.setup.process.env, p.log, p.setup.process.timelines.SpanProcessor())
 	if p.setup.process.env.OwnsProcess {
-		p.traces.SetOtelGlobals()
+		telemetry.SetOtelPropagator()
+		if p.traces.Endpoint != "" { // otherwise connectGlobalTracer does it
+			p.traces.SetOtelProvider()
+		}
 	}
 	if err := buildFxGraph(s, p.identity, p.log, fx.Supply(p.setup.credentials, p.setup.restored), p.traces.FxOption(), provideNetwork(), clientsOption, fx.Populate(g)); err != nil {
 		return err
@@ -132,6 +135,15 @@ func (p *nodeComponents) wire(ctx context.Context) error {
 	return p.api.RegisterPeerMethods(g.Calls)
 }
 
+// connectGlobalTracer makes otel.Tracer record spans for the console. It runs after the modules have started, because a module may set its
+// own provider, and a tracer in a package variable stays with the first provider that is set.
+func (p *nodeComponents) connectGlobalTracer(context.Context) error {
+	if p.setup.process.env.OwnsProcess {
+		p.traces.SetOtelProvider()
+	}
+	return nil
+}
+
 // recordAdminAddr lets commands on this machine find the node.
 func (p *nodeComponents) recordAdminAddr(addr string) error {
 	if p.setup.process.env.Embedded {
@@ -152,6 +164,7 @@ func (p *nodeComponents) filesNeededByModules() int {
 // newAdminAPI creates the admin API, and gives each of its handlers the values that it needs.
 func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.ProbeHandler) *adminapi.API {
 	s, g, net, name := p.settings, p.graph, p.graph.Network, p.identity.Name
+	timelines := p.setup.process.timelines
 	auth := adminapi.NewAuth(p.setup.nodeDir, s.Program.Name, p.identity.DataDir, p.log)
 	nodes := &adminapi.ClusterHandler{
 		Node: name, Settings: s, Cluster: net.cluster, Peers: peers, Instances: net.remote.States, Guards: g.Guards,
@@ -184,11 +197,12 @@ func (p *nodeComponents) newAdminAPI(peers admin.PeerClient, probes *adminapi.Pr
 		},
 		EventTail:    &adminapi.EventTailHandler{Modules: s.Program.Modules, EventAdmin: g.Host.Events, Brokers: p.moduleReporter.Brokers, Auth: auth, Ready: p.state.Ready},
 		EventChanges: &adminapi.EventChangeHandler{EventAdmin: g.Host.Events, Log: p.log},
-		Gateway:      &adminapi.GatewayHandler{Settings: s, API: g.API, Routes: g.Routes, Recorder: g.Recorder, Guards: g.Guards, Public: p.publicPort, Ready: p.state.Ready, Log: p.log},
+		Gateway:      &adminapi.GatewayHandler{Settings: s, API: g.API, Routes: g.Routes, Recorder: g.Recorder, Timelines: timelines, Guards: g.Guards, Public: p.publicPort, Ready: p.state.Ready, Log: p.log},
 		LogLevel:     &adminapi.LogLevelHandler{Level: p.setup.process.logLevel},
 		Moves:        p.moves,
 		Program:      &adminapi.ProgramHandler{Settings: s, API: g.API, Routes: g.Routes, Public: p.publicPort},
 		Registry:     services,
+		Requests:     &adminapi.RequestHandler{Node: name, Store: timelines, Recorder: g.Recorder, View: net.cluster.View, Auth: auth},
 		Restart:      &adminapi.RestartHandler{Node: name, Host: g.Host, Control: p.moduleControl, Ready: p.state.Ready, HoldBackups: p.backups.TryPauseBackups, Log: p.log},
 		Schedules:    &adminapi.ScheduleHandler{Host: g.Host},
 		Users:        &adminapi.UserHandler{Users: g.AdminClients.users, Accounts: g.AdminClients.accounts, Mail: g.AdminClients.mail},

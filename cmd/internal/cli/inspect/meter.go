@@ -144,6 +144,7 @@ func writeCallTree(w io.Writer, r admin.RouteCallSummary) error {
 	}
 	fmt.Fprintf(w, "\n%s, the request with the most calls:\n", r.Route)
 	last := slices.MaxFunc(r.Tree, func(a, b admin.CallTreeRow) int { return cmp.Compare(a.Start+a.Took, b.Start+b.Took) })
+	total := float64(max(last.Start+last.Took, 1))
 	t := terminal.NewTable("CALL", "CALLER", "TOOK", "ANSWER", "NOW", "FORECAST", "WHEN", "")
 	place := map[bool]string{false: "local", true: "remote"}
 	for _, c := range r.Tree {
@@ -154,7 +155,11 @@ func writeCallTree(w io.Writer, r admin.RouteCallSummary) error {
 		if c.Parallel {
 			name += " (parallel)"
 		}
-		t.Row(name, c.Caller, cmdutil.FormatShortDuration(c.Took), c.Code, place[c.Remote], place[c.RemoteInForecast], timelineBar(c.Start, c.Took, last.Start+last.Took), c.Site)
+		when := timelineBar(float64(c.Start)/total, float64(c.Start+c.Took)/total, callTreeWidth)
+		t.Row(name, c.Caller, cmdutil.FormatShortDuration(c.Took), c.Code, place[c.Remote], place[c.RemoteInForecast], when, c.Site)
 	}
 	return t.Print(w)
 }
+
+// callTreeWidth is the width of the time line beside a tree of calls, in characters.
+const callTreeWidth = 40

@@ -14,6 +14,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/node/timeline"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
 	"holon/cmd/internal/terminal/exit"
@@ -28,10 +29,13 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 	var route string
 	var limit int
 	c := &cobra.Command{
-		Use: "requests [TRACE]", Short: "list recent failed, slow and refused requests, and where their time went",
+		Use: "requests [TRACE]", Short: "list recent requests, or show what one of them did",
 		Long: "requests lists what a gateway node keeps for 15 minutes: the last 200 failed requests (a status of 500 or more, 408, 429, 499, or an " +
-			"incomplete response), the last 200 slow ones (gateway.slow_request), and the last 200 whose token or API key was refused. Given the " +
-			"trace ID from an error or a log line, it shows that request with all its calls, and why it failed.",
+			"incomplete response), the last 200 slow ones (gateway.slow_request), and the last 200 whose token or API key was refused. Under holon dev " +
+			"and holon demo, or with the setting keep_requests, it lists requests of any status.\n\n" +
+			"Given the trace ID from an error or a log line, it shows that request on a time line, with its calls and why it failed. With " +
+			"keep_requests, the time line also has the SQL statements, the events and each attempt of their handlers, from all nodes. Bodies and " +
+			"log lines are shown only if you can read the node's token in the data dir.",
 		Example: "  holon requests --failed\n  holon requests 4f1d6f0c53f3a1c7a1c9f0f4c3b2a190",
 		Args:    cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
@@ -65,14 +69,11 @@ func newRequestsCommand(e program.CommandEnvironment) *cobra.Command {
 			switch {
 			case output == "json":
 				return terminal.PrintJSON(c, l)
-			case len(l.Items) == 0 && len(args) == 1:
-				return exit.Errorf("search its log: grep trace_id="+args[0]+"   (to list the kept requests: holon requests)",
-					"node %s has no request with trace %s: it keeps only failed (5xx, 408, 429, 499, incomplete) and slow ones, and refused tokens, for 15 minutes", n.Name, args[0])
+			case len(args) == 1:
+				return writeTrace(c.OutOrStdout(), e, l, n.Name, args[0])
 			case len(l.Items) == 0:
 				_, err := fmt.Fprintf(c.OutOrStdout(), "no such requests on node %s in the last minutes\n", n.Name)
 				return err
-			case len(args) == 1:
-				return writeRequest(c.OutOrStdout(), l.Items[0])
 			default:
 				return writeRequests(c.OutOrStdout(), l.Items)
 			}
@@ -109,7 +110,35 @@ func describeSlowestPart(r web.Request) string {
 	return call.Method + " " + cmdutil.FormatShortDuration(call.Took)
 }
 
-// writeRequest prints one request, and its calls on a timeline.
+// writeTrace prints the newest request of a trace, and the trace's time line. l is the reply of the named node.
+func writeTrace(w io.Writer, e program.CommandEnvironment, l admin.RequestList, node, traceID string) error {
+	if l.Timeline == nil { // the node runs an older release, which lists only the calls
+		part := timeline.Part{}
+		for _, r := range l.Items {
+			part.Exchanges = append(part.Exchanges, admin.KeptExchange{Record: r})
+		}
+		_, l.Timeline = timeline.Assemble([]timeline.Part{part})
+	}
+	if len(l.Items)+len(l.Timeline.Steps)+len(l.Timeline.Causes) == 0 {
+		kept := "nodes keep only failed (5xx, 408, 429, 499, incomplete) and slow ones, and refused tokens, for 15 minutes"
+		hint := "to keep requests of any status, start every node with --keep-requests 500"
+		if l.KeepsAll {
+			kept, hint = "newer requests have replaced it, or its nodes have restarted", "to list the kept requests: holon requests"
+		}
+		return exit.Errorf(hint, "node %s finds no request with trace %s: %s", node, traceID, strings.Join(append([]string{kept}, l.Timeline.Missing...), "; "))
+	}
+	if len(l.Items) > 0 {
+		if err := writeRequest(w, l.Items[0]); err != nil {
+			return err
+		}
+	}
+	if e.HidePayloads {
+		return writeTimeline(w, l.Timeline, "they are not shown to agents: ask the user, if you need them")
+	}
+	return writeTimeline(w, l.Timeline, "repeat the command with --data-dir and that node's data dir, as a user who can read the node's token")
+}
+
+// writeRequest prints the facts about one request.
 func writeRequest(w io.Writer, r web.Request) error {
 	t := terminal.NewTable()
 	for _, row := range [][2]string{
@@ -121,39 +150,7 @@ func writeRequest(w io.Writer, r web.Request) error {
 			t.Row(row[0], row[1])
 		}
 	}
-	if err := t.Print(w); err != nil {
-		return err
-	}
-	if len(r.Calls) == 0 {
-		_, err := fmt.Fprintln(w, "\nit made no calls")
-		return err
-	}
-	fmt.Fprintln(w)
-	t = terminal.NewTable("CALL", "AFTER", "TOOK", "ANSWER", "WHEN")
-	for _, c := range r.Calls {
-		t.Row(c.Method, cmdutil.FormatShortDuration(c.Start), cmdutil.FormatShortDuration(c.Took), c.Code, timelineBar(c.Start, c.Took, r.Took))
-	}
-	if err := t.Print(w); err != nil {
-		return err
-	}
-	if r.MoreCalls > 0 {
-		fmt.Fprintf(w, "and %s\n", terminal.Plural(r.MoreCalls, "more call", "more calls"))
-	}
-	return nil
-}
-
-// barWidth is the width of the timeline, in characters. It represents the whole duration of a request.
-const barWidth = 40
-
-// timelineBar draws the start and the duration of a call as a bar on the timeline of its request.
-func timelineBar(start, duration, totalDuration time.Duration) string {
-	if totalDuration <= 0 {
-		return ""
-	}
-	at := func(d time.Duration) int { return int(min(max(float64(d)/float64(totalDuration), 0), 1) * barWidth) }
-	from := min(at(start), barWidth-1)
-	to := max(at(start+duration), from+1)
-	return strings.Repeat("·", from) + strings.Repeat("█", to-from) + strings.Repeat("·", barWidth-to)
+	return t.Print(w)
 }
 
 // formatRequestTime formats a request's duration, and the part of it that was spent waiting for the client.

@@ -7,6 +7,8 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/program"
 	"holon/transport/contract"
 	"holon/transport/web"
 )
@@ -26,17 +28,18 @@ func TestSlowClientsAreNamed(t *testing.T) {
 	require.Equal(t, "user.exists 1s", describeSlowestPart(r))
 }
 
-func TestWriteRequest(t *testing.T) {
+// A node of an older release sends only the request's record, and the command makes the time line from its calls.
+func TestWriteTraceWithoutTimeline(t *testing.T) {
 	t.Parallel()
 	var out strings.Builder
-	require.NoError(t, writeRequest(&out, web.Request{
+	require.NoError(t, writeTrace(&out, program.CommandEnvironment{}, admin.RequestList{Items: []web.Request{{
 		Time: time.Date(2026, 11, 23, 5, 6, 7, 0, time.UTC), Kind: web.Failed, Method: "POST", Route: "/orders", Path: "/orders",
 		Status: 504, Code: "deadline_exceeded", Why: "the work was not done", Took: 10 * time.Second, TraceID: "4bf9", RequestID: "01a2", Subject: "ada",
 		Calls: []contract.Call{
 			{Method: "user.exists", Place: "local", Start: time.Millisecond, Took: 2500 * time.Millisecond, Code: "ok"},
 			{Method: "order.place", Place: "local", Start: 2501 * time.Millisecond, Took: 7499 * time.Millisecond, Code: "deadline_exceeded"},
 		}, MoreCalls: 1,
-	}))
+	}}}, "a", "4bf9"))
 	require.Equal(t, `request     POST /orders
 route       /orders
 at          2026-11-23T05:06:07Z
@@ -48,9 +51,14 @@ user        ada
 trace       4bf9
 request id  01a2
 
-CALL         AFTER  TOOK  ANSWER             WHEN
-user.exists  1ms    2.5s  ok                 ██████████······························
-order.place  2.5s   7.5s  deadline_exceeded  ··········██████████████████████████████
-and 1 more call
+AFTER  TOOK  WHEN                      NODE  STEP
+0s     10s   ████████████████████████  -     POST /orders  [FAILED: deadline_exceeded]
+1ms    2.5s  ██████··················  -     · call user.exists
+2.5s   7.5s  ······██████████████████  -     · call order.place  [the longest]  [FAILED: deadline_exceeded]
+
+1 further step was not kept
+
+the request's SQL, log lines and events are not kept
+  → to keep them, start every node with --keep-requests 500
 `, out.String())
 }

@@ -61,9 +61,10 @@ var allTools = []mcpTool{
 			"subscribes to, what it needs, and whether it runs on the queried node. Use it to find your way in the program before you change code.",
 	},
 	{
-		name: "requests", title: "Failed and slow requests", commandLine: []string{"requests"}, requiredModule: "gateway",
-		description: "List HTTP requests of the last 15 minutes that failed, were slow or had a refused token, newest first. With a trace (the trace_id of an " +
-			"error, or of a line of the log) show that request: why it failed, and each call that it made to other modules with its time.",
+		name: "requests", title: "Requests, and what one did", commandLine: []string{"requests"}, requiredModule: "gateway",
+		description: "List recent HTTP requests, newest first: those that failed, were slow or had a refused token, and under dev all others too. With a trace " +
+			"(the trace_id of an error, an event or a line of the log) show that request on a time line: the error with its file and line, the calls " +
+			"between modules on all nodes, and under dev its SQL, its events and each attempt of their handlers. Bodies and log lines are withheld.",
 		args:  []positionalArg{{name: "trace", description: "trace id of one request, 32 hexadecimal digits; leave it out for the list"}},
 		flags: []string{"failed", "slow", "refused", "route", "limit"},
 	},

@@ -33,11 +33,18 @@ type Fleet struct {
 	cancel      context.CancelFunc
 }
 
+// keepRequests is the nodes' setting keep_requests. At the demo's rate, a request then stays in the console for about four minutes.
+const keepRequests = "10000"
+
 // NewFleet creates a temporary cluster of three nodes that share one data dir, but starts no node. report receives a message whenever
 // a node exits or restarts.
 func NewFleet(e program.CommandEnvironment, report func(string)) (*Fleet, error) {
 	placement := [][]string{gatewayNodeModules(e.Program), {"order"}, {"user"}}
-	nodes, err := fleet.New(fleet.Options{Program: e.Program, CommandName: "demo", Env: e.Env, Placement: placement})
+	s, err := fleet.LoadSettings(e.Program, fleet.SettingsSources{Defaults: map[string]string{"keep_requests": keepRequests}})
+	if err != nil {
+		return nil, err
+	}
+	nodes, err := fleet.New(fleet.Options{Program: e.Program, CommandName: "demo", Env: e.Env, Settings: s, Placement: placement})
 	if err != nil {
 		return nil, err
 	}
@@ -48,7 +55,7 @@ func NewFleet(e program.CommandEnvironment, report func(string)) (*Fleet, error)
 // modules, so that modules can move to them later. Each node has its own data dir, as on separate machines, so the nodes authenticate
 // with a common secret.
 func NewMonolithFleet(e program.CommandEnvironment, report func(string)) (*Fleet, error) {
-	s, err := fleet.LoadSettings(e.Program, fleet.SettingsSources{Defaults: map[string]string{"cluster_secret": trust.NewSecret()}})
+	s, err := fleet.LoadSettings(e.Program, fleet.SettingsSources{Defaults: map[string]string{"cluster_secret": trust.NewSecret(), "keep_requests": keepRequests}})
 	if err != nil {
 		return nil, err
 	}

@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"holon/cmd/internal/settings"
+	"holon/configs"
 	"holon/transport/contract"
 )
 
@@ -24,11 +25,14 @@ type StartupPlan struct {
 	DataDir   string `json:"data_dir"`
 	Config    string `json:"config"`
 	LogFormat string `json:"log_format"`
+	// KeepRequestsUnset is true if no flag, variable or file has the setting keep_requests.
+	KeepRequestsUnset bool `json:"keep_requests_unset"`
 }
 
 // NewStartupPlan returns the modules, addresses and files that this binary would use with the settings s.
 func NewStartupPlan(s *settings.Settings) StartupPlan {
 	p := StartupPlan{Modules: slices.Clone(s.Placed), DataDir: s.Config.Data.Dir, Config: s.File, LogFormat: s.Config.Log.Format}
+	p.KeepRequestsUnset = s.Origin("keep_requests").Layer == configs.FromDefault
 	rank := make(map[string]int)
 	for _, m := range s.Program.Modules {
 		rank[m.Name] = len(m.Needs)

@@ -38,6 +38,7 @@ type API struct {
 	Moves        *MoveHandler
 	Program      *ProgramHandler
 	Registry     *RegistryHandler
+	Requests     *RequestHandler
 	Restart      *RestartHandler
 	Schedules    *ScheduleHandler
 	Users        *UserHandler
@@ -70,8 +71,7 @@ func (a *API) Handler() http.Handler {
 	mux.HandleFunc("POST /backup", a.Auth.commandHandler("backup", jsonCommand(a.Backup)))
 	a.Users.mount(mux, a.Auth)
 	a.Auth.mountConsoleSignIn(mux)
-	a.mountForwardableRoutes(mux)
-	mux.HandleFunc("POST /try", a.Auth.redactedCommandHandler(redactTestRequest, "try", jsonCommand(a.Gateway.sendTestRequest)))
+	a.mountForwardableRoutes(mux, forward)
 	mux.HandleFunc("GET /nodes/{node}/{path...}", forward.serveHTTP)
 	mux.HandleFunc("POST /nodes/{node}/{path...}", forward.serveHTTP)
 	return rejectNonLocalRequests(rewriteProgramNameInResponses(a.Auth.program, mux))
@@ -79,12 +79,14 @@ func (a *API) Handler() http.Handler {
 
 // mountForwardableRoutes adds the routes that other nodes may forward to this node. A client reaches these routes through any node, under
 // /nodes/NODE/, with the usual authentication. Requests for all other routes cannot be forwarded.
-func (a *API) mountForwardableRoutes(mux *http.ServeMux) {
-	mux.HandleFunc("GET /requests", jsonHandler(a.Gateway.listRequests))
+func (a *API) mountForwardableRoutes(mux *http.ServeMux, forward *requestForwarder) {
+	mux.HandleFunc("GET /requests", jsonHandler(func(r *http.Request) (any, error) { return a.Requests.listRequests(r, forward) }))
+	mux.HandleFunc("GET "+tracePartPath, jsonHandler(a.Requests.servePart))
 	mux.HandleFunc("GET "+samplesPath, a.Gateway.serveRequestSamples)
 	mux.HandleFunc("GET /routes", jsonHandler(a.Gateway.listRoutes))
 	mux.HandleFunc("GET /routes/match", jsonHandler(a.Gateway.matchRoute))
 	mux.HandleFunc("POST /routes/reload", a.Auth.commandHandler("routes reload", a.Gateway.handleReload))
+	mux.HandleFunc("POST "+testRequestPath, a.Auth.redactedCommandHandler(redactTestRequest, "try", jsonCommand(a.Gateway.sendTestRequest)))
 	mux.HandleFunc("GET /canary", jsonHandler(a.Canary.listCanaries))
 	mux.HandleFunc("POST /canary/retry", a.Auth.commandHandler("canary retry", jsonCommand(a.Canary.retryCanaryVersion)))
 	mux.HandleFunc("GET /log-level", jsonHandler(a.LogLevel.showLevel))

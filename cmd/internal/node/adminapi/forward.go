@@ -3,7 +3,6 @@ package adminapi
 import (
 	"bytes"
 	"context"
-	"io"
 	"net/http"
 	"net/url"
 	"strings"
@@ -25,9 +24,9 @@ type requestForwarder struct {
 }
 
 func (a *API) newForwarder() *requestForwarder {
-	routes := http.NewServeMux()
-	a.mountForwardableRoutes(routes)
-	return &requestForwarder{node: a.Node, peers: a.Peers, auth: a.Auth, routes: routes}
+	f := &requestForwarder{node: a.Node, peers: a.Peers, auth: a.Auth, routes: http.NewServeMux()}
+	a.mountForwardableRoutes(f.routes, f)
+	return f
 }
 
 // forwardedCommandTimeout is the timeout of a forwarded command. It is long, because a command may change many events.
@@ -45,9 +44,9 @@ func (f *requestForwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
 		web.WriteProblem(w, r, f.auth.refuseCommand(r, r.URL.Path, requester))
 		return
 	}
-	body, err := io.ReadAll(io.LimitReader(r.Body, maxBodyBytes))
+	body, err := readCommandBody(r)
 	if err != nil {
-		web.WriteProblem(w, r, errUnreadableBody)
+		web.WriteProblem(w, r, err)
 		return
 	}
 	name := r.PathValue("node")
@@ -58,7 +57,11 @@ func (f *requestForwarder) serveHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	if changes && reply.Status == http.StatusOK && name != f.node { // the serving node writes its own audit record too
-		f.auth.log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", strings.TrimPrefix(req.Path, "/"), "at", name, "order", truncateForLog(body), "by", requester)
+		order := truncateForLog(body)
+		if req.Path == testRequestPath {
+			order = redactTestRequest(body)
+		}
+		f.auth.log.Info("operator's command done", telemetry.AuditKey, "verb", "verb", strings.TrimPrefix(req.Path, "/"), "at", name, "order", order, "by", requester)
 	}
 	w.Header().Set("Content-Type", reply.ContentType)
 	w.WriteHeader(reply.Status)
@@ -106,7 +109,7 @@ func (f *requestForwarder) serveLocally(ctx context.Context, r admin.ForwardedRe
 	}
 	if _, pattern := f.routes.Handler(req); pattern == "" {
 		return admin.ForwardedReply{}, status.New(status.NotFound, "",
-			"%s /requests, /meter/samples, /routes, /canary, /events, /log-level, /restart and /moves, not for %s %.64q", admin.NotForwardablePrefix, r.Method, r.Path)
+			"%s /requests, /meter/samples, /routes, /canary, /events, /program, /schedules, /log-level, /restart, /try and /moves, not for %s %.64q", admin.NotForwardablePrefix, r.Method, r.Path)
 	}
 	recorder := &responseRecorder{header: make(http.Header), code: http.StatusOK}
 	f.routes.ServeHTTP(recorder, req)

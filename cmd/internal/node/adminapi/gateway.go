@@ -12,13 +12,13 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 	"sync"
 	"time"
 
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/node/ports"
+	"holon/cmd/internal/node/timeline"
 	"holon/cmd/internal/settings"
 	"holon/cmd/internal/terminal"
 	"holon/modules/gateway/gatewayfx"
@@ -27,15 +27,17 @@ import (
 	"holon/transport/web"
 )
 
-// GatewayHandler shows and reloads the routes of a node's gateway, lists its requests and sends test requests.
+// GatewayHandler shows and reloads the routes of a node's gateway, and sends test requests.
 type GatewayHandler struct {
 	Settings *settings.Settings
 	// API, Routes and Recorder are nil if this node does not run the gateway.
 	API      *web.API
 	Routes   *gatewayfx.Routes
 	Recorder *web.Recorder
-	Guards   *balance.Guards
-	Public   *ports.PublicPort
+	// Timelines keeps each test request, so that the console can show it later.
+	Timelines *timeline.Store
+	Guards    *balance.Guards
+	Public    *ports.PublicPort
 	// Ready reports whether the node is neither starting nor stopping.
 	Ready func() bool
 	Log   *slog.Logger
@@ -99,24 +101,9 @@ func (h *GatewayHandler) ReloadOnSignal() {
 	}
 }
 
-// listRequests serves GET /requests. It lists recent failed, slow and refused requests, newest first.
-func (h *GatewayHandler) listRequests(r *http.Request) (any, error) {
-	if h.Recorder == nil {
-		return nil, status.New(status.NotFound, "", "this node runs no gateway, so it gets no requests")
-	}
-	var f web.Filter
-	limit, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID})
-	if err != nil {
-		return nil, err
-	}
-	if !slices.Contains([]string{"", web.Failed, web.Slow, web.Refused}, f.Kind) {
-		return nil, status.New(status.Invalid, "", "kind must be %s, %s or %s, not %.64q", web.Failed, web.Slow, web.Refused, f.Kind)
-	}
-	f.Limit = limit
-	return admin.RequestList{Items: append([]web.Request{}, h.Recorder.List(f)...)}, nil
-}
-
 const (
+	// testRequestPath is the admin route that sends a test request.
+	testRequestPath = "/try"
 	// maxTryBodyBytes limits how much of the response to a test request is returned to the operator.
 	maxTryBodyBytes = 256 << 10
 	// recordTimeout limits the wait for the gateway to log a test request, after its response has arrived.
@@ -135,7 +122,7 @@ func redactTestRequest(body []byte) string {
 func (h *GatewayHandler) sendTestRequest(ctx context.Context, r admin.GatewayTestRequest) (any, error) {
 	if h.Recorder == nil {
 		return nil, status.New(status.NotFound, "no_gateway", "this node runs no gateway, so it gets no requests").
-			With(status.DetailHint, "open the console of a node that runs one: "+h.Settings.Program.Name+" console --node NAME")
+			With(status.DetailHint, "send it to a node that runs one: POST /nodes/NAME/try")
 	}
 	if h.Public.KeepClosed {
 		return nil, status.New(status.Conflict, "no_public_port", "this node gets its requests from the application's own HTTP server").
@@ -178,6 +165,7 @@ func (h *GatewayHandler) sendTestRequest(ctx context.Context, r admin.GatewayTes
 	select {
 	case record := <-recorded:
 		out.Request = &record
+		h.Timelines.AddTestRequest(record)
 	case <-time.After(recordTimeout):
 	case <-ctx.Done():
 	}

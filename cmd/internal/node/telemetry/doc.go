@@ -22,8 +22,9 @@
 // # Traces
 //
 // Traces use OpenTelemetry's variables instead of holon's settings, because an operator who collects traces has already set them for
-// every program. The cost is that there are two ways to configure a node. Spans are recorded only if a collector is configured. Only
-// OTLP over HTTP is supported, because the other protocol would make holon depend on gRPC for this alone.
+// every program. The cost is that there are two ways to configure a node. Spans are recorded only if a collector is configured, or
+// for the console with keep_requests (see package timeline). Only OTLP over HTTP is supported, because the other protocol would make holon
+// depend on gRPC for this alone.
 //
 // Each attempt to reach a service has a client span "proxy ROUTE", which ends when the response begins. Its attributes server.address,
 // server.port, holon.instance and holon.instance.version name the instance. holon.instance is the ID of the instance's lease, or its

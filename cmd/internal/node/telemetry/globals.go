@@ -52,12 +52,15 @@ func (w stdLogWriter) Write(message []byte) (int, error) {
 // otelGlobalPackage is the import path of the package that implements OpenTelemetry's default tracer provider and propagator.
 const otelGlobalPackage = "go.opentelemetry.io/otel/internal/global"
 
-// SetOtelGlobals connects otel.Tracer to the node's traces, and makes instrumented clients send the traceparent header. It does not
-// replace a provider or propagator that the program has set.
-func (t TraceExporter) SetOtelGlobals() {
+// SetOtelPropagator makes instrumented clients send the traceparent header, unless the program has set a propagator.
+func SetOtelPropagator() {
 	if hasTypeFromPackage(otel.GetTextMapPropagator(), otelGlobalPackage, "") {
 		otel.SetTextMapPropagator(propagation.TraceContext{})
 	}
+}
+
+// SetOtelProvider connects otel.Tracer to the node's traces, unless the program has set a provider. It may be called again.
+func (t TraceExporter) SetOtelProvider() {
 	if t.provider == nil {
 		return
 	}

@@ -19,11 +19,12 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/cmd/internal/program"
+	"holon/internal/tracedetail"
 	"holon/modules"
 )
 
 // newTracerProvider returns a provider that exports spans in batches until it is shut down. It opens no connection yet.
-func newTracerProvider(ctx context.Context, n modules.Node, endpointURL string, v *otelEnv) (*sdk.TracerProvider, error) {
+func newTracerProvider(ctx context.Context, n modules.Node, endpointURL string, v *otelEnv, spanStore sdk.SpanProcessor) (*sdk.TracerProvider, error) {
 	attrs, err := v.resourceAttributes()
 	if err != nil {
 		return nil, err
@@ -40,9 +41,30 @@ func newTracerProvider(ctx context.Context, n modules.Node, endpointURL string, 
 		return nil, fmt.Errorf("cannot create the trace exporter: %w", err)
 	}
 	v.checkPropagators()
-	return sdk.NewTracerProvider(
-		sdk.WithBatcher(exporter, v.batchOptions()...), sdk.WithResource(res), sdk.WithSampler(v.sampler()), sdk.WithRawSpanLimits(v.spanLimits()),
-	), nil
+	return newProvider(v.sampler(), spanStore, true,
+		sdk.WithBatcher(exporter, v.batchOptions()...), sdk.WithResource(res), sdk.WithRawSpanLimits(v.spanLimits())), nil
+}
+
+// newProvider returns a provider that exports the spans which sampler chooses. If spanStore is not nil, it gets every span, and the
+// traces have details.
+func newProvider(sampler sdk.Sampler, spanStore sdk.SpanProcessor, exports bool, options ...sdk.TracerProviderOption) *sdk.TracerProvider {
+	if spanStore == nil {
+		return sdk.NewTracerProvider(append(options, sdk.WithSampler(sampler))...)
+	}
+	provider := sdk.NewTracerProvider(append(options, sdk.WithSampler(recordAllSampler{sampler}), sdk.WithSpanProcessor(spanStore))...)
+	tracedetail.Enable(provider, exports)
+	return provider
+}
+
+// recordAllSampler records the spans that its Sampler would drop, without exporting them. It never exports the details of a request.
+type recordAllSampler struct{ sdk.Sampler }
+
+func (s recordAllSampler) ShouldSample(p sdk.SamplingParameters) sdk.SamplingResult {
+	result := s.Sampler.ShouldSample(p)
+	if result.Decision == sdk.Drop || len(p.Attributes) > 0 && p.Attributes[0].Key == tracedetail.KindKey {
+		result.Decision = sdk.RecordOnly
+	}
+	return result
 }
 
 // throttledErrorHandler logs export errors at most once a minute, so that an unreachable collector does not flood the log.
@@ -57,14 +79,25 @@ func (t TraceExporter) throttledErrorHandler() otel.ErrorHandler {
 type TraceExporter struct {
 	provider *sdk.TracerProvider
 	log      *slog.Logger
-	// Endpoint is the collector's URL, without credentials.
+	// Endpoint is the collector's URL, without credentials. It is empty if the spans are only kept for the console.
 	Endpoint string
 	// redactor removes the values of the export headers from error messages.
 	redactor *strings.Replacer
 }
 
 // NewTraceExporter enables tracing if the OTEL variables in e name a collector. An invalid variable causes a warning, never an error.
-func NewTraceExporter(ctx context.Context, n modules.Node, e program.CommandEnvironment, log *slog.Logger) TraceExporter {
+//
+// spanStore keeps the node's recent spans for the console, and is nil if keep_requests is 0. It enables tracing even without a collector.
+func NewTraceExporter(ctx context.Context, n modules.Node, e program.CommandEnvironment, log *slog.Logger, spanStore sdk.SpanProcessor) TraceExporter {
+	t := newCollectorExporter(ctx, n, e, log, spanStore)
+	if t.provider == nil && spanStore != nil { // the sampler passes a client's decision on unchanged
+		return TraceExporter{provider: newProvider(sdk.ParentBased(sdk.NeverSample()), spanStore, false), log: log, redactor: strings.NewReplacer()}
+	}
+	return t
+}
+
+// newCollectorExporter returns the zero value unless the OTEL variables name a collector.
+func newCollectorExporter(ctx context.Context, n modules.Node, e program.CommandEnvironment, log *slog.Logger, spanStore sdk.SpanProcessor) TraceExporter {
 	v := &otelEnv{env: e.Env}
 	defer func() {
 		for _, w := range v.warnings {
@@ -84,7 +117,7 @@ func NewTraceExporter(ctx context.Context, n modules.Node, e program.CommandEnvi
 	// Silence the OpenTelemetry libraries while they read the OTEL environment variables. Their messages may quote secrets, and
 	// otelEnv already warns of invalid values.
 	reportTo(logr.Discard(), otel.ErrorHandlerFunc(func(error) {}))
-	provider, err := newTracerProvider(ctx, n, endpointURL, v)
+	provider, err := newTracerProvider(ctx, n, endpointURL, v, spanStore)
 	if err != nil {
 		v.warn("%v: no traces are sent", err)
 		return TraceExporter{}
@@ -96,10 +129,14 @@ func NewTraceExporter(ctx context.Context, n modules.Node, e program.CommandEnvi
 
 // FxOption adds the tracer provider to the fx graph. If tracing is off it adds nothing, and no spans are created.
 func (t TraceExporter) FxOption() fx.Option {
-	if t.provider == nil {
+	switch {
+	case t.provider == nil:
 		return fx.Options()
+	case t.Endpoint == "":
+		return fx.Supply(tracedetail.DefaultProvider{TracerProvider: t.provider})
+	default:
+		return fx.Provide(func() trace.TracerProvider { return t.provider })
 	}
-	return fx.Provide(func() trace.TracerProvider { return t.provider })
 }
 
 // Stop exports the remaining spans. It only logs a failure, because an unreachable collector must not make the node's stop fail.
@@ -107,6 +144,7 @@ func (t TraceExporter) Stop(ctx context.Context) error {
 	if t.provider == nil {
 		return nil
 	}
+	tracedetail.Disable(t.provider)
 	if err := t.provider.Shutdown(ctx); err != nil {
 		t.log.Warn("the last traces were not delivered", "err", t.redactor.Replace(err.Error()))
 	}

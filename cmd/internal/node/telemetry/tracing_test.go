@@ -85,7 +85,7 @@ func sendSpan(t *testing.T, env ...string) string {
 		t.Setenv(name, value)
 	}
 	var log bytes.Buffer
-	traces := NewTraceExporter(t.Context(), modules.Node{Name: "n1"}, program.CommandEnvironment{Env: env}, slog.New(slog.NewJSONHandler(&log, nil)))
+	traces := NewTraceExporter(t.Context(), modules.Node{Name: "n1"}, program.CommandEnvironment{Env: env}, slog.New(slog.NewJSONHandler(&log, nil)), nil)
 	if traces.provider != nil {
 		_, span := traces.provider.Tracer("test").Start(t.Context(), "span", trace.WithAttributes(attribute.String("a", "b")))
 		span.AddEvent("event")

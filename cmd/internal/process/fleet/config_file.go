@@ -20,7 +20,7 @@ const ignoredKeyPrefix = "x-left-out-"
 
 // harmlessKeys are the node settings that a temporary cluster may take from the user's configuration file. They cannot reach an
 // external system. This is an allowlist, so a setting that holon gains later is omitted by default.
-var harmlessKeys = []string{"strict", "ca_file", "guarded_modules", "delivery", "log"}
+var harmlessKeys = []string{"strict", "keep_requests", "ca_file", "guarded_modules", "delivery", "log"}
 
 // readConfigFile copies the user's configuration file for the temporary cluster. It disables settings that could reach external
 // systems, unless usedKeys lists them. It disables a key by renaming it, which preserves the file's YAML anchors, line numbers and

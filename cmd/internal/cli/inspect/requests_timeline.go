@@ -1,0 +1,97 @@
+package inspect
+
+import (
+	"cmp"
+	"fmt"
+	"io"
+	"strings"
+
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/cli/cmdutil"
+	"holon/cmd/internal/terminal"
+	"holon/internal/tracedetail"
+)
+
+// timelineWidth is the width of a request's time line in characters. It leaves room for SQL statements.
+const timelineWidth = 24
+
+// writeTimeline prints what the nodes have kept of a trace: the causes of its failures, its steps and its bodies. hint says how to see
+// what the nodes have withheld.
+func writeTimeline(w io.Writer, trace *admin.Timeline, hint string) error {
+	for _, c := range trace.Causes {
+		fmt.Fprintf(w, "\nfailed in %s on node %s: %s\n", cmp.Or(c.In, "the gateway"), c.Node, terminal.Printable(c.Error))
+		if c.Site != "" {
+			fmt.Fprintf(w, "  at %s\n", c.Site)
+		}
+	}
+	if len(trace.Steps) > 0 {
+		fmt.Fprintln(w)
+		t := terminal.NewTable("AFTER", "TOOK", "WHEN", "NODE", "STEP")
+		for _, s := range trace.Steps {
+			took := terminal.Dash
+			if s.Kind != admin.StepLog && s.Kind != tracedetail.Event {
+				took = cmdutil.FormatShortDuration(s.Took)
+			}
+			t.Row(cmdutil.FormatShortDuration(s.Start), took, timelineBar(s.From, s.To, timelineWidth), cmdutil.OrDash(s.Node), describeStep(s))
+		}
+		if err := t.Print(w); err != nil {
+			return err
+		}
+	}
+	for _, x := range trace.Exchanges {
+		for _, part := range [][2]string{{"query", x.Query}, {"request body", x.Request.Text}, {"response body", x.Response.Text}} {
+			if part[1] != "" {
+				fmt.Fprintf(w, "\n%s: %s\n", part[0], terminal.Printable(part[1]))
+			}
+		}
+	}
+	footers := trace.Missing
+	if trace.Dropped > 0 {
+		footers = append(footers, terminal.Plural(trace.Dropped, "further step was", "further steps were")+" not kept")
+	}
+	if trace.Withheld {
+		footers = append(footers, "bodies and log lines are left out\n  → "+hint)
+	}
+	if !trace.Complete {
+		footers = append(footers, "the request's SQL, log lines and events are not kept\n  → to keep them, start every node with --keep-requests 500")
+	}
+	for _, footer := range footers {
+		fmt.Fprintf(w, "\n%s\n", footer)
+	}
+	return nil
+}
+
+// describeStep returns one line for a step, indented by its depth.
+func describeStep(s admin.TimelineStep) string {
+	text, _, _ := strings.Cut(s.Name, "\n") // a stack would break the table
+	if s.Kind != admin.StepRequest && s.Kind != admin.StepAttempt && (s.Kind == admin.StepLog || !strings.HasPrefix(text, s.Kind+" ")) {
+		text = s.Kind + " " + text
+	}
+	remarks := []string{s.Remark, s.Site}
+	if s.Kind == tracedetail.Event {
+		remarks = append(remarks, s.Event)
+	}
+	if s.Remote {
+		remarks = append(remarks, "over the network")
+	}
+	if s.Longest {
+		remarks = append(remarks, "the longest")
+	}
+	if s.Failure != "" {
+		remarks = append(remarks, "FAILED: "+s.Failure)
+	}
+	for _, remark := range remarks {
+		if remark != "" {
+			text += "  [" + remark + "]"
+		}
+	}
+	return strings.Repeat("· ", s.Depth) + text
+}
+
+// timelineBar draws the part of a time line between from and to, which are numbers from 0 to 1. width is in characters.
+func timelineBar(from, to float64, width int) string {
+	column := func(at float64) int { return int(min(max(at, 0), 1) * float64(width)) }
+	first := min(column(from), width-1)
+	end := max(column(to), first+1)
+	return strings.Repeat("·", first) + strings.Repeat("█", end-first) + strings.Repeat("·", width-end)
+}

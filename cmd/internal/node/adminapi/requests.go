@@ -1,0 +1,104 @@
+package adminapi
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"net/url"
+	"slices"
+	"time"
+
+	"holon/cluster"
+	"holon/cmd/internal/admin"
+	"holon/cmd/internal/node/timeline"
+	"holon/transport/status"
+	"holon/transport/web"
+)
+
+// RequestHandler lists the requests that a node keeps, and shows one request with the parts from all nodes.
+type RequestHandler struct {
+	Node  string
+	Store *timeline.Store
+	// Recorder is nil if this node does not run the gateway.
+	Recorder *web.Recorder
+	View     func() *cluster.View
+	Auth     *Auth
+}
+
+const (
+	// tracePartPath is the admin route from which other nodes fetch a node's part of a trace.
+	tracePartPath = "/requests/part"
+	// tracePartTimeout is short, because one frozen node would otherwise delay the page of every request.
+	tracePartTimeout = 2 * time.Second
+)
+
+// listRequests serves GET /requests. It lists this gateway's recent requests, newest first. Given a trace ID, it asks all nodes instead.
+func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder) (any, error) {
+	var f web.Filter
+	limit, err := admin.ParseListQuery(r.URL.Query(), map[string]*string{"kind": &f.Kind, "route": &f.Route, "trace_id": &f.TraceID})
+	list := admin.RequestList{KeepsAll: h.Store.KeepsAll()}
+	switch {
+	case err != nil:
+		return nil, err
+	case !slices.Contains([]string{"", web.Failed, web.Slow, web.Refused}, f.Kind):
+		return nil, status.New(status.Invalid, "", "kind must be %s, %s or %s, not %.64q", web.Failed, web.Slow, web.Refused, f.Kind)
+	case f.TraceID != "":
+		list.Items, list.Timeline = h.collectTrace(r, f.TraceID, forward)
+		list.Items = slices.DeleteFunc(list.Items, func(q web.Request) bool {
+			return cmp.Or(f.Kind, q.Kind) != q.Kind || cmp.Or(f.Route, q.Route) != q.Route
+		})
+	case h.Recorder == nil:
+		return nil, status.New(status.NotFound, "", "this node runs no gateway, so it gets no requests")
+	default:
+		if list.Items = timeline.RedactPaths(h.Recorder.List(f)); list.KeepsAll {
+			list.Items = append(list.Items, h.Store.Requests(f.Kind, f.Route)...)
+		}
+		// A recent failure is both in the Recorder and in the store. The store's times have only their wall clock reading.
+		slices.SortFunc(list.Items, func(a, b web.Request) int {
+			return cmp.Or(cmp.Compare(b.Time.UnixNano(), a.Time.UnixNano()), cmp.Compare(b.RequestID, a.RequestID))
+		})
+		list.Items = slices.CompactFunc(list.Items, func(a, b web.Request) bool { return a.RequestID == b.RequestID })
+	}
+	list.Items = append([]web.Request{}, list.Items[:min(len(list.Items), limit)]...)
+	return list, nil
+}
+
+// collectTrace asks all nodes for their parts of a trace, and joins them.
+func (h *RequestHandler) collectTrace(r *http.Request, traceID string, forward *requestForwarder) ([]web.Request, *admin.Timeline) {
+	ctx, cancel := context.WithTimeout(r.Context(), tracePartTimeout)
+	defer cancel()
+	requester, trusted := h.Auth.authenticate(r)
+	query := admin.ForwardedRequest{Method: http.MethodGet, Path: tracePartPath, Query: url.Values{"trace_id": {traceID}}.Encode(), Requester: requester}
+	nodes := h.View().Nodes
+	parts, errs := queryNodes(nodes, func(n cluster.Node) (part timeline.Part, err error) {
+		reply, err := forward.send(ctx, n.Name, query, trusted)
+		if err == nil {
+			err = json.Unmarshal(reply.Body, &part)
+		}
+		return part, err
+	})
+	requests, result := timeline.Assemble(parts)
+	for i, err := range errs {
+		if isPeerTooOldError(err) {
+			result.Missing = append(result.Missing, fmt.Sprintf("node %s runs an older release, which keeps no traces", nodes[i].Name))
+		} else if err != nil {
+			result.Missing = append(result.Missing, fmt.Sprintf("node %s did not send its part: %s", nodes[i].Name, status.From(err).Message))
+		}
+	}
+	return requests, result
+}
+
+// servePart returns this node's part of a trace. It adds the failed, slow and refused requests that only the gateway's Recorder has.
+func (h *RequestHandler) servePart(r *http.Request) (any, error) {
+	traceID := r.URL.Query().Get("trace_id")
+	_, trusted := h.Auth.authenticate(r)
+	part := h.Store.Part(traceID, h.Node, trusted)
+	if h.Recorder != nil && traceID != "" && len(part.Exchanges) == 0 {
+		for _, record := range timeline.RedactPaths(h.Recorder.List(web.Filter{TraceID: traceID})) {
+			part.Exchanges = append(part.Exchanges, admin.KeptExchange{Record: record, HasToken: record.Subject != ""})
+		}
+	}
+	return part, nil
+}

@@ -1,0 +1,46 @@
+package timeline
+
+import (
+	"fmt"
+	"testing"
+	"time"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/admin"
+	"holon/internal/tracedetail"
+)
+
+// timedSpan returns a span whose name is its ID. Times are in milliseconds.
+func timedSpan(node, kind, id, parent string, start, took time.Duration) Span {
+	return Span{ID: id, Parent: parent, Began: time.Unix(0, 0).Add(start * time.Millisecond),
+		TimelineStep: admin.TimelineStep{Kind: kind, Name: id, Node: node, Took: took * time.Millisecond}}
+}
+
+func TestAssemble(t *testing.T) {
+	t.Parallel()
+	const skew = 5000 // the clock of node b is ahead
+	call, lostCall := timedSpan("a", admin.StepCall, "call", "request", 10, 50), timedSpan("a", admin.StepCall, "lost", "request", 60, 5)
+	call.Remote, lostCall.Remote = true, true
+	statement := timedSpan("b", tracedetail.SQL, "statement", "served", skew+20, 30)
+	statement.Failure, statement.Site = "no such table", "store.go:7"
+	_, result := Assemble([]Part{
+		{Spans: []Span{call, lostCall, timedSpan("a", admin.StepRequest, "request", "client", 0, 70), timedSpan("a", admin.StepAttempt, "attempt", "served", 60_000, 10)},
+			Causes: []admin.FailureCause{{Span: "attempt", Error: "locked"}}},
+		{Spans: []Span{statement, timedSpan("b", tracedetail.Transaction, "transaction", "served", skew+18, 34), timedSpan("b", admin.StepCall, "served", "call", skew+15, 40)},
+			Causes: []admin.FailureCause{{Span: "served", Error: "save: no such table"}}},
+	})
+	var rows []string
+	for _, s := range result.Steps {
+		rows = append(rows, fmt.Sprintf("%d %s@%s %v %.2f-%.2f %t [%s|%s|%s]", s.Depth, s.Name, s.Node, s.Start, s.From, s.To, s.Longest, s.Remark, s.Failure, s.Site))
+	}
+	require.Equal(t, []string{
+		"0 request@a 0s 0.00-0.78 false [||]",
+		"1 call@b 10ms 0.11-0.67 false [|save: no such table|store.go:7]",
+		"2 transaction@b 18ms 0.20-0.58 false [||]",
+		"3 statement@b 20ms 0.22-0.56 true [|no such table|store.go:7]",
+		"1 lost@ 60ms 0.67-0.72 false [the other node does not keep its part||]",
+		"0 attempt@a 1m0s 0.89-1.00 false [attempt 1|locked|]",
+	}, rows)
+	require.Equal(t, []admin.FailureCause{{Span: "served", Error: "save: no such table", Site: "store.go:7"}}, result.Causes)
+}

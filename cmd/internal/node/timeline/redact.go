@@ -1,0 +1,176 @@
+package timeline
+
+import (
+	"encoding/json"
+	"mime"
+	"net/url"
+	"regexp"
+	"slices"
+	"strings"
+
+	"holon/cmd/internal/admin"
+	"holon/configs"
+	"holon/internal/tracedetail"
+	"holon/transport/web"
+)
+
+const (
+	mask = "***"
+	// maxTextBytes limits an SQL statement, an error and a log line.
+	maxTextBytes = 4 << 10
+)
+
+// secretWords are the words that suggest a secret in a name, such as new_password or X-Api-Key.
+var secretWords = []string{"pass", "password", "passwd", "passphrase", "passcode", "pwd", "secret", "token", "key", "link", "credential", "authorization",
+	"signature", "cookie", "otp", "jwt", "hash", "cvc", "cvv", "cardnumber", "card_number", "sessionid", "session_id", "_pin",
+	"recovery_code", "recoverycode", "backup_code", "backupcode"}
+
+var (
+	anySecretWord = "(?:" + strings.Join(secretWords, "|") + ")"
+	// secretName also matches a plural, and a further word as in password_confirmation.
+	secretName = regexp.MustCompile(`(?i:` + anySecretWord + `s?)(?:$|[^a-z])`)
+	// tokenLike matches a long segment of a path, unless it consists of lower-case words or is a UUID.
+	tokenLike  = regexp.MustCompile(`^(?:\w{20,}|[\w=.~-]*[A-Z][\w=.~-]{18,})$`)
+	publicCode = regexp.MustCompile(`^(?:zip|post|postal|country|currency|language|bar|product)_?code$`)
+)
+
+// textSecrets recognize secrets in free text. The first group of each pattern is kept. To save time, a pattern runs only if the text
+// contains one of its markers, in any case.
+var textSecrets = []struct {
+	markers []string
+	pattern *regexp.Regexp
+}{
+	{[]string{"://"}, regexp.MustCompile(`(\w+://[^\s/?#"']*[/?#])[^\s"'<>]+`)},
+	{[]string{"bearer ", "basic "}, regexp.MustCompile(`(?i)(\b(?:Bearer|Basic) )[\w.~+/=-]{8,}`)},
+	{secretWords, regexp.MustCompile(`(?i)(` + anySecretWord + `"?\s*[:=]\s*)"(?:[^"\\]|\\.)*"`)},
+	{secretWords, regexp.MustCompile(`(?i)(` + anySecretWord + `=)[^\s"&]+`)},
+	{secretWords, regexp.MustCompile(`(?i)(` + anySecretWord + `:)[^\s}][^}\n]*`)}, // a struct in the format %+v, whose values may have spaces
+	// The databases and their drivers quote a value in these errors.
+	{[]string{`"`, "'"}, regexp.MustCompile(`(invalid input [^:]*: |out of range: |\bvalue |driver\.Value type \S+ \(|JSON path[^']*)["'].*["']`)},
+	{[]string{"unable to encode "}, regexp.MustCompile(`(unable to encode ).*`)},
+}
+
+func containsAny(text string, words []string) bool {
+	return slices.ContainsFunc(words, func(word string) bool { return strings.Contains(text, word) })
+}
+
+func isSecretName(name string) bool {
+	lower := strings.ToLower(name)
+	return lower == "pin" || lower == "sig" || lower == "session" || containsAny(lower, secretWords) && secretName.MatchString(name)
+}
+
+// isSecretInRequest also treats "code" as a secret: a client sends one-time codes under that name, but a response has error codes.
+func isSecretInRequest(name string) bool {
+	lower := strings.ToLower(name)
+	return isSecretName(name) || strings.HasSuffix(lower, "code") && !publicCode.MatchString(lower)
+}
+
+// redactText masks the secrets that can be recognized in a text, and limits its length.
+func redactText(text string) string {
+	text = configs.HideSecrets(text)
+	lower := strings.ToLower(text)
+	for _, secret := range textSecrets {
+		if containsAny(lower, secret.markers) {
+			text = secret.pattern.ReplaceAllString(text, "${1}"+mask)
+		}
+	}
+	return truncate(text)
+}
+
+func truncate(text string) string {
+	if len(text) > maxTextBytes {
+		text = strings.Clone(text[:maxTextBytes]) + "…"
+	}
+	return strings.ToValidUTF8(text, "\uFFFD")
+}
+
+// RedactPaths masks the secrets in the paths of requests from a web.Recorder. It changes and returns the slice.
+func RedactPaths(requests []web.Request) []web.Request {
+	for i, r := range requests {
+		requests[i].Path = redactPath(r.Path, r.Route)
+	}
+	return requests
+}
+
+func redactExchange(x admin.KeptExchange) admin.KeptExchange {
+	x.Record.Path, x.Query = redactPath(x.Record.Path, x.Record.Route), redactForm(x.Query)
+	x.Request, x.Response = redactBody(x.Request, isSecretInRequest), redactBody(x.Response, isSecretName)
+	return x
+}
+
+// redactPath masks the segments of a path whose parameter in the route suggests a secret, as in /invitations/{token}. Where the route has
+// no parameter, as after a 404, it masks the segments that look like a token.
+func redactPath(path, route string) string {
+	segments, patterns := strings.Split(path, "/"), strings.Split(route, "/")
+	for i, segment := range segments {
+		pattern := patterns[min(i, len(patterns)-1)]
+		isRest := strings.HasSuffix(pattern, "...}")
+		isParameter := strings.HasPrefix(pattern, "{") && (i < len(patterns) || isRest)
+		if isParameter && isSecretInRequest(strings.Trim(pattern, "{.}")) || (!isParameter || isRest) && tokenLike.MatchString(segment) {
+			segments[i] = mask
+		}
+	}
+	return redactText(strings.Join(segments, "/"))
+}
+
+// redactBody masks the secrets in JSON and in a form. It removes any other body, because secrets cannot be found there.
+func redactBody(b tracedetail.Body, isSecret func(name string) bool) tracedetail.Body {
+	mediaType, _, _ := mime.ParseMediaType(b.Type)
+	if b.Type = mediaType; json.Valid([]byte(b.Text)) && strings.ContainsAny(b.Text, "{[") { // curl -d sends JSON as a form
+		b.Text = redactJSON(b.Text, isSecret)
+	} else if mediaType == "application/x-www-form-urlencoded" && !strings.ContainsAny(b.Text, `{" `) {
+		b.Text = redactForm(b.Text)
+	} else {
+		b.Text = ""
+	}
+	return b
+}
+
+// redactForm masks the secrets in a query or a URL-encoded form. The other fields stay as they were sent.
+func redactForm(form string) string {
+	fields := strings.Split(form, "&")
+	for i, field := range fields {
+		rawName, rawValue, hasValue := strings.Cut(field, "=")
+		name, nameErr := url.QueryUnescape(rawName)
+		value, valueErr := url.QueryUnescape(rawValue)
+		if !hasValue && field != "" { // a link may have its token as the whole query
+			fields[i] = mask
+		} else if nameErr != nil || valueErr != nil || isSecretInRequest(name) || redactText(value) != value {
+			fields[i] = rawName + "=" + mask
+		}
+	}
+	return strings.Join(fields, "&")
+}
+
+// redactJSON masks the members whose names are secret, and the secrets in all strings. It returns "" for invalid JSON.
+func redactJSON(text string, isSecret func(name string) bool) string {
+	var document any
+	decoder := json.NewDecoder(strings.NewReader(text))
+	decoder.UseNumber()
+	if decoder.Decode(&document) != nil {
+		return ""
+	}
+	var out strings.Builder
+	encoder := json.NewEncoder(&out)
+	encoder.SetEscapeHTML(false)
+	_ = encoder.Encode(redactValue(document, isSecret)) // it was decoded from JSON
+	return strings.TrimSpace(out.String())
+}
+
+func redactValue(value any, isSecret func(name string) bool) any {
+	switch v := value.(type) {
+	case string:
+		return redactText(v)
+	case []any:
+		for i := range v {
+			v[i] = redactValue(v[i], isSecret)
+		}
+	case map[string]any:
+		for name := range v {
+			if v[name] = redactValue(v[name], isSecret); isSecret(name) {
+				v[name] = mask
+			}
+		}
+	}
+	return value
+}

@@ -1,0 +1,86 @@
+package timeline
+
+import (
+	"cmp"
+	"context"
+	"encoding/json"
+	"net/http"
+	"slices"
+	"strconv"
+
+	"go.opentelemetry.io/otel/attribute"
+	"go.opentelemetry.io/otel/codes"
+	sdk "go.opentelemetry.io/otel/sdk/trace"
+	"go.opentelemetry.io/otel/trace"
+
+	"holon/cmd/internal/admin"
+	"holon/internal/tracedetail"
+)
+
+// SpanProcessor returns a processor that adds finished spans to the store. It returns nil if the node keeps no requests.
+func (s *Store) SpanProcessor() sdk.SpanProcessor {
+	if !s.keepsAll {
+		return nil
+	}
+	return spanProcessor{s}
+}
+
+type spanProcessor struct{ store *Store }
+
+func (spanProcessor) OnStart(context.Context, sdk.ReadWriteSpan) {}
+func (spanProcessor) Shutdown(context.Context) error             { return nil }
+func (spanProcessor) ForceFlush(context.Context) error           { return nil }
+
+// kindByTracer gives the kind of step for the spans of each of holon's packages.
+var kindByTracer = map[string]string{
+	"holon/transport/web": admin.StepRequest, "holon/transport/rpc": admin.StepCall, "holon/transport/adapter": admin.StepHandler,
+	"holon/modules/gateway": admin.StepProxy, "holon/transport/events": admin.StepAttempt,
+}
+
+// OnEnd stores a span. It keeps only the attributes that it knows, because a library's attributes may hold anything.
+func (p spanProcessor) OnEnd(s sdk.ReadOnlySpan) {
+	attrs, traceID := s.Attributes(), s.SpanContext().TraceID().String()
+	value := func(key attribute.Key) (found attribute.Value) {
+		if i := slices.IndexFunc(attrs, func(a attribute.KeyValue) bool { return a.Key == key }); i >= 0 {
+			found = attrs[i].Value
+		}
+		return found
+	}
+	span := Span{ID: s.SpanContext().SpanID().String(), Parent: s.Parent().SpanID().String(), Began: s.StartTime(), TimelineStep: admin.TimelineStep{
+		Kind: cmp.Or(value(tracedetail.KindKey).AsString(), kindByTracer[s.InstrumentationScope().Name], admin.StepSpan),
+		Name: truncate(s.Name()), Took: s.EndTime().Sub(s.StartTime()), Site: value(tracedetail.SiteKey).AsString(),
+	}}
+	if s.Status().Code == codes.Error {
+		span.Failure = redactText(cmp.Or(s.Status().Description, value("error.type").AsString(), "failed"))
+		if code := value("http.response.status_code").AsInt64(); code >= http.StatusInternalServerError {
+			span.Failure = "status " + strconv.FormatInt(code, 10)
+		}
+	}
+	switch span.Kind {
+	case tracedetail.Exchange:
+		var x admin.KeptExchange
+		if json.Unmarshal([]byte(value(tracedetail.ExchangeKey).AsString()), &x) == nil { // OTEL_ATTRIBUTE_VALUE_LENGTH_LIMIT may cut it
+			p.store.addExchange(traceID, redactExchange(x))
+		}
+		return
+	case tracedetail.Transaction:
+		if span.Name = "transaction of " + span.Name; span.Failure != "" {
+			span.Failure = "rolled back" // the error is often a business rule's, with a customer's data
+		}
+	case tracedetail.Event:
+		span.Event = value(tracedetail.EventKey).AsString()
+	case admin.StepAttempt:
+		span.Name = value("holon.subscriber").AsString() + " handles " + value("messaging.destination.name").AsString()
+		span.Event = value(tracedetail.EventKey).AsString()
+		if value("holon.running").AsBool() {
+			span.Remark = "the job goes on"
+		} else if value("holon.again").AsBool() {
+			span.Remark = "skipped as a duplicate"
+		}
+	case admin.StepSpan: // holon's own spans have no data in their names
+		span.Name = redactText(s.Name())
+	case admin.StepCall:
+		span.Remote = s.SpanKind() == trace.SpanKindClient
+	}
+	p.store.addSpan(traceID, span)
+}
