@@ -1,27 +1,34 @@
 // Package console embeds the web page on the admin port that shows a running cluster. The files in static/ are served unchanged,
 // without a build step. Package adminapi serves them, and the routes from which the page gets its data.
 //
-// Building holon therefore needs only Go. The cost is that no compiler checks the scripts, so tests in a browser do.
+// Building holon therefore needs only Go. The cost is that no compiler checks the scripts. Tests in a browser do, and so does
+// "make lint-js" for the scripts that have types.
 //
 // # Pages
 //
 //   - Map shows which node runs which module, the traffic between them, and the progress of moves. A line that leaves its row crosses the
-//     network. Each outlet and inlet has a row below the nodes. The problems above the map come from package livemap.
-//   - Requests shows a gateway's routes with their rates and times, and its failed, slow and refused requests. "Try a request" sends a
-//     request and shows its calls, which needs the console of a node that runs the gateway.
+//     network. Each outlet and inlet has a row below the nodes. The problems above the map and the incidents below it come
+//     from package livemap.
+//   - Requests shows a gateway's routes with their rates and times, and its recent requests. The page of one request (timeline.js) shows
+//     what package timeline has kept of it.
 //   - Meter shows the calls of each route, with loops and cycles. It forecasts a route's time for a chosen placement and round trip.
 //   - Events shows what waits for each subscriber, what is parked and why, and the state of the inlets.
-//   - Routes shows a gateway's routes to services, with their instances, circuit breakers, pulled versions and free capacity.
+//   - Schedules shows the schedules and the earliest timers of all nodes.
+//   - Routes shows the routes of the modules, and says which route would take a request. It also shows a gateway's routes to services,
+//     with their instances, circuit breakers, pulled versions and free capacity.
+//   - Try sends a request through a gateway.
+//   - Modules shows each module's methods and topics.
 //   - Services shows the health of modules and registered services, and why one is not ready.
 //   - Nodes shows each node's release, disk, backup, heap, log level and status.
 //
-// The search field takes a trace ID, an event's ID or a node's name. Each page and each filter has its own URL.
+// The search field takes a trace ID, an event's ID, a path, or a part of any name. Each page and each filter has its own URL.
 //
 // # Access
 //
-// A tab that "holon console" has opened can see payloads, send requests, retry, replay and drop events, drain nodes, change the log
-// level, reload routes and release leases. Each action except "Try a request" asks for confirmation, and shows the equivalent command.
-// The audit log names the user.
+// A tab that "holon console" has opened can see payloads, bodies and log lines. It can send requests, retry, replay and drop events,
+// run schedules and timers, drain nodes, change the log level, reload routes and release leases.
+//
+// Each action except Try asks for confirmation, and shows the equivalent command. The audit log names the user.
 //
 // The page loads nothing from other hosts. Other web pages can link to the console, but can neither read nor use it.
 //

@@ -17,8 +17,8 @@ const (
 	maxReadmeScreenshotBytes = 150 << 10
 )
 
-// TestDemo opens the console at the address that `holon demo` prints, and checks that it shows the demo's nodes and traffic. If
-// HOLON_README_PICTURE names a file, as in `make picture`, the test saves a screenshot there.
+// TestDemo opens the console at the address that `holon demo` prints, and checks that it shows the demo's nodes, traffic and
+// requests. If HOLON_README_PICTURE names a file, as in `make picture`, the test saves a screenshot there.
 func TestDemo(t *testing.T) {
 	t.Parallel()
 	cmd := holonProgram(t).Command("demo")
@@ -39,6 +39,17 @@ func TestDemo(t *testing.T) {
 	if into := os.Getenv("HOLON_README_PICTURE"); into != "" {
 		require.NoError(t, os.WriteFile(into, b.readmeScreenshot(), 0o644))
 	}
+	// An event leads to the request that has published it. The script starts again if newer requests have replaced that request.
+	b.awaitTrue(`() => {
+		const link = document.querySelector('main a[href*="trace_id="]') ?? document.querySelector('main td a[href*="events?id="]')
+		if (document.querySelector('.sql-step') && document.querySelector('.attempt-step')) return true
+		if (location.hash.includes('trace_id=') && !document.querySelector('.empty')) return false
+		location.hash = link?.getAttribute('href') ?? '#/events'
+	}`)
+	b.saveScreenshot("demo-request")
+	evalJS[any](b, "location.hash = '#/requests'")
+	b.awaitText("main tr", "POST /orders 201")
+	b.saveScreenshot("demo-requests")
 	require.Empty(t, b.takeErrors())
 	demo.Signal(os.Interrupt)
 	demo.AwaitOutput("none lost, none doubled")

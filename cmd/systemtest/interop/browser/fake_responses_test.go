@@ -81,7 +81,13 @@ func adminResponses() map[string]any {
 	}
 	return object{
 		"/livez": object{"status": "alive", "node": "b"}, "/cluster": object{"asked": "b", "nodes": nodes}, "/status": statusResponse("b", "order", ""),
-		"/nodes/b/requests": object{"items": requests},
+		"/nodes/b/requests": object{"items": requests, "timeline": object{
+			"complete": true, "missing": []string{"node c did not send its part"}, "causes": []object{{"node": "b", "in": "order.place", "error": hostileMarkup}},
+			"steps": []object{
+				{"kind": "request", "name": "POST /orders", "node": "b", "depth": 0, "start_ns": 0, "took_ns": 1_800_000_000, "from": 0, "to": 1},
+				{"kind": "sql", "name": hostileMarkup, "node": "b", "depth": 1, "start_ns": 0, "took_ns": 900_000_000, "from": 0, "to": .5, "longest": true, "failure": hostileMarkup},
+			},
+		}},
 		"/candidates": object{"node": "b", "module": "order", "candidates": []object{
 			{"node": "b", "place": "local", "state": "ready", "verdict": "first"}, {"node": "e", "place": "remote", "state": "draining", "verdict": "last", "why": []string{"it is draining"}},
 		}},

@@ -62,7 +62,6 @@ func TestProgramPages(t *testing.T) {
 			b.awaitText(".answer", c.answer)
 		}
 		evalJS[any](b, `document.querySelector('[aria-label="Try POST /orders"]').click()`)
-		b.awaitText(".refusal", "Node n2 runs no gateway")
 		b.awaitText(".command", "curl -i -X POST "+gateway.URL+"/orders")
 	})
 

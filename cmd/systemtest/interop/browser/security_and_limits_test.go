@@ -35,14 +35,18 @@ func TestOtherOriginsAreRefused(t *testing.T) {
 // TestCommandsAreQuoted checks that text from a request or a link is shell-quoted in the commands that the page offers for copying.
 func TestCommandsAreQuoted(t *testing.T) {
 	t.Parallel()
-	responses := adminResponses()
-	responses["/nodes/b/requests"].(object)["items"].([]object)[0]["method"] = "A|B"
-	s := startFakeAdmin(t, threeNodeMap(), responses)
+	n := startNode(t, t.TempDir(), "plain", "--keep-requests", "10")
+	r, err := http.NewRequestWithContext(t.Context(), "A|B", n.URL+"/a;b", nil)
+	require.NoError(t, err)
+	r.Host = "elsewhere.example"
+	response, err := http.DefaultClient.Do(r)
+	require.NoError(t, err)
+	require.NoError(t, response.Body.Close())
 	b := newTab(t, 1280, false)
-	b.open(s.URL + "/console/#/requests?trace_id=" + testTraceID)
-	b.awaitText(".command", "curl -i -X 'A|B' ")
-	b.open(s.realNode.admin + "/console/#/requests?trace_id=" + testTraceID)
-	b.awaitText(".command", "grep "+testTraceID)
+	b.open(consoleLoginURL(t, n))
+	b.awaitText("#notice", "You can change things from here now.")
+	b.followLinks("Requests", "A|B /a;b")
+	b.awaitText(".command", "curl -gi -X 'A|B' 'http://elsewhere.example/a;b' --connect-to ::"+n.HTTPAddr())
 	evalJS[any](b, "location.hash = '#/services?name=a|b'")
 	b.awaitText(".command", "holon why-not-ready 'a|b'")
 }

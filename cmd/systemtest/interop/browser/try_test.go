@@ -69,7 +69,7 @@ func TestTry(t *testing.T) {
 	// The form keeps its content during a visit to the request's page.
 	b.tabTo("What this request did")
 	b.press(kb.Enter)
-	b.awaitTrue(`() => /^#\/requests\?trace_id=[0-9a-f]{32}$/.test(location.hash) && !document.querySelector('main textarea')`)
+	b.awaitText(".steps", "PUT books") // although the node keeps no other successful request
 	evalJS[any](b, "history.back()")
 	b.awaitTrue("body => document.querySelector('[name=body]')?.value === body", body)
 

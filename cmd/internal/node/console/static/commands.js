@@ -18,8 +18,7 @@ const places = new Map([[ownNode, ownPlace]])
 /** The nodes whose places were asked for recently. @type {Set<string>} */
 const requested = new Set()
 const retryAfterMs = 10_000
-/** @type {Promise<void> | undefined} */
-let loading
+let isLoading = false
 
 /** placeChanges gets the event "change" when the page has learned where other nodes keep their data. */
 export const placeChanges = new EventTarget()
@@ -40,6 +39,7 @@ export const quoted = word => /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.re
 
 /** loadPlaces asks all nodes for their data dirs. */
 async function loadPlaces() {
+  isLoading = true
   /** @type {{nodes: Member[]}} */
   const { nodes } = await get('/cluster').catch(() => ({ nodes: [] }))
   for (const { node, address, status } of nodes) {
@@ -47,7 +47,7 @@ async function loadPlaces() {
       places.set(node, { dataDir: status.absolute_data_dir ?? status.data_dir, remote: !/^(127\.|\[::1\])/.test(address) })
     }
   }
-  loading = undefined
+  isLoading = false
   placeChanges.dispatchEvent(new Event('change'))
 }
 
@@ -59,7 +59,7 @@ function placeOf(node) {
   if (!places.has(node) && !requested.has(node)) {
     requested.add(node)
     setTimeout(() => requested.delete(node), retryAfterMs)
-    loading ??= loadPlaces()
+    if (!isLoading) loadPlaces()
   }
   return places.get(node) ?? ownPlace
 }
@@ -71,18 +71,20 @@ function placeOf(node) {
  * @param {string} text @returns {{line: string, complete: boolean, remoteNode?: string}}
  */
 export function runnable(text) {
-  const complete = !placeholder.test(text)
   const name = ['holon ', `${program} `].find(prefix => text.startsWith(prefix))
-  if (!name) return { line: text, complete }
-  let args = text.slice(name.length)
-  if (!complete) return { line: `${program} ${args}`, complete }
+  if (!name) return { line: text, complete: true }
+  if (placeholder.test(text)) return { line: `${program} ${text.slice(name.length)}`, complete: false }
+  // Flags must come before a "--", which ends them.
+  const [flags, ...operands] = text.slice(name.length).split(' -- ')
+  let args = flags
 
   const node = nodeFlag.exec(args)?.[1]
   if (!node && forOwnNode.test(args)) args += ` --node ${quoted(ownNode)}`
   const place = placeOf(node ?? ownNode)
   args = args.replace(relativeDataDirFlag, '')
   if (place.dataDir && !withoutDataDir.test(args) && !args.includes(' --data-dir ')) args += ` --data-dir ${quoted(place.dataDir)}`
-  return { line: `${quoted(meta('executable') || program)} ${args}`, complete, remoteNode: place.remote ? node : undefined }
+  const line = `${quoted(meta('executable') || program)} ${[args, ...operands].join(' -- ')}`
+  return { line, complete: true, remoteNode: place.remote ? node : undefined }
 }
 
 /**

@@ -1,5 +1,5 @@
 // The Try page: it sends a request through the gateway, as a client would, and shows the response.
-import { mayChange, order } from './node.js'
+import { desk, mayChange, order } from './node.js'
 import { address, command, head, only, quoted, refusal, size, span, watched } from './parts.js'
 import { loadProgram, locateGateway } from './program.js'
 import { html, nothing } from './vendor/lit-html/lit-html.js'
@@ -30,7 +30,7 @@ export function open(query, redraw) {
   function view() {
     if (!program.data) return program.fault && html`${head('Try a request', program.tools())}${refusal(program.fault)}`
     return html`${head('Try a request', html`<a class="button" href="#/routes">All routes</a>`)}
-      ${gatewayProblem(program.data)}
+      ${program.data.hasGateway ? nothing : html`<p class="refusal">No node that responds runs a gateway, so nothing can take a request.</p>`}
       <div class="halves">
         <section class="sheet stack"><h2>Request</h2>${form(program.data, redraw)}${only()}${curlLine(program.data)}</section>
         <section class="sheet stack"><h2>Response</h2><div role="status">${summary()}</div>${details(result.response)}</section>
@@ -46,17 +46,6 @@ function prefill(query) {
   lastQuery = String(query)
   fields = { method: query.get('method') || 'GET', path, token: fields.token, headers: '', body: '' }
   result = {}
-}
-
-/** A node sends test requests only to its own gateway. @param {Program} program */
-const canSend = program => program.hasGateway && program.node === program.consoleNode
-
-/** @param {Program} program */
-function gatewayProblem(program) {
-  if (canSend(program)) return nothing
-  if (!program.hasGateway) return html`<p class="refusal">No node that responds runs a gateway, so nothing can take a request.</p>`
-  return html`<p class="refusal">Node <bdi>${program.consoleNode}</bdi> runs no gateway, so it cannot send the request.
-    Open the console of a node that runs one: ${command(`holon console --node ${quoted(program.node)}`)}</p>`
 }
 
 /** @param {Program} program @param {() => void} redraw */
@@ -82,7 +71,7 @@ function form(program, redraw) {
       <textarea name="headers" rows="3" .value=${fields.headers} placeholder="Idempotency-Key: 1"></textarea></label>
     <label class="field">Body
       <textarea name="body" rows="8" .value=${fields.body} placeholder="JSON, unless you set Content-Type"></textarea></label>
-    <p><button class="main" ?disabled=${!mayChange() || !canSend(program)}>Send</button></p>
+    <p><button class="main" ?disabled=${!mayChange() || !program.hasGateway}>Send</button></p>
   </form>`
 }
 
@@ -103,7 +92,7 @@ async function sendRequest(program) {
   if (bytes > maxCommandBytes) {
     throw new Error(`The request takes ${size(bytes)}, and the console can send at most ${size(maxCommandBytes)}. Send it with curl.`)
   }
-  return order('/try', request)
+  return order(desk(program.node, '/try'), request)
 }
 
 /** Turns the form into a request. It throws an error that says what is wrong. @param {Program} program @returns {TestRequest} */

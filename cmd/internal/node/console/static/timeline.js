@@ -1,0 +1,216 @@
+// @ts-check
+// The page of one request: its outcome, the causes of its failures, its steps on a time line, and its bodies.
+import { desk, gateway, get, mayChange } from './node.js'
+import { address, at, columns, command, empty, head, many, quoted, refusal, size, span, watched } from './parts.js'
+import { html, nothing } from './vendor/lit-html/lit-html.js'
+
+/**
+ * These types are the JSON of admin.Timeline.
+ * @typedef {{kind: string, name: string, node: string, depth: number, start_ns: number, took_ns: number, from: number, to: number,
+ *   remote?: boolean, longest?: boolean, failure?: string, remark?: string, site?: string, event?: string}} Step
+ * @typedef {{node: string, in?: string, error: string, site?: string}} Cause
+ * @typedef {{type?: string, size: number, text?: string}} KeptBody
+ * @typedef {{record: Kept, origin?: string, query?: string, has_token?: boolean, request: KeptBody, response: KeptBody}} Exchange
+ * @typedef {{complete: boolean, causes?: Cause[], steps: Step[], exchanges?: Exchange[], withheld?: boolean, dropped?: number,
+ *   missing?: string[]}} Timeline
+ */
+
+/**
+ * A Trace is the reply of GET /requests?trace_id=, with the gateway that was asked and the address of its public port.
+ * @typedef {{items: Kept[], keeps_all?: boolean, timeline: Timeline, node: string, publicAddress: string}} Trace
+ */
+
+/** The page polls often, because an event's handlers may run after the page was opened. */
+const pollSeconds = 2
+
+/**
+ * Opens the page for the query's trace_id. If the trace has several requests, request_id chooses one.
+ * @param {URLSearchParams} query
+ * @param {() => void} redraw
+ */
+export function openRequest(query, redraw) {
+  const traceID = query.get('trace_id') || ''
+  const poller = watched(() => loadTrace(traceID, query.get('node') || ''), redraw, undefined, pollSeconds)
+
+  function view() {
+    const tools = html`<a class="button" href="#/requests">All requests</a> ${poller.tools()}`
+    const fault = poller.fault ? refusal(poller.fault) : nothing
+    const trace = poller.data
+    if (!trace) return poller.fault && html`${head('Request', tools)}${fault}`
+    const { items, timeline } = trace
+    const request = items.find(r => r.request_id === query.get('request_id')) || items[0]
+    const exchange = timeline.exchanges?.find(x => x.record.request_id === request?.request_id)
+    const found = request || timeline.steps.length || timeline.causes?.length
+    return html`${head(request ? html`<bdi>${request.method} ${request.path}</bdi>` : 'Request', tools)}${fault}
+      ${timeline.missing?.map(text => html`<p class="refusal">The time line may have gaps: <bdi>${text}</bdi>.</p>`)}
+      ${found ? html`${summary(request, traceID, timeline)}${steps(timeline, trace.node, traceID)}` : notKept(trace, traceID)}
+      ${request ? bodies(request, exchange, trace) : nothing}`
+  }
+  return { view, close: poller.close }
+}
+
+/**
+ * @param {string} traceID
+ * @param {string} node the gateway to ask, or empty for any
+ * @returns {Promise<Trace>}
+ */
+async function loadTrace(traceID, node) {
+  const status = await gateway(node)
+  const reply = await get(desk(status.node, '/requests'), { trace_id: traceID })
+  const timeline = reply.timeline || { complete: false, steps: [], missing: [`node ${status.node} runs an older release`] }
+  const publicAddress = (status.addresses.http || '').replace(/^(0\.0\.0\.0|\[::\])?:(?=\d+$)/, '127.0.0.1:')
+  return { ...reply, timeline, node: status.node, publicAddress }
+}
+
+/**
+ * @param {Trace} trace
+ * @param {string} traceID
+ */
+function notKept(trace, traceID) {
+  const reason = trace.keeps_all ? 'Newer requests have replaced it, or its nodes have restarted.'
+    : html`Only failed, slow and refused requests are kept, for 15 minutes. To keep all, start every node with <code>--keep-requests 500</code>.`
+  return html`<section class="sheet">${empty(html`No node has a request with trace <code>${traceID}</code>.`, reason)}</section>`
+}
+
+/**
+ * @param {Kept | undefined} request is missing if only the later work of the request is still kept
+ * @param {string} traceID
+ * @param {Timeline} timeline
+ */
+function summary(request, traceID, timeline) {
+  const causes = timeline.causes || []
+  const failedAttempts = timeline.steps.filter(step => step.kind === 'attempt' && step.failure).length
+  return html`<section class="sheet stack">
+    ${causes.map(cause)}
+    ${request?.why && !causes.length ? html`<p class="refusal"><bdi>${request.why}</bdi></p>` : nothing}
+    ${failedAttempts ? html`<p class="waiting">${many(failedAttempts, 'attempt')} to handle its events failed.</p>` : nothing}
+    <dl class="facts">${request ? facts(request) : fact('Request', 'no longer kept')}${fact('Trace', html`<code>${traceID}</code>`)}</dl>
+  </section>`
+}
+
+/** @param {Cause} c */
+function cause(c) {
+  return html`<div class="refusal cause"><p><strong><bdi>${c.error}</bdi></strong></p>
+    <p>in <bdi>${c.in || 'the gateway'}</bdi> on node <bdi>${c.node}</bdi>${c.site ? html`, at <code>${c.site}</code>` : nothing}</p></div>`
+}
+
+/**
+ * @param {string} name
+ * @param {unknown} value
+ */
+function fact(name, value) {
+  return html`<div><dt>${name}</dt><dd>${value}</dd></div>`
+}
+
+/** @param {Kept} r */
+function facts(r) {
+  const failed = r.status >= 500 || !r.status
+  return html`${fact('Response', html`<span class=${failed ? 'failing' : ''}>${r.status || 'broke off'} <bdi>${r.code || ''}</bdi></span>`)}
+    ${fact('Took', duration(r.took_ns))}${fact('Time', at(r.time))}
+    ${fact('Route', html`<a href=${address('requests', { route: r.route })}><bdi>${r.method} ${r.route}</bdi></a>`)}
+    ${r.waited_ns && r.waited_ns > r.took_ns / 10 ? fact('The client sent for', duration(r.waited_ns)) : nothing}
+    ${r.subject ? fact('User', html`<code>${r.subject}</code>`) : nothing}`
+}
+
+/** @param {number} nanoseconds */
+function duration(nanoseconds) {
+  return span(nanoseconds / 1e6)
+}
+
+/**
+ * @param {Timeline} timeline
+ * @param {string} node
+ * @param {string} traceID
+ */
+function steps(timeline, node, traceID) {
+  return html`<section class="sheet stack"><h2>Time line</h2>
+    <table class="list steps">${columns('Step | Node | When | After> | Took>')}<tbody>${timeline.steps.map(stepRow)}</tbody></table>
+    ${timeline.dropped ? html`<p class="soft">${many(timeline.dropped, 'further step was', 'further steps were')} not kept.</p>` : nothing}
+    ${timeline.steps.some(step => step.kind === 'attempt') ? html`<p class="soft">The bars leave out long pauses.</p>` : nothing}
+    ${timeline.complete ? nothing : html`<p class="soft">Its SQL, log lines and events are not kept.
+      To keep them, start every node with <code>--keep-requests 500</code>.</p>`}
+    ${timeline.withheld && !mayChange() ? html`<p class="soft">To see bodies and log lines, open this page with ${command('holon console')}</p>` : nothing}
+    <p>${command(`holon requests ${quoted(traceID)} --node ${quoted(node)}`)}</p>
+  </section>`
+}
+
+/** @param {Step} step */
+function stepRow(step) {
+  const isInstant = step.kind === 'log' || step.kind === 'event'
+  const took = step.longest ? html`<strong>${duration(step.took_ns)}</strong>` : duration(step.took_ns)
+  const remarks = [step.kind !== 'log' && step.remark, step.remote && 'over the network', step.longest && 'the longest'].filter(Boolean).join(' · ')
+  return html`<tr class="${step.kind}-step ${step.longest ? 'longest' : ''}">
+    <td><div class="step">${Array.from({ length: step.depth }, () => html`<span class="indent"></span>`)}<div>
+      <span class="kind">${step.kind}${step.kind === 'log' ? ` ${step.remark}` : ''}</span> ${stepName(step)}
+      ${remarks || step.site ? html`<small class="soft">${remarks}${remarks && step.site ? ' · ' : ''}<bdi>${step.site}</bdi></small>` : nothing}
+      ${step.failure ? html`<small class="failing"><bdi>${step.failure}</bdi></small>` : nothing}
+    </div></div></td>
+    <td class="node"><bdi>${step.node}</bdi></td>
+    <td class="bar">${stepBar(step)}</td>
+    <td class="n after">${duration(step.start_ns)}</td><td class="n">${isInstant ? '' : took}</td>
+  </tr>`
+}
+
+/** @param {Step} step */
+function stepName(step) {
+  if (step.event) return html`<a href=${address('events', { id: step.event })}>${step.name}</a>`
+  if (step.kind === 'sql') return html`<code>${step.name}</code>`
+  if (step.kind !== 'log') return html`<bdi>${step.name.replace(`${step.kind} `, '')}</bdi>`
+  const [firstLine, ...stack] = step.name.split('\n')
+  return stack.length ? html`<code>${firstLine}</code><details><summary>Stack</summary><pre>${stack.join('\n')}</pre></details>`
+    : html`<code>${firstLine}</code>`
+}
+
+/** @param {Step} step */
+function stepBar(step) {
+  const width = Math.max(step.to - step.from, 0.006)
+  const percent = (/** @type {number} */ share) => `${(share * 100).toFixed(2)}%`
+  return html`<svg width="100%" height="16" aria-hidden="true"><line x1="0" y1="8" x2="100%" y2="8"></line>
+    <rect class=${step.failure ? 'bad' : ''} x=${percent(Math.min(step.from, 1 - width))} width=${percent(width)}
+      y=${step.remote ? 2 : 4} height=${step.remote ? 12 : 8} rx="2"></rect></svg>`
+}
+
+/**
+ * @param {Kept} request
+ * @param {Exchange | undefined} exchange
+ * @param {Trace} trace
+ */
+function bodies(request, exchange, trace) {
+  const target = encodeURI(request.path) + (exchange?.query ? `?${exchange.query}` : '')
+  const isWhole = exchange && trace.timeline.complete && !trace.timeline.withheld
+  return html`<section class="sheet stack"><h2>Request and response</h2>
+    ${isWhole ? html`${body('Request', exchange.request)}${body('Response', exchange.response)}` : nothing}
+    ${isWhole && trace.publicAddress && (exchange.request.text || !exchange.request.size) ? repeatCommand(exchange, target, trace.publicAddress)
+    : html`<p class="soft">The page does not have all that the client sent, so it cannot offer the request as a command.</p>`}
+    <p><a href=${address('try', { method: request.method, path: target })}>Try a request to this path</a></p>
+  </section>`
+}
+
+/**
+ * @param {string} title
+ * @param {KeptBody} kept
+ */
+function body(title, kept) {
+  if (!kept.size) return html`<p class="soft">${title}: no body.</p>`
+  const label = html`${title}: ${size(kept.size)} <bdi>${kept.type}</bdi>`
+  if (!kept.text) return html`<p class="soft">${label}. A body is kept only if it is JSON or a form of up to 16 KiB, and was read.</p>`
+  return html`<div><p class="soft">${label}</p><pre>${kept.text}</pre></div>`
+}
+
+/**
+ * Returns the curl command that sends the request again. Tokens and secrets are not kept, so the reader must supply them.
+ * @param {Exchange} exchange
+ * @param {string} target the path and the query
+ * @param {string} publicAddress
+ */
+function repeatCommand({ record, origin, request, has_token }, target, publicAddress) {
+  const words = ['curl -gi', record.method === 'HEAD' ? '--head' : `-X ${quoted(record.method)}`, quoted(origin + target)]
+  // The client has chosen the host name. The command must still reach this gateway, and not send the reader's token to that host.
+  if (origin?.split('//')[1] !== publicAddress) words.push(`--connect-to ${quoted(`::${publicAddress}`)}`)
+  if (has_token) words.push('-H "Authorization: Bearer $TOKEN"')
+  if (request.text) words.push(`-H ${quoted(`Content-Type: ${request.type || ''}`)}`, `--data-raw ${quoted(request.text)}`)
+  const line = words.join(' ')
+  const missing = [has_token && 'set TOKEN', line.includes('***') && 'replace each ***'].filter(Boolean).join(' and ')
+  return html`<p>${command(line)}</p>
+    ${missing ? html`<p class="soft">Tokens and passwords are never kept. Before you run the command, ${missing}.</p>` : nothing}`
+}
