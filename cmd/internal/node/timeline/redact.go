@@ -65,8 +65,11 @@ func isSecretInRequest(name string) bool {
 	return isSecretName(name) || strings.HasSuffix(lower, "code") && !publicCode.MatchString(lower)
 }
 
-// redactText masks the secrets that can be recognized in a text, and limits its length.
-func redactText(text string) string {
+// redactText masks the secrets in a text, and limits its length.
+func redactText(text string) string { return truncate(maskSecrets(text)) }
+
+// maskSecrets masks the secrets that can be recognized in a text. A body's values are not cut, so that the request can be sent again.
+func maskSecrets(text string) string {
 	text = configs.HideSecrets(text)
 	lower := strings.ToLower(text)
 	for _, secret := range textSecrets {
@@ -74,7 +77,7 @@ func redactText(text string) string {
 			text = secret.pattern.ReplaceAllString(text, "${1}"+mask)
 		}
 	}
-	return truncate(text)
+	return text
 }
 
 func truncate(text string) string {
@@ -135,7 +138,7 @@ func redactForm(form string) string {
 		value, valueErr := url.QueryUnescape(rawValue)
 		if !hasValue && field != "" { // a link may have its token as the whole query
 			fields[i] = mask
-		} else if nameErr != nil || valueErr != nil || isSecretInRequest(name) || redactText(value) != value {
+		} else if nameErr != nil || valueErr != nil || isSecretInRequest(name) || maskSecrets(value) != value {
 			fields[i] = rawName + "=" + mask
 		}
 	}
@@ -160,7 +163,7 @@ func redactJSON(text string, isSecret func(name string) bool) string {
 func redactValue(value any, isSecret func(name string) bool) any {
 	switch v := value.(type) {
 	case string:
-		return redactText(v)
+		return maskSecrets(v)
 	case []any:
 		for i := range v {
 			v[i] = redactValue(v[i], isSecret)

@@ -3,6 +3,7 @@ package timeline
 import (
 	"encoding/json"
 	"net/url"
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/require"
@@ -31,6 +32,7 @@ func TestRedactText(t *testing.T) {
 
 func TestRedactBody(t *testing.T) {
 	t.Parallel()
+	longText := `["` + strings.Repeat("x", 2*maxTextBytes) + `"]`
 	for _, c := range []struct{ contentType, text, want string }{
 		{"application/json", `{"author":"Ada","n":1e400,"newPassword":"x","a":[{"api_keys":["k"]}]}`, `{"a":[{"api_keys":"***"}],"author":"Ada","n":1e400,"newPassword":"***"}`},
 		{"application/json", `{"code":"123456","zip_code":"10115","passenger":"Ada"}`, `{"code":"***","passenger":"Ada","zip_code":"10115"}`},
@@ -39,6 +41,7 @@ func TestRedactBody(t *testing.T) {
 		{formType, `{"password":"sent by curl -d"}`, `{"password":"***"}`},
 		{formType, `{"password":"invalid",}`, ""},
 		{formType + "; charset=utf-8", "user=ada&pass%77ord=x&next=https%3A%2F%2Fa.example%2Fr%2Fabc&bare", "user=ada&pass%77ord=***&next=***&***"},
+		{"application/json", longText, longText},
 		{"text/plain", "hunter2", ""},
 	} {
 		require.Equal(t, c.want, redactBody(tracedetail.Body{Type: c.contentType, Text: c.text}, isSecretInRequest).Text, c.text)

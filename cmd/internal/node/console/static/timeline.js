@@ -177,7 +177,7 @@ function stepBar(step) {
  */
 function bodies(request, exchange, trace) {
   const target = encodeURI(request.path) + (exchange?.query ? `?${exchange.query}` : '')
-  const isWhole = exchange && trace.timeline.complete && !trace.timeline.withheld
+  const isWhole = exchange?.origin && !trace.timeline.withheld // only a request that was kept with its bodies has an origin
   return html`<section class="sheet stack"><h2>Request and response</h2>
     ${isWhole ? html`${body('Request', exchange.request)}${body('Response', exchange.response)}` : nothing}
     ${isWhole && trace.publicAddress && (exchange.request.text || !exchange.request.size) ? repeatCommand(exchange, target, trace.publicAddress)
