@@ -114,7 +114,7 @@ func TestMCPReadOnlyTools(t *testing.T) {
 		`"orders" is not a path`:                                {"explain", map[string]any{"method": "GET", "path": "orders"}},
 		`unknown method "--HELP"`:                               {"explain", map[string]any{"method": "--help", "path": "/"}},
 		`id must be a text, a number`:                           {"event", map[string]any{"id": []string{"a"}}},
-		`has no request with trace 0123 `:                       {"requests", map[string]any{"trace": "0123 "}},
+		`finds no request with trace 0123 `:                     {"requests", map[string]any{"trace": "0123 "}},
 	} {
 		out, failed := a.call(call.tool, call.with)
 		require.True(t, failed, out)
