@@ -75,8 +75,14 @@ func TestKafkaRebalancesWhileStoreWaits(t *testing.T) {
 	writer := kafkaWriter(t, addr)
 	kafkaFill(t, writer, 2, "a")
 	permits := make(chan struct{})
+
+	// The slow member must hold a batch from both partitions. The client enables its partitions one by one, so its first fetch may
+	// cover only one of them. Such a member leaves without having stored anything, and another one joins.
 	slow := kafkaReceive(t, addr, kafkaInletSettings, permits)
-	slow.awaitMessages(t, 2)
+	for len(slow.awaitMessages(t, 1)) < 2 {
+		slow.stop()
+		slow = kafkaReceive(t, addr, kafkaInletSettings, permits)
+	}
 
 	// The new member gets one partition, and reads past the batch that the slow member still holds.
 	fast := kafkaReceive(t, addr, kafkaInletSettings, nil)
