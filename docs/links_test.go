@@ -39,7 +39,7 @@ func TestLinks(t *testing.T) {
 func TestLinksFromSource(t *testing.T) {
 	t.Parallel()
 	mention := regexp.MustCompile(`\b(docs/[\w/-]+\.md)(?:#([\w-]+))?`)
-	for _, file := range filesBelow(t, "cluster", "cmd", "configs", "docs/examples", "internal", "modules", "transport") {
+	for _, file := range filesBelow(t, "cluster", "cmd", "configs", "docs/examples", "modules", "transport") {
 		if text := read(t, file); strings.Contains(text, ".md") { // much faster than the regular expression
 			for _, found := range mention.FindAllStringSubmatch(text, -1) {
 				headings := anchors(repository, found[1])

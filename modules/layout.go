@@ -10,8 +10,8 @@ import (
 	"go.opentelemetry.io/otel/trace/noop"
 	"go.uber.org/fx"
 
-	"holon/internal/tracedetail"
 	"holon/modules/internal/wiring"
+	"holon/transport/tracedetail"
 )
 
 // wiringLayout records in which fx.App each module is constructed, and in which order the modules start. Most modules get a separate

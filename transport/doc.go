@@ -14,6 +14,7 @@
 //   - balance picks an instance, versions selects among versions, and check runs health checks of outside services.
 //   - rendezvous divides work among nodes, and wake has tools for waiting and retrying.
 //   - formats keeps one release from misreading the files of another.
+//   - tracedetail adds SQL statements, events and bodies to the traces that the console shows.
 //
 // # What passes between modules
 //

@@ -82,7 +82,7 @@ var rules = []importRule{
 	{packages: "holon/modules/...", never: []string{"holon/cmd/...", "holon/docs/..."}, why: "programs are made of modules, not the other way round"},
 	{packages: "holon/transport/...", never: []string{"holon/cmd/..."}, why: "transport carries for any program"},
 	{packages: "holon/cluster/...", never: []string{"holon/cmd/..."}, why: "the cluster knows nodes, not what they run"},
-	{packages: "holon/internal/...", never: []string{"holon/..."}, why: "transport, storage and the node all import it"},
+	{packages: "holon/transport/tracedetail", never: []string{"holon/..."}, why: "transport, storage and the node all import it"},
 	{packages: "holon/configs/...", never: []string{"holon/modules/...", "holon/cmd/...", "holon/docs/..."}, why: "a module declares its own settings"},
 	internalRule("program", "", "everything in cmd reads it"),
 	internalRule("terminal", "", "it formats output for all others"),

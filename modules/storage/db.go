@@ -12,10 +12,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"golang.org/x/sync/semaphore"
 
-	"holon/internal/tracedetail"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/transport/contract"
+	"holon/transport/tracedetail"
 	"holon/transport/wake"
 )
 

@@ -13,7 +13,6 @@ import (
 	"sync/atomic"
 	"time"
 
-	"holon/internal/tracedetail"
 	"holon/modules/storage/internal/portable"
 	"holon/modules/storage/internal/sqldriver"
 	"holon/modules/storage/internal/sqlitefile"
@@ -21,6 +20,7 @@ import (
 	"holon/modules/storage/internal/sqltrace"
 	"holon/modules/storage/internal/wal"
 	"holon/modules/storage/internal/writeflag"
+	"holon/transport/tracedetail"
 )
 
 // sqliteReaders is how many reads of one module run at once. It does not grow with the machine, because each reader has its own cache

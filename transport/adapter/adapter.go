@@ -12,8 +12,8 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/internal/tracedetail"
 	"holon/transport/internal/httpchain"
+	"holon/transport/tracedetail"
 	"holon/transport/wake"
 )
 

@@ -15,10 +15,10 @@ import (
 	"go.opentelemetry.io/otel/propagation"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/internal/tracedetail"
 	"holon/transport/contract"
 	"holon/transport/internal/httpchain"
 	"holon/transport/status"
+	"holon/transport/tracedetail"
 	"holon/transport/trust"
 	"holon/transport/web"
 )

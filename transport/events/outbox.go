@@ -15,12 +15,12 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/internal/tracedetail"
 	"holon/transport/contract"
 	"holon/transport/events/internal/bus"
 	"holon/transport/events/internal/model"
 	"holon/transport/events/internal/relay"
 	"holon/transport/payload"
+	"holon/transport/tracedetail"
 	"holon/transport/wake"
 )
 

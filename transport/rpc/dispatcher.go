@@ -15,10 +15,10 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/internal/tracedetail"
 	"holon/transport/balance"
 	"holon/transport/contract"
 	"holon/transport/status"
+	"holon/transport/tracedetail"
 	"holon/transport/wake"
 	"holon/transport/wire"
 )

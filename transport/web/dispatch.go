@@ -18,9 +18,9 @@ import (
 
 	"golang.org/x/time/rate"
 
-	"holon/internal/tracedetail"
 	"holon/transport/internal/httpserver"
 	"holon/transport/status"
+	"holon/transport/tracedetail"
 	"holon/transport/web/internal/routestats"
 )
 

@@ -16,9 +16,9 @@ import (
 	"github.com/danielgtaylor/huma/v2"
 	"github.com/danielgtaylor/huma/v2/adapters/humago"
 
-	"holon/internal/tracedetail"
 	"holon/transport/contract"
 	"holon/transport/internal/httpchain"
+	"holon/transport/tracedetail"
 	"holon/transport/web/internal/binding"
 	"holon/transport/web/internal/jsonbody"
 )

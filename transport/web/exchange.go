@@ -6,7 +6,7 @@ import (
 	"net/http"
 	"sync"
 
-	"holon/internal/tracedetail"
+	"holon/transport/tracedetail"
 )
 
 // maxKeptBody is the size in bytes of the largest body that is kept with a request.

@@ -3,7 +3,7 @@ package admin
 import (
 	"time"
 
-	"holon/internal/tracedetail"
+	"holon/transport/tracedetail"
 	"holon/transport/web"
 )
 

@@ -8,11 +8,11 @@ import (
 	"strings"
 	"time"
 
-	"holon/internal/tracedetail"
 	"holon/modules/storage"
 	"holon/modules/storage/internal/writeflag"
 	"holon/modules/storage/postgres"
 	"holon/transport/events"
+	"holon/transport/tracedetail"
 )
 
 // eventStore appends events with their deliveries, reads the pending deliveries, saves their results, and removes expired events.

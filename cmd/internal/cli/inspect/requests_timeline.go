@@ -9,7 +9,7 @@ import (
 	"holon/cmd/internal/admin"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/terminal"
-	"holon/internal/tracedetail"
+	"holon/transport/tracedetail"
 )
 
 // timelineWidth is the width of a request's time line in characters. It leaves room for SQL statements.

@@ -19,8 +19,8 @@ import (
 	"golang.org/x/time/rate"
 
 	"holon/cmd/internal/program"
-	"holon/internal/tracedetail"
 	"holon/modules"
+	"holon/transport/tracedetail"
 )
 
 // newTracerProvider returns a provider that exports spans in batches until it is shut down. It opens no connection yet.

@@ -8,7 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/cmd/internal/admin"
-	"holon/internal/tracedetail"
+	"holon/transport/tracedetail"
 )
 
 // timedSpan returns a span whose name is its ID. Times are in milliseconds.

@@ -10,7 +10,7 @@ import (
 
 	"holon/cmd/internal/admin"
 	"holon/configs"
-	"holon/internal/tracedetail"
+	"holon/transport/tracedetail"
 	"holon/transport/web"
 )
 

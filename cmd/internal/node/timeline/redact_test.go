@@ -8,7 +8,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
-	"holon/internal/tracedetail"
+	"holon/transport/tracedetail"
 )
 
 const formType = "application/x-www-form-urlencoded"

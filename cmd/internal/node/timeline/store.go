@@ -8,7 +8,7 @@ import (
 	"time"
 
 	"holon/cmd/internal/admin"
-	"holon/internal/tracedetail"
+	"holon/transport/tracedetail"
 	"holon/transport/web"
 )
 

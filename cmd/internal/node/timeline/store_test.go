@@ -11,7 +11,7 @@ import (
 	"go.opentelemetry.io/otel/trace"
 
 	"holon/cmd/internal/admin"
-	"holon/internal/tracedetail"
+	"holon/transport/tracedetail"
 )
 
 func spanOf(kind, name, failure string) Span {

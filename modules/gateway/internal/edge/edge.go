@@ -16,7 +16,6 @@ import (
 
 	"holon/cluster"
 	"holon/configs"
-	"holon/internal/tracedetail"
 	"holon/modules"
 	"holon/modules/gateway/internal/acme"
 	"holon/modules/gateway/internal/api"
@@ -29,6 +28,7 @@ import (
 	"holon/transport/balance"
 	"holon/transport/capacity"
 	"holon/transport/mesh"
+	"holon/transport/tracedetail"
 	"holon/transport/trust"
 	"holon/transport/web"
 )

@@ -19,10 +19,10 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"google.golang.org/grpc/codes"
 
-	"holon/internal/tracedetail"
 	"holon/modules/gateway/internal/proxy/internal/http1"
 	"holon/transport/adapter"
 	"holon/transport/balance"
+	"holon/transport/tracedetail"
 )
 
 // upstreamRequest sends one client request to the instances of a service, in one or more attempts. It decides on failover and retries,

@@ -11,8 +11,8 @@ import (
 
 	"go.opentelemetry.io/otel/trace"
 
-	"holon/internal/tracedetail"
 	"holon/modules/storage/internal/sqlscan"
+	"holon/transport/tracedetail"
 )
 
 // Statement is a running statement. The zero value is a statement that is not traced.

@@ -17,12 +17,12 @@ import (
 	"go.opentelemetry.io/otel/trace"
 	"go.opentelemetry.io/otel/trace/noop"
 
-	"holon/internal/tracedetail"
 	"holon/transport/contract"
 	"holon/transport/events/internal/bus"
 	"holon/transport/events/internal/model"
 	"holon/transport/events/internal/reconcile"
 	"holon/transport/status"
+	"holon/transport/tracedetail"
 )
 
 // subscriberHandler handles the messages of one subscriber. It passes each event to the effectWriter, which runs the event's handler

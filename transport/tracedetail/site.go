@@ -60,7 +60,7 @@ func classifyFrame(function, location string) frame {
 
 // machinery lists the beginnings of the names of holon's functions, apart from the modules that come with holon.
 var machinery = []string{"holon/transport/", "holon/modules.", "holon/modules/storage", "holon/modules/internal/", "holon/modules/gateway/",
-	"holon/cmd/internal/", "holon/internal/"}
+	"holon/cmd/internal/"}
 
 // isOwnCode reports whether a function was written by the program's authors. That excludes the standard library, dependencies, holon's
 // machinery, and the code that holon and sqlc generate.

@@ -1,5 +1,6 @@
 // Package tracedetail lets transport and storage add details to a request's trace that never leave the cluster: SQL statements,
-// transactions, published events and bodies. It is holon's machinery. Package cmd/internal/node/timeline keeps and shows the details.
+// transactions, published events and bodies. It is holon's machinery, which module authors do not need. Package
+// cmd/internal/node/timeline keeps and shows the details.
 //
 // A detail is an ordinary span without children, which has the attribute [KindKey]. Details are recorded only in the traces of a
 // provider that was passed to [Enable]. That provider's sampler keeps them from the exporter. A program's own provider never gets any.
@@ -113,7 +114,7 @@ func Wanted(ctx context.Context) bool {
 
 // Start begins a detail below the span of ctx, and notes which line of the program has caused it. Call it only if [Wanted] is true.
 func Start(ctx context.Context, kind, name string) trace.Span {
-	_, span := trace.SpanFromContext(ctx).TracerProvider().Tracer("holon/internal/tracedetail").Start(ctx, name,
+	_, span := trace.SpanFromContext(ctx).TracerProvider().Tracer("holon/transport/tracedetail").Start(ctx, name,
 		trace.WithAttributes(KindKey.String(kind), SiteKey.String(CallSite())))
 	return span
 }
