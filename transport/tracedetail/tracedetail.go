@@ -96,7 +96,9 @@ func LocalOnly(p trace.TracerProvider) bool {
 func findProvider(p trace.TracerProvider) (enabled, exports bool) {
 	if AnyEnabled() {
 		providers.Range(func(key, value any) bool {
-			enabled, exports = key == p, key == p && value.(bool)
+			if key == p {
+				enabled, exports = true, value.(bool)
+			}
 			return !enabled
 		})
 	}

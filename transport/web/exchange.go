@@ -62,7 +62,8 @@ type keptExchange struct {
 // keepExchange begins to collect the bodies of r and w.
 func keepExchange(w *response, r *http.Request) {
 	x := &keptExchange{contentType: r.Header.Get("Content-Type"), hasToken: r.Header.Get("Authorization") != ""}
-	if w.kept = x; r.Body != nil && r.Body != http.NoBody {
+	w.kept = x
+	if r.Body != nil && r.Body != http.NoBody {
 		r.Body = copiedBody{r.Body, &x.request}
 	}
 }

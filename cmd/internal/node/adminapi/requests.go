@@ -52,7 +52,8 @@ func (h *RequestHandler) listRequests(r *http.Request, forward *requestForwarder
 	case h.Recorder == nil:
 		return nil, status.New(status.NotFound, "", "this node runs no gateway, so it gets no requests")
 	default:
-		if list.Items = timeline.RedactPaths(h.Recorder.List(f)); list.KeepsAll {
+		list.Items = timeline.RedactPaths(h.Recorder.List(f))
+		if list.KeepsAll {
 			list.Items = append(list.Items, h.Store.Requests(f.Kind, f.Route)...)
 		}
 		// A recent failure is both in the Recorder and in the store. The store's times have only their wall clock reading.

@@ -53,9 +53,10 @@ func (r *ModuleStatusReporter) Report(ctx context.Context, out *admin.NodeStatus
 		out.ClockJump = jump.By.Round(time.Second).String()
 	}
 	schedules, timers := r.schedulesAndTimers(ctx, faults)
+	failedSchedules := r.Host.FailedSchedules()
 	for _, s := range r.Statuses.All() {
 		m := admin.ModuleStatus{Name: s.Module, State: s.State, Since: s.Since, Problems: moduleProblems(s.Module, faults, relays, disks, out)}
-		m.Problems = append(m.Problems, scheduleProblems(s.Module, out.Node, r.Host.FailedSchedules())...)
+		m.Problems = append(m.Problems, scheduleProblems(s.Module, out.Node, failedSchedules)...)
 		m.Healthy = len(m.Problems) == 0
 		if !isStorageTimeout(faults[s.Module]) {
 			m.Store, m.Schedules, m.Timers = r.storeStatus(s.Module), schedules[s.Module], timers[s.Module]

@@ -119,11 +119,13 @@ func redactPath(path, route string) string {
 // redactBody masks the secrets in JSON and in a form. It removes any other body, because secrets cannot be found there.
 func redactBody(b tracedetail.Body, isSecret func(name string) bool) tracedetail.Body {
 	mediaType, _, _ := mime.ParseMediaType(b.Type)
-	if b.Type = mediaType; json.Valid([]byte(b.Text)) && strings.ContainsAny(b.Text, "{[") { // curl -d sends JSON as a form
+	b.Type = mediaType
+	switch {
+	case json.Valid([]byte(b.Text)) && strings.ContainsAny(b.Text, "{["): // curl -d sends JSON as a form
 		b.Text = redactJSON(b.Text, isSecret)
-	} else if mediaType == "application/x-www-form-urlencoded" && !strings.ContainsAny(b.Text, `{" `) {
+	case mediaType == "application/x-www-form-urlencoded" && !strings.ContainsAny(b.Text, `{" `):
 		b.Text = redactForm(b.Text)
-	} else {
+	default:
 		b.Text = ""
 	}
 	return b
@@ -170,8 +172,10 @@ func redactValue(value any, isSecret func(name string) bool) any {
 		}
 	case map[string]any:
 		for name := range v {
-			if v[name] = redactValue(v[name], isSecret); isSecret(name) {
+			if isSecret(name) {
 				v[name] = mask
+			} else {
+				v[name] = redactValue(v[name], isSecret)
 			}
 		}
 	}

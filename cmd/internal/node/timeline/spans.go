@@ -64,7 +64,8 @@ func (p spanProcessor) OnEnd(s sdk.ReadOnlySpan) {
 		}
 		return
 	case tracedetail.Transaction:
-		if span.Name = "transaction of " + span.Name; span.Failure != "" {
+		span.Name = "transaction of " + span.Name
+		if span.Failure != "" {
 			span.Failure = "rolled back" // the error is often a business rule's, with a customer's data
 		}
 	case tracedetail.Event:
