@@ -11,9 +11,11 @@ import (
 // Sessions manages the sessions that Service.Login opens. When a session ends, every gateway refuses its access tokens within
 // five seconds.
 type Sessions interface {
-	// Refresh exchanges a refresh token for a new one, and for an access token with the account's current roles. A repeated request
-	// within 30 seconds gets the same new refresh token. Errors: Unauthenticated "refresh_token_reused" for a later repeat, which also
-	// ends the session; Unauthenticated "invalid_refresh_token" for any other bad token.
+	// Refresh exchanges a refresh token for the next one, and for an access token with the account's current roles. For 30 seconds
+	// after that, both refresh tokens yield the newer one again. The older token also works later if the newer one was never used.
+	//
+	// Errors: Unauthenticated "refresh_token_reused" for any other earlier token of the session, which ends the session;
+	// Unauthenticated "invalid_refresh_token" for any other bad token.
 	//holon:idempotent
 	Refresh(ctx context.Context, r RefreshRequest) (Session, error)
 

@@ -132,7 +132,7 @@ type Session struct {
 	AccessToken string `json:"access_token"`
 	TokenType   string `json:"token_type"`
 	ExpiresIn   int64  `json:"expires_in"`
-	// RefreshToken can be exchanged once for the next access token. RefreshToken and SessionID are empty if the disk was too full to
+	// RefreshToken can be exchanged for the next access token. RefreshToken and SessionID are empty if the disk was too full to
 	// store a session.
 	RefreshToken string `json:"refresh_token,omitempty"`
 	SessionID    string `json:"session_id,omitempty"`

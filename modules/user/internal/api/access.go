@@ -25,8 +25,8 @@ func (r accessRoutes) register(a *web.API) {
 	const aboutCallers = "For the account itself and admins, but not for API keys. "
 	endCodes := []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/sessions/refresh", ID: "refresh-session", Summary: "Get new tokens",
-		About: "A refresh token works once. A repeat within 30 seconds gets the same new one; a later repeat ends the session. " +
-			"Without a body, the token comes from the cookie, if the program has one, and the new tokens go only into cookies.",
+		About: "Keep the refresh token of the latest response. Parallel refreshes are safe, and so is a repeat after a lost response. " +
+			"Any other use of an earlier token ends the session. Without refresh_token, the token comes from the cookie, if the program has one, and the new tokens go only into cookies.",
 		Access: web.Public, NeedsClient: true, Yields: true,
 		Codes: []status.Code{status.Unauthenticated, status.StorageFull}}, r.refresh)
 	web.Add(a, web.Route{Method: http.MethodGet, Path: "/sessions", ID: "list-sessions", Summary: "List sessions",
@@ -50,12 +50,12 @@ func (r accessRoutes) register(a *web.API) {
 
 type refreshSessionIn struct {
 	Body *struct {
-		RefreshToken string `json:"refresh_token" minLength:"1" doc:"From the sign-in or the last refresh."`
+		RefreshToken string `json:"refresh_token,omitempty" minLength:"1" doc:"From the sign-in or the last refresh."`
 	}
 }
 
 func (r accessRoutes) refresh(ctx context.Context, in *refreshSessionIn) (*loginOut, error) {
-	if in.Body == nil {
+	if in.Body == nil || in.Body.RefreshToken == "" {
 		return r.refreshSessionFromCookie(ctx)
 	}
 	s, err := r.sessions.Refresh(ctx, user.RefreshRequest{RefreshToken: in.Body.RefreshToken, Client: clientIP(ctx)})

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"holon/modules/user"
+	"holon/transport/contract"
 	"holon/transport/status"
 	"holon/transport/web"
 )
@@ -135,6 +136,9 @@ func (r *accountRoutes) delete(ctx context.Context, in *deleteIn) (*struct{}, er
 		return nil, err
 	}
 	_, err = r.service.Delete(ctx, user.DeleteRequest{ID: in.ID, IfVersion: version})
+	if err == nil && in.ID == contract.PrincipalOf(ctx).Subject {
+		web.ClearTokens(ctx)
+	}
 	return nil, err
 }
 

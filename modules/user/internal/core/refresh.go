@@ -1,6 +1,7 @@
 package core
 
 import (
+	"bytes"
 	"context"
 	"crypto/hmac"
 	"crypto/sha256"
@@ -16,11 +17,11 @@ import (
 	"holon/transport/status"
 )
 
-// refreshReuseWindow is how long a refresh token still works after its first use. In that time it yields the same new token again,
-// because two browser tabs may refresh at once, or a reply may get lost.
+// minRefreshTokenAge is how long a refresh token is not replaced. In that time, both the token and its predecessor yield this same
+// token. Parallel refreshes of a page or of several tabs therefore agree on one token, in whatever order they arrive and return.
 //
-// The cost is that a thief who uses a refresh token within this time of its owner is noticed only at a later refresh.
-const refreshReuseWindow = 30 * time.Second
+// The cost is that a thief who refreshes within this time of the owner is noticed only at a later refresh.
+const minRefreshTokenAge = 30 * time.Second
 
 var (
 	errInvalidRefreshToken = status.New(status.Unauthenticated, "invalid_refresh_token", "the refresh token is not valid, or its session has ended").
@@ -29,8 +30,8 @@ var (
 				With(status.DetailHint, "sign in again, and keep only the newest refresh token")
 )
 
-// Refresh exchanges a refresh token for a new refresh token and an access token. Reusing an old refresh token ends the session,
-// because the token may have been stolen. The module cannot distinguish the thief from the owner.
+// Refresh exchanges a refresh token for a new refresh token and an access token. A token that two clients have used ends the
+// session, because it may have been stolen. The module cannot distinguish the thief from the owner.
 func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.Session, error) {
 	token, ok := parseRefreshToken(req.RefreshToken)
 	if !ok {
@@ -78,20 +79,34 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 	return pending.sign()
 }
 
-// rotateRefreshToken returns the refresh token that replaces token.
-//   - If token is the session's current token, it creates the successor and updates the session.
-//   - If token was replaced by the current token less than refreshReuseWindow ago, it returns the current token again.
-//   - Otherwise it returns false.
+// rotateRefreshToken returns the refresh token that the client gets for token, and updates the session. It returns false if token must
+// have been copied: a later token of the session has been used, or token is the result of a response that was considered lost.
 func (s *Sessions) rotateRefreshToken(session *Session, token refreshToken, now time.Time, client string) (refreshToken, bool) {
-	if hmac.Equal(session.Secret, hashSecret(token.secret)) {
+	successor := token.deriveSuccessor(session.Salt)
+	isCurrent := hmac.Equal(session.Secret, hashSecret(token.secret))
+	isPredecessor := hmac.Equal(session.Secret, hashSecret(successor.secret))
+	// The token of a sign-in is replaced at any age, because it has no predecessor that could still be on its way.
+	keepCurrent := now.Sub(session.UsedAt) < minRefreshTokenAge && !bytes.Equal(session.Salt, signInSalt)
+	currentIsUnused := session.PresentedAt.Before(session.UsedAt)
+	switch {
+	case isCurrent && keepCurrent:
+		session.PresentedAt = laterTime(now, session.UsedAt) // another replica's clock may be ahead
+		return token, true
+	case isPredecessor && keepCurrent:
+		if currentIsUnused {
+			s.markSessionUsed(session, now, client) // restart the token's age, so that parallel retries cannot straddle its end
+		}
+		return successor, true
+	case isCurrent, isPredecessor && currentIsUnused:
+		// A client that comes back with the predecessor has lost a response. It gets a different successor, and not the lost one. If
+		// the response was not lost, two clients share the session, and the other client's next refresh ends it.
 		session.Salt = randomBytes(secretSize)
-		next := token.deriveSuccessor(session.Salt)
-		session.Secret = hashSecret(next.secret)
+		successor = token.deriveSuccessor(session.Salt)
+		session.Secret = hashSecret(successor.secret)
 		s.markSessionUsed(session, now, client)
-		return next, true
+		return successor, true
 	}
-	next := token.deriveSuccessor(session.Salt)
-	return next, hmac.Equal(session.Secret, hashSecret(next.secret)) && now.Sub(session.UsedAt) < refreshReuseWindow
+	return refreshToken{}, false
 }
 
 const (
@@ -100,6 +115,9 @@ const (
 	// secretSize is the size of each random part of a refresh token, in bytes.
 	secretSize = sha256.Size / 2
 )
+
+// signInSalt is the Salt of a session whose refresh token comes from the sign-in, and so was not derived from another token.
+var signInSalt = make([]byte, secretSize)
 
 // refreshToken consists of a session's ID and two random values. secret changes with each refresh. family stays the same for the whole
 // session.

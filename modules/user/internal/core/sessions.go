@@ -27,7 +27,9 @@ type Session struct {
 	// derived from the previous token.
 	Family, Secret, Salt []byte
 	Client               string
-	CreatedAt, UsedAt    time.Time
+	// UsedAt is when the current refresh token was last issued. PresentedAt is when a client last sent a refresh token that was too young
+	// to be replaced. That was the current token, unless PresentedAt is before UsedAt.
+	CreatedAt, UsedAt, PresentedAt time.Time
 	// ExpiresAt is when the refresh token expires, and TokenUntil is when the session's last access token expires.
 	ExpiresAt, TokenUntil time.Time
 }

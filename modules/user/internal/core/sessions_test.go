@@ -4,6 +4,7 @@ import (
 	"context"
 	"encoding/base64"
 	"fmt"
+	"log/slog"
 	"strings"
 	"testing"
 	"time"
@@ -108,26 +109,62 @@ func TestRefreshTokensRotate(t *testing.T) {
 	t.Parallel()
 	u := signUp(t, openStore(t))
 	other, first := u.signIn("ada"), u.signIn("ada")
-	u.clock.pass(time.Hour)
+	u.clock.pass(time.Second)
 	second := u.refresh(first)
 	require.NotEqual(t, first.RefreshToken, second.RefreshToken)
 	require.Equal(t, first.SessionID, user.SessionID(second.AccessToken))
 	require.Equal(t, "192.0.2.2", u.sessions("ada")[0].Client)
 
 	u.clock.pass(29 * time.Second)
-	repeated := u.refresh(first)
-	require.Equal(t, second.RefreshToken, repeated.RefreshToken, "a second tab, or a reply that was lost")
+	for _, overtaking := range []user.Session{second, first, second} {
+		require.Equal(t, second.RefreshToken, u.refresh(overtaking).RefreshToken)
+	}
 	require.False(t, u.isRevoked(second))
 
 	u.clock.pass(time.Second)
 	u.requireRefreshFails(first.RefreshToken, "refresh_token_reused")
 	u.requireRefreshFails(second.RefreshToken, "invalid_refresh_token")
-	require.True(t, u.isRevoked(repeated))
+	require.True(t, u.isRevoked(second))
 	require.False(t, u.isRevoked(other))
+}
 
-	u.refresh(u.refresh(other))
-	u.requireRefreshFails(other.RefreshToken, "refresh_token_reused") // only the direct predecessor may be reused
-	require.Empty(t, u.sessions("ada"))
+func TestRefreshAfterLostResponses(t *testing.T) {
+	t.Parallel()
+	u := signUp(t, openStore(t))
+	kept := u.signIn("ada")
+	for range 3 {
+		u.clock.pass(3 * day)
+		u.refresh(kept)
+	}
+	u.clock.pass(time.Hour)
+	received := u.refresh(kept)
+	for _, overtaking := range []user.Session{kept, kept, received} {
+		u.clock.pass(29 * time.Second)
+		require.Equal(t, received.RefreshToken, u.refresh(overtaking).RefreshToken)
+	}
+	u.clock.pass(time.Hour)
+	require.NotEqual(t, received.RefreshToken, u.refresh(received).RefreshToken)
+}
+
+// TestCopiedRefreshTokenEndsTheSession lets two clients refresh in the given order, an hour apart. Both begin with the same token.
+func TestCopiedRefreshTokenEndsTheSession(t *testing.T) {
+	t.Parallel()
+	var log strings.Builder
+	u := signUp(t, openStore(t))
+	u.Core = start(t, u.store, u.clock, core.Settings{TokenTTL: time.Hour, Log: slog.New(slog.NewTextHandler(&log, nil))})
+	for _, order := range [][]int{{0, 1, 0}, {0, 0, 1}, {0, 1, 1, 0}} {
+		original := u.signIn("ada")
+		clients := []user.Session{original, original}
+		for _, i := range order[:len(order)-1] {
+			u.clock.pass(time.Hour)
+			clients[i] = u.refresh(clients[i])
+		}
+		u.clock.pass(time.Second)
+		u.requireRefreshFails(clients[order[len(order)-1]].RefreshToken, "refresh_token_reused")
+		require.Empty(t, u.sessions("ada"))
+	}
+	require.Equal(t, 3, strings.Count(log.String(), "its refresh token was used twice"))
+	require.NotContains(t, log.String(), "hrt_")
 }
 
 // TestMadeUpRefreshTokens checks that a forged token neither works nor ends the session, even with the session's public ID.

@@ -112,7 +112,7 @@ func (s *Sessions) openSession(ctx context.Context, db AccountTables, pending *u
 	token := newRefreshToken(id)
 	session := Session{
 		ID: id.String(), CreatedAt: pending.issuedAt, UserID: pending.account.ID,
-		Family: hashSecret(token.family), Secret: hashSecret(token.secret), Salt: randomBytes(secretSize),
+		Family: hashSecret(token.family), Secret: hashSecret(token.secret), Salt: signInSalt,
 	}
 	s.markSessionUsed(&session, pending.issuedAt, client)
 	return s.saveSession(ctx, db, pending, session, token)

@@ -25,7 +25,7 @@ func (r sessionRows) Put(ctx context.Context, s core.Session) error {
 	return r.q.PutSession(ctx, db.PutSessionParams{
 		ID: s.ID, UserID: s.UserID, Family: s.Family, Secret: s.Secret, Salt: s.Salt, Client: s.Client,
 		CreatedAt: toMicros(s.CreatedAt), UsedAt: toMicros(s.UsedAt), ExpiresAt: toMicros(s.ExpiresAt), TokenUntil: toMicros(s.TokenUntil),
-		KeptUntil: max(toMicros(s.ExpiresAt), toMicros(s.TokenUntil)),
+		KeptUntil: max(toMicros(s.ExpiresAt), toMicros(s.TokenUntil)), PresentedAt: toMicros(s.PresentedAt),
 	})
 }
 
@@ -48,6 +48,6 @@ func sessionFromRow(row db.Session) core.Session {
 	return core.Session{
 		ID: row.ID, UserID: row.UserID, Family: row.Family, Secret: row.Secret, Salt: row.Salt, Client: row.Client,
 		CreatedAt: fromMicros(row.CreatedAt), UsedAt: fromMicros(row.UsedAt), ExpiresAt: fromMicros(row.ExpiresAt),
-		TokenUntil: fromMicros(row.TokenUntil),
+		TokenUntil: fromMicros(row.TokenUntil), PresentedAt: fromMicros(row.PresentedAt),
 	}
 }

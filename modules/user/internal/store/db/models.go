@@ -70,17 +70,18 @@ type Revocation struct {
 }
 
 type Session struct {
-	ID         string
-	UserID     string
-	Family     []byte
-	Secret     []byte
-	Salt       []byte
-	Client     string
-	CreatedAt  int64
-	UsedAt     int64
-	ExpiresAt  int64
-	TokenUntil int64
-	KeptUntil  int64
+	ID          string
+	UserID      string
+	Family      []byte
+	Secret      []byte
+	Salt        []byte
+	Client      string
+	CreatedAt   int64
+	UsedAt      int64
+	ExpiresAt   int64
+	TokenUntil  int64
+	KeptUntil   int64
+	PresentedAt int64
 }
 
 type SigningKey struct {

@@ -10,24 +10,25 @@ import (
 )
 
 const putSession = `-- name: PutSession :exec
-INSERT INTO sessions (id, user_id, family, secret, salt, client, created_at, used_at, expires_at, token_until, kept_until)
-VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)
+INSERT INTO sessions (id, user_id, family, secret, salt, client, created_at, used_at, expires_at, token_until, kept_until, presented_at)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)
 ON CONFLICT (id) DO UPDATE SET secret = excluded.secret, salt = excluded.salt, client = excluded.client, used_at = excluded.used_at,
-  expires_at = excluded.expires_at, token_until = excluded.token_until, kept_until = excluded.kept_until
+  expires_at = excluded.expires_at, token_until = excluded.token_until, kept_until = excluded.kept_until, presented_at = excluded.presented_at
 `
 
 type PutSessionParams struct {
-	ID         string
-	UserID     string
-	Family     []byte
-	Secret     []byte
-	Salt       []byte
-	Client     string
-	CreatedAt  int64
-	UsedAt     int64
-	ExpiresAt  int64
-	TokenUntil int64
-	KeptUntil  int64
+	ID          string
+	UserID      string
+	Family      []byte
+	Secret      []byte
+	Salt        []byte
+	Client      string
+	CreatedAt   int64
+	UsedAt      int64
+	ExpiresAt   int64
+	TokenUntil  int64
+	KeptUntil   int64
+	PresentedAt int64
 }
 
 func (q *Queries) PutSession(ctx context.Context, arg PutSessionParams) error {
@@ -43,6 +44,7 @@ func (q *Queries) PutSession(ctx context.Context, arg PutSessionParams) error {
 		arg.ExpiresAt,
 		arg.TokenUntil,
 		arg.KeptUntil,
+		arg.PresentedAt,
 	)
 	return err
 }
@@ -92,7 +94,7 @@ func (q *Queries) RemoveSessionsOf(ctx context.Context, arg RemoveSessionsOfPara
 }
 
 const session = `-- name: Session :one
-SELECT id, user_id, family, secret, salt, client, created_at, used_at, expires_at, token_until, kept_until FROM sessions WHERE id = $1
+SELECT id, user_id, family, secret, salt, client, created_at, used_at, expires_at, token_until, kept_until, presented_at FROM sessions WHERE id = $1
 `
 
 func (q *Queries) Session(ctx context.Context, id string) (Session, error) {
@@ -110,12 +112,13 @@ func (q *Queries) Session(ctx context.Context, id string) (Session, error) {
 		&i.ExpiresAt,
 		&i.TokenUntil,
 		&i.KeptUntil,
+		&i.PresentedAt,
 	)
 	return i, err
 }
 
 const sessionsOf = `-- name: SessionsOf :many
-SELECT id, user_id, family, secret, salt, client, created_at, used_at, expires_at, token_until, kept_until FROM sessions WHERE user_id = $1 AND expires_at > $2 ORDER BY used_at DESC, created_at DESC
+SELECT id, user_id, family, secret, salt, client, created_at, used_at, expires_at, token_until, kept_until, presented_at FROM sessions WHERE user_id = $1 AND expires_at > $2 ORDER BY used_at DESC, created_at DESC
 `
 
 type SessionsOfParams struct {
@@ -144,6 +147,7 @@ func (q *Queries) SessionsOf(ctx context.Context, arg SessionsOfParams) ([]Sessi
 			&i.ExpiresAt,
 			&i.TokenUntil,
 			&i.KeptUntil,
+			&i.PresentedAt,
 		); err != nil {
 			return nil, err
 		}

@@ -5,10 +5,10 @@ SELECT * FROM sessions WHERE id = $1;
 SELECT * FROM sessions WHERE user_id = $1 AND expires_at > $2 ORDER BY used_at DESC, created_at DESC;
 
 -- name: PutSession :exec
-INSERT INTO sessions (id, user_id, family, secret, salt, client, created_at, used_at, expires_at, token_until, kept_until)
-VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)
+INSERT INTO sessions (id, user_id, family, secret, salt, client, created_at, used_at, expires_at, token_until, kept_until, presented_at)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11, $12)
 ON CONFLICT (id) DO UPDATE SET secret = excluded.secret, salt = excluded.salt, client = excluded.client, used_at = excluded.used_at,
-  expires_at = excluded.expires_at, token_until = excluded.token_until, kept_until = excluded.kept_until;
+  expires_at = excluded.expires_at, token_until = excluded.token_until, kept_until = excluded.kept_until, presented_at = excluded.presented_at;
 
 -- name: RemoveSession :exec
 DELETE FROM sessions WHERE id = $1;
