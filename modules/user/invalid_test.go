@@ -27,6 +27,8 @@ var invalidProfiles = []struct{ what, field, value string }{
 	{"address with a comment", "email", "ada@example.com (Ada)"},
 	{"address with blanks around", "email", " ada@example.com "},
 	{"address with a line break", "email", "ada@example.com\r\nBcc: eve@example.com"},
+	{"address with a zero-width space", "email", "ada\u200b@example.com"},
+	{"address with a no-break space", "email", "ada@example.com\u00a0"},
 	{"two addresses", "email", "ada@example.com, eve@example.com"},
 	{"address over 254 characters", "email", strings.Repeat("a", 243) + "@example.com"},
 }

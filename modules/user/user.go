@@ -46,7 +46,7 @@ const (
 // DeadlineExceeded and Internal.
 type Service interface {
 	// Register creates an account. It is not idempotent: a repeat fails with "email_taken". Errors: Invalid, which names the field;
-	// Conflict "email_taken" if an account has the address, ignoring case; StorageFull.
+	// Conflict "email_taken" if an account has the address in any spelling; StorageFull.
 	Register(ctx context.Context, r RegisterRequest) (User, error)
 
 	// Login checks an email address and a password, and opens a session.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"reflect"
 	"time"
 
 	"holon/modules/user"
@@ -62,17 +63,13 @@ func (a Account) checkPasswordUnchanged(current Account) error {
 	return nil
 }
 
-// setEmail sets the account's email address, and marks a new address as not verified.
-//
-// authenticated is the account as it was when the request's password was checked, or nil if the request had no password. Without the
-// password, the new address is also marked unconfirmed, which blocks password reset links to it.
-func (a *Account) setEmail(email string, authenticated *Account) {
-	if email != a.Email {
-		a.Email, a.EmailVerified, a.EmailUnconfirmed = email, false, true
+// setEmail gives the account an address that is not verified. isConfirmed is true if the user has entered the password for this change.
+// Otherwise the address gets no password reset link. Another spelling of the current address keeps that address's state.
+func (a *Account) setEmail(email string, isConfirmed bool) {
+	if !IsSameMailbox(email, a.Email) {
+		a.EmailVerified, a.EmailUnconfirmed = false, true
 	}
-	if authenticated != nil && authenticated.PasswordHash == a.PasswordHash {
-		a.EmailUnconfirmed = false
-	}
+	a.Email, a.EmailUnconfirmed = email, a.EmailUnconfirmed && !isConfirmed
 }
 
 // toChangedEvent returns the event that reports the account's current version.
@@ -83,7 +80,7 @@ func (a Account) toChangedEvent() user.Changed {
 // AccountReader finds accounts. Both methods return ErrNotFound if there is no such account.
 type AccountReader interface {
 	ByID(ctx context.Context, id string) (Account, error)
-	// ByEmail ignores the case of the address.
+	// ByEmail accepts any spelling of the address; see EmailKeys.
 	ByEmail(ctx context.Context, email string) (Account, error)
 }
 
@@ -95,7 +92,8 @@ type AccountRows interface {
 	AccountReader
 	// ListAfter returns up to limit accounts whose IDs are greater than id, sorted by ID.
 	ListAfter(ctx context.Context, id string, limit int) ([]Account, error)
-	// Insert and Save do not write Account.Orders. They return ErrEmailTaken if another account has the address.
+	// Insert and Save do not write Account.Orders. They return ErrEmailTaken if another account has the address in a
+	// spelling that differs only in case. Use checkEmailFree for the other spellings.
 	Insert(ctx context.Context, a Account) error
 	Save(ctx context.Context, a Account) error
 	// Remove removes an account with its orders and API keys.
@@ -116,7 +114,8 @@ type Accounts struct {
 
 // Register creates an account.
 func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user.User, error) {
-	if err := cmp.Or(validateName(req.Name, user.MaxName), ValidateEmail(req.Email), validatePassword(req.Password)); err != nil {
+	email, err := normalizeNewEmail(req.Email)
+	if err := cmp.Or(validateName(req.Name, user.MaxName), err, validatePassword(req.Password)); err != nil {
 		return user.User{}, err
 	}
 	// Rate limit the error "email_taken", because it reveals that an address has an account. The error counts as a wrong password of
@@ -137,9 +136,12 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	}
 	now := a.now()
 	account := Account{
-		ID: newID().String(), Name: req.Name, Email: req.Email, PasswordHash: hash, Version: 1, CreatedAt: now, UpdatedAt: now,
+		ID: newID().String(), Name: req.Name, Email: email, PasswordHash: hash, Version: 1, CreatedAt: now, UpdatedAt: now,
 	}
 	err = a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
+		if err := checkEmailFree(ctx, db.Accounts, email, ""); err != nil {
+			return err
+		}
 		if err := db.Accounts.Insert(ctx, account); err != nil {
 			return err
 		}
@@ -252,30 +254,53 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 			after.Name = *req.Name
 		}
 		if req.Email != nil {
-			after.setEmail(*req.Email, authenticated)
-		}
-		if after.Name == before.Name && after.Email == before.Email {
-			if after.EmailUnconfirmed == before.EmailUnconfirmed {
-				return nil
-			}
-			return db.Accounts.Save(ctx, after)
-		}
-		after.Version++
-		after.UpdatedAt = a.now()
-		if err := db.Accounts.Save(ctx, after); err != nil {
-			return err
-		}
-		if after.Email != before.Email {
-			if err := a.mails.EmailChanged(ctx, after, before.Email); err != nil {
+			isConfirmed := authenticated != nil && authenticated.PasswordHash == before.PasswordHash
+			if err := a.changeEmail(ctx, db, &after, req, isConfirmed); err != nil {
 				return err
 			}
 		}
-		return a.publisher.Publish(ctx, user.WasUpdated.Fact(after.toChangedEvent()))
+		return a.saveProfile(ctx, db, before, &after)
 	})
 	if errors.Is(err, ErrEmailTaken) {
 		err = cmp.Or(attempt.recordResult(ctx, false), err)
 	}
 	return profileOrError(after, err)
+}
+
+// changeEmail applies the address of an update to the account, without saving the account.
+func (a *Accounts) changeEmail(ctx context.Context, db AccountTables, account *Account, req user.UpdateRequest, isConfirmed bool) (err error) {
+	email := *req.Email
+	if email != account.Email { // an older account may keep an address that a new account could not get
+		if email, err = normalizeNewEmail(email); err != nil {
+			return err
+		}
+		if err := checkEmailFree(ctx, db.Accounts, email, account.ID); err != nil {
+			return err
+		}
+	}
+	account.setEmail(email, isConfirmed)
+	return nil
+}
+
+// saveProfile stores the changes that lead from before to after. For a new name or address, it also raises the version of after and
+// publishes an event.
+func (a *Accounts) saveProfile(ctx context.Context, db AccountTables, before Account, after *Account) error {
+	switch {
+	case reflect.DeepEqual(before, *after):
+		return nil
+	case after.Name == before.Name && after.Email == before.Email:
+		return db.Accounts.Save(ctx, *after)
+	}
+	after.Version, after.UpdatedAt = after.Version+1, a.now()
+	if err := db.Accounts.Save(ctx, *after); err != nil {
+		return err
+	}
+	if !IsSameMailbox(after.Email, before.Email) {
+		if err := a.mails.EmailChanged(ctx, *after, before.Email); err != nil {
+			return err
+		}
+	}
+	return a.publisher.Publish(ctx, user.WasUpdated.Fact(after.toChangedEvent()))
 }
 
 // Delete removes an account with its sessions, API keys, order totals and queued mails. Its address can then be registered again.

@@ -5,7 +5,6 @@ import (
 	"time"
 
 	"holon/modules/user"
-	"holon/transport/contract"
 )
 
 // AddressVerifier changes an account after its user has opened a mailed link: it verifies the email address or resets the password.
@@ -32,9 +31,6 @@ func (a *AddressVerifier) ByID(ctx context.Context, id string) (Account, error) 
 
 // ByEmail reads an account in the transaction of ctx.
 func (a *AddressVerifier) ByEmail(ctx context.Context, email string) (Account, error) {
-	if !contract.IsText(email) {
-		return Account{}, ErrNotFound // PostgreSQL would fail the query
-	}
 	return readAccount(ctx, a.store.Join, AccountReader.ByEmail, email)
 }
 

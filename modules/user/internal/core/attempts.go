@@ -53,7 +53,7 @@ func newWrongPasswordLimiter(store Store[AttemptRows], s Settings, now func() ti
 }
 
 // beginAttempt starts a password check. It fails with Exhausted if the account or the client has had too many wrong passwords. account
-// is an email address, normalised by CaseFoldEmail, and client is an IP address. Either may be "".
+// is an email address, normalised by CanonicalEmail, and client is an IP address. Either may be "".
 func (l *wrongPasswordLimiter) beginAttempt(ctx context.Context, account, client string) (passwordAttempt, error) {
 	a, network := passwordAttempt{wrongPasswordLimiter: l}, ClientNetwork(client)
 	if l.maxPerAccount == 0 || account == "" && network == "" {

@@ -7,7 +7,6 @@ import (
 	"unicode/utf8"
 
 	"holon/modules/user"
-	"holon/transport/contract"
 	"holon/transport/status"
 )
 
@@ -29,10 +28,7 @@ func (a *passwordAuthenticator) verifyByEmail(ctx context.Context, req user.Logi
 		// No account can have a password or an email address this long. Clear both, because hashing a very long password is expensive.
 		req.Password, req.Email = "", ""
 	}
-	if !contract.IsText(req.Email) {
-		req.Email = "" // no account has such an address, and PostgreSQL would fail the query
-	}
-	emailKey := CaseFoldEmail(req.Email)
+	emailKey := CanonicalEmail(req.Email)
 	attempt, err := a.attempts.beginAttempt(ctx, emailKey, normalizeIP(req.Client))
 	if err != nil {
 		return Account{}, err
@@ -42,8 +38,8 @@ func (a *passwordAuthenticator) verifyByEmail(ctx context.Context, req user.Logi
 		return Account{}, err
 	}
 	attempt.addLimitForPasswordHash(cmp.Or(account.PasswordHash, emailKey)) // do the same work if there is no account
-	ok, err := a.hasher.passwordMatches(ctx, req.Password, account.PasswordHash,
-		semaphoreRequester{names: []string{"account " + emailKey, "client " + ClientNetwork(req.Client)}, isKnownClient: attempt.isKnownClient})
+	requester := semaphoreRequester{names: []string{"account " + emailKey, "client " + ClientNetwork(req.Client)}, isKnownClient: attempt.isKnownClient}
+	ok, err := a.hasher.passwordMatches(ctx, req.Password, account.PasswordHash, requester)
 	if err != nil {
 		return Account{}, err
 	}
@@ -53,7 +49,34 @@ func (a *passwordAuthenticator) verifyByEmail(ctx context.Context, req user.Logi
 	if !ok {
 		return Account{}, errWrongPassword
 	}
-	return account, nil
+	if a.hasher.isOwnHash(account.PasswordHash) {
+		return account, nil
+	}
+	return a.replaceImportedHash(ctx, account, req.Password, requester)
+}
+
+// replaceImportedHash stores the module's own hash of the account's correct password, and returns the account with that hash.
+//
+// The salt is derived from the imported hash, which has a random salt itself. Parallel sign-ins thus compute the same new hash, and do
+// not mistake each other's write for a changed password.
+func (a *passwordAuthenticator) replaceImportedHash(ctx context.Context, account Account, password string, requester semaphoreRequester) (Account, error) {
+	hash, err := a.hasher.hashWithSalt(ctx, password, hashSecret([]byte(account.ID + account.PasswordHash))[:saltLength], requester)
+	if err != nil {
+		return Account{}, err
+	}
+	err = a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
+		current, err := db.Accounts.ByID(ctx, account.ID)
+		if err != nil || current.PasswordHash != account.PasswordHash {
+			return err
+		}
+		current.PasswordHash = hash
+		return db.Accounts.Save(ctx, current)
+	})
+	if status.CodeOf(err) == status.StorageFull { // users must be able to sign in on a full disk
+		return account, nil
+	}
+	account.PasswordHash = hash
+	return account, err
 }
 
 // verifyByID checks the current password of a user who is already signed in. It is like verifyByEmail, but finds the account by its ID.

@@ -13,8 +13,8 @@ func NewHasher(concurrency int) (*Hasher, error) {
 	return newPasswordHasher(concurrency, hashMemory, time.Now)
 }
 
-// ComparePassword exports comparePassword to the tests.
-var ComparePassword = comparePassword
+// ComparePassword and ParseHash export functions to the tests.
+var ComparePassword, ParseHash = comparePassword, parseHash
 
 // Hash, Matches and RunLimited export the hasher's methods.
 func (h *passwordHasher) Hash(ctx context.Context, password string) (string, error) {

@@ -3,14 +3,15 @@ package core
 import (
 	"cmp"
 	"context"
-	"crypto/subtle"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
 	"golang.org/x/crypto/argon2"
+	"golang.org/x/text/unicode/norm"
 )
 
 // These are the argon2id parameters for new password hashes: 19 MiB, 2 passes and 1 thread. They are one of the settings that OWASP
@@ -59,16 +60,25 @@ func newPasswordHasher(concurrency int, memory uint32, now func() time.Time) (*p
 }
 
 // hash returns the password's hash in the PHC string format. It waits while too many hashes run.
-func (h *passwordHasher) hash(ctx context.Context, password string, requester semaphoreRequester) (encodedHash string, err error) {
+func (h *passwordHasher) hash(ctx context.Context, password string, requester semaphoreRequester) (string, error) {
+	return h.hashWithSalt(ctx, password, randomBytes(saltLength), requester)
+}
+
+// hashWithSalt hashes the password with composed letters (NFC), because devices differ in how they encode a letter such as ü.
+func (h *passwordHasher) hashWithSalt(ctx context.Context, password string, salt []byte, requester semaphoreRequester) (encodedHash string, err error) {
 	err = h.runWithConcurrencyLimit(ctx, func() {
-		salt := randomBytes(saltLength)
-		encodedHash = h.encodePHCString(salt, argon2.IDKey([]byte(password), salt, hashPasses, h.memory, hashThreads, hashLength))
+		encodedHash = h.encodePHCString(salt, argon2.IDKey([]byte(norm.NFC.String(password)), salt, hashPasses, h.memory, hashThreads, hashLength))
 	}, requester)
 	return encodedHash, err
 }
 
-// passwordMatches reports whether the password has the hash storedHash. For an account that does not exist, storedHash is empty: the
-// call then takes as long as any other, and returns false.
+// isOwnHash reports whether a hash has the algorithm and the cost that this hasher uses.
+func (h *passwordHasher) isOwnHash(hash string) bool {
+	return strings.HasPrefix(hash, strings.TrimSuffix(h.encodePHCString(nil, nil), "$"))
+}
+
+// passwordMatches reports whether the password has the hash storedHash. For an account that does not exist or has no password,
+// storedHash is empty: the call then takes as long as any other, and returns false.
 func (h *passwordHasher) passwordMatches(ctx context.Context, password, storedHash string, requester semaphoreRequester) (isMatch bool, err error) {
 	waitErr := h.runWithConcurrencyLimit(ctx, func() { isMatch, err = comparePassword(password, cmp.Or(storedHash, h.dummyHash)) }, requester)
 	return isMatch && storedHash != "", errors.Join(waitErr, err)
@@ -91,26 +101,13 @@ func (h *passwordHasher) encodePHCString(salt, digest []byte) string {
 		base64.RawStdEncoding.EncodeToString(salt), base64.RawStdEncoding.EncodeToString(digest))
 }
 
-// comparePassword checks a password against a hash. It reads the parameters from the hash, so that old hashes still work after the
-// cost is raised.
+// comparePassword checks a password against a hash. It also tries the password with composed and with decomposed letters, because
+// earlier releases and other systems hashed a password as it was typed. For an ASCII password, all three are the same.
 func comparePassword(password, storedHash string) (bool, error) {
-	var version int
-	var memory, passes uint32
-	var threads uint8
-	parts := strings.Split(storedHash, "$")
-	if len(parts) != 6 || parts[1] != "argon2id" {
-		return false, errors.New("a stored password hash is not an argon2id hash")
-	}
-	_, costErr := fmt.Sscanf(parts[2]+" "+parts[3], "v=%d m=%d,t=%d,p=%d", &version, &memory, &passes, &threads)
-	salt, saltErr := base64.RawStdEncoding.DecodeString(parts[4])
-	want, sumErr := base64.RawStdEncoding.DecodeString(parts[5])
-	if err := cmp.Or(costErr, saltErr, sumErr); err != nil {
+	matches, err := parseHash(storedHash)
+	if err != nil {
 		return false, fmt.Errorf("read a stored password hash: %w", err)
 	}
-	if version != argon2.Version || passes < 1 || threads < 1 || len(want) < hashLength/2 {
-		// Reject a damaged hash. In particular, a hash with an empty digest would otherwise match every password.
-		return false, errors.New("a stored password hash has an unsupported version or invalid parameters")
-	}
-	got := argon2.IDKey([]byte(password), salt, passes, memory, threads, uint32(len(want)))
-	return subtle.ConstantTimeCompare(got, want) == 1, nil
+	spellings := slices.Compact([]string{norm.NFC.String(password), password, norm.NFD.String(password)})
+	return slices.ContainsFunc(spellings, func(spelling string) bool { return matches([]byte(spelling)) }), nil
 }

@@ -88,13 +88,18 @@ func TestCompareRefusesADamagedHash(t *testing.T) {
 	good := hashWithCost("correct horse", 64, 1, 1, 32)
 	sum := good[strings.LastIndex(good, "$")+1:]
 	for what, phc := range map[string]string{
-		"another algorithm": strings.Replace(good, "argon2id", "argon2i", 1),
+		"another algorithm": strings.Replace(good, "argon2id", "argon2d", 1),
 		"another version":   strings.Replace(good, "v=19", "v=16", 1),
 		"no version":        strings.Replace(good, "v=19", "", 1),
 		"no passes":         strings.Replace(good, "t=1", "t=0", 1),
 		"no lanes":          strings.Replace(good, "p=1", "p=0", 1),
 		"too many lanes":    strings.Replace(good, "p=1", "p=256", 1),
 		"cost in words":     strings.Replace(good, "m=64", "m=lots", 1),
+		"too much memory":   strings.Replace(good, "m=64", "m=131073", 1),
+		"too many passes":   strings.Replace(good, "t=1", "t=1025", 1),
+		"a further cost":    strings.Replace(good, "t=1", "t=1,x=1", 1),
+		"expensive bcrypt":  "$2b$15$" + strings.Repeat("a", 53),
+		"cut bcrypt":        "$2b$10$" + strings.Repeat("a", 52),
 		"no sum":            strings.TrimSuffix(good, sum),
 		"short sum":         strings.TrimSuffix(good, sum) + "AAAA",
 		"sum not base64":    strings.TrimSuffix(good, sum) + "!" + sum[1:],
@@ -113,4 +118,31 @@ func TestCompareRefusesADamagedHash(t *testing.T) {
 			require.NotContains(t, err.Error(), sum, "errors are logged")
 		})
 	}
+}
+
+func FuzzParseHash(f *testing.F) {
+	f.Add(hashWithCost("correct horse", 64, 1, 1, 32))
+	f.Add("$2y$04$" + strings.Repeat("a", 53))
+	f.Fuzz(func(t *testing.T, hash string) {
+		if _, err := core.ParseHash(hash); err == nil {
+			require.Regexp(t, `^\$(2[aby]\$(0[4-9]|1[0-4])|argon2id?\$v=19)\$`, hash)
+		}
+	})
+}
+
+func TestPasswordInAnySpelling(t *testing.T) {
+	t.Parallel()
+	const composed, decomposed, mixed = "Gr\u00fc\u00dfe aus K\u00f6ln", "Gru\u0308\u00dfe aus Ko\u0308ln", "Gr\u00fc\u00dfe aus Ko\u0308ln"
+	ofMixed, err := newPasswordHasher(t, 1).Hash(t.Context(), mixed)
+	require.NoError(t, err)
+	for _, hash := range []string{ofMixed, hashWithCost(composed, 64, 1, 1, 32), hashWithCost(decomposed, 64, 1, 1, 32)} {
+		for password, want := range map[string]bool{composed: true, decomposed: true, mixed: true, "Gruse aus Koln": false} {
+			ok, err := core.ComparePassword(password, hash)
+			require.NoError(t, err)
+			require.Equal(t, want, ok, "%+q", password)
+		}
+	}
+	ok, err := core.ComparePassword(mixed, hashWithCost(mixed, 64, 1, 1, 32))
+	require.NoError(t, err)
+	require.True(t, ok, "an earlier release hashed the password as it was typed")
 }

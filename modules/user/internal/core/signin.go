@@ -5,6 +5,8 @@ import (
 	"errors"
 	"time"
 
+	"golang.org/x/text/unicode/norm"
+
 	"holon/modules/user"
 	"holon/transport/contract"
 	"holon/transport/status"
@@ -30,9 +32,9 @@ func (s *Sessions) Login(ctx context.Context, req user.LoginRequest) (session us
 // entered this address, which allows password reset links to it. It then fails if the settings require a verified address and the
 // address is not verified.
 func (s *Sessions) checkEmailAtSignIn(ctx context.Context, account Account, typedEmail string) error {
-	// The typed address already matches when case is ignored. Comparing the lengths also rules out Unicode lookalikes, such as the
-	// Kelvin sign in place of k.
-	if account.EmailUnconfirmed && len(typedEmail) == len(account.Email) {
+	// A thief may have set a lookalike of the owner's address, which the owner must not confirm unawares. Earlier releases also stored
+	// lookalikes that NFC hides, such as the Kelvin sign in place of K.
+	if account.EmailUnconfirmed && IsSameMailbox(typedEmail, account.Email) && (typedEmail == account.Email || norm.NFC.IsNormalString(account.Email)) {
 		err := s.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 			current, err := db.Accounts.ByID(ctx, account.ID)
 			if err != nil || current.Email != account.Email {

@@ -21,13 +21,13 @@ type mailRateLimit struct {
 // linkRequestLimit returns the rate limit on requests to mail a reset or verification link to one address. Automatic mails about
 // account changes have a separate limit. A shared limit would reveal that the address has an account.
 func linkRequestLimit(kind user.MailKind, address string) mailRateLimit {
-	return mailRateLimit{"request " + string(kind) + " " + core.CaseFoldEmail(address), core.TokenBucket{Burst: 3, Interval: 20 * time.Minute}}
+	return mailRateLimit{"request " + string(kind) + " " + core.CanonicalEmail(address), core.TokenBucket{Burst: 3, Interval: 20 * time.Minute}}
 }
 
 // accountChangeMailLimit returns the rate limit on automatic mails about account changes. The limit is counted per addressOrID, which
 // is an email address or an account's ID.
 func accountChangeMailLimit(kind user.MailKind, addressOrID string) mailRateLimit {
-	return mailRateLimit{"change " + string(kind) + " " + core.CaseFoldEmail(addressOrID), core.TokenBucket{Burst: 5, Interval: 20 * time.Minute}}
+	return mailRateLimit{"change " + string(kind) + " " + core.CanonicalEmail(addressOrID), core.TokenBucket{Burst: 5, Interval: 20 * time.Minute}}
 }
 
 // perClientMailLimits returns the rate limit on the mails that one IP address may cause, whoever receives them. It returns no limit if

@@ -126,7 +126,7 @@ func (s *Service) redeemLink(ctx context.Context, kind user.MailKind, token stri
 		// Check that the link still matches the account. A node of an earlier release may have changed or deleted the account without
 		// removing its links.
 		a, err := s.accounts.ByID(ctx, link.AccountID)
-		if errors.Is(err, core.ErrNotFound) || err == nil && a.Email != link.Address {
+		if errors.Is(err, core.ErrNotFound) || err == nil && !core.IsSameMailbox(a.Email, link.Address) {
 			err = errInvalidLink
 		}
 		if err != nil {

@@ -155,10 +155,13 @@ func TestTokenAloneCannotTakeAnAccount(t *testing.T) {
 	_, err = r.changeEmail(id, "eve@example.com", "a wrong guess")
 	requireReason(t, "wrong_password", err)
 
-	_, err = r.changeEmail(id, "\u212aim@example.com", "")
+	_, err = r.changeEmail(id, "\u017fam@example.com", "")
 	require.NoError(t, err)
+	signIn("sam@example.com")
+	require.False(t, getsReset("sam@example.com"), "the owner has not named this spelling")
+	r.exec("UPDATE accounts SET email = '\u212aim@example.com', email_key = 'KIM@EXAMPLE.COM'") // as an earlier release could store it
 	signIn("kim@example.com")
-	require.False(t, getsReset("kim@example.com"), "the owner has not named this spelling")
+	require.False(t, getsReset("kim@example.com"))
 
 	_, err = r.changeEmail(id, "one@example.com", "")
 	require.NoError(t, err)
@@ -167,6 +170,16 @@ func TestTokenAloneCannotTakeAnAccount(t *testing.T) {
 
 	_, err = r.changeEmail(id, "two@example.com", password)
 	require.NoError(t, err)
+	require.True(t, getsReset("two@example.com"))
+
+	token := r.requestToken(r.RequestVerification, "two@example.com")
+	_, err = r.changeEmail(id, "Two@Example.com", "")
+	require.NoError(t, err)
+	require.NoError(t, r.verify(token), "another spelling is no new address")
+	u, err = r.changeEmail(id, "TWO@example.com", "")
+	require.NoError(t, err)
+	require.True(t, u.EmailVerified)
+	require.Empty(t, r.deliver())
 	require.True(t, getsReset("two@example.com"))
 
 	_, err = r.changeEmail(id, "three@example.com", "")

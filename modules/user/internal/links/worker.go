@@ -164,7 +164,7 @@ func (w *Worker) findRecipient(ctx context.Context, row db.MailQueue) (core.Acco
 
 // mailStillApplies reports whether the mail still applies to the account in its current state.
 func mailStillApplies(row db.MailQueue, a core.Account) bool {
-	isCurrentAddress := row.AccountID == "" || row.Address == a.Email
+	isCurrentAddress := row.AccountID == "" || core.IsSameMailbox(row.Address, a.Email)
 	switch kind := user.MailKind(row.Kind); {
 	case row.GivenUp:
 		return false

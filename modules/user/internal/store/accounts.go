@@ -2,6 +2,8 @@ package store
 
 import (
 	"context"
+	"database/sql"
+	"errors"
 	"strings"
 
 	"holon/modules/storage"
@@ -32,11 +34,18 @@ func (r *accountRows) readAccount(ctx context.Context, id string) (core.Account,
 }
 
 func (r *accountRows) ByEmail(ctx context.Context, email string) (core.Account, error) {
-	row, err := r.q.AccountByEmail(ctx, core.CaseFoldEmail(email))
-	if err != nil {
-		return core.Account{}, translateNoRowsError(err)
+	if !isStorableText(email) {
+		return core.Account{}, core.ErrNotFound
 	}
-	return accountFromRow(row)
+	for _, key := range core.EmailKeys(email) {
+		switch row, err := r.q.AccountByEmail(ctx, key); {
+		case err == nil:
+			return accountFromRow(row)
+		case !errors.Is(err, sql.ErrNoRows):
+			return core.Account{}, err
+		}
+	}
+	return core.Account{}, core.ErrNotFound
 }
 
 func (r *accountRows) ListAfter(ctx context.Context, id string, limit int) ([]core.Account, error) {

@@ -127,8 +127,10 @@ func translateNoRowsError(err error) error {
 	return err
 }
 
-// isStorableText reports whether a row can have this ID. PostgreSQL fails a query for text with invalid UTF-8 or a NUL byte.
-func isStorableText(id string) bool { return utf8.ValidString(id) && !strings.ContainsRune(id, 0) }
+// isStorableText reports whether a row can have this ID or address. PostgreSQL fails a query for text with invalid UTF-8 or a NUL byte.
+func isStorableText(text string) bool {
+	return utf8.ValidString(text) && !strings.ContainsRune(text, 0)
+}
 
 // toMicros returns the stored form of a time: microseconds since 1970, or 0 for the zero time.
 func toMicros(t time.Time) int64 {
