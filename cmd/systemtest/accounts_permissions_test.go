@@ -42,12 +42,12 @@ var audiences = map[string]audience{
 	"register": forAll, "sign-in": forAll, "get-keys": forAll, "get-health": forAll, "list-services": forAll, "get-service": forAll, "list-nodes": forAll,
 	"get-graph": forAll, "list-targets": forAll, "watch-services": forAll,
 	"request-reset": forAll, "reset-password": forAll, "get-reset-page": forAll,
-	"request-verification": forAll, "verify-email": forAll, "get-verification-page": forAll,
+	"request-verification": forAll, "verify-email": forAll, "get-verification-page": forAll, "check-link": forAll,
 	"place-order": forUsers, "list-orders": forUsers,
 	"get-user": forOwners, "update-user": forOwners, "delete-user": forOwners,
 	"get-order": forOwnersHidden, "cancel-order": forOwnersHidden,
 	"refresh-session": forAll, "sign-out": forSignedIn, "list-sessions": forAccounts, "end-session": forAccounts, "end-sessions": forAccounts,
-	"change-password": forAccountOnly, "set-roles": forAdmins,
+	"change-password": forAccountOnly, "set-roles": forAdmins, "suspend-user": forAdmins, "unsuspend-user": forAdmins,
 	"list-users": forAdmins, "confirm-order": forAdmins,
 	"lease-instance": forLeaseHolders, "renew-lease": forLeaseHolders, "end-lease": forLeaseHolders,
 }
@@ -153,6 +153,9 @@ func TestOperationPermissions(t *testing.T) {
 					r.path = strings.Replace(r.path, "/instances/1", "/instances/"+name, 1)
 				case strings.HasPrefix(op.path, "/users/{id}"):
 					id := adaID
+					if op.id == "suspend-user" && caller.isAdmin { // Ada's tokens must stay valid
+						id, _ = c.signUp("suspended@example.com")
+					}
 					if op.id == "delete-user" { // use an account that may be deleted
 						if caller.isOwner {
 							continue // the caller does not own that account
@@ -175,6 +178,9 @@ func TestOperationPermissions(t *testing.T) {
 					continue
 				}
 				require.Equal(t, want, got, "%s asks for %s", who, op.id)
+				if op.id == "list-users" {
+					c.expect(want, apiRequest{method: http.MethodGet, path: "/users?email=ada@example.com", token: r.token})
+				}
 			}
 		}
 	})

@@ -14,6 +14,7 @@ import (
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal/exit"
 	"holon/modules/modulestest/testenv"
+	"holon/modules/user"
 )
 
 // TestOperatorEndsAccess checks that the commands for sessions and passwords revoke tokens at two gateways, and log no secret.
@@ -73,6 +74,12 @@ func TestOperatorEndsAccess(t *testing.T) {
 	} {
 		require.NotContains(t, runCLIInDir(t, dir, exit.Usage, append([]string{"user"}, args...)...), "battery")
 	}
+
+	key := regexp.MustCompile(user.APIKeyPrefix + `\w+`).FindString(runCLIInDir(t, dir, exit.OK, "apikey", "create", "--owner", "ada@example.com", "--name", "ci", "--scope", "*"))
+	ends(key, func() { runCLIInDir(t, dir, exit.OK, "user", "suspend", "ada@example.com") })
+	require.Contains(t, runCLIInDir(t, dir, exit.OK, "user", "find", "ADA@example.com"), "suspended, not verified")
+	runCLIInDir(t, dir, exit.OK, "user", "unsuspend", "ada@example.com")
+	require.Contains(t, runCLIInDir(t, dir, exit.OK, "user", "resend"), "0 queued again")
 
 	// A gateway that was down during the sign-out refuses the token as soon as it starts.
 	ada.signIn("ada@example.com")

@@ -469,6 +469,12 @@ user:
   # number of wrong passwords after which an account allows only one attempt a minute; 0 means no limit
   # HOLON_USER_GUESSES
   #guesses: 10
+  # number of wrong passwords that one IP address may send to all accounts together before it has to wait; 0 means twenty times guesses
+  # HOLON_USER_GUESSES_PER_IP
+  #guesses_per_ip: 0
+  # let only admins, and modules with a Grant, create accounts
+  # HOLON_USER_SIGN_UP_CLOSED
+  #sign_up_closed: false
 
   mail:
     # SMTP server, as host:port; if empty, a node on loopback writes mails into its data dir, and any other node sends none
@@ -495,7 +501,7 @@ user:
     # URL of your own page for verification links; empty means the built-in page below url
     # HOLON_USER_MAIL_VERIFY_PAGE
     #verify_page: ""
-    # how email addresses are verified; optional sends a link on request, send also sends one to each new address, and require also refuses sign-in until the link is used
+    # how email addresses are verified; optional sends a link on request, send also sends one to each new address and changes an address only when its link is used, and require also refuses sign-in until the link is used
     # HOLON_USER_MAIL_VERIFY
     #verify: optional
     # how long a password reset link is valid; 1m to 24h
@@ -504,6 +510,15 @@ user:
     # how long a verification link is valid; 1m to 168h
     # HOLON_USER_MAIL_VERIFY_TTL
     #verify_ttl: 24h
+    # URL of your sign-in page, to which the built-in pages for links lead on; empty means the root of the site
+    # HOLON_USER_MAIL_SIGN_IN_PAGE
+    #sign_in_page: ""
+    # time limit for one attempt to send a mail; 10s to 10m
+    # HOLON_USER_MAIL_TIMEOUT
+    #timeout: 2m
+    # number of mails with a link that one IP address may cause at once, and then in each hour; 1 to 100000
+    # HOLON_USER_MAIL_PER_IP
+    #per_ip: 30
 
 # outlets send public topics to a broker or a webhook
 # replace NAME: a name is up to 40 lower-case letters and digits, and begins with a letter

@@ -57,7 +57,7 @@ type APIKeys interface {
 	RevokeAPIKey(ctx context.Context, r RevokeAPIKeyRequest) (APIKey, error)
 
 	// CheckAPIKey returns the owner and the scopes of a key to a gateway. Errors: Unauthenticated "invalid_api_key" for an unknown ID,
-	// a wrong digest, a revoked key or a deleted owner; "api_key_expired" only if the digest is correct.
+	// a wrong digest, a revoked key or a deleted owner; "api_key_expired" or "account_suspended" only if the digest is correct.
 	//holon:idempotent nomiddleware
 	CheckAPIKey(ctx context.Context, r CheckAPIKeyRequest) (CheckAPIKeyReply, error)
 }

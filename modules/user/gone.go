@@ -21,7 +21,7 @@ type GoneRequest struct {
 }
 
 // GoneReply lists the requested IDs that no longer exist. A key is gone if it is unknown, revoked or expired, or if its owner was
-// deleted. An account is gone if it is unknown or deleted.
+// deleted or is suspended. An account is gone if it is unknown, deleted or suspended.
 type GoneReply struct {
 	APIKeys []string `json:"api_keys,omitempty"`
 	Users   []string `json:"users,omitempty"`

@@ -20,7 +20,8 @@ type Links interface {
 	// already. The reply and the errors are the same as for RequestReset.
 	RequestVerification(ctx context.Context, r LinkRequest) (LinkReply, error)
 
-	// VerifyEmail uses up a verification link and marks the address verified. Errors: Invalid "invalid_link".
+	// VerifyEmail uses up a verification link and marks the address verified. A pending address becomes the account's address.
+	// Errors: Invalid "invalid_link"; Conflict "email_taken" if another account has got the pending address in the meantime.
 	VerifyEmail(ctx context.Context, r VerifyEmailRequest) (User, error)
 }
 
@@ -39,6 +40,20 @@ type MailAdmin interface {
 	// ListMail returns the mails that wait to be sent, and the mails whose delivery was given up.
 	//holon:idempotent callers=node
 	ListMail(ctx context.Context, r ListMailRequest) (MailQueue, error)
+}
+
+// LinkChecker lets the page behind a mailed link find out whether the link still works, before the user types anything.
+type LinkChecker interface {
+	// CheckLink reports the state of a reset or verification link. It does not use the link up.
+	//holon:idempotent
+	CheckLink(ctx context.Context, r CheckLinkRequest) (CheckLinkReply, error)
+}
+
+// MailResender lets an operator retry mails whose delivery was given up.
+type MailResender interface {
+	// ResendMail queues the given-up mails again, with new links. Errors: Unavailable "mail_not_set_up".
+	//holon:callers=node
+	ResendMail(ctx context.Context, r ResendMailRequest) (ResendMailReply, error)
 }
 
 // LinkRequest requests a mail with a link that resets the password or verifies the address.
@@ -63,6 +78,31 @@ type ResetPasswordRequest struct {
 // VerifyEmailRequest verifies an address. Token is the value after "token=" in the link.
 type VerifyEmailRequest struct {
 	Token string `json:"token"`
+}
+
+// CheckLinkRequest names a link. Token is the value after "token=" in the link.
+type CheckLinkRequest struct {
+	Token string `json:"token"`
+}
+
+// CheckLinkReply is the state of a link.
+type CheckLinkReply struct {
+	// Valid is true if the link can be used now. Verified is true for a verification link that has been used, until the link would
+	// have expired.
+	Valid    bool `json:"valid"`
+	Verified bool `json:"verified"`
+	// SignInPage is the setting user.mail.sign_in_page, which may be empty.
+	SignInPage string `json:"sign_in_page,omitempty"`
+}
+
+// ResendMailRequest selects the given-up mails to this email address, or all given-up mails if Email is empty.
+type ResendMailRequest struct {
+	Email string `json:"email,omitempty"`
+}
+
+// ResendMailReply counts the mails that were queued again.
+type ResendMailReply struct {
+	Queued int64 `json:"queued"`
 }
 
 // AddressRequest names an account by its email address.

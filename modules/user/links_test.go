@@ -97,8 +97,11 @@ func TestLinksOverSMTP(t *testing.T) {
 	moved := n.Do(t, modulestest.Request{Method: http.MethodPatch, Path: "/users/" + id, Token: n.SignIn(t, ada),
 		Body: map[string]string{"email": "new@example.com", "current_password": modulestest.Password}})
 	require.Equal(t, http.StatusOK, moved.Status, "%s", moved.Body)
-	require.NotContains(t, string(moved.Body), "email_verified")
-	require.ElementsMatch(t, []string{ada, "new@example.com"}, []string{server.Next(t).To, server.Next(t).To})
+	require.Contains(t, string(moved.Body), `"email":"ada@example.com","email_verified":true,"pending_email":"new@example.com"`)
+	path, change := open()
+	require.JSONEq(t, `{"valid": true, "verified": false}`, string(post("/users/check-link", map[string]string{"token": change}).Body))
+	require.Equal(t, http.StatusNoContent, post(path, map[string]string{"token": change}).Status)
+	require.Equal(t, ada, server.Next(t).To, "the former address gets a notice")
 
 	refusing.Store(true)
 	admin := modulestest.Client[user.MailAdmin](n, "user", contract.Node)
@@ -121,7 +124,7 @@ func TestLinksOverSMTP(t *testing.T) {
 		return err
 	}))
 	require.True(t, strings.Contains(written, "user.updated") && strings.Contains(written, "spam: https://shop.test"), "the search sees events and failures")
-	for _, secret := range []string{verification, reset, unused, "sesame"} {
+	for _, secret := range []string{verification, reset, change, unused, "sesame"} {
 		require.Equal(t, -1, strings.Index(written, secret), "%s is in the log or in a file", secret)
 	}
 	require.NotRegexp(t, `(ada|new)@example.com`, log.String())

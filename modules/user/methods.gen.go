@@ -26,6 +26,10 @@ var CheckAPIKey = contract.Method[CheckAPIKeyRequest, CheckAPIKeyReply]{Name: "u
 var Gone = contract.Method[GoneRequest, GoneReply]{Name: "user.gone", Idempotent: true,
 	Callers: []contract.Caller{"registry"}}
 
+// ImportAccounts describes the method user.import_accounts. See [Importer.ImportAccounts] for what it does.
+var ImportAccounts = contract.Method[ImportRequest, ImportReply]{Name: "user.import_accounts", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
 // RequestReset describes the method user.request_reset. See [Links.RequestReset] for what it does.
 var RequestReset = contract.Method[LinkRequest, LinkReply]{Name: "user.request_reset",
 	Callers: []contract.Caller{contract.Gateway}}
@@ -52,6 +56,14 @@ var MarkVerified = contract.Method[AddressRequest, User]{Name: "user.mark_verifi
 
 // ListMail describes the method user.list_mail. See [MailAdmin.ListMail] for what it does.
 var ListMail = contract.Method[ListMailRequest, MailQueue]{Name: "user.list_mail", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
+// CheckLink describes the method user.check_link. See [LinkChecker.CheckLink] for what it does.
+var CheckLink = contract.Method[CheckLinkRequest, CheckLinkReply]{Name: "user.check_link", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// ResendMail describes the method user.resend_mail. See [MailResender.ResendMail] for what it does.
+var ResendMail = contract.Method[ResendMailRequest, ResendMailReply]{Name: "user.resend_mail",
 	Callers: []contract.Caller{contract.Node}}
 
 // Find describes the method user.find. See [Operators.Find] for what it does.
@@ -110,6 +122,18 @@ var EndSessions = contract.Method[EndSessionsRequest, EndSessionsReply]{Name: "u
 var IssueSession = contract.Method[IssueSessionRequest, Session]{Name: "user.issue_session", Idempotent: true,
 	Callers: []contract.Caller{}}
 
+// FindByEmail describes the method user.find_by_email. See [Support.FindByEmail] for what it does.
+var FindByEmail = contract.Method[FindRequest, User]{Name: "user.find_by_email", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// SetSuspended describes the method user.set_suspended. See [Support.SetSuspended] for what it does.
+var SetSuspended = contract.Method[SetSuspendedRequest, User]{Name: "user.set_suspended", Idempotent: true,
+	Callers: []contract.Caller{contract.Gateway}}
+
+// Suspend describes the method user.suspend. See [Support.Suspend] for what it does.
+var Suspend = contract.Method[SuspendRequest, User]{Name: "user.suspend", Idempotent: true,
+	Callers: []contract.Caller{contract.Node}}
+
 // Register describes the method user.register. See [Service.Register] for what it does.
 var Register = contract.Method[RegisterRequest, User]{Name: "user.register",
 	Callers: []contract.Caller{contract.Gateway}}
@@ -161,6 +185,7 @@ var methods = []contract.Described{
 	RevokeAPIKey,
 	CheckAPIKey,
 	Gone,
+	ImportAccounts,
 	RequestReset,
 	ResetPassword,
 	RequestVerification,
@@ -168,6 +193,8 @@ var methods = []contract.Described{
 	SendReset,
 	MarkVerified,
 	ListMail,
+	CheckLink,
+	ResendMail,
 	Find,
 	FindSessions,
 	SignOut,
@@ -182,6 +209,9 @@ var methods = []contract.Described{
 	ListSessions,
 	EndSessions,
 	IssueSession,
+	FindByEmail,
+	SetSuspended,
+	Suspend,
 	Register,
 	Login,
 	Keys,

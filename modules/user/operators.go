@@ -29,7 +29,7 @@ type Operators interface {
 
 // Directory lists all accounts for an operator. The command "holon user ls" calls it.
 type Directory interface {
-	// ListAccounts returns a page of all accounts to an operator, oldest first.
+	// ListAccounts returns a page of all accounts to an operator, in the order of Service.List.
 	//holon:idempotent callers=node
 	ListAccounts(ctx context.Context, r ListRequest) (Page, error)
 }

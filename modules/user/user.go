@@ -1,9 +1,9 @@
 // Package user is the contract of the user module: accounts, sign-in, the public keys of access tokens, and API keys. It is for the
 // authors of modules that call the user module.
 //
-// Begin with [Service]. [Sessions], [Passwords], [Roles], [Links] and [Operators] have further methods. A constructor can take any of these
-// interfaces if its module lists "user" in Needs. The variables such as [Get] name methods for modules.Module.Allow and Grant. See
-// docs/accounts.md.
+// Begin with [Service]. [Sessions], [Passwords], [Roles], [Links], [Support] and [Operators] have further methods. A constructor can take any
+// of these interfaces if its module lists "user" in Needs. The variables such as [Get] name methods for modules.Module.Allow
+// and Grant. See docs/accounts.md.
 //
 // The module publishes the topics [WasCreated], [WasUpdated] and [WasDeleted], whose event is [Changed]. A program can deliver each [Mail]
 // with its own [Sender].
@@ -32,6 +32,12 @@ type User struct {
 	OrderTotals map[string]int64 `json:"order_totals"`
 	// EmailVerified is true if the user has opened a link that was mailed to Email, or if an operator has marked the address verified.
 	EmailVerified bool `json:"email_verified,omitempty"`
+	// PendingEmail is the address that replaces Email when the link that was mailed to it is used.
+	PendingEmail string `json:"pending_email,omitempty"`
+	// Suspended is true while an admin or an operator has suspended the account; see Support.
+	Suspended bool `json:"suspended,omitempty"`
+	// MailLimited is set only in the reply of Register. It is true if a rate limit has prevented the mail with the verification link.
+	MailLimited bool `json:"mail_limited,omitempty"`
 }
 
 // Limits of the profile and the password. MaxEmail is in bytes, as in the mail standards, and the others are in characters.
@@ -45,8 +51,13 @@ const (
 // Service has the methods for accounts. Every method may also fail with Unavailable (nothing was begun, so a retry is safe),
 // DeadlineExceeded and Internal.
 type Service interface {
-	// Register creates an account. It is not idempotent: a repeat fails with "email_taken". Errors: Invalid, which names the field;
-	// Conflict "email_taken" if an account has the address in any spelling; StorageFull.
+	// Register creates an account. It is not idempotent: a repeat fails with "email_taken".
+	//
+	// Errors:
+	//   - Invalid, which names the field, and StorageFull.
+	//   - Conflict "email_taken" if an account has the address in any spelling.
+	//   - PermissionDenied "sign_up_closed" with the setting user.sign_up_closed, unless the caller is an admin or has a Grant.
+	//   - Exhausted "too_many_mails" if user.mail.verify is "require" and a rate limit prevents the verification mail.
 	Register(ctx context.Context, r RegisterRequest) (User, error)
 
 	// Login checks an email address and a password, and opens a session.
@@ -55,6 +66,7 @@ type Service interface {
 	//   - Unauthenticated "wrong_credentials" for an unknown address or a wrong password. Both cases take equally long.
 	//   - PermissionDenied "email_not_verified" if the password is correct but the address is not verified. This applies only if the
 	//     setting user.mail.verify is "require".
+	//   - PermissionDenied "account_suspended" if the password is correct but the account is suspended.
 	//holon:idempotent
 	Login(ctx context.Context, r LoginRequest) (Session, error)
 
@@ -67,11 +79,12 @@ type Service interface {
 	Get(ctx context.Context, r GetRequest) (User, error)
 
 	// Update changes the given fields of a profile. The caller must be the account's owner or an admin. A new email address starts out
-	// unverified.
+	// unverified. If the setting user.mail.verify is "send" or "require", it only becomes User.PendingEmail until its link is used.
 	//
 	// Errors:
 	//   - PermissionDenied, NotFound and Invalid.
 	//   - Conflict "email_taken" if another account has the address. After too many such conflicts, the error is Exhausted.
+	//   - Exhausted "too_many_mails" if a rate limit prevents the mail to a pending address.
 	//   - PreconditionFailed if IfVersion is given and is not the profile's version.
 	//   - PermissionDenied "wrong_password" for a wrong CurrentPassword. After too many wrong passwords, the error is Exhausted.
 	Update(ctx context.Context, r UpdateRequest) (User, error)
@@ -80,7 +93,8 @@ type Service interface {
 	// NotFound, PreconditionFailed.
 	Delete(ctx context.Context, r DeleteRequest) (DeleteReply, error)
 
-	// List returns accounts to an admin, oldest first. Errors: PermissionDenied; Invalid for a bad cursor or limit.
+	// List returns accounts to an admin, sorted by ID: the oldest come first, apart from imported IDs.
+	// Errors: PermissionDenied; Invalid for a bad cursor or limit.
 	//holon:idempotent
 	List(ctx context.Context, r ListRequest) (Page, error)
 
@@ -132,7 +146,7 @@ type Session struct {
 	AccessToken string `json:"access_token"`
 	TokenType   string `json:"token_type"`
 	ExpiresIn   int64  `json:"expires_in"`
-	// RefreshToken can be exchanged for the next access token. RefreshToken and SessionID are empty if the disk was too full to
+	// RefreshToken can be exchanged once for the next access token. RefreshToken and SessionID are empty if the disk was too full to
 	// store a session.
 	RefreshToken string `json:"refresh_token,omitempty"`
 	SessionID    string `json:"session_id,omitempty"`

@@ -58,6 +58,7 @@ func newMailQueue(db *storage.DB, settings *Settings, sender user.Sender, log *s
 	s := settings.Mail.withDefaults()
 	return links.NewQueue(db, links.Settings{
 		Notify: sender != nil, Verify: s.Verify != verifyOptional, ResetTTL: s.ResetTTL, VerifyTTL: s.VerifyTTL,
+		SendTimeout: s.Timeout, MailsPerIP: s.PerIP, SignInPage: s.SignInPage,
 	}, log, r, time.Now)
 }
 

@@ -24,9 +24,12 @@ type MailSettings struct {
 	URL        string        `yaml:"url" help:"public address of the gateway, such as https://shop.example.com; links in mails begin with it"`
 	ResetPage  string        `yaml:"reset_page" help:"URL of your own page for password reset links; empty means the built-in page below url"`
 	VerifyPage string        `yaml:"verify_page" help:"URL of your own page for verification links; empty means the built-in page below url"`
-	Verify     string        `yaml:"verify" help:"how email addresses are verified; optional sends a link on request, send also sends one to each new address, and require also refuses sign-in until the link is used"`
+	Verify     string        `yaml:"verify" help:"how email addresses are verified; optional sends a link on request, send also sends one to each new address and changes an address only when its link is used, and require also refuses sign-in until the link is used"`
 	ResetTTL   time.Duration `yaml:"reset_ttl" help:"how long a password reset link is valid; 1m to 24h"`
 	VerifyTTL  time.Duration `yaml:"verify_ttl" help:"how long a verification link is valid; 1m to 168h"`
+	SignInPage string        `yaml:"sign_in_page" help:"URL of your sign-in page, to which the built-in pages for links lead on; empty means the root of the site"`
+	Timeout    time.Duration `yaml:"timeout" help:"time limit for one attempt to send a mail; 10s to 10m"`
+	PerIP      int           `yaml:"per_ip" help:"number of mails with a link that one IP address may cause at once, and then in each hour; 1 to 100000"`
 }
 
 // These are the allowed values of MailSettings.Verify, and the default value of MailSettings.TLS.
@@ -41,6 +44,7 @@ const (
 func (s MailSettings) withDefaults() MailSettings {
 	s.TLS, s.Verify = cmp.Or(s.TLS, autoTLS), cmp.Or(s.Verify, verifyOptional)
 	s.ResetTTL, s.VerifyTTL = cmp.Or(s.ResetTTL, 10*time.Minute), cmp.Or(s.VerifyTTL, 24*time.Hour)
+	s.Timeout, s.PerIP = cmp.Or(s.Timeout, 2*time.Minute), cmp.Or(s.PerIP, 30)
 	return s
 }
 
@@ -51,7 +55,8 @@ func (s MailSettings) validate() error {
 		configs.Between("mail.reset_ttl", s.ResetTTL, time.Minute, 24*time.Hour),
 		configs.Between("mail.verify_ttl", s.VerifyTTL, time.Minute, 7*24*time.Hour),
 		validateURL("mail.url", s.URL, "?#"), validateURL("mail.reset_page", s.ResetPage, ""), validateURL("mail.verify_page", s.VerifyPage, ""),
-		s.validateFrom(), s.validateServer(),
+		configs.Between("mail.timeout", s.Timeout, 10*time.Second, 10*time.Minute), configs.Between("mail.per_ip", s.PerIP, 1, 100_000),
+		validateURL("mail.sign_in_page", s.SignInPage, ""), s.validateFrom(), s.validateServer(),
 	)
 }
 

@@ -14,12 +14,14 @@ import (
 
 // Settings is the section `user` of the configuration.
 type Settings struct {
-	TokenTTL    time.Duration `yaml:"token_ttl" help:"how long an access token is valid; 1m to 24h"`
-	SessionTTL  time.Duration `yaml:"session_ttl" help:"maximum lifetime of a session, however often it is refreshed; from token_ttl to 8760h"`
-	SessionIdle time.Duration `yaml:"session_idle" help:"how long a session lasts without a refresh; from token_ttl to 8760h"`
-	KeyLead     time.Duration `yaml:"key_lead" help:"how long a new signing key is published before it is used; gateways fetch it in this time; 45s to 24h"`
-	Hashes      int           `yaml:"hashes" help:"maximum number of passwords hashed at once; each takes 19 MiB; 0 means one for each core"`
-	Guesses     int           `yaml:"guesses" help:"number of wrong passwords after which an account allows only one attempt a minute; 0 means no limit"`
+	TokenTTL     time.Duration `yaml:"token_ttl" help:"how long an access token is valid; 1m to 24h"`
+	SessionTTL   time.Duration `yaml:"session_ttl" help:"maximum lifetime of a session, however often it is refreshed; from token_ttl to 8760h"`
+	SessionIdle  time.Duration `yaml:"session_idle" help:"how long a session lasts without a refresh; from token_ttl to 8760h"`
+	KeyLead      time.Duration `yaml:"key_lead" help:"how long a new signing key is published before it is used; gateways fetch it in this time; 45s to 24h"`
+	Hashes       int           `yaml:"hashes" help:"maximum number of passwords hashed at once; each takes 19 MiB; 0 means one for each core"`
+	Guesses      int           `yaml:"guesses" help:"number of wrong passwords after which an account allows only one attempt a minute; 0 means no limit"`
+	GuessesPerIP int           `yaml:"guesses_per_ip" help:"number of wrong passwords that one IP address may send to all accounts together before it has to wait; 0 means twenty times guesses"`
+	SignUpClosed bool          `yaml:"sign_up_closed" help:"let only admins, and modules with a Grant, create accounts"`
 
 	Mail MailSettings `yaml:"mail"`
 }
@@ -39,6 +41,7 @@ func (s *Settings) Validate() error {
 		configs.Between("key_lead", s.KeyLead, 45*time.Second, 24*time.Hour),
 		configs.Between("hashes", s.Hashes, 0, 1024),
 		configs.Between("guesses", s.Guesses, 0, 1000),
+		configs.Between("guesses_per_ip", s.GuessesPerIP, 0, 1_000_000),
 		s.Mail.withDefaults().validate(),
 	)
 }
@@ -46,7 +49,10 @@ func (s *Settings) Validate() error {
 func (s *Settings) coreSettings() core.Settings {
 	return core.Settings{
 		TokenTTL: s.TokenTTL, SessionTTL: s.SessionTTL, SessionIdle: s.SessionIdle, KeyLead: s.KeyLead, MaxWrongAttempts: s.Guesses,
-		MaxConcurrentHashes: cmp.Or(s.Hashes, runtime.GOMAXPROCS(0)), RequireVerified: s.Mail.Verify == verifyRequire,
+		MaxConcurrentHashes: cmp.Or(s.Hashes, runtime.GOMAXPROCS(0)), MaxWrongAttemptsPerIP: s.GuessesPerIP,
+		AccountPolicy: core.AccountPolicy{
+			SignUpClosed: s.SignUpClosed, VerifyNewEmail: s.Mail.withDefaults().Verify != verifyOptional, RequireVerified: s.Mail.Verify == verifyRequire,
+		},
 	}
 }
 

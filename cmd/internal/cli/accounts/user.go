@@ -3,6 +3,7 @@ package accounts
 import (
 	"cmp"
 	"fmt"
+	"io"
 	"slices"
 	"strings"
 	"time"
@@ -18,8 +19,10 @@ import (
 
 func newUserCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "user", Short: "manage accounts, their sessions and roles, and the signing keys"},
-		newUserListCommand(e), newUserPromoteCommand(e), newUserDemoteCommand(e), newUserRolesCommand(e), newUserSetPasswordCommand(e), newUserSessionsCommand(e), newUserSignOutCommand(e), newUserRotateKeysCommand(e),
-		newUserSendResetCommand(e), newUserVerifyCommand(e), newUserMailCommand(e))
+		newUserListCommand(e), newUserFindCommand(e), newUserSuspendCommand(e), newUserUnsuspendCommand(e),
+		newUserPromoteCommand(e), newUserDemoteCommand(e), newUserRolesCommand(e),
+		newUserSetPasswordCommand(e), newUserSessionsCommand(e), newUserSignOutCommand(e), newUserRotateKeysCommand(e),
+		newUserSendResetCommand(e), newUserVerifyCommand(e), newUserMailCommand(e), newUserResendCommand(e))
 }
 
 func newUserListCommand(e program.CommandEnvironment) *cobra.Command {
@@ -27,9 +30,9 @@ func newUserListCommand(e program.CommandEnvironment) *cobra.Command {
 	var output terminal.OutputFormat
 	var role string
 	c := &cobra.Command{
-		Use: "ls", Short: "list the accounts with their roles, the oldest first", Args: cmdutil.ArgsFromUsage,
+		Use: "ls", Short: "list the accounts with their roles", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
-			all, table := user.Page{Items: []user.User{}}, terminal.NewTable("ID", "EMAIL", "ROLES", "CREATED")
+			all := user.Page{Items: []user.User{}}
 			for r, more := (user.ListRequest{Limit: contract.MaxPageLimit}), true; more; more = r.Cursor != "" {
 				var page user.Page
 				if err := finder.Post(c, e, "/user/list", r, &page); err != nil {
@@ -38,7 +41,6 @@ func newUserListCommand(e program.CommandEnvironment) *cobra.Command {
 				for _, u := range page.Items {
 					if role == "" || slices.Contains(u.Roles, role) {
 						all.Items = append(all.Items, u)
-						table.Row(u.ID, u.Email, cmp.Or(strings.Join(u.Roles, ", "), terminal.Dash), terminal.Timestamp(u.CreatedAt))
 					}
 				}
 				r.Cursor = page.NextCursor
@@ -46,13 +48,53 @@ func newUserListCommand(e program.CommandEnvironment) *cobra.Command {
 			if output == "json" {
 				return terminal.PrintJSON(c, all)
 			}
-			return table.Print(c.OutOrStdout())
+			return writeAccounts(c.OutOrStdout(), all.Items...)
 		},
 	}
 	c.Flags().StringVar(&role, "role", "", "only the accounts with this role, such as admin")
 	finder.AddFlags(c)
 	output.AddFlag(c)
 	return c
+}
+
+func newUserFindCommand(e program.CommandEnvironment) *cobra.Command {
+	finder := cmdutil.NodeFinder{AnyNode: true}
+	var output terminal.OutputFormat
+	c := &cobra.Command{
+		Use: "find EMAIL", Short: "show the account that has an address", Args: cmdutil.ArgsFromUsage,
+		RunE: func(c *cobra.Command, args []string) error {
+			var u user.User
+			if err := finder.Post(c, e, "/user/find", user.FindRequest{Email: args[0]}, &u); err != nil {
+				return err
+			}
+			if output == "json" {
+				return terminal.PrintJSON(c, u)
+			}
+			return writeAccounts(c.OutOrStdout(), u)
+		},
+	}
+	finder.AddFlags(c)
+	output.AddFlag(c)
+	return c
+}
+
+func writeAccounts(w io.Writer, accounts ...user.User) error {
+	table := terminal.NewTable("ID", "EMAIL", "ROLES", "CREATED", "STATE")
+	for _, u := range accounts {
+		state := cmdutil.TextIf(u.Suspended, "suspended, ") + cmdutil.TextIf(!u.EmailVerified, "not ") + "verified" +
+			cmdutil.TextIf(u.PendingEmail != "", ", "+u.PendingEmail+" pending")
+		table.Row(u.ID, u.Email, cmp.Or(strings.Join(u.Roles, ", "), terminal.Dash), terminal.Timestamp(u.CreatedAt), state)
+	}
+	return table.Print(w)
+}
+
+func newUserSuspendCommand(e program.CommandEnvironment) *cobra.Command {
+	return newAccountCommand(e, "suspend", "block an account's sign-in, sessions and API keys, within 5 s on all nodes",
+		"%s (%s) is suspended; this takes effect everywhere within 5 s\n")
+}
+
+func newUserUnsuspendCommand(e program.CommandEnvironment) *cobra.Command {
+	return newAccountCommand(e, "unsuspend", "let a suspended account sign in and use its API keys again", "%s (%s) is no longer suspended\n")
 }
 
 func newUserRotateKeysCommand(e program.CommandEnvironment) *cobra.Command {

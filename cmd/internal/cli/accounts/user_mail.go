@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"io"
 	"strconv"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -39,6 +40,23 @@ func newUserMailCommand(e program.CommandEnvironment) *cobra.Command {
 	}
 	finder.AddFlags(c)
 	output.AddFlag(c)
+	return c
+}
+
+func newUserResendCommand(e program.CommandEnvironment) *cobra.Command {
+	finder := cmdutil.NodeFinder{AnyNode: true}
+	c := &cobra.Command{
+		Use: "resend [EMAIL]", Short: "send the abandoned emails again, of one account or of all", Args: cmdutil.ArgsFromUsage,
+		RunE: func(c *cobra.Command, args []string) error {
+			var reply user.ResendMailReply
+			if err := finder.Post(c, e, "/user/resend", user.ResendMailRequest{Email: strings.Join(args, "")}, &reply); err != nil {
+				return err
+			}
+			_, err := fmt.Fprintf(c.OutOrStdout(), "%d queued again; holon user mail lists those that still fail\n", reply.Queued)
+			return err
+		},
+	}
+	finder.AddFlags(c)
 	return c
 }
 

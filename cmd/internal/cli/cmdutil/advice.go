@@ -45,8 +45,8 @@ func (f *NodeFinder) ModuleStartAdviser(c *cobra.Command, e program.CommandEnvir
 // "user".
 func RestoredCredentialsWarning(c *cobra.Command, p program.Program, modules ...string) string {
 	return TextIf(p.HasModule("user") && slices.Contains(modules, "user"), fmt.Sprintf(`
-Access that has ended since the time of this data can come back: sessions, revoked API keys, deleted accounts, removed roles, old
-passwords and unexpired links. A gateway refuses only the tokens and keys whose end it remembers.
+Access that has ended since the time of this data can come back: sessions, revoked API keys, deleted or suspended accounts, removed
+roles, old passwords and unexpired links. A gateway refuses only the tokens and keys whose end it remembers.
 When the nodes run, end all sessions, and review the admins, the accounts and the keys:
   holon user sign-out --everybody%[1]s
   holon user ls --role admin%[1]s

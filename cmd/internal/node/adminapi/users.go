@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"fmt"
 	"net/http"
 
 	"holon/modules/user"
@@ -35,6 +36,14 @@ func (h *UserHandler) mount(mux *http.ServeMux, auth *Auth) {
 	mux.HandleFunc("POST /user/send-reset", auth.commandHandler("user send-reset", userModuleCommand(h.Mail, user.MailAdmin.SendReset)))
 	mux.HandleFunc("POST /user/verify", auth.commandHandler("user verify", userModuleCommand(h.Mail, user.MailAdmin.MarkVerified)))
 	mux.HandleFunc("POST /user/mail", auth.commandHandler("user mail", userModuleCommand(h.Mail, user.MailAdmin.ListMail)))
+	mux.HandleFunc("POST /user/find", auth.commandHandler("user find", userModuleCommand(h.Accounts, user.Operators.Find)))
+	resender, _ := h.Mail.(user.MailResender)
+	mux.HandleFunc("POST /user/resend", auth.commandHandler("user resend", userModuleCommand(resender, user.MailResender.ResendMail)))
+	support, _ := h.Accounts.(user.Support)
+	mux.HandleFunc("POST /user/suspend", auth.commandHandler("user suspend", userModuleCommand(support, suspendCommand(false))))
+	mux.HandleFunc("POST /user/unsuspend", auth.commandHandler("user unsuspend", userModuleCommand(support, suspendCommand(true))))
+	importer, _ := h.Accounts.(user.Importer)
+	mux.HandleFunc("POST /user/import", auth.redactedCommandHandler(redactImport, "user import", userModuleCommand(importer, user.Importer.ImportAccounts)))
 }
 
 func (h *UserHandler) promote(ctx context.Context, r user.PromoteRequest) (any, error) {
@@ -62,6 +71,13 @@ func (h *UserHandler) rotateKeys(ctx context.Context, _ []byte) (any, error) {
 	return h.Users.RotateKeys(ctx, user.RotateKeysRequest{})
 }
 
+// suspendCommand returns a function that suspends an account, or that ends its suspension if undo is true.
+func suspendCommand(undo bool) func(user.Support, context.Context, user.AddressRequest) (user.User, error) {
+	return func(s user.Support, ctx context.Context, r user.AddressRequest) (user.User, error) {
+		return s.Suspend(ctx, user.SuspendRequest{Email: r.Email, Undo: undo})
+	}
+}
+
 // userModuleCommand returns a commandFunc that calls a method of the user module. It rejects unknown JSON fields, because a misspelt
 // lifetime would create an API key that never expires.
 func userModuleCommand[S, Req, Resp any](users S, do func(S, context.Context, Req) (Resp, error)) commandFunc {
@@ -85,4 +101,11 @@ func redactPassword(body []byte) string {
 	_ = json.Unmarshal(body, &r) // the command has already decoded this body
 	redacted, _ := json.Marshal(r)
 	return truncateForLog(redacted)
+}
+
+// redactImport returns the audit log's text for a request to import accounts. It leaves out the accounts, which have password hashes.
+func redactImport(body []byte) string {
+	var r user.ImportRequest
+	_ = json.Unmarshal(body, &r) // the command has already decoded this body
+	return fmt.Sprintf(`{"accounts":%d,"dry_run":%t}`, len(r.Accounts), r.DryRun)
 }

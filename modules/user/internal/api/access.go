@@ -12,14 +12,15 @@ import (
 	"holon/transport/web"
 )
 
-// accessRoutes are the routes for an account's sessions, password and roles.
+// accessRoutes are the routes for an account's sessions, password, roles and suspension.
 type accessRoutes struct {
 	sessions  user.Sessions
 	passwords user.Passwords
 	roles     user.Roles
+	support   user.Support
 }
 
-// register adds the routes for sessions, passwords and roles to the API. If another module serves one of the paths, that module's
+// register adds the routes to the API. If another module serves one of the paths, that module's
 // route wins (the option Yields). Programs written for an earlier release may have their own routes at these paths.
 func (r accessRoutes) register(a *web.API) {
 	const aboutCallers = "For the account itself and admins, but not for API keys. "
@@ -46,6 +47,11 @@ func (r accessRoutes) register(a *web.API) {
 	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/roles", ID: "set-roles", Summary: "Set the roles of an account",
 		About: "For admins. It replaces the roles that the program declares, and neither gives nor takes the role admin.", Yields: true,
 		Codes: []status.Code{status.PermissionDenied, status.NotFound, status.StorageFull}}, r.setRoles)
+	web.Add(a, web.Route{Method: http.MethodPut, Path: "/users/{id}/suspension", ID: "suspend-user", Summary: "Suspend an account",
+		About:  "For admins. The account cannot sign in. Its sessions end, and its API keys stop working, within 5 seconds.",
+		Yields: true, Codes: endCodes}, r.suspensionHandler(true))
+	web.Add(a, web.Route{Method: http.MethodDelete, Path: "/users/{id}/suspension", ID: "unsuspend-user", Summary: "End a suspension",
+		About: "For admins. The account can sign in again, and its API keys work again.", Yields: true, Codes: endCodes}, r.suspensionHandler(false))
 }
 
 type refreshSessionIn struct {
@@ -171,4 +177,11 @@ type setAccountRolesIn struct {
 func (r accessRoutes) setRoles(ctx context.Context, in *setAccountRolesIn) (*profileOut, error) {
 	u, err := r.roles.SetRoles(ctx, user.SetRolesRequest{ID: in.ID, Roles: in.Body.Roles})
 	return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
+}
+
+func (r accessRoutes) suspensionHandler(suspended bool) func(context.Context, *IDPathParam) (*profileOut, error) {
+	return func(ctx context.Context, in *IDPathParam) (*profileOut, error) {
+		u, err := r.support.SetSuspended(ctx, user.SetSuspendedRequest{ID: in.ID, Suspended: suspended})
+		return &profileOut{ETag: etag(u.Version), Body: toProfile(u)}, err
+	}
 }

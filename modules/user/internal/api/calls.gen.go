@@ -14,14 +14,18 @@ type everyMethodOfTheContract interface {
 	user.Service
 	user.APIKeys
 	user.Census
+	user.Importer
 	user.Links
 	user.MailAdmin
+	user.LinkChecker
+	user.MailResender
 	user.Operators
 	user.Directory
 	user.Passwords
 	user.Revocations
 	user.Roles
 	user.Sessions
+	user.Support
 	user.Demoter
 }
 
@@ -41,6 +45,7 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(user.RevokeAPIKey, impl.RevokeAPIKey),
 		rpc.Handle(user.CheckAPIKey, impl.CheckAPIKey).WithoutMiddleware(),
 		rpc.Handle(user.Gone, impl.Gone).WithoutMiddleware(),
+		rpc.Handle(user.ImportAccounts, impl.ImportAccounts),
 		rpc.Handle(user.RequestReset, impl.RequestReset),
 		rpc.Handle(user.ResetPassword, impl.ResetPassword),
 		rpc.Handle(user.RequestVerification, impl.RequestVerification),
@@ -48,6 +53,8 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(user.SendReset, impl.SendReset),
 		rpc.Handle(user.MarkVerified, impl.MarkVerified),
 		rpc.Handle(user.ListMail, impl.ListMail),
+		rpc.Handle(user.CheckLink, impl.CheckLink),
+		rpc.Handle(user.ResendMail, impl.ResendMail),
 		rpc.Handle(user.Find, impl.Find),
 		rpc.Handle(user.FindSessions, impl.FindSessions),
 		rpc.Handle(user.SignOut, impl.SignOut),
@@ -62,6 +69,9 @@ func generatedHandlers(impl everyMethodOfTheContract) []rpc.Handler {
 		rpc.Handle(user.ListSessions, impl.ListSessions),
 		rpc.Handle(user.EndSessions, impl.EndSessions),
 		rpc.Handle(user.IssueSession, impl.IssueSession),
+		rpc.Handle(user.FindByEmail, impl.FindByEmail),
+		rpc.Handle(user.SetSuspended, impl.SetSuspended),
+		rpc.Handle(user.Suspend, impl.Suspend),
 		rpc.Handle(user.Register, impl.Register),
 		rpc.Handle(user.Login, impl.Login),
 		rpc.Handle(user.Keys, impl.Keys).WithoutMiddleware(),
@@ -84,6 +94,7 @@ func NewClient(link rpc.Link) user.Service {
 		callRevokeAPIKey:        rpc.Bind(link, user.RevokeAPIKey),
 		callCheckAPIKey:         rpc.Bind(link, user.CheckAPIKey),
 		callGone:                rpc.Bind(link, user.Gone),
+		callImportAccounts:      rpc.Bind(link, user.ImportAccounts),
 		callRequestReset:        rpc.Bind(link, user.RequestReset),
 		callResetPassword:       rpc.Bind(link, user.ResetPassword),
 		callRequestVerification: rpc.Bind(link, user.RequestVerification),
@@ -91,6 +102,8 @@ func NewClient(link rpc.Link) user.Service {
 		callSendReset:           rpc.Bind(link, user.SendReset),
 		callMarkVerified:        rpc.Bind(link, user.MarkVerified),
 		callListMail:            rpc.Bind(link, user.ListMail),
+		callCheckLink:           rpc.Bind(link, user.CheckLink),
+		callResendMail:          rpc.Bind(link, user.ResendMail),
 		callFind:                rpc.Bind(link, user.Find),
 		callFindSessions:        rpc.Bind(link, user.FindSessions),
 		callSignOut:             rpc.Bind(link, user.SignOut),
@@ -105,6 +118,9 @@ func NewClient(link rpc.Link) user.Service {
 		callListSessions:        rpc.Bind(link, user.ListSessions),
 		callEndSessions:         rpc.Bind(link, user.EndSessions),
 		callIssueSession:        rpc.Bind(link, user.IssueSession),
+		callFindByEmail:         rpc.Bind(link, user.FindByEmail),
+		callSetSuspended:        rpc.Bind(link, user.SetSuspended),
+		callSuspend:             rpc.Bind(link, user.Suspend),
 		callRegister:            rpc.Bind(link, user.Register),
 		callLogin:               rpc.Bind(link, user.Login),
 		callKeys:                rpc.Bind(link, user.Keys),
@@ -125,6 +141,7 @@ type generatedClient struct {
 	callRevokeAPIKey        func(context.Context, user.RevokeAPIKeyRequest) (user.APIKey, error)
 	callCheckAPIKey         func(context.Context, user.CheckAPIKeyRequest) (user.CheckAPIKeyReply, error)
 	callGone                func(context.Context, user.GoneRequest) (user.GoneReply, error)
+	callImportAccounts      func(context.Context, user.ImportRequest) (user.ImportReply, error)
 	callRequestReset        func(context.Context, user.LinkRequest) (user.LinkReply, error)
 	callResetPassword       func(context.Context, user.ResetPasswordRequest) (user.User, error)
 	callRequestVerification func(context.Context, user.LinkRequest) (user.LinkReply, error)
@@ -132,6 +149,8 @@ type generatedClient struct {
 	callSendReset           func(context.Context, user.AddressRequest) (user.User, error)
 	callMarkVerified        func(context.Context, user.AddressRequest) (user.User, error)
 	callListMail            func(context.Context, user.ListMailRequest) (user.MailQueue, error)
+	callCheckLink           func(context.Context, user.CheckLinkRequest) (user.CheckLinkReply, error)
+	callResendMail          func(context.Context, user.ResendMailRequest) (user.ResendMailReply, error)
 	callFind                func(context.Context, user.FindRequest) (user.User, error)
 	callFindSessions        func(context.Context, user.FindRequest) (user.SessionList, error)
 	callSignOut             func(context.Context, user.SignOutRequest) (user.EndSessionsReply, error)
@@ -146,6 +165,9 @@ type generatedClient struct {
 	callListSessions        func(context.Context, user.ListSessionsRequest) (user.SessionList, error)
 	callEndSessions         func(context.Context, user.EndSessionsRequest) (user.EndSessionsReply, error)
 	callIssueSession        func(context.Context, user.IssueSessionRequest) (user.Session, error)
+	callFindByEmail         func(context.Context, user.FindRequest) (user.User, error)
+	callSetSuspended        func(context.Context, user.SetSuspendedRequest) (user.User, error)
+	callSuspend             func(context.Context, user.SuspendRequest) (user.User, error)
 	callRegister            func(context.Context, user.RegisterRequest) (user.User, error)
 	callLogin               func(context.Context, user.LoginRequest) (user.Session, error)
 	callKeys                func(context.Context, user.KeysRequest) (user.KeySet, error)
@@ -179,6 +201,10 @@ func (c *generatedClient) Gone(ctx context.Context, r user.GoneRequest) (user.Go
 	return c.callGone(ctx, r)
 }
 
+func (c *generatedClient) ImportAccounts(ctx context.Context, r user.ImportRequest) (user.ImportReply, error) {
+	return c.callImportAccounts(ctx, r)
+}
+
 func (c *generatedClient) RequestReset(ctx context.Context, r user.LinkRequest) (user.LinkReply, error) {
 	return c.callRequestReset(ctx, r)
 }
@@ -205,6 +231,14 @@ func (c *generatedClient) MarkVerified(ctx context.Context, r user.AddressReques
 
 func (c *generatedClient) ListMail(ctx context.Context, r user.ListMailRequest) (user.MailQueue, error) {
 	return c.callListMail(ctx, r)
+}
+
+func (c *generatedClient) CheckLink(ctx context.Context, r user.CheckLinkRequest) (user.CheckLinkReply, error) {
+	return c.callCheckLink(ctx, r)
+}
+
+func (c *generatedClient) ResendMail(ctx context.Context, r user.ResendMailRequest) (user.ResendMailReply, error) {
+	return c.callResendMail(ctx, r)
 }
 
 func (c *generatedClient) Find(ctx context.Context, r user.FindRequest) (user.User, error) {
@@ -261,6 +295,18 @@ func (c *generatedClient) EndSessions(ctx context.Context, r user.EndSessionsReq
 
 func (c *generatedClient) IssueSession(ctx context.Context, r user.IssueSessionRequest) (user.Session, error) {
 	return c.callIssueSession(ctx, r)
+}
+
+func (c *generatedClient) FindByEmail(ctx context.Context, r user.FindRequest) (user.User, error) {
+	return c.callFindByEmail(ctx, r)
+}
+
+func (c *generatedClient) SetSuspended(ctx context.Context, r user.SetSuspendedRequest) (user.User, error) {
+	return c.callSetSuspended(ctx, r)
+}
+
+func (c *generatedClient) Suspend(ctx context.Context, r user.SuspendRequest) (user.User, error) {
+	return c.callSuspend(ctx, r)
 }
 
 func (c *generatedClient) Register(ctx context.Context, r user.RegisterRequest) (user.User, error) {

@@ -17,7 +17,7 @@ const (
 )
 
 // addLinkRoutes adds the routes for resetting a password and for verifying an email address by a link in a mail.
-func addLinkRoutes(a *web.API, links user.Links) {
+func addLinkRoutes(a *web.API, links user.Links, checker user.LinkChecker) {
 	const aboutReply = "The answer is the same whether or not the address has an account."
 	requestCodes := []status.Code{status.Exhausted, status.StorageFull}
 	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users/reset-link", ID: "request-reset", Summary: "Ask for a reset link by mail",
@@ -35,11 +35,17 @@ func addLinkRoutes(a *web.API, links user.Links) {
 			return nil, err
 		})
 	web.Add(a, web.Route{Method: http.MethodPost, Path: VerifyPath, ID: "verify-email", Summary: "Verify an address with a verification link",
-		About:  "Uses up the link.",
-		Access: web.Public, Status: http.StatusNoContent, Yields: true, Codes: []status.Code{status.StorageFull}},
+		About:  "Uses up the link. A pending address becomes the account's address, unless another account has got it in the meantime.",
+		Access: web.Public, Status: http.StatusNoContent, Yields: true, Codes: []status.Code{status.Conflict, status.StorageFull}},
 		func(ctx context.Context, in *verifyEmailInput) (*struct{}, error) {
 			_, err := links.VerifyEmail(ctx, user.VerifyEmailRequest{Token: in.Body.Token})
 			return nil, err
+		})
+	web.Add(a, web.Route{Method: http.MethodPost, Path: "/users/check-link", ID: "check-link", Summary: "Check a reset or verification link",
+		About: "Does not use up the link. verified is true for a verification link that has been used.", Access: web.Public, Yields: true},
+		func(ctx context.Context, in *checkLinkInput) (*checkLinkOutput, error) {
+			state, err := checker.CheckLink(ctx, user.CheckLinkRequest{Token: in.Body.Token})
+			return &checkLinkOutput{state}, err
 		})
 
 	const aboutPage = "An HTML page for a browser. Opening it does not use up the link."
@@ -82,3 +88,7 @@ type verifyEmailInput struct {
 		Token string `json:"token" maxLength:"128" doc:"What follows token= in the link."`
 	}
 }
+
+type checkLinkInput verifyEmailInput
+
+type checkLinkOutput struct{ Body user.CheckLinkReply }

@@ -6,7 +6,12 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"holon/modules"
+	"holon/modules/gateway/gatewayfx"
 	"holon/modules/modulestest"
+	"holon/modules/user"
+	"holon/modules/user/userfx"
+	"holon/transport/contract"
 )
 
 func TestGetUser(t *testing.T) {
@@ -97,6 +102,11 @@ func TestListUsers(t *testing.T) {
 		require.Equal(t, []any{root}, ids)
 		require.Empty(t, next)
 
+		ids, _ = page(t, "?email=ADA@example.com")
+		require.Equal(t, []any{ada}, ids)
+		ids, _ = page(t, "?email=nobody@example.com")
+		require.Empty(t, ids)
+
 		get(t, n, "/users", token).Problem(t, http.StatusForbidden, "permission_denied")
 		get(t, n, "/users", "").Problem(t, http.StatusUnauthorized, "unauthenticated")
 		get(t, n, "/users?cursor=bad", admin).Problem(t, http.StatusUnprocessableEntity, "invalid_cursor")
@@ -104,4 +114,39 @@ func TestListUsers(t *testing.T) {
 			get(t, n, "/users?"+query, admin).Problem(t, http.StatusUnprocessableEntity, "invalid")
 		}
 	})
+}
+
+func TestSuspendUser(t *testing.T) {
+	t.Parallel()
+	each(t, func(t *testing.T, n *modulestest.Node) {
+		ada, _ := n.SignUp(t, "ada@example.com")
+		_, admin := signUpAdmin(t, n, "root@example.com")
+		suspension := func(method, id string) modulestest.Reply {
+			return n.Do(t, modulestest.Request{Method: method, Path: "/users/" + id + "/suspension", Token: admin})
+		}
+		require.Equal(t, true, suspension(http.MethodPut, ada).OK(t, http.StatusOK, append([]string{"suspended"}, profileFields...)...)["suspended"])
+		n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/sessions", Body: object{"email": "ada@example.com", "password": modulestest.Password}}).
+			Problem(t, http.StatusForbidden, "account_suspended")
+		suspension(http.MethodDelete, ada).OK(t, http.StatusOK, profileFields...)
+		n.SignIn(t, "ada@example.com")
+		suspension(http.MethodPut, "nobody").Problem(t, http.StatusNotFound, "user_not_found")
+	})
+}
+
+func TestClosedSignUp(t *testing.T) {
+	t.Parallel()
+	modulestest.Each(t, []modules.Module{gatewayfx.Module(), userfx.Module()}, func(t *testing.T, n *modulestest.Node) {
+		operator := modulestest.Client[user.Importer](n, "user", contract.Node)
+		_, err := operator.ImportAccounts(t.Context(), user.ImportRequest{Accounts: []user.ImportedAccount{{Email: "root@example.com", Roles: []string{"admin"}}}})
+		require.NoError(t, err)
+		_, err = operator.(user.Operators).AssignPassword(t.Context(), user.AssignPasswordRequest{Email: "root@example.com", Password: modulestest.Password})
+		require.NoError(t, err)
+		signUp := func(token string) modulestest.Reply {
+			return n.Do(t, modulestest.Request{Method: http.MethodPost, Path: "/users", Token: token,
+				Body: object{"name": "Ada", "email": "ada@example.com", "password": modulestest.Password}})
+		}
+		signUp("").Problem(t, http.StatusForbidden, "sign_up_closed")
+		signUp(n.SignIn(t, "root@example.com")).OK(t, http.StatusCreated, profileFields...)
+		signUp(n.SignIn(t, "ada@example.com")).Problem(t, http.StatusForbidden, "sign_up_closed")
+	}, modulestest.AlsoOnPostgres(), modulestest.Settings("user", func(s *userfx.Settings) { s.SignUpClosed = true }))
 }

@@ -15,14 +15,17 @@ import (
 
 // NewSurface returns the module's HTTP routes. They call the module through its clients, so they also work on a node that does not run
 // it.
-func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles, links user.Links) web.Surface {
-	r := &accountRoutes{s}
+func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords, roles user.Roles, links user.Links,
+	checker user.LinkChecker, support user.Support,
+) web.Surface {
+	r := &accountRoutes{s, support}
 	return web.Surface{Module: "user", Routes: func(a *web.API) {
 		web.Add(a, web.Route{Method: http.MethodPost, Path: "/users", ID: "register", Summary: "Make an account",
-			Access: web.Public, Status: http.StatusCreated, NeedsClient: true,
-			Codes: []status.Code{status.Conflict, status.Exhausted, status.StorageFull}}, r.register)
+			About:  "If the operator has closed the sign-up, it needs an admin's token.",
+			Access: web.Public, Knows: true, Status: http.StatusCreated, NeedsClient: true,
+			Codes: []status.Code{status.PermissionDenied, status.Conflict, status.Exhausted, status.StorageFull}}, r.register)
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/users", ID: "list-users", Summary: "List accounts",
-			About: "For admins; oldest first.",
+			About: "For admins. Sorted by ID, so the oldest come first, apart from imported IDs.",
 			Codes: []status.Code{status.PermissionDenied}}, r.list)
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/users/{id}", ID: "get-user", Summary: "Read an account",
 			About: "For the account itself and admins. The ETag is of the profile alone, for If-Match.",
@@ -41,13 +44,16 @@ func NewSurface(s user.Service, sessions user.Sessions, passwords user.Passwords
 		web.Add(a, web.Route{Method: http.MethodGet, Path: "/.well-known/jwks.json", ID: "get-keys",
 			Summary: "Read the public keys of access tokens", About: "RFC 7517: current, previous and next.",
 			Access: web.Public, Lenient: true}, r.publicKeys)
-		accessRoutes{sessions, passwords, roles}.register(a)
-		addLinkRoutes(a, links)
+		accessRoutes{sessions, passwords, roles, support}.register(a)
+		addLinkRoutes(a, links, checker)
 	}}
 }
 
 // accountRoutes are the routes for accounts, the sign-in and the public keys.
-type accountRoutes struct{ service user.Service }
+type accountRoutes struct {
+	service user.Service
+	support user.Support
+}
 
 // profile is an account in an HTTP response.
 type profile struct {
@@ -55,6 +61,9 @@ type profile struct {
 	Name        string           `json:"name"`
 	Email       string           `json:"email"`
 	Verified    bool             `json:"email_verified,omitempty" doc:"Absent until the address is verified."`
+	Pending     string           `json:"pending_email,omitempty" doc:"The address that replaces email when the link that was mailed to it is used."`
+	MailLimited bool             `json:"mail_limited,omitempty" doc:"Only at sign-up: a rate limit has prevented the verification mail. Ask for a link later."`
+	Suspended   bool             `json:"suspended,omitempty" doc:"Absent unless the account is suspended."`
 	Roles       []string         `json:"roles,omitempty" doc:"Absent for an account without roles."`
 	CreatedAt   time.Time        `json:"created_at"`
 	UpdatedAt   time.Time        `json:"updated_at"`
@@ -64,7 +73,7 @@ type profile struct {
 
 func toProfile(u user.User) profile {
 	return profile{ID: u.ID, Name: u.Name, Email: u.Email, Verified: u.EmailVerified, Roles: u.Roles, CreatedAt: u.CreatedAt, UpdatedAt: u.UpdatedAt,
-		OrderCount: u.OrderCount, OrderTotals: u.OrderTotals}
+		OrderCount: u.OrderCount, OrderTotals: u.OrderTotals, Pending: u.PendingEmail, MailLimited: u.MailLimited, Suspended: u.Suspended}
 }
 
 // clientIP returns the client's IP address, or "" if it is not known.
@@ -110,7 +119,7 @@ type updateIn struct {
 	IfMatchHeader
 	Body struct {
 		Name    *string `json:"name,omitempty" minLength:"1" maxLength:"200"`
-		Email   *string `json:"email,omitempty" format:"email" maxLength:"254"`
+		Email   *string `json:"email,omitempty" format:"email" maxLength:"254" doc:"If the service verifies addresses, a new address becomes pending_email. The current address cancels that."`
 		Current string  `json:"current_password,omitempty" maxLength:"128" doc:"Send it with a new address. Without it, that address gets no reset link until the next sign-in."`
 	}
 }
@@ -145,6 +154,7 @@ func (r *accountRoutes) delete(ctx context.Context, in *deleteIn) (*struct{}, er
 type listAccountsInput struct {
 	Limit  int    `query:"limit" minimum:"1" maximum:"200" default:"50"`
 	Cursor string `query:"cursor" maxLength:"512" doc:"next_cursor of the page before."`
+	Email  string `query:"email" maxLength:"254" doc:"List only the account with this address, in any spelling. Encode a plus sign as %2B."`
 }
 
 type accountListOutput struct {
@@ -155,7 +165,7 @@ type accountListOutput struct {
 }
 
 func (r *accountRoutes) list(ctx context.Context, in *listAccountsInput) (*accountListOutput, error) {
-	page, err := r.service.List(ctx, user.ListRequest{Cursor: in.Cursor, Limit: in.Limit})
+	page, err := r.readPage(ctx, in)
 	if err != nil {
 		return nil, err
 	}
@@ -166,6 +176,17 @@ func (r *accountRoutes) list(ctx context.Context, in *listAccountsInput) (*accou
 		out.Body.Items[i] = toProfile(u)
 	}
 	return out, nil
+}
+
+func (r *accountRoutes) readPage(ctx context.Context, in *listAccountsInput) (user.Page, error) {
+	if in.Email == "" {
+		return r.service.List(ctx, user.ListRequest{Cursor: in.Cursor, Limit: in.Limit})
+	}
+	u, err := r.support.FindByEmail(ctx, user.FindRequest{Email: in.Email})
+	if status.CodeOf(err) == status.NotFound {
+		return user.Page{}, nil
+	}
+	return user.Page{Items: []user.User{u}}, err
 }
 
 // etag returns the ETag for a version of an account. The ETag is suitable for If-Match but not for caching, because the order totals

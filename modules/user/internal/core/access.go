@@ -1,6 +1,7 @@
 package core
 
 import (
+	"cmp"
 	"context"
 
 	"holon/transport/contract"
@@ -34,6 +35,11 @@ func requireSelfOrModule(ctx context.Context, id string) error {
 		return status.New(status.PermissionDenied, "", "only the account itself may do this")
 	}
 	return requireSignedInSelfOrAdmin(ctx, id)
+}
+
+// requireSignedInAdmin accepts admins, but not those of external identity providers.
+func requireSignedInAdmin(ctx context.Context) error {
+	return cmp.Or(requireAdmin(ctx), requireSignedInSelfOrAdmin(ctx, ""))
 }
 
 func requireAdmin(ctx context.Context) error {

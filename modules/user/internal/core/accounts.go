@@ -30,6 +30,16 @@ type Account struct {
 	// EmailUnconfirmed is true if the address was changed without entering the password. Such an address gets no password reset link.
 	// Signing in with the address clears the flag.
 	EmailVerified, EmailUnconfirmed bool
+	// Pending is zero unless a new address waits for its link to be used.
+	Pending   PendingEmail
+	Suspended bool
+}
+
+// PendingEmail is an address that replaces the account's address when the link that was mailed to it is used. IsConfirmed is true if
+// the user has entered the password for the change.
+type PendingEmail struct {
+	Email       string
+	IsConfirmed bool
 }
 
 // Profile converts the account to the public type user.User, which has no password hash.
@@ -37,6 +47,7 @@ func (a Account) Profile() user.User {
 	u := user.User{
 		ID: a.ID, Name: a.Name, Email: a.Email, CreatedAt: a.CreatedAt, UpdatedAt: a.UpdatedAt, Version: a.Version,
 		EmailVerified: a.EmailVerified, Roles: a.allRoles(), OrderTotals: make(map[string]int64, len(a.Orders)),
+		PendingEmail: a.Pending.Email, Suspended: a.Suspended,
 	}
 	for _, s := range a.Orders {
 		u.OrderCount += s.Orders
@@ -63,13 +74,14 @@ func (a Account) checkPasswordUnchanged(current Account) error {
 	return nil
 }
 
-// setEmail gives the account an address that is not verified. isConfirmed is true if the user has entered the password for this change.
-// Otherwise the address gets no password reset link. Another spelling of the current address keeps that address's state.
+// setEmail gives the account an address that is not verified, and cancels a pending address. isConfirmed is true if the user has entered
+// the password for this change. Otherwise the address gets no password reset link. Another spelling of the current address keeps that
+// address's state.
 func (a *Account) setEmail(email string, isConfirmed bool) {
 	if !IsSameMailbox(email, a.Email) {
 		a.EmailVerified, a.EmailUnconfirmed = false, true
 	}
-	a.Email, a.EmailUnconfirmed = email, a.EmailUnconfirmed && !isConfirmed
+	a.Email, a.EmailUnconfirmed, a.Pending = email, a.EmailUnconfirmed && !isConfirmed, PendingEmail{}
 }
 
 // toChangedEvent returns the event that reports the account's current version.
@@ -110,10 +122,15 @@ type Accounts struct {
 	mails     MailQueue
 	publisher Publisher
 	now       func() time.Time
+	policy    AccountPolicy
 }
 
 // Register creates an account.
 func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user.User, error) {
+	if a.policy.SignUpClosed && !contract.PrincipalOf(ctx).Admin() {
+		return user.User{}, status.New(status.PermissionDenied, "sign_up_closed", "this service does not let users create accounts").
+			With(status.DetailHint, "ask an admin to create the account")
+	}
 	email, err := normalizeNewEmail(req.Email)
 	if err := cmp.Or(validateName(req.Name, user.MaxName), err, validatePassword(req.Password)); err != nil {
 		return user.User{}, err
@@ -138,6 +155,7 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	account := Account{
 		ID: newID().String(), Name: req.Name, Email: email, PasswordHash: hash, Version: 1, CreatedAt: now, UpdatedAt: now,
 	}
+	var mailLimited bool
 	err = a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
 		if err := checkEmailFree(ctx, db.Accounts, email, ""); err != nil {
 			return err
@@ -145,7 +163,9 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 		if err := db.Accounts.Insert(ctx, account); err != nil {
 			return err
 		}
-		if err := a.mails.AccountRegistered(ctx, account, req.Client); err != nil {
+		// If the user cannot sign in without the mail, a limit on mails refuses the sign-up. Otherwise the reply reports the limit.
+		err := a.mails.AccountRegistered(ctx, account, req.Client)
+		if mailLimited = errors.Is(err, ErrTooManyMails) && !a.policy.RequireVerified; err != nil && !mailLimited {
 			return err
 		}
 		return a.publisher.Publish(ctx, user.WasCreated.Fact(account.toChangedEvent()))
@@ -153,7 +173,9 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 	if errors.Is(err, ErrEmailTaken) {
 		err = cmp.Or(attempt.recordResult(ctx, false), err)
 	}
-	return profileOrError(account, err)
+	profile, err := profileOrError(account, err)
+	profile.MailLimited = mailLimited && err == nil
+	return profile, err
 }
 
 // Get returns an account to its owner or to an admin.
@@ -170,6 +192,14 @@ func (a *Accounts) Find(ctx context.Context, req user.FindRequest) (user.User, e
 	return profileOrError(readAccount(ctx, a.store.View, AccountReader.ByEmail, req.Email))
 }
 
+// FindByEmail returns the account with the given email address to an admin.
+func (a *Accounts) FindByEmail(ctx context.Context, req user.FindRequest) (user.User, error) {
+	if err := requireAdmin(ctx); err != nil {
+		return user.User{}, err
+	}
+	return a.Find(ctx, req)
+}
+
 // Exists reports to another module whether an account exists.
 func (a *Accounts) Exists(ctx context.Context, req user.ExistsRequest) (user.ExistsReply, error) {
 	_, err := readAccount(ctx, a.store.View, AccountReader.ByID, req.ID)
@@ -179,7 +209,7 @@ func (a *Accounts) Exists(ctx context.Context, req user.ExistsRequest) (user.Exi
 	return user.ExistsReply{Exists: err == nil}, err
 }
 
-// List returns a page of accounts to an admin. The oldest come first, because IDs are UUIDv7 and grow with time.
+// List returns a page of accounts to an admin. They are sorted by ID. The module's own IDs are UUIDv7, so the oldest come first.
 func (a *Accounts) List(ctx context.Context, req user.ListRequest) (user.Page, error) {
 	if err := requireAdmin(ctx); err != nil {
 		return user.Page{}, err
@@ -267,7 +297,8 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 	return profileOrError(after, err)
 }
 
-// changeEmail applies the address of an update to the account, without saving the account.
+// changeEmail applies the address of an update to the account, without saving the account. If new addresses are
+// verified, the address only becomes pending.
 func (a *Accounts) changeEmail(ctx context.Context, db AccountTables, account *Account, req user.UpdateRequest, isConfirmed bool) (err error) {
 	email := *req.Email
 	if email != account.Email { // an older account may keep an address that a new account could not get
@@ -277,6 +308,10 @@ func (a *Accounts) changeEmail(ctx context.Context, db AccountTables, account *A
 		if err := checkEmailFree(ctx, db.Accounts, email, account.ID); err != nil {
 			return err
 		}
+	}
+	if a.policy.VerifyNewEmail && !IsSameMailbox(email, account.Email) {
+		account.Pending = PendingEmail{email, isConfirmed}
+		return a.mails.EmailChangeRequested(ctx, *account, req.Client)
 	}
 	account.setEmail(email, isConfirmed)
 	return nil

@@ -28,8 +28,9 @@ type APIKey struct {
 	CreatedAt       time.Time
 	// ExpiresAt is zero for a key that never expires.
 	ExpiresAt time.Time
-	// OwnerEmail is read from the owner's account. APIKeyRows.Insert does not write it.
-	OwnerEmail string
+	// OwnerEmail and OwnerSuspended are read from the owner's account. APIKeyRows.Insert does not write them.
+	OwnerEmail     string
+	OwnerSuspended bool
 }
 
 func (k APIKey) isExpired(now time.Time) bool {
@@ -143,6 +144,8 @@ func (k *APIKeys) CheckAPIKey(ctx context.Context, req user.CheckAPIKeyRequest) 
 	case key.isExpired(k.now()): // only a caller with the right secret learns that the key has expired
 		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "api_key_expired", "the API key has expired").
 			With(status.DetailHint, "ask the operator for a new key")
+	case key.OwnerSuspended:
+		return user.CheckAPIKeyReply{}, status.New(status.Unauthenticated, "account_suspended", "the API key's owner is suspended")
 	}
 	return user.CheckAPIKeyReply{Subject: key.Owner, Scopes: key.Scopes, Key: key.ID, ExpiresAt: key.ExpiresAt}, nil
 }
@@ -230,7 +233,8 @@ func (k *APIKeys) RevokeAPIKey(ctx context.Context, req user.RevokeAPIKeyRequest
 	return key.toPublicAPIKey(), nil
 }
 
-// Gone returns which of the requested API keys and accounts no longer exist. An expired key counts as gone.
+// Gone returns which of the requested API keys and accounts no longer exist. An expired key counts as gone, and so do a
+// suspended account and its keys.
 func (k *APIKeys) Gone(ctx context.Context, req user.GoneRequest) (reply user.GoneReply, err error) {
 	if n := len(req.APIKeys) + len(req.Users); n > user.MaxGone {
 		return reply, status.New(status.Invalid, "", "a request can have at most %d ids, not %d", user.MaxGone, n)
@@ -240,15 +244,15 @@ func (k *APIKeys) Gone(ctx context.Context, req user.GoneRequest) (reply user.Go
 		reply = user.GoneReply{}
 		for _, id := range req.APIKeys {
 			switch key, err := db.APIKeys.ByID(ctx, id); {
-			case errors.Is(err, ErrNotFound) || err == nil && key.isExpired(now):
+			case errors.Is(err, ErrNotFound) || err == nil && (key.isExpired(now) || key.OwnerSuspended):
 				reply.APIKeys = append(reply.APIKeys, id)
 			case err != nil:
 				return err
 			}
 		}
 		for _, id := range req.Users {
-			switch _, err := db.Accounts.ByID(ctx, id); {
-			case errors.Is(err, ErrNotFound):
+			switch account, err := db.Accounts.ByID(ctx, id); {
+			case errors.Is(err, ErrNotFound) || err == nil && account.Suspended:
 				reply.Users = append(reply.Users, id)
 			case err != nil:
 				return err

@@ -15,8 +15,8 @@ import (
 const (
 	// attemptRefillInterval is the time after which an account allows one more wrong password.
 	attemptRefillInterval = time.Minute
-	// clientLimitFactor derives the limit on wrong passwords per IP address from the limit per account. An IP address is allowed this
-	// many times as many wrong passwords as an account, and its limit refills this many times faster.
+	// clientLimitFactor derives the default limit on wrong passwords per IP address from the limit per account. An IP address is allowed
+	// this many times as many wrong passwords as an account. Both limits refill completely in the same time.
 	clientLimitFactor = 20
 	// knownClientTTL is how long the module remembers that an IP address has signed in to an account. During that time, wrong
 	// passwords from other IP addresses cannot lock this one out. Signing in again restarts the period, at most once per
@@ -41,6 +41,7 @@ type wrongPasswordLimiter struct {
 	now func() time.Time
 	// maxPerAccount is how many wrong passwords an account allows at once. 0 turns all limits off.
 	maxPerAccount int
+	perClient     TokenBucket
 	expiries      *wrongPasswordStateStore
 }
 
@@ -49,7 +50,9 @@ func newWrongPasswordLimiter(store Store[AttemptRows], s Settings, now func() ti
 	if s.HasReplicas {
 		expiries.shared = store
 	}
-	return &wrongPasswordLimiter{now: now, maxPerAccount: s.MaxWrongAttempts, expiries: expiries}
+	maxPerClient := cmp.Or(s.MaxWrongAttemptsPerIP, s.MaxWrongAttempts*clientLimitFactor, 1)
+	perClient := TokenBucket{maxPerClient, attemptRefillInterval * time.Duration(s.MaxWrongAttempts) / time.Duration(maxPerClient)}
+	return &wrongPasswordLimiter{now: now, maxPerAccount: s.MaxWrongAttempts, perClient: perClient, expiries: expiries}
 }
 
 // beginAttempt starts a password check. It fails with Exhausted if the account or the client has had too many wrong passwords. account
@@ -75,7 +78,7 @@ func (l *wrongPasswordLimiter) beginAttempt(ctx context.Context, account, client
 		a.limits = append(a.limits, wrongPasswordLimit{accountKey, TokenBucket{l.maxPerAccount, attemptRefillInterval}})
 	}
 	if network != "" {
-		a.limits = append(a.limits, wrongPasswordLimit{clientKey, TokenBucket{l.maxPerAccount * clientLimitFactor, attemptRefillInterval / clientLimitFactor}})
+		a.limits = append(a.limits, wrongPasswordLimit{clientKey, l.perClient})
 	}
 	return a, a.checkLimits(expiries, l.now())
 }

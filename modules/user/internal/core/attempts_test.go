@@ -95,6 +95,21 @@ func TestAttemptLimitPerClient(t *testing.T) {
 	}
 }
 
+func TestAttemptLimitPerClientIsASetting(t *testing.T) {
+	t.Parallel()
+	c := newClock()
+	u := start(t, openStore(t), c, core.Settings{MaxWrongAttempts: 10, MaxWrongAttemptsPerIP: 2})
+	guess := func(email string) error {
+		_, err := u.Login(t.Context(), user.LoginRequest{Email: email, Password: "a guess", Client: "192.0.2.1"})
+		return err
+	}
+	modulestest.Refused(t, guess("a@example.com"), status.Unauthenticated, "wrong_credentials")
+	modulestest.Refused(t, guess("b@example.com"), status.Unauthenticated, "wrong_credentials")
+	modulestest.Refused(t, guess("c@example.com"), status.Exhausted, "too_many_attempts")
+	c.pass(5 * time.Minute)
+	modulestest.Refused(t, guess("c@example.com"), status.Unauthenticated, "wrong_credentials")
+}
+
 // TestKnownClientsAreHashedFirst checks that a known client is served while many unknown clients try one account each.
 func TestKnownClientsAreHashedFirst(t *testing.T) {
 	testenv.SkipIfShort(t)

@@ -24,6 +24,8 @@ type Core struct {
 	*APIKeys
 	*SigningKeys
 	*Revocations
+	*Suspensions
+	*Importer
 	// Addresses verifies email addresses and resets passwords when a user opens a mailed link. OrderTotals updates each user's order
 	// count and totals from the order module's events.
 	Addresses   *AddressVerifier
@@ -40,18 +42,29 @@ type Settings struct {
 	MaxConcurrentHashes int
 	// MaxWrongAttempts is how many wrong passwords an account allows before each further attempt has to wait. 0 means no limit.
 	MaxWrongAttempts int
+	// MaxWrongAttemptsPerIP is the same for all wrong passwords from one IP address. 0 means clientLimitFactor times MaxWrongAttempts.
+	MaxWrongAttemptsPerIP int
 	// SessionTTL is how long a session lasts after the sign-in, and SessionIdle how long after the last refresh. 0 means the default.
 	SessionTTL, SessionIdle time.Duration
 	// Roles are the custom roles that the program defines, such as "editor".
 	Roles []string
-	// RequireVerified rejects a sign-in while the account's address is not verified.
-	RequireVerified bool
+	AccountPolicy
 	// MailQueue queues the mails that changes of an account cause. It must not be nil.
 	MailQueue MailQueue
 	// Log is the module's logger. It may be nil.
 	Log *slog.Logger
 	// HasReplicas is true if other instances of the module may use the same database.
 	HasReplicas bool
+}
+
+// AccountPolicy says who may create an account, and when an email address counts.
+type AccountPolicy struct {
+	// SignUpClosed lets only admins and permitted modules create accounts.
+	SignUpClosed bool
+	// VerifyNewEmail keeps a changed address pending until its link is used.
+	VerifyNewEmail bool
+	// RequireVerified rejects a sign-in while the account's address is not verified.
+	RequireVerified bool
 }
 
 // Publisher publishes the module's events. The module's outbox implements it.
@@ -61,10 +74,16 @@ type Publisher interface {
 	Publish(ctx context.Context, f contract.Fact) error
 }
 
+// ErrTooManyMails means that a rate limit has prevented a mail.
+var ErrTooManyMails = status.New(status.Exhausted, "too_many_mails", "too many mails were requested for this address or by this client").
+	With(status.DetailHint, "no mail was sent: use the link in an earlier mail, or try again later")
+
 // MailQueue reacts to account changes: it queues mails, and invalidates outdated password reset and verification links. Each method
 // runs in the transaction of ctx. links.Queue implements MailQueue.
 type MailQueue interface {
+	// AccountRegistered and EmailChangeRequested fail with ErrTooManyMails if a rate limit prevents the mail with the link.
 	AccountRegistered(ctx context.Context, a Account, client string) error
+	EmailChangeRequested(ctx context.Context, a Account, client string) error
 	EmailChanged(ctx context.Context, a Account, former string) error
 	PasswordChanged(ctx context.Context, a Account) error
 	AccountRemoved(ctx context.Context, id string) error
@@ -90,15 +109,18 @@ func New(stores Stores, publisher Publisher, s Settings, clock func() time.Time)
 		tokenTTL: s.TokenTTL, requireVerified: s.RequireVerified,
 	}
 	passwords := &Passwords{store: stores.Accounts, auth: auth, hasher: hasher, attempts: attempts, sessions: sessions, mails: s.MailQueue}
+	accounts := &Accounts{
+		store: stores.Accounts, auth: auth, hasher: hasher, attempts: attempts, sessions: sessions, mails: s.MailQueue, publisher: publisher, now: now,
+		policy: s.AccountPolicy,
+	}
+	roles := &Roles{store: stores.Accounts, revocations: revocations, declared: s.Roles}
 	return &Core{
-		Accounts: &Accounts{
-			store: stores.Accounts, auth: auth, hasher: hasher, attempts: attempts, sessions: sessions, mails: s.MailQueue, publisher: publisher, now: now,
-		},
-		Passwords: passwords, Sessions: sessions, Revocations: revocations,
-		Roles:       &Roles{store: stores.Accounts, revocations: revocations, declared: s.Roles},
+		Accounts: accounts, Passwords: passwords, Sessions: sessions, Revocations: revocations, Roles: roles,
+		Suspensions: &Suspensions{store: stores.Accounts, sessions: sessions},
+		Importer:    &Importer{store: stores.Accounts, roles: roles, publisher: publisher, now: now},
 		APIKeys:     &APIKeys{store: stores.APIKeys, revocations: revocations, now: now},
 		SigningKeys: &SigningKeys{store: stores.SigningKeys, now: now, leadTime: s.KeyLead, tokenTTL: s.TokenTTL},
-		Addresses:   &AddressVerifier{store: stores.Accounts, passwords: passwords, publisher: publisher, now: now},
+		Addresses:   &AddressVerifier{store: stores.Accounts, accounts: accounts, passwords: passwords, publisher: publisher, now: now},
 		OrderTotals: &OrderTotals{store: stores.Orders},
 	}, nil
 }

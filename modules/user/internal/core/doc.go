@@ -6,6 +6,8 @@
 //   - [Passwords] replaces passwords.
 //   - [Sessions] signs users in and out, and issues their tokens.
 //   - [Roles] gives and takes roles.
+//   - [Suspensions] suspends accounts and lets them back.
+//   - [Importer] creates the accounts of another system.
 //   - [APIKeys] manages the keys of programs.
 //   - [SigningKeys] rotates the keys that sign access tokens.
 //   - [Revocations] lists the tokens that have ended early, for gateways.
@@ -17,7 +19,8 @@
 // part that begins it passes the tables on to the others.
 //
 // The authenticator checks passwords. It uses the wrongPasswordLimiter (attempts.go, expiries.go) against brute force, and the hasher
-// (hasher.go, semaphore.go), which limits the memory and CPU time that hashes take.
+// (hasher.go, semaphore.go), which limits the memory and CPU time that hashes take. storedhash.go reads imported hashes, and email.go
+// compares the spellings of an address.
 //
 // # Access to accounts
 //

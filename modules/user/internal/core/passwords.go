@@ -39,7 +39,7 @@ func (p *Passwords) ChangePassword(ctx context.Context, req user.ChangePasswordR
 		if err := verified.checkPasswordUnchanged(account); err != nil {
 			return err
 		}
-		if err := p.replacePassword(ctx, db, account, hash, ""); err != nil {
+		if err := p.replacePassword(ctx, db, &account, hash, ""); err != nil {
 			return err
 		}
 		if pending, err = p.sessions.prepareAccessToken(ctx, db, account.ID); err != nil {
@@ -82,7 +82,7 @@ func (p *Passwords) setPassword(ctx context.Context, req user.SetPasswordRequest
 		if account, err = db.Accounts.ByID(ctx, req.ID); err != nil {
 			return err
 		}
-		return p.replacePassword(ctx, db, account, hash, req.Keep)
+		return p.replacePassword(ctx, db, &account, hash, req.Keep)
 	})
 	if err != nil {
 		return user.User{}, ToStatusError(err)
@@ -110,12 +110,12 @@ func (p *Passwords) ResetWrongPasswordLimit(ctx context.Context, email, client s
 //
 // API keys stay valid, because only an operator can have created them, and not a thief. The cost is that a stolen API key must be revoked
 // separately.
-func (p *Passwords) replacePassword(ctx context.Context, db AccountTables, account Account, hash, keepSessionID string) error {
-	account.PasswordHash = hash
-	if err := db.Accounts.Save(ctx, account); err != nil {
+func (p *Passwords) replacePassword(ctx context.Context, db AccountTables, account *Account, hash, keepSessionID string) error {
+	account.PasswordHash, account.Pending = hash, PendingEmail{} // a thief may have requested the pending address
+	if err := db.Accounts.Save(ctx, *account); err != nil {
 		return err
 	}
-	if err := p.mails.PasswordChanged(ctx, account); err != nil {
+	if err := p.mails.PasswordChanged(ctx, *account); err != nil {
 		return err
 	}
 	return p.sessions.endAllSessions(ctx, db, account.ID, keepSessionID)

@@ -1,7 +1,6 @@
 package core
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -32,7 +31,7 @@ type Roles struct {
 // SetRoles replaces all roles of an account except the admin role. The caller must be a signed-in admin, or a module that the program
 // has permitted with Module.Grant.
 func (r *Roles) SetRoles(ctx context.Context, req user.SetRolesRequest) (user.User, error) {
-	if err := cmp.Or(requireAdmin(ctx), requireSignedInSelfOrAdmin(ctx, req.ID)); err != nil {
+	if err := requireSignedInAdmin(ctx); err != nil {
 		return user.User{}, err
 	}
 	return r.changeRoles(ctx, AccountReader.ByID, req.ID, func(account *Account) error { return r.setCustomRoles(account, req.Roles) })

@@ -88,7 +88,7 @@ func (s *Sessions) signIn(ctx context.Context, userID, client string, checkAccou
 	return pending.sign()
 }
 
-// prepareAccessToken reads everything that is needed to sign an access token for the account.
+// prepareAccessToken reads everything that is needed to sign an access token for the account. It fails for a suspended account.
 //
 // Outside of a transaction, the order of the reads matters: the last revocation must be read before the account. If the account loses
 // a role between the two reads, the revocation of that role is then newer than the token, and applies to it.
@@ -101,7 +101,9 @@ func (s *Sessions) prepareAccessToken(ctx context.Context, db AccountTables, use
 	}
 	pending.issuedAt = s.now()
 	pending.expiresAt = pending.issuedAt.Add(s.tokenTTL)
-	pending.account, err = db.Accounts.ByID(ctx, userID)
+	if pending.account, err = db.Accounts.ByID(ctx, userID); err == nil && pending.account.Suspended {
+		err = errSuspended
+	}
 	return pending, err
 }
 

@@ -7,6 +7,8 @@
 // A request for a link does not read any account, so it does the same work for every address. Worker finds the account later.
 //
 // Mail has its own queue instead of using events, because the event log would keep email addresses and link tokens. Worker creates a new
-// link token at each attempt to send a mail. The cost is that a retry invalidates the link of a mail that did arrive, and that each
-// replica sends only one mail at a time.
+// link token at each attempt to send a mail. The cost is that each replica sends only one mail at a time.
+//
+// An attempt that seems to have failed may still have delivered its mail. So the links of all attempts work, until they expire or until
+// the mail server accepts a newer mail of the same kind; see link.go.
 package links

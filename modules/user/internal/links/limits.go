@@ -30,13 +30,19 @@ func accountChangeMailLimit(kind user.MailKind, addressOrID string) mailRateLimi
 	return mailRateLimit{"change " + string(kind) + " " + core.CanonicalEmail(addressOrID), core.TokenBucket{Burst: 5, Interval: 20 * time.Minute}}
 }
 
+// pendingEmailLimits returns the rate limits on links to a pending address: for the account that requests them, and for the address.
+// The address's limit is separate from its other limits, so that such requests cannot keep its owner from signing up.
+func pendingEmailLimits(a core.Account) []mailRateLimit {
+	return []mailRateLimit{accountChangeMailLimit(user.MailVerification, a.ID), accountChangeMailLimit("pending", a.Pending.Email)}
+}
+
 // perClientMailLimits returns the rate limit on the mails that one IP address may cause, whoever receives them. It returns no limit if
 // the IP address is not known or may belong to a proxy.
-func perClientMailLimits(client string) []mailRateLimit {
+func perClientMailLimits(client string, perHour int) []mailRateLimit {
 	if client = core.ClientNetwork(client); client == "" {
 		return nil
 	}
-	return []mailRateLimit{{"client " + client, core.TokenBucket{Burst: 30, Interval: 2 * time.Minute}}}
+	return []mailRateLimit{{"client " + client, core.TokenBucket{Burst: perHour, Interval: time.Hour / time.Duration(perHour)}}}
 }
 
 // countMailAgainstLimits counts one mail against all limits. If any limit is used up, it counts nothing and returns how long to wait.

@@ -1,6 +1,7 @@
 package links_test
 
 import (
+	"cmp"
 	"context"
 	"log/slog"
 	"strings"
@@ -28,8 +29,9 @@ const password = "correct horse"
 
 // testEnv is the fake clock, the sender and the publisher that all replicas share.
 type testEnv struct {
-	t       *testing.T
-	elapsed atomic.Int64
+	t               *testing.T
+	elapsed         atomic.Int64
+	requireVerified bool
 	// send returns the result of each attempt. If it is nil, every mail is accepted.
 	send func(context.Context, user.Mail) error
 
@@ -77,10 +79,11 @@ func (w *testEnv) replica(s links.Settings, server *storage.Server) *replica {
 	require.NoError(t, err)
 	r := &replica{testEnv: w, metrics: prometheus.NewRegistry(), store: store.New(db)}
 	r.sql = storage.Bind(db, func(_ context.Context, c storage.DBTX) (storage.DBTX, error) { return c, nil })
-	s.ResetTTL, s.VerifyTTL = 10*time.Minute, 24*time.Hour
+	s.ResetTTL, s.VerifyTTL, s.SendTimeout, s.MailsPerIP = 10*time.Minute, 24*time.Hour, 30*time.Second, cmp.Or(s.MailsPerIP, 30)
 	queue, err := links.NewQueue(db, s, log, r.metrics, w.now)
 	require.NoError(t, err)
-	r.core, err = core.New(r.store, w, core.Settings{TokenTTL: time.Hour, MaxConcurrentHashes: 4, MaxWrongAttempts: 2, MailQueue: queue}, w.now)
+	r.core, err = core.New(r.store, w, core.Settings{TokenTTL: time.Hour, MaxConcurrentHashes: 4, MaxWrongAttempts: 2, MailQueue: queue,
+		AccountPolicy: core.AccountPolicy{VerifyNewEmail: s.Verify, RequireVerified: w.requireVerified}}, w.now)
 	require.NoError(t, err)
 	r.Service = links.NewService(queue, r.core.Addresses, r.core.Passwords)
 	r.worker = links.NewWorker(queue, r.core.Addresses, links.MailComposer{ResetPage: "https://shop.test/r", VerifyPage: "https://shop.test/#/v"}, w)

@@ -19,6 +19,10 @@ UPDATE mail_queue SET account_id = $1, address = $2, due_at = $3, attempts = $4 
 -- name: FailMail :exec
 UPDATE mail_queue SET due_at = $1, failure = $2, given_up = $3 WHERE id = $4 AND attempts = $5;
 
+-- name: RequeueMails :execrows
+UPDATE mail_queue SET given_up = false, attempts = 0, queued_at = sqlc.arg(now), due_at = sqlc.arg(now)
+WHERE given_up AND (account_id = sqlc.arg(account_id) OR sqlc.arg(account_id) = '');
+
 -- name: RemoveMail :exec
 DELETE FROM mail_queue WHERE id = $1;
 
@@ -33,10 +37,10 @@ INSERT INTO mail_links (account_id, kind, digest, address, expires_at) VALUES ($
 ON CONFLICT (account_id, kind) DO UPDATE SET digest = excluded.digest, address = excluded.address, expires_at = excluded.expires_at;
 
 -- name: Link :one
-SELECT account_id, address FROM mail_links WHERE digest = $1 AND kind = $2 AND expires_at > $3;
+SELECT * FROM mail_links WHERE digest = $1 AND expires_at > $2;
 
--- name: RemoveLink :exec
-DELETE FROM mail_links WHERE digest = $1;
+-- name: RemoveLinksOfKind :exec
+DELETE FROM mail_links WHERE account_id = $1 AND kind LIKE $2 AND expires_at <= $3;
 
 -- name: RemoveLinksOf :exec
 DELETE FROM mail_links WHERE account_id = $1;

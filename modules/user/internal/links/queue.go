@@ -3,7 +3,9 @@ package links
 import (
 	"context"
 	"crypto/rand"
+	"errors"
 	"log/slog"
+	"strconv"
 	"sync/atomic"
 	"time"
 
@@ -13,19 +15,26 @@ import (
 	"holon/modules/user"
 	"holon/modules/user/internal/core"
 	"holon/modules/user/internal/links/db"
+	"holon/transport/status"
 	"holon/transport/wake"
 )
 
 // maxQueueLength limits the queue: while this many mails wait, requests for links are rejected.
 const maxQueueLength = 10_000
 
-// Settings configure the automatic mails about account changes, and how long the links in mails are valid.
+// Settings configure which mails are sent, their limits, and how long the links in mails are valid.
 type Settings struct {
 	// Notify enables the mails that inform a user of a changed password or email address.
 	Notify bool
-	// Verify sends a verification link to each new address.
+	// Verify sends a verification link to each new account.
 	Verify              bool
 	ResetTTL, VerifyTTL time.Duration
+	// SendTimeout limits one attempt to send a mail.
+	SendTimeout time.Duration
+	// MailsPerIP is how many mails one IP address may cause at once, and then in each hour.
+	MailsPerIP int
+	// SignInPage is the URL to which the pages behind the links lead on. It may be empty.
+	SignInPage string
 }
 
 // Queue is the database table of mails that wait to be sent. A mail about an account change is queued in the same transaction as that
@@ -53,19 +62,23 @@ func (q *Queue) AccountRegistered(ctx context.Context, a core.Account, client st
 	if !q.settings.Verify {
 		return nil
 	}
-	return q.enqueueOrDropMail(ctx, user.MailVerification, a.ID, a.Email, perClientMailLimits(client)...)
+	limits := append(perClientMailLimits(client, q.settings.MailsPerIP), accountChangeMailLimit(user.MailVerification, a.Email))
+	return q.enqueueMail(ctx, user.MailVerification, a.ID, a.Email, limits...)
+}
+
+// EmailChangeRequested is called when an account has got a pending address. It queues a mail with a verification link to that address.
+func (q *Queue) EmailChangeRequested(ctx context.Context, a core.Account, client string) error {
+	limits := append(perClientMailLimits(client, q.settings.MailsPerIP), pendingEmailLimits(a)...)
+	return q.enqueueMail(ctx, user.MailVerification, a.ID, a.Pending.Email, limits...)
 }
 
 // EmailChanged is called when an account's email address has changed. It invalidates the account's password reset and verification
-// links. Depending on the settings, it queues a notice to the former address and a verification link to the new address.
+// links, and queues a notice to the former address.
 func (q *Queue) EmailChanged(ctx context.Context, a core.Account, former string) error {
 	if err := q.invalidateLinks(ctx, a.ID); err != nil {
 		return err
 	}
-	if err := q.enqueueNotice(ctx, user.MailEmailChanged, a.ID, former); err != nil || !q.settings.Verify {
-		return err
-	}
-	return q.enqueueOrDropMail(ctx, user.MailVerification, a.ID, a.Email, accountChangeMailLimit(user.MailVerification, a.ID))
+	return q.enqueueNotice(ctx, user.MailEmailChanged, a.ID, former)
 }
 
 // PasswordChanged is called when an account's password has changed. It invalidates the account's password reset and verification
@@ -102,40 +115,39 @@ func (q *Queue) invalidateLinks(ctx context.Context, id string) error {
 	return tx.RemoveOtherMails(ctx, db.RemoveOtherMailsParams{AccountID: id, Kind: string(user.MailReset)})
 }
 
+// enqueueNotice queues a mail that reports a change of an account. If its limit is used up, the mail is dropped and the change still
+// succeeds.
 func (q *Queue) enqueueNotice(ctx context.Context, kind user.MailKind, id, address string) error {
 	if !q.settings.Notify {
 		return nil
 	}
-	return q.enqueueOrDropMail(ctx, kind, id, address)
-}
-
-// enqueueOrDropMail queues a mail that a change of an account has caused. If a limit is used up, the mail is dropped and the change
-// still succeeds.
-func (q *Queue) enqueueOrDropMail(ctx context.Context, kind user.MailKind, id, address string, limits ...mailRateLimit) error {
-	wait, err := q.enqueueMail(ctx, kind, id, address, append(limits, accountChangeMailLimit(kind, address))...)
-	if err != nil || wait == 0 {
+	if err := q.enqueueMail(ctx, kind, id, address, accountChangeMailLimit(kind, address)); !errors.Is(err, core.ErrTooManyMails) {
 		return err
 	}
-	return storage.AfterCommit(ctx, func() { q.metrics.countMail(kind, outcomeLimited) })
+	return nil
 }
 
-// enqueueMail queues a mail in the transaction of ctx. If a limit is used up, it queues nothing and returns how long to wait.
-func (q *Queue) enqueueMail(ctx context.Context, kind user.MailKind, id, address string, limits ...mailRateLimit) (wait time.Duration, err error) {
+// enqueueMail queues a mail in the transaction of ctx. If a limit is used up, it writes nothing and fails with core.ErrTooManyMails.
+func (q *Queue) enqueueMail(ctx context.Context, kind user.MailKind, id, address string, limits ...mailRateLimit) error {
 	tx, err := q.queries.Within(ctx)
 	if err != nil {
-		return 0, err
+		return err
 	}
 	now := q.now()
-	if wait, err := countMailAgainstLimits(ctx, tx, now, limits); err != nil || wait > 0 {
-		return wait, err
+	switch wait, err := countMailAgainstLimits(ctx, tx, now, limits); {
+	case err != nil:
+		return err
+	case wait > 0:
+		q.metrics.countMail(kind, outcomeLimited)
+		return core.ErrTooManyMails.With(status.DetailRetryAfter, strconv.Itoa(int((wait+time.Second-1)/time.Second)))
 	}
 	err = tx.AddMail(ctx, db.AddMailParams{
 		ID: rand.Text(), Kind: string(kind), AccountID: id, Address: address, QueuedAt: now.UnixMicro(), DueAt: now.UnixMicro(),
 	})
 	if err != nil {
-		return 0, err
+		return err
 	}
-	return 0, storage.AfterCommit(ctx, q.added.Send)
+	return storage.AfterCommit(ctx, q.added.Send)
 }
 
 // readQueueCounts counts the queue's rows, and updates the metrics with the result.

@@ -1,10 +1,10 @@
 package links
 
 import (
+	"cmp"
 	"context"
-	"database/sql"
 	"errors"
-	"strconv"
+	"math"
 	"time"
 
 	"golang.org/x/time/rate"
@@ -18,8 +18,8 @@ import (
 // maxListedMails limits the mails that ListMail returns.
 const maxListedMails = 200
 
-// Service resets passwords and verifies email addresses by means of links that are sent by mail. It implements user.Links and
-// user.MailAdmin.
+// Service resets passwords and verifies email addresses by means of links that are sent by mail. It implements user.Links,
+// user.LinkChecker, user.MailAdmin and user.MailResender.
 type Service struct {
 	queue       *Queue
 	accounts    *core.AddressVerifier
@@ -57,18 +57,9 @@ func (s *Service) enqueueLinkMail(ctx context.Context, kind user.MailKind, r use
 	case state.Waiting >= maxQueueLength:
 		return status.New(status.Unavailable, "mail_queue_full", "%d mails wait to be sent", maxQueueLength).With(status.DetailRetryAfter, "60")
 	}
-	var wait time.Duration
-	err := s.queue.queries.Write(ctx, func(ctx context.Context, _ *db.Queries) (err error) {
-		wait, err = s.queue.enqueueMail(ctx, kind, "", r.Email, append(perClientMailLimits(r.Client), linkRequestLimit(kind, r.Email))...)
-		return err
+	return s.queue.queries.Write(ctx, func(ctx context.Context, _ *db.Queries) error {
+		return s.queue.enqueueMail(ctx, kind, "", r.Email, append(perClientMailLimits(r.Client, s.queue.settings.MailsPerIP), linkRequestLimit(kind, r.Email))...)
 	})
-	if err != nil || wait == 0 {
-		return err
-	}
-	s.queue.metrics.countMail(kind, outcomeLimited)
-	return status.New(status.Exhausted, "too_many_mails", "too many mails were requested for this address or by this client").
-		With(status.DetailRetryAfter, strconv.Itoa(int((wait+time.Second-1)/time.Second))).
-		With(status.DetailHint, "use the link in the latest mail, or ask again later")
 }
 
 // requireMailWorker fails if this node cannot send mail.
@@ -89,20 +80,20 @@ const SetupHint = "set user.mail.smtp, user.mail.from and user.mail.url on the n
 func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest) (user.User, error) {
 	// Check the link before hashing the password, so that an invalid link wastes no CPU time. Both happen before the transaction,
 	// because hashing is slow.
-	var link db.LinkRow
-	err := s.queue.queries.Read(ctx, func(ctx context.Context, q *db.Queries) (err error) {
-		link, err = s.findLink(ctx, q, user.MailReset, r.Token)
-		return err
-	})
-	if err != nil {
-		return user.User{}, err
+	link, err := s.peekLink(ctx, r.Token)
+	if err != nil || link.kind() != user.MailReset {
+		return user.User{}, cmp.Or(err, error(errInvalidLink))
 	}
 	hash, err := s.passwords.HashNewPassword(ctx, link.AccountID, r.Password)
 	if err != nil {
 		return user.User{}, err
 	}
-	u, err := s.redeemLink(ctx, user.MailReset, r.Token, func(ctx context.Context, a core.Account) (user.User, error) {
-		return s.accounts.ResetPassword(ctx, a, hash)
+	u, err := s.runAccountTx(ctx, func(ctx context.Context, q *db.Queries) (user.User, error) {
+		_, a, err := s.readLinkAndAccount(ctx, q, user.MailReset, r.Token)
+		if err != nil {
+			return user.User{}, err
+		}
+		return s.accounts.ResetPassword(ctx, a, hash) // the new password removes all links of the account
 	})
 	if err == nil {
 		s.passwords.ResetWrongPasswordLimit(ctx, u.Email, r.Client)
@@ -110,45 +101,72 @@ func (s *Service) ResetPassword(ctx context.Context, r user.ResetPasswordRequest
 	return u, err
 }
 
-// VerifyEmail marks an email address verified for a user who has opened the link in a verification mail. The link then stops working.
+// VerifyEmail marks an email address verified for a user who has opened the link in a verification mail. A pending address also becomes
+// the account's address. The link then stops working.
 func (s *Service) VerifyEmail(ctx context.Context, r user.VerifyEmailRequest) (user.User, error) {
-	return s.redeemLink(ctx, user.MailVerification, r.Token, s.accounts.MarkVerified)
-}
-
-// redeemLink consumes a mailed single-use link, and applies change to the link's account. Both happen in one transaction, so only one
-// of several requests with the same link succeeds.
-func (s *Service) redeemLink(ctx context.Context, kind user.MailKind, token string, change func(context.Context, core.Account) (user.User, error)) (user.User, error) {
 	return s.runAccountTx(ctx, func(ctx context.Context, q *db.Queries) (user.User, error) {
-		link, err := s.findLink(ctx, q, kind, token)
+		link, a, err := s.readLinkAndAccount(ctx, q, user.MailVerification, r.Token)
 		if err != nil {
 			return user.User{}, err
 		}
-		// Check that the link still matches the account. A node of an earlier release may have changed or deleted the account without
-		// removing its links.
-		a, err := s.accounts.ByID(ctx, link.AccountID)
-		if errors.Is(err, core.ErrNotFound) || err == nil && !core.IsSameMailbox(a.Email, link.Address) {
-			err = errInvalidLink
+		verify := s.accounts.MarkVerified
+		if link.Address == a.Pending.Email {
+			verify = s.accounts.ApplyPendingEmail
 		}
+		u, err := verify(ctx, a)
 		if err != nil {
 			return user.User{}, err
 		}
-		if err := q.RemoveLink(ctx, sha256Digest(token)); err != nil {
-			return user.User{}, err
-		}
-		return change(ctx, a)
+		return u, link.replaceLinks(ctx, q, math.MaxInt64, kindUsedVerification)
 	})
 }
 
-func (s *Service) findLink(ctx context.Context, q *db.Queries, kind user.MailKind, token string) (db.LinkRow, error) {
-	link, err := q.Link(ctx, db.LinkParams{Digest: sha256Digest(token), Kind: string(kind), ExpiresAt: s.queue.now().UnixMicro()})
-	if errors.Is(err, sql.ErrNoRows) {
+// readLinkAndAccount returns a link of the given kind and its account, or errInvalidLink. Use the link in the same transaction, so that
+// only one of several requests with the same link succeeds.
+func (s *Service) readLinkAndAccount(ctx context.Context, q *db.Queries, kind user.MailKind, token string) (link, core.Account, error) {
+	link, err := findLink(ctx, q, token, s.queue.now())
+	if err != nil || link.kind() != kind {
+		return link, core.Account{}, cmp.Or(err, error(errInvalidLink))
+	}
+	// Check that the link still matches the account. The user may have cancelled a pending address, and a node of an earlier release may
+	// have changed or deleted the account without removing its links.
+	a, err := s.accounts.ByID(ctx, link.AccountID)
+	if errors.Is(err, core.ErrNotFound) || err == nil && !mayReceiveLink(a, kind, link.Address) {
 		err = errInvalidLink
 	}
-	return link, err
+	return link, a, err
 }
 
-var errInvalidLink = status.New(status.Invalid, "invalid_link", "the link is unknown, has expired, was used or was replaced by a newer one").
-	With(status.DetailHint, "ask for a new link")
+// mayReceiveLink reports whether an account's link of this kind may go to the address. A pending address gets only verification links.
+func mayReceiveLink(a core.Account, kind user.MailKind, address string) bool {
+	return core.IsSameMailbox(address, a.Email) || kind == user.MailVerification && address == a.Pending.Email
+}
+
+// CheckLink reports the state of a link without using it up.
+func (s *Service) CheckLink(ctx context.Context, r user.CheckLinkRequest) (user.CheckLinkReply, error) {
+	reply := user.CheckLinkReply{SignInPage: s.queue.settings.SignInPage}
+	link, err := s.peekLink(ctx, r.Token)
+	var a core.Account
+	if err == nil {
+		a, err = s.accounts.Peek(ctx, link.AccountID)
+	}
+	switch {
+	case errors.Is(err, errInvalidLink) || errors.Is(err, core.ErrNotFound):
+		return reply, nil
+	case err == nil && mayReceiveLink(a, link.kind(), link.Address):
+		reply.Valid, reply.Verified = link.kind() != kindUsedVerification, link.kind() == kindUsedVerification
+	}
+	return reply, err
+}
+
+// peekLink reads a link outside of a transaction.
+func (s *Service) peekLink(ctx context.Context, token string) (l link, err error) {
+	err = s.queue.queries.Read(ctx, func(ctx context.Context, q *db.Queries) (err error) {
+		l, err = findLink(ctx, q, token, s.queue.now())
+		return err
+	})
+	return l, err
+}
 
 // SendReset queues a mail with a reset link at an operator's request. Unlike RequestReset, it reports why no link can be sent.
 func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.User, error) {
@@ -164,9 +182,27 @@ func (s *Service) SendReset(ctx context.Context, r user.AddressRequest) (user.Us
 			return user.User{}, status.New(status.Conflict, "email_not_confirmed", "this address was set without the account's password, so it may not be the owner's").
 				With(status.DetailHint, "if you know that it is, run holon user verify EMAIL first")
 		}
-		_, err = s.queue.enqueueMail(ctx, user.MailReset, a.ID, a.Email)
-		return a.Profile(), err
+		return a.Profile(), s.queue.enqueueMail(ctx, user.MailReset, a.ID, a.Email)
 	})
+}
+
+// ResendMail queues the given-up mails of one account or of all accounts again. The worker drops those that no longer apply.
+func (s *Service) ResendMail(ctx context.Context, r user.ResendMailRequest) (reply user.ResendMailReply, err error) {
+	if err := s.requireMailWorker(ctx); err != nil {
+		return reply, err
+	}
+	err = s.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) (err error) {
+		var a core.Account
+		if r.Email != "" {
+			if a, err = s.accounts.ByEmail(ctx, r.Email); err != nil {
+				return err
+			}
+		}
+		reply.Queued, err = q.RequeueMails(ctx, db.RequeueMailsParams{Now: s.queue.now().UnixMicro(), AccountID: a.ID})
+		return err
+	})
+	s.queue.added.Send()
+	return reply, core.ToStatusError(err)
 }
 
 // MarkVerified marks an email address verified without a link, and allows reset links to it. An operator calls it after checking that

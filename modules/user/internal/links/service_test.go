@@ -102,6 +102,54 @@ func TestLimitsOfClientAndQueue(t *testing.T) {
 	requireReason(t, "mail_queue_full", ask(0, ""))
 }
 
+func TestSignUpReportsALimitedMail(t *testing.T) {
+	t.Parallel()
+	for _, requireVerified := range []bool{false, true} {
+		r := (&testEnv{t: t, requireVerified: requireVerified}).replica(links.Settings{Verify: true, MailsPerIP: 2}, nil)
+		signUp := func(name string) (user.User, error) {
+			return r.core.Register(t.Context(), user.RegisterRequest{Name: name, Email: name + "@example.com", Password: password, Client: "192.0.2.1"})
+		}
+		for _, name := range []string{"ada", "bob"} {
+			u, err := signUp(name)
+			require.NoError(t, err)
+			require.False(t, u.MailLimited)
+		}
+		u, err := signUp("kim")
+		require.Len(t, r.deliver(), 2)
+		if !requireVerified {
+			require.NoError(t, err)
+			require.True(t, u.MailLimited)
+			continue
+		}
+		requireReason(t, "too_many_mails", err)
+		require.Equal(t, "1800", status.From(err).Details[status.DetailRetryAfter])
+		r.pass(30 * time.Minute)
+		_, err = signUp("kim")
+		require.NoError(t, err, "the refused sign-up has left no account")
+	}
+}
+
+func TestCheckLink(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{SignInPage: "https://shop.test/in"})
+	r.account("ada@example.com")
+	check := func(token string, valid, verified bool) {
+		t.Helper()
+		state, err := r.CheckLink(t.Context(), user.CheckLinkRequest{Token: token})
+		require.NoError(t, err)
+		require.Equal(t, user.CheckLinkReply{Valid: valid, Verified: verified, SignInPage: "https://shop.test/in"}, state)
+	}
+	verification, reset := r.requestToken(r.RequestVerification, "ada@example.com"), r.requestToken(r.RequestReset, "ada@example.com")
+	check("", false, false)
+	check(reset, true, false)
+	check(verification, true, false)
+	require.NoError(t, r.verify(verification))
+	check(verification, false, true)
+	requireReason(t, "invalid_link", r.reset(verification))
+	require.NoError(t, r.reset(reset))
+	check(reset, false, false)
+}
+
 func TestNewPasswordLetsALockedOutOwnerIn(t *testing.T) {
 	t.Parallel()
 	r := start(t, links.Settings{})
@@ -192,7 +240,7 @@ func TestTokenAloneCannotTakeAnAccount(t *testing.T) {
 
 func TestChangesCannotFloodAMailbox(t *testing.T) {
 	t.Parallel()
-	r := start(t, links.Settings{Notify: true, Verify: true})
+	r := start(t, links.Settings{Notify: true})
 	id := r.account("ada@example.com")
 	count := make(map[string]int)
 	for i := range 20 {
@@ -202,9 +250,7 @@ func TestChangesCannotFloodAMailbox(t *testing.T) {
 			count[m]++
 		}
 	}
-	require.Equal(t, map[string]int{
-		"email_changed ada@example.com": 5, "email_changed bob@example.com": 5, "verification bob@example.com": 3, "verification ada@example.com": 2,
-	}, count)
+	require.Equal(t, map[string]int{"email_changed ada@example.com": 5, "email_changed bob@example.com": 5}, count)
 }
 
 func TestDeletionRemovesLinksAndMails(t *testing.T) {

@@ -3,7 +3,6 @@ package links
 import (
 	"cmp"
 	"context"
-	"crypto/rand"
 	"errors"
 	"fmt"
 	"strings"
@@ -18,10 +17,8 @@ import (
 )
 
 const (
-	// sendTimeout limits one attempt to send a mail. The mail stays reserved for longer (claimTTL), so that no other replica sends it
-	// in the meantime.
-	sendTimeout = 30 * time.Second
-	claimTTL    = time.Minute
+	// claimMargin is how much longer than Settings.SendTimeout a mail stays reserved, so that no other replica sends it in the meantime.
+	claimMargin = 30 * time.Second
 	// recordTimeout is the timeout for storing the result of an attempt to send a mail. Stopping the worker does not cancel that
 	// write.
 	recordTimeout = 5 * time.Second
@@ -41,6 +38,10 @@ const (
 
 // retryBackoff is the delay after a failed attempt.
 var retryBackoff = wake.Backoff{Min: 5 * time.Second, Max: 10 * time.Minute}
+
+// errUnconfirmedAddress ends a reset mail as given up instead of dropping it unseen, because its owner needs an operator.
+var errUnconfirmedAddress = fmt.Errorf("%w: the address was set without the account's password; if it is the owner's, "+
+	"run holon user verify EMAIL and holon user resend EMAIL", user.ErrUndeliverable)
 
 // Worker sends the queued mails, one at a time. Each replica of the module runs one Worker.
 type Worker struct {
@@ -126,6 +127,10 @@ type sendAttempt struct {
 	row   db.MailQueue
 	mail  user.Mail
 	token string
+	// isNewAddress is true if the mail goes to the account's pending address.
+	isNewAddress bool
+	// refusal is the reason why the mail must not be sent, or nil.
+	refusal error
 }
 
 // claimNextMail reserves the next due mail for this worker, so that no other replica sends it. On the way, it removes the due mails
@@ -164,21 +169,21 @@ func (w *Worker) findRecipient(ctx context.Context, row db.MailQueue) (core.Acco
 
 // mailStillApplies reports whether the mail still applies to the account in its current state.
 func mailStillApplies(row db.MailQueue, a core.Account) bool {
-	isCurrentAddress := row.AccountID == "" || core.IsSameMailbox(row.Address, a.Email)
-	switch kind := user.MailKind(row.Kind); {
+	kind := user.MailKind(row.Kind)
+	mayReceive := row.AccountID == "" || mayReceiveLink(a, kind, row.Address)
+	switch {
 	case row.GivenUp:
 		return false
 	case kind == user.MailReset:
-		return isCurrentAddress && !a.EmailUnconfirmed
+		return mayReceive
 	case kind == user.MailVerification:
-		return isCurrentAddress && !a.EmailVerified
+		return mayReceive && (!a.EmailVerified || row.AccountID != "" && row.Address == a.Pending.Email)
 	default:
 		return true
 	}
 }
 
-// beginSendAttempt reserves a queued mail for this worker, for the duration claimTTL. For a password reset or verification mail, it
-// also creates the link's token and stores the token's digest. The new link replaces the account's earlier link for the same purpose.
+// beginSendAttempt reserves a queued mail for this worker. For a password reset or verification mail, it also creates the link.
 func (w *Worker) beginSendAttempt(ctx context.Context, q *db.Queries, row db.MailQueue, a core.Account) (*sendAttempt, error) {
 	if row.AccountID == "" {
 		// Send to the address as the account spells it. The requested address may differ in case, and could then be another person's
@@ -188,7 +193,7 @@ func (w *Worker) beginSendAttempt(ctx context.Context, q *db.Queries, row db.Mai
 	row.Attempts++
 	now := w.queue.now()
 	err := q.ClaimMail(ctx, db.ClaimMailParams{
-		ID: row.ID, AccountID: a.ID, Address: row.Address, DueAt: now.Add(claimTTL).UnixMicro(), Attempts: row.Attempts,
+		ID: row.ID, AccountID: a.ID, Address: row.Address, DueAt: now.Add(w.queue.settings.SendTimeout + claimMargin).UnixMicro(), Attempts: row.Attempts,
 	})
 	if err != nil {
 		return nil, err
@@ -207,23 +212,29 @@ func (w *Worker) beginSendAttempt(ctx context.Context, q *db.Queries, row db.Mai
 	if err := q.RemoveOtherMails(ctx, db.RemoveOtherMailsParams{AccountID: a.ID, Kind: row.Kind, ID: row.ID}); err != nil {
 		return nil, err
 	}
-	next.token = rand.Text()
-	return next, q.PutLink(ctx, db.PutLinkParams{
-		AccountID: a.ID, Kind: row.Kind, Digest: sha256Digest(next.token), Address: row.Address, ExpiresAt: now.Add(next.mail.ValidFor).UnixMicro(),
-	})
+	if next.mail.Kind == user.MailReset && a.EmailUnconfirmed {
+		next.refusal = errUnconfirmedAddress
+		return next, nil
+	}
+	next.isNewAddress = row.Address == a.Pending.Email
+	next.token, err = addAttemptLink(ctx, q, next.mail, now)
+	return next, err
 }
 
 // send passes the mail to the configured user.Sender. A panic counts as a failed attempt, because the Sender and the function that
 // customises mails may be the program's own code.
 func (w *Worker) send(ctx context.Context, a *sendAttempt) (err error) {
+	if a.refusal != nil {
+		return a.refusal
+	}
 	defer func() {
 		if r := recover(); r != nil {
 			err = fmt.Errorf("panic: %v", r)
 		}
 	}()
-	ctx, cancel := context.WithTimeout(ctx, sendTimeout)
+	ctx, cancel := context.WithTimeout(ctx, w.queue.settings.SendTimeout)
 	defer cancel()
-	return w.sender.Send(ctx, w.texts.compose(a.mail, a.token))
+	return w.sender.Send(ctx, w.texts.compose(a.mail, a.token, a.isNewAddress))
 }
 
 // recordResult stores the result of an attempt to send a mail. A sent mail is removed from the queue. A failed mail is scheduled for a
@@ -235,7 +246,7 @@ func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error
 	kind, now := a.mail.Kind, w.queue.now()
 	if sendErr == nil {
 		w.queue.metrics.countMail(kind, outcomeSent)
-		return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return q.RemoveMail(ctx, a.row.ID) })
+		return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return a.recordSent(ctx, q, now) })
 	}
 	row := db.FailMailParams{ID: a.row.ID, Attempts: a.row.Attempts, Failure: a.redactError(sendErr)}
 	log := w.queue.log.With("kind", kind, "user", a.mail.UserID, "attempts", row.Attempts, "err", row.Failure)
@@ -245,7 +256,7 @@ func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error
 	case errors.Is(sendErr, user.ErrUndeliverable) || now.Sub(time.UnixMicro(a.row.QueuedAt)) >= maxRetryAge:
 		row.DueAt, row.GivenUp = now.Add(givenUpRetention).UnixMicro(), true
 		w.queue.metrics.countMail(kind, outcomeGivenUp)
-		log.ErrorContext(ctx, "mail given up", "hint", "holon user mail lists it")
+		log.ErrorContext(ctx, "mail given up", "hint", "holon user mail lists it, and holon user resend tries again")
 	default:
 		wait := retryBackoff.Delay(int(row.Attempts - 1))
 		row.DueAt = now.Add(wait).UnixMicro()
@@ -253,6 +264,21 @@ func (w *Worker) recordResult(ctx context.Context, a *sendAttempt, sendErr error
 		log.WarnContext(ctx, "mail not sent", "retry_in", wait.String())
 	}
 	return w.queue.queries.Write(ctx, func(ctx context.Context, q *db.Queries) error { return q.FailMail(ctx, row) })
+}
+
+// recordSent removes a sent mail from the queue. The mail's link then replaces the account's older links of the same kind.
+func (a *sendAttempt) recordSent(ctx context.Context, q *db.Queries, now time.Time) error {
+	if err := q.RemoveMail(ctx, a.row.ID); err != nil {
+		return err
+	}
+	switch link, err := findLink(ctx, q, a.token, now); {
+	case errors.Is(err, errInvalidLink): // the mail has no link, or the link has ended in the meantime
+		return nil
+	case err != nil:
+		return err
+	default:
+		return link.replaceLinks(ctx, q, link.ExpiresAt, link.kind())
+	}
 }
 
 // redactError returns the error as one short line for the log and the database. It removes the token and the recipient, because mail

@@ -32,7 +32,9 @@ func TestRetriesAndGivingUp(t *testing.T) {
 		r.pass(time.Millisecond)
 		require.Len(t, r.deliver(), 1)
 	}
-	requireReason(t, "invalid_link", r.verify(first))
+	state, err := r.CheckLink(t.Context(), user.CheckLinkRequest{Token: first})
+	require.NoError(t, err)
+	require.True(t, state.Valid, "the mail may have arrived in spite of the error")
 
 	r.pass(24 * time.Hour)
 	r.send = func(context.Context, user.Mail) error { panic("a fault of the program") }
@@ -81,6 +83,57 @@ func TestOutageEndsInOneMail(t *testing.T) {
 	require.NoError(t, r.verify(tokenOf(mails[0])))
 	r.request(r.RequestVerification, "ada@example.com")
 	require.Empty(t, r.deliver(), "the address is verified")
+}
+
+func TestFailedAttemptEndsNoLink(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	r.account("ada@example.com")
+	arrived := r.requestToken(r.RequestReset, "ada@example.com")
+	r.send = func(context.Context, user.Mail) error { return errors.New("451 try again") }
+	failed := r.requestToken(r.RequestReset, "ada@example.com")
+	require.NoError(t, r.reset(arrived))
+	requireReason(t, "invalid_link", r.reset(failed))
+
+	failed = r.requestToken(r.RequestReset, "ada@example.com")
+	r.send = nil
+	r.pass(time.Minute)
+	sent := tokenOf(r.deliver()[0])
+	require.Equal(t, 1, r.countRows("mail_links WHERE kind = 'reset'"), "release 0.3 finds the link")
+	requireReason(t, "invalid_link", r.reset(failed))
+	require.NoError(t, r.reset(sent))
+}
+
+func TestResendGivenUpMails(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{})
+	resend := func(email string, want ...string) {
+		t.Helper()
+		reply, err := r.ResendMail(t.Context(), user.ResendMailRequest{Email: email})
+		require.NoError(t, err)
+		require.EqualValues(t, len(want), reply.Queued)
+		require.ElementsMatch(t, want, summary(r.deliver()))
+	}
+	r.send = func(context.Context, user.Mail) error { return user.ErrUndeliverable }
+	for _, email := range []string{"ada@example.com", "bob@example.com"} {
+		r.account(email)
+		r.requestToken(r.RequestReset, email)
+	}
+	r.send = nil
+	_, err := r.changeEmail(r.account("kim@example.com"), "new@example.com", "")
+	require.NoError(t, err)
+	r.pass(6 * 24 * time.Hour)
+	r.request(r.RequestReset, "new@example.com")
+	require.Empty(t, r.deliver())
+	require.Contains(t, r.queue().Items[0].Error, "holon user verify", "the operator sees a reset that was held back")
+	_, err = r.MarkVerified(t.Context(), user.AddressRequest{Email: "new@example.com"})
+	require.NoError(t, err)
+
+	resend("Ada@example.com", "reset ada@example.com")
+	resend("", "reset bob@example.com", "reset new@example.com")
+	resend("")
+	_, err = r.ResendMail(t.Context(), user.ResendMailRequest{Email: "nobody@example.com"})
+	requireReason(t, "user_not_found", err)
 }
 
 func TestIdleWorkerWritesNothing(t *testing.T) {
@@ -190,4 +243,10 @@ func TestReplicas(t *testing.T) {
 	require.Len(t, mails, 1)
 	require.NoError(t, all[2].verify(tokenOf(mails[0])))
 	require.Empty(t, r.queue().Items)
+
+	w.send = func(context.Context, user.Mail) error { return user.ErrUndeliverable }
+	r.requestToken(r.RequestReset, "ada@example.com")
+	resent, err := r.ResendMail(t.Context(), user.ResendMailRequest{})
+	require.NoError(t, err)
+	require.EqualValues(t, 1, resent.Queued)
 }

@@ -58,20 +58,26 @@ func (r *accountRows) Insert(ctx context.Context, a core.Account) error {
 	return translateDuplicateEmailError(r.q.InsertAccount(ctx, db.InsertAccountParams{
 		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.CaseFoldEmail(a.Email), PasswordHash: a.PasswordHash,
 		Admin: a.Admin, Version: a.Version, CreatedAt: toMicros(a.CreatedAt), UpdatedAt: toMicros(a.UpdatedAt),
+		Roles: strings.Join(a.Roles, " "), VerifiedEmail: verifiedEmail(a),
 	}))
 }
 
 func (r *accountRows) Save(ctx context.Context, a core.Account) error {
 	r.cache.Changed(a.ID)
-	var verified string
-	if a.EmailVerified {
-		verified = a.Email
-	}
 	return translateDuplicateEmailError(r.q.SaveAccount(ctx, db.SaveAccountParams{
 		ID: a.ID, Name: a.Name, Email: a.Email, EmailKey: core.CaseFoldEmail(a.Email), PasswordHash: a.PasswordHash,
 		Admin: a.Admin, Version: a.Version, UpdatedAt: toMicros(a.UpdatedAt), Roles: strings.Join(a.Roles, " "),
-		VerifiedEmail: verified, EmailUnconfirmed: a.EmailUnconfirmed,
+		VerifiedEmail: verifiedEmail(a), EmailUnconfirmed: a.EmailUnconfirmed, Suspended: a.Suspended,
+		PendingEmail: a.Pending.Email, PendingEmailConfirmed: a.Pending.IsConfirmed,
 	}))
+}
+
+// verifiedEmail returns the account's address if it is verified, and "" otherwise.
+func verifiedEmail(a core.Account) string {
+	if a.EmailVerified {
+		return a.Email
+	}
+	return ""
 }
 
 func (r *accountRows) Remove(ctx context.Context, id string) error {
@@ -85,8 +91,8 @@ func (r *accountRows) Remove(ctx context.Context, id string) error {
 	return r.q.RemoveAccount(ctx, id)
 }
 
-// translateDuplicateEmailError turns the violation of a unique index into core.ErrEmailTaken. IDs are random, so only the address can
-// collide.
+// translateDuplicateEmailError turns the violation of a unique index into core.ErrEmailTaken. IDs are random, or checked before an
+// import, so only the address can collide.
 func translateDuplicateEmailError(err error) error {
 	if storage.IsUnique(err) {
 		return core.ErrEmailTaken
@@ -99,6 +105,7 @@ func accountFromRow(row db.Account) (core.Account, error) {
 	return core.Account{
 		ID: row.ID, Name: row.Name, Email: row.Email, PasswordHash: row.PasswordHash, Admin: row.Admin, Roles: strings.Fields(row.Roles),
 		Version: row.Version, CreatedAt: fromMicros(row.CreatedAt), UpdatedAt: fromMicros(row.UpdatedAt), Orders: orders,
-		EmailVerified: row.VerifiedEmail == row.Email, EmailUnconfirmed: row.EmailUnconfirmed,
+		EmailVerified: row.VerifiedEmail == row.Email, EmailUnconfirmed: row.EmailUnconfirmed, Suspended: row.Suspended,
+		Pending: core.PendingEmail{Email: row.PendingEmail, IsConfirmed: row.PendingEmailConfirmed},
 	}, err
 }

@@ -62,7 +62,7 @@ func (r apiKeyRows) RemoveExpired(ctx context.Context, owner string, now time.Ti
 func apiKeyFromRow(row db.APIKeyRow) (core.APIKey, error) {
 	k := core.APIKey{
 		ID: row.ApiKey.ID, Owner: row.ApiKey.Owner, Name: row.ApiKey.Name, Digest: row.ApiKey.Digest, OwnerEmail: row.Email,
-		CreatedAt: fromMicros(row.ApiKey.CreatedAt), ExpiresAt: fromMicros(row.ApiKey.ExpiresAt),
+		CreatedAt: fromMicros(row.ApiKey.CreatedAt), ExpiresAt: fromMicros(row.ApiKey.ExpiresAt), OwnerSuspended: row.Suspended,
 	}
 	if err := json.Unmarshal([]byte(row.ApiKey.Scopes), &k.Scopes); err != nil {
 		return k, fmt.Errorf("read the scopes of API key %s: %w", k.ID, err)

@@ -4,6 +4,14 @@
 
 package db
 
+type MailLink struct {
+	AccountID string
+	Kind      string
+	Digest    []byte
+	Address   string
+	ExpiresAt int64
+}
+
 type MailQueue struct {
 	ID        string
 	Kind      string

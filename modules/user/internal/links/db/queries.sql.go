@@ -135,24 +135,24 @@ func (q *Queries) FullAt(ctx context.Context, digest []byte) (int64, error) {
 }
 
 const link = `-- name: Link :one
-SELECT account_id, address FROM mail_links WHERE digest = $1 AND kind = $2 AND expires_at > $3
+SELECT account_id, kind, digest, address, expires_at FROM mail_links WHERE digest = $1 AND expires_at > $2
 `
 
 type LinkParams struct {
 	Digest    []byte
-	Kind      string
 	ExpiresAt int64
 }
 
-type LinkRow struct {
-	AccountID string
-	Address   string
-}
-
-func (q *Queries) Link(ctx context.Context, arg LinkParams) (LinkRow, error) {
-	row := q.db.QueryRowContext(ctx, link, arg.Digest, arg.Kind, arg.ExpiresAt)
-	var i LinkRow
-	err := row.Scan(&i.AccountID, &i.Address)
+func (q *Queries) Link(ctx context.Context, arg LinkParams) (MailLink, error) {
+	row := q.db.QueryRowContext(ctx, link, arg.Digest, arg.ExpiresAt)
+	var i MailLink
+	err := row.Scan(
+		&i.AccountID,
+		&i.Kind,
+		&i.Digest,
+		&i.Address,
+		&i.ExpiresAt,
+	)
 	return i, err
 }
 
@@ -268,21 +268,27 @@ func (q *Queries) RemoveExpiredLinks(ctx context.Context, expiresAt int64) error
 	return err
 }
 
-const removeLink = `-- name: RemoveLink :exec
-DELETE FROM mail_links WHERE digest = $1
-`
-
-func (q *Queries) RemoveLink(ctx context.Context, digest []byte) error {
-	_, err := q.db.ExecContext(ctx, removeLink, digest)
-	return err
-}
-
 const removeLinksOf = `-- name: RemoveLinksOf :exec
 DELETE FROM mail_links WHERE account_id = $1
 `
 
 func (q *Queries) RemoveLinksOf(ctx context.Context, accountID string) error {
 	_, err := q.db.ExecContext(ctx, removeLinksOf, accountID)
+	return err
+}
+
+const removeLinksOfKind = `-- name: RemoveLinksOfKind :exec
+DELETE FROM mail_links WHERE account_id = $1 AND kind LIKE $2 AND expires_at <= $3
+`
+
+type RemoveLinksOfKindParams struct {
+	AccountID string
+	Kind      string
+	ExpiresAt int64
+}
+
+func (q *Queries) RemoveLinksOfKind(ctx context.Context, arg RemoveLinksOfKindParams) error {
+	_, err := q.db.ExecContext(ctx, removeLinksOfKind, arg.AccountID, arg.Kind, arg.ExpiresAt)
 	return err
 }
 
@@ -317,4 +323,22 @@ type RemoveOtherMailsParams struct {
 func (q *Queries) RemoveOtherMails(ctx context.Context, arg RemoveOtherMailsParams) error {
 	_, err := q.db.ExecContext(ctx, removeOtherMails, arg.AccountID, arg.Kind, arg.ID)
 	return err
+}
+
+const requeueMails = `-- name: RequeueMails :execrows
+UPDATE mail_queue SET given_up = false, attempts = 0, queued_at = $1, due_at = $1
+WHERE given_up AND (account_id = $2 OR $2 = '')
+`
+
+type RequeueMailsParams struct {
+	Now       int64
+	AccountID string
+}
+
+func (q *Queries) RequeueMails(ctx context.Context, arg RequeueMailsParams) (int64, error) {
+	result, err := q.db.ExecContext(ctx, requeueMails, arg.Now, arg.AccountID)
+	if err != nil {
+		return 0, err
+	}
+	return result.RowsAffected()
 }

@@ -10,7 +10,7 @@ import (
 )
 
 const account = `-- name: Account :one
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed FROM accounts WHERE id = $1
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended FROM accounts WHERE id = $1
 `
 
 func (q *Queries) Account(ctx context.Context, id string) (Account, error) {
@@ -30,12 +30,15 @@ func (q *Queries) Account(ctx context.Context, id string) (Account, error) {
 		&i.Roles,
 		&i.VerifiedEmail,
 		&i.EmailUnconfirmed,
+		&i.PendingEmail,
+		&i.PendingEmailConfirmed,
+		&i.Suspended,
 	)
 	return i, err
 }
 
 const accountByEmail = `-- name: AccountByEmail :one
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed FROM accounts WHERE email_key = $1
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended FROM accounts WHERE email_key = $1
 `
 
 func (q *Queries) AccountByEmail(ctx context.Context, emailKey string) (Account, error) {
@@ -55,12 +58,15 @@ func (q *Queries) AccountByEmail(ctx context.Context, emailKey string) (Account,
 		&i.Roles,
 		&i.VerifiedEmail,
 		&i.EmailUnconfirmed,
+		&i.PendingEmail,
+		&i.PendingEmailConfirmed,
+		&i.Suspended,
 	)
 	return i, err
 }
 
 const accountsAfter = `-- name: AccountsAfter :many
-SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed FROM accounts WHERE id > $1 ORDER BY id LIMIT $2
+SELECT id, name, email, email_key, password_hash, admin, version, created_at, updated_at, order_sums, roles, verified_email, email_unconfirmed, pending_email, pending_email_confirmed, suspended FROM accounts WHERE id > $1 ORDER BY id LIMIT $2
 `
 
 type AccountsAfterParams struct {
@@ -91,6 +97,9 @@ func (q *Queries) AccountsAfter(ctx context.Context, arg AccountsAfterParams) ([
 			&i.Roles,
 			&i.VerifiedEmail,
 			&i.EmailUnconfirmed,
+			&i.PendingEmail,
+			&i.PendingEmailConfirmed,
+			&i.Suspended,
 		); err != nil {
 			return nil, err
 		}
@@ -106,20 +115,22 @@ func (q *Queries) AccountsAfter(ctx context.Context, arg AccountsAfterParams) ([
 }
 
 const insertAccount = `-- name: InsertAccount :exec
-INSERT INTO accounts (id, name, email, email_key, password_hash, admin, version, created_at, updated_at)
-VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9)
+INSERT INTO accounts (id, name, email, email_key, password_hash, admin, version, created_at, updated_at, roles, verified_email)
+VALUES ($1, $2, $3, $4, $5, $6, $7, $8, $9, $10, $11)
 `
 
 type InsertAccountParams struct {
-	ID           string
-	Name         string
-	Email        string
-	EmailKey     string
-	PasswordHash string
-	Admin        bool
-	Version      int64
-	CreatedAt    int64
-	UpdatedAt    int64
+	ID            string
+	Name          string
+	Email         string
+	EmailKey      string
+	PasswordHash  string
+	Admin         bool
+	Version       int64
+	CreatedAt     int64
+	UpdatedAt     int64
+	Roles         string
+	VerifiedEmail string
 }
 
 func (q *Queries) InsertAccount(ctx context.Context, arg InsertAccountParams) error {
@@ -133,6 +144,8 @@ func (q *Queries) InsertAccount(ctx context.Context, arg InsertAccountParams) er
 		arg.Version,
 		arg.CreatedAt,
 		arg.UpdatedAt,
+		arg.Roles,
+		arg.VerifiedEmail,
 	)
 	return err
 }
@@ -149,22 +162,25 @@ func (q *Queries) RemoveAccount(ctx context.Context, id string) error {
 const saveAccount = `-- name: SaveAccount :exec
 UPDATE accounts
 SET name = $2, email = $3, email_key = $4, password_hash = $5, admin = $6, version = $7, updated_at = $8, roles = $9,
-  verified_email = $10, email_unconfirmed = $11
+  verified_email = $10, email_unconfirmed = $11, pending_email = $12, pending_email_confirmed = $13, suspended = $14
 WHERE id = $1
 `
 
 type SaveAccountParams struct {
-	ID               string
-	Name             string
-	Email            string
-	EmailKey         string
-	PasswordHash     string
-	Admin            bool
-	Version          int64
-	UpdatedAt        int64
-	Roles            string
-	VerifiedEmail    string
-	EmailUnconfirmed bool
+	ID                    string
+	Name                  string
+	Email                 string
+	EmailKey              string
+	PasswordHash          string
+	Admin                 bool
+	Version               int64
+	UpdatedAt             int64
+	Roles                 string
+	VerifiedEmail         string
+	EmailUnconfirmed      bool
+	PendingEmail          string
+	PendingEmailConfirmed bool
+	Suspended             bool
 }
 
 func (q *Queries) SaveAccount(ctx context.Context, arg SaveAccountParams) error {
@@ -180,6 +196,9 @@ func (q *Queries) SaveAccount(ctx context.Context, arg SaveAccountParams) error 
 		arg.Roles,
 		arg.VerifiedEmail,
 		arg.EmailUnconfirmed,
+		arg.PendingEmail,
+		arg.PendingEmailConfirmed,
+		arg.Suspended,
 	)
 	return err
 }

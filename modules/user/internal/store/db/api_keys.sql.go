@@ -10,12 +10,13 @@ import (
 )
 
 const aPIKey = `-- name: APIKey :one
-SELECT k.id, k.owner, k.name, k.digest, k.scopes, k.created_at, k.expires_at, a.email FROM api_keys k JOIN accounts a ON a.id = k.owner WHERE k.id = $1
+SELECT k.id, k.owner, k.name, k.digest, k.scopes, k.created_at, k.expires_at, a.email, a.suspended FROM api_keys k JOIN accounts a ON a.id = k.owner WHERE k.id = $1
 `
 
 type APIKeyRow struct {
-	ApiKey ApiKey
-	Email  string
+	ApiKey    ApiKey
+	Email     string
+	Suspended bool
 }
 
 func (q *Queries) APIKey(ctx context.Context, id string) (APIKeyRow, error) {
@@ -30,12 +31,13 @@ func (q *Queries) APIKey(ctx context.Context, id string) (APIKeyRow, error) {
 		&i.ApiKey.CreatedAt,
 		&i.ApiKey.ExpiresAt,
 		&i.Email,
+		&i.Suspended,
 	)
 	return i, err
 }
 
 const aPIKeysAfter = `-- name: APIKeysAfter :many
-SELECT k.id, k.owner, k.name, k.digest, k.scopes, k.created_at, k.expires_at, a.email FROM api_keys k JOIN accounts a ON a.id = k.owner
+SELECT k.id, k.owner, k.name, k.digest, k.scopes, k.created_at, k.expires_at, a.email, a.suspended FROM api_keys k JOIN accounts a ON a.id = k.owner
 WHERE (k.owner, k.name) > ($1, $2)
 ORDER BY k.owner, k.name LIMIT $3
 `
@@ -47,8 +49,9 @@ type APIKeysAfterParams struct {
 }
 
 type APIKeysAfterRow struct {
-	ApiKey ApiKey
-	Email  string
+	ApiKey    ApiKey
+	Email     string
+	Suspended bool
 }
 
 func (q *Queries) APIKeysAfter(ctx context.Context, arg APIKeysAfterParams) ([]APIKeysAfterRow, error) {
@@ -69,6 +72,7 @@ func (q *Queries) APIKeysAfter(ctx context.Context, arg APIKeysAfterParams) ([]A
 			&i.ApiKey.CreatedAt,
 			&i.ApiKey.ExpiresAt,
 			&i.Email,
+			&i.Suspended,
 		); err != nil {
 			return nil, err
 		}

@@ -5,19 +5,22 @@
 package db
 
 type Account struct {
-	ID               string
-	Name             string
-	Email            string
-	EmailKey         string
-	PasswordHash     string
-	Admin            bool
-	Version          int64
-	CreatedAt        int64
-	UpdatedAt        int64
-	OrderSums        string
-	Roles            string
-	VerifiedEmail    string
-	EmailUnconfirmed bool
+	ID                    string
+	Name                  string
+	Email                 string
+	EmailKey              string
+	PasswordHash          string
+	Admin                 bool
+	Version               int64
+	CreatedAt             int64
+	UpdatedAt             int64
+	OrderSums             string
+	Roles                 string
+	VerifiedEmail         string
+	EmailUnconfirmed      bool
+	PendingEmail          string
+	PendingEmailConfirmed bool
+	Suspended             bool
 }
 
 type ApiKey struct {

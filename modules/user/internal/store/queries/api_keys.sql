@@ -1,8 +1,8 @@
 -- name: APIKey :one
-SELECT sqlc.embed(k), a.email FROM api_keys k JOIN accounts a ON a.id = k.owner WHERE k.id = $1;
+SELECT sqlc.embed(k), a.email, a.suspended FROM api_keys k JOIN accounts a ON a.id = k.owner WHERE k.id = $1;
 
 -- name: APIKeysAfter :many
-SELECT sqlc.embed(k), a.email FROM api_keys k JOIN accounts a ON a.id = k.owner
+SELECT sqlc.embed(k), a.email, a.suspended FROM api_keys k JOIN accounts a ON a.id = k.owner
 WHERE (k.owner, k.name) > (sqlc.arg(owner), sqlc.arg(name))
 ORDER BY k.owner, k.name LIMIT sqlc.arg(max_rows);
 

@@ -1,0 +1,49 @@
+package core
+
+import (
+	"context"
+
+	"holon/modules/user"
+	"holon/transport/status"
+)
+
+// errSuspended refuses a new session. A client gets it only with the right password, so it tells a stranger nothing.
+var errSuspended = status.New(status.PermissionDenied, "account_suspended", "this account is suspended").
+	With(status.DetailHint, "contact the people who run the service")
+
+// Suspensions suspends accounts and lets them back. A suspended account keeps its data and its address, but gets no tokens, and its
+// API keys do not work.
+type Suspensions struct {
+	store    Store[AccountTables]
+	sessions *Sessions
+}
+
+// SetSuspended lets an admin suspend an account, or end its suspension.
+func (s *Suspensions) SetSuspended(ctx context.Context, req user.SetSuspendedRequest) (user.User, error) {
+	if err := requireSignedInAdmin(ctx); err != nil {
+		return user.User{}, err
+	}
+	return s.setSuspended(ctx, AccountReader.ByID, req.ID, req.Suspended)
+}
+
+// Suspend lets an operator suspend an account, or end its suspension. It does not check the caller's rights, because the contract
+// limits who may call it.
+func (s *Suspensions) Suspend(ctx context.Context, req user.SuspendRequest) (user.User, error) {
+	return s.setSuspended(ctx, AccountReader.ByEmail, req.Email, !req.Undo)
+}
+
+// setSuspended saves the account's state. Like a change of roles, that does not raise the account's version and publishes no event.
+func (s *Suspensions) setSuspended(ctx context.Context, find accountLookup, key string, suspended bool) (user.User, error) {
+	var account Account
+	err := s.store.UpdateToFreeSpace(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		if account, err = find(db.Accounts, ctx, key); err != nil {
+			return err
+		}
+		account.Suspended = suspended
+		if err := db.Accounts.Save(ctx, account); err != nil || !suspended {
+			return err
+		}
+		return s.sessions.endAllSessions(ctx, db, account.ID, "")
+	})
+	return profileOrError(account, err)
+}
