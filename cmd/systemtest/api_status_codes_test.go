@@ -66,6 +66,8 @@ var sampleRequests = map[string]apiRequest{
 	"end-sessions":    {method: "DELETE", path: "/sessions"},
 	"change-password": {method: "PUT", path: "/users/u1/password"},
 	"set-roles":       {method: "PUT", path: "/users/u1/roles"},
+	"suspend-user":    {method: "PUT", path: "/users/u1/suspension"},
+	"unsuspend-user":  {method: "DELETE", path: "/users/u1/suspension"},
 
 	"request-reset":         {method: "POST", path: "/users/reset-link"},
 	"get-reset-page":        {method: "GET", path: "/users/reset-password"},
@@ -73,18 +75,20 @@ var sampleRequests = map[string]apiRequest{
 	"request-verification":  {method: "POST", path: "/users/verification-link"},
 	"get-verification-page": {method: "GET", path: "/users/verify-email"},
 	"verify-email":          {method: "POST", path: "/users/verify-email"},
+	"check-link":            {method: "POST", path: "/users/check-link"},
 }
 
 // codesTestedElsewhere lists the documented status codes that apiChecker does not produce:
 //   - Streams never end. TestRegistryWatchers and package watch test them.
 //   - TestOperationPermissions tests API keys with the wrong scope.
-//   - The tests of the user module cover too many wrong attempts, and TestDrain a node that is not ready.
+//   - The tests of the user module cover too many wrong attempts, a closed sign-up and pending addresses.
+//   - TestDrain covers a node that is not ready.
 //   - A deleted account gets 404 only until the gateway learns of the deletion. The modules test that.
 //   - Only gateways of earlier releases respond to get-keys with 422, and to sign-out with 404.
 var codesTestedElsewhere = map[string][]int{
-	"get-health": {503}, "list-targets": {200}, "register": {429}, "sign-in": {403, 429}, "update-user": {429}, "watch-services": {200, 429},
+	"get-health": {503}, "list-targets": {200}, "register": {403, 429}, "sign-in": {403, 429}, "update-user": {429}, "watch-services": {200, 429},
 	"sign-out": {403, 404}, "change-password": {404, 429}, "place-order": {403, 404}, "get-order": {403}, "cancel-order": {403},
-	"get-keys": {422},
+	"get-keys": {422}, "verify-email": {409},
 }
 
 var sampleBodies = map[string]string{
@@ -103,6 +107,7 @@ var sampleBodies = map[string]string{
 	"reset-password":       `{"token":"none","password":"correct horse"}`,
 	"request-verification": `{"email":"ada@example.com"}`,
 	"verify-email":         `{"token":"none"}`,
+	"check-link":           `{"token":"none"}`,
 }
 
 const sampleLease = `{"address":"10.0.0.1:80"}`
@@ -257,6 +262,11 @@ func (c *apiChecker) checkModuleResponses(promote func(email string)) testAccoun
 	send(401, "POST", "/sessions/refresh", "", refreshBody(session))
 	send(204, "DELETE", "/sessions/current", c.signIn("gone@example.com"), "")
 	send(204, "DELETE", "/sessions"+theirs, p.admin, "")
+	for _, method := range []string{"PUT", "DELETE"} {
+		send(200, method, account+"/suspension", p.admin, "")
+		send(403, method, account+"/suspension", p.ada, "")
+		send(404, method, "/users/nobody/suspension", p.admin, "")
+	}
 	send(204, "DELETE", account, p.admin, "")
 	return p
 }
@@ -344,6 +354,7 @@ func (c *apiChecker) checkTimeoutsAndFullDisk() {
 			failingHandler(user.Register, fail), failingHandler(user.Login, fail), failingHandler(user.Get, fail), failingHandler(user.Update, fail),
 			failingHandler(user.RequestReset, fail), failingHandler(user.ResetPassword, fail), failingHandler(user.RequestVerification, fail), failingHandler(user.VerifyEmail, fail),
 			failingHandler(user.Refresh, fail), failingHandler(user.ListSessions, fail), failingHandler(user.EndSessions, fail), failingHandler(user.ChangePassword, fail),
+			failingHandler(user.SetSuspended, fail), failingHandler(user.CheckLink, fail),
 			failingHandler(user.SetRoles, fail), failingHandler(user.Delete, fail), failingHandler(user.List, fail)),
 		modulestest.Fake(orderfx.Module(), failingHandler(order.Place, fail), failingHandler(order.Get, fail), failingHandler(order.List, fail),
 			failingHandler(order.Confirm, fail), failingHandler(order.Cancel, fail)),
@@ -404,6 +415,7 @@ func (c *apiChecker) checkMailLinks(dir string) {
 		}
 		ask(202)
 		c.expect(200, apiRequest{method: "GET", path: l.page})
+		c.expect(200, apiRequest{method: "POST", path: "/users/check-link", body: strings.NewReader(sampleBodies["check-link"])})
 		c.expect(204, apiRequest{method: "POST", path: l.page, body: strings.NewReader(`{"token":"` + mailedToken(c.t, dir, l.kind) + `"` + l.more + `}`)})
 		ask(202)
 		ask(202)

@@ -68,7 +68,7 @@ func (s *Sessions) Refresh(ctx context.Context, req user.RefreshRequest) (user.S
 		})
 	}
 	switch {
-	case errors.Is(err, ErrNotFound):
+	case errors.Is(err, ErrNotFound) || errors.Is(err, errSuspended):
 		return user.Session{}, errInvalidRefreshToken
 	case err != nil:
 		return user.Session{}, err
