@@ -62,7 +62,7 @@ func ModulePrincipal(c Caller) Principal {
 }
 
 // moduleSubjectPrefix begins Principal.Subject if the caller is a module that acts on its own behalf. The prefix cannot clash with a
-// user's ID: an account's ID is a UUID, and an external user's ID contains "|".
+// user's ID: an account's ID has no colon, and an external user's ID contains "|".
 const moduleSubjectPrefix = "module:"
 
 // Module reports whether p identifies a module that calls on its own behalf, and not a user; see modules.Module.Grant. Such an

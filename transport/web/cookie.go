@@ -21,9 +21,10 @@ import (
 //
 // # Setting and reading the cookies
 //
-// The user module sets both cookies at POST /sessions and PUT /users/{id}/password, and deletes both at DELETE /sessions and DELETE
-// /sessions/current. POST /sessions/refresh without a body replaces both cookies, or deletes them if it responds with 401. The access
-// cookie expires with its access token. A handler module can set a cookie of the same name with http.SetCookie.
+// The user module sets both cookies at POST /sessions and PUT /users/{id}/password, and deletes both at DELETE /sessions, at DELETE
+// /sessions/current and when users delete their own account. POST /sessions/refresh without a refresh token in its body replaces both
+// cookies, or deletes them if it responds with 401. The access cookie expires with its access token. A handler module can set a cookie of
+// the same name with http.SetCookie.
 //
 // Both cookies have the path /. They are Secure, except for plain HTTP to localhost or a loopback address without a proxy. They are
 // always Secure with SameSite=None, or if Name begins with __Host- or __Secure-. The prefix __Host- also keeps subdomains from setting
@@ -54,7 +55,7 @@ type Cookie struct {
 	// SameSite is http.SameSiteLaxMode by default.
 	SameSite http.SameSite
 	// TrustedOrigins are other origins whose pages may use the cookie, such as "https://app.example.com". The origins of the gateway's
-	// CORS settings are trusted too, if those allow credentials.
+	// CORS settings are trusted too, if those allow credentials. A page that uses fetch needs those CORS settings in any case.
 	TrustedOrigins []string
 }
 

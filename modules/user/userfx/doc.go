@@ -4,7 +4,7 @@
 //
 // # Sessions
 //
-// The module stores only SHA-256 hashes of refresh tokens and API keys. A reused refresh token ends its session, and the log then has a
+// The module stores only SHA-256 hashes of refresh tokens and API keys. A copied refresh token ends its session, and the log then has a
 // warning. An admin lists and ends the sessions of another account by adding ?user_id=ID to the routes. API keys and users of other issuers
 // get 403 from the routes that list or end sessions, change a password or set roles.
 //
@@ -37,7 +37,7 @@
 //
 // Opening the built-in page does not use the link up, so a mail scanner does no harm. Your own page should likewise post the link token
 // only when the user presses a button. A reset verifies the address, but does not sign the user in. Verifying an address changes the
-// profile, and publishes user.updated.
+// profile, and publishes user.updated. A pending address changes the profile's version, and publishes the event, only when its link is used.
 //
 // # Sending mail
 //
@@ -49,11 +49,11 @@
 // authorities and the setting ca_file. Your own sender gets the same queue, retries and limits as SMTP.
 //
 //   - Each replica sends one mail at a time.
-//   - If an attempt fails or takes more than 30 seconds, the next attempt follows after 5 seconds. The wait doubles up to 10 minutes. Each
-//     attempt has a new link.
-//   - The module gives a mail up if the server refuses it with 5xx, or if it still fails after 24 hours. The log then has an error, and
-//     "holon user mail" lists the mail for seven days.
-//   - If a node crashes during an attempt, any replica sends the mail again within 90 seconds.
+//   - If an attempt fails or exceeds user.mail.timeout, the next attempt follows after 5 seconds. The wait doubles up to 10 minutes.
+//     Each attempt has a new link. The earlier links work until the server accepts an attempt, because their mails may have arrived.
+//   - The module gives a mail up if the server refuses its recipient for good, or if it still fails after 24 hours. The log then has an
+//     error. For seven days, "holon user mail" lists the mail, and "holon user resend" can queue it again.
+//   - If a node crashes during an attempt, any replica sends the mail again within user.mail.timeout and one minute.
 //   - Deleting an account removes its mails and links.
 //
 // # Limits on mail
@@ -62,9 +62,9 @@
 //
 //   - Requests for links are limited for each email address and kind of link, and for each client. A client is an IPv4 address or an IPv6
 //     /64, and private addresses are not counted. Beyond either limit, the response is 429 too_many_mails.
-//   - A sign-up that sends a link counts towards the client's limit. Beyond the limit, the sign-up succeeds without a mail.
-//   - Mails that changes cause are limited for each kind and email address. The same limit applies to the verification links for one
-//     account's new addresses. Beyond the limit, the change succeeds without a mail.
+//   - A sign-up that sends a link counts towards the client's limit, and so does the link to a pending address.
+//   - Mails that changes cause are limited for each kind and email address. The same limit applies to the links for one account's pending
+//     addresses. A notice beyond the limit is dropped, and its change succeeds.
 //   - When the queue is full, requests for links get 503 mail_queue_full. The metric holon_capacity_used{resource="mail_queue"} counts the
 //     waiting mails.
 //
@@ -101,6 +101,6 @@
 //     working.
 //   - 7.6.1 (level 2) ends a session together with the session at the identity provider. holon has no session for a bearer token of another
 //     issuer, and accepts that bearer token until it expires. Have the issuer give its bearer tokens a short life.
-//   - 10.4.5 (level 1) ends the session when a refresh token is used again. holon does so only after 30 seconds, because otherwise a second
-//     tab or a retry would sign the user out.
+//   - 10.4.5 (level 1) ends the session when a refresh token is used again. holon does so only after 30 seconds, and only when a later
+//     refresh token has been used too. Otherwise a second tab or a lost response would sign the user out.
 package userfx
