@@ -52,7 +52,7 @@ func TestLinksOverSMTP(t *testing.T) {
 			return nil
 		}
 		quoted <- m.Body
-		return &smtp.SMTPError{Code: 554, Message: "spam: " + linkPattern.FindString(m.Body)}
+		return &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "spam: " + linkPattern.FindString(m.Body)}
 	}})
 	log := &syncBuffer{}
 	n := modulestest.Start(t, modulestest.Modes()[0], []modules.Module{gatewayfx.Module(), userfx.Module()},

@@ -35,9 +35,6 @@ var (
 
 func TestSMTP(t *testing.T) {
 	t.Parallel()
-	refuse := func(code int) func(smtptest.Message) error {
-		return func(smtptest.Message) error { return &smtp.SMTPError{Code: code, Message: "not this one"} }
-	}
 	for name, c := range map[string]struct {
 		server        smtptest.Config
 		security      mailer.TLSMode
@@ -50,14 +47,11 @@ func TestSMTP(t *testing.T) {
 		"plain with password":     {server: smtptest.Config{Password: "sesame"}, security: mailer.None, password: "sesame"},
 		"starttls":                {server: smtptest.Config{StartTLS: true, Password: "sesame"}, security: mailer.StartTLS, password: "sesame"},
 		"implicit":                {server: smtptest.Config{Implicit: true, Password: "sesame"}, security: mailer.Implicit, password: "sesame"},
-		"international address":   {security: mailer.None, to: "åda@example.com"},
 		"starttls is not offered": {security: mailer.StartTLS, fails: "does not support STARTTLS"},
 		"starttls, untrusted":     {server: smtptest.Config{StartTLS: true}, security: mailer.StartTLS, untrusted: true, fails: "certificate"},
 		"implicit, untrusted":     {server: smtptest.Config{Implicit: true}, security: mailer.Implicit, untrusted: true, fails: "certificate"},
 		"wrong password":          {server: smtptest.Config{Password: "other"}, security: mailer.None, password: "sesame", fails: "wrong password ***"},
 		"missing password":        {server: smtptest.Config{Password: "other"}, security: mailer.None, fails: "authenticate first"},
-		"refused for now":         {server: smtptest.Config{Refuse: refuse(451)}, security: mailer.None, fails: "451"},
-		"refused for good":        {server: smtptest.Config{Refuse: refuse(554)}, security: mailer.None, fails: "554", undeliverable: true},
 		"unknown mailbox":         {security: mailer.None, to: "unknown@example.com", fails: "550", undeliverable: true},
 		"header in the address":   {security: mailer.None, to: "ada@example.com\r\nBcc: eve@example.com", fails: "not an email address", undeliverable: true},
 	} {
@@ -88,6 +82,101 @@ func TestSMTP(t *testing.T) {
 			require.True(t, strings.HasSuffix(got.Header.Get("Message-ID"), "@example.com>"))
 		})
 	}
+}
+
+func TestOnlyARefusedRecipientIsUndeliverable(t *testing.T) {
+	t.Parallel()
+	for name, c := range map[string]struct {
+		code                    int
+		status                  smtp.EnhancedCode
+		afterDot, undeliverable bool
+	}{
+		"unknown mailbox":               {code: 550, status: smtp.EnhancedCode{5, 1, 1}, undeliverable: true},
+		"unknown mailbox after the dot": {code: 550, status: smtp.EnhancedCode{5, 1, 1}, afterDot: true, undeliverable: true},
+		"unknown domain":                {code: 550, status: smtp.EnhancedCode{5, 1, 2}, undeliverable: true},
+		"malformed recipient":           {code: 501, status: smtp.EnhancedCode{5, 1, 3}, undeliverable: true},
+		"mailbox has moved":             {code: 551, status: smtp.EnhancedCode{5, 1, 6}, undeliverable: true},
+		"domain accepts no mail":        {code: 556, status: smtp.EnhancedCode{5, 1, 10}, undeliverable: true},
+		"disabled mailbox":              {code: 550, status: smtp.EnhancedCode{5, 2, 1}, undeliverable: true},
+		"unknown mailbox, for now":      {code: 450, status: smtp.EnhancedCode{5, 1, 1}},
+		"authentication required":       {code: 530, status: smtp.EnhancedCode{5, 7, 0}},
+		"authentication failed":         {code: 535, status: smtp.NoEnhancedCode},
+		"EHLO name rejected":            {code: 504, status: smtp.EnhancedCode{5, 5, 2}},
+		"relay access denied":           {code: 554, status: smtp.EnhancedCode{5, 7, 1}},
+		"relay not permitted, by Exim":  {code: 550, status: smtp.NoEnhancedCode},
+		"unknown sender":                {code: 550, status: smtp.EnhancedCode{5, 1, 0}},
+		"unknown domain of the sender":  {code: 553, status: smtp.EnhancedCode{5, 1, 8}},
+		"sending quota":                 {code: 550, status: smtp.EnhancedCode{5, 4, 5}, afterDot: true},
+		"sending quota, without status": {code: 550, status: smtp.NoEnhancedCode, afterDot: true},
+		"local error":                   {code: 451, status: smtp.EnhancedCode{4, 3, 0}, afterDot: true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			reply := &smtp.SMTPError{Code: c.code, EnhancedCode: c.status, Message: name}
+			config := smtptest.Config{RecipientError: reply}
+			if c.afterDot {
+				config = smtptest.Config{Refuse: func(smtptest.Message) error { return reply }}
+			}
+			err := (&mailer.SMTP{Addr: smtptest.Start(t, config).Addr, Security: mailer.None, From: from}).Send(t.Context(), letter)
+			require.ErrorContains(t, err, name)
+			require.Equal(t, c.undeliverable, errors.Is(err, user.ErrUndeliverable))
+		})
+	}
+}
+
+func TestInternationalAddresses(t *testing.T) {
+	t.Parallel()
+	send := func(t *testing.T, server *smtptest.Server, from, to string) error {
+		m := letter
+		m.To = to
+		return (&mailer.SMTP{Addr: server.Addr, Security: mailer.None, From: &mail.Address{Name: "Bücher", Address: from}}).Send(t.Context(), m)
+	}
+	for to, want := range map[string]string{
+		"max@müller.example":       "max@xn--mller-kva.example",
+		"Max@MU\u0308LLER.example": "Max@xn--mller-kva.example",
+		"max@faß.example":          "max@xn--fa-hia.example", // not fass.example, which may have another owner
+		"max@Mail_1.example":       "max@Mail_1.example",
+		"jörg@müller.example":      "jörg@xn--mller-kva.example",
+	} {
+		t.Run(to, func(t *testing.T) {
+			t.Parallel()
+			server := smtptest.Start(t, smtptest.Config{})
+			require.NoError(t, send(t, server, "shop@bücher.example", to))
+			got := server.Next(t)
+			require.Equal(t, []string{"shop@xn--bcher-kva.example", want}, []string{got.From, got.To})
+			require.Equal(t, "<"+want+">", got.Header.Get("To"))
+			require.Equal(t, "=?utf-8?q?B=C3=BCcher?= <shop@xn--bcher-kva.example>", got.Header.Get("From"))
+			require.True(t, strings.HasSuffix(got.Header.Get("Message-ID"), "@xn--bcher-kva.example>"))
+			require.Equal(t, strings.HasPrefix(to, "jörg"), got.SMTPUTF8, "only a non-ASCII local part needs SMTPUTF8")
+		})
+	}
+	for name, c := range map[string]struct {
+		from, to, fails string
+		undeliverable   bool
+	}{
+		"recipient needs SMTPUTF8":     {"shop@example.com", "jörg@example.com", "does not offer SMTPUTF8", true},
+		"sender needs SMTPUTF8":        {"büro@example.com", "ada@example.com", "does not offer SMTPUTF8", false},
+		"invalid domain of recipient":  {"shop@example.com", "max@-müller.example", "the recipient's domain", true},
+		"invalid domain of the sender": {"shop@-bücher.example", "ada@example.com", "the sender's domain", false},
+		// The worker removes the recipient from the error, and knows only this spelling.
+		"recipient is quoted as given": {"shop@example.com", "unknown@müller.example", "no such mailbox: unknown@müller.example", true},
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			err := send(t, smtptest.Start(t, smtptest.Config{NoSMTPUTF8: true}), c.from, c.to)
+			require.ErrorContains(t, err, c.fails)
+			require.NotContains(t, err.Error(), "mller")
+			require.Equal(t, c.undeliverable, errors.Is(err, user.ErrUndeliverable))
+		})
+	}
+}
+
+func TestHelloNameIsSent(t *testing.T) {
+	t.Parallel()
+	server := smtptest.Start(t, smtptest.Config{})
+	s := &mailer.SMTP{Addr: server.Addr, Security: mailer.None, From: from, HelloName: "mail.shop.example"}
+	require.NoError(t, s.Send(t.Context(), letter))
+	require.Equal(t, s.HelloName, server.Next(t).HelloName)
 }
 
 func TestSubjectAddsNoHeader(t *testing.T) {

@@ -1,14 +1,20 @@
 package mailer
 
 import (
+	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
 	"encoding/base64"
 	"errors"
 	"fmt"
+	"math"
 	"net"
 	"net/mail"
+	"net/netip"
+	"os"
+	"regexp"
+	"slices"
 	"strings"
 
 	gomail "github.com/wneessen/go-mail"
@@ -27,6 +33,19 @@ const (
 	None     TLSMode = "none"
 )
 
+// recipientRefusals are the enhanced status codes (RFC 3463, RFC 7505) that blame the recipient: no such mailbox, no such domain, bad
+// syntax, moved, a domain that accepts no mail, and a disabled mailbox.
+//
+// A refusal is permanent only if it is a 5xx reply to RCPT or to the message, with one of these codes. The reply code alone is not
+// enough: servers also answer 550 or 554 there to the sender's faults, such as a missing login, a bad EHLO name or an exhausted quota.
+// An operator can mend those, so the mail must stay in the queue.
+var recipientRefusals = []string{"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"}
+
+var errRecipientNeedsUTF8 = errors.New("the recipient has non-ASCII characters before the @, and the server does not offer SMTPUTF8")
+
+// qualifiedName matches a host name of two or more labels that is not an IP address.
+var qualifiedName = regexp.MustCompile(`^([a-z0-9]([a-z0-9-]{0,61}[a-z0-9])?\.)+[a-z]([a-z0-9-]{0,61}[a-z0-9])?$`)
+
 // SMTP sends mail through an SMTP server. It opens a new connection for each mail.
 type SMTP struct {
 	// Addr is the server as host:port.
@@ -37,31 +56,31 @@ type SMTP struct {
 	// Username is empty for a server that needs no authentication.
 	Username, Password string
 	From               *mail.Address
+	// HelloName is the name that the client gives in EHLO. If it is empty, the client chooses one that strict servers accept.
+	HelloName string
 }
 
-// Send delivers a mail. The error wraps user.ErrUndeliverable if the server refuses the recipient or the message for good.
+// Send delivers a mail. Only ctx limits how long it waits. The error wraps user.ErrUndeliverable if the recipient is at fault.
 func (s *SMTP) Send(ctx context.Context, m user.Mail) error {
 	msg, err := buildMessage(s.From, m, gomail.EncodingQP)
 	if err != nil {
 		return err
 	}
-	// Once the server has accepted the mail, report success even if QUIT fails. An error would make the worker send the mail again.
-	if err = s.deliver(ctx, msg); err == nil || msg.IsDelivered() {
+	if err = s.deliver(ctx, msg); err == nil {
 		return nil
 	}
-	if ctx.Err() != nil {
-		err = ctx.Err()
-	}
-	text := "SMTP server " + s.Addr + ": " + s.redactPassword(err.Error())
+	// The caller keeps the recipient out of the log, but does not know the address's Punycode form.
+	text := "SMTP server " + s.Addr + ": " + s.redactPassword(strings.ReplaceAll(err.Error(), msg.GetTo()[0].Address, m.To))
 	var refusal *gomail.SendError
-	if errors.As(err, &refusal) && refusal.ErrorCode() >= 500 && (refusal.Reason == gomail.ErrSMTPRcptTo || refusal.Reason == gomail.ErrSMTPDataClose) {
+	if errors.Is(err, errRecipientNeedsUTF8) || errors.As(err, &refusal) && refusal.ErrorCode() >= 500 &&
+		(refusal.Reason == gomail.ErrSMTPRcptTo || refusal.Reason == gomail.ErrSMTPDataClose) &&
+		slices.Contains(recipientRefusals, refusal.EnhancedStatusCode()) {
 		return fmt.Errorf("%w: %s", user.ErrUndeliverable, text)
 	}
 	return errors.New(text)
 }
 
-// deliver opens the connection and sends the message. It manages the connection itself, because the library neither closes it after a
-// failed handshake nor watches ctx after dialling.
+// deliver opens the connection and sends the message.
 func (s *SMTP) deliver(ctx context.Context, msg *gomail.Msg) error {
 	host, _, err := net.SplitHostPort(s.Addr)
 	if err != nil {
@@ -71,22 +90,32 @@ func (s *SMTP) deliver(ctx context.Context, msg *gomail.Msg) error {
 	if err != nil {
 		return err
 	}
+	return s.deliverOver(ctx, socket, host, msg)
+}
+
+// deliverOver sends the message and closes the socket. It manages the socket itself, because the library neither closes it after a
+// failed handshake nor watches ctx after dialling.
+func (s *SMTP) deliverOver(ctx context.Context, socket net.Conn, host string, msg *gomail.Msg) error {
 	closeSocket := func() { _ = socket.Close() } // the server's replies already show the outcome
 	defer closeSocket()
 	defer context.AfterFunc(ctx, closeSocket)()
 
-	conn, policy := socket, gomail.NoTLS
+	watched := &watchedConn{Conn: socket}
+	conn, policy := net.Conn(watched), gomail.NoTLS
 	config := &tls.Config{ServerName: host, RootCAs: s.Roots, MinVersion: tls.VersionTLS12}
 	switch s.Security {
 	case None:
 	case Implicit:
-		conn = tls.Client(socket, config)
+		conn = tls.Client(watched, config)
 	default:
 		policy = gomail.TLSMandatory
 	}
+	hostname, _ := os.Hostname() // without a name, the client gives its address
 	options := []gomail.Option{
 		gomail.WithDialContextFunc(func(context.Context, string, string) (net.Conn, error) { return conn, nil }),
 		gomail.WithTLSPolicy(policy), gomail.WithTLSConfig(config), gomail.WithoutNoop(), gomail.WithoutRset(),
+		gomail.WithHELO(cmp.Or(s.HelloName, defaultHelloName(hostname, socket.LocalAddr()))),
+		gomail.WithTimeout(math.MaxInt64), // the default of 15 s is too short for a server that delays its greeting or scans the mail
 	}
 	if s.Username != "" {
 		// Authenticate with the PLAIN mechanism, which works however the server stores passwords. PLAIN does not hide the password,
@@ -98,7 +127,52 @@ func (s *SMTP) deliver(ctx context.Context, msg *gomail.Msg) error {
 	if err != nil {
 		return err
 	}
-	return client.DialAndSendWithContext(ctx, msg)
+	session, err := client.DialToSMTPClientWithContext(ctx)
+	if err != nil && !watched.received && s.Security != Implicit {
+		return fmt.Errorf("no greeting (the port may need user.mail.tls: implicit): %w", cmp.Or(ctx.Err(), err))
+	} else if err != nil {
+		return cmp.Or(ctx.Err(), err)
+	}
+	// A failed QUIT is no error. If the server has accepted the mail, an error would make the worker send it again.
+	defer func() { _ = session.Quit() }()
+	asciiTo, asciiFrom := isASCII(msg.GetTo()[0].Address), isASCII(msg.GetFrom()[0].Address)
+	switch offered, _ := session.Extension("SMTPUTF8"); {
+	case !offered && !asciiTo:
+		return errRecipientNeedsUTF8
+	case !offered && !asciiFrom:
+		return errors.New("the sender has non-ASCII characters before the @, and the server does not offer SMTPUTF8")
+	}
+	// A relay may bounce a mail that is marked SMTPUTF8 if the next server lacks the extension.
+	session.SkipSMTPUTF8(asciiTo && asciiFrom)
+	if err := client.SendWithSMTPClient(session, msg); err != nil {
+		return cmp.Or(ctx.Err(), err)
+	}
+	return nil
+}
+
+// defaultHelloName returns the host name if it is fully qualified, and otherwise the address literal of local (RFC 5321, 4.1.4).
+// Strict servers refuse other names, such as those of containers.
+func defaultHelloName(hostname string, local net.Addr) string {
+	if name := strings.ToLower(hostname); qualifiedName.MatchString(name) && !strings.HasPrefix(name, "localhost.") {
+		return name
+	}
+	addr, _ := netip.ParseAddrPort(local.String()) // a TCP address always parses
+	if addr.Addr().Is6() {
+		return "[IPv6:" + addr.Addr().WithZone("").String() + "]"
+	}
+	return "[" + addr.Addr().String() + "]"
+}
+
+// watchedConn records whether the server has sent anything. A port with implicit TLS stays silent until the client begins.
+type watchedConn struct {
+	net.Conn
+	received bool
+}
+
+func (c *watchedConn) Read(p []byte) (int, error) {
+	n, err := c.Conn.Read(p)
+	c.received = c.received || n > 0
+	return n, err
 }
 
 // redactPassword removes the password from a server's reply, also in the forms in which PLAIN and LOGIN send it.

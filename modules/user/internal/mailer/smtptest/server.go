@@ -27,6 +27,10 @@ type Config struct {
 	StartTLS, Implicit bool
 	// Password, if set, is required with any user name. The server quotes a wrong password in its error.
 	Password string
+	// NoSMTPUTF8 hides the SMTPUTF8 extension.
+	NoSMTPUTF8 bool
+	// RecipientError, if set, is the reply to every RCPT command.
+	RecipientError error
 	// Refuse lets a test reject a message. It returns the SMTP error to send, or nil to accept the message.
 	Refuse func(Message) error
 }
@@ -34,8 +38,11 @@ type Config struct {
 // Message is a mail that the server has received.
 type Message struct {
 	From, To string
-	TLS      bool
-	Header   mail.Header
+	// HelloName is the name that the client gave in EHLO.
+	HelloName string
+	// TLS is true if the connection was encrypted, and SMTPUTF8 if the client asked for that extension.
+	TLS, SMTPUTF8 bool
+	Header        mail.Header
 	// Subject and Body are the message's decoded subject and body. The parts of a multipart body stay encoded.
 	Subject, Body string
 }
@@ -63,7 +70,7 @@ func Start(t *testing.T, c Config) *Server {
 	server := smtp.NewServer(smtp.BackendFunc(func(conn *smtp.Conn) (smtp.Session, error) {
 		return &session{Config: c, conn: conn, mails: s.Mails}, nil
 	}))
-	server.AllowInsecureAuth, server.EnableSMTPUTF8, server.ErrorLog = true, true, log.New(io.Discard, "", 0)
+	server.AllowInsecureAuth, server.EnableSMTPUTF8, server.ErrorLog = true, !c.NoSMTPUTF8, log.New(io.Discard, "", 0)
 	if c.StartTLS {
 		server.TLSConfig = secure
 	}
@@ -115,21 +122,21 @@ func (s *session) Auth(string) (sasl.Server, error) {
 	}), nil
 }
 
-func (s *session) Mail(from string, _ *smtp.MailOptions) error {
+func (s *session) Mail(from string, options *smtp.MailOptions) error {
 	if s.Password != "" && !s.signedIn {
 		return smtp.ErrAuthRequired
 	}
-	s.message.From = from
+	s.message.From, s.message.HelloName, s.message.SMTPUTF8 = from, s.conn.Hostname(), options.UTF8
 	_, s.message.TLS = s.conn.TLSConnectionState()
 	return nil
 }
 
 func (s *session) Rcpt(to string, _ *smtp.RcptOptions) error {
 	if strings.HasPrefix(to, "unknown@") {
-		return &smtp.SMTPError{Code: 550, Message: "no such mailbox"}
+		return &smtp.SMTPError{Code: 550, EnhancedCode: smtp.EnhancedCode{5, 1, 1}, Message: "no such mailbox: " + to}
 	}
 	s.message.To = to
-	return nil
+	return s.RecipientError
 }
 
 func (s *session) Data(r io.Reader) error {
