@@ -1,0 +1,110 @@
+package systemtest
+
+import (
+	"fmt"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/cmd/internal/process/nodetest"
+	"holon/modules/modulestest/testenv"
+)
+
+// upgradedAccount is an account, with the newest tokens of the session that it got when it was created.
+type upgradedAccount struct {
+	email, password               string
+	id, accessToken, refreshToken string
+}
+
+func (a *upgradedAccount) credentials() string {
+	return fmt.Sprintf(`"email":"%s","password":"%s"`, a.email, a.password)
+}
+
+func (a *upgradedAccount) create(node *apiClient) {
+	a.id = node.expect(201, "POST", "/users", `{"name":"Ada",`+a.credentials()+`}`).field(node.t, "id")
+	a.keepTokens(node.t, node.expect(201, "POST", "/sessions", "{"+a.credentials()+"}"))
+}
+
+func (a *upgradedAccount) keepTokens(t testing.TB, session apiResponse) {
+	a.accessToken, a.refreshToken = session.field(t, "access_token"), session.field(t, "refresh_token")
+}
+
+// requireWorks requires that the account's session goes on at a node, and that a sign-in there leads to this account.
+func (a *upgradedAccount) requireWorks(node *apiClient) {
+	requireOwner := func(accessToken string) { // only its owner may read an account
+		account := node.expect(200, "GET", "/users/"+a.id, "", "Authorization", "Bearer "+accessToken)
+		require.Equal(node.t, a.email, account.field(node.t, "email"))
+	}
+	requireOwner(a.accessToken)
+	a.keepTokens(node.t, node.expect(200, "POST", "/sessions/refresh", `{"refresh_token":"`+a.refreshToken+`"}`))
+	requireOwner(node.expect(201, "POST", "/sessions", "{"+a.credentials()+"}").field(node.t, "access_token"))
+}
+
+// TestAccountsSurviveRollingUpgrade checks that the accounts, sessions and mailed links of release 0.3 keep working while that release
+// and this one share a database. Release 0.3 allowed an account for each spelling of an address, and hashed a password as it was typed.
+func TestAccountsSurviveRollingUpgrade(t *testing.T) {
+	testenv.Proof(t)
+	testenv.SkipIfRace(t)
+	oldBinary := buildRelease(t, "0.3")
+	// The test binary has cheaper password hashes, and would replace those of 0.3 at the first sign-in.
+	newBinary := nodetest.HolonProgram(t).Path
+	t.Parallel()
+	takeCore(t)
+	dir, database := t.TempDir(), directDatabase(t)
+	runBinary(t, oldBinary, "db", "init", database)
+	// Each node has a gateway, which calls the node's own replica of the user module.
+	startNode := func(path, name string, args ...string) (*process, *apiClient) {
+		node := startBinary(t, path, dir, append(args, "--name", name, "-m", "gateway,user", "--database", database)...)
+		node.AwaitReady()
+		return node, &apiClient{t: t, url: node.URL}
+	}
+	accounts := []*upgradedAccount{
+		{email: "j\u00f6rg@example.com", password: "composed address"},
+		{email: "jo\u0308rg@example.com", password: "decomposed address"},
+		{email: "max@müller.example", password: "Unicode domain"},
+		{email: "max@xn--mller-kva.example", password: "Punycode domain"},
+		{email: "ada@example.com", password: "Gru\u0308ße aus Ko\u0308ln"},
+	}
+	requireAllWork := func(nodes ...*apiClient) {
+		for _, node := range nodes {
+			for _, a := range accounts {
+				a.requireWorks(node)
+			}
+		}
+	}
+	// Any replica may send a queued mail, so each link is requested while only one release runs.
+	mailLink := func(node *apiClient, kind string, a *upgradedAccount) string {
+		node.expect(202, "POST", "/users/"+kind+"-link", `{"email":"`+a.email+`"}`)
+		return mailedToken(t, dir, kind)
+	}
+
+	oldNode, oldAPI := startNode(oldBinary, "old")
+	for _, a := range accounts {
+		a.create(oldAPI)
+	}
+	forgetful := accounts[1]
+	reset := mailLink(oldAPI, "reset", forgetful)
+
+	newNode, newAPI := startNode(newBinary, "new", "--join", oldNode.GossipAddr())
+	newcomer := &upgradedAccount{email: "zoë@bücher.example", password: "Grüße aus Köln"}
+	newcomer.create(newAPI)
+	accounts = append(accounts, newcomer)
+	requireAllWork(newAPI, oldAPI, newAPI)
+
+	// Only this release accepts another spelling of a password. That shows which replica answers at each gateway.
+	const composed = `{"email":"ada@example.com","password":"Grüße aus Köln"}`
+	newAPI.expect(201, "POST", "/sessions", composed)
+	oldAPI.expect(401, "POST", "/sessions", composed)
+
+	forgetful.password = "after the reset"
+	newAPI.expect(204, "POST", "/users/reset-password", `{"token":"`+reset+`","password":"`+forgetful.password+`"}`)
+	forgetful.keepTokens(t, oldAPI.expect(201, "POST", "/sessions", "{"+forgetful.credentials()+"}"))
+
+	oldNode.Stop()
+	requireAllWork(newAPI)
+	verification := mailLink(newAPI, "verification", newcomer)
+
+	_, oldAPI = startNode(oldBinary, "old", "--join", newNode.GossipAddr())
+	oldAPI.expect(204, "POST", "/users/verify-email", `{"token":"`+verification+`"}`)
+	require.Contains(t, string(newAPI.expect(200, "GET", "/users/"+newcomer.id, "", "Authorization", "Bearer "+newcomer.accessToken).body), `"email_verified":true`)
+}
