@@ -16,10 +16,14 @@ import (
 // The table mail_links has one row for each account and value of the column kind. That value is one of:
 //   - the kind of the mail, such as "reset", for the link in the latest mail that the mail server has accepted
 //   - that kind, a space and a random text, for the link of an attempt that is running or has failed
+//   - kindPendingEmail, for the accepted link to a pending address, which a link to the current address must not replace
 //   - kindUsedVerification, for a verification link that has been used
 //
 // All links share the table, because nodes of release 0.3 delete its rows when a password or an address changes.
-const kindUsedVerification user.MailKind = "used"
+const (
+	kindPendingEmail                   = user.MailVerification + " pending"
+	kindUsedVerification user.MailKind = "used"
+)
 
 var errInvalidLink = status.New(status.Invalid, "invalid_link", "the link is unknown, has expired, was used or was replaced by a newer one").
 	With(status.DetailHint, "ask for a new link")
@@ -50,9 +54,11 @@ func (l link) kind() user.MailKind {
 	return user.MailKind(kind)
 }
 
-// replaceLinks removes the account's links of the same kind that expire until the given time, and stores l with newKind instead.
+// replaceLinks removes the account's links of the same kind and address that expire until the given time. It then stores l with
+// newKind, in place of any link that has newKind already.
 func (l link) replaceLinks(ctx context.Context, q *db.Queries, until int64, newKind user.MailKind) error {
-	if err := q.RemoveLinksOfKind(ctx, db.RemoveLinksOfKindParams{AccountID: l.AccountID, Kind: string(l.kind()) + "%", ExpiresAt: until}); err != nil {
+	replaced := db.RemoveReplacedLinksParams{AccountID: l.AccountID, Kind: string(l.kind()) + "%", Address: l.Address, ExpiresAt: until}
+	if err := q.RemoveReplacedLinks(ctx, replaced); err != nil {
 		return err
 	}
 	l.Kind = string(newKind)

@@ -75,6 +75,14 @@ func TestPendingAddressReservesNothing(t *testing.T) {
 	require.NoError(t, r.signIn("j\u00f6rg@example.com"))
 }
 
+func TestLinkToTheCurrentAddressLeavesThePendingOne(t *testing.T) {
+	t.Parallel()
+	r := start(t, links.Settings{Verify: true})
+	pending := r.requestChange(r.account("ada@example.com"), "new@example.com", "")
+	require.NoError(t, r.verify(r.requestToken(r.RequestVerification, "ada@example.com")))
+	require.NoError(t, r.verify(pending))
+}
+
 func TestWhatCancelsAPendingAddress(t *testing.T) {
 	t.Parallel()
 	r := start(t, links.Settings{Verify: true})

@@ -27,7 +27,10 @@ WHERE given_up AND (account_id = sqlc.arg(account_id) OR sqlc.arg(account_id) = 
 DELETE FROM mail_queue WHERE id = $1;
 
 -- name: RemoveOtherMails :exec
-DELETE FROM mail_queue WHERE account_id = $1 AND kind = $2 AND id <> $3;
+DELETE FROM mail_queue WHERE account_id = $1 AND kind = $2 AND address = $3 AND id <> $4;
+
+-- name: RemoveMailsOfKind :exec
+DELETE FROM mail_queue WHERE account_id = $1 AND kind = $2;
 
 -- name: RemoveMailsOf :exec
 DELETE FROM mail_queue WHERE account_id = $1;
@@ -39,8 +42,8 @@ ON CONFLICT (account_id, kind) DO UPDATE SET digest = excluded.digest, address =
 -- name: Link :one
 SELECT * FROM mail_links WHERE digest = $1 AND expires_at > $2;
 
--- name: RemoveLinksOfKind :exec
-DELETE FROM mail_links WHERE account_id = $1 AND kind LIKE $2 AND expires_at <= $3;
+-- name: RemoveReplacedLinks :exec
+DELETE FROM mail_links WHERE account_id = $1 AND kind LIKE $2 AND address = $3 AND expires_at <= $4;
 
 -- name: RemoveLinksOf :exec
 DELETE FROM mail_links WHERE account_id = $1;

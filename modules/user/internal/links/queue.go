@@ -112,7 +112,7 @@ func (q *Queue) invalidateLinks(ctx context.Context, id string) error {
 	if err := tx.RemoveLinksOf(ctx, id); err != nil {
 		return err
 	}
-	return tx.RemoveOtherMails(ctx, db.RemoveOtherMailsParams{AccountID: id, Kind: string(user.MailReset)})
+	return tx.RemoveMailsOfKind(ctx, db.RemoveMailsOfKindParams{AccountID: id, Kind: string(user.MailReset)})
 }
 
 // enqueueNotice queues a mail that reports a change of an account. If its limit is used up, the mail is dropped and the change still

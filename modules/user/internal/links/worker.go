@@ -207,9 +207,9 @@ func (w *Worker) beginSendAttempt(ctx context.Context, q *db.Queries, row db.Mai
 	default:
 		return next, nil
 	}
-	// Remove the account's earlier mails of this kind from the queue. Retrying them would create a new link and invalidate the link in
-	// this mail.
-	if err := q.RemoveOtherMails(ctx, db.RemoveOtherMailsParams{AccountID: a.ID, Kind: row.Kind, ID: row.ID}); err != nil {
+	// Remove the account's earlier mails of this kind to this address from the queue. Retrying them would create a new link and
+	// invalidate the link in this mail.
+	if err := q.RemoveOtherMails(ctx, db.RemoveOtherMailsParams{AccountID: a.ID, Kind: row.Kind, Address: row.Address, ID: row.ID}); err != nil {
 		return nil, err
 	}
 	if next.mail.Kind == user.MailReset && a.EmailUnconfirmed {
@@ -276,6 +276,8 @@ func (a *sendAttempt) recordSent(ctx context.Context, q *db.Queries, now time.Ti
 		return nil
 	case err != nil:
 		return err
+	case a.isNewAddress:
+		return link.replaceLinks(ctx, q, link.ExpiresAt, kindPendingEmail)
 	default:
 		return link.replaceLinks(ctx, q, link.ExpiresAt, link.kind())
 	}

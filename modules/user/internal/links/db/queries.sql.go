@@ -277,21 +277,6 @@ func (q *Queries) RemoveLinksOf(ctx context.Context, accountID string) error {
 	return err
 }
 
-const removeLinksOfKind = `-- name: RemoveLinksOfKind :exec
-DELETE FROM mail_links WHERE account_id = $1 AND kind LIKE $2 AND expires_at <= $3
-`
-
-type RemoveLinksOfKindParams struct {
-	AccountID string
-	Kind      string
-	ExpiresAt int64
-}
-
-func (q *Queries) RemoveLinksOfKind(ctx context.Context, arg RemoveLinksOfKindParams) error {
-	_, err := q.db.ExecContext(ctx, removeLinksOfKind, arg.AccountID, arg.Kind, arg.ExpiresAt)
-	return err
-}
-
 const removeMail = `-- name: RemoveMail :exec
 DELETE FROM mail_queue WHERE id = $1
 `
@@ -310,18 +295,59 @@ func (q *Queries) RemoveMailsOf(ctx context.Context, accountID string) error {
 	return err
 }
 
+const removeMailsOfKind = `-- name: RemoveMailsOfKind :exec
+DELETE FROM mail_queue WHERE account_id = $1 AND kind = $2
+`
+
+type RemoveMailsOfKindParams struct {
+	AccountID string
+	Kind      string
+}
+
+func (q *Queries) RemoveMailsOfKind(ctx context.Context, arg RemoveMailsOfKindParams) error {
+	_, err := q.db.ExecContext(ctx, removeMailsOfKind, arg.AccountID, arg.Kind)
+	return err
+}
+
 const removeOtherMails = `-- name: RemoveOtherMails :exec
-DELETE FROM mail_queue WHERE account_id = $1 AND kind = $2 AND id <> $3
+DELETE FROM mail_queue WHERE account_id = $1 AND kind = $2 AND address = $3 AND id <> $4
 `
 
 type RemoveOtherMailsParams struct {
 	AccountID string
 	Kind      string
+	Address   string
 	ID        string
 }
 
 func (q *Queries) RemoveOtherMails(ctx context.Context, arg RemoveOtherMailsParams) error {
-	_, err := q.db.ExecContext(ctx, removeOtherMails, arg.AccountID, arg.Kind, arg.ID)
+	_, err := q.db.ExecContext(ctx, removeOtherMails,
+		arg.AccountID,
+		arg.Kind,
+		arg.Address,
+		arg.ID,
+	)
+	return err
+}
+
+const removeReplacedLinks = `-- name: RemoveReplacedLinks :exec
+DELETE FROM mail_links WHERE account_id = $1 AND kind LIKE $2 AND address = $3 AND expires_at <= $4
+`
+
+type RemoveReplacedLinksParams struct {
+	AccountID string
+	Kind      string
+	Address   string
+	ExpiresAt int64
+}
+
+func (q *Queries) RemoveReplacedLinks(ctx context.Context, arg RemoveReplacedLinksParams) error {
+	_, err := q.db.ExecContext(ctx, removeReplacedLinks,
+		arg.AccountID,
+		arg.Kind,
+		arg.Address,
+		arg.ExpiresAt,
+	)
 	return err
 }
 
