@@ -513,6 +513,9 @@ user:
     # URL of your sign-in page, to which the built-in pages for links lead on; empty means the root of the site
     # HOLON_USER_MAIL_SIGN_IN_PAGE
     #sign_in_page: ""
+    # name that holon gives the SMTP server after EHLO; empty means this machine's full host name, or else its IP address
+    # HOLON_USER_MAIL_HELO
+    #helo: ""
     # time limit for one attempt to send a mail; 10s to 10m
     # HOLON_USER_MAIL_TIMEOUT
     #timeout: 2m

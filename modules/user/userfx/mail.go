@@ -51,7 +51,8 @@ func newSMTP(settings *Settings, n modules.Node) (user.Sender, error) {
 	if err != nil || s.SMTP == "" {
 		return nil, err
 	}
-	return &mailer.SMTP{Addr: s.SMTP, Security: s.tlsMode(), Roots: n.Roots, Username: s.Username, Password: s.Password, From: from}, nil
+	return &mailer.SMTP{Addr: s.SMTP, Security: s.tlsMode(), Roots: n.Roots, Username: s.Username, Password: s.Password, From: from,
+		HelloName: s.Helo}, nil
 }
 
 func newMailQueue(db *storage.DB, settings *Settings, sender user.Sender, log *slog.Logger, r prometheus.Registerer) (*links.Queue, error) {

@@ -28,6 +28,7 @@ type MailSettings struct {
 	ResetTTL   time.Duration `yaml:"reset_ttl" help:"how long a password reset link is valid; 1m to 24h"`
 	VerifyTTL  time.Duration `yaml:"verify_ttl" help:"how long a verification link is valid; 1m to 168h"`
 	SignInPage string        `yaml:"sign_in_page" help:"URL of your sign-in page, to which the built-in pages for links lead on; empty means the root of the site"`
+	Helo       string        `yaml:"helo" help:"name that holon gives the SMTP server after EHLO; empty means this machine's full host name, or else its IP address"`
 	Timeout    time.Duration `yaml:"timeout" help:"time limit for one attempt to send a mail; 10s to 10m"`
 	PerIP      int           `yaml:"per_ip" help:"number of mails with a link that one IP address may cause at once, and then in each hour; 1 to 100000"`
 }
@@ -88,6 +89,8 @@ func (s MailSettings) validateServer() error {
 	switch {
 	case err != nil || host == "" || port == "0" || configs.Address("", s.SMTP) != nil:
 		return configs.Invalid("mail.smtp", "must be host:port, such as smtp.example.com:587")
+	case strings.ContainsFunc(s.Helo, func(r rune) bool { return r <= ' ' || r > '~' }):
+		return configs.Invalid("mail.helo", "must be a host name in ASCII, such as shop.example.com, not %q", s.Helo)
 	case s.From == "":
 		return configs.Invalid("mail.smtp", "needs a sender: set user.mail.from, such as shop@example.com")
 	case !s.hasLinkURLs():

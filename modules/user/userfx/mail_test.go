@@ -30,6 +30,8 @@ func TestMailSettings(t *testing.T) {
 		"mail.url must be a URL":        func(s *MailSettings) { s.URL = "shop.example.com" },
 		"mail.url must have no query":   func(s *MailSettings) { s.URL += "?a=b" },
 		"mail.reset_page must be a URL": func(s *MailSettings) { s.ResetPage = "/reset" },
+		"mail.helo must be a host name": func(s *MailSettings) { s.Helo = "shop\r\nRSET" },
+		"mail.per_ip must be":           func(s *MailSettings) { s.PerIP = -1 },
 		"or neither":                    func(s *MailSettings) { s.Password = "sesame" },
 		"mail.tls must not be none":     func(s *MailSettings) { s.Username, s.Password, s.TLS = "shop", "sesame", "none" },
 		"mail.verify must be one of":    func(s *MailSettings) { s.Verify = "true" },
@@ -39,6 +41,10 @@ func TestMailSettings(t *testing.T) {
 		require.ErrorContains(t, s.validate(), want)
 		require.NotContains(t, s.validate().Error(), "sesame")
 	}
+	good.Helo = "shop.example.com"
+	sender, err := newSMTP(&Settings{Mail: good}, modules.Node{})
+	require.NoError(t, err)
+	require.Equal(t, good.Helo, sender.(*mailer.SMTP).HelloName)
 	for server, want := range map[string]mailer.TLSMode{
 		"smtp.example.com:25": mailer.StartTLS, "10.0.0.1:587": mailer.StartTLS, "smtp.example.com:465": mailer.Implicit,
 		"localhost:1025": mailer.None, "[::1]:25": mailer.None,

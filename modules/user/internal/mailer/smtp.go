@@ -35,10 +35,6 @@ const (
 
 // recipientRefusals are the enhanced status codes (RFC 3463, RFC 7505) that blame the recipient: no such mailbox, no such domain, bad
 // syntax, moved, a domain that accepts no mail, and a disabled mailbox.
-//
-// A refusal is permanent only if it is a 5xx reply to RCPT or to the message, with one of these codes. The reply code alone is not
-// enough: servers also answer 550 or 554 there to the sender's faults, such as a missing login, a bad EHLO name or an exhausted quota.
-// An operator can mend those, so the mail must stay in the queue.
 var recipientRefusals = []string{"5.1.1", "5.1.2", "5.1.3", "5.1.6", "5.1.10", "5.2.1"}
 
 var errRecipientNeedsUTF8 = errors.New("the recipient has non-ASCII characters before the @, and the server does not offer SMTPUTF8")
@@ -71,13 +67,26 @@ func (s *SMTP) Send(ctx context.Context, m user.Mail) error {
 	}
 	// The caller keeps the recipient out of the log, but does not know the address's Punycode form.
 	text := "SMTP server " + s.Addr + ": " + s.redactPassword(strings.ReplaceAll(err.Error(), msg.GetTo()[0].Address, m.To))
-	var refusal *gomail.SendError
-	if errors.Is(err, errRecipientNeedsUTF8) || errors.As(err, &refusal) && refusal.ErrorCode() >= 500 &&
-		(refusal.Reason == gomail.ErrSMTPRcptTo || refusal.Reason == gomail.ErrSMTPDataClose) &&
-		slices.Contains(recipientRefusals, refusal.EnhancedStatusCode()) {
+	if isRecipientFault(err) {
 		return fmt.Errorf("%w: %s", user.ErrUndeliverable, text)
 	}
 	return errors.New(text)
+}
+
+// isRecipientFault reports whether an attempt has failed for good because of the recipient. A 5xx reply alone does not show that:
+// servers also send it for the sender's faults, such as a missing login, a bad EHLO name or an exhausted quota. An operator can mend
+// those, so the mail must stay in the queue. Without an enhanced status code, 550 to RCPT nearly always means an unknown mailbox.
+func isRecipientFault(err error) bool {
+	refusal, ok := errors.AsType[*gomail.SendError](err)
+	switch {
+	case !ok:
+		return errors.Is(err, errRecipientNeedsUTF8)
+	case refusal.ErrorCode() < 500 || refusal.Reason != gomail.ErrSMTPRcptTo && refusal.Reason != gomail.ErrSMTPDataClose:
+		return false
+	case refusal.EnhancedStatusCode() == "":
+		return refusal.ErrorCode() == 550 && refusal.Reason == gomail.ErrSMTPRcptTo
+	}
+	return slices.Contains(recipientRefusals, refusal.EnhancedStatusCode())
 }
 
 // deliver opens the connection and sends the message.
