@@ -180,8 +180,8 @@ bin/js/node_modules/.package-lock.json: $(CONSOLE)/lint/package.json $(CONSOLE)/
 # Without this empty rule, make would take the lock file for a target of package-%.
 $(CONSOLE)/lint/package-lock.json: ;
 
-lint-js: bin/js/node_modules/.package-lock.json ## lint the console's scripts and check their types; needs Node.js and npm
-	cd $(CONSOLE) && node lint/check.mjs "$(CURDIR)/bin/js"
+lint-js: bin/js/node_modules/.package-lock.json ## lint the scripts of the console and the link pages, and check their types; needs Node.js and npm
+	cd $(CONSOLE) && node lint/check.mjs "$(CURDIR)/bin/js" "$(CURDIR)/modules/user/internal/api/links.js"
 
 vuln: ## look for known vulnerabilities, where their database can be reached
 	@out=$$($(VULN) ./... 2>&1); code=$$?; echo "$$out"; \

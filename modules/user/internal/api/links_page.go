@@ -15,11 +15,14 @@ import (
 //go:embed links.html
 var pageSource string
 
+//go:embed links.js
+var pageScript string
+
 // pageTemplate can be a text template, without escaping, because all its values are constants of this package.
 var pageTemplate = sync.OnceValue(func() *template.Template { return template.Must(template.New("page").Parse(pageSource)) })
 
-// linkPage is the HTML page that a password reset or verification link opens. The link's single-use token is sent only when the user
-// presses the page's button. A mail scanner that opens the link therefore does not use the token up.
+// linkPage is the HTML page that a password reset or verification link opens. On opening, the page only checks the link. It uses
+// the link up when the user presses the page's button, so a mail scanner that opens the link does no harm.
 type linkPage struct {
 	Title, Button, Done string
 	Password            bool
@@ -28,6 +31,9 @@ type linkPage struct {
 // MinPasswordLength and MaxPasswordLength return the limits of a password's length, for the template.
 func (linkPage) MinPasswordLength() int { return user.MinPassword }
 func (linkPage) MaxPasswordLength() int { return user.MaxPassword }
+
+// Script returns the page's script, for the template. The script has its own file so that `make lint-js` can check it.
+func (linkPage) Script() string { return pageScript }
 
 type htmlOut struct {
 	ContentType    string `header:"Content-Type"`

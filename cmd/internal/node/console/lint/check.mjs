@@ -1,5 +1,6 @@
 // Lints the console's scripts and checks their types. `make lint-js` runs it in the console's folder.
-// The argument is the folder in which npm has installed the tools of package.json.
+// The first argument is the folder in which npm has installed the tools of package.json. The other arguments are scripts outside the
+// console, which are checked too.
 import { spawnSync } from 'node:child_process'
 import { readdirSync } from 'node:fs'
 import { createRequire } from 'node:module'
@@ -36,5 +37,6 @@ function lint(files) {
 }
 
 const scripts = readdirSync('static').filter(name => name.endsWith('.js') && !unchecked.includes(name)).map(name => `static/${name}`)
-const results = [checkTypes(['answers.d.ts', ...scripts]), lint(['lint/check.mjs', ...scripts])]
+const otherScripts = process.argv.slice(3)
+const results = [checkTypes(['answers.d.ts', ...scripts]), checkTypes(otherScripts), lint(['lint/check.mjs', ...scripts, ...otherScripts])]
 process.exitCode = results.includes(false) ? 1 : 0
