@@ -19,7 +19,7 @@ import (
 
 func newUserCommand(e program.CommandEnvironment) *cobra.Command {
 	return cmdutil.CommandGroup(&cobra.Command{Use: "user", Short: "manage accounts, their sessions and roles, and the signing keys"},
-		newUserListCommand(e), newUserFindCommand(e), newUserSuspendCommand(e), newUserUnsuspendCommand(e),
+		newUserListCommand(e), newUserFindCommand(e), newUserSuspendCommand(e), newUserUnsuspendCommand(e), newUserImportCommand(e),
 		newUserPromoteCommand(e), newUserDemoteCommand(e), newUserRolesCommand(e),
 		newUserSetPasswordCommand(e), newUserSessionsCommand(e), newUserSignOutCommand(e), newUserRotateKeysCommand(e),
 		newUserSendResetCommand(e), newUserVerifyCommand(e), newUserMailCommand(e), newUserResendCommand(e))
