@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"fmt"
+	"maps"
 	"regexp"
 	"slices"
 	"strings"
@@ -21,9 +23,17 @@ var importedIDPattern = regexp.MustCompile(`^[A-Za-z0-9_-]{1,64}$`)
 // errImportedBefore means that an account to import exists already.
 var errImportedBefore = errors.New("imported before")
 
+// ImportRows are the operations of an import on the table of accounts.
+type ImportRows interface {
+	// ListConflicts returns the stored accounts that have the ID of one of the given accounts, or a spelling of its address. It reads
+	// only their ID, Email, Version and CreatedAt, in one query.
+	ListConflicts(ctx context.Context, accounts []Account) ([]Account, error)
+	Insert(ctx context.Context, a Account) error
+}
+
 // Importer creates the accounts that a team brings along from another system.
 type Importer struct {
-	store     Store[AccountTables]
+	store     Store[ImportRows]
 	roles     *Roles
 	publisher Publisher
 	now       func() time.Time
@@ -35,22 +45,38 @@ func (m *Importer) ImportAccounts(ctx context.Context, req user.ImportRequest) (
 	if len(req.Accounts) > user.MaxImport {
 		return reply, status.New(status.Invalid, "", "a request can have at most %d accounts, not %d", user.MaxImport, len(req.Accounts))
 	}
+	valid, invalid := map[int]Account{}, map[int]string{}
+	for i, imported := range req.Accounts {
+		if account, err := m.toAccount(imported); err == nil {
+			valid[i] = account
+		} else {
+			invalid[i] = status.From(err).Message
+		}
+	}
 	run := m.store.Update
 	if req.DryRun {
 		run = m.store.View
 	}
-	err = run(ctx, func(ctx context.Context, db AccountTables) error {
-		reply = user.ImportReply{Refused: map[int]string{}}
-		for i, imported := range req.Accounts {
-			switch err := m.importAccount(ctx, db.Accounts, imported, req.DryRun); {
-			case err == nil:
-				reply.Created++
+	err = run(ctx, func(ctx context.Context, rows ImportRows) error {
+		stored, err := rows.ListConflicts(ctx, slices.Collect(maps.Values(valid)))
+		if err != nil {
+			return err
+		}
+		existing := accountIndex{map[string]Account{}, map[string]Account{}}
+		existing.add(stored...)
+		reply = user.ImportReply{Refused: maps.Clone(invalid)}
+		for _, i := range slices.Sorted(maps.Keys(valid)) {
+			switch err := existing.checkNew(valid[i], req.Accounts[i].ID != ""); {
 			case errors.Is(err, errImportedBefore):
 				reply.Existing++
-			case status.CodeOf(err) == status.Invalid:
-				reply.Refused[i] = status.From(err).Message
+			case err != nil:
+				reply.Refused[i] = err.Error()
 			default:
-				return err
+				reply.Created++
+				existing.add(valid[i])
+				if err := m.create(ctx, rows, valid[i], req.DryRun); err != nil {
+					return err
+				}
 			}
 		}
 		return nil
@@ -58,16 +84,11 @@ func (m *Importer) ImportAccounts(ctx context.Context, req user.ImportRequest) (
 	return reply, ToStatusError(err)
 }
 
-// importAccount creates one account. An error with the code Invalid refuses only this account, and means that nothing was written.
-func (m *Importer) importAccount(ctx context.Context, accounts AccountRows, imported user.ImportedAccount, dryRun bool) error {
-	account, err := m.toAccount(imported)
-	if err != nil {
-		return err
+func (m *Importer) create(ctx context.Context, rows ImportRows, account Account, dryRun bool) error {
+	if dryRun {
+		return nil
 	}
-	if err := checkNotImported(ctx, accounts, imported); err != nil || dryRun {
-		return err
-	}
-	if err := accounts.Insert(ctx, account); err != nil {
+	if err := rows.Insert(ctx, account); err != nil {
 		return err
 	}
 	return m.publisher.Publish(ctx, user.WasCreated.Fact(account.toChangedEvent()))
@@ -84,7 +105,7 @@ func (m *Importer) toAccount(imported user.ImportedAccount) (Account, error) {
 	account := Account{
 		ID: cmp.Or(imported.ID, newID().String()), Name: cmp.Or(imported.Name, localPart), Email: email, PasswordHash: imported.PasswordHash,
 		EmailVerified: imported.EmailVerified, Admin: slices.Contains(imported.Roles, contract.RoleAdmin),
-		Version: 1, CreatedAt: cmp.Or(imported.CreatedAt.UTC(), now), UpdatedAt: now,
+		Version: 1, CreatedAt: cmp.Or(imported.CreatedAt.UTC().Truncate(time.Microsecond), now), UpdatedAt: now,
 	}
 	if !importedIDPattern.MatchString(account.ID) {
 		return Account{}, invalidFieldError("id", "must have 1 to 64 letters, digits, dashes and underscores, but is %.80q", account.ID)
@@ -96,28 +117,29 @@ func (m *Importer) toAccount(imported user.ImportedAccount) (Account, error) {
 	return account, err
 }
 
-// checkNotImported returns errImportedBefore if the account exists, and an Invalid error if its ID or address belongs to another
-// account.
-func checkNotImported(ctx context.Context, accounts AccountReader, imported user.ImportedAccount) error {
-	switch stored, err := accounts.ByID(ctx, imported.ID); {
-	case errors.Is(err, ErrNotFound):
-	case err != nil:
-		return err
-	case CanonicalEmail(stored.Email) == CanonicalEmail(imported.Email):
+// accountIndex has accounts by their ID and by their CanonicalEmail.
+type accountIndex struct{ byID, byEmail map[string]Account }
+
+func (x accountIndex) add(accounts ...Account) {
+	for _, a := range accounts {
+		x.byID[a.ID], x.byEmail[CanonicalEmail(a.Email)] = a, a
+	}
+}
+
+// checkNew returns errImportedBefore if the index has the account, and another error if the account's ID or address belongs to another
+// account. hasImportedID is false if the module has generated the ID, so that only the address identifies the account.
+func (x accountIndex) checkNew(a Account, hasImportedID bool) error {
+	sameID, idTaken := x.byID[a.ID]
+	sameEmail, emailTaken := x.byEmail[CanonicalEmail(a.Email)]
+	switch {
+	case emailTaken && (sameEmail.ID == a.ID || !hasImportedID):
 		return errImportedBefore
-	case stored.Version > 1 && stored.CreatedAt.Equal(imported.CreatedAt.Truncate(time.Microsecond)):
+	case idTaken && sameID.Version > 1 && sameID.CreatedAt.Equal(a.CreatedAt):
 		return errImportedBefore // the user has changed the address since
-	default:
-		return invalidFieldError("id", "%s belongs to an account with another address", imported.ID)
+	case idTaken:
+		return fmt.Errorf("the id %s belongs to an account with another address", a.ID)
+	case emailTaken:
+		return fmt.Errorf("the address belongs to another account, whose id is %s", sameEmail.ID)
 	}
-	switch stored, err := accounts.ByEmail(ctx, imported.Email); {
-	case errors.Is(err, ErrNotFound):
-		return nil
-	case err != nil:
-		return err
-	case imported.ID == "":
-		return errImportedBefore
-	default:
-		return invalidFieldError("email", "belongs to another account, whose id is %s", stored.ID)
-	}
+	return nil
 }

@@ -34,8 +34,9 @@ func TestImport(t *testing.T) {
 		{Email: "d@example.com", PasswordHash: "correct horse"},
 		{Email: "e@example.com", Roles: []string{"root"}},
 		{Email: "f@example.com", Name: "F\n"},
+		{ID: "19", Email: "LEE@example.com"},
 	}
-	reasons := []string{3: "another address", "whose id is bob", "id must have", "id must have", "email must be", "not a whole bcrypt", "unknown role", "name has"}
+	reasons := []string{3: "another address", "whose id is bob", "id must have", "id must have", "email must be", "not a whole bcrypt", "unknown role", "name has", "belongs to another account"}
 	run := func(dryRun bool, created int) {
 		t.Helper()
 		reply, err := u.ImportAccounts(t.Context(), user.ImportRequest{Accounts: accounts, DryRun: dryRun})

@@ -38,6 +38,7 @@ type Store[R any] interface {
 // Stores has one Store for each group of tables that is used together. All of them work on the same database.
 type Stores struct {
 	Accounts    Store[AccountTables]
+	Imports     Store[ImportRows]
 	APIKeys     Store[APIKeyTables]
 	SigningKeys Store[SigningKeyRows]
 	Revocations Store[RevocationRows]

@@ -42,7 +42,7 @@ func New(d *storage.DB) core.Stores {
 	})
 	prepare := func(ctx context.Context, c storage.DBTX) (*tables, error) {
 		q, err := db.Prepare(ctx, c)
-		t := &tables{q: q, accounts: &accountRows{q, cache}, orders: &orderRows{q: q, accountCache: cache, pending: tally}}
+		t := &tables{q: q, conn: c, accounts: &accountRows{q, cache}, orders: &orderRows{q: q, accountCache: cache, pending: tally}}
 		if d.Shared() {
 			t.orders.postgres = c
 		}
@@ -59,6 +59,10 @@ func New(d *storage.DB) core.Stores {
 		APIKeys: newStore(b, func(t *tables) core.APIKeyTables {
 			return core.APIKeyTables{Accounts: t.accounts, APIKeys: apiKeyRows{t.q}, Revocations: revocationRows{t.q}}
 		}),
+		// An import may repeat its transaction, so PostgreSQL can receive all its inserts in one batch.
+		Imports: newStore(&databaseQueries{b.joining, b.joining, b.isPostgres}, func(t *tables) core.ImportRows {
+			return importRows{t.accounts, t.conn, b.isPostgres}
+		}),
 		SigningKeys: newStore(b, func(t *tables) core.SigningKeyRows { return signingKeyRows{t.q} }),
 		Revocations: newStore(b, func(t *tables) core.RevocationRows { return revocationRows{t.q} }),
 		Orders:      newStore(b, func(t *tables) core.OrderRows { return t.orders }),
@@ -70,6 +74,7 @@ func New(d *storage.DB) core.Stores {
 // and orders have fields of their own, because they also use the cache of accounts.
 type tables struct {
 	q        *db.Queries
+	conn     storage.DBTX
 	accounts *accountRows
 	orders   *orderRows
 }
