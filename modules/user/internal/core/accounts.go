@@ -275,7 +275,7 @@ func (a *Accounts) Update(ctx context.Context, req user.UpdateRequest) (user.Use
 	}
 	var after Account
 	err := a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
-		before, err := readAccountAtVersion(ctx, db.Accounts, req.ID, req.IfVersion)
+		before, err := readAccountToChange(ctx, db.Accounts, req.ID, req.IfVersion)
 		if err != nil {
 			return err
 		}
@@ -344,7 +344,7 @@ func (a *Accounts) Delete(ctx context.Context, req user.DeleteRequest) (user.Del
 		return user.DeleteReply{}, err
 	}
 	err := a.store.Update(ctx, func(ctx context.Context, db AccountTables) error {
-		last, err := readAccountAtVersion(ctx, db.Accounts, req.ID, req.IfVersion)
+		last, err := readAccountToChange(ctx, db.Accounts, req.ID, req.IfVersion)
 		if err != nil {
 			return err
 		}
@@ -380,8 +380,12 @@ func (a *Accounts) CurrentState(ctx context.Context, ids []string) (facts []cont
 	return facts, err
 }
 
-// readAccountAtVersion reads an account, and fails with PreconditionFailed if its version is not ifVersion. 0 accepts any version.
-func readAccountAtVersion(ctx context.Context, accounts AccountReader, id string, ifVersion int64) (Account, error) {
+// readAccountToChange reads an account that the caller wants to change or delete. It fails if the caller is suspended. It fails with
+// PreconditionFailed if the account's version is not ifVersion, where 0 accepts any version.
+func readAccountToChange(ctx context.Context, accounts AccountReader, id string, ifVersion int64) (Account, error) {
+	if err := checkCallerNotSuspended(ctx, accounts); err != nil {
+		return Account{}, err
+	}
 	a, err := accounts.ByID(ctx, id)
 	if err == nil && ifVersion != 0 && ifVersion != a.Version {
 		err = status.New(status.PreconditionFailed, "", "the profile was changed meanwhile").

@@ -136,11 +136,18 @@ func (s *Sessions) SignOut(ctx context.Context, req user.SignOutRequest) (reply 
 func (s *Sessions) endSessions(ctx context.Context, req user.EndSessionsRequest) error {
 	userID, hasToken := req.ID, req.Current || contract.PrincipalOf(ctx).Subject == req.ID
 	return ToStatusError(s.store.UpdateToFreeSpace(ctx, func(ctx context.Context, db AccountTables) error {
-		if _, err := db.Accounts.ByID(ctx, userID); err != nil && (!hasToken || !errors.Is(err, ErrNotFound)) {
+		account, err := db.Accounts.ByID(ctx, userID)
+		if err != nil && (!hasToken || !errors.Is(err, ErrNotFound)) {
 			return err
 		}
 		if req.Session != "" {
 			return s.endRequestedSession(ctx, db, req)
+		}
+		if account.Pending.Email != "" { // a thief may have requested the pending address
+			account.Pending = PendingEmail{}
+			if err := db.Accounts.Save(ctx, account); err != nil {
+				return err
+			}
 		}
 		// Do not add the same revocation twice. Gateways accept a revoked token for a moment longer, and its holder could flood the
 		// list of revocations in that time.

@@ -2,8 +2,10 @@ package core
 
 import (
 	"context"
+	"errors"
 
 	"holon/modules/user"
+	"holon/transport/contract"
 	"holon/transport/status"
 )
 
@@ -36,14 +38,32 @@ func (s *Suspensions) Suspend(ctx context.Context, req user.SuspendRequest) (use
 func (s *Suspensions) setSuspended(ctx context.Context, find accountLookup, key string, suspended bool) (user.User, error) {
 	var account Account
 	err := s.store.UpdateToFreeSpace(ctx, func(ctx context.Context, db AccountTables) (err error) {
+		if err := checkCallerNotSuspended(ctx, db.Accounts); err != nil {
+			return err
+		}
 		if account, err = find(db.Accounts, ctx, key); err != nil {
 			return err
 		}
-		account.Suspended = suspended
+		if account.Suspended = suspended; suspended {
+			account.Pending = PendingEmail{}
+		}
 		if err := db.Accounts.Save(ctx, account); err != nil || !suspended {
 			return err
 		}
 		return s.sessions.endAllSessions(ctx, db, account.ID, "")
 	})
 	return profileOrError(account, err)
+}
+
+// checkCallerNotSuspended fails if the caller's own account is suspended. Gateways accept the caller's token for a few more seconds, in
+// which the caller must not escape the suspension: by ending it as an admin, by changing the address, or by deleting the account.
+func checkCallerNotSuspended(ctx context.Context, accounts AccountReader) error {
+	caller, err := accounts.ByID(ctx, contract.PrincipalOf(ctx).Subject)
+	switch {
+	case errors.Is(err, ErrNotFound): // an operator, a module or a user of another issuer
+		return nil
+	case err == nil && caller.Suspended:
+		return errSuspended
+	}
+	return err
 }

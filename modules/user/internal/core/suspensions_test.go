@@ -37,6 +37,14 @@ func TestSuspension(t *testing.T) {
 	require.NoError(t, err)
 	require.Equal(t, user.GoneReply{APIKeys: []string{id}, Users: []string{"ada"}}, gone)
 
+	stillAccepted := modulestest.As(t, "ada", contract.RoleAdmin)
+	_, err = u.SetSuspended(stillAccepted, user.SetSuspendedRequest{ID: "ada"})
+	modulestest.Refused(t, err, status.PermissionDenied, "account_suspended")
+	_, err = u.Update(stillAccepted, user.UpdateRequest{ID: "ada", Email: new("other@example.com")})
+	modulestest.Refused(t, err, status.PermissionDenied, "account_suspended")
+	_, err = u.Delete(stillAccepted, user.DeleteRequest{ID: "ada"})
+	modulestest.Refused(t, err, status.PermissionDenied, "account_suspended")
+
 	_, err = u.Suspend(t.Context(), user.SuspendRequest{Email: "ada@example.com", Undo: true})
 	require.NoError(t, err)
 	u.requireRefreshFails(ada.RefreshToken, "invalid_refresh_token")

@@ -18,6 +18,7 @@ func (r *replica) requestChange(id, email, current string) string {
 	require.Equal(r.t, email, u.PendingEmail)
 	mails := r.deliver()
 	require.Equal(r.t, []string{"verification " + email}, summary(mails))
+	require.True(r.t, mails[0].IsNewAddress)
 	require.Contains(r.t, mails[0].Text, "move an account")
 	return tokenOf(mails[0])
 }
@@ -89,6 +90,16 @@ func TestWhatCancelsAPendingAddress(t *testing.T) {
 	id := r.account("ada@example.com")
 	for name, cancel := range map[string]func() (user.User, error){
 		"the current address": func() (user.User, error) { return r.changeEmail(id, "Ada@example.com", "") },
+		"a suspension": func() (user.User, error) {
+			_, err := r.core.Suspend(t.Context(), user.SuspendRequest{Email: "ada@example.com"})
+			require.NoError(t, err)
+			return r.core.Suspend(t.Context(), user.SuspendRequest{Email: "ada@example.com", Undo: true})
+		},
+		"a sign-out everywhere": func() (user.User, error) {
+			_, err := r.core.EndSessions(r.as(id), user.EndSessionsRequest{ID: id})
+			require.NoError(t, err)
+			return r.core.Get(r.as(id), user.GetRequest{ID: id})
+		},
 		"a new password": func() (user.User, error) {
 			return r.core.SetPassword(r.as(id), user.SetPasswordRequest{ID: id, Password: password})
 		},
