@@ -19,7 +19,7 @@ var columnNames = map[string][]string{
 	"name":           {"name", "fullname", "displayname"},
 	"first_name":     {"firstname", "givenname"},
 	"last_name":      {"lastname", "familyname", "surname"},
-	"password_hash":  {"passwordhash", "password", "encryptedpassword", "passworddigest", "hashedpassword", "hash"},
+	"password_hash":  {"passwordhash", "password", "encryptedpassword", "passworddigest", "hashedpassword", "userpass", "hash"},
 	"email_verified": {"emailverified", "verified", "isverified", "emailconfirmed", "emailverifiedat", "emailconfirmedat", "verifiedat", "confirmedat"},
 	"roles":          {"roles", "role"},
 	"created_at":     {"createdat", "created", "datejoined", "datecreated", "creationtime", "insertedat"},
@@ -62,9 +62,9 @@ func parseAccount(values map[string]string) (account user.ImportedAccount, err e
 		return account, fmt.Errorf("created_at %w", err)
 	}
 	switch strings.ToLower(values["email_verified"]) {
-	case "", "false", "f", "0", "0.0", "no", "n":
+	case "", "false", "f", "0", "0.0", "no", "n", "falsch", "faux", "falso":
 		return account, nil
-	case "true", "t", "1", "1.0", "yes", "y":
+	case "true", "t", "1", "1.0", "yes", "y", "wahr", "vrai", "verdadero": // spreadsheets translate these
 	default: // many systems store when the address was confirmed
 		if _, err := parseTime(values["email_verified"]); err != nil {
 			return account, fmt.Errorf("email_verified must be true, false or a time, but %w", err)
@@ -77,6 +77,7 @@ func parseAccount(values map[string]string) (account user.ImportedAccount, err e
 // parseTime parses a time between 1970 and tomorrow, and returns it in UTC. A time without a zone is in UTC. An empty text is the zero time.
 //
 // It refuses 13/02/2024 as well as 01/02/2024. Otherwise only a part of a file would be refused, and the user would fix only that part.
+// A date with dots has the day first, wherever that form is in use.
 func parseTime(text string) (time.Time, error) {
 	if text == "" {
 		return time.Time{}, nil
@@ -87,7 +88,7 @@ func parseTime(text string) (time.Time, error) {
 	}
 	// time.Parse accepts a fraction after the seconds with any layout. It would take an unknown zone name for UTC, so a name is accepted
 	// only if it means UTC or follows an offset.
-	for _, date := range []string{"2006-1-2", "2006/1/2", "2 Jan 2006", "Jan 2, 2006", "2 January 2006", "January 2, 2006", "Mon, 2 Jan 2006"} {
+	for _, date := range []string{"2006-1-2", "2006/1/2", "2.1.2006", "2 Jan 2006", "Jan 2, 2006", "2 January 2006", "January 2, 2006", "Mon, 2 Jan 2006"} {
 		for _, clock := range []string{"T15:04:05", " 15:04:05", "", "T15:04", " 15:04", " 3:04:05 PM", " 3:04 PM"} {
 			for _, zone := range []string{"Z07:00", "", "Z07", "Z0700", " Z07:00", " Z0700", " UTC", " GMT", " Z0700 MST"} {
 				if t, err := time.Parse(date+clock+zone, text); err == nil && t.Unix() > 0 && time.Until(t) < 24*time.Hour {

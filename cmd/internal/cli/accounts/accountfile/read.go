@@ -124,6 +124,8 @@ func (r *reader) notifyOnce(notice string) {
 var (
 	// multilineJSON matches the first line of a JSON array, or of an indented object.
 	multilineJSON = regexp.MustCompile(`^\s*(\[\s*(\{|\]?$)|\{\s*$)`)
+	// mongoValue matches an ID or a time as MongoDB and Auth0 export it.
+	mongoValue = regexp.MustCompile(`^\{\s*"\$(oid|date)"\s*:\s*"([^"]*)"\s*\}$`)
 	// splitArgon2 matches an Argon2 hash that is cut at its first comma. Counting cells does not find each such row, because the row's
 	// last cells may be empty.
 	splitArgon2 = regexp.MustCompile(`\$argon2\w*\$(v=\d+\$)?m=\d+$`)
@@ -195,7 +197,7 @@ func (r *reader) splitJSON() (map[string]string, error) {
 	for i, key := range keys {
 		// Values other than strings and null stay as written, so that a large number keeps all its digits.
 		if json.Unmarshal(object[key], &cells[i]) != nil {
-			cells[i] = string(object[key])
+			cells[i] = mongoValue.ReplaceAllString(string(object[key]), "$2")
 		}
 	}
 	return r.matchColumns(keys, cells)
@@ -206,12 +208,18 @@ func (r *reader) matchColumns(names, cells []string) (map[string]string, error) 
 	values := map[string]string{}
 	for i, cell := range cells {
 		f := fieldOf(names[i])
+		if names[i] == "confirmed_at" && slices.Contains(names, "email_confirmed_at") {
+			f = "" // Supabase has both, and its confirmed_at may be about a phone number
+		}
 		switch _, taken := values[f]; {
 		case taken:
 			first := slices.IndexFunc(names, func(name string) bool { return fieldOf(name) == f })
 			return nil, fmt.Errorf("the columns %q and %q both mean %s: remove or rename one", names[first], names[i], f)
 		case f != "" && f != "password_hash" && hashPart.MatchString(cell): // a hash must not be stored as a name, or quoted in an error
 			return nil, fmt.Errorf("%s holds a password hash: check the order of the cells", f)
+		case f == "" && hashPart.MatchString(cell) && !slices.ContainsFunc(names, func(name string) bool { return fieldOf(name) == "password_hash" }):
+			// A repeated import would not add the password to the account.
+			return nil, fmt.Errorf("the column %.60q holds a password hash: rename it to password_hash, or remove it", names[i])
 		case f != "":
 			values[f] = strings.TrimSpace(cell)
 		case cell != "" || names[i] != "":

@@ -67,6 +67,8 @@ func TestFormats(t *testing.T) {
 		"empty rows":       {strings.ReplaceAll(plain, "\n", ",,\n\n,,,\n"), 4},
 		"short row":        {strings.TrimSuffix(plain, ",\n"), 2},
 		"aliases and NULL": {"User ID,E-Mail,first_name,lastName,ROLE\n12345678901234567890,jose@example.com,José,NULL,\\N", 2},
+		"Supabase":         {"id,email,name,email_confirmed_at,confirmed_at\n12345678901234567890,jose@example.com,José,,2024-01-02", 2},
+		"MongoDB":          {`{"_id":{"$oid":"12345678901234567890"},"email":"jose@example.com","name":"José"}`, 1},
 		"JSON Lines":       {"\ufeff\n" + `{"uid":12345678901234567890,"email":"jose@example.com","displayName":"Jos\u00e9","roles":[],"created":null}` + "\r\n\n", 2},
 	} {
 		rows, _, err := read(tc.file)
@@ -83,14 +85,14 @@ func TestValues(t *testing.T) {
 		values []string
 		want   user.ImportedAccount
 	}{
-		{"verified", []string{"TRUE", "t", "1", "Yes", "2024-01-02 15:04:00"}, user.ImportedAccount{EmailVerified: true}},
+		{"verified", []string{"TRUE", "t", "1", "Yes", "WAHR", "2024-01-02 15:04:00"}, user.ImportedAccount{EmailVerified: true}},
 		{"confirmed_at", []string{"FALSE", "f", "0", "no", "", "NULL"}, user.ImportedAccount{}},
 		{"roles", []string{"a,b-c", "a; b-c", "a|b-c", "a b-c", `["a", "b-c"]`, "{a,b-c}"}, user.ImportedAccount{Roles: []string{"a", "b-c"}}},
 		{"password", []string{bcryptHash, "{bcrypt}" + bcryptHash, "bcrypt$" + bcryptHash}, user.ImportedAccount{PasswordHash: bcryptHash}},
 		{"passwordHash", []string{argon2Hash, "{argon2}" + argon2Hash, "argon2" + argon2Hash}, user.ImportedAccount{PasswordHash: argon2Hash}},
 		{"password", []string{"bcrypt_sha256$" + bcryptHash}, user.ImportedAccount{PasswordHash: "bcrypt_sha256$" + bcryptHash}},
 		{"name", []string{"Null"}, user.ImportedAccount{Name: "Null"}},
-		{"created", []string{"2024-01-02", "2024/1/2", "2 Jan 2024", "January 2, 2024"}, user.ImportedAccount{CreatedAt: at.Truncate(24 * time.Hour)}},
+		{"created", []string{"2024-01-02", "2024/1/2", "02.01.2024", "2 Jan 2024", "January 2, 2024"}, user.ImportedAccount{CreatedAt: at.Truncate(24 * time.Hour)}},
 		{"created", []string{"2024-01-02 15:04:00.25+00", "1704207840250", "1704207840.25"}, user.ImportedAccount{CreatedAt: at.Add(time.Second / 4)}},
 		{"date_joined", []string{
 			"2024-01-02T15:04:00Z", "2024-01-02T16:04:00+01:00", "2024-01-02 15:04", "2024-01-02 17:04:00+02", "2024-01-02 15:04:00 UTC",
@@ -107,7 +109,7 @@ func TestValues(t *testing.T) {
 func TestUnclearTimesAreBadRows(t *testing.T) {
 	t.Parallel()
 	for _, value := range []string{
-		"01/02/2024", "13/02/2024", "02.01.2024", "01-02-03", "45293", "45293.5", "20240102", "202401021504", "1.70421E+12",
+		"01/02/2024", "13/02/2024", "01-02-03", "45293", "45293.5", "20240102", "202401021504", "1.70421E+12",
 		"2024-01-02 15:04:00 EST", "0000-00-00 00:00:00", "9999-12-31", "2024-02-30", "maybe",
 	} {
 		for _, column := range []string{"created_at", "email_verified"} {
@@ -135,6 +137,7 @@ func TestBadRows(t *testing.T) {
 		{header + "1,a@x,,\"two\r\n\r\n\"\"lines\"\"\"\n2,A@X", 5, "line 2 has the same email"},
 		{header + "1,a@x\n,b@x\n1,c@x", 4, "line 2 has the same id"},
 		{`{"email":"a@x","password":` + bcryptHash, 1, "not one JSON object"},
+		{"id,email,pwd\n1,a@x," + bcryptHash, 2, `"pwd" holds a password hash`},
 		{`{"email":"a@x","id":1,"uid":2}`, 1, `"id" and "uid" both mean id`},
 	} {
 		goodRow := "\n,z@x"
