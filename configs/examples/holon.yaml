@@ -463,7 +463,7 @@ user:
   # how long a new signing key is published before it is used; gateways fetch it in this time; 45s to 24h
   # HOLON_USER_KEY_LEAD
   #key_lead: 1m
-  # maximum number of passwords hashed at once; each takes 19 MiB; 0 means one for each core
+  # maximum number of passwords hashed at once; each takes 19 MiB, or up to 128 MiB for an imported hash; 0 means one for each core
   # HOLON_USER_HASHES
   #hashes: 0
   # number of wrong passwords after which an account allows only one attempt a minute; 0 means no limit

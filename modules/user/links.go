@@ -95,7 +95,7 @@ type CheckLinkReply struct {
 	SignInPage string `json:"sign_in_page,omitempty"`
 }
 
-// ResendMailRequest selects the given-up mails to this email address, or all given-up mails if Email is empty.
+// ResendMailRequest selects the given-up mails of the account with this email address, or of all accounts if Email is empty.
 type ResendMailRequest struct {
 	Email string `json:"email,omitempty"`
 }

@@ -31,6 +31,9 @@ type Mail struct {
 	// Link is the address to open, and ValidFor is how long it works. Both are zero in a mail without a link.
 	Link     string
 	ValidFor time.Duration
+	// IsNewAddress is true for a verification mail whose link moves the account to the address To. Anyone can request such a mail to
+	// any address, so its text should warn a recipient who has not asked for it.
+	IsNewAddress bool
 	// Subject and Text are the message. HTML is an optional second form of Text.
 	Subject, Text, HTML string
 }

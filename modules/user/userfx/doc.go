@@ -6,7 +6,7 @@
 //
 // The module stores only SHA-256 hashes of refresh tokens and API keys. A copied refresh token ends its session, and the log then has a
 // warning. An admin lists and ends the sessions of another account by adding ?user_id=ID to the routes. API keys and users of other issuers
-// get 403 from the routes that list or end sessions, change a password or set roles.
+// get 403 from the routes that list or end sessions, change a password, set roles or suspend an account.
 //
 // On a full disk, a sign-in returns an access token without a session. With such an access token, DELETE /sessions/current ends all
 // sessions of the account.
@@ -89,7 +89,7 @@
 //   - 6.4.6 (level 3) forbids an admin to choose a user's password. That holds for the role admin, but an operator has "holon user
 //     set-password", because a node may have no mail server. Prefer "holon user send-reset".
 //   - 6.5.5 (level 2) limits an out-of-band token to 10 minutes. A reset link lasts 10 minutes, but a verification link lasts 24 hours,
-//     because it gives no access. The setting user.mail.verify_ttl shortens that time.
+//     because it signs nobody in. The setting user.mail.verify_ttl shortens that time.
 //   - 7.2.4 (level 1) ends the current session token at a new sign-in. holon leaves earlier sessions open, because a sign-in carries no
 //     access token and may come from another device. A client should sign out first.
 //   - 7.4.1 and 7.4.2 (level 1) forbid any use of an ended session. A gateway accepts the session's access token for up to 5 seconds, or

@@ -18,7 +18,7 @@ type Settings struct {
 	SessionTTL   time.Duration `yaml:"session_ttl" help:"maximum lifetime of a session, however often it is refreshed; from token_ttl to 8760h"`
 	SessionIdle  time.Duration `yaml:"session_idle" help:"how long a session lasts without a refresh; from token_ttl to 8760h"`
 	KeyLead      time.Duration `yaml:"key_lead" help:"how long a new signing key is published before it is used; gateways fetch it in this time; 45s to 24h"`
-	Hashes       int           `yaml:"hashes" help:"maximum number of passwords hashed at once; each takes 19 MiB; 0 means one for each core"`
+	Hashes       int           `yaml:"hashes" help:"maximum number of passwords hashed at once; each takes 19 MiB, or up to 128 MiB for an imported hash; 0 means one for each core"`
 	Guesses      int           `yaml:"guesses" help:"number of wrong passwords after which an account allows only one attempt a minute; 0 means no limit"`
 	GuessesPerIP int           `yaml:"guesses_per_ip" help:"number of wrong passwords that one IP address may send to all accounts together before it has to wait; 0 means twenty times guesses"`
 	SignUpClosed bool          `yaml:"sign_up_closed" help:"let only admins, and modules with a Grant, create accounts"`

@@ -26,7 +26,7 @@ func newUserMailCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	var output terminal.OutputFormat
 	c := &cobra.Command{
-		Use: "mail", Short: "list queued and abandoned emails, with their last error", Args: cmdutil.ArgsFromUsage,
+		Use: "mail", Short: "list queued and given-up emails, with their last error", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, _ []string) error {
 			var queue user.MailQueue
 			if err := finder.Post(c, e, "/user/mail", user.ListMailRequest{}, &queue); err != nil {
@@ -46,7 +46,7 @@ func newUserMailCommand(e program.CommandEnvironment) *cobra.Command {
 func newUserResendCommand(e program.CommandEnvironment) *cobra.Command {
 	finder := cmdutil.NodeFinder{AnyNode: true}
 	c := &cobra.Command{
-		Use: "resend [EMAIL]", Short: "send the abandoned emails again, of one account or of all", Args: cmdutil.ArgsFromUsage,
+		Use: "resend [EMAIL]", Short: "send the given-up emails again, of one account or of all", Args: cmdutil.ArgsFromUsage,
 		RunE: func(c *cobra.Command, args []string) error {
 			var reply user.ResendMailReply
 			if err := finder.Post(c, e, "/user/resend", user.ResendMailRequest{Email: strings.Join(args, "")}, &reply); err != nil {

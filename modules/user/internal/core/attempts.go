@@ -56,7 +56,7 @@ func newWrongPasswordLimiter(store Store[AttemptRows], s Settings, now func() ti
 }
 
 // beginAttempt starts a password check. It fails with Exhausted if the account or the client has had too many wrong passwords. account
-// is an email address, normalised by CanonicalEmail, and client is an IP address. Either may be "".
+// is an email address, and client is an IP address. Either may be "".
 func (l *wrongPasswordLimiter) beginAttempt(ctx context.Context, account, client string) (passwordAttempt, error) {
 	a, network := passwordAttempt{wrongPasswordLimiter: l}, ClientNetwork(client)
 	if l.maxPerAccount == 0 || account == "" && network == "" {
@@ -179,9 +179,12 @@ func (a passwordAttempt) checkLimits(expiries ExpiryTimes, now time.Time) error 
 //   - knownKey records that this client has signed in to the account before.
 //   - pairKey holds the separate limit that such a client has at this account.
 //   - accountKey holds the limit that all other clients share at this account.
+//
+// Only accountKey is the same for all spellings of the address. Two spellings may belong to two older accounts, and a sign-in to one of
+// them must give no further guesses at the other.
 func wrongPasswordLimitKeys(account, client string) (knownKey, pairKey, accountKey string) {
-	from := cmp.Or(ClientNetwork(client), client)
-	return hashedLimitKey("known", account, from), hashedLimitKey("pair", account, from), hashedLimitKey("account", account, "")
+	from, spelling := cmp.Or(ClientNetwork(client), client), CaseFoldEmail(account)
+	return hashedLimitKey("known", spelling, from), hashedLimitKey("pair", spelling, from), hashedLimitKey("account", CanonicalEmail(account), "")
 }
 
 // hashedLimitKey returns the key under which the state of a limit is stored. The key is a hash, because a user may have typed a

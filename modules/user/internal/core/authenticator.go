@@ -29,7 +29,7 @@ func (a *passwordAuthenticator) verifyByEmail(ctx context.Context, req user.Logi
 		req.Password, req.Email = "", ""
 	}
 	emailKey := CanonicalEmail(req.Email)
-	attempt, err := a.attempts.beginAttempt(ctx, emailKey, normalizeIP(req.Client))
+	attempt, err := a.attempts.beginAttempt(ctx, req.Email, normalizeIP(req.Client))
 	if err != nil {
 		return Account{}, err
 	}

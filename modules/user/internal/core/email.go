@@ -33,6 +33,10 @@ func normalizeNewEmail(email string) (string, error) {
 		}
 	}
 	email = norm.NFC.String(email)
+	// Store the domain in Punycode if no other spelling would find it as it was typed, such as with a full-width letter.
+	if local, atDomain := splitEmail(email); !slices.Contains(EmailKeys(local+atDomain), CaseFoldEmail(email)) {
+		email = local + atDomain
+	}
 	return email, ValidateEmail(email)
 }
 

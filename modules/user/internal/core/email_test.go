@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -66,4 +67,34 @@ func TestOlderAccountsKeepTheirAddresses(t *testing.T) {
 		require.NoError(t, err)
 		require.Equal(t, email, renamed.Email)
 	}
+}
+
+func TestUnusualDomainIsStoredInPunycode(t *testing.T) {
+	t.Parallel()
+	u := start(t, openStore(t), newClock(), sessionSettings)
+	for typed, stored := range map[string]string{
+		"Eve@\uff45xample.com": "Eve@example.com", "x@example\u3002com": "x@example.com", "y@xn--mller-kva.\u00f6.example": "y@xn--mller-kva.xn--nda.example",
+		"Max@M\u00fcller.example": "Max@M\u00fcller.example",
+	} {
+		created, err := u.Register(t.Context(), user.RegisterRequest{Name: "Eve", Email: typed, Password: "correct horse"})
+		require.NoError(t, err)
+		require.Equal(t, stored, created.Email)
+		_, err = u.Login(t.Context(), user.LoginRequest{Email: typed, Password: "correct horse"})
+		require.NoError(t, err)
+	}
+}
+
+func TestSpellingsGiveNoFurtherGuesses(t *testing.T) {
+	t.Parallel()
+	s := openStore(t)
+	u := start(t, s, newClock(), core.Settings{TokenTTL: time.Hour, MaxWrongAttempts: 1})
+	insertAccount(t, s, "owner", spellingsOfOneAddress[0])
+	insertAccount(t, s, "twin", spellingsOfOneAddress[1])
+	login := func(spelling int, password, client string) error {
+		_, err := u.Login(t.Context(), user.LoginRequest{Email: spellingsOfOneAddress[spelling], Password: password, Client: client})
+		return err
+	}
+	require.NoError(t, login(1, "twin", "192.0.2.1"))
+	modulestest.Refused(t, login(2, "a guess", "192.0.2.2"), status.Unauthenticated, "wrong_credentials")
+	modulestest.Refused(t, login(0, "a guess", "192.0.2.1"), status.Exhausted, "too_many_attempts")
 }

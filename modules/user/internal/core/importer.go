@@ -66,7 +66,7 @@ func (m *Importer) ImportAccounts(ctx context.Context, req user.ImportRequest) (
 		existing.add(stored...)
 		reply = user.ImportReply{Refused: maps.Clone(invalid)}
 		for _, i := range slices.Sorted(maps.Keys(valid)) {
-			switch err := existing.checkNew(valid[i], req.Accounts[i].ID != ""); {
+			switch err := existing.checkNew(valid[i], req.Accounts[i]); {
 			case errors.Is(err, errImportedBefore):
 				reply.Existing++
 			case err != nil:
@@ -127,14 +127,14 @@ func (x accountIndex) add(accounts ...Account) {
 }
 
 // checkNew returns errImportedBefore if the index has the account, and another error if the account's ID or address belongs to another
-// account. hasImportedID is false if the module has generated the ID, so that only the address identifies the account.
-func (x accountIndex) checkNew(a Account, hasImportedID bool) error {
+// account. imported is the account as it was given, without a generated ID or creation time.
+func (x accountIndex) checkNew(a Account, imported user.ImportedAccount) error {
 	sameID, idTaken := x.byID[a.ID]
 	sameEmail, emailTaken := x.byEmail[CanonicalEmail(a.Email)]
 	switch {
-	case emailTaken && (sameEmail.ID == a.ID || !hasImportedID):
+	case emailTaken && (sameEmail.ID == a.ID || imported.ID == ""):
 		return errImportedBefore
-	case idTaken && sameID.Version > 1 && sameID.CreatedAt.Equal(a.CreatedAt):
+	case idTaken && sameID.Version > 1 && (imported.CreatedAt.IsZero() || sameID.CreatedAt.Equal(a.CreatedAt)):
 		return errImportedBefore // the user has changed the address since
 	case idTaken:
 		return fmt.Errorf("the id %s belongs to an account with another address", a.ID)

@@ -59,6 +59,8 @@ func TestImport(t *testing.T) {
 	_, err = u.Update(asUser(t, "17"), user.UpdateRequest{ID: "17", Email: new("moved@example.com")})
 	require.NoError(t, err)
 	run(false, 0)
+	accounts[0].CreatedAt = time.Time{}
+	run(false, 0)
 
 	_, err = u.ImportAccounts(t.Context(), user.ImportRequest{Accounts: make([]user.ImportedAccount, user.MaxImport+1)})
 	modulestest.Refused(t, err, status.Invalid, "")

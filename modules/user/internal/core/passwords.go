@@ -102,7 +102,7 @@ func (p *Passwords) HashNewPassword(ctx context.Context, id, password string) (s
 // ResetWrongPasswordLimit unlocks an account that too many wrong passwords have locked. Call it after committing a new password that
 // was set without the old password. client is the user's IP address, and may be empty.
 func (p *Passwords) ResetWrongPasswordLimit(ctx context.Context, email, client string) {
-	p.attempts.unlockAccount(ctx, CanonicalEmail(email), normalizeIP(client))
+	p.attempts.unlockAccount(ctx, email, normalizeIP(client))
 }
 
 // replacePassword saves an account with a new password hash, and ends the account's sessions. If keepSessionID is not empty, that

@@ -15,7 +15,7 @@ import (
 )
 
 // These limit the cost of an imported hash. Anyone can make the module compute an account's hash, by trying to sign in. The most
-// expensive hash that they allow takes about a second.
+// expensive hash that they allow takes about a second, for each spelling of the password that comparePassword tries.
 const (
 	maxBcryptCost    = 14
 	maxArgon2Memory  = 128 << 10 // KiB

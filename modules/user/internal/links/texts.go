@@ -18,9 +18,8 @@ type MailComposer struct {
 }
 
 // compose fills in a mail's link, subject and text. The text never includes the account's name. An attacker could otherwise sign up
-// with a victim's address, and use the name to send the victim any message. isNewAddress is true for a verification mail
-// whose link changes the account's address.
-func (t MailComposer) compose(m user.Mail, token string, isNewAddress bool) user.Mail {
+// with a victim's address, and use the name to send the victim any message.
+func (t MailComposer) compose(m user.Mail, token string) user.Mail {
 	site := t.ResetPage
 	if u, err := url.Parse(site); err == nil {
 		site = u.Host
@@ -37,7 +36,7 @@ func (t MailComposer) compose(m user.Mail, token string, isNewAddress bool) user
 		m.Subject = "Verify your address at " + site
 		m.Text = fmt.Sprintf("Open this link to verify the address of your account at %s:\n\n%s\n\n"+
 			"The link works once, for %s. If you have no account there, ignore this mail.\n", site, m.Link, formatDuration(m.ValidFor))
-		if isNewAddress {
+		if m.IsNewAddress {
 			m.Text = fmt.Sprintf("Someone has asked to move an account at %s to this address. If that was you, open this link:\n\n%s\n\n"+
 				"The link works once, for %s. If it was not you, do not open the link: nothing changes then.\n", site, m.Link, formatDuration(m.ValidFor))
 		}

@@ -127,8 +127,6 @@ type sendAttempt struct {
 	row   db.MailQueue
 	mail  user.Mail
 	token string
-	// isNewAddress is true if the mail goes to the account's pending address.
-	isNewAddress bool
 	// refusal is the reason why the mail must not be sent, or nil.
 	refusal error
 }
@@ -216,7 +214,7 @@ func (w *Worker) beginSendAttempt(ctx context.Context, q *db.Queries, row db.Mai
 		next.refusal = errUnconfirmedAddress
 		return next, nil
 	}
-	next.isNewAddress = row.Address == a.Pending.Email
+	next.mail.IsNewAddress = next.mail.Kind == user.MailVerification && row.Address == a.Pending.Email
 	next.token, err = addAttemptLink(ctx, q, next.mail, now)
 	return next, err
 }
@@ -234,7 +232,7 @@ func (w *Worker) send(ctx context.Context, a *sendAttempt) (err error) {
 	}()
 	ctx, cancel := context.WithTimeout(ctx, w.queue.settings.SendTimeout)
 	defer cancel()
-	return w.sender.Send(ctx, w.texts.compose(a.mail, a.token, a.isNewAddress))
+	return w.sender.Send(ctx, w.texts.compose(a.mail, a.token))
 }
 
 // recordResult stores the result of an attempt to send a mail. A sent mail is removed from the queue. A failed mail is scheduled for a
@@ -276,7 +274,7 @@ func (a *sendAttempt) recordSent(ctx context.Context, q *db.Queries, now time.Ti
 		return nil
 	case err != nil:
 		return err
-	case a.isNewAddress:
+	case a.mail.IsNewAddress:
 		return link.replaceLinks(ctx, q, link.ExpiresAt, kindPendingEmail)
 	default:
 		return link.replaceLinks(ctx, q, link.ExpiresAt, link.kind())
