@@ -112,6 +112,7 @@ var rules = []importRule{
 	internalRule("node/livemap", "admin terminal", "the map is computed from the members and their counters alone"),
 	internalRule("node/meter", "admin", "it is computed from the trees of calls alone"),
 
+	internalRule("accountfile", "", "it only reads a file"),
 	internalRule("process", "", "it starts any command"),
 	internalRule("process/fleet", "admin process program settings terminal/...", "it runs nodes as processes, for demo and chaos alike"),
 	internalRule("process/nodetest", "process", "it runs any program and release, and nested modules import it"),

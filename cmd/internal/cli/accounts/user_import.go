@@ -10,8 +10,8 @@ import (
 
 	"github.com/spf13/cobra"
 
+	"holon/cmd/internal/accountfile"
 	"holon/cmd/internal/admin"
-	"holon/cmd/internal/cli/accounts/accountfile"
 	"holon/cmd/internal/cli/cmdutil"
 	"holon/cmd/internal/program"
 	"holon/cmd/internal/terminal"
