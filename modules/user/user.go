@@ -1,9 +1,9 @@
 // Package user is the contract of the user module: accounts, sign-in, the public keys of access tokens, and API keys. It is for the
 // authors of modules that call the user module.
 //
-// Begin with [Service]. [Sessions], [Passwords], [Roles], [Links], [Support] and [Operators] have further methods. A constructor can take any
-// of these interfaces if its module lists "user" in Needs. The variables such as [Get] name methods for modules.Module.Allow
-// and Grant. See docs/accounts.md.
+// Begin with [Service]. [Sessions], [Passwords], [Roles], [Links], [Support] and [Operators] have further methods. A constructor can take
+// any of these interfaces if its module lists "user" in Needs. The variables such as [Get] name methods for modules.Module.Allow and
+// Grant. See docs/accounts.md.
 //
 // The module publishes the topics [WasCreated], [WasUpdated] and [WasDeleted], whose event is [Changed]. A program can deliver each [Mail]
 // with its own [Sender].
