@@ -44,11 +44,12 @@ func TestGatewayWithoutUserModule(t *testing.T) {
 			"POST /sessions/refresh": `{"refresh_token":"x"}`,
 			"POST /users/reset-link": `{"email":"ada@example.com"}`, "POST /users/verification-link": `{"email":"ada@example.com"}`,
 			"POST /users/reset-password": `{"token":"x","password":"correct horse"}`, "POST /users/verify-email": `{"token":"x"}`,
-			"POST /orders": `{"currency":"EUR","items":[{"sku":"x","quantity":1,"unit_price":1}]}`,
+			"POST /users/check-link": `{"token":"x"}`,
+			"POST /orders":           `{"currency":"EUR","items":[{"sku":"x","quantity":1,"unit_price":1}]}`,
 			"PUT /registry/services/{name}/instances/{id}": `{"address":"10.0.0.1:80"}`,
 		}
 		routes := n.API.Routes()
-		require.Len(t, routes, 35, "this test is to know all routes")
+		require.Len(t, routes, 38, "this test is to know all routes")
 		for _, route := range routes {
 			name := route.Method + " " + route.Path
 			t.Run(name, func(t *testing.T) {
