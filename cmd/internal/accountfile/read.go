@@ -107,7 +107,8 @@ func (r *reader) nextLine() bool {
 	if !r.lines.Scan() || r.lines.Err() != nil {
 		return false
 	}
-	if r.text, r.line = r.lines.Text(), r.line+1; !utf8.ValidString(r.text) {
+	r.text, r.line = r.lines.Text(), r.line+1
+	if !utf8.ValidString(r.text) {
 		r.notifyOnce("reading text that is not UTF-8 as Windows-1252; if the file has another encoding, save it as UTF-8")
 		r.text, _ = charmap.Windows1252.NewDecoder().String(r.text) // this decoder accepts every byte
 	}
@@ -169,8 +170,10 @@ func (r *reader) splitCSV() (map[string]string, error) {
 	}
 	length := 0
 	for i, cell := range cells {
-		if cells[i] = ""; !slices.Contains([]string{"", "NULL", "null", `\N`}, strings.TrimSpace(cell)) {
-			cells[i], length = cell, i+1
+		if slices.Contains([]string{"", "NULL", "null", `\N`}, strings.TrimSpace(cell)) {
+			cells[i] = ""
+		} else {
+			length = i + 1
 		}
 	}
 	switch {

@@ -230,7 +230,7 @@ func (c *Core) removeRevokedLeases(ctx context.Context) {
 			}
 		}
 		if ended := c.table.DropRevoked(revoked); len(ended) > 0 {
-			c.params.Log.Warn("removed instances, because their API key or its owner no longer exists", "instances", instanceNamesForLog(ended), "all", len(ended))
+			c.params.Log.Warn("removed instances, because their API key has ended, or its owner is deleted or suspended", "instances", instanceNamesForLog(ended), "all", len(ended))
 		}
 	}
 }

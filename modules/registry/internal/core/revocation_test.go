@@ -52,7 +52,7 @@ func TestLeasesEndWithTheirKey(t *testing.T) {
 		f.revoke("old", "acme|root")
 		advanceTime(3 * time.Second)
 		holds("who is of another issuer has no account", "2", "3", "4", "5")
-		require.Contains(t, f.logged(), `API key or its owner no longer exists" instances=[shop/1] all=1`)
+		require.Contains(t, f.logged(), `API key has ended, or its owner is deleted or suspended" instances=[shop/1] all=1`)
 
 		say(a, "1", "ada", "old") // A gateway may accept the revoked key for a few more seconds.
 		advanceTime(3 * time.Second)

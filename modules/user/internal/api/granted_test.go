@@ -40,7 +40,7 @@ func awaitStatus(t *testing.T, n *modulestest.Node, path, token string, want int
 	require.Eventually(t, func() bool { return get(t, n, path, token).Status == want }, 20*time.Second, 50*time.Millisecond)
 }
 
-// TestGrantedModule builds its own sign-up and sign-in, in a program without the routes of user.
+// TestGrantedModule builds its own sign-up and sign-in, in a program without the routes of user and with a closed sign-up.
 func TestGrantedModule(t *testing.T) {
 	testenv.SkipIfShort(t)
 	t.Parallel()
@@ -98,5 +98,5 @@ func TestGrantedModule(t *testing.T) {
 		_, err = sessions.IssueSession(ctx, user.IssueSessionRequest{ID: ada.ID})
 		modulestest.Refused(t, err, status.NotFound, "user_not_found")
 		awaitStatus(t, n, "/drafts", first.AccessToken, http.StatusUnauthorized)
-	}, modulestest.Settings("user", func(s *userfx.Settings) { s.Guesses = 1 }))
+	}, modulestest.Settings("user", func(s *userfx.Settings) { s.Guesses, s.SignUpClosed = 1, true }))
 }

@@ -65,7 +65,8 @@ func (a *Accounts) Register(ctx context.Context, req user.RegisterRequest) (user
 		}
 		// If the user cannot sign in without the mail, a limit on mails refuses the sign-up. Otherwise the reply reports the limit.
 		err := a.mails.AccountRegistered(ctx, account, req.Client)
-		if mailLimited = errors.Is(err, ErrTooManyMails) && !a.policy.RequireVerified; err != nil && !mailLimited {
+		mailLimited = errors.Is(err, ErrTooManyMails) && !a.policy.RequireVerified
+		if err != nil && !mailLimited {
 			return err
 		}
 		return a.publisher.Publish(ctx, user.WasCreated.Fact(account.toChangedEvent()))
@@ -280,13 +281,16 @@ func (a *Accounts) CurrentState(ctx context.Context, ids []string) (facts []cont
 	return facts, err
 }
 
-// readAccountToChange reads an account that the caller wants to change or delete. It fails if the caller is suspended. It fails with
-// PreconditionFailed if the account's version is not ifVersion, where 0 accepts any version.
+// readAccountToChange reads an account that the caller wants to change or delete. It fails with PreconditionFailed if the
+// account's version is not ifVersion, where 0 accepts any version.
+//
+// It also refuses the owner of a suspended account. Gateways accept the owner's token for a few more seconds, in which the owner must
+// not free the address by changing it or by deleting the account.
 func readAccountToChange(ctx context.Context, accounts AccountReader, id string, ifVersion int64) (Account, error) {
-	if err := checkCallerNotSuspended(ctx, accounts); err != nil {
-		return Account{}, err
-	}
 	a, err := accounts.ByID(ctx, id)
+	if err == nil && a.Suspended && contract.PrincipalOf(ctx).Subject == id {
+		return Account{}, errSuspended
+	}
 	if err == nil && ifVersion != 0 && ifVersion != a.Version {
 		err = status.New(status.PreconditionFailed, "", "the profile was changed meanwhile").
 			With(status.DetailHint, "read it again and send its current ETag")

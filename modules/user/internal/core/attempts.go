@@ -50,7 +50,7 @@ func newWrongPasswordLimiter(store Store[AttemptRows], s Settings, now func() ti
 	if s.HasReplicas {
 		expiries.shared = store
 	}
-	maxPerClient := cmp.Or(s.MaxWrongAttemptsPerIP, s.MaxWrongAttempts*clientLimitFactor, 1)
+	maxPerClient := cmp.Or(s.MaxWrongAttemptsPerIP, s.MaxWrongAttempts*clientLimitFactor, 1) // 1 avoids a division by zero if limits are off
 	perClient := TokenBucket{maxPerClient, attemptRefillInterval * time.Duration(s.MaxWrongAttempts) / time.Duration(maxPerClient)}
 	return &wrongPasswordLimiter{now: now, maxPerAccount: s.MaxWrongAttempts, perClient: perClient, expiries: expiries}
 }

@@ -27,8 +27,8 @@ type Session struct {
 	// derived from the previous token.
 	Family, Secret, Salt []byte
 	Client               string
-	// UsedAt is when the current refresh token was last issued. PresentedAt is when a client last sent a refresh token that was too young
-	// to be replaced. That was the current token, unless PresentedAt is before UsedAt.
+	// UsedAt is when the current refresh token was last issued. PresentedAt is when a client last sent a token and got the same token
+	// back. If PresentedAt is before UsedAt, no client has sent the current token yet.
 	CreatedAt, UsedAt, PresentedAt time.Time
 	// ExpiresAt is when the refresh token expires, and TokenUntil is when the session's last access token expires.
 	ExpiresAt, TokenUntil time.Time

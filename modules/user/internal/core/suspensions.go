@@ -9,7 +9,8 @@ import (
 	"holon/transport/status"
 )
 
-// errSuspended refuses a new session. A client gets it only with the right password, so it tells a stranger nothing.
+// errSuspended refuses the owner of a suspended account. A client gets it only with the right password or a valid token, so it tells a
+// stranger nothing.
 var errSuspended = status.New(status.PermissionDenied, "account_suspended", "this account is suspended").
 	With(status.DetailHint, "contact the people who run the service")
 
@@ -44,8 +45,9 @@ func (s *Suspensions) setSuspended(ctx context.Context, find accountLookup, key 
 		if account, err = find(db.Accounts, ctx, key); err != nil {
 			return err
 		}
-		if account.Suspended = suspended; suspended {
-			account.Pending = PendingEmail{}
+		account.Suspended = suspended
+		if suspended {
+			account.Pending = PendingEmail{} // a thief may have requested the pending address
 		}
 		if err := db.Accounts.Save(ctx, account); err != nil || !suspended {
 			return err
@@ -56,7 +58,7 @@ func (s *Suspensions) setSuspended(ctx context.Context, find accountLookup, key 
 }
 
 // checkCallerNotSuspended fails if the caller's own account is suspended. Gateways accept the caller's token for a few more seconds, in
-// which the caller must not escape the suspension: by ending it as an admin, by changing the address, or by deleting the account.
+// which a suspended admin must not end a suspension.
 func checkCallerNotSuspended(ctx context.Context, accounts AccountReader) error {
 	caller, err := accounts.ByID(ctx, contract.PrincipalOf(ctx).Subject)
 	switch {
