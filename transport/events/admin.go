@@ -132,7 +132,10 @@ func (a *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
 			return nil, fmt.Errorf("list events of %s: %w", o.module, err)
 		}
 		o.relay.AddUnsavedFailures(entries)
-		all = append(all, entries...)
+		for _, entry := range entries {
+			entry.Event.Cause = model.CauseWithoutAttributes(entry.Event.Cause)
+			all = append(all, entry)
+		}
 	}
 	slices.SortStableFunc(all, func(a, b Entry) int { return strings.Compare(b.Event.ID, a.Event.ID) })
 	if f.Limit <= 0 || len(all) <= f.Limit {
@@ -373,7 +376,10 @@ func (a *Admin) readEventsAfter(ctx context.Context, after map[string]string, li
 		case after[o.module] == "":
 			after[o.module] = emptyLogCursor
 		}
-		out = append(out, events...)
+		for _, e := range events {
+			e.Cause = model.CauseWithoutAttributes(e.Cause)
+			out = append(out, e)
+		}
 	}
 	slices.SortStableFunc(out, func(a, b Event) int { return strings.Compare(a.ID, b.ID) })
 	return out, nil

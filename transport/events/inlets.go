@@ -5,10 +5,12 @@ import (
 	"context"
 	"fmt"
 	"math"
+	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
 
+	"holon/transport/contract"
 	"holon/transport/events/internal/model"
 )
 
@@ -20,6 +22,8 @@ type Arrival struct {
 	Inlet, Source, ID string
 	// Event is the event to publish. The caller sets its Topic, Key, Version, Trace, Cause and Data.
 	Event Event
+	// Attributes are the message's CloudEvents attributes, which a handler gets from [AttributesOf].
+	Attributes map[string]string
 	// Reason says why the message is invalid, and is empty for a valid message. The deliveries of an invalid message are parked as
 	// dead letters with this reason.
 	Reason string
@@ -55,6 +59,7 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 			return fmt.Errorf("publish %q: module %s has no such topic", e.Topic, o.module)
 		}
 		e.Schema, e.Time, a.Subscribers, a.Reason = t.info.Schema, now, t.subscribers, model.FirstLine(a.Reason, model.MaxReasonLength)
+		e.Cause = model.CauseWithAttributes(model.CauseWithoutAttributes(e.Cause), a.Attributes) // the caller may repeat a batch
 		e.Trace = model.Traceparent(trace.SpanContextFromContext(model.WithTrace(context.Background(), e.Trace)))
 	}
 	return log.Receive(ctx, batch, func(a *Arrival, deliveries []Delivery) {
@@ -66,6 +71,15 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 		e := a.Event
 		o.topics[e.Topic].afterCommitCallback(&e)(deliveries)
 	})
+}
+
+// InterceptDeliveries lets fn take the place of the subscriber for some events. It must be called before Start. Modules do not need
+// it: it is how a parked message from an external system is converted again when an operator retries it.
+//
+// If fn returns false, the event goes to the subscriber. Otherwise fn's error is the result of the delivery. A [Permanent] error parks
+// the delivery again, and any other error postpones it.
+func (o *Outbox) InterceptDeliveries(fn func(context.Context, *Event) (intercepted bool, err error)) {
+	o.relay.SetInterceptor(fn)
 }
 
 // InletCapacity returns how many more messages from external systems the outbox can accept now. backlogFraction is the fraction of
@@ -95,8 +109,38 @@ func (o *Outbox) CleanUpArrivals(ctx context.Context, log ArrivalLog) {
 	o.cleanUpAsLeader(ctx, "receipts of inlets", o.settings.Keep+model.ReceiptGrace, log.ForgetReceipts)
 }
 
-// badMessageError returns a permanent error if a payload stands for an invalid message from an external system. Such a payload is text
-// instead of JSON. Its first line says why the message is invalid.
+// attributesKey is the context key of a handledEvent.
+type attributesKey struct{}
+
+// handledEvent is the event from an external system that a handler is called for. contextCause is the contract.CauseOf of the handler's
+// context. A call to another module resets that value.
+type handledEvent struct {
+	*Event
+	contextCause string
+}
+
+// withAttributes returns a context from which [AttributesOf] reads the event's attributes.
+func withAttributes(ctx context.Context, e *Event) context.Context {
+	if !strings.Contains(e.Cause, "\n") {
+		return ctx
+	}
+	return context.WithValue(ctx, attributesKey{}, handledEvent{e, contract.CauseOf(ctx)})
+}
+
+// AttributesOf returns the CloudEvents attributes of the message that a handler or watcher is called for, such as "id", "type",
+// "source", "subject", "time" and extensions. The values are the sender's, so validate them like the payload.
+//
+// AttributesOf returns nil unless the event has come from a broker or webhook. The attributes do not follow a call to another module.
+func AttributesOf(ctx context.Context) map[string]string {
+	e, ok := ctx.Value(attributesKey{}).(handledEvent)
+	if !ok || e.contextCause != contract.CauseOf(ctx) {
+		return nil
+	}
+	return e.Attributes()
+}
+
+// badMessageError returns a permanent error if a payload stands for an invalid message that release 0.3 has stored. Such a payload is
+// text instead of JSON. Its first line says why the message is invalid.
 func badMessageError(data []byte) error {
 	text, bad := bytes.CutPrefix(data, []byte("bad message: "))
 	if !bad {

@@ -57,7 +57,7 @@ func withDecodedPayload[E any](fn func(context.Context, E) error) func(context.C
 		if err := payload.Unmarshal(event.Data, &e); err != nil {
 			return fmt.Errorf("%w: decode %s: %w", model.ErrPermanent, event.Topic, err)
 		}
-		return fn(ctx, e)
+		return fn(withAttributes(ctx, event), e)
 	}
 }
 

@@ -128,13 +128,14 @@ type batchEvent struct {
 	Topic  string          `json:"topic"`
 	Schema int             `json:"schema"`
 	Trace  string          `json:"trace,omitempty"`
+	Cause  string          `json:"cause,omitempty"`
 	Data   json.RawMessage `json:"data"`
 }
 
 func encodeBatch(list []*events.Event, missed bool) ([]byte, error) {
 	b := eventBatch{Missed: missed, Events: make([]batchEvent, len(list))}
 	for i, e := range list {
-		b.Events[i] = batchEvent{Topic: e.Topic, Schema: e.Schema, Trace: e.Trace, Data: e.Data}
+		b.Events[i] = batchEvent{Topic: e.Topic, Schema: e.Schema, Trace: e.Trace, Cause: e.Cause, Data: e.Data}
 	}
 	return json.Marshal(b)
 }
@@ -145,7 +146,7 @@ func decodeBatch(body []byte) (list []*events.Event, missed bool, err error) {
 		return nil, false, err
 	}
 	for _, i := range b.Events {
-		list = append(list, &events.Event{Topic: i.Topic, Schema: i.Schema, Trace: i.Trace, Data: i.Data})
+		list = append(list, &events.Event{Topic: i.Topic, Schema: i.Schema, Trace: i.Trace, Cause: i.Cause, Data: i.Data})
 	}
 	return list, b.Missed, nil
 }

@@ -7,7 +7,7 @@ import (
 	"holon/transport/wake"
 )
 
-// These constants limit the number of events in a queue, their total size, and the size of one batch. The last event of a batch may
+// These constants limit the number of events in a queue, their total size, and the size of one batch. A batch of one event may
 // exceed maxBatchBytes.
 const (
 	maxQueueEvents = 4096
@@ -62,7 +62,10 @@ func (q *eventQueue) push(e *events.Event) {
 func (q *eventQueue) takeBatch(maxEvents int) (batch []*events.Event, missed bool) {
 	q.mu.Lock()
 	defer q.mu.Unlock()
-	for before := q.bytes; len(q.events) > 0 && len(batch) < maxEvents && before-q.bytes < maxBatchBytes; {
+	for size := 0; len(q.events) > 0 && len(batch) < maxEvents; {
+		if size += len(q.events[0].Data) + len(q.events[0].Cause); size > maxBatchBytes && len(batch) > 0 {
+			break
+		}
 		batch = append(batch, q.popLocked())
 	}
 	missed, q.missed = q.missed, false

@@ -58,7 +58,7 @@ type Direct struct {
 // NewDirect returns a publisher that reaches subscribers in this process through local, and on other nodes through t. t may be nil.
 func NewDirect(local *Local, t FullTransport) *Direct { return &Direct{local: local, transport: t} }
 
-// maxBatchBytes limits the payloads in one batch. It is a quarter of the largest message that package wire accepts.
+// maxBatchBytes limits the payloads and attributes in one batch. It is a quarter of the largest message that package wire accepts.
 const maxBatchBytes = 1 << 20
 
 // Publish sends messages to a subscriber, in this process or on another node, and waits for the result of each message.
@@ -121,7 +121,7 @@ func (d *Direct) Close() error { return nil }
 func countFittingInBatch(messages []*message.Message) int {
 	size := 0
 	for i, m := range messages {
-		if size += len(m.Payload); size > maxBatchBytes && i > 0 {
+		if size += len(m.Payload) + len(m.Metadata[model.AttrCause]); size > maxBatchBytes && i > 0 {
 			return i
 		}
 	}

@@ -36,7 +36,8 @@ type Event struct {
 	Time   time.Time `json:"time"`
 	// Trace is the W3C traceparent of the request that caused the event, or empty.
 	Trace string `json:"trace,omitempty"`
-	// Cause is the id of the event whose handler published this event. It is empty if the event was not published by an event handler.
+	// Cause is the id of the event whose handler published this event. For an event from an external system, it names the sender's
+	// message, and may have a second line that [Event.Attributes] reads. It is empty for any other event.
 	Cause string `json:"cause,omitempty"`
 	// Timer is the id of the timer that published this event, or empty. If a restore from a backup makes the timer fire again, the
 	// second event has the same id here.
@@ -97,7 +98,7 @@ const (
 
 	attrKeyVersion = "keyversion"
 	AttrSchema     = "schemaversion"
-	attrCause      = "cause"
+	AttrCause      = "cause"
 	attrTimer      = "timerid"
 	attrReplay     = "replayid"
 	AttrRelease    = "release"
@@ -128,7 +129,7 @@ func ToMessage(e *Event, replayID string) *message.Message {
 		meta[attrTrace] = e.Trace
 	}
 	if e.Cause != "" {
-		meta[attrCause] = e.Cause
+		meta[AttrCause] = e.Cause
 	}
 	if e.Timer != "" {
 		meta[attrTimer] = e.Timer
@@ -152,7 +153,7 @@ func FromMessage(m *message.Message) (e *Event, replayID string, err error) {
 	at = at.UTC() // the parser accepts offsets that cannot be formatted again
 	e = &Event{
 		ID: meta[attrID], Topic: meta[AttrType], Key: meta[attrSubject], Version: version, Schema: schema, Time: at,
-		Trace: meta[attrTrace], Cause: meta[attrCause], Timer: meta[attrTimer], Data: m.Payload,
+		Trace: meta[attrTrace], Cause: meta[AttrCause], Timer: meta[attrTimer], Data: m.Payload,
 	}
 	switch {
 	case meta[attrSpec] != specVersion:

@@ -16,6 +16,10 @@ const maxQueued = 65536
 // log before sending.
 const maxLoadedEvents = 16384
 
+// maxLoadedPayload is the size of the largest payload that a queued delivery keeps in memory. Only a message from an external system
+// can be larger.
+const maxLoadedPayload = 256 << 10
+
 // queuedDelivery is a delivery in memory. queue.mu guards its mutable fields.
 type queuedDelivery struct {
 	model.Delivery
@@ -75,7 +79,7 @@ func (q *keyQueues) needsRefill() bool { return q.size <= q.limit/2 }
 // add appends a delivery to the queue of its key.
 func (q *keyQueues) add(delivery model.Delivery) *queuedDelivery {
 	if delivery.Event != nil {
-		if q.loadedEvents >= maxLoadedEvents {
+		if q.loadedEvents >= maxLoadedEvents || len(delivery.Event.Data) > maxLoadedPayload {
 			delivery.Event = nil
 		} else {
 			q.loadedEvents++

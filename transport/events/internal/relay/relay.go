@@ -33,8 +33,10 @@ type Config struct {
 	Publisher model.Publisher
 	// Instances lists the instances of a subscriber's module that can take new work. It must not block or call the relay.
 	Instances func(subscriber string) []string
-	Settings  model.Settings
-	Log       *slog.Logger
+	// Interceptor may take the place of the subscriber for some events, and then returns true. It may be nil.
+	Interceptor func(context.Context, *model.Event) (intercepted bool, err error)
+	Settings    model.Settings
+	Log         *slog.Logger
 	// Metrics returns the metrics of a subscriber. DroppedCounter returns the counter of the deliveries to an external system (an
 	// outlet) that were dropped because its backlog was too large.
 	Metrics        func(subscriber string) Metrics
@@ -76,6 +78,11 @@ func New(cfg Config) *Relay {
 		r.addSubscriber(s, engine)
 	}
 	return r
+}
+
+// SetInterceptor sets Config.Interceptor. It must be called before Run.
+func (r *Relay) SetInterceptor(fn func(context.Context, *model.Event) (bool, error)) {
+	r.cfg.Interceptor = fn
 }
 
 // addSubscriber creates the queue, the reader, the sender and the delivery loop for one subscriber.

@@ -186,6 +186,7 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 			s.recorder.recordFailure(d, model.NewRefusedError(model.VerdictPermanent, "the event is no longer in the log"))
 		case slices.Contains(s.cfg.Settings.Park, e.ID):
 			s.recorder.recordFailure(d, model.NewRefusedError(model.VerdictPermanent, "the setting delivery.park names the event"))
+		case s.intercept(ctx, d, e):
 		default:
 			messages, a.sent, a.events = append(messages, s.publisher.newMessage(ctx, e, d.Replay)), append(a.sent, d), append(a.events, e)
 		}
@@ -194,6 +195,21 @@ func (s *sender) buildMessages(ctx context.Context, batch []*queuedDelivery, a *
 		messages[0].Metadata[model.AttrNoWait] = "true"
 	}
 	return messages
+}
+
+// intercept offers an event to Config.Interceptor. If that takes the event, intercept records the result and returns true.
+func (s *sender) intercept(ctx context.Context, d *queuedDelivery, e *model.Event) bool {
+	if s.cfg.Interceptor == nil {
+		return false
+	}
+	intercepted, err := s.cfg.Interceptor(ctx, e)
+	switch {
+	case intercepted && err == nil:
+		s.recorder.recordSuccess(d, e)
+	case intercepted:
+		s.recorder.recordFailure(d, err)
+	}
+	return intercepted
 }
 
 // loadEvents returns the event of each delivery in a batch. Events that are not in memory are read from the log.

@@ -1,0 +1,41 @@
+package events_test
+
+import (
+	"context"
+	"strings"
+	"testing"
+
+	"github.com/stretchr/testify/require"
+
+	"holon/transport/contract"
+	"holon/transport/events"
+	"holon/transport/events/internal/model"
+)
+
+func TestAttributesReachOnlyTheHandler(t *testing.T) {
+	t.Parallel()
+	var got, afterCall map[string]string
+	watcher := events.Watch(sold, func(ctx context.Context, _ sale) {
+		got, afterCall = events.AttributesOf(ctx), events.AttributesOf(contract.WithCause(ctx, ""))
+	})
+	handle := func(cause string) {
+		require.NoError(t, watcher.Call(contract.WithCause(t.Context(), "an-event"), &events.Event{Cause: cause, Data: []byte("{}")}))
+	}
+
+	handle(`inlet bank: id "1"` + "\nid=1&subject=users%2F7") // as the event log stores it
+	require.Equal(t, map[string]string{"id": "1", "subject": "users/7"}, got)
+	require.Nil(t, afterCall, "a module on another node would not get them either")
+
+	handle(model.CauseWithAttributes("", map[string]string{"type": "paid", "empty": "", "long": strings.Repeat("x", 40<<10), "longest": strings.Repeat("x", 41<<10)}))
+	require.Equal(t, map[string]string{"type": "paid", "long": strings.Repeat("x", 40<<10)}, got)
+
+	handle("an-earlier-event")
+	require.Nil(t, got)
+}
+
+func TestBadMessageOfAnEarlierReleaseReachesNoHandler(t *testing.T) {
+	t.Parallel()
+	err := events.Watch(sold, nil).Call(t.Context(), &events.Event{Data: []byte("bad message: the data is not JSON\n<xml>")})
+	require.ErrorIs(t, err, model.ErrPermanent)
+	require.ErrorContains(t, err, "drop this event, and have its message sent again: the data is not JSON")
+}
