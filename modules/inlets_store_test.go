@@ -71,18 +71,18 @@ func TestBadMessagesAreParked(t *testing.T) {
 		n := start(t, s)
 		const good = `{"account":"ada","n":1}`
 		paid := func(id, data string) broker.Message { return cloudEvent("/bank", id, "paid", data) }
-		const unusable = 8 // the first ones are stored as text
+		untyped := func(id, data string) broker.Message { return broker.Message{ID: id, Body: []byte(data)} }
 		bad := []struct {
 			message         broker.Message
 			reason, payload string
 		}{
 			{paid("1", `{"account":`), "the data is not JSON", `{"account":`},
 			{paid("2", "\xff\x00\x1b"), "it is not UTF-8", `"\xff\x00\x1b"`},
-			{paid("3", ""), "no data", ""},
-			{paid("4", " null"), "no data", " null"},
+			{untyped("3", ""), "no data", ""},
+			{untyped("4", " null"), "no data", " null"},
 			{cloudEvent("/bank", "5", "new\x00\n", good), `unknown type "new\x00\n": add it to inlets.bank.types`, good},
-			{broker.Message{ID: "6", Body: []byte(good)}, "the message has no type", good},
-			{paid("7", good+strings.Repeat(" ", 256<<10)), "an event may have 256 KiB", good + strings.Repeat(" ", 256<<10)},
+			{untyped("6", good), "the message has no type", good},
+			{paid("7", good+strings.Repeat(" ", 256<<10)), "inlets.bank.max_bytes is 256KiB", good + strings.Repeat(" ", 256<<10)},
 			{cloudEvent("", "8", "paid", good), "the CloudEvent has no source", good},
 			{paid("9", `{"account":7}`), "does not fit topic pay.settled: json: cannot unmarshal number", `{"account":7}`},
 			{paid("10", `{"n":10}`), "missing or empty", `{"n":10}`},
@@ -98,10 +98,8 @@ func TestBadMessagesAreParked(t *testing.T) {
 		require.Len(t, parked, len(bad))
 		for i, b := range bad {
 			require.Contains(t, parked[i].Reason, b.reason)
-			if i < unusable {
-				b.payload = "bad message: " + parked[i].Reason + "\n" + b.payload
-			}
-			require.Equal(t, b.payload[:min(len(b.payload), 256<<10)], n.payload(t, parked[i]), b.reason)
+			_, body, _ := strings.Cut(n.payload(t, parked[i]), "\n")
+			require.Equal(t, b.payload, body, b.reason)
 		}
 		n.store(t, batch[:len(batch)-1]...) // all that have an id
 		require.Equal(t, [4]int64{1, 11, 12, 0}, n.counts())
@@ -111,20 +109,20 @@ func TestBadMessagesAreParked(t *testing.T) {
 		require.Equal(t, []payment{{"ada", 2}}, n.booked.all())
 		require.Equal(t, []payment{{"ada", 2}}, n.watched.all())
 
-		// A retry reaches the handler only with JSON that decodes.
+		// Without a change of the program, a retry helps only the message that lacks an id.
 		_, err := n.host.Events().Retry(t.Context(), events.Filter{State: events.Parked})
 		require.NoError(t, err)
 		n.awaitDeliveries(t)
-		require.ElementsMatch(t, []payment{{"ada", 2}, {"", 10}, {"boom", 11}, {"ada", 1}}, n.booked.all())
+		require.ElementsMatch(t, []payment{{"ada", 2}, {"ada", 1}}, n.booked.all())
 		again := n.entries(t, events.Parked)
-		require.Len(t, again, unusable+1)
-		for i, e := range again[:unusable] {
-			require.Contains(t, e.Reason, "drop this event, and have its message sent again: "+parked[i].Reason)
+		require.Len(t, again, len(bad)-1)
+		for i, e := range again {
+			require.Equal(t, parked[i].Reason, e.Reason)
 		}
 
-		// A corrected message is accepted if the bad one could never have had an effect.
+		// A corrected message may have the id of the bad one.
 		n.store(t, paid("5", `{"account":"eve","n":5}`), paid("10", `{"account":"eve","n":10}`))
-		require.Equal(t, [4]int64{2, 12, 12, 0}, n.counts())
+		require.Equal(t, [4]int64{3, 11, 12, 0}, n.counts())
 	})
 }
 

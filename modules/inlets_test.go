@@ -79,6 +79,8 @@ func (l *syncList[T]) all() []T {
 // ledger records the work of the module pay on all of its nodes.
 type ledger struct {
 	booked, watched syncList[payment]
+	// attributes has the attributes of each booked payment.
+	attributes syncList[map[string]string]
 	// away makes the subscriber postpone its events.
 	away atomic.Bool
 }
@@ -88,7 +90,10 @@ func (l *ledger) module() modules.Module {
 		if l.away.Load() {
 			return errAway
 		}
-		return storage.AfterCommit(ctx, func() { l.booked.add(p) })
+		return storage.AfterCommit(ctx, func() {
+			l.booked.add(p)
+			l.attributes.add(events.AttributesOf(ctx))
+		})
 	}
 	topics := []contract.AnyTopic{audited, paid, refunded}
 	return modules.Module{

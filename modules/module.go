@@ -9,6 +9,7 @@ import (
 
 	"go.uber.org/fx"
 
+	"holon/modules/broker"
 	"holon/modules/internal/clients"
 	"holon/modules/internal/wiring"
 	"holon/modules/storage"
@@ -54,6 +55,9 @@ type Module struct {
 	// Public lists the topics of the Contract that may be sent to brokers and webhooks. No other topic leaves the program. Inbound
 	// lists the topics of the Contract on which messages from brokers and webhooks may be published. A topic cannot be in both lists.
 	Public, Inbound []contract.AnyTopic
+	// InboundAdapters holds, by name, the functions that rewrite messages from brokers and webhooks into the shape of the Inbound
+	// topics. The setting inlets.NAME.adapters selects among them and [broker.BuiltInAdapters].
+	InboundAdapters map[string]broker.Adapter
 	// Settings returns a pointer to a struct with the module's default settings. The module's constructors can take that pointer type,
 	// and get the struct with the configured values. Package holon/configs describes the struct's tags. Settings is nil for a module
 	// without settings.

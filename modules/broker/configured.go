@@ -29,6 +29,11 @@ type Inlet struct {
 	Types map[string]string
 	// Topic is the default topic, for messages whose type is not in Types. If Topic is empty, such messages are kept as dead letters.
 	Topic string
+	// Adapters rewrite each message, in this order. IDHeader names the header that holds a message's ID, and may be empty.
+	Adapters []Adapter
+	IDHeader string
+	// MaxBytes limits the size of a message's data. 0 means events.MaxPayload.
+	MaxBytes int
 	// Kind is the type of broker, such as "kafka". The broker's settings are in Source if messages are fetched, or in Hook if they
 	// arrive as webhooks.
 	Kind   string

@@ -23,13 +23,14 @@
 //
 // # Incoming messages
 //
-// The data of a message becomes the event's payload, unchanged. Decoding ignores unknown fields, and leaves missing fields zero. If the
-// topic has no Key function, the event key is the first of these that the message has: the attribute partitionkey, the attribute subject,
-// the broker's record key or routing key, and the message's id. If the topic has no Version function, the version is 0.
+// An inlet first passes each message through its adapters; see [Adapter]. The data of the message then becomes the event's payload,
+// unchanged. Decoding ignores unknown fields, and leaves missing fields zero. If the topic has no Key function, the event key is the first
+// of these that the message has: the attribute partitionkey, the attribute subject, the broker's record key or routing key, and the
+// message's id. If the topic has no Version function, the version is 0. Neither function is called for a message without data.
 //
-// A message is parked as text that no handler can decode if it is not JSON, is an invalid CloudEvent, has an unknown type, has no data or
-// is too large. Its sender may use the same id for the corrected message. Any other bad message is parked as it came, and its id counts as
-// received.
+// A bad message is parked as it came, as text that no handler can decode. Its id does not count as received, so the sender may use the
+// same id for the corrected message. A retry gives the message back to its inlet, with the adapters and settings of that moment. Retry it
+// for all its subscribers at once: a retry for another subscriber counts as a duplicate only while the inlet remembers the message's id.
 //
 // # Failures
 //

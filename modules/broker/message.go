@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"cmp"
 	"encoding/base64"
+	"encoding/hex"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -20,17 +21,23 @@ type Message struct {
 	// recognise duplicates, unless the message is a CloudEvent with its own source and id. A message without any identifier is kept as
 	// a dead letter.
 	ID string
-	// Key is the broker's key for the message, such as a Kafka record's key. It may be empty.
+	// Key is the broker's key for the message, such as a Kafka record's key. It may be empty, and need not be text.
 	Key string
 	// ContentType is the media type of Body. It is empty if the sender gave none.
 	ContentType string
 	// Attributes holds the CloudEvents attributes from the message's headers, without the broker's prefix (such as "ce-"). It also
 	// holds the traceparent header, if there is one.
 	Attributes map[string]string
-	Body       []byte
+	// Headers holds all of the message's headers for an [Adapter], with their names in lower case. It may be nil.
+	Headers map[string]string
+	Body    []byte
+	// Tombstone is true for a Kafka record without a value, which says that its key was deleted. holon ignores such a message, unless
+	// an [Adapter] clears this field.
+	Tombstone bool
 }
 
-// Event parses the message as a CloudEvent. Plain JSON becomes an event that has the message's ID and no source.
+// Event parses the message as a CloudEvent. Plain JSON becomes an event that has the message's ID and no source. Only a message with
+// a type may lack data.
 //
 // After an error, the event still holds the fields that could be parsed. The caller can thus keep the message as a dead letter under
 // its id.
@@ -45,7 +52,7 @@ func (m Message) Event() (Event, error) {
 		e.Attributes["id"], e.Attributes["source"] = m.ID, ""
 	}
 	if e.Key() == "" && m.Key != "" {
-		e.Attributes["partitionkey"] = m.Key
+		e.Attributes["partitionkey"] = keyAsText(m.Key)
 	}
 	e.Data = bytes.TrimPrefix(e.Data, byteOrderMark)
 	switch {
@@ -53,6 +60,7 @@ func (m Message) Event() (Event, error) {
 		return e, err
 	case e.ID() == "":
 		return e, errors.New("the message has no id, so a repeat cannot be recognised: send a CloudEvent, or give the message an id")
+	case len(e.Data) == 0 && e.Type() != "":
 	case len(e.Data) == 0:
 		return e, errors.New("the message has no data")
 	case !utf8.Valid(e.Data):
@@ -64,6 +72,14 @@ func (m Message) Event() (Event, error) {
 }
 
 var byteOrderMark = []byte("\uFEFF")
+
+// keyAsText returns a broker's key unchanged if it is text, and otherwise in hexadecimal.
+func keyAsText(key string) string {
+	if !utf8.ValidString(key) || strings.Contains(key, "\x00") {
+		return hex.EncodeToString([]byte(key))
+	}
+	return key
+}
 
 // unwrapStructuredCloudEvent unwraps e.Data if it holds a whole CloudEvent, with both attributes and data. The inner attributes are added to e,
 // and the inner data replaces e.Data.

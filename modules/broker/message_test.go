@@ -26,6 +26,8 @@ func TestMessagesAreRead(t *testing.T) {
 		"structured, labelled as plain JSON": {
 			broker.Message{ID: "m1", ContentType: "application/json", Body: structuredEvent(`"data":[1]`)}, "e1", "bank", "", `[1]`},
 		"base64":             {broker.Message{Body: structuredEvent(`"data_base64":"eyJhIjoxfQ=="`)}, "e1", "bank", "", `{"a":1}`},
+		"no data":            {broker.Message{Body: structuredEvent(`"subject":"s"`)}, "e1", "bank", "s", ""},
+		"a binary key":       {broker.Message{ID: "m1", Key: "\x00\x00\x00\x2a", Body: []byte(`1`)}, "m1", "", "0000002a", `1`},
 		"a number as key":    {broker.Message{Body: structuredEvent(`"partitionkey":7,"subject":"s","data":1`)}, "e1", "bank", "7", `1`},
 		"plain":              {broker.Message{ID: "m1", Key: "k", Body: []byte(`{"id":"x"}`)}, "m1", "", "k", `{"id":"x"}`},
 		"byte-order mark":    {broker.Message{ID: "m1", Body: []byte("\uFEFF{}")}, "m1", "", "", `{}`},
@@ -46,7 +48,7 @@ func TestBadMessagesKeepAnID(t *testing.T) {
 		id string
 	}{
 		"the message has no id":           {broker.Message{Body: []byte(`{}`)}, ""},
-		"the message has no data":         {broker.Message{Body: structuredEvent(`"data":null`)}, "e1"},
+		"the message has no data":         {broker.Message{ID: "m1"}, "m1"},
 		"invalid character 'h'":           {broker.Message{ID: "m1", Body: []byte(`hello`)}, "m1"},
 		"not UTF-8":                       {broker.Message{ID: "m1", Body: []byte("\"\xff\"")}, "m1"},
 		"is not a JSON object":            {broker.Message{ID: "m1", ContentType: broker.StructuredType, Body: []byte(`[`)}, "m1"},
@@ -71,7 +73,7 @@ func FuzzMessage(f *testing.F) {
 	f.Fuzz(func(t *testing.T, contentType string, body []byte) {
 		e, err := broker.Message{ID: "m1", ContentType: contentType, Body: body}.Event()
 		require.NotEmpty(t, e.ID())
-		if err != nil {
+		if err != nil || len(e.Data) == 0 {
 			return
 		}
 		require.True(t, json.Valid(e.Data) && utf8.Valid(e.Data))
@@ -81,10 +83,7 @@ func FuzzMessage(f *testing.F) {
 			return
 		}
 		again, err := broker.Message{ContentType: broker.StructuredType, Body: written}.Event()
-		if err != nil {
-			require.ErrorContains(t, err, "no data", "only null is not read back")
-			return
-		}
+		require.NoError(t, err)
 		require.Equal(t, []string{e.ID(), e.Type(), e.Key()}, []string{again.ID(), again.Type(), again.Key()})
 	})
 }

@@ -128,8 +128,9 @@ func storeMessages(ctx context.Context, incoming <-chan *message.Message, sink S
 // fromWatermill converts a Watermill message to a Message. It accepts the header prefixes of all CloudEvents bindings. It reads the
 // headers in sorted order, so that the result is deterministic if an id appears under two prefixes.
 func fromWatermill(from *message.Message) Message {
-	m := Message{ID: from.UUID, Body: from.Payload, Attributes: make(map[string]string, len(from.Metadata))}
+	m := Message{ID: from.UUID, Body: from.Payload, Attributes: make(map[string]string, len(from.Metadata)), Headers: make(map[string]string, len(from.Metadata))}
 	for _, name := range slices.Sorted(maps.Keys(from.Metadata)) {
+		m.Headers[strings.ToLower(name)] = from.Metadata[name]
 		switch value := from.Metadata[name]; strings.ToLower(name) {
 		case "content-type":
 			m.ContentType = value

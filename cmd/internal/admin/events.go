@@ -280,8 +280,10 @@ func PayloadJSON(data []byte) json.RawMessage {
 // reason.
 type EventDetails struct {
 	EventWithPayload
-	DataWithheld string           `json:"data_withheld,omitempty"`
-	Deliveries   []DeliveryStatus `json:"deliveries"`
+	// Attributes are those of the message from a broker or webhook that the event stands for. They are withheld with the payload.
+	Attributes   map[string]string `json:"attributes,omitempty"`
+	DataWithheld string            `json:"data_withheld,omitempty"`
+	Deliveries   []DeliveryStatus  `json:"deliveries"`
 }
 
 // EventTailReply is the reply of GET /events/tail. It has the events after the request's cursor, oldest first, and the cursor for the next

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"maps"
 	"net/url"
 	"regexp"
 	"slices"
@@ -99,8 +100,15 @@ type brokerReceiveSettings struct {
 	Topic string   `yaml:"topic" like:"topics,to" help:"inbound topic for messages whose type is not listed in types; empty parks those messages"`
 	Types []string `yaml:"types" help:"inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it"`
 
+	Adapters []string      `yaml:"adapters" like:"adapter,adapt" help:"functions that rewrite each message, in this order; schema-registry, connect, tombstones, or a name from the module's InboundAdapters"`
+	IDHeader string        `yaml:"id_header" help:"header that holds a message's id, such as id for Debezium's outbox or _watermill_message_uuid; empty uses the broker's id"`
+	MaxBytes configs.Bytes `yaml:"max_bytes" like:"max_body" help:"maximum size of a message's data, up to 3MiB; a webhook refuses a larger message, and any other inlet parks it"`
+
 	modules []modules.Module
 }
+
+// maxInletBytes is the highest value of an inlet's max_bytes. An event and its attributes must fit into one call between nodes.
+const maxInletBytes = 3 * configs.MiB
 
 // ignoreTopic is a special topic name for dropping a broker's incoming messages. The entry TYPE=ignore in the setting "types" drops
 // all messages of that type.
@@ -155,7 +163,26 @@ func (in *brokerReceiveSettings) Validate() error {
 	if first == "" && len(errs) == 0 {
 		return configs.Invalid("topic", "must be set, unless types names a topic  (%s)", inboundTopics.validTopicsHint(in.modules))
 	}
+	errs = append(errs, configs.Between("max_bytes", in.MaxBytes, configs.KiB, maxInletBytes))
+	adapters := in.adaptersOfModule(moduleOfTopic(first))
+	for i, name := range in.Adapters {
+		if first != "" {
+			errs = append(errs, configs.OneOf(configs.Item("adapters", i), name, slices.Sorted(maps.Keys(adapters))...))
+		}
+	}
 	return errors.Join(errs...)
+}
+
+// adaptersOfModule returns the adapters that a module's inlets can use, by name. The module's own adapter replaces a built-in one of the
+// same name.
+func (in *brokerReceiveSettings) adaptersOfModule(module string) map[string]broker.Adapter {
+	adapters := broker.BuiltInAdapters()
+	for _, m := range in.modules {
+		if m.Name == module {
+			maps.Copy(adapters, m.InboundAdapters)
+		}
+	}
+	return adapters
 }
 
 func (in *brokerReceiveSettings) hasSubscriber(topic string) bool {
@@ -172,13 +199,19 @@ func (in *brokerReceiveSettings) hasSubscriber(topic string) bool {
 // toBrokerInlet converts the validated settings to a broker.Inlet, which describes the messages to receive from one broker. The caller sets
 // the field Source or Hook.
 func (in *brokerReceiveSettings) toBrokerInlet(name, kind string) broker.Inlet {
-	out := broker.Inlet{Name: name, Module: moduleOfTopic(in.Topic), Topic: in.Topic, Types: map[string]string{}, Kind: kind}
+	out := broker.Inlet{
+		Name: name, Module: moduleOfTopic(in.Topic), Topic: in.Topic, Types: map[string]string{}, Kind: kind,
+		IDHeader: in.IDHeader, MaxBytes: int(in.MaxBytes),
+	}
 	for _, item := range in.Types {
 		eventType, topic, _ := parseTypeTopicPair(item)
 		if topic == ignoreTopic {
 			topic = ""
 		}
 		out.Types[eventType], out.Module = topic, cmp.Or(out.Module, moduleOfTopic(topic))
+	}
+	for _, adapter := range in.Adapters {
+		out.Adapters = append(out.Adapters, in.adaptersOfModule(out.Module)[adapter])
 	}
 	return out
 }

@@ -21,6 +21,7 @@ import (
 	"holon/docs/examples/recipes/internal/note/notefx"
 	"holon/docs/examples/recipes/internal/payment"
 	"holon/modules"
+	"holon/modules/broker"
 	"holon/modules/modulestest"
 	"holon/modules/modulestest/testenv"
 	"holon/modules/user"
@@ -170,4 +171,8 @@ func TestPayments(t *testing.T) {
 	var cents int64
 	require.NoError(t, db.QueryRowContext(t.Context(), `SELECT cents FROM balances WHERE account = 'ada'`).Scan(&cents))
 	require.EqualValues(t, 570, cents)
+
+	line, err := m.InboundAdapters["ledger"](broker.Message{Body: []byte("p-17;ada;500")})
+	require.NoError(t, err)
+	require.Equal(t, broker.Message{ID: "p-17", Body: []byte(`{"account":"ada","cents":500}`)}, line)
 }

@@ -33,9 +33,10 @@
 // the others and stays "receiving". It logs a warning while it is idle.
 //
 //   - A CloudEvent in either mode is recognised as a repeat by its source and id.
-//   - Plain JSON gets the id topic/partition/offset@timestamp. If a producer writes such a record twice, the inlet stores two messages.
-//   - A tombstone (a null value) without CloudEvents headers is skipped.
-//   - Anything else, such as Avro or an empty value, is parked with the reason.
+//   - Plain JSON gets the id topic/partition/offset@timestamp. If a producer writes such a record twice, the inlet stores two messages,
+//     unless the setting id_header names a header with a better id.
+//   - A tombstone (a null value) without CloudEvents headers is ignored, unless an adapter takes it.
+//   - Anything else, such as Avro or an empty value, needs an adapter, and is otherwise parked with the reason.
 //
 // A record key that is not text is written in hexadecimal when it becomes an event key.
 //

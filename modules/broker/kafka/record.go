@@ -1,11 +1,8 @@
 package kafka
 
 import (
-	"bytes"
-	"encoding/hex"
 	"fmt"
 	"strings"
-	"unicode/utf8"
 
 	"github.com/twmb/franz-go/pkg/kgo"
 
@@ -35,25 +32,22 @@ func encodeRecord(e broker.Event, topic string, mode broker.Mode) *kgo.Record {
 	return r
 }
 
-// decodeRecord converts a Kafka record to a message. It returns false for a record that carries no message: a transaction marker, or a
-// tombstone that is not a CloudEvent.
+// decodeRecord converts a Kafka record to a message. It returns false for a transaction marker, which carries no message.
 func decodeRecord(r *kgo.Record) (broker.Message, bool) {
 	m := broker.Message{
 		// The ID includes the timestamp, because a topic that is deleted and created again reuses its offsets.
 		ID:         fmt.Sprintf("%s/%d/%d@%d", r.Topic, r.Partition, r.Offset, r.Timestamp.UnixMilli()),
 		Key:        string(r.Key),
 		Attributes: make(map[string]string, len(r.Headers)),
+		Headers:    make(map[string]string, len(r.Headers)),
 		Body:       r.Value,
 	}
-	if !utf8.Valid(r.Key) || bytes.IndexByte(r.Key, 0) >= 0 {
-		m.Key = hex.EncodeToString(r.Key)
-	}
 	for _, h := range r.Headers {
-		if strings.EqualFold(h.Key, contentTypeHeader) {
-			m.ContentType = string(h.Value)
-		} else {
-			binding.AddAttributeFromHeader(m.Attributes, h.Key, string(h.Value), binding.KafkaPrefix)
-		}
+		value := string(h.Value)
+		m.Headers[strings.ToLower(h.Key)] = value
+		binding.AddAttributeFromHeader(m.Attributes, h.Key, value, binding.KafkaPrefix)
 	}
-	return m, !r.Attrs.IsControl() && (r.Value != nil || m.Attributes["specversion"] != "")
+	m.ContentType = m.Headers[contentTypeHeader]
+	m.Tombstone = r.Value == nil && m.Attributes["specversion"] == "" // a CloudEvent without data has no value either
+	return m, !r.Attrs.IsControl()
 }

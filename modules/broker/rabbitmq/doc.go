@@ -38,8 +38,9 @@
 //
 //   - A CloudEvent in either mode is recognised as a repeat by its source and id. Its headers may have the prefix "cloudEvents_" or
 //     "cloudEvents:".
-//   - Plain JSON is recognised as a repeat by its message_id.
-//   - Plain JSON without a message_id, and anything else, is parked with the reason.
+//   - Plain JSON is recognised as a repeat by its message_id, or by the header that the setting id_header names.
+//   - Plain JSON without an id, and anything else, needs an adapter, and is otherwise parked with the reason. An adapter finds the
+//     properties type and correlation_id among the headers.
 //
 // Two consumers of one queue would break the order, so the inlet also keeps trying while the queue has another consumer. How well a second
 // consumer is kept out depends on the queue:

@@ -2,6 +2,7 @@ package rabbitmq
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	amqp "github.com/rabbitmq/amqp091-go"
@@ -32,9 +33,20 @@ func headerSize(p amqp.Publishing) int {
 
 // decodeDelivery converts an AMQP delivery to a message.
 func decodeDelivery(d *amqp.Delivery) broker.Message {
-	m := broker.Message{ID: d.MessageId, Key: d.RoutingKey, ContentType: d.ContentType, Body: d.Body, Attributes: make(map[string]string, len(d.Headers))}
+	m := broker.Message{
+		ID: d.MessageId, Key: d.RoutingKey, ContentType: d.ContentType, Body: d.Body,
+		Attributes: make(map[string]string, len(d.Headers)), Headers: make(map[string]string, len(d.Headers)),
+	}
+	// Many senders name a message's kind or its id only in these properties. A header of the same name overrides a property.
+	for name, value := range map[string]string{"type": d.Type, "correlation_id": d.CorrelationId} {
+		if value != "" {
+			m.Headers[name] = value
+		}
+	}
 	for name, value := range d.Headers {
-		binding.AddAttributeFromHeader(m.Attributes, name, headerValueAsText(value), binding.AMQPPrefix, binding.AMQPColonPrefix)
+		text := headerValueAsText(value)
+		m.Headers[strings.ToLower(name)] = text
+		binding.AddAttributeFromHeader(m.Attributes, name, text, binding.AMQPPrefix, binding.AMQPColonPrefix)
 	}
 	return m
 }

@@ -7,12 +7,14 @@ import (
 	"errors"
 	"fmt"
 	"maps"
+	"reflect"
 	"slices"
 	"strconv"
 	"strings"
 	"unicode"
 	"unicode/utf8"
 
+	"holon/configs"
 	"holon/modules/broker"
 	"holon/transport/contract"
 	"holon/transport/events"
@@ -21,6 +23,7 @@ import (
 
 // topicDecoder decodes the payload of a topic's events. Every contract.Topic[T] implements it, whatever T is.
 type topicDecoder interface {
+	contract.AnyTopic
 	DecodeWith(unmarshal func([]byte, any) error, data []byte) (contract.Fact, error)
 }
 
@@ -54,63 +57,112 @@ func newMessageConverter(in broker.Inlet, inbound []contract.AnyTopic, subscribe
 	return c, nil
 }
 
-// convert turns an incoming message into an event that is ready to be stored. It returns nil if the settings ignore the message's
-// type. For an invalid message it sets Reason, which makes the event a dead letter.
+// convert turns an incoming message into an event that is ready to be stored. It returns nil if the message is to be ignored. For a bad
+// message it returns the reason, together with an event that is to be parked and holds the whole message.
 //
 // The database accepts every string in the result, whatever the message contains. A malformed message therefore cannot block the
 // messages behind it.
-func (c *messageConverter) convert(m broker.Message) *events.Arrival {
+func (c *messageConverter) convert(m broker.Message) (*events.Arrival, error) {
+	a, err := c.toArrival(m, c.inlet.Adapters, "")
+	if err == nil {
+		return a, nil
+	}
+	err = c.suggestAdapter(m, err)
+	// The suffix "#bad" keeps the ID apart from the IDs of valid messages. The corrected message is then not mistaken for a duplicate.
+	a.Inlet, a.ID, a.Reason = a.Inlet+"#bad", cmp.Or(a.ID, storableText(m.ID)), err.Error()
+	// Messages without a key get a common one, so that a retry converts them in the order of their arrival.
+	a.Event.Key = cmp.Or(storableText(broker.Event{Attributes: a.Attributes}.Key()), "inlet."+c.inlet.Name)
+	a.Attributes, a.Event.Data = nil, encodeParkedMessage(c.inlet.Name, m)
+	return a, err
+}
+
+// suggestAdapter adds a hint to the error of a bad message, if one more built-in adapter would make the message valid.
+func (c *messageConverter) suggestAdapter(m broker.Message, reason error) error {
+	if len(c.inlet.Adapters) > 0 { // a program's adapter may be slow, or count its calls
+		return reason
+	}
+	for name, adapter := range broker.BuiltInAdapters() {
+		if a, err := c.toArrival(m, []broker.Adapter{adapter}, ""); a != nil && err == nil {
+			return fmt.Errorf("the message needs an adapter: set inlets.%s.adapters to [%s], and retry it (%w)", c.inlet.Name, name, reason)
+		}
+	}
+	return reason
+}
+
+// toArrival adapts, parses and validates a message. A message without an ID gets fallbackID, which may be empty. toArrival returns nil
+// if the message is to be ignored. After an error, the result has the fields that could be determined.
+func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter, fallbackID string) (*events.Arrival, error) {
+	m, adaptErr := adapt(m, c.inlet.IDHeader, adapters)
+	if errors.Is(adaptErr, broker.ErrIgnore) {
+		return nil, nil
+	}
+	m.ID = cmp.Or(m.ID, fallbackID)
 	e, parseErr := m.Event()
 	topic, isMapped := c.inlet.Types[e.Type()]
 	switch {
 	case !isMapped:
 		topic = c.inlet.Topic
-	case topic == "":
-		return nil
+	case topic == "" && adaptErr == nil:
+		return nil, nil
 	}
-	a := &events.Arrival{Inlet: c.inlet.Name, Source: storableText(e.Attributes["source"]), ID: storableText(e.ID())}
+	a := &events.Arrival{Inlet: c.inlet.Name, Source: storableText(e.Attributes["source"]), ID: storableText(e.ID()), Attributes: e.Attributes}
 	a.Event = events.Event{
-		Topic: cmp.Or(topic, c.fallbackTopic), Key: storableText(cmp.Or(e.Key(), e.ID(), "inlet."+c.inlet.Name)),
-		Trace: e.Attributes["traceparent"], Cause: describeOrigin(a),
+		Topic: cmp.Or(topic, c.fallbackTopic), Key: storableText(cmp.Or(e.Key(), e.ID())), Trace: e.Attributes["traceparent"], Cause: describeOrigin(a),
 	}
-	var missingIDErr error
-	if e.ID() == "" { // parse again with a stand-in ID: if nothing else is wrong, an operator can retry the event
-		m.ID = "none"
-		missingIDErr = parseErr
-		_, parseErr = m.Event()
+	// Only a CloudEvent's source helps to recognise duplicates, but a handler gets any source.
+	a.Attributes["source"] = cmp.Or(e.Attributes["source"], m.Attributes["source"])
+	if e.ID() == "" && c.inlet.IDHeader != "" {
+		parseErr = fmt.Errorf("the message has no header %q, so a repeat cannot be recognised: check inlets.%s.id_header", c.inlet.IDHeader, c.inlet.Name)
 	}
-	if err := cmp.Or(parseErr, c.validate(e, topic)); err != nil {
-		// The message is invalid, so store it as a dead letter. The suffix "#bad" keeps its ID apart from the IDs of valid messages. A
-		// corrected message with the same ID is then not mistaken for a duplicate.
-		a.Inlet, a.Reason, a.Event.Data = a.Inlet+"#bad", err.Error(), deadLetterPayload(err.Error(), e.Data)
-		return a
+	if err := cmp.Or(adaptErr, parseErr, c.validate(e, topic)); err != nil {
+		return a, err
 	}
+	if hasNoData(e) { // the topic's functions Key and Version have nothing to read
+		a.Event.Data = emptyPayload(c.topics[topic].Info())
+		return a, nil
+	}
+	fact, err := c.topics[topic].DecodeWith(payload.Unmarshal, e.Data)
+	if err != nil {
+		return a, fmt.Errorf("the data does not fit topic %s: %w", topic, err)
+	}
+	a.Event.Key, a.Event.Version = cmp.Or(storableText(fact.Key), a.Event.Key), fact.Version
 	a.Event.Data = bytes.Clone(e.Data) // watchers read the data after the broker's client has reused its buffer
-	switch fact, err := c.topics[topic].DecodeWith(payload.Unmarshal, e.Data); {
-	case err != nil:
-		a.Reason = fmt.Sprintf("the data does not fit topic %s: %v", topic, err)
-	case missingIDErr != nil:
-		a.Reason = missingIDErr.Error()
-		fallthrough
-	default:
-		a.Event.Key, a.Event.Version = cmp.Or(storableText(fact.Key), a.Event.Key), fact.Version
-	}
-	return a
+	return a, nil
 }
 
-// validate checks that a parsed message can be delivered to a handler. It rejects a message with no topic, no data or too much data.
+// errTooLarge is wrapped by the error for a message whose data exceeds the inlet's limit.
+var errTooLarge = errors.New("the data is too large")
+
+// maxDataBytes returns the size of the largest data that an inlet delivers.
+func maxDataBytes(in broker.Inlet) int { return cmp.Or(in.MaxBytes, events.MaxPayload) }
+
+// validate checks that a parsed message can be delivered to a handler. It rejects a message with no topic, with too much data, or with
+// neither data nor a type.
 func (c *messageConverter) validate(e broker.Event, topic string) error {
 	switch {
-	case topic == "" && e.Type() == "":
-		return fmt.Errorf("the message has no type: send a CloudEvent, or set inlets.%s.topic and send the message again", c.inlet.Name)
-	case topic == "":
-		return fmt.Errorf("unknown type %.200q: add it to inlets.%s.types and send the message again", e.Type(), c.inlet.Name)
-	case len(e.Data) > events.MaxPayload:
-		return fmt.Errorf("the data has %d bytes, and an event may have %d KiB: only its beginning is kept", len(e.Data), events.MaxPayload>>10)
-	case string(bytes.TrimSpace(e.Data)) == "null": // JSON null would decode into any type
+	case len(e.Data) > maxDataBytes(c.inlet):
+		return fmt.Errorf("%w: it has %d bytes, and inlets.%s.max_bytes is %s", errTooLarge, len(e.Data), c.inlet.Name, configs.Bytes(maxDataBytes(c.inlet)))
+	case hasNoData(e) && e.Type() == "":
 		return errors.New("the message has no data")
+	case topic == "" && e.Type() == "":
+		return fmt.Errorf("the message has no type: set inlets.%s.topic, and retry it", c.inlet.Name)
+	case topic == "":
+		return fmt.Errorf("unknown type %.200q: add it to inlets.%s.types, and retry it", e.Type(), c.inlet.Name)
 	}
 	return nil
+}
+
+func hasNoData(e broker.Event) bool {
+	return len(e.Data) == 0 || string(bytes.TrimSpace(e.Data)) == "null"
+}
+
+// emptyPayload returns JSON that decodes into an empty value of a topic's type. It prefers an object, because null would give a handler
+// a nil pointer if the type is a pointer.
+func emptyPayload(topic contract.TopicInfo) []byte {
+	if payload.Unmarshal([]byte("{}"), reflect.New(topic.Event).Interface()) == nil {
+		return []byte("{}")
+	}
+	return []byte("null")
 }
 
 // describeOrigin returns a text for operators that names the broker or webhook, and the message, that an event came from. The text is
@@ -124,18 +176,6 @@ func describeOrigin(a *events.Arrival) string {
 	default:
 		return prefix + ": id " + strconv.Quote(a.ID) + " from " + strconv.Quote(a.Source)
 	}
-}
-
-// deadLetterPayload returns the payload to store for an invalid incoming message. The payload is deliberately not JSON, so that no
-// handler can decode it. Its first line is the reason for the rejection. Package events reads that line if an operator retries the
-// event.
-func deadLetterPayload(reason string, data []byte) []byte {
-	text := string(data[:min(len(data), events.MaxPayload)])
-	if !utf8.Valid(data) || strings.ContainsFunc(text, func(r rune) bool { return unicode.IsControl(r) && !unicode.IsSpace(r) }) {
-		text = strconv.Quote(text)
-	}
-	text = "bad message: " + reason[:min(len(reason), maxReasonBytes)] + "\n" + text
-	return []byte(strings.ToValidUTF8(text[:min(len(text), events.MaxPayload)], ""))
 }
 
 const (

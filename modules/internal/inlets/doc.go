@@ -4,7 +4,7 @@
 // [ModuleInlets], which starts and stops that module's inlets. A message passes through three steps:
 //
 //   - A brokerReceiver (receiver.go) reads it from a broker, or a webhookHandler (hook.go) receives it from a gateway.
-//   - The messageConverter (converter.go) turns it into an events.Arrival.
+//   - The messageConverter (converter.go) passes it through the inlet's adapters (adapt.go), and turns it into an events.Arrival.
 //   - The messageWriter (writer.go) stores the event together with a receipt, by which a repeated message is recognised.
 //
 // Only then is the message acknowledged, and the relay delivers the event like any other. A gateway forwards a webhook request as an
@@ -16,7 +16,10 @@
 // publishing it first is that each message is written twice, and its JSON is decoded twice.
 //
 // An invalid message cannot block an inlet either. The messageConverter makes every string acceptable to both SQLite and PostgreSQL, and
-// the message is stored as a dead letter.
+// the message is stored whole as a dead letter (parked.go).
+//
+// When an operator retries such a dead letter, the relay gives it back to the inlet and not to the subscriber. Only the inlet can find the
+// message's topic, event key and id once the program knows its shape. The receipt of the new event makes a repeated retry harmless.
 //
 // # Limits
 //

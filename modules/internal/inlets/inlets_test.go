@@ -6,6 +6,7 @@ import (
 	"encoding/json"
 	"errors"
 	"log/slog"
+	"maps"
 	"net/http"
 	"slices"
 	"strings"
@@ -213,19 +214,26 @@ func TestRequestOfAnEarlierGateway(t *testing.T) {
 }
 
 func FuzzRead(f *testing.F) {
-	c, err := newMessageConverter(broker.Inlet{Name: "in", Types: map[string]string{"": topic.Name, "t": topic.Name}}, []contract.AnyTopic{topic}, nil)
+	c, err := newMessageConverter(broker.Inlet{
+		Name: "in", Types: map[string]string{"": topic.Name, "t": topic.Name}, Adapters: slices.Collect(maps.Values(broker.BuiltInAdapters())),
+	}, []contract.AnyTopic{topic}, nil)
 	require.NoError(f, err)
 	f.Add("1", "k", []byte(`{"Name":"a\u0000"}`))
 	f.Add("", "\xff", []byte("\xff\x00"))
 	f.Add("1", "", []byte(`{"specversion":"1.0","id":"\u0000","source":"s","type":"t","data_base64":"e30="}`))
+	f.Add("1", "\x00\x00\x00\x00\x01{}", []byte(`{"schema":null,"payload":"{\"Name\":\"a\"}"}`))
 	f.Fuzz(func(t *testing.T, id, key string, body []byte) {
-		a := c.convert(broker.Message{ID: id, Key: key, Body: body})
+		a, _ := c.convert(broker.Message{ID: id, Key: key, Body: body})
+		if a == nil {
+			require.Contains(t, string(body), "null", "only a tombstone is ignored")
+			return
+		}
 		for _, text := range []string{a.Source, a.ID, a.Event.Key, a.Event.Cause} {
 			require.True(t, utf8.ValidString(text) && !strings.Contains(text, "\x00"), "%q", text)
 		}
 		require.LessOrEqual(t, max(len(a.Source), len(a.ID), len(a.Event.Key)), maxTextBytes)
 		require.NotEmpty(t, a.Event.Key)
-		require.True(t, utf8.Valid(a.Event.Data) && len(a.Event.Data) <= events.MaxPayload)
+		require.True(t, utf8.Valid(a.Event.Data))
 		require.Equal(t, a.Inlet == "in", json.Valid(a.Event.Data), "only what may have an effect has the message's receipt")
 		require.True(t, a.Reason != "" || a.ID != "" && a.Inlet == "in")
 	})

@@ -47,6 +47,10 @@ type ModuleInlets struct {
 // NewModuleInlets reads no files and does not use the network.
 func (h *Hub) NewModuleInlets(p ModuleInletsParams) (*ModuleInlets, error) {
 	r := &ModuleInlets{params: p}
+	writers := make(writersByInlet)
+	if len(p.Topics) > 0 {
+		p.Outbox.InterceptDeliveries(writers.retryIfParked)
+	}
 	for _, in := range h.inlets {
 		if in.Module != r.ModuleName() {
 			continue
@@ -58,6 +62,7 @@ func (h *Hub) NewModuleInlets(p ModuleInletsParams) (*ModuleInlets, error) {
 		env := p.Env
 		env.Name, env.Log = in.Name, env.Log.With("inlet", in.Name)
 		w := &messageWriter{inlet: in, converter: conv, outbox: p.Outbox, store: p.Store, env: env, parkedLog: rate.Sometimes{Interval: time.Minute}}
+		writers[in.Name] = w
 		if in.Hook != nil {
 			r.hooks = append(r.hooks, &webhookHandler{messageWriter: w, unverifiedLog: rate.Sometimes{Interval: time.Minute}, writeLock: make(chan struct{}, 1)})
 		} else {

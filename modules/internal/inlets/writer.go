@@ -1,6 +1,7 @@
 package inlets
 
 import (
+	"bytes"
 	"context"
 	"errors"
 	"fmt"
@@ -46,17 +47,50 @@ type messageWriter struct {
 	parkedLog rate.Sometimes
 }
 
+// writersByInlet holds the writers of a module's inlets, by the inlet's name.
+type writersByInlet map[string]*messageWriter
+
+// retryIfParked passes an event that holds a parked message back to its inlet. The relay calls it for each delivery, and sends the
+// other events to their subscribers.
+func (writers writersByInlet) retryIfParked(ctx context.Context, e *events.Event) (isParked bool, err error) {
+	if !bytes.HasPrefix(e.Data, []byte(parkedPrefix)) {
+		return false, nil
+	}
+	switch inlet, m, err := decodeParkedMessage(e.Data); {
+	case err != nil:
+		return true, events.Permanent(err)
+	case writers[inlet] == nil:
+		return true, events.Permanent(fmt.Errorf("the message came from the inlet %s, which this node lacks: configure inlets.%[1]s again, and retry it", inlet))
+	default:
+		return true, writers[inlet].retryParked(ctx, e.ID, m)
+	}
+}
+
 // convertBatch turns messages into events that are ready to be stored. It counts and omits the messages whose type the settings
 // ignore.
 func (w *messageWriter) convertBatch(batch []broker.Message) []*events.Arrival {
 	arrivals := make([]*events.Arrival, 0, len(batch))
 	for _, m := range batch {
-		if a := w.converter.convert(m); a != nil {
+		if a, _ := w.converter.convert(m); a != nil { // a bad message is stored too
 			arrivals = append(arrivals, a)
 		}
 	}
 	w.ignored.Add(int64(len(batch) - len(arrivals)))
 	return arrivals
+}
+
+// retryParked converts a parked message again, and stores it as a new event if it is valid now. A message without an ID gets the ID
+// of the parked event, so that a second retry counts as a duplicate.
+func (w *messageWriter) retryParked(ctx context.Context, parkedEventID string, m broker.Message) error {
+	a, err := w.converter.toArrival(m, w.Adapters, parkedEventID)
+	switch {
+	case err != nil:
+		return events.Permanent(w.converter.suggestAdapter(m, err))
+	case a == nil:
+		return nil
+	}
+	// The new event replaces the parked one, so it need not wait for the inlet's share of the backlog.
+	return w.writeTx(ctx, []*events.Arrival{a})
 }
 
 // write stores incoming messages in order, in as many transactions as the limits on size and backlog require. On an error it returns

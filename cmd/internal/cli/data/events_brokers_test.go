@@ -259,6 +259,8 @@ inlets:
 	o.sees("events ls", `bank +shop +receiving +\S+ +1 +1 +1 +0 +switched queue payments`)
 	parked := o.sees("events ls --state parked", `(\S+) +shop.told`)[1]
 	require.Regexp(t, `(?s)received by +inlet bank: id "m2".*not JSON.*<xml>`, o.typed(exit.OK, "events show "+parked))
+	stored := o.sees("events ls --topic shop.told --key 7", `(\S+) +shop.told`)[1]
+	require.Regexp(t, `received by +inlet bank: id "m1"\n *attribute +id = m1\n`, o.typed(exit.OK, "events show "+stored))
 
 	var described []struct {
 		admin.Brokers

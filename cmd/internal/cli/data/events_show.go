@@ -6,6 +6,8 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"maps"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -96,6 +98,9 @@ func writeEvent(d admin.EventDetails, w io.Writer, cause admin.EventDetails, hin
 		t.Row("received by", d.Cause)
 	case d.Cause != "":
 		t.Row("caused by", d.Cause)
+	}
+	for _, name := range slices.Sorted(maps.Keys(d.Attributes)) {
+		t.Row("attribute", terminal.Printable(name+" = "+d.Attributes[name]))
 	}
 	if err := t.Print(w); err != nil {
 		return err

@@ -83,7 +83,8 @@ func brokerProgram() program.Program {
 	} {
 		p.Modules = append(p.Modules, modules.Module{
 			Name: name, Offer: fx.Options(), Inbound: topics, Contract: contract.Contract{Topics: append(topics, namedTopic(name+".private"))},
-			Subscribers: []contract.Subscriber{{Name: name + ".books", Topics: topics[1:]}},
+			Subscribers:     []contract.Subscriber{{Name: name + ".books", Topics: topics[1:]}},
+			InboundAdapters: map[string]broker.Adapter{name: func(m broker.Message) (broker.Message, error) { return m, nil }},
 		})
 	}
 	return p
@@ -108,6 +109,8 @@ outlets:
 inlets:
   payments:
     types: [com.bank.ping=ignore, "a=b = bank.refunded"]
+    id_header: id
+    max_bytes: 1MiB
     pipe: {queue: payments}
 `), Env: []string{
 		"HOLON_OUTLETS_ARCHIVE_TOPICS=*", "HOLON_OUTLETS_ARCHIVE_DRAIN_QUEUE=all", "HOLON_OUTLETS_WAREHOUSE_PIPE_PASSWORD=hunter2",
@@ -122,9 +125,9 @@ inlets:
 			Kind: "pipe", Target: &pipeTarget{Queue: "orders", Password: "hunter2"}},
 	}, s.Placement().Outlets)
 	require.Equal(t, []broker.Inlet{
-		{Name: "mail", Module: "post", Topic: "post.arrived", Types: map[string]string{}, Kind: "bell", Hook: &pipeHook{Queue: "door"}},
+		{Name: "mail", Module: "post", Topic: "post.arrived", Types: map[string]string{}, MaxBytes: 256 << 10, Kind: "bell", Hook: &pipeHook{Queue: "door"}},
 		{Name: "payments", Module: "bank", Types: map[string]string{"com.bank.ping": "", "a=b": "bank.refunded"},
-			Kind: "pipe", Source: &pipeSource{Queue: "payments"}},
+			IDHeader: "id", MaxBytes: 1 << 20, Kind: "pipe", Source: &pipeSource{Queue: "payments"}},
 	}, s.Placement().Inlets)
 }
 
@@ -172,6 +175,8 @@ func TestWrongOutletsAndInlets(t *testing.T) {
 		{file: inlet("topic: bank.private"), says: "which is not inbound  (add it to the field Inbound of module bank's"},
 		{file: inlet("topic: bank.unheard"), says: "which has no subscriber"},
 		{file: inlet("types: [a=bank.settled, b=post.arrived]"), says: ":4:29  inlets.p.types[1] names the topic post.arrived, but the inlet also has bank.settled"},
+		{file: inlet("topic: bank.settled\n    adapters: [connect, post]"), says: `inlets.p.adapters[1] must be one of bank, connect, schema-registry, tombstones, not "post"`},
+		{file: inlet("topic: bank.settled\n    max_bytes: 25MiB"), says: "inlets.p.max_bytes must be between 1KiB and 3MiB"},
 		{file: inlet("types: bank.settled"), says: "must be TYPE=TOPIC or TYPE=ignore"},
 		{file: inlet("types: [=bank.settled]"), says: "must be TYPE=TOPIC or TYPE=ignore"},
 		{file: inlet("types: com.*=bank.settled"), says: "must name one type"},

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
+	"strings"
 	"time"
 
 	"holon/cluster"
@@ -48,8 +49,9 @@ func (h *EventHandler) showEvent(r *http.Request) (any, error) {
 		out.Deliveries = append(out.Deliveries, admin.NewDeliveryStatus(entry))
 	}
 	if out.DataWithheld = h.Auth.reasonToHidePayloads(r); out.DataWithheld == "" {
-		out.Data = admin.PayloadJSON(e.Data)
+		out.Data, out.Attributes = admin.PayloadJSON(e.Data), e.Attributes()
 	}
+	out.Cause, _, _ = strings.Cut(e.Cause, "\n") // the second line has the attributes
 	return out, nil
 }
 

@@ -179,7 +179,7 @@ func TestKafkaStartsAtTheEndOnlyOnce(t *testing.T) {
 	require.Equal(t, []string{"new", "new"}, messageKeys(kafkaReceive(t, addr, kafkaInletSettings+", start: latest", nil).awaitMessages(t, 2)))
 }
 
-func TestKafkaSkipsTombstonesAndAbortedRecords(t *testing.T) {
+func TestKafkaMarksTombstonesAndSkipsAbortedRecords(t *testing.T) {
 	t.Parallel()
 	_, addr := kafkaCluster(t, kfake.SeedTopics(1, "in"))
 	writer := kafkaWriter(t, addr)
@@ -187,7 +187,7 @@ func TestKafkaSkipsTombstonesAndAbortedRecords(t *testing.T) {
 		&kgo.Record{Topic: "in", Key: []byte("tombstone")},
 		&kgo.Record{Topic: "in", Key: []byte("empty"), Value: []byte{}},
 		&kgo.Record{Topic: "in", Key: []byte("event without data"), Headers: []kgo.RecordHeader{{Key: "ce_specversion", Value: []byte("1.0")}}},
-		&kgo.Record{Topic: "in", Key: []byte{0, 0, 0, 42}, Value: []byte("{}")},
+		&kgo.Record{Topic: "in", Key: []byte{0, 42}, Value: []byte("{}"), Headers: []kgo.RecordHeader{{Key: "ID", Value: []byte("7")}}},
 	).FirstErr())
 	transactions := kafkaWriter(t, addr, kgo.TransactionalID("tx"))
 	for key, end := range map[string]kgo.TransactionEndTry{"aborted": kgo.TryAbort, "committed": kgo.TryCommit} {
@@ -197,7 +197,12 @@ func TestKafkaSkipsTombstonesAndAbortedRecords(t *testing.T) {
 	}
 	member := kafkaReceive(t, addr, kafkaInletSettings, nil)
 	kafkaEventually(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 })
-	require.Equal(t, []string{"empty", "event without data", "0000002a", "committed"}, messageKeys(member.messages()))
+	messages := member.messages()
+	require.Equal(t, []string{"tombstone", "empty", "event without data", "\x00\x2a", "committed"}, messageKeys(messages))
+	for i, m := range messages {
+		require.Equal(t, i == 0, m.Tombstone, m.Key)
+	}
+	require.Equal(t, map[string]string{"id": "7"}, messages[3].Headers)
 }
 
 func TestKafkaNamesARefusedSessionTimeout(t *testing.T) {

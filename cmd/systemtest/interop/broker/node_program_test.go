@@ -16,6 +16,7 @@ import (
 
 	"holon/cmd"
 	"holon/modules"
+	"holon/modules/broker"
 	"holon/modules/gateway/gatewayfx"
 	"holon/modules/storage"
 	"holon/transport/contract"
@@ -73,6 +74,7 @@ func publicTopic(kind string) string { return "till.sold_by_" + kind }
 func tillModule() modules.Module {
 	m := recordingModule("till", "till.payments", tillTopic(inboundTopic))
 	m.Inbound = []contract.AnyTopic{tillTopic(inboundTopic)}
+	m.InboundAdapters = map[string]broker.Adapter{"line": adaptLine}
 	m.Public = []contract.AnyTopic{tillTopic(unnamedTopic)}
 	for _, b := range builtInBrokers() {
 		m.Public = append(m.Public, tillTopic(publicTopic(b.kind.Name)))

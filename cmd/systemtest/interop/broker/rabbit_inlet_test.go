@@ -32,8 +32,10 @@ func checkRabbitForeignMessages(t *testing.T, r *rabbitServer) {
 		"specversion": "1.0", "id": "c", "source": "bank", "type": "paid", "time": "1970-01-02T00:00:00Z", "tries": "3", "traceparent": "trace", "partitionkey": "paid",
 	}}, {Data: []byte("2"), Attributes: map[string]string{"id": "plain", "source": "", "partitionkey": "paid"}}}, in.awaitEvents(t, 4))
 
-	require.NoError(t, r.publish(t.Context(), queue, "paid", amqp.Publishing{Body: []byte("3")}))
-	_, err := in.awaitMessages(t, 5)[4].Event()
+	require.NoError(t, r.publish(t.Context(), queue, "paid", amqp.Publishing{Body: []byte("3"), Type: "paid", Headers: amqp.Table{"_Watermill_Message_UUID": "u"}}))
+	withoutID := in.awaitMessages(t, 5)[4]
+	require.Equal(t, map[string]string{"type": "paid", "_watermill_message_uuid": "u"}, withoutID.Headers)
+	_, err := withoutID.Event()
 	require.ErrorContains(t, err, "has no id")
 	require.Eventually(t, func() bool { return r.queueDepth(t, queue) == 0 }, clientTimeout, 5*time.Millisecond, "bad messages are acknowledged too")
 }

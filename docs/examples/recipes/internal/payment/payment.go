@@ -5,8 +5,12 @@ import (
 	"context"
 	"database/sql"
 	"embed"
+	"encoding/json"
+	"errors"
+	"strings"
 
 	"holon/modules"
+	"holon/modules/broker"
 	"holon/transport/contract"
 )
 
@@ -27,7 +31,19 @@ func Module() modules.Module {
 	m := modules.New(contract.Contract{Module: "payment", Major: 1, Topics: []contract.AnyTopic{WasSettled}},
 		modules.Database(migrations), modules.On(WasSettled, addToBalance))
 	m.Inbound = []contract.AnyTopic{WasSettled}
+	m.InboundAdapters = map[string]broker.Adapter{"ledger": adaptLedgerLine}
 	return m
+}
+
+// adaptLedgerLine turns a line of the bank's old ledger, such as "p-17;ada;500", into a Payment.
+func adaptLedgerLine(m broker.Message) (broker.Message, error) {
+	fields := strings.Split(string(m.Body), ";")
+	if len(fields) != 3 {
+		return m, errors.New("the line is not ID;ACCOUNT;CENTS")
+	}
+	body, err := json.Marshal(map[string]any{"account": fields[1], "cents": json.Number(fields[2])})
+	m.ID, m.Body = fields[0], body
+	return m, err
 }
 
 func addToBalance(ctx context.Context, p Payment, db *sql.DB) error {
