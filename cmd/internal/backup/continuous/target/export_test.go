@@ -1,6 +1,13 @@
 package target
 
-import "time"
+import (
+	"context"
+	"errors"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"time"
+)
 
 // SetLink replaces the system call that makes a hard link in a folder.
 func (t *Target) SetLink(link func(oldname, newname string) error) {
@@ -19,4 +26,23 @@ func (t *Target) SetStallTimeout(limit time.Duration) {
 func (t *Target) Endpoint() []string {
 	b := t.backend.(*s3Backend)
 	return []string{b.endpoint.String(), b.region, b.accessKey, b.secretKey, b.token}
+}
+
+// ServeInMemory passes all requests of an S3 target to the handler. The target can no longer open a connection.
+func (t *Target) ServeInMemory(handler http.HandlerFunc) {
+	b := t.backend.(*s3Backend)
+	transports := []*http.Transport{b.transport}
+	for _, transport := range transports {
+		transport.DialContext = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("this test must not dial") }
+		transport.RegisterProtocol("http", handlerTransport(handler))
+		transport.RegisterProtocol("https", handlerTransport(handler))
+	}
+}
+
+type handlerTransport http.HandlerFunc
+
+func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
+	w := httptest.NewRecorder()
+	h(w, r)
+	return w.Result(), nil
 }

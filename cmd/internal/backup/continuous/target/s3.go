@@ -35,14 +35,15 @@ type s3Backend struct {
 
 func newS3Backend(config s3Config) (*s3Backend, error) {
 	transport := newTransport(config.roots, stallTimeout)
-	s3, err := minio.NewCore(config.endpoint.Host, &minio.Options{
-		Creds:  credentials.NewStaticV4(config.accessKey, config.secretKey, config.token), // static, so the client searches for no other credentials
-		Secure: config.endpoint.Scheme == "https", Region: config.region, Transport: transport, MaxRetries: maxRequestAttempts,
+	keys := credentials.NewStaticV4(config.accessKey, config.secretKey, config.token) // static, so the client searches for no other credentials
+	s3, err := minio.NewCore(clientEndpoint(*config.endpoint).Host, &minio.Options{
+		Creds: keys, Secure: config.endpoint.Scheme == "https", Region: config.region,
+		Transport: config.keepAWSHost(transport, keys), MaxRetries: maxRequestAttempts,
 	})
 	if err != nil {
 		return nil, fmt.Errorf("backup.s3.endpoint: %w", err)
 	}
-	s3.SetS3EnableDualstack(false) // VPC endpoints and firewall rules expect the regular host names
+	s3.SetS3EnableDualstack(false) // the regular host names are the default, and their requests need no second signature
 	return &s3Backend{s3Config: config, client: s3, transport: transport, partSize: partSize}, nil
 }
 

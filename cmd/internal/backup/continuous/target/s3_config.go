@@ -70,7 +70,7 @@ func (c *s3Config) setEndpoint(settings configs.BackupS3, env []string) error {
 	case !c.customEndpoint && c.region == "":
 		return errors.New("the S3 server is unknown: set backup.s3.region for AWS, or backup.s3.endpoint for another server")
 	case !c.customEndpoint:
-		text = "https://s3." + c.region + ".amazonaws.com" // the client corrects this for regions with another domain
+		text = "https://" + awsHost("s3", c.region)
 	case !strings.Contains(text, "://"):
 		text = "https://" + text
 	}
@@ -82,7 +82,10 @@ func (c *s3Config) setEndpoint(settings configs.BackupS3, env []string) error {
 	if u.Scheme == "http" && !settings.Insecure && !ip.IsLoopback() && !strings.EqualFold(u.Hostname(), "localhost") {
 		return fmt.Errorf("backup.s3.endpoint would send all data to %s without TLS: use https://, or set backup.s3.insecure: true", u.Hostname())
 	}
-	c.endpoint, c.region = u, cmp.Or(c.region, s3utils.GetRegionFromURL(*u), "us-east-1")
+	c.endpoint, c.region = u, cmp.Or(c.region, s3utils.GetRegionFromURL(clientEndpoint(*u)), "us-east-1")
+	if u.Hostname() == "s3.amazonaws.com" { // the global endpoint does not serve the buckets of newer regions
+		u.Host = awsHost("s3", c.region)
+	}
 	return nil
 }
 

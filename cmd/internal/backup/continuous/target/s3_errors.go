@@ -40,6 +40,8 @@ func (c *s3Config) explainError(err error) error {
 		return fmt.Errorf("the certificate of %s is not trusted (%w): check backup.s3.endpoint, or add its certificate authority to ca_file", host, err)
 	case plain, errors.Is(err, http.ErrSchemeMismatch):
 		return fmt.Errorf("%s does not use TLS: check the port, or begin backup.s3.endpoint with http://", host)
+	case !c.customEndpoint:
+		return fmt.Errorf("no S3 response from %s (%w): check the network and the spelling of backup.s3.region", host, err)
 	default:
 		return fmt.Errorf("no S3 response from %s (%w): check the server, the network and backup.s3.endpoint", host, err)
 	}
