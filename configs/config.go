@@ -153,6 +153,8 @@ type BackupS3 struct {
 	// AccessKey and SecretKey are the credentials that sign the requests.
 	AccessKey string `yaml:"access_key" like:"access_key_id" secret:"true" help:"access key ID for S3; empty means AWS_ACCESS_KEY_ID"`
 	SecretKey string `yaml:"secret_key" like:"secret_access_key" secret:"true" help:"secret access key for S3; empty means AWS_SECRET_ACCESS_KEY, with AWS_SESSION_TOKEN if that is set"`
+	// UseRole takes temporary credentials from the role of the instance, task or pod, instead of keys.
+	UseRole bool `yaml:"use_role" like:"role,iam,iam_role,use_iam" help:"use the AWS role of the EC2 instance, ECS task or EKS pod for S3, instead of keys; its credentials are renewed automatically"`
 	// Insecure allows an http:// endpoint on a host other than loopback.
 	Insecure bool `yaml:"insecure" help:"allow the backup to use an S3 server without TLS; not needed for a server on loopback"`
 }

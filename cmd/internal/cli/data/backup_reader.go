@@ -357,7 +357,7 @@ func (b *backupReader) suggestedCommandLine(from string, at time.Time) string {
 
 // repeatedHiddenFlags lists the hidden flags that may appear in a suggested command. They are needed to read a backup, and are not
 // secret.
-var repeatedHiddenFlags = []string{"backup-s3-endpoint", "backup-s3-region", "backup-s3-insecure", "ca-file"}
+var repeatedHiddenFlags = []string{"backup-s3-endpoint", "backup-s3-region", "backup-s3-use-role", "backup-s3-insecure", "ca-file"}
 
 // describeBackupHistory summarizes a series of backups in one line: its node, modules, size and time range. The line helps the
 // operator to choose which series to restore.

@@ -17,4 +17,7 @@
 // backend checks before each upload whether the file exists. That check cannot stop two writers that create one file at the same instant.
 //
 // The bucket's name is part of the host name for AWS, Google and Alibaba, and part of the path for other servers. HTTPS_PROXY applies.
+//
+// With backup.s3.use_role, an operation may first have to fetch credentials. A context cannot cancel those requests. Each ends after five
+// seconds at most.
 package target

@@ -32,8 +32,13 @@ func (t *Target) Endpoint() []string {
 func (t *Target) ServeInMemory(handler http.HandlerFunc) {
 	b := t.backend.(*s3Backend)
 	transports := []*http.Transport{b.transport}
+	if b.role != nil {
+		transports = append(transports, b.role.transport)
+	}
 	for _, transport := range transports {
-		transport.DialContext = func(context.Context, string, string) (net.Conn, error) { return nil, errors.New("this test must not dial") }
+		transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
+			return nil, errors.New("this test must not dial")
+		}
 		transport.RegisterProtocol("http", handlerTransport(handler))
 		transport.RegisterProtocol("https", handlerTransport(handler))
 	}
@@ -44,5 +49,11 @@ type handlerTransport http.HandlerFunc
 func (h handlerTransport) RoundTrip(r *http.Request) (*http.Response, error) {
 	w := httptest.NewRecorder()
 	h(w, r)
+	if err := r.Context().Err(); err != nil {
+		return nil, err
+	}
 	return w.Result(), nil
 }
+
+// RoleUsesProxy reports whether the requests for a role's credentials follow the proxy variables.
+func (t *Target) RoleUsesProxy() bool { return t.backend.(*s3Backend).role.transport.Proxy != nil }

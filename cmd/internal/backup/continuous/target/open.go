@@ -14,7 +14,8 @@ import (
 // Open returns the backup storage at an address: a folder's path, file:///folder or s3://bucket/prefix. It validates the address and
 // the settings, but accesses neither the disk nor the network. The caller must close the Target.
 //
-// env holds environment variables as NAME=value. If roots is nil, the system's certificate authorities are used.
+// env holds environment variables as NAME=value. The variables that describe a role come from the environment of the process instead.
+// If roots is nil, the system's certificate authorities are used.
 //
 // A folder must exist when it is used. It is never created, because its absence may mean that a disk is not mounted.
 func Open(address string, settings configs.Backup, env []string, roots *x509.CertPool) (*Target, error) {

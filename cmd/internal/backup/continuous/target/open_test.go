@@ -61,6 +61,7 @@ func TestBadAddressesAndSettings(t *testing.T) {
 		{"s3://bucket", s3("http://s3.invalid"), "to s3.invalid without TLS"},
 		{"s3://bucket", configs.BackupS3{Region: "a.invalid/"}, "such as eu-central-1"},
 		{"s3://bucket", configs.BackupS3{Endpoint: good.Endpoint}, "there are no keys"},
+		{"s3://bucket", configs.BackupS3{Endpoint: good.Endpoint, SecretKey: "hunter2", UseRole: true}, "remove the keys, or use_role"},
 		{"s3://bucket", configs.BackupS3{Endpoint: good.Endpoint, SecretKey: "hunter2"}, "only one of"},
 		{"s3://bucket", configs.BackupS3{Endpoint: good.Endpoint, AccessKey: "access", SecretKey: "hunter2\n"}, "a line end"},
 	} {

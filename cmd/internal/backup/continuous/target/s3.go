@@ -36,6 +36,9 @@ type s3Backend struct {
 func newS3Backend(config s3Config) (*s3Backend, error) {
 	transport := newTransport(config.roots, stallTimeout)
 	keys := credentials.NewStaticV4(config.accessKey, config.secretKey, config.token) // static, so the client searches for no other credentials
+	if config.role != nil {
+		keys = credentials.New(config.role)
+	}
 	s3, err := minio.NewCore(clientEndpoint(*config.endpoint).Host, &minio.Options{
 		Creds: keys, Secure: config.endpoint.Scheme == "https", Region: config.region,
 		Transport: config.keepAWSHost(transport, keys), MaxRetries: maxRequestAttempts,
@@ -52,7 +55,13 @@ func (b *s3Backend) address(name string) string {
 	return "s3://" + path.Join(b.bucketName, b.key(name))
 }
 func (b *s3Backend) levelDir(level int) string { return fmt.Sprintf("%04x", level) }
-func (b *s3Backend) close()                    { b.transport.CloseIdleConnections() }
+
+func (b *s3Backend) close() {
+	b.transport.CloseIdleConnections()
+	if b.role != nil {
+		b.role.transport.CloseIdleConnections()
+	}
+}
 
 func (b *s3Backend) litestreamURL(name string) string {
 	u := url.URL{Scheme: "s3", Host: b.bucketName, Path: "/" + b.key(name), RawQuery: "region=" + b.region}

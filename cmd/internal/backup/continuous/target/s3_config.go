@@ -24,6 +24,7 @@ type s3Config struct {
 	customEndpoint              bool // the endpoint was configured, and not derived from the region
 	region                      string
 	accessKey, secretKey, token string
+	role                        *roleProvider // nil unless backup.s3.use_role replaces the keys
 	roots                       *x509.CertPool
 }
 
@@ -90,8 +91,11 @@ func (c *s3Config) setEndpoint(settings configs.BackupS3, env []string) error {
 }
 
 // setKeys takes the access key and the secret key either from the settings or from the environment. It never mixes the two sources,
-// because their values would not match.
+// because their values would not match. A role replaces both.
 func (c *s3Config) setKeys(settings configs.BackupS3, env []string) error {
+	if settings.UseRole {
+		return c.setRole(settings)
+	}
 	access, secret := "backup.s3.access_key", "backup.s3.secret_key"
 	c.accessKey, c.secretKey = settings.AccessKey, settings.SecretKey
 	if c.accessKey+c.secretKey == "" {
@@ -101,7 +105,7 @@ func (c *s3Config) setKeys(settings configs.BackupS3, env []string) error {
 	switch {
 	case c.accessKey+c.secretKey == "":
 		return errors.New("there are no keys for S3: set backup.s3.access_key and backup.s3.secret_key, or AWS_ACCESS_KEY_ID and " +
-			"AWS_SECRET_ACCESS_KEY; AWS profiles and instance roles are not supported")
+			"AWS_SECRET_ACCESS_KEY; for the role of an instance or a pod, set backup.s3.use_role")
 	case c.accessKey == "" || c.secretKey == "":
 		return fmt.Errorf("only one of %s and %s is set: set both", access, secret)
 	case strings.ContainsFunc(c.accessKey+c.token, unicode.IsSpace) || strings.TrimSpace(c.secretKey) != c.secretKey:

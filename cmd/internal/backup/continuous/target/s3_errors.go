@@ -8,6 +8,7 @@ import (
 	"io/fs"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"github.com/minio/minio-go/v7"
@@ -34,7 +35,7 @@ func (c *s3Config) explainError(err error) error {
 	_, untrusted := errors.AsType[*tls.CertificateVerificationError](err)
 	_, plain := errors.AsType[tls.RecordHeaderError](err)
 	switch host := c.endpoint.Host; {
-	case errors.Is(err, context.Canceled):
+	case errors.Is(err, context.Canceled), errors.Is(err, errNoRoleCredentials):
 		return err
 	case untrusted:
 		return fmt.Errorf("the certificate of %s is not trusted (%w): check backup.s3.endpoint, or add its certificate authority to ca_file", host, err)
@@ -55,6 +56,9 @@ func (c *s3Config) explainResponse(r minio.ErrorResponse) error {
 		return fs.ErrNotExist
 	case code == minio.NoSuchBucket:
 		meaning = fmt.Sprintf("%s has no bucket %s: create it, or correct the address", c.endpoint.Host, c.bucketName)
+	case c.role != nil && slices.Contains([]string{"InvalidAccessKeyId", "SignatureDoesNotMatch", "ExpiredToken", "InvalidToken"}, code):
+		meaning = fmt.Sprintf("%s refuses the role's credentials from %s: check backup.s3.region, backup.s3.endpoint and this machine's clock",
+			c.endpoint.Host, c.role.source)
 	case code == "InvalidAccessKeyId":
 		meaning = "the server does not know the access key: check backup.s3.access_key or AWS_ACCESS_KEY_ID"
 	case code == "SignatureDoesNotMatch":
@@ -70,7 +74,7 @@ func (c *s3Config) explainResponse(r minio.ErrorResponse) error {
 	case r.StatusCode == http.StatusInsufficientStorage, strings.Contains(code, "Quota"), strings.Contains(code, "StorageFull"):
 		meaning = "the bucket or the server is full: free space, or lower backup.keep"
 	case r.StatusCode == http.StatusForbidden:
-		meaning = "access is denied: the key must be allowed to list the bucket, and to get, put and delete objects below the address"
+		meaning = "access is denied: the key or role must be allowed to list the bucket, and to get, put and delete objects below the address"
 	case r.StatusCode >= http.StatusInternalServerError:
 		meaning = fmt.Sprintf("%s has failed with %q: check its log and its free space", c.endpoint.Host, c.sanitizeServerText(r.Message))
 	default:
@@ -82,7 +86,12 @@ func (c *s3Config) explainResponse(r minio.ErrorResponse) error {
 // sanitizeServerText prepares a text from the server for an error message. It removes the credentials, which a server may echo, and
 // shortens the text to one line.
 func (c *s3Config) sanitizeServerText(text string) string {
-	for _, secret := range []string{c.token, c.secretKey, c.accessKey} {
+	secrets := []string{c.token, c.secretKey, c.accessKey}
+	if c.role != nil && c.role.latest.Load() != nil {
+		key := c.role.latest.Load()
+		secrets = []string{key.SessionToken, key.SecretAccessKey, key.AccessKeyID}
+	}
+	for _, secret := range secrets {
 		if secret != "" {
 			text = strings.ReplaceAll(text, secret, "***")
 		}
