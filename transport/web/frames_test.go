@@ -20,6 +20,8 @@ type frameClient struct {
 	*http2.Framer
 	next   uint32
 	events chan frameEvent
+	// pings receives the data of the server's pings. The client responds only if the test does.
+	pings chan [8]byte
 }
 
 // frameEvent is the content of a received frame.
@@ -43,7 +45,7 @@ func (p *pipes) dial2(t *testing.T, settings ...http2.Setting) *frameClient {
 
 func newFrameClient(t *testing.T, c *client, settings ...http2.Setting) *frameClient {
 	t.Helper()
-	f := &frameClient{client: c, Framer: http2.NewFramer(c, c.in), next: 1, events: make(chan frameEvent, 1000)}
+	f := &frameClient{client: c, Framer: http2.NewFramer(c, c.in), next: 1, events: make(chan frameEvent, 1000), pings: make(chan [8]byte, 1000)}
 	f.ReadMetaHeaders = hpack.NewDecoder(4096, nil)
 	go f.listen() // the bubble waits for it
 	c.send(http2.ClientPreface)
@@ -75,6 +77,11 @@ func (f *frameClient) listen() {
 			}
 		case *http2.GoAwayFrame:
 			h.goneAway = &frame.LastStreamID
+		case *http2.PingFrame:
+			if !frame.IsAck() {
+				f.pings <- frame.Data
+			}
+			continue
 		default:
 			continue
 		}

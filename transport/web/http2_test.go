@@ -276,7 +276,33 @@ func TestHTTP2IdleConnections(t *testing.T) {
 		w.server.StartDrain()
 		got := busy.readResponse(events)
 		require.Equal(t, []any{"xx", true}, []any{got.body, got.ended}, "a stream lasts until the server is lame")
+		require.Empty(t, busy.pings, "pings are off by default")
 	}, func(p *web.Params) { p.Limits.MaxConns = 2 })
+}
+
+func TestHTTP2PingsEndOnlyASilentClient(t *testing.T) {
+	withHTTP2(t, func(t *testing.T, w *http2Fixture) {
+		c, began := w.dial2(t), time.Now()
+		c.begin("POST", "/call", "content-type", "application/grpc")
+		for range 10 {
+			require.NoError(t, c.WritePing(true, <-c.pings))
+		}
+		require.Equal(t, 10*w.limits.PingInterval, time.Since(began))
+		require.Equal(t, 1, w.server.InFlight())
+
+		began = time.Now()
+		c.awaitClose()
+		require.Equal(t, w.limits.PingInterval+w.limits.PingTimeout, time.Since(began))
+		synctest.Wait()
+		require.Zero(t, w.server.InFlight())
+
+		idle, began := w.dial2(t), time.Now()
+		for range 2 {
+			require.NoError(t, idle.WritePing(true, <-idle.pings))
+		}
+		idle.awaitClose()
+		require.InDelta(t, w.limits.IdleTimeout, time.Since(began), float64(time.Second), "pings do not keep an unused connection open")
+	}, func(p *web.Params) { p.Limits.PingInterval = 30 * time.Second })
 }
 
 // TestHTTP2WorkIsBounded checks the limit on handlers, whether a client resets its streams or disconnects.

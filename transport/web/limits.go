@@ -39,6 +39,11 @@ type Limits struct {
 	HTTP2 string
 	// MaxStreams limits the open requests of one HTTP/2 connection. Further requests wait in the client.
 	MaxStreams int
+	// PingInterval is how long an HTTP/2 client may send nothing before the server pings it. 0 means no pings, which is the default: a
+	// ping waits behind the unread part of a response, so a client that downloads slowly can miss PingTimeout.
+	PingInterval time.Duration
+	// PingTimeout is how long the server waits for the response to a ping. Then it closes the connection, which cancels its requests.
+	PingTimeout time.Duration
 }
 
 // The values of Limits.HTTP2.
@@ -66,6 +71,7 @@ func DefaultLimits() Limits {
 		IdleGrace:          time.Second,
 		HTTP2:              HTTP2OverTLS,
 		MaxStreams:         128, // below the gateway's initial concurrency limit for an upstream, so that one page cannot cause an overload
+		PingTimeout:        20 * time.Second,
 	}
 }
 

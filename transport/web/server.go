@@ -43,6 +43,7 @@ func NewServer(h http.Handler, l Limits, log *slog.Logger) *Server {
 	handler := &serverHandler{handler: h, servesAPI: servesAPI, maxConns: l.MaxConns, log: log, fullWarning: rate.Sometimes{Interval: time.Minute}}
 	s := &Server{maxConns: l.MaxConns, server: httpserver.New(handler, httpserver.Limits{
 		ReadHeaderTimeout: l.ReadHeaderTimeout, IdleTimeout: l.IdleTimeout, IdleGrace: l.IdleGrace,
+		PingInterval: l.PingInterval, PingTimeout: l.PingTimeout,
 		MaxHeadBytes: l.MaxHeaderBytes + l.MaxURL, // a rough limit; the API checks the exact ones
 		MaxConns:     l.MaxConns, MaxConnsPerAddress: l.MaxConnsPerAddress, MaxStreams: l.MaxStreams,
 		HTTP2OverTLS: l.HTTP2 == HTTP2OverTLS || l.HTTP2 == HTTP2Always, HTTP2Cleartext: l.HTTP2 == HTTP2Always,

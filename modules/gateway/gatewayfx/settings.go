@@ -29,6 +29,8 @@ type Settings struct {
 	MaxConnectionsPerAddress int           `yaml:"max_connections_per_address" help:"maximum number of open connections from one client address; further connections are closed; 0 means no limit"`
 	HTTP2                    string        `yaml:"http2" help:"where clients may use HTTP/2; tls (only over TLS), always (also without TLS, with prior knowledge) or never"`
 	MaxStreams               int           `yaml:"max_streams" help:"maximum number of concurrent requests on one HTTP/2 connection; further requests wait in the client"`
+	PingInterval             time.Duration `yaml:"ping_interval" help:"how long an HTTP/2 client may send nothing before the gateway pings it, to detect a client that is gone or frozen; 0 means no pings"`
+	PingTimeout              time.Duration `yaml:"ping_timeout" help:"how long an HTTP/2 client may take to respond to a ping; then the gateway closes the connection and cancels its requests"`
 	SlowRequest              time.Duration `yaml:"slow_request" help:"duration above which a request counts as slow; holon requests lists slow requests with their timings; 0 records none; failed requests are always recorded"`
 	KeyRefresh               time.Duration `yaml:"key_refresh" help:"how often the gateway fetches the public keys that verify access tokens; at most 30s"`
 	TokenCache               int           `yaml:"token_cache" help:"approximate number of verified tokens to cache"`
@@ -64,6 +66,7 @@ func defaults() *Settings {
 		MaxHeaderSize: configs.Bytes(l.MaxHeaderBytes), MaxHeaderFields: l.MaxHeaderFields,
 		MaxURL: configs.Bytes(l.MaxURL), MaxBody: configs.Bytes(l.MaxBody), MaxUpload: 32 * configs.MiB,
 		MaxConnections: l.MaxConns, MaxConnectionsPerAddress: l.MaxConnsPerAddress, HTTP2: l.HTTP2, MaxStreams: l.MaxStreams,
+		PingInterval: l.PingInterval, PingTimeout: l.PingTimeout,
 		SlowRequest: 500 * time.Millisecond, Docs: true,
 		KeyRefresh: 15 * time.Second, TokenCache: 10_000, IssuerRefresh: 5 * time.Minute, MaxClients: limit.DefaultKeys, Shed: edge.ShedNode,
 	}
@@ -87,6 +90,8 @@ func (s *Settings) Validate() error {
 		configs.Between("max_connections_per_address", s.MaxConnectionsPerAddress, 0, 1_000_000),
 		configs.OneOf("http2", s.HTTP2, web.HTTP2OverTLS, web.HTTP2Always, web.HTTP2Never),
 		configs.Between("max_streams", s.MaxStreams, 1, 10_000),
+		configs.Between("ping_interval", s.PingInterval, 0, time.Hour),
+		configs.Between("ping_timeout", s.PingTimeout, 100*time.Millisecond, time.Hour),
 		configs.Between("slow_request", s.SlowRequest, 0, time.Hour),
 		configs.Between("key_refresh", s.KeyRefresh, 10*time.Millisecond, 30*time.Second),
 		configs.Between("token_cache", s.TokenCache, 1, 10_000_000),
@@ -126,7 +131,7 @@ func (s *Settings) limits() web.Limits {
 		RequestTimeout: s.RequestTimeout, ReadHeaderTimeout: s.ReadHeaderTimeout, IdleTimeout: s.IdleTimeout,
 		MaxHeaderBytes: int(s.MaxHeaderSize), MaxHeaderFields: s.MaxHeaderFields, MaxURL: int(s.MaxURL),
 		MaxBody: int64(s.MaxBody), MaxConns: s.MaxConnections, MaxConnsPerAddress: s.MaxConnectionsPerAddress,
-		HTTP2: s.HTTP2, MaxStreams: s.MaxStreams,
+		HTTP2: s.HTTP2, MaxStreams: s.MaxStreams, PingInterval: s.PingInterval, PingTimeout: s.PingTimeout,
 		IdleGrace: web.DefaultLimits().IdleGrace, // deliberately not a setting
 	}
 }

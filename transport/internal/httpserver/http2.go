@@ -53,6 +53,7 @@ func newHTTP2Server(l Limits) *http.Server {
 		HTTP2: &http.HTTP2Config{
 			MaxConcurrentStreams: l.MaxStreams, MaxReadFrameSize: maxFrameSize,
 			MaxReceiveBufferPerStream: streamWindow, MaxReceiveBufferPerConnection: connWindow,
+			SendPingTimeout: l.PingInterval, PingTimeout: l.PingTimeout,
 		},
 	}
 	h.Protocols.SetUnencryptedHTTP2(true) // TLS is handled below net/http

@@ -19,6 +19,7 @@ import (
 // Limits bound the resources that clients can use. web.Limits describes the fields.
 type Limits struct {
 	ReadHeaderTimeout, IdleTimeout, IdleGrace time.Duration
+	PingInterval, PingTimeout                 time.Duration
 	// MaxHeadBytes limits the size of a request's target and headers together.
 	MaxHeadBytes                             int
 	MaxConns, MaxConnsPerAddress, MaxStreams int

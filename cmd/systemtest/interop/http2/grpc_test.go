@@ -4,9 +4,11 @@ import (
 	"context"
 	"fmt"
 	"io"
+	"net"
 	"net/http"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -54,6 +56,53 @@ func TestGRPCInterop(t *testing.T) {
 		}
 		runConcurrently(t, tests)
 	})
+}
+
+// TestGRPCServiceLearnsOfAFrozenClient stops the traffic of a client with an open stream, and leaves its connection open.
+func TestGRPCServiceLearnsOfAFrozenClient(t *testing.T) {
+	testenv.Proof(t)
+	t.Parallel()
+	ended := make(chan struct{})
+	service := startGRPCService(t, cleartext, grpc.StreamInterceptor(func(s any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
+		defer close(ended)
+		return next(s, stream)
+	}))
+	route := fmt.Sprintf("{name: quiet, path: '/{rest...}', grpc: true, auth: none, upstreams: [{url: 'http://%s'}]}", service)
+	const pingSettings = "\n  ping_interval: 100ms\n  ping_timeout: 500ms" // they follow the last route in the section gateway
+	g := startGateway(t, withTLS, []string{route + pingSettings})
+	var frozen atomic.Bool
+	conn := g.dialGRPC(t, "quiet"+testDomain, grpc.WithContextDialer(func(ctx context.Context, addr string) (net.Conn, error) {
+		c, err := new(net.Dialer).DialContext(ctx, "tcp", addr)
+		return freezableConn{c, &frozen}, err
+	}))
+	stream, err := testpb.NewTestServiceClient(conn).FullDuplexCall(t.Context())
+	require.NoError(t, err)
+	// The service delays its response for longer than both settings together, so the stream survives only by answered pings.
+	require.NoError(t, stream.Send(&testpb.StreamingOutputCallRequest{ResponseParameters: []*testpb.ResponseParameters{{Size: 1, IntervalUs: 700_000}}}))
+	_, err = stream.Recv()
+	require.NoError(t, err)
+
+	frozen.Store(true)
+	began := time.Now()
+	select {
+	case <-ended:
+		t.Logf("the service's handler ended after %v", time.Since(began))
+	case <-time.After(waitTimeout):
+		require.Fail(t, "the service still has the stream")
+	}
+}
+
+// freezableConn drops all that is written to it while frozen is true.
+type freezableConn struct {
+	net.Conn
+	frozen *atomic.Bool
+}
+
+func (c freezableConn) Write(p []byte) (int, error) {
+	if c.frozen.Load() {
+		return len(p), nil
+	}
+	return c.Conn.Write(p)
 }
 
 func runInteropCases(t *testing.T, g *gateway, host string) {
