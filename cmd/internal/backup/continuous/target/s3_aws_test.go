@@ -87,7 +87,7 @@ func TestRequestsGoToTheNamedRegionOrEndpoint(t *testing.T) {
 				to := open(t, "s3://"+bucket+"/a b+ü", settings, nil)
 				to.SetPartSize(4)
 				to.ServeInMemory(func(w http.ResponseWriter, r *http.Request) {
-					require.Regexp(t, "^https://"+regexp.QuoteMeta(want), r.URL.String())
+					require.Regexp(t, "^https://"+regexp.QuoteMeta(want), r.URL.String()) //nolint:testifylint // ServeInMemory calls the handler on the test's goroutine
 					requireSignature(t, r, aws.Credentials{AccessKeyID: settings.AccessKey, SecretAccessKey: settings.SecretKey}, c.wantRegion)
 					serveEmptyBucket(w, r)
 				})
@@ -105,7 +105,7 @@ func TestEndpointWithoutTLSKeepsItsHost(t *testing.T) {
 	t.Parallel()
 	to := open(t, "s3://my.bucket", configs.BackupS3{Endpoint: "http://s3.me-west-1.amazonaws.com", Insecure: true, AccessKey: "a", SecretKey: "b"}, nil)
 	to.ServeInMemory(func(w http.ResponseWriter, r *http.Request) {
-		require.Equal(t, "http://my.bucket.s3.me-west-1.amazonaws.com/small", r.URL.String())
+		require.Equal(t, "http://my.bucket.s3.me-west-1.amazonaws.com/small", r.URL.String()) //nolint:testifylint // as above
 		requireSignature(t, r, aws.Credentials{AccessKeyID: "a", SecretAccessKey: "b"}, "me-west-1")
 		serveEmptyBucket(w, r)
 	})

@@ -99,9 +99,9 @@ func TestRoleCredentialsAreUsedAndRenewed(t *testing.T) {
 					case r.URL.Path == rolePath:
 						_, _ = io.WriteString(w, "backup")
 					default:
-						require.Equal(t, c.wantURL, r.URL.String())
+						require.Equal(t, c.wantURL, r.URL.String()) //nolint:testifylint // ServeInMemory calls the handler on the test's goroutine
 						sent := r.Header.Get("X-Aws-Ec2-Metadata-Token") + r.Header.Get("Authorization") + r.PostFormValue("WebIdentityToken")
-						require.Equal(t, c.sendsToken, sent == token)
+						require.Equal(t, c.sendsToken, sent == token) //nolint:testifylint // as above
 						issued++
 						writeRoleKey(w, r, roleKey(issued))
 					}
