@@ -42,6 +42,9 @@
 //   - Plain JSON without an id, and anything else, needs an adapter, and is otherwise parked with the reason. An adapter finds the
 //     properties type and correlation_id among the headers.
 //
+// The inlet refuses a stream, and shows that as the cause. RabbitMQ keeps no position for a stream's AMQP consumer, so the inlet would miss
+// every message that is published while it is not connected.
+//
 // Two consumers of one queue would break the order, so the inlet also keeps trying while the queue has another consumer. How well a second
 // consumer is kept out depends on the queue:
 //

@@ -12,6 +12,9 @@ import (
 	"holon/modules/broker"
 )
 
+// priorityArgument is the argument of basic.consume that sets the consumer's priority.
+const priorityArgument = "x-priority"
+
 // receiver reads messages from a RabbitMQ queue. It must be the queue's only consumer, because RabbitMQ would spread messages with the
 // same key over several consumers.
 type receiver struct {
@@ -104,6 +107,7 @@ func nextBatch(ctx context.Context, incoming <-chan *amqp.Delivery, limit int) (
 var (
 	errCancelled     = errors.New("RabbitMQ cancelled the consumer: the queue was deleted, or its node is down")
 	errOtherConsumer = errors.New("it has another consumer, and two would break the order: stop that one, or give the inlet a queue of its own")
+	errStream        = errors.New("it is a stream, and the inlet would miss messages while it is not connected: use a quorum queue")
 )
 
 // subscribe becomes the queue's only consumer. It first creates the queue and its bindings if the settings require that.
@@ -154,7 +158,10 @@ func (r receiver) checkConsumerCount(conn *connection, limit int) error {
 	return err
 }
 
-// consume opens a channel and starts to consume from the queue.
+// consume opens a channel and starts to consume from the queue. It returns errStream if the queue is a stream.
+//
+// AMQP cannot ask for a queue's type, so consume passes the default consumer priority as an argument. That changes nothing for classic
+// and quorum queues, but RabbitMQ refuses the argument for a stream.
 func (r receiver) consume(conn *connection, exclusive bool) (*consumer, error) {
 	ch, err := conn.Channel()
 	if err != nil {
@@ -164,7 +171,10 @@ func (r receiver) consume(conn *connection, exclusive bool) (*consumer, error) {
 	if err := ch.Qos(r.source.Prefetch, 0, false); err != nil {
 		return nil, err
 	}
-	c.deliveries, err = ch.Consume(r.source.Queue, "holon", false, exclusive, false, false, nil)
+	c.deliveries, err = ch.Consume(r.source.Queue, "holon", false, exclusive, false, false, amqp.Table{priorityArgument: int32(0)})
+	if hasAMQPErrorCode(err, amqp.PreconditionFailed) && strings.Contains(err.Error(), priorityArgument) {
+		return nil, errStream
+	}
 	return c, err
 }
 

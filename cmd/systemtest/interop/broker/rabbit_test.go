@@ -37,6 +37,7 @@ func TestRabbit(t *testing.T) {
 			"formats": checkRabbitFormats, "concurrent sends": checkRabbitConcurrentSends, "routing keys": checkRabbitRoutingKeys, "unroutable": checkRabbitUnroutable,
 			"full queue": checkRabbitFullQueue, "too large": checkRabbitTooLarge, "outlet creates": checkRabbitOutletCreates,
 			"foreign messages": checkRabbitForeignMessages, "queue types": checkRabbitQueueTypes, "inlet creates": checkRabbitInletCreates,
+			"stream": checkRabbitRefusesAStream,
 		} {
 			t.Run(name, func(t *testing.T) {
 				t.Parallel()
