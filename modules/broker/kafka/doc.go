@@ -21,7 +21,7 @@
 //     has too few in-sync replicas.
 //   - If one broker is down or a partition has no leader, the events of the affected partitions wait. Other events that are in flight at
 //     that moment can be written twice, and are sent again while they take more than a second.
-//   - An event that is larger than max_bytes or the topic's max.message.bytes is parked at once.
+//   - An event that is larger than max_bytes, max_request_bytes or the topic's max.message.bytes is parked at once.
 //   - An event that the broker rejects with INVALID_RECORD is retried, and then parked.
 //
 // Kafka refuses whole batches. The outlet then sends the batch's events one by one, so that only the bad event is blamed.
@@ -60,6 +60,8 @@
 //
 //   - Connecting to a broker may take 5 seconds, including TLS. The outlet tries the addresses in the setting brokers in their order, so an
 //     address that does not respond delays each new connection by that time.
+//   - The setting max_bytes bounds the batch of one partition. A request has a batch for each of the broker's partitions, and
+//     max_request_bytes bounds the whole request. Its default, 100 MiB, is that of the broker's socket.request.max.bytes.
 //   - An inlet stores up to 512 records at a time. It reads ahead up to 8 MiB from each broker, measured before decompression.
 //   - A stopping inlet hands its partitions over at once. If its last commit and its leaving the group take more than 2 seconds, the
 //     partitions stay unread until session_timeout has passed.

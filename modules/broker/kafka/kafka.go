@@ -22,7 +22,7 @@ func Kind() broker.Kind {
 	return broker.Kind{
 		Name: "kafka",
 		Target: func() broker.Target {
-			return &targetSettings{Mode: broker.Binary, Compression: "none", MaxBytes: configs.MiB}
+			return &targetSettings{Mode: broker.Binary, Compression: "none", MaxBytes: configs.MiB, MaxRequestBytes: 100 * configs.MiB}
 		},
 		Source: func() broker.Source {
 			return &sourceSettings{Start: startEarliest, SessionTimeout: 10 * time.Second}
@@ -43,18 +43,19 @@ var compressionCodecs = map[string]kgo.CompressionCodec{
 
 // targetSettings holds the settings for sending events to Kafka.
 type targetSettings struct {
-	Brokers     []string      `yaml:"brokers" help:"addresses of one or more Kafka brokers, as host:port"`
-	Topic       string        `yaml:"topic" help:"Kafka topic to write to; {topic} is replaced by the event's topic, as in shop.{topic}"`
-	Mode        broker.Mode   `yaml:"mode" help:"where the CloudEvents attributes go; binary puts them into headers, and structured into the body"`
-	Compression string        `yaml:"compression" help:"compression of the records; none, gzip, snappy, lz4 or zstd"`
-	MaxBytes    configs.Bytes `yaml:"max_bytes" help:"maximum size of a batch of records before compression; a larger event is parked"`
-	UseTLS      bool          `yaml:"use_tls" help:"connect with TLS; implied by any setting under tls, and by credentials for a host that is not loopback"`
-	TLS         broker.TLS    `yaml:"tls"`
-	SASL        saslSettings  `yaml:"sasl"`
-	Insecure    bool          `yaml:"insecure" help:"allow sending credentials without TLS; not needed for a host on loopback"`
-	Create      bool          `yaml:"create" help:"create the topic if it does not exist"`
-	Partitions  int           `yaml:"partitions" help:"number of partitions if the topic is created; 0 means the broker's default"`
-	Replicas    int           `yaml:"replication_factor" like:"replicas" help:"number of copies of each partition if the topic is created; 0 means the broker's default"`
+	Brokers         []string      `yaml:"brokers" help:"addresses of one or more Kafka brokers, as host:port"`
+	Topic           string        `yaml:"topic" help:"Kafka topic to write to; {topic} is replaced by the event's topic, as in shop.{topic}"`
+	Mode            broker.Mode   `yaml:"mode" help:"where the CloudEvents attributes go; binary puts them into headers, and structured into the body"`
+	Compression     string        `yaml:"compression" help:"compression of the records; none, gzip, snappy, lz4 or zstd"`
+	MaxBytes        configs.Bytes `yaml:"max_bytes" help:"maximum size of a batch of records before compression; a larger event is parked"`
+	MaxRequestBytes configs.Bytes `yaml:"max_request_bytes" help:"maximum size of a request, which has a batch for each partition; Azure Event Hubs needs 1000KiB"`
+	UseTLS          bool          `yaml:"use_tls" help:"connect with TLS; implied by any setting under tls, and by credentials for a host that is not loopback"`
+	TLS             broker.TLS    `yaml:"tls"`
+	SASL            saslSettings  `yaml:"sasl"`
+	Insecure        bool          `yaml:"insecure" help:"allow sending credentials without TLS; not needed for a host on loopback"`
+	Create          bool          `yaml:"create" help:"create the topic if it does not exist"`
+	Partitions      int           `yaml:"partitions" help:"number of partitions if the topic is created; 0 means the broker's default"`
+	Replicas        int           `yaml:"replication_factor" like:"replicas" help:"number of copies of each partition if the topic is created; 0 means the broker's default"`
 }
 
 func (t *targetSettings) cluster() clusterSettings {
@@ -73,6 +74,7 @@ func (t *targetSettings) Validate() error {
 		configs.OneOf("mode", string(t.Mode), string(broker.Binary), string(broker.Structured)),
 		configs.OneOf("compression", t.Compression, slices.Sorted(maps.Keys(compressionCodecs))...),
 		configs.Between("max_bytes", t.MaxBytes, configs.KiB, 64*configs.MiB),
+		configs.Between("max_request_bytes", t.MaxRequestBytes, 64*configs.KiB, 1024*configs.MiB),
 	)
 }
 

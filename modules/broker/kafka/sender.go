@@ -58,7 +58,8 @@ func (t *targetSettings) Open(env broker.Env) (broker.Sender, error) {
 		kgo.RecordPartitioner(kgo.StickyKeyPartitioner(nil)), // murmur2, as in the Java client
 		kgo.ProducerLinger(0),
 		kgo.ProducerBatchCompression(compressionCodecs[t.Compression]),
-		kgo.ProducerBatchMaxBytes(int32(t.MaxBytes)), //nolint:gosec // Validate bounds it
+		kgo.ProducerBatchMaxBytes(int32(min(t.MaxBytes, t.MaxRequestBytes))), //nolint:gosec // Validate bounds it
+		kgo.BrokerMaxWriteBytes(int32(t.MaxRequestBytes)),                    //nolint:gosec // Validate bounds it
 		kgo.RecordRetries(4),
 		kgo.RequestTimeoutOverhead(dialTimeout), // reports a hanging broker before the delivery times out
 	)}, nil
@@ -113,8 +114,8 @@ func (s *sender) sendEventExclusively(ctx context.Context, e broker.Event) error
 	case err != nil:
 		return err
 	case isRecordTooLarge(errs[0]):
-		return events.Permanent(fmt.Errorf("the event is too large for Kafka, with %d bytes of data: raise the topic's max.message.bytes "+
-			"and the outlet's max_bytes (%s): %w", len(e.Data), s.settings.MaxBytes, errs[0]))
+		return events.Permanent(fmt.Errorf("the event is too large for Kafka, with %d bytes of data: check the topic's max.message.bytes, "+
+			"and the outlet's max_bytes (%s) and max_request_bytes (%s): %w", len(e.Data), s.settings.MaxBytes, s.settings.MaxRequestBytes, errs[0]))
 	case isInvalidRecord(errs[0]):
 		return events.Refused(fmt.Errorf("the broker refused the record: %w", errs[0]))
 	}

@@ -29,6 +29,7 @@ func TestKafkaRefusesBadSettings(t *testing.T) {
 		at + "topic: t, mode: json":                       "binary, structured",
 		at + "topic: t, compression: brotli":              "gzip, lz4, none, snappy, zstd",
 		at + "topic: t, max_bytes: 1GiB":                  "max_bytes must be between",
+		at + "topic: t, max_request_bytes: 1KiB":          "max_request_bytes must be between",
 		at + "topic: t, replication_factor: -1":           "replication_factor must be between",
 		at + "topic: t, sasl: {user: u}":                  "plain, scram-sha-256, scram-sha-512",
 		at + "topic: t, sasl: {mechanism: scram-sha-256}": "sasl.user must be set",
