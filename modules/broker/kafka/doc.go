@@ -55,6 +55,8 @@
 //     that position is below the floor, because those records have a second effect.
 //
 // A renamed inlet has no floor. Neither has a topic that was created again, if the broker gives topics an id (Kafka 2.8 and later).
+// The inlet reads such a topic from its oldest record, even with "start: latest". That setting applies again if the setting brokers, group
+// or topic has changed too.
 //
 // # Limits
 //

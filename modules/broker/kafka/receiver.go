@@ -2,9 +2,11 @@ package kafka
 
 import (
 	"context"
+	"encoding/binary"
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
 	"sync"
 	"time"
 
@@ -40,10 +42,6 @@ func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 	if err != nil {
 		return nil, err
 	}
-	start := kgo.NewOffset().AtStart()
-	if s.Start == startLatest {
-		start = start.AtEnd()
-	}
 	if env.Positions == nil {
 		env.Positions = noopPositions{}
 	}
@@ -56,8 +54,8 @@ func (s *sourceSettings) Open(env broker.Env) (broker.Receiver, error) {
 		kgo.FetchIsolationLevel(kgo.ReadCommitted()),
 		kgo.KeepControlRecords(), // lets the committed offset pass a transaction's marker, so that the lag reaches 0
 		kgo.FetchMaxBytes(maxFetchBytes),
-		kgo.FetchMaxWait(500*time.Millisecond), // a newly assigned partition has to wait for the fetch in flight
-		kgo.ConsumeStartOffset(start),
+		kgo.FetchMaxWait(500*time.Millisecond),            // a newly assigned partition has to wait for the fetch in flight
+		kgo.ConsumeStartOffset(kgo.NewOffset().AtStart()), // the oldRecordFilter applies "start: latest"
 		kgo.ConsumeResetOffset(kgo.NewOffset().AtStart()), // skips no new record; deduplication and the oldRecordFilter drop old ones
 	)}, nil
 }
@@ -71,6 +69,7 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	offsets := &offsetCommitter{topic: r.settings.Topic, guard: guard, commitNeeded: make(chan struct{}, 1)}
 	connected := sync.OnceFunc(sink.Connected)
 	var c *client
+	var fromLatest bool // is set before the client joins the group
 	c, err := newClient(r.settings.cluster(), slices.Concat(r.options, []kgo.Opt{
 		kgo.OnPartitionsAssigned(func(_ context.Context, _ *kgo.Client, assigned map[string][]int32) {
 			if len(assigned) == 0 { // the group has more members than partitions
@@ -79,7 +78,7 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 		}),
 		kgo.AdjustFetchOffsetsFn(func(ctx context.Context, starts map[string]map[int32]kgo.Offset) (map[string]map[int32]kgo.Offset, error) {
 			topicStarts := starts[r.settings.Topic]
-			if err := guard.adjustStartOffsets(ctx, topicStarts, r.settings.Start == startLatest, func() error { return offsets.commitEndOffsets(ctx, c.Client, topicStarts) }); err != nil {
+			if err := guard.adjustStartOffsets(ctx, topicStarts, fromLatest, func() error { return offsets.commitEndOffsets(ctx, c.Client, topicStarts) }); err != nil {
 				return nil, err
 			}
 			connected()
@@ -97,6 +96,9 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	}
 	id, _ := c.topicIDs.Load(r.settings.Topic)
 	guard.namePrefix = fmt.Sprintf("%s/%s/%x/", r.env.Name, r.settings.Topic, id)
+	if fromLatest, err = r.startsAtLatest(ctx, id.([16]byte)); err != nil {
+		return err
+	}
 	c.AddConsumeTopics(r.settings.Topic)
 
 	runCtx, stop := context.WithCancelCause(ctx)
@@ -111,6 +113,27 @@ func (r *receiver) Receive(ctx context.Context, sink broker.Sink) error {
 	_ = offsets.commit(c.lifetime, c.Client)
 	_ = c.LeaveGroupContext(c.lifetime)
 	return context.Cause(runCtx)
+}
+
+// startsAtLatest reports whether to skip the records that a partition has when the inlet first reads it. The setting "start: latest"
+// applies only to the topic that the inlet found at its first start. If that topic was created again, all of its records are new.
+//
+// Positions keeps the first beginning that is saved under a name, so it can hold the first half of that topic's id in place of an offset.
+// The name includes the brokers, because a topic in another cluster may be a mirror with old records.
+func (r *receiver) startsAtLatest(ctx context.Context, topicID [16]byte) (bool, error) {
+	id := int64(binary.BigEndian.Uint64(topicID[:])) //nolint:gosec // the number is only compared
+	if r.settings.Start != startLatest || id == 0 {  // topics have no id before Kafka 2.8
+		return r.settings.Start == startLatest, nil
+	}
+	name := fmt.Sprintf("%s/%s/first id/%s/%s", r.env.Name, r.settings.Topic, r.settings.Group, strings.Join(r.settings.Brokers, ","))
+	if err := r.env.Positions.Save(ctx, map[string]int64{name: id}, true); err != nil {
+		return false, fmt.Errorf("save the inlet's position: %w", err)
+	}
+	firstID, savedAt, err := r.env.Positions.Floor(ctx, name)
+	if err != nil {
+		return false, fmt.Errorf("read the inlet's position: %w", err)
+	}
+	return savedAt.IsZero() || firstID == id, nil
 }
 
 // consume polls for records and stores them, until ctx ends or an error occurs. Fetching the next batch and committing the previous

@@ -42,8 +42,8 @@ func (g *oldRecordFilter) savedOffsetKey(partition int32) string {
 // adjustStartOffsets decides where to start reading newly assigned partitions. If the consumer group has lost a partition's offset,
 // reading goes back as far as duplicates can still be recognised.
 //
-// adjustStartOffsets then calls commitEndOffsets for the partitions that are read from their end. If fromLatest is true, it also saves
-// that all earlier records were skipped.
+// If fromLatest is true, a partition that is new to the inlet and its group is read from its end. adjustStartOffsets then calls
+// commitEndOffsets for such partitions, and saves that all earlier records were skipped.
 func (g *oldRecordFilter) adjustStartOffsets(ctx context.Context, starts map[int32]kgo.Offset, fromLatest bool, commitEndOffsets func() error) error {
 	for partition, start := range starts {
 		floor, at, err := g.positions.Floor(ctx, g.savedOffsetKey(partition))
@@ -57,6 +57,8 @@ func (g *oldRecordFilter) adjustStartOffsets(ctx context.Context, starts map[int
 			starts[partition] = kgo.NewOffset().At(floor)
 			g.log.WarnContext(ctx, "the Kafka group has no offset, so the inlet goes back as far as it recognises repeats", "partition", partition,
 				"offset", floor, "hint", "to read from elsewhere, stop the inlet and set the group's offsets")
+		case committed < 0 && fromLatest:
+			starts[partition] = kgo.NewOffset().AtEnd()
 		}
 	}
 	if err := commitEndOffsets(); err != nil {
