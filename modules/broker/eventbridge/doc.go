@@ -31,6 +31,8 @@
 //     error code is unknown.
 //   - The outlet calls DescribeEventBus before its first event, and again when check_bus_every has passed. If the bus is missing or the
 //     call is not permitted, the events wait.
+//   - If DescribeEventBus fails in another way, such as by throttling, the outlet logs a warning and keeps sending. It repeats the call
+//     within 30 seconds. The events wait only if the outlet has not seen the bus in the last check_bus_every plus 5 minutes.
 //   - After MalformedDetail, InvalidArgument, RedactionFailure or ValidationException, the event is retried, and parked after the last
 //     attempt.
 //   - An entry of 1 MiB or more is parked at once, and never sent. Its size is that of the detail, the source and the detail type, plus 14
