@@ -59,10 +59,11 @@ func (c clusterSettings) clientOptions(env broker.Env) ([]kgo.Opt, error) {
 		kgo.MetadataMaxAge(30 * time.Second),
 	}
 	if c.sasl.enabled() {
-		if _, err := c.sasl.readPassword(); err != nil {
+		mechanism, err := c.sasl.mechanism(env)
+		if err != nil {
 			return nil, err
 		}
-		options = append(options, kgo.SASL(c.sasl.mechanism()))
+		options = append(options, kgo.SASL(mechanism))
 	}
 	if !c.usesTLS() {
 		return append(options, kgo.Dialer(c.dialWithoutTLS)), nil
@@ -98,7 +99,10 @@ func (c clusterSettings) addOperatorHint(err error) error {
 	op, _ := errors.AsType[*net.OpError](err)
 	switch {
 	case errors.Is(err, kerr.SaslAuthenticationFailed):
-		return fmt.Errorf("the broker refused the user %q: check sasl.user and the password: %w", c.sasl.User, err)
+		credentials, toCheck := c.sasl.describeCredentials()
+		return fmt.Errorf("the broker refused %s: check %s: %w", credentials, toCheck, err)
+	case strings.Contains(fmt.Sprint(err), "cannot determine the region"): // franz-go has no type for this error
+		return fmt.Errorf("the broker's name does not show its AWS region: set AWS_REGION: %w", err)
 	case errors.Is(err, kerr.UnsupportedSaslMechanism), errors.Is(err, kerr.IllegalSaslState):
 		return fmt.Errorf("the broker does not offer %s on this port: check sasl.mechanism and brokers: %w", c.sasl.Mechanism, err)
 	case untrusted:
@@ -120,7 +124,8 @@ func (c clusterSettings) likelyWrongSettingsHint() string {
 		transport = "that the port has TLS"
 	}
 	if c.sasl.enabled() {
-		user = "sasl.mechanism, sasl.user and the password"
+		_, toCheck := c.sasl.describeCredentials()
+		user = "sasl.mechanism, " + toCheck
 	}
 	return transport + ", and " + user
 }

@@ -2,8 +2,23 @@
 // cmd.Program.Brokers. docs/brokers.md shows the setup, and "holon config reference" prints the settings.
 //
 // Without the setting create, holon creates no topic, even if the broker has auto.create.topics.enable. holon never changes an existing
-// topic. Without the setting insecure, a password never travels without TLS to another host, even if a broker on loopback advertises such a
-// host.
+// topic. Without the setting insecure, a password or a token never travels without TLS to another host, even if a broker on loopback
+// advertises such a host.
+//
+// # Logging in with a role or a token
+//
+// With the SASL mechanism aws-msk-iam, and only then, the AWS SDK looks for credentials at the first connection. The SDK tries its
+// variables, a web identity, the profile, the container's role and the machine's role. The region of the signature comes from the broker's
+// name, or else from AWS_REGION. A web identity needs AWS_REGION in any case, and its session is named "holon" by default.
+//
+// With oauthbearer, the token comes from one of two sources. SASL extensions cannot be set.
+//
+//   - The file token_file is read for each login. Another program must renew the token in time.
+//   - The server at token_url issues tokens for OAuth's client credentials, which are the settings user and password. A token is used
+//     until a minute before it expires. The node's ca_file and HTTPS_PROXY apply to that server, and the settings under tls do not. holon
+//     follows no redirect.
+//
+// Fetching credentials or a token may take 10 seconds. If the broker limits the life of a session, the client logs in again in time.
 //
 // # What an outlet writes
 //

@@ -121,7 +121,7 @@ func (s *sourceSettings) Validate() error {
 
 func (c clusterSettings) validate() error {
 	errs := []error{
-		c.sasl.validate(),
+		c.sasl.validate(c.insecure),
 		configs.Between("partitions", c.partitions, 0, math.MaxInt32),
 		configs.Between("replication_factor", c.replicas, 0, math.MaxInt16),
 	}
