@@ -1,31 +1,67 @@
 package broker_test
 
 import (
+	"context"
+	"fmt"
+	"sync"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 	"github.com/twmb/franz-go/pkg/kfake"
+
+	"holon/modules/broker/kafka"
 )
 
+// startPositions is the broker.Positions of an inlet whose receipts have not expired, so each floor is the offset at which reading began.
+type startPositions struct{ offsets sync.Map }
+
+func (p *startPositions) Save(_ context.Context, offsets map[string]int64, beginning bool) error {
+	for partition, offset := range offsets {
+		if beginning {
+			p.offsets.LoadOrStore(partition, offset)
+		}
+	}
+	return nil
+}
+
+func (p *startPositions) Floor(_ context.Context, partition string) (int64, time.Time, error) {
+	if offset, ok := p.offsets.Load(partition); ok {
+		return offset.(int64), time.Now(), nil
+	}
+	return 0, time.Time{}, nil
+}
+
 func TestKafkaStartLatestReadsAllOfATopicThatIsCreatedAgain(t *testing.T) {
-	s := newOffsetResetFixture(t)
-	s.produce(history{}.nextN(3, "k-skipped"))
-	s.startNodeAt("latest")
-	s.requireEffects()
+	t.Parallel()
+	env := kafkaEnv
+	env.Positions = new(startPositions)
+	// read writes one record before the inlet starts and one afterwards, and returns the keys that the inlet has stored.
+	read := func(addr string) []string {
+		settings, writer := kafka.Kind().Source(), kafkaWriter(t, addr)
+		require.NoError(t, kafkaLoadSettings(kafkaConfigFile(t, fmt.Sprintf("brokers: [%q], %s, start: latest", addr, kafkaInletSettings)), settings))
+		receiver, err := settings.Open(env)
+		require.NoError(t, err)
+		kafkaFill(t, writer, 1, "before")
+		ctx, cancel := context.WithCancel(t.Context())
+		member := &kafkaMember{connected: make(chan struct{}), ended: make(chan struct{}), cancel: cancel}
+		go func() {
+			defer close(member.ended)
+			member.err = receiver.Receive(ctx, member)
+		}()
+		defer member.stop()
+		member.awaitConnected(t)
+		kafkaFill(t, writer, 1, "after")
+		kafkaEventually(t, func() bool { return kafkaLag(t, writer, "in", "g") == 0 })
+		return messageKeys(member.messages())
+	}
+	cluster, addr := kafkaCluster(t, kfake.SeedTopics(1, "in"))
+	require.Equal(t, []string{"after"}, read(addr))
 
-	s.restart(func() {
-		require.NoError(t, s.kafka.DeleteTopic("in"))
-		require.NoError(t, s.kafka.CreateTopic("in", 1, nil))
-		s.writer = kafkaClient(t, s.addr) // the old client knows only the old topic's id
-		s.produce(s.want.nextN(20, "k"))
-	})
-	s.requireEffects()
+	require.NoError(t, cluster.DeleteTopic("in"))
+	require.NoError(t, cluster.CreateTopic("in", 1, nil))
+	require.Equal(t, []string{"before", "after"}, read(addr))
 
-	// A topic of the same name in another cluster was not created again. It may be a mirror, so start: latest applies.
-	s.node().Stop()
-	s.kafka, s.addr = kafkaCluster(t, kfake.SeedTopics(1, "in"))
-	s.writer = kafkaClient(t, s.addr)
-	s.produce(history{}.nextN(3, "k-mirrored"))
-	s.startNodeAt("latest")
-	s.requireEffects()
+	_, mirror := kafkaCluster(t, kfake.SeedTopics(1, "in"))
+	require.Equal(t, []string{"after"}, read(mirror), "a topic in another cluster was not created again")
 }
