@@ -3,6 +3,7 @@ package broker
 import (
 	"context"
 	"crypto/x509"
+	"errors"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -135,10 +136,31 @@ type Hook interface {
 	Open(Env) (Verifier, error)
 }
 
-// Verifier authenticates a webhook request and returns the message in it.
+// Verifier authenticates a webhook request and returns the message in it. header also has the request's URL, under [URLHeader].
 //
 // If the request is not authentic, return an error. The sender gets the error's text with status 401.
+//
+// If the request is authentic but has no message, such as a ping or a challenge, return [ErrIgnore]. The request then succeeds, and
+// nothing is stored.
 //
 // If the request cannot be checked at the moment, return a status.Error with the code Unavailable. The sender then gets status 503,
 // and only operators see the error.
 type Verifier func(header http.Header, body []byte) (Message, error)
+
+// ErrIgnore is the error with which a [Verifier] drops a request on purpose.
+var ErrIgnore = errors.New("the message is ignored")
+
+// URLHeader is the header in which a [Verifier] gets the URL that the sender has requested, with its query. holon sets this header, and
+// discards a sender's header of the same name. The value is empty if the gateway is of a release that does not pass the URL on.
+//
+// Behind one of gateway.trusted_proxies, the URL follows X-Forwarded-Proto, X-Forwarded-Host and X-Forwarded-Prefix. The sender chooses
+// the host, so use the URL only to check a signature that covers it.
+const URLHeader = "X-Holon-Url"
+
+// Responder is an optional interface of a [Hook], for senders that need a particular response. A successful request to a Responder gets
+// status 200 instead of 202.
+type Responder interface {
+	// Respond returns the response to a request that the Verifier has accepted. It is called after the message has been stored or
+	// ignored, also for a duplicate, and may be called concurrently. An empty contentType means plain text.
+	Respond(header http.Header, body []byte) (contentType string, response []byte)
+}

@@ -50,6 +50,9 @@ type Params struct {
 	Doorman Admission
 	// Client returns the IP address of a request's client. If it is nil, ClientOf returns the zero Addr.
 	Client func(*http.Request) netip.Addr
+	// BaseURL returns the scheme, the host and any path prefix under which a request's client has reached the API. If it is nil,
+	// API.PublicURL has no scheme and no host.
+	BaseURL func(*http.Request) string
 	// Front serves a page to browsers that open /, unless a route matches. If it is nil, browsers get a 404 like other clients.
 	Front http.Handler
 	// Surfaces holds the HTTP routes of each module. They are added in the order of the modules' names.
@@ -64,6 +67,7 @@ type API struct {
 	table      *routeTable
 	dispatcher *dispatcher
 	stats      *routestats.Table
+	baseURL    func(*http.Request) string
 }
 
 // New builds an API with the routes of all modules in p.Surfaces. It fails if two routes have the same method and path.
@@ -83,7 +87,7 @@ func New(p Params) (*API, error) {
 		}
 	}
 	routes := newRouteTable(p, &chainConfig{auth: p.Auth, guard: p.Guard, clientAddr: p.Client, conventions: d, stats: stats, metrics: metrics})
-	a := &API{table: routes, stats: stats, dispatcher: &dispatcher{
+	a := &API{table: routes, stats: stats, baseURL: p.BaseURL, dispatcher: &dispatcher{
 		table: routes, conventions: d, customConventions: d.isCustom(), limits: p.Limits, log: p.Log, stats: stats, metrics: metrics,
 		frontPage: p.Front, admission: p.Doorman, overloadWarning: rate.Sometimes{Interval: time.Minute}, observer: newRequestObserver(p),
 	}}
@@ -134,6 +138,18 @@ func (a *API) ServesDocs() bool { return a.table.servesDocs }
 
 // Scheme returns the scheme that clients send tokens with: the first of Params.Schemes, or Bearer.
 func (a *API) Scheme() string { return a.table.conventions.schemes[0] }
+
+// PublicURL returns the URL of r as its client has sent it, before a trusted proxy or a route of the gateway changed it.
+func (a *API) PublicURL(r *http.Request) string {
+	target := r.RequestURI
+	if !strings.HasPrefix(target, "/") { // the request line has a whole URL
+		target = r.URL.RequestURI()
+	}
+	if a.baseURL == nil {
+		return target
+	}
+	return a.baseURL(r) + target
+}
 
 // Routes returns every route, sorted by path and method.
 func (a *API) Routes() []RouteInfo {

@@ -55,6 +55,8 @@
 // incomplete, or if a field or a file name is not UTF-8. The check of a repeated Idempotency-Key compares a form's fields and files, so a
 // retry may use another multipart boundary.
 //
+// An output whose Body is a []byte is sent as it is. Its tag contentType names the media type for the OpenAPI document.
+//
 // # Errors of a route
 //
 // A module's methods return a status.Error, because no other error survives a call. A route's handler may return any of these errors:

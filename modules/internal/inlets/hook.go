@@ -2,12 +2,16 @@ package inlets
 
 import (
 	"bytes"
+	"cmp"
 	"context"
+	"errors"
 	"net/http"
+	"strconv"
 	"strings"
 	"sync"
 
 	"github.com/danielgtaylor/huma/v2"
+	"github.com/danielgtaylor/huma/v2/adapters/humago"
 	"golang.org/x/time/rate"
 
 	"holon/modules/broker"
@@ -23,6 +27,15 @@ import (
 type webhookRequest struct {
 	Header []headerField
 	Body   []byte
+	// URL is the URL as the sender has requested it. It is empty if the gateway is of an earlier release.
+	URL []byte
+}
+
+// webhookReply is the response of a broker.Responder. It is empty for other hooks, and if the module is of an earlier release. Fields
+// may be added but not changed or removed.
+type webhookReply struct {
+	ContentType string `json:",omitempty"`
+	Body        []byte `json:",omitempty"`
 }
 
 // headerField is one HTTP header. Its value is a byte slice, because a header value need not be valid UTF-8.
@@ -35,8 +48,8 @@ type headerField struct {
 //
 // The method's name includes the webhook's name, so a gateway calls only nodes on which this webhook is configured. A "#" in the name
 // prevents clashes with the module's own methods. The method is idempotent, because a message whose ID is already stored is ignored.
-func webhookRPCMethod(in broker.Inlet) contract.Method[webhookRequest, struct{}] {
-	return contract.Method[webhookRequest, struct{}]{Name: in.Module + "." + in.Name + "#hook", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
+func webhookRPCMethod(in broker.Inlet) contract.Method[webhookRequest, webhookReply] {
+	return contract.Method[webhookRequest, webhookReply]{Name: in.Module + "." + in.Name + "#hook", Idempotent: true, Callers: []contract.Caller{contract.Gateway}}
 }
 
 // webhookHandler verifies and stores the requests that arrive at one webhook. It runs on the nodes of the module that receives the
@@ -64,36 +77,49 @@ type webhookBatch struct {
 	err  error
 }
 
-// handle serves a webhook request that a gateway has forwarded. It verifies the request, and returns when the message is stored or
-// ignored.
-func (h *webhookHandler) handle(ctx context.Context, req webhookRequest) (none struct{}, err error) {
+// handle serves a webhook request that a gateway has forwarded. It returns when the message is stored or ignored.
+func (h *webhookHandler) handle(ctx context.Context, req webhookRequest) (reply webhookReply, err error) {
 	header := make(http.Header, len(req.Header))
 	for _, field := range req.Header {
 		header.Add(field.Name, string(field.Value))
 	}
-	m, err := h.verify(header, req.Body)
+	header.Set(broker.URLHeader, string(req.URL))
+	err = h.verifyAndStore(ctx, header, req.Body)
+	if responder, ok := h.Hook.(broker.Responder); ok && err == nil {
+		reply.ContentType, reply.Body = responder.Respond(header, req.Body)
+	}
+	return reply, err
+}
+
+// verifyAndStore verifies a request, and stores its message unless the verifier or the settings ignore it.
+func (h *webhookHandler) verifyAndStore(ctx context.Context, header http.Header, body []byte) error {
+	m, err := h.verify(header, body)
+	if errors.Is(err, broker.ErrIgnore) {
+		h.ignored.Add(1)
+		return nil
+	}
 	if status.CodeOf(err) == status.Unavailable {
 		if h.markStoreFailing("requests cannot be verified: " + err.Error()) {
 			h.env.Log.WarnContext(ctx, "the inlet cannot verify requests, so it rejects all of them", "err", err)
 		}
-		return none, webhookRetryError(h.Name)
+		return webhookRetryError(h.Name)
 	}
 	if err != nil {
 		total := h.unverified.Add(1)
 		h.unverifiedLog.Do(func() {
 			h.env.Log.WarnContext(ctx, "the inlet refused a request that it could not verify", "err", err, "refused_so_far", total)
 		})
-		return none, status.New(status.Unauthenticated, "hook_unverified", "%s", err)
+		return status.New(status.Unauthenticated, "hook_unverified", "%s", err)
 	}
 	arrivals := h.convertBatch([]broker.Message{m})
 	if len(arrivals) == 0 {
-		return none, nil
+		return nil
 	}
 	err = h.writeInSharedBatch(ctx, arrivals)
 	if err != nil && status.CodeOf(err) != status.StorageFull && status.CodeOf(err) != status.Unavailable {
-		return none, webhookRetryError(h.Name) // the cause is in the log and in the inlet's state
+		return webhookRetryError(h.Name) // the cause is in the log and in the inlet's state
 	}
-	return none, err
+	return err
 }
 
 // webhookRetryError returns the error that makes the sender of a webhook retry: status 503 with a Retry-After header.
@@ -141,11 +167,22 @@ func webhookPath(inlet string) string { return "/hooks/" + inlet }
 type webhookInput struct {
 	RawBody []byte `contentType:"*/*"`
 	header  []headerField
+	request *http.Request
+}
+
+// acceptedOutput is the usual response to a webhook. It is an empty JSON object, because Supabase takes a 202 without JSON as a failure.
+type acceptedOutput struct{ Body map[string]string }
+
+// responderOutput is the response that a broker.Responder has chosen.
+type responderOutput struct {
+	ContentType string `header:"Content-Type" hidden:"true"`
+	Body        []byte `contentType:"*/*"`
 }
 
 // Resolve copies the request's headers into the input. The HTTP library huma calls it before the handler. The Cookie header is left
 // out, because a browser's session must not reach the module.
 func (in *webhookInput) Resolve(ctx huma.Context) []error {
+	in.request, _ = humago.Unwrap(ctx)
 	ctx.EachHeader(func(name, value string) {
 		if !strings.EqualFold(name, "Cookie") {
 			in.header = append(in.header, headerField{name, []byte(value)})
@@ -158,20 +195,33 @@ func (in *webhookInput) Resolve(ctx huma.Context) []error {
 // that receives the webhook's messages. link must be the gateway's own rpc.Link.
 func WebhookRoutes(link rpc.Link, in broker.Inlet) web.Surface {
 	call := rpc.Bind(link, webhookRPCMethod(in))
+	success := http.StatusAccepted
+	if _, ok := in.Hook.(broker.Responder); ok {
+		success = http.StatusOK
+	}
 	route := web.Route{
-		Method: http.MethodPost, Path: webhookPath(in.Name), ID: "hook-" + in.Name, Access: web.Public, Status: http.StatusAccepted,
+		Method: http.MethodPost, Path: webhookPath(in.Name), ID: "hook-" + in.Name, Access: web.Public, Status: success,
 		Summary: "Send a message to the inlet " + in.Name,
 		About: "Takes a CloudEvent or plain JSON. The request must prove its sender (" + in.Hook.String() + "). " +
-			"202 says that the message is stored; one with a known id has no further effect. After 429, 503 or 507, send it again.",
+			strconv.Itoa(success) + " says that the message is stored; one with a known id has no further effect. After 429, 503 or 507, send it again.",
 		Codes: []status.Code{status.Unauthenticated, status.StorageFull}, MaxBody: maxHookBodyBytes, Lenient: true,
 	}
 	return web.Surface{Module: in.Module, Routes: func(a *web.API) {
-		web.Add(a, route, func(ctx context.Context, req *webhookInput) (*struct{}, error) {
-			_, err := call(ctx, webhookRequest{Header: req.header, Body: bytes.Clone(req.RawBody)}) // huma reuses its buffer
+		forward := func(ctx context.Context, req *webhookInput) (*responderOutput, error) {
+			// The body is cloned, because huma reuses its buffer.
+			reply, err := call(ctx, webhookRequest{Header: req.header, Body: bytes.Clone(req.RawBody), URL: []byte(a.PublicURL(req.request))})
 			if err != nil {
 				return nil, errorForWebhookSender(in, err)
 			}
-			return nil, nil
+			return &responderOutput{cmp.Or(reply.ContentType, "text/plain; charset=utf-8"), reply.Body}, nil
+		}
+		if success == http.StatusOK {
+			web.Add(a, route, forward)
+			return
+		}
+		web.Add(a, route, func(ctx context.Context, req *webhookInput) (*acceptedOutput, error) {
+			_, err := forward(ctx, req)
+			return &acceptedOutput{map[string]string{}}, err
 		})
 	}}
 }

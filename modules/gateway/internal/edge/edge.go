@@ -72,7 +72,7 @@ func New(p Params) (*web.API, *Routes, error) {
 	}
 	a, program := p.API, cmp.Or(p.Node.Program, "holon")
 	a.Title, a.About, a.Version = cmp.Or(a.Title, program), cmp.Or(a.About, defaultDescription), p.Node.Version
-	a.Guard, a.Client = g, p.TrustedProxies.ClientAddr
+	a.Guard, a.Client, a.BaseURL = g, p.TrustedProxies.ClientAddr, p.TrustedProxies.BaseURL
 	if probe != nil {
 		a.Doorman = g
 	}

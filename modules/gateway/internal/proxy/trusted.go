@@ -57,6 +57,14 @@ func (t TrustedProxies) ClientAddr(r *http.Request) netip.Addr {
 	return sender
 }
 
+// BaseURL returns the scheme and the host that the client has used, followed by the path prefix that a trusted proxy has removed.
+func (t TrustedProxies) BaseURL(r *http.Request) string {
+	forwarded := http.Header{}
+	t.setForwardedHeaders(r, forwarded, "")
+	host, _, _ := strings.Cut(forwarded.Get("X-Forwarded-Host"), ",") // if several proxies have added a host, the first is the client's
+	return forwarded.Get("X-Forwarded-Proto") + "://" + host + forwarded.Get("X-Forwarded-Prefix")
+}
+
 // forwardedFor returns the entries of X-Forwarded-For. The nearest hop is last.
 func forwardedFor(r *http.Request) (hops []string) {
 	for _, line := range r.Header.Values("X-Forwarded-For") {
