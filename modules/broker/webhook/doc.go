@@ -1,9 +1,9 @@
 // Package webhook lets outlets send events as HTTP requests, and inlets receive such requests. The requests are signed as Standard Webhooks
-// (standardwebhooks.com) specifies. A program enables the package by listing [Kind] in cmd.Program.Brokers. docs/brokers.md shows the
-// setup, and "holon config reference" prints the settings.
+// (standardwebhooks.com) specifies. An inlet can instead verify the signatures of Stripe, GitHub or Shopify. A program enables the package
+// by listing [Kind] in cmd.Program.Brokers. docs/brokers.md shows the setup, and "holon config reference" prints the settings.
 //
-// A secret is "whsec_" followed by at least 24 bytes in base64. If there are several secrets, an outlet signs with all of them, and an
-// inlet accepts any of them.
+// An outlet's secret is "whsec_" followed by at least 24 bytes in base64. If there are several secrets, an outlet signs with all of them,
+// and an inlet accepts any of them.
 //
 // # What an outlet sends
 //
@@ -47,20 +47,60 @@
 //
 // # What an inlet accepts
 //
+// The sender chooses an inlet's secret, so the inlet takes it in these forms:
+//
+//   - "whsec_" followed by base64 of any length. The key is the decoded base64, or the whole text, as for some of Polar's secrets.
+//   - The same with "v1," before it, as Supabase shows it.
+//   - Other text of at least 16 characters, without commas and spaces. The text itself is the key, as for Polar's polar_whs_ secrets.
+//     Give any other plain secret as "whsec_" followed by its base64.
+//
 // A request needs the headers webhook-id, webhook-timestamp and webhook-signature, or the same three with the prefix "svix-". Its body is a
 // structured CloudEvent or any other JSON. A body that is not a CloudEvent becomes the payload as a whole. So if the sender posts
 // {"type":…,"data":{…}}, the topic's Go type needs a field for data. The inlet's setting types matches the body's member "type".
 //
 // The inlet recognises a repeat by the source and id of a structured CloudEvent, or else by webhook-id. It responds as follows:
 //
-//   - 202: the message is stored. A bad message gets 202 too, and is parked.
+//   - 202, with the body {}: the message is stored. A bad message gets 202 too, and is parked.
 //   - 401: no signature matches, or the timestamp is more than 5 minutes from the node's clock.
 //   - 413: the request has more than 512 KiB.
 //   - 429, 503 or 507: the sender must send the message again. While secret_file cannot be read, all requests get 503 and the inlet is
 //     "failing".
 //
-// Asymmetric signatures (v1a), the header webhook-challenge and batches of CloudEvents are not supported. Stripe's signatures are not
-// supported either, although Stripe's secrets also begin with "whsec_".
+// Asymmetric signatures (v1a), the header webhook-challenge and batches of CloudEvents are not supported.
+//
+// # Stripe, GitHub and Shopify
+//
+// The setting sender selects one of these. The inlet responds as above, and the payload is the whole body. The message's attribute source
+// is the value of sender. A request without an id or a type gets 401. None of this has run against the real services.
+//
+// For stripe, the secret is the endpoint's signing secret, with its "whsec_". One v1 signature in Stripe-Signature must match, and its
+// timestamp must be within 5 minutes of the node's clock. The attributes id and type come from the body, for snapshot events and for thin
+// events. A thin event only names its object, so the handler must fetch the object from Stripe.
+//
+// For github, the secret is a whole line, with its commas and spaces. X-Hub-Signature-256 must match; the older X-Hub-Signature is not
+// accepted. The body may be JSON, or a form with the field payload. A ping is verified and then ignored. The attributes are:
+//
+//	id              X-GitHub-Delivery, which a redelivery repeats
+//	type            X-GitHub-Event, such as pull_request; the action is in the body
+//	hookid          X-GitHub-Hook-ID
+//	targettype      X-GitHub-Hook-Installation-Target-Type
+//	targetid        X-GitHub-Hook-Installation-Target-ID
+//	enterprisehost  X-GitHub-Enterprise-Host
+//
+// For shopify, the secret is the app's client secret, or the one that a shop's settings show for its webhooks. X-Shopify-Hmac-Sha256 must
+// match. Webhooks in XML are parked, and Shopify's "Events" deliveries, whose headers lack the "X-", get 401. The attributes are:
+//
+//	id            X-Shopify-Webhook-Id
+//	type          X-Shopify-Topic, such as orders/create
+//	time          X-Shopify-Triggered-At
+//	shopdomain    X-Shopify-Shop-Domain
+//	apiversion    X-Shopify-API-Version
+//	eventid       X-Shopify-Event-Id, which all webhooks of one action in the shop share
+//	subscription  X-Shopify-Name
+//	test          X-Shopify-Test
+//
+// GitHub and Shopify sign only the body. So anyone who has seen a request can send its body again at any time, with other attributes. The
+// inlet still recognises a repeat by the unsigned id, because two events may have the same body.
 //
 // # Binary mode at an inlet
 //
@@ -79,5 +119,5 @@
 // # The parts
 //
 // The sender (sender.go) posts each event, and response.go decides what a failed request means for it. The hook (hook.go) verifies incoming
-// requests.
+// requests, and vendors.go those of Stripe, GitHub and Shopify. secrets.go turns secrets into keys.
 package webhook

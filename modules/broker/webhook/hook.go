@@ -6,41 +6,84 @@ import (
 	"errors"
 	"maps"
 	"net/http"
+	"slices"
 	"strings"
 
 	standardwebhooks "github.com/standard-webhooks/standard-webhooks/libraries/go"
 
+	"holon/configs"
 	"holon/modules/broker"
 	"holon/transport/status"
 )
 
+// standardSender is the value of the setting sender for Standard Webhooks.
+const standardSender = "standard"
+
+// scheme describes how one kind of sender writes its secrets and signs its requests.
+type scheme struct {
+	// name describes the signatures for operators.
+	name string
+	// split splits the text of a setting into secrets, and keysOf returns the keys that a secret stands for.
+	split  func(text string) []string
+	keysOf func(secret string) ([][]byte, error)
+	// verify returns the message of a request that one of the keys has signed.
+	verify func(h *incomingWebhookSettings, keys [][]byte, header http.Header, body []byte) (broker.Message, error)
+}
+
+// schemes has an entry for each value of the setting sender.
+var schemes = map[string]scheme{
+	standardSender: {"Standard Webhooks", splitStandardSecrets, standardKeys, verifyStandard},
+	"stripe":       {"Stripe's signature", splitSecrets, stripeKeys, verifyStripe},
+	"github":       {"GitHub's signature", splitLines, textKeys, verifyGitHub},
+	"shopify":      {"Shopify's signature", splitSecrets, plainKeys, verifyShopify},
+}
+
 // incomingWebhookSettings holds the settings for receiving webhooks.
 type incomingWebhookSettings struct {
-	Secret       string `yaml:"secret" secret:"optional" help:"secret that the sender signs with, as whsec_ followed by base64; if you give several, separated by commas, any of them is accepted"`
+	Sender       string `yaml:"sender" help:"whose signatures to verify; stripe, github, shopify, or standard for Standard Webhooks"`
+	Secret       string `yaml:"secret" secret:"optional" help:"secret that the sender signs with, as the sender shows it; except for github, several may be separated by commas, and any of them is accepted"`
 	SecretFile   string `yaml:"secret_file" help:"file with the secret, or with one secret on each line"`
 	TrustHeaders bool   `yaml:"trust_headers" help:"accept CloudEvents in binary mode; the signature does not cover their ce- headers"`
 }
 
-func (h *incomingWebhookSettings) Validate() error { return validateSecret(h.Secret) }
+// Validate checks the settings. An empty secret is valid, because not every node needs the secret.
+func (h *incomingWebhookSettings) Validate() error {
+	if err := configs.OneOf("sender", h.Sender, slices.Sorted(maps.Keys(schemes))...); err != nil {
+		return err
+	}
+	if h.TrustHeaders && h.Sender != standardSender {
+		return configs.Invalid("trust_headers", "applies only to the sender %s: remove it", standardSender)
+	}
+	if _, err := schemes[h.Sender].parseKeys(h.Secret); err != nil && h.Secret != "" {
+		return configs.Invalid("secret", "%v", err)
+	}
+	return nil
+}
 
-func (h *incomingWebhookSettings) String() string { return "Standard Webhooks" }
+func (h *incomingWebhookSettings) String() string { return schemes[h.Sender].name }
 
 // Open returns a Verifier that reads the secrets for each request, so that their file can be replaced while the node runs.
 func (h *incomingWebhookSettings) Open(broker.Env) (broker.Verifier, error) {
-	if _, err := readSigningKeys(h.Secret, h.SecretFile); err != nil {
+	s := schemes[h.Sender]
+	if _, err := readKeys(h.Secret, h.SecretFile, copySecretHint, s.parseKeys); err != nil {
 		return nil, err
 	}
 	return func(header http.Header, body []byte) (broker.Message, error) {
-		keys, err := readSigningKeys(h.Secret, h.SecretFile)
+		keys, err := readKeys(h.Secret, h.SecretFile, copySecretHint, s.parseKeys)
 		if err != nil {
 			return broker.Message{}, status.New(status.Unavailable, "", "%v", err)
 		}
-		signed := signatureHeaders(header)
-		if err := verifySignature(keys, signed, body); err != nil {
-			return broker.Message{}, err
-		}
-		return h.toMessage(signed.Get(standardwebhooks.HeaderWebhookID), header, body)
+		return s.verify(h, keys, header, body)
 	}, nil
+}
+
+// verifyStandard verifies a request as Standard Webhooks specifies.
+func verifyStandard(h *incomingWebhookSettings, keys [][]byte, header http.Header, body []byte) (broker.Message, error) {
+	signed := signatureHeaders(header)
+	if err := verifySignature(keys, signed, body); err != nil {
+		return broker.Message{}, err
+	}
+	return h.toMessage(signed.Get(standardwebhooks.HeaderWebhookID), header, body)
 }
 
 // signatureHeaders returns the three signature headers under their Standard Webhooks names. It also accepts the prefix "svix-", under
@@ -54,13 +97,15 @@ func signatureHeaders(header http.Header) http.Header {
 }
 
 // verifySignature returns nil if one of the keys has signed the request. Its errors are shown to the sender.
-func verifySignature(keys signingKeys, signed http.Header, body []byte) error {
+func verifySignature(keys [][]byte, signed http.Header, body []byte) error {
 	for _, key := range keys {
-		switch err := key.Verify(body, signed); {
+		verifier, _ := standardwebhooks.NewWebhookRaw(key) // fails only for an empty key
+		switch err := verifier.Verify(body, signed); {
 		case err == nil:
 			return nil
 		case errors.Is(err, standardwebhooks.ErrRequiredHeaders):
-			return errors.New("the request is not signed: it needs the headers webhook-id, webhook-timestamp and webhook-signature of Standard Webhooks")
+			return errors.New("the request is not signed: it needs the headers webhook-id, webhook-timestamp and webhook-signature of Standard Webhooks; " +
+				"for Stripe, GitHub or Shopify, change the inlet's setting sender")
 		case errors.Is(err, standardwebhooks.ErrInvalidHeaders):
 			return errors.New("webhook-timestamp is not a number: send the seconds since 1970")
 		case errors.Is(err, standardwebhooks.ErrMessageTooOld), errors.Is(err, standardwebhooks.ErrMessageTooNew):

@@ -21,7 +21,7 @@ func Kind() broker.Kind {
 		Target: func() broker.Target {
 			return &targetSettings{Mode: broker.Structured, Concurrency: 8, Timeout: 15 * time.Second}
 		},
-		Hook: func() broker.Hook { return &incomingWebhookSettings{} },
+		Hook: func() broker.Hook { return &incomingWebhookSettings{Sender: standardSender} },
 	}
 }
 
@@ -91,7 +91,7 @@ func (t *targetSettings) readCredentials() (c credentials, err error) {
 	if c.url, err = t.readURL(); err != nil {
 		return c, err
 	}
-	if c.keys, err = readSigningKeys(t.Secret, t.SecretFile); err != nil {
+	if c.keys, err = readKeys(t.Secret, t.SecretFile, "both sides need the same secret, and "+makeSecretHint, parseSigningKeys); err != nil {
 		return c, err
 	}
 	if c.authorization, err = broker.Secret("authorization", t.Authorization, t.AuthorizationFile); err != nil {
