@@ -128,7 +128,7 @@ remaining: bin/tools/gotestsum
 
 nested: build bin/tools/gotestsum ## test the nested Go modules: the examples, the console in a browser, HTTP/2, gRPC, ACME, ORMs, the image
 	@for dir in $(NESTED); do \
-	  (cd $$dir && $(WITH_BINARY) $(call timed,$${dir##*/}) $(TEST_FLAGS) -count=1 $$(go list ./... | grep -Ev '/(compat|interop/broker.*)$$')) || exit 1; \
+	  (cd $$dir && $(WITH_BINARY) $(call timed,$${dir##*/}) $(TEST_FLAGS) -count=1 $$(go list ./... | grep -Ev '/(compat|interop/(broker.*|webhooks))$$')) || exit 1; \
 	done
 
 # $(call steps,TARGETS,VARIABLES) makes one target after the other, and prints the time of each.
