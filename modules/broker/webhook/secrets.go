@@ -137,7 +137,7 @@ func stripeKeys(secret string) ([][]byte, error) {
 
 func plainKeys(secret string) ([][]byte, error) {
 	if len(secret) < minPlainSecretLength {
-		return nil, fmt.Errorf("of under %d characters, which may be a stray word", minPlainSecretLength)
+		return nil, fmt.Errorf("of under %d characters, which may be a stray word (for the sender standard, give such a secret as whsec_ and its base64)", minPlainSecretLength)
 	}
 	return textKeys(secret)
 }

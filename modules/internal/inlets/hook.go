@@ -202,7 +202,7 @@ func WebhookRoutes(link rpc.Link, in broker.Inlet) web.Surface {
 	route := web.Route{
 		Method: http.MethodPost, Path: webhookPath(in.Name), ID: "hook-" + in.Name, Access: web.Public, Status: success,
 		Summary: "Send a message to the inlet " + in.Name,
-		About: "Takes a CloudEvent or plain JSON. The request must prove its sender (" + in.Hook.String() + "). " +
+		About: "Takes a message, such as a CloudEvent or plain JSON. The request must prove its sender (" + in.Hook.String() + "). " +
 			strconv.Itoa(success) + " says that the message is stored; one with a known id has no further effect. After 429, 503 or 507, send it again.",
 		Codes: []status.Code{status.Unauthenticated, status.StorageFull}, MaxBody: maxHookBodyBytes, Lenient: true,
 	}
