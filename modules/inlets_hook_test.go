@@ -37,7 +37,7 @@ func (lengthSignedHook) Open(broker.Env) (broker.Verifier, error) {
 		case h.Get("Signature") != fmt.Sprint(len(body)) || h.Get("Cookie") != "":
 			return broker.Message{}, errors.New("the signature is wrong")
 		}
-		return broker.Message{ID: h.Get("Id"), ContentType: h.Get("Content-Type"), Body: body}, nil
+		return broker.Message{ID: h.Get("Id"), ContentType: h.Get("Content-Type"), Attributes: map[string]string{"type": h.Get("Type")}, Body: body}, nil
 	}, nil
 }
 
@@ -59,7 +59,8 @@ func TestHook(t *testing.T) {
 			}
 			t.Parallel()
 			l := new(ledger)
-			n := modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), l.module()}, modulestest.Inlets(hookInlet))
+			n := modulestest.Start(t, mode, []modules.Module{gatewayfx.Module(), l.module()}, modulestest.Inlets(hookInlet,
+				broker.Inlet{Name: "large", Module: "pay", Kind: "test", Hook: lengthSignedHook{}, Topic: paid.Name, MaxBytes: 3 << 20}))
 			accepted := func(r modulestest.Request) {
 				t.Helper()
 				reply := n.Do(t, r)
@@ -71,8 +72,15 @@ func TestHook(t *testing.T) {
 			structured := request("4", `{"specversion":"1.0","id":"4","source":"/bank","type":"paid","data":{"account":"ada","n":2}}`)
 			structured.Header["Content-Type"] = broker.StructuredType + "; charset=utf-8"
 			accepted(structured)
-			accepted(request("5", strings.Repeat(" ", 512<<10)))
-			n.Do(t, request("6", strings.Repeat(" ", 512<<10+1))).Problem(t, http.StatusRequestEntityTooLarge, "too_large")
+			large := func(size int) modulestest.Request { return request("5", `{"account":"ada"}`+strings.Repeat(" ", size)) }
+			require.Contains(t, n.Do(t, large(300_000)).Problem(t, http.StatusRequestEntityTooLarge, "too_large")["detail"], "inlets.bank.max_bytes is 256KiB")
+			n.Do(t, large(600_000)).Problem(t, http.StatusRequestEntityTooLarge, "too_large")
+			raised := large(3<<20 - 100)
+			raised.Path = "/hooks/large"
+			accepted(raised)
+			withoutData := request("6", "")
+			withoutData.Header["Type"] = "closed"
+			accepted(withoutData)
 			forged := request("7", `{"account":"eve"}`)
 			forged.Header["Signature"] = "0"
 			require.Equal(t, "the signature is wrong", n.Do(t, forged).Problem(t, http.StatusUnauthorized, "hook_unverified")["detail"])
@@ -86,7 +94,7 @@ func TestHook(t *testing.T) {
 			statuses := make([]int, 40)
 			var sending sync.WaitGroup
 			for i := range statuses {
-				id := i/2 + 1 // each twice, and the first five again
+				id := i/2 + 1 // each twice, and those above again
 				sending.Go(func() {
 					statuses[i] = n.Do(t, request(fmt.Sprint(id), fmt.Sprintf(`{"account":"a%d","n":1}`, id))).Status
 				})
@@ -96,7 +104,7 @@ func TestHook(t *testing.T) {
 				require.Equal(t, http.StatusAccepted, got)
 			}
 			n.AwaitEvents(t)
-			require.Len(t, l.booked.all(), 2+19)
+			require.Len(t, l.booked.all(), 4+18)
 		})
 	}
 }

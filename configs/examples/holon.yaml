@@ -156,6 +156,9 @@ backup:
     # secret access key for S3; empty means AWS_SECRET_ACCESS_KEY, with AWS_SESSION_TOKEN if that is set
     # --backup-s3-secret-key, HOLON_BACKUP_S3_SECRET_KEY, HOLON_BACKUP_S3_SECRET_KEY_FILE
     #secret_key: ""
+    # use the AWS role of the EC2 instance, ECS task or EKS pod for S3, instead of keys; its credentials are renewed automatically
+    # --backup-s3-use-role, HOLON_BACKUP_S3_USE_ROLE
+    #use_role: false
     # allow the backup to use an S3 server without TLS; not needed for a server on loopback
     # --backup-s3-insecure, HOLON_BACKUP_S3_INSECURE
     #insecure: false
@@ -222,6 +225,12 @@ gateway:
   # maximum number of concurrent requests on one HTTP/2 connection; further requests wait in the client
   # HOLON_GATEWAY_MAX_STREAMS
   #max_streams: 128
+  # how long an HTTP/2 client may send nothing before the gateway pings it, to detect a client that is gone or frozen; 0 means no pings
+  # HOLON_GATEWAY_PING_INTERVAL
+  #ping_interval: 0s
+  # how long an HTTP/2 client may take to respond to a ping; then the gateway closes the connection and cancels its requests
+  # HOLON_GATEWAY_PING_TIMEOUT
+  #ping_timeout: 20s
   # duration above which a request counts as slow; holon requests lists slow requests with their timings; 0 records none; failed requests are always recorded
   # HOLON_GATEWAY_SLOW_REQUEST
   #slow_request: 500ms
@@ -609,6 +618,9 @@ user:
       # maximum size of a batch of records before compression; a larger event is parked
       # HOLON_OUTLETS_NAME_KAFKA_MAX_BYTES
       #max_bytes: 1MiB
+      # maximum size of a request, which has a batch for each partition; Azure Event Hubs needs 1000KiB
+      # HOLON_OUTLETS_NAME_KAFKA_MAX_REQUEST_BYTES
+      #max_request_bytes: 100MiB
       # connect with TLS; implied by any setting under tls, and by credentials for a host that is not loopback
       # HOLON_OUTLETS_NAME_KAFKA_USE_TLS
       #use_tls: false
@@ -628,18 +640,27 @@ user:
         #server_name: ""
 
       #sasl:
-        # SASL mechanism; plain, scram-sha-256 or scram-sha-512; empty means no SASL
+        # SASL mechanism; plain, scram-sha-256, scram-sha-512, oauthbearer or aws-msk-iam; empty means no SASL
         # HOLON_OUTLETS_NAME_KAFKA_SASL_MECHANISM
         #mechanism: ""
-        # user to log in as
+        # user to log in as; with token_url, the OAuth client's id
         # HOLON_OUTLETS_NAME_KAFKA_SASL_USER
         #user: ""
-        # the user's password
+        # the user's password; with token_url, the OAuth client's secret
         # HOLON_OUTLETS_NAME_KAFKA_SASL_PASSWORD
         #password: ""
         # file with the password; it is read for each new connection
         # HOLON_OUTLETS_NAME_KAFKA_SASL_PASSWORD_FILE
         #password_file: ""
+        # for oauthbearer, a file with the token; it is read for each new connection
+        # HOLON_OUTLETS_NAME_KAFKA_SASL_TOKEN_FILE
+        #token_file: ""
+        # for oauthbearer, the URL that issues tokens for client credentials, in place of token_file
+        # HOLON_OUTLETS_NAME_KAFKA_SASL_TOKEN_URL
+        #token_url: ""
+        # OAuth scopes to request from token_url, separated by spaces
+        # HOLON_OUTLETS_NAME_KAFKA_SASL_SCOPE
+        #scope: ""
 
       # allow sending credentials without TLS; not needed for a host on loopback
       # HOLON_OUTLETS_NAME_KAFKA_INSECURE
@@ -761,6 +782,15 @@ user:
     # inbound topic for each CloudEvents type; a comma or YAML list of TYPE=TOPIC; TYPE=ignore acknowledges a message and drops it
     # HOLON_INLETS_NAME_TYPES
     #types: []
+    # functions that rewrite each message, in this order; schema-registry, connect, tombstones, or a name from the module's InboundAdapters
+    # HOLON_INLETS_NAME_ADAPTERS
+    #adapters: []
+    # header that holds a message's id, such as id for Debezium's outbox or _watermill_message_uuid; empty uses the broker's id
+    # HOLON_INLETS_NAME_ID_HEADER
+    #id_header: ""
+    # maximum size of a message's data, up to 3MiB; a webhook refuses a larger message, and any other inlet parks it
+    # HOLON_INLETS_NAME_MAX_BYTES
+    #max_bytes: 256KiB
 
     #kafka:
       # addresses of one or more Kafka brokers, as host:port
@@ -797,18 +827,27 @@ user:
         #server_name: ""
 
       #sasl:
-        # SASL mechanism; plain, scram-sha-256 or scram-sha-512; empty means no SASL
+        # SASL mechanism; plain, scram-sha-256, scram-sha-512, oauthbearer or aws-msk-iam; empty means no SASL
         # HOLON_INLETS_NAME_KAFKA_SASL_MECHANISM
         #mechanism: ""
-        # user to log in as
+        # user to log in as; with token_url, the OAuth client's id
         # HOLON_INLETS_NAME_KAFKA_SASL_USER
         #user: ""
-        # the user's password
+        # the user's password; with token_url, the OAuth client's secret
         # HOLON_INLETS_NAME_KAFKA_SASL_PASSWORD
         #password: ""
         # file with the password; it is read for each new connection
         # HOLON_INLETS_NAME_KAFKA_SASL_PASSWORD_FILE
         #password_file: ""
+        # for oauthbearer, a file with the token; it is read for each new connection
+        # HOLON_INLETS_NAME_KAFKA_SASL_TOKEN_FILE
+        #token_file: ""
+        # for oauthbearer, the URL that issues tokens for client credentials, in place of token_file
+        # HOLON_INLETS_NAME_KAFKA_SASL_TOKEN_URL
+        #token_url: ""
+        # OAuth scopes to request from token_url, separated by spaces
+        # HOLON_INLETS_NAME_KAFKA_SASL_SCOPE
+        #scope: ""
 
       # allow sending credentials without TLS; not needed for a host on loopback
       # HOLON_INLETS_NAME_KAFKA_INSECURE
@@ -868,7 +907,10 @@ user:
       #bindings: []
 
     #webhook:
-      # secret that the sender signs with, as whsec_ followed by base64; if you give several, separated by commas, any of them is accepted
+      # whose signatures to verify; stripe, github, shopify, or standard for Standard Webhooks
+      # HOLON_INLETS_NAME_WEBHOOK_SENDER
+      #sender: standard
+      # secret that the sender signs with, as the sender shows it; except for github, several may be separated by commas, and any of them is accepted
       # HOLON_INLETS_NAME_WEBHOOK_SECRET
       #secret: ""
       # file with the secret, or with one secret on each line

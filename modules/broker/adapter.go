@@ -16,7 +16,7 @@ import (
 // Return [ErrIgnore] to acknowledge a message and drop it.
 type Adapter func(Message) (Message, error)
 
-// ErrIgnore is the error with which an [Adapter] drops a message on purpose.
+// ErrIgnore is the error with which an [Adapter] or a [Verifier] drops a message on purpose.
 var ErrIgnore = errors.New("the message is ignored")
 
 // BuiltInAdapters returns, by name, the adapters that every module can use. Each leaves a message of another shape unchanged.

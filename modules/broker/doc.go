@@ -65,7 +65,7 @@
 //
 //   - A [Target] opens a [Sender], which sends an outlet's [Event] values.
 //   - A [Source] opens a [Receiver], which passes each [Message] of an inlet to a [Sink].
-//   - A [Hook] opens a [Verifier], which checks the HTTP requests that bring an inlet's messages.
+//   - A [Hook] opens a [Verifier], which checks the HTTP requests that bring an inlet's messages. It may also be a [Responder].
 //
 // A Sender reports the outcome of each event with [Results]. [Env] holds what a Kind gets from the node. The kernel stores events and
 // messages, retries after failures and drops duplicates, so a Kind needs none of that. [Secret] and [TLS] read credentials and certificates

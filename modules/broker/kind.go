@@ -3,7 +3,6 @@ package broker
 import (
 	"context"
 	"crypto/x509"
-	"errors"
 	"log/slog"
 	"net/http"
 	"slices"
@@ -146,9 +145,6 @@ type Hook interface {
 // If the request cannot be checked at the moment, return a status.Error with the code Unavailable. The sender then gets status 503,
 // and only operators see the error.
 type Verifier func(header http.Header, body []byte) (Message, error)
-
-// ErrIgnore is the error with which a [Verifier] drops a request on purpose.
-var ErrIgnore = errors.New("the message is ignored")
 
 // URLHeader is the header in which a [Verifier] gets the URL that the sender has requested, with its query. holon sets this header, and
 // discards a sender's header of the same name. The value is empty if the gateway is of a release that does not pass the URL on.

@@ -28,7 +28,8 @@ type Message struct {
 	// Attributes holds the CloudEvents attributes from the message's headers, without the broker's prefix (such as "ce-"). It also
 	// holds the traceparent header, if there is one.
 	Attributes map[string]string
-	// Headers holds all of the message's headers for an [Adapter], with their names in lower case. It may be nil.
+	// Headers holds all of the message's headers for an [Adapter], with their names in lower case. The built-in webhook
+	// leaves it nil, because a request's headers are not signed and may hold secrets.
 	Headers map[string]string
 	Body    []byte
 	// Tombstone is true for a Kafka record without a value, which says that its key was deleted. holon ignores such a message, unless

@@ -179,9 +179,11 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 		// routeChain.readBody has already read the body within holon's limits, so huma's limits are off.
 		MaxBodyBytes: -1, BodyReadTimeout: -1,
 	}
-	if r.takesForm {
+	if r.takesRaw {
 		op.RequestBody = new(huma.RequestBody) // huma fills it in
-		body.Type = nil                        // huma reads only the form
+	}
+	if r.takesForm {
+		body.Type = nil // huma reads only the form
 	}
 	if r.Keyed {
 		op.Parameters = append(op.Parameters, idempotencyKeyParam())
@@ -206,6 +208,9 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 	})
 	if r.takesForm {
 		binding.DescribeForm(op.RequestBody, raw.Type)
+	}
+	if raw.Tag.Get("required") == "false" { // huma ignores this tag on RawBody
+		op.RequestBody.Required = false
 	}
 	if out, _ := reflect.TypeFor[Out]().FieldByName("Body"); out.Type == reflect.TypeFor[[]byte]() && out.Tag.Get("contentType") != "" {
 		// Huma sends these bytes as they are, but would document them as JSON.

@@ -62,7 +62,7 @@
 //
 //   - 202, with the body {}: the message is stored. A bad message gets 202 too, and is parked.
 //   - 401: no signature matches, or the timestamp is more than 5 minutes from the node's clock.
-//   - 413: the request has more than 512 KiB.
+//   - 413: the data exceeds the inlet's max_bytes, or the request exceeds the limit in docs/limits.md. Nothing is stored.
 //   - 429, 503 or 507: the sender must send the message again. While secret_file cannot be read, all requests get 503 and the inlet is
 //     "failing".
 //

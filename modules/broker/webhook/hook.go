@@ -1,6 +1,7 @@
 package webhook
 
 import (
+	"bytes"
 	"cmp"
 	"encoding/json"
 	"errors"
@@ -124,10 +125,12 @@ func (h *incomingWebhookSettings) toMessage(id string, header http.Header, body 
 	switch {
 	case h.TrustHeaders:
 		// Never trust the headers that identify the message. An attacker could resend the request with another ce-id, and the copy
-		// would not be recognised as a duplicate.
+		// would not be recognised as a duplicate. The source identifies a message only if its body is a CloudEvent.
 		delete(attributes, "specversion")
 		delete(attributes, "id")
-		delete(attributes, "source")
+		if bytes.Contains(body, []byte(`"specversion"`)) || strings.HasPrefix(strings.ToLower(contentType), broker.StructuredType) {
+			delete(attributes, "source")
+		}
 	case attributes["type"] != "" && !strings.HasPrefix(strings.ToLower(contentType), broker.StructuredType):
 		// Reject the request, because its ce-type header is not trusted. Simply ignoring the header could send the event to the wrong
 		// topic.

@@ -20,6 +20,7 @@ import (
 	"holon/transport/rpc"
 	"holon/transport/status"
 	"holon/transport/web"
+	"holon/transport/wire"
 )
 
 // webhookRequest is the part of a webhook's HTTP request that a gateway forwards to the module. Nodes of different releases exchange
@@ -111,11 +112,15 @@ func (h *webhookHandler) verifyAndStore(ctx context.Context, header http.Header,
 		})
 		return status.New(status.Unauthenticated, "hook_unverified", "%s", err)
 	}
-	arrivals := h.convertBatch([]broker.Message{m})
-	if len(arrivals) == 0 {
+	arrival, err := h.converter.convert(m)
+	switch {
+	case errors.Is(err, errTooLarge): // unlike a broker, the sender can be told, and keeps the message
+		return status.New(status.TooLarge, "", "%s", err)
+	case arrival == nil:
+		h.ignored.Add(1)
 		return nil
 	}
-	err = h.writeInSharedBatch(ctx, arrivals)
+	err = h.writeInSharedBatch(ctx, arrival)
 	if err != nil && status.CodeOf(err) != status.StorageFull && status.CodeOf(err) != status.Unavailable {
 		return webhookRetryError(h.Name) // the cause is in the log and in the inlet's state
 	}
@@ -128,16 +133,16 @@ func webhookRetryError(inlet string) error {
 		With(status.DetailRetryAfter, "5")
 }
 
-// writeInSharedBatch stores the messages of one webhook request in a batch with the messages of concurrent requests. All requests in
+// writeInSharedBatch stores the message of one webhook request in a batch with the messages of concurrent requests. All requests in
 // the batch get the same result.
-func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrivals []*events.Arrival) error {
+func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrival *events.Arrival) error {
 	h.mu.Lock()
 	isLeader := h.nextBatch == nil
 	if isLeader {
 		h.nextBatch = &webhookBatch{done: make(chan struct{})}
 	}
 	g := h.nextBatch
-	g.arrivals = append(g.arrivals, arrivals...)
+	g.arrivals = append(g.arrivals, arrival)
 	h.mu.Unlock()
 	if !isLeader {
 		select {
@@ -158,14 +163,18 @@ func (h *webhookHandler) writeInSharedBatch(ctx context.Context, arrivals []*eve
 	return g.err
 }
 
-// maxHookBodyBytes limits the body of a webhook request. It is large enough for the largest payload in base64 plus its attributes.
-const maxHookBodyBytes = 512 << 10
+// maxHookBodyBytes returns the limit for the body of a webhook request. It leaves space for the data's encoding, such as base64, and for
+// attributes. The request must also fit into one call between nodes, together with its headers.
+func maxHookBodyBytes(in broker.Inlet) int64 {
+	return int64(min(2*max(maxDataBytes(in), events.MaxPayload), wire.MaxMessage*7/8))
+}
 
 func webhookPath(inlet string) string { return "/hooks/" + inlet }
 
-// webhookInput is the input of a webhook's route. It keeps the body unparsed, because the signature covers the exact bytes.
+// webhookInput is the input of a webhook's route. It keeps the body unparsed, because the signature covers the exact bytes. A
+// CloudEvent without data has no body in binary mode.
 type webhookInput struct {
-	RawBody []byte `contentType:"*/*"`
+	RawBody []byte `contentType:"*/*" required:"false"`
 	header  []headerField
 	request *http.Request
 }
@@ -204,7 +213,7 @@ func WebhookRoutes(link rpc.Link, in broker.Inlet) web.Surface {
 		Summary: "Send a message to the inlet " + in.Name,
 		About: "Takes a message, such as a CloudEvent or plain JSON. The request must prove its sender (" + in.Hook.String() + "). " +
 			strconv.Itoa(success) + " says that the message is stored; one with a known id has no further effect. After 429, 503 or 507, send it again.",
-		Codes: []status.Code{status.Unauthenticated, status.StorageFull}, MaxBody: maxHookBodyBytes, Lenient: true,
+		Codes: []status.Code{status.Unauthenticated, status.StorageFull}, MaxBody: maxHookBodyBytes(in), Lenient: true,
 	}
 	return web.Surface{Module: in.Module, Routes: func(a *web.API) {
 		forward := func(ctx context.Context, req *webhookInput) (*responderOutput, error) {
@@ -234,7 +243,7 @@ func errorForWebhookSender(in broker.Inlet, err error) error {
 		return status.New(status.Unavailable, "inlet_unavailable", "no node of module %s has the inlet %s", in.Module, in.Name).
 			With(status.DetailRetryAfter, "30").
 			With(status.DetailHint, "give the module's nodes the setting inlets."+in.Name+" too, and restart them")
-	case e.Code == status.Unauthenticated, e.Code == status.StorageFull, e.Code == status.Unavailable, e.Code == status.Canceled:
+	case e.Code == status.Unauthenticated, e.Code == status.TooLarge, e.Code == status.StorageFull, e.Code == status.Unavailable, e.Code == status.Canceled:
 		return err
 	default:
 		return webhookRetryError(in.Name)
