@@ -156,6 +156,9 @@ backup:
     # secret access key for S3; empty means AWS_SECRET_ACCESS_KEY, with AWS_SESSION_TOKEN if that is set
     # --backup-s3-secret-key, HOLON_BACKUP_S3_SECRET_KEY, HOLON_BACKUP_S3_SECRET_KEY_FILE
     #secret_key: ""
+    # use the AWS role of the EC2 instance, ECS task or EKS pod for S3, instead of keys; its credentials are renewed automatically
+    # --backup-s3-use-role, HOLON_BACKUP_S3_USE_ROLE
+    #use_role: false
     # allow the backup to use an S3 server without TLS; not needed for a server on loopback
     # --backup-s3-insecure, HOLON_BACKUP_S3_INSECURE
     #insecure: false
