@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"os"
 	"os/exec"
+	"slices"
 	"strings"
 	"testing"
 
@@ -120,7 +121,9 @@ func TestKafkaReadsWhatKcatWrites(t *testing.T) {
 	write("tombstone|", "-Z")
 	write(`c|{"n":3}`)
 
-	messages := kafkaReceive(t, addr, kafkaInletSettings, nil).awaitMessages(t, 3)
+	messages := kafkaReceive(t, addr, kafkaInletSettings, nil).awaitMessages(t, 4)
+	require.True(t, messages[2].Tombstone)
+	messages = slices.Delete(messages, 2, 3)
 	require.Equal(t, "application/json", messages[0].ContentType)
 	require.Regexp(t, `^in/0/3@\d+$`, messages[2].ID)
 	for i, want := range []map[string]string{

@@ -103,7 +103,11 @@ func TestWebhookInletIdentifiesAMessageByWhatIsSigned(t *testing.T) {
 		}
 		m, err := verify(header, []byte(body))
 		require.NoError(t, err)
-		require.Equal(t, map[string]string{"type": "order.created", "share": "100%", "traceparent": "00-1"}, m.Attributes)
+		attributes := map[string]string{"type": "order.created", "share": "100%", "traceparent": "00-1"}
+		if body == string(plain) {
+			attributes["source"] = "other" // for the handler only: the event's source stays empty
+		}
+		require.Equal(t, attributes, m.Attributes)
 		e, err := m.Event()
 		require.NoError(t, err)
 		require.Equal(t, want, [2]string{e.ID(), e.Attributes["source"]})
