@@ -3,10 +3,8 @@ package modules_test
 import (
 	"encoding/json"
 	"errors"
-	"maps"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 
@@ -105,7 +103,7 @@ func TestHookSeesTheURLAndResponds(t *testing.T) {
 		{"/hooks/sms", "200", "202", "*/*"}, {"/hooks/bank", "202", "200", "application/json"},
 	} {
 		responses := document.Paths[c.path].Post.Responses
-		require.Equal(t, []string{c.mediaType}, slices.Collect(maps.Keys(responses[c.status].Content)))
+		require.Contains(t, responses[c.status].Content, c.mediaType)
 		require.NotContains(t, responses, c.otherStatus)
 	}
 }

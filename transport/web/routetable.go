@@ -213,8 +213,8 @@ func addRoute[In, Out any](t *routeTable, r Route, fn func(context.Context, *In)
 		op.RequestBody.Required = false
 	}
 	if out, _ := reflect.TypeFor[Out]().FieldByName("Body"); out.Type == reflect.TypeFor[[]byte]() && out.Tag.Get("contentType") != "" {
-		// Huma sends these bytes as they are, but would document them as JSON.
-		op.Responses[strconv.Itoa(cmp.Or(r.Status, http.StatusOK))].Content = map[string]*huma.MediaType{out.Tag.Get("contentType"): {}}
+		// Huma sends these bytes as they are, but documents only JSON. That entry stays, because released documents have it.
+		op.Responses[strconv.Itoa(cmp.Or(r.Status, http.StatusOK))].Content[out.Tag.Get("contentType")] = &huma.MediaType{}
 	}
 	inspector.WarnAboutTypes(reflect.TypeFor[In](), reflect.TypeFor[Out]())
 	t.routes = append(t.routes, info)
