@@ -28,7 +28,7 @@ func adapt(m broker.Message, idHeader string, adapters []broker.Adapter) (adapte
 		if adapted, err = adapter(adapted); err != nil {
 			return m, fmt.Errorf("an adapter refused the message: %w", err)
 		}
-		adapted.Attributes = copyOfMap(adapted.Attributes) // the next adapter may write to the map
+		adapted.Attributes = copyOfMap(adapted.Attributes) // an adapter may return a nil map, and the next one may write to it
 	}
 	if adapted.Tombstone {
 		return m, broker.ErrIgnore

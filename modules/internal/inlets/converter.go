@@ -76,9 +76,9 @@ func (c *messageConverter) convert(m broker.Message) (*events.Arrival, error) {
 	return a, err
 }
 
-// suggestAdapter adds a hint to the error of a bad message, if one more built-in adapter would make the message valid.
+// suggestAdapter adds a hint to the error of a bad message, if the inlet has no adapters and a built-in one would make the message valid.
 func (c *messageConverter) suggestAdapter(m broker.Message, reason error) error {
-	if len(c.inlet.Adapters) > 0 { // a program's adapter may be slow, or count its calls
+	if len(c.inlet.Adapters) > 0 {
 		return reason
 	}
 	for name, adapter := range broker.BuiltInAdapters() {
