@@ -36,9 +36,9 @@ func TestProbes(t *testing.T) {
 	server := httptest.NewServer(app)
 	defer server.Close()
 	at := strings.TrimPrefix(server.URL, "http://")
-	closed, err := net.Listen("tcp", "127.0.0.1:0")
+	client, err := net.Dial("tcp", at) // its port refuses connections, and no other test can get it
 	require.NoError(t, err)
-	require.NoError(t, closed.Close())
+	defer func() { _ = client.Close() }()
 
 	p := newProber(nil, nil)
 	require.Empty(t, probeResult(t, p, Target{Address: at, HTTP: "/good?deep=1"}))
@@ -48,7 +48,7 @@ func TestProbes(t *testing.T) {
 	require.Equal(t, "it answers 302 to GET /away", probeResult(t, p, Target{Address: at, HTTP: "/away"}), "a target says where to ask, nobody else")
 	require.Empty(t, probeResult(t, p, Target{Address: at}))
 	for _, path := range []string{"", "/good"} {
-		require.Equal(t, "connection refused", probeResult(t, p, Target{Address: closed.Addr().String(), HTTP: path}))
+		require.Equal(t, "connection refused", probeResult(t, p, Target{Address: client.LocalAddr().String(), HTTP: path}))
 		require.Equal(t, "its host name cannot be resolved", probeResult(t, p, Target{Address: "no..such..name:80", HTTP: path}))
 	}
 }

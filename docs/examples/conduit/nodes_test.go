@@ -3,6 +3,7 @@ package main
 import (
 	"bytes"
 	"io"
+	"math/rand/v2"
 	"net"
 	"net/http"
 	"os"
@@ -117,12 +118,25 @@ func awaitOK(t *testing.T, admin, path string) {
 	}, time.Minute, 10*time.Millisecond, path)
 }
 
+// freeAddress reserves a loopback address until the test ends. The port is below the range from which the system assigns ports, so no
+// other socket gets it by chance before a node listens there. A listener on a second port is the lock that keeps other tests away.
 func freeAddress(t *testing.T) string {
 	t.Helper()
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	require.NoError(t, err)
-	require.NoError(t, l.Close())
-	return l.Addr().String()
+	const firstPort, ports = 10000, 5000
+	for range 100 {
+		port := firstPort + rand.IntN(ports)
+		lock, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port+ports))
+		if err != nil {
+			continue
+		}
+		t.Cleanup(func() { require.NoError(t, lock.Close()) })
+		if probe, err := net.Listen("tcp", "127.0.0.1:"+strconv.Itoa(port)); err == nil {
+			require.NoError(t, probe.Close())
+			return probe.Addr().String()
+		}
+	}
+	require.FailNow(t, "no free port")
+	return ""
 }
 
 // newHTTPSender returns a sendFunc for an address. If there is no response, the sendFunc returns the status 0 and the error's text.

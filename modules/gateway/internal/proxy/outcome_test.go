@@ -19,13 +19,16 @@ import (
 	"holon/transport/web"
 )
 
-// deadUpstream returns an upstream that refuses connections.
+// deadUpstream returns an upstream that refuses connections. It has the port of an open client connection, because the system could
+// give a closed listener's port to another test.
 func deadUpstream(t *testing.T) *upstream {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	require.NoError(t, err)
-	require.NoError(t, ln.Close())
-	return &upstream{Server: &httptest.Server{URL: "http://" + ln.Addr().String()}}
+	conn, err := net.Dial("tcp", ln.Addr().String())
+	require.NoError(t, err)
+	t.Cleanup(func() { _, _ = conn.Close(), ln.Close() })
+	return &upstream{Server: &httptest.Server{URL: "http://" + conn.LocalAddr().String()}}
 }
 
 func fails(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusInternalServerError) }
