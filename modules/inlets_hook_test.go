@@ -1,12 +1,15 @@
 package modules_test
 
 import (
+	"context"
 	"errors"
 	"fmt"
+	"io/fs"
 	"net/http"
 	"strings"
 	"sync"
 	"testing"
+	"testing/fstest"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/stretchr/testify/require"
@@ -18,6 +21,8 @@ import (
 	"holon/modules/internal/inlets"
 	"holon/modules/modulestest"
 	"holon/modules/modulestest/testenv"
+	"holon/modules/storage"
+	"holon/transport/contract"
 	"holon/transport/events"
 	"holon/transport/status"
 )
@@ -75,6 +80,7 @@ func TestHook(t *testing.T) {
 			large := func(size int) modulestest.Request { return request("5", `{"account":"ada"}`+strings.Repeat(" ", size)) }
 			require.Contains(t, n.Do(t, large(300_000)).Problem(t, http.StatusRequestEntityTooLarge, "too_large")["detail"], "inlets.bank.max_bytes is 256KiB")
 			n.Do(t, large(600_000)).Problem(t, http.StatusRequestEntityTooLarge, "too_large")
+			n.Do(t, request("5", strings.Repeat("not JSON ", 30_000))).Problem(t, http.StatusRequestEntityTooLarge, "too_large")
 			raised := large(3<<20 - 100)
 			raised.Path = "/hooks/large"
 			accepted(raised)
@@ -107,6 +113,25 @@ func TestHook(t *testing.T) {
 			require.Len(t, l.booked.all(), 4+18)
 		})
 	}
+}
+
+func TestAttributesReachAHandlerOnAnotherNode(t *testing.T) {
+	t.Parallel()
+	var got syncList[map[string]string]
+	subscriber := contract.Subscriber{Name: "audit.note", Topics: []contract.AnyTopic{paid}}
+	audit := modules.Module{Name: "audit", Subscribers: []contract.Subscriber{subscriber}, Offer: fx.Options(
+		modules.Storage(func() (fs.FS, error) { return fstest.MapFS{}, nil }),
+		modules.Subscriptions(func() []events.Subscription {
+			return []events.Subscription{events.Subscribe(subscriber, events.On(paid, func(ctx context.Context, _ payment) error {
+				return storage.AfterCommit(ctx, func() { got.add(events.AttributesOf(ctx)) })
+			}))}
+		}),
+	)}
+	n := modulestest.Start(t, modulestest.Modes()[2], []modules.Module{gatewayfx.Module(), new(ledger).module(), audit}, modulestest.Inlets(hookInlet))
+	sent := request("1", `{"specversion":"1.0","id":"1","source":"/bank","type":"paid","subject":"größer & 7","data":{"account":"ada"}}`)
+	require.Equal(t, http.StatusAccepted, n.Do(t, sent).Status)
+	n.AwaitEvents(t)
+	require.Equal(t, []map[string]string{{"specversion": "1.0", "id": "1", "source": "/bank", "type": "paid", "subject": "größer & 7"}}, got.all())
 }
 
 func TestHookThatTheModulesNodeLacks(t *testing.T) {

@@ -114,7 +114,7 @@ func (c *messageConverter) toArrival(m broker.Message, adapters []broker.Adapter
 	if e.ID() == "" && c.inlet.IDHeader != "" {
 		parseErr = fmt.Errorf("the message has no header %q, so a repeat cannot be recognised: check inlets.%s.id_header", c.inlet.IDHeader, c.inlet.Name)
 	}
-	if err := cmp.Or(adaptErr, parseErr, c.validate(e, topic)); err != nil {
+	if err := cmp.Or(c.checkSize(e), adaptErr, parseErr, c.validate(e, topic)); err != nil {
 		return a, err
 	}
 	if hasNoData(e) { // the topic's functions Key and Version have nothing to read
@@ -136,12 +136,19 @@ var errTooLarge = errors.New("the data is too large")
 // maxDataBytes returns the size of the largest data that an inlet delivers.
 func maxDataBytes(in broker.Inlet) int { return cmp.Or(in.MaxBytes, events.MaxPayload) }
 
-// validate checks that a parsed message can be delivered to a handler. It rejects a message with no topic, with too much data, or with
-// neither data nor a type.
+// checkSize rejects a message with too much data. Its error takes priority over all others, because a webhook refuses such a message
+// and parks any other bad one.
+func (c *messageConverter) checkSize(e broker.Event) error {
+	if limit := maxDataBytes(c.inlet); len(e.Data) > limit {
+		return fmt.Errorf("%w: it has %d bytes, and inlets.%s.max_bytes is %s", errTooLarge, len(e.Data), c.inlet.Name, configs.Bytes(limit))
+	}
+	return nil
+}
+
+// validate checks that a parsed message can be delivered to a handler. It rejects a message with no topic, or with neither data nor a
+// type.
 func (c *messageConverter) validate(e broker.Event, topic string) error {
 	switch {
-	case len(e.Data) > maxDataBytes(c.inlet):
-		return fmt.Errorf("%w: it has %d bytes, and inlets.%s.max_bytes is %s", errTooLarge, len(e.Data), c.inlet.Name, configs.Bytes(maxDataBytes(c.inlet)))
 	case hasNoData(e) && e.Type() == "":
 		return errors.New("the message has no data")
 	case topic == "" && e.Type() == "":
