@@ -35,7 +35,7 @@ type scheme struct {
 var schemes = map[string]scheme{
 	standardSender: {"Standard Webhooks", splitStandardSecrets, standardKeys, verifyStandard},
 	"stripe":       {"Stripe's signature", splitSecrets, stripeKeys, verifyStripe},
-	"github":       {"GitHub's signature", splitLines, textKeys, verifyGitHub},
+	"github":       {"GitHub's signature", splitLines, lineKeys, verifyGitHub},
 	"shopify":      {"Shopify's signature", splitSecrets, plainKeys, verifyShopify},
 }
 

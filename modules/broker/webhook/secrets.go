@@ -142,4 +142,12 @@ func plainKeys(secret string) ([][]byte, error) {
 	return textKeys(secret)
 }
 
+// lineKeys returns a line of free text as the key. It refuses what looks like a comment, because others could guess that key.
+func lineKeys(secret string) ([][]byte, error) {
+	if strings.HasPrefix(strings.TrimSpace(secret), "#") {
+		return nil, errors.New("that begins with #, like a comment (remove the line, or choose another secret at the sender)")
+	}
+	return textKeys(secret)
+}
+
 func textKeys(secret string) ([][]byte, error) { return [][]byte{[]byte(secret)}, nil }

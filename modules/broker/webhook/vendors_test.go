@@ -197,6 +197,8 @@ func TestGitHubSecretIsFreeText(t *testing.T) {
 			require.Error(t, err, part)
 		}
 	}
+	_, err := openInlet(t, map[string]any{"sender": "github", "secret_file": writeFile(t, secret+"\n# the old one\nother\n")})
+	require.ErrorContains(t, err, "has a secret (number 2) that begins with #")
 }
 
 func TestGitHubForm(t *testing.T) {
