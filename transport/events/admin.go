@@ -133,7 +133,7 @@ func (a *Admin) List(ctx context.Context, f Filter) ([]Entry, error) {
 		}
 		o.relay.AddUnsavedFailures(entries)
 		for _, entry := range entries {
-			entry.Event.Cause = model.CauseWithoutAttributes(entry.Event.Cause)
+			entry.Event.Cause = entry.Event.CauseWithoutAttributes()
 			all = append(all, entry)
 		}
 	}
@@ -377,7 +377,7 @@ func (a *Admin) readEventsAfter(ctx context.Context, after map[string]string, li
 			after[o.module] = emptyLogCursor
 		}
 		for _, e := range events {
-			e.Cause = model.CauseWithoutAttributes(e.Cause)
+			e.Cause = e.CauseWithoutAttributes()
 			out = append(out, e)
 		}
 	}

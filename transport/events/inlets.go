@@ -5,7 +5,6 @@ import (
 	"context"
 	"fmt"
 	"math"
-	"strings"
 	"time"
 
 	"go.opentelemetry.io/otel/trace"
@@ -59,7 +58,7 @@ func (o *Outbox) Receive(ctx context.Context, log ArrivalLog, batch []*Arrival) 
 			return fmt.Errorf("publish %q: module %s has no such topic", e.Topic, o.module)
 		}
 		e.Schema, e.Time, a.Subscribers, a.Reason = t.info.Schema, now, t.subscribers, model.FirstLine(a.Reason, model.MaxReasonLength)
-		e.Cause = model.CauseWithAttributes(model.CauseWithoutAttributes(e.Cause), a.Attributes) // the caller may repeat a batch
+		e.Cause = model.CauseWithAttributes(e.CauseWithoutAttributes(), a.Attributes) // the caller may repeat a batch
 		e.Trace = model.Traceparent(trace.SpanContextFromContext(model.WithTrace(context.Background(), e.Trace)))
 	}
 	return log.Receive(ctx, batch, func(a *Arrival, deliveries []Delivery) {
@@ -121,7 +120,7 @@ type handledEvent struct {
 
 // withAttributes returns a context from which [AttributesOf] reads the event's attributes.
 func withAttributes(ctx context.Context, e *Event) context.Context {
-	if !strings.Contains(e.Cause, "\n") {
+	if e.Cause == e.CauseWithoutAttributes() {
 		return ctx
 	}
 	return context.WithValue(ctx, attributesKey{}, handledEvent{e, contract.CauseOf(ctx)})

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"slices"
-	"strings"
 	"time"
 
 	"holon/cluster"
@@ -51,7 +50,7 @@ func (h *EventHandler) showEvent(r *http.Request) (any, error) {
 	if out.DataWithheld = h.Auth.reasonToHidePayloads(r); out.DataWithheld == "" {
 		out.Data, out.Attributes = admin.PayloadJSON(e.Data), e.Attributes()
 	}
-	out.Cause, _, _ = strings.Cut(e.Cause, "\n") // the second line has the attributes
+	out.Cause = e.CauseWithoutAttributes()
 	return out, nil
 }
 

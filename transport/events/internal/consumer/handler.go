@@ -184,7 +184,7 @@ func (h *subscriberHandler) handle(m *message.Message) error {
 func logAttrs(subscriber string, e *model.Event) []any {
 	out := []any{"subscriber", subscriber, "topic", e.Topic, "event", e.ID, "key", e.Key, "version", e.Version}
 	if e.Cause != "" {
-		out = append(out, "cause", model.CauseWithoutAttributes(e.Cause))
+		out = append(out, "cause", e.CauseWithoutAttributes())
 	}
 	return out
 }

@@ -34,9 +34,9 @@ func CauseWithAttributes(cause string, attributes map[string]string) string {
 	return cause + "\n" + kept.Encode()
 }
 
-// CauseWithoutAttributes returns the part of Event.Cause that is meant for operators.
-func CauseWithoutAttributes(cause string) string {
-	cause, _, _ = strings.Cut(cause, "\n")
+// CauseWithoutAttributes returns the part of Cause that is meant for operators.
+func (e *Event) CauseWithoutAttributes() string {
+	cause, _, _ := strings.Cut(e.Cause, "\n")
 	return cause
 }
 
