@@ -73,7 +73,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 	}
 	body := bufferPool.Get().(*bytes.Buffer)
 	defer releaseBuffer(body)
-	if err := encodeBody(c.slot.reqConverter, &req, body); err != nil {
+	if err := encodeBody(c.slot.reqConverter(), &req, body); err != nil {
 		return resp, status.Wrap(err)
 	}
 	c.d.remote.retryBudget.Earn()
@@ -83,7 +83,7 @@ func (c *boundCall[Req, Resp]) invokeRemote(ctx context.Context, req Req, journa
 		decodeReply: func(reply []byte) error {
 			var zero Resp // discard anything that an earlier attempt has decoded
 			resp = zero
-			return decodeBody(c.slot.respConverter, reply, &resp)
+			return decodeBody(c.slot.respConverter(), reply, &resp)
 		},
 		request: wire.Request{
 			Method: c.method, Caller: string(c.caller), Principal: principal,

@@ -105,7 +105,7 @@ func (s *methodSlot[Req, Resp]) handleRequest(ctx context.Context, d *Dispatcher
 	if err != nil {
 		return err
 	}
-	return encodeBody(s.respConverter, &resp, reply)
+	return encodeBody(s.respConverter(), &resp, reply)
 }
 
 // verifyPrincipal returns the principal of a call from another node. It refuses the call if the node cannot prove that a gateway has

@@ -5,6 +5,7 @@ import (
 	"context"
 	"fmt"
 	"slices"
+	"sync"
 	"sync/atomic"
 	"time"
 
@@ -26,8 +27,9 @@ type methodSlot[Req, Resp any] struct {
 
 	info contract.Info
 	// reqConverter and respConverter replace protobuf messages and values with a MarshalText method, before the request or reply is
-	// encoded. Each is nil if its type has no such field.
-	reqConverter, respConverter *wiretype.Converter
+	// encoded. Each returns nil if its type has no such field. They are built on first use, because that takes much reflection, and
+	// every command creates clients that it never calls.
+	reqConverter, respConverter func() *wiretype.Converter
 	// refusalLog throttles the log of refused calls from other nodes.
 	refusalLog rate.Sometimes
 	// needsCallInfo is true if the handler's context must carry the names of the method and the caller. Only middleware and go-kit
@@ -55,7 +57,8 @@ func findOrAddSlot[Req, Resp any](d *Dispatcher, m contract.Method[Req, Resp]) (
 	found, ok := d.slots[m.Name]
 	if !ok {
 		s := &methodSlot[Req, Resp]{info: m.Info(), refusalLog: rate.Sometimes{Interval: time.Minute}}
-		s.reqConverter, s.respConverter = wiretype.ForCBOR(s.info.Req), wiretype.ForCBOR(s.info.Resp)
+		s.reqConverter = sync.OnceValue(func() *wiretype.Converter { return wiretype.ForCBOR(s.info.Req) })
+		s.respConverter = sync.OnceValue(func() *wiretype.Converter { return wiretype.ForCBOR(s.info.Resp) })
 		d.slots[m.Name] = s
 		return s, nil
 	}
@@ -80,7 +83,7 @@ func checkSameMethod(a, b contract.Info) error {
 
 // decodeRequest decodes the body of a call.
 func (s *methodSlot[Req, Resp]) decodeRequest(body []byte) (req Req, err error) {
-	if err := decodeBody(s.reqConverter, body, &req); err != nil {
+	if err := decodeBody(s.reqConverter(), body, &req); err != nil {
 		return req, status.New(status.Malformed, "", "the request of %s cannot be read", s.info.Name).WithCause(err)
 	}
 	return req, nil
