@@ -15,14 +15,9 @@ import (
 // TestBackupsOfTwoNodes checks that order and user agree again after both are restored from backups taken at different times under
 // load.
 func TestBackupsOfTwoNodes(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.LongProof(t)
 	t.Parallel()
-	times := 1
-	if testenv.Proving() {
-		times = 3
-	}
-	for i := range times {
+	for i := range 3 {
 		for _, first := range []string{"order", "user"} {
 			t.Run(fmt.Sprint(first, " first ", i), func(t *testing.T) { checkSeparateBackups(t, first) })
 		}

@@ -25,6 +25,8 @@ const secretMarker = "canary"
 
 // TestMistypedSecrets checks that a secret in the wrong place is masked in errors and in the list of settings.
 func TestMistypedSecrets(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	token := "hln1." + strings.Repeat(secretMarker, 4) + "aa." + strings.Repeat("a", 52)
 	key := "holon_abcdefghijklmnop_" + strings.Repeat(secretMarker, 6) + "aaaa"

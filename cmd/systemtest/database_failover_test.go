@@ -101,6 +101,7 @@ func TestFailoverAfterACrash(t *testing.T) {
 // TestFailoverFromAReadOnlyPrimary checks that nodes change to the standby when the old primary keeps running read-only, as in a
 // planned switch.
 func TestFailoverFromAReadOnlyPrimary(t *testing.T) {
+	testenv.LongProof(t)
 	forEachDatabaseSetup(t, []databaseSetup{{}, {pooled: true}}, func(t *testing.T, d databaseSetup) {
 		pair := postgrestest.StartPair(t)
 		primary, standby := splitHosts(t, pair.Database)
@@ -135,6 +136,7 @@ func TestFailoverFromASilentHost(t *testing.T) {
 // TestOnlyHostIsSilent checks that running nodes refuse requests, and a starting node waits, until the only database host responds
 // again.
 func TestOnlyHostIsSilent(t *testing.T) {
+	testenv.LongProof(t)
 	forEachDatabaseSetup(t, []databaseSetup{{pooled: true}, {}}, func(t *testing.T, d databaseSetup) {
 		database := directDatabase(t)
 		link := postgrestest.StartLink(t, d.connectAddress(t, database), 0)

@@ -24,16 +24,12 @@ import (
 // TestRegistryFleet checks that three registry nodes keep correct lists while they are killed and restarted at random. A live instance
 // may be missing for one heartbeat, and a dead one listed for its TTL plus 5 s. In the end all nodes must list the same.
 func TestRegistryFleet(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.LongProof(t)
 	t.Parallel()
-	services, ttl, beat, lasts := 50, 10, 3*time.Second, 11*time.Second // lasts exceeds the time that a stopped instance stays listed
-	if testenv.Proving() {
-		services, ttl, beat, lasts = 1000, 30, 10*time.Second, time.Minute
-	}
+	const services, ttl, beat, lasts = 1000, 30, 10 * time.Second, time.Minute // lasts exceeds the time that a stopped instance stays listed
 	r := startRegistries(t, 3)
 	h := startLeaseHolders(t, r, services, ttl, beat)
-	o := startObserver(t, h, testDuration(200*time.Millisecond, time.Second))
+	o := startObserver(t, h, time.Second)
 	registered := func(i int) bool {
 		all, err := r.leases(r.url(i))
 		return err == nil && len(all) == len(h.all)
@@ -52,11 +48,11 @@ func TestRegistryFleet(t *testing.T) {
 			r.kill(i)
 			kills++
 		}
-		<-time.After(time.Duration(rand.Int64N(int64(testDuration(time.Second, 4*time.Second)))))
+		<-time.After(time.Duration(rand.Int64N(int64(4 * time.Second))))
 		for _, i := range victims {
 			r.start(i)
 		}
-		<-time.After(time.Duration(rand.Int64N(int64(testDuration(2*time.Second, 6*time.Second)))))
+		<-time.After(time.Duration(rand.Int64N(int64(6 * time.Second))))
 	}
 	t.Logf("%d kills within %s", kills, time.Since(began).Round(time.Second))
 	t.Logf("all list the same after %s of quiet", o.awaitAgreement(beat).Round(time.Millisecond))

@@ -43,8 +43,7 @@ func (a *upgradedAccount) requireWorks(node *apiClient) {
 // TestAccountsSurviveRollingUpgrade checks that the accounts, sessions and mailed links of release 0.3 keep working while that release
 // and this one share a database. Release 0.3 allowed an account for each spelling of an address, and hashed a password as it was typed.
 func TestAccountsSurviveRollingUpgrade(t *testing.T) {
-	testenv.Proof(t)
-	testenv.SkipIfRace(t)
+	testenv.LongProof(t)
 	oldBinary := buildRelease(t, "0.3")
 	// The test binary has cheaper password hashes, and would replace those of 0.3 at the first sign-in.
 	newBinary := nodetest.HolonProgram(t).Path

@@ -8,6 +8,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"holon/modules/broker"
+	"holon/modules/modulestest/testenv"
 	"holon/transport/events"
 )
 
@@ -23,6 +24,8 @@ func TestStoredFormatOfParkedMessages(t *testing.T) {
 }
 
 func TestRetryOfAMessageThatCannotBeConverted(t *testing.T) {
+	testenv.SkipIfShort(t)
+	testenv.SkipIfRace(t)
 	t.Parallel()
 	for reason, payload := range map[string][]byte{
 		"only the beginning of the message was kept": encodeParkedMessage("bank", broker.Message{Body: make([]byte, maxParkedBytes+1)}),

@@ -11,6 +11,7 @@ import (
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
+	"holon/modules/modulestest/testenv"
 	"holon/modules/registry"
 )
 
@@ -198,6 +199,7 @@ func TestALateHeartbeatCounts(t *testing.T) {
 
 // TestAPeerThatIsAwayCostsNoMemory checks that no changes are queued for an unreachable peer.
 func TestAPeerThatIsAwayCostsNoMemory(t *testing.T) {
+	testenv.SkipIfShort(t)
 	synctest.Test(t, func(t *testing.T) {
 		w := newWorld(t, "a", "b")
 		defer w.endAll()

@@ -125,7 +125,7 @@ func TestKnownClientsAreHashedFirst(t *testing.T) {
 			busy.Go(func() {
 				for n := 0; ctx.Err() == nil; n++ {
 					if h.RunLimited(ctx, work, "account "+strconv.Itoa(i)+" "+strconv.Itoa(n)) != nil {
-						<-time.After(time.Millisecond) // the queue was full
+						<-time.After(5 * time.Millisecond) // the queue was full
 					}
 				}
 			})
@@ -154,7 +154,7 @@ func TestHasherIsFair(t *testing.T) {
 			busy.Go(func() {
 				for ctx.Err() == nil {
 					if h.RunLimited(ctx, work, "account bob", "client 198.51.100.1") != nil {
-						<-time.After(time.Millisecond) // the queue was full
+						<-time.After(5 * time.Millisecond) // the queue was full
 					}
 				}
 			})
