@@ -138,7 +138,7 @@ check: build bin/tools/gotestsum ## everything that a change must pass, with the
 	@$(call steps,test,GO_TEST='$(call timed,test)')
 	@$(call steps,compat generated lint race remaining nested)
 
-prove: build bin/tools/gotestsum ## run what is too long for make check: the proofs, fuzzing, vet for macOS and a second build; about an hour
+prove: build bin/tools/gotestsum ## run what is too long for make check: the proofs, fuzzing, vet for macOS and a second build; over an hour
 	@$(call steps,darwin reproducible proofs fuzz)
 
 # -short leaves out the slow tests that are no proofs. Some proofs need the machine for themselves, so cmd/systemtest runs alone.
