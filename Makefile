@@ -146,7 +146,7 @@ proofs: export HOLON_TEST_LONG := 1
 proofs: export PATH := $(CURDIR)/bin/tools:$(PATH)
 proofs:
 	GOBIN="$(CURDIR)/bin/tools" $(GO) install $(LITESTREAM)
-	@$(call timed,proofs-system) $(TEST_FLAGS) -timeout 1h -short -count=1 ./cmd/systemtest
+	@$(call timed,proofs-system) $(TEST_FLAGS) -timeout 90m -short -count=1 ./cmd/systemtest
 	@$(call timed,proofs) $(TEST_FLAGS) -short -count=1 $(filter-out holon/cmd/systemtest,$(call with_proofs,.))
 	@$(foreach dir,$(NESTED),$(if $(call with_proofs,$(dir)),\
 	  (cd $(dir) && $(WITH_BINARY) $(call timed,proofs-$(notdir $(dir))) $(TEST_FLAGS) -p 1 -short -count=1 $(call with_proofs,$(dir))) &&)) true

@@ -30,7 +30,9 @@ const sequenceSteps = 10
 func TestRandomSequences(t *testing.T) {
 	testenv.Proof(t)
 	testenv.SkipIfRace(t)
-	t.Parallel()
+	if !testenv.Proving() { // the long form keeps all cores busy for minutes, which would overload the nodes of other tests
+		t.Parallel()
+	}
 	// A sequence waits most of the time, so more of them run at once than -parallel would allow.
 	turns := make(chan struct{}, 5*runtime.GOMAXPROCS(0))
 	var running sync.WaitGroup
