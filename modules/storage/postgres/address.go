@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"unicode"
 )
 
 // address is a parsed connection string in one of libpq's two forms: a URL, or key=value pairs. The driver's own parser is not enough,
@@ -176,10 +177,13 @@ func (a address) redacted() string {
 	if a.scheme == "" {
 		return strings.Join(texts, " ")
 	}
-	if len(texts) == 0 {
-		return a.scheme + "://" + a.urlPrefix
+	text := a.scheme + "://" + a.urlPrefix
+	if len(texts) > 0 {
+		text += "?" + strings.Join(texts, "&")
 	}
-	return a.scheme + "://" + a.urlPrefix + "?" + strings.Join(texts, "&")
+	// Encode white space at the end, because parseAddress would trim it.
+	trimmed := strings.TrimRightFunc(text, unicode.IsSpace)
+	return trimmed + url.PathEscape(text[len(trimmed):])
 }
 
 // Redact returns a connection string without its passwords. The result still works if PGPASSWORD or ~/.pgpass supplies the password.

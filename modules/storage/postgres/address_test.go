@@ -97,6 +97,7 @@ func FuzzAddress(f *testing.F) {
 	for _, seed := range []string{
 		"postgres://ada:a#b@[::1]:1,db:2/shop?sslmode=require&options=-c%20a%3Db", "postgresql://%2Frun%2Fdb/shop@prod?password=x",
 		"postgres://db:5433?user=ada@example", "postgres://ada:12?x@db", `host=db password = 'a \' b' dbname=a\ b user=ada`,
+		"postgres://db/shop ?password=x", "A:// ?",
 	} {
 		f.Add(seed)
 	}
